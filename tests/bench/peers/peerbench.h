@@ -17,7 +17,7 @@
 #define PB_PER_TXN 1000 /* records of a loading transaction */
 #define PB_METRICS_MAX 40
 #define PB_ENGINES_MAX 10
-#define PB_WORKLOADS_MAX 24
+#define PB_WORKLOADS_MAX 32
 #define PB_ROUNDS_MAX 15
 
 /* ---- options --------------------------------------------------------------------------------- */
@@ -85,6 +85,7 @@ struct pb_ctx {
     uint64_t deadline_ns;    /* soft: loops stop there and say so */
     uint64_t records;        /* in the store already, for workloads on a loaded store */
     atomic_ullong put_bytes; /* user bytes put, for write amplification */
+    bool one_by_one;         /* the puts of a transaction are single calls, not a batch */
     uint64_t disk_bytes;     /* of the store when it was last measured, 0: measure at the end */
 };
 
@@ -170,6 +171,7 @@ int pb_selftest(void);
 
 struct pb_io {
     uint64_t process_bytes; /* /proc/self/io: write_bytes - cancelled_write_bytes */
+    uint64_t read_bytes;    /* /proc/self/io: from the device */
     uint64_t device_bytes;  /* /proc/diskstats of the device below dir, 0: not found */
 };
 void pb_io_read(const char *dir, struct pb_io *io_out);
@@ -178,6 +180,11 @@ void pb_dir_remove(const char *dir);
 uint64_t pb_rss_anon_bytes(int pid);
 /* Drops what the page cache has of the files; returns the fraction still resident. */
 double pb_cache_drop(const char *dir);
+/* Reads all files once, in order, past the page cache where that can be done. */
+void pb_dir_read(const char *dir);
+/* A virtual machine's memory may be backed by its host only when it is touched, at twenty times the
+ * cost; what was just freed is backed. */
+void pb_memory_touch(uint64_t bytes);
 
 /* A memory cgroup, version 1 or 2.  false: none can be made, why in text. */
 bool pb_cgroup_make(uint64_t limit_bytes, char *path, size_t path_size, char *why, size_t why_size);
@@ -287,10 +294,11 @@ void pb_hist_metrics(struct pb_ctx *ctx, const struct pb_hist *hist, const char 
 
 /* ---- workloads ------------------------------------------------------------------------------- */
 
-pb_workload_run pb_seq_load, pb_rand_load, pb_settle, pb_bigload;
-pb_workload_run pb_rand_get, pb_rand_get_2t, pb_get_many64, pb_scan100, pb_cold_scan;
-pb_workload_run pb_commit_full_1t, pb_commit_full_8t, pb_mixed, pb_latency;
-pb_workload_run pb_recovery, pb_ckpt, pb_filesize;
+pb_workload_run pb_seq_load, pb_rand_load, pb_settle, pb_bigload, pb_bigload_single;
+pb_workload_run pb_rand_get, pb_rand_get_2t, pb_get_many64, pb_scan100;
+pb_workload_run pb_cold_scan, pb_cold_gets;
+pb_workload_run pb_commit_full_1t, pb_commit_full_8t, pb_mixed, pb_latency, pb_paced;
+pb_workload_run pb_recovery, pb_killed, pb_ckpt, pb_filesize;
 pb_workload_run pb_raw_sync_1t, pb_raw_sync_8t, pb_device;
 
 /* ---- reports --------------------------------------------------------------------------------- */

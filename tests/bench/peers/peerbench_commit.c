@@ -5,10 +5,12 @@
 #include <stdlib.h>
 #include <time.h>
 
-#define COMMIT_BASE 100000 /* records in the store before the durable commits */
-#define MIXED_BASE 2000000 /* and before mixed and latency */
+#define BASE 2000000       /* records in the store before, at most */
 #define SMALL_TXN 10       /* puts of a transaction of mixed and latency */
 #define READS_PER_SNAPSHOT 100
+#define WINDOW_SECONDS 3.0 /* of durable commits: the slowest one is told */
+#define PACE_NS 200000u    /* from one transaction of paced to the next */
+#define PACED_PAUSE_SECONDS 5 /* and from one of its checkpoints to the next */
 
 static uint64_t
 at_most(uint64_t count, uint64_t max)
@@ -104,6 +106,29 @@ commits_check(struct pb_ctx *ctx, struct peer_db *db, const struct pb_worker *wo
     return rc;
 }
 
+/* One window after the other; the rate of the slowest. */
+static int
+commit_windows(struct pb_ctx *ctx, struct peer_db *db, struct pb_worker *workers, unsigned threads,
+               double *slowest_out)
+{
+    unsigned count = (unsigned)(ctx->options->seconds / WINDOW_SECONDS);
+    double seconds = ctx->options->seconds / (count > 0 ? count : ++count);
+    uint64_t before = 0;
+    int rc = PEER_OK;
+
+    for (unsigned window = 0; window < count && rc == PEER_OK; window++) {
+        uint64_t ops = 0;
+
+        rc = pb_workers_run(ctx, db, workers, threads, seconds);
+        for (unsigned i = 0; i < threads; i++)
+            ops += workers[i].ops;
+        if (window == 0 || (double)(ops - before) / seconds < *slowest_out)
+            *slowest_out = (double)(ops - before) / seconds;
+        before = ops;
+    }
+    return rc;
+}
+
 static int
 commit_full(struct pb_ctx *ctx, unsigned threads)
 {
@@ -112,8 +137,9 @@ commit_full(struct pb_ctx *ctx, unsigned threads)
     struct pb_worker workers[8] = {0};
     struct peer_db *db = NULL;
     uint64_t ops = 0;
+    double slowest = 0;
     int close_rc;
-    int rc = base_make(ctx, at_most(ctx->options->records, COMMIT_BASE));
+    int rc = base_make(ctx, at_most(ctx->options->records, BASE));
 
     if (rc == PEER_OK)
         rc = hists_make(workers, threads);
@@ -122,7 +148,9 @@ commit_full(struct pb_ctx *ctx, unsigned threads)
     for (unsigned i = 0; i < threads; i++)
         workers[i].run = commit_loop;
     if (rc == PEER_OK)
-        rc = pb_workers_run(ctx, db, workers, threads, ctx->options->seconds);
+        rc = pb_warm(ctx, db);
+    if (rc == PEER_OK)
+        rc = commit_windows(ctx, db, workers, threads, &slowest);
     if (rc == PEER_OK)
         rc = commits_check(ctx, db, workers, threads);
     close_rc = db != NULL ? ctx->ops->close(db) : PEER_OK;
@@ -133,6 +161,7 @@ commit_full(struct pb_ctx *ctx, unsigned threads)
         for (unsigned i = 1; i < threads; i++)
             pb_hist_merge(workers[0].hist, workers[i].hist);
         pb_metric(ctx, "rate", "/s", (double)ops / ctx->options->seconds, PB_HIGHER, true);
+        pb_metric(ctx, "slowest_3s", "/s", slowest, PB_HIGHER, false);
         pb_hist_metrics(ctx, workers[0].hist, "", false);
     }
     hists_free(workers, threads);
@@ -153,10 +182,20 @@ pb_commit_full_8t(struct pb_ctx *ctx)
 
 /* ---- small transactions of updates ----------------------------------------------------------- */
 
+static void
+sleep_until(uint64_t ns)
+{
+    struct timespec until = {(time_t)(ns / 1000000000u), (long)(ns % 1000000000u)};
+
+    (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL);
+}
+
+/* worker->arg: nanoseconds from one transaction to the next; 0: flat out. */
 static int
 update_loop(struct pb_worker *worker)
 {
     struct pb_ctx *ctx = worker->ctx;
+    uint64_t first_ns = pb_now_ns();
     struct pb_batch batch;
     int rc = pb_batch_init(&batch, SMALL_TXN);
 
@@ -166,6 +205,8 @@ update_loop(struct pb_worker *worker)
         for (uint32_t j = 0; j < SMALL_TXN; j++)
             pb_batch_set(&batch, j, pb_rng_below(&worker->rng, ctx->records), worker->ops + 1,
                          PB_RANDOM, ctx->options->seed);
+        if (worker->arg != 0)
+            sleep_until(first_ns + worker->ops * worker->arg);
         start = pb_now_ns();
         if (start >= worker->until_ns)
             break;
@@ -203,7 +244,7 @@ pb_mixed(struct pb_ctx *ctx)
     double seconds = ctx->options->seconds;
     struct peer_db *db = NULL;
     int close_rc;
-    int rc = base_make(ctx, at_most(ctx->options->records, MIXED_BASE));
+    int rc = base_make(ctx, at_most(ctx->options->records, BASE));
 
     if (rc == PEER_OK)
         rc = hists_make(workers, 1);
@@ -248,14 +289,33 @@ checkpoint_loop(struct pb_worker *worker)
     return rc;
 }
 
+/* The first one in the middle of the first pause. */
 static int
-latency_phase(struct pb_ctx *ctx, bool checkpoints, const char *prefix)
+checkpoint_now_and_then(struct pb_worker *worker)
+{
+    const uint64_t pause_ns = PACED_PAUSE_SECONDS * UINT64_C(1000000000);
+    int rc = PEER_OK;
+
+    for (uint64_t at = pb_now_ns() + pause_ns / 2; rc == PEER_OK && at < worker->until_ns;
+         at += pause_ns) {
+        sleep_until(at);
+        rc = worker->ctx->ops->checkpoint(worker->db);
+        worker->arg += pb_now_ns() - at;
+        worker->ops++;
+    }
+    return rc;
+}
+
+static int
+latency_phase(struct pb_ctx *ctx, bool checkpoints, uint64_t pace_ns, const char *prefix)
 {
     struct pb_open how = {.durability = PEER_OS,
                           .checkpoint_auto = checkpoints,
                           .sessions_max = 2,
                           .dirty_bytes = (uint64_t)1 << 30};
-    struct pb_worker workers[2] = {{.run = update_loop}, {.run = checkpoint_loop}};
+    struct pb_worker workers[2] = {
+        {.run = update_loop, .arg = pace_ns},
+        {.run = pace_ns != 0 ? checkpoint_now_and_then : checkpoint_loop}};
     double seconds = ctx->options->seconds;
     struct peer_db *db = NULL;
     char name[28];
@@ -287,9 +347,17 @@ latency_phase(struct pb_ctx *ctx, bool checkpoints, const char *prefix)
 int
 pb_latency(struct pb_ctx *ctx)
 {
-    int rc = base_make(ctx, at_most(ctx->options->records, MIXED_BASE));
+    int rc = base_make(ctx, at_most(ctx->options->records, BASE));
 
     if (rc == PEER_OK)
-        rc = latency_phase(ctx, false, "");
-    return rc == PEER_OK ? latency_phase(ctx, true, "ckpt_") : rc;
+        rc = latency_phase(ctx, false, 0, "");
+    return rc == PEER_OK ? latency_phase(ctx, true, 0, "ckpt_") : rc;
+}
+
+int
+pb_paced(struct pb_ctx *ctx)
+{
+    int rc = base_make(ctx, at_most(ctx->options->records, BASE));
+
+    return rc == PEER_OK ? latency_phase(ctx, true, PACE_NS, "") : rc;
 }

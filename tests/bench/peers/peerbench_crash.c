@@ -18,6 +18,7 @@
 #define RECOVERY_OVERRUN 100      /* the victim goes on until killed, at most this many targets */
 
 struct victim {
+    struct pb_open how;
     atomic_ullong committed; /* records, base included */
     atomic_bool failed;
     char error[200];
@@ -27,13 +28,10 @@ struct victim {
 static int
 victim_load(struct pb_ctx *ctx, struct victim *victim, uint64_t base)
 {
-    struct pb_open how = {.durability = PEER_OS,
-                          .checkpoint_auto = false,
-                          .dirty_bytes = ctx->options->recovery_records * 256};
     struct pb_load load = {.count = base, .per_txn = PB_PER_TXN, .order = PB_RANDOM};
     struct peer_session *session;
     struct peer_db *db;
-    int rc = pb_store_open(ctx, ctx->dir, &how, &db);
+    int rc = pb_store_open(ctx, ctx->dir, &victim->how, &db);
 
     if (rc == PEER_OK)
         rc = ctx->ops->session_open(db, &session);
@@ -123,22 +121,38 @@ survivors_check(struct pb_ctx *ctx, struct peer_db *db, uint64_t base, uint64_t 
 }
 
 static int
-reopen_timed(struct pb_ctx *ctx, uint64_t base, uint64_t committed)
+first_get(struct pb_ctx *ctx, struct peer_db *db, uint64_t number)
 {
-    struct pb_open how = {.durability = PEER_OS,
-                          .checkpoint_auto = false,
-                          .dirty_bytes = ctx->options->recovery_records * 256};
+    struct peer_session *session;
+    int rc = ctx->ops->session_open(db, &session);
+
+    if (rc != PEER_OK)
+        return rc;
+    rc = ctx->ops->txn_begin(session, false);
+    if (rc == PEER_OK) {
+        rc = pb_get_checked(ctx, session, number, PB_RANDOM);
+        ctx->ops->txn_abort(session);
+    }
+    ctx->ops->session_close(session);
+    return rc;
+}
+
+static int
+reopen_timed(struct pb_ctx *ctx, const struct pb_open *how, uint64_t base, uint64_t committed)
+{
     uint64_t disk_bytes = pb_dir_bytes(ctx->dir);
     uint64_t start = pb_now_ns(), found = 0;
     double seconds;
     struct peer_db *db;
     int close_rc;
-    int rc = pb_store_open(ctx, ctx->dir, &how, &db);
+    int rc = pb_store_open(ctx, ctx->dir, how, &db);
 
-    seconds = pb_seconds_since(start);
     if (rc != PEER_OK)
         return rc;
-    rc = survivors_check(ctx, db, base, committed, &found);
+    rc = first_get(ctx, db, committed - 1);
+    seconds = pb_seconds_since(start);
+    if (rc == PEER_OK)
+        rc = survivors_check(ctx, db, base, committed, &found);
     close_rc = ctx->ops->close(db);
     if (rc != PEER_OK)
         return rc;
@@ -149,11 +163,9 @@ reopen_timed(struct pb_ctx *ctx, uint64_t base, uint64_t committed)
     return close_rc;
 }
 
-int
-pb_recovery(struct pb_ctx *ctx)
+static int
+kill_and_reopen(struct pb_ctx *ctx, struct pb_open how, uint64_t base)
 {
-    uint64_t base =
-        ctx->options->records < RECOVERY_BASE_MAX ? ctx->options->records : RECOVERY_BASE_MAX;
     struct victim *victim =
         mmap(NULL, sizeof *victim, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     uint64_t committed = 0;
@@ -161,11 +173,29 @@ pb_recovery(struct pb_ctx *ctx)
 
     if (victim == MAP_FAILED)
         return peer_fail("peerbench", "mmap", strerror(errno));
+    victim->how = how;
     rc = victim_run(ctx, victim, base, &committed);
     if (rc == PEER_OK)
-        rc = reopen_timed(ctx, base, committed);
+        rc = reopen_timed(ctx, &how, base, committed);
     munmap(victim, sizeof *victim);
     return rc;
+}
+
+int
+pb_recovery(struct pb_ctx *ctx)
+{
+    const struct pb_options *o = ctx->options;
+    struct pb_open how = {.durability = PEER_OS, .dirty_bytes = o->recovery_records * 256};
+
+    return kill_and_reopen(ctx, how,
+                           o->records < RECOVERY_BASE_MAX ? o->records : RECOVERY_BASE_MAX);
+}
+
+int
+pb_killed(struct pb_ctx *ctx)
+{
+    return kill_and_reopen(ctx, (struct pb_open){.durability = PEER_OS, .checkpoint_auto = true},
+                           0);
 }
 
 /* ---- checkpoint ------------------------------------------------------------------------------ */

@@ -109,6 +109,13 @@ pb_bigload(struct pb_ctx *ctx)
     return load_run(ctx, PB_RANDOM, ctx->options->big_records, ctx->options->big_cache_bytes);
 }
 
+int
+pb_bigload_single(struct pb_ctx *ctx)
+{
+    ctx->one_by_one = true;
+    return pb_bigload(ctx);
+}
+
 /* Between a load and the reads that follow on it: background work is done, nothing measured. */
 int
 pb_settle(struct pb_ctx *ctx)

@@ -7,6 +7,8 @@
 #define GETS_PER_TXN 1000
 #define MANY 64
 #define SCAN 100
+#define WINDOW_NS 100000000u /* of cold_gets */
+#define WINDOWS_MAX 6000
 
 int
 pb_warm(struct pb_ctx *ctx, struct peer_db *db)
@@ -234,17 +236,29 @@ pb_scan100(struct pb_ctx *ctx)
     return read_reported(ctx, 1, scan_loop, SCAN);
 }
 
+/* ---- behind an open, with nothing in any cache ----------------------------------------------- */
+
+struct cold {
+    uint64_t open_ns;    /* when the open began */
+    double read_seconds; /* that reading all files of the store in order takes */
+    double read_rate;    /* in bytes a second */
+    struct pb_io before;
+};
+
 static int
-cold_scan_timed(struct pb_ctx *ctx, struct peer_session *session, double open_seconds)
+cold_scan_timed(struct pb_ctx *ctx, struct peer_session *session, const struct cold *cold)
 {
     struct pb_visitor visitor = {.order = PB_RANDOM};
     uint64_t start = pb_now_ns();
     uint64_t n = ctx->records;
     uint64_t sum = n % 2 == 0 ? n / 2 * (n - 1) : (n - 1) / 2 * n; /* 0 + 1 + .. + n-1 */
-    double seconds;
+    double open_seconds = pb_seconds_since(cold->open_ns), seconds, read_rate;
+    struct pb_io after;
     int rc = pb_scan_all(ctx, session, &visitor);
 
     seconds = pb_seconds_since(start);
+    pb_io_read(ctx->dir, &after);
+    read_rate = (double)(after.read_bytes - cold->before.read_bytes) / (open_seconds + seconds);
     if (rc != PEER_OK)
         return rc;
     if (visitor.count != n || visitor.sum != sum)
@@ -255,29 +269,104 @@ cold_scan_timed(struct pb_ctx *ctx, struct peer_session *session, double open_se
               false);
     pb_metric(ctx, "seconds", "s", seconds, PB_LOWER, false);
     pb_metric(ctx, "open_seconds", "s", open_seconds, PB_LOWER, false);
+    pb_metric(ctx, "read_mb", "MB/s", read_rate / 1e6, PB_NEITHER, false);
+    pb_metric(ctx, "of_device", "x", read_rate / cold->read_rate, PB_NEITHER, false);
     return PEER_OK;
 }
 
-int
-pb_cold_scan(struct pb_ctx *ctx)
+/* Random gets for one window; their rate. */
+static int
+gets_window(struct pb_ctx *ctx, struct peer_session *session, struct pb_rng *rng, double *rate_out)
+{
+    uint64_t start = pb_now_ns(), gets = 0;
+    int rc = ctx->ops->txn_begin(session, false);
+
+    for (; rc == PEER_OK && (gets % 16 != 0 || pb_now_ns() - start < WINDOW_NS); gets++)
+        rc = pb_get_checked(ctx, session, pb_rng_below(rng, ctx->records), PB_RANDOM);
+    *rate_out = (double)gets / pb_seconds_since(start);
+    return rc == PEER_OK ? ctx->ops->txn_commit(session) : rc;
+}
+
+/* The rate of each window is kept; what "warm" is shows afterwards, when all has been read. */
+static int
+cold_gets_timed(struct pb_ctx *ctx, struct peer_session *session, const struct cold *cold)
+{
+    static double rates[WINDOWS_MAX], ends[WINDOWS_MAX];
+    struct pb_rng rng = {ctx->options->seed + 2};
+    double warm_rate = 0, rate;
+    unsigned count = 0, at = 0;
+    int rc;
+
+    do {
+        rc = gets_window(ctx, session, &rng, &rates[count]);
+        ends[count] = pb_seconds_since(cold->open_ns);
+    } while (ends[count++] < ctx->options->seconds && rc == PEER_OK && count < WINDOWS_MAX);
+    if (rc == PEER_OK)
+        rc = warm(ctx, session);
+    for (int i = 0; i < 5 && rc == PEER_OK; i++) {
+        rc = gets_window(ctx, session, &rng, &rate);
+        warm_rate += rate / 5;
+    }
+    if (rc != PEER_OK)
+        return rc;
+    while (at + 1 < count && rates[at] < 0.8 * warm_rate)
+        at++;
+    if (rates[at] < 0.8 * warm_rate) {
+        ctx->result->status = PB_CUT;
+        pb_note(ctx, "at %.0f %% of warm when the time was over", 100 * rates[at] / warm_rate);
+    }
+    pb_metric(ctx, "seconds", "s", ends[at], PB_LOWER, true);
+    pb_metric(ctx, "read_seconds", "s", cold->read_seconds, PB_NEITHER, false);
+    pb_metric(ctx, "of_read", "x", ends[at] / cold->read_seconds, PB_LOWER, false);
+    pb_metric(ctx, "warm", "/s", warm_rate, PB_HIGHER, false);
+    return PEER_OK;
+}
+
+static int
+cold_run(struct pb_ctx *ctx,
+         int (*timed)(struct pb_ctx *ctx, struct peer_session *session, const struct cold *cold))
 {
     struct pb_open how = {.durability = PEER_OS, .checkpoint_auto = true};
     struct peer_session *session = NULL;
     struct peer_db *db;
-    double left = pb_cache_drop(ctx->dir);
-    uint64_t start = pb_now_ns();
+    struct pb_io first;
+    struct cold cold;
+    uint64_t start;
+    double left;
     int rc, close_rc;
 
+    (void)pb_cache_drop(ctx->dir);
+    pb_io_read(ctx->dir, &first);
+    start = pb_now_ns();
+    pb_dir_read(ctx->dir);
+    cold.read_seconds = pb_seconds_since(start);
+    pb_io_read(ctx->dir, &cold.before);
+    cold.read_rate = (double)(cold.before.read_bytes - first.read_bytes + 1) / cold.read_seconds;
+    left = pb_cache_drop(ctx->dir);
     if (left > 0.02)
         pb_note(ctx, "%.0f %% of the files stayed in the page cache", left * 100);
+    pb_memory_touch(ctx->options->touch_bytes); /* seconds have passed since the run began */
+    cold.open_ns = pb_now_ns();
     rc = pb_store_open(ctx, ctx->dir, &how, &db);
     if (rc != PEER_OK)
         return rc;
     rc = ctx->ops->session_open(db, &session);
     if (rc == PEER_OK)
-        rc = cold_scan_timed(ctx, session, pb_seconds_since(start));
+        rc = timed(ctx, session, &cold);
     if (session != NULL)
         ctx->ops->session_close(session);
     close_rc = ctx->ops->close(db);
     return rc == PEER_OK ? close_rc : rc;
+}
+
+int
+pb_cold_scan(struct pb_ctx *ctx)
+{
+    return cold_run(ctx, cold_scan_timed);
+}
+
+int
+pb_cold_gets(struct pb_ctx *ctx)
+{
+    return cold_run(ctx, cold_gets_timed);
 }

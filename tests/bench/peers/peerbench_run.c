@@ -40,6 +40,8 @@ const struct pb_workload pb_workloads[] = {
      NULL, NULL},
     {"cold_scan", PB_NEEDS_LOADED, pb_cold_scan, "everything in key order, nothing in any cache",
      NULL, NULL, NULL},
+    {"cold_gets", PB_NEEDS_LOADED, pb_cold_gets,
+     "random gets behind an open, nothing in any cache: time to 80 % of warm", NULL, NULL, NULL},
     {"commit_full_1t", 0, pb_commit_full_1t, "durable commits of 1 put, 1 thread", "raw_sync_1t",
      "best", "rate"},
     {"commit_full_8t", 0, pb_commit_full_8t, "durable commits of 1 put, 8 threads", "raw_sync_8t",
@@ -48,14 +50,20 @@ const struct pb_workload pb_workloads[] = {
      NULL},
     {"latency", 0, pb_latency, "commits of 10 updates, os, without and with checkpoints running",
      NULL, NULL, NULL},
+    {"paced", 0, pb_paced, "commits of 10 updates, os, offered at 5,000 a second", NULL, NULL,
+     NULL},
     {"ckpt", PB_NEEDS_DIRTY, pb_ckpt, "checkpoint of a random load that is all in memory", "device",
      "seqwrite_1m_d32", "device_rate"},
     {"recovery", 0, pb_recovery, "kill -9 of a loading process, time of the next open", NULL, NULL,
      NULL},
+    {"killed", 0, pb_killed, "the same with the engine's own checkpoints: open and first get", NULL,
+     NULL, NULL},
     {"filesize", PB_NEEDS_SNAPSHOT, pb_filesize,
      "files under updates, with and without an old reader", NULL, NULL, NULL},
     {"bigload", PB_LIMITED, pb_bigload, "random keys, more than memory (a memory cgroup)", NULL,
      NULL, NULL},
+    {"single_puts", PB_LIMITED, pb_bigload_single, "bigload with a call for each put", NULL, NULL,
+     NULL},
 };
 const unsigned pb_workload_count = sizeof pb_workloads / sizeof pb_workloads[0];
 
@@ -201,24 +209,6 @@ limit_make(struct pb_ctx *ctx, const struct pb_workload *workload, char *path, s
     return false;
 }
 
-/* A virtual machine's memory may be backed by its host only when it is touched, at twenty times the
- * cost; what was just freed is backed. */
-static void
-memory_touch(uint64_t bytes)
-{
-    char *memory;
-
-    if (bytes == 0)
-        return;
-    memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE,
-                  -1, 0);
-    if (memory == MAP_FAILED)
-        return;
-    for (uint64_t at = 0; at < bytes; at += 4096)
-        memory[at] = 1;
-    munmap(memory, bytes);
-}
-
 static void
 run_child(struct pb_ctx *ctx, const struct pb_workload *workload)
 {
@@ -230,7 +220,7 @@ run_child(struct pb_ctx *ctx, const struct pb_workload *workload)
         return;
     ctx->deadline_ns = pb_now_ns() + (uint64_t)(ctx->options->seconds_max * 1e9);
     watch.hard_ns = ctx->deadline_ns + (uint64_t)(ctx->options->seconds_max * 0.5e9) + 60000000000u;
-    memory_touch(ctx->options->touch_bytes);
+    pb_memory_touch(ctx->options->touch_bytes);
     fflush(NULL);
     pid = fork();
     if (pid == 0)

@@ -84,7 +84,8 @@ txn_try(struct pb_ctx *ctx, struct peer_session *session, struct peer_record *re
 
     if (rc != PEER_OK)
         return rc;
-    rc = count == 1 ? ctx->ops->put(session, records) : ctx->ops->put_many(session, records, count);
+    rc = count == 1 || ctx->one_by_one ? peer_put_many_by_put(ctx->ops, session, records, count)
+                                       : ctx->ops->put_many(session, records, count);
     if (rc == PEER_OK)
         return ctx->ops->txn_commit(session);
     if (rc != PEER_RETRY)

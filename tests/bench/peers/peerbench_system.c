@@ -12,6 +12,7 @@
 #include <sys/statfs.h>
 #include <sys/sysmacros.h>
 #include <sys/utsname.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 /* The number after `name` at the start of a line of a small file, or 0. */
@@ -67,6 +68,7 @@ pb_io_read(const char *dir, struct pb_io *io_out)
     uint64_t cancelled = file_number("/proc/self/io", "cancelled_write_bytes:");
 
     io_out->process_bytes = written > cancelled ? written - cancelled : 0;
+    io_out->read_bytes = file_number("/proc/self/io", "read_bytes:");
     io_out->device_bytes = device_written_bytes(dir);
 }
 
@@ -189,6 +191,49 @@ pb_cache_drop(const char *dir)
     }
     pthread_mutex_unlock(&tree_lock);
     return left;
+}
+
+static int
+read_visit(const char *path, const struct stat *st, int type, struct FTW *ftw)
+{
+    static _Alignas(4096) char buffer[8 << 20]; /* the system makes several I/Os of one read */
+    int fd = type == FTW_F ? open(path, O_RDONLY | O_DIRECT) : -1;
+
+    (void)st;
+    (void)ftw;
+    if (fd < 0 && type == FTW_F)
+        fd = open(path, O_RDONLY);
+    if (fd < 0)
+        return 0;
+    while (read(fd, buffer, sizeof buffer) > 0)
+        continue;
+    close(fd);
+    return 0;
+}
+
+void
+pb_dir_read(const char *dir)
+{
+    (void)nftw(dir, read_visit, 16, FTW_PHYS);
+}
+
+/* In a process of its own, so that it counts as nobody's memory. */
+void
+pb_memory_touch(uint64_t bytes)
+{
+    pid_t pid = bytes > 0 ? fork() : -1;
+    char *memory;
+
+    if (pid > 0)
+        (void)waitpid(pid, NULL, 0);
+    if (pid != 0)
+        return;
+    memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE,
+                  -1, 0);
+    (void)madvise(memory, bytes, MADV_HUGEPAGE);
+    for (uint64_t at = 0; memory != MAP_FAILED && at < bytes; at += 4096)
+        memory[at] = 1;
+    _exit(0);
 }
 
 /* ---- memory cgroups -------------------------------------------------------------------------- */
