@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cache/cache.h -- page cache: one region of address space per database, page id x page size =
- * address (Leis et al., "Virtual-Memory Assisted Buffer Management", SIGMOD 2023).
+ * cache/cache.h -- page cache: tables by page id, in one region of address space per database, say
+ * in which state a page is and in which frame.  Pages of large values have no frames: page id x
+ * page size = address (Leis et al., "Virtual-Memory Assisted Buffer Management", SIGMOD 2023).
  * Rules and lock order: cache/README.md.
  *
  * One 32-bit atomic word of state per page; cache_state.c has the table of its moves:
@@ -14,8 +15,7 @@
  * and the write of a page: DIRTY -> DIRTY | SEALING -> WRITING -> clean, or DIRTY again when it
  * fails.
  * Other flags: REF (second chance), RAW (part of a large value: no page header, not sealed on
- * write, verified by who reads it), SCANNED, FREE (its life is over), WAITED, COVERED; and a pin
- * count.
+ * write, verified by who reads it), SCANNED, FREE (its life is over), WAITED; and a pin count.
  *
  * Invariants
  * 1. A RESIDENT page stays where it is while it is pinned, DIRTY, SEALING, WRITING, or while any
@@ -28,8 +28,8 @@
  * 4. What is charged (all databases of the process) <= the limit, at all times; but a limit just
  *    lowered is reached as fast as pages become clean, and a writer whose reserve was recalled for
  *    others may be over it by the pages of one operation.  Charged are all pages that are not
- *    ABSENT (one that is EVICTING may stay so until memory is wanted), whole blocks where they are
- *    huge, the writer's reserve, and the states.
+ *    ABSENT (one that is EVICTING may stay so until memory is wanted), the writer's reserve, and
+ *    the tables.  Frames that no page has keep their memory within the same limit.
  * 5. Who sees a page RESIDENT sees contents that were verified since they were read, or made here.
  * 6. A page that is FREE is used by nobody and no read of it begins, until cache_new begins its
  *    next life.
@@ -60,7 +60,6 @@ enum {
     CACHE_REF = 1 << 5,
     CACHE_RAW = 1 << 6,
     CACHE_WAITED = 1 << 7,  /* someone sleeps until READING or LEAVING ends */
-    CACHE_COVERED = 1 << 8, /* its memory is charged with its huge page */
     CACHE_SCANNED = 1 << 9, /* fetched by a scan, and by nobody else since: no second chance */
     CACHE_SEALING =
         1 << 10,          /* the write pass is in `seal`: microseconds, and it waits for nobody */
@@ -113,11 +112,16 @@ struct cache_options {
 
 /* The parts that the inline fast path needs; the rest is private to the folder. */
 struct cache_fast {
-    uint8_t *base;
-    _Atomic uint32_t *states; /* one per page id */
+    uint8_t *frame_base;
+    _Atomic uint32_t *states;     /* one per page id */
+    _Atomic uint32_t *frames;     /* likewise; 0: it has none.  Ordered by the moves of the state */
+    _Atomic uint32_t *guesses;    /* see cache_guess */
+    _Atomic uint32_t guess_count; /* in use: a power of two, that grows with the frames */
     uint32_t page_shift;
     _Atomic uint64_t *epoch_now; /* the global epoch, >= 1 */
     uint64_t pages_max;          /* page ids below this have an address */
+    uint8_t *base;               /* of pages of large values; the frames lie behind them, */
+    uint64_t bytes;              /* and both have so many */
 };
 
 ftk_status cache_open(const struct cache_options *options, struct cache **cache_out);
@@ -163,11 +167,63 @@ cache_leave(struct cache_slot *slot)
     atomic_store_explicit(&slot->epoch, 0, memory_order_release);
 }
 
+static inline uint32_t
+cache_frame(const struct cache_fast *fast, uint64_t page_id)
+{
+    return atomic_load_explicit(&fast->frames[page_id], memory_order_relaxed);
+}
+
+static inline uint8_t *
+cache_frame_address(const struct cache_fast *fast, uint64_t frame)
+{
+    return fast->frame_base + (frame << fast->page_shift);
+}
+
+/* Where a page is likely to be, for the processor's prefetch alone: it need not be resident. */
+static inline uint8_t *
+cache_address_hint(const struct cache_fast *fast, uint64_t page_id)
+{
+    return cache_frame_address(fast, cache_frame(fast, page_id));
+}
+
+/* Of a page that is not RAW.  Ask only when the page is known to stay (invariant 1), and forget it
+ * when that ends: a page that comes back is in another frame. */
 static inline uint8_t *
 cache_address(const struct cache_fast *fast, uint64_t page_id)
 {
+    FTK_DEBUG_ASSERT(page_id < fast->pages_max && cache_frame(fast, page_id) != 0);
+    return cache_address_hint(fast, page_id);
+}
+
+/*
+ * Who goes from a page to a child waits for memory three times: for the reference, for the child's
+ * frame in the table, for the child.  A guess is the frame that the last one found behind this
+ * entry, so the processor can fetch the child beside the other two.  Anybody may store a frame's
+ * number there, and several entries share a guess: it serves prefetches, and nothing else.
+ */
+static inline _Atomic uint32_t *
+cache_guess(const struct cache_fast *fast, uint64_t page_id, uint32_t entry)
+{
+    uint32_t count = atomic_load_explicit(&fast->guess_count, memory_order_relaxed);
+
+    return &fast->guesses[((page_id * UINT64_C(0x9e3779b97f4a7c15) >> 32) + entry) & (count - 1)];
+}
+
+/* Of RAW pages, from this one on; always the same. */
+static inline uint8_t *
+cache_run_address(const struct cache_fast *fast, uint64_t page_id)
+{
     return fast->base + (page_id << fast->page_shift);
 }
+
+/* It lies where this cache has its pages. */
+static inline bool
+cache_contains(const struct cache_fast *fast, const void *address)
+{
+    return (uintptr_t)address - (uintptr_t)fast->base < fast->bytes;
+}
+/* Which byte of the file it is, if its page stays; false: none.  Any address may be asked for. */
+bool cache_locate(const struct cache *cache, const void *address, uint64_t *offset_out);
 
 /* Slow part of cache_use: rescues an EVICTING page; false when the page must be fetched. */
 bool cache_use_slow(const struct cache_fast *fast, uint64_t page_id);
@@ -269,9 +325,6 @@ ftk_status cache_fetch_many_in(struct cache *cache, const uint64_t *ids, size_t 
 void cache_read_ahead(struct cache *cache, const uint64_t *ids, size_t count);
 /* The same for a long scan, which will want what lies around them, too. */
 void cache_scan_ahead(struct cache *cache, const uint64_t *ids, size_t count);
-/* The next new pages will be made from this id on: their memory is made ready by another thread.
- * Advice; by one thread at a time, legal anywhere. */
-void cache_new_soon(struct cache *cache, uint64_t page_id);
 /* Start such reads and return at once; best effort: no memory, no buffer: nothing happens.  Legal
  * inside an epoch too (it does not wait for slots to leave). */
 void cache_prefetch(struct cache *cache, const uint64_t *ids, size_t count, unsigned flags);
@@ -315,7 +368,7 @@ void cache_unreserve(struct cache *cache);                 /* give back what is 
  * quarters.  Outside an epoch. */
 uint64_t cache_share(struct cache *cache);
 /*
- * Begin a new life of a page id: FRESH, with undefined contents (zero when it was absent).  False:
+ * Begin a new life of a page id: FRESH, with undefined contents.  False:
  * the reserve had no page for it, since it was recalled for who needs memory: reserve again.  Legal
  * inside an epoch: it does not wait, neither for memory (what was not reserved is charged all the
  * same, over the limit if need be, until the next eviction) nor for a write of the former life that
@@ -355,8 +408,8 @@ void cache_dirty_run(struct cache *cache, uint64_t first, uint64_t count);
 /* RAW runs of the writer begin here: cache_new for each, flagged RAW, out of what was reserved.
  * errors: FTK_NOMEM (no such address). */
 ftk_status cache_new_run(struct cache *cache, uint64_t first, uint64_t count);
-/* Nobody comes to these pages any more but who reads an old snapshot: they are evicted before all
- * others.  They are kept in the file alone, for the durable checkpoint, say, until cache_free. */
+/* Nobody comes to these pages before their next life: they are evicted before all others, and while
+ * memory is plenty too, when new pages need frames. */
 void cache_dead(struct cache *cache, uint64_t first, uint64_t count);
 /* The page's life is over: it is FREE, not DIRTY (nor RAW) any more, and is evicted first.  Legal
  * inside an epoch. */
@@ -373,9 +426,14 @@ struct cache_write_stats {
 ftk_status cache_write_dirty(struct cache *cache, uint64_t limit,
                              struct cache_write_stats *stats_out);
 
+/* Somebody is about to wait for the device, not through the cache: for a while write passes keep
+ * little under way, as they do beside reads.  Any thread. */
+void cache_device_wanted(struct cache *cache);
+
 struct cache_stats {
     uint64_t limit_bytes, process_bytes; /* process: used by all caches */
     uint64_t used_bytes, dirty_bytes;    /* of this cache */
+    uint64_t backed_bytes;               /* its pages, and idle frames */
     uint64_t misses;                     /* pages read because somebody waited for them */
     uint64_t evictions, rescues;
     uint64_t prefetches, prefetches_used; /* pages read ahead, and those of them used since */

@@ -10,7 +10,7 @@
  * 2. Nobody relies on it: who needs a page fetches it.
  * 3. The thread begins with the first request, or, when it could not be started, with a later one:
  *    such a shortage passes.  It ends with the cache.
- * 4. Between reads it populates the blocks that new pages will come to (cache_huge.c, rule 5).
+ * 4. Between reads it populates frames (cache_frames.c, rule 4).
  * 5. How many of the pages that are read ahead are used costs nothing to know where pages are used
  *    often: such a page becomes RESIDENT without REF, so that its first use goes through
  *    cache_use_slow, which sets REF and counts it.  Until then its bit in `unused` is its second
@@ -54,11 +54,12 @@ ahead_run(void *context)
         FTK_ASSERT(ahead->at <= ahead->count && ahead->count <= CACHE__AHEAD_MAX);
         if (ahead->at < ahead->count) {
             read_some(cache, ahead, &fill);
-        } else if (ahead->block < ahead->blocks_end) {
-            uint64_t block = ahead->block++;
+        } else if (ahead->populate) {
+            ahead->populate = false;
             ftk_mutex_unlock(&ahead->mutex);
-            cache__populate(cache, block);
+            bool more = cache__frames_populate(cache);
             ftk_mutex_lock(&ahead->mutex);
+            ahead->populate |= more;
         } else {
             ftk_cond_wait(&ahead->asked, &ahead->mutex);
         }
@@ -78,19 +79,12 @@ wake(struct cache *cache, struct cache__ahead *ahead)
 }
 
 void
-cache_new_soon(struct cache *cache, uint64_t page_id)
+cache__populate_soon(struct cache *cache)
 {
     struct cache__ahead *ahead = &cache->ahead;
-    uint64_t block = page_id >> cache->block_shift;
 
-    if (block == atomic_load_explicit(&cache->new_block, memory_order_relaxed) || cache->polled ||
-        !atomic_load_explicit(&cache->huge, memory_order_relaxed))
-        return;
-    atomic_store_explicit(&cache->new_block, block, memory_order_relaxed);
     ftk_mutex_lock(&ahead->mutex);
-    if (ahead->block <= block || ahead->block > block + 1 + CACHE__BLOCKS_AHEAD)
-        ahead->block = block + 1;
-    ahead->blocks_end = block + 1 + CACHE__BLOCKS_AHEAD;
+    ahead->populate = true;
     wake(cache, ahead);
     ftk_mutex_unlock(&ahead->mutex);
 }

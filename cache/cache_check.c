@@ -16,9 +16,7 @@ cache__check_state(uint32_t state)
     FTK_INVARIANT_COUNT("state of a cache page");
     switch (kind) {
     case CACHE_ABSENT: FTK_ASSERT((flags & ~(uint32_t)CACHE_FREE) == 0); break;
-    case CACHE_READING:
-        FTK_ASSERT((flags & ~(uint32_t)(CACHE_FREE | CACHE_WAITED | CACHE_COVERED)) == 0);
-        break;
+    case CACHE_READING: FTK_ASSERT((flags & ~(uint32_t)(CACHE_FREE | CACHE_WAITED)) == 0); break;
     case CACHE_RESIDENT: FTK_ASSERT((flags & CACHE_WAITED) == 0); break;
     case CACHE_EVICTING:
         FTK_ASSERT((flags & (CACHE_DIRTY | CACHE_SEALING | CACHE_WRITING | CACHE_WAITED)) == 0);
@@ -40,32 +38,35 @@ cache__check_state(uint32_t state)
 }
 
 struct tally {
-    uint64_t charged, dirty; /* pages */
+    uint64_t charged, dirty, framed; /* pages */
 };
 
 static void
 check_page(struct cache *cache, uint64_t page_id, struct tally *tally)
 {
     uint32_t state = atomic_load(&cache->fast.states[page_id]), kind = state & CACHE_STATE_MASK;
-    uint64_t block = page_id >> cache->block_shift;
+    uint32_t frame = cache_frame(&cache->fast, page_id);
 
     cache__check_state(state);
     FTK_ASSERT(kind != CACHE_READING && kind != CACHE_LEAVING); /* nobody is there to end them */
     FTK_ASSERT((state & (CACHE_SEALING | CACHE_WRITING | CACHE_WAITED)) == 0);
     FTK_ASSERT(kind == CACHE_ABSENT || cache__bits_has(&cache->resident, page_id));
     FTK_ASSERT((state & CACHE_DIRTY) == 0 || cache__bits_has(&cache->dirty, page_id));
-    FTK_ASSERT((state & CACHE_COVERED) == 0 || atomic_load(&cache->blocks[block]) != 0);
+    if (frame != 0) { /* its own */
+        FTK_ASSERT(kind != CACHE_ABSENT && (state & CACHE_RAW) == 0);
+        FTK_ASSERT(atomic_load(&cache->frames.pages[frame]) == page_id);
+        tally->framed++;
+    }
     tally->dirty += (state & CACHE_DIRTY) != 0;
-    tally->charged += kind != CACHE_ABSENT && (state & CACHE_COVERED) == 0;
+    tally->charged += kind != CACHE_ABSENT;
 }
 
 void
 cache__check(struct cache *cache)
 {
     uint64_t end = atomic_load(&cache->resident.end);
-    uint64_t blocks =
-        (cache->fast.pages_max + (UINT64_C(1) << cache->block_shift) - 1) >> cache->block_shift;
-    struct tally tally = {0, 0};
+    const struct cache__frames *frames = &cache->frames;
+    struct tally tally = {0};
 
     FTK_INVARIANT_COUNT("cache");
     FTK_ASSERT(atomic_load(&cache->dirty.end) <= end); /* what is dirty was made here */
@@ -77,14 +78,10 @@ cache__check(struct cache *cache)
         }
         check_page(cache, id, &tally);
     }
-    /* Those made ready ahead may lie beyond `end`. */
-    for (uint64_t block = 0;
-         block < blocks && (block << cache->block_shift < end || block < cache->ahead.blocks_end);
-         block++)
-        if (atomic_load(&cache->blocks[block]) != 0)
-            tally.charged += UINT64_C(1) << cache->block_shift;
-    tally.charged += atomic_load(&cache->reserved);
-    FTK_ASSERT(tally.charged == atomic_load(&cache->used_pages));
+    FTK_ASSERT(tally.charged + atomic_load(&cache->reserved) == atomic_load(&cache->used_pages));
+    FTK_ASSERT(tally.charged + frames->idle_count == atomic_load(&frames->backed));
+    FTK_ASSERT(frames->end == 0 ||
+               1 + tally.framed + frames->idle_count + frames->bare_count == frames->end);
     FTK_ASSERT(tally.dirty << cache->fast.page_shift == cache_dirty_bytes(cache));
     FTK_ASSERT(atomic_load(&cache->write_left) == 0);
     FTK_ASSERT(atomic_load(&cache->loose_pending) == 0);

@@ -15,17 +15,11 @@
  * 5. A prefetch may be called inside an epoch and must not wait for its own slot: it begins a
  *    batch, and a later one finishes it when the slots have left (cache__evict_soon).
  */
-#include <sys/mman.h>
-#include <sys/syscall.h>
-#include <sys/uio.h>
-#include <unistd.h>
-
 #include "cache/cache_internal.h"
-#include "ftk/mem.h"
 #include "ftk/spin.h"
 
-#define SCAN_KEEP 3072u       /* pages: more than twice any read-ahead, for half of them are kept */
-#define SELF_PROCESS (-10001) /* PIDFD_SELF_THREAD_GROUP */
+#define SCAN_KEEP 3072u /* pages: more than twice any read-ahead, for half of them are kept */
+#define DEAD_WORDS 512u /* with dead pages, that one batch looks at: all may be dirty */
 
 #define NOT_EVICTABLE (CACHE_DIRTY | CACHE_SEALING | CACHE_WRITING | CACHE_WAITED)
 
@@ -90,7 +84,7 @@ mark_dead(struct cache *cache, struct cache__batch *batch)
     uint64_t word = begin;
     bool round = false;
 
-    while (batch->count < batch->want) {
+    for (uint32_t seen = 0; batch->count < batch->want && seen < DEAD_WORDS; seen++) {
         uint64_t leaf = cache__bits_next(&cache->dead, &word, word_end);
         if (leaf == 0) {
             if (round)
@@ -185,7 +179,7 @@ seize(struct cache *cache, uint64_t page_id)
     return false;
 }
 
-/* Keep of the batch what could be seized, and see that each page has a charge of its own. */
+/* Keep of the batch what could be seized. */
 static void
 seize_all(struct cache *cache, struct cache__batch *batch)
 {
@@ -195,54 +189,18 @@ seize_all(struct cache *cache, struct cache__batch *batch)
         if (seize(cache, batch->ids[i]))
             batch->ids[kept++] = batch->ids[i];
     batch->count = kept;
-    for (uint64_t i = 0; i < kept; i++)
-        if ((atomic_load(&cache->fast.states[batch->ids[i]]) & CACHE_COVERED) != 0)
-            cache__break_block(cache, batch->ids[i]);
-}
-
-/* The memory of all runs in one call, with one shootdown of other processors' TLBs: 0.4 to 1.5 us
- * per page where one call per run takes 2.4 to 4 (measured).  Linux 6.13 allows it to a process
- * itself. */
-static bool
-discard_vector(struct cache *cache, const struct iovec *runs, unsigned count, uint64_t bytes)
-{
-#ifdef SYS_process_madvise
-    if (count < 2 || cache->vector_refused)
-        return false;
-    if (syscall(SYS_process_madvise, SELF_PROCESS, runs, (size_t)count, MADV_DONTNEED, 0u) ==
-        (long)bytes)
-        return true;
-    cache->vector_refused = true; /* an older kernel; or a part was done, which does no harm */
-#else
-    (void)cache, (void)runs, (void)count, (void)bytes;
-#endif
-    return false;
 }
 
 static void
 discard_all(struct cache *cache, struct cache__batch *batch)
 {
-    struct iovec runs[CACHE__EVICT_PAGES];
-    unsigned count = 0;
-
-    FTK_ASSERT(batch->count <= CACHE__EVICT_PAGES);
-    for (uint64_t i = 0; i < batch->count; i++) {
-        void *page = cache_address(&cache->fast, batch->ids[i]);
-        if (i > 0 && batch->ids[i] == batch->ids[i - 1] + 1)
-            runs[count - 1].iov_len += cache->page_bytes;
-        else
-            runs[count++] = (struct iovec){page, cache->page_bytes};
-    }
-    if (!discard_vector(cache, runs, count, batch->count * cache->page_bytes))
-        for (unsigned i = 0; i < count; i++)
-            ftk_region_discard(runs[i].iov_base, runs[i].iov_len);
+    cache__memory_give(cache, batch->ids, batch->count);
     for (uint64_t i = 0; i < batch->count; i++) {
         cache__bits_clear(&cache->resident, batch->ids[i]);
         uint32_t before =
             cache__state_move(cache, batch->ids[i], ~(uint32_t)CACHE_FREE, CACHE_ABSENT);
-        /* Its own charge, which is given back next; and nobody has come to it meanwhile. */
+        /* Nobody has come to it meanwhile. */
         FTK_ASSERT((before & CACHE_STATE_MASK) == CACHE_LEAVING);
-        FTK_ASSERT((before & CACHE_COVERED) == 0);
     }
 }
 
@@ -302,4 +260,19 @@ cache__evict_soon(struct cache *cache)
         (void)batch_finish(cache);
     else if (cache->batch.count == 0)
         batch_mark(cache, CACHE__EVICT_PAGES, &wrapped);
+}
+
+uint64_t
+cache__evict_dead(struct cache *cache)
+{
+    struct cache__batch *batch = &cache->batch;
+
+    if (batch->count == 0) {
+        batch->want = CACHE__EVICT_PAGES;
+        mark_dead(cache, batch);
+        if (batch->count == 0)
+            return 0;
+        batch->epoch = atomic_fetch_add(&cache->epoch, 1) + 1;
+    }
+    return slots_left(cache, batch->epoch, false) ? batch_finish(cache) : 0;
 }

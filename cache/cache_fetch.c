@@ -13,11 +13,9 @@
  *    it in between, and memory charged once is enough.
  */
 #include <stdlib.h>
-#include <string.h>
 
 #include "cache/cache_internal.h"
 #include "ftk/bytes.h"
-#include "ftk/mem.h"
 
 void
 cache__read_init(struct cache__read *read, struct cache *cache, bool scan)
@@ -26,27 +24,31 @@ cache__read_init(struct cache__read *read, struct cache *cache, bool scan)
         .cache = cache, .scan = scan, .verify = cache->verify, .context = cache->context};
 }
 
-/* READING -> ABSENT, and the memory is given back, but not its charge: pages still charged. */
-static uint64_t
+/* Where a page that is READING goes. */
+static uint8_t *
+read_memory(const struct cache__read *read, uint64_t page_id)
+{
+    const struct cache_fast *fast = &read->cache->fast;
+
+    return read->raw ? cache_run_address(fast, page_id) : cache_address(fast, page_id);
+}
+
+/* READING -> ABSENT, and the memory is given back, but not its charge. */
+static void
 read_undo(struct cache *cache, uint64_t page_id)
 {
-    bool covered = (atomic_load(&cache->fast.states[page_id]) & CACHE_COVERED) != 0;
-
-    if (covered) /* its memory goes with the block; what it would have been when discarded: */
-        memset(cache_address(&cache->fast, page_id), 0, cache->page_bytes);
-    else
-        ftk_region_discard(cache_address(&cache->fast, page_id), cache->page_bytes);
+    cache__memory_give(cache, &page_id, 1);
     uint32_t state = cache__state_move(cache, page_id, ~(uint32_t)CACHE_FREE, CACHE_ABSENT);
     FTK_ASSERT((state & CACHE_STATE_MASK) == CACHE_READING);
     if ((state & CACHE_FREE) != 0)
         cache__freed_read_ended(cache);
-    return (state & CACHE_COVERED) == 0;
 }
 
 static void
 read_drop(struct cache *cache, uint64_t page_id)
 {
-    cache__uncharge(cache, read_undo(cache, page_id));
+    read_undo(cache, page_id);
+    cache__uncharge(cache, 1);
 }
 
 /* READING -> RESIDENT, or ABSENT if it could not be read or was freed meanwhile. */
@@ -85,7 +87,7 @@ read_verify(const struct cache__read *read, uint64_t page_id)
 {
     if (read->verify == NULL)
         return FTK_OK;
-    return read->verify(read->context, page_id, cache_address(&read->cache->fast, page_id));
+    return read->verify(read->context, page_id, read_memory(read, page_id));
 }
 
 /* What a failed read means: beyond the end of the file is a reference that cannot be. */
@@ -111,7 +113,7 @@ static ftk_status
 read_one(const struct cache__read *read, uint64_t page_id)
 {
     struct cache *cache = read->cache;
-    uint8_t *page = cache_address(&cache->fast, page_id);
+    uint8_t *page = read_memory(read, page_id);
     uint64_t since_ns = ftk_clock_ns();
     ftk_status rc =
         ftk_file_read(cache->file, page, cache->page_bytes, page_id << cache->fast.page_shift);
@@ -185,19 +187,17 @@ try_pin(const struct cache__read *read, uint64_t page_id, uint32_t *state_out)
 
 /* ABSENT -> READING, for a page that is charged; false: it is not ABSENT any more, or FREE. */
 static bool
-mark_reading(struct cache *cache, uint64_t page_id)
+mark_reading(struct cache *cache, uint64_t page_id, bool raw)
 {
     _Atomic uint32_t *word = &cache->fast.states[page_id];
-    uint32_t state = atomic_load(word), cover;
+    uint32_t state = atomic_load(word);
 
     if (state != CACHE_ABSENT)
         return false;
-    cover = cache__cover(cache, page_id);
-    while (!cache__move(word, &state, CACHE_READING | cover))
+    while (!cache__move(word, &state, CACHE_READING))
         if (state != CACHE_ABSENT)
             return false;
-    if (cover != 0)
-        cache__covered(cache, page_id);
+    cache__memory_take(cache, page_id, raw);
     return true;
 }
 
@@ -273,7 +273,7 @@ fetch_one(struct cache__read *read, uint64_t page_id)
             charged = true;
             continue;
         }
-        if (!mark_reading(cache, page_id))
+        if (!mark_reading(cache, page_id, read->raw))
             continue;
         charged = false; /* the page has it now */
         atomic_fetch_add_explicit(&cache->misses, 1, memory_order_relaxed);
@@ -320,13 +320,15 @@ first_error(struct cache__read *read)
 
 /* Completion of one I/O; on the buffer manager's thread. */
 static void
-read_done(void *context, void *memory, size_t size, ftk_status status)
+read_done(void *context, const struct ftk_io *io)
 {
     struct cache__read *read = context;
     struct cache *cache = read->cache;
-    uint64_t first = (uint64_t)((uint8_t *)memory - cache->fast.base) >> cache->fast.page_shift;
-    uint64_t count = size >> cache->fast.page_shift;
-    FTK_ASSERT(count << cache->fast.page_shift == size && first + count <= cache->fast.pages_max);
+    ftk_status status = io->status;
+    uint64_t first = io->offset >> cache->fast.page_shift;
+    uint64_t count = io->size >> cache->fast.page_shift;
+    FTK_ASSERT(count << cache->fast.page_shift == io->size &&
+               first + count <= cache->fast.pages_max);
     bool loose = read->loose;
 
     if (status != FTK_OK) {
@@ -382,9 +384,10 @@ submit_run(struct cache *cache, struct ftk_iobuf *buf, uint64_t first, size_t co
     FTK_ASSERT(count > 0 && count <= cache->run_pages);
     if (read->loose)
         atomic_fetch_add(&cache->loose_pending, 1);
-    ftk_iobuf_submit(buf, cache->file, FTK_IO_READ, cache_address(&cache->fast, first),
-                     count << cache->fast.page_shift, first << cache->fast.page_shift, group,
-                     read_done, read);
+    for (size_t i = 0; i < count; i++)
+        ftk_iobuf_add(buf, read_memory(read, first + i), cache->page_bytes);
+    ftk_iobuf_submit(buf, cache->file, FTK_IO_READ, NULL, count << cache->fast.page_shift,
+                     first << cache->fast.page_shift, group, read_done, read);
 }
 
 /* How many pages to charge at once: all of a batch, but no great part of a small cache. */
@@ -438,7 +441,7 @@ claim(const struct cache__read *read, uint64_t *picked, size_t count)
     size_t kept = 0;
 
     for (size_t i = 0; i < count; i++)
-        if (mark_reading(cache, picked[i]))
+        if (mark_reading(cache, picked[i], read->raw))
             picked[kept++] = picked[i];
     room_return(read, count - kept);
     atomic_fetch_add_explicit(read->ahead ? &cache->prefetches : &cache->misses, kept,
@@ -619,12 +622,12 @@ read_whole(struct reads *reads, uint64_t first, uint64_t count, bool *pinned_out
     if (count < 2 || count > cache->run_pages || count > cache__batch_pages(cache) ||
         atomic_load(&cache->fast.states[first]) != CACHE_ABSENT || !charge_all(&reads->read, count))
         return FTK_OK;
-    while (claimed < count && mark_reading(cache, first + claimed))
+    while (claimed < count && mark_reading(cache, first + claimed, true))
         claimed++;
     if (claimed < count) { /* others see to the rest; without it these cannot be verified */
-        room_return(&reads->read, count - claimed);
         while (claimed > 0)
-            room_return(&reads->read, read_undo(cache, first + --claimed));
+            read_undo(cache, first + --claimed);
+        room_return(&reads->read, count);
         return FTK_OK;
     }
     atomic_fetch_add_explicit(&cache->misses, count, memory_order_relaxed);
@@ -759,7 +762,7 @@ prefetch_run(struct cache *cache, const uint64_t *ids, size_t count, bool scan)
         ftk_iobuf_release(buf);
         return false;
     }
-    while (claimed < count && mark_reading(cache, ids[claimed]))
+    while (claimed < count && mark_reading(cache, ids[claimed], false))
         claimed++;
     cache__uncharge(cache, count - claimed);
     if (claimed == 0) {

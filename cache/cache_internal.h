@@ -16,13 +16,13 @@ enum {
     CACHE__AHEAD_MAX = 1024,    /* pages asked for ahead */
     CACHE__EVICT_PAGES = 128,   /* pages marked per eviction batch: one epoch wait for them all */
     CACHE__HINTS = 4096,        /* ring of page ids to be evicted first; a power of two */
-    CACHE__META_PAGES = 1024,   /* pages whose states fill 4 KiB */
+    CACHE__META_PAGES = 1024,   /* pages whose states fill 4 KiB, as their frames' numbers do */
     CACHE__WAIT_BUCKETS = 16,   /* a power of two */
     CACHE__SLOT_CHUNK = 64,     /* slots made together: one word of bits */
     CACHE__SLOT_WORDS = 64,     /* such words on a board */
     CACHE__LIMIT_BYTES_MIN = 4 << 20,
     CACHE__BLOCK_BYTES = 2 << 20, /* a huge page */
-    CACHE__BLOCKS_AHEAD = 4,      /* populated before they are touched */
+    CACHE__GUESSES = 4,           /* for each frame, or half as many */
 };
 
 static_assert(CACHE_PIN_ONE > CACHE_FREE && (CACHE_PIN_ONE & (CACHE_PIN_ONE - 1)) == 0,
@@ -102,7 +102,21 @@ struct cache__ahead { /* what the reading thread is asked for */
     bool scan; /* that is who asked */
     size_t at, count;
     uint64_t ids[CACHE__AHEAD_MAX];
-    uint64_t block, blocks_end; /* to be populated: [block, blocks_end) */
+    bool populate; /* few frames are idle */
+};
+
+struct cache__frames {       /* cache_frames.c */
+    uint32_t capacity;       /* frames that have an address */
+    _Atomic uint64_t *pages; /* of each frame, the page that has or had it */
+    _Atomic uint64_t backed; /* pages and idle frames */
+
+    /* Guarded by the frames' mutex. */
+    struct cache *next;
+    uint32_t *idle, idle_count; /* stacks of frames */
+    uint32_t *bare, bare_count;
+    uint32_t end, plain_end; /* those from `end` on are untouched */
+    bool *huge;              /* of each block: it may be one huge page */
+    bool populating;         /* the thread was asked to, and has not said that it is done */
 };
 
 struct cache {
@@ -127,11 +141,8 @@ struct cache {
     _Atomic uint64_t *unused; /* a bit per page: read ahead, and nobody has come to it since */
     _Atomic uint8_t *meta;    /* per CACHE__META_PAGES pages: 1 when their states were charged */
     _Atomic uint64_t meta_bytes;
-    _Atomic uint8_t *blocks;    /* per block of 2 MiB: see cache_huge.c */
-    uint32_t block_shift;       /* page id >> this = block */
-    _Atomic bool huge;          /* blocks touched from now on become huge pages */
-    _Atomic uint64_t new_block; /* where new pages were last said to come */
-    _Atomic uint64_t populated; /* the last block that was, ahead of them; 0: none */
+
+    _Alignas(64) struct cache__frames frames;
 
     _Alignas(64) _Atomic uint64_t epoch;
     struct cache__board board; /* of slots: the first one */
@@ -140,11 +151,14 @@ struct cache {
     _Alignas(64) _Atomic uint64_t dirtied; /* pages ever made dirty */
     _Atomic uint64_t freed_dirty;          /* dirty pages that were freed */
     _Atomic uint64_t reserved;             /* pages charged for cache_new */
+    _Atomic uint64_t framed;               /* new pages that ever took a frame */
+    uint64_t recycled;                     /* for so many of them dead pages were looked for */
     _Alignas(64) _Atomic uint64_t cleaned; /* pages ever written */
     _Atomic uint64_t write_left;           /* pages the pass under way has still to look at */
 
     _Alignas(64) _Atomic uint64_t used_pages;
     _Atomic uint64_t misses, evictions, rescues, prefetches, prefetches_used;
+    _Atomic uint64_t device_wanted; /* see cache_device_wanted; only its change matters */
 
     struct cache__ring freed, scanned;
     struct cache__bucket buckets[CACHE__WAIT_BUCKETS];
@@ -158,13 +172,13 @@ struct cache {
     _Atomic uint32_t fills; /* under way, but for those of scans */
 
     struct ftk_mutex pass; /* one write pass at a time */
+    uint64_t pass_others;  /* uses of the device by others, when a pass last looked */
 
     /* Guarded by the pool's mutex. */
     struct cache *next;
     uint64_t hand;      /* page id where the clock goes on */
     uint64_t dead_word; /* and of the dead pages, in words of 64 */
     struct cache__batch batch;
-    bool vector_refused; /* the kernel does not discard several runs in one call */
     void (*pressure)(void *context);
     void *pressure_context;
     void (*pressure_engine)(void *context);
@@ -193,9 +207,6 @@ bool cache__state_move_unless(struct cache *cache, uint64_t page_id, uint32_t un
 void cache__wait_page(struct cache *cache, uint64_t page_id);
 /* A page that was freed while it was read is ABSENT now. */
 void cache__freed_read_ended(struct cache *cache);
-/* Pages [first, first+count) that only the caller may touch (READING or LEAVING): give the memory
- * back and make them ABSENT.  Does not uncharge. */
-void cache__discard(struct cache *cache, uint64_t first, uint64_t count);
 void cache__ring_add(struct cache__ring *ring, uint64_t page_id);
 
 /* ---- cache_pool.c ---- */
@@ -214,10 +225,13 @@ bool cache__charge_try(struct cache *cache, uint64_t pages); /* does not wait; l
 void cache__charge_forced(struct cache *cache, uint64_t pages);
 void cache__uncharge(struct cache *cache, uint64_t pages);
 void cache__shrink(void); /* evict down to the limit, as far as possible without waiting */
+/* Evict about so many dead pages for their frames, if that takes no waiting.  Outside epochs. */
+void cache__recycle(struct cache *cache, uint64_t pages);
 void cache__pool_cleaned(uint64_t pages); /* so many pages became evictable: wakes those who wait */
 uint64_t cache__process_bytes(void);
-uint64_t cache__budget(void); /* of the limit, what pages may use */
-bool cache__over(void);       /* more is used than the limit, which was lowered, allows */
+uint64_t cache__budget(void);     /* of the limit, what pages may use */
+uint64_t cache__budget_max(void); /* whatever the limit is */
+bool cache__over(void);           /* more is used than the limit, which was lowered, allows */
 /* Who is told when memory is wanted and everything is dirty; must not block nor call the cache. */
 void cache__pressure_hook(struct cache *cache, void (*pressure)(void *context), void *context);
 
@@ -225,25 +239,26 @@ void cache__charge_meta(struct cache *cache, uint64_t page_id);
 /* Only where an eighth of the memory is left then; evicts nothing. */
 bool cache__charge_spare(struct cache *cache, uint64_t pages);
 
-/* ---- cache_huge.c ---- */
-void cache__huge_open(struct cache *cache);
-/* Before a page leaves ABSENT: the flag to leave it with, CACHE_COVERED or 0; and if that was
- * CACHE_COVERED, afterwards: its own charge is not needed. */
-uint32_t cache__cover(struct cache *cache, uint64_t page_id);
-void cache__covered(struct cache *cache, uint64_t page_id);
-/* Under the pool's mutex: the page's block is charged page by page from now on. */
-void cache__break_block(struct cache *cache, uint64_t page_id);
-/* Rule 5: the block has its memory before a page of it is touched. */
-void cache__populate(struct cache *cache, uint64_t block);
-/* Under the pool's mutex: blocks that were populated, and that nobody has touched since, are given
- * back; their pages. */
-uint64_t cache__populated_end(struct cache *cache);
+/* ---- cache_frames.c ---- */
+/* So many frames need an address in a cache of so many page ids. */
+uint64_t cache__frames_for(uint64_t pages, uint32_t page_bytes);
+void cache__frames_open(struct cache *cache);
+void cache__frames_close(struct cache *cache);
+/* A page that is charged, and the caller's alone, gets its memory; up to CACHE__EVICT_PAGES such
+ * pages lose it, but not their charge.  Legal anywhere. */
+void cache__memory_take(struct cache *cache, uint64_t page_id, bool raw);
+void cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count);
+void cache__frames_trim(void); /* down to the budget, as far as frames are idle */
+/* One more block is made idle; false: that is not due. */
+bool cache__frames_populate(struct cache *cache);
 
 /* ---- cache_evict.c ---- */
 /* Under the pool's mutex: discard up to `want` pages; *wrapped_out: the hand came round. */
 uint64_t cache__evict(struct cache *cache, uint64_t want, bool *wrapped_out);
 /* The same without waiting: begin a batch, or finish the one begun if that is possible. */
 void cache__evict_soon(struct cache *cache);
+/* Likewise, one batch of dead pages alone; their number. */
+uint64_t cache__evict_dead(struct cache *cache);
 
 /* ---- cache_fetch.c ---- */
 /* How pages that are not RAW are read. */
@@ -277,6 +292,7 @@ void cache__slots_release(struct cache *cache);
 /* ---- cache_ahead.c ---- */
 void cache__ahead_init(struct cache *cache);
 void cache__ahead_end(struct cache *cache);
+void cache__populate_soon(struct cache *cache);
 /* A page that was read ahead is `unused` until somebody comes to it (cache_ahead.c, 4). */
 void cache__unused_set(struct cache *cache, uint64_t page_id);
 bool cache__unused_end(struct cache *cache, uint64_t page_id);   /* true: it was */

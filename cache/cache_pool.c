@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cache/cache_pool.c -- the memory limit of the process: a list of all caches, and what they use.
- * The only global state of the folder (design, section 8: the documented process-wide limit).
+ * With cache_frames.c the only global state of the folder
+ * (design, section 8: the documented process-wide limit).
  *
  * 1. Memory is charged before it is used and uncharged after it was given back, so that what is
  *    used is never more than `used_bytes`.
- *    The states of pages ever touched (0.1 % of the file at 4 KiB pages) count, too.
+ *    The tables of pages ever touched (0.2 % of the file at 4 KiB pages) count, too.
  * 2. Who needs memory evicts it himself, outside epochs, under the pool's mutex, a batch at a time:
  *    one eviction serves the next hundred misses.
  *    A prefetch, which may be called inside an epoch, sees to it in time that a batch is begun.
@@ -41,30 +42,50 @@
 #define NAP_NS_MIN 50000u
 #define NAP_NS_MAX 2000000u
 #define SWEEP_AGAIN_NS 10000000u /* something may have been unpinned */
+#define MACHINE_BYTES_MIN (UINT64_C(256) << 20)
+#define BUDGET_BYTES_MAX (UINT64_C(1) << 43) /* 2^31 frames of 4 KiB */
 
 static struct {
     struct ftk_mutex mutex; /* guards caches and turn; held while evicting */
     struct cache *caches;
     struct cache *turn;
-    _Atomic uint32_t count;       /* of caches */
-    _Atomic uint64_t limit_bytes; /* 0: not set, the default holds */
-    _Atomic uint64_t meta_bytes;  /* states of pages, once touched: never given back */
+    _Atomic uint32_t count;         /* of caches */
+    _Atomic uint64_t limit_bytes;   /* 0: not set, the default holds */
+    _Atomic uint64_t machine_bytes; /* 0: not asked for yet */
+    _Atomic uint64_t meta_bytes;    /* states of pages, once touched: never given back */
     _Alignas(64) _Atomic uint64_t used_bytes;
     _Atomic uint64_t cleaned; /* pages of all caches made evictable; only its change matters */
     _Alignas(64) _Atomic uint64_t lent_bytes; /* granted to readers: see cache_lend */
 } pool = {.mutex = FTK_MUTEX_INIT};
+
+/* The machine's memory, as it was when somebody first asked. */
+static uint64_t
+machine_bytes(void)
+{
+    uint64_t known = atomic_load_explicit(&pool.machine_bytes, memory_order_relaxed), found;
+
+    if (FTK_LIKELY(known != 0))
+        return known;
+    long pages = sysconf(_SC_PHYS_PAGES), bytes = sysconf(_SC_PAGESIZE);
+    found = pages > 0 && bytes > 0 ? (uint64_t)pages * (uint64_t)bytes : 0;
+    if (found < MACHINE_BYTES_MIN)
+        found = MACHINE_BYTES_MIN;
+    return atomic_compare_exchange_strong(&pool.machine_bytes, &known, found) ? found : known;
+}
+
+uint64_t
+cache__budget_max(void)
+{
+    return machine_bytes() < BUDGET_BYTES_MAX / 2 ? 2 * machine_bytes() : BUDGET_BYTES_MAX;
+}
 
 uint64_t
 cache_limit(void)
 {
     uint64_t limit = atomic_load_explicit(&pool.limit_bytes, memory_order_relaxed);
 
-    if (FTK_UNLIKELY(limit == 0)) { /* a quarter of the machine's memory, at least 64 MiB */
-        long pages = sysconf(_SC_PHYS_PAGES), bytes = sysconf(_SC_PAGESIZE);
-        if (pages > 0 && bytes > 0)
-            limit = (uint64_t)pages * (uint64_t)bytes / 4;
-        if (limit < 64u << 20)
-            limit = 64u << 20;
+    if (FTK_UNLIKELY(limit == 0)) {
+        limit = machine_bytes() / 4;
         uint64_t set = 0;
         if (!atomic_compare_exchange_strong(&pool.limit_bytes, &set, limit))
             limit = set; /* somebody has set one meanwhile: the default does not take its place */
@@ -80,7 +101,7 @@ cache_limit_set(uint64_t bytes)
                         (unsigned long long)bytes, CACHE__LIMIT_BYTES_MIN);
     atomic_store(&pool.limit_bytes, bytes);
     cache__shrink();
-    FTK_DEBUG_ASSERT(cache__budget() >= bytes / 4 * 3 || cache_limit() != bytes);
+    cache__frames_trim();
     return FTK_OK;
 }
 
@@ -89,8 +110,11 @@ cache_limit_set(uint64_t bytes)
 uint64_t
 cache__budget(void)
 {
-    uint64_t limit = cache_limit();
+    uint64_t limit = cache_limit(), most = cache__budget_max();
     uint64_t meta = atomic_load_explicit(&pool.meta_bytes, memory_order_relaxed);
+
+    if (limit > most) /* frames have addresses for no more */
+        limit = most;
     return limit - (meta < limit / 4 ? meta : limit / 4);
 }
 
@@ -114,8 +138,8 @@ cache__charge_meta(struct cache *cache, uint64_t page_id)
     if (FTK_LIKELY(atomic_load_explicit(group, memory_order_relaxed) != 0) ||
         atomic_exchange(group, 1) != 0)
         return;
-    atomic_fetch_add(&cache->meta_bytes, CACHE__META_PAGES * sizeof(uint32_t));
-    atomic_fetch_add(&pool.meta_bytes, CACHE__META_PAGES * sizeof(uint32_t));
+    atomic_fetch_add(&cache->meta_bytes, CACHE__META_PAGES * sizeof(uint32_t[2]));
+    atomic_fetch_add(&pool.meta_bytes, CACHE__META_PAGES * sizeof(uint32_t[2]));
 }
 
 /* In the child of a fork: rule 8. */
@@ -287,14 +311,9 @@ static uint64_t
 evict_somewhere(void)
 {
     unsigned rounds = 0;
-    uint64_t untouched = 0;
 
-    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next) {
-        untouched += cache__populated_end(cache);
+    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
         rounds += 2; /* the first time round takes away the second chances */
-    }
-    if (untouched > 0)
-        return untouched;
     while (rounds > 0) {
         bool wrapped = false;
         if (pool.turn == NULL)
@@ -510,6 +529,17 @@ cache__charge_try(struct cache *cache, uint64_t pages)
         taken = taken || take(cache, pages);
     }
     return taken;
+}
+
+void
+cache__recycle(struct cache *cache, uint64_t pages)
+{
+    if (!ftk_mutex_try_lock(&pool.mutex)) /* who has it evicts dead pages first */
+        return;
+    for (uint64_t done = 0; done < pages; done += CACHE__EVICT_PAGES)
+        if (cache__evict_dead(cache) < CACHE__EVICT_PAGES / 2)
+            break;
+    ftk_mutex_unlock(&pool.mutex);
 }
 
 void

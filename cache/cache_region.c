@@ -3,12 +3,12 @@
  * cache/cache_region.c -- one reservation of address space per cache: pages, states, bitmaps.
  * Nothing of it takes memory before it is touched.
  *
- *     | pages: pages_max x page_bytes | states: 4 bytes each | dirty: leaf, summary |
- *     | resident: leaf, summary | dead: leaf, summary | unused: a bit per page |
- *     | blocks: a byte per 2 MiB | meta: a byte per 4 KiB of states |
+ *     | pages of large values: pages_max x page_bytes | frames |
+ *     | by page id: state, frame: 4 bytes each; dirty, resident, dead: leaf, summary; unused: a bit |
+ *     | meta: a byte per 4 KiB of states | by frame: page, idle, bare, guesses | huge: by block |
  *
- * Cost beside the pages: 4 bytes of state and 4 bits per page touched, in units of 4 KiB: 0.1 % of
- * the file at 4 KiB pages.
+ * Cost beside the pages: 8 bytes and 4 bits per page touched, in units of 4 KiB: 0.2 % of the file
+ * at 4 KiB pages; and 12 to 32 bytes per frame.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -29,29 +29,41 @@ align_up(uint64_t bytes, uint64_t align)
 enum { BIT_SETS = 3 };
 
 struct layout {
-    uint64_t states, leaf[BIT_SETS], summary[BIT_SETS], unused, blocks, meta, end;
+    uint64_t frame_count, frame_base, frame_pages, idle, bare, guesses, huge;
+    uint64_t states, frames, leaf[BIT_SETS], summary[BIT_SETS], unused, meta, end;
 };
+
+/* Where the next table begins. */
+static uint64_t
+place(struct layout *layout, uint64_t bytes)
+{
+    uint64_t at = layout->end;
+
+    layout->end += align_up(bytes, 4096);
+    return at;
+}
 
 static struct layout
 layout_of(uint64_t pages, uint32_t page_bytes)
 {
-    struct layout layout;
-    uint64_t words = (pages + 63) / 64;
+    uint64_t words = (pages + 63) / 64, frames = cache__frames_for(pages, page_bytes);
+    struct layout layout = {.frame_count = frames,
+                            .end = align_up(pages * page_bytes, REGION_ALIGN)};
 
-    layout.states = align_up(pages * page_bytes, REGION_ALIGN);
-    uint64_t at = layout.states + align_up(pages * sizeof(uint32_t), 4096);
+    layout.frame_base = place(&layout, frames * page_bytes);
+    layout.states = place(&layout, pages * sizeof(uint32_t));
+    layout.frames = place(&layout, pages * sizeof(uint32_t));
     for (int i = 0; i < BIT_SETS; i++) {
-        layout.leaf[i] = at;
-        at += align_up(words * sizeof(uint64_t), 4096);
-        layout.summary[i] = at;
-        at += align_up((words + 63) / 64 * sizeof(uint64_t), 4096);
+        layout.leaf[i] = place(&layout, words * sizeof(uint64_t));
+        layout.summary[i] = place(&layout, (words + 63) / 64 * sizeof(uint64_t));
     }
-    layout.unused = at;
-    at += align_up(words * sizeof(uint64_t), 4096);
-    layout.blocks = at;
-    at += align_up(layout.states / CACHE__BLOCK_BYTES, 4096);
-    layout.meta = at;
-    layout.end = at + align_up(pages / CACHE__META_PAGES + 1, 4096);
+    layout.unused = place(&layout, words * sizeof(uint64_t));
+    layout.meta = place(&layout, pages / CACHE__META_PAGES + 1);
+    layout.frame_pages = place(&layout, frames * sizeof(uint64_t));
+    layout.idle = place(&layout, frames * sizeof(uint32_t));
+    layout.bare = place(&layout, frames * sizeof(uint32_t));
+    layout.guesses = place(&layout, frames * CACHE__GUESSES * sizeof(uint32_t));
+    layout.huge = place(&layout, frames * page_bytes / CACHE__BLOCK_BYTES * sizeof(bool));
     return layout;
 }
 
@@ -85,7 +97,10 @@ region_reserve(struct cache *cache, const struct cache_options *options)
     base += align_up((uintptr_t)base, REGION_ALIGN) - (uintptr_t)base;
     FTK_ASSERT(base + layout.end <= (uint8_t *)region + cache->region_bytes);
     cache->fast.base = base;
+    cache->fast.bytes = layout.states;
+    cache->fast.frame_base = base + layout.frame_base;
     cache->fast.pages_max = pages;
+    cache->fast.frames = (void *)(base + layout.frames);
     cache->fast.states = (_Atomic uint32_t *)(void *)(base + layout.states);
     struct cache__bits *bits[BIT_SETS] = {&cache->dirty, &cache->resident, &cache->dead};
     for (int i = 0; i < BIT_SETS; i++) {
@@ -94,7 +109,13 @@ region_reserve(struct cache *cache, const struct cache_options *options)
     }
     cache->unused = (_Atomic uint64_t *)(void *)(base + layout.unused);
     cache->meta = (_Atomic uint8_t *)(void *)(base + layout.meta);
-    cache->blocks = (_Atomic uint8_t *)(void *)(base + layout.blocks);
+    cache->fast.guesses = (void *)(base + layout.guesses);
+    cache->fast.guess_count = 1;
+    cache->frames.capacity = (uint32_t)layout.frame_count;
+    cache->frames.pages = (void *)(base + layout.frame_pages);
+    cache->frames.idle = (void *)(base + layout.idle);
+    cache->frames.bare = (void *)(base + layout.bare);
+    cache->frames.huge = (void *)(base + layout.huge);
     return FTK_OK;
 }
 
@@ -149,7 +170,6 @@ fields_init(struct cache *cache, const struct cache_options *options)
     cache->run_pages = CACHE__RUN_BYTES / options->page_bytes;
     cache->polled = ftk_iobufs_polled(options->bufs);
     cache->fast.page_shift = (uint32_t)__builtin_ctz(options->page_bytes);
-    cache->block_shift = (uint32_t)__builtin_ctz(CACHE__BLOCK_BYTES) - cache->fast.page_shift;
     cache->fast.epoch_now = &cache->epoch;
     atomic_store(&cache->epoch, 1);
     for (int i = 0; i < CACHE__WAIT_BUCKETS; i++)
@@ -176,7 +196,7 @@ cache_open(const struct cache_options *options, struct cache **cache_out)
     memset(cache, 0, sizeof(*cache));
     FTK_TRY(region_reserve(cache, options));
     fields_init(cache, options);
-    cache__huge_open(cache);
+    cache__frames_open(cache);
     cache__pool_add(cache);
     *cache_out = cache;
     cache = NULL;
@@ -196,6 +216,7 @@ cache_close(struct cache *cache)
         FTK_ASSERT(atomic_load(&slot->epoch) == 0); /* nobody is in it */
     FTK_ASSERT(atomic_load(&cache->write_left) == 0);
     cache__pool_remove(cache);
+    cache__frames_close(cache);
 #ifdef KILN_DEBUG
     cache__check(cache); /* no thread can be in it any more, and no evictor */
 #endif
@@ -230,6 +251,7 @@ cache_stats(struct cache *cache, struct cache_stats *stats_out)
         .process_bytes = cache__process_bytes(),
         .used_bytes = atomic_load(&cache->used_pages) << shift,
         .dirty_bytes = cache_dirty_bytes(cache),
+        .backed_bytes = atomic_load(&cache->frames.backed) << shift,
         .misses = atomic_load(&cache->misses),
         .evictions = atomic_load(&cache->evictions),
         .rescues = atomic_load(&cache->rescues),

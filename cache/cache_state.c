@@ -14,7 +14,7 @@
  *   SEALING  the write pass is in `seal`, which reads and writes the page: cache_new spins.  The
  *            pass waits for nobody meanwhile.
  *   WRITING  the pass is done with the page, the device takes it from memory.  What it gets may be
- *            of either life, and nobody reads it: nothing durable refers to a page given out, and
+ *            of any page, and nobody reads it: nothing durable refers to a page given out, and
  *            its next write begins in a later pass, when this one has ended.
  *   READING  the device fills the memory.  It cannot be that: see cache_new in cache.h.
  *   LEAVING  the evictor gives the memory back, and waits for nobody meanwhile: cache_new waits as
@@ -22,10 +22,10 @@
  */
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
-#include "ftk/mem.h"
 #include "ftk/spin.h"
 
 #define POLL_PAUSE_NS 1000000u
+#define RECYCLE_PAGES 32u /* new pages between two looks for dead ones */
 
 static struct cache__bucket *
 bucket_of(struct cache *cache, uint64_t page_id)
@@ -176,17 +176,6 @@ wait_freed_read(struct cache *cache)
 }
 
 void
-cache__discard(struct cache *cache, uint64_t first, uint64_t count)
-{
-    ftk_region_discard(cache_address(&cache->fast, first), count << cache->fast.page_shift);
-    for (uint64_t id = first; id < first + count; id++) {
-        cache__bits_clear(&cache->resident, id);
-        uint32_t before = cache__state_move(cache, id, ~(uint32_t)CACHE_FREE, CACHE_ABSENT);
-        FTK_ASSERT((before & CACHE_STATE_MASK) == CACHE_LEAVING);
-    }
-}
-
-void
 cache__ring_add(struct cache__ring *ring, uint64_t page_id)
 {
     uint64_t at = atomic_fetch_add_explicit(&ring->head, 1, memory_order_relaxed);
@@ -249,10 +238,26 @@ charge_new(struct cache *cache)
     return false;
 }
 
+/* The page is FRESH.  It keeps the memory of its last life, if that is of the right kind. */
+static void
+new_memory(struct cache *cache, uint64_t page_id, bool absent, bool raw)
+{
+    if (cache__bits_has(&cache->dead, page_id))
+        cache__bits_clear(&cache->dead, page_id);
+    if (absent)
+        cache__bits_set(&cache->resident, page_id);
+    else if ((cache_frame(&cache->fast, page_id) == 0) != raw)
+        cache__memory_give(cache, &page_id, 1);
+    else
+        return;
+    cache__memory_take(cache, page_id, raw);
+    count_one(&cache->framed);
+}
+
 static bool
 new_page(struct cache *cache, uint64_t page_id, uint32_t flags)
 {
-    const uint32_t stays = CACHE_COVERED | CACHE_WRITING | ~((uint32_t)CACHE_PIN_ONE - 1);
+    const uint32_t stays = CACHE_WRITING | ~((uint32_t)CACHE_PIN_ONE - 1);
     _Atomic uint32_t *word = &cache->fast.states[page_id];
     bool charged = false, reserved = true;
 
@@ -273,16 +278,11 @@ new_page(struct cache *cache, uint64_t page_id, uint32_t flags)
             charged = true;
             continue;
         }
-        uint32_t kept = absent ? cache__cover(cache, page_id) : state & stays;
-        if (!cache__move(word, &state, CACHE_FRESH | flags | kept))
+        if (!cache__move(word, &state, CACHE_FRESH | flags | (state & stays)))
             continue;
-        if (absent) {
-            cache__bits_set(&cache->resident, page_id);
-            if (kept != 0)
-                cache__covered(cache, page_id);
-        } else if (charged) {
+        new_memory(cache, page_id, absent, flags == CACHE_RAW);
+        if (!absent && charged)
             cache__uncharge(cache, 1);
-        }
         if ((state & CACHE_DIRTY) != 0)
             count_one(&cache->freed_dirty);
         return reserved;
@@ -295,14 +295,28 @@ cache_new(struct cache *cache, uint64_t page_id)
     return new_page(cache, page_id, 0);
 }
 
+/* For each frame that new pages have taken two dead pages may give theirs: so a writer that copies
+ * pages goes on in the memory of those that he has left behind, and needs no more. */
+static void
+reserve_begin(struct cache *cache)
+{
+    uint64_t framed = atomic_load_explicit(&cache->framed, memory_order_relaxed);
+
+    if (FTK_UNLIKELY(atomic_load(&cache->freed_reading) > 0))
+        wait_freed_read(cache);
+    if (framed - cache->recycled >= RECYCLE_PAGES) {
+        cache__recycle(cache, 2 * (framed - cache->recycled));
+        cache->recycled = framed;
+    }
+}
+
 ftk_status
 cache_reserve(struct cache *cache, size_t count)
 {
     uint64_t have = atomic_load(&cache->reserved);
     ftk_status rc = FTK_OK;
 
-    if (FTK_UNLIKELY(atomic_load(&cache->freed_reading) > 0))
-        wait_freed_read(cache);
+    reserve_begin(cache);
     if (have < count) {
         rc = cache__charge(cache, count - have, true);
         if (rc == FTK_OK)
@@ -316,8 +330,7 @@ cache_try_reserve(struct cache *cache, size_t count, bool patient)
 {
     uint64_t have = atomic_load(&cache->reserved);
 
-    if (FTK_UNLIKELY(atomic_load(&cache->freed_reading) > 0))
-        wait_freed_read(cache);
+    reserve_begin(cache);
     if (have >= count)
         return true;
     if (!cache__charge_soon(cache, count - have, patient))
@@ -418,8 +431,6 @@ cache_free(struct cache *cache, uint64_t page_id)
     uint32_t wanted;
 
     FTK_ASSERT(page_id < cache->fast.pages_max);
-    if (cache__bits_has(&cache->dead, page_id))
-        cache__bits_clear(&cache->dead, page_id);
     do {
         reading = (state & (CACHE_STATE_MASK | CACHE_FREE)) == CACHE_READING;
         if (FTK_UNLIKELY(reading && !counted)) { /* before it is FREE: who ends the read counts */

@@ -16,12 +16,19 @@
  *    freed while it was sealed (cache_free takes DIRTY away) is not written.
  * 5. When the I/O has ended WRITING goes.  If it failed, the page is DIRTY again, and its bit set,
  *    unless its life is over: it is FREE, or FRESH, or DIRTY already on account of the next one.
- * 6. I/O is straight from the region, no copy.  Sealing the next run overlaps the I/O of the last;
+ * 6. I/O is straight from the pages, no copy.  Sealing the next run overlaps the I/O of the last;
  *    the buffer manager bounds what is under way.
  * 7. The first error ends the pass; pages whose I/O failed stay DIRTY.
+ * 8. A read, or the sync of a commit, waits behind all that the device has been given before.  So
+ *    while others use the device the pass keeps little under way, and leaves them half the buffers.
  */
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
+
+enum {
+    SHARED_BYTES = 1 << 20, /* rule 8: under way when the next run is begun, */
+    SHARED_RUNS = 256,      /* for so many runs after somebody else was last seen */
+};
 
 struct pass {
     struct cache *cache;
@@ -31,6 +38,7 @@ struct pass {
     struct ftk_iogroup group;
     struct cache_write_stats stats;
     _Atomic uint32_t failed;
+    uint64_t shared_until; /* of stats.ios */
 };
 
 /* The write of a page failed: true if it is DIRTY again, false if its life is over. */
@@ -54,14 +62,16 @@ write_failed(struct cache *cache, uint64_t page_id)
 
 /* Completion of one run; on the buffer manager's thread. */
 static void
-write_done(void *context, void *memory, size_t size, ftk_status status)
+write_done(void *context, const struct ftk_io *io)
 {
     struct pass *pass = context;
     struct cache *cache = pass->cache;
-    uint64_t first = (uint64_t)((uint8_t *)memory - cache->fast.base) >> cache->fast.page_shift;
-    uint64_t count = size >> cache->fast.page_shift, cleaned = count;
+    ftk_status status = io->status;
+    uint64_t first = io->offset >> cache->fast.page_shift;
+    uint64_t count = io->size >> cache->fast.page_shift, cleaned = count;
 
-    FTK_ASSERT(count << cache->fast.page_shift == size && first + count <= cache->fast.pages_max);
+    FTK_ASSERT(count << cache->fast.page_shift == io->size &&
+               first + count <= cache->fast.pages_max);
     if (FTK_UNLIKELY(status != FTK_OK)) {
         atomic_store(&pass->failed, 1);
         for (uint64_t id = first; id < first + count; id++)
@@ -81,9 +91,26 @@ write_done(void *context, void *memory, size_t size, ftk_status status)
 static void
 need_buffer(struct pass *pass)
 {
+    struct cache *cache = pass->cache;
+    uint64_t others = atomic_load_explicit(&cache->misses, memory_order_relaxed) +
+                      atomic_load_explicit(&cache->prefetches, memory_order_relaxed) +
+                      atomic_load_explicit(&cache->device_wanted, memory_order_relaxed);
+
     FTK_ASSERT(pass->count == 0);
-    if (pass->buf == NULL)
-        ftk_iobuf_acquire_for(pass->cache->bufs, CACHE__RUN_BYTES, &pass->buf);
+    if (pass->buf != NULL)
+        return;
+    if (others != cache->pass_others)
+        pass->shared_until = pass->stats.ios + SHARED_RUNS;
+    cache->pass_others = others;
+    if (pass->stats.ios < pass->shared_until)
+        ftk_iogroup_wait_below(&pass->group, SHARED_BYTES);
+    ftk_iobuf_acquire_for(cache->bufs, CACHE__RUN_BYTES, &pass->buf);
+}
+
+void
+cache_device_wanted(struct cache *cache)
+{
+    atomic_fetch_add_explicit(&cache->device_wanted, 1, memory_order_relaxed);
 }
 
 static void
@@ -96,8 +123,8 @@ submit_run(struct pass *pass)
     if (pass->count == 0)
         return;
     FTK_ASSERT(pass->buf != NULL && bytes <= CACHE__RUN_BYTES);
-    ftk_iobuf_submit(pass->buf, cache->file, FTK_IO_WRITE, cache_address(&cache->fast, pass->first),
-                     bytes, pass->first << shift, &pass->group, write_done, pass);
+    ftk_iobuf_submit(pass->buf, cache->file, FTK_IO_WRITE, NULL, bytes, pass->first << shift,
+                     &pass->group, write_done, pass);
     pass->buf = NULL; /* moved */
     pass->stats.pages += pass->count;
     pass->stats.bytes += bytes;
@@ -124,33 +151,34 @@ seal_end(_Atomic uint32_t *word, bool sealed)
     return taken;
 }
 
-/* DIRTY -> WRITING, and sealed; false: not written by this pass, and if it is still DIRTY
- * *refused_out. */
-static bool
+/* DIRTY -> WRITING, and sealed: its memory, which is asked for before the page can begin another
+ * life.  NULL: not written by this pass, and if it is still DIRTY *refused_out. */
+static void *
 take_page(struct pass *pass, uint64_t page_id, bool *refused_out)
 {
     struct cache *cache = pass->cache;
     _Atomic uint32_t *word = &cache->fast.states[page_id];
     uint32_t state = atomic_load(word), wanted;
-    bool sealed;
+    bool raw, sealed;
+    void *memory;
 
     FTK_ASSERT(page_id < cache->fast.pages_max && pass->buf != NULL); /* rule 2 */
     *refused_out = false;
     do {
         if ((state & CACHE_DIRTY) ==
             0) /* freed, or on its way to being dirty: the bit comes then */
-            return false;
+            return NULL;
         /* Writes of passes before have ended, and this one comes by once. */
         FTK_ASSERT((state & (CACHE_WRITING | CACHE_SEALING)) == 0);
-        sealed = (state & CACHE_RAW) != 0 || cache->seal == NULL; /* there is nothing to do */
-        wanted = sealed ? (state & ~(uint32_t)CACHE_DIRTY) | CACHE_WRITING : state | CACHE_SEALING;
+        raw = (state & CACHE_RAW) != 0; /* there is nothing to seal */
+        wanted = raw ? (state & ~(uint32_t)CACHE_DIRTY) | CACHE_WRITING : state | CACHE_SEALING;
     } while (!cache__move(word, &state, wanted));
-    if (sealed)
-        return true;
-    sealed =
-        cache->seal(cache->context, page_id, cache_address(&cache->fast, page_id), pass->limit);
+    if (raw)
+        return cache_run_address(&cache->fast, page_id);
+    memory = cache_address(&cache->fast, page_id);
+    sealed = cache->seal == NULL || cache->seal(cache->context, page_id, memory, pass->limit);
     *refused_out = !sealed;
-    return seal_end(word, sealed);
+    return seal_end(word, sealed) ? memory : NULL;
 }
 
 static void
@@ -167,7 +195,9 @@ take_word(struct pass *pass, uint64_t word)
             submit_run(pass);
         if (pass->count == 0)
             need_buffer(pass);
-        if (take_page(pass, id, &refused)) {
+        void *memory = take_page(pass, id, &refused);
+        if (memory != NULL) {
+            ftk_iobuf_add(pass->buf, memory, pass->cache->page_bytes);
             if (pass->count++ == 0)
                 pass->first = id;
         } else if (refused) {

@@ -68,8 +68,7 @@ libaio_event(struct ftk_io *io, long result)
     if (FTK_UNLIKELY(result < 0 && result != -EINTR && result != -EAGAIN))
         status = ftk__transfer_failed(io->file, io->op, io->size, io->offset, (int)-result);
     else if (FTK_UNLIKELY((size_t)result != io->size))
-        status = ftk__transfer_finish(io->file, io->op, io->memory, io->size, io->offset,
-                                      result < 0 ? 0 : (size_t)result);
+        status = ftk__io_finish(io, result < 0 ? 0 : (size_t)result);
     ftk__io_complete(io, status);
 }
 
@@ -153,16 +152,18 @@ libaio_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
         unsigned good = 0;
         for (unsigned i = 0; i < entered; i++) {
             struct ftk_io *io = ios[i];
-            ftk_status rc = ftk__transfer_check(io->file, io->op, io->memory, io->size, io->offset);
+            ftk_status rc = ftk__io_check(io);
             if (rc != FTK_OK) {
                 ftk__io_complete(io, rc);
                 continue;
             }
             int fd = ftk__native_file(io->file)->fd;
             if (io->op == FTK_IO_READ)
-                io_prep_pread(iocb_of(io), fd, io->memory, io->size, (long long)io->offset);
+                io_prep_preadv(iocb_of(io), fd, io->parts, (int)io->part_count,
+                               (long long)io->offset);
             else
-                io_prep_pwrite(iocb_of(io), fd, io->memory, io->size, (long long)io->offset);
+                io_prep_pwritev(iocb_of(io), fd, io->parts, (int)io->part_count,
+                                (long long)io->offset);
             iocb_of(io)->data = io;
             iocbs[good++] = iocb_of(io);
         }

@@ -66,9 +66,9 @@ aio_threads_run(void *context)
         struct ftk_io *io = queue_take(aio);
         ftk_mutex_unlock(&aio->mutex);
 
-        ftk_status rc = ftk__transfer_check(io->file, io->op, io->memory, io->size, io->offset);
+        ftk_status rc = ftk__io_check(io);
         if (rc == FTK_OK)
-            rc = ftk__transfer_finish(io->file, io->op, io->memory, io->size, io->offset, 0);
+            rc = ftk__io_finish(io, 0);
         ftk__io_complete(io, rc);
 
         ftk_mutex_lock(&aio->mutex);

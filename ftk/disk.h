@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/uio.h>
 
 #include "ftk/status.h"
 
@@ -69,8 +70,9 @@ enum ftk_io_op { FTK_IO_READ, FTK_IO_WRITE };
 struct ftk_io {
     struct ftk_file *file;
     enum ftk_io_op op;
-    void *memory;
-    size_t size;
+    const struct iovec *parts; /* of memory, for bytes that lie one behind the other in the file; */
+    uint32_t part_count;       /* 1 to FTK_IO_PARTS_MAX, each aligned as a transfer must be */
+    size_t size;               /* of all parts */
     uint64_t offset;
     void (*done)(struct ftk_io *io); /* status below is set before */
     void *context;                   /* the caller's */
@@ -78,6 +80,8 @@ struct ftk_io {
     int os_errno;
     uint64_t backend[10]; /* the backend's own: 64 bytes of iocb, progress, link */
 };
+
+enum { FTK_IO_PARTS_MAX = 256 }; /* a megabyte in pages of 4 KiB */
 
 enum ftk_aio_kind { FTK_AIO_AUTO, FTK_AIO_LIBAIO, FTK_AIO_THREADS };
 

@@ -46,6 +46,10 @@ ftk_status ftk__transfer_finish(struct ftk_file *file, enum ftk_io_op op, void *
 ftk_status ftk__transfer_failed(struct ftk_file *file, enum ftk_io_op op, size_t size,
                                 uint64_t offset, int err);
 
+/* The same two for all parts of an I/O. */
+ftk_status ftk__io_check(const struct ftk_io *io);
+ftk_status ftk__io_finish(const struct ftk_io *io, size_t done);
+
 /* Set io's result from a status just born in this thread, and run its callback. */
 void ftk__io_complete(struct ftk_io *io, ftk_status status);
 

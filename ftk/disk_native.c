@@ -188,6 +188,39 @@ ftk__transfer_finish(struct ftk_file *file, enum ftk_io_op op, void *memory, siz
     return FTK_OK;
 }
 
+ftk_status
+ftk__io_check(const struct ftk_io *io)
+{
+    size_t size = 0;
+
+    FTK_ASSERT(io->part_count > 0 && io->part_count <= FTK_IO_PARTS_MAX);
+    for (uint32_t i = 0; i < io->part_count; i++)
+        size += io->parts[i].iov_len;
+    FTK_ASSERT(size == io->size);
+    return ftk__transfer_check(io->file, io->op, io->parts[0].iov_base, io->size, io->offset);
+}
+
+/* One call for all parts; what that leaves is done part by part. */
+ftk_status
+ftk__io_finish(const struct ftk_io *io, size_t done)
+{
+    int fd = ftk__native_file(io->file)->fd, count = (int)io->part_count;
+    ftk_status rc = FTK_OK;
+    size_t at = 0;
+
+    if (done == 0 && count > 1) {
+        ssize_t n = io->op == FTK_IO_READ ? preadv(fd, io->parts, count, (off_t)io->offset)
+                                          : pwritev(fd, io->parts, count, (off_t)io->offset);
+        if (n < 0 && errno != EINTR)
+            return ftk__transfer_failed(io->file, io->op, io->size, io->offset, errno);
+        done = n < 0 ? 0 : (size_t)n;
+    }
+    for (int i = 0; i < count && rc == FTK_OK; at += io->parts[i++].iov_len)
+        rc = ftk__transfer_finish(io->file, io->op, io->parts[i].iov_base, io->parts[i].iov_len,
+                                  io->offset + at, done > at ? done - at : 0);
+    return rc;
+}
+
 static ftk_status
 native_read(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
 {

@@ -33,6 +33,7 @@ struct ftk_iobuf {
     struct ftk_io io; /* first: a completion finds its buffer by it */
     struct ftk_iobufs *bufs;
     void *own_memory;
+    struct iovec *parts; /* FTK_IO_PARTS_MAX of them; io.part_count were added */
     enum iobuf_state state;
     uint64_t held;             /* used: bytes it may submit without waiting */
     struct ftk_iobatch *batch; /* used: takes its I/O; NULL: it goes alone */
@@ -40,7 +41,7 @@ struct ftk_iobuf {
     struct ftk_iobuf *next;    /* in the free list, or among the pending */
     struct ftk_iobuf *prev;    /* among the pending */
     struct ftk_iogroup *group;
-    void (*done)(void *context, void *memory, size_t size, ftk_status status);
+    void (*done)(void *context, const struct ftk_io *io);
     void *done_context;
 };
 
@@ -51,7 +52,8 @@ struct waiter {
     bool ready;
     struct ftk_iobuf *buf;     /* granted to who waits for a buffer */
     uint64_t bytes;            /* wanted by who waits for bytes */
-    struct ftk_iogroup *group; /* of who waits for a group */
+    struct ftk_iogroup *group; /* of who waits for a group: until it has no more than `bytes` */
+    uint64_t pending;          /* under way, in no more than so many I/Os */
 };
 
 struct waiter_queue {
@@ -63,6 +65,7 @@ struct ftk_iobufs {
     struct ftk_disk *disk;
     struct ftk_aio *aio;
     struct ftk_iobuf *all;
+    struct iovec *parts; /* of all buffers */
     uint32_t count;
     uint32_t memory_bytes;
     uint32_t memory_align;
@@ -138,6 +141,7 @@ waiter_sleep(struct ftk_iobufs *bufs, struct waiter_queue *queue, struct waiter 
 static void
 buffer_back(struct ftk_iobufs *bufs, struct ftk_iobuf *buf)
 {
+    buf->io.part_count = 0;
     if (bufs->for_buffer.head != NULL) {
         struct waiter *first = queue_take(&bufs->for_buffer);
         buf->state = IOBUF_USED;
@@ -244,20 +248,27 @@ pending_end(struct ftk_iobufs *bufs, struct ftk_iobuf *buf)
 
 /* ---- groups ---------------------------------------------------------------------------------- */
 
-/* One I/O of the group has ended; wake those who wait for the last one. */
+static bool
+group_is_below(const struct waiter *waiter)
+{
+    return waiter->group->pending <= waiter->pending && waiter->group->bytes <= waiter->bytes;
+}
+
+/* One I/O of the group has ended; wake those who have waited for that. */
 static void
-group_leave(struct ftk_iobufs *bufs, struct ftk_iogroup *group, const struct ftk_error *error)
+group_leave(struct ftk_iobufs *bufs, struct ftk_iogroup *group, uint64_t bytes,
+            const struct ftk_error *error)
 {
     if (error != NULL && group->error.status == FTK_OK)
         group->error = *error;
-    FTK_ASSERT(group->pending > 0);
-    if (--group->pending > 0)
-        return;
+    FTK_ASSERT(group->pending > 0 && group->bytes >= bytes);
+    group->pending--;
+    group->bytes -= bytes;
 
     struct waiter_queue others = {NULL, NULL};
     while (bufs->for_group.head != NULL) {
         struct waiter *waiter = queue_take(&bufs->for_group);
-        if (waiter->group == group)
+        if (waiter->group == group && group_is_below(waiter))
             waiter_wake(waiter);
         else
             queue_add(&others, waiter);
@@ -272,17 +283,28 @@ ftk_iogroup_init(struct ftk_iogroup *group, struct ftk_iobufs *bufs)
     group->bufs = bufs;
 }
 
-ftk_status
-ftk_iogroup_wait(struct ftk_iogroup *group)
+static void
+group_wait(struct ftk_iogroup *group, uint64_t pending, uint64_t bytes)
 {
+    struct waiter self = {.group = group, .pending = pending, .bytes = bytes};
     struct ftk_iobufs *bufs = group->bufs;
 
     ftk_mutex_lock(&bufs->mutex);
-    if (group->pending > 0) {
-        struct waiter self = {.group = group};
+    if (!group_is_below(&self))
         waiter_sleep(bufs, &bufs->for_group, &self);
-    }
     ftk_mutex_unlock(&bufs->mutex);
+}
+
+void
+ftk_iogroup_wait_below(struct ftk_iogroup *group, uint64_t bytes)
+{
+    group_wait(group, group->bufs->count / 2, bytes);
+}
+
+ftk_status
+ftk_iogroup_wait(struct ftk_iogroup *group)
+{
+    group_wait(group, 0, 0);
     if (group->error.status != FTK_OK)
         ftk_error_set(&group->error);
     return group->error.status;
@@ -336,12 +358,12 @@ io_done(struct ftk_io *io)
         error.status = io->status;
     }
     if (buf->done != NULL)
-        buf->done(buf->done_context, io->memory, io->size, io->status);
+        buf->done(buf->done_context, io);
 
     ftk_mutex_lock(&bufs->mutex);
     stats_complete(bufs, buf);
     if (buf->group != NULL)
-        group_leave(bufs, buf->group, failed ? &error : NULL);
+        group_leave(bufs, buf->group, io->size, failed ? &error : NULL);
     if (FTK_LIKELY(!bufs->wait_oldest)) {
         pending_end(bufs, buf);
     } else {
@@ -370,19 +392,34 @@ ftk_iobuf_join(struct ftk_iobuf *buf, struct ftk_iobatch *batch)
 }
 
 void
+ftk_iobuf_add(struct ftk_iobuf *buf, void *memory, size_t size)
+{
+    struct iovec *next = &buf->parts[buf->io.part_count];
+
+    if (buf->io.part_count > 0 && (uint8_t *)next[-1].iov_base + next[-1].iov_len == memory) {
+        next[-1].iov_len += size;
+        return;
+    }
+    FTK_ASSERT(buf->state == IOBUF_USED && buf->io.part_count < FTK_IO_PARTS_MAX);
+    *next = (struct iovec){memory, size};
+    buf->io.part_count++;
+}
+
+void
 ftk_iobuf_submit(struct ftk_iobuf *buf, struct ftk_file *file, enum ftk_io_op op, void *memory,
                  size_t size, uint64_t offset, struct ftk_iogroup *group,
-                 void (*done)(void *context, void *memory, size_t size, ftk_status status),
-                 void *context)
+                 void (*done)(void *context, const struct ftk_io *io), void *context)
 {
     struct ftk_iobufs *bufs = buf->bufs;
     struct ftk_iobatch *batch = buf->batch;
     struct ftk_io *io = &buf->io;
 
+    if (io->part_count == 0)
+        ftk_iobuf_add(buf, memory, size);
     buf->batch = NULL;
     io->file = file;
     io->op = op;
-    io->memory = memory;
+    io->parts = buf->parts;
     io->size = size;
     io->offset = offset;
     io->done = io_done;
@@ -403,6 +440,7 @@ ftk_iobuf_submit(struct ftk_iobuf *buf, struct ftk_file *file, enum ftk_io_op op
     if (group != NULL) {
         FTK_DEBUG_ASSERT(group->bufs == bufs);
         group->pending++;
+        group->bytes += size;
     }
     pending_add(bufs, buf);
     stats_submit(bufs, buf);
@@ -523,18 +561,23 @@ ftk_iobufs_open(const struct ftk_iobufs_options *options, struct ftk_iobufs **bu
     bufs->memory_align = options->memory_align;
     bufs->wait_oldest = options->wait_oldest;
     FTK_TRY(FTK_NEW_ARRAY(&bufs->all, bufs->count));
+    FTK_TRY(
+        ftk_alloc(sizeof(*bufs->parts) * FTK_IO_PARTS_MAX * bufs->count, (void **)&bufs->parts));
     FTK_TRY(bufs->disk->ops->aio_open(bufs->disk, options->aio_kind, bufs->count, &bufs->aio));
     ftk_mutex_init(&bufs->mutex);
     for (uint32_t i = bufs->count; i-- > 0;) {
         bufs->all[i].bufs = bufs;
+        bufs->all[i].parts = bufs->parts + (size_t)i * FTK_IO_PARTS_MAX;
         bufs->all[i].next = bufs->available;
         bufs->available = &bufs->all[i];
     }
     *bufs_out = bufs;
     bufs = NULL;
 out:
-    if (bufs != NULL)
+    if (bufs != NULL) {
+        ftk_free(bufs->parts);
         ftk_free(bufs->all);
+    }
     ftk_free(bufs);
     return rc;
 }
@@ -550,6 +593,7 @@ ftk_iobufs_close(struct ftk_iobufs *bufs)
         ftk_free(bufs->all[i].own_memory);
     }
     ftk_mutex_release(&bufs->mutex);
+    ftk_free(bufs->parts);
     ftk_free(bufs->all);
     ftk_free(bufs);
 }

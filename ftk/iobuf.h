@@ -50,8 +50,8 @@ struct ftk_iobufs_options {
 /* A set of I/Os that someone waits for together.  Zero-initialise with ftk_iogroup_init. */
 struct ftk_iogroup {
     struct ftk_iobufs *bufs;
-    uint64_t pending;       /* guarded by the manager's mutex */
-    struct ftk_error error; /* the first one; status FTK_OK when none */
+    uint64_t pending, bytes; /* I/Os under way; guarded by the manager's mutex */
+    struct ftk_error error;  /* the first one; status FTK_OK when none */
 };
 
 /* Bucket i counts submits that saw 2^i .. 2^(i+1)-1 under way, themselves included. */
@@ -93,8 +93,10 @@ ftk_status ftk_iobuf_memory(struct ftk_iobuf *buf, void **memory_out);
  */
 void ftk_iobuf_submit(struct ftk_iobuf *buf, struct ftk_file *file, enum ftk_io_op op, void *memory,
                       size_t size, uint64_t offset, struct ftk_iogroup *group,
-                      void (*done)(void *context, void *memory, size_t size, ftk_status status),
-                      void *context);
+                      void (*done)(void *context, const struct ftk_io *io), void *context);
+/* For memory that does not lie in one piece: its parts are added in the order of the file, up to
+ * FTK_IO_PARTS_MAX; then the submit has NULL for its memory, and the size of them all. */
+void ftk_iobuf_add(struct ftk_iobuf *buf, void *memory, size_t size);
 
 /*
  * Many small I/Os are handed to the operating system together, which costs less than one by one:
@@ -115,5 +117,8 @@ void ftk_iogroup_init(struct ftk_iogroup *group, struct ftk_iobufs *bufs);
 /* Sleep until nothing of the group is pending; the group's first error (also set as this thread's
  * last error). */
 ftk_status ftk_iogroup_wait(struct ftk_iogroup *group);
+/* Sleep until the group has no more than so many bytes under way, and no more than half of the
+ * buffers, whichever of its I/Os end: for who leaves the device to others. */
+void ftk_iogroup_wait_below(struct ftk_iogroup *group, uint64_t bytes);
 
 #endif

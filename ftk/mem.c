@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "ftk/random.h"
@@ -304,6 +305,45 @@ ftk_region_huge(void *address, size_t size)
 #else
     (void)address, (void)size;
 #endif
+}
+
+void
+ftk_region_plain(void *address, size_t size)
+{
+#ifdef MADV_NOHUGEPAGE
+    (void)madvise(address, size, MADV_NOHUGEPAGE);
+#else
+    (void)address, (void)size;
+#endif
+}
+
+void
+ftk_region_split(void *address)
+{
+#ifdef MADV_COLD
+    (void)madvise(address, 4096, MADV_COLD);
+#else
+    (void)address;
+#endif
+}
+
+/* One call has one shootdown of other processors' TLBs: 0.4 to 1.5 us per page where a call for
+ * each piece takes 2.4 to 4 (measured).  Linux 6.13 allows it to a process itself. */
+void
+ftk_region_discard_many(const struct iovec *pieces, size_t count)
+{
+#ifdef SYS_process_madvise
+    enum { SELF_PROCESS = -10001 }; /* PIDFD_SELF_THREAD_GROUP */
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++)
+        bytes += pieces[i].iov_len;
+    if (count > 1 &&
+        syscall(SYS_process_madvise, SELF_PROCESS, pieces, count, MADV_DONTNEED, 0u) == (long)bytes)
+        return;
+#endif
+    for (size_t i = 0; i < count; i++)
+        ftk_region_discard(pieces[i].iov_base, pieces[i].iov_len);
 }
 
 void

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/uio.h>
 
 #include "ftk/status.h"
 
@@ -34,6 +35,12 @@ void ftk_region_release(void *region, size_t size);
 void ftk_region_huge(void *address, size_t size);
 /* Give the memory of whole pages back to the operating system; contents become zero. */
 void ftk_region_discard(void *address, size_t size);
+void ftk_region_discard_many(const struct iovec *pieces, size_t count);
+/* Advice: no more huge pages here; those that are there stay. */
+void ftk_region_plain(void *address, size_t size);
+/* Advice: the huge page at this address becomes small ones now.  Else the system would keep the
+ * parts of it that are discarded until its memory runs short. */
+void ftk_region_split(void *address);
 
 /* Bytes in live allocations, as they were asked for; regions do not count. */
 uint64_t ftk_mem_bytes(void);

@@ -138,6 +138,13 @@ void ftk_assert_failed(const char *expression, const char *file, int line)
 #endif
 
 #define FTK_INLINE static inline __attribute__((always_inline))
+/* As __builtin_prefetch.  gcc takes a function that has nothing but those for one without effect,
+ * and drops its calls: the empty statement is an effect. */
+#define FTK_PREFETCH(...)                                                                          \
+    do {                                                                                           \
+        __builtin_prefetch(__VA_ARGS__);                                                           \
+        __asm__ volatile("");                                                                      \
+    } while (0)
 #define FTK_LIKELY(x) __builtin_expect(!!(x), 1)
 #define FTK_UNLIKELY(x) __builtin_expect(!!(x), 0)
 

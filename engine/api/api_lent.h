@@ -14,8 +14,7 @@
 static inline bool
 api_is_lent(const kiln_txn *txn, const void *data)
 {
-    return (uint64_t)((uintptr_t)data - (uintptr_t)txn->fast->base) >> txn->fast->page_shift <
-           txn->fast->pages_max;
+    return cache_contains(txn->fast, data);
 }
 
 /* The key, or its copy if it was lent; one that is too long is left for the call to refuse. */

@@ -192,7 +192,6 @@ check_page(struct check *check, struct page_ref ref, uint32_t level, const struc
 {
     kiln_txn *txn = check->txn;
     uint64_t page_id = page_ref_id(ref);
-    struct node node = tree_node(txn, page_id);
     ftk_status rc;
 
     FTK_ASSERT(level < TREE_HEIGHT_MAX);
@@ -207,6 +206,7 @@ check_page(struct check *check, struct page_ref ref, uint32_t level, const struc
     if (rc == FTK_OK) {
         rc = tree_check_page(txn, ref, level);
         if (rc == FTK_OK) {
+            struct node node = tree_node(txn, page_id);
             check_order(check, node, page_id, bounds);
             rc = level > 0 ? check_children(check, node, level, bounds)
                            : check_leaf(check, node, page_id);

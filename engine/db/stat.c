@@ -159,12 +159,13 @@ shape_page(void *context, struct page_ref ref, uint32_t level)
     struct shape *shape = context;
     kiln_txn *txn = shape->txn;
     kiln_coll_stat *stat = shape->stat;
-    struct node node = tree_node(txn, page_id);
+    struct node node;
     struct node_entry entry;
     ftk_status rc = txn_fetch(txn, page_id, CACHE_SCAN, 0);
 
     if (rc != FTK_OK)
         return rc;
+    node = tree_node(txn, page_id);
     rc = tree_check_page(txn, ref, level);
     stat->used_bytes += node_used_bytes(node);
     if (level > 0)

@@ -25,8 +25,8 @@
 
 enum {
     APPENDS_MANY = 16,
-    RECLAIM_EXTENTS = 4096, /* of dead pages that a begin looks at, above its share */
-    BATCH_KEPT = 2 << 20,   /* bytes of memory for batches that stay with an idle object */
+    RECLAIM_EXTENTS = 128, /* of dead pages that a begin looks at, above its share */
+    BATCH_KEPT = 2 << 20,  /* bytes of memory for batches that stay with an idle object */
 };
 
 /* ---- objects --------------------------------------------------------------------------------- */
@@ -548,6 +548,8 @@ commit_wait(kiln_db *db, const struct db_snapshot *snapshot, const struct db_pro
     ftk_status rc = FTK_OK;
 
     if (db->log != NULL) {
+        if (durability == KILN_FULL)
+            cache_device_wanted(db->cache);
         rc = rfl_commit(db->log, snapshot->lsn, rfl_durability_of(durability));
         if (rc == FTK_OK && durability != KILN_FULL)
             rc = promises_wait(db, promise, durability);

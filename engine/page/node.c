@@ -258,22 +258,17 @@ head_lower_bound(const uint8_t *page, uint32_t low, uint32_t high, uint32_t head
     const uint8_t *heads = page + node_heads_at(page);
     uint32_t n = high - low;
 
+    if (n == 0)
+        return low;
+    /* No branch depends on a head: half of those would be mispredicted. */
     if (page[PAGE_HEAD_BYTES] == 4) {
-        while (n > 0) {
-            uint32_t half = n / 2;
-            bool right = ftk_get_le32(heads + (low + half) * sizeof(uint32_t)) < head;
-            low = right ? low + half + 1 : low;
-            n = right ? n - half - 1 : half;
-        }
+        for (; n > 1; n -= n / 2)
+            low += n / 2 & -(uint32_t)(ftk_get_le32(heads + (size_t)(low + n / 2) * 4) < head);
     } else {
-        while (n > 0) {
-            uint32_t half = n / 2;
-            bool right = ftk_get_le16(heads + (low + half) * sizeof(uint16_t)) < head;
-            low = right ? low + half + 1 : low;
-            n = right ? n - half - 1 : half;
-        }
+        for (; n > 1; n -= n / 2)
+            low += n / 2 & -(uint32_t)(ftk_get_le16(heads + (size_t)(low + n / 2) * 2) < head);
     }
-    return low;
+    return low + (node_head(page, low) < head);
 }
 
 /* The same in [low, count), for one that is near. */
@@ -303,8 +298,8 @@ run_lower_bound(const uint8_t *page, uint32_t low, const uint8_t *suffix, uint32
     if (low == count || node_head(page, low) != head)
         return low;
     if (wanted) {
-        __builtin_prefetch(node_body(page, low) + 64);
-        __builtin_prefetch(node_body(page, low) + 128);
+        FTK_PREFETCH(node_body(page, low) + 64);
+        FTK_PREFETCH(node_body(page, low) + 128);
     }
     /* A run of equal heads: mostly one entry. */
     high = low + 1;
@@ -359,8 +354,8 @@ node_prefetch(struct node node, const void *key, uint32_t key_size)
     pos = head_lower_bound(node.page, 0, count, head);
     if (pos == count)
         return;
-    __builtin_prefetch(node_body(node.page, pos));
-    __builtin_prefetch(node_body(node.page, pos) + 64);
+    FTK_PREFETCH(node_body(node.page, pos));
+    FTK_PREFETCH(node_body(node.page, pos) + 64);
 }
 
 /* Compare the page's prefix with the beginning of the key; 0: the key has the prefix. */

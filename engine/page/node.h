@@ -95,7 +95,7 @@ static inline void
 node_prefetch_heap(struct node node)
 {
     for (uint32_t at = node_heap_at(node) & ~63u; at < node.bytes; at += 64)
-        __builtin_prefetch(node.page + at, 0, 2);
+        FTK_PREFETCH(node.page + at, 0, 2);
 }
 static inline const uint8_t *
 node_body(const uint8_t *page, uint32_t pos)

@@ -256,7 +256,6 @@ end_take(struct space *space, uint32_t count)
     space__groups_extend(space, page + count);
     FTK_ASSERT(!space_is_fixed(space, page) && !space_is_fixed(space, page + count - 1));
     space->pages_end = page + count;
-    cache_new_soon(space->cache, space->pages_end);
     space__grow_soon(space);
     if (from >> space->group_shift != page >> space->group_shift && from % group_pages != 0)
         space__give(space, from, (uint32_t)(group_pages - from % group_pages), false);

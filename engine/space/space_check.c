@@ -113,9 +113,12 @@ check_pending(const struct space *space)
         for (size_t k = 0; k < i; k++)
             if (space->held.items[k].snapshot == space->held.items[i].snapshot)
                 return "one snapshot has two batches of held pages";
-        fault = check_batch(space, &space->held.items[i], &pages);
-        if (fault != NULL)
-            return fault;
+        for (const struct space_batch *batch = &space->held.items[i]; batch != NULL;
+             batch = batch->full) {
+            fault = check_batch(space, batch, &pages);
+            if (fault != NULL)
+                return fault;
+        }
     }
     return pages == space->pages_pending ? NULL : "the pages that wait are counted wrongly";
 }

@@ -17,6 +17,8 @@ struct space_batch {
     uint64_t snapshot; /* held: the pin; limbo: the death */
     uint64_t *deaths;  /* held: one for each extent; limbo: NULL (all die at `snapshot`) */
     struct space_extents extents;
+    struct space_batch *full; /* held: more of the same pin.  One long list would have to be copied
+                                 when it grows, for milliseconds */
 };
 struct space_batches {
     struct space_batch *items;

@@ -12,6 +12,8 @@
 #include "engine/space/space_internal.h"
 #include "ftk/mem.h"
 
+enum { HELD_EXTENTS = 512 }; /* of one batch */
+
 static ftk_status
 batches_reserve(struct space_batches *batches, size_t more)
 {
@@ -27,13 +29,27 @@ batches_reserve(struct space_batches *batches, size_t more)
     return rc;
 }
 
+/* Its extents are forgotten, and the next full one takes its place; false: there is none. */
+static bool
+batch_next(struct space_batch *batch)
+{
+    struct space_batch *full = batch->full;
+
+    space_extents_release(&batch->extents);
+    ftk_free(batch->deaths);
+    if (full == NULL)
+        return false;
+    *batch = *full;
+    ftk_free(full);
+    return true;
+}
+
 static void
 batches_release(struct space_batches *batches)
 {
-    for (size_t i = 0; i < batches->count; i++) {
-        space_extents_release(&batches->items[i].extents);
-        ftk_free(batches->items[i].deaths);
-    }
+    for (size_t i = 0; i < batches->count; i++)
+        while (batch_next(&batches->items[i]))
+            continue;
     ftk_free(batches->items);
     *batches = (struct space_batches){0};
 }
@@ -144,9 +160,9 @@ struct pins {
     uint64_t durable, checkpointing;
 };
 
-/* The newest pin in [birth, death); 0: none. */
+/* The newest reader in [birth, death); 0: none. */
 static uint64_t
-pin_newest(const struct pins *pins, uint64_t birth, uint64_t death)
+reader_newest(const struct pins *pins, uint64_t birth, uint64_t death)
 {
     uint64_t found = 0;
     size_t low = 0, high = pins->reader_count;
@@ -160,6 +176,15 @@ pin_newest(const struct pins *pins, uint64_t birth, uint64_t death)
     }
     if (low > 0 && pins->readers[low - 1] >= birth)
         found = pins->readers[low - 1];
+    return found;
+}
+
+/* The same of all pins. */
+static uint64_t
+pin_newest(const struct pins *pins, uint64_t birth, uint64_t death)
+{
+    uint64_t found = reader_newest(pins, birth, death);
+
     if (pins->durable >= birth && pins->durable < death && pins->durable > found)
         found = pins->durable;
     if (pins->checkpointing >= birth && pins->checkpointing < death && pins->checkpointing > found)
@@ -181,6 +206,8 @@ free_extent(struct space *space, struct space_extent extent)
 
     for (uint32_t i = 0; i < count; i++)
         cache_free(space->cache, page + i);
+    if (extent.birth <= space->hot_birth) /* else its id is the next to be given out */
+        cache_dead(space->cache, page, count);
     FTK_ASSERT(space->pages_pending >= count);
     space->pages_pending -= count;
     space__give(space, page, count, extent.birth > space->hot_birth);
@@ -198,6 +225,23 @@ held_batch(struct space *space, uint64_t snapshot)
     return &space->held.items[space->held.count++];
 }
 
+/* The batch is full: an empty one goes in front of it. */
+static bool
+batch_renew(struct space_batch *batch)
+{
+    struct space_batch empty = {.snapshot = batch->snapshot};
+
+    if (space_extents_ensure(&empty.extents, HELD_EXTENTS) != FTK_OK ||
+        FTK_NEW_ARRAY(&empty.deaths, empty.extents.capacity) != FTK_OK ||
+        FTK_NEW(&empty.full) != FTK_OK) {
+        (void)batch_next(&empty);
+        return false;
+    }
+    *empty.full = *batch;
+    *batch = empty;
+    return true;
+}
+
 /* Room for one more extent and its death. */
 static bool
 batch_room(struct space_batch *batch)
@@ -206,6 +250,8 @@ batch_room(struct space_batch *batch)
 
     if (batch->extents.count < had)
         return true;
+    if (had >= HELD_EXTENTS)
+        return batch_renew(batch);
     if (space_extents_ensure(&batch->extents, 1) == FTK_OK &&
         ftk_realloc((void **)&batch->deaths, batch->extents.capacity * sizeof(*batch->deaths)) ==
             FTK_OK)
@@ -237,8 +283,8 @@ hold_extent(struct space *space, uint64_t snapshot, struct space_extent extent, 
 /* Free or pass on what the batch has, but no more than *most_inout extents.  What there was no
  * memory for stays in it, too, and is looked at again the next time.  True: nothing is left. */
 static bool
-reclaim_batch(struct space *space, const struct pins *pins, struct space_batch *batch,
-              size_t *most_inout)
+reclaim_extents(struct space *space, const struct pins *pins, struct space_batch *batch,
+                size_t *most_inout)
 {
     size_t count = batch->extents.count, first = count > *most_inout ? count - *most_inout : 0;
     size_t kept = first;
@@ -255,17 +301,23 @@ reclaim_batch(struct space *space, const struct pins *pins, struct space_batch *
             if (batch->deaths != NULL)
                 batch->deaths[kept] = death;
             kept++;
-        } else if (pin == pins->durable || pin == pins->checkpointing) {
-            /* Who reads that very snapshot reads them again. */
+        } else if (reader_newest(pins, extent.birth, death) == 0) { /* a checkpoint's alone */
             cache_dead(space->cache, space_extent_page(extent), space_extent_count(extent));
         }
     }
     batch->extents.count = kept;
-    if (kept > 0)
-        return false;
-    space_extents_release(&batch->extents);
-    ftk_free(batch->deaths);
-    return true;
+    return kept == 0;
+}
+
+/* The same with the full ones behind it; true: it is released. */
+static bool
+reclaim_batch(struct space *space, const struct pins *pins, struct space_batch *batch,
+              size_t *most_inout)
+{
+    while (reclaim_extents(space, pins, batch, most_inout))
+        if (!batch_next(batch))
+            return true;
+    return false;
 }
 
 bool

@@ -189,7 +189,19 @@ prefetch_item(const kiln_cursor *cursor, const uint8_t *page, uint32_t pos)
     const uint8_t *body = node_body(page, pos);
 
     for (uint32_t line = 0; line < cursor->item_lines; line++)
-        __builtin_prefetch(body + (size_t)line * 64);
+        FTK_PREFETCH(body + (size_t)line * 64);
+}
+
+/* Where the leaf of this entry lies will be asked one leaf later, and the next entry's after it. */
+static void
+frame_ahead(const kiln_txn *txn, const uint8_t *parent, uint32_t pos)
+{
+    uint64_t leaf = pos < node_count(parent) ? page_ref_id(node_child(parent, pos)) : 0;
+
+    if (leaf < txn->fast->pages_max)
+        tree_prefetch_frame(txn, leaf);
+    if (pos + 1 < node_count(parent))
+        FTK_PREFETCH(node_body(parent, pos + 1));
 }
 
 /* The scan is in a leaf; `next`: the leaf behind it, 0: not known. */
@@ -213,9 +225,9 @@ scan_leaf(kiln_cursor *cursor, uint64_t next)
     arrays = node_arrays_end(leaf.page); /* the next leaf will be much like this one */
     if (arrays > ARRAYS_MAX)
         arrays = ARRAYS_MAX;
-    __builtin_prefetch((const char *)(uintptr_t)&fast->states[next], 1);
+    FTK_PREFETCH((const char *)(uintptr_t)&fast->states[next], 1);
     for (uint32_t at = 0; at < arrays; at += 64)
-        __builtin_prefetch(cache_address(fast, next) + at);
+        FTK_PREFETCH(cache_address_hint(fast, next) + at);
 }
 
 /* The first items of the next leaf. */
@@ -223,12 +235,14 @@ static void
 prefetch_next_leaf(kiln_cursor *cursor)
 {
     kiln_txn *txn = cursor->txn;
-    const uint8_t *page = cache_address(txn->fast, cursor->next_leaf);
 
     cache_enter(txn->fast, txn->slot);
-    if (cache_use(txn->fast, cursor->next_leaf) && node_level(page) == 0)
-        for (uint32_t pos = 0; pos < AHEAD_ITEMS && pos < node_count(page); pos++)
+    if (cache_use(txn->fast, cursor->next_leaf)) {
+        const uint8_t *page = cache_address(txn->fast, cursor->next_leaf);
+        uint32_t count = node_level(page) == 0 ? node_count(page) : 0;
+        for (uint32_t pos = 0; pos < AHEAD_ITEMS && pos < count; pos++)
             prefetch_item(cursor, page, pos);
+    }
     cache_leave(txn->slot);
     cursor->next_leaf = 0;
 }
@@ -263,6 +277,7 @@ scan_begin(kiln_cursor *cursor)
             const uint8_t *parent = cache_address(txn->fast, path->page[d - 1]);
             if (path->pos[d - 1] + 1 < node_count(parent))
                 next = page_ref_id(node_child(parent, path->pos[d - 1] + 1));
+            frame_ahead(txn, parent, path->pos[d - 1] + 2);
         }
         cache_leave(txn->slot);
     }
@@ -309,6 +324,7 @@ step_leaf(kiln_cursor *cursor, bool forward, uint64_t *next_out)
             *next_out = path->pos[d] + 1 < node_count(node.page)
                             ? page_ref_id(node_child(node.page, path->pos[d] + 1))
                             : 0;
+            frame_ahead(txn, node.page, path->pos[d] + 2);
         }
         path->page[d + 1] = child;
         path->ref[d + 1] = ref;
@@ -614,7 +630,7 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
         cursor->held_first = run.first;
         cursor->held_count = run.pages;
     } else {
-        *value_out = (kiln_slice){cache_address(cursor->txn->fast, cursor->held_first),
+        *value_out = (kiln_slice){cache_run_address(cursor->txn->fast, cursor->held_first),
                                   (size_t)value_ref_size(entry.value)};
     }
     return FTK_OK;

@@ -161,7 +161,6 @@ walk(kiln_txn *txn, const struct tree *tree, const uint8_t *key, uint32_t key_si
     path->depth = tree->height;
     for (uint32_t d = 0; d < path->depth; d++) {
         uint64_t page = page_ref_id(ref);
-        struct node node = tree_node(txn, page);
         *absent_out = page;
         if (!cache_use(txn->fast, page))
             return false;
@@ -169,6 +168,7 @@ walk(kiln_txn *txn, const struct tree *tree, const uint8_t *key, uint32_t key_si
         path->ref[d] = ref;
         path->pos[d] = 0;
         if (d + 1 < path->depth) {
+            struct node node = tree_node(txn, page);
             path->pos[d] = node_child_pos(node, key, key_size);
             ref = node_child(node.page, path->pos[d]);
         }

@@ -329,11 +329,13 @@ FTK_INLINE bool
 append_here(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
             const struct node_value *value)
 {
-    struct node node = tree_node(txn, tree->append_leaf);
+    struct node node;
 
     FTK_DEBUG_ASSERT(tree->append_leaf != 0 && tree->height > 0);
-    if (!cache_is_dirty(txn->fast, tree->append_leaf) ||
-        !txn_page_mine(txn, node_birth(node.page)) ||
+    if (!cache_is_dirty(txn->fast, tree->append_leaf))
+        return false;
+    node = tree_node(txn, tree->append_leaf);
+    if (!txn_page_mine(txn, node_birth(node.page)) ||
         !node_append(node, key, (uint32_t)key_size, value, txn->writer.page_scratch))
         return false;
     tree->keys++;

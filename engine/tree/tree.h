@@ -70,16 +70,26 @@ tree_ref(const kiln_txn *txn, uint64_t page_id)
 bool tree_check(const kiln_txn *txn, const struct tree *tree);
 bool tree_path_check(const kiln_txn *txn, const struct tree *tree, const struct tree_path *path);
 
-/* Have on the way what a search of the page begins with: the state, the header, the first heads; of
- * a page above the leaves, which has more of them, twice as far. */
+/* Have on the way what tree_prefetch would wait for: who knows many pages asks for all first. */
+static inline void
+tree_prefetch_frame(const kiln_txn *txn, uint64_t page_id)
+{
+    FTK_PREFETCH((const char *)(uintptr_t)&txn->fast->frames[page_id]);
+    FTK_PREFETCH((const char *)(uintptr_t)&txn->fast->states[page_id]);
+}
+
+/* Have on the way what a search of the page begins with: the header, the first heads; of a page
+ * just above the leaves, of which there are too many for the processor's cache, most slots. */
+static inline void
+tree_prefetch_at(const uint8_t *page, uint32_t level)
+{
+    for (uint32_t at = 0; at < (level == 1 ? 1024u : 256u); at += 64)
+        FTK_PREFETCH(page + at);
+}
 static inline void
 tree_prefetch(const kiln_txn *txn, uint64_t page_id, uint32_t level)
 {
-    const uint8_t *page = cache_address(txn->fast, page_id);
-
-    __builtin_prefetch((const char *)(uintptr_t)&txn->fast->states[page_id]);
-    for (uint32_t at = 0; at < (level > 0 ? 384u : 192u); at += 64)
-        __builtin_prefetch(page + at);
+    tree_prefetch_at(cache_address_hint(txn->fast, page_id), level);
 }
 
 /* Put and delete in an open tree; they log nothing.  flags: KILN_PUT_*.  value->large: a large_ref.
@@ -199,6 +209,7 @@ struct tree_ahead {
     bool change;                     /* lines that a change of the leaf touches are wanted, too */
     uint64_t absent[TREE_AHEAD_MAX]; /* pages to be read */
     uint64_t items[2][TREE_AHEAD_MAX];
+    const uint8_t *bodies[TREE_AHEAD_MAX];
 };
 /*
  * Find the leaves of the next keys (in order, up to TREE_AHEAD_MAX) in a tree that is not empty,

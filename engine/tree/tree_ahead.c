@@ -56,22 +56,20 @@ is_usable(struct walk *walk, uint64_t page, uint32_t level)
     return node_level(cache_address(walk->txn->fast, page)) == level;
 }
 
-/* The children of a page that keys [from, to) go to. */
+/* The entries of a page that keys [from, to) go to: items with the addresses of their bodies in
+ * ahead->bodies, which are on their way. */
 static size_t
 children(struct walk *walk, struct node node, size_t from, size_t to, uint64_t *below, size_t n)
 {
-    uint32_t count = node_count(node.page), level = node_level(node.page) - 1;
+    uint32_t count = node_count(node.page);
 
     for (size_t i = from; i < to;) {
         const kiln_slice *key = key_of(walk, i);
         uint32_t pos = node_child_pos(node, key->data, (uint32_t)key->size);
-        uint64_t child = page_ref_id(node_child(node.page, pos));
-        if (child >= walk->txn->fast->pages_max) /* damage: the descent reports it */
-            child = 0;
-        else
-            tree_prefetch(walk->txn, child, level);
         FTK_DEBUG_ASSERT(n < TREE_AHEAD_MAX);
-        below[n++] = item(child, i++);
+        walk->ahead->bodies[n] = node_body(node.page, pos);
+        FTK_PREFETCH(walk->ahead->bodies[n]);
+        below[n++] = item(0, i++);
         if (pos + 1 == count)
             break;
         while (i < to) { /* the same child */
@@ -84,6 +82,22 @@ children(struct walk *walk, struct node node, size_t from, size_t to, uint64_t *
     return n;
 }
 
+/* Items get their pages.  Each step is taken for all before the next, which needs its lines. */
+static void
+children_find(struct walk *walk, uint64_t *items, size_t count, uint32_t level)
+{
+    for (size_t k = 0; k < count; k++) {
+        const uint8_t *body = walk->ahead->bodies[k];
+        uint64_t child = body != NULL ? page_ref_id(page_ref_get(body)) : 0;
+        if (child >= walk->txn->fast->pages_max) /* damage: the descent reports it */
+            child = 0;
+        tree_prefetch_frame(walk->txn, child);
+        items[k] = item(child, item_key(items[k]));
+    }
+    for (size_t k = 0; k < count; k++)
+        tree_prefetch(walk->txn, item_page(items[k]), level);
+}
+
 /* Lines that a change touches: of a leaf that will be copied all in use, else where an entry
  * goes. */
 static void
@@ -94,12 +108,12 @@ prefetch_change(const kiln_txn *txn, uint64_t page_id)
 
     if (txn_page_mine(txn, birth) || window_expected(txn, birth)) {
         const uint8_t *top = node.page + node_heap_at(node);
-        __builtin_prefetch(top - 64, 1, 2);
-        __builtin_prefetch(top - 128, 1, 2);
+        FTK_PREFETCH(top - 64, 1, 2);
+        FTK_PREFETCH(top - 128, 1, 2);
         return;
     }
     for (uint32_t at = 256; at < node_arrays_end(node.page); at += 64)
-        __builtin_prefetch(node.page + at, 0, 2);
+        FTK_PREFETCH(node.page + at, 0, 2);
     node_prefetch_heap(node);
 }
 
@@ -120,11 +134,14 @@ tree_ahead(const kiln_txn *txn, const struct tree *tree, const kiln_slice *keys,
             uint64_t page = item_page(level_items[k]);
             size_t from = item_key(level_items[k]);
             size_t to = k + 1 < n ? item_key(level_items[k + 1]) : count;
-            if (is_usable(&walk, page, level))
+            if (is_usable(&walk, page, level)) {
                 m = children(&walk, tree_node(txn, page), from, to, below, m);
-            else
+            } else {
+                ahead->bodies[m] = NULL;
                 below[m++] = item(0, from);
+            }
         }
+        children_find(&walk, below, m, level - 1);
         level_items = below;
         below = swap;
         n = m;

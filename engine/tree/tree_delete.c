@@ -31,8 +31,10 @@ root_shrink(kiln_txn *txn, struct tree *tree)
 {
     while (tree->height > 1) {
         uint64_t root_id = page_ref_id(tree->root);
+        if (!cache_use(txn->fast, root_id))
+            return;
         struct node root = tree_node(txn, root_id);
-        if (!cache_use(txn->fast, root_id) || node_count(root.page) > 1)
+        if (node_count(root.page) > 1)
             return;
         struct page_ref child = node_child(root.page, 0);
         if (!cache_use(txn->fast, page_ref_id(child)))
@@ -250,7 +252,7 @@ clear_page(void *context, struct page_ref page_ref, uint32_t level)
 {
     uint64_t page_id = page_ref_id(page_ref);
     kiln_txn *txn = context;
-    struct node node = tree_node(txn, page_id);
+    struct node node;
     uint8_t ref[LARGE_REF_BYTES];
     struct node_entry entry;
     ftk_status rc = txn_fetch(txn, page_id, CACHE_SCAN, 0);
@@ -258,6 +260,7 @@ clear_page(void *context, struct page_ref page_ref, uint32_t level)
 
     if (rc != FTK_OK)
         return rc;
+    node = tree_node(txn, page_id);
     birth = node_birth(node.page);
     rc = tree_check_page(txn, page_ref, level);
     for (uint32_t i = 0; rc == FTK_OK && level == 0 && i < node_count(node.page); i++) {

@@ -223,7 +223,7 @@ group_search(struct get_group *group, uint32_t level)
             return rc;
         if (level > 0) {
             group->pos[i] = node_child_pos(node, key->data, (uint32_t)key->size);
-            __builtin_prefetch(node_body(node.page, group->pos[i]));
+            FTK_PREFETCH(node_body(node.page, group->pos[i]));
         } else {
             node_prefetch(node, key->data, (uint32_t)key->size);
         }
@@ -258,12 +258,15 @@ group_walk(struct get_group *group, bool *there_out)
             if (level > 0) {
                 group_enter(group, i, node_child(node.page, group->pos[i]));
                 if (group->page[i] < txn->fast->pages_max)
-                    tree_prefetch(txn, group->page[i], level - 1);
+                    tree_prefetch_frame(txn, group->page[i]);
             } else {
                 group->pos[i] =
                     node_lower_bound(node, key->data, (uint32_t)key->size, &group->exact[i]);
             }
         }
+        for (uint32_t i = 0; level > 0 && i < group->count; i++)
+            if (group->page[i] < txn->fast->pages_max)
+                tree_prefetch(txn, group->page[i], level - 1);
     }
     return FTK_OK;
 }
@@ -380,12 +383,13 @@ tree_get_many(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, si
 ftk_status
 tree_hold(kiln_txn *txn, kiln_slice value)
 {
-    const uintptr_t at = (uintptr_t)value.data - (uintptr_t)txn->fast->base; /* any, if not lent */
+    uint64_t at = 0;
+    const bool located = cache_locate(txn->cache, value.data, &at);
     const uint64_t page = at >> txn->fast->page_shift;
     struct lent_run run;
 
     FTK_ASSERT(!txn->write && value.size > 0);
-    if (page >= txn->fast->pages_max || value.size > KILN_VALUE_MAX ||
+    if (!located || value.size > KILN_VALUE_MAX ||
         (!lent_find(&txn->reader.lent, value.data, value.size, page, &run) &&
          !cursors_lend(txn, page, &run)) ||
         ((at + value.size - 1) >> txn->fast->page_shift) - run.first >= run.pages)

@@ -96,6 +96,29 @@ walk_end(kiln_txn *txn, const struct tree *tree, struct walk *walk, ftk_status r
     cache_turn_give(tree->height, rc == FTK_NOMEM);
 }
 
+/* The child of an entry, whose first lines are on their way. */
+static inline struct page_ref
+child_ahead(const kiln_txn *txn, uint64_t page_id, const uint8_t *page, uint32_t pos)
+{
+    const struct cache_fast *fast = txn->fast;
+    _Atomic uint32_t *guess = cache_guess(fast, page_id, pos);
+    uint32_t level = node_level(page) - 1u, frame;
+    uint32_t guessed = atomic_load_explicit(guess, memory_order_relaxed);
+    struct page_ref ref;
+
+    tree_prefetch_at(cache_frame_address(fast, guessed), level);
+    ref = node_child(page, pos);
+    if (FTK_UNLIKELY(page_ref_id(ref) >= fast->pages_max))
+        return ref;
+    tree_prefetch_frame(txn, page_ref_id(ref));
+    frame = cache_frame(fast, page_ref_id(ref));
+    if (FTK_UNLIKELY(frame != guessed)) {
+        tree_prefetch_at(cache_frame_address(fast, frame), level);
+        atomic_store_explicit(guess, frame, memory_order_relaxed);
+    }
+    return ref;
+}
+
 static inline ftk_status
 descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size, enum edge edge,
         unsigned fetch_flags, struct tree_path *path)
@@ -116,7 +139,6 @@ restart:
     for (uint32_t d = 0; d < tree->height; d++) {
         uint32_t level = tree->height - 1u - d;
         uint64_t id = page_ref_id(ref);
-        struct node node = {cache_address(txn->fast, id), page_bytes};
         if (FTK_UNLIKELY(level == 0 && txn_is_beside(txn) && id != settled)) {
             cache_leave(txn->slot);
             rc = window_settle(txn, id);
@@ -134,6 +156,7 @@ restart:
                 txn_walk(txn, tree)->mark = id;
             goto restart;
         }
+        struct node node = {cache_address(txn->fast, id), page_bytes};
         if (FTK_UNLIKELY(!tree_page_fits(node.page, ref, level))) {
             rc = tree_misfit(txn, ref, level);
             goto fail;
@@ -143,9 +166,7 @@ restart:
         if (level > 0) {
             path->pos[d] = edge == EDGE_NONE ? node_child_pos(node, key, (uint32_t)key_size)
                                              : (edge == EDGE_FIRST ? 0 : node_count(node.page) - 1);
-            ref = node_child(node.page, path->pos[d]);
-            if (FTK_LIKELY(page_ref_id(ref) < txn->fast->pages_max))
-                tree_prefetch(txn, page_ref_id(ref), level - 1);
+            ref = child_ahead(txn, id, node.page, path->pos[d]);
         } else if (edge == EDGE_NONE) {
             path->pos[d] = node_lower_bound(node, key, (uint32_t)key_size, &path->exact);
         } else {
@@ -295,7 +316,6 @@ tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
                void *context)
 {
     uint64_t page_id = page_ref_id(ref);
-    struct node node = tree_node(txn, page_id);
     struct page_ref *children = NULL;
     uint32_t count = 0;
     ftk_status rc;
@@ -308,6 +328,7 @@ tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
         rc = txn_fetch(txn, page_id, CACHE_SCAN, 0);
         if (rc != FTK_OK)
             return rc;
+        struct node node = tree_node(txn, page_id);
         rc = tree_check_page(txn, ref, level);
         if (rc == FTK_OK) {
             count = node_count(node.page);

@@ -56,7 +56,7 @@ run_of(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth)
 static uint8_t *
 run_memory(const kiln_txn *txn, const struct value_run *run)
 {
-    return cache_address(txn->fast, run->first);
+    return cache_run_address(txn->fast, run->first);
 }
 
 static uint8_t *

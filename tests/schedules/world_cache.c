@@ -108,9 +108,8 @@ own_replace(struct scene *scene, struct cache_slot *slot, uint64_t id)
 static void
 own_change(struct scene *scene, uint64_t id)
 {
-    void *page = cache_address(scene->fast, id);
-
     MUST_OK(cache_fetch(scene->cache, id, 0));
+    void *page = cache_address(scene->fast, id);
     MUST(page_look(page, id) == scene->versions[id], "page %llu has version %u instead of %u",
          (unsigned long long)id, page_look(page, id), scene->versions[id]);
     cache_dirty(scene->cache, scene->fast, id);
@@ -147,10 +146,11 @@ write_some(void *context)
 static void
 read_one(struct scene *scene, struct cache_slot *slot, uint64_t id)
 {
-    const void *page = cache_address(scene->fast, id);
+    const void *page;
 
     cache_enter(scene->fast, slot);
     if (cache_use(scene->fast, id)) {
+        page = cache_address(scene->fast, id);
         ftk_schedule_point(FTK_SITE("read, inside an epoch"));
         MUST(page_look(page, id) == 1, "page %llu has changed", (unsigned long long)id);
         cache_leave(slot);
@@ -158,6 +158,7 @@ read_one(struct scene *scene, struct cache_slot *slot, uint64_t id)
     }
     cache_leave(slot);
     MUST_OK(cache_fetch(scene->cache, id, 0));
+    page = cache_address(scene->fast, id);
     ftk_schedule_point(FTK_SITE("read, pinned"));
     MUST(page_look(page, id) == 1, "page %llu has changed", (unsigned long long)id);
     cache_unpin(scene->fast, id);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/support/io_parts.h"
 #include "tests/support/simdisk_internal.h"
 
 /* Completes one I/O after another until the queue is closed. */
@@ -127,18 +128,44 @@ sectors_move(struct simdisk *disk, struct sim_flight *flight)
     (void)disk;
     (void)flight;
 #else
-    const uint8_t *memory = flight->io->memory;
+    uint8_t *memory = io_parts_gather(flight->io);
     struct sim_change *before = flight->change, *moved;
 
-    if (memcmp(before->bytes, memory, flight->io->size) == 0)
+    if (memcmp(before->bytes, memory, flight->io->size) == 0) {
+        free(memory);
         return;
+    }
     moved = sim_change_new(SIM_WRITE, before->number, before->offset, before->size, before->bytes);
     for (size_t at = 0; at < flight->io->size; at += SIMDISK_SECTOR)
         if (ftk_random_below(&disk->random, 2) == 0)
             memcpy(moved->bytes + at, memory + at, SIMDISK_SECTOR);
     sim_change_release(before); /* clones may have it */
     flight->change = moved;
+    free(memory);
 #endif
+}
+
+static ftk_status
+flight_read(struct sim_flight *flight)
+{
+    struct ftk_io *io = flight->io;
+    uint8_t *flat = io_parts_gather(io);
+    ftk_status rc =
+        sim_read((struct sim_file *)io->file, flat, io->size, io->offset, flight->os_errno);
+
+    if (rc == FTK_OK)
+        io_parts_scatter(io, flat);
+    free(flat);
+    return rc;
+}
+
+static bool
+memory_has_changed(const struct ftk_io *io, const uint8_t *was)
+{
+    for (uint32_t i = 0; i < io->part_count; was += io->parts[i++].iov_len)
+        if (memcmp(io->parts[i].iov_base, was, io->parts[i].iov_len) != 0)
+            return true;
+    return false;
 }
 
 static ftk_status
@@ -150,10 +177,10 @@ flight_do(struct simdisk *disk, struct sim_flight *flight)
     if (flight->generation != disk->generation)
         return FTK_FAIL_OS(FTK_IO, EIO, "%s: the disk has lost power", io->file->path);
     if (io->op == FTK_IO_READ)
-        return sim_read(file, io->memory, io->size, io->offset, flight->os_errno);
+        return flight_read(flight);
     if (disk->options.device) {
         sectors_move(disk, flight);
-    } else if (memcmp(io->memory, flight->change->bytes, io->size) != 0) {
+    } else if (memory_has_changed(io, flight->change->bytes)) {
         fprintf(stderr,
                 "simdisk: bug: the memory of a write of %zu bytes at offset %llu of %s changed "
                 "while it was under way\n",
@@ -197,7 +224,7 @@ submit_one(struct sim_aio *aio, struct ftk_io *io)
         sim_aio_poll(&aio->base);
         ftk_mutex_lock(&disk->mutex);
     }
-    ftk_status rc = sim_transfer_check(file, io->op, io->memory, io->size, io->offset);
+    ftk_status rc = sim_transfer_check(file, io->op, io->parts[0].iov_base, io->size, io->offset);
     if (rc != FTK_OK) {
         ftk_mutex_unlock(&disk->mutex);
         io_end(io, rc);
@@ -206,8 +233,11 @@ submit_one(struct sim_aio *aio, struct ftk_io *io)
     struct sim_flight flight = {
         .aio = aio, .io = io, .node = file->node, .generation = file->generation};
     flight.os_errno = sim_fault(disk, io->op == FTK_IO_READ ? SIMDISK_READ : SIMDISK_WRITE);
-    if (io->op == FTK_IO_WRITE)
-        flight.change = sim_change_new(SIM_WRITE, ++disk->number, io->offset, io->size, io->memory);
+    if (io->op == FTK_IO_WRITE) {
+        uint8_t *flat = io_parts_gather(io);
+        flight.change = sim_change_new(SIM_WRITE, ++disk->number, io->offset, io->size, flat);
+        free(flat);
+    }
     disk->flights = sim_realloc(disk->flights, (disk->flights_count + 1) * sizeof *disk->flights);
     disk->flights[disk->flights_count++] = flight;
     aio->under_way++;

@@ -15,6 +15,7 @@
 #include "ftk/clock.h"
 #include "ftk/random.h"
 #include "ftk/thread.h"
+#include "tests/support/io_parts.h"
 
 struct slowdisk {
     struct ftk_disk base;
@@ -115,12 +116,11 @@ static ftk_status
 device_do(struct slow_aio *aio, struct ftk_io *io)
 {
     if (aio->disk->options.discard) {
-        if (io->op == FTK_IO_READ)
-            memset(io->memory, 0, io->size);
+        for (uint32_t i = 0; io->op == FTK_IO_READ && i < io->part_count; i++)
+            memset(io->parts[i].iov_base, 0, io->parts[i].iov_len);
         return FTK_OK;
     }
-    return io->op == FTK_IO_READ ? ftk_file_read(io->file, io->memory, io->size, io->offset)
-                                 : ftk_file_write(io->file, io->memory, io->size, io->offset);
+    return io_parts_transfer(io);
 }
 
 static void

@@ -515,11 +515,11 @@ the_limit_may_fall_under_whoever_asks(void)
         REQUIRE_OK(cache_reserve(f.cache, 700));
         REQUIRE_OK(cache_new_run(f.cache, 13000, 700));
         cache_unreserve(f.cache);
-        memset(cache_address(f.fast, 13000), (int)i, 700 * PAGE_BYTES);
+        memset(cache_run_address(f.fast, 13000), (int)i, 700 * PAGE_BYTES);
         cache_dirty_run(f.cache, 13000, 700);
         REQUIRE_OK(cache_write_dirty(f.cache, 1, NULL)); /* the limit falls in here, too */
         REQUIRE_OK(fixture_fetch_run(&f, 13000, 700));
-        CHECK_EQ(*cache_address(f.fast, 13699), (uint8_t)i);
+        CHECK_EQ(*cache_run_address(f.fast, 13699), (uint8_t)i);
         cache_unpin_run(f.cache, 13000, 700);
         for (uint64_t id = 13000; id < 13700; id++)
             cache_free(f.cache, id);

@@ -87,7 +87,7 @@ raw_runs_are_neither_sealed_nor_verified(void)
     fixture_open(&f, "data", 2000);
     REQUIRE_OK(cache_reserve(f.cache, 1000));
     REQUIRE_OK(cache_new_run(f.cache, 100, 1000));
-    memset(cache_address(f.fast, 100), 0x5a, 1000 * PAGE_BYTES);
+    memset(cache_run_address(f.fast, 100), 0x5a, 1000 * PAGE_BYTES);
     cache_dirty_run(f.cache, 100, 1000);
     REQUIRE_OK(cache_write_dirty(f.cache, 0, &written));
     CHECK_EQ(written.pages, 1000);
@@ -99,7 +99,7 @@ raw_runs_are_neither_sealed_nor_verified(void)
     cache_stats(f.cache, &stats);
     CHECK_EQ(stats.misses, 1000);
     CHECK_EQ(f.verifies, 0);
-    CHECK_EQ(cache_address(f.fast, 100)[1000 * PAGE_BYTES - 1], 0x5a);
+    CHECK_EQ(cache_run_address(f.fast, 100)[1000 * PAGE_BYTES - 1], 0x5a);
     cache_unpin_run(f.cache, 100, 1000);
     REQUIRE_OK(fixture_fetch_run(&f, 100, 1000));
     cache_stats(f.cache, &stats);

@@ -5,6 +5,7 @@
  * was not verified.  The disk holds asynchronous I/O until the test lets it go.
  */
 #include "cache/cache_internal.h"
+#include "tests/support/io_parts.h"
 #include "tests/unit/test_cache_fixture.h"
 
 #define PAGES 2048u
@@ -27,9 +28,7 @@ gate_do(struct ftk_io *io)
     if (gate.fails)
         io->status = FTK_FAIL_OS(FTK_IO, 5, "the test says so");
     else
-        io->status = io->op == FTK_IO_READ
-                         ? ftk_file_read(io->file, io->memory, io->size, io->offset)
-                         : ftk_file_write(io->file, io->memory, io->size, io->offset);
+        io->status = io_parts_transfer(io);
     io->done(io);
 }
 
@@ -515,7 +514,7 @@ struct sums {
 static uint64_t
 sum_of(struct fixture *f, uint64_t id)
 {
-    return ftk_checksum(cache_address(f->fast, id), PAGE_BYTES, id);
+    return ftk_checksum(cache_run_address(f->fast, id), PAGE_BYTES, id);
 }
 
 static ftk_status
@@ -523,11 +522,12 @@ sums_verify(void *context, uint64_t page_id, const void *page)
 {
     struct sums *sums = context;
     uint64_t i = page_id - sums->first;
-    const uint64_t *table =
-        (const uint64_t *)(const void *)cache_address(sums->f->fast, sums->first + sums->count - 1);
+    const uint64_t *table = (const uint64_t *)(const void *)cache_run_address(
+        sums->f->fast, sums->first + sums->count - 1);
 
     atomic_fetch_add(&sums->calls, 1);
-    if (KIND(sums->f, page_id) != CACHE_READING || page != cache_address(sums->f->fast, page_id))
+    if (KIND(sums->f, page_id) != CACHE_READING ||
+        page != cache_run_address(sums->f->fast, page_id))
         atomic_fetch_add(&sums->seen_too_early, 1);
     if (i + 1 < sums->count && table[i] != sum_of(sums->f, page_id))
         return FTK_FAIL(FTK_CORRUPT, "page %llu of a run", (unsigned long long)page_id);
@@ -539,10 +539,10 @@ sums_make(struct fixture *f, struct sums *sums)
 {
     REQUIRE_OK(cache_reserve(f->cache, sums->count));
     REQUIRE_OK(cache_new_run(f->cache, sums->first, sums->count));
-    uint64_t *table = (uint64_t *)(void *)cache_address(f->fast, sums->first + sums->count - 1);
+    uint64_t *table = (uint64_t *)(void *)cache_run_address(f->fast, sums->first + sums->count - 1);
     memset(table, 0, PAGE_BYTES);
     for (uint64_t i = 0; i + 1 < sums->count; i++) {
-        memset(cache_address(f->fast, sums->first + i), (int)i + 1, PAGE_BYTES);
+        memset(cache_run_address(f->fast, sums->first + i), (int)i + 1, PAGE_BYTES);
         table[i] = sum_of(f, sums->first + i);
     }
     cache_dirty_run(f->cache, sums->first, sums->count);
@@ -624,7 +624,7 @@ run_hammer(void *context)
         if (h->status != FTK_OK)
             break;
         for (uint64_t k = 0; k + 1 < sums->count; k++)
-            if (cache_address(h->f->fast, sums->first + k)[i] != (uint8_t)(k + 1))
+            if (cache_run_address(h->f->fast, sums->first + k)[i] != (uint8_t)(k + 1))
                 atomic_fetch_add(&sums->seen_too_early, 1);
         cache_unpin_run(h->f->cache, h->run.first, h->run.count);
         for (uint64_t id = 0; id < 90; id += 7) { /* others want memory */

@@ -87,7 +87,10 @@ get(kiln_txn *txn, kiln_coll coll, unsigned i)
 static uint64_t
 page_of(const kiln_txn *txn, kiln_slice value)
 {
-    return (uint64_t)((const uint8_t *)value.data - txn->fast->base) >> txn->fast->page_shift;
+    uint64_t at = 0;
+
+    CHECK(cache_locate(txn->cache, value.data, &at));
+    return at >> txn->fast->page_shift;
 }
 
 static uint32_t

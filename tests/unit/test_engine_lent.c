@@ -219,7 +219,9 @@ a_page_pinned_as_often_as_can_be_is_refused(void)
 
     engine_key(0, key);
     OK(kiln_get(txn, coll, key, 8, &value));
-    uint64_t page = (uint64_t)((const uint8_t *)value.data - db->fast->base) / db->page_bytes;
+    uint64_t at = 0;
+    CHECK(cache_locate(db->cache, value.data, &at));
+    uint64_t page = at / db->page_bytes;
     for (unsigned i = 0; i < CACHE_PINS_MOST - 2; i++) /* beside that of the get */
         cache_pin(db->fast, page);
     OK(kiln_cursor_open(txn, coll, 0, &cursor));

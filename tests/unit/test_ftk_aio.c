@@ -10,7 +10,7 @@
 #include "tests/support/test.h"
 
 #define IOS 200
-#define BYTES 4096u
+#define BYTES 8192u
 
 struct collector {
     struct ftk_mutex mutex;
@@ -20,6 +20,7 @@ struct collector {
     char text[FTK_ERROR_TEXT_MAX]; /* of the last failure */
     bool seen[IOS];
     struct ftk_io ios[IOS];
+    struct iovec parts[IOS][2];
     struct ftk_io *list[IOS];
 };
 
@@ -54,6 +55,15 @@ collector_release(struct collector *collector)
     ftk_mutex_release(&collector->mutex);
 }
 
+/* The two halves of an I/O's memory; in the file the second lies in front. */
+static const struct iovec *
+halves(struct collector *collector, char *memory, unsigned i)
+{
+    collector->parts[i][0] = (struct iovec){memory + i * BYTES + BYTES / 2, BYTES / 2};
+    collector->parts[i][1] = (struct iovec){memory + i * BYTES, BYTES / 2};
+    return collector->parts[i];
+}
+
 static void
 run(struct collector *collector, struct ftk_aio *aio, struct ftk_file *file, enum ftk_io_op op,
     char *memory, unsigned count)
@@ -63,7 +73,8 @@ run(struct collector *collector, struct ftk_aio *aio, struct ftk_file *file, enu
     for (unsigned i = 0; i < count; i++) {
         collector->ios[i] = (struct ftk_io){.file = file,
                                             .op = op,
-                                            .memory = memory + i * BYTES,
+                                            .parts = halves(collector, memory, i),
+                                            .part_count = 2,
                                             .size = BYTES,
                                             .offset = i * BYTES,
                                             .done = collect,
@@ -177,7 +188,8 @@ close_waits_for_what_is_under_way(void)
             for (unsigned i = 0; i < 64; i++) {
                 collector.ios[i] = (struct ftk_io){.file = file,
                                                    .op = FTK_IO_WRITE,
-                                                   .memory = memory + i * BYTES,
+                                                   .parts = halves(&collector, memory, i),
+                                                   .part_count = 2,
                                                    .size = BYTES,
                                                    .offset = i * BYTES,
                                                    .done = collect,

@@ -393,10 +393,10 @@ struct seen {
 };
 
 static void
-note(void *context, void *memory, size_t size, ftk_status status)
+note(void *context, const struct ftk_io *io)
 {
-    *(struct seen *)context =
-        (struct seen){((struct seen *)context)->calls + 1, status, memory, size};
+    *(struct seen *)context = (struct seen){((struct seen *)context)->calls + 1, io->status,
+                                            io->parts[0].iov_base, io->size};
 }
 
 static void

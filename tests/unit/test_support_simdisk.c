@@ -324,12 +324,11 @@ struct order {
 };
 
 static void
-note_order(void *context, void *memory, size_t size, ftk_status status)
+note_order(void *context, const struct ftk_io *io)
 {
     struct order *order = context;
-    (void)size;
-    CHECK_EQ(status, FTK_OK);
-    order->list[order->count++] = *(unsigned char *)memory;
+    CHECK_EQ(io->status, FTK_OK);
+    order->list[order->count++] = *(unsigned char *)io->parts[0].iov_base;
 }
 
 static void
@@ -402,7 +401,8 @@ writes_under_way_are_not_made_durable_by_a_sync(void)
 
     REQUIRE_OK(ftk_file_write(file, old_bytes, SIZE, 0));
     REQUIRE_OK(base->ops->aio_open(base, FTK_AIO_AUTO, 4, &aio));
-    io.memory = new_bytes;
+    io.parts = &(struct iovec){new_bytes, SIZE};
+    io.part_count = 1;
     io.context = &done;
     base->ops->aio_submit(aio, ios, 1);
     REQUIRE_OK(ftk_file_sync(file));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/test_cache_huge.c -- huge pages: charged by block, given up when memory gets short. */
+/* tests/unit/test_cache_frames.c -- frames go from page to page, and stay within the limit. */
 #include "tests/unit/test_cache_fixture.h"
 
 #define PAGES 65536u /* 256 MiB */
@@ -11,58 +11,107 @@
 #endif
 
 static uint64_t
-count_covered(struct fixture *f)
+backed_bytes(struct fixture *f)
 {
-    uint64_t count = 0;
-    for (uint64_t id = 0; id < PAGES; id++)
-        count += (fixture_state(f, id) & CACHE_COVERED) != 0;
-    return count;
+    struct cache_stats stats;
+
+    cache_stats(f->cache, &stats);
+    return stats.backed_bytes;
 }
 
-/* used = pages with a charge of their own + whole blocks */
 static void
 check_account(struct fixture *f)
 {
     struct cache_stats stats;
     uint64_t bytes = 0;
 
-    for (uint64_t block = 0; block < PAGES / 512; block++) {
-        uint64_t covered = 0;
-        for (uint64_t id = block * 512; id < block * 512 + 512; id++) {
-            uint32_t state = fixture_state(f, id);
-            covered += (state & CACHE_COVERED) != 0;
-            if (state != CACHE_ABSENT && (state & CACHE_COVERED) == 0)
-                bytes += PAGE_BYTES;
-        }
-        if (covered > 0)
-            bytes += 2 * MIB;
-    }
+    for (uint64_t id = 0; id < PAGES; id++)
+        bytes += cache_is_absent(f->fast, id) ? 0 : PAGE_BYTES;
     cache_stats(f->cache, &stats);
     CHECK_EQ(stats.used_bytes, bytes);
+    /* A block may be in the hands of the thread that populates. */
+    CHECK(stats.backed_bytes >= bytes && stats.backed_bytes <= cache_limit() + 2 * MIB);
 }
 
 static void
-memory_that_fits_is_charged_by_block(void)
+small_databases_stay_small(void)
 {
     struct fixture f;
-    struct cache_stats stats;
 
     REQUIRE_OK(cache_limit_set(512 * MIB));
     fixture_open(&f, "data", PAGES);
     REQUIRE_OK(fixture_load(&f, 0, 1));
-    cache_stats(f.cache, &stats);
-    CHECK_EQ(stats.used_bytes, PAGE_BYTES); /* small databases stay small */
-    REQUIRE_OK(fixture_load(&f, 20000, 1));
     REQUIRE_OK(fixture_load(&f, 20100, 300));
-    cache_stats(f.cache, &stats);
-    CHECK_EQ(stats.used_bytes, PAGE_BYTES + 2 * MIB);
-    CHECK_EQ(count_covered(&f), 301);
+    CHECK_EQ(backed_bytes(&f), 301 * PAGE_BYTES);
+    fixture_close(&f);
+}
+
+static void
+copies_go_into_the_frames_of_dead_pages(void)
+{
+    enum { LIVE = 2000 };
+    struct fixture f;
+
+    REQUIRE_OK(cache_limit_set(512 * MIB));
+    fixture_open(&f, "data", PAGES);
+    for (uint64_t id = 0; id < 10 * LIVE; id++) {
+        if (id % LIVE == 0)
+            REQUIRE_OK(cache_write_dirty(f.cache, 1, NULL));
+        REQUIRE_OK(cache_reserve(f.cache, 1));
+        fixture_make(&f, id, 1, 1);
+        if (id >= LIVE)
+            cache_dead(f.cache, id - LIVE, 1);
+    }
+    CHECK(backed_bytes(&f) < (LIVE + 200) * PAGE_BYTES);
+    for (uint64_t id = 9 * LIVE; id < 10 * LIVE; id++)
+        CHECK(!cache_is_absent(f.fast, id) && page_is(fixture_page(&f, id), id));
+    fixture_close(&f);
+}
+
+static void
+idle_frames_yield_to_other_caches_and_to_large_values(void)
+{
+    struct fixture a, b;
+
+    REQUIRE_OK(cache_limit_set(32 * MIB));
+    fixture_open(&a, "a", PAGES);
+    fixture_open(&b, "b", PAGES);
+    REQUIRE_OK(fixture_load(&a, 0, 9000));
+    REQUIRE_OK(fixture_load(&b, 0, 9000));
+    CHECK(backed_bytes(&a) + backed_bytes(&b) <= 32 * MIB);
+    REQUIRE_OK(cache_reserve(b.cache, 4000));
+    REQUIRE_OK(cache_new_run(b.cache, 20000, 4000));
+    CHECK(backed_bytes(&a) + backed_bytes(&b) <= 32 * MIB);
+    fixture_close(&a);
+    fixture_close(&b);
+}
+
+static void
+a_page_id_changes_its_kind_of_memory(void)
+{
+    struct fixture f;
+    uint64_t at;
+
+    REQUIRE_OK(cache_limit_set(32 * MIB));
+    fixture_open(&f, "data", PAGES);
+    for (int life = 0; life < 3; life++) {
+        fixture_make(&f, 7, 1, 1);
+        const uint8_t *frame = cache_address(f.fast, 7), *place = cache_run_address(f.fast, 7);
+        CHECK(cache_locate(f.cache, frame + 5, &at) && at == 7 * PAGE_BYTES + 5);
+        CHECK(!cache_locate(f.cache, place, &at) && !cache_locate(f.cache, &f, &at));
+        cache_free(f.cache, 7);
+        REQUIRE_OK(cache_new_run(f.cache, 7, 1));
+        CHECK(cache_locate(f.cache, place + 5, &at) && at == 7 * PAGE_BYTES + 5);
+        CHECK(!cache_locate(f.cache, frame, &at));
+        cache_free(f.cache, 7);
+        CHECK_EQ(backed_bytes(&f), 2 * PAGE_BYTES);
+    }
     check_account(&f);
     fixture_close(&f);
 }
 
 static void
-eviction_breaks_the_blocks(void)
+huge_pages_stay_within_the_limit(void)
 {
     struct fixture f;
     struct ftk_random random = test_random();
@@ -72,7 +121,6 @@ eviction_breaks_the_blocks(void)
     uint64_t before = resident_bytes(), most = 0;
     fixture_open(&f, "data", PAGES);
     REQUIRE_OK(fixture_load(&f, 0, 20000));
-    CHECK(count_covered(&f) > 10000);
     check_account(&f);
     for (uint64_t id = 20000; id < 60000; id += 4000) {
         REQUIRE_OK(fixture_load(&f, id, 4000));
@@ -91,7 +139,6 @@ eviction_breaks_the_blocks(void)
     most = now > most ? now : most;
     CHECK_MSG(SHADOWED || most < before + 160 * MIB, "resident %llu MiB, before %llu MiB",
               (unsigned long long)(most / MIB), (unsigned long long)(before / MIB));
-    CHECK_EQ(count_covered(&f), 0);
     check_account(&f);
     REQUIRE_OK(cache_limit_set(8 * MIB));
     CHECK(SHADOWED || resident_bytes() < before + 24 * MIB);
@@ -117,7 +164,7 @@ pages_far_apart_do_not_exceed_the_limit(void)
     CHECK(SHADOWED || resident_bytes() < before + 140 * MIB);
     check_account(&f);
     REQUIRE_OK(cache_write_dirty(f.cache, 1, NULL));
-    REQUIRE_OK(cache_limit_set(4 * MIB)); /* the gaps go first, all pages may stay */
+    REQUIRE_OK(cache_limit_set(4 * MIB));
     check_account(&f);
     CHECK(SHADOWED || resident_bytes() < before + 16 * MIB);
     for (uint64_t id = 0; id < PAGES; id += 300) {
@@ -192,7 +239,6 @@ blocks_made_ready_ahead_break(void)
         fixture_open(&f, "data", PAGES);
         for (uint64_t id = 4096; id < 4096 + end; id += 64) {
             REQUIRE_OK(cache_reserve(f.cache, 64));
-            cache_new_soon(f.cache, id);
             for (uint64_t i = 0; i < 64; i++)
                 fixture_make(&f, id + i, 1, 1);
             if (id / 64 == (4096 + low) / 64 && round != 0) {
@@ -212,6 +258,9 @@ blocks_made_ready_ahead_break(void)
     }
 }
 
-TEST_MAIN("cache_huge", TEST(memory_that_fits_is_charged_by_block),
-          TEST(eviction_breaks_the_blocks), TEST(pages_far_apart_do_not_exceed_the_limit),
-          TEST(blocks_break_beside_readers), TEST(blocks_made_ready_ahead_break))
+TEST_MAIN("cache_frames", TEST(small_databases_stay_small),
+          TEST(copies_go_into_the_frames_of_dead_pages),
+          TEST(idle_frames_yield_to_other_caches_and_to_large_values),
+          TEST(a_page_id_changes_its_kind_of_memory), TEST(huge_pages_stay_within_the_limit),
+          TEST(pages_far_apart_do_not_exceed_the_limit), TEST(blocks_break_beside_readers),
+          TEST(blocks_made_ready_ahead_break))
