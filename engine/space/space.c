@@ -8,7 +8,7 @@
 #include "ftk/mem.h"
 
 enum {
-    RESERVE_PAGES = 512,   /* for deletes and checkpoints on a full disk */
+    RESERVE_PAGES = SPACE__RESERVE_PAGES,
     LANES_FROM = 4096,     /* pages: a smaller file stays small instead */
     HOT_PAGES_MANY = 4096, /* free pages that one rather looks through for a run than grows */
 };
@@ -46,7 +46,8 @@ space__groups_extend(struct space *space, uint64_t end)
         ftk_mutex_lock(&space->mutex);
         FTK_ASSERT(group < space->group_capacity);
         FTK_ASSERT(space__map_page(space, group, 1) < space->pages_file);
-        space->groups[group] = (struct space_group){.dirty = true};
+        space->groups[group].dirty = true; /* the durable header may have it still: rule 7 */
+        space->pages_live += 2;
         space->group_count++;
         for (unsigned copy = 0; copy < 2; copy++) {
             uint64_t page = space__map_page(space, group, copy);
@@ -268,6 +269,8 @@ space_must_grow(const struct space *space, uint32_t count, bool reserve)
     uint64_t keep = reserve ? 0 : RESERVE_PAGES;
     uint64_t more = count > space->hot_count ? count - space->hot_count : 0;
 
+    if (FTK_UNLIKELY(space__packs(space)))
+        return free_pages(space) < count + keep;
     /* Scattered pages count only when the file cannot grow: else they are passed over. */
     return space->grow_failed ? free_pages(space) < count + keep
                               : space__end_room(space) < more + keep;
@@ -288,8 +291,8 @@ groups_reserve(struct space *space, uint64_t pages)
         capacity *= 2;
     ftk_mutex_lock(&space->mutex);
     rc = ftk_realloc((void **)&space->groups, capacity * sizeof(*space->groups));
-    if (rc == FTK_OK)
-        space->group_capacity = capacity;
+    while (rc == FTK_OK && space->group_capacity < capacity)
+        space->groups[space->group_capacity++] = (struct space_group){0};
     ftk_mutex_unlock(&space->mutex);
     return rc;
 }
@@ -325,6 +328,11 @@ space_alloc(struct space *space, uint32_t lane)
     uint64_t page;
 
     FTK_ASSERT(free_pages(space) > 0); /* space_ensure saw to it */
+    if (FTK_UNLIKELY(space__packs(space)) && space->pages_avail > 0) {
+        page = space__first_free(space, 1);
+        avail_clear(space, page);
+        return page;
+    }
     if (small)
         lane = 0;
     page = space__hot_take(space, lane);
@@ -435,6 +443,18 @@ run_find(struct space *space, uint32_t count)
     return page;
 }
 
+uint64_t
+space__first_free(struct space *space, uint32_t count)
+{
+    if (count > 1)
+        return run_find(space, count);
+    if (space->pages_avail == 0)
+        return UINT64_MAX;
+    space->low_word = word_next(space, space->low_word, (space->pages_end + 63) / 64, 1);
+    FTK_ASSERT(space->low_word != UINT64_MAX);
+    return space->low_word * 64 + (uint64_t)__builtin_ctzll(space->avail[space->low_word]);
+}
+
 /* See that the file has a run of `count` pages at its end. */
 static ftk_status
 run_room(struct space *space, uint32_t count)
@@ -497,8 +517,10 @@ void
 space__give(struct space *space, uint64_t page, uint32_t count, bool hot)
 {
     FTK_ASSERT(count > 0 && page >> space->group_shift == (page + count - 1) >> space->group_shift);
-    if (hot && count == 1 && space__hot_push(space, page))
+    if (hot && count == 1 && !space__packs(space) && space__hot_push(space, page))
         return;
+    if (page / 64 < space->low_word)
+        space->low_word = page / 64;
     for (uint64_t id = page; id < page + count; id++) {
         FTK_DEBUG_ASSERT(!space__bit(space->avail, id) && !space_is_fixed(space, id));
         space->avail[id / 64] |= UINT64_C(1) << (id % 64);

@@ -157,6 +157,28 @@ const char *space_check(struct space *space);
 /* Neither live nor free: the writer has made these pages, or they wait for reuse. */
 bool space_is_given_out(struct space *space, uint64_t page, uint32_t count);
 
+/* ---- the end is given back (README.md, rules 6 to 8); by one thread at a time ---- */
+
+/* Between two transactions: from now on the first free pages of the file are given out. */
+void space_pack_begin(struct space *space);
+void space_pack_end(struct space *space); /* needs no writer's turn */
+struct space_plan {
+    uint64_t cut, end; /* page ids; the cut is a multiple of 64 */
+    uint64_t pages;    /* that are live between them */
+};
+/* The lowest cut that has room in front for what is live behind it, pages_max at most. */
+struct space_plan space_plan(const struct space *space, uint64_t pages_max);
+/* The next 64 pages from `first` on, a multiple of 64, of which a tree reaches some; `end` or more:
+ * there are none before it.  Any thread. */
+uint64_t space_live_next(struct space *space, uint64_t first, uint64_t end);
+/* So many runs of `count` pages each are free in front of page `end`. */
+bool space_fits_before(struct space *space, uint32_t runs, uint32_t count, uint64_t end);
+/* Between two transactions: the free pages at the end, and their groups, leave the map. */
+void space_retreat(struct space *space);
+/* Between two transactions, behind a checkpoint that began after the last retreat: the file loses a
+ * piece of what it has beyond its pages and the reserve.  errors: FTK_IO, which does no harm. */
+ftk_status space_cut(struct space *space, bool *done_out);
+
 /* ---- the checkpointer ---- */
 
 /* Begin: freeze the live map as of now; `pin` runs under the mutex (it takes the newest snapshot

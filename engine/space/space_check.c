@@ -60,7 +60,7 @@ check_bitmaps(const struct space *space)
     }
     if (avail != space->pages_avail)
         return "the free pages are counted wrongly";
-    /* Groups begun since the map was read count neither their map pages nor the header's. */
+    /* A new file does not count the pages of its headers. */
     if (live < space->pages_live)
         return "fewer pages are live than are counted";
     for (uint64_t page = 0; page < space__first_page(space); page++)

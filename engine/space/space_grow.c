@@ -147,6 +147,15 @@ space_grown(struct space *space, uint64_t bytes)
 }
 
 void
+space__grower_wait(struct space *space)
+{
+    bool failed = space->grow_failed;
+
+    space_grown(space, added_take(&space->grower));
+    space->grow_failed = failed;
+}
+
+void
 space__grower_init(struct space *space)
 {
     ftk_mutex_init(&space->grower.mutex);

@@ -5,6 +5,8 @@
 
 #include "engine/space/space.h"
 
+enum { SPACE__RESERVE_PAGES = 512 }; /* for deletes and checkpoints on a full disk */
+
 struct space_group {
     uint64_t copy_checkpoint[2]; /* number in each map copy; 0: never written */
     uint32_t avail;              /* bits set in `avail` */
@@ -62,6 +64,7 @@ struct space {
     uint8_t *frozen_maps;            /* map pages of the frozen groups, one after the other */
     uint32_t *frozen_groups;
     size_t frozen_count;
+    size_t frozen_group_count; /* all that the header will have, changed or not */
     uint64_t frozen_pages_end;
     uint64_t frozen_hash;
     uint64_t map_hash; /* sum over all groups as of the durable header */
@@ -83,6 +86,8 @@ struct space {
     uint64_t run_group;
     uint32_t run_count;
     bool grow_failed;
+    _Atomic bool packs; /* rule 6; it orders nothing, and may end at any moment */
+    uint64_t low_word;  /* no word of `avail` before this one has a free page */
     struct space_grower grower;
     struct space_batches limbo, held;
     uint64_t pages_pending;
@@ -97,6 +102,11 @@ static inline uint64_t
 space__map_page(const struct space *space, uint64_t group, unsigned copy)
 {
     return (group << space->group_shift) + (group == 0 ? space__first_page(space) : 0) + copy;
+}
+static inline bool
+space__packs(const struct space *space)
+{
+    return atomic_load_explicit(&space->packs, memory_order_relaxed);
 }
 static inline bool
 space__bit(const uint64_t *bits, uint64_t i)
@@ -131,6 +141,8 @@ space__end_room(const struct space *space)
 /* The first run of set bits that begins or goes on at *page_inout or behind it, and before `end`:
  * where it begins, and how long it is there; 0: none. */
 uint64_t space__run_next(const uint64_t *bits, uint64_t *page_inout, uint64_t end);
+/* Where the first `count` free pages in a row begin, hot ones aside; UINT64_MAX: nowhere. */
+uint64_t space__first_free(struct space *space, uint32_t count);
 /* Pages of one group are free; hot: likely to be in the cache, and so the next to be given out. */
 void space__give(struct space *space, uint64_t page, uint32_t count, bool hot);
 /* False: no memory to note it. */
@@ -141,6 +153,8 @@ void space__hot_end(struct space *space); /* all become free pages like others *
 void space__hot_release(struct space *space);
 /* By the writer, who has taken pages at the end: a thread makes the file longer if that is due. */
 void space__grow_soon(struct space *space);
+/* By the writer: no growth is under way, and pages_file has what the thread has added. */
+void space__grower_wait(struct space *space);
 void space__grower_init(struct space *space);
 void space__grower_end(struct space *space); /* the thread; it may be called again */
 void space__grower_release(struct space *space);

@@ -208,8 +208,6 @@ group_freeze(struct space *space, uint64_t group, uint8_t *page)
     for (uint32_t i = 0; i < map_words(space); i++)
         ftk_put_le64(page + MAP_BITS + i * sizeof(*live), live[i]);
     ftk_put_le64(page + PAGE_BIRTH, page_id); /* where it goes; sealed when it is written */
-    if (g->copy_checkpoint[1 - copy] != 0)
-        space->frozen_hash -= space__group_hash(group, g->copy_checkpoint[1 - copy]);
     space->frozen_hash += space__group_hash(group, space->checkpoint);
     g->dirty = false;
 }
@@ -230,10 +228,14 @@ space_checkpoint_begin(struct space *space, uint64_t checkpoint, uint64_t (*pin)
     FTK_TRY(ftk_alloc_aligned(4096, (dirty + 1) * space->page_bytes, (void **)&space->frozen_maps));
     FTK_TRY(FTK_NEW_ARRAY(&space->frozen_groups, dirty + 1));
     space->checkpoint = checkpoint;
-    space->frozen_hash = space->map_hash;
+    space->frozen_hash = 0;
+    space->frozen_group_count = space->group_count;
     for (size_t i = 0; i < space->group_count; i++) {
-        if (!space->groups[i].dirty)
+        const uint64_t *copies = space->groups[i].copy_checkpoint;
+        if (!space->groups[i].dirty) {
+            space->frozen_hash += space__group_hash(i, copies[copies[1] > copies[0]]);
             continue;
+        }
         group_freeze(space, i, space->frozen_maps + space->frozen_count * space->page_bytes);
         space->frozen_groups[space->frozen_count++] = (uint32_t)i;
     }
@@ -286,6 +288,8 @@ space_checkpoint_end(struct space *space, bool ok)
             g->dirty = true;
     }
     if (ok) {
+        for (size_t i = space->frozen_group_count; i < space->group_capacity; i++) /* rule 7 */
+            memset(space->groups[i].copy_checkpoint, 0, sizeof(space->groups[i].copy_checkpoint));
         space->map_hash = space->frozen_hash;
         space->map_bytes_written += space->frozen_count * space->page_bytes;
         space->durable = space->checkpointing;
