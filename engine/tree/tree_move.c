@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/tree/tree_move.c -- a tree leaves the end of the file.  See engine/tree/tree_move.h. */
+#include "engine/tree/tree_move.h"
+
+enum {
+    SEEN_PAGES = 2048, /* by one search: it pins a snapshot, and cannot be canceled */
+    CACHE_PART = 16,   /* no more of the cache is read before it is needed */
+};
+
+static ftk_status
+descend_to(kiln_txn *txn, const struct tree *tree, const struct tree_move_key *key,
+           struct tree_path *path_out)
+{
+    if (key->size == 0)
+        return tree_descend_edge(txn, tree, false, CACHE_SCAN, path_out);
+    return tree_descend(txn, tree, key->bytes, key->size, CACHE_SCAN, path_out);
+}
+
+/* Where the runs of a large value lie. */
+struct spread {
+    uint64_t pages;
+    uint64_t last, end;       /* the run that lies last in the file */
+    uint32_t runs, run_pages; /* those of more than one page, and the longest */
+};
+
+static ftk_status
+spread_add(void *context, const struct value_run *run)
+{
+    struct spread *spread = context;
+
+    spread->pages += run->pages;
+    spread->runs += spread->runs == 0 || run->pages > 1;
+    if (run->pages > spread->run_pages)
+        spread->run_pages = run->pages;
+    if (run->first > spread->last) {
+        spread->last = run->first;
+        spread->end = run->first + run->pages;
+    }
+    return FTK_OK;
+}
+
+static bool
+value_is_due(const struct tree_move *move, const struct spread *spread)
+{
+    return spread->end > move->cut && move->moved + spread->pages <= move->moved_max;
+}
+
+/* ---- the reader ------------------------------------------------------------------------------ */
+
+struct search {
+    kiln_txn *txn;
+    const struct tree *tree;
+    struct tree_move *move;
+    uint32_t pages_max;              /* of a step */
+    uint64_t above[TREE_HEIGHT_MAX]; /* the path before */
+    uint64_t ahead[TREE_MOVE_KEYS];  /* leaves to be read together */
+    uint32_t ahead_count;
+};
+
+static bool
+leaf_is_wanted(const struct search *search, uint64_t page)
+{
+    return page >= search->move->cut ||
+           (search->move->all_leaves && !(search->tree->flags & CATALOG_KEYS_ONLY));
+}
+
+/* The leaf at pos is the next: when it is missing, those behind it are read with it. */
+static void
+ahead_note(struct search *search, struct node parent, uint32_t pos)
+{
+    if (tree_is_resident(search->txn, page_ref_id(node_child(parent.page, pos))))
+        return;
+    for (; pos < node_count(parent.page) && search->ahead_count < search->pages_max; pos++) {
+        uint64_t page = page_ref_id(node_child(parent.page, pos));
+        if (leaf_is_wanted(search, page))
+            search->ahead[search->ahead_count++] = page;
+    }
+}
+
+/* The key of the next leaf that is wanted, or is the first of its parent.  False: there is none. */
+static bool
+leaf_next(struct search *search, const struct tree_path *path, struct tree_move_key *key_out)
+{
+    search->ahead_count = 0;
+    for (uint32_t d = path->depth - 1; d-- > 0;) {
+        struct node node = tree_node(search->txn, path->page[d]);
+        bool of_leaves = d + 2 == path->depth;
+        for (uint32_t pos = path->pos[d] + 1; pos < node_count(node.page); pos++) {
+            if (of_leaves && !leaf_is_wanted(search, page_ref_id(node_child(node.page, pos))))
+                continue;
+            if (of_leaves)
+                ahead_note(search, node, pos);
+            key_out->size = node_key(node, pos, key_out->bytes);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The key at which the search is stands for so many pages of the step. */
+static void
+key_note(struct tree_move *move, bool value, uint64_t pages)
+{
+    FTK_ASSERT(move->count < TREE_MOVE_KEYS && pages > 0);
+    move->keys[move->count] = move->next;
+    move->keys[move->count++].value = value;
+    move->pages += pages;
+}
+
+static void
+path_search(struct search *search, const struct tree_path *path)
+{
+    uint32_t behind = 0;
+
+    for (uint32_t d = 0; d < path->depth; d++) {
+        if (path->page[d] == search->above[d])
+            continue;
+        search->above[d] = path->page[d];
+        search->move->seen++;
+        behind += path->page[d] >= search->move->cut;
+    }
+    if (behind > 0)
+        key_note(search->move, false, behind);
+}
+
+static ftk_status
+run_read(void *context, const struct value_run *run)
+{
+    return value_check_run(context, run);
+}
+
+/* The large values of a pinned leaf from pos on.  *full_out: the next step goes on in it. */
+static ftk_status
+values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_out)
+{
+    struct tree_move *move = search->move;
+    ftk_status rc = FTK_OK;
+
+    *full_out = false;
+    for (; pos < node_count(leaf.page); pos++) {
+        struct spread spread = {0};
+        struct node_entry entry;
+        node_entry(leaf, pos, &entry);
+        if (!entry.large)
+            continue;
+        FTK_TRY(value_each_run(search->txn, entry.value, spread_add, &spread));
+        if (!value_is_due(move, &spread))
+            continue;
+        move->next.size = node_key(leaf, pos, move->next.bytes);
+        *full_out = move->pages >= search->pages_max && move->count > 1; /* else none gets on */
+        if (*full_out)
+            break;
+        key_note(move, true, spread.pages);
+        if (value_ref_size(entry.value) <= cache_limit() / CACHE_PART)
+            FTK_TRY(value_each_run(search->txn, entry.value, run_read, search->txn));
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+leaf_search(struct search *search)
+{
+    kiln_txn *txn = search->txn;
+    struct tree_move *move = search->move;
+    struct tree_move_key next = {0};
+    struct tree_path path;
+    uint64_t leaf;
+    bool more, full;
+    ftk_status rc = descend_to(txn, search->tree, &move->next, &path);
+
+    if (rc != FTK_OK)
+        return rc;
+    leaf = path.page[path.depth - 1];
+    path_search(search, &path);
+    more = leaf_next(search, &path, &next);
+    cache_pin(txn->fast, leaf);
+    txn_leave(txn);
+    rc = values_search(search, tree_node(txn, leaf), path.pos[path.depth - 1], &full);
+    cache_unpin(txn->fast, leaf);
+    if (rc != FTK_OK || full)
+        return rc;
+    if (more && ftk_bytes_compare(next.bytes, next.size, move->next.bytes, move->next.size) <= 0)
+        return FTK_FAIL(FTK_CORRUPT, "page %llu has keys above its parent's next separator",
+                        (unsigned long long)leaf);
+    move->next = next;
+    move->ended = !more;
+    return search->ahead_count == 0 ? FTK_OK
+                                    : txn_fetch_many(txn, search->ahead, search->ahead_count, 0);
+}
+
+ftk_status
+tree_move_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move)
+{
+    struct search search = {.txn = txn, .tree = tree, .move = move};
+    uint64_t part = cache_limit() / CACHE_PART, seen_max = move->seen + SEEN_PAGES;
+    ftk_status rc = FTK_OK;
+
+    search.pages_max =
+        (uint32_t)(part < TREE_MOVE_BYTES ? part : TREE_MOVE_BYTES) / txn->db->page_bytes;
+    FTK_ASSERT(!txn->write && search.pages_max > 0);
+    move->count = 0;
+    move->pages = 0;
+    move->ended = tree->height == 0;
+    while (rc == FTK_OK && !move->ended && move->pages < search.pages_max && move->seen < seen_max)
+        rc = leaf_search(&search);
+    return rc;
+}
+
+/* ---- the writer ------------------------------------------------------------------------------ */
+
+/* Its checksums have page ids and birth in them: it is written anew, as a put would. */
+static ftk_status
+value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice key,
+           const uint8_t *ref)
+{
+    uint8_t moved[LARGE_REF_BYTES];
+    struct node_value value = {.data = moved, .size = sizeof(moved), .large = true};
+    struct value_writer writer;
+    struct spread spread = {0};
+    ftk_status rc;
+
+    FTK_TRY(value_each_run(txn, ref, spread_add, &spread));
+    if (!value_is_due(move, &spread) ||
+        !space_fits_before(txn->db->space, spread.runs, spread.run_pages, spread.last))
+        goto out;
+    FTK_TRY(value_writer_begin(txn, value_ref_size(ref), &writer));
+    while (writer.done < writer.size) {
+        uint8_t *part;
+        size_t size;
+        FTK_TRY(value_writer_next(txn, &writer, &part, &size));
+        FTK_TRY(value_read(txn, ref, writer.done, part, size));
+        value_writer_filled(txn, &writer);
+    }
+    FTK_TRY(value_writer_end(txn, &writer, moved));
+    FTK_TRY(tree_put_over_large(txn, tree, key, &value, ref));
+    move->moved += spread.pages;
+out:
+    return rc;
+}
+
+static void
+path_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, struct tree_path *path)
+{
+    uint64_t last = 0;
+    uint32_t behind = 0;
+
+    for (uint32_t d = 0; d < path->depth; d++) {
+        if (path->page[d] < move->cut ||
+            txn_page_mine(txn, node_birth(tree_node(txn, path->page[d]).page)))
+            continue;
+        behind++;
+        if (path->page[d] > last)
+            last = path->page[d];
+    }
+    if (behind == 0 || !space_fits_before(txn->db->space, path->depth, 1, last))
+        return;
+    tree_own_path(txn, tree, path);
+    move->moved += behind;
+}
+
+ftk_status
+tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move)
+{
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(txn->write && txn->window == NULL);
+    for (uint32_t i = 0; i < move->count && tree->height > 0; i++) {
+        const struct tree_move_key *key = &move->keys[i];
+        uint8_t ref[LARGE_REF_BYTES];
+        struct tree_path path;
+        FTK_TRY(txn_prepare(txn, tree_pages_needed(tree), false));
+        FTK_TRY(descend_to(txn, tree, key, &path));
+        bool large = key->value && path.exact && tree_large_at(txn, &path, ref);
+        if (!large)
+            path_move(txn, tree, move, &path);
+        txn_leave(txn);
+        if (large)
+            FTK_TRY(value_move(txn, tree, move, (kiln_slice){key->bytes, key->size}, ref));
+    }
+out:
+    return rc;
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/tree_move.h -- pages and large values that lie behind a cut are moved to the
+ * front of the file, a step at a time: engine/tree/README.md, "Moving".
+ */
+#ifndef ENGINE_TREE_MOVE_H
+#define ENGINE_TREE_MOVE_H
+
+#include "engine/tree/tree.h"
+
+enum { TREE_MOVE_BYTES = 1 << 20, TREE_MOVE_KEYS = TREE_MOVE_BYTES / PAGE_BYTES_MIN }; /* a step */
+
+struct tree_move_key {
+    uint32_t size; /* 0: in front of all */
+    bool value;    /* its large value is meant, not the pages that lead to it */
+    uint8_t bytes[NODE_KEY_BUFFER];
+};
+
+struct tree_move {
+    uint64_t cut;         /* page ids from this one on are to become free */
+    bool all_leaves;      /* those in front of the cut are searched for large values, too */
+    uint64_t moved_max;   /* a large value stays that would bring `moved` beyond this */
+    uint64_t seen, moved; /* pages, of all steps */
+
+    struct tree_move_key next; /* where the search goes on */
+    bool ended;                /* it has come to the end of the tree */
+    uint32_t count;            /* of this step: keys, */
+    uint64_t pages;            /* and the pages that they stand for */
+    struct tree_move_key keys[TREE_MOVE_KEYS];
+};
+
+/* By a reader: the keys of the next step, which may be none; their pages are read.  errors: of
+ * reading. */
+ftk_status tree_move_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move);
+/* By a writer without a window, while the space map packs: what these keys lead to now is moved,
+ * where it lies behind the cut and there is room in front of it.  Logs nothing.  After an error the
+ * transaction must be aborted. */
+ftk_status tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move);
+
+#endif
