@@ -143,9 +143,10 @@ enum { /* kiln_options.flags */
                                missing */
     KILN_ACCEPT_LOSS = 256, /* with KILN_WITHOUT_LOG: also when it was not closed cleanly; commits
                                since the last checkpoint are lost */
-    KILN_NO_WARM = 512      /* what was in the cache when the database was closed is not read again
+    KILN_NO_WARM = 512,     /* what was in the cache when the database was closed is not read again
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
+    KILN_NO_COMPACT = 1024  /* kiln_close does not compact a file that is half empty */
 };
 
 typedef struct kiln_options {
@@ -209,10 +210,15 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
 KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, kiln_db **db_out);
 
 /*
- * Checkpoint, then close.  Every transaction must have ended, a commit, kiln_check, kiln_warm and
- * kiln_checkpoint returned (KILN_STATE otherwise, the database stays open), and no other call may
- * be under way.  The handle is gone after any other status; an error means that the last checkpoint
- * was not written: what was committed is in the log and is recovered by the next open.
+ * Checkpoint, then close.  Every transaction must have ended, a commit, kiln_check, kiln_warm,
+ * kiln_compact and kiln_checkpoint returned (KILN_STATE otherwise, the database stays open), and no
+ * other call may be under way.  The handle is gone after any other status; an error means that the
+ * last checkpoint was not written: what was committed is in the log and is recovered by the next
+ * open.
+ * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
+ * kiln_compact, unless KILN_NO_COMPACT: about 128 MiB are moved at most, the last of the file
+ * first, and 1 GiB is looked through for them; a later close goes on.  Of what can fail in that,
+ * only a write or a sync is an error of the close.
  */
 KILN_API kiln_status kiln_close(kiln_db *db);
 
@@ -259,6 +265,25 @@ KILN_API kiln_status kiln_cache_limit(uint64_t bytes);
 KILN_API kiln_status kiln_warm(kiln_db *db, uint64_t bytes,
                                int (*progress)(void *context, uint64_t done, uint64_t total),
                                void *context);
+
+/*
+ * Give the free pages of data.kdb back to the file system: what lies at its end is moved to the
+ * front, checkpoints are written, and the file is cut.  Contents do not change, nothing is logged,
+ * and a crash at any moment loses nothing.  Pages are moved as they are, not filled.
+ * Returns when it is done; others read and write meanwhile.  It works in write transactions of
+ * about a megabyte each, so the caller must have none open; a large value is moved in one, whatever
+ * its size.  What a read transaction still sees stays, and so does a large value for which no room
+ * is free in one piece: the file is cut behind them, and the call returns KILN_OK.  The next write
+ * makes the file grow ahead of its pages again.
+ * progress may be NULL; done, total: bytes to be moved; not 0: cancel (KILN_CANCELED).  It may do
+ * all that those of kiln_check may.  The last call has done == total.  After an error what was
+ * moved stays so, and the next call goes on.
+ * errors: KILN_READONLY, KILN_STATE (another is under way), KILN_TIMEOUT (options.txn_timeout_ms),
+ * KILN_NOMEM, KILN_NOSPACE, KILN_IO, KILN_CORRUPT, KILN_FAILED.
+ */
+KILN_API kiln_status kiln_compact(kiln_db *db,
+                                  int (*progress)(void *context, uint64_t done, uint64_t total),
+                                  void *context);
 
 /* ---- transactions ---------------------------------------------------------------------------- */
 

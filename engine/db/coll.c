@@ -346,6 +346,29 @@ out:
     return rc;
 }
 
+ftk_status
+coll_before(kiln_txn *txn, kiln_coll coll, kiln_coll *coll_out)
+{
+    struct kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
+    uint8_t last[5];
+    ftk_status rc;
+
+    FTK_ASSERT(coll > 0);
+    *coll_out = 0;
+    number_key(coll - 1, last);
+    FTK_TRY(cursor_open_tree(txn, &txn->catalog, 0, &cursor));
+    FTK_TRY(cursor_seek_before(cursor, last, sizeof(last)));
+    FTK_TRY(cursor_item(cursor, &key, &value));
+    if (key.size == sizeof(last) && ftk_get_be32((const uint8_t *)key.data + 1) < coll)
+        *coll_out = ftk_get_be32((const uint8_t *)key.data + 1);
+    else
+        rc = FTK_FAIL(FTK_CORRUPT, "the catalog has a stray key before collection %u", coll);
+out:
+    cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
 /* The cursor is at a catalog entry of a collection that programs see: its name and number. */
 static ftk_status
 name_take(kiln_slice key, kiln_slice value, char *buffer, size_t buffer_size, kiln_coll *coll_out)

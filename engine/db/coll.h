@@ -35,6 +35,8 @@ enum { COLL_RESERVED_NAME_BYTE = 1 }; /* names of the records part's collections
  * and `skip` more.  errors: FTK_NOTFOUND, FTK_TRUNCATED. */
 ftk_status coll_name_next(kiln_txn *txn, kiln_coll after, uint64_t skip, char *buffer,
                           size_t buffer_size, kiln_coll *coll_out);
+/* Of all collections the one with the greatest number below `coll`; 0: there is none. */
+ftk_status coll_before(kiln_txn *txn, kiln_coll coll, kiln_coll *coll_out);
 /* Calls each for every collection in order of number. */
 ftk_status coll_each(kiln_txn *txn,
                      ftk_status (*each)(void *context, kiln_coll coll, const struct tree *tree,

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/db/compact.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/db/warm.h"
@@ -109,9 +110,10 @@ options_check(const kiln_options *o)
                         PAGE_BYTES_MIN, PAGE_BYTES_MAX);
     if (o->durability > KILN_LAZY)
         return FTK_FAIL(FTK_INVALID, "durability %d", (int)o->durability);
-    if (o->flags & ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY |
-                               KILN_NO_DIRECT_IO | KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE |
-                               KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_NO_WARM))
+    if (o->flags &
+        ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
+                    KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
+                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
@@ -735,7 +737,7 @@ db_close(kiln_db *db)
     if (!db->read_only && atomic_load(&db->failed) == FTK_OK) {
         rc = checkpointer_run(db->checkpointer, false);
         if (rc == FTK_OK)
-            rc = space_trim(db->space);
+            rc = compact_at_close(db);
         if (rc == FTK_OK)
             warm_file_write(db);
         if (rc == FTK_OK && db->log != NULL) {

@@ -124,6 +124,7 @@ struct kiln_db {
                                DB_IDLE_WRITERS with a writer's memory, the others without */
 
     struct db_warm warm;
+    _Atomic bool compacting; /* one at a time: engine/db/compact.c */
 
     void *extension; /* what the extension shares among transactions; NULL at first */
 

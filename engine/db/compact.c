@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/db/compact.c -- the file is given back: engine/db/README.md, "Compaction". */
+#include "engine/db/compact.h"
+
+#include "engine/db/log_place.h"
+#include "engine/db/txn.h"
+#include "engine/tree/tree_move.h"
+#include "ftk/mem.h"
+
+enum {
+    ROUNDS_MAX = 4,
+    ROUND_PART = 64,        /* of the file: for less no further round is begun */
+    RECLAIM_EXTENTS = 8192, /* of dead pages, in one turn */
+    CLOSE_FREE_BYTES_MIN = 32 << 20,
+    CLOSE_MOVED_BYTES = 128 << 20,
+    CLOSE_SEEN_BYTES = 1 << 30,
+    CATALOG = 0, /* as the number of a collection */
+};
+
+struct compaction {
+    kiln_db *db;
+    const struct compact_options *options;
+    struct space_plan plan; /* of this round */
+    uint64_t left;          /* from the cut up to this page nothing is live any more */
+    uint64_t total;         /* pages that the first round was to move */
+    struct tree_move move;
+};
+
+static ftk_status
+tell(const struct compaction *compaction, uint64_t done)
+{
+    const struct compact_options *options = compaction->options;
+    uint64_t page_bytes = compaction->db->page_bytes, total = compaction->total;
+
+    if (done > total)
+        done = total;
+    if (options->progress == NULL ||
+        options->progress(options->context, done * page_bytes, total * page_bytes) == 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_CANCELED, "the compaction was canceled");
+}
+
+static ftk_status
+turn_take(kiln_db *db)
+{
+    ftk_status rc = db_check_failed(db);
+
+    return rc != FTK_OK ? rc : db_writer_lock(db, db->options.txn_timeout_ms);
+}
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+static ftk_status
+tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
+{
+    *tree_out = &txn->catalog;
+    return coll == CATALOG ? FTK_OK : txn_tree(txn, coll, tree_out);
+}
+
+static ftk_status
+step_find(struct compaction *compaction, kiln_coll coll)
+{
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(tree_of(txn, coll, &tree));
+    rc = tree_move_find(txn, tree, &compaction->move);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+step_apply(struct compaction *compaction, kiln_coll coll)
+{
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(compaction->db, KILN_WRITE, KILN_LAZY, UINT32_MAX, &txn));
+    txn->writer.logs = false;
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(tree_of(txn, coll, &tree));
+    FTK_TRY(tree_move_apply(txn, tree, &compaction->move));
+    rc = txn_commit(txn);
+    txn = NULL;
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+/* Something is live behind the cut, and may still be looked for. */
+static bool
+goes_on(struct compaction *compaction)
+{
+    kiln_db *db = compaction->db;
+
+    compaction->left = space_live_next(db->space, compaction->left, compaction->plan.end);
+    return compaction->left < compaction->plan.end &&
+           compaction->move.seen < compaction->options->seen_bytes_max / db->page_bytes;
+}
+
+static ftk_status
+pass_tree(struct compaction *compaction, kiln_coll coll)
+{
+    struct tree_move *move = &compaction->move;
+    ftk_status rc = FTK_OK;
+
+    move->next.size = 0;
+    move->ended = false;
+    while (!move->ended && goes_on(compaction)) {
+        FTK_TRY(step_find(compaction, coll));
+        if (move->count > 0)
+            FTK_TRY(step_apply(compaction, coll));
+        FTK_TRY(tell(compaction, move->moved));
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped meanwhile */
+}
+
+/* Collections are taken from the newest down, which is likely to lie last; then the catalog. */
+static ftk_status
+pass(struct compaction *compaction, bool all_leaves)
+{
+    kiln_coll coll = UINT32_MAX;
+    ftk_status rc = FTK_OK;
+
+    compaction->move.all_leaves = all_leaves;
+    while (rc == FTK_OK && coll != CATALOG && goes_on(compaction)) {
+        kiln_txn *txn;
+        FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+        rc = coll_before(txn, coll, &coll);
+        txn_abort(txn);
+        if (rc == FTK_OK)
+            rc = pass_tree(compaction, coll);
+    }
+out:
+    return rc;
+}
+
+/* ---- rounds ---------------------------------------------------------------------------------- */
+
+/* What has died becomes free, the end retreats, and the next round has its plan. */
+static ftk_status
+settle(struct compaction *compaction)
+{
+    kiln_db *db = compaction->db;
+    uint64_t most = compaction->options->moved_bytes_max / db->page_bytes;
+    uint64_t moved = compaction->move.moved;
+    struct space_stats space;
+    ftk_status rc;
+
+    FTK_TRY(checkpointer_run(db->checkpointer, false));
+    space_stats(db->space, &space);
+    for (uint64_t turns = space.pages_pending / RECLAIM_EXTENTS + 1; turns > 0; turns--) {
+        FTK_TRY(turn_take(db));
+        snapshots_reclaim(db, RECLAIM_EXTENTS);
+        db_writer_unlock(db);
+    }
+    FTK_TRY(turn_take(db));
+    space_retreat(db->space);
+    compaction->plan = space_plan(db->space, most > moved ? most - moved : 0);
+    db_writer_unlock(db);
+    compaction->left = compaction->move.cut = compaction->plan.cut;
+    compaction->move.moved_max = most + most / 4; /* a value may begin in front of the cut */
+out:
+    return rc;
+}
+
+static ftk_status
+rounds_run(struct compaction *compaction)
+{
+    const struct space_plan *plan = &compaction->plan;
+    ftk_status rc;
+
+    FTK_TRY(settle(compaction));
+    compaction->total = plan->pages;
+    for (unsigned round = 0; round < ROUNDS_MAX && plan->pages > 0; round++) {
+        uint64_t moved = compaction->move.moved;
+        rc = pass(compaction, false);
+        if (rc == FTK_OK)
+            rc = pass(compaction, true);
+        if (rc != FTK_OK && rc != FTK_NOSPACE) /* then what has been moved makes room */
+            goto out;
+        FTK_TRY(settle(compaction));
+        if (compaction->move.moved == moved || plan->cut + plan->end / ROUND_PART > plan->end)
+            break;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+file_cut(kiln_db *db)
+{
+    ftk_status rc = checkpointer_run(db->checkpointer, true); /* engine/space/README.md, rule 8 */
+    bool done = false;
+
+    while (rc == FTK_OK && !done) {
+        FTK_TRY(turn_take(db));
+        rc = space_cut(db->space, &done);
+        db_writer_unlock(db);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+compact_run(kiln_db *db, const struct compact_options *options)
+{
+    struct compaction *compaction = NULL;
+    ftk_status rc;
+
+    if (atomic_exchange(&db->compacting, true))
+        return FTK_FAIL(FTK_STATE, "%s is being compacted already", db->path);
+    FTK_TRY(FTK_NEW(&compaction));
+    compaction->db = db;
+    compaction->options = options;
+    FTK_TRY(turn_take(db));
+    space_pack_begin(db->space);
+    db_writer_unlock(db);
+    FTK_TRY(rounds_run(compaction));
+    FTK_TRY(file_cut(db));
+    (void)tell(compaction, compaction->total); /* the whole, exactly */
+out:
+    space_pack_end(db->space);
+    ftk_free(compaction);
+    atomic_store(&db->compacting, false);
+    return rc;
+}
+
+static bool
+is_half_empty(kiln_db *db)
+{
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    return space.pages_live <= space.pages_end / 2 &&
+           (space.pages_end - space.pages_live) * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
+}
+
+ftk_status
+compact_at_close(kiln_db *db)
+{
+    struct compact_options options = {.moved_bytes_max = CLOSE_MOVED_BYTES,
+                                      .seen_bytes_max = CLOSE_SEEN_BYTES};
+
+    if ((db->options.flags & KILN_NO_COMPACT) || !is_half_empty(db) ||
+        compact_run(db, &options) == FTK_OK)
+        return space_trim(db->space);
+    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,
+            ftk_error_last()->text);
+    /* Steps may be left that no header has.  So the file is not trimmed, and no checkpoint of them
+     * may run beside the rest of the close. */
+    checkpointer_close(db->checkpointer);
+    db->checkpointer = NULL;
+    return db_check_failed(db);
+}
+
+kiln_status
+kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
+             void *context)
+{
+    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context};
+    ftk_status rc = db_check_caller(db);
+
+    if (rc == FTK_OK && db->read_only)
+        rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    rc = db_answer(db, compact_run(db, &options));
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}
