@@ -29,6 +29,8 @@ static const struct utils_command commands[] = {
     {"load", "DIR COLLECTION [--create] [--insert] [--hex] [--batch N]",
      "Put the lines of standard input, KEY tab VALUE, and write how many there were.", 2, 2,
      ALL | UTILS_CREATE | UTILS_INSERT | UTILS_HEX | UTILS_BATCH, utils_load},
+    {"compact", "DIR", "Give the free pages of a database back to the file system.", 1, 1, ALL,
+     utils_compact},
     {"recover", "DIR [--rfl-dir DIR --log-moved] [--without-log [--accept-loss]]",
      "Open a database that must be told where its log is, or that it is gone.", 1, 1,
      ALL | UTILS_WITHOUT_LOG | UTILS_ACCEPT_LOSS | UTILS_LOG_MOVED, utils_recover},

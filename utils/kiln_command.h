@@ -99,6 +99,7 @@ int utils_put(const struct utils_call *call);
 int utils_delete(const struct utils_call *call);
 int utils_dump(const struct utils_call *call);
 int utils_load(const struct utils_call *call);
+int utils_compact(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 
 #endif

@@ -48,7 +48,7 @@ run 0 help
 says out.txt "kiln check"
 
 # ---- help of each command: what it does and every option it takes, on standard output
-for command in check stat list get put delete dump load recover; do
+for command in check stat list get put delete dump load compact recover; do
     run 0 $command --help
     says out.txt "usage: kiln $command "
     says out.txt '--rfl-dir DIR'
@@ -431,6 +431,18 @@ run 0 load wide c --create --batch 1000000 --cache 4M
 run 0 check wide --cache 4M
 run 0 list wide
 prints out.txt "60000	c"
+
+# ---- compact
+head -c 6000000 /dev/zero >ballast.bin
+run 0 put hollow c gone --file ballast.bin --create
+run 0 put hollow c kept "$(printf '%30000s' x)"
+run 0 delete hollow c gone
+before=$(stat -c %s hollow/data.kdb)
+run 0 compact hollow
+says out.txt "hollow: from $before to "
+[ "$(stat -c %s hollow/data.kdb)" -lt $((before / 2)) ] || fault "compact has left the file long"
+run 0 check hollow
+run 1 compact no-such-database
 
 # ---- recover: a log that is missing, moved, or there
 run 0 put rdb c one 1 --create
