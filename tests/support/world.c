@@ -263,8 +263,8 @@ world_open(struct world *world, uint32_t flags)
     REQUIRE_MSG(rc == FTK_OK, "open: %s: %s", ftk_status_text(rc), ftk_error_last()->text);
 }
 
-static void
-readers_end(struct world *world)
+void
+world_readers_end(struct world *world)
 {
     for (unsigned i = 0; i < WORLD_READERS; i++) {
         kiln_txn_abort(world->readers[i].txn);
@@ -278,7 +278,7 @@ world_close(struct world *world)
 {
     kiln_db *db = world->db;
 
-    readers_end(world);
+    world_readers_end(world);
     world->db = NULL;
     if (!world_ok(world, db_close(db), "close"))
         return;
@@ -288,7 +288,7 @@ world_close(struct world *world)
 void
 world_abandon(struct world *world)
 {
-    readers_end(world);
+    world_readers_end(world);
     if (world->db != NULL)
         db_abandon(world->db);
     world->db = NULL;

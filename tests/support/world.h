@@ -116,6 +116,7 @@ struct world_state *world_state_copy(const struct world *world, const struct wor
 
 ftk_status world_try_open(struct world *world, uint32_t flags);
 void world_open(struct world *world, uint32_t flags);
+void world_readers_end(struct world *world);
 void world_close(struct world *world);   /* readers first */
 void world_abandon(struct world *world); /* as a crash would */
 
@@ -130,6 +131,7 @@ ftk_status world_adopt(struct world *world, uint64_t floor, const char *how);
 void world_step(struct world *world);
 void world_transaction(struct world *world);
 void world_checkpoint(struct world *world);
+void world_compact(struct world *world); /* with transactions between its steps */
 
 /* Expected bytes of a value. */
 void world_fill(uint8_t *to, uint32_t size, uint32_t seed);

@@ -713,6 +713,28 @@ world_transaction(struct world *world)
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
+/* Between two steps of a compaction others use the database. */
+static int
+compact_pause(void *context, uint64_t done, uint64_t total)
+{
+    struct world *world = context;
+
+    CHECK(done <= total);
+    if (world->lenient) /* its test looks at each error before the next call */
+        return 0;
+    if (below(world, 3) == 0)
+        world_transaction(world);
+    if (below(world, 8) == 0)
+        reader_step(world);
+    return 0;
+}
+
+void
+world_compact(struct world *world)
+{
+    world_ok(world, (ftk_status)kiln_compact(world->db, compact_pause, world), "compact");
+}
+
 void
 world_step(struct world *world)
 {
@@ -722,8 +744,10 @@ world_step(struct world *world)
         world_transaction(world);
     } else if (dice < 90) {
         reader_step(world);
-    } else if (dice < 98) {
+    } else if (dice < 96) {
         world_checkpoint(world);
+    } else if (dice < 98) {
+        world_compact(world);
     } else {
         world_close(world);
         if (!world->lenient)

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/test_engine_compact.c -- the file is given back: by a call, and by the close. */
+#include <stdlib.h>
+
+#include "tests/support/record_testing.h"
+
+#include "engine/db/compact.h"
+#include "tests/unit/compact_testing.h"
+
+/* Four keys fill a page. */
+static void
+fill(kiln_db *db, const char *name, uint64_t pages)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(engine_series(txn, engine_coll(txn, name), 0, 4 * pages, 990));
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+drop(kiln_db *db, const char *name)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(kiln_coll_drop(txn, engine_coll(txn, name)));
+    OK(kiln_txn_commit(txn));
+}
+
+/* The reader ends. */
+static void
+check_kept(kiln_txn *txn, uint64_t pages)
+{
+    kiln_coll coll = engine_coll(txn, "kept");
+    kiln_slice value;
+    uint8_t key[8];
+
+    for (uint64_t i = 0; i < 4 * pages; i++) {
+        engine_key(i, key);
+        OK(kiln_get(txn, coll, key, sizeof(key), &value));
+        REQUIRE(value.size == 990 && ftk_get_be64(value.data) == i);
+    }
+    kiln_txn_abort(txn);
+}
+
+static kiln_db *
+hollow_open(struct simdisk *disk, uint32_t flags, uint64_t free_pages, uint64_t kept_pages)
+{
+    kiln_db *db = engine_open(disk, KILN_CREATE | flags);
+    struct space_extents ballast = ballast_take(db, free_pages);
+
+    fill(db, "kept", kept_pages);
+    ballast_give(db, &ballast);
+    return db;
+}
+
+struct watch {
+    kiln_db *db;
+    uint64_t calls, cancel_at, done, total;
+};
+
+static int
+watch_step(void *context, uint64_t done, uint64_t total)
+{
+    struct watch *watch = context;
+
+    CHECK(done >= watch->done && done <= total && done - watch->done < 2 * MIB);
+    STATUS(kiln_compact(watch->db, NULL, NULL), KILN_STATE);
+    STATUS(kiln_close(watch->db), KILN_STATE);
+    watch->done = done;
+    watch->total = total;
+    return ++watch->calls == watch->cancel_at;
+}
+
+static void
+groups_are_given_back_in_steps_that_log_nothing(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = hollow_open(disk, 0, 3 * GROUP_PAGES - 900, 2000);
+    struct watch canceled = {.db = db, .cancel_at = 2}, watch = {.db = db};
+    uint64_t lsn = db->newest.lsn;
+
+    STATUS(kiln_compact(db, watch_step, &canceled), KILN_CANCELED);
+    engine_check(db);
+    OK(kiln_compact(db, watch_step, &watch));
+    CHECK(watch.done == watch.total && watch.total > 5 * MIB && watch.total < canceled.total);
+    CHECK_EQ(db->newest.lsn, lsn);
+    check_small(db);
+    OK(kiln_close(db));
+    db = engine_open(disk, KILN_OPEN_READONLY);
+    STATUS(kiln_compact(db, NULL, NULL), KILN_READONLY);
+    check_kept(engine_begin(db, KILN_READ), 2000);
+    engine_end(disk, db);
+}
+
+static void
+records_indexes_and_a_large_catalog_are_moved(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    struct space_extents ballast;
+    struct people people;
+    kiln_txn *txn;
+    char name[200];
+
+    OK(kiln_compact(db, NULL, NULL)); /* there is no catalog yet */
+    ballast = ballast_take(db, 5000);
+    txn = engine_begin(db, KILN_WRITE);
+    people = people_define(txn);
+    for (int i = 0; i < 1000; i++) {
+        snprintf(name, sizeof(name), "%-150d", i);
+        person_add(txn, &people, "first", name, i);
+        OK(engine_series(txn, engine_coll(txn, name), 0, i % 10 == 0, 8));
+    }
+    OK(kiln_txn_commit(txn));
+    ballast_give(db, &ballast);
+    OK(kiln_compact(db, NULL, NULL));
+    check_small(db);
+    engine_end(disk, engine_reopen(disk, db));
+}
+
+static void
+large_values_are_found_from_leaves_in_front_in_the_least_cache(void)
+{
+    enum { LARGEST = 17 * MIB, COUNT = 100 };
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE | KILN_EXTERNAL_LOG);
+    uint8_t *bytes = malloc(2 * LARGEST), key[8];
+    uint64_t limit = cache_limit();
+    struct space_extents ballast;
+    kiln_txn *txn;
+    size_t size;
+
+    fill(db, "kept", 20);
+    ballast = ballast_take(db, GROUP_PAGES);
+    txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "kept");
+    for (uint32_t i = 0; i < COUNT; i++) {
+        engine_key(1000 + i, key);
+        world_fill(bytes, i == 0 ? LARGEST : i * 500, i);
+        OK(kiln_put(txn, coll, key, sizeof(key), bytes, i == 0 ? LARGEST : i * 500, 0));
+    }
+    OK(kiln_txn_commit(txn));
+    ballast_give(db, &ballast);
+    space_pack_begin(db->space); /* their leaves come to the front */
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_series(txn, coll, 999, 1000, 8));
+    OK(engine_series(txn, coll, 2000, 2001, 8));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_cache_limit(4 * MIB));
+    OK(kiln_compact(db, NULL, NULL));
+    OK(kiln_cache_limit(limit));
+    check_small(db);
+    txn = engine_begin(db, KILN_READ);
+    for (uint32_t i = 0; i < COUNT; i++) {
+        engine_key(1000 + i, key);
+        OK(kiln_value_read(txn, coll, key, sizeof(key), 0, bytes + LARGEST, LARGEST, &size));
+        REQUIRE_EQ(size, i == 0 ? LARGEST : i * 500);
+        world_fill(bytes, (uint32_t)size, i);
+        CHECK_MEM(bytes + LARGEST, bytes, size);
+    }
+    check_kept(txn, 20);
+    free(bytes);
+    engine_end(disk, db);
+}
+
+static void
+what_an_old_reader_sees_stays(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = hollow_open(disk, 0, 4000, 100);
+    kiln_txn *reader = engine_begin(db, KILN_READ);
+    struct space_extents ballast = ballast_take(db, GROUP_PAGES);
+
+    fill(db, "later", 100);
+    ballast_give(db, &ballast);
+    OK(kiln_compact(db, NULL, NULL));
+    CHECK(data_bytes(disk) > 16 * MIB && data_bytes(disk) < 20 * MIB);
+    check_kept(reader, 100);
+    OK(kiln_compact(db, NULL, NULL));
+    check_small(db);
+    engine_end(disk, db);
+}
+
+static void
+a_full_disk_gets_room_and_the_reserve_stays(void)
+{
+    struct simdisk *disk = simdisk_new(&(struct simdisk_options){.logs_apart = true});
+    kiln_db *db = hollow_open(disk, 0, 3000, 500);
+
+    simdisk_capacity(disk, simdisk_used(disk));
+    OK(kiln_compact(db, NULL, NULL));
+    check_small(db);
+    simdisk_capacity(disk, simdisk_used(disk));
+    OK(kiln_compact(db, NULL, NULL));
+    drop(db, "kept");
+    OK(kiln_compact(db, NULL, NULL));
+    check_small(db);
+    engine_end(disk, db);
+}
+
+static void
+bounded_work_takes_the_last_pages_and_the_next_goes_on(void)
+{
+    struct compact_options options = {.moved_bytes_max = 2 * MIB, .seen_bytes_max = UINT64_MAX};
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = hollow_open(disk, 0, 5000, 1700);
+
+    REQUIRE_OK(compact_run(db, &options));
+    for (int i = 0; i < 2; i++) {
+        uint64_t before = data_bytes(disk);
+        REQUIRE_OK(compact_run(db, &options));
+        CHECK(before - data_bytes(disk) > MIB && before - data_bytes(disk) < 3 * MIB);
+    }
+    REQUIRE_OK(compact_run(db, &options));
+    check_small(db);
+    engine_end(disk, db);
+}
+
+static void
+the_close_compacts_what_is_half_empty_and_no_other(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = hollow_open(disk, KILN_EXTERNAL_LOG, 9000, 9500);
+
+    OK(kiln_close(db));
+    CHECK(data_bytes(disk) > 70 * MIB);
+    db = engine_open(disk, KILN_EXTERNAL_LOG | KILN_NO_COMPACT);
+    drop(db, "kept");
+    OK(kiln_close(db));
+    CHECK(data_bytes(disk) > 64 * MIB);
+    OK(kiln_close(engine_open(disk, KILN_EXTERNAL_LOG)));
+    CHECK(data_bytes(disk) < 3 * MIB);
+    OK(kiln_close(hollow_open(disk, KILN_EXTERNAL_LOG, 5000, 10))); /* too little to be worth it */
+    CHECK(data_bytes(disk) > 19 * MIB);
+    engine_end(disk, engine_open(disk, KILN_EXTERNAL_LOG));
+}
+
+/* ---- beside threads ---- */
+
+struct compactor {
+    kiln_db *db;
+    _Atomic bool done;
+    kiln_status status;
+};
+
+static void
+compactor_run(void *context)
+{
+    struct compactor *compactor = context;
+
+    compactor->status = kiln_compact(compactor->db, NULL, NULL);
+    atomic_store(&compactor->done, true);
+}
+
+static void
+checker_run(void *context)
+{
+    struct compactor *checker = context;
+
+    while (checker->status == KILN_OK && !atomic_load(&checker->done))
+        checker->status = kiln_check(checker->db, NULL);
+}
+
+static void
+a_writer_and_readers_agree_with_the_model_meanwhile(void)
+{
+    struct world_options options = {.seed = test_seed(),
+                                    .keys = 3000,
+                                    .shape = WORLD_KEYS_LONG,
+                                    .value_max = 300,
+                                    .large_max = 40000,
+                                    .large_one_in = 30,
+                                    .ops_max = 30,
+                                    .real_disk = true,
+                                    .path = test_path("db")};
+    struct world world;
+
+    world_init(&world, &options);
+    world_open(&world, KILN_CREATE);
+    for (uint64_t round = 0; round < test_rounds(6); round++) {
+        struct compactor compactor = {.db = world.db}, checker = {.db = world.db};
+        struct ftk_thread threads[2] = {0};
+        work_behind(&world, GROUP_PAGES - 50, 20);
+        REQUIRE_OK(ftk_thread_start(&threads[0], "compactor", compactor_run, &compactor));
+        REQUIRE_OK(ftk_thread_start(&threads[1], "checker", checker_run, &checker));
+        while (!atomic_load(&compactor.done))
+            world_transaction(&world);
+        atomic_store(&checker.done, true);
+        ftk_thread_join(&threads[0]);
+        ftk_thread_join(&threads[1]);
+        OK(compactor.status);
+        OK(checker.status);
+        world_verify(&world, world.now, "compacted");
+        world_check(&world, "compacted");
+    }
+    world_close(&world);
+    world_open(&world, 0);
+    world_verify(&world, world.now, "reopened");
+    world_close(&world);
+    world_release(&world);
+}
+
+TEST_MAIN("engine_compact", TEST(groups_are_given_back_in_steps_that_log_nothing),
+          TEST(records_indexes_and_a_large_catalog_are_moved),
+          TEST(large_values_are_found_from_leaves_in_front_in_the_least_cache),
+          TEST(what_an_old_reader_sees_stays), TEST(a_full_disk_gets_room_and_the_reserve_stays),
+          TEST(bounded_work_takes_the_last_pages_and_the_next_goes_on),
+          TEST(the_close_compacts_what_is_half_empty_and_no_other),
+          TEST(a_writer_and_readers_agree_with_the_model_meanwhile))
