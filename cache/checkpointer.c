@@ -367,11 +367,18 @@ newly_dirty(struct checkpointer *self)
     return net > seen ? (net - seen) << cache->fast.page_shift : 0;
 }
 
+uint64_t
+checkpointer_device_ns(struct checkpointer *self, uint64_t bytes)
+{
+    uint64_t rate = atomic_load_explicit(&self->rate, memory_order_relaxed);
+
+    return (uint64_t)((double)bytes * 1e9 / (rate != 0 ? (double)rate : RATE_FIRST));
+}
+
 static uint64_t
 owed_ns(struct checkpointer *self, uint64_t dirty, uint64_t fresh)
 {
     uint64_t mark = start_mark(self), hard = cache__budget() / 8 * 7;
-    uint64_t rate = atomic_load(&self->rate);
 
     if (mark > hard / 8 * 7)
         mark = hard / 8 * 7;
@@ -384,7 +391,7 @@ owed_ns(struct checkpointer *self, uint64_t dirty, uint64_t fresh)
     double x = (double)(dirty - soft) / (double)(hard - soft);
     if (x > X_MAX)
         x = X_MAX;
-    return (uint64_t)((double)fresh * 1e9 / (rate != 0 ? (double)rate : RATE_FIRST) * x / (1 - x));
+    return (uint64_t)((double)checkpointer_device_ns(self, fresh) * x / (1 - x));
 }
 
 static void

@@ -72,6 +72,8 @@ void checkpointer_news(struct checkpointer *checkpointer, uint64_t bytes);
  * mark, then growing smoothly so that dirty pages never reach the hard mark.
  * FTK_IO/FTK_NOSPACE/... when checkpoints fail (the first error, final). */
 ftk_status checkpointer_throttle(struct checkpointer *checkpointer);
+/* How long the device takes for so many bytes of pages, by what checkpoints have seen.  No lock. */
+uint64_t checkpointer_device_ns(struct checkpointer *checkpointer, uint64_t bytes);
 void checkpointer_stats(struct checkpointer *checkpointer, struct checkpointer_stats *stats_out);
 
 #endif

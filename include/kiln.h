@@ -195,6 +195,15 @@ typedef struct kiln_options {
      */
     kiln_status (*archive)(void *context, const char *path);
     void *archive_context;
+    /*
+     * Checkpoints start so that the open after a crash replays the log in about this time, by
+     * kiln's estimate (kiln_stat.recovery_estimate_ns).  It is an aim: no writer is held up for it,
+     * and a single transaction may take longer.  A short time is dear where changes are scattered
+     * over many pages, for each checkpoint writes all of those.
+     * 0: unless rfl_bytes_max is set, a checkpoint starts at an estimate of one second, but not
+     * while it would write more than four times the bytes of that log.  UINT64_MAX: no aim.
+     */
+    uint64_t recovery_ms;
 } kiln_options;
 
 #define KILN_OPTIONS_INIT {.size = sizeof(kiln_options)}
@@ -828,6 +837,7 @@ typedef struct kiln_stat {
     /* Pages read ahead, which cache_misses does not count, and those of them that were used. */
     uint64_t cache_ahead, cache_ahead_used;
     kiln_stall_stat stalls[KILN_STALLS_MAX]; /* by kiln_stall */
+    uint64_t recovery_estimate_ns;           /* of the replay after a crash now */
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

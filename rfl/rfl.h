@@ -163,8 +163,18 @@ ftk_status rfl_append_reserved(struct rfl_log *log, uint32_t stream, uint8_t kin
 ftk_status rfl_commit(struct rfl_log *log, uint64_t lsn_end, enum rfl_durability durability);
 
 /*
+ * After any crash the log can be opened with lsn_start = lsn.  That takes less than a commit: of the
+ * segments below lsn only the last is synced.  The others never are if rfl_release(lsn) follows
+ * before anything else syncs them.  By one thread at a time.  errors: as rfl_commit.
+ */
+ftk_status rfl_anchor(struct rfl_log *log, uint64_t lsn);
+/* Advice: what is appended now will be anchored and released soon, so for half a second nothing is
+ * written back or synced that no commit has asked for. */
+void rfl_defer(struct rfl_log *log);
+
+/*
  * The owner no longer needs records below lsn: whole segments below it are archived and recycled.
- * An owner that will open with lsn_start = lsn makes the log durable up to lsn first.  A segment
+ * An owner that will open with lsn_start = lsn anchors the log there first.  A segment
  * that an archive function refuses stays, and is offered again at the next release.
  */
 ftk_status rfl_release(struct rfl_log *log, uint64_t lsn);

@@ -75,6 +75,25 @@ lazy_due(const struct rfl_log *log)
     return log->lazy_deadline_ns != 0 && ftk_clock_ns() >= log->lazy_deadline_ns;
 }
 
+static bool
+is_deferred(const struct rfl_log *log)
+{
+    return log->lazy_deadline_ns == 0 && log->defer_ns != 0 && ftk_clock_ns() < log->defer_ns &&
+           log->lsn_written - log->lsn_durable < RFL_DEFER_SEGMENTS * log->segment_bytes;
+}
+
+void
+rfl_defer(struct rfl_log *log)
+{
+    if (log->archiving)
+        return;
+    ftk_mutex_lock(&log->mutex);
+    log->defer_ns = ftk_clock_ns() + RFL_DEFER_NS;
+    if (!is_deferred(log)) /* it has gone on for too long */
+        rfl__flusher_wake(log);
+    ftk_mutex_unlock(&log->mutex);
+}
+
 static void
 flusher_run(void *context)
 {
@@ -90,6 +109,8 @@ flusher_run(void *context)
         } else if (log->stream_wanted) {
             (void)rfl__write(log); /* a failure is in log->error */
             log->stream_wanted = false;
+        } else if (is_deferred(log)) {
+            (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, log->defer_ns);
         } else if (log->writeback_wanted) {
             writeback(log);
         } else if (full_unsynced(log) > log->lsn_durable) {
@@ -290,6 +311,24 @@ rfl__threads_stop(struct rfl_log *log)
 
 /* ---- release ---- */
 
+/* Invariant 14: the owner has all below the anchor.  A sync under way makes it durable anyway. */
+static void
+cover(struct rfl_log *log)
+{
+    uint64_t lsn = log->lsn_anchor;
+
+    if (log->failed || log->syncing || lsn > log->lsn_release || lsn <= log->lsn_durable)
+        return;
+    FTK_ASSERT(lsn <= log->lsn_written && !log->archiving);
+    for (struct rfl__segment *s = log->oldest; s->lsn_end < lsn; s = s->next) {
+        if (s->dirty)
+            s->covered = true;
+        s->dirty = false;
+    }
+    atomic_store_explicit(&log->lsn_durable, lsn, memory_order_release);
+    FTK_DEBUG_ASSERT(rfl__check(log));
+}
+
 ftk_status
 rfl_release(struct rfl_log *log, uint64_t lsn)
 {
@@ -305,6 +344,7 @@ rfl_release(struct rfl_log *log, uint64_t lsn)
     if (lsn > log->lsn_release)
         log->lsn_release = lsn;
     log->released = true;
+    cover(log);
     if (log->background)
         rfl__keeper_wake(log);
     else if (rc == FTK_OK)

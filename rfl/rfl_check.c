@@ -40,6 +40,7 @@ check_segments(const struct rfl_log *log)
             FTK_ASSERT(s->lsn_begin == last->lsn_end && s->lsn_records == s->lsn_begin);
         }
         FTK_ASSERT(!s->leaving || (s == log->oldest && s != active && log->recycling));
+        FTK_ASSERT(!s->covered || (!s->dirty && s->lsn_end < log->lsn_release)); /* invariant 14 */
         FTK_ASSERT(!s->archived || s == log->oldest);
         found |= s == active;
         /* A prepared segment is open, empty and unused. */

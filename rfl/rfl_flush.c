@@ -288,9 +288,10 @@ waiter_pop(struct rfl_log *log)
     return waiter;
 }
 
-/* Sync every file written since its last sync, below lsn.  With the mutex, dropped meanwhile. */
+/* Sync every file written since its last sync that reaches `from` and does not begin above lsn.
+ * With the mutex, dropped meanwhile. */
 static ftk_status
-files_sync(struct rfl_log *log, uint64_t lsn)
+files_sync(struct rfl_log *log, uint64_t from, uint64_t lsn)
 {
     ftk_status rc = FTK_OK;
 
@@ -298,7 +299,7 @@ files_sync(struct rfl_log *log, uint64_t lsn)
     for (struct rfl__segment *s = log->oldest; s != NULL && s->lsn_begin <= lsn; s = s->next) {
         uint64_t began;
 
-        if (!s->dirty)
+        if (!s->dirty || s->lsn_end < from)
             continue;
         FTK_ASSERT(s->file != NULL && !s->leaving && log->syncing);
         s->dirty = false;
@@ -326,7 +327,7 @@ files_finished(struct rfl_log *log, struct ftk_file **files, size_t capacity)
     size_t count = 0;
 
     for (struct rfl__segment *s = log->oldest; s != active && count < capacity; s = s->next) {
-        if (s->file != NULL && !s->dirty && !s->leaving && s->users == 0 &&
+        if (s->file != NULL && !s->dirty && !s->leaving && !s->covered && s->users == 0 &&
             s->lsn_end <= log->lsn_durable) {
             files[count++] = s->file;
             s->file = NULL;
@@ -372,15 +373,26 @@ gather(struct rfl_log *log)
         log->gather_skip = (1u << log->gather_vain) - 1;
 }
 
-/* With the mutex and the slot `syncing`; both are given up, waiters are served. */
+/* An anchor at lsn leaves out a segment that a commit would sync. */
+static bool
+anchor_saves(const struct rfl_log *log, uint64_t lsn)
+{
+    for (const struct rfl__segment *s = log->oldest; s != NULL && s->lsn_end < lsn; s = s->next)
+        if (s->dirty)
+            return !log->archiving; /* an archive wants them whole */
+    return false;
+}
+
+/* With the mutex and the slot `syncing`; both are given up, waiters are served.  anchor: not 0, and
+ * no more is wanted than an anchor there. */
 static ftk_status
-sync_lead(struct rfl_log *log)
+sync_lead(struct rfl_log *log, uint64_t anchor)
 {
     struct rfl__waiter *served, *leader = NULL;
     struct ftk_file *files[4];
     size_t file_count = 0;
     uint64_t lsn;
-    bool failed;
+    bool failed, whole;
     ftk_status rc;
 
     FTK_ASSERT(log->syncing);
@@ -388,15 +400,18 @@ sync_lead(struct rfl_log *log)
         gather(log);
     rc = rfl__write(log);
     lsn = log->lsn_written;
+    whole = !anchor_saves(log, anchor);
     if (rc == FTK_OK) {
-        rc = files_sync(log, lsn);
+        rc = whole ? files_sync(log, 0, lsn) : files_sync(log, anchor, anchor);
         if (rc != FTK_OK) {
             rfl__fail(log);
             rc = failed_now(log);
         }
     }
     failed = rc != FTK_OK;
-    if (!failed) {
+    if (!failed && !whole) {
+        log->lsn_anchor = anchor;
+    } else if (!failed) {
         FTK_ASSERT(lsn >= log->lsn_durable && lsn <= log->lsn_written);
         atomic_store_explicit(&log->lsn_durable, lsn, memory_order_release);
         log->stats.waiters_served++;
@@ -404,7 +419,7 @@ sync_lead(struct rfl_log *log)
         file_count = files_finished(log, files, sizeof(files) / sizeof(files[0]));
     }
     log->committers = 1 + log->waiter_count;
-    served = waiters_take(log, lsn, failed);
+    served = waiters_take(log, log->lsn_durable, failed);
     if (!failed)
         leader = waiter_pop(log);
     log->syncing = leader != NULL;
@@ -426,8 +441,8 @@ sync_lead(struct rfl_log *log)
     return rc;
 }
 
-ftk_status
-rfl__sync(struct rfl_log *log, uint64_t lsn_end, bool asked)
+static ftk_status
+sync_join(struct rfl_log *log, uint64_t lsn_end, bool asked, uint64_t anchor)
 {
     ftk_status rc;
 
@@ -456,7 +471,20 @@ rfl__sync(struct rfl_log *log, uint64_t lsn_end, bool asked)
     }
     log->syncing = true;
     log->syncs_asked += asked;
-    return sync_lead(log);
+    return sync_lead(log, anchor);
+}
+
+ftk_status
+rfl__sync(struct rfl_log *log, uint64_t lsn_end, bool asked)
+{
+    return sync_join(log, lsn_end, asked, 0);
+}
+
+ftk_status
+rfl_anchor(struct rfl_log *log, uint64_t lsn)
+{
+    FTK_ASSERT(!log->read_only && lsn <= rfl_lsn_end(log));
+    return sync_join(log, lsn, false, lsn);
 }
 
 static ftk_status

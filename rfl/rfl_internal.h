@@ -37,6 +37,10 @@
 #define RFL_PREWRITE_SYNC_BYTES (512u << 10)
 /* Changes that pile up in the operating system before it is asked to write them back. */
 #define RFL_WRITEBACK_BYTES (4u << 20)
+/* rfl_defer holds so long, and for so many segments: each keeps a descriptor and the system's
+ * memory, and the next RFL_FULL commit waits for them all. */
+#define RFL_DEFER_NS 500000000u
+#define RFL_DEFER_SEGMENTS 12u
 
 /* One segment in use, from the oldest kept to the one prepared behind the open one. */
 struct rfl__segment {
@@ -49,6 +53,7 @@ struct rfl__segment {
     struct ftk_identity identity; /* of the file: no other one is touched under its name */
     struct ftk_file *file;        /* open from activation until synced to its end; else NULL */
     bool dirty;                   /* written since its last sync */
+    bool covered;                 /* released and never synced: README.md, invariant 14 */
     bool leaving;                 /* being archived and recycled: no new readers */
     bool archived;                /* the archive has it; set by the holder of `recycling` */
     uint32_t users;               /* threads that use `file` without the mutex: it is not closed */
@@ -125,6 +130,7 @@ struct rfl_log {
     bool recycling;            /* slot: one thread retires segments */
     struct ftk_cond prepared;  /* broadcast when one of the two slots is free again */
     uint64_t lsn_release;      /* the owner needs nothing below */
+    uint64_t lsn_anchor;       /* of the last rfl_anchor that synced one segment alone */
     bool released;             /* rfl_release was called since open */
 
     /* Appending. */
@@ -158,13 +164,14 @@ struct rfl_log {
 
     _Atomic uint64_t lsn_end;     /* of the last append */
     _Atomic uint64_t lsn_written; /* handed to the operating system */
-    _Atomic uint64_t lsn_durable; /* on stable storage */
+    _Atomic uint64_t lsn_durable; /* on stable storage, or covered by the owner */
 
     /* Threads. */
     struct ftk_thread flusher, keeper;
     struct ftk_cond flusher_wake, keeper_wake;
     bool stop;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
+    uint64_t defer_ns;         /* until then: rfl_defer */
     bool keeper_wanted;
     uint64_t lsn_prepare;   /* the keeper is to prepare segments when lsn_end reaches it */
     bool prepare_wanted;    /* the keeper has been told */

@@ -28,6 +28,11 @@
 #include "rfl/rfl_internal.h"
 
 #define PREWRITE_BYTES (1u << 20)
+/* Beside commits, whose syncs wait behind it: so much at a time, 16 MB a second, as long as that is
+ * so many times what the log takes. */
+#define PREWRITE_GENTLE_BYTES (64u << 10)
+#define PREWRITE_PAUSE_NS 4000000u
+#define PREWRITE_LEAD 4u
 
 /* ---- names ---- */
 
@@ -387,19 +392,43 @@ out:
 
 /* ---- make ---- */
 
+struct pace {
+    uint64_t lsn;   /* the log's end when the pre-writing began */
+    uint64_t syncs; /* of the log, before the last piece */
+};
+
+/* The size of the next piece, when its time has come; `done` bytes are written. */
+static uint64_t
+prewrite_pace(struct rfl_log *log, struct pace *pace, uint64_t done)
+{
+    bool gentle;
+
+    ftk_mutex_lock(&log->mutex);
+    gentle = log->background && !log->stop && log->stats.syncs != pace->syncs &&
+             done + PREWRITE_BYTES >= PREWRITE_LEAD * (log->lsn_end - pace->lsn);
+    pace->syncs = log->stats.syncs;
+    if (gentle)
+        (void)ftk_cond_wait_until(&log->keeper_wake, &log->mutex,
+                                  ftk_clock_ns() + PREWRITE_PAUSE_NS);
+    ftk_mutex_unlock(&log->mutex);
+    return gentle ? PREWRITE_GENTLE_BYTES : PREWRITE_BYTES;
+}
+
 static ftk_status
 prewrite(struct rfl_log *log, struct ftk_file *file, uint64_t bytes)
 {
+    struct pace pace = {.lsn = rfl_lsn_end(log)};
     void *zeros = NULL;
     ftk_status rc;
 
     FTK_TRY(ftk_alloc_aligned(RFL_BLOCK, PREWRITE_BYTES, &zeros));
     memset(zeros, 0, PREWRITE_BYTES);
-    for (uint64_t at = 0; at < bytes; at += PREWRITE_BYTES)
-        FTK_TRY(final(
-            log, ftk_file_write(file, zeros,
-                                bytes - at < PREWRITE_BYTES ? (size_t)(bytes - at) : PREWRITE_BYTES,
-                                at)));
+    for (uint64_t at = 0, piece; at < bytes; at += piece) {
+        piece = prewrite_pace(log, &pace, at);
+        if (piece > bytes - at)
+            piece = bytes - at;
+        FTK_TRY(final(log, ftk_file_write(file, zeros, (size_t)piece, at)));
+    }
     rc = final(log, ftk_file_sync(file));
 out:
     ftk_free(zeros);
@@ -778,8 +807,9 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     FTK_ASSERT(segment->leaving && segment->users == 0 && segment->readers == 0);
     file = segment->file; /* a sync beside looks at it under the mutex (files_finished) */
     segment->file = NULL;
-    /* What was archived may be a second name of this very file: it is never written again. */
-    keep = !log->archiving && spares_prewritten(log) < log->spare_segments &&
+    /* What was archived may be a second name of this very file: it is never written again.
+     * What is covered would be written by its next sync; removed, it never is. */
+    keep = !log->archiving && !segment->covered && spares_prewritten(log) < log->spare_segments &&
            segment->bytes >= bytes_wanted(log) && segment->bytes <= log->segment_bytes;
     file_number = log->file_number_next++;
     ftk_mutex_unlock(&log->mutex);

@@ -3,13 +3,14 @@
  * engine/db/checkpoint.c -- what a checkpoint consists of; the checkpointer (cache/) decides when.
  *
  * Invariants
- * 1. The header of checkpoint C is written only after every page C reaches, its map pages, and the
- *    log up to C's LSN are durable.
+ * 1. The header of checkpoint C is written only after every page C reaches and its map pages are
+ *    durable, and the log is anchored at C's LSN (rfl/README.md, invariant 14).
  * 2. Log bytes are released, and pages of the last checkpoint become free, only when C's header is
  *    durable.
  */
 #include "engine/db/log_place.h"
 #include "engine/db/open.h"
+#include "engine/db/recovery_time.h"
 #include "engine/db/warm.h"
 #include "engine/txn/db_state.h"
 #include "ftk/clock.h"
@@ -21,6 +22,7 @@ pin_newest(void *context)
 
     FTK_ASSERT(db->newest.id >= db->durable_id && db->newest.coll_next >= db->durable_coll_next);
     db->checkpoint_of = db->newest;
+    recovery_time_restart(db);
     atomic_store(&db->checkpoint_pin, db->newest.id);
     return db->newest.id;
 }
@@ -71,7 +73,7 @@ sync_all(void *context)
     ftk_status rc = FTK_OK;
 
     if (db->log != NULL && db->checkpoint_of.lsn > 0)
-        rc = rfl_commit(db->log, db->checkpoint_of.lsn, RFL_FULL);
+        rc = rfl_anchor(db->log, db->checkpoint_of.lsn);
     if (rc == FTK_OK)
         rc = ftk_file_sync(db->data);
     return rc;
@@ -114,6 +116,7 @@ end(void *context, ftk_status status)
         return;
     }
     db->checkpoint++;
+    recovery_time_covered(db);
     db->durable_id = db->checkpoint_of.id;
     db->durable_coll_next = db->checkpoint_of.coll_next;
     atomic_store(&db->durable_lsn, db->checkpoint_of.lsn);

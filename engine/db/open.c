@@ -8,6 +8,7 @@
 
 #include "engine/db/compact.h"
 #include "engine/db/extension.h"
+#include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
 #include "engine/db/warm.h"
 #include "engine/page/node.h"
@@ -23,7 +24,6 @@ enum {
     IO_DEPTH_DEFAULT = 64,
     CACHE_PAGES_MIN = 96, /* a transaction prepares some, holds some, cleans some */
 };
-static const uint64_t RFL_BYTES_MAX_DEFAULT = UINT64_C(1) << 30;
 static const uint64_t REGION_BYTES_MIN = UINT64_C(64) << 30;
 
 static uint64_t
@@ -87,8 +87,6 @@ options_resolve(kiln_db *db, const kiln_options *options)
         o->lazy_ms = LAZY_MS_DEFAULT;
     if (o->rfl_segment_bytes == 0)
         o->rfl_segment_bytes = RFL_SEGMENT_BYTES_DEFAULT;
-    if (o->rfl_bytes_max == 0)
-        o->rfl_bytes_max = RFL_BYTES_MAX_DEFAULT;
     if (o->checkpoint_ms == 0)
         o->checkpoint_ms = CHECKPOINT_MS_DEFAULT;
     if (o->io_depth == 0)
@@ -240,6 +238,7 @@ adopt_header(kiln_db *db, const struct header *header)
     identity_set(db, header->identity);
     db->checkpoint = header->checkpoint;
     db->newest = header->snapshot;
+    recovery_time_restart(db);
     db->coll_next = header->snapshot.coll_next;
     db->durable_id = header->snapshot.id;
     db->durable_coll_next = header->snapshot.coll_next;

@@ -4,7 +4,7 @@
  *
  * Committed transactions are applied through the same tree code as when they were made, many small
  * ones together in one unlogged transaction (nobody can look in between), puts gathered into long
- * batches (engine/db/recovery_puts.h).  A transaction of several fragments is applied as it is read
+ * batches (engine/db/recovery_batch.h).  A transaction of several fragments is applied as it is read
  * and aborted when its end never comes.
  *
  * Puts that are gathered may take more pages than one by one, and operations that were taken back
@@ -15,8 +15,8 @@
 #include <string.h>
 
 #include "engine/db/open.h"
+#include "engine/db/recovery_batch.h"
 #include "engine/db/recovery_kept.h"
-#include "engine/db/recovery_puts.h"
 #include "engine/db/txn.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -38,7 +38,7 @@ struct replay {
     uint64_t bytes_in_txn;
     uint64_t large_id;         /* transaction whose fragments are coming, 0: none */
     struct recovery_kept kept; /* of a sparing one */
-    struct recovery_puts *puts;
+    struct recovery_batch *batch;
     uint64_t txn_bytes_max;
     /* a large value that arrives in chunks */
     bool large_open;
@@ -57,11 +57,11 @@ malformed(uint64_t lsn, const char *what)
     return FTK_FAIL(FTK_CORRUPT, "log record at LSN %llu: %s", (unsigned long long)lsn, what);
 }
 
-/* Before anything but a put is done. */
+/* Before anything but a put or a delete is done. */
 static ftk_status
 apply_gathered(struct replay *replay)
 {
-    return recovery_puts_apply(replay->puts, replay->txn);
+    return recovery_batch_apply(replay->batch, replay->txn);
 }
 
 /* ---- operations ------------------------------------------------------------------------------ */
@@ -73,33 +73,19 @@ key_fits(const struct log_operation *op)
     return op->key_size > 0 && op->key_size <= NODE_KEY_MAX;
 }
 
+/* A put or a delete. */
 static ftk_status
-op_put(struct replay *replay, const struct log_operation *op, uint64_t lsn)
+op_change(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
     ftk_status rc;
 
-    if (!key_fits(op) || value_is_large(replay->db, op->key_size, op->value_size))
-        return malformed(lsn, "put of an impossible size");
-    rc = recovery_puts_add(replay->puts, replay->txn, op->coll, op->key, op->key_size,
-                           op->value_size);
-    return rc == FTK_OK && replay->db->replay_spares ? apply_gathered(replay) : rc;
-}
-
-static ftk_status
-op_delete(struct replay *replay, const struct log_operation *op, uint64_t lsn)
-{
-    struct tree *tree;
-    ftk_status rc;
-
-    if (!key_fits(op))
+    if (op->op == OP_DELETE && !key_fits(op))
         return malformed(lsn, "delete is malformed");
-    FTK_TRY(apply_gathered(replay));
-    FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
-    rc = tree_delete(replay->txn, tree, op->key, op->key_size);
-    if (rc == FTK_NOTFOUND)
-        rc = malformed(lsn, "delete of a key that is not there");
-out:
-    return rc;
+    if (op->op == OP_PUT &&
+        (!key_fits(op) || value_is_large(replay->db, op->key_size, op->value_size)))
+        return malformed(lsn, "put of an impossible size");
+    rc = recovery_batch_add(replay->batch, replay->txn, op);
+    return rc == FTK_OK && replay->db->replay_spares ? apply_gathered(replay) : rc;
 }
 
 /* What is asked for must not be there yet; whether it is may be unknown: rule 9. */
@@ -238,8 +224,8 @@ static ftk_status
 apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
     switch (op->op) {
-    case OP_PUT: return op_put(replay, op, lsn);
-    case OP_DELETE: return op_delete(replay, op, lsn);
+    case OP_PUT: return op_change(replay, op, lsn);
+    case OP_DELETE: return op_change(replay, op, lsn);
     case OP_COLL_CREATE: return op_coll(replay, op, lsn);
     case OP_COLL_DROP: return op_coll(replay, op, lsn);
     case OP_COLL_CLEAR: return op_coll(replay, op, lsn);
@@ -299,7 +285,7 @@ replay_commit(struct replay *replay)
     replay->bytes_in_txn = 0;
     if (rc == FTK_OK)
         return txn_commit_replay(txn, replay->txn_id, replay->lsn);
-    recovery_puts_forget(replay->puts);
+    recovery_batch_forget(replay->batch);
     txn_abort(txn);
     return rc;
 }
@@ -308,7 +294,7 @@ replay_commit(struct replay *replay)
 static void
 replay_abort(struct replay *replay)
 {
-    recovery_puts_forget(replay->puts);
+    recovery_batch_forget(replay->batch);
     replay->large_open = false;
     if (replay->txn != NULL)
         txn_abort(replay->txn);
@@ -376,9 +362,9 @@ progress(kiln_db *db, uint64_t done, uint64_t total)
 static void
 replay_release(struct replay *replay)
 {
-    if (replay->puts != NULL)
+    if (replay->batch != NULL)
         replay_abort(replay);
-    recovery_puts_close(replay->puts);
+    recovery_batch_close(replay->batch);
     recovery_kept_release(&replay->kept);
     ftk_free(replay);
 }
@@ -411,7 +397,7 @@ recovery_run(kiln_db *db)
     replay->txn_bytes_max = cache_limit() / TXN_CACHE_PART;
     if (replay->txn_bytes_max < TXN_BYTES_MIN)
         replay->txn_bytes_max = TXN_BYTES_MIN;
-    FTK_TRY(recovery_puts_open(db, end - start, &replay->puts));
+    FTK_TRY(recovery_batch_open(db, end - start, &replay->batch));
     if (db->replay_spares)
         FTK_TRY(recovery_kept_find(db, start, &replay->kept));
     recovery_warm(db, end - start);

@@ -2,6 +2,7 @@
 /* engine/db/stat.c -- statistics: of the database, and the shape of one tree. */
 #include <string.h>
 
+#include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
 #include "ftk/mem.h"
 
@@ -93,6 +94,7 @@ stat_txns(kiln_db *db, kiln_stat *stat)
     stat->recovered_txns = db->recovered_txns;
     stat->recovered_ops = db->recovered_ops;
     stat->recovery_ns = db->recovery_ns;
+    stat->recovery_estimate_ns = recovery_time_ns(db);
 }
 
 static void

@@ -19,12 +19,14 @@
 #include <string.h>
 
 #include "engine/db/log_place.h"
+#include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/tree/cursor.h"
 #include "ftk/mem.h"
 
 enum {
     APPENDS_MANY = 16,
+    BULK_BYTES = 4 << 20,  /* of log from transactions with so many: a bulk load */
     RECLAIM_EXTENTS = 128, /* of dead pages that a begin looks at, above its share */
     BATCH_KEPT = 2 << 20,  /* bytes of memory for batches that stay with an idle object */
 };
@@ -138,7 +140,7 @@ writer_start(struct txn_writer *writer, uint64_t birth)
     writer->dead.count = writer->retired_own.count = 0;
     writer->ops_size = writer->ops_kept = 0;
     writer->mark = NULL;
-    writer->fragments = 0;
+    writer->fragments = writer->op_count = 0;
     writer->savepoint_count = 0;
     writer->scope_born = 0;
 }
@@ -343,6 +345,7 @@ end_common(kiln_txn *txn)
 struct publish {
     kiln_db *db;
     const struct db_snapshot *snapshot;
+    const struct txn_writer *writer; /* NULL: no transaction has made it */
 };
 
 static void
@@ -351,32 +354,21 @@ become_newest(void *context)
     struct publish *publish = context;
 
     publish->db->newest = *publish->snapshot;
-}
-
-/* Only a checkpoint makes the log shorter, whoever has made it long. */
-static void
-log_length_note(kiln_db *db, uint64_t lsn)
-{
-    uint64_t since = atomic_load(&db->durable_lsn);
-
-    checkpointer_news(db->checkpointer, lsn - since);
-    if (lsn > since + db->options.rfl_bytes_max)
-        checkpointer_kick(db->checkpointer);
+    recovery_time_add(publish->db, publish->writer);
 }
 
 void
 txn_log_pass(kiln_db *db, uint64_t lsn)
 {
     struct db_snapshot snapshot = db->newest;
-    struct publish publish = {db, &snapshot};
+    struct publish publish = {db, &snapshot, NULL};
     struct space_extents none = {0}, dead = {0};
 
     FTK_ASSERT(db->coll_next >= snapshot.coll_next && lsn >= snapshot.lsn);
     snapshot.coll_next = db->coll_next;
     snapshot.lsn = lsn;
     space_commit(db->space, &none, &none, &dead, snapshot.id, become_newest, &publish);
-    if (db->log != NULL)
-        log_length_note(db, lsn); /* now that a checkpoint sees it */
+    recovery_time_act(db); /* only a checkpoint makes the log shorter, whoever has made it long */
 }
 
 /*
@@ -443,11 +435,30 @@ reclaim_near(kiln_db *db, const struct space_extents *dead)
     db->reclaim_in = (uint32_t)left;
 }
 
+/* The pages of a bulk load are no more bytes than its log, and a checkpoint has them soon: the log
+ * need not reach the device before. */
+static void
+appends_note(const kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+
+    db->appends_many = txn->writer.appends >= APPENDS_MANY;
+    if (!db->appends_many || !txn->writer.logs || txn->writer.durability != KILN_OS) {
+        db->appended_bytes = 0;
+        return;
+    }
+    db->appended_bytes += txn->snapshot.lsn - db->newest.lsn;
+    if (db->appended_bytes >= BULK_BYTES) {
+        db->appended_bytes = 0;
+        rfl_defer(db->log);
+    }
+}
+
 /* Pages change hands and the snapshot becomes the newest; the log has the transaction. */
 static void
 commit_pages(kiln_txn *txn, uint64_t id)
 {
-    struct publish publish = {txn->db, &txn->snapshot};
+    struct publish publish = {txn->db, &txn->snapshot, &txn->writer};
 
     FTK_ASSERT(id >= txn->writer.birth && id > txn->db->newest.id);
     FTK_ASSERT(txn->snapshot.lsn >= txn->db->newest.lsn);
@@ -459,7 +470,7 @@ commit_pages(kiln_txn *txn, uint64_t id)
     txn->snapshot.catalog_keys = txn->catalog.keys;
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
-    txn->db->appends_many = txn->writer.appends >= APPENDS_MANY;
+    appends_note(txn);
     reclaim_near(txn->db, &txn->writer.dead);
     space_commit(txn->db->space, &txn->writer.born.list, &txn->writer.retired_own,
                  &txn->writer.dead, id, become_newest, &publish);
@@ -555,7 +566,7 @@ commit_wait(kiln_db *db, const struct db_snapshot *snapshot, const struct db_pro
             rc = promises_wait(db, promise, durability);
         if (rc != FTK_OK)
             return promise_failed(db, rc);
-        log_length_note(db, snapshot->lsn);
+        recovery_time_act(db);
     }
     db_publish(db, snapshot);
     /* This transaction is safe.  What is final of a checkpoint's errors has failed the database at

@@ -29,6 +29,8 @@ find_absent(kiln_txn *txn, const struct tree *tree, const struct tree_batch *bat
     for (size_t at = 0, n; at < batch->count; at += n) {
         size_t left = batch->count - at, absent;
         n = left < TREE_AHEAD_MAX ? left : TREE_AHEAD_MAX;
+        for (size_t i = at; i < at + n; i++) /* in this order they lie anywhere */
+            FTK_PREFETCH(batch->keys[batch->order[i].index].data);
         txn_enter(txn);
         absent = tree_ahead(txn, tree, batch->keys, batch->order + at, n, batch->ahead);
         txn_leave(txn);

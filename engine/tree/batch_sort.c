@@ -89,14 +89,14 @@ radix_sort(struct batch_item *items, struct batch_item *scratch, size_t count, u
         memcpy(items, from, count * sizeof(*items));
 }
 
-/* Two bytes tell most of a batch's keys apart; the few left are put right by insertion, unless they
+/* Two bytes tell most of a batch's keys apart, three those of a replay; the few left are put right by insertion, unless they
  * turn out to be many. */
 static void
 head_sort(struct batch_item *items, struct batch_item *scratch, size_t count)
 {
     size_t moves = 8 * count;
 
-    radix_sort(items, scratch, count, 6);
+    radix_sort(items, scratch, count, count > 1u << 17 ? 5 : 6);
     for (size_t i = 1; i < count; i++) {
         struct batch_item item = items[i];
         size_t j = i;
@@ -138,7 +138,8 @@ sort_from(const kiln_slice *keys, size_t count, struct batch_item *items,
         head_sort(items, scratch, count);
     for (size_t from = 0; from < count;) {
         size_t to = from + 1;
-        bool longer = keys[items[from].index].size > skip + 8;
+        bool longer = to < count && items[to].head == items[from].head &&
+                      keys[items[from].index].size > skip + 8;
         while (to < count && items[to].head == items[from].head) {
             longer |= keys[items[to].index].size > skip + 8;
             to++;

@@ -131,6 +131,23 @@ look_ahead(struct batch *batch, size_t from, size_t to)
                       batch->ahead);
 }
 
+/* The keys and values of a long batch are in no cache of the processor, and in the order of the keys
+ * they lie anywhere.  Those behind [from, to) are on their way then: first where they are. */
+static inline void
+bytes_ahead(const struct batch *batch, size_t from, size_t to)
+{
+    if (batch->count <= CHUNK)
+        return;
+    for (size_t i = from + GROUP; i < to + GROUP && i + GROUP < batch->count; i++) {
+        uint32_t near = batch->order[i].index, far = batch->order[i + GROUP].index;
+        FTK_PREFETCH(&batch->keys[far]);
+        FTK_PREFETCH(&batch->values[far]);
+        FTK_PREFETCH(batch->keys[near].data);
+        FTK_PREFETCH((const uint8_t *)batch->keys[near].data + 64);
+        FTK_PREFETCH((const uint8_t *)batch->keys[near].data + 128);
+    }
+}
+
 /* Pages that the keys behind this group will miss are asked for: another thread reads them while
  * this one works.  Outside an epoch. */
 static void
@@ -357,6 +374,7 @@ put_group(struct batch *batch, size_t from, size_t *to, size_t *done)
         rc = put_next(batch, i, &n);
         if (rc != FTK_OK)
             return rc;
+        bytes_ahead(batch, i + GROUP, i + GROUP + n);
         i += n;
         *done += n;
     }
@@ -444,8 +462,10 @@ put_chunk(struct batch *batch, size_t *done)
         return rc;
     if (!is_append(batch, i))
         return put_sorted(batch, i, done);
-    for (; i < batch->count && rc == FTK_OK; i++)
+    for (; i < batch->count && rc == FTK_OK; i++) {
+        bytes_ahead(batch, i, i + 1);
         rc = put_single(batch, i, done);
+    }
     return rc;
 }
 

@@ -51,6 +51,17 @@ struct db_warm {
     uint64_t written_ns; /* by a checkpoint; 0: there was none yet */
 };
 
+/* What has been committed since the last checkpoint began: engine/db/recovery_time.h. */
+struct db_replay {
+    uint64_t snapshot, lsn; /* of that checkpoint; guarded by the space mutex, as the sums */
+    uint64_t ops;
+    uint64_t pages_read; /* of that checkpoint, and replaced */
+    int64_t pages_made;
+    _Atomic uint64_t ns;        /* their replay takes so long, */
+    _Atomic uint64_t before_ns; /* and that of commits whose checkpoint is not durable yet */
+    _Atomic uint32_t due;
+};
+
 struct kiln_db {
     kiln_options options; /* resolved */
     char *path;
@@ -98,8 +109,10 @@ struct kiln_db {
     uint32_t coll_next; /* number of the next collection: it only grows, also when transactions that
                            took numbers end without a commit */
     bool appends_many;  /* the last transaction put many keys behind the last of a tree */
+    uint64_t appended_bytes; /* of log, by such transactions in a row */
     struct tree_walk walks[DB_WALKS];
 
+    struct db_replay replay;
     struct db_published published;
     struct ftk_mutex publish_mutex;
     struct window window;

@@ -115,6 +115,7 @@ op_add(struct txn_writer *writer, const struct log_operation *operation)
 {
     size_t bytes = log_op_bytes(operation->op, operation->key_size, (size_t)operation->value_size);
 
+    writer->op_count++;
     if (!writer->logs)
         return;
     FTK_ASSERT(bytes <= writer->ops_capacity - writer->ops_size);

@@ -502,6 +502,8 @@ txn_page_own(kiln_txn *txn, uint64_t page_id, uint32_t lane)
     memcpy(to + PAGE_TYPE, from + PAGE_TYPE, arrays - PAGE_TYPE);
     memcpy(to + bytes - heap, from + bytes - heap, heap);
     txn_page_retire(txn, page_id, 1, birth);
+    if (FTK_UNLIKELY(txn->writer.reserve)) /* a replay: nobody reads the snapshot before it */
+        cache_dead(txn->cache, page_id, 1);
     return page;
 }
 

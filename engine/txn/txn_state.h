@@ -135,6 +135,7 @@ struct txn_writer {
     size_t ops_size, ops_capacity;
     size_t ops_kept;           /* room set aside for what ends savepoints and marks */
     struct txn_log_mark *mark; /* the innermost; NULL: none */
+    uint64_t op_count;         /* of all */
     uint64_t fragments;        /* in the log */
 
     struct txn_savepoint *savepoints;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/test_engine_long_replay.c -- a log so long that its puts are applied by a thread while
- * the replay reads on (engine/db/recovery_puts.c): against a model, and with calls refused in
+ * the replay reads on (engine/db/recovery_batch.c): against a model, and with calls refused in
  * either thread.
  */
 #include <stdlib.h>

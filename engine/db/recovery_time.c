@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/db/recovery_time.c -- see engine/db/recovery_time.h. */
+#include "engine/db/recovery_time.h"
+
+/* What a replay costs the processor; docs/design-notes.md has estimates beside real times.  Pages
+ * are read as fast as the checkpointer has found that they are written. */
+enum {
+    OP_NS = 100,
+    LOG_KIB_NS = 1536,  /* it is read twice, and what was not synced is written once more */
+    PAGE_KIB_NS = 1024, /* new memory, filled */
+    /* Unless a program has named a time, no checkpoint is begun for its sake that would write more
+     * than so many times the bytes of the log that it saves. */
+    AMPLIFICATION_MAX = 4,
+    RECOVERY_MS_DEFAULT = 1000,
+};
+#define RFL_BYTES_MAX_DEFAULT (UINT64_C(1) << 30)
+
+enum { NOT_DUE, DUE, ASKED };
+
+static void
+pages_add(struct db_replay *replay, const struct txn_writer *writer)
+{
+    replay->pages_made += (int64_t)writer->born.list.count - (int64_t)writer->retired_own.count;
+    for (size_t i = 0; i < writer->dead.count; i++) {
+        if (writer->dead.items[i].birth > replay->snapshot)
+            replay->pages_made--;
+        else
+            replay->pages_read++;
+    }
+}
+
+static bool
+is_due(const kiln_options *options, uint64_t ns, uint64_t log_bytes, uint64_t made_bytes)
+{
+    if (log_bytes > (options->rfl_bytes_max != 0 ? options->rfl_bytes_max : RFL_BYTES_MAX_DEFAULT))
+        return true;
+    if (options->recovery_ms != 0) /* half of it is for what comes while the checkpoint runs */
+        return 2 * ns / 1000000 >= options->recovery_ms;
+    return options->rfl_bytes_max == 0 && ns / 1000000 >= RECOVERY_MS_DEFAULT &&
+           made_bytes <= AMPLIFICATION_MAX * log_bytes;
+}
+
+void
+recovery_time_add(kiln_db *db, const struct txn_writer *writer)
+{
+    struct db_replay *replay = &db->replay;
+    uint64_t log_bytes = db->newest.lsn - replay->lsn, made_bytes, ns;
+
+    FTK_ASSERT(db->newest.lsn >= replay->lsn && db->newest.id >= replay->snapshot);
+    if (db->log == NULL)
+        return;
+    if (writer != NULL && (writer->logs || writer->reserve)) { /* a compaction is not replayed */
+        replay->ops += writer->op_count;
+        pages_add(replay, writer);
+    }
+    made_bytes = replay->pages_made > 0 ? (uint64_t)replay->pages_made * db->page_bytes : 0;
+    ns = replay->ops * OP_NS + log_bytes / 1024 * LOG_KIB_NS + made_bytes / 1024 * PAGE_KIB_NS +
+         checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
+    atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
+    checkpointer_news(db->checkpointer, log_bytes);
+    if (FTK_UNLIKELY(is_due(&db->options, ns, log_bytes, made_bytes)) &&
+        atomic_load(&replay->due) == NOT_DUE)
+        atomic_store(&replay->due, DUE);
+}
+
+void
+recovery_time_restart(kiln_db *db)
+{
+    struct db_replay *replay = &db->replay;
+
+    replay->snapshot = db->newest.id;
+    replay->lsn = db->newest.lsn;
+    replay->ops = replay->pages_read = 0;
+    replay->pages_made = 0;
+    atomic_fetch_add(&replay->before_ns, atomic_exchange(&replay->ns, 0));
+    atomic_store(&replay->due, NOT_DUE);
+}
+
+void
+recovery_time_covered(kiln_db *db)
+{
+    atomic_store(&db->replay.before_ns, 0);
+}
+
+void
+recovery_time_act(kiln_db *db)
+{
+    uint32_t due = DUE;
+
+    if (FTK_UNLIKELY(atomic_load_explicit(&db->replay.due, memory_order_relaxed) == DUE) &&
+        atomic_compare_exchange_strong(&db->replay.due, &due, ASKED))
+        checkpointer_kick(db->checkpointer);
+}
+
+uint64_t
+recovery_time_ns(const kiln_db *db)
+{
+    return atomic_load(&db->replay.before_ns) + atomic_load(&db->replay.ns);
+}
