@@ -85,10 +85,17 @@ is_deferred(const struct rfl_log *log)
 void
 rfl_defer(struct rfl_log *log)
 {
-    if (log->archiving)
+    uint64_t until_ns, lead;
+
+    if (log->archiving || !log->background)
         return;
     ftk_mutex_lock(&log->mutex);
-    log->defer_ns = ftk_clock_ns() + RFL_DEFER_NS;
+    until_ns = ftk_clock_ns() + RFL_DEFER_NS;
+    lead = 1 + (log->lsn_end - log->lsn_deferred) *
+                   (RFL_DEFER_NS / (until_ns - log->defer_ns + 1)) / log->segment_bytes;
+    log->lead = lead < RFL_LEAD_SEGMENTS ? (uint32_t)lead : RFL_LEAD_SEGMENTS;
+    log->lsn_deferred = log->lsn_end;
+    log->defer_ns = until_ns;
     if (!is_deferred(log)) /* it has gone on for too long */
         rfl__flusher_wake(log);
     ftk_mutex_unlock(&log->mutex);

@@ -41,6 +41,9 @@
  * memory, and the next RFL_FULL commit waits for them all. */
 #define RFL_DEFER_NS 500000000u
 #define RFL_DEFER_SEGMENTS 12u
+/* The syncs that make a segment wait behind the owner's checkpoint, up to 0.45 s (measured).  So a
+ * deferred stream has as many made ahead as it fills in RFL_DEFER_NS, but no more than these. */
+#define RFL_LEAD_SEGMENTS 5u
 
 /* One segment in use, from the oldest kept to the one prepared behind the open one. */
 struct rfl__segment {
@@ -172,6 +175,8 @@ struct rfl_log {
     bool stop;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
+    uint64_t lsn_deferred;     /* the end, at its last call */
+    uint32_t lead;             /* segments wanted behind the active one until then */
     bool keeper_wanted;
     uint64_t lsn_prepare;   /* the keeper is to prepare segments when lsn_end reaches it */
     bool prepare_wanted;    /* the keeper has been told */

@@ -707,6 +707,16 @@ prewriting_pays(const struct rfl_log *log)
     return syncs > 0 && syncs * RFL_PREWRITE_SYNC_BYTES >= log->lsn_end - log->lsn_syncs_asked;
 }
 
+/* So many segments are to be there behind the active one, while nobody syncs. */
+static uint64_t
+lead_wanted(const struct rfl_log *log)
+{
+    if (log->lead > 2 && !log->no_space && bytes_wanted(log) == log->segment_bytes &&
+        ftk_clock_ns() < log->defer_ns)
+        return log->lead;
+    return log->hurry ? 2 : 1;
+}
+
 enum step { PREPARED, PREWRITE, ACTIVATE, RAW_SPARE };
 
 /* What rfl__segments_prepare has to do now. */
@@ -719,7 +729,8 @@ prepare_what(const struct rfl_log *log, uint32_t ready, bool may_prewrite)
     if (pays && may_prewrite && !log->prewriting && spares_prewritten(log) == 0 &&
         (next == NULL || ready > 1))
         return PREWRITE;
-    if (next == NULL || (log->hurry && !pays && ready > 1 && next->next == NULL))
+    if (next == NULL ||
+        (!pays && ready > 1 && log->last->number < next->number - 1 + lead_wanted(log)))
         return ACTIVATE;
     return rfl__segments_ready(log) < ready ? RAW_SPARE : PREPARED;
 }

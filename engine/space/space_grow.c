@@ -18,7 +18,10 @@
 enum {
     GROW_BYTES_MIN = 16 << 20,
     GROW_BYTES_MAX = 1 << 30,
-    GROW_BYTES_LAST = 1 << 20, /* on a nearly full disk */
+    GROW_BYTES_LAST = 1 << 20,   /* on a nearly full disk */
+    FAST_BYTES_FROM = 128 << 20, /* a file from this length on */
+    FAST_STEP_MAX = 512 << 20,   /* has its step doubled, up to this, */
+    FAST_NS = 1000000000,        /* when it has used up the last one in this time */
 };
 
 /* So much is added to a file of so many bytes. */
@@ -31,6 +34,20 @@ grow_step(uint64_t bytes)
     return step & ~(uint64_t)(GROW_BYTES_LAST - 1);
 }
 
+/* The thread's step has to last until its next one is made, behind a checkpoint's writes and sync.
+ * The mutex is held. */
+static void
+step_choose(struct space_grower *grower, uint64_t bytes)
+{
+    uint64_t now_ns = ftk_clock_ns(), fast = 0;
+
+    if (bytes >= FAST_BYTES_FROM && now_ns - grower->asked_ns < FAST_NS)
+        fast = 2 * grower->step < FAST_STEP_MAX ? 2 * grower->step : FAST_STEP_MAX;
+    grower->bytes = bytes;
+    grower->step = fast > grow_step(bytes) ? fast : grow_step(bytes);
+    grower->asked_ns = now_ns;
+}
+
 static void
 grower_run(void *context)
 {
@@ -39,7 +56,7 @@ grower_run(void *context)
 
     ftk_mutex_lock(&grower->mutex);
     while (!grower->ending) {
-        uint64_t bytes = grower->bytes, step = grow_step(bytes);
+        uint64_t bytes = grower->bytes, step = grower->step;
         if (!grower->asked) {
             ftk_cond_wait(&grower->changed, &grower->mutex);
             continue;
@@ -65,9 +82,10 @@ space__grow_soon(struct space *space)
 {
     struct space_grower *grower = &space->grower;
     uint64_t bytes = space->pages_file << space->page_shift;
+    uint64_t lead = grower->step > grow_step(bytes) ? grower->step : grow_step(bytes);
 
     if (!grower->enabled || grower->tried || space->pages_file >= space->pages_max ||
-        (space__end_room(space) << space->page_shift) > grow_step(bytes))
+        (space__end_room(space) << space->page_shift) > lead)
         return;
     ftk_mutex_lock(&grower->mutex);
     if (!grower->by_writer) {
@@ -75,7 +93,7 @@ space__grow_soon(struct space *space)
         if (!grower->started)
             grower->started =
                 ftk_thread_start(&grower->thread, "kiln-grower", grower_run, space) == FTK_OK;
-        grower->bytes = bytes;
+        step_choose(grower, bytes);
         grower->asked = grower->started;
         grower->tried = true;
         ftk_cond_broadcast(&grower->changed);

@@ -40,6 +40,7 @@ struct space_grower { /* space_grow.c */
     bool ending, asked;           /* guarded by the mutex, as what follows */
     bool by_writer;               /* he grows the file: from space_grow to space_grown */
     uint64_t bytes;               /* length of the file that is to grow */
+    uint64_t step, asked_ns;      /* by so much; and when that was asked for */
     uint64_t added;               /* by the thread; not taken over yet */
 };
 

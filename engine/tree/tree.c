@@ -13,6 +13,8 @@
 
 #include "engine/tree/tree.h"
 
+enum { APPEND_AHEAD = 512 }; /* bytes */
+
 ftk_status
 tree_limit(const kiln_txn *txn, const struct tree *tree, uint64_t root_id)
 {
@@ -338,6 +340,10 @@ append_here(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
     if (!txn_page_mine(txn, node_birth(node.page)) ||
         !node_append(node, key, (uint32_t)key_size, value, txn->writer.page_scratch))
         return false;
+    if (node_heap_at(node) >= APPEND_AHEAD) { /* a new leaf is in no cache of the processor */
+        FTK_PREFETCH(node.page + node_heap_at(node) - APPEND_AHEAD, 1);
+        FTK_PREFETCH(node.page + node_heap_at(node) - APPEND_AHEAD + 64, 1);
+    }
     tree->keys++;
     tree->changes++;
     tree->dirty = true;

@@ -13,9 +13,13 @@
 
 enum {
     WINDOW_FIRST = 8,
-    WINDOW_MAX = 1024,
-    BACK_MIN = 4,    /* a leaf may have been split on the way */
-    STRAY_NEAR = 32, /* operations between two misses of puts that go here and there */
+    /* A device may serve no read while it syncs a checkpoint, 0.25 s here, and a walk goes through
+     * 20,000 leaves a second. */
+    WINDOW_MAX = 8192,
+    ASKED_MAX = 1024, /* at a time; the next mark lies half as many ahead, at most */
+    PARENTS_MAX = 64, /* pages above the leaves, asked for together */
+    BACK_MIN = 4,     /* a leaf may have been split on the way */
+    STRAY_NEAR = 32,  /* operations between two misses of puts that go here and there */
 };
 
 /* The path's page above the leaves is the next one, or the one before.  False: there is none, or it
@@ -24,6 +28,8 @@ static bool
 next_parent(const kiln_txn *txn, struct tree_path *path, bool forward, uint64_t *absent_out)
 {
     uint32_t parent = path->depth - 2, d = parent;
+    uint32_t top =
+        node_level(cache_address(txn->fast, path->page[0])); /* it may end above the leaves */
 
     *absent_out = 0;
     do {
@@ -40,7 +46,7 @@ next_parent(const kiln_txn *txn, struct tree_path *path, bool forward, uint64_t 
             return false;
         }
         const uint8_t *page = cache_address(txn->fast, id);
-        if (!tree_page_fits(page, ref, path->depth - 2 - d)) /* damage: the descent reports it */
+        if (!tree_page_fits(page, ref, top - 1 - d)) /* damage: the descent reports it */
             return false;
         path->page[d + 1] = id;
         path->pos[d + 1] = forward ? 0 : node_count(page) - 1;
@@ -69,27 +75,67 @@ is_behind(const kiln_txn *txn, struct tree_path path, uint64_t leaf, uint32_t co
     return false;
 }
 
-/* The next `count` leaves behind the path's; their number.  Where a page above them is missing it
- * is the last one. */
-static uint32_t
-next_leaves(const kiln_txn *txn, struct tree_path path, uint32_t count, uint64_t *ids)
-{
-    uint32_t parent = path.depth - 2, n = 0;
-    uint64_t absent;
+struct wanted {
+    uint64_t ids[ASKED_MAX]; /* absent pages */
+    uint32_t count;
+    uint32_t leaves; /* were looked at */
+};
 
-    while (n < count) {
-        const uint8_t *page = cache_address(txn->fast, path.page[parent]);
-        if (path.pos[parent] + 1 < node_count(page)) {
-            path.pos[parent]++;
-        } else if (!next_parent(txn, &path, true, &absent)) {
-            if (absent != 0)
-                ids[n++] = absent;
-            break;
+static void
+want(const kiln_txn *txn, struct wanted *wanted, uint64_t id)
+{
+    if (wanted->count < ASKED_MAX && id < txn->fast->pages_max && cache_is_absent(txn->fast, id))
+        wanted->ids[wanted->count++] = id;
+}
+
+/* The next leaf, to which the path has moved; 0: there is none, or *absent_out is missing. */
+static uint64_t
+next_leaf(const kiln_txn *txn, struct tree_path *path, uint64_t *absent_out)
+{
+    uint32_t parent = path->depth - 2;
+
+    if (path->pos[parent] + 1 < node_count(cache_address(txn->fast, path->page[parent])))
+        path->pos[parent]++;
+    else if (!next_parent(txn, path, true, absent_out))
+        return 0;
+    return page_ref_id(node_child(cache_address(txn->fast, path->page[parent]), path->pos[parent]));
+}
+
+/* What is absent of the next `count` leaves behind the path's, as far as the pages above them are
+ * there; and of those pages, which have to come a request before their leaves. */
+static void
+want_leaves(const kiln_txn *txn, struct tree_path path, uint32_t count, struct wanted *wanted)
+{
+    uint64_t absent = 0, leaf;
+
+    wanted->count = wanted->leaves = 0;
+    if (path.depth > 2) {
+        struct tree_path above = path;
+        above.depth--;
+        for (uint32_t n = count * PARENTS_MAX / WINDOW_MAX; n > 0; n--) {
+            if ((leaf = next_leaf(txn, &above, &absent)) == 0)
+                break;
+            want(txn, wanted, leaf);
         }
-        ids[n++] =
-            page_ref_id(node_child(cache_address(txn->fast, path.page[parent]), path.pos[parent]));
     }
-    return n;
+    while (wanted->leaves < count && wanted->count < ASKED_MAX &&
+           (leaf = next_leaf(txn, &path, &absent)) != 0) {
+        want(txn, wanted, leaf);
+        wanted->leaves++;
+    }
+    if (absent != 0)
+        want(txn, wanted, absent);
+}
+
+/* The leaf so many behind the path's, or the last one that can be told; 0: none. */
+static uint64_t
+leaf_ahead(const kiln_txn *txn, struct tree_path path, uint32_t count)
+{
+    uint64_t absent, found = 0, leaf;
+
+    while (count-- > 0 && (leaf = next_leaf(txn, &path, &absent)) != 0)
+        found = leaf;
+    return found;
 }
 
 void
@@ -99,8 +145,7 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
     uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
     uint32_t back = walk->window > BACK_MIN ? walk->window : BACK_MIN;
     bool goes_on = path->depth > 1 && is_behind(txn, *path, walk->last, back);
-    uint64_t ids[WINDOW_MAX];
-    uint32_t n;
+    struct wanted wanted;
 
     walk->last = leaf;
     walk->mark = 0;
@@ -116,30 +161,28 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
         walk->window = WINDOW_MAX;
     if (walk->window > part)
         walk->window = (uint32_t)part;
-    n = next_leaves(txn, *path, walk->window, ids);
-    if (n == 0)
-        return;
-    walk->mark = ids[n / 2];
-    cache_read_ahead(txn->cache, ids, n);
+    want_leaves(txn, *path, walk->window, &wanted);
+    walk->mark =
+        leaf_ahead(txn, *path, (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2 + 1);
+    cache_read_ahead(txn->cache, wanted.ids, wanted.count);
 }
 
 uint32_t
 tree_scan_on(kiln_txn *txn, const struct tree_path *path, uint64_t count)
 {
     uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
-    uint64_t ids[WINDOW_MAX];
-    uint32_t n;
+    struct wanted wanted;
 
     for (uint32_t d = 0; d + 1 < path->depth; d++)
         if (!tree_is_resident(txn, path->page[d]) ||
             !tree_page_fits(cache_address(txn->fast, path->page[d]), path->ref[d],
                             path->depth - 1 - d))
             return 0;
-    if (count > WINDOW_MAX)
-        count = WINDOW_MAX;
+    if (count > ASKED_MAX)
+        count = ASKED_MAX;
     if (count > part)
         count = part;
-    n = next_leaves(txn, *path, (uint32_t)count, ids);
-    cache_scan_ahead(txn->cache, ids, n);
-    return n;
+    want_leaves(txn, *path, (uint32_t)count, &wanted);
+    cache_scan_ahead(txn->cache, wanted.ids, wanted.count);
+    return wanted.leaves;
 }
