@@ -4,7 +4,7 @@
  * Nothing of it takes memory before it is touched.
  *
  *     | pages of large values: pages_max x page_bytes | frames |
- *     | by page id: state, frame: 4 bytes each; dirty, resident, dead: leaf, summary; unused: a bit |
+ *     | by page id: state, frame: 4 bytes each; dirty, resident, dead, unused: a bit each |
  *     | meta: a byte per 4 KiB of states | by frame: page, idle, bare, guesses | huge: by block |
  *
  * Cost beside the pages: 8 bytes and 4 bits per page touched, in units of 4 KiB: 0.2 % of the file

@@ -163,8 +163,8 @@ ftk_status rfl_append_reserved(struct rfl_log *log, uint32_t stream, uint8_t kin
 ftk_status rfl_commit(struct rfl_log *log, uint64_t lsn_end, enum rfl_durability durability);
 
 /*
- * After any crash the log can be opened with lsn_start = lsn.  That takes less than a commit: of the
- * segments below lsn only the last is synced.  The others never are if rfl_release(lsn) follows
+ * After any crash the log can be opened with lsn_start = lsn.  That takes less than a commit: of
+ * the segments below lsn only the last is synced.  The others never are if rfl_release(lsn) follows
  * before anything else syncs them.  By one thread at a time.  errors: as rfl_commit.
  */
 ftk_status rfl_anchor(struct rfl_log *log, uint64_t lsn);

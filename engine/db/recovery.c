@@ -4,8 +4,8 @@
  *
  * Committed transactions are applied through the same tree code as when they were made, many small
  * ones together in one unlogged transaction (nobody can look in between), puts gathered into long
- * batches (engine/db/recovery_batch.h).  A transaction of several fragments is applied as it is read
- * and aborted when its end never comes.
+ * batches (engine/db/recovery_batch.h).  A transaction of several fragments is applied as it is
+ * read and aborted when its end never comes.
  *
  * Puts that are gathered may take more pages than one by one, and operations that were taken back
  * may have been for want of room.  So where the disk is too small for that, the open is begun anew

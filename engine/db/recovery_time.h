@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/db/recovery_time.h -- how long a replay would take, and the checkpoints that keep it short.
+ * engine/db/recovery_time.h -- how long a replay would take, and checkpoints that keep it short.
  *
  * Commits add up what their replay consists of; the beginning of a checkpoint sets the sums to
  * nothing.  Both happen under the space mutex, so that a commit counts exactly when the checkpoint

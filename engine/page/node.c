@@ -9,7 +9,7 @@
 
 #include "engine/page/node_internal.h"
 
-enum { CAPACITY_STEP = 8 };
+enum { CAPACITY_STEP = 8, NEAR_ENTRIES = 16 };
 
 void
 node_init(struct node node, enum page_type type, uint8_t flags, uint8_t level, uint8_t head_bytes,
@@ -275,13 +275,9 @@ head_lower_bound(const uint8_t *page, uint32_t low, uint32_t high, uint32_t head
 static inline uint32_t
 head_lower_bound_near(const uint8_t *page, uint32_t low, uint32_t count, uint32_t head)
 {
-    uint32_t high = low;
-
-    for (uint32_t step = 1; high < count && node_head(page, high) < head; step *= 2) {
-        low = high + 1;
-        high += step;
-    }
-    return head_lower_bound(page, low, high < count ? high : count, head);
+    if (low + NEAR_ENTRIES < count && node_head(page, low + NEAR_ENTRIES) >= head)
+        count = low + NEAR_ENTRIES;
+    return head_lower_bound(page, low, count, head);
 }
 
 /* First entry with a suffix >= the given one; low: the first whose head is not below that one's.
@@ -336,8 +332,16 @@ node__lower_bound_near(const uint8_t *page, uint32_t first, const uint8_t *suffi
                        uint32_t suffix_size, bool *exact_out)
 {
     uint32_t head = node_head_of(suffix, suffix_size, page[PAGE_HEAD_BYTES]);
-    uint32_t low = head_lower_bound_near(page, first, node_count(page), head);
+    uint32_t count = node_count(page), low;
+    uint32_t high =
+        head == UINT32_MAX ? count : head_lower_bound_near(page, first, count, head + 1);
 
+    /* A new entry of an index has the highest id: it goes behind all that are like it. */
+    *exact_out = false;
+    if (high == first || node_head(page, high - 1) != head ||
+        compare_rest(page, high - 1, suffix, suffix_size) < 0)
+        return high;
+    low = head_lower_bound(page, first, high, head);
     return run_lower_bound(page, low, suffix, suffix_size, false, exact_out);
 }
 

@@ -163,7 +163,25 @@ copy_verbatim(struct builder *builder, struct node from, uint32_t pos, uint32_t 
     return done;
 }
 
-/* The same under another prefix length. */
+/* As far as they are short keys without values. */
+static uint32_t
+copy_moved(struct builder *builder, struct node from, uint32_t pos, uint32_t count)
+{
+    uint8_t *page = builder->dst.page;
+    struct key_sink sink = {.page = page,
+                            .heads = page + node_heads_at(page) +
+                                     (size_t)builder->count * page[PAGE_HEAD_BYTES],
+                            .offsets = node_offsets(page) + (size_t)builder->count * 2,
+                            .heap_at = builder->dst.bytes - builder->heap,
+                            .arrays_end = node_arrays_end(page)};
+
+    count = node__keys_move(from.page, pos, pos + count, &sink);
+    builder->count += count;
+    builder->heap = builder->dst.bytes - sink.heap_at;
+    return count;
+}
+
+/* As copy_verbatim, under another prefix length. */
 static uint32_t
 copy_rekeyed(struct builder *builder, struct node from, uint32_t pos, uint32_t count,
              uint32_t prefix_bytes)
@@ -178,6 +196,10 @@ copy_rekeyed(struct builder *builder, struct node from, uint32_t pos, uint32_t c
         count = builder->capacity - builder->count;
     memcpy(key, from.page + PAGE_HEADER_BYTES, old_prefix);
     for (; done < count; done++) {
+        if (from.page[PAGE_FLAGS] & PAGE_KEYS_ONLY)
+            done += copy_moved(builder, from, pos + done, count - done);
+        if (done == count)
+            break;
         node_entry(from, pos + done, &entry);
         uint32_t key_size = node_entry_key(&entry, old_prefix, key);
         node__entry_value(&entry, &value);

@@ -159,6 +159,84 @@ node__body_bytes_at(const struct body_form *form, struct node node, uint32_t pos
     return entry.body_bytes;
 }
 
+/*
+ * A short key without a value, as indexes have them, goes to a page whose prefix is as long or
+ * differs by up to four bytes.  Its last bytes stay as they are, so it need not be put together.
+ */
+enum { KEY_MOVE_ROOM = 32 }; /* free bytes that it wants: more are written to than it takes */
+struct key_move {
+    bool possible;
+    int32_t longer;      /* the new prefix, by so many bytes */
+    uint64_t prefix_end; /* the last four bytes of the old one, in the upper half */
+};
+
+static inline struct key_move
+node__key_move_begin(const uint8_t *from, const uint8_t *to)
+{
+    int32_t longer = (int32_t)node_prefix_bytes(to) - (int32_t)node_prefix_bytes(from);
+
+    return (struct key_move){
+        .possible =
+            from[PAGE_TYPE] == PAGE_LEAF && (from[PAGE_FLAGS] & to[PAGE_FLAGS] & PAGE_KEYS_ONLY) &&
+            from[PAGE_HEAD_BYTES] == 4 && to[PAGE_HEAD_BYTES] == 4 && longer >= -4 && longer <= 4,
+        .longer = longer,
+        .prefix_end = (uint64_t)ftk_get_be32(from + PAGE_HEADER_BYTES + node_prefix_bytes(from) - 4)
+                      << 32};
+}
+
+/* The new body ends at `end`; its bytes.  0: the key is not of 8 to 20 bytes behind the prefix. */
+static inline uint32_t
+node__key_move(struct key_move move, const uint8_t *body, uint32_t *head_inout, uint8_t *end)
+{
+    uint32_t rest = *body - 4u, bytes = 1 + rest - (uint32_t)move.longer;
+    uint64_t head = *head_inout;
+
+    if (FTK_UNLIKELY(rest - 4 > 12))
+        return 0;
+    memcpy(end - 16, body + 1 + rest - 16, 16);
+    if (move.longer < 0) {
+        ftk_put_be32(end - rest - 4, (uint32_t)head);
+        *head_inout = (uint32_t)((move.prefix_end | head) >> (8 * -move.longer));
+    } else {
+        *head_inout = (uint32_t)((head << 32 | ftk_get_be32(body + 1)) >> (32 - 8 * move.longer));
+    }
+    *(end - bytes) = (uint8_t)(bytes + 3);
+    return bytes;
+}
+
+/* Where the next slots and bodies of a page that is being written go. */
+struct key_sink {
+    uint8_t *page, *heads, *offsets;
+    uint32_t heap_at;    /* the lowest body */
+    uint32_t arrays_end; /* with the slots that there are; it grows by `slot` with each */
+    uint32_t slot;
+};
+
+/* Of entries [pos, end) as many as can be moved so; their number. */
+static inline uint32_t
+node__keys_move(const uint8_t *from, uint32_t pos, uint32_t end, struct key_sink *sink)
+{
+    const struct key_move move = node__key_move_begin(from, sink->page);
+    const uint8_t *heads = from + node_heads_at(from) + (size_t)pos * 4;
+    const uint8_t *offsets = from + node_heads_at(from) + node_capacity(from) * 4 + (size_t)pos * 2;
+    struct key_sink to = *sink;
+    size_t n = 0;
+
+    for (; move.possible && n < end - pos && to.arrays_end + KEY_MOVE_ROOM <= to.heap_at; n++) {
+        uint32_t head = ftk_get_le32(heads + n * 4);
+        uint32_t bytes =
+            node__key_move(move, from + ftk_get_le16(offsets + n * 2), &head, to.page + to.heap_at);
+        if (bytes == 0)
+            break;
+        to.heap_at -= bytes;
+        to.arrays_end += to.slot;
+        ftk_put_le32(to.heads + n * 4, head);
+        ftk_put_le16(to.offsets + n * 2, (uint16_t)to.heap_at);
+    }
+    sink->heap_at = to.heap_at;
+    return (uint32_t)n;
+}
+
 /* Without garbage, and under a prefix of that length, which the keys have.  False: there is no room
  * for that, and nothing happened. */
 bool node__rebuild(struct node node, uint32_t prefix_bytes, uint8_t *scratch);

@@ -235,6 +235,26 @@ write_verbatim(struct writer *writer, struct node from, uint32_t pos, uint32_t e
     return pos;
 }
 
+/* As far as they are short keys without values. */
+static uint32_t
+write_moved(struct writer *writer, struct node from, uint32_t pos, uint32_t end)
+{
+    uint8_t *page = writer->dst.page;
+    struct key_sink sink = {.page = page,
+                            .heads = page + node_heads_at(page) +
+                                     (size_t)writer->count * page[PAGE_HEAD_BYTES],
+                            .offsets = writer->offsets + (size_t)writer->count * 2,
+                            .heap_at = writer->dst.bytes - writer->heap,
+                            .slot = writer->slots != 0 ? 0 : page[PAGE_HEAD_BYTES] + 2u};
+    uint32_t count;
+
+    sink.arrays_end = node_heads_at(page) + writer->slots + writer->count * sink.slot;
+    count = node__keys_move(from.page, pos, end, &sink);
+    writer->count += count;
+    writer->heap = writer->dst.bytes - sink.heap_at;
+    return pos + count;
+}
+
 static uint32_t
 write_entries(struct writer *writer, struct node from, uint32_t pos, uint32_t end)
 {
@@ -243,6 +263,9 @@ write_entries(struct writer *writer, struct node from, uint32_t pos, uint32_t en
     struct node_entry entry;
     struct node_value value;
 
+    pos = write_moved(writer, from, pos, end);
+    if (pos == end)
+        return pos;
     if (prefix == node_prefix_bytes(writer->dst.page))
         return write_verbatim(writer, from, pos, end);
     memcpy(key, from.page + PAGE_HEADER_BYTES, prefix);

@@ -89,8 +89,8 @@ radix_sort(struct batch_item *items, struct batch_item *scratch, size_t count, u
         memcpy(items, from, count * sizeof(*items));
 }
 
-/* Two bytes tell most of a batch's keys apart, three those of a replay; the few left are put right by insertion, unless they
- * turn out to be many. */
+/* Two bytes tell most of a batch's keys apart, three those of a replay; the few left are put right
+ * by insertion, unless they turn out to be many. */
 static void
 head_sort(struct batch_item *items, struct batch_item *scratch, size_t count)
 {

@@ -131,8 +131,8 @@ look_ahead(struct batch *batch, size_t from, size_t to)
                       batch->ahead);
 }
 
-/* The keys and values of a long batch are in no cache of the processor, and in the order of the keys
- * they lie anywhere.  Those behind [from, to) are on their way then: first where they are. */
+/* The keys and values of a long batch are in no cache of the processor, and in the order of the
+ * keys they lie anywhere.  Those behind [from, to) are on their way then: first where they are. */
 static inline void
 bytes_ahead(const struct batch *batch, size_t from, size_t to)
 {

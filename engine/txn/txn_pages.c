@@ -340,6 +340,8 @@ txn_prepare_slow(kiln_txn *txn, uint32_t pages, bool reserve)
             goto out;
         FTK_TRY(in_place_end(txn));
     }
+    if (spill_pages(&txn->writer) > 0) /* a long transaction needs more than its begin has freed */
+        snapshots_reclaim(txn->db, 2 * (size_t)want);
     rc = space_ensure(txn->db->space, want, reserve);
     if (rc != FTK_OK) { /* as few as will do, then */
         want = pages;

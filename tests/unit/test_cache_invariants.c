@@ -110,7 +110,7 @@ a_broken_account_dies(void)
     }
     cache_unreserve(f.cache);
     check(&f);
-    CHECK_DIES(charge_lost, &f, "tally.charged == ");
+    CHECK_DIES(charge_lost, &f, "cache->used_pages");
     CHECK_DIES(dirty_without_a_mark, &f, "CACHE_DIRTY");
     CHECK_DIES(dirty_miscounted, &f, "tally.dirty");
     CHECK_DIES(read_that_never_ended, &f, "kind != CACHE_READING");

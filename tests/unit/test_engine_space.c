@@ -267,7 +267,7 @@ many_readers_at_many_snapshots_hold_theirs(void)
         CHECK_EQ(value.size, at == 0 ? 100 : (at - 1) % 90 + 8);
         kiln_txn_abort(readers[at]);
     }
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < 40; i++) { /* each begin frees a slice */
         OK(kiln_checkpoint(db));
         txn = engine_begin(db, KILN_WRITE);
         OK(engine_series(txn, coll, 0, 1, i + 8));
