@@ -213,6 +213,7 @@ stat_database(const struct utils_session *session, bool json)
         {"cache_misses", stat.cache_misses},
         {"cache_ahead", stat.cache_ahead},
         {"cache_ahead_used", stat.cache_ahead_used},
+        {"recovery_estimate_ns", stat.recovery_estimate_ns},
         {"heap_bytes", stat.heap_bytes},
     };
     fputs(json ? "{" : "", stdout);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/test_cache_frames.c -- frames go from page to page, and stay within the limit. */
+#include "tests/support/simdisk.h"
 #include "tests/unit/test_cache_fixture.h"
 
 #define PAGES 65536u /* 256 MiB */
@@ -258,8 +259,37 @@ blocks_made_ready_ahead_break(void)
     }
 }
 
-TEST_MAIN("cache_frames", TEST(small_databases_stay_small),
-          TEST(copies_go_into_the_frames_of_dead_pages),
+/* The most I/Os that a pass over 16 MiB has under way. */
+static uint32_t
+pass_depth(bool wanted)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    struct ftk_iobufs_stats stats;
+    struct fixture f;
+
+    REQUIRE_OK(cache_limit_set(128 * MIB));
+    fixture_open_on(&f, simdisk_disk(disk), "data", PAGES);
+    for (uint64_t id = 4096; id-- > 0;) /* no two neighbours in frames that follow each other */
+        fixture_make(&f, id, 1, 1);
+    if (wanted)
+        cache_device_wanted(f.cache);
+    REQUIRE_OK(cache_write_dirty(f.cache, 1, NULL));
+    ftk_iobufs_stats(f.bufs, &stats);
+    CHECK_EQ(stats.writes, 16);
+    fixture_close(&f);
+    simdisk_free(disk);
+    return stats.pending_max;
+}
+
+static void
+a_pass_writes_long_runs_and_leaves_the_device_to_others(void)
+{
+    CHECK_EQ(pass_depth(false), 16);
+    CHECK_EQ(pass_depth(true), 2);
+}
+
+TEST_MAIN("cache_frames", TEST(a_pass_writes_long_runs_and_leaves_the_device_to_others),
+          TEST(small_databases_stay_small), TEST(copies_go_into_the_frames_of_dead_pages),
           TEST(idle_frames_yield_to_other_caches_and_to_large_values),
           TEST(a_page_id_changes_its_kind_of_memory), TEST(huge_pages_stay_within_the_limit),
           TEST(pages_far_apart_do_not_exceed_the_limit), TEST(blocks_break_beside_readers),

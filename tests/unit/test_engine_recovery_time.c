@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/test_engine_recovery_time.c -- checkpoints keep a replay short, and a replay waits for
+ * no page alone.
+ */
+#include "tests/unit/engine_testing.h"
+
+static struct simdisk *disk;
+static kiln_db *db;
+
+static void
+open_with(uint64_t recovery_ms, uint64_t rfl_bytes_max)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+
+    options.recovery_ms = recovery_ms;
+    options.rfl_bytes_max = rfl_bytes_max;
+    options.checkpoint_ms = UINT32_MAX;
+    options.durability = KILN_OS;
+    options.cache_bytes = 256 << 20;
+    disk = simdisk_new(NULL);
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+}
+
+static kiln_stat
+stat_now(void)
+{
+    kiln_stat stat = {.size = sizeof(stat)};
+
+    OK(kiln_stat_get(db, &stat));
+    return stat;
+}
+
+static void
+put(uint64_t from, uint64_t to)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    OK(engine_series(txn, engine_coll(txn, "c"), from, to, 100));
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+the_estimate_stays_below_what_is_asked(void)
+{
+    open_with(10, 0);
+    for (uint64_t at = 0; at < 100000; at += 500) {
+        put(at, at + 500);
+        CHECK(stat_now().recovery_estimate_ns <= 10000000);
+    }
+    CHECK(stat_now().checkpoints >= 4 && stat_now().checkpoints <= 20);
+    OK(kiln_checkpoint(db));
+    CHECK_EQ(stat_now().recovery_estimate_ns, 0);
+    engine_end(disk, db);
+}
+
+/* Checkpoints that a commit starts when a second's worth of operations has gathered. */
+static uint64_t
+started(uint64_t recovery_ms, uint64_t rfl_bytes_max, uint64_t step)
+{
+    uint64_t count;
+
+    open_with(recovery_ms, rfl_bytes_max);
+    put(0, 10000);
+    OK(kiln_checkpoint(db));
+    count = stat_now().checkpoints;
+    for (uint64_t at = 0; at < 10000; at += step)
+        put(at, at + 1);
+    CHECK_EQ(stat_now().checkpoints, count);
+    db->replay.ops += 10000000;
+    put(0, 1);
+    count = stat_now().checkpoints - count;
+    engine_end(disk, db);
+    return count;
+}
+
+static void
+by_default_a_second_starts_one_unless_it_is_dear(void)
+{
+    CHECK_EQ(started(0, 0, 2), 1);
+    CHECK_EQ(started(0, 0, 40), 0); /* a page for each put */
+    CHECK_EQ(started(2000, 0, 40), 1);
+    CHECK_EQ(started(0, 1 << 30, 2), 0);
+    CHECK_EQ(started(UINT64_MAX, 0, 2), 0);
+}
+
+static void
+replayed_deletes_have_their_leaves_read_together(void)
+{
+    enum { KEYS = 60000, DELETES = 2000 };
+    uint8_t key[8];
+    kiln_txn *txn;
+
+    open_with(UINT64_MAX, 0);
+    put(0, KEYS);
+    OK(kiln_checkpoint(db));
+    for (uint64_t i = 0; i < DELETES; i++) {
+        uint64_t n = i * 7919 % KEYS;
+        txn = engine_begin(db, KILN_WRITE);
+        engine_key(n, key);
+        OK(kiln_delete(txn, engine_coll(txn, "c"), key, sizeof(key)));
+        OK(kiln_txn_commit(txn));
+        if (i % 2 == 0)
+            put(n, n + 1);
+    }
+    db_abandon(db);
+    db = engine_open(disk, 0);
+    CHECK(stat_now().cache_misses > DELETES / 2);
+    CHECK(stat_now().stalls[KILN_STALL_READ].waits < DELETES / 20);
+    txn = engine_begin(db, KILN_READ);
+    for (uint64_t i = 0; i < DELETES; i++) {
+        kiln_slice value;
+        engine_key(i * 7919 % KEYS, key);
+        STATUS(kiln_get(txn, 1, key, sizeof(key), &value), i % 2 == 0 ? KILN_OK : KILN_NOTFOUND);
+    }
+    kiln_txn_abort(txn);
+    engine_end(disk, db);
+}
+
+TEST_MAIN("engine_recovery_time", TEST(the_estimate_stays_below_what_is_asked),
+          TEST(by_default_a_second_starts_one_unless_it_is_dear),
+          TEST(replayed_deletes_have_their_leaves_read_together))
