@@ -7,6 +7,9 @@
  * batches (engine/db/recovery_batch.h).  A transaction of several fragments is applied as it is
  * read and aborted when its end never comes.
  *
+ * A replay sets no savepoints, for each would end a batch.  At the first one in the log it finds out
+ * what was rolled back (engine/db/recovery_kept.h), and leaves that out.
+ *
  * Puts that are gathered may take more pages than one by one, and operations that were taken back
  * may have been for want of room.  So where the disk is too small for that, the open is begun anew
  * (db_open) with a replay that is as slow and as sparing as the first time: each transaction by
@@ -36,8 +39,10 @@ struct replay {
     uint64_t lsn;    /* end of its commit record */
     uint64_t id_max; /* of the log so far, also of transactions that never end */
     uint64_t bytes_in_txn;
-    uint64_t large_id;         /* transaction whose fragments are coming, 0: none */
-    struct recovery_kept kept; /* of a sparing one */
+    uint64_t large_id; /* transaction whose fragments are coming, 0: none */
+    uint64_t start;    /* of the replay, in the log */
+    struct recovery_kept kept;
+    uint32_t savepoints; /* that the log's transaction has open */
     struct recovery_batch *batch;
     uint64_t txn_bytes_max;
     /* a large value that arrives in chunks */
@@ -142,9 +147,9 @@ op_large(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     struct tree *tree;
     ftk_status rc;
 
-    if (!key_fits(op) || replay->large_open || op->value_size == 0)
+    if (!key_fits(op) || op->value_size == 0)
         return malformed(lsn, "large value is malformed");
-    FTK_TRY(apply_gathered(replay));
+    FTK_TRY(recovery_batch_large_begin(replay->batch, replay->txn, op->value_size));
     FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
     if (tree->flags & CATALOG_KEYS_ONLY)
         FTK_TRY(malformed(lsn, "large value in a collection without values"));
@@ -163,15 +168,14 @@ static ftk_status
 large_finish(struct replay *replay)
 {
     uint8_t ref[LARGE_REF_BYTES];
-    struct node_value value = {.data = ref, .size = sizeof(ref), .large = true};
-    struct tree *tree;
     ftk_status rc;
 
     replay->large_open = false;
     FTK_TRY(value_writer_end(replay->txn, &replay->writer, ref));
-    FTK_TRY(txn_tree(replay->txn, replay->large_coll, &tree));
-    rc = tree_put(replay->txn, tree, replay->large_key, replay->large_key_size, &value,
-                  KILN_PUT_REPLACE);
+    FTK_TRY(recovery_batch_large_add(replay->batch, replay->txn, replay->large_coll,
+                                     (kiln_slice){replay->large_key, replay->large_key_size}, ref));
+    if (replay->db->replay_spares)
+        rc = apply_gathered(replay);
 out:
     return rc;
 }
@@ -205,33 +209,33 @@ op_chunk(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     return replay->writer.done == replay->writer.size ? large_finish(replay) : FTK_OK;
 }
 
+/* Those that were rolled back do not come here. */
 static ftk_status
-op_savepoint(struct replay *replay, enum log_op op)
+op_savepoint(struct replay *replay, enum log_op op, uint64_t lsn)
 {
-    ftk_status rc = apply_gathered(replay);
-
-    if (rc != FTK_OK)
-        return rc;
     if (op == OP_SAVEPOINT)
-        return txn_savepoint(replay->txn);
-    if (op == OP_RELEASE)
-        return txn_savepoint_release(replay->txn);
-    replay->large_open = false; /* a value that was given up half way */
-    return txn_savepoint_rollback(replay->txn);
+        replay->savepoints++;
+    else if (op == OP_RELEASE && replay->savepoints > 0)
+        replay->savepoints--;
+    else
+        return malformed(lsn, "end of no savepoint");
+    return FTK_OK;
 }
 
 static ftk_status
 apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
+    if (replay->large_open && op->op != OP_CHUNK)
+        return malformed(lsn, "large value is shorter than it said");
     switch (op->op) {
     case OP_PUT: return op_change(replay, op, lsn);
     case OP_DELETE: return op_change(replay, op, lsn);
     case OP_COLL_CREATE: return op_coll(replay, op, lsn);
     case OP_COLL_DROP: return op_coll(replay, op, lsn);
     case OP_COLL_CLEAR: return op_coll(replay, op, lsn);
-    case OP_SAVEPOINT: return op_savepoint(replay, op->op);
-    case OP_RELEASE: return op_savepoint(replay, op->op);
-    case OP_ROLLBACK: return op_savepoint(replay, op->op);
+    case OP_SAVEPOINT: return op_savepoint(replay, op->op, lsn);
+    case OP_RELEASE: return op_savepoint(replay, op->op, lsn);
+    case OP_ROLLBACK: return op_savepoint(replay, op->op, lsn);
     case OP_LARGE: return op_large(replay, op, lsn);
     case OP_CHUNK: return op_chunk(replay, op, lsn);
     }
@@ -249,7 +253,10 @@ apply_ops(struct replay *replay, const uint8_t *at, const uint8_t *end, uint64_t
         at = log_op_decode(at, end, &op);
         if (at == NULL)
             return malformed(lsn, "unknown or malformed operation");
-        if (!db->replay_spares || recovery_kept_has(&replay->kept, replay->ops))
+        if (op.op == OP_SAVEPOINT && !replay->kept.found &&
+            (rc = recovery_kept_find(db, replay->start, &replay->kept)) != FTK_OK)
+            break;
+        if (!replay->kept.found || recovery_kept_has(&replay->kept, replay->ops))
             rc = apply_op(replay, &op, lsn);
         else if (op.op == OP_COLL_CREATE && op.coll >= db->coll_next && op.coll < UINT32_MAX)
             db->coll_next = op.coll + 1; /* a number is given once */
@@ -300,6 +307,7 @@ replay_abort(struct replay *replay)
         txn_abort(replay->txn);
     replay->txn = NULL;
     replay->large_id = 0;
+    replay->savepoints = 0;
     replay->bytes_in_txn = 0;
 }
 
@@ -338,6 +346,7 @@ replay_record(struct replay *replay, const struct rfl_record *record)
     if (replay->large_open)
         FTK_TRY(malformed(record->lsn, "transaction ends inside a large value"));
     replay->large_id = 0;
+    replay->savepoints = 0;
     FTK_ASSERT(record->lsn_end > replay->lsn);
     replay->txn_id = id;
     replay->lsn = record->lsn_end;
@@ -394,6 +403,7 @@ recovery_run(kiln_db *db)
         return FTK_OK;
     FTK_TRY(FTK_NEW(&replay));
     replay->db = db;
+    replay->start = start;
     replay->txn_bytes_max = cache_limit() / TXN_CACHE_PART;
     if (replay->txn_bytes_max < TXN_BYTES_MIN)
         replay->txn_bytes_max = TXN_BYTES_MIN;

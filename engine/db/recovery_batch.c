@@ -35,11 +35,15 @@ enum {
     HUGE_BYTES = 8 << 20, /* a set from which keys are taken in another order: fewer TLB misses */
 };
 
+/* In place of the size of a value. */
+#define SIZE_DELETE SIZE_MAX
+#define SIZE_LARGE (SIZE_MAX - 1) /* the data are a large_ref */
+
 struct gathered { /* for one collection */
     kiln_coll coll;
     size_t count, capacity;
-    kiln_slice *keys, *values; /* into the set's memory; a delete's value is at NULL */
-    bool deletes;              /* there is one */
+    kiln_slice *keys, *values; /* into the set's memory */
+    bool mixed;                /* there is a delete or a large value */
 };
 
 struct set {
@@ -49,6 +53,7 @@ struct set {
     size_t ops;        /* of all of them */
     uint8_t *bytes;
     size_t used;
+    uint64_t large_bytes; /* of the large values: those that they replace take room meanwhile */
 };
 
 struct recovery_batch {
@@ -86,9 +91,21 @@ set_empty(const struct recovery_batch *batch, struct set *set)
         if (g->capacity > batch->ops_max / COLLS_MAX)
             gathered_release(g); /* all of them so large would be too much */
         g->count = 0;
-        g->deletes = false;
+        g->mixed = false;
     }
     set->coll_count = set->ops = set->used = 0;
+    set->large_bytes = 0;
+}
+
+static ftk_status
+single_apply(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value)
+{
+    struct node_value ref = {.data = value.data, .size = LARGE_REF_BYTES, .large = true};
+
+    if (value.size == SIZE_DELETE)
+        return tree_delete(txn, tree, key.data, key.size);
+    FTK_ASSERT(value.size == SIZE_LARGE);
+    return tree_put(txn, tree, key.data, key.size, &ref, KILN_PUT_REPLACE);
 }
 
 /* Puts and deletes in the order of their keys, whose pages have been read. */
@@ -99,10 +116,10 @@ ordered_apply(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
     ftk_status rc = FTK_OK;
 
     for (size_t at = 0, n, done; at < count && rc == FTK_OK; at += n > 0 ? n : 1) {
-        for (n = 0; at + n < count && values[at + n].data != NULL;)
+        for (n = 0; at + n < count && values[at + n].size < SIZE_LARGE;)
             n++;
         rc = n > 0 ? tree_put_many(txn, tree, keys + at, values + at, n, KILN_PUT_REPLACE, &done)
-                   : tree_delete(txn, tree, keys[at].data, keys[at].size);
+                   : single_apply(txn, tree, keys[at], values[at]);
     }
     if (rc == FTK_NOTFOUND)
         return FTK_FAIL(FTK_CORRUPT,
@@ -143,7 +160,7 @@ set_apply(const struct recovery_batch *batch, struct set *set, kiln_txn *txn)
         if (g->count == 0)
             continue;
         rc = txn_tree(txn, g->coll, &tree);
-        if (rc == FTK_OK && g->deletes)
+        if (rc == FTK_OK && g->mixed)
             rc = mixed_apply(txn, tree, g);
         else if (rc == FTK_OK)
             rc = tree_put_many(txn, tree, g->keys, g->values, g->count, KILN_PUT_REPLACE, &done);
@@ -286,7 +303,7 @@ recovery_batch_open(kiln_db *db, uint64_t log_bytes, struct recovery_batch **bat
     if (bytes > SET_BYTES_MAX)
         bytes = SET_BYTES_MAX;
     if (bytes > log_bytes)
-        bytes = log_bytes; /* it has headers, too: no put is longer */
+        bytes = log_bytes + LARGE_REF_BYTES; /* it has headers, too: no put is longer */
     FTK_TRY(FTK_NEW(&batch));
     batch->bytes_max = (size_t)bytes;
     batch->ops_max = batch->bytes_max / OP_BYTES + 1;
@@ -325,12 +342,12 @@ recovery_batch_close(struct recovery_batch *batch)
     ftk_free(batch);
 }
 
-ftk_status
-recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn, const struct log_operation *op)
+/* value_size: the bytes that are at value.data. */
+static inline ftk_status
+add(struct recovery_batch *batch, kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value,
+    size_t value_size)
 {
-    const bool deletes = op->op == OP_DELETE;
-    const size_t key_size = op->key_size, value_size = deletes ? 0 : (size_t)op->value_size;
-    const kiln_coll coll = op->coll;
+    const size_t key_size = key.size;
     struct set *set = batch->filled;
     struct gathered *g;
     uint8_t *to;
@@ -350,13 +367,41 @@ recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn, const struct log
     FTK_ASSERT(g->coll == coll && g->count < g->capacity);
     FTK_ASSERT(set->used + key_size + value_size <= batch->bytes_max);
     to = set->bytes + set->used;
-    memcpy(to, op->key, key_size + value_size); /* the value follows the key */
+    memcpy(to, key.data, key_size);
+    memcpy(to + key_size, value.data, value_size);
     g->keys[g->count] = (kiln_slice){to, key_size};
-    g->values[g->count++] = (kiln_slice){deletes ? NULL : to + key_size, value_size};
-    g->deletes |= deletes;
+    g->values[g->count++] = (kiln_slice){to + key_size, value.size};
+    g->mixed |= value.size >= SIZE_LARGE;
     set->ops++;
     set->used += key_size + value_size;
     return FTK_OK;
+}
+
+ftk_status
+recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn, const struct log_operation *op)
+{
+    kiln_slice key = {op->key, op->key_size}, value = {op->value, (size_t)op->value_size};
+
+    if (op->op == OP_DELETE)
+        return add(batch, txn, op->coll, key, (kiln_slice){"", SIZE_DELETE}, 0);
+    return add(batch, txn, op->coll, key, value, value.size);
+}
+
+ftk_status
+recovery_batch_large_begin(struct recovery_batch *batch, kiln_txn *txn, uint64_t bytes)
+{
+    bool many = batch->filled->large_bytes + bytes > batch->bytes_max;
+    ftk_status rc = many ? recovery_batch_apply(batch, txn) : thread_rests(batch);
+
+    batch->filled->large_bytes += bytes;
+    return rc;
+}
+
+ftk_status
+recovery_batch_large_add(struct recovery_batch *batch, kiln_txn *txn, kiln_coll coll,
+                         kiln_slice key, const uint8_t *ref)
+{
+    return add(batch, txn, coll, key, (kiln_slice){ref, SIZE_LARGE}, LARGE_REF_BYTES);
 }
 
 ftk_status

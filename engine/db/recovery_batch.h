@@ -21,6 +21,11 @@ void recovery_batch_close(struct recovery_batch *batch); /* NULL is fine; nothin
  */
 ftk_status recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn,
                               const struct log_operation *op);
+/* A large value of so many bytes is going to be written: the transaction is the caller's until he
+ * adds the put of its reference, which is gathered like any other. */
+ftk_status recovery_batch_large_begin(struct recovery_batch *batch, kiln_txn *txn, uint64_t bytes);
+ftk_status recovery_batch_large_add(struct recovery_batch *batch, kiln_txn *txn, kiln_coll coll,
+                                    kiln_slice key, const uint8_t *ref);
 /* All are in their trees when it returns, and the transaction is the caller's.  After an error it
  * is only to be aborted. */
 ftk_status recovery_batch_apply(struct recovery_batch *batch, kiln_txn *txn);

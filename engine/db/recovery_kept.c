@@ -102,6 +102,7 @@ recovery_kept_find(kiln_db *db, uint64_t start, struct recovery_kept *kept)
     }
     if (rc == FTK_NOTFOUND)
         rc = begun != 0 && number > begun_at ? span_add(kept, begun_at, number - 1) : FTK_OK;
+    kept->found = rc == FTK_OK;
 out:
     rfl_reader_close(reader);
     return rc;

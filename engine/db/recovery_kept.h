@@ -4,7 +4,8 @@
  *
  * A call that found the disk full was taken back, and went on with what room it had.  A replay that
  * repeats it finds the disk full, too, before it comes to the rollback.  So on a full disk it skips
- * what was taken back, and what no commit ended.
+ * what was taken back, and what no commit ended.  Any other replay skips them, too, from the first
+ * savepoint on: it needs none then.
  */
 #ifndef ENGINE_RECOVERY_KEPT_H
 #define ENGINE_RECOVERY_KEPT_H
@@ -17,6 +18,7 @@ struct recovery_span {
 };
 
 struct recovery_kept {
+    bool found;                    /* the log has been read */
     struct recovery_span *dropped; /* in ascending order */
     size_t count, capacity, next;
     uint64_t *open; /* savepoints that have neither been released nor rolled back */

@@ -117,6 +117,45 @@ replayed_deletes_have_their_leaves_read_together(void)
     engine_end(disk, db);
 }
 
+/* Each key gets a large value; of three, the first keeps it, the second has it rolled back, and the
+ * third has it replaced. */
+static void
+so_have_large_values_between_savepoints(void)
+{
+    enum { KEYS = 60000, PUTS = 2000 };
+    static const uint32_t sizes[] = {2000, 100, 7};
+    uint8_t key[8];
+    kiln_txn *txn;
+
+    open_with(UINT64_MAX, 0);
+    put(0, KEYS);
+    OK(kiln_checkpoint(db));
+    for (uint64_t i = 0; i < PUTS; i++) {
+        uint64_t n = i * 7919 % KEYS;
+        txn = engine_begin(db, KILN_WRITE);
+        OK(kiln_savepoint(txn));
+        OK(engine_series(txn, 1, n, n + 1, sizes[0]));
+        OK(i % 3 == 1 ? kiln_savepoint_rollback(txn) : kiln_savepoint_release(txn));
+        if (i % 3 == 2)
+            OK(engine_series(txn, 1, n, n + 1, sizes[2]));
+        OK(kiln_txn_commit(txn));
+    }
+    db_abandon(db);
+    db = engine_open(disk, 0);
+    CHECK(stat_now().stalls[KILN_STALL_READ].waits < PUTS / 20);
+    txn = engine_begin(db, KILN_READ);
+    for (uint64_t i = 0; i < PUTS; i++) {
+        kiln_slice value;
+        engine_key(i * 7919 % KEYS, key);
+        REQUIRE_OK(kiln_get(txn, 1, key, sizeof(key), &value));
+        CHECK_EQ(value.size, sizes[i % 3]);
+    }
+    kiln_txn_abort(txn);
+    engine_check(db);
+    engine_end(disk, db);
+}
+
 TEST_MAIN("engine_recovery_time", TEST(the_estimate_stays_below_what_is_asked),
           TEST(by_default_a_second_starts_one_unless_it_is_dear),
-          TEST(replayed_deletes_have_their_leaves_read_together))
+          TEST(replayed_deletes_have_their_leaves_read_together),
+          TEST(so_have_large_values_between_savepoints))
