@@ -589,6 +589,7 @@ fetch_run_part(struct reads *reads, uint64_t first, size_t count)
     bool pinned[CACHE__BATCH_PAGES] = {false};
     ftk_status rc;
 
+    FTK_ASSERT(count > 0 && count <= CACHE__BATCH_PAGES);
     for (size_t i = 0; i < count; i++)
         ids[i] = first + i;
     reads->read.pinned = pinned;

@@ -151,7 +151,7 @@ nothing(kiln_cursor *cursor)
 
 /* Children of the parent that come next are read ahead. */
 static void
-read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t pos)
+read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t pos, bool forward)
 {
     uint64_t ids[AHEAD_PAGES];
     uint32_t count = node_count(parent.page);
@@ -159,12 +159,12 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
 
     if (!(cursor->flags & KILN_CURSOR_SCAN))
         return;
-    if (++cursor->scanned >= LONG_SCAN) {
+    if (++cursor->scanned >= LONG_SCAN || !forward) {
         if (cursor->scanned >= cursor->scan_on)
-            cursor->scan_on =
-                cursor->scanned + 1 +
-                tree_scan_on(cursor->txn, &cursor->path, (uint64_t)cursor->scanned * LONG_AHEAD) /
-                    LONG_AHEAD;
+            cursor->scan_on = cursor->scanned + 1 +
+                              tree_scan_on(cursor->txn, &cursor->path, forward,
+                                           (uint64_t)cursor->scanned * LONG_AHEAD) /
+                                  LONG_AHEAD;
         return;
     }
     if (cursor->ahead_page == parent_id) {
@@ -319,8 +319,9 @@ step_leaf(kiln_cursor *cursor, bool forward, uint64_t *next_out)
         uint32_t level = path->depth - 2 - d;
         struct page_ref ref = node_child(node.page, path->pos[d]);
         uint64_t child = page_ref_id(ref);
+        if (level == 0)
+            read_ahead(cursor, path->page[d], node, path->pos[d], forward);
         if (level == 0 && forward) {
-            read_ahead(cursor, path->page[d], node, path->pos[d]);
             *next_out = path->pos[d] + 1 < node_count(node.page)
                             ? page_ref_id(node_child(node.page, path->pos[d] + 1))
                             : 0;

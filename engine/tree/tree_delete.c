@@ -86,6 +86,8 @@ merge_with(kiln_txn *txn, const struct tree *tree, struct tree_path *path, uint3
     struct node mine, other, fresh = {txn->writer.page_scratch, txn->db->page_bytes};
     ftk_status rc = tree_use(txn, tree, sibling, 0, again_out);
 
+    if (rc == FTK_OK && *again_out && d + 1 == path->depth)
+        txn_walk(txn, tree)->mark = sibling;
     if (rc != FTK_OK || *again_out)
         return rc;
     mine = tree_node(txn, path->page[d]);
@@ -107,6 +109,7 @@ merge_with(kiln_txn *txn, const struct tree *tree, struct tree_path *path, uint3
     FTK_DEBUG_ASSERT(txn_page_mine(txn, node_birth(mine.page)));
     FTK_DEBUG_ASSERT(node_count(fresh.page) == node_count(mine.page) + node_count(other.page));
     node_take(mine, fresh.page);
+    tree_walk_gone(txn_walk(txn, tree), sibling, path->page[d]);
     txn_page_retire(txn, sibling, 1, node_birth(other.page));
     node_set_child(parent, right_pos - 1, tree_ref(txn, path->page[d]));
     node_remove(parent, right_pos);
@@ -188,9 +191,11 @@ entry_remove(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     node_remove(leaf, path->pos[path->depth - 1]);
     tree->keys--;
     txn_walk(txn, tree)->leaf = 0;
+    txn_walk(txn, tree)->removed++;
     FTK_DEBUG_ASSERT(txn_page_mine(txn, node_birth(leaf.page)));
     if (node_count(leaf.page) == 0) {
         tree->append_leaf = 0;
+        tree_walk_gone(txn_walk(txn, tree), path->page[path->depth - 1], WALK_GONE);
         remove_empty(txn, tree, path, path->depth - 1);
         sparse = !page_ref_is_none(tree->root);
     } else {

@@ -6,6 +6,7 @@
  * in the middle of what has been asked for.  Who comes to a marked leaf looks whether the mark
  * before lies shortly behind it: then he is on a walk, and twice as many leaves are asked for.  So
  * a walk that skips some leaves is one, too, and a put here and a put there never is.
+ * A walk may go down as well as up.  One that deletes leaves no mark behind: it is known by that.
  *
  * A long scan has the next leaves read as far as the pages above them are there, too.
  */
@@ -54,27 +55,6 @@ next_parent(const kiln_txn *txn, struct tree_path *path, bool forward, uint64_t 
     return true;
 }
 
-/* Is `leaf` one of the last `count` in front of the path's? */
-static bool
-is_behind(const kiln_txn *txn, struct tree_path path, uint64_t leaf, uint32_t count)
-{
-    uint32_t parent = path.depth - 2;
-    uint64_t absent;
-
-    if (leaf == 0)
-        return false;
-    while (count-- > 0) {
-        if (path.pos[parent] > 0)
-            path.pos[parent]--;
-        else if (!next_parent(txn, &path, false, &absent))
-            return false;
-        if (page_ref_id(
-                node_child(cache_address(txn->fast, path.page[parent]), path.pos[parent])) == leaf)
-            return true;
-    }
-    return false;
-}
-
 struct wanted {
     uint64_t ids[ASKED_MAX]; /* absent pages */
     uint32_t count;
@@ -88,23 +68,36 @@ want(const kiln_txn *txn, struct wanted *wanted, uint64_t id)
         wanted->ids[wanted->count++] = id;
 }
 
-/* The next leaf, to which the path has moved; 0: there is none, or *absent_out is missing. */
+/* The next leaf that way, to which the path has moved; 0: there is none, or *absent_out is missing. */
 static uint64_t
-next_leaf(const kiln_txn *txn, struct tree_path *path, uint64_t *absent_out)
+next_leaf(const kiln_txn *txn, struct tree_path *path, bool forward, uint64_t *absent_out)
 {
-    uint32_t parent = path->depth - 2;
+    uint32_t parent = path->depth - 2, pos = path->pos[parent] + (forward ? 1 : UINT32_MAX);
 
-    if (path->pos[parent] + 1 < node_count(cache_address(txn->fast, path->page[parent])))
-        path->pos[parent]++;
-    else if (!next_parent(txn, path, true, absent_out))
+    if (pos < node_count(cache_address(txn->fast, path->page[parent])))
+        path->pos[parent] = pos;
+    else if (!next_parent(txn, path, forward, absent_out))
         return 0;
     return page_ref_id(node_child(cache_address(txn->fast, path->page[parent]), path->pos[parent]));
+}
+
+/* Is `leaf` one of the next `count` that way? */
+static bool
+is_near(const kiln_txn *txn, struct tree_path path, bool forward, uint64_t leaf, uint32_t count)
+{
+    uint64_t absent, next;
+
+    while (count-- > 0 && (next = next_leaf(txn, &path, forward, &absent)) != 0)
+        if (next == leaf)
+            return true;
+    return false;
 }
 
 /* What is absent of the next `count` leaves behind the path's, as far as the pages above them are
  * there; and of those pages, which have to come a request before their leaves. */
 static void
-want_leaves(const kiln_txn *txn, struct tree_path path, uint32_t count, struct wanted *wanted)
+want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t count,
+            struct wanted *wanted)
 {
     uint64_t absent = 0, leaf;
 
@@ -113,29 +106,52 @@ want_leaves(const kiln_txn *txn, struct tree_path path, uint32_t count, struct w
         struct tree_path above = path;
         above.depth--;
         for (uint32_t n = count * PARENTS_MAX / WINDOW_MAX; n > 0; n--) {
-            if ((leaf = next_leaf(txn, &above, &absent)) == 0)
+            if ((leaf = next_leaf(txn, &above, forward, &absent)) == 0)
                 break;
             want(txn, wanted, leaf);
         }
     }
     while (wanted->leaves < count && wanted->count < ASKED_MAX &&
-           (leaf = next_leaf(txn, &path, &absent)) != 0) {
+           (leaf = next_leaf(txn, &path, forward, &absent)) != 0) {
         want(txn, wanted, leaf);
         wanted->leaves++;
     }
     if (absent != 0)
         want(txn, wanted, absent);
+    /* Neighbours in the file are read by one request if they come in its order. */
+    for (uint32_t i = 0; !forward && i < wanted->count / 2; i++) {
+        uint64_t id = wanted->ids[i];
+        wanted->ids[i] = wanted->ids[wanted->count - 1 - i];
+        wanted->ids[wanted->count - 1 - i] = id;
+    }
 }
 
 /* The leaf so many behind the path's, or the last one that can be told; 0: none. */
 static uint64_t
-leaf_ahead(const kiln_txn *txn, struct tree_path path, uint32_t count)
+leaf_ahead(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t count)
 {
     uint64_t absent, found = 0, leaf;
 
-    while (count-- > 0 && (leaf = next_leaf(txn, &path, &absent)) != 0)
+    while (count-- > 0 && (leaf = next_leaf(txn, &path, forward, &absent)) != 0)
         found = leaf;
     return found;
+}
+
+/* Has the writer come to the path's leaf on a walk, and which way does that go? */
+static bool
+is_on_walk(const kiln_txn *txn, const struct tree_walk *walk, const struct tree_path *path,
+           bool *forward_out)
+{
+    uint32_t d = path->depth - 1, back = walk->window > BACK_MIN ? walk->window : BACK_MIN;
+
+    if (d == 0 || walk->last == 0)
+        return false;
+    if (walk->last == WALK_GONE || walk->last == path->page[d]) {
+        *forward_out = 2 * path->pos[d] < node_count(cache_address(txn->fast, path->page[d]));
+        return walk->removed > 1;
+    }
+    *forward_out = is_near(txn, *path, false, walk->last, back);
+    return *forward_out || is_near(txn, *path, true, walk->last, back);
 }
 
 void
@@ -143,12 +159,12 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
 {
     uint64_t leaf = path->page[path->depth - 1];
     uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
-    uint32_t back = walk->window > BACK_MIN ? walk->window : BACK_MIN;
-    bool goes_on = path->depth > 1 && is_behind(txn, *path, walk->last, back);
+    bool forward = true, goes_on = is_on_walk(txn, walk, path, &forward);
     struct wanted wanted;
 
     walk->last = leaf;
     walk->mark = 0;
+    walk->removed = 0;
     if (!goes_on) {
         walk->strays = walk->seen - walk->strayed <= STRAY_NEAR ? walk->strays + 1 : 0;
         walk->strayed = walk->seen;
@@ -161,14 +177,14 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
         walk->window = WINDOW_MAX;
     if (walk->window > part)
         walk->window = (uint32_t)part;
-    want_leaves(txn, *path, walk->window, &wanted);
-    walk->mark =
-        leaf_ahead(txn, *path, (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2 + 1);
+    want_leaves(txn, *path, forward, walk->window, &wanted);
+    walk->mark = leaf_ahead(txn, *path, forward,
+                            (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2 + 1);
     cache_read_ahead(txn->cache, wanted.ids, wanted.count);
 }
 
 uint32_t
-tree_scan_on(kiln_txn *txn, const struct tree_path *path, uint64_t count)
+tree_scan_on(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count)
 {
     uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
     struct wanted wanted;
@@ -182,7 +198,7 @@ tree_scan_on(kiln_txn *txn, const struct tree_path *path, uint64_t count)
         count = ASKED_MAX;
     if (count > part)
         count = part;
-    want_leaves(txn, *path, (uint32_t)count, &wanted);
+    want_leaves(txn, *path, forward, (uint32_t)count, &wanted);
     cache_scan_ahead(txn->cache, wanted.ids, wanted.count);
     return wanted.leaves;
 }

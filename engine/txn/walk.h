@@ -27,12 +27,14 @@ struct tree_walk {
     uint32_t strayed; /* `seen` at the last one */
     uint32_t missed;  /* leaves that batches found missing */
 
-    uint64_t mark;   /* who comes to this leaf has more read ahead; 0: nobody */
-    uint64_t last;   /* the last leaf that was missing, or that was marked */
-    uint32_t window; /* so many leaves beyond it have been asked for */
+    uint64_t mark;    /* who comes to this leaf has more read ahead; 0: nobody */
+    uint64_t last;    /* the last leaf that was missing, or that was marked; or WALK_GONE */
+    uint32_t window;  /* so many leaves beyond it have been asked for */
+    uint32_t removed; /* entries, since the writer came to `last` */
 };
 
 enum { DB_WALKS = 64 };
+#define WALK_GONE UINT64_MAX      /* deletes have emptied that leaf */
 #define WALK_POS_FRONT UINT32_MAX /* in front of the first entry: pos + 1 is where a run goes on */
 
 /* A collection shares its place with others: of those that are written in turns each begins anew.
@@ -58,6 +60,16 @@ tree_walk_moved(struct tree_walk *walk, uint64_t from, uint64_t to)
             walk->behind[i] = to;
     if (walk->last == from)
         walk->last = to;
+}
+
+/* A leaf has left the tree; heir: the one that has its entries now, or WALK_GONE. */
+static inline void
+tree_walk_gone(struct tree_walk *walk, uint64_t leaf, uint64_t heir)
+{
+    if (walk->last == leaf)
+        walk->last = heir;
+    if (walk->mark == leaf)
+        walk->mark = heir;
 }
 
 /* An entry was put into a leaf. */

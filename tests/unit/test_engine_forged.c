@@ -259,7 +259,9 @@ empty_key_is_corrupt(void)
     id = leaf_of(1000, page);
     birth = node_birth(page);
     node_init(node, PAGE_LEAF, 0, 0, 4, birth, NULL, 0);
-    REQUIRE(node_insert(node, 0, key, 0, &value, scratch));
+    key[0] = 0;
+    REQUIRE(node_insert(node, 0, key, 1, &value, scratch));
+    page[node_body(page, 0) - page]--; /* the length of its key */
     forge_write(&forge, id, page);
     get_and_expect(1000, "empty key");
 }

@@ -95,4 +95,51 @@ missing_leaves_come_first(void)
     }
 }
 
-TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(missing_leaves_come_first))
+enum way { PUTS, DELETES, SCAN, WAYS };
+enum { KEYS = 60000 };
+
+static void
+go_through(enum way way, bool down)
+{
+    kiln_txn *txn = engine_begin(db, way == SCAN ? KILN_READ : KILN_WRITE);
+    kiln_cursor *cursor;
+    uint8_t key[8];
+
+    REQUIRE_OK(kiln_cursor_open(txn, 1, KILN_CURSOR_SCAN, &cursor));
+    for (uint64_t i = 0; i < KEYS; i++) {
+        engine_key(down ? KEYS - 1 - i : i, key);
+        if (way == PUTS)
+            OK(kiln_put(txn, 1, key, sizeof(key), "", 0, KILN_PUT_UPDATE));
+        else if (way == DELETES)
+            OK(kiln_delete(txn, 1, key, sizeof(key)));
+        else
+            OK(down ? kiln_cursor_prev(cursor) : kiln_cursor_next(cursor));
+    }
+    kiln_cursor_close(cursor);
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+downwards_and_for_deletes_too(void)
+{
+    OK(kiln_cache_limit(4u << 20));
+    for (unsigned i = 0; i < 2 * WAYS; i++) {
+        struct cache_stats stats;
+        kiln_txn *txn;
+        disk = simdisk_new(NULL);
+        db = engine_open(disk, KILN_CREATE);
+        txn = engine_begin(db, KILN_WRITE);
+        OK(engine_series(txn, engine_coll(txn, "c"), 0, KEYS, 100));
+        OK(kiln_txn_commit(txn));
+        db = engine_reopen(disk, db);
+        go_through((enum way)(i / 2), i % 2 == 1);
+        cache_stats(db->cache, &stats);
+        CHECK_MSG(stats.prefetches > 10 * stats.misses, "way %u: %llu came in time, %llu did not",
+                  i, (unsigned long long)stats.prefetches, (unsigned long long)stats.misses);
+        engine_check(db);
+        engine_end(disk, db);
+    }
+}
+
+TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(missing_leaves_come_first),
+          TEST(downwards_and_for_deletes_too))
