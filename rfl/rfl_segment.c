@@ -811,7 +811,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     struct rfl__spare *spare = NULL, *raw = NULL;
     struct ftk_file *file;
     uint64_t file_number;
-    bool keep;
+    bool wanted, keep;
     ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&log->mutex);
@@ -819,8 +819,10 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     file = segment->file; /* a sync beside looks at it under the mutex (files_finished) */
     segment->file = NULL;
     /* What was archived may be a second name of this very file: it is never written again.
-     * What is covered would be written by its next sync; removed, it never is. */
-    keep = !log->archiving && !segment->covered && spares_prewritten(log) < log->spare_segments &&
+     * What is covered would be written by its next sync; removed, it never is.  But where the
+     * reserve needs its space (README.md, invariant 9), somebody else might take that. */
+    wanted = !segment->covered || rfl__segments_ready(log) <= RFL_RESERVE_SEGMENTS;
+    keep = !log->archiving && wanted && spares_prewritten(log) < log->spare_segments &&
            segment->bytes >= bytes_wanted(log) && segment->bytes <= log->segment_bytes;
     file_number = log->file_number_next++;
     ftk_mutex_unlock(&log->mutex);

@@ -437,6 +437,33 @@ random_work_meets_the_end_of_the_disk(void)
     CHECK_MSG(full > 10, "the disk was full %u times only", full);
 }
 
+/* Whatever the log gives back, somebody else takes. */
+static void
+log_that_was_never_synced_keeps_its_reserve(void)
+{
+    enum { KEYS = 20000 };
+    kiln_options options = engine_options(KILN_CREATE);
+    uint8_t key[500] = {0};
+
+    options.durability = KILN_OS;
+    disk = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    for (uint64_t i = 0; i < 2 * KEYS;) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        kiln_coll coll = engine_coll(txn, "c");
+        for (unsigned n = 0; n < PER_TXN; n++, i++) {
+            engine_key(i % KEYS, key);
+            OK(i < KEYS ? kiln_put(txn, coll, key, sizeof(key), "", 0, 0)
+                        : kiln_delete(txn, coll, key, sizeof(key)));
+        }
+        OK(kiln_txn_commit(txn));
+        OK(kiln_checkpoint(db));
+        if (i >= KEYS)
+            simdisk_capacity(disk, simdisk_used(disk));
+    }
+    engine_end(disk, db);
+}
+
 TEST_MAIN("engine_full", TEST(deletes_work_on_a_full_disk_and_make_room),
           TEST(one_transaction_deletes_from_many_leaves_of_a_full_disk),
           TEST(puts_behind_a_delete_leave_the_reserve),
@@ -444,4 +471,5 @@ TEST_MAIN("engine_full", TEST(deletes_work_on_a_full_disk_and_make_room),
           TEST(crash_on_a_full_disk_loses_nothing),
           TEST(deletes_work_on_a_disk_that_was_full_before_the_open),
           TEST(readers_return_leaves_while_the_file_grows),
-          TEST(random_work_meets_the_end_of_the_disk))
+          TEST(random_work_meets_the_end_of_the_disk),
+          TEST(log_that_was_never_synced_keeps_its_reserve))
