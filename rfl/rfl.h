@@ -39,12 +39,13 @@ struct rfl_options {
     uint32_t spare_segments;      /* segments kept ready; default 2 */
     uint32_t lazy_ms;             /* default 100 */
     bool read_only;               /* no append, no repair; works on a read-only file system */
-    bool background;  /* a thread prepares segments ahead and serves RFL_LAZY; false: the
+    bool background;     /* a thread prepares segments ahead and serves RFL_LAZY; false: the
                                    caller's threads do it (simulation) */
-    bool allow_short; /* a log that is missing, or ends before lsn_start, is begun anew at
+    bool allow_short;    /* a log that is missing, or ends before lsn_start, is begun anew at
                                    lsn_start: the owner has everything below elsewhere */
-    bool archiving;   /* an earlier open had an archive function: without one no segment leaves.
+    bool archiving;      /* an earlier open had an archive function: without one no segment leaves.
                          The owner remembers it */
+    bool may_be_covered; /* the open before had no archive: what it released is not offered */
     /*
      * Called with a full segment's path, absolute and as of now, before it leaves the log; FTK_OK
      * says that the archive has it on stable storage: as a copy, a link, or the file itself, moved

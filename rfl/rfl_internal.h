@@ -115,6 +115,7 @@ struct rfl_log {
     uint64_t lazy_ns;
     bool read_only;
     bool background;
+    bool may_be_covered;
     bool archiving; /* segments leave through `archive` alone; without it none does */
     ftk_status (*archive)(void *context, const char *path, uint64_t lsn_begin, uint64_t lsn_end);
     void *archive_context;

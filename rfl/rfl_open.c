@@ -284,6 +284,24 @@ log_begin_anew(struct rfl_log *log, uint64_t lsn_start, struct end *end)
     return rc;
 }
 
+/* Archiving begins: segments that may have holes go for good (README.md, invariant 14). */
+static ftk_status
+covered_remove(struct rfl_log *log, uint64_t lsn_start)
+{
+    ftk_status rc;
+
+    while (log->oldest->lsn_end < lsn_start) {
+        struct rfl__segment *gone = log->oldest;
+
+        FTK_TRY(rfl__file_remove(log, gone->path, &gone->identity));
+        log->oldest = gone->next;
+        rfl__segment_free(gone);
+    }
+    rc = ftk_dir_sync(log->home);
+out:
+    return rc;
+}
+
 /* Segments behind the tail: those that are prepared and blank stay, the others become spares. */
 static ftk_status
 behind_tail(struct rfl_log *log, struct rfl__segment *tail)
@@ -508,6 +526,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     log->read_only = options->read_only;
     log->background = options->background && !options->read_only;
     log->archiving = options->archiving || options->archive != NULL;
+    log->may_be_covered = options->may_be_covered;
     log->archive = options->archive;
     log->archive_context = options->archive_context;
     rc = ftk_path_join(options->parent != NULL && *options->dir != '/' ? options->parent->path : "",
@@ -599,6 +618,8 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
     log->lsn_syncs_asked = end.lsn;
     log->lsn_durable = log->read_only ? end.lsn : end.lsn_sure;
     if (!log->read_only) {
+        if (log->archiving && log->may_be_covered)
+            FTK_TRY(covered_remove(log, lsn_start));
         FTK_TRY(writable_begin(log, &end));
         FTK_TRY(rfl__threads_start(log));
     }

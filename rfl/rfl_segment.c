@@ -323,7 +323,7 @@ leftover_remove(struct rfl_log *log, uint64_t number)
 
     if (log->read_only || rfl__name_path(log->dir, number, RFL_SEGMENT_SUFFIX, &path) != FTK_OK)
         return;
-    if (log->archiving)
+    if (log->archiving && !log->may_be_covered)
         ftk_log(log->messages, FTK_LOG_WARNING,
                 "%s: the next segment is missing; this one may not be archived and is kept", path);
     else if (ftk_dir_remove(log->home, rfl__file_name(path)) != FTK_OK)

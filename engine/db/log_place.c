@@ -219,6 +219,7 @@ log_options(kiln_db *db)
                                   .read_only = db->read_only,
                                   .background = !db->manual,
                                   .archiving = db->archiving,
+                                  .may_be_covered = !db->archived_before,
                                   .archive = db->options.archive != NULL ? archive_segment : NULL,
                                   .archive_context = db};
 

@@ -303,6 +303,7 @@ archiving_resolve(kiln_db *db, uint32_t header_flags)
 
     if (db->options.flags & (KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE))
         before = false;
+    db->archived_before = before;
     db->archiving =
         before || (db->options.archive != NULL && !(db->options.flags & KILN_EXTERNAL_LOG));
     if (before && db->options.archive == NULL && !db->read_only)

@@ -73,11 +73,12 @@ struct kiln_db {
     struct ftk_stalls stalls;
     unsigned forks; /* ftk_forks() at the open */
     bool read_only;
-    bool archiving;     /* log segments leave through an archive function alone: HEADER_ARCHIVING */
-    bool manual;        /* no threads: simulation */
-    bool made;          /* by this open: it is a database when that succeeds */
-    bool replay_spares; /* with room, not with time: engine/db/recovery.c */
-    bool replay_short;  /* one that did not has found the disk full */
+    bool archiving; /* log segments leave through an archive function alone: HEADER_ARCHIVING */
+    bool archived_before; /* the header said so at the open */
+    bool manual;          /* no threads: simulation */
+    bool made;            /* by this open: it is a database when that succeeds */
+    bool replay_spares;   /* with room, not with time: engine/db/recovery.c */
+    bool replay_short;    /* one that did not has found the disk full */
     enum ftk_aio_kind aio_kind;
 
     struct ftk_file *lock_file;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "engine/db/open.h"
+#include "rfl/rfl_format.h"
 #include "tests/unit/engine_testing.h"
 
 static struct {
@@ -232,7 +233,47 @@ a_read_only_open_changes_nothing(void)
     simdisk_free(disk);
 }
 
+static kiln_status
+archive_written(void *disk, const char *path)
+{
+    uint64_t first = 0;
+
+    archived.calls++;
+    CHECK(simdisk_peek(disk, path, RFL_BLOCK, &first, sizeof(first)));
+    CHECK_MSG(first != 0, "%s is offered without its records", path);
+    return KILN_OK;
+}
+
+/* A power cut brings back the names of covered segments, and not their bytes. */
+static void
+segments_that_were_never_synced_are_not_offered_later(void)
+{
+    struct simdisk *disk = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    kiln_options options = options_of(0, false);
+    kiln_db *db = open_as(disk, KILN_CREATE, false);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    reset();
+    OK(engine_series(txn, engine_coll(txn, "c"), 0, 9000, 900));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+    simdisk_crash_as(disk, SIMDISK_NONE, test_seed());
+    db_abandon(db);
+    options.archive = archive_written;
+    options.archive_context = disk;
+    for (int i = 0; i < 2; i++) { /* the second open finds archiving asked for */
+        REQUIRE_OK(engine_try_open(disk, &options, &db));
+        if (i == 1)
+            work(db);
+        simdisk_crash_as(disk, SIMDISK_NONE, test_seed());
+        db_abandon(db);
+    }
+    CHECK(archived.calls > 0);
+    simdisk_free(disk);
+}
+
 TEST_MAIN("engine_archive", TEST(an_open_without_the_function_lets_nothing_go),
           TEST(a_database_made_without_archiving_is_told_later),
           TEST(it_is_remembered_from_the_open_on_whatever_crashes), TEST(it_can_be_given_up),
-          TEST(a_read_only_open_changes_nothing))
+          TEST(a_read_only_open_changes_nothing),
+          TEST(segments_that_were_never_synced_are_not_offered_later))
