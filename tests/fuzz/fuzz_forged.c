@@ -650,6 +650,8 @@ use(struct simdisk *disk, uint32_t step)
         change_all(db, step);
     if (step % 8 == 3)
         (void)said(kiln_checkpoint(db));
+    if (step % 5 == 4)
+        (void)said(kiln_compact(db, NULL, NULL));
     if (step % 4 == 2)
         change_all(db, step + 1);
     if (step % 3 == 0)
