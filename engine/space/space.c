@@ -659,7 +659,9 @@ space_trim(struct space *space)
         last = space->pages_end;
     while (last > space__first_page(space) + 2 && !space__bit(space->live, last - 1))
         last--;
-    FTK_ASSERT(last >= space__first_page(space) + 2); /* the first group's map pages */
+    FTK_ASSERT(last >= space__first_page(space) + 2);    /* the first group's map pages */
+    if (space->durable_group_count > space->group_count) /* no checkpoint since a retreat: rule 8 */
+        last = space__map_page(space, space->durable_group_count - 1, 1) + 1;
     /* The header's pages_end stays: ids above `last` are free and read as nothing.  The reserve
      * stays too: the next open may find the disk full. */
     pages = last + RESERVE_PAGES;

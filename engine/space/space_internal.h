@@ -68,7 +68,8 @@ struct space {
     size_t frozen_group_count; /* all that the header will have, changed or not */
     uint64_t frozen_pages_end;
     uint64_t frozen_hash;
-    uint64_t map_hash; /* sum over all groups as of the durable header */
+    uint64_t map_hash;          /* sum over all groups as of the durable header, */
+    size_t durable_group_count; /* which has so many */
     uint64_t map_bytes_written;
     struct space_stats shown; /* as of the last commit */
 

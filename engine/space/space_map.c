@@ -173,6 +173,7 @@ space__maps_load(struct space *space, uint64_t checkpoint, uint64_t map_hash)
     }
     FTK_TRY(live_check(space));
     FTK_TRY(end_adjust(space));
+    space->durable_group_count = space->group_count;
     avail_fill(space);
     space__stats_show(space);
 out:
@@ -291,6 +292,7 @@ space_checkpoint_end(struct space *space, bool ok)
         for (size_t i = space->frozen_group_count; i < space->group_capacity; i++) /* rule 7 */
             memset(space->groups[i].copy_checkpoint, 0, sizeof(space->groups[i].copy_checkpoint));
         space->map_hash = space->frozen_hash;
+        space->durable_group_count = space->frozen_group_count;
         space->map_bytes_written += space->frozen_count * space->page_bytes;
         space->durable = space->checkpointing;
     }

@@ -92,6 +92,28 @@ groups_are_given_back_in_steps_that_log_nothing(void)
     engine_end(disk, db);
 }
 
+/* The end has retreated, nothing was moved, and so the close has no checkpoint to write. */
+static void
+a_close_behind_a_cancel_keeps_the_groups_of_the_header(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    struct space_extents front = ballast_take(db, 500), back;
+    struct watch watch = {.db = db, .cancel_at = 1};
+
+    fill(db, "kept", 200);
+    back = ballast_take(db, GROUP_PAGES + 100);
+    ballast_give(db, &front);
+    space_pack_begin(db->space);
+    fill(db, "empty", 0); /* the first step finds nothing to move */
+    ballast_give(db, &back);
+    STATUS(kiln_compact(db, watch_step, &watch), KILN_CANCELED);
+    OK(kiln_close(db));
+    db = engine_open(disk, 0);
+    check_kept(engine_begin(db, KILN_READ), 200);
+    engine_end(disk, db);
+}
+
 static void
 records_indexes_and_a_large_catalog_are_moved(void)
 {
@@ -301,6 +323,7 @@ a_writer_and_readers_agree_with_the_model_meanwhile(void)
 }
 
 TEST_MAIN("engine_compact", TEST(groups_are_given_back_in_steps_that_log_nothing),
+          TEST(a_close_behind_a_cancel_keeps_the_groups_of_the_header),
           TEST(records_indexes_and_a_large_catalog_are_moved),
           TEST(large_values_are_found_from_leaves_in_front_in_the_least_cache),
           TEST(what_an_old_reader_sees_stays), TEST(a_full_disk_gets_room_and_the_reserve_stays),
