@@ -350,6 +350,21 @@ hold_pages(const kiln_txn *txn)
     return pages > 0 ? (uint32_t)pages : 1;
 }
 
+/* Data pages from `from` up to *to_inout, or fewer.  The limit may fall while they are fetched. */
+static ftk_status
+part_hold(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t *to_inout)
+{
+    uint32_t most = hold_pages(txn);
+    ftk_status rc;
+
+    do {
+        if (*to_inout - from > most)
+            *to_inout = from + most;
+        rc = run_hold(txn, run, from, *to_inout);
+    } while (rc == FTK_NOMEM && (most = hold_pages(txn)) < *to_inout - from);
+    return rc;
+}
+
 /* ---- read ------------------------------------------------------------------------------------ */
 
 static uint64_t
@@ -405,20 +420,19 @@ value_read(kiln_txn *txn, const uint8_t *ref, uint64_t offset, void *buffer, siz
     while (size > 0) {
         struct value_run run;
         uint64_t at = offset % LARGE_PIECE_BYTES, most;
-        uint32_t first = (uint32_t)(at / page), last;
+        uint32_t first = (uint32_t)(at / page), end;
         ftk_status rc = run_find(txn, ref, offset, &run);
         if (rc != FTK_OK)
             return rc;
-        most = (uint64_t)(first + hold_pages(txn)) * page;
-        most = (most < run.bytes ? most : run.bytes) - at;
-        if (most > size)
-            most = size;
-        last = (uint32_t)((at + most - 1) / page);
-        rc = run_hold(txn, &run, first, last + 1);
+        most = run.bytes - at < size ? run.bytes - at : size;
+        end = (uint32_t)((at + most + page - 1) / page);
+        rc = part_hold(txn, &run, first, &end);
         if (rc != FTK_OK)
             return rc;
+        if (most > end * page - at)
+            most = end * page - at;
         memcpy(to, run_memory(txn, &run) + at, (size_t)most);
-        run_release(txn, &run, first, last + 1);
+        run_release(txn, &run, first, end);
         to += most;
         offset += most;
         size -= (size_t)most;
@@ -473,12 +487,11 @@ value_each_run(kiln_txn *txn, const uint8_t *ref,
 ftk_status
 value_check_run(kiln_txn *txn, const struct value_run *run)
 {
-    uint32_t part = hold_pages(txn);
     ftk_status rc = FTK_OK;
 
-    for (uint32_t from = 0; from < run->data_pages && rc == FTK_OK; from += part) {
-        uint32_t to = run->data_pages - from < part ? run->data_pages : from + part;
-        rc = run_hold(txn, run, from, to);
+    for (uint32_t from = 0, to; from < run->data_pages && rc == FTK_OK; from = to) {
+        to = run->data_pages;
+        rc = part_hold(txn, run, from, &to);
         if (rc != FTK_OK)
             break;
         /* In memory, too: damaged checksums may have come in after the data. */

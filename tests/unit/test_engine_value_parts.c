@@ -354,8 +354,68 @@ damaged_page_of_a_value_is_refused_to_every_thread_and_no_other_page_is(void)
     end(db);
 }
 
+static const struct ftk_disk_ops *plain_ops;
+
+static void
+submit_and_drop_limit(struct ftk_aio *aio, struct ftk_io **ios, size_t count)
+{
+    aio->disk->ops = plain_ops;
+    plain_ops->aio_submit(aio, ios, count);
+    OK(kiln_cache_limit(4 * MIB));
+}
+
+/* The limit falls while the tail is read: the size of the first part has been chosen by then. */
+static void
+read_beside_a_falling_limit(bool check)
+{
+    uint8_t *got = malloc(6 * MIB), *want = malloc(6 * MIB);
+    struct ftk_disk_ops ops;
+    kiln_db *db;
+    kiln_txn *txn;
+    kiln_coll coll;
+    size_t read;
+
+    REQUIRE(got != NULL && want != NULL);
+    begin();
+    db = open_with(KILN_CREATE, 4 * KIB, 64 * MIB);
+    txn = engine_begin(db, KILN_WRITE);
+    coll = engine_coll(txn, "c");
+    OK(value_put(txn, coll, "k", 6 * MIB, 1));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_close(db));
+    db = open_with(0, 0, 64 * MIB);
+    txn = engine_begin(db, KILN_READ);
+    plain_ops = db->data->disk->ops;
+    ops = *plain_ops;
+    ops.aio_submit = submit_and_drop_limit;
+    db->data->disk->ops = &ops;
+    if (check)
+        OK(kiln_check(db, NULL));
+    OK(kiln_value_read(txn, coll, "k", 1, 0, got, 6 * MIB, &read));
+    bytes_fill(1, 0, want, 6 * MIB);
+    CHECK(read == 6 * MIB && memcmp(got, want, read) == 0);
+    CHECK_EQ(cache_limit(), 4 * MIB);
+    kiln_txn_abort(txn);
+    free(got);
+    free(want);
+    end(db);
+}
+
+static void
+value_is_read_while_the_limit_falls(void)
+{
+    read_beside_a_falling_limit(false);
+}
+
+static void
+value_is_checked_while_the_limit_falls(void)
+{
+    read_beside_a_falling_limit(true);
+}
+
 TEST_MAIN("engine_value_parts", TEST(value_larger_than_the_smallest_cache_makes_the_round),
           TEST(value_larger_than_the_smallest_cache_makes_the_round_with_any_page_size),
+          TEST(value_is_read_while_the_limit_falls), TEST(value_is_checked_while_the_limit_falls),
           TEST(piece_of_a_value_costs_a_few_pages),
           TEST(values_at_every_seam_come_back_from_a_small_cache),
           TEST(damaged_page_of_a_value_is_refused_to_every_thread_and_no_other_page_is))
