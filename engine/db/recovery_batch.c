@@ -28,6 +28,7 @@ enum {
     SET_BYTES_MIN = 24 << 20,
     SET_BYTES_MAX = 128 << 20,
     SET_CACHE_PART = 16,
+    LARGE_CACHE_PART = 64,
     OP_BYTES = 64,        /* and no more puts than if each had so many */
     OPS_FIRST = 64,       /* of a collection, at first */
     COLLS_MAX = 1024,     /* collections gathered for at once */
@@ -58,6 +59,7 @@ struct set {
 
 struct recovery_batch {
     size_t bytes_max, ops_max; /* of a set */
+    uint64_t large_bytes_max;
     struct set sets[2];
     struct set *filled; /* the replay's */
     bool may_thread, threaded;
@@ -307,6 +309,8 @@ recovery_batch_open(kiln_db *db, uint64_t log_bytes, struct recovery_batch **bat
     FTK_TRY(FTK_NEW(&batch));
     batch->bytes_max = (size_t)bytes;
     batch->ops_max = batch->bytes_max / OP_BYTES + 1;
+    /* Read-only, the values that wait to be replaced cannot leave the cache. */
+    batch->large_bytes_max = db->read_only ? cache_limit() / LARGE_CACHE_PART : bytes;
     batch->may_thread = !db->manual && !db->replay_spares;
     batch->filled = &batch->sets[0];
     FTK_TRY(set_memory(batch, batch->filled));
@@ -390,7 +394,7 @@ recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn, const struct log
 ftk_status
 recovery_batch_large_begin(struct recovery_batch *batch, kiln_txn *txn, uint64_t bytes)
 {
-    bool many = batch->filled->large_bytes + bytes > batch->bytes_max;
+    bool many = batch->filled->large_bytes + bytes > batch->large_bytes_max;
     ftk_status rc = many ? recovery_batch_apply(batch, txn) : thread_rests(batch);
 
     batch->filled->large_bytes += bytes;

@@ -155,7 +155,28 @@ so_have_large_values_between_savepoints(void)
     engine_end(disk, db);
 }
 
+static void
+replaced_large_values_do_not_fill_the_cache_of_a_read_only_open(void)
+{
+    static uint8_t value[3000];
+    uint64_t limit = cache_limit();
+
+    open_with(UINT64_MAX, 0);
+    for (unsigned i = 0; i < 3000; i++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        OK(kiln_put(txn, engine_coll(txn, "one"), "key", 3, value, sizeof(value), 0));
+        OK(kiln_txn_commit(txn));
+    }
+    db_abandon(db);
+    OK(kiln_cache_limit(4 << 20));
+    db = engine_open(disk, KILN_OPEN_READONLY);
+    CHECK(stat_now().recovered_ops >= 3000);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
 TEST_MAIN("engine_recovery_time", TEST(the_estimate_stays_below_what_is_asked),
           TEST(by_default_a_second_starts_one_unless_it_is_dear),
           TEST(replayed_deletes_have_their_leaves_read_together),
-          TEST(so_have_large_values_between_savepoints))
+          TEST(so_have_large_values_between_savepoints),
+          TEST(replaced_large_values_do_not_fill_the_cache_of_a_read_only_open))
