@@ -113,9 +113,10 @@ engine_key(uint64_t i, uint8_t key[8])
 static inline kiln_status
 engine_series(kiln_txn *txn, kiln_coll coll, uint64_t from, uint64_t to, uint32_t size)
 {
-    uint8_t key[8], value[1024] = {0};
+    uint8_t key[8], value[2048] = {0};
     kiln_status rc = KILN_OK;
 
+    FTK_ASSERT(size <= sizeof(value));
     for (uint64_t i = from; i < to && rc == KILN_OK; i++) {
         engine_key(i, key);
         ftk_put_be64(value, i);
