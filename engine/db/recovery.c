@@ -7,8 +7,8 @@
  * batches (engine/db/recovery_batch.h).  A transaction of several fragments is applied as it is
  * read and aborted when its end never comes.
  *
- * A replay sets no savepoints, for each would end a batch.  At the first one in the log it finds out
- * what was rolled back (engine/db/recovery_kept.h), and leaves that out.
+ * A replay sets no savepoints, for each would end a batch.  At the first one in the log it finds
+ * out what was rolled back (engine/db/recovery_kept.h), and leaves that out.
  *
  * Puts that are gathered may take more pages than one by one, and operations that were taken back
  * may have been for want of room.  So where the disk is too small for that, the open is begun anew

@@ -68,7 +68,7 @@ want(const kiln_txn *txn, struct wanted *wanted, uint64_t id)
         wanted->ids[wanted->count++] = id;
 }
 
-/* The next leaf that way, to which the path has moved; 0: there is none, or *absent_out is missing. */
+/* The next leaf that way, to which the path has moved; 0: none, or *absent_out is missing. */
 static uint64_t
 next_leaf(const kiln_txn *txn, struct tree_path *path, bool forward, uint64_t *absent_out)
 {

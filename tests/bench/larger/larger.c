@@ -294,8 +294,11 @@ puts_and_death(const char *path, uint64_t keys, uint64_t puts)
     int status;
 
     if (child == 0) {
+        kiln_stat stat = {.size = sizeof(stat)};
         open_db(path, KILN_CREATE | KILN_EXCLUSIVE);
         puts_one_by_one(keys, puts);
+        must(kiln_stat_get(db, &stat));
+        printf("estimate of the replay: %.2f s\n", (double)stat.recovery_estimate_ns / 1e9);
         fflush(stdout);
         kill(getpid(), SIGKILL);
     }
