@@ -415,6 +415,13 @@ reads_init(struct reads *reads, struct cache *cache, bool scan)
     reads->submit_ns = 0;
 }
 
+/* The next wait is counted, and this time with it. */
+static void
+reads_submitted(struct reads *reads, uint64_t since_ns)
+{
+    reads->submit_ns += ftk_clock_ns() - since_ns;
+}
+
 static ftk_status
 reads_wait(struct reads *reads)
 {
@@ -477,7 +484,7 @@ reads_submit(struct reads *reads, const uint64_t *picked, size_t claimed)
     uint64_t since_ns = ftk_clock_ns();
 
     submit_claimed(reads->read.cache, picked, claimed, &reads->group, &reads->read);
-    reads->submit_ns += ftk_clock_ns() - since_ns;
+    reads_submitted(reads, since_ns);
 }
 
 /* Start to read what is absent of one batch.  Where memory is short the reads are waited for in
@@ -616,7 +623,7 @@ read_whole(struct reads *reads, uint64_t first, uint64_t count, bool *pinned_out
     struct cache *cache = reads->read.cache;
     bool pinned[CACHE__BATCH_PAGES] = {false};
     struct ftk_iobuf *buf;
-    uint64_t claimed = 0;
+    uint64_t claimed = 0, since_ns;
     ftk_status rc;
 
     *pinned_out = false;
@@ -632,10 +639,12 @@ read_whole(struct reads *reads, uint64_t first, uint64_t count, bool *pinned_out
         return FTK_OK;
     }
     atomic_fetch_add_explicit(&cache->misses, count, memory_order_relaxed);
+    since_ns = ftk_clock_ns();
     ftk_iobuf_acquire_for(cache->bufs, count << cache->fast.page_shift, &buf);
     reads->read.pinned = pinned;
     reads->read.pinned_first = first;
     submit_run(cache, buf, first, count, &reads->group, &reads->read);
+    reads_submitted(reads, since_ns);
     rc = reads_wait(reads);
     reads->read.pinned = NULL;
     if (rc != FTK_OK)
