@@ -70,6 +70,20 @@ reach(struct check *check, uint64_t page, uint32_t count)
 }
 
 static ftk_status
+check_progress(void *context, uint64_t count)
+{
+    struct check *check = context;
+    const kiln_check_options *options = check->options;
+    uint64_t before = check->done;
+
+    check->done += count;
+    if (options->progress == NULL || check->done / 256 == before / 256 ||
+        options->progress(options->progress_context, check->done, check->total) == 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_CANCELED, "the check was canceled");
+}
+
+static ftk_status
 check_run(void *context, const struct value_run *run)
 {
     struct check *check = context;
@@ -80,7 +94,7 @@ check_run(void *context, const struct value_run *run)
         finding(check, "%s", ftk_error_last()->text);
         rc = FTK_OK;
     }
-    return rc;
+    return rc == FTK_OK ? check_progress(check, run->pages) : rc;
 }
 
 /* The bounds a page's keys must keep, from the separators above it; NULL: none. */
@@ -163,20 +177,6 @@ check_children(struct check *check, struct node node, uint32_t level, const stru
     }
     ftk_free(children);
     return rc;
-}
-
-static ftk_status
-check_progress(void *context, uint64_t count)
-{
-    struct check *check = context;
-    const kiln_check_options *options = check->options;
-    uint64_t before = check->done;
-
-    check->done += count;
-    if (options->progress == NULL || check->done / 256 == before / 256 ||
-        options->progress(options->progress_context, check->done, check->total) == 0)
-        return FTK_OK;
-    return FTK_FAIL(FTK_CANCELED, "the check was canceled");
 }
 
 static void
@@ -307,7 +307,7 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     FTK_TRY(check_tree(&check, &check.txn->catalog, "catalog"));
     FTK_TRY(coll_each(check.txn, check_coll, &check));
     check_space(&check);
-    check.done = space.pages_live; /* of pages of large values only the first was counted */
+    check.done = space.pages_live; /* also those that no tree reaches */
     if ((known.flags & KILN_CHECK_PAGES) == 0)
         rc = db_extension_records.check(check.txn, &calls);
     if (rc == FTK_CORRUPT) /* counted */

@@ -78,4 +78,26 @@ a_wait_for_several_pages_is_counted(void)
     engine_end(disk, db);
 }
 
-TEST_MAIN("engine_values_ahead", TEST(a_wait_for_several_pages_is_counted))
+static int
+stop_half_way(void *context, uint64_t done, uint64_t total)
+{
+    ++*(unsigned *)context;
+    return done > total / 2;
+}
+
+static void
+a_check_is_canceled_among_values(void)
+{
+    kiln_check_options options = KILN_CHECK_OPTIONS_INIT;
+    unsigned calls = 0;
+
+    begin(THREE_PAGES);
+    options.progress = stop_half_way;
+    options.progress_context = &calls;
+    STATUS(kiln_check(db, &options), KILN_CANCELED);
+    CHECK(calls > 5);
+    engine_end(disk, db);
+}
+
+TEST_MAIN("engine_values_ahead", TEST(a_wait_for_several_pages_is_counted),
+          TEST(a_check_is_canceled_among_values))
