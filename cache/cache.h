@@ -307,6 +307,18 @@ struct cache_run {
 ftk_status cache_fetch_run(struct cache *cache, const struct cache_run *run);
 void cache_unpin_run(struct cache *cache, uint64_t first, uint64_t count);
 /*
+ * Outside an epoch: read whole runs that are going to be wanted, with I/Os under way together, and
+ * wait for them.  Nothing is pinned.  Best effort: a run is left out if it is longer than
+ * CACHE_RUN_SHORT_BYTES, if some page of it is not ABSENT, or if evicting gives no memory for it
+ * within a sixteenth of the limit.  Pages that cannot be read or verified stay ABSENT: who fetches
+ * them gets the error.
+ *
+ * shapes: runs[count], count <= CACHE_RUNS_MAX, in any order, and they may overlap.  `verify` is
+ *         not NULL and may look at the run from its page on; `tail` and `room` are not used.
+ */
+enum { CACHE_RUNS_MAX = 128, CACHE_RUN_SHORT_BYTES = 1 << 20 };
+void cache_read_runs(struct cache *cache, const struct cache_run *runs, size_t count);
+/*
  * Who needs several pages at once (`need`, about) and found that they push each other out, or are
  * pushed out by others, waits for his turn, outside an epoch and with none of them pinned; then he
  * may keep those that he has while he waits for memory for more (cache/cache_turn.c).  errors:

@@ -456,6 +456,21 @@ claim(const struct cache__read *read, uint64_t *picked, size_t count)
     return kept;
 }
 
+/* A buffer for one more I/O of the batch. */
+static struct ftk_iobuf *
+batch_buffer(struct cache *cache, struct ftk_iobatch *batch, uint64_t pages)
+{
+    uint64_t bytes = pages << cache->fast.page_shift;
+    struct ftk_iobuf *buf = ftk_iobuf_try_acquire(cache->bufs, bytes);
+
+    if (buf == NULL) { /* it may be one of ours that is waited for */
+        ftk_iobatch_push(batch);
+        ftk_iobuf_acquire_for(cache->bufs, bytes, &buf);
+    }
+    ftk_iobuf_join(buf, batch);
+    return buf;
+}
+
 static void
 submit_claimed(struct cache *cache, const uint64_t *picked, size_t claimed,
                struct ftk_iogroup *group, struct cache__read *read)
@@ -465,13 +480,7 @@ submit_claimed(struct cache *cache, const uint64_t *picked, size_t claimed,
     batch.count = 0;
     for (size_t i = 0; i < claimed;) {
         size_t n = run_length(cache, &picked[i], claimed - i);
-        uint64_t bytes = (uint64_t)n << cache->fast.page_shift;
-        struct ftk_iobuf *buf = ftk_iobuf_try_acquire(cache->bufs, bytes);
-        if (buf == NULL) { /* it may be one of ours that is waited for */
-            ftk_iobatch_push(&batch);
-            ftk_iobuf_acquire_for(cache->bufs, bytes, &buf);
-        }
-        ftk_iobuf_join(buf, &batch);
+        struct ftk_iobuf *buf = batch_buffer(cache, &batch, n);
         submit_run(cache, buf, picked[i], n, group, read);
         i += n;
     }
@@ -615,6 +624,21 @@ fetch_run_part(struct reads *reads, uint64_t first, size_t count)
     return rc;
 }
 
+/* Mark READING all pages of a run that is charged, or none. */
+static bool
+claim_whole(struct cache *cache, uint64_t first, uint64_t count)
+{
+    uint64_t claimed = 0;
+
+    while (claimed < count && mark_reading(cache, first + claimed, true))
+        claimed++;
+    if (claimed == count)
+        return true;
+    while (claimed > 0) /* others see to the rest; without it these cannot be verified */
+        read_undo(cache, first + --claimed);
+    return false;
+}
+
 /* Read the whole run with one I/O if it fits and nothing of it is there: then each page can be
  * verified whatever others it takes.  Else nothing happens, and it is not *pinned_out. */
 static ftk_status
@@ -623,18 +647,14 @@ read_whole(struct reads *reads, uint64_t first, uint64_t count, bool *pinned_out
     struct cache *cache = reads->read.cache;
     bool pinned[CACHE__BATCH_PAGES] = {false};
     struct ftk_iobuf *buf;
-    uint64_t claimed = 0, since_ns;
+    uint64_t since_ns;
     ftk_status rc;
 
     *pinned_out = false;
     if (count < 2 || count > cache->run_pages || count > cache__batch_pages(cache) ||
         atomic_load(&cache->fast.states[first]) != CACHE_ABSENT || !charge_all(&reads->read, count))
         return FTK_OK;
-    while (claimed < count && mark_reading(cache, first + claimed, true))
-        claimed++;
-    if (claimed < count) { /* others see to the rest; without it these cannot be verified */
-        while (claimed > 0)
-            read_undo(cache, first + --claimed);
+    if (!claim_whole(cache, first, count)) {
         room_return(&reads->read, count);
         return FTK_OK;
     }
@@ -757,6 +777,100 @@ cache_fetch_run(struct cache *cache, const struct cache_run *run)
     cache_room_give(cache, &own);
     return rc;
 }
+
+/* ---- many short runs ------------------------------------------------------------------------- */
+
+struct claimed_runs { /* READING, so none overlaps another; ascending */
+    const struct cache_run *runs[CACHE_RUNS_MAX];
+    size_t count;
+};
+
+static int
+run_order(const void *left, const void *right)
+{
+    const struct cache_run *const *a = left, *const *b = right;
+
+    return ftk_u64_order(&(*a)->first, &(*b)->first);
+}
+
+static ftk_status
+runs_verify(void *context, uint64_t page_id, const void *page)
+{
+    const struct claimed_runs *claimed = context;
+    const struct cache_run *run;
+    size_t low = 0, high = claimed->count;
+
+    while (high - low > 1) {
+        size_t middle = (low + high) / 2;
+        if (claimed->runs[middle]->first <= page_id)
+            low = middle;
+        else
+            high = middle;
+    }
+    run = claimed->runs[low];
+    FTK_ASSERT(page_id - run->first < run->count);
+    return run->verify(run->context, page_id, page);
+}
+
+/* All memory is charged before the first page is marked (1); the first runs get what there is. */
+static void
+runs_claim(struct cache *cache, const struct cache_run *runs, size_t count,
+           struct claimed_runs *claimed)
+{
+    uint64_t most = (cache_limit() >> cache->fast.page_shift) / 16, wanted = 0, charged, room;
+
+    for (size_t i = 0; i < count; i++)
+        wanted += runs[i].count;
+    room = charged = cache__charge_some(cache, wanted < most ? wanted : most);
+    claimed->count = 0;
+    for (const struct cache_run *run = runs; run < runs + count; run++) {
+        FTK_ASSERT(run->count > 0 && run->verify != NULL);
+        if (run->count > room || run->count > cache->run_pages ||
+            check_range(cache, run->first, run->count) != FTK_OK ||
+            !claim_whole(cache, run->first, run->count))
+            continue;
+        room -= run->count;
+        claimed->runs[claimed->count++] = run;
+    }
+    cache__uncharge(cache, room);
+    atomic_fetch_add_explicit(&cache->prefetches, charged - room, memory_order_relaxed);
+    qsort(claimed->runs, claimed->count, sizeof(claimed->runs[0]), run_order);
+}
+
+/* Neighbours share an I/O, but no run is cut in two.  read_done ends pages in ascending order, so
+ * the tail needs no pin: it is still READING while the pages before it are verified. */
+void
+cache_read_runs(struct cache *cache, const struct cache_run *runs, size_t count)
+{
+    struct claimed_runs claimed;
+    struct ftk_iobatch batch;
+    struct reads reads;
+    uint64_t since_ns;
+
+    FTK_ASSERT(count <= CACHE_RUNS_MAX);
+    runs_claim(cache, runs, count, &claimed);
+    if (claimed.count == 0)
+        return;
+    reads_init(&reads, cache, false);
+    reads.read.raw = reads.read.ahead = true;
+    reads.read.verify = runs_verify;
+    reads.read.context = &claimed;
+    batch.count = 0;
+    since_ns = ftk_clock_ns();
+    for (size_t i = 0; i < claimed.count;) {
+        uint64_t first = claimed.runs[i]->first, pages = 0;
+        while (i < claimed.count && claimed.runs[i]->first == first + pages &&
+               pages + claimed.runs[i]->count <= cache->run_pages)
+            pages += claimed.runs[i++]->count;
+        submit_run(cache, batch_buffer(cache, &batch, pages), first, pages, &reads.group,
+                   &reads.read);
+    }
+    ftk_iobatch_push(&batch);
+    reads_submitted(&reads, since_ns);
+    (void)reads_wait(&reads);
+}
+
+/* ---- reads that nobody waits for ------------------------------------------------------------- */
 
 /* Start one read that nobody waits for; false: no buffer to be had. */
 static bool
