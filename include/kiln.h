@@ -715,9 +715,9 @@ KILN_API kiln_status kiln_record_get(kiln_txn *txn, kiln_container container, ui
                                      kiln_record *record);
 /* The records with these ids are going to be read, updated or deleted one by one: what of them is
  * not in the cache is read now, and together, which takes a small part of the time.  In any order;
- * ids without a record are fine.  A sixteenth of the cache is filled at most: name some hundred to
- * some thousand at a time.  (A cursor of an index does it by itself, once the records of its
- * entries are read.) */
+ * ids without a record are fine.  A sixteenth of the cache is filled at most, and another with
+ * records above a quarter of a page: name some hundred to some thousand at a time.  (A cursor of an
+ * index does it by itself, once the records of its entries are read.) */
 KILN_API kiln_status kiln_record_prefetch(kiln_txn *txn, kiln_container container,
                                           const uint64_t *ids, size_t count);
 KILN_API kiln_status kiln_records_flush(kiln_txn *txn);

@@ -202,7 +202,7 @@ extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t co
     ftk_status rc = txn_tree(txn, coll, &tree);
 
     *fetched_out = 0;
-    return rc == FTK_OK ? tree_fetch(txn, tree, keys, count, fetched_out) : rc;
+    return rc == FTK_OK ? tree_fetch_with_values(txn, tree, keys, count, fetched_out) : rc;
 }
 
 kiln_status

@@ -106,12 +106,18 @@ struct bounds {
 static ftk_status
 check_leaf(struct check *check, struct node node, uint64_t page_id)
 {
+    uint32_t ahead = 0; /* large values from here on that a batch has dealt with */
+
     for (uint32_t i = 0; i < node_count(node.page); i++) {
         struct node_entry entry;
         ftk_status rc;
         node_entry(node, i, &entry);
         if (!entry.large)
             continue;
+        if (ahead == 0 && value_is_absent(check->txn, entry.value))
+            ahead = value_batch_leaf(check->txn, node, i, node_count(node.page) - 1, UINT32_MAX);
+        if (ahead > 0)
+            ahead--;
         rc = value_each_run(check->txn, entry.value, check_run, check);
         if (rc == FTK_CORRUPT)
             finding(check, "page %llu entry %u: %s", (unsigned long long)page_id, i,

@@ -100,7 +100,7 @@ ftk_status extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key,
 void extension_peek_end(kiln_txn *txn, const struct extension_peek *peek);
 /* Grows when a read of a key waits for a page that comes alone. */
 uint64_t extension_misses(const kiln_txn *txn);
-/* Pages of keys that are going to be read or changed: as tree_fetch, and so many at most. */
+/* For keys that are going to be read or changed: as tree_fetch_max, tree_fetch_with_values. */
 size_t extension_fetch_max(const kiln_txn *txn);
 ftk_status extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count,
                            size_t *fetched_out);

@@ -124,18 +124,20 @@ index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
                  const struct dict_index *index, kiln_slice key)
 {
     size_t window = ahead->window == 0 ? WINDOW_FIRST : 2 * (size_t)ahead->window;
-    size_t most = extension_fetch_max(state->txn);
+    size_t pages_max = extension_fetch_max(state->txn), pages;
+    size_t most = pages_max < WINDOW_MAX ? pages_max : WINDOW_MAX;
     struct place places[WINDOW_MAX];
     bool read = state->read_id == ahead->given;
 
-    most = most < WINDOW_MAX ? most : WINDOW_MAX;
     window = window < most ? window : most;
     ahead->window = ahead->left = 0;
     if (!read || kiln_cursor_seek(ahead->scout, key.data, key.size) != KILN_OK)
         return;
     ahead->left = places_find(index, ahead->scout, (uint32_t)window, places);
-    if (places_fetch(state, places, ahead->left) > 0)
-        ahead->window = ahead->left;
-    else
+    pages = places_fetch(state, places, ahead->left);
+    if (pages == 0)
         ahead->left = 0;
+    ahead->window = ahead->left;
+    if (2 * pages > pages_max) /* twice as many records of this size would not be read */
+        ahead->window = (uint32_t)((ahead->left * pages_max / pages + 1) / 2);
 }

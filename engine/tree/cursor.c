@@ -585,6 +585,46 @@ cursor_prev(kiln_cursor *cursor)
     return step_end(cursor, false, step_back(cursor));
 }
 
+/* The last entry of its leaf that the cursor can come to in this direction. */
+static uint32_t
+leaf_last(const kiln_cursor *cursor, bool backward)
+{
+    struct node leaf = leaf_node(cursor);
+    uint32_t count = node_count(leaf.page), last = backward ? 0 : count - 1;
+    bool exact;
+
+    if (backward && cursor->has_low)
+        last = node_lower_bound(leaf, cursor->low, cursor->low_size, &exact);
+    if (!backward && cursor->has_high)
+        last = node_lower_bound(leaf, cursor->high, cursor->high_size, &exact) - 1;
+    return last < count ? last : count - 1; /* a damaged leaf may be out of order */
+}
+
+/* A scan is asked for this large value.  If it is absent, the next ones are read with it: twice as
+ * many as last time if most of those were asked for, else half as many.  The direction is told from
+ * the places of the values, so that steps have nothing to note. */
+static void
+values_ahead(kiln_cursor *cursor, const uint8_t *ref)
+{
+    struct cursor_values *values = &cursor->values;
+    uint32_t pos = *leaf_pos(cursor);
+
+    if (values->leaf == cursor->pinned && pos != values->pos)
+        values->backward = pos < values->pos;
+    values->leaf = cursor->pinned;
+    values->pos = pos;
+    if (value_is_absent(cursor->txn, ref)) {
+        if (values->asked <= values->batched / 2 || values->window == 0)
+            values->window = values->window > 1 ? values->window / 2 : 1;
+        else if (values->window < CACHE_RUNS_MAX)
+            values->window *= 2;
+        values->batched = value_batch_leaf(cursor->txn, leaf_node(cursor), pos,
+                                           leaf_last(cursor, values->backward), values->window);
+        values->asked = 0;
+    }
+    values->asked++;
+}
+
 ftk_status
 cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 {
@@ -625,6 +665,8 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
         return FTK_OK;
     if (cursor->held_first == 0) {
         struct lent_run run;
+        if (cursor->flags & KILN_CURSOR_SCAN)
+            values_ahead(cursor, entry.value);
         rc = value_pin(cursor->txn, entry.value, &run, value_out);
         if (rc != FTK_OK)
             return rc;

@@ -17,6 +17,16 @@
 
 #include "engine/tree/tree.h"
 
+/* What a scan has asked for of large values. */
+struct cursor_values {
+    uint64_t leaf; /* where the last one was */
+    uint32_t pos;
+    bool backward;
+    uint32_t window;  /* so many the last batch could have, */
+    uint32_t batched; /* so many it had, */
+    uint64_t asked;   /* and so many were asked for since */
+};
+
 struct kiln_cursor {
     kiln_txn *txn; /* NULL: it has ended */
     struct tree *tree;
@@ -36,6 +46,7 @@ struct kiln_cursor {
     uint64_t next_leaf;  /* the one behind it, until its first items are prefetched; 0: none */
     uint64_t held_first; /* run of a large value, 0: none */
     uint64_t held_count;
+    struct cursor_values values;
     uint64_t ahead_page; /* parent whose children are being read ahead, and how far */
     uint32_t ahead_pos;
     uint32_t scanned; /* leaves, one after the other */

@@ -331,6 +331,9 @@ struct tree *bulk_tree(const struct kiln_bulk *bulk);
 size_t tree_fetch_max(const kiln_txn *txn);
 ftk_status tree_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_t count,
                       size_t *fetched_out);
+/* The same, and then as much again of their large values. */
+ftk_status tree_fetch_with_values(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys,
+                                  size_t count, size_t *fetched_out);
 
 /* ---- engine/tree/value.c: large values ---- */
 
@@ -403,6 +406,31 @@ value_ref_size(const uint8_t *ref)
 {
     return ftk_get_le64(ref + LARGE_REF_SIZE);
 }
+/* Its first page would have to be read; as of now. */
+static inline bool
+value_is_absent(const kiln_txn *txn, const uint8_t *ref)
+{
+    uint64_t page = page_get_le48(ref + LARGE_REF_PAGE);
+
+    return page < txn->fast->pages_max && cache_is_absent(txn->fast, page);
+}
+
+/* Values that are going to be wanted, to be read together (engine/tree/README.md, rule 4). */
+struct value_batch {
+    uint32_t count;
+    uint64_t pages, pages_max;
+    uint8_t refs[CACHE_RUNS_MAX][LARGE_REF_BYTES];
+};
+/* It takes no more than pages_max, nor than one value is read at a time. */
+void value_batch_init(const kiln_txn *txn, struct value_batch *batch, uint64_t pages_max);
+/* False: there is no room for it.  A value that is there, or long, is passed over. */
+bool value_batch_add(const kiln_txn *txn, struct value_batch *batch, const uint8_t *ref);
+/* As cache_read_runs.  Outside an epoch. */
+void value_batch_read(kiln_txn *txn, const struct value_batch *batch);
+/* One batch: of up to `most` large values of a pinned leaf, from entry `from`, whose value is
+ * fetched next, up or down to entry `last`.  Returns how many of them it has dealt with. */
+uint32_t value_batch_leaf(kiln_txn *txn, struct node leaf, uint32_t from, uint32_t last,
+                          uint32_t most);
 
 /* ---- engine/tree/logged.c ---- */
 

@@ -10,6 +10,7 @@
 #include "ftk/mem.h"
 
 enum { FETCH_PART = 16 }; /* of the cache: no more is read for what is going to be asked for */
+enum { PROBE_KEYS = 32 }; /* one of so many is looked up to learn whether values are absent */
 
 /* A page of a level and the number of the first key that goes there; page 0: not known. */
 static inline uint64_t
@@ -207,4 +208,53 @@ tree_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_
 out:
     ftk_free(fetch);
     return rc;
+}
+
+static bool
+has_absent_value(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_look *look)
+{
+    return tree_look(txn, tree, key, look) == FTK_OK && look->large &&
+           value_is_absent(txn, look->ref);
+}
+
+/* Up to `most` pages of the large values of these keys; their number. */
+static size_t
+values_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_t count,
+             size_t most)
+{
+    struct tree_look look = {0};
+    struct value_batch batch;
+    size_t pages = 0;
+
+    for (size_t i = 0; i < count && pages < most; pages += batch.pages) {
+        value_batch_init(txn, &batch, most - pages);
+        for (; i < count; i++)
+            if (has_absent_value(txn, tree, keys[i], &look) &&
+                !value_batch_add(txn, &batch, look.ref))
+                break;
+        value_batch_read(txn, &batch);
+    }
+    return pages;
+}
+
+/* To look up each key would be a waste where values are small or resident.  So that is done only
+ * when the transaction has missed values lately, or one of a few keys has an absent one. */
+ftk_status
+tree_fetch_with_values(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_t count,
+                       size_t *fetched_out)
+{
+    size_t most = tree_fetch_max(txn), pages;
+    struct tree_look look = {0};
+    ftk_status rc = tree_fetch(txn, tree, keys, count, fetched_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (*fetched_out >= most && count > most) /* the leaves of the others may be absent */
+        count = most;
+    for (size_t i = 0; i < count && !txn->values_missed; i += PROBE_KEYS)
+        txn->values_missed = has_absent_value(txn, tree, keys[i], &look);
+    pages = txn->values_missed ? values_fetch(txn, tree, keys, count, most) : 0;
+    txn->values_missed = pages > 0;
+    *fetched_out += pages;
+    return FTK_OK;
 }

@@ -282,6 +282,30 @@ group_call(kiln_txn *txn, int (*each)(void *context, size_t index, kiln_slice va
     return stop;
 }
 
+/* Pin the large value of key `at`.  If it is absent, those behind it are read with it. */
+static ftk_status
+group_value_pin(const struct get_group *group, uint32_t at, const uint8_t *ref,
+                struct lent_run *run_out, kiln_slice *value_out)
+{
+    kiln_txn *txn = group->txn;
+    struct value_batch batch;
+
+    if (!value_is_absent(txn, ref))
+        return value_pin(txn, ref, run_out, value_out);
+    value_batch_init(txn, &batch, UINT64_MAX);
+    for (uint32_t i = at; i < group->count; i++) {
+        struct node_entry entry;
+        if (!group->exact[i])
+            continue;
+        node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
+        if (entry.large && !value_batch_add(txn, &batch, entry.value))
+            break;
+    }
+    if (batch.count > 1)
+        value_batch_read(txn, &batch);
+    return value_pin(txn, ref, run_out, value_out);
+}
+
 static ftk_status
 group_deliver(struct get_group *group, size_t base,
               int (*each)(void *context, size_t index, kiln_slice value), void *context)
@@ -299,7 +323,7 @@ group_deliver(struct get_group *group, size_t base,
             node_entry(tree_node(txn, group->page[i]), group->pos[i], &entry);
             value = (kiln_slice){entry.value, entry.value_size};
             if (entry.large)
-                rc = value_pin(txn, entry.value, &run, &value);
+                rc = group_value_pin(group, i, entry.value, &run, &value);
         }
         if (lent != NULL && group->exact[i])
             lent->shown = run.pages > 0 ? run : (struct lent_run){group->page[i], 1};

@@ -320,6 +320,10 @@ run_hold(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t to)
 
     if (rc != FTK_OK)
         return rc;
+    if (cache_is_absent(txn->fast, run->first + from)) {
+        txn->misses++;
+        txn->values_missed = true;
+    }
     if (to > run->tail_at)
         to = run->tail_at;
     if (from == 0 && to == run->tail_at) /* the whole of it: with one I/O, if it can be */
@@ -458,6 +462,84 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
     *run_out = (struct lent_run){run.first, run.pages};
     *value_out = (kiln_slice){run_memory(txn, &run), (size_t)size};
     return FTK_OK;
+}
+
+/* ---- many together --------------------------------------------------------------------------- */
+
+/* Of a value that has only one. */
+static struct value_run
+only_run(const kiln_txn *txn, const uint8_t *ref)
+{
+    return run_of(txn->db, page_get_le48(ref + LARGE_REF_PAGE), value_ref_size(ref),
+                  ref_birth(ref));
+}
+
+void
+value_batch_init(const kiln_txn *txn, struct value_batch *batch, uint64_t pages_max)
+{
+    uint32_t most = hold_pages(txn);
+
+    batch->count = 0;
+    batch->pages = 0;
+    batch->pages_max = pages_max < most ? pages_max : most;
+}
+
+bool
+value_batch_add(const kiln_txn *txn, struct value_batch *batch, const uint8_t *ref)
+{
+    uint64_t size = value_ref_size(ref);
+    struct value_run run;
+
+    if (size == 0 || size >= CACHE_RUN_SHORT_BYTES || !value_is_absent(txn, ref))
+        return true;
+    run = only_run(txn, ref);
+    if (run_check(txn, &run) != FTK_OK || run.pages > batch->pages_max)
+        return true;
+    if (batch->count == CACHE_RUNS_MAX || batch->pages + run.pages > batch->pages_max)
+        return false;
+    memcpy(batch->refs[batch->count++], ref, LARGE_REF_BYTES);
+    batch->pages += run.pages;
+    return true;
+}
+
+void
+value_batch_read(kiln_txn *txn, const struct value_batch *batch)
+{
+    struct value_run runs[CACHE_RUNS_MAX];
+    struct verify verifies[CACHE_RUNS_MAX];
+    struct cache_run spans[CACHE_RUNS_MAX];
+
+    if (batch->count == 0)
+        return;
+    for (uint32_t i = 0; i < batch->count; i++) {
+        runs[i] = only_run(txn, batch->refs[i]);
+        verifies[i] = (struct verify){txn, &runs[i]};
+        spans[i] = (struct cache_run){.first = runs[i].first,
+                                      .count = runs[i].pages,
+                                      .verify = page_verify,
+                                      .context = &verifies[i]};
+    }
+    cache_read_runs(txn->cache, spans, batch->count);
+}
+
+uint32_t
+value_batch_leaf(kiln_txn *txn, struct node leaf, uint32_t from, uint32_t last, uint32_t most)
+{
+    uint32_t count = (from < last ? last - from : from - last) + 1, done = 0;
+    struct value_batch batch;
+
+    FTK_ASSERT(from < node_count(leaf.page) && last < node_count(leaf.page));
+    value_batch_init(txn, &batch, UINT64_MAX);
+    for (uint32_t i = 0; i < count && done < most; i++) {
+        struct node_entry entry;
+        node_entry(leaf, from < last ? from + i : from - i, &entry);
+        if (entry.large && !value_batch_add(txn, &batch, entry.value))
+            break;
+        done += entry.large;
+    }
+    if (batch.count > 1) /* one alone is read sooner by who wants it */
+        value_batch_read(txn, &batch);
+    return done;
 }
 
 /* ---- retire, walk ---------------------------------------------------------------------------- */

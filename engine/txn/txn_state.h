@@ -175,7 +175,8 @@ struct kiln_txn {
     kiln_cursor *cursors;
 
     struct txn_writer writer;
-    uint64_t misses;        /* pages that walks have fetched alone, in all lives of the object */
+    uint64_t misses;        /* pages and values fetched alone, in all lives of the object */
+    bool values_missed;     /* large ones, lately; a hint */
     void *extension;        /* state of engine/db/extension.h */
     struct ftk_error error; /* of the last call that failed: for kiln_txn_error */
 };
