@@ -318,6 +318,7 @@ entry_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *containe
         FTK_TRY(key_read(cursor, index, values, &truncated));
         FTK_TRY(index_suffix_get(index, cursor->key + cursor->values_bytes,
                                  cursor->key + cursor->key_bytes, container_out, id_out));
+        cursor->ahead.misses = extension_misses(cursor->txn); /* whole_read's count, too */
         if (truncated)
             rc = whole_read(cursor, state, index, *container_out, *id_out, values);
         if (rc != FTK_OK && rc != FTK_NOTFOUND)
@@ -327,7 +328,6 @@ entry_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *containe
             break;
     }
     cursor->ahead.given = *id_out;
-    cursor->ahead.misses = extension_misses(cursor->txn);
 out:
     return rc;
 }

@@ -214,7 +214,7 @@ struct index_ahead {
     kiln_cursor *scout; /* with the bounds of the cursor; NULL: none was needed yet */
     uint32_t window; /* so many entries were looked at last; 0: their records are not read ahead */
     uint32_t left;   /* of these the cursor has yet to come to so many */
-    uint64_t given;  /* the id of the last entry, and what was missing until then */
+    uint64_t given;  /* the id of the last entry, and the misses before its record was read */
     uint64_t misses;
 };
 /* The cursor goes on: are the records of its next entries to be looked at? */

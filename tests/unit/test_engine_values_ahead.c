@@ -212,15 +212,17 @@ records_are_read_together(void)
     few_waits_then_cold("index_define");
 
     OK(kiln_record_new(&record));
-    txn = engine_begin(db, KILN_READ);
-    OK(kiln_index_cursor_open(txn, index, NULL, 0, &cursor));
-    for (size_t i = 0; i < COUNT; i++) {
-        OK(kiln_index_cursor_next(cursor, &id, NULL, NULL, 0));
-        OK(kiln_record_get(txn, people.container, id, record));
+    for (unsigned cut = 0; cut < 2; cut++) { /* for a key that is cut the cursor reads the record */
+        txn = engine_begin(db, KILN_READ);
+        OK(kiln_index_cursor_open(txn, cut ? people.index : index, NULL, 0, &cursor));
+        for (size_t i = 0; i < COUNT; i++) {
+            OK(kiln_index_cursor_next(cursor, &id, NULL, NULL, 0));
+            OK(kiln_record_get(txn, people.container, id, record));
+        }
+        kiln_index_cursor_close(cursor);
+        kiln_txn_abort(txn);
+        few_waits_then_cold("index cursor");
     }
-    kiln_index_cursor_close(cursor);
-    kiln_txn_abort(txn);
-    few_waits_then_cold("index cursor");
 
     txn = engine_begin(db, KILN_READ);
     for (size_t i = 0; i < 40; i++)

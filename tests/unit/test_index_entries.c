@@ -489,7 +489,7 @@ an_entry_that_could_not_be_read_comes_again(void)
     OK(kiln_index_cursor_open(txn, people.index, NULL, 0, &cursor));
     while (rc == KILN_OK || rc == KILN_IO) {
         if (rc == KILN_OK)
-            simdisk_fail(disk, SIMDISK_READ, 1, 1, EIO);
+            simdisk_fail(disk, SIMDISK_READ, 1, UINT64_MAX, EIO); /* those ahead, too */
         rc = kiln_index_cursor_next(cursor, &id, NULL, NULL, 0);
         simdisk_fail_clear(disk);
         given += rc == KILN_OK;
