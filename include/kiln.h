@@ -818,7 +818,8 @@ typedef struct kiln_stat {
     uint32_t checkpoint_state;    /* kiln_checkpoint_state */
     uint64_t checkpoint_left_bytes; /* of the one running */
     uint64_t throttle_ns;         /* time writers were slowed */
-    /* I/O through the buffer manager */
+    /* I/O through the buffer manager.  A single page that is missed is read without it: io_reads
+     * and io_read_bytes leave it out, cache_misses has it. */
     uint64_t io_reads, io_read_bytes, io_writes, io_write_bytes, io_busy_ns;
     uint64_t io_out_of_order, io_waits, io_wait_ns, io_wait_max_ns;
     uint32_t io_pending, io_pending_max;
