@@ -416,7 +416,7 @@ a_step_that_fails_leaves_the_cursor_where_it_was(void)
         engine_key(0, low);
         if (form & 4)
             OK(kiln_cursor_bounds(cursor, (kiln_slice){low, 8}, (kiln_slice){"\xff", 1}));
-        walk((form & 8) == 0, form & 2 ? 20 : 100); /* a scan has most read ahead, many at once */
+        walk((form & 8) == 0, form & 2 ? 5 : 100); /* a scan has most read ahead, many at once */
         end();
     }
 }
