@@ -40,7 +40,8 @@
 /* rfl_defer holds so long, and for so many segments: each keeps a descriptor and the system's
  * memory, and the next RFL_FULL commit waits for them all. */
 #define RFL_DEFER_NS 500000000u
-#define RFL_DEFER_SEGMENTS 12u
+#define RFL_DEFER_SEGMENTS 16u
+#define RFL_TIGHT_BYTES (UINT64_C(4) << 30) /* free on the disk: a few steps of a growing file */
 /* The syncs that make a segment wait behind the owner's checkpoint, up to 0.45 s (measured).  So a
  * deferred stream has as many made ahead as it fills in RFL_DEFER_NS, but no more than these. */
 #define RFL_LEAD_SEGMENTS 5u

@@ -794,6 +794,16 @@ segment_remove(struct rfl_log *log, const struct rfl__segment *segment)
     return rc;
 }
 
+/* Space that is given back may be gone before the next segments are made. */
+static bool
+disk_is_tight(const struct rfl_log *log)
+{
+    uint64_t free_bytes, total_bytes;
+
+    return ftk_dir_space(log->home, &free_bytes, &total_bytes) != FTK_OK ||
+           free_bytes < RFL_TIGHT_BYTES + RFL_LEAD_SEGMENTS * log->segment_bytes;
+}
+
 /* An archive function may have taken a link and died before it said so, and archiving may have been
  * given up since: a file that has another name is not written again. */
 static bool
@@ -811,7 +821,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     struct rfl__spare *spare = NULL, *raw = NULL;
     struct ftk_file *file;
     uint64_t file_number;
-    bool wanted, keep;
+    bool tight = disk_is_tight(log), wanted, keep;
     ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&log->mutex);
@@ -821,7 +831,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     /* What was archived may be a second name of this very file: it is never written again.
      * What is covered would be written by its next sync; removed, it never is.  But where the
      * reserve needs its space (README.md, invariant 9), somebody else might take that. */
-    wanted = !segment->covered || rfl__segments_ready(log) <= RFL_RESERVE_SEGMENTS;
+    wanted = !segment->covered || (tight && rfl__segments_ready(log) <= RFL_RESERVE_SEGMENTS);
     keep = !log->archiving && wanted && spares_prewritten(log) < log->spare_segments &&
            segment->bytes >= bytes_wanted(log) && segment->bytes <= log->segment_bytes;
     file_number = log->file_number_next++;
