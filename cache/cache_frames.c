@@ -25,6 +25,7 @@
  *    discard of one batch; so it may be taken inside an epoch.
  */
 #include <stdlib.h>
+#include <string.h>
 
 #include "cache/cache_internal.h"
 #include "ftk/bytes.h"
@@ -259,6 +260,14 @@ cache__memory_take(struct cache *cache, uint64_t page_id, bool raw)
     cache__frames_trim();
 }
 
+/* Debug builds: who still looks at a page that has left finds nonsense, and not the page. */
+static inline bool
+poison(struct cache *cache, uint32_t frame)
+{
+    memset(cache_frame_address(&cache->fast, frame), 0xdb, cache->page_bytes);
+    return true;
+}
+
 void
 cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count)
 {
@@ -274,6 +283,7 @@ cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count)
             raw[raw_count++] = ids[i];
             continue;
         }
+        FTK_DEBUG_ASSERT(poison(cache, frame));
         freed[freed_count++] = frame;
         atomic_store_explicit(&cache->fast.frames[ids[i]], 0, memory_order_relaxed);
     }

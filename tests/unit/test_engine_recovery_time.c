@@ -123,7 +123,7 @@ static void
 so_have_large_values_between_savepoints(void)
 {
     enum { KEYS = 60000, PUTS = 2000 };
-    static const uint32_t sizes[] = {2000, 100, 7};
+    static const uint32_t sizes[] = {2000, 50, 7};
     uint8_t key[8];
     kiln_txn *txn;
 
@@ -133,6 +133,7 @@ so_have_large_values_between_savepoints(void)
     for (uint64_t i = 0; i < PUTS; i++) {
         uint64_t n = i * 7919 % KEYS;
         txn = engine_begin(db, KILN_WRITE);
+        OK(engine_series(txn, 1, n, n + 1, sizes[1]));
         OK(kiln_savepoint(txn));
         OK(engine_series(txn, 1, n, n + 1, sizes[0]));
         OK(i % 3 == 1 ? kiln_savepoint_rollback(txn) : kiln_savepoint_release(txn));
