@@ -62,7 +62,7 @@ malformed(uint64_t lsn, const char *what)
     return FTK_FAIL(FTK_CORRUPT, "log record at LSN %llu: %s", (unsigned long long)lsn, what);
 }
 
-/* Before anything but a put or a delete is done. */
+/* Before a collection is made, dropped or cleared, and before a commit. */
 static ftk_status
 apply_gathered(struct replay *replay)
 {

@@ -6,7 +6,8 @@
  * in the middle of what has been asked for.  Who comes to a marked leaf looks whether the mark
  * before lies shortly behind it: then he is on a walk, and twice as many leaves are asked for.  So
  * a walk that skips some leaves is one, too, and a put here and a put there never is.
- * A walk may go down as well as up.  One that deletes leaves no mark behind: it is known by that.
+ * A walk may go down as well as up.  One that deletes is known by the leaf of the mark before
+ * having been emptied, or merged into this one.
  *
  * A long scan has the next leaves read as far as the pages above them are there, too.
  */
@@ -29,8 +30,8 @@ static bool
 next_parent(const kiln_txn *txn, struct tree_path *path, bool forward, uint64_t *absent_out)
 {
     uint32_t parent = path->depth - 2, d = parent;
-    uint32_t top =
-        node_level(cache_address(txn->fast, path->page[0])); /* it may end above the leaves */
+    /* The root's level does not follow from the depth: the path may end above the leaves. */
+    uint32_t top = node_level(cache_address(txn->fast, path->page[0]));
 
     *absent_out = 0;
     do {
@@ -93,7 +94,7 @@ is_near(const kiln_txn *txn, struct tree_path path, bool forward, uint64_t leaf,
     return false;
 }
 
-/* What is absent of the next `count` leaves behind the path's, as far as the pages above them are
+/* What is absent of the next `count` leaves that way, as far as the pages above them are
  * there; and of those pages, which have to come a request before their leaves. */
 static void
 want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t count,
@@ -126,7 +127,7 @@ want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t c
     }
 }
 
-/* The leaf so many behind the path's, or the last one that can be told; 0: none. */
+/* The leaf so many further that way, or the last one that can be told; 0: none. */
 static uint64_t
 leaf_ahead(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t count)
 {
