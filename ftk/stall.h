@@ -31,7 +31,8 @@
     X(THROTTLE, 6, "slowed for the checkpoint to keep up")                                         \
     X(WRITER, 7, "another writer's turn")                                                          \
     X(RECLAIM, 8, "reclaiming pages of old snapshots")                                             \
-    X(WINDOW, 9, "reader and writer of the same leaves")
+    X(WINDOW, 9, "reader and writer of the same leaves")                                           \
+    X(REPLAY, 10, "the replay of the log behind the open")
 
 #define FTK_STALL_ENUM(name, number, text) FTK_STALL_##name = number,
 enum ftk_stall { FTK_STALL_MAP(FTK_STALL_ENUM) FTK_STALL_COUNT };

@@ -326,7 +326,7 @@ static void
 kiln_options_fill(const struct giga_options *options, kiln_options *out)
 {
     kiln_options_init(out);
-    out->flags = options->no_direct ? KILN_NO_DIRECT_IO : 0;
+    out->flags = KILN_REPLAY_FIRST | (options->no_direct ? KILN_NO_DIRECT_IO : 0);
     out->page_bytes = options->page_bytes;
     out->cache_bytes = options->cache_bytes;
     out->durability = options->durability;

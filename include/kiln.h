@@ -146,7 +146,8 @@ enum { /* kiln_options.flags */
     KILN_NO_WARM = 512,     /* what was in the cache when the database was closed is not read again
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
-    KILN_NO_COMPACT = 1024  /* kiln_close does not compact a file that is half empty */
+    KILN_NO_COMPACT = 1024, /* kiln_close does not compact a file that is half empty */
+    KILN_REPLAY_FIRST = 2048 /* kiln_open returns when the log is replayed, however long it is */
 };
 
 typedef struct kiln_options {
@@ -200,8 +201,9 @@ typedef struct kiln_options {
      * kiln's estimate (kiln_stat.recovery_estimate_ns).  It is an aim: no writer is held up for it,
      * and a single transaction may take longer.  A short time is dear where changes are scattered
      * over many pages, for each checkpoint writes all of those.
-     * 0: unless rfl_bytes_max is set, a checkpoint starts at an estimate of one second, but not
-     * while it would write more than four times the bytes of that log.  UINT64_MAX: no aim.
+     * 0: unless rfl_bytes_max is set, a checkpoint starts when the first get would wait a second or
+     * the first change four (kiln_open), but not while it would write more than four times the
+     * bytes of that log.  UINT64_MAX: no aim.
      */
     uint64_t recovery_ms;
 } kiln_options;
@@ -211,6 +213,21 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
 
 /*
  * Open the database in directory `path`; recovery is part of opening.  options may be NULL.
+ *
+ * After a crash the log is read, verified and replayed.  Where it has 8 MiB or more, the replay goes
+ * on in a thread behind the open.  Every transaction sees all that was committed all the same:
+ * - These calls do not wait for the replay: the begin, renewal and end of transactions,
+ *   kiln_coll_open unless it makes one, kiln_get, kiln_get_many, kiln_value_size, kiln_value_read,
+ *   kiln_hold, kiln_release, kiln_stat_get.  A get costs about a read of the device meanwhile, and
+ *   does wait when the values that its transaction has asked for come to 4 MiB.
+ * - All others wait for it, with no timeout (KILN_STALL_REPLAY): changes, cursors, counts, records,
+ *   kiln_txn_id, kiln_close.  Once a transaction has made such a call, the replay is done.
+ * - If the replay fails, they and all later begins and gets return KILN_CORRUPT or KILN_FAILED with
+ *   its words (kiln_txn_id: 0).  Close the database; nothing that was committed is lost by that.
+ * The open replays by itself, and has the replay's errors, with KILN_REPLAY_FIRST,
+ * KILN_OPEN_READONLY or options.progress; where the disk has less free than four times the log; and
+ * where the log has more operations than 1 in 256 bytes of the cache limit (1 to 16 million).
+ *
  * A missing log is KILN_CORRUPT, never a new one in silence: see KILN_WITHOUT_LOG.
  * errors: KILN_NOTFOUND (missing and no KILN_CREATE), KILN_INUSE, KILN_FOREIGN, KILN_VERSION,
  * KILN_CORRUPT, KILN_IO, KILN_NOSPACE, KILN_NOMEM, KILN_CANCELED, KILN_INVALID, KILN_EXISTS
@@ -789,7 +806,8 @@ typedef enum kiln_stall {
     KILN_STALL_THROTTLE = 6, /* slowed, so that the checkpoint keeps up (also in throttle_ns) */
     KILN_STALL_WRITER = 7,   /* another write transaction */
     KILN_STALL_RECLAIM = 8,  /* pages of old snapshots become free */
-    KILN_STALL_WINDOW = 9    /* the writer and a reader or checkpoint come to the same leaves */
+    KILN_STALL_WINDOW = 9,   /* the writer and a reader or checkpoint come to the same leaves */
+    KILN_STALL_REPLAY = 10   /* the replay of the log that goes on behind kiln_open */
 } kiln_stall;
 /* A few words; the name, such as "READ".  Static; NULL: there is no such cause, nor one behind. */
 KILN_API const char *kiln_stall_text(uint32_t cause);
@@ -833,7 +851,7 @@ typedef struct kiln_stat {
                                are counted as free by the next transaction that needs pages */
     uint64_t in_place_changes; /* entries changed without copying their page */
     uint64_t in_place_returns; /* times that a reader or checkpoint made a writer copy after all */
-    uint64_t recovered_txns, recovered_ops, recovery_ns;
+    uint64_t recovered_txns, recovered_ops, recovery_ns; /* the time is 0 while the replay runs */
     uint64_t heap_bytes; /* that kiln has allocated in this process, beside its caches */
     /* Pages read ahead, which cache_misses does not count, and those of them that were used. */
     uint64_t cache_ahead, cache_ahead_used;

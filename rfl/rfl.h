@@ -27,6 +27,8 @@ enum rfl_durability {
     RFL_FULL, /* on stable storage */
 };
 
+struct rfl_record;
+
 struct rfl_options {
     struct ftk_disk *disk;
     const struct ftk_log *log;    /* messages; may be NULL */
@@ -63,6 +65,10 @@ struct rfl_options {
     uint64_t fences[2];
     bool *begun; /* may be NULL; else set: a new log has got its name, though the open may have
                     failed after that */
+    /* May be NULL.  While the open looks for the end it shows the owner's records from lsn_start
+     * on, in order, each borrowed for the call.  If it succeeds, they are those of a reader. */
+    void (*seen)(void *context, const struct rfl_record *record);
+    void *seen_context;
 };
 
 struct rfl_stats {

@@ -291,6 +291,18 @@ ftk_status rfl__scan_enter(struct rfl__scan *scan, struct rfl__segment *segment,
  */
 ftk_status rfl__scan_next(struct rfl__scan *scan, enum rfl__verdict *verdict_out,
                           struct rfl__record_header *header_out, const uint8_t **body_out);
+/* The record that rfl__scan_next has just given, as its owner sees it. */
+static inline struct rfl_record
+rfl__scan_record(const struct rfl__scan *scan, const struct rfl__record_header *header,
+                 const uint8_t *body)
+{
+    return (struct rfl_record){.lsn = header->lsn,
+                               .lsn_end = scan->lsn,
+                               .stream = header->stream,
+                               .kind = header->kind,
+                               .body = body,
+                               .body_size = header->body_size};
+}
 /*
  * Is there behind the bad record at lsn_bad a record that says that more than lsn_bad was durable?
  * From `scan`'s place, at most bytes_max further in this segment.

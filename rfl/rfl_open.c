@@ -70,9 +70,10 @@ struct chain {
     bool owned;           /* one is the owner's */
 };
 
-/* Follow the chain to its end, or until lsn_stop. */
+/* Follow the chain to its end, or until lsn_stop.  shown: NULL, or whose `seen` is called. */
 static ftk_status
-chain_follow(struct rfl__scan *scan, uint64_t lsn_stop, struct chain *chain_out)
+chain_follow(struct rfl__scan *scan, uint64_t lsn_stop, const struct rfl_options *shown,
+             struct chain *chain_out)
 {
     *chain_out = (struct chain){0};
     while (scan->lsn < lsn_stop) {
@@ -90,6 +91,10 @@ chain_follow(struct rfl__scan *scan, uint64_t lsn_stop, struct chain *chain_out)
             chain_out->owned |= header.kind != 0;
             if (header.lsn_durable > chain_out->lsn_durable)
                 chain_out->lsn_durable = header.lsn_durable;
+            if (header.kind != 0 && shown != NULL && shown->seen != NULL) {
+                struct rfl_record record = rfl__scan_record(scan, &header, body);
+                shown->seen(shown->seen_context, &record);
+            }
             continue;
         }
         rc = rfl__scan_enter(scan, scan->segment->next, scan->segment->next->lsn_records);
@@ -117,7 +122,7 @@ reach_check(struct rfl_log *log, struct rfl__segment *segment, uint64_t lsn_star
     if (rc != FTK_OK)
         return rc;
     FTK_TRY(rfl__scan_enter(&scan, from, from->lsn_records));
-    FTK_TRY(chain_follow(&scan, lsn_start, &chain));
+    FTK_TRY(chain_follow(&scan, lsn_start, NULL, &chain));
     end->salt = scan.salt_known ? scan.salt : 0;
     if (scan.lsn > lsn_start)
         rc = FTK_FAIL(FTK_CORRUPT, "%s: no record begins at LSN %" PRIu64, scan.segment->path,
@@ -160,7 +165,8 @@ claims_check(struct rfl__scan *scan)
 }
 
 static ftk_status
-end_find(struct rfl_log *log, uint64_t lsn_start, struct end *end)
+end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_start,
+         struct end *end)
 {
     struct rfl__segment *segment = log->oldest;
     struct rfl__scan scan;
@@ -182,7 +188,7 @@ end_find(struct rfl_log *log, uint64_t lsn_start, struct end *end)
     if (rc != FTK_OK)
         return rc;
     FTK_TRY(rfl__scan_enter(&scan, segment, lsn_start));
-    FTK_TRY(chain_follow(&scan, UINT64_MAX, &chain));
+    FTK_TRY(chain_follow(&scan, UINT64_MAX, options, &chain));
     end->tail = scan.segment;
     end->lsn = scan.lsn;
     end->salt = scan.salt;
@@ -401,7 +407,7 @@ rewritten_check(struct rfl_log *log, const struct end *end)
     while (segment->next != NULL && end->lsn_sure >= segment->lsn_end)
         segment = segment->next;
     FTK_TRY(rfl__scan_enter(&scan, segment, end->lsn_sure));
-    FTK_TRY(chain_follow(&scan, end->lsn, &chain));
+    FTK_TRY(chain_follow(&scan, end->lsn, NULL, &chain));
     if (scan.lsn != end->lsn || scan.salt != end->salt)
         rc = FTK_FAIL(FTK_IO,
                       "%s: the log had been read to LSN %" PRIu64 " and now ends at %" PRIu64
@@ -562,7 +568,7 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
         return log_create(log, options, lsn_start, end);
     }
     if (rc == FTK_OK)
-        rc = end_find(log, lsn_start, end);
+        rc = end_find(log, options, lsn_start, end);
     if (rc != FTK_OK || !end->is_short)
         return rc;
     if (options->allow_short && !log->read_only)

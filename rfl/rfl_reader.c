@@ -134,11 +134,7 @@ rfl_reader_next(struct rfl_reader *reader, struct rfl_record *record_out)
             return rc;
         if (verdict == RFL__GOOD && header.kind != 0) {
             FTK_ASSERT(scan->lsn > header.lsn && scan->lsn <= scan->lsn_limit);
-            record_out->lsn = header.lsn;
-            record_out->lsn_end = scan->lsn;
-            record_out->stream = header.stream;
-            record_out->kind = header.kind;
-            record_out->body_size = header.body_size;
+            *record_out = rfl__scan_record(scan, &header, record_out->body);
             return FTK_OK;
         }
     }

@@ -165,7 +165,7 @@ open_database(const struct utils_call *call, uint32_t kind, kiln_db **db_out)
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_status status;
 
-    options.flags = KILN_NO_WARM;
+    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST;
     if (kind == KILN_READ)
         options.flags |= KILN_OPEN_READONLY;
     else if (call->options & UTILS_CREATE)

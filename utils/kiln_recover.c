@@ -9,7 +9,8 @@ recover_open(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
     kiln_options options = KILN_OPTIONS_INIT;
 
-    options.flags = KILN_NO_WARM | flags | (call->options & UTILS_LOG_MOVED ? KILN_LOG_MOVED : 0);
+    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | flags |
+                    (call->options & UTILS_LOG_MOVED ? KILN_LOG_MOVED : 0);
     options.cache_bytes = call->cache_bytes;
     options.rfl_dir = call->rfl_dir;
     options.checkpoint_ms = UINT32_MAX; /* the close makes one */

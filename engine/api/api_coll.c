@@ -4,6 +4,7 @@
 
 #include "engine/api/api_lent.h"
 #include "engine/db/coll.h"
+#include "engine/db/early.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "ftk/mem.h"
@@ -144,6 +145,13 @@ kiln_coll_name(kiln_txn *txn, uint64_t n, char *buffer, size_t buffer_size, kiln
 
 /* ---- get ------------------------------------------------------------------------------------- */
 
+/* Of an early_get that had the answer. */
+static kiln_status
+early_answer(kiln_txn *txn, kiln_slice value)
+{
+    return value.data != NULL ? KILN_OK : txn_answer(txn, FTK_ANSWER(FTK_NOTFOUND, "no such key"));
+}
+
 kiln_status
 kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_slice *value_out)
 {
@@ -154,6 +162,8 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
     ftk_status rc;
 
     *value_out = (kiln_slice){NULL, 0};
+    if (txn_is_early(txn) && early_get(txn, coll, (kiln_slice){key, key_size}, value_out))
+        return early_answer(txn, *value_out);
     rc = txn_tree(txn, coll, &tree);
     if (FTK_UNLIKELY(rc != FTK_OK))
         return txn_answer(txn, rc);
@@ -205,6 +215,35 @@ extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t co
     return rc == FTK_OK ? tree_fetch_with_values(txn, tree, keys, count, fetched_out) : rc;
 }
 
+/* The values of all keys, to be freed; NULL: the transaction has to catch up for one of them. */
+static kiln_slice *
+early_values(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count)
+{
+    kiln_slice *values = NULL;
+
+    if (keys == NULL || count == 0 || FTK_NEW_ARRAY(&values, count) != FTK_OK)
+        return NULL;
+    for (size_t i = 0; i < count; i++)
+        if (!early_get(txn, coll, keys[i], &values[i])) {
+            ftk_free(values);
+            return NULL;
+        }
+    return values;
+}
+
+static ftk_status
+values_show(kiln_txn *txn, const kiln_slice *values, size_t count,
+            int (*each)(void *context, size_t index, kiln_slice value), void *context)
+{
+    uint8_t before = txn_calls_begin(txn);
+    size_t i = 0;
+
+    while (i < count && each(context, i, values[i]) == 0)
+        i++;
+    txn_calls_end(txn, before);
+    return i == count ? FTK_OK : FTK_ANSWER(FTK_CANCELED, "get_many was stopped by its function");
+}
+
 kiln_status
 kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count,
               int (*each)(void *context, size_t index, kiln_slice value), void *context)
@@ -213,6 +252,14 @@ kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t coun
     struct tree *tree;
     ftk_status rc;
 
+    if (txn_is_early(txn) && each != NULL) {
+        kiln_slice *values = early_values(txn, coll, keys, count);
+        if (values != NULL) {
+            rc = values_show(txn, values, count, each, context);
+            ftk_free(values);
+            return txn_answer(txn, rc);
+        }
+    }
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_keys(keys, count));
     if (each == NULL && count > 0) {
@@ -231,9 +278,14 @@ kiln_value_size(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
 {
     struct tree_look look = {0};
     struct tree *tree;
+    kiln_slice value;
     ftk_status rc;
 
     *size_out = 0;
+    if (txn_is_early(txn) && early_get(txn, coll, (kiln_slice){key, key_size}, &value)) {
+        *size_out = value.size;
+        return early_answer(txn, value);
+    }
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_key(key, key_size));
     FTK_TRY(tree_look(txn, tree, (kiln_slice){key, key_size}, &look));
@@ -248,9 +300,18 @@ kiln_value_read(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
 {
     struct tree_look look = {.offset = offset, .buffer = buffer, .buffer_size = buffer_size};
     struct tree *tree;
+    kiln_slice value;
     ftk_status rc;
 
     *read_out = 0;
+    if (txn_is_early(txn) && buffer != NULL &&
+        early_get(txn, coll, (kiln_slice){key, key_size}, &value)) {
+        if (offset < value.size) {
+            *read_out = value.size - offset < buffer_size ? value.size - offset : buffer_size;
+            memcpy(buffer, (const uint8_t *)value.data + offset, *read_out);
+        }
+        return early_answer(txn, value);
+    }
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_key(key, key_size));
     if (buffer == NULL && buffer_size > 0) {
@@ -268,10 +329,13 @@ out:
 kiln_status
 kiln_hold(kiln_txn *txn, const void *value, size_t value_size)
 {
+    uint64_t *holds = value_size > 0 ? early_holds(txn, (kiln_slice){value, value_size}) : NULL;
     ftk_status rc = FTK_OK;
 
     if (txn->write)
         rc = FTK_FAIL(FTK_STATE, "hold: in a write transaction values are to be copied");
+    else if (holds != NULL)
+        (*holds)++;
     else if (value_size > 0)
         rc = tree_hold(txn, (kiln_slice){value, value_size});
     return txn_answer(txn, rc);
@@ -280,10 +344,13 @@ kiln_hold(kiln_txn *txn, const void *value, size_t value_size)
 kiln_status
 kiln_release(kiln_txn *txn, const void *value, size_t value_size)
 {
+    uint64_t *holds = value_size > 0 ? early_holds(txn, (kiln_slice){value, value_size}) : NULL;
     ftk_status rc = FTK_OK;
 
     if (txn->write)
         rc = FTK_FAIL(FTK_STATE, "release: in a write transaction nothing is held");
+    else if (holds != NULL && *holds > 0)
+        (*holds)--;
     else if (value_size > 0)
         rc = lent_release(&txn->reader.lent, txn->cache, value, value_size);
     return txn_answer(txn, rc);

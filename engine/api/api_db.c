@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_db.c -- kiln.h: databases. */
+#include "engine/db/early.h"
 #include "engine/db/log_place.h"
 #include "engine/db/open.h"
 #include "kiln.h"
@@ -88,7 +89,9 @@ kiln_checkpoint(kiln_db *db)
     if (rc != FTK_OK)
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);
-    rc = db_check_failed(db);
+    rc = early_wait(db);
+    if (rc == FTK_OK)
+        rc = db_check_failed(db);
     rc = db_answer(db, rc != FTK_OK ? rc : checkpointer_run(db->checkpointer, false));
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;

@@ -61,6 +61,8 @@ kiln_txn_renew(kiln_txn *txn)
 uint64_t
 kiln_txn_id(const kiln_txn *txn)
 {
+    if (txn_catch_up((kiln_txn *)(uintptr_t)txn) != FTK_OK) /* what it sees does not change */
+        return 0;
     FTK_ASSERT(!txn->write || txn->writer.birth > txn->snapshot.id); /* it grows with commits */
     return txn->write ? txn->writer.birth : txn->snapshot.id;
 }

@@ -302,6 +302,7 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     if ((known.flags & ~(uint32_t)KILN_CHECK_PAGES) != 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "check: flags %#x", known.flags));
     FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &check.txn));
+    FTK_TRY(txn_catch_up(check.txn));
     FTK_TRY(window_settle_all(check.txn));
     space_stats(db->space, &space);
     check.pages_end = space.pages_end;

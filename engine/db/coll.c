@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/db/coll.h"
+#include "engine/db/early.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor.h"
@@ -46,7 +47,7 @@ catalog_get(kiln_txn *txn, const void *key, size_t key_size, uint8_t *value, uin
     struct tree_look look = {.buffer = value, .buffer_size = CATALOG_ENTRY_MAX};
     ftk_status rc;
 
-    FTK_ASSERT(key_size > 1 && key_size <= NAME_KEY_MAX);
+    FTK_ASSERT(key_size > 1 && key_size <= NAME_KEY_MAX && !txn_is_early(txn));
     rc = tree_look(txn, &txn->catalog, (kiln_slice){key, key_size}, &look);
     if (rc != FTK_OK)
         return rc;
@@ -123,6 +124,9 @@ txn_tree_slow(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
     if (open != NULL) {
         rc = tree_ready(txn, open);
     } else {
+        rc = txn_catch_up(txn);
+        if (rc != FTK_OK)
+            return rc;
         rc = trees_reserve(txn);
         if (rc == FTK_OK)
             rc = tree_read(txn, coll, &tree);
@@ -214,36 +218,55 @@ coll_create_numbered(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *n
     return txn_statement(txn, create, &wanted);
 }
 
+/* *coll_out 0: there is none. */
+static ftk_status
+name_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out)
+{
+    uint8_t name_key[NAME_KEY_MAX], value[CATALOG_ENTRY_MAX];
+    uint32_t size = 0;
+    ftk_status rc;
+
+    if (txn_is_early(txn) && early_coll(txn, (kiln_slice){name, name_size}, coll_out))
+        return FTK_OK;
+    *coll_out = 0;
+    rc = txn_catch_up(txn);
+    if (rc != FTK_OK)
+        return rc;
+    name_key[0] = 'n';
+    memcpy(name_key + 1, name, name_size);
+    rc = catalog_get(txn, name_key, name_size + 1, value, &size);
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    if (size != 4)
+        return FTK_FAIL(FTK_CORRUPT, "catalog name entry of %u bytes", size);
+    *coll_out = ftk_get_le32(value);
+    if (*coll_out == 0)
+        return FTK_FAIL(FTK_CORRUPT, "catalog name entry of \"%.*s\" has number 0", (int)name_size,
+                        (const char *)name);
+    return FTK_OK;
+}
+
 ftk_status
 coll_open_internal(kiln_txn *txn, const void *name, size_t name_size, uint32_t flags,
                    kiln_coll *coll_out)
 {
-    uint8_t name_key[NAME_KEY_MAX], value[CATALOG_ENTRY_MAX];
     uint8_t tree_flags = 0;
-    uint32_t size = 0;
+    kiln_coll found;
     ftk_status rc;
 
     *coll_out = 0;
     if (name_size == 0 || name_size > KILN_COLLECTION_NAME_MAX)
         return FTK_FAIL(FTK_INVALID, "a collection's name has 1 to %d bytes",
                         KILN_COLLECTION_NAME_MAX);
-    name_key[0] = 'n';
-    memcpy(name_key + 1, name, name_size);
-    rc = catalog_get(txn, name_key, name_size + 1, value, &size);
-    if (rc == FTK_OK) {
-        if (size != 4)
-            return FTK_FAIL(FTK_CORRUPT, "catalog name entry of %u bytes", size);
-        if (flags & KILN_COLL_EXCLUSIVE)
-            return FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" exists", (int)name_size,
-                            (const char *)name);
-        *coll_out = ftk_get_le32(value);
-        if (*coll_out == 0)
-            return FTK_FAIL(FTK_CORRUPT, "catalog name entry of \"%.*s\" has number 0",
-                            (int)name_size, (const char *)name);
-        return FTK_OK;
-    }
-    if (rc != FTK_NOTFOUND)
+    rc = name_find(txn, name, name_size, &found);
+    if (rc != FTK_OK)
         return rc;
+    if (found != 0 && (flags & KILN_COLL_EXCLUSIVE))
+        return FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" exists", (int)name_size,
+                        (const char *)name);
+    *coll_out = found;
+    if (found != 0)
+        return FTK_OK;
     if (!(flags & KILN_COLL_CREATE))
         return FTK_FAIL(FTK_NOTFOUND, "there is no collection \"%.*s\"", (int)name_size,
                         (const char *)name);
@@ -322,6 +345,7 @@ coll_each(kiln_txn *txn,
     kiln_slice key, value;
     ftk_status rc;
 
+    FTK_TRY(txn_catch_up(txn));
     FTK_TRY(cursor_open_tree(txn, &txn->catalog, KILN_CURSOR_SCAN, &cursor));
     rc = cursor_seek(cursor, "c", 1);
     while (rc == FTK_OK) {
@@ -357,6 +381,7 @@ coll_before(kiln_txn *txn, kiln_coll coll, kiln_coll *coll_out)
     FTK_ASSERT(coll > 0);
     *coll_out = 0;
     number_key(coll - 1, last);
+    FTK_TRY(txn_catch_up(txn));
     FTK_TRY(cursor_open_tree(txn, &txn->catalog, 0, &cursor));
     FTK_TRY(cursor_seek_before(cursor, last, sizeof(last)));
     FTK_TRY(cursor_item(cursor, &key, &value));
@@ -392,6 +417,7 @@ coll_name_next(kiln_txn *txn, kiln_coll after, uint64_t skip, char *buffer, size
     uint8_t from[5];
     ftk_status rc;
 
+    FTK_TRY(txn_catch_up(txn));
     FTK_TRY(cursor_open_tree(txn, &txn->catalog, KILN_CURSOR_SCAN, &cursor));
     number_key(after, from);
     rc = cursor_seek(cursor, from, sizeof(from));

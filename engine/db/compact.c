@@ -2,6 +2,7 @@
 /* engine/db/compact.c -- the file is given back: engine/db/README.md, "Compaction". */
 #include "engine/db/compact.h"
 
+#include "engine/db/early.h"
 #include "engine/db/log_place.h"
 #include "engine/db/txn.h"
 #include "engine/tree/tree_move.h"
@@ -273,7 +274,8 @@ kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t
     if (rc != FTK_OK)
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);
-    rc = db_answer(db, compact_run(db, &options));
+    rc = early_wait(db);
+    rc = db_answer(db, rc != FTK_OK ? rc : compact_run(db, &options));
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
 }

@@ -11,6 +11,12 @@ extension_txn(kiln_txn *txn)
     return (struct extension_txn){&txn->extension, txn->snapshot.id};
 }
 
+ftk_status
+extension_catch_up(kiln_txn *txn)
+{
+    return txn_catch_up(txn);
+}
+
 bool
 extension_txn_writes(const kiln_txn *txn)
 {

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/db/early.h"
 #include "ftk/mem.h"
 
 #define LOG_DIR "rfl"
@@ -234,6 +235,8 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, bool *begun_out)
     ftk_status rc;
 
     options.begun = begun_out;
+    options.seen = create ? NULL : early_record_seen;
+    options.seen_context = db;
     options.allow_short = create && lsn_start > 0;
     /* What is being made may have had its log here, then elsewhere, and remembers two tokens. */
     if (!(db->options.flags & KILN_LOG_MOVED) && !(create && lsn_start == 0))

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "engine/db/compact.h"
+#include "engine/db/early.h"
 #include "engine/db/extension.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
@@ -22,6 +23,7 @@ enum {
     CHECKPOINT_MS_DEFAULT = 60000,
     LAZY_MS_DEFAULT = 100,
     IO_DEPTH_DEFAULT = 64,
+    EARLY_BYTES_MIN = 8 << 20,
     CACHE_PAGES_MIN = 96, /* a transaction prepares some, holds some, cleans some */
 };
 static const uint64_t REGION_BYTES_MIN = UINT64_C(64) << 30;
@@ -111,7 +113,7 @@ options_check(const kiln_options *o)
     if (o->flags &
         ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
                     KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
-                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT))
+                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_REPLAY_FIRST))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
@@ -559,6 +561,14 @@ header_update(kiln_db *db, struct header *header)
     return rc != FTK_OK ? rc : header_write(db->data, header);
 }
 
+void
+db_open_end(kiln_db *db)
+{
+    if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
+        space_grow_ahead(db->space);
+    warm_begin(db);
+}
+
 /* The log, and what it has beyond the header.  From here on the log may grow. */
 static ftk_status
 open_log(kiln_db *db, struct header *header)
@@ -573,8 +583,11 @@ open_log(kiln_db *db, struct header *header)
         FTK_TRY(header_update(db, header));
     if (!db->read_only)
         FTK_TRY(db->log != NULL ? log_fence(db, false) : creation_note_end(db));
+    if (db->log != NULL && early_begin(db))
+        goto out;
     if (db->log != NULL)
-        rc = recovery_run(db);
+        FTK_TRY(recovery_run(db));
+    db_open_end(db);
 out:
     return rc;
 }
@@ -614,8 +627,6 @@ open_all(kiln_db *db)
     if (!db->read_only)
         births_skip(db);
     FTK_TRY(open_log(db, &header));
-    if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
-        space_grow_ahead(db->space);
 out:
     if (rc != FTK_OK && db->made) /* the next open makes it, from what is there */
         create_undo(db);
@@ -629,6 +640,7 @@ db_free(kiln_db *db)
 
     if (db == NULL)
         return;
+    early_end(db);
     close_storage(db);
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
     ftk_error_set(&first);
@@ -641,6 +653,8 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->queue_mutex);
     ftk_mutex_release(&db->publish_mutex);
     ftk_mutex_release(&db->error_mutex);
+    ftk_mutex_release(&db->early.mutex);
+    ftk_cond_release(&db->early.changed);
     window_release(db);
     ftk_free(db->path);
     ftk_free(db->rfl_path);
@@ -678,6 +692,8 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->queue_mutex);
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);
+    ftk_mutex_init(&db->early.mutex);
+    ftk_cond_init(&db->early.changed);
     window_init(db, in_place_copy);
     db->forks = ftk_forks();
     db->disk = ftk_disk_native();
@@ -685,7 +701,10 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->disk = environment->disk != NULL ? environment->disk : db->disk;
         db->manual = environment->manual;
         db->aio_kind = environment->aio_kind;
+        db->early_bytes_min = environment->early_bytes_min;
     }
+    if (db->early_bytes_min == 0)
+        db->early_bytes_min = EARLY_BYTES_MIN;
     options_resolve(db, options);
     FTK_TRY(options_check(&db->options));
     FTK_TRY(path_trimmed(path, &db->path));
@@ -714,10 +733,8 @@ db_open(const char *path, const kiln_options *options, const struct db_environme
             rc = open_all(*db_out);
         }
     }
-    if (rc == FTK_OK) {
-        warm_begin(*db_out);
+    if (rc == FTK_OK)
         return rc;
-    }
     db_free(*db_out);
     *db_out = NULL;
     return rc;
@@ -730,6 +747,7 @@ db_close(kiln_db *db)
 
     if (rc != FTK_OK)
         return rc;
+    rc = early_wait(db); /* the replay's transactions count as open, too */
     if (atomic_load(&db->open_txns) > 0)
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are under way",
                         (unsigned long long)atomic_load(&db->open_txns));
@@ -746,7 +764,7 @@ db_close(kiln_db *db)
             if (rc == FTK_OK)
                 close_note_write(db);
         }
-    } else if (!db->read_only) {
+    } else if (!db->read_only && rc == FTK_OK) {
         rc = db_check_failed(db);
     }
     db_free(db);

@@ -14,6 +14,7 @@ struct db_environment {
     struct ftk_disk *disk; /* NULL: the operating system's */
     bool manual;           /* no threads; checkpoints run in the writer */
     enum ftk_aio_kind aio_kind;
+    uint64_t early_bytes_min; /* of a log that is replayed behind the open; 0: the default */
 };
 ftk_status db_open(const char *path, const kiln_options *options,
                    const struct db_environment *environment, kiln_db **db_out);
@@ -23,6 +24,8 @@ ftk_status db_new(const char *path, const kiln_options *options,
                   const struct db_environment *environment, kiln_db **db_out);
 ftk_status db_lock(kiln_db *db);
 void db_free(kiln_db *db);
+/* Behind the replay: the threads that work ahead of the program begin. */
+void db_open_end(kiln_db *db);
 ftk_status db_close(kiln_db *db);
 /* Give up as a crash would: nothing is written. */
 void db_abandon(kiln_db *db);

@@ -362,8 +362,9 @@ out:
 static ftk_status
 progress(kiln_db *db, uint64_t done, uint64_t total)
 {
-    if (db->options.progress == NULL ||
-        db->options.progress(db->options.progress_context, done, total) == 0)
+    if (db->options.progress == NULL
+            ? !atomic_load(&db->early.canceled)
+            : db->options.progress(db->options.progress_context, done, total) == 0)
         return FTK_OK;
     return FTK_FAIL(FTK_CANCELED, "recovery was canceled");
 }
@@ -430,8 +431,10 @@ recovery_run(kiln_db *db)
     if (!db->read_only) /* what no commit ended means nothing */
         txn_log_pass(db, end);
     FTK_TRY(progress(db, end - start, end - start));
-    db->recovered_txns = replay->txns;
-    db->recovered_ops = replay->ops;
+    if (db->recovered_txns == 0) { /* else the index of the log has counted them */
+        db->recovered_txns = replay->txns;
+        db->recovered_ops = replay->ops;
+    }
     db->recovery_ns = ftk_clock_ns() - begin_ns;
     ftk_log(&db->log_to, FTK_LOG_INFO, "%s: recovered %llu transactions from %llu log bytes",
             db->path, (unsigned long long)replay->txns, (unsigned long long)(end - start));

@@ -2,6 +2,9 @@
 /* engine/db/recovery_time.c -- see engine/db/recovery_time.h. */
 #include "engine/db/recovery_time.h"
 
+#include "engine/db/early.h"
+#include "engine/db/log_index.h"
+
 /* What a replay costs the processor; docs/design-notes.md has estimates beside real times.  Pages
  * are read as fast as the checkpointer has found that they are written. */
 enum {
@@ -11,7 +14,11 @@ enum {
     /* Unless a program has named a time, no checkpoint is begun for its sake that would write more
      * than so many times the bytes of the log that it saves. */
     AMPLIFICATION_MAX = 4,
-    RECOVERY_MS_DEFAULT = 1000,
+    /* What an open costs that leaves the replay to a thread (engine/db/early.h). */
+    INDEX_OP_NS = 30,
+    INDEX_KIB_NS = 1024,
+    FIRST_GET_MS_DEFAULT = 1000,
+    REPLAY_MS_DEFAULT = 4000,
 };
 #define RFL_BYTES_MAX_DEFAULT (UINT64_C(1) << 30)
 
@@ -29,15 +36,32 @@ pages_add(struct db_replay *replay, const struct txn_writer *writer)
     }
 }
 
+/*
+ * A checkpoint makes the writer copy each page that it changes next, and the file hold both.  So it
+ * is put off while the first get would not wait for the replay: one of a record would.  Appends have
+ * nothing to gain by that, and their log is written unless a checkpoint comes first.
+ */
 static bool
-is_due(const kiln_options *options, uint64_t ns, uint64_t log_bytes, uint64_t made_bytes)
+may_be_put_off(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
 {
+    uint64_t index_ns = db->replay.ops * INDEX_OP_NS + log_bytes / 1024 * INDEX_KIB_NS;
+
+    return ns / 1000000 < REPLAY_MS_DEFAULT && index_ns / 1000000 < FIRST_GET_MS_DEFAULT &&
+           db->replay.ops < log_index_ops_max() / 4 * 3 && early_is_wanted(&db->options) &&
+           !db->replay.records && !db->appends_many;
+}
+
+static bool
+is_due(const kiln_db *db, uint64_t ns, uint64_t log_bytes, uint64_t made_bytes)
+{
+    const kiln_options *options = &db->options;
+
     if (log_bytes > (options->rfl_bytes_max != 0 ? options->rfl_bytes_max : RFL_BYTES_MAX_DEFAULT))
         return true;
     if (options->recovery_ms != 0) /* half of it is for what comes while the checkpoint runs */
         return 2 * ns / 1000000 >= options->recovery_ms;
-    return options->rfl_bytes_max == 0 && ns / 1000000 >= RECOVERY_MS_DEFAULT &&
-           made_bytes <= AMPLIFICATION_MAX * log_bytes;
+    return options->rfl_bytes_max == 0 && ns / 1000000 >= FIRST_GET_MS_DEFAULT &&
+           made_bytes <= AMPLIFICATION_MAX * log_bytes && !may_be_put_off(db, ns, log_bytes);
 }
 
 void
@@ -58,8 +82,7 @@ recovery_time_add(kiln_db *db, const struct txn_writer *writer)
          checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
     atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
     checkpointer_news(db->checkpointer, log_bytes);
-    if (FTK_UNLIKELY(is_due(&db->options, ns, log_bytes, made_bytes)) &&
-        atomic_load(&replay->due) == NOT_DUE)
+    if (FTK_UNLIKELY(is_due(db, ns, log_bytes, made_bytes)) && atomic_load(&replay->due) == NOT_DUE)
         atomic_store(&replay->due, DUE);
 }
 

@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/db/early.h"
 #include "engine/db/log_place.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
@@ -91,6 +92,15 @@ out:
     return rc;
 }
 
+/* What it has kept from being early.  Its own pin has gone before: it is the anchor's twin. */
+static void
+early_forget(kiln_txn *txn)
+{
+    early_values_free(txn);
+    txn->early = (struct txn_early){0};
+    early_leave(txn->db);
+}
+
 /* Give the object back for the next transaction.  This one counts as open until txn_gone: a commit
  * that waits for the device needs the database. */
 static void
@@ -105,6 +115,8 @@ txn_idle(kiln_txn *txn)
         txn->writer.batch_bytes = 0;
     }
     atomic_store(&txn->slot->snapshot, 0);
+    if (FTK_UNLIKELY(txn->early.counted))
+        early_forget(txn);
     for (size_t i = txn->write ? 0 : DB_IDLE_WRITERS; i < DB_IDLE_TXNS; i++) {
         kiln_txn *none = NULL;
         if (txn->write && i == DB_IDLE_WRITERS) /* readers, which may be many, need none of it */
@@ -146,6 +158,14 @@ writer_start(struct txn_writer *writer, uint64_t birth)
 }
 
 static void
+catalog_set(kiln_txn *txn)
+{
+    txn->catalog = (struct tree){.root = txn->snapshot.catalog_root,
+                                 .keys = txn->snapshot.catalog_keys,
+                                 .height = (uint8_t)txn->snapshot.catalog_height};
+}
+
+static void
 txn_start(kiln_txn *txn)
 {
     txn->inside = false;
@@ -157,16 +177,14 @@ txn_start(kiln_txn *txn)
     FTK_ASSERT(txn->writer.held_page == 0 && txn->reader.lent.newest == 0);
     txn->cursors = NULL;
     FTK_ASSERT(txn->window == NULL);
-    txn->catalog = (struct tree){.root = txn->snapshot.catalog_root,
-                                 .keys = txn->snapshot.catalog_keys,
-                                 .height = (uint8_t)txn->snapshot.catalog_height};
+    catalog_set(txn);
     atomic_fetch_add(&txn->db->open_txns, 1);
 }
 
 /* ---- begin ----------------------------------------------------------------------------------- */
 
-static ftk_status
-begin_read(kiln_db *db, kiln_txn **txn_out)
+ftk_status
+txn_begin_published(kiln_db *db, kiln_txn **txn_out)
 {
     kiln_txn *txn;
     ftk_status rc = txn_object(db, false, &txn);
@@ -181,6 +199,26 @@ begin_read(kiln_db *db, kiln_txn **txn_out)
     return FTK_OK;
 }
 
+void
+txn_unpin(kiln_txn *txn)
+{
+    FTK_ASSERT(!txn->write && txn->tree_count == 0);
+    txn->snapshot = (struct db_snapshot){0};
+    txn->reader.beside = NULL;
+    catalog_set(txn);
+    atomic_store(&txn->slot->snapshot, 0);
+}
+
+static void
+pin_as(kiln_txn *txn, const kiln_txn *reader)
+{
+    FTK_ASSERT(!reader->write && atomic_load(&reader->slot->snapshot) == reader->snapshot.id);
+    FTK_ASSERT(!txn_is_early(reader));
+    txn->snapshot = reader->snapshot;
+    txn->reader.beside = reader->reader.beside;
+    atomic_store(&txn->slot->snapshot, txn->snapshot.id);
+}
+
 ftk_status
 txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out)
 {
@@ -189,10 +227,7 @@ txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out)
 
     if (rc != FTK_OK)
         return rc;
-    FTK_ASSERT(!reader->write && atomic_load(&reader->slot->snapshot) == reader->snapshot.id);
-    txn->snapshot = reader->snapshot;
-    txn->reader.beside = reader->reader.beside;
-    atomic_store(&txn->slot->snapshot, txn->snapshot.id);
+    pin_as(txn, reader);
     txn->write = false;
     txn_start(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
@@ -212,31 +247,89 @@ scratch_new(const kiln_db *db, uint8_t **scratch_out)
     return rc;
 }
 
-/* The writer lock is held. */
-static ftk_status
-begin_write(kiln_db *db, kiln_txn **txn_out)
+/* A transaction without a snapshot, which counts as open. */
+static inline ftk_status
+begin_blank(kiln_db *db, bool write, kiln_txn **txn_out)
 {
     kiln_txn *txn;
-    ftk_status rc = txn_object(db, true, &txn);
+    ftk_status rc = txn_object(db, write, &txn);
 
     if (rc != FTK_OK)
         return rc;
-    if (txn->writer.page_scratch == NULL)
+    if (write && txn->writer.page_scratch == NULL)
         rc = scratch_new(db, &txn->writer.page_scratch);
     if (rc != FTK_OK) {
         txn_free(txn);
         return rc;
     }
+    txn->write = write;
+    txn->reader.beside = NULL;
+    txn->snapshot = (struct db_snapshot){0};
+    txn_start(txn);
+    *txn_out = txn;
+    return FTK_OK;
+}
+
+/* A writer gets the newest snapshot.  It has the turn, or is the replay's. */
+static void
+newest_take(kiln_txn *txn, bool replays)
+{
+    kiln_db *db = txn->db;
+
     if (db->reclaim_in == 0)
         snapshots_reclaim(db, RECLAIM_EXTENTS);
     FTK_ASSERT(db_births(db) > db->newest.id && db->coll_next >= db->newest.coll_next);
-    txn->write = true;
-    txn->reader.beside = NULL;
     txn->snapshot = db->newest;
     writer_start(&txn->writer, db_birth_take(db));
-    txn_start(txn);
+    catalog_set(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
-    *txn_out = txn;
+    txn->writer.reserve = replays;
+    txn->writer.logs = !replays && db->log != NULL;
+    window_begin(txn, txn->writer.logs ? txn->writer.durability != KILN_FULL : !db->read_only);
+}
+
+static ftk_status
+catch_up(kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+    ftk_status rc = early_wait(db);
+
+    if (rc != FTK_OK)
+        return rc;
+    txn->early.catch_up = NULL;
+    if (txn->write) {
+        FTK_ASSERT(db->newest.id == db->early.anchor->snapshot.id); /* nobody came between */
+        newest_take(txn, false);
+    } else {
+        pin_as(txn, db->early.anchor);
+        catalog_set(txn);
+    }
+    return FTK_OK;
+}
+
+/* A writer has the turn. */
+static ftk_status
+begin(kiln_db *db, bool write, kiln_durability durability, kiln_txn **txn_out)
+{
+    bool early = false;
+    ftk_status rc;
+
+    if (FTK_UNLIKELY(!early_is_done(db)) && (rc = early_enter(db, &early)) != FTK_OK)
+        return rc;
+    if (!write && !early)
+        return txn_begin_published(db, txn_out);
+    rc = begin_blank(db, write, txn_out);
+    if (rc != FTK_OK) {
+        if (early)
+            early_leave(db);
+        return rc;
+    }
+    (*txn_out)->writer.durability =
+        durability == KILN_DURABILITY_DEFAULT ? db->options.durability : durability;
+    if (early)
+        (*txn_out)->early = (struct txn_early){.catch_up = catch_up, .counted = true};
+    else
+        newest_take(*txn_out, false);
     return FTK_OK;
 }
 
@@ -249,45 +342,31 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
     if (rc != FTK_OK)
         return rc;
     if (kind == KILN_READ)
-        return begin_read(db, txn_out);
+        return begin(db, false, durability, txn_out);
     if (kind != KILN_WRITE)
         return FTK_FAIL(FTK_INVALID, "a transaction is KILN_READ or KILN_WRITE, not %u", kind);
     if (db->read_only)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only");
-    rc = db_check_failed(db);
+    rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
     if (rc != FTK_OK)
         return rc;
     rc = db_writer_lock(db, timeout_ms == UINT32_MAX ? db->options.txn_timeout_ms : timeout_ms);
     if (rc != FTK_OK)
         return rc;
-    rc = begin_write(db, txn_out);
-    if (rc != FTK_OK) {
+    rc = begin(db, true, durability, txn_out);
+    if (rc != FTK_OK)
         db_writer_unlock(db);
-        return rc;
-    }
-    if (durability == KILN_DURABILITY_DEFAULT)
-        durability = db->options.durability;
-    (*txn_out)->writer.logs = db->log != NULL;
-    (*txn_out)->writer.durability = durability;
-    window_begin(*txn_out, db->log == NULL || durability != KILN_FULL);
-    return FTK_OK;
+    return rc;
 }
 
 ftk_status
 txn_begin_replay(kiln_db *db, kiln_txn **txn_out)
 {
-    ftk_status rc = db_writer_lock(db, UINT32_MAX);
+    ftk_status rc = begin_blank(db, true, txn_out);
 
-    if (rc != FTK_OK)
-        return rc;
-    rc = begin_write(db, txn_out);
-    if (rc != FTK_OK) {
-        db_writer_unlock(db);
-        return rc;
-    }
-    (*txn_out)->writer.reserve = true;
-    window_begin(*txn_out, !db->read_only);
-    return FTK_OK;
+    if (rc == FTK_OK)
+        newest_take(*txn_out, true);
+    return rc;
 }
 
 /*
@@ -311,15 +390,21 @@ txn_renew(kiln_txn *txn)
     }
     if (txn->extension != NULL)
         db_extension_records.txn_end(txn);
+    if (FTK_UNLIKELY(txn->early.counted)) {
+        early_values_free(txn);
+        if (!early_is_done(txn->db))
+            return FTK_OK;    /* there is nothing newer */
+        txn->snapshot.id = 0; /* it pins anew, as nobody's twin */
+        atomic_store(&txn->slot->snapshot, 0);
+        early_forget(txn);
+    }
     uint64_t before = txn->snapshot.id;
     FTK_ASSERT(atomic_load_explicit(&txn->slot->snapshot, memory_order_relaxed) == before);
     if (db_published_id(txn->db) == before)
         return FTK_OK;
     db_pin(txn->db, txn->slot, &txn->snapshot, &txn->reader.beside);
     FTK_ASSERT(txn->snapshot.id >= before);
-    txn->catalog = (struct tree){.root = txn->snapshot.catalog_root,
-                                 .keys = txn->snapshot.catalog_keys,
-                                 .height = (uint8_t)txn->snapshot.catalog_height};
+    catalog_set(txn);
     txn->reader.renewals++;
     txn->tree_last = NULL;
     FTK_DEBUG_ASSERT((txn_check(txn), true));
@@ -394,7 +479,7 @@ txn_drop(kiln_txn *txn)
 
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     end_common(txn);
-    if (txn->write) {
+    if (txn->write && !txn_is_early(txn)) {
         window_abort(txn);
         FTK_DEBUG_ASSERT_SOUND(txn_pages_check(txn));
         txn->writer.savepoint_count = 0;
@@ -403,9 +488,10 @@ txn_drop(kiln_txn *txn)
         cache_unreserve(txn->cache);
         txn_pages_give_back(txn, &txn->writer.born.list, 0);
         abort_note(txn);
-        db_writer_unlock(db);
         atomic_fetch_add(&db->aborts, 1);
     }
+    if (txn->write && (txn_is_early(txn) || !txn->writer.reserve)) /* a replay has no turn */
+        db_writer_unlock(db);
     txn_idle(txn);
 }
 
@@ -471,6 +557,7 @@ commit_pages(kiln_txn *txn, uint64_t id)
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
     appends_note(txn);
+    txn->db->replay.records |= txn->extension != NULL;
     reclaim_near(txn->db, &txn->writer.dead);
     space_commit(txn->db->space, &txn->writer.born.list, &txn->writer.retired_own,
                  &txn->writer.dead, id, become_newest, &publish);
@@ -639,7 +726,7 @@ commit(kiln_txn *txn)
     uint64_t lsn_end = txn->snapshot.lsn;
     ftk_status rc = FTK_OK;
 
-    if (!txn->write) {
+    if (!txn->write || txn_is_early(txn)) { /* what an early one has read is durable */
         txn_drop(txn);
         return FTK_OK;
     }
@@ -700,7 +787,6 @@ txn_commit_replay(kiln_txn *txn, uint64_t id, uint64_t lsn)
     snapshot = txn->snapshot;
     commit_window(txn);
     end_common(txn);
-    db_writer_unlock(db);
     txn_idle(txn);
     db_publish(db, &snapshot);
     rc = db->read_only ? FTK_OK : checkpointer_throttle(db->checkpointer);

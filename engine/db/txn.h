@@ -9,13 +9,18 @@
 
 ftk_status txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
                      kiln_txn **txn_out);
+/* A reader that is never early: for the replay itself (engine/db/early.h). */
+ftk_status txn_begin_published(kiln_db *db, kiln_txn **txn_out);
+/* A reader that has read nothing sees the empty snapshot until it is renewed. */
+void txn_unpin(kiln_txn *txn);
 /* Another reader of a reader's snapshot.  It ends first: as long as the other one is there, what it
  * pins is pinned. */
 ftk_status txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out);
 /* The error is noted (db_answer): when it returns the database may be closed. */
 ftk_status txn_commit(kiln_txn *txn);
 void txn_abort(kiln_txn *txn);
-/* recovery: a write transaction that is not logged; commit gives it id and LSN. */
+/* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,
+ * for nobody else writes before the replay is done. */
 ftk_status txn_begin_replay(kiln_db *db, kiln_txn **txn_out);
 ftk_status txn_commit_replay(kiln_txn *txn, uint64_t id, uint64_t lsn);
 void txn_free(kiln_txn *txn); /* an idle object: for good */

@@ -2,6 +2,7 @@
 /* engine/db/warm.c -- pages into a cache that has room.  Rules: engine/db/warm.h. */
 #include "engine/db/warm.h"
 
+#include "engine/db/early.h"
 #include "engine/db/log_place.h"
 #include "engine/db/open.h"
 #include "engine/db/txn.h"
@@ -224,7 +225,7 @@ warm_trees(kiln_db *db, const struct warm_options *options)
     struct space_stats space;
     ftk_status rc;
 
-    FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &warming.txn));
+    FTK_TRY(txn_begin_published(db, &warming.txn));
     space_stats(db->space, &space);
     warming.pages_end = space.pages_end;
     if (warming.most > cache_limit() / db->page_bytes) /* no more leaves are looked for */
@@ -265,7 +266,8 @@ kiln_warm(kiln_db *db, uint64_t bytes,
     if (rc != FTK_OK)
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);
-    rc = db_answer(db, warm_trees(db, &options));
+    rc = early_wait(db);
+    rc = db_answer(db, rc != FTK_OK ? rc : warm_trees(db, &options));
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
 }

@@ -245,11 +245,14 @@ records_dict_changed(struct records_txn *state, ftk_status rc)
 }
 
 static ftk_status
-enter_slow(kiln_txn *txn, struct extension_txn seen)
+enter_slow(kiln_txn *txn)
 {
+    struct extension_txn seen;
     struct records_txn *state;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
+    FTK_TRY(extension_catch_up(txn));
+    seen = extension_txn(txn);
     if (*seen.state == NULL)
         FTK_TRY(records_state_new(txn, seen.state));
     state = *seen.state;
@@ -278,7 +281,7 @@ records_enter(kiln_txn *txn, struct records_txn **state_out)
     state = *seen.state;
     if (FTK_UNLIKELY(state == NULL || state->dict == NULL ||
                      state->snapshot_id != seen.snapshot_id))
-        rc = enter_slow(txn, seen);
+        rc = enter_slow(txn);
     *state_out = *seen.state;
     return rc;
 }

@@ -57,9 +57,27 @@ struct db_replay {
     uint64_t ops;
     uint64_t pages_read; /* of that checkpoint, and replaced */
     int64_t pages_made;
-    _Atomic uint64_t ns;        /* their replay takes so long, */
+    bool records;        /* a commit of this open has used them; guarded by the writer's turn */
+    _Atomic uint64_t ns; /* their replay takes so long, */
     _Atomic uint64_t before_ns; /* and that of commits whose checkpoint is not durable yet */
     _Atomic uint32_t due;
+};
+
+enum early_state { EARLY_DONE, EARLY_SERVING, EARLY_ENDING, EARLY_FAILED };
+
+/* A replay behind the open: engine/db/early.h. */
+struct db_early {
+    _Atomic enum early_state state;
+    _Atomic bool canceled;
+    bool index_begun;
+    struct log_index *index;
+    struct rfl_reader *log_hold;
+    kiln_txn *anchor;
+    struct ftk_thread thread;
+    struct ftk_mutex mutex;
+    struct ftk_cond changed;
+    uint64_t txns, lookups;
+    struct ftk_error error; /* of EARLY_FAILED */
 };
 
 struct kiln_db {
@@ -80,6 +98,7 @@ struct kiln_db {
     bool replay_spares;   /* with room, not with time: engine/db/recovery.c */
     bool replay_short;    /* one that did not has found the disk full */
     enum ftk_aio_kind aio_kind;
+    uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
 
     struct ftk_file *lock_file;
     struct ftk_file *data;
@@ -137,6 +156,7 @@ struct kiln_db {
         idle[DB_IDLE_TXNS]; /* transaction objects to be used again, with their slot; the first
                                DB_IDLE_WRITERS with a writer's memory, the others without */
 
+    struct db_early early;
     struct db_warm warm;
     _Atomic bool compacting; /* one at a time: engine/db/compact.c */
 
@@ -144,7 +164,7 @@ struct kiln_db {
 
     _Atomic uint64_t open_txns; /* and calls that wait beside them: nobody closes it meanwhile */
     _Atomic uint64_t commits, aborts;
-    uint64_t recovered_txns, recovered_ops, recovery_ns;
+    _Atomic uint64_t recovered_txns, recovered_ops, recovery_ns;
 };
 
 /* A device failed a write or sync, or what became of a commit is not known: remembered, and every

@@ -76,5 +76,5 @@ txn_check_write(kiln_txn *txn)
     if (FTK_UNLIKELY(txn->refusal == TXN_BUSY))
         return FTK_FAIL(FTK_STATE, "a function that a call of this transaction calls cannot change "
                                    "anything");
-    return txn_check_ended(txn);
+    return txn_is_early(txn) ? txn_catch_up(txn) : txn_check_ended(txn);
 }

@@ -150,6 +150,13 @@ struct txn_writer {
     size_t batch_bytes;
 };
 
+/* Of a transaction that began while a replay ran behind the open: engine/db/early.h. */
+struct txn_early {
+    ftk_status (*catch_up)(kiln_txn *txn); /* gives it its snapshot; NULL: it has that */
+    struct early_value *values;            /* that it has lent, newest first */
+    bool counted;                          /* by early_enter */
+};
+
 /* One object serves readers and writers in turn: it is kept for the next transaction, with the
  * memory that it has. */
 struct kiln_txn {
@@ -170,6 +177,7 @@ struct kiln_txn {
     uint32_t *tree_slots; /* their places by number */
     size_t tree_slot_count;
     struct tree *tree_last; /* the one used last in the present scope */
+    struct txn_early early;
     struct txn_named named;
 
     kiln_cursor *cursors;
@@ -188,6 +196,18 @@ txn_answer(kiln_txn *txn, ftk_status status)
     if (FTK_UNLIKELY(status != FTK_OK) && !txn->inside)
         ftk_error_copy(&txn->error, status);
     return status;
+}
+
+static inline bool
+txn_is_early(const kiln_txn *txn)
+{
+    return FTK_UNLIKELY(txn->early.catch_up != NULL);
+}
+/* Before its snapshot is looked at.  errors: those of the replay; it stays early then. */
+static inline ftk_status
+txn_catch_up(kiln_txn *txn)
+{
+    return txn_is_early(txn) ? txn->early.catch_up(txn) : FTK_OK;
 }
 
 /* Where writers are in a tree. */
@@ -239,7 +259,7 @@ ftk_status txn_check_ended(const kiln_txn *txn);
 void txn_damage(kiln_txn *txn);
 /* The rules of its fields; outside an epoch. */
 void txn_check(const kiln_txn *txn);
-/* Checks for a write call: KILN_READONLY, KILN_STATE. */
+/* Checks for a write call: KILN_READONLY, KILN_STATE.  It has caught up then. */
 ftk_status txn_check_write(kiln_txn *txn);
 
 /* ---- values lent: a reader's stay, a writer's until the next call that lends or changes ---- */

@@ -57,6 +57,15 @@ engine_begin(kiln_db *db, uint32_t kind)
     return txn;
 }
 
+static inline kiln_stat
+engine_stat(kiln_db *db)
+{
+    kiln_stat stat = {.size = sizeof(stat)};
+
+    OK(kiln_stat_get(db, &stat));
+    return stat;
+}
+
 static inline kiln_coll
 engine_coll(kiln_txn *txn, const char *name)
 {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/test_engine_recovery_time.c -- checkpoints keep a replay short, and a replay waits for
  * no page alone.
  */
+#include "engine/db/recovery_time.h"
 #include "tests/unit/engine_testing.h"
 
 static struct simdisk *disk;
@@ -22,15 +24,6 @@ open_with(uint64_t recovery_ms, uint64_t rfl_bytes_max)
     REQUIRE_OK(engine_try_open(disk, &options, &db));
 }
 
-static kiln_stat
-stat_now(void)
-{
-    kiln_stat stat = {.size = sizeof(stat)};
-
-    OK(kiln_stat_get(db, &stat));
-    return stat;
-}
-
 static void
 put(uint64_t from, uint64_t to)
 {
@@ -46,11 +39,11 @@ the_estimate_stays_below_what_is_asked(void)
     open_with(10, 0);
     for (uint64_t at = 0; at < 100000; at += 500) {
         put(at, at + 500);
-        CHECK(stat_now().recovery_estimate_ns <= 10000000);
+        CHECK(engine_stat(db).recovery_estimate_ns <= 10000000);
     }
-    CHECK(stat_now().checkpoints >= 4 && stat_now().checkpoints <= 20);
+    CHECK(engine_stat(db).checkpoints >= 4 && engine_stat(db).checkpoints <= 20);
     OK(kiln_checkpoint(db));
-    CHECK_EQ(stat_now().recovery_estimate_ns, 0);
+    CHECK_EQ(engine_stat(db).recovery_estimate_ns, 0);
     engine_end(disk, db);
 }
 
@@ -63,13 +56,13 @@ started(uint64_t recovery_ms, uint64_t rfl_bytes_max, uint64_t step)
     open_with(recovery_ms, rfl_bytes_max);
     put(0, 10000);
     OK(kiln_checkpoint(db));
-    count = stat_now().checkpoints;
+    count = engine_stat(db).checkpoints;
     for (uint64_t at = 0; at < 10000; at += step)
         put(at, at + 1);
-    CHECK_EQ(stat_now().checkpoints, count);
+    CHECK_EQ(engine_stat(db).checkpoints, count);
     db->replay.ops += 10000000;
     put(0, 1);
-    count = stat_now().checkpoints - count;
+    count = engine_stat(db).checkpoints - count;
     engine_end(disk, db);
     return count;
 }
@@ -82,6 +75,41 @@ by_default_a_second_starts_one_unless_it_is_dear(void)
     CHECK_EQ(started(2000, 0, 40), 1);
     CHECK_EQ(started(0, 1 << 30, 2), 0);
     CHECK_EQ(started(UINT64_MAX, 0, 2), 0);
+}
+
+/* Checkpoints that one more commit starts, with a log of so many MiB behind it. */
+static uint64_t
+started_behind(uint64_t log_mib, uint32_t flags, bool records)
+{
+    kiln_container container;
+    kiln_txn *txn;
+    uint64_t count;
+
+    open_with(0, 0);
+    put(0, 1);
+    db->options.flags |= flags;
+    txn = engine_begin(db, KILN_WRITE);
+    if (records)
+        STATUS(kiln_container_find(txn, "none", &container), KILN_NOTFOUND);
+    OK(engine_series(txn, 1, 0, 1, 100));
+    OK(kiln_txn_commit(txn));
+    db->newest.lsn += log_mib << 20;
+    recovery_time_add(db, NULL);
+    db->newest.lsn -= log_mib << 20;
+    count = engine_stat(db).checkpoints;
+    put(0, 1);
+    count = engine_stat(db).checkpoints - count;
+    engine_end(disk, db);
+    return count;
+}
+
+static void
+it_is_put_off_while_gets_would_be_served_in_time(void)
+{
+    CHECK_EQ(started_behind(800, 0, false), 0);
+    CHECK_EQ(started_behind(1000, 0, false), 1);
+    CHECK_EQ(started_behind(800, KILN_REPLAY_FIRST, false), 1);
+    CHECK_EQ(started_behind(800, 0, true), 1);
 }
 
 static void
@@ -105,8 +133,8 @@ replayed_deletes_have_their_leaves_read_together(void)
     }
     db_abandon(db);
     db = engine_open(disk, 0);
-    CHECK(stat_now().cache_misses > DELETES / 2);
-    CHECK(stat_now().stalls[KILN_STALL_READ].waits < DELETES / 20);
+    CHECK(engine_stat(db).cache_misses > DELETES / 2);
+    CHECK(engine_stat(db).stalls[KILN_STALL_READ].waits < DELETES / 20);
     txn = engine_begin(db, KILN_READ);
     for (uint64_t i = 0; i < DELETES; i++) {
         kiln_slice value;
@@ -143,7 +171,7 @@ so_have_large_values_between_savepoints(void)
     }
     db_abandon(db);
     db = engine_open(disk, 0);
-    CHECK(stat_now().stalls[KILN_STALL_READ].waits < PUTS / 20);
+    CHECK(engine_stat(db).stalls[KILN_STALL_READ].waits < PUTS / 20);
     txn = engine_begin(db, KILN_READ);
     for (uint64_t i = 0; i < PUTS; i++) {
         kiln_slice value;
@@ -171,13 +199,14 @@ replaced_large_values_do_not_fill_the_cache_of_a_read_only_open(void)
     db_abandon(db);
     OK(kiln_cache_limit(4 << 20));
     db = engine_open(disk, KILN_OPEN_READONLY);
-    CHECK(stat_now().recovered_ops >= 3000);
+    CHECK(engine_stat(db).recovered_ops >= 3000);
     engine_end(disk, db);
     OK(kiln_cache_limit(limit));
 }
 
 TEST_MAIN("engine_recovery_time", TEST(the_estimate_stays_below_what_is_asked),
           TEST(by_default_a_second_starts_one_unless_it_is_dear),
+          TEST(it_is_put_off_while_gets_would_be_served_in_time),
           TEST(replayed_deletes_have_their_leaves_read_together),
           TEST(so_have_large_values_between_savepoints),
           TEST(replaced_large_values_do_not_fill_the_cache_of_a_read_only_open))

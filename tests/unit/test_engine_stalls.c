@@ -1,19 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0 */
 /* What the calls of a program waited for, as kiln_stat has it; and what read-ahead was good for. */
 #include "ftk/clock.h"
 #include "tests/unit/engine_testing.h"
 
 static struct simdisk *disk;
 static kiln_db *db;
-
-static kiln_stat
-stat_now(void)
-{
-    kiln_stat stat = {.size = sizeof stat};
-
-    OK(kiln_stat_get(db, &stat));
-    return stat;
-}
 
 static void
 fill(uint32_t count, size_t value_size)
@@ -61,7 +53,7 @@ slow_calls_are_counted_by_cause(void)
     db = engine_open(disk, KILN_CREATE);
     ftk_clock_use(&slow_clock, NULL);
     fill(20000, 100);
-    stat = stat_now();
+    stat = engine_stat(db);
     CHECK(stat.stalls[KILN_STALL_COMMIT].stalls == 1);
     CHECK(stat.stalls[KILN_STALL_COMMIT].stall_max_ns >= 2000000);
     CHECK(stat.stalls[KILN_STALL_GROWTH].stalls > 0);
@@ -70,13 +62,13 @@ slow_calls_are_counted_by_cause(void)
     CHECK_EQ(stat.stalls[KILN_STALL_WRITER].waits, 0);
 
     db = engine_reopen(disk, db);
-    stat = stat_now();
+    stat = engine_stat(db);
     uint64_t before = stat.stalls[KILN_STALL_READ].stalls;
     txn = engine_begin(db, KILN_READ);
     OK(kiln_get(txn, engine_coll(txn, "c"), "00010000", 8, &value));
     OK(kiln_get(txn, engine_coll(txn, "c"), "00010000", 8, &value)); /* in the cache */
     kiln_txn_abort(txn);
-    stat = stat_now();
+    stat = engine_stat(db);
     CHECK(stat.stalls[KILN_STALL_READ].stalls > before);
     CHECK(stat.stalls[KILN_STALL_READ].stalls <= stat.cache_misses);
     CHECK_EQ(stat.stalls[KILN_STALL_COMMIT].waits, 0);
@@ -92,10 +84,10 @@ a_transaction_larger_than_the_cache_waits_for_its_pages(void)
 
     disk = simdisk_new(NULL);
     db = engine_open(disk, KILN_CREATE);
-    limit = stat_now().cache_limit_bytes;
+    limit = engine_stat(db).cache_limit_bytes;
     OK(kiln_cache_limit(4u << 20));
     fill(20000, 900);
-    stat = stat_now();
+    stat = engine_stat(db);
     CHECK(stat.stalls[KILN_STALL_SPILL].waits > 0);
     CHECK(stat.stalls[KILN_STALL_MEMORY].waits > 0);
     CHECK(stat.stalls[KILN_STALL_SPILL].wait_ns > 0);
@@ -130,7 +122,7 @@ the_wait_for_another_writer_is_counted_and_told(void)
     options.timeout_ms = 20;
     STATUS(kiln_txn_begin_with(db, &options, &second), KILN_TIMEOUT);
     kiln_txn_abort(first);
-    stat = stat_now();
+    stat = engine_stat(db);
     CHECK_EQ(stat.stalls[KILN_STALL_WRITER].stalls, 1);
     CHECK(stat.stalls[KILN_STALL_WRITER].stall_max_ns >= 20000000);
     CHECK_HAS(told, kiln_stall_text(KILN_STALL_WRITER));
@@ -161,13 +153,13 @@ pages_read_ahead_are_known_to_be_used(void)
     fill(40000, 100);
     db = engine_reopen(disk, db);
     scan(10000);
-    stat = stat_now();
+    stat = engine_stat(db);
     CHECK_MSG(stat.cache_ahead_used > 100 && stat.cache_ahead_used < stat.cache_ahead,
               "%llu of %llu used", (unsigned long long)stat.cache_ahead_used,
               (unsigned long long)stat.cache_ahead);
     scan(40000);
     scan(40000); /* no page is counted twice */
-    stat = stat_now();
+    stat = engine_stat(db);
     CHECK_EQ(stat.cache_ahead_used, stat.cache_ahead);
     engine_end(disk, db);
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/test_engine_values_ahead.c -- waits for large values, in the smallest cache. */
 #include "engine/tree/cursor.h"
 #include "tests/support/record_testing.h"
@@ -48,20 +49,10 @@ begin(size_t size)
     cold();
 }
 
-static kiln_stat
-stat_now(void)
-{
-    kiln_stat stat;
-
-    kiln_stat_init(&stat);
-    OK(kiln_stat_get(db, &stat));
-    return stat;
-}
-
 static unsigned
 waits(void)
 {
-    return (unsigned)stat_now().stalls[KILN_STALL_READ].waits;
+    return (unsigned)engine_stat(db).stalls[KILN_STALL_READ].waits;
 }
 
 static void
@@ -177,7 +168,7 @@ pages_read_by(struct scan scan)
 {
     cold();
     scanned(scan);
-    return stat_now().cache_misses + stat_now().cache_ahead;
+    return engine_stat(db).cache_misses + engine_stat(db).cache_ahead;
 }
 
 static void

@@ -137,12 +137,28 @@ first_get(struct pb_ctx *ctx, struct peer_db *db, uint64_t number)
     return rc;
 }
 
+/* The last record once more, as it is: an engine may answer gets before it takes changes. */
+static int
+first_put(struct pb_ctx *ctx, struct peer_db *db, uint64_t number)
+{
+    struct pb_load load = {.first = number, .count = 1, .per_txn = 1, .order = PB_RANDOM};
+    struct peer_session *session;
+    int rc = ctx->ops->session_open(db, &session);
+
+    if (rc != PEER_OK)
+        return rc;
+    rc = pb_store_load(ctx, session, &load);
+    atomic_store(&ctx->put_bytes, 0); /* what is written here is not for this record */
+    ctx->ops->session_close(session);
+    return rc;
+}
+
 static int
 reopen_timed(struct pb_ctx *ctx, const struct pb_open *how, uint64_t base, uint64_t committed)
 {
     uint64_t disk_bytes = pb_dir_bytes(ctx->dir);
     uint64_t start = pb_now_ns(), found = 0;
-    double seconds;
+    double seconds, put_seconds;
     struct peer_db *db;
     int close_rc;
     int rc = pb_store_open(ctx, ctx->dir, how, &db);
@@ -152,12 +168,16 @@ reopen_timed(struct pb_ctx *ctx, const struct pb_open *how, uint64_t base, uint6
     rc = first_get(ctx, db, committed - 1);
     seconds = pb_seconds_since(start);
     if (rc == PEER_OK)
+        rc = first_put(ctx, db, committed - 1);
+    put_seconds = pb_seconds_since(start);
+    if (rc == PEER_OK)
         rc = survivors_check(ctx, db, base, committed, &found);
     close_rc = ctx->ops->close(db);
     if (rc != PEER_OK)
         return rc;
     pb_metric(ctx, "seconds", "s", seconds, PB_LOWER, true);
-    pb_metric(ctx, "rate", "/s", (double)(found - base) / seconds, PB_HIGHER, false);
+    pb_metric(ctx, "first_put", "s", put_seconds, PB_LOWER, true);
+    pb_metric(ctx, "rate", "/s", (double)(found - base) / put_seconds, PB_HIGHER, false);
     pb_metric(ctx, "records", "", (double)(found - base), PB_NEITHER, false);
     pb_metric(ctx, "crashed_disk", "B", (double)disk_bytes, PB_NEITHER, false);
     return close_rc;

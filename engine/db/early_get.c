@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/db/early_get.c -- what an early transaction is told without a snapshot: engine/db/early.h.
+ *
+ * Values are copies that stay to the transaction's end, which is more than kiln_get promises.  So
+ * it pins nothing, and nothing that it has lent is lost when it catches up.
+ */
+#include "engine/db/early.h"
+#include "engine/db/log_index.h"
+#include "engine/db/txn.h"
+#include "ftk/mem.h"
+
+enum {
+    COPIES_BYTES_MAX = 4 << 20, /* of one transaction */
+    VALUE_CACHE_PART = 16,      /* well below what kiln_get refuses */
+};
+
+struct early_value {
+    struct early_value *older;
+    size_t total_bytes; /* with all older ones */
+    size_t size;
+    uint64_t holds;
+    uint8_t bytes[];
+};
+
+/* The transaction's newest copy. */
+static ftk_status
+value_room(void *context, uint64_t size, uint8_t **memory_out)
+{
+    struct txn_early *early = &((kiln_txn *)context)->early;
+    size_t total = sizeof(struct early_value) + (early->values ? early->values->total_bytes : 0);
+    struct early_value *value;
+    ftk_status rc;
+
+    if (size > cache_limit() / VALUE_CACHE_PART || total + size > COPIES_BYTES_MAX)
+        return FTK_ANSWER(FTK_TOOBIG, "too much for an early transaction");
+    FTK_TRY(ftk_alloc(sizeof(*value) + size, (void **)&value));
+    *value =
+        (struct early_value){.older = early->values, .total_bytes = total + size, .size = size};
+    early->values = value;
+    *memory_out = value->bytes;
+out:
+    return rc;
+}
+
+/* errors: FTK_NOTFOUND for the collection, not for the key. */
+static ftk_status
+checkpoint_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, enum log_verdict *verdict_out)
+{
+    struct tree_look look = {0};
+    kiln_txn *twin = NULL;
+    struct tree *tree;
+    uint8_t *memory = NULL;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin_twin(txn->db->early.anchor, &twin));
+    FTK_TRY(txn_tree(twin, coll, &tree));
+    rc = tree_look(twin, tree, key, &look);
+    *verdict_out = rc == FTK_OK ? LOG_PRESENT : LOG_ABSENT;
+    if (rc == FTK_OK) {
+        FTK_TRY(value_room(txn, look.size, &memory));
+        look = (struct tree_look){.buffer = memory, .buffer_size = look.size};
+        FTK_TRY(tree_value_read(twin, tree, key, &look));
+        FTK_ASSERT(look.copied == look.buffer_size);
+    } else if (rc == FTK_NOTFOUND) {
+        rc = FTK_OK;
+    }
+out:
+    if (twin != NULL)
+        txn_abort(twin);
+    return rc;
+}
+
+bool
+early_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out)
+{
+    struct log_lookup lookup = {.coll = coll, .key = key, .room = value_room, .context = txn};
+    enum log_verdict verdict = LOG_ABSENT;
+    kiln_db *db = txn->db;
+    ftk_status rc = FTK_NOTFOUND;
+
+    FTK_ASSERT(txn_is_early(txn));
+    *value_out = (kiln_slice){NULL, 0};
+    if (coll == 0 || key.data == NULL || key.size == 0 || key.size > KILN_KEY_MAX ||
+        !early_lookup_begin(db))
+        return false;
+    if (!log_index_dropped(db->early.index, coll))
+        rc = log_index_get(db->early.index, db->log, &lookup, &verdict);
+    if (rc == FTK_OK && verdict == LOG_UNCHANGED)
+        rc = checkpoint_get(txn, coll, key, &verdict);
+    early_lookup_end(db);
+    if (rc == FTK_OK && verdict == LOG_PRESENT)
+        *value_out = (kiln_slice){txn->early.values->bytes, txn->early.values->size};
+    return rc == FTK_OK;
+}
+
+bool
+early_coll(kiln_txn *txn, kiln_slice name, kiln_coll *coll_out)
+{
+    kiln_db *db = txn->db;
+    kiln_txn *twin;
+    ftk_status rc;
+
+    FTK_ASSERT(txn_is_early(txn));
+    if (!early_lookup_begin(db))
+        return false;
+    FTK_TRY(log_index_named(db->early.index, db->log, name, coll_out));
+    if (*coll_out == 0) {
+        FTK_TRY(txn_begin_twin(db->early.anchor, &twin));
+        rc = coll_open_internal(twin, name.data, name.size, 0, coll_out);
+        txn_abort(twin);
+    }
+    if (*coll_out != 0 && log_index_dropped(db->early.index, *coll_out))
+        *coll_out = 0;
+out:
+    early_lookup_end(db);
+    return rc == FTK_OK || rc == FTK_NOTFOUND;
+}
+
+uint64_t *
+early_holds(kiln_txn *txn, kiln_slice value)
+{
+    for (struct early_value *copy = txn->early.values; copy != NULL; copy = copy->older) {
+        uintptr_t offset = (uintptr_t)value.data - (uintptr_t)copy->bytes;
+        if (offset < copy->size && value.size <= copy->size - offset)
+            return &copy->holds;
+    }
+    return NULL;
+}
+
+void
+early_values_free(kiln_txn *txn)
+{
+    while (txn->early.values != NULL) {
+        struct early_value *copy = txn->early.values;
+        txn->early.values = copy->older;
+        ftk_free(copy);
+    }
+}
