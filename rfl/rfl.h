@@ -203,7 +203,8 @@ struct rfl_record {
 /*
  * Read records from lsn on, with large read-ahead (1 MiB and more per read).  The log may be open
  * and growing: records up to lsn_written can be read.  lsn must be a record's beginning.
- * rfl_reader_next: FTK_NOTFOUND at the end of the log; FTK_CORRUPT names segment and offset.
+ * rfl_reader_next: FTK_NOTFOUND at the end of the log; FTK_CORRUPT names segment and offset;
+ * FTK_IO, FTK_NOMEM.
  */
 ftk_status rfl_reader_open(struct rfl_log *log, uint64_t lsn, struct rfl_reader **reader_out);
 ftk_status rfl_reader_next(struct rfl_reader *reader, struct rfl_record *record_out);

@@ -17,6 +17,7 @@
 
 #define READ_FIRST (64u << 10)
 #define READ_MAX (UINT64_C(2) << 20)
+#define CAPACITY_FIRST (256u << 10)
 #define CAPACITY (4u << 20) /* a record of RFL_BODY_MAX and a read behind it */
 /* A hostile file could make every 8 bytes look like the beginning of a large record.  No crash
  * leaves more than a few broken records; after so many bytes of them it is damage. */
@@ -29,11 +30,11 @@ rfl__scan_init(struct rfl__scan *scan, const struct rfl_log *log)
     ftk_status rc;
 
     memset(scan, 0, sizeof(*scan));
-    rc = ftk_alloc_aligned(RFL_BLOCK, CAPACITY, &memory);
+    rc = ftk_alloc_aligned(RFL_BLOCK, CAPACITY_FIRST, &memory);
     if (rc != FTK_OK)
         return rc;
     scan->memory = memory;
-    scan->capacity = CAPACITY;
+    scan->capacity = CAPACITY_FIRST;
     scan->log = log;
     scan->read_bytes = READ_FIRST;
     scan->lsn_limit = UINT64_MAX;
@@ -69,6 +70,22 @@ rfl__scan_enter(struct rfl__scan *scan, struct rfl__segment *segment, uint64_t l
     return FTK_OK;
 }
 
+/* Who reads one record does without the memory of a long read. */
+static ftk_status
+memory_grow(struct rfl__scan *scan)
+{
+    void *memory;
+    ftk_status rc = ftk_alloc_aligned(RFL_BLOCK, CAPACITY, &memory);
+
+    if (rc != FTK_OK)
+        return rc;
+    memcpy(memory, scan->memory, (size_t)(scan->lsn_have_end - scan->lsn_have));
+    ftk_free(scan->memory);
+    scan->memory = memory;
+    scan->capacity = CAPACITY;
+    return FTK_OK;
+}
+
 /*
  * Have [scan->lsn, scan->lsn + need) in memory, or as much of it as the segment and the limit
  * allow.  need: at most RFL_BODY_MAX and headers.
@@ -97,6 +114,8 @@ fill(struct rfl__scan *scan, uint64_t need)
     if (end > limit)
         end = limit;
     end = RFL_ALIGN_UP(end, RFL_BLOCK);
+    if (end > base + scan->capacity && (rc = memory_grow(scan)) != FTK_OK)
+        return rc;
     FTK_ASSERT(end <= base + scan->capacity);
     if (end <= have)
         return FTK_OK;
@@ -191,6 +210,20 @@ rfl__scan_next(struct rfl__scan *scan, enum rfl__verdict *verdict_out,
     return FTK_OK;
 }
 
+/* To the next place in memory that has its own LSN where a header would, or to the memory's end. */
+static void
+unnamed_skip(struct rfl__scan *scan)
+{
+    const uint8_t *named = at(scan) + RFL_RECORD_LSN;
+    uint64_t lsn = scan->lsn;
+
+    do {
+        lsn += 8;
+        named += 8;
+    } while (lsn + RFL_RECORD_HEADER <= scan->lsn_have_end && ftk_get_le64(named) != lsn);
+    scan->lsn = lsn;
+}
+
 ftk_status
 rfl__scan_claims(struct rfl__scan *scan, uint64_t lsn_bad, uint64_t bytes_max, bool *damaged_out)
 {
@@ -214,7 +247,7 @@ rfl__scan_claims(struct rfl__scan *scan, uint64_t lsn_bad, uint64_t bytes_max, b
                 return rc;
         }
         if (ftk_get_le64(at(scan) + RFL_RECORD_LSN) != scan->lsn) {
-            scan->lsn += 8;
+            unnamed_skip(scan);
             continue;
         }
         rc = judge(scan, &verdict, &header, &size);

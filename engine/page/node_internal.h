@@ -150,11 +150,15 @@ node__body_form(const uint8_t *page)
 static inline uint32_t
 node__body_bytes_at(const struct body_form *form, struct node node, uint32_t pos)
 {
-    uint32_t bytes = simple_body_bytes(form, node_body(node.page, pos));
+    const uint8_t *body = node_body(node.page, pos);
+    uint32_t bytes = simple_body_bytes(form, body);
     struct node_entry entry;
 
     if (FTK_LIKELY(bytes != 0))
         return bytes;
+    if (form->valued && body[0] == (BODY_VALUE_ESCAPE << 3 | BODY_KEY_ESCAPE) &&
+        (body[1] | body[2]) < 128) /* each length in a byte of its own */
+        return 3 + BODY_KEY_ESCAPE + body[1] - form->head_bytes + BODY_VALUE_ESCAPE + body[2];
     node_entry(node, pos, &entry);
     return entry.body_bytes;
 }

@@ -11,6 +11,7 @@
 #include "ftk/mem.h"
 
 enum { CACHE_PART = 4 }; /* of more leaves the first would be gone again */
+enum { PROBES = 256 };
 
 static ftk_status
 read_sorted(kiln_txn *txn, const struct tree *tree, uint64_t *ids, size_t count)
@@ -41,6 +42,21 @@ find_absent(kiln_txn *txn, const struct tree *tree, const struct tree_batch *bat
     return found;
 }
 
+/* Of some keys from all over the batch one will miss.  Rare misses are met by the puts. */
+static bool
+misses_show(kiln_txn *txn, const struct tree *tree, const struct tree_batch *batch)
+{
+    struct batch_item probes[PROBES];
+    size_t absent;
+
+    for (size_t i = 0; i < PROBES; i++)
+        probes[i] = batch->order[i * (batch->count / PROBES)];
+    txn_enter(txn);
+    absent = tree_ahead(txn, tree, batch->keys, probes, PROBES, batch->ahead);
+    txn_leave(txn);
+    return absent > 0;
+}
+
 size_t
 tree_read_leaves_most(const kiln_txn *txn)
 {
@@ -56,8 +72,10 @@ tree_read_leaves(kiln_txn *txn, const struct tree *tree, const struct tree_batch
 
     if (tree->height < 2 || batch->count < TREE_AHEAD_MAX)
         return FTK_OK;
-    FTK_TRY(FTK_NEW_ARRAY(&ids, batch->count));
     batch->ahead->change = false;
+    if (!misses_show(txn, tree, batch))
+        return FTK_OK;
+    FTK_TRY(FTK_NEW_ARRAY(&ids, batch->count));
     /* Once for each level that may be missing. */
     for (uint32_t level = 0; level < tree->height && found > 0; level++) {
         found = find_absent(txn, tree, batch, ids);

@@ -244,8 +244,8 @@ leaf_end(const struct batch *batch, size_t i)
             continue;
         if (!is_below(batch, low - 1, node, pos))
             return i;
-        while (low < high) {
-            size_t middle = low + (high - low) / 2;
+        while (low < high) { /* near ones first: far keys are in no cache of the processor yet */
+            size_t middle = low + ((high - low) / 2 < low - i ? (high - low) / 2 : low - i);
             if (is_below(batch, middle, node, pos))
                 low = middle + 1;
             else

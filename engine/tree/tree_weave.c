@@ -192,6 +192,8 @@ tree_weave(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct node
     if (woven.count < TREE_WEAVE_MIN || tree->height == TREE_HEIGHT_MAX)
         return 0;
     fit = node_weave_fits(&woven, 0);
+    if (fit < woven.count) /* whatever becomes of it, all its entries move */
+        node_prefetch_heap(woven.node);
     if (fit < woven.count && leave_behind(txn, tree, path, &woven)) {
         *path_valid_out = false;
         tree->keys += woven.count;
