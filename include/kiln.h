@@ -214,8 +214,8 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
 /*
  * Open the database in directory `path`; recovery is part of opening.  options may be NULL.
  *
- * After a crash the log is read, verified and replayed.  Where it has 8 MiB or more, the replay goes
- * on in a thread behind the open.  Every transaction sees all that was committed all the same:
+ * After a crash the log is read, verified and replayed.  Where it has 8 MiB or more, the replay
+ * goes on in a thread behind the open.  Every transaction sees all that was committed all the same:
  * - These calls do not wait for the replay: the begin, renewal and end of transactions,
  *   kiln_coll_open unless it makes one, kiln_get, kiln_get_many, kiln_value_size, kiln_value_read,
  *   kiln_hold, kiln_release, kiln_stat_get.  A get costs about a read of the device meanwhile, and

@@ -231,9 +231,10 @@ early_values(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count
     return values;
 }
 
+typedef int value_each(void *context, size_t index, kiln_slice value);
+
 static ftk_status
-values_show(kiln_txn *txn, const kiln_slice *values, size_t count,
-            int (*each)(void *context, size_t index, kiln_slice value), void *context)
+values_show(kiln_txn *txn, const kiln_slice *values, size_t count, value_each *each, void *context)
 {
     uint8_t before = txn_calls_begin(txn);
     size_t i = 0;

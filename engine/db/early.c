@@ -88,8 +88,8 @@ replay_behind(void *context)
     } else {
         struct ftk_error why = *ftk_error_last();
         /* Any other status might be taken for an answer, or for a shortage that passes. */
-        ftk_status told = rc == FTK_CORRUPT ? FTK_CORRUPT : FTK_FAILED;
-        rc = FTK_FAIL_OS(told, why.os_errno, "the replay of the log failed: %.200s", why.text);
+        rc = FTK_FAIL_OS(rc == FTK_CORRUPT ? rc : FTK_FAILED, why.os_errno,
+                         "the replay of the log failed: %.200s", why.text);
         ftk_error_copy(&early->error, rc);
         (void)db_fail(db, rc);
     }

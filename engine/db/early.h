@@ -3,7 +3,7 @@
 /*
  * engine/db/early.h -- gets are served while a long replay runs behind the open.
  *
- * The *recovered* state is the checkpoint with all committed transactions of the log.  A transaction
+ * The *recovered* state is the checkpoint with what the log has committed.  A transaction
  * that begins before the replay has made it is *early*: it has no snapshot.  What it asks about one
  * key or name is answered from the index of the log (engine/db/log_index.h) or else from the
  * checkpoint.  For all else it *catches up*: it waits for the replay and takes the recovered
@@ -51,7 +51,7 @@ early_is_done(const kiln_db *db)
     return atomic_load_explicit(&db->early.state, memory_order_acquire) == EARLY_DONE;
 }
 
-/* A transaction begins.  *early_out: it is early, and counted until early_leave.  errors: rule 5. */
+/* A transaction begins.  *early_out: it is early, counted until early_leave.  errors: rule 5. */
 ftk_status early_enter(kiln_db *db, bool *early_out);
 void early_leave(kiln_db *db);
 /* Rule 3.  False: it is too late for that. */

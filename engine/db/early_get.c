@@ -78,21 +78,21 @@ early_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out)
     struct log_lookup lookup = {.coll = coll, .key = key, .room = value_room, .context = txn};
     enum log_verdict verdict = LOG_ABSENT;
     kiln_db *db = txn->db;
-    ftk_status rc = FTK_NOTFOUND;
+    bool known;
 
     FTK_ASSERT(txn_is_early(txn));
     *value_out = (kiln_slice){NULL, 0};
     if (coll == 0 || key.data == NULL || key.size == 0 || key.size > KILN_KEY_MAX ||
         !early_lookup_begin(db))
         return false;
-    if (!log_index_dropped(db->early.index, coll))
-        rc = log_index_get(db->early.index, db->log, &lookup, &verdict);
-    if (rc == FTK_OK && verdict == LOG_UNCHANGED)
-        rc = checkpoint_get(txn, coll, key, &verdict);
+    known = !log_index_dropped(db->early.index, coll) &&
+            log_index_get(db->early.index, db->log, &lookup, &verdict) == FTK_OK;
+    if (known && verdict == LOG_UNCHANGED)
+        known = checkpoint_get(txn, coll, key, &verdict) == FTK_OK;
     early_lookup_end(db);
-    if (rc == FTK_OK && verdict == LOG_PRESENT)
+    if (known && verdict == LOG_PRESENT)
         *value_out = (kiln_slice){txn->early.values->bytes, txn->early.values->size};
-    return rc == FTK_OK;
+    return known;
 }
 
 bool

@@ -251,7 +251,7 @@ out:
 }
 
 /* The last operation with this key, or with this name if coll is 0, behind entry `after`: it is
- * reading->op.  FTK_NOTFOUND, without words: there is none. */
+ * reading->op.  FTK_NOTFOUND: there is none. */
 static ftk_status
 op_find(const struct log_index *index, struct reading *reading, kiln_coll coll, kiln_slice key,
         uint32_t after)
@@ -273,7 +273,7 @@ op_find(const struct log_index *index, struct reading *reading, kiln_coll coll, 
             memcmp(op->key, key.data, key.size) == 0)
             goto out;
     }
-    rc = FTK_NOTFOUND;
+    rc = FTK_ANSWER(FTK_NOTFOUND, "the log does not have it");
 out:
     return rc;
 }

@@ -38,8 +38,8 @@ pages_add(struct db_replay *replay, const struct txn_writer *writer)
 
 /*
  * A checkpoint makes the writer copy each page that it changes next, and the file hold both.  So it
- * is put off while the first get would not wait for the replay: one of a record would.  Appends have
- * nothing to gain by that, and their log is written unless a checkpoint comes first.
+ * is put off while the first get would not wait for the replay: one of a record would.  Appends
+ * gain nothing by that, and their log is written unless a checkpoint comes first.
  */
 static bool
 may_be_put_off(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
