@@ -155,6 +155,9 @@ struct ftk_disk_ops {
     bool (*aio_poll)(struct ftk_aio *aio);
     /* Advice about bytes of a file, never an error and never a promise; NULL: none is taken. */
     void (*hint)(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t size);
+    /* From this offset on the file was never written, and reads as zeros.  UINT64_MAX, or NULL: that
+     * is not known. */
+    uint64_t (*written_end)(struct ftk_file *file);
 };
 
 struct ftk_disk {
@@ -318,6 +321,12 @@ ftk_file_hint(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64
 {
     if (file->disk->ops->hint != NULL)
         file->disk->ops->hint(file, hint, offset, size);
+}
+
+static inline uint64_t
+ftk_file_written_end(struct ftk_file *file)
+{
+    return file->disk->ops->written_end != NULL ? file->disk->ops->written_end(file) : UINT64_MAX;
 }
 
 /* "dir/name" into owned text. */

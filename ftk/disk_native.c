@@ -399,6 +399,21 @@ native_aio_submit(struct ftk_aio *aio, struct ftk_io **ios, size_t count)
     ((struct native_aio *)aio)->ops->submit(aio, ios, count);
 }
 
+/* It moves the descriptor's offset, which no read or write uses. */
+static uint64_t
+native_written_end(struct ftk_file *file)
+{
+    int fd = ftk__native_file(file)->fd;
+    off_t data, end = 0;
+
+    while ((data = lseek(fd, end, SEEK_DATA)) >= end) {
+        end = lseek(fd, data, SEEK_HOLE);
+        if (end <= data)
+            return UINT64_MAX;
+    }
+    return data < 0 && errno == ENXIO ? (uint64_t)end : UINT64_MAX;
+}
+
 /* Errors mean that the file system does not take advice. */
 static void
 native_hint(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t size)
@@ -457,6 +472,7 @@ ftk_disk_native(void)
         .aio_submit = native_aio_submit,
         .aio_poll = native_aio_poll,
         .hint = native_hint,
+        .written_end = native_written_end,
     };
     static struct ftk_disk disk = {.ops = &ops};
     return &disk;

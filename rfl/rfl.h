@@ -175,7 +175,7 @@ ftk_status rfl_commit(struct rfl_log *log, uint64_t lsn_end, enum rfl_durability
  * before anything else syncs them.  By one thread at a time.  errors: as rfl_commit.
  */
 ftk_status rfl_anchor(struct rfl_log *log, uint64_t lsn);
-/* Advice: what is appended now will be anchored and released soon, so for half a second nothing is
+/* Advice: what is appended now will be anchored and released soon, so for three seconds nothing is
  * written back or synced that no commit has asked for. */
 void rfl_defer(struct rfl_log *log);
 

@@ -85,15 +85,16 @@ is_deferred(const struct rfl_log *log)
 void
 rfl_defer(struct rfl_log *log)
 {
-    uint64_t until_ns, lead;
+    uint64_t until_ns, lead, lead_max;
 
     if (log->archiving || !log->background)
         return;
+    lead_max = rfl__disk_is_tight(log) ? 1 : RFL_LEAD_SEGMENTS;
     ftk_mutex_lock(&log->mutex);
     until_ns = ftk_clock_ns() + RFL_DEFER_NS;
-    lead = 1 + (log->lsn_end - log->lsn_deferred) *
-                   (RFL_DEFER_NS / (until_ns - log->defer_ns + 1)) / log->segment_bytes;
-    log->lead = lead < RFL_LEAD_SEGMENTS ? (uint32_t)lead : RFL_LEAD_SEGMENTS;
+    lead = 1 + (log->lsn_end - log->lsn_deferred) * (RFL_LEAD_NS / (until_ns - log->defer_ns + 1)) /
+                   log->segment_bytes;
+    log->lead = (uint32_t)(lead < lead_max ? lead : lead_max);
     log->lsn_deferred = log->lsn_end;
     log->defer_ns = until_ns;
     if (!is_deferred(log)) /* it has gone on for too long */

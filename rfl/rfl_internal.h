@@ -39,12 +39,13 @@
 #define RFL_WRITEBACK_BYTES (4u << 20)
 /* rfl_defer holds so long, and for so many segments: each keeps a descriptor and the system's
  * memory, and the next RFL_FULL commit waits for them all. */
-#define RFL_DEFER_NS 500000000u
-#define RFL_DEFER_SEGMENTS 16u
+#define RFL_DEFER_NS 3000000000u
+#define RFL_DEFER_SEGMENTS 24u
 #define RFL_TIGHT_BYTES (UINT64_C(4) << 30) /* free on the disk: a few steps of a growing file */
-/* The syncs that make a segment wait behind the owner's checkpoint, up to 0.45 s (measured).  So a
- * deferred stream has as many made ahead as it fills in RFL_DEFER_NS, but no more than these. */
-#define RFL_LEAD_SEGMENTS 5u
+/* The syncs that make a segment wait behind the owner's checkpoint, up to 1.6 s (measured).  So a
+ * deferred stream has as many made ahead as it fills in that time, unless the disk is tight. */
+#define RFL_LEAD_NS 1600000000u
+#define RFL_LEAD_SEGMENTS 16u
 
 /* One segment in use, from the oldest kept to the one prepared behind the open one. */
 struct rfl__segment {
@@ -255,6 +256,8 @@ ftk_status rfl__segments_cut(struct rfl_log *log, struct rfl__segment *tail);
  */
 ftk_status rfl__segments_prepare(struct rfl_log *log, uint32_t ready, bool may_prewrite);
 uint32_t rfl__segments_ready(const struct rfl_log *log);
+/* Space that is taken may be missed, and what is given back be gone at once.  Not locked. */
+bool rfl__disk_is_tight(const struct rfl_log *log);
 /* Take one segment off the log for good: a spare when it serves, else removed.  Not locked. */
 ftk_status rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment);
 /* At close: raw spares are of no use to the next open, and of the others no more are likely to be

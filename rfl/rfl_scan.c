@@ -228,9 +228,11 @@ ftk_status
 rfl__scan_claims(struct rfl__scan *scan, uint64_t lsn_bad, uint64_t bytes_max, bool *damaged_out)
 {
     uint64_t end = scan->segment->lsn_end - RFL_RECORD_HEADER;
-    uint64_t work = 0;
+    uint64_t work = 0, written = ftk_file_written_end(scan->file);
 
     *damaged_out = false;
+    if (written >= RFL_BLOCK && written < rfl__offset(scan->segment, end)) /* a raw segment */
+        end = scan->segment->lsn_begin + written - RFL_BLOCK;
     if (scan->lsn > end)
         return FTK_OK;
     if (bytes_max < end - scan->lsn)

@@ -794,9 +794,8 @@ segment_remove(struct rfl_log *log, const struct rfl__segment *segment)
     return rc;
 }
 
-/* Space that is given back may be gone before the next segments are made. */
-static bool
-disk_is_tight(const struct rfl_log *log)
+bool
+rfl__disk_is_tight(const struct rfl_log *log)
 {
     uint64_t free_bytes, total_bytes;
 
@@ -821,7 +820,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
     struct rfl__spare *spare = NULL, *raw = NULL;
     struct ftk_file *file;
     uint64_t file_number;
-    bool tight = disk_is_tight(log), wanted, keep;
+    bool tight = rfl__disk_is_tight(log), wanted, keep;
     ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&log->mutex);

@@ -119,7 +119,8 @@ settle(kiln_cursor *cursor)
         release_run(cursor);
     }
     cursor->changes = cursor->tree->changes;
-    cursor->leaf_count = node_count(leaf_node(cursor).page);
+    cursor->leaf = leaf_node(cursor);
+    cursor->leaf_count = node_count(cursor->leaf.page);
     cursor->scanning = false;
     cache_leave(cursor->txn->slot);
     return FTK_OK;
@@ -256,7 +257,7 @@ look_ahead(kiln_cursor *cursor)
     if (!cursor->scanning)
         return;
     if (FTK_LIKELY(ahead < cursor->leaf_count))
-        prefetch_item(cursor, leaf_node(cursor).page, ahead);
+        prefetch_item(cursor, cursor->leaf.page, ahead);
     else if (cursor->next_leaf != 0)
         prefetch_next_leaf(cursor);
 }
@@ -647,9 +648,10 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
         if (rc != FTK_OK)
             return step_end(cursor, true, rc);
     }
-    node_entry(leaf_node(cursor), *leaf_pos(cursor), &entry);
+    FTK_DEBUG_ASSERT(cursor->leaf.page == leaf_node(cursor).page);
+    node_entry(cursor->leaf, *leaf_pos(cursor), &entry);
     if (key_out != NULL) {
-        const uint8_t *page = leaf_node(cursor).page;
+        const uint8_t *page = cursor->leaf.page;
         uint32_t prefix = node_prefix_bytes(page);
         /* In a leaf that cannot change the prefix is copied once. */
         if (cursor->prefix_page != cursor->pinned || cursor->txn->write)

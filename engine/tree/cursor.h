@@ -41,6 +41,7 @@ struct kiln_cursor {
     uint64_t changes;
     struct tree_path path;
     uint64_t pinned;     /* leaf, 0: none */
+    struct node leaf;    /* where that lies */
     uint32_t leaf_count; /* its items */
     uint32_t item_lines; /* cache lines that one of them touches, about */
     uint64_t next_leaf;  /* the one behind it, until its first items are prefetched; 0: none */
