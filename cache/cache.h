@@ -441,6 +441,9 @@ ftk_status cache_write_dirty(struct cache *cache, uint64_t limit,
 /* Somebody is about to wait for the device, not through the cache: for a while write passes keep
  * little under way, as they do beside reads.  Any thread. */
 void cache_device_wanted(struct cache *cache);
+/* The writer has committed a transaction of microseconds: for a while write passes spare the
+ * processors, at a price to their own pace. */
+void cache_short_txn(struct cache *cache);
 
 struct cache_stats {
     uint64_t limit_bytes, process_bytes; /* process: used by all caches */

@@ -160,6 +160,7 @@ struct cache {
     _Alignas(64) _Atomic uint64_t used_pages;
     _Atomic uint64_t misses, evictions, rescues, prefetches, prefetches_used;
     _Atomic uint64_t device_wanted; /* see cache_device_wanted; only its change matters */
+    _Atomic uint64_t short_txns;    /* see cache_short_txn; likewise */
 
     struct cache__ring freed, scanned;
     struct cache__bucket buckets[CACHE__WAIT_BUCKETS];

@@ -21,13 +21,19 @@
  * 7. The first error ends the pass; pages whose I/O failed stay DIRTY.
  * 8. A read, or the sync of a commit, waits behind all that the device has been given before.  So
  *    while others use the device the pass keeps little under way, and leaves them half the buffers.
+ * 9. Long and queued I/Os make work for the kernel on whichever processor has the device's
+ *    interrupt, a hundred microseconds at a time.  So beside short transactions the pass has one
+ *    shorter run under way, or a few pages, unless dirty pages fill half of the cache.
  */
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
 
 enum {
-    SHARED_BYTES = 1 << 20, /* rule 8: under way when the next run is begun, */
-    SHARED_RUNS = 256,      /* for so many runs after somebody else was last seen */
+    SHARED_BYTES = 1 << 20,  /* rule 8: under way when the next run is begun, */
+    SHARED_RUNS = 256,       /* for so many runs after somebody else was last seen */
+    GENTLE_BYTES = 64 << 10, /* rule 9: likewise */
+    GENTLE_RUNS = 32,
+    GENTLE_RUN_BYTES = 512 << 10,
 };
 
 struct pass {
@@ -38,7 +44,9 @@ struct pass {
     struct ftk_iogroup group;
     struct cache_write_stats stats;
     _Atomic uint32_t failed;
-    uint64_t shared_until; /* of stats.ios */
+    uint64_t shared_until, gentle_until; /* of stats.ios */
+    uint64_t short_txns;                 /* the cache's, at the last look */
+    uint64_t run_pages;                  /* of the next run, at most */
 };
 
 /* The write of a page failed: true if it is DIRTY again, false if its life is over. */
@@ -87,6 +95,19 @@ write_done(void *context, const struct ftk_io *io)
     cache__pool_cleaned(count);
 }
 
+/* Rule 9. */
+static bool
+is_gentle(struct pass *pass)
+{
+    uint64_t short_txns = atomic_load_explicit(&pass->cache->short_txns, memory_order_relaxed);
+
+    if (short_txns != pass->short_txns)
+        pass->gentle_until = pass->stats.ios + GENTLE_RUNS;
+    pass->short_txns = short_txns;
+    return pass->stats.ios < pass->gentle_until &&
+           cache_dirty_bytes(pass->cache) < cache_limit() / 2;
+}
+
 /* Rule 2: the one place where a pass waits for the buffer manager. */
 static void
 need_buffer(struct pass *pass)
@@ -102,8 +123,13 @@ need_buffer(struct pass *pass)
     if (others != cache->pass_others)
         pass->shared_until = pass->stats.ios + SHARED_RUNS;
     cache->pass_others = others;
-    if (pass->stats.ios < pass->shared_until)
+    pass->run_pages = cache->run_pages;
+    if (is_gentle(pass)) {
+        pass->run_pages = GENTLE_RUN_BYTES >> cache->fast.page_shift;
+        ftk_iogroup_wait_below(&pass->group, GENTLE_BYTES);
+    } else if (pass->stats.ios < pass->shared_until) {
         ftk_iogroup_wait_below(&pass->group, SHARED_BYTES);
+    }
     ftk_iobuf_acquire_for(cache->bufs, CACHE__RUN_BYTES, &pass->buf);
 }
 
@@ -111,6 +137,14 @@ void
 cache_device_wanted(struct cache *cache)
 {
     atomic_fetch_add_explicit(&cache->device_wanted, 1, memory_order_relaxed);
+}
+
+void
+cache_short_txn(struct cache *cache)
+{
+    uint64_t before = atomic_load_explicit(&cache->short_txns, memory_order_relaxed);
+
+    atomic_store_explicit(&cache->short_txns, before + 1, memory_order_relaxed);
 }
 
 static void
@@ -190,8 +224,7 @@ take_word(struct pass *pass, uint64_t word)
     for (; leaf != 0; leaf &= leaf - 1) {
         uint64_t bit = leaf & -leaf, id = word * 64 + (uint64_t)__builtin_ctzll(leaf);
         bool refused;
-        if (pass->count > 0 &&
-            (id != pass->first + pass->count || pass->count == pass->cache->run_pages))
+        if (pass->count > 0 && (id != pass->first + pass->count || pass->count == pass->run_pages))
             submit_run(pass);
         if (pass->count == 0)
             need_buffer(pass);
@@ -240,6 +273,7 @@ cache_write_dirty(struct cache *cache, uint64_t limit, struct cache_write_stats 
     uint64_t start_ns = ftk_clock_ns();
 
     ftk_mutex_lock(&cache->pass);
+    pass.short_txns = atomic_load_explicit(&cache->short_txns, memory_order_relaxed);
     ftk_iogroup_init(&pass.group, cache->bufs);
     scan(&pass);
     FTK_ASSERT(pass.count == 0 && pass.buf == NULL);

@@ -868,6 +868,8 @@ rfl__spares_trim(struct rfl_log *log)
         log->segments_begun > RFL_RESERVE_SEGMENTS ? log->segments_begun : RFL_RESERVE_SEGMENTS;
     struct rfl__spare *spare;
 
+    if (keep > log->spare_segments)
+        keep = log->spare_segments;
     while ((spare = spare_take(log, false)) != NULL ||
            (spares_prewritten(log) > keep && (spare = spare_take(log, true)) != NULL)) {
         (void)rfl__file_remove(log, spare->path, &spare->identity); /* the next close tries again */

@@ -27,6 +27,7 @@
 
 enum {
     APPENDS_MANY = 16,
+    SHORT_OPS = 32,
     BULK_BYTES = 4 << 20,  /* of log from transactions with so many: a bulk load */
     RECLAIM_EXTENTS = 128, /* of dead pages that a begin looks at, above its share */
     BATCH_KEPT = 2 << 20,  /* bytes of memory for batches that stay with an idle object */
@@ -557,6 +558,8 @@ commit_pages(kiln_txn *txn, uint64_t id)
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
     appends_note(txn);
+    if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
+        cache_short_txn(txn->cache);
     txn->db->replay.records |= txn->extension != NULL;
     reclaim_near(txn->db, &txn->writer.dead);
     space_commit(txn->db->space, &txn->writer.born.list, &txn->writer.retired_own,

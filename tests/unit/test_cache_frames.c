@@ -259,6 +259,42 @@ blocks_made_ready_ahead_break(void)
     }
 }
 
+static void
+commits_short(void *context, struct simdisk *disk, uint64_t step)
+{
+    (void)disk;
+    (void)step;
+    cache_short_txn(context);
+}
+
+/* The I/Os of a pass over 16 MiB beside short transactions. */
+static uint64_t
+pass_writes(uint64_t limit_bytes)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    struct cache_write_stats stats;
+    struct fixture f;
+
+    REQUIRE_OK(cache_limit_set(limit_bytes));
+    fixture_open_on(&f, simdisk_disk(disk), "data", PAGES);
+    for (uint64_t id = 0; id < 4096; id++)
+        fixture_make(&f, id, 1, 1);
+    cache_device_wanted(f.cache); /* so that the disk takes steps while the pass goes on */
+    simdisk_hook(disk, commits_short, f.cache);
+    REQUIRE_OK(cache_write_dirty(f.cache, 1, &stats));
+    simdisk_hook(disk, NULL, NULL);
+    fixture_close(&f);
+    simdisk_free(disk);
+    return stats.ios;
+}
+
+static void
+a_pass_is_gentle_beside_short_transactions_while_memory_lasts(void)
+{
+    CHECK(pass_writes(128 * MIB) >= 28);
+    CHECK(pass_writes(20 * MIB) < 28);
+}
+
 /* The most I/Os that a pass over 16 MiB has under way. */
 static uint32_t
 pass_depth(bool wanted)
@@ -289,6 +325,7 @@ a_pass_writes_long_runs_and_leaves_the_device_to_others(void)
 }
 
 TEST_MAIN("cache_frames", TEST(a_pass_writes_long_runs_and_leaves_the_device_to_others),
+          TEST(a_pass_is_gentle_beside_short_transactions_while_memory_lasts),
           TEST(small_databases_stay_small), TEST(copies_go_into_the_frames_of_dead_pages),
           TEST(idle_frames_yield_to_other_caches_and_to_large_values),
           TEST(a_page_id_changes_its_kind_of_memory), TEST(huge_pages_stay_within_the_limit),
