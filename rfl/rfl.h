@@ -77,8 +77,8 @@ struct rfl_stats {
     uint64_t syncs, sync_ns;        /* fdatasync calls and time in them */
     uint64_t waiters_served;        /* commits made durable; / syncs = group size */
     uint64_t segments, segments_spare, bytes_on_disk;
-    uint64_t prewrites;    /* files written with zeros ahead of use */
-    uint64_t segments_raw; /* segments taken into use without that, space allocated only */
+    uint64_t prewrites;    /* pieces written with zeros ahead of use */
+    uint64_t segments_raw; /* segments taken into use with their space allocated only */
     uint64_t lsn_oldest, lsn_end, lsn_written, lsn_durable;
 };
 
@@ -137,8 +137,8 @@ ftk_status rfl_abandon(struct rfl_log *log);
 
 /*
  * Append one record.  Copies the body (gathered from parts) into the open buffer; blocks when both
- * buffers are full, and for a few changes of metadata when the next segment is not there yet, never
- * for the pre-writing of one (with `background`).  Not durable until rfl_commit(lsn_end).
+ * buffers are full, and for a few changes of metadata when the next segment is not there yet.
+ * Not durable until rfl_commit(lsn_end).
  *
  * shapes: sum of sizes 1..RFL_BODY_MAX.  kind is the owner's (1..255), stream likewise.
  * errors: FTK_FAILED (an earlier write or sync failed: only rfl_close is legal), FTK_NOSPACE (no

@@ -82,9 +82,9 @@ segment_switch(struct rfl_log *log, bool reserved)
         log->hurry |= segment->next == NULL;
         /* With a keeper at work the reserve may be made behind our back. */
         if (!log->background || log->no_space)
-            return rfl__segments_prepare(log, ready, !log->background);
+            return rfl__segments_prepare(log, ready);
         if (segment->next == NULL)
-            return rfl__segments_prepare(log, 1, false);
+            return rfl__segments_prepare(log, 1);
     }
     FTK_ASSERT(segment->next != NULL && segment == log->buffers[log->active].segment);
     if (room >= RFL_RECORD_HEADER) {
@@ -119,7 +119,7 @@ room_make(struct rfl_log *log, uint64_t size, bool reserved)
             return FTK_OK;
         since_ns = ftk_clock_ns();
         if (last)
-            rc = rfl__segments_prepare(log, 1, !log->background);
+            rc = rfl__segments_prepare(log, 1);
         else
             rc = full ? segment_switch(log, reserved) : rfl__write(log);
         ftk_stall_end(log->stalls, FTK_STALL_LOG_ROOM, since_ns);

@@ -3,9 +3,8 @@
  * rfl/rfl_background.c -- the two threads of a log, and leaving segments.
  *
  *   flusher   writes a long stream out while it is appended, syncs full segments, serves RFL_LAZY
- *   keeper    prepares segments ahead, pre-writes them where that pays; archives and recycles
- *             released ones.  It may be held up by the archive function as long as that likes, or
- *             by pre-writing: appenders make raw segments for themselves then.
+ *   keeper    prepares segments ahead; archives and recycles released ones.  It may be held up by
+ *             the archive function as long as that likes: appenders make their segments then.
  *
  * Without `background` there is neither: the caller's thread does all of it, when it must.
  */
@@ -258,7 +257,7 @@ prepare_ahead(struct rfl_log *log)
 
     if (ready < 1 + RFL_RESERVE_SEGMENTS)
         ready = 1 + RFL_RESERVE_SEGMENTS;
-    rc = rfl__segments_prepare(log, ready, true);
+    rc = rfl__segments_prepare(log, ready);
     FTK_ASSERT(rc != FTK_FAILED || log->failed);
     if (rc == FTK_OK || log->failed)
         return;

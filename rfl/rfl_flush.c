@@ -22,6 +22,8 @@
 #include "ftk/clock.h"
 #include "rfl/rfl_internal.h"
 
+/* The page cache keeps a long write in one piece, and each small commit pays for all of that. */
+#define PREWRITE_IO_BYTES (16u << 10)
 #define GATHER_PATIENCE_NS 15000u /* between two arrivals; a few context switches */
 #define GATHER_VAIN_MAX 6u        /* then 1 sync of 64 gathers */
 
@@ -94,9 +96,6 @@ buffer_turn(struct rfl_log *log, const struct rfl__buffer *full)
     if (full->lsn_end == full->segment->lsn_end && full->segment->next != NULL) {
         other->segment = full->segment->next;
         log->lsn_prepare = other->lsn_base;
-        log->syncs_asked_before = log->syncs_asked;
-        log->syncs_asked = 0;
-        log->lsn_syncs_asked = full->segment->lsn_begin;
     }
     memcpy(other->memory + there, from + there, used - there);
     FTK_ASSERT(other->used < RFL_BLOCK);
@@ -129,6 +128,21 @@ buffer_pad(struct rfl__buffer *buffer)
     buffer->zero_from = buffer->used;
     buffer->zero_to = size;
     return (size_t)size;
+}
+
+/* The slot `writing` is given up; rc: of the write. */
+static ftk_status
+writing_end(struct rfl_log *log, struct rfl__segment *segment, ftk_status rc)
+{
+    FTK_ASSERT(log->writing && segment->users > 0);
+    log->writing = false;
+    segment->users--;
+    if (log->turn_waiters > 0)
+        ftk_cond_broadcast(&log->turn);
+    if (rc == FTK_OK)
+        return rc;
+    rfl__fail(log);
+    return failed_now(log);
 }
 
 ftk_status
@@ -166,15 +180,9 @@ rfl__write(struct rfl_log *log)
                                     rfl__offset(buffer->segment, buffer->lsn_base));
 
     ftk_mutex_lock(&log->mutex);
-    FTK_ASSERT(log->writing && buffer->segment->users > 0);
-    log->writing = false;
-    buffer->segment->users--;
-    if (log->turn_waiters > 0)
-        ftk_cond_broadcast(&log->turn);
-    if (rc != FTK_OK) {
-        rfl__fail(log);
-        return failed_now(log);
-    }
+    rc = writing_end(log, buffer->segment, rc);
+    if (rc != FTK_OK)
+        return rc;
     FTK_ASSERT(buffer->lsn_end >= log->lsn_written && !buffer->segment->leaving);
     /* Not before: a sync that runs beside the write does not cover it. */
     buffer->segment->dirty = true;
@@ -185,6 +193,35 @@ rfl__write(struct rfl_log *log)
         rfl__flusher_wake(log);
     }
     return FTK_OK;
+}
+
+/* README.md, invariant 8.  By the leader of a sync, behind its write; the mutex is dropped. */
+static ftk_status
+prewrite_ahead(struct rfl_log *log)
+{
+    static uint8_t zeros[PREWRITE_IO_BYTES];
+    struct rfl__segment *segment = log->buffers[log->active].segment;
+    uint64_t at = RFL_ALIGN_UP(log->lsn_written, RFL_BLOCK), end = at + RFL_PREWRITE_BYTES;
+    struct ftk_file *file = segment->file;
+    ftk_status rc = FTK_OK;
+
+    if (!segment->raw || log->syncs_small < RFL_PREWRITE_SYNCS || at < log->lsn_prewritten ||
+        at == segment->lsn_end)
+        return FTK_OK;
+    FTK_ASSERT(log->syncing && !log->writing && file != NULL && at >= segment->lsn_begin);
+    if (end > segment->lsn_end)
+        end = segment->lsn_end;
+    log->lsn_prewritten = end;
+    log->stats.prewrites++;
+    log->writing = true;
+    segment->users++;
+    ftk_mutex_unlock(&log->mutex);
+    for (; at < end && rc == FTK_OK; at += sizeof(zeros))
+        rc = ftk_file_write(file, zeros, end - at < sizeof(zeros) ? end - at : sizeof(zeros),
+                            rfl__offset(segment, at));
+    ftk_mutex_lock(&log->mutex);
+    segment->dirty = true;
+    return writing_end(log, segment, rc);
 }
 
 static ftk_status
@@ -399,6 +436,8 @@ sync_lead(struct rfl_log *log, uint64_t anchor)
     if (log->background && !log->failed)
         gather(log);
     rc = rfl__write(log);
+    if (rc == FTK_OK)
+        rc = prewrite_ahead(log);
     lsn = log->lsn_written;
     whole = !anchor_saves(log, anchor);
     if (rc == FTK_OK) {
@@ -470,7 +509,10 @@ sync_join(struct rfl_log *log, uint64_t lsn_end, bool asked, uint64_t anchor)
         ftk_mutex_lock(&log->mutex);
     }
     log->syncing = true;
-    log->syncs_asked += asked;
+    if (log->lsn_end - log->lsn_durable > RFL_PREWRITE_SYNC_BYTES)
+        log->syncs_small = 0;
+    else
+        log->syncs_small += asked;
     return sync_lead(log, anchor);
 }
 

@@ -32,9 +32,11 @@
 #define RFL_SEGMENT_BYTES_FIRST (4u << 20)
 /* Segments ready beyond the open one that, on a full disk, only rfl_append_reserved may use. */
 #define RFL_RESERVE_SEGMENTS 1u
-/* A sync over pre-written blocks saves 70 to 140 us of the device's time, pre-writing takes 0.3 to
- * 1 ms of it for each MiB: it pays where so many bytes see a sync. */
-#define RFL_PREWRITE_SYNC_BYTES (512u << 10)
+/* A sync over pre-written blocks saves 70 to 140 us, and pre-writing takes up to 2 us for each KiB.
+ * So it is done behind so many syncs in a row of no more than so many bytes, a piece at a time. */
+#define RFL_PREWRITE_SYNCS 16u
+#define RFL_PREWRITE_SYNC_BYTES (32u << 10)
+#define RFL_PREWRITE_BYTES (1u << 20)
 /* Changes that pile up in the operating system before it is asked to write them back. */
 #define RFL_WRITEBACK_BYTES (4u << 20)
 /* rfl_defer holds so long, and for so many segments: each keeps a descriptor and the system's
@@ -58,6 +60,7 @@ struct rfl__segment {
     struct ftk_identity identity; /* of the file: no other one is touched under its name */
     struct ftk_file *file;        /* open from activation until synced to its end; else NULL */
     bool dirty;                   /* written since its last sync */
+    bool raw;                     /* its blocks were not all written once */
     bool covered;                 /* released and never synced: README.md, invariant 14 */
     bool leaving;                 /* being archived and recycled: no new readers */
     bool archived;                /* the archive has it; set by the holder of `recycling` */
@@ -132,9 +135,8 @@ struct rfl_log {
     uint32_t segments_begun;   /* since the open */
     uint64_t file_number_next; /* for names of spares; above every number seen */
     bool preparing;            /* slot: one thread makes segments and raw spares */
-    bool prewriting;           /* slot: one thread pre-writes a spare */
     bool recycling;            /* slot: one thread retires segments */
-    struct ftk_cond prepared;  /* broadcast when one of the two slots is free again */
+    struct ftk_cond prepared;  /* broadcast when the slot `preparing` is free again */
     uint64_t lsn_release;      /* the owner needs nothing below */
     uint64_t lsn_anchor;       /* of the last rfl_anchor that synced one segment alone */
     bool released;             /* rfl_release was called since open */
@@ -161,10 +163,9 @@ struct rfl_log {
     uint32_t gather_vain;  /* times in a row that nobody came */
     uint64_t sync_ns_mean; /* moving mean of a sync's time */
     /* For the decision to pre-write. */
-    uint64_t syncs_asked;        /* led for RFL_FULL commits in the active segment */
-    uint64_t syncs_asked_before; /* in the one before */
-    uint64_t lsn_syncs_asked;    /* where that one began, or this open */
-    bool hurry; /* a switch found no next segment: without syncs two are kept behind the active */
+    uint64_t syncs_small;    /* led for RFL_FULL commits, in a row */
+    uint64_t lsn_prewritten; /* the last piece ends here */
+    bool hurry;              /* a switch found no next segment: two are kept behind the active */
     bool failed;
     struct ftk_error error; /* why */
 
@@ -250,11 +251,10 @@ ftk_status rfl__segment_create_first(struct rfl_log *log, uint64_t number, uint6
 ftk_status rfl__segments_cut(struct rfl_log *log, struct rfl__segment *tail);
 /*
  * With the mutex, which is dropped meanwhile: make sure that a segment is there behind the active
- * one and `ready` files in all are (spares included).  may_prewrite: takes the time to pre-write
- * them where that pays; else it costs changes of metadata alone.  errors: any, and the log is as it
+ * one and `ready` files in all are (spares included).  errors: any, and the log is as it
  * was, unless a write or sync failed: then the log has (`failed`).
  */
-ftk_status rfl__segments_prepare(struct rfl_log *log, uint32_t ready, bool may_prewrite);
+ftk_status rfl__segments_prepare(struct rfl_log *log, uint32_t ready);
 uint32_t rfl__segments_ready(const struct rfl_log *log);
 /* Space that is taken may be missed, and what is given back be gone at once.  Not locked. */
 bool rfl__disk_is_tight(const struct rfl_log *log);

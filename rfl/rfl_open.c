@@ -621,7 +621,6 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
     log->lsn_end = end.lsn;
     log->lsn_written = end.lsn;
     log->lsn_writeback = end.lsn;
-    log->lsn_syncs_asked = end.lsn;
     log->lsn_durable = log->read_only ? end.lsn : end.lsn_sure;
     if (!log->read_only) {
         if (log->archiving && log->may_be_covered)

@@ -3,8 +3,8 @@
  * rfl/rfl_segment.c -- the files of a log.
  *
  * 1. A file becomes a segment in this order: its space is allocated under the name .new (a raw
- *    spare); perhaps all its blocks are written and synced, it is renamed to .spare, the directory
- *    synced (a pre-written spare); header and a zero first record block written, synced; renamed to
+ *    spare); of a log's first all blocks are written and synced, it is renamed to .spare, the
+ *    directory synced; header and a zero first record block written, synced; renamed to
  *    <number>.rfl, directory synced.  So a file named .rfl always has its header, its whole size
  *    and space, and at its first LSN there is no old record.
  * 2. Segments leave from the oldest, or (rfl__segments_cut) from the newest with a directory sync
@@ -12,8 +12,8 @@
  *    lsn_start, whose removal needs no sync.
  * 3. Nothing here touches the bytes of records.
  * 4. Raw or pre-written is a question of speed alone.  A recycled file was written nearly to its
- *    end and counts as pre-written.  So does every .spare found at open: one in a long while, left
- *    by a crash, may be a raw one that was cut from behind the tail.
+ *    end and counts as pre-written.  So does every .spare, unless the file system says that most
+ *    of it was never written: it may be a raw one that was cut from behind the tail.
  * 5. A file is written under its new name only when that name is durable: whoever opens a log that
  *    a process left by dying syncs the names that it finds, first.
  */
@@ -28,11 +28,6 @@
 #include "rfl/rfl_internal.h"
 
 #define PREWRITE_BYTES (1u << 20)
-/* Beside commits, whose syncs wait behind it: so much at a time, 16 MB a second, as long as that is
- * so many times what the log takes. */
-#define PREWRITE_GENTLE_BYTES (64u << 10)
-#define PREWRITE_PAUSE_NS 4000000u
-#define PREWRITE_LEAD 4u
 
 /* ---- names ---- */
 
@@ -302,6 +297,7 @@ segment_load(struct rfl_log *log, uint64_t number, struct rfl__segment **segment
     segment->lsn_begin = header.lsn_begin;
     segment->lsn_records = header.lsn_records;
     segment->lsn_end = header.lsn_begin + header.segment_bytes - RFL_BLOCK;
+    segment->raw = ftk_file_written_end(file) < segment->bytes;
     *segment_out = segment;
     segment = NULL;
 out:
@@ -392,41 +388,16 @@ out:
 
 /* ---- make ---- */
 
-struct pace {
-    uint64_t lsn;   /* the log's end when the pre-writing began */
-    uint64_t syncs; /* of the log, before the last piece */
-};
-
-/* The size of the next piece, when its time has come; `done` bytes are written. */
-static uint64_t
-prewrite_pace(struct rfl_log *log, struct pace *pace, uint64_t done)
-{
-    bool gentle;
-
-    ftk_mutex_lock(&log->mutex);
-    gentle = log->background && !log->stop && log->stats.syncs != pace->syncs &&
-             done + PREWRITE_BYTES >= PREWRITE_LEAD * (log->lsn_end - pace->lsn);
-    pace->syncs = log->stats.syncs;
-    if (gentle)
-        (void)ftk_cond_wait_until(&log->keeper_wake, &log->mutex,
-                                  ftk_clock_ns() + PREWRITE_PAUSE_NS);
-    ftk_mutex_unlock(&log->mutex);
-    return gentle ? PREWRITE_GENTLE_BYTES : PREWRITE_BYTES;
-}
-
 static ftk_status
 prewrite(struct rfl_log *log, struct ftk_file *file, uint64_t bytes)
 {
-    struct pace pace = {.lsn = rfl_lsn_end(log)};
     void *zeros = NULL;
     ftk_status rc;
 
     FTK_TRY(ftk_alloc_aligned(RFL_BLOCK, PREWRITE_BYTES, &zeros));
     memset(zeros, 0, PREWRITE_BYTES);
     for (uint64_t at = 0, piece; at < bytes; at += piece) {
-        piece = prewrite_pace(log, &pace, at);
-        if (piece > bytes - at)
-            piece = bytes - at;
+        piece = bytes - at < PREWRITE_BYTES ? bytes - at : PREWRITE_BYTES;
         FTK_TRY(final(log, ftk_file_write(file, zeros, (size_t)piece, at)));
     }
     rc = final(log, ftk_file_sync(file));
@@ -530,6 +501,7 @@ segment_activate(struct rfl_log *log, const struct rfl__spare *spare, uint64_t n
     FTK_TRY(rfl__name_path(log->dir, number, RFL_SEGMENT_SUFFIX, &segment->path));
     segment->identity = spare->identity;
     FTK_TRY(rfl__file_open(log, spare->path, 0, &spare->identity, &segment->file));
+    segment->raw = !spare->prewritten || ftk_file_written_end(segment->file) < segment->bytes / 2;
     FTK_TRY(header_write(log, segment));
     FTK_TRY(move_and_sync(log, spare->path, segment->path, &spare->identity));
     *segment_out = segment;
@@ -675,39 +647,7 @@ prepare_step(struct rfl_log *log, bool activate)
     return rc;
 }
 
-/* With the slot `prewriting` and the mutex, which is dropped meanwhile: a pre-written spare. */
-static ftk_status
-prewrite_step(struct rfl_log *log)
-{
-    struct rfl__spare *spare = spare_take(log, false);
-    uint64_t file_number = log->file_number_next;
-    uint64_t bytes = bytes_wanted(log);
-    ftk_status rc = FTK_OK;
-
-    FTK_ASSERT(log->prewriting);
-    log->file_number_next += 2;
-    ftk_mutex_unlock(&log->mutex);
-    if (spare == NULL)
-        rc = spare_create(log, file_number, bytes, &spare);
-    if (rc == FTK_OK)
-        rc = spare_prewrite(log, file_number + 1, spare);
-    ftk_mutex_lock(&log->mutex);
-    if (spare != NULL)
-        spare_push(log, spare);
-    log->stats.prewrites += rc == FTK_OK;
-    return rc;
-}
-
-/* Has the owner asked for a sync every RFL_PREWRITE_SYNC_BYTES since the segment before began? */
-static bool
-prewriting_pays(const struct rfl_log *log)
-{
-    uint64_t syncs = log->syncs_asked + log->syncs_asked_before;
-
-    return syncs > 0 && syncs * RFL_PREWRITE_SYNC_BYTES >= log->lsn_end - log->lsn_syncs_asked;
-}
-
-/* So many segments are to be there behind the active one, while nobody syncs. */
+/* So many segments are to be there behind the active one. */
 static uint64_t
 lead_wanted(const struct rfl_log *log)
 {
@@ -717,20 +657,15 @@ lead_wanted(const struct rfl_log *log)
     return log->hurry ? 2 : 1;
 }
 
-enum step { PREPARED, PREWRITE, ACTIVATE, RAW_SPARE };
+enum step { PREPARED, ACTIVATE, RAW_SPARE };
 
 /* What rfl__segments_prepare has to do now. */
 static enum step
-prepare_what(const struct rfl_log *log, uint32_t ready, bool may_prewrite)
+prepare_what(const struct rfl_log *log, uint32_t ready)
 {
     const struct rfl__segment *next = active_segment(log)->next;
-    bool pays = prewriting_pays(log);
 
-    if (pays && may_prewrite && !log->prewriting && spares_prewritten(log) == 0 &&
-        (next == NULL || ready > 1))
-        return PREWRITE;
-    if (next == NULL ||
-        (!pays && ready > 1 && log->last->number < next->number - 1 + lead_wanted(log)))
+    if (next == NULL || (ready > 1 && log->last->number < next->number - 1 + lead_wanted(log)))
         return ACTIVATE;
     return rfl__segments_ready(log) < ready ? RAW_SPARE : PREPARED;
 }
@@ -741,37 +676,25 @@ prepare_one(struct rfl_log *log, enum step step)
 {
     ftk_status rc;
 
-    if (step != PREWRITE && log->preparing) {
+    if (log->preparing) {
         ftk_cond_wait(&log->prepared, &log->mutex);
         return FTK_OK;
     }
-    if (step == PREWRITE) {
-        log->prewriting = true;
-        rc = prewrite_step(log);
-        log->prewriting = false;
-    } else {
-        log->preparing = true;
-        rc = prepare_step(log, step == ACTIVATE);
-        log->preparing = false;
-    }
+    log->preparing = true;
+    rc = prepare_step(log, step == ACTIVATE);
+    log->preparing = false;
     ftk_cond_broadcast(&log->prepared);
     return rc;
 }
 
 ftk_status
-rfl__segments_prepare(struct rfl_log *log, uint32_t ready, bool may_prewrite)
+rfl__segments_prepare(struct rfl_log *log, uint32_t ready)
 {
     ftk_status rc = FTK_OK;
     enum step step;
 
-    while (rc == FTK_OK && !log->failed &&
-           (step = prepare_what(log, ready, may_prewrite)) != PREPARED) {
+    while (rc == FTK_OK && !log->failed && (step = prepare_what(log, ready)) != PREPARED)
         rc = prepare_one(log, step);
-        if (rc == FTK_NOSPACE && log->prewriting) { /* the last space may be just there */
-            ftk_cond_wait(&log->prepared, &log->mutex);
-            rc = FTK_OK;
-        }
-    }
     log->no_space = rc == FTK_NOSPACE;
     /* Somebody else has changed the directory under the log: no shortage, and it does not pass. */
     if (rc == FTK_FOREIGN || rc == FTK_EXISTS || rc == FTK_NOTFOUND)

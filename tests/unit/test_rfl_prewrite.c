@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/test_rfl_prewrite.c -- raw and pre-written segments: who gets which, who waits. */
-#include <stdatomic.h>
-
+/* tests/unit/test_rfl_prewrite.c -- raw and pre-written segments: who gets which. */
 #include "ftk/thread.h"
 #include "tests/unit/rfl_testing.h"
 
-#define PREWRITE_CHUNK (1u << 20) /* a pre-writing's writes have this size, no other does */
 #define RECORD_BYTES 100000u
 
 static struct simdisk *disk;
@@ -74,31 +71,58 @@ a_sync_now_and_then_is_no_reason_to_prewrite(void)
 }
 
 static void
-full_commits_find_prewritten_segments(void)
+large_commits_are_no_reason_either(void)
 {
     struct rfl_stats stats;
 
     begin();
-    append_many(100, RFL_FULL);
+    append_many(60, RFL_FULL);
     rfl_stats(log_, &stats);
-    CHECK_EQ(stats.segments_raw, 0);
-    CHECK(stats.prewrites >= 4);
+    CHECK_EQ(stats.prewrites, 0);
     end();
 }
 
+static uint64_t durable;
+
 static void
-a_stream_that_begins_to_sync_is_prewritten_soon(void)
+crash_now_and_then(void *context, struct simdisk *on, uint64_t step)
 {
-    struct rfl_stats before, stats;
+    struct rfl_options there = options;
+    struct simdisk *after;
+    struct rfl_log *log;
+
+    if (ftk_random_below(context, 12) != 0)
+        return;
+    after = simdisk_clone(on, step);
+    simdisk_crash_as(after, (enum simdisk_policy)(step % SIMDISK_POLICIES), step);
+    there.disk = simdisk_disk(after);
+    REQUIRE_OK(rfl_open(&there, false, 0, &log));
+    CHECK(testing_read(log, 0, 0) >= durable);
+    REQUIRE_OK(rfl_close(log));
+    simdisk_free(after);
+}
+
+static void
+small_commits_have_the_open_segment_prewritten_and_lose_nothing(void)
+{
+    struct ftk_random random = test_random();
+    struct rfl_stats stats;
 
     begin();
-    append_many(100, RFL_OS);
-    append_many(60, RFL_FULL); /* the open segment, a raw one behind, one that is decided late */
-    rfl_stats(log_, &before);
-    CHECK(before.prewrites > 0);
-    append_many(100, RFL_FULL);
-    rfl_stats(log_, &stats);
-    CHECK_EQ(stats.segments_raw, before.segments_raw);
+    append_many(25, RFL_OS);
+    durable = 0;
+    simdisk_hook(disk, crash_now_and_then, &random);
+    for (unsigned i = 0; i < 300; i++) { /* into the next segment */
+        uint64_t lsn_end;
+        REQUIRE_OK(testing_append(log_, appended++,
+                                  100 + (uint32_t)ftk_random_below(&random, 20000), &lsn_end));
+        REQUIRE_OK(rfl_commit(log_, lsn_end, RFL_FULL));
+        durable = appended;
+        rfl_stats(log_, &stats);
+        CHECK(i != 20 || stats.prewrites == 1);
+    }
+    simdisk_hook(disk, NULL, NULL);
+    CHECK(stats.prewrites >= 3 && stats.prewrites <= 5);
     end();
 }
 
@@ -206,61 +230,9 @@ full_commits_in_a_raw_segment_survive(void)
     end();
 }
 
-/* ---- a disk on which pre-writing does not end ---- */
-
-static struct ftk_disk_ops slow_ops;
-static struct ftk_disk slow_disk = {&slow_ops};
-static _Atomic bool held;
-static _Atomic uint64_t holding;
-
-static ftk_status
-slow_write(struct ftk_file *file, const void *memory, size_t size, uint64_t offset)
-{
-    size_t length = strlen(file->path);
-
-    if (size == PREWRITE_CHUNK && strcmp(file->path + length - 4, ".new") == 0) {
-        atomic_fetch_add(&holding, 1);
-        while (atomic_load(&held))
-            ftk_thread_yield();
-    }
-    return ftk_disk_native()->ops->write(file, memory, size, offset);
-}
-
-static void
-an_append_does_not_wait_for_prewriting(void)
-{
-    struct rfl_stats stats;
-
-    slow_ops = *ftk_disk_native()->ops;
-    slow_ops.write = slow_write;
-    options = testing_options(&slow_disk, test_path("log"));
-    options.background = true;
-    appended = 0;
-    REQUIRE_OK(rfl_open(&options, true, 0, &log_));
-    atomic_store(&held, true);
-    atomic_store(&holding, 0);
-    append_many(12, RFL_FULL);
-    while (atomic_load(&holding) == 0) /* the keeper hangs now */
-        ftk_thread_yield();
-    append_many(100, RFL_FULL);
-    rfl_stats(log_, &stats);
-    CHECK(stats.segments_raw >= 4);
-    CHECK_EQ(stats.prewrites, 0);
-    atomic_store(&held, false);
-    do {
-        append_many(1, RFL_FULL);
-        rfl_stats(log_, &stats);
-    } while (stats.prewrites == 0);
-    REQUIRE_OK(rfl_close(log_));
-    REQUIRE_OK(rfl_open(&options, false, 0, &log_));
-    CHECK_EQ(testing_read(log_, 0, 0), appended);
-    REQUIRE_OK(rfl_close(log_));
-}
-
 TEST_MAIN("rfl_prewrite", TEST(a_stream_without_syncs_is_never_prewritten),
           TEST(a_sync_now_and_then_is_no_reason_to_prewrite),
-          TEST(full_commits_find_prewritten_segments),
-          TEST(a_stream_that_begins_to_sync_is_prewritten_soon),
+          TEST(large_commits_are_no_reason_either),
+          TEST(small_commits_have_the_open_segment_prewritten_and_lose_nothing),
           TEST(a_raw_segment_comes_back_as_a_prewritten_one),
-          TEST(raw_spares_do_not_outlive_the_log), TEST(full_commits_in_a_raw_segment_survive),
-          TEST(an_append_does_not_wait_for_prewriting))
+          TEST(raw_spares_do_not_outlive_the_log), TEST(full_commits_in_a_raw_segment_survive))

@@ -231,7 +231,7 @@ a_full_disk_leaves_the_log_as_it_was_with_threads(void)
 }
 
 static void
-a_disk_that_fills_up_with_prewritten_segments(void)
+a_disk_that_fills_up_under_full_commits(void)
 {
     full_disk(false, RFL_FULL);
     full_disk(true, RFL_FULL);
@@ -431,8 +431,7 @@ TEST_MAIN("rfl_segments", TEST(a_close_leaves_what_is_needed),
           TEST(a_reader_holds_its_segment), TEST(recycling_keeps_the_directory_small),
           TEST(a_full_disk_leaves_the_log_as_it_was),
           TEST(a_full_disk_leaves_the_log_as_it_was_with_threads),
-          TEST(a_disk_that_fills_up_with_prewritten_segments),
-          TEST(releasing_on_a_full_disk_makes_room),
+          TEST(a_disk_that_fills_up_under_full_commits), TEST(releasing_on_a_full_disk_makes_room),
           TEST(messages_are_given_out_without_the_append_lock),
           TEST(a_segment_that_is_released_in_part_stays),
           TEST(a_record_that_fills_its_segment_to_the_last_byte_is_read),
