@@ -21,7 +21,8 @@
  *    transaction that was early has ended, for they are its twins (txn_begin_twin).
  * 5. After FAILED every call has the replay's error.  The files are as after an open that failed.
  *
- * The mutex guards the moves and both counts.  Nothing is waited for under it.
+ * The mutex guards the moves and both counts.  Nothing is waited for under it.  Attacked by
+ * tests/schedules/world_early.c.
  */
 #ifndef ENGINE_EARLY_H
 #define ENGINE_EARLY_H

@@ -13,7 +13,8 @@ static const struct bank_shape small = BANK_SHAPE_SMALL;
 static kiln_db *
 open_shape(struct simdisk *disk, const struct bank_shape *shape)
 {
-    struct db_environment environment = {.disk = simdisk_disk(disk)};
+    struct db_environment environment = {.disk = simdisk_disk(disk),
+                                         .early_bytes_min = shape->early ? 1 : 0};
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_db *db = NULL;
 

@@ -81,6 +81,7 @@ struct bank_shape {
     uint64_t cache_bytes;
     uint32_t step_bytes; /* each value has so many more than that of the key behind */
     bool keeps;          /* no key is ever deleted, so that leaves stay as they are */
+    bool early;          /* any log is replayed behind the open */
     bool pieces; /* some values are written and read in pieces, and some are given up half way */
 };
 /* Sixteen keys, four to a leaf; the cache is below the size that gets huge pages. */
