@@ -218,8 +218,10 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
  * goes on in a thread behind the open.  Every transaction sees all that was committed all the same:
  * - These calls do not wait for the replay: the begin, renewal and end of transactions,
  *   kiln_coll_open unless it makes one, kiln_get, kiln_get_many, kiln_value_size, kiln_value_read,
- *   kiln_hold, kiln_release, kiln_stat_get.  A get costs about a read of the device meanwhile, and
- *   does wait when the values that its transaction has asked for come to 4 MiB.
+ *   kiln_hold, kiln_release, kiln_stat_get.  A get costs about a read of the device meanwhile.  It
+ *   does wait before any error but that of an absent key; when the values that its transaction has
+ *   got, with 32 bytes for each, come to 4 MiB, or one to a sixteenth of the cache; for more than
+ *   1,024 keys in a call; and for a piece beyond the first 4 MiB of a value that is in the log.
  * - All others wait for it, with no timeout (KILN_STALL_REPLAY): changes, cursors, counts, records,
  *   kiln_txn_id, kiln_close.  Once a transaction has made such a call, the replay is done.
  * - If the replay fails, they and all later begins and gets return KILN_CORRUPT or KILN_FAILED with
@@ -370,7 +372,8 @@ KILN_API void kiln_txn_abort(kiln_txn *txn);
  * while there is no newer one); its cursors lose their position, those of records and indexes go on
  * from where they were.  Fails only for a write transaction (KILN_STATE). */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
-/* A number that grows with every commit; of the snapshot the transaction reads. */
+/* A number that grows with every commit; of the snapshot the transaction reads.  A recovery gives
+ * its result a number above those of all commits, which may be another one each time. */
 KILN_API uint64_t kiln_txn_id(const kiln_txn *txn);
 
 /*
@@ -851,12 +854,14 @@ typedef struct kiln_stat {
                                are counted as free by the next transaction that needs pages */
     uint64_t in_place_changes; /* entries changed without copying their page */
     uint64_t in_place_returns; /* times that a reader or checkpoint made a writer copy after all */
-    uint64_t recovered_txns, recovered_ops, recovery_ns; /* the time is 0 while the replay runs */
+    /* The time is that of the replay alone, and 0 until it has ended or failed.  Its own
+     * transactions are among the commits and readers above. */
+    uint64_t recovered_txns, recovered_ops, recovery_ns;
     uint64_t heap_bytes; /* that kiln has allocated in this process, beside its caches */
     /* Pages read ahead, which cache_misses does not count, and those of them that were used. */
     uint64_t cache_ahead, cache_ahead_used;
     kiln_stall_stat stalls[KILN_STALLS_MAX]; /* by kiln_stall */
-    uint64_t recovery_estimate_ns;           /* of the replay after a crash now */
+    uint64_t recovery_estimate_ns;           /* of the replay after a crash now; too low during one */
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

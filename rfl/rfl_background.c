@@ -84,7 +84,7 @@ is_deferred(const struct rfl_log *log)
 void
 rfl_defer(struct rfl_log *log)
 {
-    uint64_t until_ns, lead, lead_max;
+    uint64_t until_ns, lead, lead_max, earned;
 
     if (log->archiving || !log->background)
         return;
@@ -93,6 +93,11 @@ rfl_defer(struct rfl_log *log)
     until_ns = ftk_clock_ns() + RFL_DEFER_NS;
     lead = 1 + (log->lsn_end - log->lsn_deferred) * (RFL_LEAD_NS / (until_ns - log->defer_ns + 1)) /
                    log->segment_bytes;
+    if (until_ns - log->defer_ns > RFL_DEFER_NS)
+        log->lsn_defer_begin = log->lsn_end;
+    earned = 2 * (log->lsn_end - log->lsn_defer_begin) / log->segment_bytes;
+    if (lead > earned) /* a short load leaves few unused */
+        lead = earned;
     log->lead = (uint32_t)(lead < lead_max ? lead : lead_max);
     log->lsn_deferred = log->lsn_end;
     log->defer_ns = until_ns;

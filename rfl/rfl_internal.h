@@ -179,6 +179,7 @@ struct rfl_log {
     bool stop;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
+    uint64_t lsn_defer_begin;  /* the end, at its first call since it last ran out */
     uint64_t lsn_deferred;     /* the end, at its last call */
     uint32_t lead;             /* segments wanted behind the active one until then */
     bool keeper_wanted;

@@ -145,11 +145,11 @@ kiln_coll_name(kiln_txn *txn, uint64_t n, char *buffer, size_t buffer_size, kiln
 
 /* ---- get ------------------------------------------------------------------------------------- */
 
-/* Of an early_get that had the answer. */
+/* Of an early lookup that had the answer. */
 static kiln_status
-early_answer(kiln_txn *txn, kiln_slice value)
+early_answer(kiln_txn *txn, bool found)
 {
-    return value.data != NULL ? KILN_OK : txn_answer(txn, FTK_ANSWER(FTK_NOTFOUND, "no such key"));
+    return found ? KILN_OK : txn_answer(txn, FTK_ANSWER(FTK_NOTFOUND, "no such key"));
 }
 
 kiln_status
@@ -163,7 +163,7 @@ kiln_get(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, kiln_s
 
     *value_out = (kiln_slice){NULL, 0};
     if (txn_is_early(txn) && early_get(txn, coll, (kiln_slice){key, key_size}, value_out))
-        return early_answer(txn, *value_out);
+        return early_answer(txn, value_out->data != NULL);
     rc = txn_tree(txn, coll, &tree);
     if (FTK_UNLIKELY(rc != FTK_OK))
         return txn_answer(txn, rc);
@@ -219,9 +219,10 @@ extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t co
 static kiln_slice *
 early_values(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count)
 {
+    enum { KEYS_MAX = 1024 }; /* more, one by one, may take longer than the replay */
     kiln_slice *values = NULL;
 
-    if (keys == NULL || count == 0 || FTK_NEW_ARRAY(&values, count) != FTK_OK)
+    if (keys == NULL || count == 0 || count > KEYS_MAX || FTK_NEW_ARRAY(&values, count) != FTK_OK)
         return NULL;
     for (size_t i = 0; i < count; i++)
         if (!early_get(txn, coll, keys[i], &values[i])) {
@@ -242,7 +243,7 @@ values_show(kiln_txn *txn, const kiln_slice *values, size_t count, value_each *e
     while (i < count && each(context, i, values[i]) == 0)
         i++;
     txn_calls_end(txn, before);
-    return i == count ? FTK_OK : FTK_ANSWER(FTK_CANCELED, "get_many was stopped by its function");
+    return i == count ? FTK_OK : FTK_ANSWER(FTK_CANCELED, "get_many: stopped by its callback");
 }
 
 kiln_status
@@ -279,13 +280,13 @@ kiln_value_size(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
 {
     struct tree_look look = {0};
     struct tree *tree;
-    kiln_slice value;
+    bool found;
     ftk_status rc;
 
     *size_out = 0;
-    if (txn_is_early(txn) && early_get(txn, coll, (kiln_slice){key, key_size}, &value)) {
-        *size_out = value.size;
-        return early_answer(txn, value);
+    if (txn_is_early(txn) && early_look(txn, coll, (kiln_slice){key, key_size}, &look, &found)) {
+        *size_out = look.size;
+        return early_answer(txn, found);
     }
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_key(key, key_size));
@@ -301,17 +302,14 @@ kiln_value_read(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
 {
     struct tree_look look = {.offset = offset, .buffer = buffer, .buffer_size = buffer_size};
     struct tree *tree;
-    kiln_slice value;
+    bool found;
     ftk_status rc;
 
     *read_out = 0;
     if (txn_is_early(txn) && buffer != NULL &&
-        early_get(txn, coll, (kiln_slice){key, key_size}, &value)) {
-        if (offset < value.size) {
-            *read_out = value.size - offset < buffer_size ? value.size - offset : buffer_size;
-            memcpy(buffer, (const uint8_t *)value.data + offset, *read_out);
-        }
-        return early_answer(txn, value);
+        early_look(txn, coll, (kiln_slice){key, key_size}, &look, &found)) {
+        *read_out = look.copied;
+        return early_answer(txn, found);
     }
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_key(key, key_size));

@@ -71,6 +71,7 @@ replay_behind(void *context)
 {
     kiln_db *db = context;
     struct db_early *early = &db->early;
+    uint64_t begin_ns = ftk_clock_ns();
     ftk_status rc;
 
     ftk_mutex_lock(&early->mutex); /* early_begin has it until the state is set */
@@ -92,6 +93,7 @@ replay_behind(void *context)
                          "the replay of the log failed: %.200s", why.text);
         ftk_error_copy(&early->error, rc);
         (void)db_fail(db, rc);
+        db->recovery_ns = ftk_clock_ns() - begin_ns;
     }
     ftk_mutex_lock(&early->mutex);
     state_set(early, rc == FTK_OK ? EARLY_DONE : EARLY_FAILED);
@@ -214,6 +216,17 @@ early_leave(kiln_db *db)
     early->txns--;
     anchor_end_if_unused(early);
     ftk_mutex_unlock(&early->mutex);
+}
+
+bool
+early_is_used(kiln_db *db)
+{
+    bool used;
+
+    ftk_mutex_lock(&db->early.mutex);
+    used = db->early.txns > 0;
+    ftk_mutex_unlock(&db->early.mutex);
+    return used;
 }
 
 bool

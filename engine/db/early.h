@@ -27,7 +27,7 @@
 #ifndef ENGINE_EARLY_H
 #define ENGINE_EARLY_H
 
-#include "engine/txn/txn_state.h"
+#include "engine/tree/tree.h"
 
 /* ---- engine/db/early.c: the database ---- */
 
@@ -55,6 +55,8 @@ early_is_done(const kiln_db *db)
 /* A transaction begins.  *early_out: it is early, counted until early_leave.  errors: rule 5. */
 ftk_status early_enter(kiln_db *db, bool *early_out);
 void early_leave(kiln_db *db);
+/* Some transaction is counted. */
+bool early_is_used(kiln_db *db);
 /* Rule 3.  False: it is too late for that. */
 bool early_lookup_begin(kiln_db *db);
 void early_lookup_end(kiln_db *db);
@@ -65,6 +67,9 @@ void early_lookup_end(kiln_db *db);
 bool early_coll(kiln_txn *txn, kiln_slice name, kiln_coll *coll_out);
 /* value_out->data NULL: there is no such key.  Else a copy, which stays until early_values_free. */
 bool early_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out);
+/* As tree_value_read. */
+bool early_look(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct tree_look *look,
+                bool *found_out);
 /* The count of holds of the copy in which these bytes lie; NULL: they lie in none. */
 uint64_t *early_holds(kiln_txn *txn, kiln_slice value);
 void early_values_free(kiln_txn *txn);

@@ -24,9 +24,9 @@ struct early_value {
     uint8_t bytes[];
 };
 
-/* The transaction's newest copy. */
+/* All of it, as the transaction's newest copy. */
 static ftk_status
-value_room(void *context, uint64_t size, uint8_t **memory_out)
+whole_choose(void *context, uint64_t size, struct value_part *part_out)
 {
     struct txn_early *early = &((kiln_txn *)context)->early;
     size_t total = sizeof(struct early_value) + (early->values ? early->values->total_bytes : 0);
@@ -39,30 +39,45 @@ value_room(void *context, uint64_t size, uint8_t **memory_out)
     *value =
         (struct early_value){.older = early->values, .total_bytes = total + size, .size = size};
     early->values = value;
-    *memory_out = value->bytes;
+    *part_out = (struct value_part){0, size, value->bytes};
 out:
     return rc;
 }
 
+/* What a struct tree_look asks for. */
+static ftk_status
+look_choose(void *context, uint64_t size, struct value_part *part_out)
+{
+    struct tree_look *look = context;
+    uint64_t offset = look->offset < size ? look->offset : size;
+
+    look->size = size;
+    look->copied = size - offset < look->buffer_size ? size - offset : look->buffer_size;
+    *part_out = (struct value_part){offset, look->copied, look->buffer};
+    return FTK_OK;
+}
+
 /* errors: FTK_NOTFOUND for the collection, not for the key. */
 static ftk_status
-checkpoint_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, enum log_verdict *verdict_out)
+checkpoint_get(kiln_db *db, const struct log_lookup *lookup, enum log_verdict *verdict_out)
 {
     struct tree_look look = {0};
+    struct value_part part;
     kiln_txn *twin = NULL;
     struct tree *tree;
-    uint8_t *memory = NULL;
     ftk_status rc;
 
-    FTK_TRY(txn_begin_twin(txn->db->early.anchor, &twin));
-    FTK_TRY(txn_tree(twin, coll, &tree));
-    rc = tree_look(twin, tree, key, &look);
+    FTK_TRY(txn_begin_twin(db->early.anchor, &twin));
+    FTK_TRY(txn_tree(twin, lookup->coll, &tree));
+    rc = tree_look(twin, tree, lookup->key, &look);
     *verdict_out = rc == FTK_OK ? LOG_PRESENT : LOG_ABSENT;
     if (rc == FTK_OK) {
-        FTK_TRY(value_room(txn, look.size, &memory));
-        look = (struct tree_look){.buffer = memory, .buffer_size = look.size};
-        FTK_TRY(tree_value_read(twin, tree, key, &look));
-        FTK_ASSERT(look.copied == look.buffer_size);
+        FTK_TRY(lookup->choose(lookup->context, look.size, &part));
+        look = (struct tree_look){
+            .offset = part.offset, .buffer = part.memory, .buffer_size = part.bytes};
+        if (part.bytes > 0)
+            FTK_TRY(tree_value_read(twin, tree, lookup->key, &look));
+        FTK_ASSERT(look.copied == part.bytes);
     } else if (rc == FTK_NOTFOUND) {
         rc = FTK_OK;
     }
@@ -72,26 +87,48 @@ out:
     return rc;
 }
 
-bool
-early_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out)
+static bool
+look_up(kiln_txn *txn, const struct log_lookup *lookup, bool *found_out)
 {
-    struct log_lookup lookup = {.coll = coll, .key = key, .room = value_room, .context = txn};
     enum log_verdict verdict = LOG_ABSENT;
+    uint64_t since_ns = ftk_clock_ns();
+    kiln_slice key = lookup->key;
     kiln_db *db = txn->db;
     bool known;
 
     FTK_ASSERT(txn_is_early(txn));
-    *value_out = (kiln_slice){NULL, 0};
-    if (coll == 0 || key.data == NULL || key.size == 0 || key.size > KILN_KEY_MAX ||
+    *found_out = false;
+    if (lookup->coll == 0 || key.data == NULL || key.size == 0 || key.size > KILN_KEY_MAX ||
         !early_lookup_begin(db))
         return false;
-    known = !log_index_dropped(db->early.index, coll) &&
-            log_index_get(db->early.index, db->log, &lookup, &verdict) == FTK_OK;
+    known = !log_index_dropped(db->early.index, lookup->coll) &&
+            log_index_get(db->early.index, db->log, lookup, &verdict) == FTK_OK;
+    ftk_stall_end(&db->stalls, FTK_STALL_REPLAY, since_ns);
     if (known && verdict == LOG_UNCHANGED)
-        known = checkpoint_get(txn, coll, key, &verdict) == FTK_OK;
+        known = checkpoint_get(db, lookup, &verdict) == FTK_OK;
     early_lookup_end(db);
-    if (known && verdict == LOG_PRESENT)
-        *value_out = (kiln_slice){txn->early.values->bytes, txn->early.values->size};
+    *found_out = known && verdict == LOG_PRESENT;
+    return known;
+}
+
+bool
+early_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out)
+{
+    bool found, known = look_up(txn, &(struct log_lookup){coll, key, whole_choose, txn}, &found);
+
+    *value_out = found ? (kiln_slice){txn->early.values->bytes, txn->early.values->size}
+                       : (kiln_slice){NULL, 0};
+    return known;
+}
+
+bool
+early_look(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct tree_look *look, bool *found_out)
+{
+    struct tree_look answer = *look;
+    bool known = look_up(txn, &(struct log_lookup){coll, key, look_choose, &answer}, found_out);
+
+    if (*found_out)
+        *look = answer;
     return known;
 }
 

@@ -19,7 +19,8 @@ enum {
     OPS_MIN = 1 << 20,
     OPS_MAX = 1 << 24,
     PLAIN_BYTES = 2 << 20, /* a short log takes no huge page */
-    LSN_UNIT = 8,          /* records begin at multiples of it */
+    SKIP_BYTES_MAX = 4 << 20,
+    LSN_UNIT = 8, /* records begin at multiples of it */
 };
 
 enum kind {
@@ -294,21 +295,25 @@ coll_find(const struct log_index *index, kiln_coll coll)
 
 /* Of the put that has been read; that of a large one follows in chunks. */
 static ftk_status
-value_copy(struct reading *reading, uint8_t *to)
+value_copy(struct reading *reading, struct value_part part)
 {
     const struct log_operation *op = &reading->op;
+    const bool large = op->op == OP_LARGE;
     ftk_status rc = FTK_OK;
 
-    if (op->op == OP_PUT) {
-        memcpy(to, op->value, (size_t)op->value_size);
-        return FTK_OK;
-    }
-    for (uint64_t left = op->value_size; left > 0; left -= op->value_size) {
-        FTK_TRY(op_next(reading));
-        if (op->op != OP_CHUNK || op->value_size > left)
+    FTK_ASSERT(part.offset <= op->value_size && part.bytes <= op->value_size - part.offset);
+    if (part.bytes > 0 && part.offset > SKIP_BYTES_MAX)
+        return FTK_ANSWER(FTK_TOOBIG, "too far into a value of the log");
+    while (part.bytes > 0) {
+        uint64_t skipped, bytes;
+        if (large)
+            FTK_TRY(op_next(reading));
+        if (op->op != (large ? OP_CHUNK : OP_PUT))
             FTK_TRY(unexpected());
-        memcpy(to, op->value, (size_t)op->value_size);
-        to += op->value_size;
+        skipped = part.offset < op->value_size ? part.offset : op->value_size;
+        bytes = op->value_size - skipped < part.bytes ? op->value_size - skipped : part.bytes;
+        memcpy(part.memory, (const uint8_t *)op->value + skipped, bytes);
+        part = (struct value_part){part.offset - skipped, part.bytes - bytes, part.memory + bytes};
     }
 out:
     return rc;
@@ -320,7 +325,7 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
 {
     struct reading reading = {.log = log};
     uint32_t emptied = coll_find(index, lookup->coll);
-    uint8_t *to;
+    struct value_part part;
     ftk_status rc;
 
     FTK_ASSERT(index->count == index->committed && lookup->coll != 0);
@@ -331,8 +336,8 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
         rc = FTK_OK;
     } else if (rc == FTK_OK && reading.op.op != OP_DELETE) {
         *verdict_out = LOG_PRESENT;
-        FTK_TRY(lookup->room(lookup->context, reading.op.value_size, &to));
-        rc = value_copy(&reading, to);
+        FTK_TRY(lookup->choose(lookup->context, reading.op.value_size, &part));
+        rc = value_copy(&reading, part);
     }
 out:
     rfl_reader_close(reading.reader);

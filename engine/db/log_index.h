@@ -32,15 +32,23 @@ enum log_verdict {
     LOG_PRESENT,
 };
 
+/* The part of a value that is wanted, and where it is copied to. */
+struct value_part {
+    uint64_t offset;
+    size_t bytes;
+    uint8_t *memory;
+};
+
 struct log_lookup {
     kiln_coll coll;
     kiln_slice key;
-    /* Gives memory for a value of so many bytes; its error ends the lookup. */
-    ftk_status (*room)(void *context, uint64_t size, uint8_t **memory_out);
+    /* Is told the size of the value, and names a part within it; its error ends the lookup. */
+    ftk_status (*choose)(void *context, uint64_t size, struct value_part *part_out);
     void *context;
 };
 
-/* LOG_PRESENT: the value is in the memory of `room`.  errors: those of rfl_reader_next. */
+/* LOG_PRESENT: the part is copied.  errors: those of rfl_reader_next; FTK_TOOBIG: the part begins
+ * more than 4 MiB into the value, which would have to be read from its beginning each time. */
 ftk_status log_index_get(const struct log_index *index, struct rfl_log *log,
                          const struct log_lookup *lookup, enum log_verdict *verdict_out);
 /* The last collection that was made with this name; 0: none.  errors: as above. */

@@ -747,6 +747,8 @@ db_close(kiln_db *db)
 
     if (rc != FTK_OK)
         return rc;
+    if (early_is_used(db))
+        return FTK_FAIL(FTK_STATE, "transactions are under way");
     rc = early_wait(db); /* the replay's transactions count as open, too */
     if (atomic_load(&db->open_txns) > 0)
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are under way",

@@ -279,6 +279,39 @@ an_early_reader_keeps_its_state_and_its_values(void)
     check_and_close();
 }
 
+static void
+sizes_and_pieces_of_large_values_do_not_wait(void)
+{
+    enum { VERSION = 97 * 7000, PIECE = 50001 };
+    static uint8_t piece[PIECE];
+    kiln_slice wanted;
+    kiln_txn *txn;
+
+    model = (struct model){0};
+    open_held(NULL, 0);
+    for (uint64_t key = 0; key < 2; key++) { /* one in the checkpoint, one in the log */
+        OK(kiln_checkpoint(db));
+        txn = engine_begin(db, KILN_WRITE);
+        put(txn, 0, key, VERSION);
+        OK(kiln_txn_commit(txn));
+    }
+    db_abandon(db);
+    open_held(AT_START, KILN_NO_WARM);
+    txn = engine_begin(db, KILN_READ);
+    wanted = value_of(VERSION);
+    for (uint64_t key = 0, size; key < 2; key++)
+        for (size_t at = 0, read; at < wanted.size; at += PIECE) {
+            OK(kiln_value_size(txn, model.colls[0], &key, sizeof(key), &size));
+            OK(kiln_value_read(txn, model.colls[0], &key, sizeof(key), at, piece, PIECE, &read));
+            REQUIRE(size == wanted.size && read == (size - at < PIECE ? size - at : PIECE));
+            CHECK_MEM(piece, (const uint8_t *)wanted.data + at, read);
+        }
+    STATUS(kiln_close(db), KILN_STATE);
+    let_go();
+    kiln_txn_abort(txn);
+    check_and_close();
+}
+
 enum { WAITING_CALLS = 8 };
 
 static kiln_status
@@ -348,6 +381,7 @@ a_replay_that_fails_shows_no_old_state_and_loses_nothing(void)
     for (unsigned which = 0; which < WAITING_CALLS; which++)
         STATUS(waiting_call(txn, which), KILN_CORRUPT);
     CHECK_EQ(kiln_txn_id(txn), 0);
+    CHECK(engine_stat(db).recovery_ns > 0);
     kiln_txn_abort(txn);
     STATUS(kiln_txn_begin(db, KILN_READ, &later), KILN_CORRUPT);
     STATUS(kiln_txn_begin(db, KILN_WRITE, &later), KILN_CORRUPT);
@@ -359,5 +393,5 @@ a_replay_that_fails_shows_no_old_state_and_loses_nothing(void)
 
 TEST_MAIN("engine_early", TEST(gets_see_what_was_committed_before_during_and_behind_the_replay),
           TEST(an_early_reader_keeps_its_state_and_its_values),
-          TEST(other_calls_wait_for_the_replay),
+          TEST(sizes_and_pieces_of_large_values_do_not_wait), TEST(other_calls_wait_for_the_replay),
           TEST(a_replay_that_fails_shows_no_old_state_and_loses_nothing))
