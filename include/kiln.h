@@ -218,10 +218,11 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
  * goes on in a thread behind the open.  Every transaction sees all that was committed all the same:
  * - These calls do not wait for the replay: the begin, renewal and end of transactions,
  *   kiln_coll_open unless it makes one, kiln_get, kiln_get_many, kiln_value_size, kiln_value_read,
- *   kiln_hold, kiln_release, kiln_stat_get.  A get costs about a read of the device meanwhile.  It
- *   does wait before any error but that of an absent key; when the values that its transaction has
- *   got, with 32 bytes for each, come to 4 MiB, or one to a sixteenth of the cache; for more than
- *   1,024 keys in a call; and for a piece beyond the first 4 MiB of a value that is in the log.
+ *   kiln_hold, kiln_release, kiln_stat_get.  Gets are served two at a time meanwhile, and each
+ *   costs about a read of the device.
+ * - A get waits before any error but that of an absent key; when the values that its transaction
+ *   has got, with 32 bytes for each, come to 4 MiB, or one to a sixteenth of the cache; for more
+ *   than 1,024 keys in a call; and for a piece beyond the first 4 MiB of a value in the log.
  * - All others wait for it, with no timeout (KILN_STALL_REPLAY): changes, cursors, counts, records,
  *   kiln_txn_id, kiln_close.  Once a transaction has made such a call, the replay is done.
  * - If the replay fails, they and all later begins and gets return KILN_CORRUPT or KILN_FAILED with

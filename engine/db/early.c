@@ -9,6 +9,10 @@
 
 /* With less free space than so many times the log, the open waits: it may have to begin anew. */
 enum { ROOM_LOGS = 4 };
+/* Each takes a processor from the replay, a descriptor and up to 4 MiB. */
+enum { LOOKUPS_MAX = 2 };
+/* Pauses before a replay is tried again: they double, and are 20 s in all. */
+enum { RETRY_MS_FIRST = 10, RETRY_MS_LAST = 10240 };
 
 /* The mutex is held. */
 static void
@@ -59,11 +63,29 @@ serving_end(struct db_early *early)
 {
     ftk_mutex_lock(&early->mutex);
     state_set(early, EARLY_ENDING);
+    ftk_cond_broadcast(&early->lookup_ended); /* from here on nobody else waits for it */
     while (early->lookups > 0)
-        ftk_cond_wait(&early->changed, &early->mutex);
+        ftk_cond_wait(&early->lookup_ended, &early->mutex);
     ftk_mutex_unlock(&early->mutex);
     index_close(early);
     txn_unpin(early->anchor);
+}
+
+/* The program runs beside the replay, and may take all memory or descriptors for a while.  A disk
+ * may be full although it was said to have room: a quota, or somebody else has taken it. */
+static ftk_status
+replay_again(kiln_db *db, ftk_status rc)
+{
+    for (uint64_t ms = RETRY_MS_FIRST; !db->early.canceled && db->failed == FTK_OK; ms *= 2) {
+        if (rc == FTK_NOSPACE && !db->replay_spares)
+            db->replay_spares = true;
+        else if (rc == FTK_NOMEM && ms <= RETRY_MS_LAST)
+            ftk_clock_sleep_ns(ms * 1000000);
+        else
+            break;
+        rc = recovery_run(db);
+    }
+    return rc;
 }
 
 static void
@@ -79,10 +101,7 @@ replay_behind(void *context)
     ftk_log(&db->log_to, FTK_LOG_INFO, "%s: the log is replayed behind the open", db->path);
     rc = recovery_run(db);
     serving_end(early);
-    if (rc == FTK_NOSPACE) { /* a quota, or somebody else has taken it */
-        db->replay_spares = true;
-        rc = recovery_run(db);
-    }
+    rc = replay_again(db, rc);
     (void)txn_renew(early->anchor); /* that of an idle reader cannot fail */
     if (rc == FTK_OK) {
         db_open_end(db);
@@ -238,6 +257,8 @@ early_lookup_begin(kiln_db *db)
     if (db_check_process(db) != FTK_OK)
         return false;
     ftk_mutex_lock(&early->mutex);
+    while (early->state == EARLY_SERVING && early->lookups == LOOKUPS_MAX)
+        ftk_cond_wait(&early->lookup_ended, &early->mutex);
     serving = early->state == EARLY_SERVING;
     early->lookups += serving;
     ftk_mutex_unlock(&early->mutex);
@@ -251,7 +272,7 @@ early_lookup_end(kiln_db *db)
 
     ftk_mutex_lock(&early->mutex);
     FTK_ASSERT(early->lookups > 0 && is_running(early));
-    if (--early->lookups == 0 && early->state == EARLY_ENDING)
-        ftk_cond_broadcast(&early->changed);
+    early->lookups--;
+    ftk_cond_signal(&early->lookup_ended);
     ftk_mutex_unlock(&early->mutex);
 }

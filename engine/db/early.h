@@ -15,7 +15,7 @@
  *    through txn_catch_up; the calls on a whole database wait in early_wait.
  * 2. An early writer has the writer's turn, and touches nothing that the turn guards until it has
  *    caught up.  So the replay needs no turn, and that writer is the first behind it.
- * 3. Lookups begin only in SERVING, and are counted.  Until the last has ended the index stays, a
+ * 3. Lookups begin only in SERVING, two at a time.  Until the last has ended the index stays, a
  *    reader of the log keeps its segments, and the `anchor` pins the checkpoint.
  * 4. Before DONE the anchor moves to the recovered snapshot.  It pins that until the last
  *    transaction that was early has ended, for they are its twins (txn_begin_twin).

@@ -118,6 +118,20 @@ pop_to(struct log_index *index, uint32_t count)
     }
 }
 
+/* The entry behind which nothing is left of what the collection had before; 0: none. */
+static uint32_t
+coll_find(const struct log_index *index, kiln_coll coll)
+{
+    uint32_t i = index->heads[hash_of(coll, "", 0) % CHAINS];
+
+    for (; i != 0; i = index->entries[i].older) {
+        const struct entry *entry = &index->entries[i];
+        if ((entry->kind == EMPTIED || entry->kind == DROPPED) && entry->coll == coll)
+            break;
+    }
+    return i;
+}
+
 static void
 coll_push(struct log_index *index, kiln_coll coll, enum kind kind)
 {
@@ -138,6 +152,8 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
         push(index, entry);
         break;
     case OP_COLL_CREATE:
+        if (coll_find(index, op->coll) != 0) /* a number is given once */
+            return false;
         entry.hash = hash_of(0, op->key, op->key_size);
         entry.kind = NAME;
         push(index, entry);
@@ -277,20 +293,6 @@ op_find(const struct log_index *index, struct reading *reading, kiln_coll coll, 
     rc = FTK_ANSWER(FTK_NOTFOUND, "the log does not have it");
 out:
     return rc;
-}
-
-/* The entry behind which nothing is left of what the collection had before; 0: none. */
-static uint32_t
-coll_find(const struct log_index *index, kiln_coll coll)
-{
-    uint32_t i = index->heads[hash_of(coll, "", 0) % CHAINS];
-
-    for (; i != 0; i = index->entries[i].older) {
-        const struct entry *entry = &index->entries[i];
-        if ((entry->kind == EMPTIED || entry->kind == DROPPED) && entry->coll == coll)
-            break;
-    }
-    return i;
 }
 
 /* Of the put that has been read; that of a large one follows in chunks. */

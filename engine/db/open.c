@@ -653,6 +653,7 @@ db_free(kiln_db *db)
     ftk_mutex_release(&db->queue_mutex);
     ftk_mutex_release(&db->publish_mutex);
     ftk_mutex_release(&db->error_mutex);
+    ftk_cond_release(&db->early.lookup_ended);
     ftk_mutex_release(&db->early.mutex);
     ftk_cond_release(&db->early.changed);
     window_release(db);
@@ -692,6 +693,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->queue_mutex);
     ftk_mutex_init(&db->publish_mutex);
     ftk_mutex_init(&db->error_mutex);
+    ftk_cond_init(&db->early.lookup_ended);
     ftk_mutex_init(&db->early.mutex);
     ftk_cond_init(&db->early.changed);
     window_init(db, in_place_copy);

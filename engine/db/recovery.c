@@ -14,9 +14,14 @@
  * may have been for want of room.  So where the disk is too small for that, the open is begun anew
  * (db_open) with a replay that is as slow and as sparing as the first time: each transaction by
  * itself, each put in its turn, and nothing of what was taken back.
+ *
+ * Behind the open (engine/db/early.h) nobody can begin that anew.  There the fast replay is
+ * `whole`: one transaction, which leaves the checkpoint as it was when it fails.  What no commit
+ * has ended is left out then, as what was rolled back is.
  */
 #include <string.h>
 
+#include "engine/db/early.h"
 #include "engine/db/open.h"
 #include "engine/db/recovery_batch.h"
 #include "engine/db/recovery_kept.h"
@@ -34,6 +39,7 @@ enum {
 
 struct replay {
     kiln_db *db;
+    bool whole;
     kiln_txn *txn;   /* open, NULL: none */
     uint64_t txn_id; /* last one applied in it */
     uint64_t lsn;    /* end of its commit record */
@@ -334,7 +340,10 @@ replay_record(struct replay *replay, const struct rfl_record *record)
         replay->id_max = id;
     if (replay->large_id != 0 && replay->large_id != id)
         replay_abort(replay);
-    if (record->kind == LOG_FRAGMENT && replay->large_id == 0) {
+    if (record->kind == LOG_FRAGMENT && replay->whole) {
+        if (!replay->kept.found)
+            FTK_TRY(recovery_kept_find(replay->db, replay->start, &replay->kept));
+    } else if (record->kind == LOG_FRAGMENT && replay->large_id == 0) {
         FTK_TRY(replay_commit(replay)); /* what came before stands by itself */
         replay->large_id = id;
     }
@@ -351,7 +360,8 @@ replay_record(struct replay *replay, const struct rfl_record *record)
     replay->txn_id = id;
     replay->lsn = record->lsn_end;
     replay->txns++;
-    if (replay->bytes_in_txn >= replay->txn_bytes_max || replay->db->replay_spares)
+    if ((replay->bytes_in_txn >= replay->txn_bytes_max && !replay->whole) ||
+        replay->db->replay_spares)
         rc = replay_commit(replay);
 out:
     return rc;
@@ -404,6 +414,7 @@ recovery_run(kiln_db *db)
         return FTK_OK;
     FTK_TRY(FTK_NEW(&replay));
     replay->db = db;
+    replay->whole = !early_is_done(db) && !db->replay_spares;
     replay->start = start;
     replay->txn_bytes_max = cache_limit() / TXN_CACHE_PART;
     if (replay->txn_bytes_max < TXN_BYTES_MIN)
@@ -423,7 +434,7 @@ recovery_run(kiln_db *db)
     }
     if (rc != FTK_NOTFOUND)
         goto out;
-    if (replay->large_id != 0)
+    if (replay->large_id != 0 || replay->txns == 0)
         replay_abort(replay);
     FTK_TRY(misfit(replay_commit(replay), end));
     births_pass(replay);

@@ -75,7 +75,7 @@ struct db_early {
     kiln_txn *anchor;
     struct ftk_thread thread;
     struct ftk_mutex mutex;
-    struct ftk_cond changed;
+    struct ftk_cond changed, lookup_ended;
     uint64_t txns, lookups;
     struct ftk_error error; /* of EARLY_FAILED */
 };

@@ -5,6 +5,9 @@
  *
  * The replay is held at one of its messages, so a call that waits for it is seen to do so.
  */
+#include <signal.h>
+#include <sys/resource.h>
+
 #include "engine/db/early.h"
 #include "tests/unit/engine_testing.h"
 
@@ -391,7 +394,72 @@ a_replay_that_fails_shows_no_old_state_and_loses_nothing(void)
     check_and_close();
 }
 
-TEST_MAIN("engine_early", TEST(gets_see_what_was_committed_before_during_and_behind_the_replay),
+static void
+a_shortage_that_passes_does_not_fail_the_replay(void)
+{
+    crashed_new();
+    for (uint64_t round = 0; round < 12; round++) {
+        open_held(AT_START, KILN_NO_WARM);
+        ftk_fault_arm(round % 2 ? FTK_FAULT_ALLOC : FTK_FAULT_DESCRIPTOR,
+                      ftk_random_below(&rng, round % 2 ? 40 : 2), 2);
+        let_go();
+        CHECK_OK(early_wait(db));
+        ftk_fault_disarm();
+        all_check(NULL, &model);
+        work_and_crash();
+    }
+}
+
+/* Transactions of random puts, one of them in fragments, until the file is full; their number. */
+static unsigned
+load_and_crash(unsigned most)
+{
+    unsigned count = 0;
+    uint64_t checkpoints;
+
+    open_held(NULL, KILN_NO_WARM);
+    checkpoints = engine_stat(db).checkpoints;
+    for (; count < most; count++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        kiln_coll coll = engine_coll(txn, "a");
+        kiln_status rc = KILN_OK;
+        for (unsigned i = 0; i < (count == 1600 ? 6000 : 100) && rc == KILN_OK; i++) {
+            uint64_t key = ftk_random_at(1, count * 100 + i % 100);
+            rc = engine_series(txn, coll, key, key + 1, 100);
+        }
+        if (kiln_txn_commit(txn) != KILN_OK || rc != KILN_OK ||
+            engine_stat(db).checkpoints != checkpoints)
+            break;
+    }
+    db_abandon(db);
+    return count;
+}
+
+/* The file system says that there is room, so the replay goes behind the open. */
+static void
+a_database_that_was_killed_at_its_quota_opens(void)
+{
+    struct rlimit before;
+    uint64_t count, keys = 0;
+    kiln_txn *txn;
+
+    REQUIRE(signal(SIGXFSZ, SIG_IGN) != SIG_ERR && getrlimit(RLIMIT_FSIZE, &before) == 0);
+    REQUIRE(setrlimit(RLIMIT_FSIZE, &(struct rlimit){32 << 20, before.rlim_max}) == 0);
+    count = load_and_crash(10000);
+    OK(kiln_remove(test_path("db"), NULL));
+    count = load_and_crash((unsigned)count);
+    open_held(NULL, KILN_NO_WARM);
+    txn = engine_begin(db, KILN_READ);
+    STATUS(kiln_coll_count(txn, 1, &keys), KILN_OK);
+    CHECK(keys >= count * 100);
+    kiln_txn_abort(txn);
+    STATUS(kiln_close(db), KILN_OK);
+    REQUIRE(setrlimit(RLIMIT_FSIZE, &before) == 0);
+}
+
+TEST_MAIN("engine_early", TEST(a_database_that_was_killed_at_its_quota_opens),
+          TEST(a_shortage_that_passes_does_not_fail_the_replay),
+          TEST(gets_see_what_was_committed_before_during_and_behind_the_replay),
           TEST(an_early_reader_keeps_its_state_and_its_values),
           TEST(sizes_and_pieces_of_large_values_do_not_wait), TEST(other_calls_wait_for_the_replay),
           TEST(a_replay_that_fails_shows_no_old_state_and_loses_nothing))
