@@ -155,8 +155,8 @@ struct ftk_disk_ops {
     bool (*aio_poll)(struct ftk_aio *aio);
     /* Advice about bytes of a file, never an error and never a promise; NULL: none is taken. */
     void (*hint)(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t size);
-    /* From this offset on the file was never written, and reads as zeros.  UINT64_MAX, or NULL: that
-     * is not known. */
+    /* From this offset on the file was never written, and reads as zeros.  UINT64_MAX, or NULL:
+     * that is not known. */
     uint64_t (*written_end)(struct ftk_file *file);
 };
 

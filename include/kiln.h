@@ -856,13 +856,13 @@ typedef struct kiln_stat {
     uint64_t in_place_changes; /* entries changed without copying their page */
     uint64_t in_place_returns; /* times that a reader or checkpoint made a writer copy after all */
     /* The time is that of the replay alone, and 0 until it has ended or failed.  Its own
-     * transactions are among the commits and readers above. */
+     * transactions are among the commits and readers above, and recovery_estimate_ns lacks it. */
     uint64_t recovered_txns, recovered_ops, recovery_ns;
     uint64_t heap_bytes; /* that kiln has allocated in this process, beside its caches */
     /* Pages read ahead, which cache_misses does not count, and those of them that were used. */
     uint64_t cache_ahead, cache_ahead_used;
     kiln_stall_stat stalls[KILN_STALLS_MAX]; /* by kiln_stall */
-    uint64_t recovery_estimate_ns;           /* of the replay after a crash now; too low during one */
+    uint64_t recovery_estimate_ns;           /* of the replay after a crash now */
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {
