@@ -95,7 +95,7 @@ rfl_defer(struct rfl_log *log)
                    log->segment_bytes;
     if (until_ns - log->defer_ns > RFL_DEFER_NS)
         log->lsn_defer_begin = log->lsn_end;
-    earned = 2 * (log->lsn_end - log->lsn_defer_begin) / log->segment_bytes;
+    earned = 3 * (log->lsn_end - log->lsn_defer_begin) / log->segment_bytes;
     if (lead > earned) /* a short load leaves few unused */
         lead = earned;
     log->lead = (uint32_t)(lead < lead_max ? lead : lead_max);
