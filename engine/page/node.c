@@ -322,8 +322,18 @@ suffix_lower_bound(const uint8_t *page, uint32_t first, const uint8_t *suffix, u
                    bool wanted, bool *exact_out)
 {
     uint32_t head = node_head_of(suffix, size, page[PAGE_HEAD_BYTES]);
-    uint32_t low = head_lower_bound(page, first, node_count(page), head);
+    uint32_t count = node_count(page), low = first;
 
+    /* Who comes to an end of a page does so again and again, and the processor foresees it. */
+    if (first < count && node_head(page, first) < head) {
+        uint32_t last = node_head(page, count - 1);
+        if (last < head)
+            low = count;
+        else if (last == head && node_head(page, count - 2) < head)
+            low = count - 1;
+        else
+            low = head_lower_bound(page, first, count, head);
+    }
     return run_lower_bound(page, low, suffix, size, wanted, exact_out);
 }
 
