@@ -21,8 +21,7 @@
     X(MIXED, "mixed")                                                                              \
     X(CHECKPOINT, "final checkpoint")                                                              \
     X(CLOSE, "closing")                                                                            \
-    X(VERIFY_RECORDS, "verifying records")                                                         \
-    X(VERIFY_INDEX, "verifying index")                                                             \
+    X(VERIFY, "verifying entries")                                                                 \
     X(VERIFY_CHECK, "checking pages")                                                              \
     X(DONE, "done")
 

@@ -103,7 +103,7 @@ series_follow(struct giga_monitor *monitor)
     struct giga_run *run = monitor->run;
     const struct giga_moment *moment = &monitor->moment;
 
-    if (moment->stage < GIGA_STAGE_OPEN || moment->stage >= GIGA_STAGE_VERIFY_RECORDS ||
+    if (moment->stage < GIGA_STAGE_OPEN || moment->stage >= GIGA_STAGE_VERIFY ||
         atomic_load(&run->gauges.series_ended))
         return;
     if (moment->stage != monitor->stage_seen) {

@@ -6,8 +6,9 @@
  * no other, and each record's fields are those of the model.  The walk of an index is strictly
  * ascending, so no entry comes twice; each entry's values are those the model gives for its id; and
  * there are as many entries as records.  So the index holds one entry for every record.  The sums
- * of a hash of (id, names) over both walks agree, as a cross-check of this reasoning.  All of it is
- * read in one transaction, in the order of the pages.
+ * of a hash of (id, names) over both walks agree, as a cross-check of this reasoning.  Nobody
+ * writes meanwhile, so the walks see one state, though each has a thread and a transaction of its
+ * own.
  */
 #include "gigatest/giga_verify.h"
 
@@ -17,18 +18,28 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "ftk/bytes.h"
 #include "ftk/clock.h"
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_mix.h"
 #include "gigatest/giga_stop.h"
 
+enum walk { WALK_RECORDS, WALK_NAMES, WALK_AGES, WALKS };
+
+/* One walk.  It is its thread's alone until that has ended. */
 struct verifier {
-    struct giga_run *run;
+    _Alignas(128) struct giga_run *run;
+    enum walk walk;
     kiln_txn *txn;
     kiln_record *record;
-    uint64_t alive;   /* records that the model knows, up to the walk's place */
-    uint64_t records; /* met */
-    uint64_t age_sum; /* of a hash of (id, age), over the records */
+    pthread_t thread;
+    bool threaded, walked;
+    uint64_t counted;  /* records or entries, as the database says */
+    uint64_t met;      /* by the walk */
+    uint64_t shown;    /* of these, on the screen */
+    uint64_t alive;    /* records that the model knows, up to the walk's place */
+    uint64_t name_sum; /* of a hash of (id, names) */
+    uint64_t age_sum;  /* of a hash of (id, age) */
 };
 
 __attribute__((format(printf, 2, 3))) static void
@@ -36,8 +47,12 @@ finding(struct giga_run *run, const char *format, ...)
 {
     va_list arguments;
     char text[GIGA_NOTE_BYTES];
+    uint64_t findings;
 
-    if (++run->results.findings > GIGA_FINDINGS_MAX)
+    pthread_mutex_lock(&run->lock);
+    findings = ++run->results.findings;
+    pthread_mutex_unlock(&run->lock);
+    if (findings > GIGA_FINDINGS_MAX)
         return;
     va_start(arguments, format);
     vsnprintf(text, sizeof(text), format, arguments);
@@ -65,13 +80,47 @@ stop_at(uint64_t step)
     return (step & 1023) == 0 && giga_stop_wanted();
 }
 
-/* Tell the screen now and then, in the unit of the stage's total; true: stop. */
-static inline bool
-progress(struct giga_run *run, uint64_t done)
+static void
+show(struct verifier *verifier)
 {
-    if ((done & 1023) == 0)
-        atomic_store_explicit(&run->gauges.done, done, memory_order_relaxed);
-    return stop_at(done);
+    atomic_fetch_add(&verifier->run->gauges.done, verifier->met - verifier->shown);
+    verifier->shown = verifier->met;
+}
+
+/* Tell the screen now and then; true: stop. */
+static inline bool
+progress(struct verifier *verifier)
+{
+    if (verifier->met - verifier->shown < 1024)
+        return false;
+    show(verifier);
+    return giga_stop_wanted();
+}
+
+/* The first twelve bytes of a name, filled with zeros, as little-endian numbers. */
+struct letters {
+    uint64_t head;
+    uint32_t tail;
+};
+
+static inline struct letters
+letters_of(kiln_slice name)
+{
+    const uint8_t *bytes = name.data;
+    size_t size = name.size < GIGA_NAME_BYTES ? name.size : GIGA_NAME_BYTES;
+    struct letters letters = {0, 0};
+
+    if (size > 8) {
+        letters.head = ftk_get_le64(bytes);
+        letters.tail = ftk_get_le32(bytes + size - 4) >> 8 * (GIGA_NAME_BYTES - size);
+    } else if (size >= 4) {
+        letters.head = ftk_get_le32(bytes) | (uint64_t)ftk_get_le32(bytes + size - 4)
+                                                 << 8 * (size - 4);
+    } else {
+        for (size_t i = 0; i < size; i++)
+            letters.head |= (uint64_t)bytes[i] << 8 * i;
+    }
+    return letters;
 }
 
 static inline bool
@@ -82,25 +131,18 @@ name_equals(const kiln_item *item, const struct giga_name *name)
 }
 
 static uint64_t
-bytes_hash(const void *data, size_t size)
+bytes_hash(kiln_slice name)
 {
-    uint64_t hash = size;
-    char name[GIGA_NAME_BYTES] = {0};
-    uint64_t head;
-    uint32_t tail;
+    struct letters letters = letters_of(name);
 
-    memcpy(name, data, size < sizeof(name) ? size : sizeof(name));
-    memcpy(&head, name, 8);
-    memcpy(&tail, name + 8, 4);
-    return (hash ^ head) * 0xbf58476d1ce4e5b9u ^ tail * 0x94d049bb133111ebu;
+    return (name.size ^ letters.head) * 0xbf58476d1ce4e5b9u ^ letters.tail * 0x94d049bb133111ebu;
 }
 
 /* Of what was read, never of what was expected. */
 static uint64_t
 entry_hash(uint64_t id, kiln_slice last, kiln_slice first)
 {
-    return giga_mix(
-        id ^ giga_mix(bytes_hash(last.data, last.size) + 3 * bytes_hash(first.data, first.size)));
+    return giga_mix(id ^ giga_mix(bytes_hash(last) + 3 * bytes_hash(first)));
 }
 
 static uint64_t
@@ -208,7 +250,7 @@ records_walk(struct verifier *verifier, kiln_record_cursor *cursor)
         if (all_loaded)
             gap_check(verifier, expected, id);
         expected = id + 1;
-        verifier->records++;
+        verifier->met++;
         giga_model_state(model, id, model->round_count, &state);
         if (!state.alive) {
             finding(run, "record %" PRIu64 " must not be there", id);
@@ -216,10 +258,10 @@ records_walk(struct verifier *verifier, kiln_record_cursor *cursor)
         }
         verifier->alive++;
         if (record_check(verifier, id, &state, items)) {
-            run->results.records_checksum += entry_hash(id, items[1].data, items[0].data);
+            verifier->name_sum += entry_hash(id, items[1].data, items[0].data);
             verifier->age_sum += age_hash(id, items[2].integer);
         }
-        if (progress(run, verifier->records))
+        if (progress(verifier))
             return;
     }
     if (rc != KILN_NOTFOUND)
@@ -235,28 +277,21 @@ records_verify(struct verifier *verifier)
 {
     struct giga_run *run = verifier->run;
     kiln_record_cursor *cursor;
-    uint64_t counted = 0;
-    kiln_status rc = kiln_container_count(verifier->txn, run->container, &counted);
+    uint64_t counted = verifier->counted;
+    kiln_status rc = kiln_record_cursor_open(verifier->txn, run->container, 1, &cursor);
 
-    if (rc != KILN_OK) {
-        trouble(run, rc, "cannot count the records");
-        return;
-    }
-    giga_gauges_stage(&run->gauges, GIGA_STAGE_VERIFY_RECORDS, counted, 0);
-    rc = kiln_record_cursor_open(verifier->txn, run->container, 1, &cursor);
     if (rc != KILN_OK) {
         trouble(run, rc, "cannot walk over the records");
         return;
     }
     records_walk(verifier, cursor);
     kiln_record_cursor_close(cursor);
-    atomic_store(&run->gauges.done, verifier->records);
-    if (!giga_stop_wanted() && (counted != verifier->records || counted != verifier->alive))
+    if (!giga_stop_wanted() && (counted != verifier->met || counted != verifier->alive))
         finding(run,
                 "the container counts %" PRIu64 " records, %" PRIu64 " were met, %" PRIu64
                 " were to be there",
-                counted, verifier->records, verifier->alive);
-    run->results.objects = verifier->records;
+                counted, verifier->met, verifier->alive);
+    run->results.objects = verifier->met;
 }
 
 /* ---- an index ------------------------------------------------------------------------------- */
@@ -264,13 +299,13 @@ records_verify(struct verifier *verifier)
 /* One entry; the state is the model's. */
 static void
 name_entry(struct verifier *verifier, uint64_t id, const struct giga_state *state,
-           const kiln_item items[2], uint64_t *sum)
+           const kiln_item items[2])
 {
     struct giga_run *run = verifier->run;
     const struct giga_name *first = &run->names->given[state->given];
     const struct giga_name *last = &run->names->family[state->family];
 
-    *sum += entry_hash(id, items[0].data, items[1].data);
+    verifier->name_sum += entry_hash(id, items[0].data, items[1].data);
     if (!name_equals(&items[0], last) || !name_equals(&items[1], first))
         finding(run,
                 "index name: entry of record %" PRIu64 " says \"%.*s, %.*s\", expected "
@@ -281,48 +316,42 @@ name_entry(struct verifier *verifier, uint64_t id, const struct giga_state *stat
 
 static void
 age_entry(struct verifier *verifier, uint64_t id, const struct giga_state *state,
-          const kiln_item items[2], uint64_t *sum)
+          const kiln_item items[2])
 {
-    *sum += age_hash(id, items[0].integer);
+    verifier->age_sum += age_hash(id, items[0].integer);
     if (items[0].type != KILN_INT || items[0].integer != (int64_t)state->age)
         finding(verifier->run,
                 "index age: entry of record %" PRIu64 " says %" PRId64 ", expected %" PRIu32, id,
                 items[0].integer, state->age);
 }
 
-struct place { /* of an entry, for the order */
-    char last[GIGA_NAME_BYTES], first[GIGA_NAME_BYTES];
-    uint64_t age;
-    uint64_t id;
+enum { PLACE_WORDS = 5 };
+
+struct place { /* of an entry, as numbers in its order: two for each name, or the age; the id */
+    uint64_t words[PLACE_WORDS];
 };
 
-static int
-place_compare(const struct place *left, const struct place *right)
+static bool
+place_is_below(const struct place *left, const struct place *right)
 {
-    int order = memcmp(left, right, offsetof(struct place, age));
-
-    if (order == 0 && left->age != right->age)
-        order = left->age < right->age ? -1 : 1;
-    if (order == 0 && left->id != right->id)
-        order = left->id < right->id ? -1 : 1;
-    return order;
+    for (uint32_t i = 0; i < PLACE_WORDS; i++)
+        if (left->words[i] != right->words[i])
+            return left->words[i] < right->words[i];
+    return false;
 }
 
 /* Names longer than any of ours are cut: their entry is a finding anyway. */
 static void
 place_take(struct place *place, uint64_t id, const kiln_item items[2], bool names)
 {
-    memset(place, 0, sizeof(*place));
-    place->id = id;
-    if (!names) {
-        place->age = (uint64_t)items[0].integer ^ (1ull << 63);
-        return;
-    }
-    for (uint32_t i = 0; i < 2; i++) {
-        size_t size = items[i].data.size < GIGA_NAME_BYTES ? items[i].data.size : GIGA_NAME_BYTES;
+    *place = (struct place){.words[PLACE_WORDS - 1] = id};
+    if (!names)
+        place->words[0] = (uint64_t)items[0].integer ^ (1ull << 63);
+    for (size_t i = 0; names && i < 2 && items[i].type == KILN_TEXT; i++) {
+        struct letters letters = letters_of(items[i].data);
 
-        if (items[i].type == KILN_TEXT && size > 0)
-            memcpy(i == 0 ? place->last : place->first, items[i].data.data, size);
+        place->words[2 * i] = __builtin_bswap64(letters.head);
+        place->words[2 * i + 1] = __builtin_bswap32(letters.tail);
     }
 }
 
@@ -348,69 +377,75 @@ entry_check(struct verifier *verifier, const char *name, uint64_t id, kiln_conta
     return true;
 }
 
-static uint64_t
-index_walk(struct verifier *verifier, const char *name, kiln_index_cursor *cursor, bool names,
-           uint64_t *sum)
+static const char *
+index_name(const struct verifier *verifier)
+{
+    return verifier->walk == WALK_NAMES ? "name" : "age";
+}
+
+static kiln_index
+index_of(const struct verifier *verifier)
+{
+    return verifier->walk == WALK_NAMES ? verifier->run->index_name : verifier->run->index_age;
+}
+
+static void
+index_walk(struct verifier *verifier, kiln_index_cursor *cursor)
 {
     struct giga_run *run = verifier->run;
+    const char *name = index_name(verifier);
+    bool names = verifier->walk == WALK_NAMES;
     struct place places[2];
-    uint64_t entries = 0;
     kiln_container container;
     kiln_item items[2];
     uint64_t id;
     kiln_status rc;
 
-    memset(items, 0, sizeof(items));
-    while ((rc = kiln_index_cursor_next(cursor, &id, &container, items, names ? 2 : 1)) ==
-           KILN_OK) {
+    while ((rc = kiln_index_cursor_next(cursor, &id, &container, items, 2)) == KILN_OK) {
         struct giga_state state;
-        struct place *now = &places[entries & 1];
+        struct place *now = &places[verifier->met & 1];
 
         place_take(now, id, items, names);
-        if (entries > 0 && place_compare(&places[(entries - 1) & 1], now) >= 0)
+        if (verifier->met > 0 && !place_is_below(&places[(verifier->met - 1) & 1], now))
             finding(run, "index %s: the entry of record %" PRIu64 " is out of order", name, id);
-        entries++;
+        verifier->met++;
         if (entry_check(verifier, name, id, container, &state))
-            (names ? name_entry : age_entry)(verifier, id, &state, items, sum);
-        if (progress(run, entries))
-            return entries;
+            (names ? name_entry : age_entry)(verifier, id, &state, items);
+        if (progress(verifier))
+            return;
     }
     if (rc != KILN_NOTFOUND)
         trouble(run, rc, "the walk over an index ended early");
-    return entries;
 }
 
 static void
-index_verify(struct verifier *verifier, const char *name, kiln_index index, bool names)
+index_verify(struct verifier *verifier)
 {
-    struct giga_run *run = verifier->run;
     kiln_index_cursor *cursor;
-    uint64_t counted = 0;
-    uint64_t entries;
-    uint64_t sum = 0;
-    kiln_status rc = kiln_index_count(verifier->txn, index, &counted);
+    kiln_status rc = kiln_index_cursor_open(verifier->txn, index_of(verifier), NULL, 0, &cursor);
 
-    if (rc == KILN_OK)
-        rc = kiln_index_cursor_open(verifier->txn, index, NULL, 0, &cursor);
     if (rc != KILN_OK) {
-        trouble(run, rc, "cannot walk over an index");
+        trouble(verifier->run, rc, "cannot walk over an index");
         return;
     }
-    giga_gauges_stage(&run->gauges, GIGA_STAGE_VERIFY_INDEX, counted, 0);
-    entries = index_walk(verifier, name, cursor, names, &sum);
+    index_walk(verifier, cursor);
     kiln_index_cursor_close(cursor);
-    atomic_store(&run->gauges.done, entries);
-    if (names)
-        run->results.index_checksum = sum;
-    if (giga_stop_wanted())
-        return;
-    if (counted != entries || entries != verifier->alive)
-        finding(run,
+    verifier->walked = true;
+}
+
+/* Both walks have ended. */
+static void
+index_compare(const struct verifier *index, const struct verifier *records)
+{
+    if (index->counted != index->met || index->met != records->alive)
+        finding(index->run,
                 "index %s counts %" PRIu64 " entries, %" PRIu64 " were met, %" PRIu64
                 " were to be there",
-                name, counted, entries, verifier->alive);
-    if (sum != (names ? run->results.records_checksum : verifier->age_sum))
-        finding(run, "index %s and the container have different checksums", name);
+                index_name(index), index->counted, index->met, records->alive);
+    if (index->walk == WALK_NAMES ? index->name_sum != records->name_sum
+                                  : index->age_sum != records->age_sum)
+        finding(index->run, "index %s and the container have different checksums",
+                index_name(index));
 }
 
 /* ---- the pages ------------------------------------------------------------------------------ */
@@ -452,26 +487,69 @@ pages_verify(struct giga_run *run)
 
 /* ---- all of it ------------------------------------------------------------------------------ */
 
+/* Afterwards it has a transaction, or the reason is noted. */
 static void
-contents_verify(struct giga_run *run)
+walk_begin(struct verifier *verifier)
 {
-    struct verifier verifier = {.run = run};
-    kiln_status rc = kiln_record_new(&verifier.record);
+    struct giga_run *run = verifier->run;
+    bool records = verifier->walk == WALK_RECORDS;
+    kiln_status rc = records ? kiln_record_new(&verifier->record) : KILN_OK;
 
     if (rc == KILN_OK)
-        rc = kiln_txn_begin(run->db, KILN_READ, &verifier.txn);
+        rc = kiln_txn_begin(run->db, KILN_READ, &verifier->txn);
     if (rc != KILN_OK) {
-        kiln_record_free(verifier.record);
         giga_fail(run, rc, "cannot begin a transaction");
         return;
     }
-    records_verify(&verifier);
-    if ((run->model.plan.indexes & GIGA_INDEX_NAME) != 0 && !giga_stop_wanted())
-        index_verify(&verifier, "name", run->index_name, true);
-    if ((run->model.plan.indexes & GIGA_INDEX_AGE) != 0 && !giga_stop_wanted())
-        index_verify(&verifier, "age", run->index_age, false);
-    kiln_txn_abort(verifier.txn);
-    kiln_record_free(verifier.record);
+    rc = records ? kiln_container_count(verifier->txn, run->container, &verifier->counted)
+                 : kiln_index_count(verifier->txn, index_of(verifier), &verifier->counted);
+    if (rc != KILN_OK) {
+        trouble(run, rc, records ? "cannot count the records" : "cannot walk over an index");
+        kiln_txn_abort(verifier->txn);
+        verifier->txn = NULL;
+    }
+}
+
+static void *
+walk_run(void *context)
+{
+    struct verifier *verifier = context;
+
+    (verifier->walk == WALK_RECORDS ? records_verify : index_verify)(verifier);
+    show(verifier);
+    kiln_txn_abort(verifier->txn);
+    return NULL;
+}
+
+static void
+contents_verify(struct giga_run *run)
+{
+    const uint32_t indexes = run->model.plan.indexes;
+    const bool wanted[WALKS] = {true, indexes & GIGA_INDEX_NAME, indexes & GIGA_INDEX_AGE};
+    struct verifier all[WALKS];
+    uint64_t total = 0;
+
+    for (enum walk i = 0; i < WALKS; i++) {
+        all[i] = (struct verifier){.run = run, .walk = i};
+        if (wanted[i])
+            walk_begin(&all[i]);
+        total += all[i].counted;
+    }
+    giga_gauges_stage(&run->gauges, GIGA_STAGE_VERIFY, total, 0);
+    for (enum walk i = WALK_NAMES; i < WALKS; i++)
+        all[i].threaded =
+            all[i].txn != NULL && pthread_create(&all[i].thread, NULL, walk_run, &all[i]) == 0;
+    for (enum walk i = 0; i < WALKS; i++) {
+        if (all[i].threaded)
+            pthread_join(all[i].thread, NULL);
+        else if (all[i].txn != NULL) /* a thread that cannot be had is done without */
+            walk_run(&all[i]);
+        if (all[i].walked && !giga_stop_wanted() && !giga_failed(run))
+            index_compare(&all[i], &all[WALK_RECORDS]);
+    }
+    run->results.records_checksum = all[WALK_RECORDS].name_sum;
+    run->results.index_checksum = all[WALK_NAMES].name_sum;
+    kiln_record_free(all[WALK_RECORDS].record);
 }
 
 /* A database that cannot be opened because of its bytes is a finding. */

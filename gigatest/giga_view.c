@@ -52,7 +52,7 @@ giga_rate_now(const struct giga_moment *moment)
     const struct giga_sample *ago = giga_series_ago(moment->series, NOW_NS);
     const struct giga_sample *newest;
 
-    if (ago == NULL || moment->stage >= GIGA_STAGE_VERIFY_RECORDS)
+    if (ago == NULL || moment->stage >= GIGA_STAGE_VERIFY)
         return giga_rate_overall(moment);
     newest = &moment->series->samples[moment->series->sample_count - 1];
     return newest->ns == ago->ns

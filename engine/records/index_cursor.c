@@ -300,7 +300,7 @@ out:
 
 static ftk_status
 entry_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
-           kiln_item *values)
+           kiln_item *values, uint32_t *value_count_out)
 {
     const struct dict_index *index;
     struct records_txn *state;
@@ -328,6 +328,8 @@ entry_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *containe
             break;
     }
     cursor->ahead.given = *id_out;
+    if (rc == FTK_OK)
+        *value_count_out = index->part_count;
 out:
     return rc;
 }
@@ -338,29 +340,22 @@ kiln_index_cursor_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_contain
 {
     kiln_item values[KILN_INDEX_PARTS_MAX];
     kiln_container container = 0;
+    uint32_t value_count = 0;
     uint64_t id = 0;
     ftk_status rc;
 
-    if (id_out != NULL)
-        *id_out = 0;
-    if (container_out != NULL)
-        *container_out = 0;
-    if (value_max > KILN_INDEX_PARTS_MAX)
-        value_max = KILN_INDEX_PARTS_MAX;
-    if (values_out != NULL)
-        memset(values_out, 0, value_max * sizeof(*values_out));
     if (cursor == NULL)
-        return FTK_FAIL(FTK_INVALID, "cursor is NULL");
-    if (extension_cursor_ended(cursor->cursor))
-        return FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
-    memset(values, 0, sizeof(values));
-    FTK_TRY(entry_next(cursor, &id, &container, values));
+        rc = FTK_FAIL(FTK_INVALID, "cursor is NULL");
+    else if (extension_cursor_ended(cursor->cursor))
+        rc = FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
+    else
+        rc = extension_answer(cursor->txn,
+                              entry_next(cursor, &id, &container, values, &value_count));
     if (id_out != NULL)
-        *id_out = id;
+        *id_out = rc == FTK_OK ? id : 0;
     if (container_out != NULL)
-        *container_out = container;
-    if (values_out != NULL)
-        memcpy(values_out, values, value_max * sizeof(*values_out));
-out:
-    return extension_answer(cursor->txn, rc);
+        *container_out = rc == FTK_OK ? container : 0;
+    for (uint32_t i = 0; values_out != NULL && i < value_max && i < KILN_INDEX_PARTS_MAX; i++)
+        values_out[i] = i < value_count ? values[i] : (kiln_item){0};
+    return rc;
 }
