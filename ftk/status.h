@@ -138,6 +138,8 @@ void ftk_assert_failed(const char *expression, const char *file, int line)
 #endif
 
 #define FTK_INLINE static inline __attribute__((always_inline))
+/* A loop that needs all registers for itself. */
+#define FTK_NOINLINE static __attribute__((noinline))
 /* As __builtin_prefetch.  gcc takes a function that has nothing but those for one without effect,
  * and drops its calls: the empty statement is an effect. */
 #define FTK_PREFETCH(...)                                                                          \

@@ -107,8 +107,9 @@ static ftk_status
 check_leaf(struct check *check, struct node node, uint64_t page_id)
 {
     uint32_t ahead = 0; /* large values from here on that a batch has dealt with */
+    uint32_t valued = node.page[PAGE_FLAGS] & PAGE_KEYS_ONLY ? 0 : node_count(node.page);
 
-    for (uint32_t i = 0; i < node_count(node.page); i++) {
+    for (uint32_t i = 0; i < valued; i++) {
         struct node_entry entry;
         ftk_status rc;
         node_entry(node, i, &entry);
@@ -166,8 +167,7 @@ check_children(struct check *check, struct node node, uint32_t level, const stru
     for (uint32_t i = 0; i < count && rc == FTK_OK; i++)
         children[i] = node_child(node.page, i);
     for (uint32_t i = 0; i < count && rc == FTK_OK; i++) {
-        if (level == 1)
-            tree_leaves_ahead(check->txn, children, count, i);
+        tree_children_ahead(check->txn, level, children, count, i);
         if (i > 0) {
             inner.low = keys[i % 2];
             inner.low_size = node_key(node, i, keys[i % 2]);

@@ -238,32 +238,21 @@ struct node_new {
     uint32_t pos; /* in front of this entry of the leaf: node_places */
     struct node_value value;
 };
-/* The entries of a leaf with new ones, in ascending order, between them: one sequence. */
+/* The entries of a leaf with new ones, in ascending order, between them. */
 struct node_woven {
     struct node node;
     const struct node_new *puts;
     uint32_t count;
 };
 
-/* Find the places of new entries.  Of so many, the first: the next one is there already, or does
- * not share the page's prefix. */
+/* Find the places of new entries.  Of so many, the first: the next one is there already, does not
+ * share the page's prefix, or has no room. */
 uint32_t node_places(struct node node, struct node_new *puts, uint32_t count);
-/* So many of them, the first, have room in the leaf without the first `from` elements of the
- * sequence. */
-uint32_t node_weave_fits(const struct node_woven *woven, uint32_t from);
-/* Put them into their leaf, where they have room. */
+/* Put them into their leaf. */
 void node_weave(const struct node_woven *woven, uint8_t *scratch);
-/* So many of the new entries are among the first `count` elements. */
-uint32_t node_woven_puts(const struct node_woven *woven, uint32_t count);
-/* Full key of an element. */
-uint32_t node_woven_key(const struct node_woven *woven, uint32_t index, uint8_t *buffer);
-/* Of the first `most` elements (at least one) as many as fit are put behind the entries of left
- * too: their number.  0: not even one, or the two are not in order.  Without an entry left gets the
- * prefix that suits them. */
-uint32_t node_fill(struct node left, const struct node_woven *right, uint32_t most,
-                   uint8_t *scratch);
-/* Write the elements from `from` on, which have room, into dst: they stay in the leaf. */
-void node_woven_rest(const struct node_woven *woven, uint32_t from, struct node dst);
+/* Of the first `most` entries of right as many as fit are put behind those of left too: their
+ * number.  0: not even one, or the two are not in order. */
+uint32_t node_fill(struct node left, struct node right, uint32_t most, uint8_t *scratch);
 
 /* Shortest key S with left < S <= right; returns its size. */
 uint32_t node_separator(const uint8_t *left, uint32_t left_size, const uint8_t *right,

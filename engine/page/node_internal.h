@@ -69,8 +69,6 @@ node_garbage_bytes(const uint8_t *page)
 /* Move the offsets array so that it begins behind a larger heads array; there is room. */
 void node__capacity_grow(uint8_t *page, uint32_t capacity);
 
-/* Entry pos has a key above that of the entry before it (inner: pos > 1). */
-bool node__is_above(const uint8_t *page, uint32_t pos);
 /* Bytes of a body for a suffix and a value in a page of this type and flags. */
 uint32_t node__body_bytes(const uint8_t *page, uint32_t suffix_size,
                           const struct node_value *value);
@@ -96,6 +94,11 @@ node__common_bytes(const uint8_t *a, uint32_t a_size, const uint8_t *b, uint32_t
     uint32_t n = a_size < b_size ? a_size : b_size;
     uint32_t i = 0;
 
+    for (; i + 8 <= n; i += 8) {
+        uint64_t differ = ftk_get_le64(a + i) ^ ftk_get_le64(b + i);
+        if (differ != 0)
+            return i + (uint32_t)__builtin_ctzll(differ) / 8;
+    }
     while (i < n && a[i] == b[i])
         i++;
     return i;

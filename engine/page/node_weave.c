@@ -2,9 +2,7 @@
 /*
  * engine/page/node_weave.c -- many new entries among those of a leaf: see engine/page/node.h.
  *
- * Both are in order, so one pass along the leaf finds all places, and one more puts the entries in,
- * or writes some of the sequence to another page.  An element's index is its place in the sequence:
- * new entry i, which goes in front of entry `pos` of the leaf, is element pos + i.
+ * Both are in order, so one pass along the leaf finds all places, and one more puts the entries in.
  */
 #include <string.h>
 
@@ -16,15 +14,24 @@ enum { SLOTS_FEW = 8 }; /* are moved one by one */
 
 /* ---- places ---------------------------------------------------------------------------------- */
 
+static uint32_t
+put_body_bytes(struct node node, const struct node_new *put)
+{
+    return node__body_bytes(node.page, put->key_size - node_prefix_bytes(node.page), &put->value);
+}
+
 uint32_t
 node_places(struct node node, struct node_new *puts, uint32_t count)
 {
-    uint32_t prefix = node_prefix_bytes(node.page), pos = 0;
+    uint32_t prefix = node_prefix_bytes(node.page), used = node_used_bytes(node), pos = 0;
     bool exact;
 
     for (uint32_t i = 0; i < count; i++) {
         struct node_new *put = &puts[i];
         if (!node_prefix_matches(node, put->key, put->key_size))
+            return i;
+        used += node.page[PAGE_HEAD_BYTES] + 2u + put_body_bytes(node, put);
+        if (used > node.bytes)
             return i;
         pos = node__lower_bound_near(node.page, pos, put->key + prefix, put->key_size - prefix,
                                      &exact);
@@ -33,56 +40,6 @@ node_places(struct node node, struct node_new *puts, uint32_t count)
         put->pos = pos;
     }
     return count;
-}
-
-uint32_t
-node_woven_puts(const struct node_woven *woven, uint32_t count)
-{
-    uint32_t low = 0, high = woven->count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (woven->puts[middle].pos + middle < count)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-uint32_t
-node_woven_key(const struct node_woven *woven, uint32_t index, uint8_t *buffer)
-{
-    uint32_t i = node_woven_puts(woven, index);
-
-    if (i == woven->count || woven->puts[i].pos + i != index)
-        return node_key(woven->node, index - i, buffer);
-    memcpy(buffer, woven->puts[i].key, woven->puts[i].key_size);
-    return woven->puts[i].key_size;
-}
-
-static uint32_t
-put_body_bytes(struct node node, const struct node_new *put)
-{
-    return node__body_bytes(node.page, put->key_size - node_prefix_bytes(node.page), &put->value);
-}
-
-uint32_t
-node_weave_fits(const struct node_woven *woven, uint32_t from)
-{
-    struct node node = woven->node;
-    const struct body_form form = node__body_form(node.page);
-    uint32_t slot = form.head_bytes + 2, used = node_used_bytes(node);
-    uint32_t i = node_woven_puts(woven, from);
-
-    for (uint32_t pos = 0; pos < from - i; pos++)
-        used -= slot + node__body_bytes_at(&form, node, pos);
-    for (; i < woven->count; i++) {
-        used += slot + put_body_bytes(node, &woven->puts[i]);
-        if (used > node.bytes)
-            break;
-    }
-    return i;
 }
 
 /* ---- into the leaf --------------------------------------------------------------------------- */
@@ -150,8 +107,7 @@ struct writer {
     struct node dst;
     uint8_t *offsets;
     uint32_t count, heap;
-    uint32_t slots; /* they take so many bytes at least, */
-    uint32_t room;  /* and with the bodies no more than these */
+    uint32_t room; /* bytes for slots and bodies */
 };
 
 static void
@@ -175,8 +131,7 @@ writer_end(const struct writer *writer)
     ftk_put_le16(page + PAGE_COUNT, (uint16_t)writer->count);
     ftk_put_le16(page + PAGE_CAPACITY, (uint16_t)writer->count);
     ftk_put_le16(page + PAGE_HEAP_BYTES, (uint16_t)writer->heap);
-    if (writer->offsets != node_offsets(page))
-        memcpy(node_offsets(page), writer->offsets, (size_t)writer->count * 2);
+    memcpy(node_offsets(page), writer->offsets, (size_t)writer->count * 2);
     FTK_DEBUG_ASSERT_SOUND(node_check(writer->dst));
 }
 
@@ -187,8 +142,6 @@ writer_next(struct writer *writer, uint32_t head, uint32_t body_bytes)
     uint8_t *page = writer->dst.page;
     uint32_t slots = (writer->count + 1) * (page[PAGE_HEAD_BYTES] + 2u);
 
-    if (slots < writer->slots)
-        slots = writer->slots;
     if (slots + writer->heap + body_bytes > writer->room)
         return NULL;
     writer->heap += body_bytes;
@@ -245,10 +198,10 @@ write_moved(struct writer *writer, struct node from, uint32_t pos, uint32_t end)
                                      (size_t)writer->count * page[PAGE_HEAD_BYTES],
                             .offsets = writer->offsets + (size_t)writer->count * 2,
                             .heap_at = writer->dst.bytes - writer->heap,
-                            .slot = writer->slots != 0 ? 0 : page[PAGE_HEAD_BYTES] + 2u};
+                            .slot = page[PAGE_HEAD_BYTES] + 2u};
     uint32_t count;
 
-    sink.arrays_end = node_heads_at(page) + writer->slots + writer->count * sink.slot;
+    sink.arrays_end = node_heads_at(page) + writer->count * sink.slot;
     count = node__keys_move(from.page, pos, end, &sink);
     writer->count += count;
     writer->heap = writer->dst.bytes - sink.heap_at;
@@ -279,93 +232,32 @@ write_entries(struct writer *writer, struct node from, uint32_t pos, uint32_t en
     return pos;
 }
 
-/* Elements [from, to) of the sequence; how far it came. */
-static uint32_t
-write_woven(struct writer *writer, const struct node_woven *woven, uint32_t from, uint32_t to)
-{
-    uint32_t i = node_woven_puts(woven, from), count = node_count(woven->node.page);
-
-    while (from < to) {
-        uint32_t pos = from - i, end = i < woven->count ? woven->puts[i].pos : count;
-        if (end > to - i)
-            end = to - i;
-        from = write_entries(writer, woven->node, pos, end) + i;
-        if (from < end + i || from == to)
-            break;
-        const struct node_new *put = &woven->puts[i];
-        if (!write_key(writer, put->key, put->key_size, &put->value))
-            break;
-        from++;
-        i++;
-    }
-    return from;
-}
-
-static void
-init_like(struct node dst, const uint8_t *like, uint64_t birth, const uint8_t *prefix,
-          uint32_t prefix_bytes)
-{
-    node_init(dst, PAGE_LEAF, like[PAGE_FLAGS], 0, like[PAGE_HEAD_BYTES], birth, prefix,
-              prefix_bytes);
-}
-
 uint32_t
-node_fill(struct node left, const struct node_woven *right, uint32_t most, uint8_t *scratch)
+node_fill(struct node left, struct node right, uint32_t most, uint8_t *scratch)
 {
     uint8_t low[NODE_KEY_MAX], high[NODE_KEY_MAX];
-    uint32_t low_size = node_woven_key(right, 0, low);
-    uint32_t high_size = node_woven_key(right, most - 1, high), prefix, done;
+    uint32_t low_size, high_size, prefix, done;
     struct writer writer;
 
-    FTK_ASSERT(left.page[PAGE_TYPE] == PAGE_LEAF && right->node.page[PAGE_TYPE] == PAGE_LEAF);
-    if (left.page[PAGE_HEAD_BYTES] != right->node.page[PAGE_HEAD_BYTES])
+    FTK_ASSERT(left.page[PAGE_TYPE] == PAGE_LEAF && right.page[PAGE_TYPE] == PAGE_LEAF);
+    FTK_ASSERT(most <= node_count(right.page));
+    if (left.page[PAGE_HEAD_BYTES] != right.page[PAGE_HEAD_BYTES] ||
+        left.page[PAGE_FLAGS] != right.page[PAGE_FLAGS] || node_count(left.page) == 0 || most == 0)
         return 0; /* one of them is damaged: they are of one tree */
-    FTK_ASSERT(most > 0 && most <= node_count(right->node.page) + right->count);
-    if (node_count(left.page) == 0) {
-        prefix = node__common_bytes(low, low_size, high, high_size);
-        init_like(left, right->node.page, node_birth(left.page), low, prefix);
-    } else {
-        if (node_compare(left, node_count(left.page) - 1, low, low_size) >= 0)
-            return 0;
-        low_size = node_key(left, 0, low);
-        prefix = node__common_bytes(low, low_size, high, high_size);
-        if (prefix > node_prefix_bytes(left.page))
-            prefix = node_prefix_bytes(left.page);
-        if ((prefix < node_prefix_bytes(left.page) || node_garbage_bytes(left.page) > 0) &&
-            !node__rebuild(left, prefix, scratch))
-            return 0;
-    }
+    low_size = node_key(right, 0, low);
+    if (node_compare(left, node_count(left.page) - 1, low, low_size) >= 0)
+        return 0;
+    low_size = node_key(left, 0, low);
+    high_size = node_key(right, most - 1, high);
+    prefix = node__common_bytes(low, low_size, high, high_size);
+    if (prefix > node_prefix_bytes(left.page))
+        prefix = node_prefix_bytes(left.page);
+    if ((prefix < node_prefix_bytes(left.page) || node_garbage_bytes(left.page) > 0) &&
+        !node__rebuild(left, prefix, scratch))
+        return 0;
     writer_begin(&writer, left, scratch);
-    done = write_woven(&writer, right, 0, most);
+    done = write_entries(&writer, right, 0, most);
     if (done > 0)
         writer_end(&writer);
     return done;
-}
-
-void
-node_woven_rest(const struct node_woven *woven, uint32_t from, struct node dst)
-{
-    const uint8_t *page = woven->node.page;
-    uint32_t total = node_count(page) + woven->count, head_bytes = page[PAGE_HEAD_BYTES];
-    uint8_t low[NODE_KEY_MAX], high[NODE_KEY_MAX];
-    uint32_t low_size = node_woven_key(woven, from, low);
-    uint32_t high_size = node_woven_key(woven, total - 1, high);
-    uint32_t prefix = node__common_bytes(low, low_size, high, high_size);
-    struct writer writer;
-
-    FTK_ASSERT(from < total && dst.page != page);
-    if (total - from == 1) /* alone: its neighbours will share what the others do */
-        prefix = node_prefix_bytes(page);
-    for (;;) {
-        init_like(dst, page, node_birth(page), low, prefix);
-        writer_begin(&writer, dst,
-                     dst.page + node_heads_at(dst.page) + (size_t)(total - from) * head_bytes);
-        writer.slots = (total - from) * (head_bytes + 2);
-        if (write_woven(&writer, woven, from, total) == total)
-            break;
-        /* A longer prefix takes room, and gives none where heads hold what is behind it. */
-        FTK_ASSERT(prefix > node_prefix_bytes(page));
-        prefix = node_prefix_bytes(page);
-    }
-    writer_end(&writer);
 }

@@ -141,6 +141,8 @@ void tree_parents_insert(kiln_txn *txn, struct tree *tree, struct tree_path *pat
 
 /* Pieces shared with the batch and bulk code (slot inside an epoch, pages prepared). */
 void tree_own_path(kiln_txn *txn, struct tree *tree, struct tree_path *path);
+/* The same, but for the leaf. */
+void tree_own_parents(kiln_txn *txn, struct tree *tree, struct tree_path *path);
 /* False: the leaf had no room and was split: positions in the path are stale. */
 bool tree_insert_at(kiln_txn *txn, struct tree *tree, struct tree_path *path, const void *key,
                     size_t key_size, const struct node_value *value);
@@ -151,9 +153,10 @@ bool tree_large_at(kiln_txn *txn, const struct tree_path *path, uint8_t *ref);
 uint32_t tree_pages_needed(const struct tree *tree);
 /* The path leads to the last leaf. */
 bool tree_path_is_rightmost(const kiln_txn *txn, const struct tree_path *path);
-/* Who goes through all leaves of one page, and is at `at`: they are read together, some at a time,
- * while those before are looked at. */
-void tree_leaves_ahead(kiln_txn *txn, const struct page_ref *leaves, uint32_t count, uint32_t at);
+/* Who goes through everything under a page of that level, and is at child `at`: the pages are read
+ * together, some at a time, while those before are looked at.  Outside an epoch. */
+void tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *children,
+                         uint32_t count, uint32_t at);
 /* Calls each for every page below and including the one meant, children first. */
 ftk_status tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
                           ftk_status (*each)(void *context, struct page_ref ref, uint32_t level),
@@ -286,17 +289,37 @@ void tree_separator_change(kiln_txn *txn, const struct tree_path *path, const ui
 
 /* ---- engine/tree/tree_weave.c ---- */
 enum {
-    TREE_WEAVE_MIN = 4,   /* fewer keys for a leaf are put one by one */
-    TREE_WEAVE_MAX = 256, /* at a time */
+    TREE_WEAVE_MIN = 4,      /* fewer keys for a leaf are put one by one */
+    TREE_WEAVE_MAX = 256,    /* at a time */
+    TREE_REPACK_LEAVES = 12, /* that get keys, at a time */
 };
-/*
- * Keys in ascending order, all of the path's leaf, are put: so many of them, the first; the others
- * need another look.  As for a put of one: inside an epoch, pages prepared.  *path_valid_out:
- * positions in the path are not stale.  They are, and none was put: the leaf has given some of what
- * it had to another one, look again.  Else none: put the first by itself.
- */
+/* Keys in ascending order, all of the path's leaf, are put as far as it has room and they are new:
+ * so many, the first.  As for a put of one: inside an epoch, pages prepared. */
 uint32_t tree_weave(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct node_new *puts,
-                    uint32_t count, bool *path_valid_out);
+                    uint32_t count);
+
+/* Keys in ascending order for the path's leaf and the next ones.  The caller sets the first three
+ * fields; the calls below come in their order, within one epoch. */
+struct tree_repack {
+    const struct node_new *puts;
+    void *memory;    /* of node_pack_memory */
+    bool replace;    /* a key that is there gets the new value */
+    bool crowded;    /* a leaf has no room for its keys */
+    bool walks;      /* keys go, or went, to a neighbour too */
+    uint32_t behind; /* leaves in front of the path's that are to be filled */
+    uint32_t leaves; /* from the path's on; the keys of each end at puts_end */
+    uint32_t puts_end[TREE_REPACK_LEAVES];
+};
+/* The first `count` keys go to the path's leaf.  False: it is not to be repacked. */
+bool tree_repack_begin(const kiln_txn *txn, const struct tree *tree, const struct tree_path *path,
+                       struct tree_repack *repack, uint32_t count);
+/* The further keys up to `count` go to the next leaf, which is taken along if it has no room for
+ * them.  False: no more leaves are wanted. */
+bool tree_repack_extend(const kiln_txn *txn, const struct tree *tree, const struct tree_path *path,
+                        struct tree_repack *repack, uint32_t count);
+/* So many keys, the first, are put, and the path is stale.  0: nothing has changed. */
+uint32_t tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
+                     const struct tree_repack *repack);
 
 /* ---- engine/tree/tree_batch.c: these do log; values are small ---- */
 ftk_status tree_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count,

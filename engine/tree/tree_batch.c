@@ -11,6 +11,7 @@
  */
 #include <string.h>
 
+#include "engine/page/node_pack.h"
 #include "engine/tree/tree.h"
 #include "ftk/mem.h"
 
@@ -19,6 +20,7 @@ enum {
     CHUNK_UNLOGGED = 4194304, /* where nothing waits for the log: a replay */
     CHUNK_BYTES = 384 << 10,  /* their bytes: what a log record can carry */
     GROUP = 32,               /* keys whose leaves are looked up ahead */
+    TOGETHER_PAGES = 4,       /* what is put together would fill no more than these */
 };
 
 struct batch {
@@ -33,6 +35,9 @@ struct batch {
     struct tree_ahead *ahead;
     bool misses;  /* some pages were missing */
     size_t asked; /* what keys before this one will miss was asked for */
+    void *pack;   /* memory of node_pack_memory; NULL: the keys are few */
+    size_t tried; /* keys before this one go to a leaf that is not to be repacked */
+    bool repacks; /* the keys before the next one, perhaps of the last batch, were put so */
 };
 
 /* All but the arrays of the path, a kilobyte that a batch of one key would feel. */
@@ -44,7 +49,9 @@ batch_init(struct batch *batch, kiln_txn *txn, struct tree *tree, uint32_t flags
     batch->flags = flags;
     batch->keys = batch->values = NULL;
     batch->order = NULL;
-    batch->count = batch->asked = 0;
+    batch->count = batch->asked = batch->tried = 0;
+    batch->pack = NULL;
+    batch->repacks = false;
     batch->path.depth = 0;
     batch->path.exact = batch->path_valid = batch->misses = false;
     batch->ahead = NULL;
@@ -197,7 +204,7 @@ fetch_ahead(struct batch *batch, size_t from, size_t to)
 /* ---- puts ------------------------------------------------------------------------------------ */
 
 /* The next key is the same. */
-static bool
+static inline bool
 comes_again(const struct batch *batch, size_t i)
 {
     const kiln_slice *a, *b;
@@ -225,27 +232,25 @@ is_below(const struct batch *batch, size_t i, struct node node, uint32_t pos)
     return node_compare(node, pos, key->data, (uint32_t)key->size) > 0;
 }
 
-/* Where the keys end that go to the path's leaf, as key i does, or where no more can be put
- * together.  i: they are few. */
+/* Where the keys end, `high` at most, that go to the leaf so many behind the path's under the same
+ * parent, or to one before it.  0: before `low`. */
 static size_t
-leaf_end(const struct batch *batch, size_t i)
+leaf_end(const struct batch *batch, uint32_t further, size_t low, size_t high)
 {
     const struct tree_path *path = &batch->path;
-    size_t low = i + TREE_WEAVE_MIN, high = i + TREE_WEAVE_MAX;
+    size_t step = batch->repacks ? GROUP : TREE_WEAVE_MIN;
 
-    if (low > batch->count)
-        return i;
-    if (high > batch->count)
-        high = batch->count;
-    for (uint32_t d = path->depth - 1; d-- > 0;) {
+    if (low > high)
+        return 0;
+    for (uint32_t d = path->depth - 1; d-- > 0; further = 0) {
         struct node node = tree_node(batch->txn, path->page[d]);
-        uint32_t pos = path->pos[d] + 1;
+        uint32_t pos = path->pos[d] + further + 1;
         if (pos == node_count(node.page))
             continue;
-        if (!is_below(batch, low - 1, node, pos))
-            return i;
-        while (low < high) { /* near ones first: far keys are in no cache of the processor yet */
-            size_t middle = low + ((high - low) / 2 < low - i ? (high - low) / 2 : low - i);
+        if (pos > node_count(node.page) || !is_below(batch, low - 1, node, pos))
+            return 0;
+        for (; low < high; step *= 2) { /* near ones first: far keys are in no cache yet */
+            size_t middle = low + ((high - low) / 2 < step ? (high - low) / 2 : step);
             if (is_below(batch, middle, node, pos))
                 low = middle + 1;
             else
@@ -256,36 +261,88 @@ leaf_end(const struct batch *batch, size_t i)
     return high;
 }
 
-/* Keys from i on that go to the path's leaf are put together: so many.  0: they are few. */
-static size_t
-put_woven(struct batch *batch, size_t i)
-{
-    size_t end = leaf_end(batch, i), from = i;
+/* Keys of the batch that are put together. */
+struct together {
+    size_t end, end_max; /* in the batch */
+    uint32_t count;
+    uint32_t bytes_left; /* of keys and values */
     struct node_new puts[TREE_WEAVE_MAX];
-    uint32_t count = 0, done;
+    size_t at[TREE_WEAVE_MAX]; /* of each in the batch */
+};
 
-    for (size_t at = i; at < end; at++) {
-        uint32_t index = batch->order[at].index;
-        if (is_superseded(batch, at))
+static void
+together_add(const struct batch *batch, struct together *all, size_t end)
+{
+    uint32_t count = all->count;
+    size_t at = all->end;
+
+    for (; at < end; at++) {
+        const kiln_slice *key = &batch->keys[batch->order[at].index];
+        const kiln_slice *value = &batch->values[batch->order[at].index];
+        bool again = comes_again(batch, at);
+        if (again && batch->flags == KILN_PUT_REPLACE)
             continue;
-        if (comes_again(batch, at))
-            end = at + 1; /* the next one offends */
-        puts[count++] = (struct node_new){.key = batch->keys[index].data,
-                                          .key_size = (uint32_t)batch->keys[index].size,
-                                          .value = {.data = batch->values[index].data,
-                                                    .size = (uint32_t)batch->values[index].size}};
+        if (again || key->size + value->size >= all->bytes_left) /* again: the next one offends */
+            end = all->end_max = at + 1;
+        else
+            all->bytes_left -= (uint32_t)(key->size + value->size);
+        all->at[count] = at;
+        all->puts[count++] =
+            (struct node_new){.key = key->data,
+                              .key_size = (uint32_t)key->size,
+                              .value = {.data = value->data, .size = (uint32_t)value->size}};
     }
-    if (count < TREE_WEAVE_MIN)
+    all->end = at;
+    all->count = count;
+}
+
+/* The keys of the path's leaf, and of the next ones, where they have no room: so many. */
+static uint32_t
+put_repacked(struct batch *batch, struct together *all)
+{
+    struct tree_repack repack;
+    size_t end = all->end;
+    uint32_t done;
+
+    repack.puts = all->puts;
+    repack.memory = batch->pack;
+    repack.replace = batch->flags == KILN_PUT_REPLACE;
+    if (all->count == 0 || all->at[0] < batch->tried ||
+        !tree_repack_begin(batch->txn, batch->tree, &batch->path, &repack, all->count))
         return 0;
-    done = tree_weave(batch->txn, batch->tree, &batch->path, puts, count, &batch->path_valid);
-    for (uint32_t k = 0; k < done; i++) {
-        if (is_superseded(batch, i))
-            continue;
-        txn_log_put(batch->txn, batch->tree->id, puts[k].key, puts[k].key_size, puts[k].value.data,
-                    puts[k].value.size);
-        k++;
-    }
-    return i - from;
+    do
+        together_add(batch, all, leaf_end(batch, repack.leaves, all->end + 1, all->end_max));
+    while (tree_repack_extend(batch->txn, batch->tree, &batch->path, &repack, all->count));
+    done = tree_repack(batch->txn, batch->tree, &batch->path, &repack);
+    if (done > 0)
+        batch->path_valid = false;
+    else if (repack.crowded && repack.walks)
+        batch->tried = end;
+    return done;
+}
+
+/* Keys from i on, which goes to the path's leaf, are put together: so many.  0: they are few. */
+static size_t
+put_together(struct batch *batch, size_t i)
+{
+    struct together all;
+    uint32_t here, done;
+
+    all.end = i;
+    all.end_max = batch->count - i < TREE_WEAVE_MAX ? batch->count : i + TREE_WEAVE_MAX;
+    all.count = 0;
+    all.bytes_left = TOGETHER_PAGES * batch->txn->db->page_bytes;
+    together_add(batch, &all,
+                 leaf_end(batch, 0, i + (batch->repacks ? 1 : TREE_WEAVE_MIN), all.end_max));
+    here = all.count;
+    done = put_repacked(batch, &all);
+    batch->repacks = done >= TREE_WEAVE_MIN;
+    if (done == 0 && here >= TREE_WEAVE_MIN)
+        done = tree_weave(batch->txn, batch->tree, &batch->path, all.puts, here);
+    for (uint32_t k = 0; k < done; k++)
+        txn_log_put(batch->txn, batch->tree->id, all.puts[k].key, all.puts[k].key_size,
+                    all.puts[k].value.data, all.puts[k].value.size);
+    return done > 0 ? all.at[done - 1] + 1 - i : 0;
 }
 
 /* At the end of the path. */
@@ -322,7 +379,7 @@ put_here(struct batch *batch, const kiln_slice *key, const kiln_slice *data)
     return FTK_OK;
 }
 
-/* Key i, and those behind it that are put together with it: *count_out.  0: not yet, go on. */
+/* Key i, and those behind it that are put together with it: *count_out. */
 static ftk_status
 put_next(struct batch *batch, size_t i, size_t *count_out)
 {
@@ -351,14 +408,16 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
     if (path->exact ? batch->flags == KILN_PUT_INSERT : batch->flags == KILN_PUT_UPDATE)
         return path->exact ? FTK_ANSWER(FTK_EXISTS, "the key is there already")
                            : FTK_ANSWER(FTK_NOTFOUND, "no such key");
-    tree_walk_enter(txn, tree, path);
-    if (!path->exact) {
-        size_t count = put_woven(batch, i);
-        if (count > 0 || !batch->path_valid) {
-            *count_out = count; /* 0: there is room for it now */
+    if (!batch->repacks)
+        tree_walk_enter(txn, tree, path);
+    if (!path->exact && batch->pack != NULL) {
+        size_t count = put_together(batch, i);
+        if (count > 0) {
+            *count_out = count;
             return FTK_OK;
         }
     }
+    batch->repacks = false;
     return put_here(batch, key, &batch->values[batch->order[i].index]);
 }
 
@@ -393,7 +452,9 @@ put_sorted(struct batch *batch, size_t from, size_t *done)
         to = i + GROUP < batch->count ? i + GROUP : batch->count;
         txn_enter(txn);
         batch->path_valid = false;
-        absent = look_ahead(batch, i, to);
+        absent = batch->repacks && !batch->misses
+                     ? 0
+                     : look_ahead(batch, i, to); /* a walk has its own */
         if (absent > 0 || (batch->misses && i >= batch->asked)) {
             txn_leave(txn);
             rc = fetch_ahead(batch, i, to);
@@ -452,9 +513,15 @@ is_append(const struct batch *batch, size_t i)
 static ftk_status
 put_chunk(struct batch *batch, size_t *done)
 {
+    struct tree_walk *walk = txn_walk(batch->txn, batch->tree);
     size_t i = 0;
     ftk_status rc;
 
+    batch->tried = 0;
+    batch->repacks = walk->repacked && batch->pack != NULL && batch->tree->height > 1;
+    walk->repacked = false;
+    if (batch->repacks) /* a single put would copy a leaf that is about to be replaced */
+        return put_sorted(batch, 0, done);
     do /* more than one when the first is superseded and the tree still empty */
         rc = put_single(batch, i++, done);
     while (rc == FTK_OK && batch->tree->height == 0);
@@ -493,15 +560,16 @@ put_read(struct batch *batch, size_t *done)
 }
 
 /*
- * Room to look ahead, and to sort `max` keys.  Kept by the transaction object: memory of this size
- * that comes and goes with every small batch goes back to the operating system in between, and each
- * time all processors are interrupted.
+ * Room to look ahead, to repack, and to sort `max` keys.  Kept by the transaction object: memory of
+ * this size that comes and goes with every small batch goes back to the operating system in
+ * between, and each time all processors are interrupted.
  */
 static ftk_status
 batch_memory(struct batch *batch, size_t max, struct batch_item **items_out)
 {
     kiln_txn *txn = batch->txn;
-    size_t size = sizeof(*batch->ahead) + 2 * max * sizeof(**items_out);
+    size_t pack = max >= TREE_WEAVE_MIN ? node_pack_memory(txn->db->page_bytes) : 0;
+    size_t size = sizeof(*batch->ahead) + 2 * max * sizeof(**items_out) + pack;
     ftk_status rc;
 
     if (size > txn->writer.batch_bytes) {
@@ -513,6 +581,7 @@ batch_memory(struct batch *batch, size_t max, struct batch_item **items_out)
     batch->ahead = txn->writer.batch_memory;
     *items_out = (struct batch_item *)(void *)(batch->ahead + 1);
     batch->order = *items_out;
+    batch->pack = pack > 0 ? *items_out + 2 * max : NULL;
     return FTK_OK;
 }
 

@@ -85,8 +85,7 @@ shift(kiln_txn *txn, const struct tree_path *path, uint64_t behind,
     uint8_t low[NODE_KEY_MAX], high[NODE_KEY_MAX], separator[NODE_KEY_MAX];
     uint32_t low_size, high_size, separator_size;
     uint32_t before = node_count(left.page);
-    struct node_woven woven = {.node = node};
-    uint32_t moved = node_fill(left, &woven, most, txn->writer.page_scratch);
+    uint32_t moved = node_fill(left, node, most, txn->writer.page_scratch);
 
     if (moved == 0)
         return 0;

@@ -8,6 +8,7 @@
 
 enum {
     AHEAD_PAGES = 128,    /* read together, and as many asked for */
+    AHEAD_PARENTS = 3,    /* the leaves of the page so many further are asked for */
     WALK_ROUNDS_MORE = 4, /* pages fetched beyond the height of the tree before it is a crowd */
 };
 
@@ -244,13 +245,13 @@ tree_pages_needed(const struct tree *tree)
     return 5u * tree->height + 9u;
 }
 
-void
-tree_own_path(kiln_txn *txn, struct tree *tree, struct tree_path *path)
+static inline void
+own_pages(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t count)
 {
     uint32_t leaf = path->depth - 1;
 
     FTK_ASSERT(txn->write && path->depth == tree->height);
-    for (uint32_t d = 0; d < path->depth; d++) {
+    for (uint32_t d = 0; d < count; d++) {
         uint64_t mine = txn_page_own(txn, path->page[d], txn_lane(tree, leaf - d));
         struct page_ref ref = tree_ref(txn, mine);
         FTK_DEBUG_ASSERT(txn_page_mine(txn, node_birth(cache_address(txn->fast, mine))));
@@ -270,6 +271,18 @@ tree_own_path(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     tree->dirty = true;
     tree->changes++;
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
+}
+
+void
+tree_own_path(kiln_txn *txn, struct tree *tree, struct tree_path *path)
+{
+    own_pages(txn, tree, path, path->depth);
+}
+
+void
+tree_own_parents(kiln_txn *txn, struct tree *tree, struct tree_path *path)
+{
+    own_pages(txn, tree, path, path->depth - 1);
 }
 
 bool
@@ -293,8 +306,8 @@ tree_large_at(kiln_txn *txn, const struct tree_path *path, uint8_t *ref)
     return entry.large;
 }
 
-void
-tree_leaves_ahead(kiln_txn *txn, const struct page_ref *leaves, uint32_t count, uint32_t at)
+static void
+pages_ahead(kiln_txn *txn, const struct page_ref *pages, uint32_t count, uint32_t at)
 {
     uint64_t part = cache_limit() / 64 / txn->db->page_bytes, ids[2 * AHEAD_PAGES];
     uint32_t step = part < AHEAD_PAGES ? (uint32_t)part + 1 : AHEAD_PAGES, n = 0;
@@ -302,12 +315,40 @@ tree_leaves_ahead(kiln_txn *txn, const struct page_ref *leaves, uint32_t count, 
     if (at % step != 0)
         return;
     while (n < 2 * step && at + n < count) {
-        ids[n] = page_ref_id(leaves[at + n]);
+        ids[n] = page_ref_id(pages[at + n]);
         n++;
     }
     if (!txn->write) /* who comes to a page that cannot be read has the error */
         (void)cache_fetch_many(txn->cache, ids, n < step ? n : step, CACHE_SCAN);
     cache_prefetch(txn->cache, ids, n, CACHE_SCAN);
+}
+
+/* The leaves under a page, if that is there and the cache has room for those of several. */
+static void
+leaves_ask(kiln_txn *txn, struct page_ref ref)
+{
+    uint64_t part = cache_limit() / 64 / txn->db->page_bytes, ids[4 * AHEAD_PAGES];
+    uint32_t n = 0;
+
+    cache_enter(txn->fast, txn->slot);
+    if (tree_is_resident(txn, page_ref_id(ref))) {
+        const uint8_t *page = cache_address(txn->fast, page_ref_id(ref));
+        if (tree_page_fits(page, ref, 1) && node_count(page) <= part)
+            for (; n < node_count(page) && n < 4 * AHEAD_PAGES; n++)
+                ids[n] = page_ref_id(node_child(page, n));
+    }
+    cache_leave(txn->slot);
+    cache_prefetch(txn->cache, ids, n, CACHE_SCAN);
+}
+
+void
+tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *children, uint32_t count,
+                    uint32_t at)
+{
+    if (level <= 2)
+        pages_ahead(txn, children, count, at);
+    if (level == 2 && !txn->write && at + AHEAD_PARENTS < count)
+        leaves_ask(txn, children[at + AHEAD_PARENTS]);
 }
 
 ftk_status
@@ -341,8 +382,7 @@ tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
             goto out;
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (level == 1)
-            tree_leaves_ahead(txn, children, count, i);
+        tree_children_ahead(txn, level, children, count, i);
         FTK_TRY(tree_each_page(txn, children[i], level - 1, each, context));
     }
     rc = each(context, ref, level);

@@ -1,214 +1,325 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/tree/tree_weave.c -- many keys of a sorted batch go into one leaf together.
+ * engine/tree/tree_weave.c -- many keys of a sorted batch go into their leaves together.
  *
- * Where they have room they are put in with one pass (node_weave).  Where they have none, and the
- * batch is on a walk (engine/tree/tree_fill.c), what the walk has passed, old entries and new ones,
- *   1. goes to the leaf behind, if that has room;
- *   2. or else, if it is a page full, gets a page of its own there.
- * So the leaf has room for the others, no page is split only to be filled again, and those behind
- * the walk are full.  In any other case as many as have room are put in, and the next one splits
- * the leaf.
+ * Where a leaf has room they are put in with one pass (tree_weave), a few of them in place, as
+ * those that come one by one (engine/txn/window.h).
  *
- * A few are put into a leaf in place, as those that come one by one (engine/txn/window.h).  The
- * rest works on copies that are the transaction's.  A leaf that was changed in place before is
- * copied with its changes and retired, as by a put that finds it full: the window still has it, and
- * takes them back there for whoever sees the snapshot before; in the tree it finds another leaf by
- * then, and copies nothing (in_place_copy).
+ * Where leaves have none, and the batch is on a walk (engine/tree/tree_fill.c), they are repacked
+ * (tree_repack): neighbours under one parent, with those that the walk has left half empty behind
+ * it, are replaced by new pages.  No page is copied first, or split only to be filled again.
+ *   1. Everything is planned before anything changes: the pages, and their separators in the
+ *      parent.
+ *      So a repack happens as a whole or not at all, and damage is left to the puts that report it.
+ *   2. What the walk has passed fills its pages.  What lies beyond the last new key begins a page
+ *      of its own, unless all of it has room: so there is room where the walk goes on.
+ *   3. Only the last separator may split the parent, so the path holds for all the others.
+ *   4. A leaf that was changed in place is read with its changes and retired, as by a put that
+ *      finds it full: the window still has it, and takes them back there for whoever sees the
+ *      snapshot before; in the tree it finds another leaf by then, and copies nothing
+ *      (in_place_copy).
  */
 #include <string.h>
 
+#include "engine/page/node_pack.h"
 #include "engine/tree/tree.h"
 
 enum {
-    LEAF_MIN = 8,   /* of so many entries each has room in an empty page, whatever its prefix */
-    FREE_PART = 8,  /* a leaf with less than this part of its page to give is full */
-    LACK_PART = 4,  /* a new page lacks no more than about this part of what it holds */
-    SHORT_PART = 64 /* a separator is short when it exceeds the prefix by this part of a page */
+    FREE_PART = 8, /* a leaf with less than this part of its page to give is full */
+    BEHIND_MAX = 2,
+    PREFETCH_BYTES = 256,
+    LEAVES_MAX = BEHIND_MAX + TREE_REPACK_LEAVES,
+    PARTS_MAX = 3 * LEAVES_MAX,
 };
-
-/* The key between the elements in front of `at` and the others; its size. */
-static uint32_t
-separator_at(const struct node_woven *woven, uint32_t at, uint8_t *separator)
-{
-    uint8_t low[NODE_KEY_MAX], high[NODE_KEY_MAX];
-    uint32_t low_size = node_woven_key(woven, at - 1, low);
-    uint32_t high_size = node_woven_key(woven, at, high);
-
-    return node_separator(low, low_size, high, high_size, separator);
-}
-
-/* The elements in front of `moved` are in another page now: the leaf keeps the others, and of those
- * that are to be put in as many as have room. */
-static void
-leaf_keep(kiln_txn *txn, struct node_woven *woven, uint32_t moved)
-{
-    struct node rest = {txn->writer.page_scratch, woven->node.bytes};
-
-    woven->count = node_weave_fits(woven, moved);
-    node_woven_rest(woven, moved, rest);
-    node_take(woven->node, rest.page);
-}
-
-/* Some of the first `most` elements go to the leaf behind.  Their number; 0: nothing happened. */
-static uint32_t
-fill_behind(kiln_txn *txn, const struct tree_path *path, uint64_t behind, struct node_woven *woven,
-            uint32_t most)
-{
-    uint32_t above = path->depth - 2;
-    struct node left = tree_node(txn, behind), parent = tree_node(txn, path->page[above]);
-    uint32_t before = node_count(left.page);
-    uint32_t moved = node_fill(left, woven, most, txn->writer.page_scratch);
-    uint8_t separator[NODE_KEY_MAX];
-    uint32_t separator_size;
-
-    if (moved == 0)
-        return 0;
-    separator_size = separator_at(woven, moved, separator);
-    if (!tree_separator_goes(parent, path->pos[above], separator, separator_size)) {
-        node_cut(left, before);
-        return 0;
-    }
-    leaf_keep(txn, woven, moved);
-    tree_separator_change(txn, path, separator, separator_size);
-    return moved;
-}
-
-/* Where a page of `moved` elements ends: there, or shortly before, so that the parent gets a short
- * key. */
-static uint32_t
-end_short(const struct node_woven *woven, uint32_t moved)
-{
-    uint32_t enough = node_prefix_bytes(woven->node.page) + woven->node.bytes / SHORT_PART;
-    uint32_t best = moved, best_size = UINT32_MAX;
-    uint8_t separator[NODE_KEY_MAX];
-
-    for (uint32_t at = moved; at > moved - moved / LACK_PART && best_size > enough; at--) {
-        uint32_t size = separator_at(woven, at, separator);
-        if (size < best_size) {
-            best = at;
-            best_size = size;
-        }
-    }
-    return best;
-}
-
-/* Some of the first `most` elements get a page of their own.  Their number. */
-static uint32_t
-page_behind(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct node_woven *woven,
-            uint32_t most, uint64_t *page_out)
-{
-    uint32_t leaf = path->depth - 1, moved, separator_size;
-    const uint8_t *like = woven->node.page;
-    uint64_t page = txn_page_new(txn, txn_lane(tree, 0));
-    struct node left = tree_node(txn, page);
-    uint8_t separator[NODE_KEY_MAX];
-
-    node_init(left, PAGE_LEAF, like[PAGE_FLAGS], 0, like[PAGE_HEAD_BYTES], txn->writer.birth, NULL,
-              0);
-    moved = end_short(woven, node_fill(left, woven, most, txn->writer.page_scratch));
-    FTK_ASSERT(moved > 0); /* LEAF_MIN */
-    node_cut(left, moved);
-    txn_page_born(txn, page);
-    separator_size = separator_at(woven, moved, separator);
-    leaf_keep(txn, woven, moved);
-    node_set_child(tree_node(txn, path->page[leaf - 1]), path->pos[leaf - 1], tree_ref(txn, page));
-    tree_parents_insert(txn, tree, path, leaf, separator, separator_size, path->ref[leaf]);
-    *page_out = page;
-    return moved;
-}
-
-/* So many bytes, or nearly, the elements up to the last new one take. */
-static uint32_t
-passed_bytes(const struct node_woven *woven)
-{
-    const uint8_t *page = woven->node.page;
-    const struct node_new *last = &woven->puts[woven->count - 1];
-    uint32_t prefix = node_prefix_bytes(page);
-
-    return last->pos * node_entry_bytes(woven->node) / node_count(page) +
-           woven->count * node_cost(page, last->key_size - prefix, &last->value);
-}
-
-/* The leaf has no room for all: what the walk has passed leaves it, and then as many are in as have
- * room, which may be none.  False: it is no walk, or neither the leaf behind nor a new page is for
- * that; none is put in. */
-static bool
-leave_behind(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct node_woven *woven)
-{
-    struct tree_walk *walk = txn_walk(txn, tree);
-    uint32_t leaf = path->depth - 1, total = node_count(woven->node.page) + woven->count;
-    uint32_t most = woven->puts[woven->count - 1].pos + woven->count, moved, last;
-    struct tree_path behind;
-    struct node left;
-    uint64_t page;
-    bool room;
-
-    if ((walk->leaf == path->page[leaf] && woven->puts[0].pos < walk->pos + 1) || /* it goes down */
-        node_count(woven->node.page) < LEAF_MIN ||
-        !tree_path_behind(txn, path, 1,
-                          walk->leaf == path->page[leaf] ? walk->behind[0] : walk->leaf, &behind))
-        return false;
-    left = tree_node(txn, behind.page[leaf]);
-    room =
-        node_count(left.page) > 0 && left.bytes - node_used_bytes(left) >= left.bytes / FREE_PART;
-    if (!room && passed_bytes(woven) < left.bytes - left.bytes / LACK_PART)
-        return false;
-    tree_own_path(txn, tree, path);
-    woven->node = tree_node(txn, path->page[leaf]);
-    if (most == total)
-        most--; /* the leaf keeps one */
-    if (room) { /* its path is the same, but for the leaf */
-        memcpy(behind.page, path->page, leaf * sizeof(*path->page));
-        memcpy(behind.ref, path->ref, leaf * sizeof(*path->ref));
-        tree_own_path(txn, tree, &behind);
-        page = behind.page[leaf];
-        moved = fill_behind(txn, path, page, woven, most);
-    } else {
-        moved = page_behind(txn, tree, path, woven, most, &page);
-    }
-    if (moved == 0)
-        return false;
-    if (walk->leaf == path->page[leaf]) { /* as if it had come there only now */
-        walk->leaf = walk->behind[0];
-        walk->behind[0] = walk->behind[1];
-    }
-    tree_walk_put(walk, page, moved - 1);
-    last = woven->count > 0 ? woven->puts[woven->count - 1].pos + woven->count - 1 : 0;
-    tree_walk_put(walk, path->page[leaf], last < moved ? WALK_POS_FRONT : last - moved);
-    return true;
-}
 
 uint32_t
 tree_weave(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct node_new *puts,
-           uint32_t count, bool *path_valid_out)
+           uint32_t count)
 {
-    uint32_t leaf = path->depth - 1, fit;
+    uint32_t leaf = path->depth - 1;
     struct node_woven woven = {.node = tree_node(txn, path->page[leaf]), .puts = puts};
 
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
-    *path_valid_out = true;
     woven.count = node_places(woven.node, puts, count);
     if (woven.count < TREE_WEAVE_MIN || tree->height == TREE_HEIGHT_MAX)
         return 0;
-    fit = node_weave_fits(&woven, 0);
-    if (fit < woven.count) /* whatever becomes of it, all its entries move */
-        node_prefetch_heap(woven.node);
-    if (fit < woven.count && leave_behind(txn, tree, path, &woven)) {
-        *path_valid_out = false;
-        tree->keys += woven.count;
-        return woven.count;
-    }
-    if (fit < TREE_WEAVE_MIN)
-        return 0;
-    woven.count = fit;
     if (!in_place_weave(txn, tree, path, &woven)) {
         tree_own_path(txn, tree, path);
         woven.node = tree_node(txn, path->page[leaf]);
         node_weave(&woven, txn->writer.page_scratch);
     }
-    path->pos[leaf] = puts[fit - 1].pos + fit - 1;
+    path->pos[leaf] = puts[woven.count - 1].pos + woven.count - 1;
     tree_walk_put(txn_walk(txn, tree), path->page[leaf], path->pos[leaf]);
-    tree->keys += fit;
-    return fit;
+    tree->keys += woven.count;
+    return woven.count;
+}
+
+/* ---- which leaves ---------------------------------------------------------------------------- */
+
+/* Pages that are made or retired when so many leaves become so many parts: those, and above them a
+ * copy, its original and a split on each level. */
+static uint32_t
+pages_needed(const struct tree *tree, uint32_t leaves, uint32_t parts)
+{
+    return leaves + parts + 3u * tree->height;
+}
+
+/* The leaf at that position of the path's parent; 0: there is none, or it is absent or damaged. */
+static uint64_t
+sibling(const kiln_txn *txn, const struct tree_path *path, uint32_t pos)
+{
+    const uint8_t *parent = cache_address(txn->fast, path->page[path->depth - 2]);
+    struct page_ref ref;
+
+    if (pos >= node_count(parent))
+        return 0;
+    ref = node_child(parent, pos);
+    if (!tree_is_resident(txn, page_ref_id(ref)) ||
+        !tree_page_fits(cache_address(txn->fast, page_ref_id(ref)), ref, 0))
+        return 0;
+    return page_ref_id(ref);
+}
+
+static bool
+is_crowded(struct node leaf, const struct node_new *puts, uint32_t count)
+{
+    const struct node_new *put = &puts[count / 2];
+    uint32_t prefix = node_prefix_bytes(leaf.page);
+    uint32_t suffix = put->key_size > prefix ? put->key_size - prefix : 0;
+
+    return node_used_bytes(leaf) + count * node_cost(leaf.page, suffix, &put->value) > leaf.bytes;
+}
+
+bool
+tree_repack_begin(const kiln_txn *txn, const struct tree *tree, const struct tree_path *path,
+                  struct tree_repack *repack, uint32_t count)
+{
+    const struct tree_walk *walk = txn_walk(txn, tree);
+    const uint64_t visited[] = {walk->leaf, walk->behind[0], walk->behind[1]};
+    uint32_t leaf = path->depth - 1;
+    bool here = walk->leaf == path->page[leaf];
+
+    if (leaf == 0 || tree->height == TREE_HEIGHT_MAX || (here && path->pos[leaf] < walk->pos + 1))
+        return false; /* the last: the walk goes down */
+    repack->leaves = 1;
+    repack->puts_end[0] = count;
+    repack->behind = 0;
+    repack->crowded = is_crowded(tree_node(txn, path->page[leaf]), repack->puts, count);
+    repack->walks = false;
+    for (uint32_t back = 1; back <= BEHIND_MAX; back++) {
+        uint64_t page = sibling(txn, path, path->pos[leaf - 1] - back);
+        if (page == 0 || page != visited[here + back - 1])
+            break;
+        struct node node = tree_node(txn, page);
+        repack->walks = true;
+        if (node.bytes - node_used_bytes(node) >= node.bytes / FREE_PART)
+            repack->behind = back;
+    }
+    return repack->crowded || repack->walks;
+}
+
+bool
+tree_repack_extend(const kiln_txn *txn, const struct tree *tree, const struct tree_path *path,
+                   struct tree_repack *repack, uint32_t count)
+{
+    uint32_t from = repack->puts_end[repack->leaves - 1];
+    uint32_t leaves = repack->behind + repack->leaves + 1;
+    uint64_t page = sibling(txn, path, path->pos[path->depth - 2] + repack->leaves);
+
+    if (count == from || page == 0 ||
+        !txn_is_prepared(txn, pages_needed(tree, leaves, 2 * leaves), false) ||
+        !is_crowded(tree_node(txn, page), repack->puts + from, count - from))
+        return false;
+    repack->puts_end[repack->leaves++] = count;
+    repack->crowded = repack->walks = true;
+    return repack->leaves < TREE_REPACK_LEAVES;
+}
+
+/* ---- the plan -------------------------------------------------------------------------------- */
+
+struct plan {
+    struct node_pack pack;
+    uint32_t first; /* the position of the first leaf in the parent */
+    uint32_t leaves, parts, puts;
+    uint64_t leaf[LEAVES_MAX];
+    struct node_part part[PARTS_MAX];
+};
+
+/* The leaves go into the pack with their puts, until one of either cannot. */
+static void
+plan_leaves(const kiln_txn *txn, const struct tree_path *path, const struct tree_repack *repack,
+            struct plan *plan)
+{
+    const uint8_t *parent = cache_address(txn->fast, path->page[path->depth - 2]);
+
+    node_pack_init(&plan->pack, repack->memory, tree_node(txn, path->page[path->depth - 1]));
+    plan->first = path->pos[path->depth - 2] - repack->behind;
+    plan->leaves = plan->puts = 0;
+    for (uint32_t i = 0; i < repack->behind + repack->leaves; i++) {
+        uint64_t page = page_ref_id(node_child(parent, plan->first + i));
+        uint32_t end = i < repack->behind ? 0 : repack->puts_end[i - repack->behind];
+        uint32_t count = end - plan->puts;
+        if (!node_pack_add(&plan->pack, tree_node(txn, page), repack->puts + plan->puts, &count,
+                           repack->replace))
+            return;
+        plan->leaf[plan->leaves++] = page;
+        plan->puts += count;
+        if (plan->puts < end)
+            return;
+    }
+}
+
+/* Rule 2. */
+static bool
+plan_parts(struct plan *plan)
+{
+    const struct node_pack *pack = &plan->pack;
+    uint32_t passed = pack->passed;
+
+    plan->parts = 0;
+    for (uint32_t from = 0; from < pack->count; from = plan->part[plan->parts++].to) {
+        struct node_part *part = &plan->part[plan->parts];
+        if (plan->parts == PARTS_MAX || !node_pack_part(pack, from, pack->count, part))
+            return false;
+        if (from < passed && passed < part->to && part->to < pack->count) {
+            if (!node_pack_part(pack, from, passed, part))
+                return false;
+            passed = 0; /* once, though the part may end earlier for its separator */
+        }
+    }
+    return true;
+}
+
+/* The separators are in order with those that stay, and all but the last have room (rule 3). */
+static bool
+plan_suits(const struct plan *plan, struct node parent)
+{
+    uint32_t used = node_used_bytes(parent), size;
+    const struct node_value none = {0};
+    struct node_entry entry;
+
+    for (uint32_t i = 1; i < plan->leaves; i++) {
+        node_entry(parent, plan->first + i, &entry);
+        used -= node_cost(parent.page, entry.suffix_size, &none);
+    }
+    for (uint32_t i = 1; i < plan->parts; i++) {
+        const uint8_t *key = node_pack_separator(&plan->pack, plan->part[i].from, &size);
+        bool last = i + 1 == plan->parts;
+        if ((i == 1 || last) &&
+            !tree_separator_fits(parent, plan->first, plan->first + plan->leaves, key, size))
+            return false;
+        if (last)
+            break;
+        if (!node_prefix_matches(parent, key, size))
+            return false;
+        used += node_cost(parent.page, size - node_prefix_bytes(parent.page), &none);
+    }
+    return used <= parent.bytes && node_count(parent.page) - plan->leaves + plan->parts > 1;
+}
+
+/* ---- the change ------------------------------------------------------------------------------ */
+
+/* The walk comes by leaves that no descent will come to: it has more read ahead all the same. */
+static void
+walk_through(kiln_txn *txn, const struct tree *tree, struct tree_path *path,
+             const struct plan *plan)
+{
+    uint32_t leaf = path->depth - 1;
+
+    while (path->pos[leaf - 1] + 1 < plan->first + plan->leaves) {
+        path->page[leaf] = plan->leaf[++path->pos[leaf - 1] - plan->first];
+        path->pos[leaf] = 0;
+        tree_walk_look(txn, tree, path);
+    }
+}
+
+/* The next batch will want as many leaves again, and they are in no cache of the processor. */
+static void
+next_prefetch(const kiln_txn *txn, struct node parent, const struct plan *plan, uint32_t count)
+{
+    uint32_t pos = plan->first + plan->leaves;
+
+    for (; count > 0 && pos < node_count(parent.page); count--, pos++) {
+        uint64_t page = page_ref_id(node_child(parent.page, pos));
+        const uint8_t *bytes = cache_address_hint(txn->fast, page);
+        tree_prefetch_frame(txn, page);
+        for (uint32_t at = 0; at < PREFETCH_BYTES; at += 64)
+            FTK_PREFETCH(bytes + at, 0, 2);
+    }
+}
+
+static void
+pages_replace(kiln_txn *txn, struct tree *tree, const struct plan *plan, uint64_t *pages)
+{
+    struct tree_walk *walk = txn_walk(txn, tree);
+    uint32_t passed = plan->pack.passed;
+
+    for (uint32_t i = 0; i < plan->parts; i++) {
+        const struct node_part *part = &plan->part[i];
+        pages[i] = txn_page_new(txn, txn_lane(tree, 0));
+        node_pack_write(&plan->pack, part, tree_node(txn, pages[i]), txn->writer.birth);
+        txn_page_born(txn, pages[i]);
+    }
+    for (uint32_t i = 0; i < plan->leaves; i++) {
+        tree_walk_gone(walk, plan->leaf[i], pages[0]);
+        if (tree->append_leaf == plan->leaf[i])
+            tree->append_leaf = pages[plan->parts - 1];
+        txn_page_replaced(txn, plan->leaf[i]);
+    }
+    for (uint32_t i = 0; i < plan->parts && plan->part[i].from < passed; i++)
+        tree_walk_put(walk, pages[i], passed - 1 - plan->part[i].from);
+    walk->repacked = passed < plan->pack.count;
+}
+
+static void
+parent_change(kiln_txn *txn, struct tree *tree, struct tree_path *path, const struct plan *plan,
+              const uint64_t *pages)
+{
+    uint32_t leaf = path->depth - 1, size;
+    struct node parent = tree_node(txn, path->page[leaf - 1]);
+    uint8_t separator[NODE_KEY_MAX];
+
+    for (uint32_t i = 1; i < plan->leaves; i++)
+        node_remove(parent, plan->first + 1);
+    node_set_child(parent, plan->first, tree_ref(txn, pages[0]));
+    for (uint32_t i = 1; i < plan->parts; i++) {
+        const uint8_t *key = node_pack_separator(&plan->pack, plan->part[i].from, &size);
+        struct node_value value = {.child = tree_ref(txn, pages[i])};
+        if (i + 1 < plan->parts) {
+            bool ok =
+                node_insert(parent, plan->first + i, key, size, &value, txn->writer.page_scratch);
+            FTK_ASSERT(ok);
+        } else {
+            memcpy(separator, key, size);
+            path->pos[leaf - 1] = plan->first + i - 1;
+            tree_parents_insert(txn, tree, path, leaf, separator, size, value.child);
+        }
+    }
+}
+
+uint32_t
+tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
+            const struct tree_repack *repack)
+{
+    struct node parent = tree_node(txn, path->page[path->depth - 2]);
+    struct tree_walk *walk = txn_walk(txn, tree);
+    uint64_t pages[PARTS_MAX];
+    struct plan plan;
+
+    FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
+    if (!repack->crowded || !repack->walks)
+        return 0;
+    plan_leaves(txn, path, repack, &plan);
+    if (plan.puts == 0 || !plan_parts(&plan) || !plan_suits(&plan, parent) ||
+        !txn_is_prepared(txn, pages_needed(tree, plan.leaves, plan.parts), false))
+        return 0;
+    walk->leaf = plan.first > 0 ? page_ref_id(node_child(parent.page, plan.first - 1)) : 0;
+    walk->down = false;
+    next_prefetch(txn, parent, &plan, repack->leaves);
+    tree_own_parents(txn, tree, path);
+    walk_through(txn, tree, path, &plan);
+    pages_replace(txn, tree, &plan, pages);
+    parent_change(txn, tree, path, &plan, pages);
+    tree->keys += plan.pack.added;
+    return plan.puts;
 }

@@ -468,6 +468,17 @@ txn_page_retire(kiln_txn *txn, uint64_t page, uint32_t count, uint64_t birth)
 }
 
 void
+txn_page_replaced(kiln_txn *txn, uint64_t page_id)
+{
+    uint64_t birth = node_birth(cache_address(txn->fast, page_id));
+
+    txn_page_retire(txn, page_id, 1, birth);
+    /* A replay: nobody reads the snapshot before it. */
+    if (FTK_UNLIKELY(txn->writer.reserve) && !txn_page_mine(txn, birth))
+        cache_dead(txn->cache, page_id, 1);
+}
+
+void
 txn_page_touch(kiln_txn *txn, uint64_t page_id)
 {
     if (cache_is_dirty(txn->fast, page_id))
@@ -503,9 +514,7 @@ txn_page_own(kiln_txn *txn, uint64_t page_id, uint32_t lane)
     cache_dirty(txn->cache, txn->fast, page);
     memcpy(to + PAGE_TYPE, from + PAGE_TYPE, arrays - PAGE_TYPE);
     memcpy(to + bytes - heap, from + bytes - heap, heap);
-    txn_page_retire(txn, page_id, 1, birth);
-    if (FTK_UNLIKELY(txn->writer.reserve)) /* a replay: nobody reads the snapshot before it */
-        cache_dead(txn->cache, page_id, 1);
+    txn_page_replaced(txn, page_id);
     return page;
 }
 

@@ -58,7 +58,8 @@ put_dense(struct model *model)
     static uint8_t bytes[BATCH_MAX][LONG_KEY];
     kiln_slice keys[BATCH_MAX], values[BATCH_MAX];
     uint32_t numbers[BATCH_MAX], n = 0, wanted = 1 + below(BATCH_MAX), step = 1 + below(5);
-    uint32_t k = below(KEYS);
+    static uint32_t ended; /* the last batch; most go on from there, as on a walk */
+    uint32_t k = below(3) > 0 ? ended % KEYS : below(KEYS);
     bool fresh = below(2) == 0, ascending = below(2) == 0;
     size_t done = 0;
 
@@ -69,6 +70,7 @@ put_dense(struct model *model)
         }
         numbers[n++] = k;
     }
+    ended = k;
     for (uint32_t i = n; i > 1 && !ascending; i--) {
         uint32_t other = below(i), swap = numbers[i - 1];
         numbers[i - 1] = numbers[other];

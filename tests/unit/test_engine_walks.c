@@ -72,6 +72,31 @@ leaves_stay_full(void)
     }
 }
 
+/* A batch repacks the last leaf, which appends have known without a descent. */
+static void
+appends_go_on_behind_a_walk(void)
+{
+    enum { NAMES = 900 };
+    static uint8_t bytes[NAMES][8];
+    kiln_slice keys[NAMES];
+    kiln_txn *txn;
+
+    disk = simdisk_new(NULL);
+    db = engine_open(disk, KILN_CREATE);
+    txn = engine_begin(db, KILN_WRITE);
+    for (uint32_t i = 0; i < 20 * NAMES; i++) {
+        OK(engine_series(txn, engine_coll(txn, "c"), 2 * i + 1, 2 * i + 2, 8));
+        engine_key(2 * i, bytes[i % NAMES]);
+        keys[i % NAMES] = (kiln_slice){bytes[i % NAMES], 8};
+        if (i % NAMES == NAMES - 1)
+            OK(kiln_put_many(txn, 1, keys, keys, NAMES, KILN_PUT_INSERT, NULL));
+    }
+    OK(kiln_txn_commit(txn));
+    CHECK_EQ(shape().keys, 40 * NAMES);
+    engine_check(db);
+    engine_end(disk, db);
+}
+
 static void
 missing_leaves_come_first(void)
 {
@@ -141,5 +166,5 @@ downwards_and_for_deletes_too(void)
     }
 }
 
-TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(missing_leaves_come_first),
-          TEST(downwards_and_for_deletes_too))
+TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(appends_go_on_behind_a_walk),
+          TEST(missing_leaves_come_first), TEST(downwards_and_for_deletes_too))

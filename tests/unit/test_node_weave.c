@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/page/node.h"
+#include "engine/page/node_pack.h"
 #include "tests/support/test.h"
 
-enum { ENTRIES_MAX = 20000, KEY_MAX = 320, VALUE_MAX = 600 };
+enum { ENTRIES_MAX = 20000, KEY_MAX = 340, VALUE_MAX = 600 };
 
 enum place { NOWHERE, LEFT, OLD, NEW };
 
@@ -51,15 +51,16 @@ compare(const void *a, const void *b)
 static void
 entries_make(uint32_t wanted)
 {
-    uint32_t shared = below(12), n = 0;
+    uint32_t shared = below(4) > 0 ? below(12) : below(40), n = 0, lowest = below(2) * 'a';
+    uint32_t least = below(2) * below(shape->key_size_max);
 
     count = 0;
     for (uint32_t i = 0; i < wanted; i++) {
         struct entry *entry = &entries[i];
-        uint32_t rest = 1 + below(shape->key_size_max);
+        uint32_t rest = 1 + least + below(shape->key_size_max - least);
         memset(entry->key, 'k', shared);
         for (uint32_t b = 0; b < rest; b++)
-            entry->key[shared + b] = (uint8_t)(below(4) == 0 ? below(256) : 'a' + below(3));
+            entry->key[shared + b] = (uint8_t)(below(8) == 0 ? below(256) : lowest + below(2));
         entry->key_size = shared + rest;
         entry->value_size = shape->keys_only ? 0 : below(shape->value_max + 1);
         entry->place = NOWHERE;
@@ -137,6 +138,7 @@ woven_make(struct node node, uint32_t from)
 {
     struct node_woven woven = {.node = node, .puts = fresh};
     uint32_t n = 0, old = 0, part = 1 + below(8), wanted, placed;
+    uint32_t used = node_used_bytes(node);
     bool repeats = below(4) == 0;
 
     for (uint32_t i = from; i < count; i++) {
@@ -148,6 +150,9 @@ woven_make(struct node node, uint32_t from)
     }
     wanted = n;
     placed = node_places(node, fresh, wanted);
+    for (uint32_t i = 0; i <= placed && i < wanted; i++) /* with the first that is left out */
+        used +=
+            node_cost(node.page, fresh[i].key_size - node_prefix_bytes(node.page), &fresh[i].value);
     n = 0;
     for (uint32_t i = from; i < count; i++) {
         bool put = woven.count < placed && fresh[woven.count].key == entries[i].key;
@@ -160,125 +165,159 @@ woven_make(struct node node, uint32_t from)
         if (put || entries[i].place == OLD)
             sequence[n++] = i;
         if (woven.count == placed && placed < wanted && fresh[placed].key == entries[i].key)
-            REQUIRE(entries[i].place == OLD ||
+            REQUIRE(entries[i].place == OLD || used > node.bytes ||
                     !node_prefix_matches(node, entries[i].key, entries[i].key_size));
     }
     return woven;
 }
 
-/* The first of the new entries stay in the sequence; its length. */
-static uint32_t
-sequence_cut(uint32_t from, const struct node_woven *woven)
+static void
+into_the_leaf(struct node left, struct node leaf, uint32_t from)
 {
-    uint32_t n = 0, used = 0;
+    struct node_woven woven = woven_make(leaf, from);
+    uint32_t total = node_count(leaf.page) + woven.count;
 
-    for (uint32_t i = from; i < count; i++) {
-        bool put = used < woven->count && fresh[used].key == entries[i].key;
-        used += put;
-        if (put || entries[i].place == OLD)
+    (void)left;
+    node_weave(&woven, scratch);
+    expect(leaf, sequence, total);
+}
+
+/* The sequence: all entries that have a place; their number. */
+static uint32_t
+sequence_make(void)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (entries[i].place != NOWHERE)
             sequence[n++] = i;
-    }
     return n;
 }
 
 static void
-into_the_leaf(struct node node, struct node_woven woven, uint32_t from)
+into_the_page_before(struct node left, struct node leaf, uint32_t from)
 {
-    uint32_t all = woven.count;
+    uint32_t before = node_count(left.page), most = 1 + below(node_count(leaf.page));
+    uint32_t moved = node_fill(left, leaf, most, scratch);
 
-    woven.count = node_weave_fits(&woven, 0);
-    REQUIRE(woven.count <= all);
-    if (woven.count < all) {
-        struct node_value next = fresh[woven.count].value;
-        uint32_t suffix = fresh[woven.count].key_size - node_prefix_bytes(node.page);
-        node_weave(&woven, scratch);
-        REQUIRE(node_used_bytes(node) + node_cost(node.page, suffix, &next) > node.bytes);
-    } else {
-        node_weave(&woven, scratch);
-    }
-    expect(node, sequence, sequence_cut(from, &woven));
-}
-
-/* Some of the front goes to the page before, the rest stays, with what it has room for. */
-static void
-into_two_pages(struct node left, struct node_woven woven, uint32_t from)
-{
-    uint32_t before = node_count(left.page), total = node_count(woven.node.page) + woven.count;
-    uint32_t most = 1 + below(total - 1), moved = node_fill(left, &woven, most, scratch), n = 0;
-    struct node rest = {scratch, shape->bytes};
-    static uint32_t wanted[ENTRIES_MAX];
-    uint8_t key[NODE_KEY_MAX];
-
-    REQUIRE(moved <= most && (moved > 0 || before > 0));
-    for (uint32_t i = 0; i < from; i++)
-        if (entries[i].place == LEFT)
-            wanted[n++] = i;
-    REQUIRE_EQ(n, before);
-    memcpy(wanted + n, sequence, moved * sizeof *wanted);
-    expect(left, wanted, n + moved);
+    (void)from;
+    REQUIRE(moved <= most && before + moved <= sequence_make());
+    expect(left, sequence, before + moved);
     if (moved > 0 && moved < most) { /* the next one has no room */
-        const struct entry *next = &entries[sequence[moved]];
+        const struct entry *next = &entries[sequence[before + moved]];
         struct node_value its = value_of(next);
         uint32_t suffix = next->key_size - node_prefix_bytes(left.page);
         REQUIRE(node_used_bytes(left) + node_cost(left.page, suffix, &its) > left.bytes);
     }
-    for (uint32_t i = 0; i < total; i += 1 + below(20)) {
-        REQUIRE_EQ(node_woven_key(&woven, i, key), entries[sequence[i]].key_size);
-        REQUIRE_MEM(key, entries[sequence[i]].key, entries[sequence[i]].key_size);
+}
+
+/* A leaf, and some of the entries [from, to), a few of which it has already. */
+static void
+pack_some(struct node_pack *pack, struct node leaf, uint32_t from, uint32_t to)
+{
+    uint32_t n = 0, part = 1 + below(8), wanted = UINT32_MAX, added = pack->added;
+    bool replace = below(2) == 0;
+
+    for (uint32_t i = from; i < to; i++) {
+        struct entry *entry = &entries[i];
+        struct node_value its = {.data = value, .size = below(shape->value_max + 1)};
+        if (below(entry->place == NOWHERE ? part : 50) > 0)
+            continue;
+        if (entry->place != NOWHERE && !replace && wanted > n)
+            wanted = n;
+        fresh[n++] =
+            (struct node_new){.key = entry->key, .key_size = entry->key_size, .value = its};
+        if (wanted < n)
+            continue;
+        added += entry->place == NOWHERE;
+        entry->place = NEW;
+        entry->value_size = its.size;
     }
-    woven.count = node_weave_fits(&woven, moved);
-    REQUIRE(woven.count >= node_woven_puts(&woven, moved));
-    total = sequence_cut(from, &woven);
-    if (moved == total)
-        return;
-    node_woven_rest(&woven, moved, rest);
-    expect(rest, sequence + moved, total - moved);
+    wanted = wanted < n ? wanted : n;
+    REQUIRE(node_pack_add(pack, leaf, fresh, &n, replace));
+    REQUIRE_EQ(n, wanted);
+    REQUIRE_EQ(pack->added, added);
 }
 
 static void
-each_shape(void (*each)(struct node left, struct node_woven woven, uint32_t from))
+into_new_pages(struct node left, struct node leaf, uint32_t from)
 {
-    static const struct shape shapes[] = {{4096, 4, false, 20, 40},   {4096, 4, true, 9, 0},
-                                          {4096, 2, true, 5, 0},      {4096, 2, false, 8, 30},
-                                          {4096, 4, false, 300, 600}, {8192, 4, true, 300, 0},
-                                          {16384, 2, false, 30, 200}, {32768, 4, false, 300, 600},
-                                          {65536, 4, true, 12, 0},    {65536, 2, true, 6, 0}};
+    void *memory = malloc(node_pack_memory(shape->bytes));
+    struct node page = node_make();
+    struct node_pack pack;
+    struct node_part part;
+    uint32_t none = 0, size;
+
+    node_pack_init(&pack, memory, leaf);
+    if (node_count(left.page) > 0)
+        pack_some(&pack, left, 0, from);
+    pack_some(&pack, leaf, from, count);
+    REQUIRE(!node_pack_add(&pack, left, fresh, &none, true)); /* empty, or out of order */
+    REQUIRE(!node_pack_add(&pack, leaf, fresh, &none, true));
+    REQUIRE_EQ(pack.count, sequence_make());
+    for (uint32_t i = pack.passed > 0 ? pack.passed - 1 : 0; i < pack.count; i++)
+        REQUIRE_EQ(entries[sequence[i]].place == NEW, i < pack.passed);
+    for (uint32_t at = 0; at < pack.count; at = part.to) {
+        REQUIRE(node_pack_part(&pack, at, pack.count, &part));
+        node_pack_write(&pack, &part, page, 43);
+        expect(page, sequence + at, part.to - at);
+        if (part.to == pack.count)
+            break;
+        const struct entry *next = &entries[sequence[part.to]];
+        const uint8_t *separator = node_pack_separator(&pack, part.to, &size);
+        REQUIRE(node_compare(page, part.to - at - 1, separator, size) < 0);
+        REQUIRE(ftk_bytes_compare(separator, size, next->key, next->key_size) <= 0);
+        /* It is full: the next one has no room, under the prefix that it would leave. */
+        REQUIRE(!node_prefix_matches(page, next->key, next->key_size) ||
+                node_used_bytes(page) + next->key_size + next->value_size + 12 > page.bytes);
+    }
+    free(page.page);
+    free(memory);
+}
+
+static void
+each_shape(void (*each)(struct node left, struct node leaf, uint32_t from))
+{
+    static const struct shape shapes[] = {
+        {4096, 4, false, 20, 40},   {4096, 4, true, 9, 0},       {4096, 2, true, 5, 0},
+        {4096, 2, false, 8, 30},    {4096, 4, false, 300, 600},  {8192, 4, true, 300, 0},
+        {16384, 2, false, 30, 200}, {32768, 4, false, 300, 600}, {65536, 4, true, 12, 0},
+        {65536, 2, true, 6, 0},     {4096, 4, true, 18, 0},      {4096, 4, true, 26, 0}};
 
     ran = test_random();
     for (uint32_t i = 0; i < sizeof value; i++)
         value[i] = (uint8_t)below(256);
-    for (uint64_t round = 0; round < test_rounds(300); round++) {
+    for (uint64_t round = 0; round < test_rounds(600); round++) {
         shape = &shapes[round % (sizeof shapes / sizeof *shapes)];
         entries_make(20 + below(shape->bytes / (4 + shape->key_size_max / 8)));
         uint32_t from = below(count);
         struct node left = from == 0 || below(3) == 0 ? node_make() : node_filled(0, from, LEFT);
         struct node leaf = node_filled(from, count, OLD);
-        struct node_woven woven = woven_make(leaf, from);
-        if (woven.count > 0 && node_count(leaf.page) > 0)
-            each(left, woven, from);
+        if (node_count(leaf.page) > 0)
+            each(left, leaf, from);
         free(left.page);
         free(leaf.page);
     }
 }
 
 static void
-leaf_alone(struct node left, struct node_woven woven, uint32_t from)
-{
-    (void)left;
-    into_the_leaf(woven.node, woven, from);
-}
-
-static void
 new_entries_go_between_those_of_a_leaf(void)
 {
-    each_shape(leaf_alone);
+    each_shape(into_the_leaf);
 }
 
 static void
-front_of_both_goes_to_the_page_before(void)
+front_of_a_leaf_goes_to_the_page_before(void)
 {
-    each_shape(into_two_pages);
+    each_shape(into_the_page_before);
+}
+
+static void
+leaves_and_new_entries_are_packed_into_full_pages(void)
+{
+    each_shape(into_new_pages);
 }
 
 TEST_MAIN("node_weave", TEST(new_entries_go_between_those_of_a_leaf),
-          TEST(front_of_both_goes_to_the_page_before))
+          TEST(front_of_a_leaf_goes_to_the_page_before),
+          TEST(leaves_and_new_entries_are_packed_into_full_pages))
