@@ -128,7 +128,7 @@ txn_tree_slow(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
         if (rc != FTK_OK)
             return rc;
         rc = trees_reserve(txn);
-        if (rc == FTK_OK)
+        if (rc == FTK_OK && !trees_recall(txn, coll, &tree))
             rc = tree_read(txn, coll, &tree);
         if (rc == FTK_OK)
             open = trees_add(txn, &tree, &tree); /* not changed since before this scope */

@@ -135,6 +135,7 @@ trees_add(kiln_txn *txn, const struct tree *tree, const struct tree *was)
     if (txn->tree_count > SCANNED)
         txn->tree_slots[find_slot(txn, tree->id)] = (uint32_t)txn->tree_count;
     added->noted = 0;
+    FTK_ASSERT(added->committed == 0);
     if (txn->writer.savepoint_count > 0)
         before_push(&txn->writer, added, was);
     FTK_DEBUG_ASSERT(trees_find(txn, tree->id) == added);
@@ -188,6 +189,33 @@ trees_restore(kiln_txn *txn, const struct txn_savepoint *savepoint)
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
+
+void
+trees_commit(kiln_txn *txn)
+{
+    for (size_t i = 0; i < txn->tree_count; i++) {
+        struct tree *tree = txn->trees[i];
+        FTK_ASSERT(tree->dropped || !tree->dirty);
+        tree->committed = tree->dropped ? 0 : txn->snapshot.id;
+    }
+}
+
+bool
+trees_recall(const kiln_txn *txn, kiln_coll coll, struct tree *tree_out)
+{
+    const struct tree *left = txn->trees[txn->tree_count];
+
+    if (left->id != coll || left->committed == 0 || left->committed != txn->snapshot.id)
+        return false;
+    *tree_out = (struct tree){.id = coll,
+                              .flags = left->flags,
+                              .reserved = left->reserved,
+                              .height = left->height,
+                              .root = left->root,
+                              .keys = left->keys,
+                              .renewal = txn->reader.renewals};
+    return true;
+}
 
 void
 trees_start(kiln_txn *txn)

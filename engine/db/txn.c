@@ -557,6 +557,7 @@ commit_pages(kiln_txn *txn, uint64_t id)
     txn->snapshot.catalog_keys = txn->catalog.keys;
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
+    trees_commit(txn);
     appends_note(txn);
     if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
         cache_short_txn(txn->cache);

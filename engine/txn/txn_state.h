@@ -32,6 +32,7 @@ struct tree {
     uint64_t append_leaf; /* rightmost leaf, mine, last insert was at its end; 0: none */
     uint64_t noted;       /* scope (its birth_floor) that last noted what it was: db/trees.h */
     uint64_t renewal;     /* txn->reader.renewals when it was read from the catalog */
+    uint64_t committed;   /* the snapshot whose catalog says the same, or 0: db/trees.h, rule 4 */
 };
 
 /* Path from root to leaf: level[0] is the root. */

@@ -426,7 +426,38 @@ renewing_with_many_collections_open_costs_what_is_used(void)
     end();
 }
 
-TEST_MAIN("engine_names", TEST(number_of_a_collection_that_was_never_committed_is_nobodys),
+/* Each transaction opens some collections, in another order than those before it. */
+static void
+collections_are_as_the_last_commit_left_them(void)
+{
+    static const char *const names[] = {"a", "b", "c"};
+    struct simdisk *its_disk = simdisk_new(NULL);
+    kiln_db *its = engine_open(its_disk, KILN_CREATE);
+    struct ftk_random ran = test_random();
+    uint64_t committed[3] = {0}, counts[3], count;
+
+    for (unsigned round = 0; round < 500; round++) {
+        kiln_txn *writer = engine_begin(its, KILN_WRITE);
+        memcpy(counts, committed, sizeof(counts));
+        for (uint64_t n = 1 + ftk_random_below(&ran, 3); n > 0; n--) {
+            uint64_t i = ftk_random_below(&ran, 3);
+            kiln_coll coll = engine_coll(writer, names[i]);
+            REQUIRE_OK(kiln_coll_count(writer, coll, &count));
+            REQUIRE_EQ(count, counts[i]++);
+            OK(engine_series(writer, coll, count, count + 1, 8));
+        }
+        if (ftk_random_below(&ran, 5) == 0) {
+            kiln_txn_abort(writer);
+            continue;
+        }
+        OK(kiln_txn_commit(writer));
+        memcpy(committed, counts, sizeof(counts));
+    }
+    engine_end(its_disk, its);
+}
+
+TEST_MAIN("engine_names", TEST(collections_are_as_the_last_commit_left_them),
+          TEST(number_of_a_collection_that_was_never_committed_is_nobodys),
           TEST(number_of_a_dropped_collection_is_nobodys), TEST(numbers_stay_taken_over_a_close),
           TEST(numbers_stay_taken_over_a_crash),
           TEST(making_one_that_fails_takes_its_number_with_it), TEST(no_number_is_left_at_the_end),

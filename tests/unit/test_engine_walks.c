@@ -3,6 +3,7 @@
  * tests/unit/test_engine_walks.c -- writers that go through a tree in order, again and again: the
  * leaves stay full, and those that have left the cache come back before they are needed.
  */
+#include "engine/tree/tree.h"
 #include "tests/unit/engine_testing.h"
 
 static struct simdisk *disk;
@@ -88,8 +89,14 @@ appends_go_on_behind_a_walk(void)
         OK(engine_series(txn, engine_coll(txn, "c"), 2 * i + 1, 2 * i + 2, 8));
         engine_key(2 * i, bytes[i % NAMES]);
         keys[i % NAMES] = (kiln_slice){bytes[i % NAMES], 8};
-        if (i % NAMES == NAMES - 1)
-            OK(kiln_put_many(txn, 1, keys, keys, NAMES, KILN_PUT_INSERT, NULL));
+        if (i % NAMES < NAMES - 1)
+            continue;
+        OK(kiln_put_many(txn, 1, keys, keys, NAMES, KILN_PUT_INSERT, NULL));
+        const struct tree *tree = txn->tree_last;
+        struct tree_path path;
+        REQUIRE_OK(tree_descend_edge(txn, tree, true, 0, &path));
+        CHECK(tree->append_leaf == 0 || tree->append_leaf == path.page[path.depth - 1]);
+        txn_leave(txn);
     }
     OK(kiln_txn_commit(txn));
     CHECK_EQ(shape().keys, 40 * NAMES);
@@ -112,7 +119,8 @@ missing_leaves_come_first(void)
         cache_stats(db->cache, &before);
         walk_once(&walks[i], 2);
         cache_stats(db->cache, &after);
-        CHECK_MSG(after.prefetches - before.prefetches > 10 * (after.misses - before.misses),
+        CHECK_MSG(after.prefetches - before.prefetches >
+                      (walks[i].together ? 50 : 10) * (after.misses - before.misses),
                   "way %u: %llu leaves came before they were missed, %llu did not", i,
                   (unsigned long long)(after.prefetches - before.prefetches),
                   (unsigned long long)(after.misses - before.misses));

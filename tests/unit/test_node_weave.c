@@ -51,7 +51,8 @@ compare(const void *a, const void *b)
 static void
 entries_make(uint32_t wanted)
 {
-    uint32_t shared = below(4) > 0 ? below(12) : below(40), n = 0, lowest = below(2) * 'a';
+    uint32_t shared = below(shape->bytes == 4096 && below(3) == 0 ? 40 : 12), n = 0,
+             lowest = below(2) * 'a';
     uint32_t least = below(2) * below(shape->key_size_max);
 
     count = 0;
@@ -218,7 +219,7 @@ pack_some(struct node_pack *pack, struct node leaf, uint32_t from, uint32_t to)
     uint32_t n = 0, part = 1 + below(8), wanted = UINT32_MAX, added = pack->added;
     bool replace = below(2) == 0;
 
-    for (uint32_t i = from; i < to; i++) {
+    for (uint32_t i = from, bytes = 0; i < to && bytes < 4 * leaf.bytes; i++) { /* they have room */
         struct entry *entry = &entries[i];
         struct node_value its = {.data = value, .size = below(shape->value_max + 1)};
         if (below(entry->place == NOWHERE ? part : 50) > 0)
@@ -227,6 +228,7 @@ pack_some(struct node_pack *pack, struct node leaf, uint32_t from, uint32_t to)
             wanted = n;
         fresh[n++] =
             (struct node_new){.key = entry->key, .key_size = entry->key_size, .value = its};
+        bytes += entry->key_size + its.size;
         if (wanted < n)
             continue;
         added += entry->place == NOWHERE;

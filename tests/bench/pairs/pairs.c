@@ -32,8 +32,13 @@ enum {
 
 #define CALLS(X)                                                                                   \
     X(open)                                                                                        \
-    X(close) X(txn_begin) X(txn_commit) X(coll_open) X(put_many) X(get) X(get_many) X(cursor_open) \
-        X(cursor_seek) X(cursor_next) X(cursor_item) X(cursor_close)
+    X(close)                                                                                       \
+    X(txn_begin)                                                                                   \
+    X(txn_commit)                                                                                  \
+    X(coll_open)                                                                                   \
+    X(put_many) X(get) X(get_many) X(cursor_open) X(cursor_seek) X(cursor_next) X(cursor_item)     \
+        X(cursor_close) X(field_define) X(container_define) X(index_define) X(container_count)     \
+            X(record_new) X(record_clear) X(record_int) X(record_add)
 #define CALL_FIELD(name) __typeof__(kiln_##name) *name;
 #define CALL_FIND(name) symbol_find(library, "kiln_" #name, &side->name);
 
@@ -41,6 +46,9 @@ struct side {
     CALLS(CALL_FIELD)
     kiln_db *db;
     kiln_coll coll;
+    kiln_container container;
+    kiln_field field;
+    kiln_record *record;
     uint64_t drawn; /* keys */
 };
 
@@ -135,15 +143,53 @@ scan(struct side *side, kiln_txn *txn, size_t from, size_t to)
     }
 }
 
+/* From here on the database has more checkpoints: engine/db/recovery_time.h. */
+static void
+records_define(struct side *side, kiln_txn *txn)
+{
+    kiln_index_part part = {0};
+    kiln_index_options indexed = {
+        .size = sizeof(indexed), .name = "i", .parts = &part, .part_count = 1};
+    kiln_index index;
+
+    must(side->field_define(txn, "f", KILN_INT, &side->field));
+    must(side->container_define(txn, "c", &side->container));
+    part.field = side->field;
+    indexed.container = side->container;
+    must(side->index_define(txn, &indexed, &index));
+    must(side->record_new(&side->record));
+}
+
+/* As gigatest does: in order, with an index, from where the database says that it has come. */
+static void
+add(struct side *side, kiln_txn *txn, size_t from, size_t to)
+{
+    uint64_t count;
+
+    if (side->record == NULL)
+        records_define(side, txn);
+    must(side->container_count(txn, side->container, &count));
+    for (; from < to; from++) {
+        uint64_t id = 0;
+        side->record_clear(side->record);
+        must(side->record_int(side->record, side->field, (int64_t)count++));
+        must(side->record_add(txn, side->container, side->record, &id));
+    }
+}
+
 static const struct work {
     const char *name;
     uint32_t kind;
     size_t per_txn;
     void (*run)(struct side *side, kiln_txn *txn, size_t from, size_t to);
 } works[] = {
-    {"random load", KILN_WRITE, BATCH, put},         {"get", KILN_READ, BATCH, get},
-    {"get_many", KILN_READ, MANY, get_many},         {"scans of 100", KILN_READ, BATCH, scan},
+    {"random load", KILN_WRITE, BATCH, put},
+    {"get", KILN_READ, BATCH, get},
+    {"get_many", KILN_READ, MANY, get_many},
+    {"scans of 100", KILN_READ, BATCH, scan},
     {"updates, 10 at a time", KILN_WRITE, FEW, put},
+    {"records, 100 at a time", KILN_WRITE, 100, add},
+    {"records, one by one", KILN_WRITE, 1, add},
 };
 
 /* The first `records` keys that a side draws are new, later ones are any of these. */
