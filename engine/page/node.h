@@ -207,7 +207,8 @@ uint32_t node_source_key(const struct node_source *source, uint32_t index, uint8
  * Write [from, to) into dst; dst gets the source's type, level, flags and the given birth.  False:
  * does not fit (dst then holds rubbish).  Of inner pages the first element written becomes entry 0.
  * Prefix: KEEP the source's (the extra key must match it), or the BEST: the longest common one of
- * the elements written (of the whole sequence when there is but one: its neighbours will follow).
+ * the elements written (of the whole sequence when there is but one: its neighbours will follow),
+ * or the source's where only that leaves room.  So entries of one page always fit another.
  */
 enum node_prefix { NODE_PREFIX_KEEP, NODE_PREFIX_BEST };
 bool node_build(const struct node_source *source, uint32_t from, uint32_t to, struct node dst,

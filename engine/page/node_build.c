@@ -230,9 +230,9 @@ copy_first_child(struct builder *builder, const struct node_source *source, uint
     return builder_add(builder, (const uint8_t *)"", 0, &value);
 }
 
-bool
-node_build(const struct node_source *source, uint32_t from, uint32_t to, struct node dst,
-           uint64_t birth, enum node_prefix prefix)
+static bool
+build(const struct node_source *source, uint32_t from, uint32_t to, struct node dst, uint64_t birth,
+      enum node_prefix prefix)
 {
     const uint8_t *page = source->node.page;
     bool inner = page[PAGE_TYPE] == PAGE_INNER;
@@ -269,6 +269,19 @@ node_build(const struct node_source *source, uint32_t from, uint32_t to, struct 
     }
     builder_finish(&builder);
     return true;
+}
+
+bool
+node_build(const struct node_source *source, uint32_t from, uint32_t to, struct node dst,
+           uint64_t birth, enum node_prefix prefix)
+{
+    if (build(source, from, to, dst, birth, prefix))
+        return true;
+    /* A longer prefix takes room, and gives none where heads hold what is behind it. */
+    return prefix == NODE_PREFIX_BEST &&
+           (source->extra_pos < from || source->extra_pos >= to ||
+            node_prefix_matches(source->node, source->extra_key, source->extra_key_size)) &&
+           build(source, from, to, dst, birth, NODE_PREFIX_KEEP);
 }
 
 /* Bytes of a sequence element under the page's own prefix. */

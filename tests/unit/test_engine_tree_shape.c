@@ -386,7 +386,45 @@ tree_of_the_greatest_height_refuses_to_grow(void)
     engine_end(disk, db);
 }
 
-TEST_MAIN("engine_tree_shape", TEST(long_keys_alike_do_not_make_a_tree_high),
+static kiln_status
+change_long_key(kiln_txn *writer, unsigned high, unsigned low, bool put)
+{
+    uint8_t key[103];
+
+    memset(key, 'm', sizeof(key));
+    key[100] = (uint8_t)high;
+    key[102] = (uint8_t)low;
+    return put ? kiln_put(writer, 1, key, sizeof(key), key, 10, 0)
+               : kiln_delete(writer, 1, key, sizeof(key));
+}
+
+/* A full leaf's keys share more than its prefix, but those bytes lie in their heads: a longer
+ * prefix takes room and gives none. */
+static void
+full_leaf_is_split_though_its_best_prefix_has_no_room(void)
+{
+    struct simdisk *its_disk = simdisk_new(NULL);
+    kiln_db *its = engine_open(its_disk, KILN_CREATE);
+    kiln_txn *writer = engine_begin(its, KILN_WRITE);
+
+    REQUIRE_EQ(engine_coll(writer, "c"), 1);
+    for (unsigned i = 0; i < 400; i++)
+        OK(change_long_key(writer, i / 4, i % 4, true));
+    for (unsigned i = 399; i > 3; i--)
+        OK(change_long_key(writer, i / 4, i % 4, false));
+    for (unsigned i = 4; i < 256; i++) { /* at each fill */
+        OK(change_long_key(writer, 0, i, true));
+        OK(kiln_savepoint(writer));
+        OK(engine_put(writer, 1, "a", "in front"));
+        OK(kiln_savepoint_rollback(writer));
+    }
+    OK(kiln_txn_commit(writer));
+    engine_check(its);
+    engine_end(its_disk, its);
+}
+
+TEST_MAIN("engine_tree_shape", TEST(full_leaf_is_split_though_its_best_prefix_has_no_room),
+          TEST(long_keys_alike_do_not_make_a_tree_high),
           TEST(descending_keys_fill_pages_as_ascending_ones_do),
           TEST(runs_in_the_middle_of_a_tree_fill_its_pages),
           TEST(sparse_pages_merge_whatever_the_order_of_deletes),
