@@ -256,6 +256,10 @@ giga_view_line(const struct giga_moment *moment, char *line, size_t line_size)
                          ftk_count_text(done, moment->done), ftk_count_text(total, moment->total),
                          100.0 * (double)moment->done / (double)moment->total,
                          ftk_count_text(rate, (uint64_t)giga_rate_now(moment)));
+    if (moment->total > moment->done && giga_rate_overall(moment) > 0)
+        used += snprintf(line + used, line_size - (size_t)used, "  %s left",
+                         ftk_seconds_text(seconds, (double)(moment->total - moment->done) /
+                                                       giga_rate_overall(moment)));
     if (moment->stat_known)
         snprintf(line + used, line_size - (size_t)used, "  dirty %s  log %s  checkpoint %s",
                  ftk_bytes_text(dirty, moment->stat.cache_dirty_bytes),

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "ftk/clock.h"
+#include "ftk/number.h"
 #include "ftk/text.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_text.h"
@@ -18,17 +20,27 @@ check_finding(void *context, const char *text)
     puts(text);
 }
 
+struct shown {
+    int percent; /* -1: nothing yet */
+    uint64_t start_ns;
+};
+
 /* A line when the percentage changes: a terminal and a file get at most 101 of them. */
 static int
 check_progress(void *context, uint64_t done, uint64_t total)
 {
-    int *shown = context;
+    struct shown *shown = context;
+    char left[FTK_NUMBER_TEXT_MAX];
     int percent = total == 0 || done >= total ? 100 : (int)(100.0 * (double)done / (double)total);
 
-    if (percent <= *shown)
+    if (percent <= shown->percent)
         return 0;
-    *shown = percent;
+    shown->percent = percent;
     fprintf(stderr, "\r%3d %% of %llu pages and records", percent, (unsigned long long)total);
+    if (percent > 0) {
+        double seconds = (double)(ftk_clock_ns() - shown->start_ns) / 1e9;
+        fprintf(stderr, ", %8s left", ftk_seconds_text(left, seconds * (100 - percent) / percent));
+    }
     return 0;
 }
 
@@ -37,7 +49,7 @@ utils_check(const struct utils_call *call)
 {
     struct utils_session session;
     uint64_t findings = 0;
-    int shown = -1;
+    struct shown shown = {.percent = -1};
     kiln_check_options options = KILN_CHECK_OPTIONS_INIT;
     kiln_status status;
     int result = utils_begin(call, KILN_READ, &session);
@@ -49,8 +61,9 @@ utils_check(const struct utils_call *call)
     if (call->options & UTILS_PROGRESS)
         options.progress = check_progress;
     options.progress_context = &shown;
+    shown.start_ns = ftk_clock_ns();
     status = kiln_check(session.db, &options);
-    if (shown >= 0)
+    if (shown.percent >= 0)
         fputc('\n', stderr);
     if (findings > 0)
         result = utils_complain(call, "%s: %llu findings", call->arguments[0],

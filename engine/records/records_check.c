@@ -24,6 +24,7 @@ struct check {
     struct records_txn *state;
     const struct extension_check_calls *calls;
     bool found; /* a fault */
+    bool cut;   /* a container could not be read to its end, so `expected` says too few */
     const struct dict_container *container;
     struct index_batch *batches; /* by index position: keys that must be there */
     size_t gathered;             /* their bytes */
@@ -156,6 +157,7 @@ container_check(struct check *check, const struct dict_container *container)
         if (rc != FTK_OK)
             goto out;
     }
+    check->cut |= rc == FTK_CORRUPT;
     if (rc == FTK_NOTFOUND)
         rc = records_high_check(state, container);
     if (rc == FTK_CORRUPT) {
@@ -208,6 +210,7 @@ index_walk(struct check *check)
 
     FTK_TRY(kiln_cursor_open(check->state->txn, check->index->coll, KILN_CURSOR_SCAN, &cursor));
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(check->calls->step(check->calls->context, 1));
         FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
         if (key.size > sizeof(copy)) {
             report(check, "index '%s': key of %zu bytes", check->index->name, key.size);
@@ -257,6 +260,12 @@ index_check(struct check *check, const struct dict_index *index)
     FTK_TRY(kiln_coll_count(check->state->txn, index->coll, &count));
     if (count == check->expected[index->position])
         goto out;
+    if (check->cut) { /* each entry would only meet the same pages again */
+        report(check, "index '%s': not compared in whole, for some records cannot be read",
+               index->name);
+        goto out;
+    }
+    check->calls->more(check->calls->context, count);
     report(check, "index '%s': %llu entries, the records have %llu", index->name,
            (unsigned long long)count, (unsigned long long)check->expected[index->position]);
     rc = index_walk(check);

@@ -44,6 +44,8 @@ damaged() {
     [ $status -eq 1 ] || fault "$1: exit status $status: $(head -3 err.txt)"
     [ -s err.txt ] || fault "$1: not a word"
     [ "$(wc -l <err.txt)" -le 30 ] || fault "$1: too many lines"
+    [ "$("$KILN_BUILD/bin/kiln" check d 2>&1 | sort | uniq -D | wc -l)" -le 10 ] ||
+        fault "$1: kiln check tells of one page again and again"
 }
 
 # A byte anywhere in a live page is noticed, each time.

@@ -368,7 +368,7 @@ for one in few empty; do
     run 0 check $one --progress
     prints out.txt ok
     tr '\r' '\n' <err.txt | grep . >progress.txt
-    tail -n 1 progress.txt | grep -q '^100 %' || { fault "the progress of $one ends at:"; cat progress.txt; }
+    tail -n 1 progress.txt | grep -q '^100 %.* left' || { fault "the progress of $one ends at:"; cat progress.txt; }
     sort -n -c progress.txt || fault "the progress of $one goes back"
     [ "$(wc -l <progress.txt)" -le 101 ] || fault "the progress of $one is long"
 done
