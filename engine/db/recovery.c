@@ -13,7 +13,9 @@
  * Puts that are gathered may take more pages than one by one, and operations that were taken back
  * may have been for want of room.  So where the disk is too small for that, the open is begun anew
  * (db_open) with a replay that is as slow and as sparing as the first time: each transaction by
- * itself, each put in its turn, and nothing of what was taken back.
+ * itself, each put in its turn, and nothing of what was taken back.  Puts in ascending order go
+ * together, for so a batch is logged, and a batch leaves fuller pages.  The log does not say which
+ * puts were one, so the pages are nearly those of the first time, not exactly.
  *
  * Behind the open (engine/db/early.h) nobody can begin that anew.  There the fast replay is
  * `whole`: one transaction, which leaves the checkpoint as it was when it fails.  What no commit
@@ -88,15 +90,16 @@ key_fits(const struct log_operation *op)
 static ftk_status
 op_change(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     if (op->op == OP_DELETE && !key_fits(op))
         return malformed(lsn, "delete is malformed");
     if (op->op == OP_PUT &&
         (!key_fits(op) || value_is_large(replay->db, op->key_size, op->value_size)))
         return malformed(lsn, "put of an impossible size");
-    rc = recovery_batch_add(replay->batch, replay->txn, op);
-    return rc == FTK_OK && replay->db->replay_spares ? apply_gathered(replay) : rc;
+    if (replay->db->replay_spares && !recovery_batch_ascends(replay->batch, op))
+        rc = apply_gathered(replay);
+    return rc == FTK_OK ? recovery_batch_add(replay->batch, replay->txn, op) : rc;
 }
 
 /* What is asked for must not be there yet; whether it is may be unknown: rule 9. */
@@ -155,6 +158,8 @@ op_large(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 
     if (!key_fits(op) || op->value_size == 0)
         return malformed(lsn, "large value is malformed");
+    if (replay->db->replay_spares)
+        FTK_TRY(apply_gathered(replay));
     FTK_TRY(recovery_batch_large_begin(replay->batch, replay->txn, op->value_size));
     FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
     if (tree->flags & CATALOG_KEYS_ONLY)

@@ -391,6 +391,18 @@ recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn, const struct log
     return add(batch, txn, op->coll, key, value, value.size);
 }
 
+bool
+recovery_batch_ascends(const struct recovery_batch *batch, const struct log_operation *op)
+{
+    const struct gathered *g = &batch->filled->colls[0];
+
+    if (op->op != OP_PUT || batch->filled->coll_count != 1 || g->coll != op->coll || g->mixed ||
+        g->count == 0)
+        return false;
+    const kiln_slice *last = &g->keys[g->count - 1];
+    return ftk_bytes_compare(last->data, last->size, op->key, op->key_size) < 0;
+}
+
 ftk_status
 recovery_batch_large_begin(struct recovery_batch *batch, kiln_txn *txn, uint64_t bytes)
 {

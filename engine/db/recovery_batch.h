@@ -21,6 +21,8 @@ void recovery_batch_close(struct recovery_batch *batch); /* NULL is fine; nothin
  */
 ftk_status recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn,
                               const struct log_operation *op);
+/* What is gathered are puts into one collection, and this is one more, above the last. */
+bool recovery_batch_ascends(const struct recovery_batch *batch, const struct log_operation *op);
 /* A large value of so many bytes is going to be written: the transaction is the caller's until he
  * adds the put of its reference, which is gathered like any other. */
 ftk_status recovery_batch_large_begin(struct recovery_batch *batch, kiln_txn *txn, uint64_t bytes);

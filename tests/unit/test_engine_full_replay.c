@@ -39,8 +39,19 @@ put_until_full(kiln_txn *txn, kiln_coll coll, uint64_t from, uint64_t most)
     return most;
 }
 
-/* Nothing is free on the disk any more but what its files have. */
-static void
+static uint64_t
+leaves(void)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    kiln_coll_stat stat = {.size = sizeof stat};
+
+    OK(kiln_coll_stat_get(txn, engine_coll(txn, "c"), &stat));
+    kiln_txn_abort(txn);
+    return stat.leaf_pages;
+}
+
+/* Nothing is free on the disk any more but what its files have.  The leaves that it has then. */
+static uint64_t
 killed_and_opened(uint64_t keys, const char *how)
 {
     kiln_options options = engine_options(0);
@@ -60,7 +71,9 @@ killed_and_opened(uint64_t keys, const char *how)
     kiln_txn_abort(txn);
     engine_check(db);
     simdisk_capacity(left, 0);
+    found = leaves();
     engine_end(left, db);
+    return found;
 }
 
 static void
@@ -99,6 +112,40 @@ one_that_filled_the_disk_is_replayed(void)
     CHECK(keys > 5000 && keys < KEYS_MAX);
     OK(kiln_txn_commit(txn));
     killed_and_opened(keys, "one transaction");
+}
+
+/* Batches leave fuller pages than single puts; the large values, each of which replaces the last,
+ * leave the fast replay no room. */
+static void
+batches_are_replayed_as_batches(void)
+{
+    enum { BATCH = 200, NAMES = 5000 };
+    uint8_t bytes[BATCH][16];
+    kiln_slice keys[BATCH], values[BATCH];
+    kiln_options options = engine_options(0);
+    uint64_t count = 0;
+    kiln_txn *txn;
+
+    begin();
+    OK(kiln_close(db));
+    simdisk_capacity(disk, 0);
+    options.rfl_bytes_max = options.recovery_ms = 1u << 30; /* all of it is replayed */
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    for (; count < 6 * NAMES; count += BATCH) {
+        txn = engine_begin(db, KILN_WRITE);
+        for (uint64_t i = 0; i < BATCH; i++) {
+            engine_key((count + i) % NAMES + ftk_random_at(1, count + i) % 20, bytes[i]);
+            engine_key(count + i, bytes[i] + 8);
+            keys[i] = (kiln_slice){bytes[i], sizeof bytes[i]};
+            values[i] = (kiln_slice){value_bytes, 100};
+        }
+        OK(kiln_put_many(txn, engine_coll(txn, "c"), keys, values, BATCH, 0, NULL));
+        OK(kiln_put(txn, engine_coll(txn, "large"), "l", 1, value_bytes, 150000, 0));
+        OK(kiln_txn_commit(txn));
+    }
+    uint64_t before = leaves(), after = killed_and_opened(count, "batches");
+    CHECK_MSG(after <= before + before / 100, "%u leaves, before %u", (unsigned)after,
+              (unsigned)before);
 }
 
 /* A transaction with some keys, on an empty disk. */
@@ -141,6 +188,6 @@ what_was_rolled_back_is_not_tried_again(void)
 }
 
 TEST_MAIN("engine_full_replay", TEST(many_transactions_are_replayed),
-          TEST(one_that_filled_the_disk_is_replayed),
+          TEST(batches_are_replayed_as_batches), TEST(one_that_filled_the_disk_is_replayed),
           TEST(a_large_value_that_did_not_fit_is_not_tried_again),
           TEST(what_was_rolled_back_is_not_tried_again))
