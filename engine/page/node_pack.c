@@ -13,6 +13,7 @@
 
 enum {
     PIECE = 16,
+    VARINT_TWO = 128,  /* the least number that takes two bytes */
     SLACK = 4 * PIECE, /* bytes behind the last entry that may be read and written */
     LARGE = 0x8000,    /* in `sizes` */
     /* A pack holds twelve leaves of an index with pages of 4 KiB, and four with larger ones. */
@@ -96,14 +97,60 @@ entry_end(struct node_pack *pack, uint32_t key_size, const struct node_value *va
     pack->at[++pack->count] = end + value->size;
 }
 
+/* `room` bytes may be read and written. */
+static inline void
+copy(uint8_t *to, const uint8_t *from, size_t size, size_t room)
+{
+    if (size <= 2 * PIECE && room >= 2 * PIECE)
+        memcpy(to, from, 2 * PIECE);
+    else
+        memcpy(to, from, size);
+}
+
+/* Entries with values, as long as each of their lengths is in one byte.  Where it came. */
+FTK_NOINLINE uint32_t
+take_valued(struct node_pack *pack, struct node leaf, uint32_t pos, uint32_t end)
+{
+    const uint8_t *page = leaf.page, *offsets = node_offsets(leaf.page);
+    const size_t prefix = node_prefix_bytes(page), head_bytes = page[PAGE_HEAD_BYTES];
+    /* Four bytes that end with a head have it in their highest ones. */
+    const uint8_t *heads = page + node_heads_at(page) + head_bytes - 4;
+    uint32_t *at = pack->at + pack->count;
+    uint16_t *sizes = pack->sizes + pack->count;
+    uint8_t *to = pack->bytes + *at;
+
+    for (; pos < end; pos++, at++) {
+        const uint8_t *body = page + ftk_get_le16(offsets + (size_t)pos * 2);
+        size_t key = *body & 7, value = *body++ >> 3;
+        if (value == BODY_VALUE_LARGE)
+            break;
+        if (key == BODY_KEY_ESCAPE && (key += *body++) >= BODY_KEY_ESCAPE + VARINT_TWO)
+            break;
+        if (value == BODY_VALUE_ESCAPE && (value += *body++) >= BODY_VALUE_ESCAPE + VARINT_TWO)
+            break;
+        size_t head = key < head_bytes ? key : head_bytes;
+        copy(to, page + PAGE_HEADER_BYTES, prefix, SLACK);
+        ftk_put_be32(to + prefix, ftk_get_le32(heads + pos * head_bytes));
+        copy(to + prefix + head, body, key - head + value, (size_t)(page + leaf.bytes - body));
+        *sizes++ = (uint16_t)(prefix + key);
+        at[1] = at[0] + (uint32_t)(prefix + key + value);
+        to += prefix + key + value;
+    }
+    pack->count = (uint32_t)(at - pack->at);
+    return pos;
+}
+
 static void
 take_old(struct node_pack *pack, struct node leaf, uint32_t pos, uint32_t end)
 {
+    const bool valued = !(pack->like[PAGE_FLAGS] & PAGE_KEYS_ONLY);
     uint32_t prefix = node_prefix_bytes(leaf.page);
     struct node_entry entry;
     struct node_value value;
 
     for (; pos < end; pos++) {
+        if (valued && (pos = take_valued(pack, leaf, pos, end)) == end)
+            break;
         uint8_t *key = pack->bytes + pack->at[pack->count];
         node_entry(leaf, pos, &entry);
         node__entry_value(&entry, &value);
@@ -264,8 +311,9 @@ take_all(struct node_pack *pack, struct node leaf, const struct node_new *puts, 
             if (!take_next(pack, &from, replace))
                 end = from.put_end = from.put;
         } else if (from.pos < node_count(leaf.page)) {
-            take_old(pack, leaf, from.pos, from.pos + 1);
-            from.pos++;
+            uint32_t pos = from.pos;
+            from.pos = is_short ? pos + 1 : node_count(leaf.page);
+            take_old(pack, leaf, pos, from.pos);
         } else {
             break;
         }
@@ -329,45 +377,61 @@ bytes_least(const struct node_pack *pack, uint32_t from, uint32_t to)
            (to - from) * prefix;
 }
 
-/* Every entry of the part is a key alone that fills its head, and its rest is less than a piece. */
-static bool
-is_plain(const struct node_pack *pack, const struct node_part *part)
+/* Of keys alone: the bytes of their bodies.  Plain: each fills its head, and its rest is less than
+ * a piece; else the sum is of no use. */
+static void
+keys_measure(const struct node_pack *pack, struct node_part *part)
 {
-    uint32_t rests = 0;
+    uint32_t rests = 0, count = part->to - part->from;
 
-    if (!is_index(pack))
-        return false;
     for (size_t i = part->from; i < part->to; i++)
         rests |= pack->at[i + 1] - pack->at[i] - (part->prefix_bytes + 4);
-    return rests < PIECE;
+    part->plain = rests < PIECE && is_index(pack);
+    part->heap_bytes =
+        pack->at[part->to] - pack->at[part->from] - count * (part->prefix_bytes + 4 - 1);
+}
+
+/* The same of entries with values.  Plain: none is large, and each length is in one byte. */
+static void
+valued_measure(const struct node_pack *pack, struct node_part *part)
+{
+    const int32_t prefix = (int32_t)part->prefix_bytes, head = pack->like[PAGE_HEAD_BYTES];
+    int32_t heap = 0, all = 0;
+
+    for (size_t i = part->from; i < part->to; i++) {
+        int32_t key = pack->sizes[i] - prefix;
+        int32_t value = (int32_t)(pack->at[i + 1] - pack->at[i]) - pack->sizes[i];
+        heap += 1 + (key >= BODY_KEY_ESCAPE) + (value >= BODY_VALUE_ESCAPE) +
+                (key > head ? key - head : 0) + value;
+        all |= key | value;
+    }
+    part->plain = (uint32_t)all < VARINT_TWO;
+    part->heap_bytes = (uint32_t)heap;
+}
+
+static uint32_t
+body_bytes(const struct node_pack *pack, const struct node_part *part, uint32_t i)
+{
+    struct node_value value = value_at(pack, i);
+
+    return node__body_bytes(pack->like, key_size_at(pack, i) - part->prefix_bytes, &value);
 }
 
 /* The part ends where the page is full, if that is earlier, and knows its heap. */
 static void
 part_fit(const struct node_pack *pack, struct node_part *part)
 {
-    uint32_t slot = pack->like[PAGE_HEAD_BYTES] + 2u, count = part->to - part->from;
+    uint32_t slot = pack->like[PAGE_HEAD_BYTES] + 2u;
     uint32_t room = pack->page_bytes - node_heads_at_for(part->prefix_bytes);
 
-    part->plain = is_plain(pack, part);
-    if (part->plain) {
-        part->heap_bytes =
-            pack->at[part->to] - pack->at[part->from] - count * (part->prefix_bytes + 4 - 1);
-        if (count * slot + part->heap_bytes <= room)
-            return;
+    (pack->like[PAGE_FLAGS] & PAGE_KEYS_ONLY ? keys_measure : valued_measure)(pack, part);
+    if (!part->plain) {
+        part->heap_bytes = 0;
+        for (uint32_t i = part->from; i < part->to; i++)
+            part->heap_bytes += body_bytes(pack, part, i);
     }
-    part->heap_bytes = 0;
-    for (uint32_t i = part->from; i < part->to; i++) {
-        struct node_value value = value_at(pack, i);
-        uint32_t body =
-            node__body_bytes(pack->like, key_size_at(pack, i) - part->prefix_bytes, &value);
-        if (slot + body > room) {
-            part->to = i;
-            break;
-        }
-        room -= slot + body;
-        part->heap_bytes += body;
-    }
+    while ((part->to - part->from) * slot + part->heap_bytes > room)
+        part->heap_bytes -= body_bytes(pack, part, --part->to);
 }
 
 /* Where the part is to end, there or shortly before, so that the parent gets a short key. */
@@ -410,10 +474,10 @@ node_pack_part(const struct node_pack *pack, uint32_t from, uint32_t most, struc
     return true;
 }
 
-/* Entries of a plain part, as long as a whole piece has room in the page.  Their number. */
+/* Keys of a plain part, as long as a whole piece has room in the page.  Their number. */
 FTK_NOINLINE uint32_t
-write_plain(const struct node_pack *pack, const struct node_part *part, struct node dst,
-            uint32_t *body_inout)
+write_keys(const struct node_pack *pack, const struct node_part *part, struct node dst,
+           uint32_t *body_inout)
 {
     const uint32_t *at = pack->at + part->from;
     const size_t prefix = part->prefix_bytes;
@@ -433,13 +497,48 @@ write_plain(const struct node_pack *pack, const struct node_part *part, struct n
     return (uint32_t)i;
 }
 
+/* All entries of a plain part with values. */
+FTK_NOINLINE uint32_t
+write_valued(const struct node_pack *pack, const struct node_part *part, struct node dst,
+             uint32_t *body_inout)
+{
+    const size_t prefix = part->prefix_bytes, head_bytes = pack->like[PAGE_HEAD_BYTES];
+    const uint32_t *at = pack->at + part->from, count = part->to - part->from;
+    const uint16_t *sizes = pack->sizes + part->from;
+    const uint8_t *suffixes = pack->bytes + prefix;
+    uint8_t *heads = dst.page + node_heads_at(dst.page), *offsets = node_offsets(dst.page);
+    uint8_t *body = dst.page + *body_inout;
+
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *suffix = suffixes + at[i];
+        size_t key = sizes[i] - prefix, value = at[i + 1] - at[i] - sizes[i];
+        size_t skip = key < head_bytes ? key : head_bytes;
+        uint32_t head = ftk_get_be32(suffix) & (uint32_t)(UINT64_MAX << 32 >> 8 * skip);
+        ftk_put_le16(offsets + i * 2, (uint16_t)(body - dst.page));
+        if (head_bytes == 4)
+            ftk_put_le32(heads + i * 4, head);
+        else
+            ftk_put_le16(heads + i * 2, (uint16_t)(head >> 16));
+        *body++ = (uint8_t)((key < BODY_KEY_ESCAPE ? key : BODY_KEY_ESCAPE) |
+                            (value < BODY_VALUE_ESCAPE ? value : BODY_VALUE_ESCAPE) << 3);
+        if (key >= BODY_KEY_ESCAPE)
+            *body++ = (uint8_t)(key - BODY_KEY_ESCAPE);
+        if (value >= BODY_VALUE_ESCAPE)
+            *body++ = (uint8_t)(value - BODY_VALUE_ESCAPE);
+        copy(body, suffix + skip, key - skip + value, (size_t)(dst.page + dst.bytes - body));
+        body += key - skip + value;
+    }
+    *body_inout = (uint32_t)(body - dst.page);
+    return count;
+}
+
 void
 node_pack_write(const struct node_pack *pack, const struct node_part *part, struct node dst,
                 uint64_t birth)
 {
     const uint32_t head_bytes = pack->like[PAGE_HEAD_BYTES], prefix = part->prefix_bytes;
     const uint32_t count = part->to - part->from;
-    uint32_t body = dst.bytes - part->heap_bytes;
+    uint32_t body = dst.bytes - part->heap_bytes, i = 0;
     uint8_t *page = dst.page;
 
     node_init(dst, PAGE_LEAF, pack->like[PAGE_FLAGS], 0, (uint8_t)head_bytes, birth,
@@ -448,7 +547,9 @@ node_pack_write(const struct node_pack *pack, const struct node_part *part, stru
     ftk_put_le16(page + PAGE_CAPACITY, (uint16_t)count);
     ftk_put_le16(page + PAGE_HEAP_BYTES, (uint16_t)part->heap_bytes);
     FTK_ASSERT(dst.bytes == pack->page_bytes && node_arrays_end(page) <= body);
-    for (uint32_t i = part->plain ? write_plain(pack, part, dst, &body) : 0; i < count; i++) {
+    if (part->plain)
+        i = (is_index(pack) ? write_keys : write_valued)(pack, part, dst, &body);
+    for (; i < count; i++) {
         const uint8_t *suffix = key_at(pack, part->from + i) + prefix;
         uint32_t size = key_size_at(pack, part->from + i) - prefix;
         struct node_value value = value_at(pack, part->from + i);

@@ -27,7 +27,7 @@ struct node_pack {
 struct node_part {
     uint32_t from, to;
     uint32_t prefix_bytes, heap_bytes;
-    bool plain; /* short keys alone */
+    bool plain; /* every entry is short, and written by a loop without calls */
 };
 
 /* Bytes of memory for a pack of pages of this size; a multiple of 8. */

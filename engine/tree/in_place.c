@@ -190,7 +190,7 @@ in_place_copy(kiln_txn *txn, const struct window_leaf *leaf, uint64_t *absent_ou
     cache_enter(txn->fast, txn->slot);
     found = walk(txn, leaf->tree, key, key_size, &path, absent_out);
     if (found && path.page[path.depth - 1] == leaf->page)
-        tree_own_path(txn, leaf->tree, &path);
+        tree_own_returned(txn, leaf->tree, &path);
     cache_leave(txn->slot);
     return found;
 }

@@ -141,6 +141,8 @@ void tree_parents_insert(kiln_txn *txn, struct tree *tree, struct tree_path *pat
 
 /* Pieces shared with the batch and bulk code (slot inside an epoch, pages prepared). */
 void tree_own_path(kiln_txn *txn, struct tree *tree, struct tree_path *path);
+/* The same by whoever returns a leaf of the window: the walks are the writer's alone. */
+void tree_own_returned(kiln_txn *txn, struct tree *tree, struct tree_path *path);
 /* The same, but for the leaf. */
 void tree_own_parents(kiln_txn *txn, struct tree *tree, struct tree_path *path);
 /* False: the leaf had no room and was split: positions in the path are stale. */
@@ -305,8 +307,7 @@ struct tree_repack {
     void *memory;    /* of node_pack_memory */
     bool replace;    /* a key that is there gets the new value */
     bool crowded;    /* a leaf has no room for its keys */
-    bool walks;      /* keys go, or went, to a neighbour too */
-    uint32_t behind; /* leaves in front of the path's that are to be filled */
+    uint32_t behind; /* leaves in front of the path's that the walk has passed lately */
     uint32_t leaves; /* from the path's on; the keys of each end at puts_end */
     uint32_t puts_end[TREE_REPACK_LEAVES];
 };

@@ -316,7 +316,7 @@ put_repacked(struct batch *batch, struct together *all)
     done = tree_repack(batch->txn, batch->tree, &batch->path, &repack);
     if (done > 0)
         batch->path_valid = false;
-    else if (repack.crowded && repack.walks)
+    else if (repack.crowded)
         batch->tried = end;
     return done;
 }
@@ -387,6 +387,7 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
     kiln_txn *txn = batch->txn;
     struct tree *tree = batch->tree;
     struct tree_path *path = &batch->path;
+    size_t count;
     ftk_status rc;
 
     *count_out = 1;
@@ -408,16 +409,13 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
     if (path->exact ? batch->flags == KILN_PUT_INSERT : batch->flags == KILN_PUT_UPDATE)
         return path->exact ? FTK_ANSWER(FTK_EXISTS, "the key is there already")
                            : FTK_ANSWER(FTK_NOTFOUND, "no such key");
-    if (!batch->repacks)
-        tree_walk_enter(txn, tree, path);
-    if (!path->exact && batch->pack != NULL) {
-        size_t count = put_together(batch, i);
-        if (count > 0) {
-            *count_out = count;
-            return FTK_OK;
-        }
+    count = !path->exact && batch->pack != NULL ? put_together(batch, i) : 0;
+    if (count > 0) {
+        *count_out = count;
+        return FTK_OK;
     }
     batch->repacks = false;
+    tree_walk_enter(txn, tree, path);
     return put_here(batch, key, &batch->values[batch->order[i].index]);
 }
 

@@ -246,7 +246,7 @@ tree_pages_needed(const struct tree *tree)
 }
 
 static inline void
-own_pages(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t count)
+own_pages(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t count, bool walks)
 {
     uint32_t leaf = path->depth - 1;
 
@@ -263,7 +263,7 @@ own_pages(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t cou
             tree->root = ref;
         else
             node_set_child(tree_node(txn, path->page[d - 1]), path->pos[d - 1], ref);
-        if (d == leaf)
+        if (d == leaf && walks)
             tree_walk_moved(txn_walk(txn, tree), path->page[d], mine);
         path->page[d] = mine;
         path->ref[d] = ref;
@@ -276,13 +276,19 @@ own_pages(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t cou
 void
 tree_own_path(kiln_txn *txn, struct tree *tree, struct tree_path *path)
 {
-    own_pages(txn, tree, path, path->depth);
+    own_pages(txn, tree, path, path->depth, true);
+}
+
+void
+tree_own_returned(kiln_txn *txn, struct tree *tree, struct tree_path *path)
+{
+    own_pages(txn, tree, path, path->depth, false);
 }
 
 void
 tree_own_parents(kiln_txn *txn, struct tree *tree, struct tree_path *path)
 {
-    own_pages(txn, tree, path, path->depth - 1);
+    own_pages(txn, tree, path, path->depth - 1, false);
 }
 
 bool

@@ -26,7 +26,11 @@
 
 enum {
     FREE_PART = 8, /* a leaf with less than this part of its page to give is full */
-    BEHIND_MAX = 2,
+    BEHIND_MAX = 3,
+    /* Few keys cost less one by one.  Enough are this part of the entries of their leaf, or, for
+     * several leaves, one for so many bytes of a page. */
+    PUTS_PART = 8,
+    PUT_BYTES = 256,
     PREFETCH_BYTES = 256,
     LEAVES_MAX = BEHIND_MAX + TREE_REPACK_LEAVES,
     PARTS_MAX = 3 * LEAVES_MAX,
@@ -43,6 +47,7 @@ tree_weave(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct node
     woven.count = node_places(woven.node, puts, count);
     if (woven.count < TREE_WEAVE_MIN || tree->height == TREE_HEIGHT_MAX)
         return 0;
+    tree_walk_enter(txn, tree, path);
     if (!in_place_weave(txn, tree, path, &woven)) {
         tree_own_path(txn, tree, path);
         woven.node = tree_node(txn, path->page[leaf]);
@@ -95,27 +100,23 @@ tree_repack_begin(const kiln_txn *txn, const struct tree *tree, const struct tre
                   struct tree_repack *repack, uint32_t count)
 {
     const struct tree_walk *walk = txn_walk(txn, tree);
-    const uint64_t visited[] = {walk->leaf, walk->behind[0], walk->behind[1]};
-    uint32_t leaf = path->depth - 1;
+    uint32_t leaf = path->depth - 1, pos;
     bool here = walk->leaf == path->page[leaf];
 
     if (leaf == 0 || tree->height == TREE_HEIGHT_MAX || (here && path->pos[leaf] < walk->pos + 1))
         return false; /* the last: the walk goes down */
+    pos = path->pos[leaf - 1];
     repack->leaves = 1;
     repack->puts_end[0] = count;
     repack->behind = 0;
     repack->crowded = is_crowded(tree_node(txn, path->page[leaf]), repack->puts, count);
-    repack->walks = false;
-    for (uint32_t back = 1; back <= BEHIND_MAX; back++) {
-        uint64_t page = sibling(txn, path, path->pos[leaf - 1] - back);
-        if (page == 0 || page != visited[here + back - 1])
-            break;
-        struct node node = tree_node(txn, page);
-        repack->walks = true;
-        if (node.bytes - node_used_bytes(node) >= node.bytes / FREE_PART)
-            repack->behind = back;
+    for (uint32_t back = 1; back <= BEHIND_MAX && back <= pos; back++) {
+        uint64_t page =
+            page_ref_id(node_child(cache_address(txn->fast, path->page[leaf - 1]), pos - back));
+        if (page == walk->leaf || page == walk->behind[0] || page == walk->behind[1])
+            repack->behind = back; /* the walk may have passed some without a key */
     }
-    return repack->crowded || repack->walks;
+    return repack->crowded || repack->behind > 0;
 }
 
 bool
@@ -131,8 +132,37 @@ tree_repack_extend(const kiln_txn *txn, const struct tree *tree, const struct tr
         !is_crowded(tree_node(txn, page), repack->puts + from, count - from))
         return false;
     repack->puts_end[repack->leaves++] = count;
-    repack->crowded = repack->walks = true;
+    repack->crowded = true;
     return repack->leaves < TREE_REPACK_LEAVES;
+}
+
+static bool
+pays(const kiln_txn *txn, const struct tree_path *path, const struct tree_repack *repack)
+{
+    uint32_t puts = repack->puts_end[repack->leaves - 1];
+    uint32_t entries = node_count(cache_address(txn->fast, path->page[path->depth - 1]));
+
+    if (!repack->crowded || repack->behind + repack->leaves == 1)
+        return false;
+    return puts >= entries / PUTS_PART ||
+           (repack->leaves > 1 && puts >= txn->db->page_bytes / PUT_BYTES);
+}
+
+/* Of the leaves that the walk has passed so many are taken along: the first of them is not full. */
+static uint32_t
+behind_count(const kiln_txn *txn, const struct tree_path *path, uint32_t passed)
+{
+    uint32_t count = 0;
+
+    for (uint32_t back = 1; back <= passed; back++) {
+        uint64_t page = sibling(txn, path, path->pos[path->depth - 2] - back);
+        if (page == 0)
+            break;
+        struct node node = tree_node(txn, page);
+        if (node.bytes - node_used_bytes(node) >= node.bytes / FREE_PART)
+            count = back;
+    }
+    return count;
 }
 
 /* ---- the plan -------------------------------------------------------------------------------- */
@@ -151,13 +181,14 @@ plan_leaves(const kiln_txn *txn, const struct tree_path *path, const struct tree
             struct plan *plan)
 {
     const uint8_t *parent = cache_address(txn->fast, path->page[path->depth - 2]);
+    uint32_t behind = behind_count(txn, path, repack->behind);
 
     node_pack_init(&plan->pack, repack->memory, tree_node(txn, path->page[path->depth - 1]));
-    plan->first = path->pos[path->depth - 2] - repack->behind;
+    plan->first = path->pos[path->depth - 2] - behind;
     plan->leaves = plan->puts = 0;
-    for (uint32_t i = 0; i < repack->behind + repack->leaves; i++) {
+    for (uint32_t i = 0; i < behind + repack->leaves; i++) {
         uint64_t page = page_ref_id(node_child(parent, plan->first + i));
-        uint32_t end = i < repack->behind ? 0 : repack->puts_end[i - repack->behind];
+        uint32_t end = i < behind ? 0 : repack->puts_end[i - behind];
         uint32_t count = end - plan->puts;
         if (!node_pack_add(&plan->pack, tree_node(txn, page), repack->puts + plan->puts, &count,
                            repack->replace))
@@ -268,6 +299,8 @@ pages_replace(kiln_txn *txn, struct tree *tree, const struct plan *plan, uint64_
     }
     for (uint32_t i = 0; i < plan->parts && plan->part[i].from < passed; i++)
         tree_walk_put(walk, pages[i], passed - 1 - plan->part[i].from);
+    if (plan->part[plan->parts - 1].from >= passed) /* the walk goes on in what lies beyond */
+        tree_walk_put(walk, pages[plan->parts - 1], WALK_POS_FRONT);
     walk->repacked = passed < plan->pack.count;
 }
 
@@ -307,7 +340,7 @@ tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
     struct plan plan;
 
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
-    if (!repack->crowded || !repack->walks)
+    if (!pays(txn, path, repack))
         return 0;
     plan_leaves(txn, path, repack, &plan);
     if (plan.puts == 0 || !plan_parts(&plan) || !plan_suits(&plan, parent) ||

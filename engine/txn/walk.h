@@ -19,7 +19,7 @@ struct tree_walk {
     kiln_coll coll;
     bool down;          /* the last leaf was split in front of a descending run */
     bool repacked;      /* by the last batch, which ended between old keys */
-    uint32_t pos;       /* of the last insert, */
+    uint32_t pos;       /* of the last insert, or WALK_POS_FRONT, */
     uint64_t leaf;      /* in this leaf; 0: not known */
     uint64_t behind[2]; /* the leaf of the inserts before those, and the one before that */
 
@@ -35,7 +35,8 @@ struct tree_walk {
 };
 
 enum { DB_WALKS = 64 };
-#define WALK_GONE UINT64_MAX /* deletes have emptied that leaf */
+#define WALK_GONE UINT64_MAX      /* deletes have emptied that leaf */
+#define WALK_POS_FRONT UINT32_MAX /* in front of the first entry: pos + 1 is where a run goes on */
 
 /* A collection shares its place with others: of those that are written in turns each begins anew.
  * The catalog has number 0. */

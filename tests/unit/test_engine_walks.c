@@ -73,6 +73,39 @@ leaves_stay_full(void)
     }
 }
 
+/* Full leaves get a few keys with each walk, so that batches and single puts take turns in them. */
+static void
+leaves_stay_full_behind_sparse_walks(void)
+{
+    enum { NAMES = 20000, BATCH_MAX = 300 };
+    static const uint32_t batches[] = {8, 30, BATCH_MAX};
+    uint8_t bytes[BATCH_MAX][16];
+    kiln_slice keys[BATCH_MAX], values[BATCH_MAX];
+
+    for (uint32_t stride = 5; stride < 120; stride += 2) {
+        disk = simdisk_new(NULL);
+        db = engine_open(disk, KILN_CREATE);
+        walk_once(&(struct walk){NAMES, 1000, true}, 0);
+        for (uint32_t round = 1; round <= 20; round++) {
+            kiln_txn *txn = engine_begin(db, KILN_WRITE);
+            for (uint32_t name = round, n; name < NAMES;) {
+                for (n = 0; n < batches[stride % 3] && name < NAMES; n++, name += stride) {
+                    engine_key(name, bytes[n]);
+                    engine_key(round, bytes[n] + 8);
+                    keys[n] = (kiln_slice){bytes[n], 16};
+                    values[n] = (kiln_slice){"", 0};
+                }
+                OK(kiln_put_many(txn, 1, keys, values, n, KILN_PUT_INSERT, NULL));
+            }
+            OK(kiln_txn_commit(txn));
+        }
+        kiln_coll_stat stat = shape();
+        uint64_t fill = stat.used_bytes * 100 / ((stat.leaf_pages + stat.inner_pages) * 4096);
+        CHECK_MSG(fill >= 80, "every %u names: %u %% full", stride, (unsigned)fill);
+        engine_end(disk, db);
+    }
+}
+
 /* A batch repacks the last leaf, which appends have known without a descent. */
 static void
 appends_go_on_behind_a_walk(void)
@@ -101,6 +134,32 @@ appends_go_on_behind_a_walk(void)
     OK(kiln_txn_commit(txn));
     CHECK_EQ(shape().keys, 40 * NAMES);
     engine_check(db);
+    engine_end(disk, db);
+}
+
+/* The writer uses them without a lock, so a reader that has a leaf returned must not. */
+static void
+readers_leave_the_walks_alone(void)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+    struct tree_walk walks[DB_WALKS];
+    kiln_txn *writer, *reader;
+    kiln_slice value;
+
+    options.durability = KILN_OS;
+    disk = simdisk_new(NULL);
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    writer = engine_begin(db, KILN_WRITE);
+    OK(engine_put(writer, engine_coll(writer, "c"), "b", ""));
+    OK(kiln_txn_commit(writer));
+    writer = engine_begin(db, KILN_WRITE);
+    OK(engine_put(writer, 1, "a", ""));
+    memcpy(walks, db->walks, sizeof(walks));
+    reader = engine_begin(db, KILN_READ);
+    CHECK_STATUS(kiln_get(reader, 1, "a", 1, &value), KILN_NOTFOUND);
+    REQUIRE_MEM(walks, db->walks, sizeof(walks));
+    kiln_txn_abort(reader);
+    OK(kiln_txn_commit(writer));
     engine_end(disk, db);
 }
 
@@ -174,5 +233,6 @@ downwards_and_for_deletes_too(void)
     }
 }
 
-TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(appends_go_on_behind_a_walk),
+TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(leaves_stay_full_behind_sparse_walks),
+          TEST(readers_leave_the_walks_alone), TEST(appends_go_on_behind_a_walk),
           TEST(missing_leaves_come_first), TEST(downwards_and_for_deletes_too))
