@@ -75,6 +75,18 @@ engine_coll(kiln_txn *txn, const char *name)
     return coll;
 }
 
+/* Of a collection, as the last commit has left it. */
+static inline kiln_coll_stat
+engine_coll_stat(kiln_db *db, const char *name)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    kiln_coll_stat stat = {.size = sizeof stat};
+
+    OK(kiln_coll_stat_get(txn, engine_coll(txn, name), &stat));
+    kiln_txn_abort(txn);
+    return stat;
+}
+
 static inline kiln_status
 engine_put(kiln_txn *txn, kiln_coll coll, const char *key, const char *value)
 {

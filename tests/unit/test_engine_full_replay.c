@@ -39,17 +39,6 @@ put_until_full(kiln_txn *txn, kiln_coll coll, uint64_t from, uint64_t most)
     return most;
 }
 
-static uint64_t
-leaves(void)
-{
-    kiln_txn *txn = engine_begin(db, KILN_READ);
-    kiln_coll_stat stat = {.size = sizeof stat};
-
-    OK(kiln_coll_stat_get(txn, engine_coll(txn, "c"), &stat));
-    kiln_txn_abort(txn);
-    return stat.leaf_pages;
-}
-
 /* Nothing is free on the disk any more but what its files have.  The leaves that it has then. */
 static uint64_t
 killed_and_opened(uint64_t keys, const char *how)
@@ -71,7 +60,7 @@ killed_and_opened(uint64_t keys, const char *how)
     kiln_txn_abort(txn);
     engine_check(db);
     simdisk_capacity(left, 0);
-    found = leaves();
+    found = engine_coll_stat(db, "c").leaf_pages;
     engine_end(left, db);
     return found;
 }
@@ -143,7 +132,8 @@ batches_are_replayed_as_batches(void)
         OK(kiln_put(txn, engine_coll(txn, "large"), "l", 1, value_bytes, 150000, 0));
         OK(kiln_txn_commit(txn));
     }
-    uint64_t before = leaves(), after = killed_and_opened(count, "batches");
+    uint64_t before = engine_coll_stat(db, "c").leaf_pages;
+    uint64_t after = killed_and_opened(count, "batches");
     CHECK_MSG(after <= before + before / 100, "%u leaves, before %u", (unsigned)after,
               (unsigned)before);
 }

@@ -40,17 +40,6 @@ walk_once(const struct walk *walk, uint32_t round)
     }
 }
 
-static kiln_coll_stat
-shape(void)
-{
-    kiln_txn *txn = engine_begin(db, KILN_READ);
-    kiln_coll_stat stat = {.size = sizeof stat};
-
-    OK(kiln_coll_stat_get(txn, engine_coll(txn, "c"), &stat));
-    kiln_txn_abort(txn);
-    return stat;
-}
-
 static void
 leaves_stay_full(void)
 {
@@ -62,7 +51,7 @@ leaves_stay_full(void)
         db = engine_open(disk, KILN_CREATE);
         for (uint32_t round = 1; round <= 20; round++) {
             walk_once(&walks[i], round);
-            kiln_coll_stat stat = shape();
+            kiln_coll_stat stat = engine_coll_stat(db, "c");
             uint64_t room = (stat.leaf_pages + stat.inner_pages) * 4096;
             CHECK_EQ(stat.keys, (uint64_t)round * walks[i].names);
             CHECK_MSG(stat.used_bytes * 100 >= room * 80, "way %u, walk %u: %llu of %llu bytes", i,
@@ -99,7 +88,7 @@ leaves_stay_full_behind_sparse_walks(void)
             }
             OK(kiln_txn_commit(txn));
         }
-        kiln_coll_stat stat = shape();
+        kiln_coll_stat stat = engine_coll_stat(db, "c");
         uint64_t fill = stat.used_bytes * 100 / ((stat.leaf_pages + stat.inner_pages) * 4096);
         CHECK_MSG(fill >= 80, "every %u names: %u %% full", stride, (unsigned)fill);
         engine_end(disk, db);
@@ -132,7 +121,7 @@ appends_go_on_behind_a_walk(void)
         txn_leave(txn);
     }
     OK(kiln_txn_commit(txn));
-    CHECK_EQ(shape().keys, 40 * NAMES);
+    CHECK_EQ(engine_coll_stat(db, "c").keys, 40 * NAMES);
     engine_check(db);
     engine_end(disk, db);
 }
