@@ -16,7 +16,7 @@ enum {
     VARINT_TWO = 128,  /* the least number that takes two bytes */
     SLACK = 4 * PIECE, /* bytes behind the last entry that may be read and written */
     LARGE = 0x8000,    /* in `sizes` */
-    /* A pack holds twelve leaves of an index with pages of 4 KiB, and four with larger ones. */
+    /* A pack has room for so many entries, or for one for every two bytes of a larger page. */
     ENTRIES_MIN = 4096,
     ENTRY_BYTES = 32, /* on average, with the whole key */
     ENTRY_EXTRA = 3,  /* beside key and value an entry takes at least its offset and a length */

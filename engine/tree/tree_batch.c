@@ -37,7 +37,7 @@ struct batch {
     size_t asked; /* what keys before this one will miss was asked for */
     void *pack;   /* memory of node_pack_memory; NULL: the keys are few */
     size_t tried; /* keys before this one go to a leaf that is not to be repacked */
-    bool repacks; /* the keys before the next one, perhaps of the last batch, were put so */
+    bool repacks; /* the keys before the next one, perhaps of the last batch, went by a repack */
 };
 
 /* All but the arrays of the path, a kilobyte that a batch of one key would feel. */
@@ -232,7 +232,7 @@ is_below(const struct batch *batch, size_t i, struct node node, uint32_t pos)
     return node_compare(node, pos, key->data, (uint32_t)key->size) > 0;
 }
 
-/* Where the keys end, `high` at most, that go to the leaf so many behind the path's under the same
+/* Where the keys end, `high` at most, that go to the leaf so many beyond the path's under the same
  * parent, or to one before it.  0: before `low`. */
 static size_t
 leaf_end(const struct batch *batch, uint32_t further, size_t low, size_t high)
@@ -450,9 +450,8 @@ put_sorted(struct batch *batch, size_t from, size_t *done)
         to = i + GROUP < batch->count ? i + GROUP : batch->count;
         txn_enter(txn);
         batch->path_valid = false;
-        absent = batch->repacks && !batch->misses
-                     ? 0
-                     : look_ahead(batch, i, to); /* a walk has its own */
+        /* A walk that repacks has its leaves read ahead by tree_walk.c. */
+        absent = batch->repacks && !batch->misses ? 0 : look_ahead(batch, i, to);
         if (absent > 0 || (batch->misses && i >= batch->asked)) {
             txn_leave(txn);
             rc = fetch_ahead(batch, i, to);

@@ -8,6 +8,7 @@
  * Where leaves have none, and the batch is on a walk (engine/tree/tree_fill.c), they are repacked
  * (tree_repack): neighbours under one parent, with those that the walk has left half empty behind
  * it, are replaced by new pages.  No page is copied first, or split only to be filled again.
+ * Keys that are too few to pay for that go one by one.
  *   1. Everything is planned before anything changes: the pages, and their separators in the
  *      parent.
  *      So a repack happens as a whole or not at all, and damage is left to the puts that report it.
@@ -31,7 +32,6 @@ enum {
      * several leaves, one for so many bytes of a page. */
     PUTS_PART = 8,
     PUT_BYTES = 256,
-    PREFETCH_BYTES = 256,
     LEAVES_MAX = BEHIND_MAX + TREE_REPACK_LEAVES,
     PARTS_MAX = 3 * LEAVES_MAX,
 };
@@ -272,10 +272,8 @@ next_prefetch(const kiln_txn *txn, struct node parent, const struct plan *plan, 
 
     for (; count > 0 && pos < node_count(parent.page); count--, pos++) {
         uint64_t page = page_ref_id(node_child(parent.page, pos));
-        const uint8_t *bytes = cache_address_hint(txn->fast, page);
         tree_prefetch_frame(txn, page);
-        for (uint32_t at = 0; at < PREFETCH_BYTES; at += 64)
-            FTK_PREFETCH(bytes + at, 0, 2);
+        tree_prefetch(txn, page, 0);
     }
 }
 
