@@ -171,7 +171,7 @@ struct plan {
     struct node_pack pack;
     uint32_t first; /* the position of the first leaf in the parent */
     uint32_t leaves, parts, puts;
-    uint64_t leaf[LEAVES_MAX];
+    uint64_t leaf[LEAVES_MAX], birth[LEAVES_MAX];
     struct node_part part[PARTS_MAX];
 };
 
@@ -193,6 +193,7 @@ plan_leaves(const kiln_txn *txn, const struct tree_path *path, const struct tree
         if (!node_pack_add(&plan->pack, tree_node(txn, page), repack->puts + plan->puts, &count,
                            repack->replace))
             return;
+        plan->birth[plan->leaves] = node_birth(cache_address(txn->fast, page));
         plan->leaf[plan->leaves++] = page;
         plan->puts += count;
         if (plan->puts < end)
@@ -293,7 +294,7 @@ pages_replace(kiln_txn *txn, struct tree *tree, const struct plan *plan, uint64_
         tree_walk_gone(walk, plan->leaf[i], pages[0]);
         if (tree->append_leaf == plan->leaf[i])
             tree->append_leaf = pages[plan->parts - 1];
-        txn_page_replaced(txn, plan->leaf[i]);
+        txn_page_replaced(txn, plan->leaf[i], plan->birth[i]);
     }
     for (uint32_t i = 0; i < plan->parts && plan->part[i].from < passed; i++)
         tree_walk_put(walk, pages[i], passed - 1 - plan->part[i].from);

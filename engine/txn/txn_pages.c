@@ -468,10 +468,8 @@ txn_page_retire(kiln_txn *txn, uint64_t page, uint32_t count, uint64_t birth)
 }
 
 void
-txn_page_replaced(kiln_txn *txn, uint64_t page_id)
+txn_page_replaced(kiln_txn *txn, uint64_t page_id, uint64_t birth)
 {
-    uint64_t birth = node_birth(cache_address(txn->fast, page_id));
-
     txn_page_retire(txn, page_id, 1, birth);
     /* A replay: nobody reads the snapshot before it. */
     if (FTK_UNLIKELY(txn->writer.reserve) && !txn_page_mine(txn, birth))
@@ -514,7 +512,7 @@ txn_page_own(kiln_txn *txn, uint64_t page_id, uint32_t lane)
     cache_dirty(txn->cache, txn->fast, page);
     memcpy(to + PAGE_TYPE, from + PAGE_TYPE, arrays - PAGE_TYPE);
     memcpy(to + bytes - heap, from + bytes - heap, heap);
-    txn_page_replaced(txn, page_id);
+    txn_page_replaced(txn, page_id, birth);
     return page;
 }
 

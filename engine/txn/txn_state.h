@@ -380,8 +380,9 @@ void txn_page_touch(kiln_txn *txn, uint64_t page_id);
  * old one is retired). */
 uint64_t txn_page_own(kiln_txn *txn, uint64_t page_id, uint32_t lane);
 void txn_page_retire(kiln_txn *txn, uint64_t page_id, uint32_t count, uint64_t birth);
-/* Retire a resident page of a tree, whose entries are in other pages now. */
-void txn_page_replaced(kiln_txn *txn, uint64_t page_id);
+/* Retire a page of a tree, whose entries are in other pages now.  Its birth is read before those
+ * are made: a damaged space map may give out this very page for one of them. */
+void txn_page_replaced(kiln_txn *txn, uint64_t page_id, uint64_t birth);
 /* A page or run made in the present scope goes back to the space map.  False: no memory.  One that
  * the scope has not, or no more, ends the transaction. */
 bool txn_page_drop(kiln_txn *txn, struct space_extent extent);
