@@ -178,6 +178,10 @@ ftk_status rfl_anchor(struct rfl_log *log, uint64_t lsn);
 /* Advice: what is appended now will be anchored and released soon, so for three seconds nothing is
  * written back or synced that no commit has asked for. */
 void rfl_defer(struct rfl_log *log);
+/* Advice: the owner has begun, or ended, the checkpoint that leads to such a release.  What is
+ * deferred stays so meanwhile, however slow the device is, and until the next one has had time to
+ * begin. */
+void rfl_defer_hold(struct rfl_log *log, bool hold);
 
 /*
  * The owner no longer needs records below lsn: whole segments below it are archived and recycled.

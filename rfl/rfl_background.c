@@ -74,11 +74,28 @@ lazy_due(const struct rfl_log *log)
     return log->lazy_deadline_ns != 0 && ftk_clock_ns() >= log->lazy_deadline_ns;
 }
 
-static bool
-is_deferred(const struct rfl_log *log)
+static uint64_t
+defer_end_ns(const struct rfl_log *log)
 {
-    return log->lazy_deadline_ns == 0 && log->defer_ns != 0 && ftk_clock_ns() < log->defer_ns &&
+    return log->lsn_deferred > log->lsn_durable && log->hold_ns > log->defer_ns ? log->hold_ns
+                                                                                : log->defer_ns;
+}
+
+bool
+rfl__is_deferred(const struct rfl_log *log)
+{
+    return log->lazy_deadline_ns == 0 && log->defer_ns != 0 && ftk_clock_ns() < defer_end_ns(log) &&
            log->lsn_written - log->lsn_durable < RFL_DEFER_SEGMENTS * log->segment_bytes;
+}
+
+void
+rfl_defer_hold(struct rfl_log *log, bool hold)
+{
+    ftk_mutex_lock(&log->mutex);
+    log->hold_ns = hold ? UINT64_MAX : ftk_clock_ns() + RFL_DEFER_GRACE_NS;
+    if (!hold && log->defer_ns != 0) /* it may be waiting without a deadline */
+        rfl__flusher_wake(log);
+    ftk_mutex_unlock(&log->mutex);
 }
 
 void
@@ -101,7 +118,7 @@ rfl_defer(struct rfl_log *log)
     log->lead = (uint32_t)(lead < lead_max ? lead : lead_max);
     log->lsn_deferred = log->lsn_end;
     log->defer_ns = until_ns;
-    if (!is_deferred(log)) /* it has gone on for too long */
+    if (!rfl__is_deferred(log)) /* it has gone on for too long */
         rfl__flusher_wake(log);
     ftk_mutex_unlock(&log->mutex);
 }
@@ -121,8 +138,8 @@ flusher_run(void *context)
         } else if (log->stream_wanted) {
             (void)rfl__write(log); /* a failure is in log->error */
             log->stream_wanted = false;
-        } else if (is_deferred(log)) {
-            (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, log->defer_ns);
+        } else if (rfl__is_deferred(log)) {
+            (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, defer_end_ns(log));
         } else if (log->writeback_wanted) {
             writeback(log);
         } else if (full_unsynced(log) > log->lsn_durable) {

@@ -43,6 +43,7 @@
  * memory, and the next RFL_FULL commit waits for them all. */
 #define RFL_DEFER_NS 3000000000u
 #define RFL_DEFER_SEGMENTS 24u
+#define RFL_DEFER_GRACE_NS 1000000000u      /* from the end of one checkpoint to the next */
 #define RFL_TIGHT_BYTES (UINT64_C(4) << 30) /* free on the disk: a few steps of a growing file */
 /* The syncs that make a segment wait behind the owner's checkpoint, up to 1.6 s (measured).  So a
  * deferred stream has as many made ahead as it fills in that time, unless the disk is tight. */
@@ -179,9 +180,11 @@ struct rfl_log {
     bool stop;
     uint64_t lazy_deadline_ns; /* 0: nothing lazy is waiting */
     uint64_t defer_ns;         /* until then: rfl_defer */
-    uint64_t lsn_defer_begin;  /* the end, at its first call since it last ran out */
-    uint64_t lsn_deferred;     /* the end, at its last call */
-    uint32_t lead;             /* segments wanted behind the active one until then */
+    /* or until then, while lsn_deferred is not durable: rfl_defer_hold */
+    uint64_t hold_ns;
+    uint64_t lsn_defer_begin; /* the end, at its first call since it last ran out */
+    uint64_t lsn_deferred;    /* the end, at its last call */
+    uint32_t lead;            /* segments wanted behind the active one until then */
     bool keeper_wanted;
     uint64_t lsn_prepare;   /* the keeper is to prepare segments when lsn_end reaches it */
     bool prepare_wanted;    /* the keeper has been told */
@@ -343,6 +346,8 @@ ftk_status rfl__threads_start(struct rfl_log *log);
 void rfl__threads_stop(struct rfl_log *log);
 /* Archive and recycle what the owner has released. */
 void rfl__recycle(struct rfl_log *log);
+/* The flusher leaves the log in the system's memory for now.  With the mutex. */
+bool rfl__is_deferred(const struct rfl_log *log);
 void rfl__flusher_wake(struct rfl_log *log); /* with the mutex; so the others */
 void rfl__keeper_wake(struct rfl_log *log);  /* to release */
 void rfl__prepare_wake(struct rfl_log *log); /* to prepare ahead */

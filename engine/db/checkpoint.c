@@ -52,6 +52,8 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
         space_checkpoint_end(db->space, false);
         return FTK_OK;
     }
+    if (db->log != NULL)
+        rfl_defer_hold(db->log, true);
     *limit_out = db->checkpoint_of.id;
     *due_out = true;
     return FTK_OK;
@@ -111,6 +113,8 @@ end(void *context, ftk_status status)
     kiln_db *db = context;
 
     space_checkpoint_end(db->space, status == FTK_OK);
+    if (db->log != NULL)
+        rfl_defer_hold(db->log, false);
     if (status != FTK_OK) {
         (void)db_fail_if_final(db, status);
         return;

@@ -5,6 +5,8 @@
  * no page alone.
  */
 #include "engine/db/recovery_time.h"
+#include "ftk/clock.h"
+#include "rfl/rfl_internal.h"
 #include "tests/unit/engine_testing.h"
 
 static struct simdisk *disk;
@@ -204,7 +206,69 @@ replaced_large_values_do_not_fill_the_cache_of_a_read_only_open(void)
     OK(kiln_cache_limit(limit));
 }
 
-TEST_MAIN("engine_recovery_time", TEST(the_estimate_stays_below_what_is_asked),
+/* ---- the log of a bulk load ------------------------------------------------------------------ */
+
+static _Atomic uint64_t now_ns;
+
+static uint64_t
+clock_now(void *context)
+{
+    (void)context;
+    return now_ns;
+}
+
+static void
+clock_sleep(void *context, uint64_t ns)
+{
+    (void)context;
+    now_ns += ns;
+}
+
+static bool
+is_deferred_after(uint64_t ns)
+{
+    bool deferred;
+
+    now_ns += ns;
+    ftk_mutex_lock(&db->log->mutex);
+    deferred = rfl__is_deferred(db->log);
+    ftk_mutex_unlock(&db->log->mutex);
+    return deferred;
+}
+
+static void
+a_slow_checkpoint_still_covers_a_bulk_load(void)
+{
+    static const struct ftk_clock_ops clock = {clock_now, clock_now, clock_sleep};
+    kiln_options options = engine_options(KILN_CREATE);
+    struct checkpointer_hooks *hooks;
+    uint64_t limit;
+    bool due;
+
+    now_ns = ftk_clock_ns();
+    ftk_clock_use(&clock, NULL);
+    options.checkpoint_ms = UINT32_MAX;
+    options.durability = KILN_OS;
+    options.cache_bytes = 256 << 20;
+    disk = simdisk_new(NULL);
+    REQUIRE_OK(db_open("/db", &options, &(struct db_environment){.disk = simdisk_disk(disk)}, &db));
+    for (uint64_t at = 0; at < 50000; at += 1000)
+        put(at, at + 1000);
+    CHECK(is_deferred_after(0));
+    hooks = &db->hooks;
+    REQUIRE_OK(hooks->begin(db, false, &limit, &due));
+    CHECK(due && is_deferred_after(10 * (uint64_t)RFL_DEFER_NS));
+    hooks->end(db, FTK_FAIL(FTK_NOMEM, "a shortage that passes"));
+    CHECK(is_deferred_after(0)); /* the next one may follow at once */
+    CHECK(!is_deferred_after(RFL_DEFER_GRACE_NS));
+    OK(kiln_checkpoint(db));
+    CHECK(!is_deferred_after(0)); /* nothing is left that it would serve */
+    engine_end(disk, db);
+    ftk_clock_use(NULL, NULL);
+}
+
+TEST_MAIN("engine_recovery_time", TEST(a_slow_checkpoint_still_covers_a_bulk_load),
+          TEST(the_estimate_stays_below_what_is_asked),
           TEST(by_default_a_second_starts_one_unless_it_is_dear),
           TEST(it_is_put_off_while_gets_would_be_served_in_time),
           TEST(replayed_deletes_have_their_leaves_read_together),
