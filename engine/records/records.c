@@ -549,7 +549,8 @@ kiln_container_count(kiln_txn *txn, kiln_container container, uint64_t *count_ou
     *count_out = 0;
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(kept_read(state, found, &kept));
+    if (!records_kept_recall(state, found, &kept))
+        FTK_TRY(kept_read(state, found, &kept));
     FTK_TRY(kiln_coll_count(txn, found->coll, count_out));
     if (kept != 0 && *count_out == 0)
         rc = FTK_FAIL(FTK_CORRUPT, "container '%s': row 0 is not counted", found->name);

@@ -131,7 +131,7 @@ records_before_commit(kiln_txn *txn)
         FTK_TRY(records_unique_judge(state));
     }
     if (state != NULL && state->write && state->dict != NULL)
-        records_highs_remember(state);
+        records_remember(state);
     if (state != NULL && state->dict_changed)
         records_dict_keep(state);
     FTK_ASSERT(state == NULL || (state->pending_bytes == 0 && state->suspect_count == 0));

@@ -95,7 +95,7 @@ struct records_txn {
     bool dict_own;     /* a definition is under way: dict is being made */
     bool dict_changed; /* this transaction has written to the dictionary */
     bool coll_known;
-    bool recalls; /* what the last commit knew of highest ids holds still */
+    bool recalls; /* what the last commit knew of highest ids and of the dictionary holds still */
     kiln_coll dict_coll;
     struct dict *dict_first;      /* what a transaction that writes began with */
     struct records_scope *scopes; /* the dictionary behind open savepoints */
@@ -186,6 +186,9 @@ ftk_status records_cursor_read(struct records_txn *state, const struct dict_cont
  * it. */
 bool records_high_recall(const struct records_txn *state, kiln_container container,
                          struct record_gather *gather);
+/* What row 0 of the container holds, 0 if it has none, where a writer knows it without a read. */
+bool records_kept_recall(const struct records_txn *state, const struct dict_container *container,
+                         uint64_t *kept_out);
 /* Before ids are given: so that records_forget can note those given, and floor.  errors:
  * FTK_NOMEM. */
 ftk_status records_given_learn(struct records_txn *state, kiln_container container,
@@ -301,7 +304,7 @@ void index_suspects_settle(struct records_txn *state);
 /* After a rollback that leaves so many savepoints; needs no memory. */
 void index_suspects_rollback(struct records_txn *state, uint32_t depth);
 
-void records_highs_remember(struct records_txn *state);
+void records_remember(struct records_txn *state);
 ftk_status records_state_new(kiln_txn *txn, void **slot);
 ftk_status records_dict_find(struct records_txn *state);
 /* Before every commit that may have changed the dictionary: who sees it need not load it. */

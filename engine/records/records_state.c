@@ -31,14 +31,22 @@ struct records_given {
     uint64_t id; /* the last one */
 };
 
+/* The dictionary of a commit that did not change it: spares the next writer a read. */
+struct records_version {
+    uint64_t txn_id; /* of the commit; 0: none */
+    uint64_t version;
+    kiln_coll coll;
+};
+
 struct records_db {
     uint32_t number_next[3];     /* fields, containers, indexes; of the holder of the writer lock */
     struct records_given *given; /* his too */
     uint32_t given_count, given_capacity;
     struct records_high highs[HIGHS]; /* of the holder of the writer lock */
     uint32_t high_last;
-    struct ftk_mutex mutex;    /* guards dicts, coll_known and dict_coll; taken last of all */
-    struct dict *dicts[DICTS]; /* the one used last is the first; then NULL; no version twice */
+    struct records_version last; /* his too */
+    struct ftk_mutex mutex;      /* guards dicts, coll_known and dict_coll; taken last of all */
+    struct dict *dicts[DICTS];   /* the one used last is the first; then NULL; no version twice */
     bool coll_known;
     kiln_coll dict_coll;
     _Atomic(struct records_txn *) spare; /* an ended transaction's state with its memory */
@@ -331,15 +339,33 @@ records_high_recall(const struct records_txn *state, kiln_container container,
     return false;
 }
 
+bool
+records_kept_recall(const struct records_txn *state, const struct dict_container *container,
+                    uint64_t *kept_out)
+{
+    struct record_gather gather;
+
+    if (!state->write)
+        return false;
+    gather = state->gathers[container->position];
+    if (!gather.known && !records_high_recall(state, container->number, &gather))
+        return false;
+    *kept_out = gather.kept;
+    return true;
+}
+
 /* Before a commit.  Should it fail, its number is given to no other commit, or to one that comes by
  * here as well, or to one that changes no records: an id may then be left out, never given
  * twice. */
 void
-records_highs_remember(struct records_txn *state)
+records_remember(struct records_txn *state)
 {
     struct records_db *db = state->db;
     struct records_high *high;
 
+    if (!state->dict_changed && state->coll_known)
+        db->last = (struct records_version){extension_txn_birth(state->txn), state->dict->version,
+                                            state->dict_coll};
     for (uint32_t i = 0; i < state->used_count; i++) {
         const struct record_gather *gather = &state->gathers[state->used[i]];
         kiln_container container = gather->container->number;
@@ -458,6 +484,14 @@ version_find(struct records_txn *state, uint64_t *version_out)
     struct records_db *db = state->db;
     ftk_status rc = FTK_OK;
 
+    if (state->write && state->recalls && db->last.txn_id != 0 &&
+        db->last.txn_id == state->snapshot_id) {
+        FTK_ASSERT(!state->dict_changed);
+        state->coll_known = true;
+        state->dict_coll = db->last.coll;
+        *version_out = db->last.version;
+        return FTK_OK;
+    }
     *version_out = 0;
     if (!state->coll_known && !state->dict_changed) {
         ftk_mutex_lock(&db->mutex);

@@ -802,11 +802,35 @@ collections_of_records_are_changed_by_their_calls_alone(void)
     records_close(db);
 }
 
+/* What a commit has noted of the dictionary serves the very next one, and no other. */
+static void
+a_writer_sees_what_was_defined_between_two_adds(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    struct people people = people_define(txn);
+    kiln_container other;
+
+    OK(kiln_txn_commit(txn));
+    txn = records_begin(db, KILN_WRITE);
+    CHECK_EQ(person_add(txn, &people, "a", "b", 1), 1);
+    OK(kiln_txn_commit(txn));
+    txn = records_begin(db, KILN_WRITE);
+    OK(kiln_container_define(txn, "other", &other));
+    OK(kiln_txn_commit(txn));
+    txn = records_begin(db, KILN_WRITE);
+    OK(kiln_container_find(txn, "other", &other));
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
 TEST_MAIN("record_store", TEST(collections_of_records_are_changed_by_their_calls_alone),
           TEST(ids_are_never_given_out_twice), TEST(chosen_ids_are_kept_and_may_be_anywhere),
           TEST(wrong_records_are_refused_and_leave_nothing),
           TEST(large_and_empty_records_come_back), TEST(everything_is_there_after_reopening),
-          TEST(a_renewed_reader_sees_the_newest), TEST(random_changes_agree_with_a_model),
+          TEST(a_renewed_reader_sees_the_newest),
+          TEST(a_writer_sees_what_was_defined_between_two_adds),
+          TEST(random_changes_agree_with_a_model),
           TEST(every_failed_allocation_leaves_the_database_whole),
           TEST(the_check_finds_lost_and_stray_entries),
           TEST(the_check_shows_how_far_it_is_and_can_be_canceled),
