@@ -340,6 +340,13 @@ void cache_scan_ahead(struct cache *cache, const uint64_t *ids, size_t count);
 /* Start such reads and return at once; best effort: no memory, no buffer: nothing happens.  Legal
  * inside an epoch too (it does not wait for slots to leave). */
 void cache_prefetch(struct cache *cache, const uint64_t *ids, size_t count, unsigned flags);
+/* The same for a scan, outside an epoch: it waits for buffers, and evicts, rather than leave pages
+ * out.  Such a page would be read alone later, behind all others, and the device would fall
+ * idle. */
+void cache_scan_begin(struct cache *cache, const uint64_t *ids, size_t count);
+/* A page that a scan has read is among the first to be evicted once scans have read so many
+ * more. */
+uint64_t cache_scan_pages(const struct cache *cache);
 
 /*
  * Fill what is free of the memory: begin to read what is absent of ids[0..count), ascending, each
@@ -358,6 +365,13 @@ cache_is_absent(const struct cache_fast *fast, uint64_t page_id)
 {
     return (atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) &
             CACHE_STATE_MASK) == CACHE_ABSENT;
+}
+/* Somebody has come to it since the evictor did.  Never so of a page that was freed, or only read
+ * ahead. */
+static inline bool
+cache_is_referenced(const struct cache_fast *fast, uint64_t page_id)
+{
+    return (atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) & CACHE_REF) != 0;
 }
 /* The next 64 pages from *first_inout on, both multiples of 64, of which some are of trees, are in
  * the cache, and were not read by scans alone: a bit for each.  False: there are no more.  Any

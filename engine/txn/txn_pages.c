@@ -360,6 +360,21 @@ out:
     return rc;
 }
 
+/* A tree has led to a page that the space map has free, which only damage can cause.  The change at
+ * hand may be reading it, so it is left alone, as long as there is another. */
+static uint64_t
+page_id_take(kiln_txn *txn, uint32_t lane)
+{
+    for (;;) {
+        uint64_t page = space_alloc(txn->db->space, lane);
+        if (FTK_LIKELY(!cache_is_referenced(txn->fast, page)))
+            return page;
+        txn_damage(txn);
+        if (space_must_grow(txn->db->space, txn->writer.prepared + 1, true))
+            return page;
+    }
+}
+
 uint64_t
 txn_page_new(kiln_txn *txn, uint32_t lane)
 {
@@ -367,7 +382,7 @@ txn_page_new(kiln_txn *txn, uint32_t lane)
 
     take_prepared(&txn->writer);
     spill_add(&txn->writer, 1);
-    page = space_alloc(txn->db->space, lane);
+    page = page_id_take(txn, lane);
     txn_born_add(&txn->writer.born, space_extent(page, 1, txn->writer.birth));
     if (FTK_UNLIKELY(!cache_new(txn->cache, page))) /* the limit has fallen: look again */
         atomic_store_explicit(&txn->writer.spill_due, 0, memory_order_relaxed);

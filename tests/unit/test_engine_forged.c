@@ -400,6 +400,47 @@ map_set(uint64_t page_id, bool live)
     }
 }
 
+/* The odd numbers from `from` on go between the keys, so many at a time. */
+static void
+series_thicken(kiln_txn *txn, kiln_coll coll, uint64_t from, size_t count)
+{
+    uint8_t bytes[KEYS / 8][8];
+    kiln_slice keys[KEYS / 8];
+    kiln_status rc = KILN_OK;
+
+    for (uint64_t at = from; at < from + KEYS && rc == KILN_OK; at += count) {
+        for (size_t i = 0; i < count; i++) {
+            engine_key(2 * ((at + i) % KEYS) + 1, bytes[i]);
+            keys[i] = (kiln_slice){bytes[i], 8};
+        }
+        rc = kiln_put_many(txn, coll, keys, keys, count, 0, NULL);
+    }
+    CHECK(rc == KILN_OK || rc == KILN_CORRUPT);
+}
+
+/* It is given out while it is in use, be it for its own copy. */
+static void
+any_page_that_the_map_has_free_gets_an_answer(void)
+{
+    struct ftk_random random = test_random();
+    struct simdisk *whole;
+
+    make();
+    whole = disk;
+    for (uint64_t round = 0; round < 1600; round++) {
+        kiln_coll coll;
+        forge.disk = disk = simdisk_clone(whole, 0);
+        map_set(HEADER_REGION_BYTES / PAGE + 2 + round % 100, false);
+        kiln_db *db = engine_open(disk, 0);
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        if (kiln_coll_open(txn, "series", 0, &coll) == KILN_OK)
+            series_thicken(txn, coll, ftk_random_below(&random, KEYS),
+                           round / 100 % 2 ? 1 : KEYS / 8);
+        end(db, txn);
+    }
+    simdisk_free(whole);
+}
+
 static void
 map_that_has_a_header_free_is_corrupt(void)
 {
@@ -617,6 +658,7 @@ TEST_MAIN("engine_forged", TEST(catalog_name_of_number_0_is_corrupt),
           TEST(empty_key_is_corrupt), TEST(keys_in_another_leaf_end_the_transaction_that_splits_it),
           TEST(page_that_is_reached_twice_dies_once),
           TEST(count_beyond_the_keys_is_noticed_with_the_last_one),
+          TEST(any_page_that_the_map_has_free_gets_an_answer),
           TEST(map_that_has_a_header_free_is_corrupt), TEST(map_that_has_itself_free_is_corrupt),
           TEST(map_with_a_page_behind_its_end_is_corrupt),
           TEST(header_that_ends_before_a_map_is_corrupt),
