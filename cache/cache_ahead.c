@@ -126,6 +126,15 @@ cache_scan_ahead(struct cache *cache, const uint64_t *ids, size_t count)
 }
 
 void
+cache_scan_begin(struct cache *cache, const uint64_t *ids, size_t count)
+{
+    size_t batch = cache__batch_pages(cache);
+
+    for (size_t i = 0; i < count; i += batch)
+        cache__read_start(cache, ids + i, count - i < batch ? count - i : batch, true);
+}
+
+void
 cache__unused_set(struct cache *cache, uint64_t page_id)
 {
     atomic_fetch_or(&cache->unused[page_id / 64], UINT64_C(1) << (page_id % 64));

@@ -15,10 +15,12 @@
  * 5. A prefetch may be called inside an epoch and must not wait for its own slot: it begins a
  *    batch, and a later one finishes it when the slots have left (cache__evict_soon).
  */
+#include <assert.h>
+
 #include "cache/cache_internal.h"
 #include "ftk/spin.h"
 
-#define SCAN_KEEP 3072u /* pages: more than twice any read-ahead, for half of them are kept */
+#define SCAN_KEEP 3072u /* pages: more than any read-ahead */
 #define DEAD_WORDS 512u /* with dead pages, that one batch looks at: all may be dirty */
 
 #define NOT_EVICTABLE (CACHE_DIRTY | CACHE_SEALING | CACHE_WRITING | CACHE_WAITED)
@@ -107,14 +109,21 @@ mark_dead(struct cache *cache, struct cache__batch *batch)
     cache->dead_word = word;
 }
 
+uint64_t
+cache_scan_pages(const struct cache *cache)
+{
+    uint64_t part = (cache_limit() >> cache->fast.page_shift) / 16;
+
+    static_assert(2 * SCAN_KEEP < CACHE__HINTS, "the ring holds those that gather");
+    return part < SCAN_KEEP ? part : SCAN_KEEP;
+}
+
 /* Freed pages, then those of scans, unless they have just been read ahead. */
 static void
 mark_hinted(struct cache *cache, struct cache__batch *batch)
 {
-    uint64_t keep = (cache_limit() >> cache->fast.page_shift) / 8;
-
     mark_ring(cache, batch, &cache->freed, 0, CACHE_REF, 0);
-    mark_ring(cache, batch, &cache->scanned, keep < SCAN_KEEP ? keep : SCAN_KEEP, CACHE_SCANNED,
+    mark_ring(cache, batch, &cache->scanned, 2 * cache_scan_pages(cache), CACHE_SCANNED,
               CACHE_SCANNED);
 }
 

@@ -15,7 +15,7 @@ enum {
     CACHE__BATCH_PAGES = 256,   /* pages of one fetch_many round; a 1 MiB run of 4 KiB pages */
     CACHE__AHEAD_MAX = 1024,    /* pages asked for ahead */
     CACHE__EVICT_PAGES = 128,   /* pages marked per eviction batch: one epoch wait for them all */
-    CACHE__HINTS = 4096,        /* ring of page ids to be evicted first; a power of two */
+    CACHE__HINTS = 8192,        /* ring of page ids to be evicted first; a power of two */
     CACHE__META_PAGES = 1024,   /* pages whose states fill 4 KiB, as their frames' numbers do */
     CACHE__WAIT_BUCKETS = 16,   /* a power of two */
     CACHE__SLOT_CHUNK = 64,     /* slots made together: one word of bits */

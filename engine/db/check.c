@@ -20,7 +20,8 @@ struct check {
     kiln_db *db;
     kiln_txn *txn;
     const kiln_check_options *options;
-    uint64_t *seen; /* bitmap by page id */
+    uint64_t *seen;   /* bitmap by page id */
+    uint64_t *cached; /* the same, of pages that were in the cache when the check began */
     uint64_t pages_end;
     uint64_t done, total; /* pages, then records and entries */
     uint64_t findings;
@@ -107,14 +108,12 @@ static ftk_status
 check_leaf(struct check *check, struct node node, uint64_t page_id)
 {
     uint32_t ahead = 0; /* large values from here on that a batch has dealt with */
-    uint32_t valued = node.page[PAGE_FLAGS] & PAGE_KEYS_ONLY ? 0 : node_count(node.page);
 
-    for (uint32_t i = 0; i < valued; i++) {
+    for (uint32_t i = node_next_large(node, 0); i < node_count(node.page);
+         i = node_next_large(node, i + 1)) {
         struct node_entry entry;
         ftk_status rc;
         node_entry(node, i, &entry);
-        if (!entry.large)
-            continue;
         if (ahead == 0 && value_is_absent(check->txn, entry.value))
             ahead = value_batch_leaf(check->txn, node, i, node_count(node.page) - 1, UINT32_MAX);
         if (ahead > 0)
@@ -130,13 +129,28 @@ check_leaf(struct check *check, struct node node, uint64_t page_id)
     return FTK_OK;
 }
 
+/* A page that is absent now is validated when it is read, on another thread. */
+static void
+cached_note(struct check *check)
+{
+    for (uint64_t page = 0; page < check->pages_end && page < check->txn->fast->pages_max; page++)
+        check->cached[page / 64] |= (uint64_t)!cache_is_absent(check->txn->fast, page) << page % 64;
+}
+
+static bool
+was_cached(const struct check *check, uint64_t page)
+{
+    return page >= check->pages_end || (check->cached[page / 64] >> (page % 64) & 1);
+}
+
 static void
 check_order(struct check *check, struct node node, uint64_t page_id, const struct bounds *bounds)
 {
     uint32_t first = node.page[PAGE_TYPE] == PAGE_INNER ? 1 : 0;
     uint32_t count = node_count(node.page);
 
-    if (node_validate(node.page, node.bytes, page_id, true) != FTK_OK) {
+    if (was_cached(check, page_id) &&
+        node_validate(node.page, node.bytes, page_id, true) != FTK_OK) {
         finding(check, "%s", ftk_error_last()->text);
         return;
     }
@@ -311,6 +325,8 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
         check.total = 0; /* the check itself tells why */
     check.total += space.pages_live;
     FTK_TRY(FTK_NEW_ARRAY(&check.seen, check.pages_end / 64 + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&check.cached, check.pages_end / 64 + 1));
+    cached_note(&check);
     FTK_TRY(check_tree(&check, &check.txn->catalog, "catalog"));
     FTK_TRY(coll_each(check.txn, check_coll, &check));
     check_space(&check);
@@ -322,6 +338,7 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     if (rc == FTK_OK && known.progress != NULL) /* the whole, exactly */
         known.progress(known.progress_context, check.total, check.total);
 out:
+    ftk_free(check.cached);
     ftk_free(check.seen);
     if (rc == FTK_OK && check.findings > 0)
         rc = FTK_FAIL(FTK_CORRUPT, "%llu findings", (unsigned long long)check.findings);

@@ -158,6 +158,18 @@ body_rest(const uint8_t *page, const uint8_t *body, uint32_t *suffix_size_out)
     return key_length_get(body, suffix_size_out);
 }
 
+uint32_t
+node_next_large(struct node node, uint32_t pos)
+{
+    const uint32_t count = node_count(node.page);
+
+    if (!is_plain_leaf(node.page))
+        return count;
+    while (pos < count && *node_body(node.page, pos) >> 3 != BODY_VALUE_LARGE)
+        pos++;
+    return pos;
+}
+
 void
 node_entry(struct node node, uint32_t pos, struct node_entry *entry)
 {

@@ -134,6 +134,8 @@ uint32_t node_child_pos(struct node node, const void *key, uint32_t key_size);
 int node_compare(struct node node, uint32_t pos, const void *key, uint32_t key_size);
 
 void node_entry(struct node node, uint32_t pos, struct node_entry *entry_out);
+/* The first entry from pos on that has a large value; the number of entries if none has. */
+uint32_t node_next_large(struct node node, uint32_t pos);
 /* The full key into buffer[NODE_KEY_MAX]; returns its size.  (Inner: pos > 0.) */
 uint32_t node_key(struct node node, uint32_t pos, uint8_t *buffer);
 /* The same from a decoded entry, where buffer begins with the page's prefix already. */

@@ -668,9 +668,12 @@ node_validate(const uint8_t *page, uint32_t bytes, uint64_t id, bool ordered)
     if (rc != FTK_OK)
         return rc;
     memset(taken, 0, bytes / 8);
-    /* Leaves of an index have the most entries, and get a loop of their own. */
+    /* Leaves of indexes and of records have the most entries, and get loops of their own. */
     if (form.head_bytes == 4 && form.fixed == 0 && !form.valued)
         fault = entries_fault(page, bytes, (struct body_form){.head_bytes = 4}, ordered, taken);
+    else if (form.head_bytes == 2 && form.fixed == 0 && form.valued)
+        fault = entries_fault(page, bytes, (struct body_form){.head_bytes = 2, .valued = true},
+                              ordered, taken);
     else
         fault = entries_fault(page, bytes, form, ordered, taken);
     return fault == NULL ? FTK_OK : bad(id, fault);

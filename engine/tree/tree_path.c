@@ -8,7 +8,7 @@
 
 enum {
     AHEAD_PAGES = 128,    /* read together, and as many asked for */
-    AHEAD_PARENTS = 3,    /* the leaves of the page so many further are asked for */
+    AHEAD_PARENTS = 5,    /* the leaves of the page so many further are asked for, at most */
     WALK_ROUNDS_MORE = 4, /* pages fetched beyond the height of the tree before it is a crowd */
 };
 
@@ -344,17 +344,34 @@ leaves_ask(kiln_txn *txn, struct page_ref ref)
                 ids[n] = page_ref_id(node_child(page, n));
     }
     cache_leave(txn->slot);
-    cache_prefetch(txn->cache, ids, n, CACHE_SCAN);
+    cache_scan_begin(txn->cache, ids, n);
+}
+
+/* What a scan has read is soon evicted, so the pages above the leaves are read just in time: twice
+ * as far ahead as their leaves, behind which they queue. */
+static void
+parents_ahead(kiln_txn *txn, const struct page_ref *parents, uint32_t count, uint32_t at)
+{
+    uint64_t ids[2 * AHEAD_PARENTS + 2];
+    uint64_t room = cache_scan_pages(txn->cache) / (4 * AHEAD_PAGES);
+    uint32_t ahead = room < 1 ? 1 : room < AHEAD_PARENTS ? (uint32_t)room : AHEAD_PARENTS, n = 0;
+
+    for (; n < 2 * ahead + 2 && at + n < count; n++)
+        ids[n] = page_ref_id(parents[at + n]);
+    cache_scan_begin(txn->cache, ids, n);
+    for (uint32_t i = at == 0 ? 0 : ahead; i <= ahead && i < n; i++)
+        if (cache_fetch_many(txn->cache, &ids[i], 1, CACHE_SCAN) == FTK_OK) /* else: at its turn */
+            leaves_ask(txn, parents[at + i]);
 }
 
 void
 tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *children, uint32_t count,
                     uint32_t at)
 {
-    if (level <= 2)
+    if (level == 2 && !txn->write)
+        parents_ahead(txn, children, count, at);
+    else if (level <= 2)
         pages_ahead(txn, children, count, at);
-    if (level == 2 && !txn->write && at + AHEAD_PARENTS < count)
-        leaves_ask(txn, children[at + AHEAD_PARENTS]);
 }
 
 ftk_status

@@ -222,6 +222,33 @@ downwards_and_for_deletes_too(void)
     }
 }
 
-TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(leaves_stay_full_behind_sparse_walks),
-          TEST(readers_leave_the_walks_alone), TEST(appends_go_on_behind_a_walk),
-          TEST(missing_leaves_come_first), TEST(downwards_and_for_deletes_too))
+/* A page that was read too early is evicted before its turn, and read again while all waits. */
+static void
+a_check_in_a_full_cache_waits_for_no_page(void)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+    kiln_coll_stat shape;
+    uint64_t read;
+
+    options.cache_bytes = 96 << 20;
+    disk = simdisk_new(NULL);
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    for (uint64_t at = 0; at < 200000; at += 10000) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        OK(engine_series(txn, engine_coll(txn, "c"), at, at + 10000, 900));
+        OK(kiln_txn_commit(txn));
+        OK(kiln_checkpoint(db));
+    }
+    shape = engine_coll_stat(db, "c");
+    read = engine_stat(db).cache_misses;
+    engine_check(db);
+    read = engine_stat(db).cache_misses - read;
+    CHECK_MSG(read < shape.inner_pages / 4, "%llu pages were missed, with %llu inner pages",
+              (unsigned long long)read, (unsigned long long)shape.inner_pages);
+    engine_end(disk, db);
+}
+
+TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(a_check_in_a_full_cache_waits_for_no_page),
+          TEST(leaves_stay_full_behind_sparse_walks), TEST(readers_leave_the_walks_alone),
+          TEST(appends_go_on_behind_a_walk), TEST(missing_leaves_come_first),
+          TEST(downwards_and_for_deletes_too))
