@@ -297,7 +297,8 @@ void pb_hist_metrics(struct pb_ctx *ctx, const struct pb_hist *hist, const char 
 pb_workload_run pb_seq_load, pb_rand_load, pb_settle, pb_bigload, pb_bigload_single;
 pb_workload_run pb_rand_get, pb_rand_get_2t, pb_get_many64, pb_scan100;
 pb_workload_run pb_cold_scan, pb_cold_gets;
-pb_workload_run pb_commit_full_1t, pb_commit_full_8t, pb_mixed, pb_latency, pb_paced;
+pb_workload_run pb_commit_full_1t, pb_commit_full_8t, pb_turns_full_1t;
+pb_workload_run pb_mixed, pb_latency, pb_paced;
 pb_workload_run pb_recovery, pb_killed, pb_ckpt, pb_filesize;
 pb_workload_run pb_raw_sync_1t, pb_raw_sync_8t, pb_device;
 

@@ -3,6 +3,7 @@
 #include "peerbench.h"
 
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #define BASE 2000000       /* records in the store before, at most */
@@ -179,6 +180,100 @@ pb_commit_full_8t(struct pb_ctx *ctx)
 {
     return commit_full(ctx, 8);
 }
+
+/* ---- the same in turns with kiln: a device whose speed drifts is the same for both ----------- */
+
+#ifdef HAVE_PEER_KILN
+#define TURN_NS 10000000u
+
+struct side {
+    struct pb_ctx ctx;
+    struct pb_worker worker;
+    atomic_bool stop;
+};
+
+static int
+side_open(struct side *side, const struct pb_ctx *ctx, const struct peer_ops *ops, const char *name)
+{
+    struct pb_open how = {.durability = PEER_FULL, .checkpoint_auto = true, .sessions_max = 2};
+    struct pb_worker *worker = &side->worker;
+    int rc;
+
+    side->ctx = (struct pb_ctx){.options = ctx->options,
+                                .ops = ops,
+                                .result = ctx->result,
+                                .deadline_ns = ctx->deadline_ns};
+    *worker = (struct pb_worker){.ctx = &side->ctx, .stop = &side->stop};
+    peer_path(side->ctx.dir, sizeof side->ctx.dir, ctx->dir, name);
+    if (mkdir(side->ctx.dir, 0755) != 0)
+        return peer_fail("peerbench", "mkdir", side->ctx.dir);
+    rc = base_make(&side->ctx, at_most(ctx->options->records, BASE));
+    if (rc == PEER_OK)
+        rc = hists_make(worker, 1);
+    if (rc == PEER_OK)
+        rc = pb_store_open(&side->ctx, side->ctx.dir, &how, &worker->db);
+    if (rc == PEER_OK)
+        rc = pb_warm(&side->ctx, worker->db);
+    return rc == PEER_OK ? ops->session_open(worker->db, &worker->session) : rc;
+}
+
+static int
+side_close(struct side *side, int rc)
+{
+    struct pb_worker *worker = &side->worker;
+    int close_rc;
+
+    if (worker->session != NULL)
+        side->ctx.ops->session_close(worker->session);
+    if (rc == PEER_OK)
+        rc = commits_check(&side->ctx, worker->db, worker, 1);
+    close_rc = worker->db != NULL ? side->ctx.ops->close(worker->db) : PEER_OK;
+    hists_free(worker, 1);
+    return rc == PEER_OK ? close_rc : rc;
+}
+
+/* Each side has about so many seconds; the second one's rate, as a multiple of the first one's. */
+static int
+turns_window(struct side *sides, double seconds, double *ratio_out)
+{
+    double spent[2] = {0}, commits[2] = {0};
+    int rc = PEER_OK;
+
+    for (unsigned i = 0; rc == PEER_OK && (i == 1 || spent[0] + spent[1] < 2 * seconds); i ^= 1) {
+        struct pb_worker *worker = &sides[i].worker;
+        uint64_t start = pb_now_ns(), before = worker->ops;
+
+        worker->until_ns = start + TURN_NS;
+        rc = commit_loop(worker);
+        spent[i] += pb_seconds_since(start);
+        commits[i] += (double)(worker->ops - before);
+    }
+    *ratio_out = commits[1] / spent[1] / (commits[0] / spent[0]);
+    return rc;
+}
+
+int
+pb_turns_full_1t(struct pb_ctx *ctx)
+{
+    unsigned count = (unsigned)(ctx->options->seconds / WINDOW_SECONDS);
+    double seconds = ctx->options->seconds / (count > 0 ? count : ++count), worst = 0, ratio;
+    struct side sides[2] = {0};
+    int rc = side_open(&sides[0], ctx, ctx->ops, "peer");
+
+    if (rc == PEER_OK)
+        rc = side_open(&sides[1], ctx, &peer_kiln, "kiln");
+    for (unsigned window = 0; window < count && rc == PEER_OK; window++) {
+        rc = turns_window(sides, seconds, &ratio);
+        worst = window == 0 || ratio < worst ? ratio : worst;
+    }
+    if (rc == PEER_OK) {
+        pb_metric(ctx, "kiln_worst_3s", "x", worst, PB_NEITHER, false);
+        pb_hist_metrics(ctx, sides[0].worker.hist, "", false);
+        pb_hist_metrics(ctx, sides[1].worker.hist, "kiln_", false);
+    }
+    return side_close(&sides[0], side_close(&sides[1], rc));
+}
+#endif
 
 /* ---- small transactions of updates ----------------------------------------------------------- */
 

@@ -46,6 +46,10 @@ const struct pb_workload pb_workloads[] = {
      "best", "rate"},
     {"commit_full_8t", 0, pb_commit_full_8t, "durable commits of 1 put, 8 threads", "raw_sync_8t",
      "best", "rate"},
+#ifdef HAVE_PEER_KILN
+    {"turns_full_1t", 0, pb_turns_full_1t, "commit_full_1t in turns of 10 ms with kiln", NULL, NULL,
+     NULL},
+#endif
     {"mixed", 0, pb_mixed, "a writer (10 updates a transaction, os) beside a reader", NULL, NULL,
      NULL},
     {"latency", 0, pb_latency, "commits of 10 updates, os, without and with checkpoints running",
