@@ -15,13 +15,14 @@
 
 enum {
     WINDOW_FIRST = 8,
-    /* A device may serve no read while it syncs a checkpoint, 0.25 s here, and a walk goes through
-     * 20,000 leaves a second. */
-    WINDOW_MAX = 8192,
-    ASKED_MAX = 1024, /* at a time; the next mark lies half as many ahead, at most */
-    PARENTS_MAX = 64, /* pages above the leaves, asked for together */
-    BACK_MIN = 4,     /* a leaf may have been split on the way */
-    STRAY_NEAR = 32,  /* operations between two misses of puts that go here and there */
+    /* A device may serve no read while it syncs a checkpoint, for a second and more here, and a
+     * walk goes through up to 70,000 leaves a second. */
+    WINDOW_MAX = 131072,
+    ASKED_MAX = 1024,    /* at a time; the next mark lies half as many ahead, at most */
+    PARENT_LEAVES = 128, /* for so many leaves a page above them is asked for */
+    BACK_MAX = 8192,
+    BACK_MIN = 4,    /* a leaf may have been split on the way */
+    STRAY_NEAR = 32, /* operations between two misses of puts that go here and there */
 };
 
 /* The path's page above the leaves is the next one, or the one before.  False: there is none, or it
@@ -94,8 +95,26 @@ is_near(const kiln_txn *txn, struct tree_path path, bool forward, uint64_t leaf,
     return false;
 }
 
+/* The path moves to the last leaf that way under its parent, if that one is there or on its way: so
+ * many further. */
+static uint32_t
+parent_skip(const kiln_txn *txn, struct tree_path *path, bool forward)
+{
+    uint32_t *pos = &path->pos[path->depth - 2];
+    const uint8_t *parent = cache_address(txn->fast, path->page[path->depth - 2]);
+    uint32_t last = forward ? node_count(parent) - 1 : 0, further = forward ? last - *pos : *pos;
+    uint64_t id = page_ref_id(node_child(parent, last));
+
+    if (id >= txn->fast->pages_max || cache_is_absent(txn->fast, id))
+        return 0;
+    *pos = last;
+    return further;
+}
+
 /* What is absent of the next `count` leaves that way, as far as the pages above them are
- * there; and of those pages, which have to come a request before their leaves. */
+ * there; and of those pages, which have to come a request before their leaves.  Far ahead, where
+ * most were asked for before, two leaves that are there stand for those between them; should one of
+ * these be absent, it is found when it is near. */
 static void
 want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t count,
             struct wanted *wanted)
@@ -106,7 +125,7 @@ want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t c
     if (path.depth > 2) {
         struct tree_path above = path;
         above.depth--;
-        for (uint32_t n = count * PARENTS_MAX / WINDOW_MAX; n > 0; n--) {
+        for (uint32_t n = count / PARENT_LEAVES; n > 0; n--) {
             if ((leaf = next_leaf(txn, &above, forward, &absent)) == 0)
                 break;
             want(txn, wanted, leaf);
@@ -114,8 +133,10 @@ want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t c
     }
     while (wanted->leaves < count && wanted->count < ASKED_MAX &&
            (leaf = next_leaf(txn, &path, forward, &absent)) != 0) {
+        uint32_t before = wanted->count;
         want(txn, wanted, leaf);
-        wanted->leaves++;
+        if (++wanted->leaves > ASKED_MAX && wanted->count == before)
+            wanted->leaves += parent_skip(txn, &path, forward);
     }
     if (absent != 0)
         want(txn, wanted, absent);
@@ -151,6 +172,8 @@ is_on_walk(const kiln_txn *txn, const struct tree_walk *walk, const struct tree_
         *forward_out = 2 * path->pos[d] < node_count(cache_address(txn->fast, path->page[d]));
         return walk->removed > 1;
     }
+    if (back > BACK_MAX)
+        back = BACK_MAX;
     *forward_out = is_near(txn, *path, false, walk->last, back);
     return *forward_out || is_near(txn, *path, true, walk->last, back);
 }
@@ -162,6 +185,7 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
     uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
     bool forward = true, goes_on = is_on_walk(txn, walk, path, &forward);
     struct wanted wanted;
+    uint32_t step;
 
     walk->last = leaf;
     walk->mark = 0;
@@ -179,8 +203,10 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
     if (walk->window > part)
         walk->window = (uint32_t)part;
     want_leaves(txn, *path, forward, walk->window, &wanted);
-    walk->mark = leaf_ahead(txn, *path, forward,
-                            (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2 + 1);
+    step = (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2;
+    if (wanted.count == ASKED_MAX) /* the reads have fallen behind, and are to catch up */
+        step /= 2;
+    walk->mark = leaf_ahead(txn, *path, forward, step + 1);
     cache_read_ahead(txn->cache, wanted.ids, wanted.count);
 }
 
