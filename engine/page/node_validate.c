@@ -187,19 +187,76 @@ entries_fault(const uint8_t *page, uint32_t bytes, struct body_form form, bool o
     return NULL;
 }
 
+/*
+ * A walk through an index reads many entries for each that it adds, so the usual leaf of an index
+ * has a loop with no branch that depends on its keys: every key fills its head, neighbours differ
+ * within REST bytes behind it, and the bodies lie side by side in the order of the keys (`up`), or
+ * in the reverse.  True: entries_fault would find nothing.  False says nothing.
+ */
+FTK_INLINE bool
+keys_are_usual(const uint8_t *page, size_t bytes, bool up)
+{
+    enum { REST = 16 };
+    static const uint64_t ones[4] = {UINT64_MAX, UINT64_MAX, 0, 0};
+    const uint8_t *heads = page + node_heads_at(page), *offsets = heads + node_capacity(page) * 4;
+    const size_t count = node_count(page), heap = bytes - node_heap_bytes(page);
+    uint8_t tail[2 * REST] = {0};         /* of the page, and room to read beyond it */
+    uint64_t head = 0, high = 0, low = 0; /* the key before, filled with zeros */
+    size_t edge = up ? heap : bytes;
+
+    memcpy(tail, page + bytes - REST, REST);
+    for (size_t i = 0; i < count; i++) {
+        size_t from = ftk_get_le16(offsets + i * 2);
+        if (FTK_UNLIKELY(from >= bytes))
+            return false;
+        const uint8_t *body =
+            FTK_LIKELY(from < bytes - REST) ? page + from : tail + (from - (bytes - REST));
+        size_t rest = body[0] - (size_t)4, to = from + 1 + rest;
+        if (FTK_UNLIKELY(rest >= KEY_LENGTH_ESCAPE - 4 || (up ? from : to) != edge))
+            return false;
+        edge = up ? to : from;
+        const uint8_t *mask = (const uint8_t *)ones + REST - (rest < REST ? rest : REST);
+        uint64_t next_head = ftk_get_le32(heads + i * 4);
+        uint64_t next_high = __builtin_bswap64(ftk_get_le64(body + 1) & ftk_get_le64(mask));
+        uint64_t next_low = __builtin_bswap64(ftk_get_le64(body + 9) & ftk_get_le64(mask + 8));
+        /* As a subtraction borrows.  A sum that wraps makes the key look lower than it is. */
+        if (FTK_UNLIKELY(next_head + (next_high + (next_low > low) > high) <= head))
+            return false;
+        head = next_head;
+        high = next_high;
+        low = next_low;
+    }
+    return edge == (up ? bytes : heap);
+}
+
+/* Of a leaf of an index whose header is sound. */
+FTK_NOINLINE bool
+is_usual(const uint8_t *page, uint32_t bytes)
+{
+    const uint8_t *offsets = page + node_heads_at(page) + node_capacity(page) * 4;
+
+    if (node_count(page) == 0 || node_garbage_bytes(page) != 0 ||
+        node_prefix_bytes(page) + KEY_LENGTH_ESCAPE > NODE_KEY_MAX)
+        return false;
+    return ftk_get_le16(offsets) == bytes - node_heap_bytes(page)
+               ? keys_are_usual(page, bytes, true)
+               : keys_are_usual(page, bytes, false);
+}
+
 ftk_status
 node_validate(const uint8_t *page, uint32_t bytes, uint64_t id, bool ordered)
 {
     uint64_t taken[PAGE_BYTES_MAX / 64]; /* bytes of the page that belong to a body */
     const struct body_form form = node__body_form(page);
     ftk_status rc = validate_header(page, bytes, id);
+    const bool index = form.head_bytes == 4 && form.fixed == 0 && !form.valued;
     const char *fault;
 
-    if (rc != FTK_OK)
+    if (rc != FTK_OK || (index && ordered && is_usual(page, bytes)))
         return rc;
     memset(taken, 0, bytes / 8);
     /* Leaves of indexes and of records have the most entries, and get loops of their own. */
-    if (form.head_bytes == 4 && form.fixed == 0 && !form.valued)
+    if (index)
         fault = entries_fault(page, bytes, (struct body_form){.head_bytes = 4}, ordered, taken);
     else if (form.head_bytes == 2 && form.fixed == 0 && form.valued)
         fault = entries_fault(page, bytes, (struct body_form){.head_bytes = 2, .valued = true},

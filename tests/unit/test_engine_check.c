@@ -68,6 +68,25 @@ page_find(uint8_t type, unsigned nth, uint8_t *page)
     return 0;
 }
 
+/* It was sound when it was read. */
+static void
+page_that_was_damaged_in_memory_is_found(void)
+{
+    uint8_t page[PAGE];
+    uint64_t id;
+    kiln_db *db;
+
+    make();
+    id = page_find(PAGE_LEAF, 1, page);
+    db = engine_open(disk, 0);
+    REQUIRE_OK(cache_fetch(db->cache, id, 0));
+    forge_move(&forge, cache_address(db->fast, id), 2, 4);
+    STATUS(kiln_check(db, NULL), KILN_CORRUPT);
+    cache_unpin(db->fast, id);
+    db_abandon(db);
+    simdisk_free(disk);
+}
+
 static void
 undamaged_database_has_no_findings(void)
 {
@@ -286,8 +305,9 @@ collection_whose_number_is_still_to_come_is_noticed(void)
     expect("its number is still to be given out, from 1 on");
 }
 
-TEST_MAIN("engine_check", TEST(undamaged_database_has_no_findings),
-          TEST(missing_entry_is_a_wrong_count), TEST(two_parents_of_a_page_are_noticed),
+TEST_MAIN("engine_check", TEST(page_that_was_damaged_in_memory_is_found),
+          TEST(undamaged_database_has_no_findings), TEST(missing_entry_is_a_wrong_count),
+          TEST(two_parents_of_a_page_are_noticed),
           TEST(writer_comes_through_a_page_with_two_parents),
           TEST(reference_behind_the_end_is_noticed),
           TEST(key_on_the_wrong_side_of_a_separator_is_noticed),
