@@ -179,8 +179,8 @@ ftk_status rfl_anchor(struct rfl_log *log, uint64_t lsn);
  * written back or synced that no commit has asked for. */
 void rfl_defer(struct rfl_log *log);
 /* Advice: the owner has begun, or ended, the checkpoint that leads to such a release.  What is
- * deferred stays so meanwhile, however slow the device is, and until the next one has had time to
- * begin. */
+ * deferred stays so meanwhile, for twelve seconds more at most, and until the next one has had time
+ * to begin. */
 void rfl_defer_hold(struct rfl_log *log, bool hold);
 
 /*

@@ -77,8 +77,11 @@ lazy_due(const struct rfl_log *log)
 static uint64_t
 defer_end_ns(const struct rfl_log *log)
 {
-    return log->lsn_deferred > log->lsn_durable && log->hold_ns > log->defer_ns ? log->hold_ns
-                                                                                : log->defer_ns;
+    uint64_t most = log->defer_ns + RFL_DEFER_HOLD_NS;
+
+    if (log->lsn_deferred <= log->lsn_durable || log->hold_ns < log->defer_ns)
+        return log->defer_ns;
+    return log->hold_ns < most ? log->hold_ns : most;
 }
 
 bool
@@ -93,7 +96,7 @@ rfl_defer_hold(struct rfl_log *log, bool hold)
 {
     ftk_mutex_lock(&log->mutex);
     log->hold_ns = hold ? UINT64_MAX : ftk_clock_ns() + RFL_DEFER_GRACE_NS;
-    if (!hold && log->defer_ns != 0) /* it may be waiting without a deadline */
+    if (!hold && log->defer_ns != 0) /* its deadline may have come nearer */
         rfl__flusher_wake(log);
     ftk_mutex_unlock(&log->mutex);
 }

@@ -188,7 +188,8 @@ rfl__write(struct rfl_log *log)
     buffer->segment->dirty = true;
     atomic_store_explicit(&log->lsn_written, buffer->lsn_end, memory_order_release);
     if (log->background && buffer->lsn_end - log->lsn_writeback >= RFL_WRITEBACK_BYTES &&
-        !log->writeback_wanted) {
+        (!log->writeback_wanted ||
+         buffer->lsn_end - log->lsn_durable >= RFL_DEFER_SEGMENTS * log->segment_bytes)) {
         log->writeback_wanted = true;
         rfl__flusher_wake(log);
     }

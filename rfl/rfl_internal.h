@@ -43,6 +43,8 @@
  * memory, and the next RFL_FULL commit waits for them all. */
 #define RFL_DEFER_NS 3000000000u
 #define RFL_DEFER_SEGMENTS 24u
+/* longer at most, should checkpoints hang or fail */
+#define RFL_DEFER_HOLD_NS UINT64_C(12000000000)
 #define RFL_DEFER_GRACE_NS 1000000000u      /* from the end of one checkpoint to the next */
 #define RFL_TIGHT_BYTES (UINT64_C(4) << 30) /* free on the disk: a few steps of a growing file */
 /* The syncs that make a segment wait behind the owner's checkpoint, up to 1.6 s (measured).  So a

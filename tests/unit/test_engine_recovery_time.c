@@ -257,12 +257,14 @@ a_slow_checkpoint_still_covers_a_bulk_load(void)
     CHECK(is_deferred_after(0));
     hooks = &db->hooks;
     REQUIRE_OK(hooks->begin(db, false, &limit, &due));
-    CHECK(due && is_deferred_after(10 * (uint64_t)RFL_DEFER_NS));
+    CHECK(due && is_deferred_after(2 * (uint64_t)RFL_DEFER_NS));
     hooks->end(db, FTK_FAIL(FTK_NOMEM, "a shortage that passes"));
     CHECK(is_deferred_after(0)); /* the next one may follow at once */
     CHECK(!is_deferred_after(RFL_DEFER_GRACE_NS));
+    REQUIRE_OK(hooks->begin(db, false, &limit, &due));
+    CHECK(!is_deferred_after(RFL_DEFER_HOLD_NS)); /* they may fail for ever */
+    hooks->end(db, FTK_FAIL(FTK_NOMEM, "a shortage that lasts"));
     OK(kiln_checkpoint(db));
-    CHECK(!is_deferred_after(0)); /* nothing is left that it would serve */
     engine_end(disk, db);
     ftk_clock_use(NULL, NULL);
 }

@@ -3,6 +3,8 @@
  * tests/unit/test_rfl_anchor.c -- what the owner has need not be written (rfl/README.md, invariant
  * 14), and all else is kept as it was promised.
  */
+#include "ftk/clock.h"
+#include "rfl/rfl_internal.h"
 #include "tests/support/simdisk.h"
 #include "tests/unit/rfl_testing.h"
 
@@ -130,5 +132,30 @@ covered_segments_are_never_synced_but_for_an_archive(void)
     CHECK_EQ(syncs_of(true), 4);
 }
 
+/* Small commits wake nobody, and the flusher sleeps until the time is over. */
+static void
+no_more_segments_are_deferred_than_is_said(void)
+{
+    struct life life = {.disk = simdisk_new(NULL)};
+    struct rfl_options options = testing_options(simdisk_disk(life.disk), "/log");
+    uint64_t deadline;
+
+    options.background = true;
+    REQUIRE_OK(rfl_open(&options, true, 0, &life.log));
+    append(&life, 1);
+    rfl_defer(life.log);
+    rfl_defer_hold(life.log, true);
+    while (life.end.lsn < (RFL_DEFER_SEGMENTS + 1) * life.log->segment_bytes) {
+        REQUIRE_OK(testing_append(life.log, life.end.number++, 20000, &life.end.lsn));
+        REQUIRE_OK(rfl_commit(life.log, life.end.lsn, RFL_OS));
+    }
+    deadline = ftk_clock_ns() + RFL_DEFER_HOLD_NS;
+    while (life.log->lsn_durable == 0 && ftk_clock_ns() < deadline)
+        ftk_clock_sleep_ns(1000000);
+    CHECK(life.log->lsn_durable > 0);
+    life_end(&life);
+}
+
 TEST_MAIN("rfl_anchor", TEST(a_power_cut_at_any_step_keeps_all_promises),
+          TEST(no_more_segments_are_deferred_than_is_said),
           TEST(covered_segments_are_never_synced_but_for_an_archive))
