@@ -147,6 +147,7 @@ struct kiln_db {
     /* newest snapshot that a checkpoint has pinned; PIN_ALL: one is about to */
     _Atomic uint64_t checkpoint_pin;
 
+    _Atomic uint64_t free_in_use; /* not 0: this page has shown that the space map is damaged */
     _Atomic int failed; /* ftk_status of the failure that made the database refuse writes */
     struct ftk_mutex error_mutex;
     struct ftk_error error;

@@ -360,19 +360,25 @@ out:
     return rc;
 }
 
-/* A tree has led to a page that the space map has free, which only damage can cause.  The change at
- * hand may be reading it, so it is left alone, as long as there is another. */
+/* A tree has led to a page that the space map has given out, which only damage can cause. */
+static bool
+is_in_use(kiln_txn *txn, uint64_t page)
+{
+    if (FTK_LIKELY(!cache_is_referenced(txn->fast, page)))
+        return false;
+    atomic_store(&txn->db->free_in_use, page);
+    return true;
+}
+
+/* The change at hand may be reading such a page, so it is left alone while there is another. */
 static uint64_t
 page_id_take(kiln_txn *txn, uint32_t lane)
 {
-    for (;;) {
-        uint64_t page = space_alloc(txn->db->space, lane);
-        if (FTK_LIKELY(!cache_is_referenced(txn->fast, page)))
-            return page;
-        txn_damage(txn);
-        if (space_must_grow(txn->db->space, txn->writer.prepared + 1, true))
-            return page;
-    }
+    uint64_t page = space_alloc(txn->db->space, lane);
+
+    while (is_in_use(txn, page) && !space_must_grow(txn->db->space, txn->writer.prepared + 1, true))
+        page = space_alloc(txn->db->space, lane);
+    return page;
 }
 
 uint64_t
@@ -557,6 +563,9 @@ txn_run_alloc(kiln_txn *txn, uint32_t count, uint64_t *page_out)
         FTK_TRY(reclaim_by_checkpoint(txn->db));
         rc = space_alloc_run(txn->db->space, count, txn->writer.reserve, &page);
     }
+    for (uint64_t id = page; rc == FTK_OK && id < page + count && id < txn->fast->pages_max; id++)
+        if (is_in_use(txn, id)) /* the run is not given back: that would free the page */
+            rc = txn_check_ended(txn);
     if (rc != FTK_OK)
         goto out;
     txn_born_add(&txn->writer.born, space_extent(page, count, txn->writer.birth));

@@ -46,6 +46,12 @@ static_assert(LENT_LEAVES_MAX == KILN_LENT_MAX && LENT_RUNS_MAX == KILN_LENT_LAR
 ftk_status
 txn_check_ended(const kiln_txn *txn)
 {
+    uint64_t page = atomic_load_explicit(&txn->db->free_in_use, memory_order_relaxed);
+
+    if (FTK_UNLIKELY(page != 0) && txn->write) /* others may be in use that nobody has come by */
+        return FTK_FAIL(FTK_CORRUPT,
+                        "page %llu is in use but the space map has it free: no more changes",
+                        (unsigned long long)page);
     if (FTK_UNLIKELY(txn->refusal == TXN_DAMAGED))
         return FTK_FAIL(FTK_CORRUPT, "this transaction met a tree that contradicts itself (check "
                                      "says where): abort it");

@@ -442,6 +442,36 @@ any_page_that_the_map_has_free_gets_an_answer(void)
 }
 
 static void
+a_run_over_pages_in_use_ends_all_changes(void)
+{
+    static const uint8_t large[30 * PAGE];
+    kiln_slice value;
+    uint8_t key[8];
+    kiln_db *db;
+    kiln_txn *txn;
+
+    make();
+    for (uint64_t id = 0; id < 100; id++)
+        map_set(HEADER_REGION_BYTES / PAGE + 2 + id, false);
+    db = engine_open(disk, 0);
+    for (int round = 0; round < 2; round++) {
+        kiln_coll coll;
+        txn = engine_begin(db, KILN_READ);
+        OK(kiln_coll_open(txn, "series", 0, &coll));
+        for (uint64_t i = 0; i < KEYS; i++) {
+            engine_key(2 * i, key);
+            REQUIRE_OK(kiln_get(txn, coll, key, sizeof key, &value));
+        }
+        kiln_txn_abort(txn);
+        txn = engine_begin(db, KILN_WRITE);
+        STATUS(kiln_put(txn, coll, "k", 1, large, round == 0 ? sizeof large : 1, 0), KILN_CORRUPT);
+        CHECK_HAS(kiln_txn_error(txn)->text, "the space map has it free");
+        kiln_txn_abort(txn);
+    }
+    end(db, NULL);
+}
+
+static void
 map_that_has_a_header_free_is_corrupt(void)
 {
     make();
@@ -659,6 +689,7 @@ TEST_MAIN("engine_forged", TEST(catalog_name_of_number_0_is_corrupt),
           TEST(page_that_is_reached_twice_dies_once),
           TEST(count_beyond_the_keys_is_noticed_with_the_last_one),
           TEST(any_page_that_the_map_has_free_gets_an_answer),
+          TEST(a_run_over_pages_in_use_ends_all_changes),
           TEST(map_that_has_a_header_free_is_corrupt), TEST(map_that_has_itself_free_is_corrupt),
           TEST(map_with_a_page_behind_its_end_is_corrupt),
           TEST(header_that_ends_before_a_map_is_corrupt),
