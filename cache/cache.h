@@ -79,6 +79,7 @@ enum { CACHE_PINS_MOST = 1 << 18 };
 struct cache_slot {
     _Alignas(64) _Atomic uint64_t epoch; /* 0: outside; else the epoch it entered in */
     _Atomic uint64_t snapshot;           /* the engine's: the pinned snapshot's id, 0 when none */
+    _Atomic uint64_t hits;               /* of all who have had it: cache_hit */
     struct cache *cache;
     struct cache__board *board; /* where it hangs: see cache_slots.c */
     uint32_t number;            /* on the board */
@@ -149,6 +150,15 @@ void cache_slot_give(struct cache_slot *slot); /* outside an epoch; clears snaps
 /* The first taken slot behind this one (NULL: of all); NULL: there are no more.  Who changes
  * something first and then walks meets every slot whose user has not seen the change. */
 struct cache_slot *cache_slot_next(struct cache *cache, struct cache_slot *slot);
+
+/* For the statistics: so many pages were there.  The slot is one thread's, so this is a plain
+ * addition in a line that the thread has anyway. */
+static inline void
+cache_hit(struct cache_slot *slot, uint64_t pages)
+{
+    pages += atomic_load_explicit(&slot->hits, memory_order_relaxed);
+    atomic_store_explicit(&slot->hits, pages, memory_order_relaxed);
+}
 
 static inline void
 cache_enter(const struct cache_fast *fast, struct cache_slot *slot)
@@ -464,7 +474,7 @@ struct cache_stats {
     uint64_t used_bytes, dirty_bytes;    /* of this cache */
     uint64_t backed_bytes;               /* its pages, and idle frames */
     uint64_t misses;                     /* pages read because somebody waited for them */
-    uint64_t evictions, rescues;
+    uint64_t hits, evictions, rescues;
     uint64_t prefetches, prefetches_used; /* pages read ahead, and those of them used since */
     uint64_t write_left_bytes;            /* of the pass under way */
     uint64_t meta_bytes; /* of this cache, beside used_bytes: page states.  They take from the

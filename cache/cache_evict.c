@@ -213,6 +213,14 @@ discard_all(struct cache *cache, struct cache__batch *batch)
     }
 }
 
+uint64_t
+cache__evict_pages(const struct cache *cache)
+{
+    uint64_t part = (cache_limit() >> cache->fast.page_shift) / 8;
+
+    return part < CACHE__EVICT_PAGES ? part : CACHE__EVICT_PAGES;
+}
+
 static void
 batch_mark(struct cache *cache, uint64_t want, bool *wrapped_out)
 {
@@ -268,7 +276,7 @@ cache__evict_soon(struct cache *cache)
     if (cache->batch.count > 0 && slots_left(cache, cache->batch.epoch, false))
         (void)batch_finish(cache);
     else if (cache->batch.count == 0)
-        batch_mark(cache, CACHE__EVICT_PAGES, &wrapped);
+        batch_mark(cache, cache__evict_pages(cache), &wrapped);
 }
 
 uint64_t

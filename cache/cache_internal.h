@@ -257,6 +257,8 @@ bool cache__frames_populate(struct cache *cache);
 /* ---- cache_evict.c ---- */
 /* Under the pool's mutex: discard up to `want` pages; *wrapped_out: the hand came round. */
 uint64_t cache__evict(struct cache *cache, uint64_t want, bool *wrapped_out);
+/* Of one batch: fewer than CACHE__EVICT_PAGES where these would be much of the cache. */
+uint64_t cache__evict_pages(const struct cache *cache);
 /* The same without waiting: begin a batch, or finish the one begun if that is possible. */
 void cache__evict_soon(struct cache *cache);
 /* Likewise, one batch of dead pages alone; their number. */
@@ -290,6 +292,7 @@ void cache__check(struct cache *cache);
 
 /* ---- cache_slots.c ---- */
 void cache__slots_release(struct cache *cache);
+uint64_t cache__slots_hits(struct cache *cache); /* of all slots, taken or not */
 
 /* ---- cache_ahead.c ---- */
 void cache__ahead_init(struct cache *cache);

@@ -319,7 +319,7 @@ evict_somewhere(void)
         if (pool.turn == NULL)
             pool.turn = pool.caches;
         FTK_ASSERT(pool.turn != NULL);
-        uint64_t pages = cache__evict(pool.turn, CACHE__EVICT_PAGES, &wrapped);
+        uint64_t pages = cache__evict(pool.turn, cache__evict_pages(pool.turn), &wrapped);
         if (wrapped) {
             pool.turn = pool.turn->next;
             rounds--;
@@ -519,7 +519,7 @@ cache__charge(struct cache *cache, uint64_t pages, bool writer)
 bool
 cache__charge_try(struct cache *cache, uint64_t pages)
 {
-    uint64_t ahead = (uint64_t)CACHE__EVICT_PAGES << cache->fast.page_shift;
+    uint64_t ahead = cache__evict_pages(cache) << cache->fast.page_shift;
     bool taken = take(cache, pages);
 
     if (atomic_load(&pool.used_bytes) + ahead > cache__budget() &&

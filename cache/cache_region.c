@@ -256,6 +256,7 @@ cache_stats(struct cache *cache, struct cache_stats *stats_out)
         .evictions = atomic_load(&cache->evictions),
         .rescues = atomic_load(&cache->rescues),
         .prefetches = atomic_load(&cache->prefetches),
+        .hits = cache__slots_hits(cache),
         .prefetches_used = atomic_load(&cache->prefetches_used),
         .meta_bytes = atomic_load(&cache->meta_bytes),
         .write_left_bytes = atomic_load(&cache->write_left) << shift,

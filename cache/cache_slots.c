@@ -169,3 +169,17 @@ cache__slots_release(struct cache *cache)
             ftk_free(board);
     }
 }
+
+uint64_t
+cache__slots_hits(struct cache *cache)
+{
+    uint64_t hits = 0;
+
+    for (struct cache__board *b = &cache->board; b != NULL; b = atomic_load(&b->next)) {
+        struct cache_slot *chunk;
+        for (unsigned w = 0; w < CACHE__SLOT_WORDS && (chunk = atomic_load(&b->chunks[w])); w++)
+            for (unsigned i = 0; i < CACHE__SLOT_CHUNK; i++)
+                hits += atomic_load_explicit(&chunk[i].hits, memory_order_relaxed);
+    }
+    return hits;
+}

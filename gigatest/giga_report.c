@@ -96,6 +96,7 @@ waits_text(const kiln_stat *stat, const struct giga_figures *figures, FILE *out)
     fprintf(out, "reads       %.3g pages an object; missed %s;", figures->reads_per_object,
             giga_misses_text(text, stat, 0));
     fprintf(out, " read ahead %s\n", giga_ahead_text(text, stat));
+    fprintf(out, "cache hits  %s\n", giga_hits_text(text, stat));
     for (uint32_t i = 0; kiln_stall_text(i) != NULL; i++) {
         if (stat->stalls[i].stalls == 0)
             continue;

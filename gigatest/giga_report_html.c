@@ -397,6 +397,7 @@ waits_cells(FILE *out, const kiln_stat *stat, const struct giga_figures *figures
 
     snprintf(text, sizeof(text), "%.3g", figures->reads_per_object);
     cell(out, "Pages read an object", text);
+    cell(out, "Cache hits", giga_hits_text(text, stat));
     cell(out, "Pages missed in the cache", giga_misses_text(text, stat, 0));
     cell(out, "Pages read ahead", giga_ahead_text(text, stat));
     for (uint32_t i = 0; kiln_stall_text(i) != NULL; i++) {

@@ -74,6 +74,7 @@ engine_write(struct giga_json *json, const kiln_stat *stat)
     giga_json_count(json, "file_pages_free", stat->file_pages_free);
     giga_json_count(json, "cache_misses", stat->cache_misses);
     giga_json_count(json, "cache_ahead", stat->cache_ahead);
+    giga_json_count(json, "cache_hits", stat->cache_hits);
     giga_json_count(json, "cache_ahead_used", stat->cache_ahead_used);
     giga_json_count(json, "cache_evictions", stat->cache_evictions);
     giga_json_count(json, "checkpoint_bytes", stat->checkpoint_bytes);

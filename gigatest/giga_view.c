@@ -182,6 +182,7 @@ cache_rows(struct giga_rows *rows, const struct giga_moment *moment)
     row(rows, "Used", "%s", ftk_bytes_text(text, stat->cache_used_bytes));
     row(rows, "Dirty", "%s", ftk_bytes_text(text, stat->cache_dirty_bytes));
     row(rows, "Log to replay", "%s", ftk_bytes_text(text, stat->rfl_since_checkpoint_bytes));
+    row(rows, "Hits", "%s", giga_hits_text(reads, stat));
     row(rows, "Pages missed", "%s", giga_misses_text(reads, stat, work));
     row(rows, "Pages read ahead", "%s", giga_ahead_text(reads, stat));
     heading(rows, "checkpoint");

@@ -86,3 +86,13 @@ giga_ahead_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat)
                  100.0 * (double)stat->cache_ahead_used / (double)stat->cache_ahead);
     return text;
 }
+
+const char *
+giga_hits_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat)
+{
+    uint64_t all = stat->cache_hits + stat->cache_misses;
+
+    snprintf(text, GIGA_WAITS_TEXT_MAX, "%.2f %%",
+             all == 0 ? 0 : 100.0 * (double)stat->cache_hits / (double)all);
+    return text;
+}

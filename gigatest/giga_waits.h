@@ -23,6 +23,8 @@ const char *giga_stall_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stall_sta
 /* "1,234, 0.12 an object", of the objects that were written.  Returns text. */
 const char *giga_misses_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat,
                              uint64_t objects);
+/* "99.95 %", of hits and misses together.  Returns text. */
+const char *giga_hits_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat);
 /* "1,234, 98 % used".  Returns text. */
 const char *giga_ahead_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat);
 /* Pages read from the device, missed or ahead, by objects written; 0: there are none. */

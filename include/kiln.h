@@ -488,7 +488,9 @@ KILN_API kiln_status kiln_release(kiln_txn *txn, const void *value, size_t value
 /* In a collection larger than the cache, puts that replace may be applied together, later in the
  * transaction: before anything else is done with the collection, and at the latest by the commit.
  * An error that one meets then (KILN_IO, KILN_CORRUPT, KILN_NOMEM) is that of the call that applies
- * it, and after it none of them is lost. */
+ * it, and after it none of them is lost.
+ * Puts and deletes that go through a collection in order, up or down, also across transactions,
+ * have its pages read ahead, up to a sixteenth of the cache. */
 KILN_API kiln_status kiln_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
                               const void *value, size_t value_size, uint32_t flags);
 KILN_API kiln_status kiln_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size);
@@ -813,7 +815,7 @@ typedef enum kiln_stall {
     KILN_STALL_WRITER = 7,   /* another write transaction */
     KILN_STALL_RECLAIM = 8,  /* pages of old snapshots become free */
     KILN_STALL_WINDOW = 9,   /* the writer and a reader or checkpoint come to the same leaves */
-    KILN_STALL_REPLAY = 10   /* the replay of the log that goes on behind kiln_open */
+    KILN_STALL_REPLAY = 10   /* the replay behind kiln_open, or a get's search of its log */
 } kiln_stall;
 /* A few words; the name, such as "READ".  Static; NULL: there is no such cause, nor one behind. */
 KILN_API const char *kiln_stall_text(uint32_t cause);
@@ -865,6 +867,9 @@ typedef struct kiln_stat {
     uint64_t cache_ahead, cache_ahead_used;
     kiln_stall_stat stalls[KILN_STALLS_MAX]; /* by kiln_stall */
     uint64_t recovery_estimate_ns;           /* of the replay after a crash now */
+    /* Pages of trees that searches and cursors found in the cache.  What a batch has read for its
+     * keys beforehand is among these and among cache_misses. */
+    uint64_t cache_hits;
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

@@ -227,6 +227,7 @@ stat_database(const struct utils_session *session, bool json)
         {"cache_ahead", stat.cache_ahead},
         {"cache_ahead_used", stat.cache_ahead_used},
         {"recovery_estimate_ns", stat.recovery_estimate_ns},
+        {"cache_hits", stat.cache_hits},
         {"heap_bytes", stat.heap_bytes},
     };
     fputs(json ? "{" : "", stdout);

@@ -41,6 +41,7 @@ stat_cache(kiln_db *db, kiln_stat *stat)
     stat->cache_misses = cache.misses;
     stat->cache_evictions = cache.evictions;
     stat->cache_ahead = cache.prefetches;
+    stat->cache_hits = cache.hits;
     stat->cache_ahead_used = cache.prefetches_used;
     checkpointer_stats(db->checkpointer, &check);
     stat->checkpoints = check.checkpoints;

@@ -7,12 +7,13 @@
 #include "ftk/mem.h"
 
 enum {
-    AHEAD_PAGES = 64,     /* read ahead by scans */
-    LONG_SCAN = 16,       /* leaves: from then on a scan reads further ahead, */
-    LONG_AHEAD = 4,       /* times what it has done, and when it has done a part of that, more */
-    AHEAD_ITEMS = 8,      /* prefetched: what the core can have on the way */
-    ITEM_LINES_MAX = 4,   /* of one of them: the rest of a longer one follows by itself */
-    ARRAYS_MAX = 16 * 64, /* bytes, of the slot arrays of the next leaf */
+    AHEAD_BYTES = 256 << 10, /* read ahead by short scans: a sixteenth of the smallest cache; */
+    AHEAD_STEPS = 4,         /* a part of it for each leaf that they have done */
+    LONG_SCAN = 16,          /* leaves: from then on a scan reads further ahead, */
+    LONG_AHEAD = 4,          /* times what it has done, and when it has done a part of that, more */
+    AHEAD_ITEMS = 8,         /* prefetched: what the core can have on the way */
+    ITEM_LINES_MAX = 4,      /* of one of them: the rest of a longer one follows by itself */
+    ARRAYS_MAX = 16 * 64,    /* bytes, of the slot arrays of the next leaf */
 };
 
 static void
@@ -154,9 +155,9 @@ nothing(kiln_cursor *cursor)
 static void
 read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t pos, bool forward)
 {
-    uint64_t ids[AHEAD_PAGES];
+    uint64_t ids[AHEAD_BYTES / PAGE_BYTES_MIN];
     uint32_t count = node_count(parent.page);
-    uint32_t from = pos + 1, n = 0;
+    uint32_t from = pos + 1, n = 0, most;
 
     if (!(cursor->flags & KILN_CURSOR_SCAN))
         return;
@@ -168,12 +169,15 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
                                   LONG_AHEAD;
         return;
     }
+    most = AHEAD_BYTES / parent.bytes;
+    if (cursor->scanned < AHEAD_STEPS)
+        most = most / AHEAD_STEPS * cursor->scanned;
     if (cursor->ahead_page == parent_id) {
-        if (pos + AHEAD_PAGES / 2 < cursor->ahead_pos)
+        if (pos + most / 2 < cursor->ahead_pos)
             return;
         from = cursor->ahead_pos > from ? cursor->ahead_pos : from;
     }
-    for (; from + n < count && n < AHEAD_PAGES; n++)
+    for (; from + n < count && from + n <= pos + most; n++)
         ids[n] = page_ref_id(node_child(parent.page, from + n));
     cursor->ahead_page = parent_id;
     cursor->ahead_pos = from + n;
@@ -338,6 +342,9 @@ step_leaf(kiln_cursor *cursor, bool forward, uint64_t *next_out)
                 goto out;
         }
         FTK_TRY(tree_use(txn, cursor->tree, child, level == 0 ? fetch_flags(cursor) : 0, &again));
+        cache_hit(txn->slot, !again);
+        if (FTK_UNLIKELY(again) && level == 0 && txn->write) /* for the put that may follow */
+            txn_walk(txn, cursor->tree)->mark = child;
         FTK_TRY(tree_check_page(txn, ref, level));
         uint32_t count = node_count(cache_address(txn->fast, child));
         path->pos[d + 1] = forward || count == 0 ? 0 : count - 1;

@@ -96,6 +96,7 @@ path_walk(const kiln_txn *txn, struct tree_path *path, uint32_t d, uint32_t to,
         if (!cache_use(txn->fast, child) ||
             !tree_page_fits(cache_address(txn->fast, child), ref, path->depth - 2 - d))
             return false;
+        cache_hit(txn->slot, 1);
     }
     return true;
 }

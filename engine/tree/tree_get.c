@@ -181,6 +181,7 @@ group_use(struct get_group *group, bool *there_out)
             if (FTK_UNLIKELY(!cache_use(txn->fast, group->page[i])))
                 absent[n++] = group->page[i];
         }
+        cache_hit(txn->slot, round == 0 ? group->count - n : 0);
         if (FTK_LIKELY(n == 0))
             return FTK_OK;
         if (round == GROUP_ROUNDS) {

@@ -176,6 +176,7 @@ restart:
         }
     }
     FTK_DEBUG_ASSERT(tree_path_check(txn, tree, path));
+    cache_hit(txn->slot, walk.rounds < path->depth ? path->depth - walk.rounds : 0);
     if (txn->write && path->depth > 0)
         tree_walk_look(txn, tree, path);
     if (FTK_UNLIKELY(walk.turn))

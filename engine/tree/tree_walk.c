@@ -140,12 +140,6 @@ want_leaves(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t c
     }
     if (absent != 0)
         want(txn, wanted, absent);
-    /* Neighbours in the file are read by one request if they come in its order. */
-    for (uint32_t i = 0; !forward && i < wanted->count / 2; i++) {
-        uint64_t id = wanted->ids[i];
-        wanted->ids[i] = wanted->ids[wanted->count - 1 - i];
-        wanted->ids[wanted->count - 1 - i] = id;
-    }
 }
 
 /* The leaf so many further that way, or the last one that can be told; 0: none. */
@@ -213,14 +207,18 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
 uint32_t
 tree_scan_on(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count)
 {
-    uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
+    uint64_t part = cache_scan_pages(txn->cache);
     struct wanted wanted;
 
-    for (uint32_t d = 0; d + 1 < path->depth; d++)
-        if (!tree_is_resident(txn, path->page[d]) ||
-            !tree_page_fits(cache_address(txn->fast, path->page[d]), path->ref[d],
+    for (uint32_t d = 0; d + 1 < path->depth; d++) {
+        if (!tree_is_resident(txn, path->page[d])) { /* the scan itself may not come by for long */
+            cache_prefetch(txn->cache, &path->page[d], 1, 0);
+            return 0;
+        }
+        if (!tree_page_fits(cache_address(txn->fast, path->page[d]), path->ref[d],
                             path->depth - 1 - d))
             return 0;
+    }
     if (count > ASKED_MAX)
         count = ASKED_MAX;
     if (count > part)

@@ -164,7 +164,28 @@ pages_read_ahead_are_known_to_be_used(void)
     engine_end(disk, db);
 }
 
-TEST_MAIN("engine_stalls", TEST(slow_calls_are_counted_by_cause),
+static void
+what_was_missed_is_a_hit_the_next_time(void)
+{
+    kiln_stat stat[3];
+
+    disk = simdisk_new(NULL);
+    db = engine_open(disk, KILN_CREATE);
+    fill(40000, 100);
+    db = engine_reopen(disk, db);
+    for (int i = 0; i < 3; i++) {
+        stat[i] = engine_stat(db);
+        scan(1);
+    }
+    CHECK(stat[1].cache_misses > stat[0].cache_misses);
+    CHECK_EQ(stat[2].cache_misses, stat[1].cache_misses);
+    CHECK_EQ(stat[2].cache_hits - stat[1].cache_hits,
+             stat[1].cache_hits - stat[0].cache_hits + stat[1].cache_misses - stat[0].cache_misses);
+    engine_end(disk, db);
+}
+
+TEST_MAIN("engine_stalls", TEST(what_was_missed_is_a_hit_the_next_time),
+          TEST(slow_calls_are_counted_by_cause),
           TEST(a_transaction_larger_than_the_cache_waits_for_its_pages),
           TEST(the_wait_for_another_writer_is_counted_and_told),
           TEST(pages_read_ahead_are_known_to_be_used))

@@ -3,6 +3,7 @@
  * tests/unit/test_engine_walks.c -- writers that go through a tree in order, again and again: the
  * leaves stay full, and those that have left the cache come back before they are needed.
  */
+#include "cache/cache_internal.h"
 #include "engine/tree/tree.h"
 #include "tests/unit/engine_testing.h"
 
@@ -176,7 +177,7 @@ missing_leaves_come_first(void)
     }
 }
 
-enum way { PUTS, DELETES, SCAN, WAYS };
+enum way { PUTS, DELETES, SCAN, STEPS_AND_PUTS, WAYS };
 enum { KEYS = 60000 };
 
 static void
@@ -186,15 +187,15 @@ go_through(enum way way, bool down)
     kiln_cursor *cursor;
     uint8_t key[8];
 
-    REQUIRE_OK(kiln_cursor_open(txn, 1, KILN_CURSOR_SCAN, &cursor));
+    REQUIRE_OK(kiln_cursor_open(txn, 1, way == SCAN ? KILN_CURSOR_SCAN : 0, &cursor));
     for (uint64_t i = 0; i < KEYS; i++) {
         engine_key(down ? KEYS - 1 - i : i, key);
-        if (way == PUTS)
+        if (way == SCAN || way == STEPS_AND_PUTS)
+            OK(down ? kiln_cursor_prev(cursor) : kiln_cursor_next(cursor));
+        if (way == PUTS || way == STEPS_AND_PUTS)
             OK(kiln_put(txn, 1, key, sizeof(key), "", 0, KILN_PUT_UPDATE));
         else if (way == DELETES)
             OK(kiln_delete(txn, 1, key, sizeof(key)));
-        else
-            OK(down ? kiln_cursor_prev(cursor) : kiln_cursor_next(cursor));
     }
     kiln_cursor_close(cursor);
     OK(kiln_txn_commit(txn));
@@ -220,6 +221,63 @@ downwards_and_for_deletes_too(void)
         engine_check(db);
         engine_end(disk, db);
     }
+}
+
+static void
+cold_make(uint32_t page_bytes, uint32_t value_bytes)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+    kiln_txn *txn;
+
+    options.page_bytes = page_bytes;
+    options.cache_bytes = 8 << 20;
+    disk = simdisk_new(NULL);
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_series(txn, engine_coll(txn, "c"), 0, KEYS, value_bytes));
+    OK(kiln_txn_commit(txn));
+    db = engine_reopen(disk, db);
+    OK(kiln_cache_limit(options.cache_bytes));
+}
+
+/* The scan has no need of the root until it has done all leaves under their parent. */
+static void
+a_scan_reads_ahead_though_its_root_was_evicted(void)
+{
+    kiln_cursor *cursor;
+    kiln_txn *txn;
+    uint64_t misses;
+    bool wrapped;
+
+    cold_make(4096, 300);
+    txn = engine_begin(db, KILN_READ);
+    REQUIRE_OK(kiln_cursor_open(txn, 1, KILN_CURSOR_SCAN, &cursor));
+    OK(kiln_cursor_first(cursor));
+    for (int i = 0; i < 8; i++)
+        (void)cache__evict(db->cache, CACHE__EVICT_PAGES, &wrapped);
+    misses = engine_stat(db).cache_misses;
+    for (int i = 0; i < 3000; i++)
+        OK(kiln_cursor_next(cursor));
+    CHECK(engine_stat(db).cache_misses - misses < 10);
+    kiln_cursor_close(cursor);
+    kiln_txn_abort(txn);
+    engine_end(disk, db);
+}
+
+static void
+a_cache_of_few_pages_keeps_what_was_read_ahead(void)
+{
+    kiln_stat stat;
+
+    cold_make(65536, 400);
+    go_through(SCAN, false);
+    engine_check(db);
+    stat = engine_stat(db);
+    CHECK_MSG(stat.cache_ahead_used * 10 > stat.cache_ahead * 9 &&
+                  stat.cache_ahead > stat.cache_misses,
+              "%llu of %llu used", (unsigned long long)stat.cache_ahead_used,
+              (unsigned long long)stat.cache_ahead);
+    engine_end(disk, db);
 }
 
 /* A page that was read too early is evicted before its turn, and read again while all waits. */
@@ -248,7 +306,10 @@ a_check_in_a_full_cache_waits_for_no_page(void)
     engine_end(disk, db);
 }
 
-TEST_MAIN("engine_walks", TEST(leaves_stay_full), TEST(a_check_in_a_full_cache_waits_for_no_page),
+TEST_MAIN("engine_walks", TEST(leaves_stay_full),
+          TEST(a_scan_reads_ahead_though_its_root_was_evicted),
+          TEST(a_cache_of_few_pages_keeps_what_was_read_ahead),
+          TEST(a_check_in_a_full_cache_waits_for_no_page),
           TEST(leaves_stay_full_behind_sparse_walks), TEST(readers_leave_the_walks_alone),
           TEST(appends_go_on_behind_a_walk), TEST(missing_leaves_come_first),
           TEST(downwards_and_for_deletes_too))

@@ -50,6 +50,7 @@ run_invent(const char *db)
     run.results.stat.checkpoints = 3;
     atomic_store(&run.gauges.work, 1000000);
     run.results.stat.cache_misses = 200000;
+    run.results.stat.cache_hits = 600000;
     run.results.stat.cache_ahead = 50000;
     run.results.stat.cache_ahead_used = 49000;
     run.results.stat.stalls[KILN_STALL_READ] = (kiln_stall_stat){.waits = 500,
@@ -448,6 +449,7 @@ every_report_says_what_was_waited_for(void)
 
     run_invent("d");
     text = written(giga_report_text);
+    CHECK_HAS(text, "cache hits  75.00 %");
     CHECK_HAS(text, "0.25 pages an object; missed 200,000; read ahead 50,000, 98 % used");
     CHECK_HAS(text, kiln_stall_text(KILN_STALL_READ));
     CHECK_HAS(text, ": 12, 250 ms, max 90 ms");
