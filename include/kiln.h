@@ -203,7 +203,8 @@ typedef struct kiln_options {
      * over many pages, for each checkpoint writes all of those.
      * 0: unless rfl_bytes_max is set, a checkpoint starts when the first get would wait a second or
      * the first change four (kiln_open), but not while it would write more than four times the
-     * bytes of that log.  UINT64_MAX: no aim.
+     * bytes of that log, not counting leaves that writers in key order have passed.  UINT64_MAX: no
+     * aim.
      */
     uint64_t recovery_ms;
 } kiln_options;

@@ -28,6 +28,7 @@ static void
 pages_add(struct db_replay *replay, const struct txn_writer *writer)
 {
     replay->pages_made += (int64_t)writer->born.list.count - (int64_t)writer->retired_own.count;
+    replay->pages_walked += writer->walked;
     for (size_t i = 0; i < writer->dead.count; i++) {
         if (writer->dead.items[i].birth > replay->snapshot)
             replay->pages_made--;
@@ -51,8 +52,21 @@ may_be_put_off(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
            !db->replay.records && !db->appends_many;
 }
 
+/* Of changes here and there a later checkpoint would write several with one page.  A walk does not
+ * come back to the leaves that it has replaced, so to write them early costs nothing. */
 static bool
-is_due(const kiln_db *db, uint64_t ns, uint64_t log_bytes, uint64_t made_bytes)
+is_dear(const kiln_db *db, uint64_t log_bytes)
+{
+    const struct db_replay *replay = &db->replay;
+    uint64_t passed =
+        replay->pages_walked < replay->pages_read ? replay->pages_walked : replay->pages_read;
+
+    return replay->pages_made - (int64_t)passed >
+           (int64_t)(AMPLIFICATION_MAX * log_bytes / db->page_bytes);
+}
+
+static bool
+is_due(const kiln_db *db, uint64_t ns, uint64_t log_bytes)
 {
     const kiln_options *options = &db->options;
 
@@ -61,7 +75,7 @@ is_due(const kiln_db *db, uint64_t ns, uint64_t log_bytes, uint64_t made_bytes)
     if (options->recovery_ms != 0) /* half of it is for what comes while the checkpoint runs */
         return 2 * ns / 1000000 >= options->recovery_ms;
     return options->rfl_bytes_max == 0 && ns / 1000000 >= FIRST_GET_MS_DEFAULT &&
-           made_bytes <= AMPLIFICATION_MAX * log_bytes && !may_be_put_off(db, ns, log_bytes);
+           !is_dear(db, log_bytes) && !may_be_put_off(db, ns, log_bytes);
 }
 
 void
@@ -82,7 +96,7 @@ recovery_time_add(kiln_db *db, const struct txn_writer *writer)
          checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
     atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
     checkpointer_news(db->checkpointer, log_bytes);
-    if (FTK_UNLIKELY(is_due(db, ns, log_bytes, made_bytes)) && atomic_load(&replay->due) == NOT_DUE)
+    if (FTK_UNLIKELY(is_due(db, ns, log_bytes)) && atomic_load(&replay->due) == NOT_DUE)
         atomic_store(&replay->due, DUE);
 }
 
@@ -93,7 +107,7 @@ recovery_time_restart(kiln_db *db)
 
     replay->snapshot = db->newest.id;
     replay->lsn = db->newest.lsn;
-    replay->ops = replay->pages_read = 0;
+    replay->ops = replay->pages_read = replay->pages_walked = 0;
     replay->pages_made = 0;
     atomic_fetch_add(&replay->before_ns, atomic_exchange(&replay->ns, 0));
     atomic_store(&replay->due, NOT_DUE);

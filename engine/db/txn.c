@@ -149,6 +149,7 @@ writer_start(struct txn_writer *writer, uint64_t birth)
     atomic_store_explicit(&writer->spill_due, 0, memory_order_relaxed);
     writer->spill_left = false;
     writer->appends = 0;
+    writer->walked = 0;
     txn_born_reset(&writer->born);
     writer->dead.count = writer->retired_own.count = 0;
     writer->ops_size = writer->ops_kept = 0;

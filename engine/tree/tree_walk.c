@@ -201,6 +201,7 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
     if (wanted.count == ASKED_MAX) /* the reads have fallen behind, and are to catch up */
         step /= 2;
     walk->mark = leaf_ahead(txn, *path, forward, step + 1);
+    txn->writer.walked += wanted.count;
     cache_read_ahead(txn->cache, wanted.ids, wanted.count);
 }
 

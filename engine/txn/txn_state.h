@@ -122,6 +122,7 @@ struct txn_writer {
     _Atomic uint32_t prepared;
     bool prepared_last;               /* of the last free pages of a full disk: not for puts */
     uint32_t appends;                 /* puts behind the last key of a tree, without a descent */
+    uint64_t walked;                  /* pages read ahead for its walks through trees */
     uint8_t *page_scratch;            /* page_bytes */
     struct txn_born born;             /* pages made; one that its own scope drops leaves at once */
     size_t scope_born;                /* place of the first one of the present scope */

@@ -79,6 +79,35 @@ by_default_a_second_starts_one_unless_it_is_dear(void)
     CHECK_EQ(started(UINT64_MAX, 0, 2), 0);
 }
 
+/* The same behind a put into each of 5,000 leaves that are not in the cache, `step` keys apart. */
+static uint64_t
+started_cold(uint64_t step)
+{
+    enum { KEYS = 200000 };
+    uint64_t count;
+
+    open_with(0, 0);
+    put(0, KEYS);
+    db = engine_reopen(disk, db);
+    OK(kiln_cache_limit(256 << 20));
+    count = engine_stat(db).checkpoints;
+    for (uint64_t i = 0; i < KEYS / 40; i++)
+        put(i * step % KEYS, i * step % KEYS + 1);
+    CHECK_EQ(engine_stat(db).checkpoints, count);
+    db->replay.ops += 10000000;
+    put(0, 1);
+    count = engine_stat(db).checkpoints - count;
+    engine_end(disk, db);
+    return count;
+}
+
+static void
+leaves_that_a_walk_has_passed_are_not_dear(void)
+{
+    CHECK_EQ(started_cold(40), 1);
+    CHECK_EQ(started_cold(40 * 1237), 0);
+}
+
 /* Checkpoints that one more commit starts, with a log of so many MiB behind it. */
 static uint64_t
 started_behind(uint64_t log_mib, uint32_t flags, bool records)
@@ -272,6 +301,7 @@ a_slow_checkpoint_still_covers_a_bulk_load(void)
 TEST_MAIN("engine_recovery_time", TEST(a_slow_checkpoint_still_covers_a_bulk_load),
           TEST(the_estimate_stays_below_what_is_asked),
           TEST(by_default_a_second_starts_one_unless_it_is_dear),
+          TEST(leaves_that_a_walk_has_passed_are_not_dear),
           TEST(it_is_put_off_while_gets_would_be_served_in_time),
           TEST(replayed_deletes_have_their_leaves_read_together),
           TEST(so_have_large_values_between_savepoints),
