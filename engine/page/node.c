@@ -481,13 +481,14 @@ compact(struct node node, uint8_t *scratch)
     return true;
 }
 
-void
-node__capacity_grow(uint8_t *page, uint32_t capacity)
+/* Move the offsets so that they begin behind so many heads; there is room. */
+static void
+capacity_set(uint8_t *page, uint32_t capacity)
 {
     uint32_t count = node_count(page);
     uint8_t *from = node_offsets(page);
 
-    FTK_ASSERT(capacity > node_capacity(page));
+    FTK_ASSERT(capacity >= count);
     memmove(page + node_heads_at(page) + (size_t)capacity * page[PAGE_HEAD_BYTES], from,
             count * sizeof(uint16_t));
     ftk_put_le16(page + PAGE_CAPACITY, (uint16_t)capacity);
@@ -511,7 +512,12 @@ make_room(struct node node, uint32_t slots, uint32_t body_bytes, uint8_t *scratc
         if (more > 0 && space >= body_bytes + more * slot) {
             uint32_t steps = (space - body_bytes) / slot - more;
             more += steps < CAPACITY_STEP - 1 ? steps : CAPACITY_STEP - 1;
-            node__capacity_grow(page, capacity + more);
+            capacity_set(page, capacity + more);
+            return true;
+        }
+        /* Spare slots are given up without a rebuild, which would forget what node_recent reads. */
+        if (more == 0 && space + (capacity - count - slots) * slot >= body_bytes) {
+            capacity_set(page, count + slots);
             return true;
         }
         if (compacted || node_used_bytes(node) + slots * slot + body_bytes > node.bytes ||

@@ -66,9 +66,6 @@ node_garbage_bytes(const uint8_t *page)
     return ftk_get_le16(page + PAGE_GARBAGE_BYTES);
 }
 
-/* Move the offsets array so that it begins behind a larger heads array; there is room. */
-void node__capacity_grow(uint8_t *page, uint32_t capacity);
-
 /* Bytes of a body for a suffix and a value in a page of this type and flags. */
 uint32_t node__body_bytes(const uint8_t *page, uint32_t suffix_size,
                           const struct node_value *value);

@@ -79,7 +79,8 @@ node_weave(const struct node_woven *woven, uint8_t *scratch)
     ok = node__make_room(node, woven->count, bytes, scratch);
     FTK_ASSERT(ok);
     offsets = node_offsets(page);
-    heap = node_heap_bytes(page);
+    heap = node_heap_bytes(page) + bytes; /* the last key's body is the newest: node_recent */
+    ftk_put_le16(page + PAGE_HEAP_BYTES, (uint16_t)heap);
     for (uint32_t i = woven->count; i-- > 0;) {
         const struct node_new *put = &woven->puts[i];
         const uint8_t *suffix = put->key + prefix;
@@ -87,15 +88,14 @@ node_weave(const struct node_woven *woven, uint8_t *scratch)
         FTK_ASSERT(put->pos <= end);
         slots_up(heads, offsets, head_bytes, put->pos, end, i + 1);
         end = put->pos;
-        heap += node__body_bytes(page, suffix_size, &put->value);
         node_head_set(page, end + i, node_head_of(suffix, suffix_size, head_bytes));
         ftk_put_le16(offsets + (size_t)(end + i) * 2, (uint16_t)(node.bytes - heap));
         node__body_write(page, page + node.bytes - heap,
                          suffix_size > head_bytes ? suffix + head_bytes : suffix, suffix_size,
                          &put->value);
+        heap -= node__body_bytes(page, suffix_size, &put->value);
     }
     ftk_put_le16(page + PAGE_COUNT, (uint16_t)(count + woven->count));
-    ftk_put_le16(page + PAGE_HEAP_BYTES, (uint16_t)heap);
     FTK_DEBUG_ASSERT_SOUND(node_check(node));
 }
 

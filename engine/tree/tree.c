@@ -13,7 +13,12 @@
 
 #include "engine/tree/tree.h"
 
-enum { APPEND_AHEAD = 512 }; /* bytes */
+enum {
+    APPEND_AHEAD = 512, /* bytes */
+    /* Of a leaf.  With fewer entries random keys often look like a run: inside it, at its ends. */
+    ENTRIES_FEW = 8,
+    ENTRIES_MANY = 16,
+};
 
 ftk_status
 tree_limit(const kiln_txn *txn, const struct tree *tree, uint64_t root_id)
@@ -159,7 +164,12 @@ split_page(kiln_txn *txn, const struct tree *tree, const struct node_source *sou
         *separator_size_out = right_size;
     } else {
         left_size = node_source_key(source, at - 1, left_key);
-        *separator_size_out = node_separator(left_key, left_size, right_key, right_size, separator);
+        uint32_t size = node_separator(left_key, left_size, right_key, right_size, separator);
+        /* The lowest separator of that size lets keys just below the new one follow it.  Else each
+         * of a run that goes down would come to the same full leaf, and get a page of its own. */
+        if (at == pos)
+            separator[size - 1] = left_size < size ? 0 : (uint8_t)(left_key[size - 1] + 1);
+        *separator_size_out = size;
     }
     if (!(at == pos && at == count - 1 && !source->replace))
         node_take(source->node, txn->writer.page_scratch);
@@ -171,6 +181,31 @@ split_page(kiln_txn *txn, const struct tree *tree, const struct node_source *sou
     return right_id;
 }
 
+enum run { RUN_NONE, RUN_UP, RUN_DOWN };
+
+/*
+ * Does the new key go on with a run of keys in order?  It lies next to the last one of its leaf
+ * then.  But so does a key of any few that belong together, and a split where those happen to be
+ * leaves pages half empty: inside a leaf the run must have filled a good part of it.  At an end
+ * less is enough.
+ */
+static enum run
+leaf_run(const struct tree_walk *walk, uint64_t page, const struct node_source *source)
+{
+    uint32_t pos = source->extra_pos, count = node_count(source->node.page);
+    struct node_recent recent = node_recent(source->node);
+    bool known = walk->leaf == page, enough;
+    uint32_t last = known ? walk->pos : recent.newest;
+
+    if (pos == 0 || pos == count)
+        enough = known || count >= ENTRIES_MANY || recent.together;
+    else
+        enough = recent.together && (known || count >= ENTRIES_FEW);
+    if (enough && last + 1 == pos)
+        return RUN_UP;
+    return enough && last == pos && pos < count ? RUN_DOWN : RUN_NONE;
+}
+
 /*
  * Where to split a leaf.  In a run of keys in order, so that it leaves full pages behind: what lies
  * beyond the run goes to the other page, and when the run has come to an end of its page, the next
@@ -180,19 +215,17 @@ static uint32_t
 leaf_split_preferred(const struct tree *tree, struct tree_walk *walk, const struct tree_path *path,
                      const struct node_source *source)
 {
-    uint32_t leaf = path->depth - 1;
+    uint64_t page = path->page[path->depth - 1];
     uint32_t pos = source->extra_pos, count = node_count(source->node.page);
-    bool hinted = walk->leaf == path->page[leaf] && !source->replace;
+    enum run run = RUN_NONE;
 
-    walk->down = false;
-    if (hinted && walk->pos + 1 == pos)
+    if (!source->replace) /* behind the last key of the tree is a run in any case */
+        run = pos == count && tree->append_leaf == page ? RUN_UP : leaf_run(walk, page, source);
+    walk->down = run == RUN_DOWN;
+    if (run == RUN_UP)
         return pos < count ? pos + 1 : pos;
-    if (pos == count && tree->append_leaf == path->page[leaf] && !source->replace)
-        return pos; /* behind the last key of the tree */
-    if (hinted && walk->pos == pos && pos < count) {
-        walk->down = true;
+    if (run == RUN_DOWN)
         return pos > 0 ? pos : 1;
-    }
     return node_split_short(source, node_split_point(source));
 }
 

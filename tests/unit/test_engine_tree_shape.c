@@ -39,6 +39,14 @@ shape(void)
     return stat;
 }
 
+static uint32_t
+fill_percent(void)
+{
+    kiln_coll_stat stat = shape();
+
+    return (uint32_t)(stat.used_bytes * 100 / ((stat.leaf_pages + stat.inner_pages) * 4096));
+}
+
 enum order { UP, DOWN, AT_RANDOM };
 
 /* The n-th of `count` numbers in that order. */
@@ -120,7 +128,7 @@ descending_keys_fill_pages_as_ascending_ones_do(void)
     }
 }
 
-/* Runs that go up or down in many places of a tree by turns. */
+/* Runs that go up or down in many places of a tree, one after the other. */
 static void
 runs_in_the_middle_of_a_tree_fill_its_pages(void)
 {
@@ -128,7 +136,6 @@ runs_in_the_middle_of_a_tree_fill_its_pages(void)
 
     for (enum order order = UP; order <= DOWN; order++) {
         uint8_t key[8], value[60] = {0};
-        kiln_coll_stat stat;
         begin(4096);
         for (uint32_t n = 0; n < RUNS; n++) { /* something on both sides of each run */
             engine_key((uint64_t)n << 32, key);
@@ -141,10 +148,67 @@ runs_in_the_middle_of_a_tree_fill_its_pages(void)
                 OK(kiln_put(txn, coll, key, sizeof key, value, sizeof value, 0));
             }
         }
-        stat = shape();
-        CHECK_MSG(stat.used_bytes * 100 >= (stat.leaf_pages + stat.inner_pages) * 4096 * 75,
-                  "order %d: %llu bytes in %llu pages", order, (unsigned long long)stat.used_bytes,
-                  (unsigned long long)(stat.leaf_pages + stat.inner_pages));
+        CHECK_MSG(fill_percent() >= 85, "order %d: %u %% full", order, fill_percent());
+        end();
+    }
+}
+
+/* Of each run `turn` keys, by one call, and then of the next: series of many sources. */
+static uint32_t
+fill_of_runs_in_turns(enum order order, uint32_t value_size, uint32_t turn)
+{
+    enum { RUNS = 20, TURN_MAX = 10 };
+    static const uint8_t value[400];
+    const uint32_t length = value_size == 0 ? 12000 : 1000;
+    kiln_slice keys[TURN_MAX], values[TURN_MAX];
+    uint8_t bytes[TURN_MAX][16];
+    uint32_t fill;
+
+    begin(4096);
+    for (uint32_t at = 0; at < length; at += turn) {
+        for (uint32_t run = 0; run < RUNS; run++) {
+            for (uint32_t i = 0; i < turn; i++) {
+                engine_key(nth(AT_RANDOM, run * 3, RUNS), bytes[i]);
+                engine_key(nth(order, at + i, length), bytes[i] + 8);
+                keys[i] = (kiln_slice){bytes[i], sizeof(bytes[i])};
+                values[i] = (kiln_slice){value, value_size};
+            }
+            OK(kiln_put_many(txn, coll, keys, values, turn, KILN_PUT_INSERT, NULL));
+        }
+    }
+    fill = fill_percent();
+    end();
+    return fill;
+}
+
+static void
+runs_that_take_turns_fill_their_pages(void)
+{
+    static const uint32_t sizes[] = {0, 20, 100, 400};
+
+    for (unsigned i = 0; i < sizeof(sizes) / sizeof(*sizes); i++) {
+        uint32_t up = fill_of_runs_in_turns(UP, sizes[i], 1);
+        uint32_t down = fill_of_runs_in_turns(DOWN, sizes[i], 1);
+        uint32_t batches = fill_of_runs_in_turns(UP, sizes[i], 10);
+        CHECK_MSG(up >= 80 && down >= 80 && batches >= 80,
+                  "values of %u: %u %% full upwards, %u %% downwards, %u %% in batches", sizes[i],
+                  up, down, batches);
+    }
+}
+
+/* As the columns of a row: a few keys in order, and the next few anywhere. */
+static void
+few_keys_together_are_no_run(void)
+{
+    for (uint32_t few = 2; few <= 5; few++) {
+        uint8_t key[9];
+        begin(4096);
+        for (uint32_t n = 0; n < 60000; n++) {
+            engine_key(ftk_random_at(1, n / few), key);
+            key[8] = (uint8_t)(n % few);
+            OK(kiln_put(txn, coll, key, sizeof(key), "some value", 10, KILN_PUT_INSERT));
+        }
+        CHECK_MSG(fill_percent() >= 62, "%u together: %u %% full", few, fill_percent());
         end();
     }
 }
@@ -426,6 +490,7 @@ full_leaf_is_split_though_its_best_prefix_has_no_room(void)
 TEST_MAIN("engine_tree_shape", TEST(full_leaf_is_split_though_its_best_prefix_has_no_room),
           TEST(long_keys_alike_do_not_make_a_tree_high),
           TEST(descending_keys_fill_pages_as_ascending_ones_do),
+          TEST(runs_that_take_turns_fill_their_pages), TEST(few_keys_together_are_no_run),
           TEST(runs_in_the_middle_of_a_tree_fill_its_pages),
           TEST(sparse_pages_merge_whatever_the_order_of_deletes),
           TEST(sparse_pages_of_long_keys_merge),
