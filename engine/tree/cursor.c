@@ -344,7 +344,7 @@ step_leaf(kiln_cursor *cursor, bool forward, uint64_t *next_out)
         FTK_TRY(tree_use(txn, cursor->tree, child, level == 0 ? fetch_flags(cursor) : 0, &again));
         cache_hit(txn->slot, !again);
         if (FTK_UNLIKELY(again) && level == 0 && txn->write) /* for the put that may follow */
-            txn_walk(txn, cursor->tree)->mark = child;
+            tree_walk_missing(txn_walk(txn, cursor->tree), child);
         FTK_TRY(tree_check_page(txn, ref, level));
         uint32_t count = node_count(cache_address(txn->fast, child));
         path->pos[d + 1] = forward || count == 0 ? 0 : count - 1;

@@ -236,7 +236,7 @@ size_t tree_read_leaves_most(const kiln_txn *txn);
 ftk_status tree_read_leaves(kiln_txn *txn, const struct tree *tree, const struct tree_batch *batch);
 
 /* ---- engine/tree/tree_walk.c ---- */
-/* A writer has come to a marked leaf: inside an epoch, the path is complete. */
+/* A writer has come to a leaf that may be marked: inside an epoch, the path is complete. */
 void tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path);
 /* A long scan is at this leaf: `count` of those behind it are read ahead, or as many as can be told
  * and may be; their number.  Inside an epoch; of the path all but its leaf is looked at. */
@@ -247,7 +247,7 @@ tree_walk_look(kiln_txn *txn, const struct tree *tree, const struct tree_path *p
     struct tree_walk *walk = txn_walk(txn, tree);
 
     walk->seen++;
-    if (FTK_UNLIKELY(walk->mark == path->page[path->depth - 1]))
+    if (FTK_UNLIKELY((walk->marks & walk_bit(path->page[path->depth - 1])) != 0))
         tree_walk_on(txn, walk, path);
 }
 

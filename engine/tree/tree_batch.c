@@ -193,7 +193,7 @@ fetch_ahead(struct batch *batch, size_t from, size_t to)
         txn_enter(txn);
         absent = look_ahead(batch, from, to);
         if (absent > 0) {
-            txn_walk(txn, batch->tree)->mark = batch->ahead->absent[absent - 1];
+            tree_walk_missing(txn_walk(txn, batch->tree), batch->ahead->absent[absent - 1]);
             txn_walk(txn, batch->tree)->missed += (uint32_t)absent;
         }
         txn_leave(txn);

@@ -87,7 +87,7 @@ merge_with(kiln_txn *txn, const struct tree *tree, struct tree_path *path, uint3
     ftk_status rc = tree_use(txn, tree, sibling, 0, again_out);
 
     if (rc == FTK_OK && *again_out && d + 1 == path->depth)
-        txn_walk(txn, tree)->mark = sibling;
+        tree_walk_missing(txn_walk(txn, tree), sibling);
     if (rc != FTK_OK || *again_out)
         return rc;
     mine = tree_node(txn, path->page[d]);

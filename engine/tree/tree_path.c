@@ -154,7 +154,7 @@ restart:
             if (rc != FTK_OK)
                 goto fail;
             if (level == 0 && txn->write)
-                txn_walk(txn, tree)->mark = id;
+                tree_walk_missing(txn_walk(txn, tree), id);
             goto restart;
         }
         struct node node = {cache_address(txn->fast, id), page_bytes};

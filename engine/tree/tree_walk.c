@@ -9,8 +9,13 @@
  * A walk may go down as well as up.  One that deletes is known by the leaf of the mark before
  * having been emptied, or merged into this one.
  *
+ * Several walks may take turns in one tree, and puts here and there may come between them.  Each
+ * miss that belongs to none may begin one, and takes the place of an old such miss.
+ *
  * A long scan has the next leaves read as far as the pages above them are there, too.
  */
+#include <string.h>
+
 #include "engine/tree/tree.h"
 
 enum {
@@ -20,9 +25,11 @@ enum {
     WINDOW_MAX = 131072,
     ASKED_MAX = 1024,    /* at a time; the next mark lies half as many ahead, at most */
     PARENT_LEAVES = 128, /* for so many leaves a page above them is asked for */
-    BACK_MAX = 8192,
-    BACK_MIN = 4,    /* a leaf may have been split on the way */
-    STRAY_NEAR = 32, /* operations between two misses of puts that go here and there */
+    STRAYS_A_LEAF = 4,   /* misses elsewhere, while a walk that is alive passes one leaf */
+    BACK_MAX = 8192,     /* leaves that are searched for where a walk was last, */
+    BACK_NEAR = 32,      /* or where one was that is not likely to be this one */
+    BACK_MIN = 4,        /* a leaf may have been split on the way */
+    STRAY_NEAR = 32,     /* operations between two misses of puts that go here and there */
 };
 
 /* The path's page above the leaves is the next one, or the one before.  False: there is none, or it
@@ -153,56 +160,126 @@ leaf_ahead(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t co
     return found;
 }
 
-/* Has the writer come to the path's leaf on a walk, and which way does that go? */
+/* Has that walk come to the path's leaf, and which way does it go?  far: it is likely enough for a
+ * search through all that was read for it. */
 static bool
-is_on_walk(const kiln_txn *txn, const struct tree_walk *walk, const struct tree_path *path,
-           bool *forward_out)
+is_on_walk(const kiln_txn *txn, const struct walk_reads *reads, const struct tree_path *path,
+           bool far, bool *forward_out)
 {
-    uint32_t d = path->depth - 1, back = walk->window > BACK_MIN ? walk->window : BACK_MIN;
+    uint32_t most = far ? BACK_MAX : BACK_NEAR, back = reads->window < most ? reads->window : most;
 
-    if (d == 0 || walk->last == 0)
-        return false;
-    if (walk->last == WALK_GONE || walk->last == path->page[d]) {
-        *forward_out = 2 * path->pos[d] < node_count(cache_address(txn->fast, path->page[d]));
-        return walk->removed > 1;
+    if (back < BACK_MIN)
+        back = BACK_MIN;
+    *forward_out = is_near(txn, *path, false, reads->last, back);
+    return *forward_out || is_near(txn, *path, true, reads->last, back);
+}
+
+/* The walk that goes on in the path's leaf; walk->count: none. */
+static uint32_t
+walk_find(const kiln_txn *txn, const struct tree_walk *walk, const struct tree_path *path,
+          bool *forward_out)
+{
+    uint32_t d = path->depth - 1, gone = walk->count;
+
+    for (uint32_t i = 0; i < walk->count && d > 0; i++) {
+        const struct walk_reads *reads = &walk->reads[i];
+        bool marked = reads->mark == path->page[d];
+        if (reads->last != WALK_GONE && reads->last != path->page[d]) {
+            if (is_on_walk(txn, reads, path, marked || i == 0, forward_out))
+                return i;
+        } else if (marked || reads->last != WALK_GONE || gone == walk->count) {
+            gone = i;
+        }
     }
-    if (back > BACK_MAX)
-        back = BACK_MAX;
-    *forward_out = is_near(txn, *path, false, walk->last, back);
-    return *forward_out || is_near(txn, *path, true, walk->last, back);
+    *forward_out = 2 * path->pos[d] < node_count(cache_address(txn->fast, path->page[d]));
+    return walk->removed > 1 ? gone : walk->count;
+}
+
+/* It is taken for ended when there have been many other misses for each leaf read for it. */
+static bool
+is_alive(const struct tree_walk *walk, const struct walk_reads *reads)
+{
+    return walk->misses - reads->misses < STRAYS_A_LEAF * reads->window;
+}
+
+/* Where a new one is noted: in place of the oldest that is not alive, or else of the oldest. */
+static uint32_t
+place_take(struct tree_walk *walk)
+{
+    if (walk->count < WALK_READS)
+        return walk->count++;
+    for (uint32_t i = WALK_READS; i-- > 0;)
+        if (!is_alive(walk, &walk->reads[i]))
+            return i;
+    return WALK_READS - 1;
+}
+
+/* A walk goes on.  With those that have gone on since its last turn it shares a
+ * sixteenth of the cache. */
+static void
+read_on(kiln_txn *txn, struct walk_reads *reads, const struct tree_path *path, bool forward,
+        uint32_t sharing)
+{
+    uint64_t part = cache_limit() / 16 / txn->db->page_bytes / sharing;
+    struct wanted wanted;
+    uint32_t step;
+
+    reads->window = reads->window == 0 ? WINDOW_FIRST : 2 * reads->window;
+    if (reads->window > WINDOW_MAX)
+        reads->window = WINDOW_MAX;
+    if (reads->window > part)
+        reads->window = part > 0 ? (uint32_t)part : 1;
+    want_leaves(txn, *path, forward, reads->window, &wanted);
+    step = (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2;
+    if (wanted.count == ASKED_MAX) /* the reads have fallen behind, and are to catch up */
+        step /= 2;
+    reads->mark = leaf_ahead(txn, *path, forward, step + 1);
+    txn->writer.walked += wanted.count;
+    cache_read_ahead(txn->cache, wanted.ids, wanted.count);
+}
+
+static bool
+is_marked(const struct tree_walk *walk, uint64_t leaf)
+{
+    for (uint32_t i = 0; i < walk->count; i++)
+        if (walk->reads[i].mark == leaf)
+            return true;
+    return walk->missing == leaf;
 }
 
 void
 tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path)
 {
     uint64_t leaf = path->page[path->depth - 1];
-    uint64_t part = cache_limit() / 16 / txn->db->page_bytes;
-    bool forward = true, goes_on = is_on_walk(txn, walk, path, &forward);
-    struct wanted wanted;
-    uint32_t step;
+    struct walk_reads reads = {.last = leaf, .misses = walk->misses};
+    uint32_t at, sharing = 1;
+    bool forward = true;
 
-    walk->last = leaf;
-    walk->mark = 0;
-    walk->removed = 0;
-    if (!goes_on) {
+    if (!is_marked(walk, leaf))
+        return;
+    at = walk_find(txn, walk, path, &forward);
+    if (at < walk->count) {
+        for (uint32_t i = 0; i < at; i++)
+            sharing += is_alive(walk, &walk->reads[i]);
+        reads.window = walk->reads[at].window;
+        read_on(txn, &reads, path, forward, sharing);
+        walk->strays = 0;
+    } else {
+        at = place_take(walk);
+        walk->misses++;
         walk->strays = walk->seen - walk->strayed <= STRAY_NEAR ? walk->strays + 1 : 0;
         walk->strayed = walk->seen;
-        walk->window = 0;
-        return;
     }
-    walk->strays = 0;
-    walk->window = walk->window == 0 ? WINDOW_FIRST : 2 * walk->window;
-    if (walk->window > WINDOW_MAX)
-        walk->window = WINDOW_MAX;
-    if (walk->window > part)
-        walk->window = (uint32_t)part;
-    want_leaves(txn, *path, forward, walk->window, &wanted);
-    step = (wanted.leaves < ASKED_MAX ? wanted.leaves : ASKED_MAX) / 2;
-    if (wanted.count == ASKED_MAX) /* the reads have fallen behind, and are to catch up */
-        step /= 2;
-    walk->mark = leaf_ahead(txn, *path, forward, step + 1);
-    txn->writer.walked += wanted.count;
-    cache_read_ahead(txn->cache, wanted.ids, wanted.count);
+    memmove(walk->reads + 1, walk->reads, at * sizeof(reads));
+    walk->reads[0] = reads;
+    walk->missing = walk->marks = 0;
+    walk->removed = 0;
+    for (uint32_t i = 0; i < walk->count; i++) {
+        if (walk->reads[i].mark == leaf)
+            walk->reads[i].mark = 0;
+        if (walk->reads[i].mark != 0)
+            walk->marks |= walk_bit(walk->reads[i].mark);
+    }
 }
 
 uint32_t

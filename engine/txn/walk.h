@@ -15,6 +15,15 @@
 
 #include "kiln.h"
 
+/* What is read ahead of one walk. */
+struct walk_reads {
+    uint64_t mark;   /* who comes to this leaf has more read ahead; 0: nobody */
+    uint64_t last;   /* the last leaf that was missing, or that was marked; or WALK_GONE */
+    uint32_t window; /* so many leaves beyond it have been asked for */
+    uint32_t misses; /* those of the tree_walk by then */
+};
+enum { WALK_READS = 16 }; /* walks that take turns in one tree */
+
 struct tree_walk {
     kiln_coll coll;
     bool down;          /* the last leaf was split in front of a descending run */
@@ -28,10 +37,12 @@ struct tree_walk {
     uint32_t strayed; /* `seen` at the last one */
     uint32_t missed;  /* leaves that batches found missing */
 
-    uint64_t mark;    /* who comes to this leaf has more read ahead; 0: nobody */
-    uint64_t last;    /* the last leaf that was missing, or that was marked; or WALK_GONE */
-    uint32_t window;  /* so many leaves beyond it have been asked for */
-    uint32_t removed; /* entries, since the writer came to `last` */
+    uint64_t missing; /* a leaf that had to be waited for, and that the writer is yet to come to */
+    uint64_t marks;   /* the walk_bit of that leaf and of each mark, and perhaps more */
+    uint32_t removed; /* entries, since the writer came to the `last` of reads[0] */
+    uint32_t misses;  /* that were of no walk; it wraps */
+    uint32_t count;   /* of reads; the one that has gone on last is the first */
+    struct walk_reads reads[WALK_READS];
 };
 
 enum { DB_WALKS = 64 };
@@ -50,6 +61,19 @@ tree_walk_at(struct tree_walk walks[DB_WALKS], kiln_coll coll)
     return walk;
 }
 
+static inline uint64_t
+walk_bit(uint64_t leaf)
+{
+    return UINT64_C(1) << leaf % 64;
+}
+
+static inline void
+tree_walk_missing(struct tree_walk *walk, uint64_t leaf)
+{
+    walk->missing = leaf;
+    walk->marks |= walk_bit(leaf);
+}
+
 /* A leaf has another number. */
 static inline void
 tree_walk_moved(struct tree_walk *walk, uint64_t from, uint64_t to)
@@ -59,18 +83,25 @@ tree_walk_moved(struct tree_walk *walk, uint64_t from, uint64_t to)
     for (int i = 0; i < 2; i++)
         if (walk->behind[i] == from)
             walk->behind[i] = to;
-    if (walk->last == from)
-        walk->last = to;
+    for (uint32_t i = 0; i < walk->count; i++)
+        if (walk->reads[i].last == from)
+            walk->reads[i].last = to;
 }
 
 /* A leaf has left the tree; heir: the one that has its entries now, or WALK_GONE. */
 static inline void
 tree_walk_gone(struct tree_walk *walk, uint64_t leaf, uint64_t heir)
 {
-    if (walk->last == leaf)
-        walk->last = heir;
-    if (walk->mark == leaf)
-        walk->mark = heir;
+    if (walk->missing == leaf)
+        tree_walk_missing(walk, heir);
+    for (struct walk_reads *reads = walk->reads; reads < walk->reads + walk->count; reads++) {
+        if (reads->last == leaf)
+            reads->last = heir;
+        if (reads->mark == leaf) {
+            reads->mark = heir;
+            walk->marks |= walk_bit(heir);
+        }
+    }
 }
 
 /* An entry was put into a leaf. */

@@ -240,6 +240,53 @@ cold_make(uint32_t page_bytes, uint32_t value_bytes)
     OK(kiln_cache_limit(options.cache_bytes));
 }
 
+/* Workers with a range each, by turns; `stray`: behind so many keys comes one anywhere. */
+static void
+go_through_in_turns(uint32_t walks, enum way way, uint32_t stray)
+{
+    const uint64_t length = KEYS / walks;
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    uint8_t key[8];
+
+    for (uint64_t i = 0; i < length * walks; i++) {
+        uint64_t walk = i % walks, at = i / walks;
+        engine_key(walk * length + (walk % 2 == 0 ? at : length - 1 - at), key);
+        if (way == DELETES)
+            OK(kiln_delete(txn, 1, key, sizeof(key)));
+        else
+            OK(kiln_put(txn, 1, key, sizeof(key), "", 0, KILN_PUT_UPDATE));
+        if (stray == 0 || i % stray != 0)
+            continue;
+        engine_key(ftk_random_at(1, i) % KEYS, key);
+        OK(kiln_put(txn, 1, key, sizeof(key), "", 0, KILN_PUT_UPDATE));
+    }
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+walks_that_take_turns_are_all_read_ahead(void)
+{
+    static const struct {
+        uint32_t walks;
+        enum way way;
+        uint32_t stray;
+    } all[] = {{2, PUTS, 0},    {5, PUTS, 0},  {12, PUTS, 0}, {2, DELETES, 0},
+               {5, DELETES, 0}, {1, PUTS, 30}, {4, PUTS, 30}};
+
+    for (unsigned i = 0; i < sizeof(all) / sizeof(*all); i++) {
+        uint64_t strays = all[i].stray > 0 ? KEYS / all[i].stray : 0;
+        kiln_stat stat;
+        cold_make(4096, 300);
+        OK(kiln_cache_limit(4 << 20));
+        go_through_in_turns(all[i].walks, all[i].way, all[i].stray);
+        stat = engine_stat(db);
+        CHECK_MSG(stat.cache_ahead_used > 2000 && stat.cache_misses < 400 + strays * 3 / 2,
+                  "way %u: %llu came in time, %llu did not", i,
+                  (unsigned long long)stat.cache_ahead_used, (unsigned long long)stat.cache_misses);
+        engine_end(disk, db);
+    }
+}
+
 /* The scan has no need of the root until it has done all leaves under their parent. */
 static void
 a_scan_reads_ahead_though_its_root_was_evicted(void)
@@ -312,4 +359,4 @@ TEST_MAIN("engine_walks", TEST(leaves_stay_full),
           TEST(a_check_in_a_full_cache_waits_for_no_page),
           TEST(leaves_stay_full_behind_sparse_walks), TEST(readers_leave_the_walks_alone),
           TEST(appends_go_on_behind_a_walk), TEST(missing_leaves_come_first),
-          TEST(downwards_and_for_deletes_too))
+          TEST(walks_that_take_turns_are_all_read_ahead), TEST(downwards_and_for_deletes_too))
