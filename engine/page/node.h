@@ -225,15 +225,12 @@ uint32_t node_split_point(const struct node_source *source);
  */
 uint32_t node_split_short(const struct node_source *source, uint32_t point);
 /*
- * Where in a leaf entries have come last.  Bodies are added at the low end of the heap, so the page
- * itself tells that, however many runs of keys a tree has.  It is advice: a page that was rebuilt
- * looks as if its keys had come in order.
+ * The last so many entries that came to a leaf did so in order, each next to the one before, and an
+ * entry at pos would go on with them: up, or down.  Bodies are added at the low end of the heap, so
+ * the page itself tells that, however many runs of keys a tree has.  It is advice: a page that was
+ * rebuilt looks as if all its keys had come in order.
  */
-struct node_recent {
-    uint32_t newest; /* the position of the last one; the number of entries: not known */
-    bool together; /* the newest third of the heap is of neighbours, with few older between them */
-};
-struct node_recent node_recent(struct node leaf);
+uint32_t node_run_length(struct node leaf, uint32_t pos, bool up);
 /* dst = left's entries, then right's; the separator (inner) gives right's entry 0 its key back.
  * False: does not fit, or the two are not in order. */
 bool node_merge(struct node left, struct node right, const void *separator, uint32_t separator_size,

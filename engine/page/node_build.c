@@ -9,8 +9,6 @@
 /* Of splits: a key for the parent is short when it exceeds the page's prefix by no more than this
  * part of a page; a shorter one is worth so many bytes of imbalance for each of its own. */
 enum { SHORT_PART = 64, AWAY_PART = 8 };
-/* A split leaves half a page, so a run that has filled one since has more than a third of it. */
-enum { RECENT_PART = 3, RUN_MIN = 2 };
 
 uint32_t
 node_source_count(const struct node_source *source)
@@ -361,29 +359,20 @@ node_split_short(const struct node_source *source, uint32_t point)
     return best;
 }
 
-struct node_recent
-node_recent(struct node leaf)
+uint32_t
+node_run_length(struct node leaf, uint32_t pos, bool up)
 {
-    const uint32_t count = node_count(leaf.page), heap_at = node_heap_at(leaf);
-    const uint32_t end = heap_at + (leaf.bytes - heap_at) / RECENT_PART;
-    const uint8_t *offsets = node_offsets(leaf.page);
-    struct node_recent recent = {.newest = count};
-    uint32_t found = 0, from = 0, to = 0, lowest = end;
+    const struct body_form form = node__body_form(leaf.page);
+    const uint8_t *next = leaf.page + node_heap_at(leaf);
+    uint32_t most = up ? pos : node_count(leaf.page) - pos, length = 0;
 
-    for (uint32_t pos = 0; pos < count; pos++) {
-        uint32_t offset = ftk_get_le16(offsets + (size_t)pos * 2);
-        if (offset >= end)
-            continue;
-        if (found++ == 0)
-            from = pos;
-        to = pos + 1;
-        if (offset < lowest) {
-            lowest = offset;
-            recent.newest = pos;
-        }
+    for (; length < most; length++) {
+        uint32_t at = up ? pos - 1 - length : pos + length;
+        if (node_body(leaf.page, at) != next)
+            break;
+        next += node__body_bytes_at(&form, leaf, at);
     }
-    recent.together = found >= RUN_MIN && to - from <= found + found / 2;
-    return recent;
+    return length;
 }
 
 /* Are the left keys below the right ones, and the separator (inner) between them?  So it is in

@@ -79,7 +79,7 @@ node_weave(const struct node_woven *woven, uint8_t *scratch)
     ok = node__make_room(node, woven->count, bytes, scratch);
     FTK_ASSERT(ok);
     offsets = node_offsets(page);
-    heap = node_heap_bytes(page) + bytes; /* the last key's body is the newest: node_recent */
+    heap = node_heap_bytes(page) + bytes; /* the last key's body is the newest: node_run_length */
     ftk_put_le16(page + PAGE_HEAP_BYTES, (uint16_t)heap);
     for (uint32_t i = woven->count; i-- > 0;) {
         const struct node_new *put = &woven->puts[i];

@@ -15,9 +15,8 @@
 
 enum {
     APPEND_AHEAD = 512, /* bytes */
-    /* Of a leaf.  With fewer entries random keys often look like a run: inside it, at its ends. */
-    ENTRIES_FEW = 8,
-    ENTRIES_MANY = 16,
+    RUN_PART = 4,
+    ENTRIES_MANY = 16, /* of a leaf: two random keys in a row seldom go to one end of it */
 };
 
 ftk_status
@@ -181,29 +180,26 @@ split_page(kiln_txn *txn, const struct tree *tree, const struct node_source *sou
     return right_id;
 }
 
-enum run { RUN_NONE, RUN_UP, RUN_DOWN };
-
 /*
- * Does the new key go on with a run of keys in order?  It lies next to the last one of its leaf
- * then.  But so does a key of any few that belong together, and a split where those happen to be
- * leaves pages half empty: inside a leaf the run must have filled a good part of it.  At an end
- * less is enough.
+ * Does the new key go on with a run of keys in order, that way?  Any few keys that belong together
+ * come so, too, and a split where those happen to be may leave a page nearly empty for ever.  So
+ * inside a leaf a run must reach back to one of its ends, or have filled a part of it since it was
+ * last rebuilt: that bounds what wrong guesses cost.  At an end the new page gets the keys that
+ * follow, and less is enough.
  */
-static enum run
-leaf_run(const struct tree_walk *walk, uint64_t page, const struct node_source *source)
+static bool
+is_run(const struct tree_walk *walk, uint64_t page, const struct node_source *source, bool up)
 {
     uint32_t pos = source->extra_pos, count = node_count(source->node.page);
-    struct node_recent recent = node_recent(source->node);
-    bool known = walk->leaf == page, enough;
-    uint32_t last = known ? walk->pos : recent.newest;
+    uint32_t length = node_run_length(source->node, pos, up), behind = up ? pos : count - pos;
+    bool follows = walk->leaf == page && walk->pos + up == pos; /* the tree's last put */
 
-    if (pos == 0 || pos == count)
-        enough = known || count >= ENTRIES_MANY || recent.together;
-    else
-        enough = recent.together && (known || count >= ENTRIES_FEW);
-    if (enough && last + 1 == pos)
-        return RUN_UP;
-    return enough && last == pos && pos < count ? RUN_DOWN : RUN_NONE;
+    if (behind == count)
+        return follows || length >= (count < ENTRIES_MANY ? 2 : 1);
+    if (!follows && length < 2)
+        return false;
+    /* Its first key may have changed the prefix, which is a rebuild. */
+    return length + 1 >= behind || length > count / RUN_PART;
 }
 
 /*
@@ -217,15 +213,15 @@ leaf_split_preferred(const struct tree *tree, struct tree_walk *walk, const stru
 {
     uint64_t page = path->page[path->depth - 1];
     uint32_t pos = source->extra_pos, count = node_count(source->node.page);
-    enum run run = RUN_NONE;
 
-    if (!source->replace) /* behind the last key of the tree is a run in any case */
-        run = pos == count && tree->append_leaf == page ? RUN_UP : leaf_run(walk, page, source);
-    walk->down = run == RUN_DOWN;
-    if (run == RUN_UP)
-        return pos < count ? pos + 1 : pos;
-    if (run == RUN_DOWN)
-        return pos > 0 ? pos : 1;
+    walk->down = false;
+    if (!source->replace) {
+        if ((pos == count && tree->append_leaf == page) || is_run(walk, page, source, true))
+            return pos < count ? pos + 1 : pos;
+        walk->down = is_run(walk, page, source, false);
+        if (walk->down)
+            return pos > 0 ? pos : 1;
+    }
     return node_split_short(source, node_split_point(source));
 }
 

@@ -213,6 +213,27 @@ few_keys_together_are_no_run(void)
     }
 }
 
+/* Behind older rows come new ones, the newest first, each of two keys in order.  Taken for a run,
+ * each pair would split the same full leaf and leave the one before it in a page of its own. */
+static void
+pairs_that_go_down_get_no_page_each(void)
+{
+    static const uint8_t value[200];
+    uint8_t key[9] = {0};
+
+    for (uint32_t older = 0; older < 140; older++) {
+        begin(4096);
+        for (uint32_t n = 0; n < older + 2000; n++) {
+            uint32_t part = n < older ? 0 : (n - older) % 2;
+            engine_key(n < older ? n : UINT32_MAX - (n - older) / 2, key);
+            key[8] = (uint8_t)part;
+            OK(kiln_put(txn, coll, key, sizeof(key), value, n < older ? 50 : 8 + part * 100, 0));
+        }
+        CHECK_MSG(fill_percent() >= 40, "behind %u rows: %u %% full", older, fill_percent());
+        end();
+    }
+}
+
 /* Of a full tree a few keys stay: a queue, or what was kept for some time. */
 static uint64_t
 pages_after_deletes(enum order order, bool many)
@@ -491,6 +512,7 @@ TEST_MAIN("engine_tree_shape", TEST(full_leaf_is_split_though_its_best_prefix_ha
           TEST(long_keys_alike_do_not_make_a_tree_high),
           TEST(descending_keys_fill_pages_as_ascending_ones_do),
           TEST(runs_that_take_turns_fill_their_pages), TEST(few_keys_together_are_no_run),
+          TEST(pairs_that_go_down_get_no_page_each),
           TEST(runs_in_the_middle_of_a_tree_fill_its_pages),
           TEST(sparse_pages_merge_whatever_the_order_of_deletes),
           TEST(sparse_pages_of_long_keys_merge),
