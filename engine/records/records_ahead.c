@@ -6,8 +6,9 @@
  * reads in the time of one; so who names his records before he comes to them waits once for all.
  * A cursor of an index names them itself: when the record of the entry that it gave last was read,
  * and was missing, it looks at the next few entries, and then at twice as many each time, for as
- * long as their records are read and some of them are missing.  One search with one record, and
- * records that are in the cache, cost nothing.
+ * long as over a third of their records are read and some are missing.  After a look that was of less use
+ * it takes more records in a row to begin again.  One search with one record, records that are in
+ * the cache, and a program that reads few of them, cost next to nothing.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +18,7 @@
 #include "ftk/mem.h"
 
 enum { WINDOW_FIRST = 8, WINDOW_MAX = 512 }; /* entries */
+enum { USED_PART = 3, DOUBT_MAX = 31 };
 
 /* Ascending ids, which are lost. */
 static ftk_status
@@ -127,10 +129,14 @@ index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
     size_t pages_max = extension_fetch_max(state->txn), pages;
     size_t most = pages_max < WINDOW_MAX ? pages_max : WINDOW_MAX;
     struct place places[WINDOW_MAX];
-    bool read = state->read_id == ahead->given;
+    bool read = ahead->used * USED_PART > ahead->window;
 
     window = window < most ? window : most;
-    ahead->window = ahead->left = 0;
+    if (!read && ahead->doubt < DOUBT_MAX)
+        ahead->doubt = 2 * ahead->doubt + 1;
+    else if (read && ahead->window > WINDOW_FIRST)
+        ahead->doubt = 0;
+    ahead->window = ahead->left = ahead->used = 0;
     if (!read || kiln_cursor_seek(ahead->scout, key.data, key.size) != KILN_OK)
         return;
     ahead->left = places_find(index, ahead->scout, (uint32_t)window, places);

@@ -217,6 +217,8 @@ struct index_ahead {
     kiln_cursor *scout; /* with the bounds of the cursor; NULL: none was needed yet */
     uint32_t window; /* so many entries were looked at last; 0: their records are not read ahead */
     uint32_t left;   /* of these the cursor has yet to come to so many */
+    uint32_t used;   /* records that were read since that look; without a window: in a row */
+    uint32_t doubt;  /* more than so many in a row begin a window: it grows with each one in vain */
     uint64_t given;  /* the id of the last entry, and the misses before its record was read */
     uint64_t misses;
 };
@@ -224,14 +226,18 @@ struct index_ahead {
 static inline bool
 index_ahead_due(struct index_ahead *ahead, const struct records_txn *state)
 {
+    if (state->read_id == ahead->given && ahead->given != 0)
+        ahead->used++;
+    else if (ahead->window == 0)
+        ahead->used = 0;
     if (ahead->left > 0) {
         ahead->left--;
         return false;
     }
-    return ahead->window > 0 || (state->read_id == ahead->given && ahead->given != 0 &&
-                                 extension_misses(state->txn) != ahead->misses);
+    return ahead->window > 0 ||
+           (ahead->used > ahead->doubt && extension_misses(state->txn) != ahead->misses);
 }
-/* Look at those behind the key, if the last one's was read, and read what is missing. */
+/* Look at those behind the key, if enough of the last ones were read, and read what is missing. */
 void index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
                       const struct dict_index *index, kiln_slice key);
 

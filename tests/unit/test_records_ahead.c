@@ -107,6 +107,32 @@ records_of_a_walk_over_an_index_are_read_together(void)
 }
 
 static void
+a_walk_that_passes_most_records_by_reads_few(void)
+{
+    kiln_index_cursor *cursor;
+    kiln_record *record;
+    kiln_txn *txn;
+    uint64_t id, misses;
+
+    crowd_open();
+    txn = records_begin(db, KILN_READ);
+    OK(kiln_record_new(&record));
+    OK(kiln_index_cursor_open(txn, people.index, NULL, 0, &cursor));
+    misses = stat_now().cache_misses;
+    for (unsigned i = 0; i < WALK; i++) {
+        OK(kiln_index_cursor_next(cursor, &id, NULL, NULL, 0));
+        if (i % 12 < 2)
+            record_expect(txn, id, record);
+    }
+    misses = stat_now().cache_misses - misses;
+    CHECK_MSG(misses < WALK / 5, "%u pages for %u records", (unsigned)misses, WALK / 6);
+    kiln_index_cursor_close(cursor);
+    kiln_record_free(record);
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+}
+
+static void
 a_search_for_one_record_reads_one(void)
 {
     kiln_index_cursor *cursor;
@@ -168,4 +194,5 @@ records_that_were_named_are_there(void)
 }
 
 TEST_MAIN("records_ahead", TEST(records_of_a_walk_over_an_index_are_read_together),
+          TEST(a_walk_that_passes_most_records_by_reads_few),
           TEST(a_search_for_one_record_reads_one), TEST(records_that_were_named_are_there))
