@@ -25,6 +25,7 @@ struct walk_reads {
 enum { WALK_READS = 16 }; /* walks that take turns in one tree */
 
 struct tree_walk {
+    uint64_t taken; /* of two places the one with the lower number is given to the next */
     kiln_coll coll;
     bool down;          /* the last leaf was split in front of a descending run */
     bool repacked;      /* by the last batch, which ended between old keys */
@@ -49,15 +50,23 @@ enum { DB_WALKS = 64 };
 #define WALK_GONE UINT64_MAX      /* deletes have emptied that leaf */
 #define WALK_POS_FRONT UINT32_MAX /* in front of the first entry: pos + 1 is where a run goes on */
 
-/* A collection shares its place with others: of those that are written in turns each begins anew.
- * The catalog has number 0. */
+/* A collection has one of two places, which it shares with others: where three of those are written
+ * in turns they begin anew.  The catalog has number 0. */
 static inline struct tree_walk *
 tree_walk_at(struct tree_walk walks[DB_WALKS], kiln_coll coll)
 {
-    struct tree_walk *walk = &walks[coll % DB_WALKS];
+    struct tree_walk *walk = &walks[coll % DB_WALKS], *other;
 
-    if (walk->coll != coll)
-        *walk = (struct tree_walk){.coll = coll};
+    if (walk->coll == coll)
+        return walk;
+    other = &walks[(coll + DB_WALKS / 2) % DB_WALKS];
+    if (other->coll == coll)
+        return other;
+    if (other->taken < walk->taken) {
+        *other = (struct tree_walk){.coll = coll, .taken = walk->taken + 1};
+        return other;
+    }
+    *walk = (struct tree_walk){.coll = coll, .taken = other->taken + 1};
     return walk;
 }
 

@@ -287,6 +287,21 @@ walks_that_take_turns_are_all_read_ahead(void)
     }
 }
 
+static void
+two_collections_of_one_place_keep_their_walks(void)
+{
+    static struct tree_walk walks[DB_WALKS];
+
+    for (kiln_coll coll = 0; coll < 3 * DB_WALKS; coll++) {
+        for (int round = 0; round < 2; round++) {
+            tree_walk_at(walks, coll)->leaf = 1;
+            tree_walk_at(walks, coll + DB_WALKS)->leaf = 2;
+        }
+        CHECK_EQ(tree_walk_at(walks, coll)->leaf, 1);
+        CHECK_EQ(tree_walk_at(walks, coll + DB_WALKS)->leaf, 2);
+    }
+}
+
 /* The scan has no need of the root until it has done all leaves under their parent. */
 static void
 a_scan_reads_ahead_though_its_root_was_evicted(void)
@@ -359,4 +374,5 @@ TEST_MAIN("engine_walks", TEST(leaves_stay_full),
           TEST(a_check_in_a_full_cache_waits_for_no_page),
           TEST(leaves_stay_full_behind_sparse_walks), TEST(readers_leave_the_walks_alone),
           TEST(appends_go_on_behind_a_walk), TEST(missing_leaves_come_first),
+          TEST(two_collections_of_one_place_keep_their_walks),
           TEST(walks_that_take_turns_are_all_read_ahead), TEST(downwards_and_for_deletes_too))
