@@ -129,6 +129,24 @@ run_read(void *context, const struct value_run *run)
     return value_check_run(context, run);
 }
 
+/* Those of a pinned leaf from pos on that begin behind the cut are read together. */
+static void
+values_read(struct search *search, struct node leaf, uint32_t pos)
+{
+    struct value_batch batch;
+    struct node_entry entry;
+
+    value_batch_init(search->txn, &batch, search->pages_max);
+    for (; pos < node_count(leaf.page); pos++) {
+        node_entry(leaf, pos, &entry);
+        if (entry.large && page_get_le48(entry.value + LARGE_REF_PAGE) >= search->move->cut &&
+            !value_batch_add(search->txn, &batch, entry.value))
+            break;
+    }
+    if (batch.count > 1)
+        value_batch_read(search->txn, &batch);
+}
+
 /* The large values of a pinned leaf from pos on.  *full_out: the next step goes on in it. */
 static ftk_status
 values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_out)
@@ -151,6 +169,8 @@ values_search(struct search *search, struct node leaf, uint32_t pos, bool *full_
         if (*full_out)
             break;
         key_note(move, true, spread.pages);
+        if (value_is_absent(search->txn, entry.value))
+            values_read(search, leaf, pos);
         if (value_ref_size(entry.value) <= cache_limit() / CACHE_PART)
             FTK_TRY(value_each_run(search->txn, entry.value, run_read, search->txn));
     }

@@ -98,6 +98,23 @@ few_waits_then_cold(const char *what)
     cold();
 }
 
+static void
+a_compaction_reads_values_together(void)
+{
+    uint64_t before;
+
+    begin(ONE_PAGE);
+    values_put(ONE_PAGE); /* behind the first ones */
+    OK(kiln_checkpoint(db));
+    OK(kiln_close(db));
+    db = engine_open(disk, KILN_NO_WARM | KILN_NO_COMPACT);
+    before = engine_stat(db).file_bytes;
+    OK(kiln_compact(db, NULL, NULL));
+    CHECK(engine_stat(db).file_bytes < before - COUNT / 2 * 4096);
+    few_waits_then_cold("compaction");
+    engine_end(disk, db);
+}
+
 static int
 is_wrong(void *context, size_t i, kiln_slice value)
 {
@@ -287,7 +304,7 @@ threads_scan_the_same_values(void)
 
 TEST_MAIN("engine_values_ahead", TEST(a_wait_for_several_pages_is_counted),
           TEST(a_check_is_canceled_among_values), TEST(values_are_read_together),
-          TEST(a_scan_reads_little_that_it_does_not_want), TEST(records_are_read_together),
-          TEST(damage_is_the_error_of_its_value_alone),
+          TEST(a_compaction_reads_values_together), TEST(a_scan_reads_little_that_it_does_not_want),
+          TEST(records_are_read_together), TEST(damage_is_the_error_of_its_value_alone),
           TEST(failed_reads_and_allocations_leave_nothing_behind),
           TEST(threads_scan_the_same_values))
