@@ -170,6 +170,15 @@ put(int y, int x, int width, const char *text)
     mvaddnstr(y, x, text, width);
 }
 
+/* A value that would be cut moves towards its label. */
+static int
+value_indent(const struct giga_row *row, int width)
+{
+    int least = (int)strlen(row->label) + 1, most = width - (int)strlen(row->value);
+
+    return most >= LABEL_WIDE ? LABEL_WIDE : most > least ? most : least;
+}
+
 /* Returns the row below. */
 static int
 rows_draw(const struct giga_rows *rows, int y, int x, int width)
@@ -186,9 +195,11 @@ rows_draw(const struct giga_rows *rows, int y, int x, int width)
             put(y, x, width, at->label);
             attroff(A_BOLD | COLOR_PAIR(PAIR_HEADING));
         } else {
+            int indent = value_indent(at, width - 2);
+
             put(y, x + 2, width - 2, at->label);
             attron(A_BOLD);
-            put(y, x + 2 + LABEL_WIDE, width - 2 - LABEL_WIDE, at->value);
+            put(y, x + 2 + indent, width - 2 - indent, at->value);
             attroff(A_BOLD);
         }
     }
@@ -314,7 +325,7 @@ help_draw(void)
         "",
         "Total, Done        objects of this kind of work",
         "Stalls             calls of kiln that waited for 1 ms and more: number, time, longest",
-        "Pages read ahead   before they were asked for, and how many of them were used",
+        "Read ahead         pages read before they were asked for, and how many were used",
         "Dirty              cache pages that the next checkpoint has to write",
         "Log to replay      what an open would have to do after a crash now",
         "Buffer waits       times that an I/O had to wait for a buffer",

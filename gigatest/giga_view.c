@@ -183,8 +183,8 @@ cache_rows(struct giga_rows *rows, const struct giga_moment *moment)
     row(rows, "Dirty", "%s", ftk_bytes_text(text, stat->cache_dirty_bytes));
     row(rows, "Log to replay", "%s", ftk_bytes_text(text, stat->rfl_since_checkpoint_bytes));
     row(rows, "Hits", "%s", giga_hits_text(reads, stat));
-    row(rows, "Pages missed", "%s", giga_misses_text(reads, stat, work));
-    row(rows, "Pages read ahead", "%s", giga_ahead_text(reads, stat));
+    row(rows, "Missed", "%s", giga_misses_text(reads, stat, work));
+    row(rows, "Read ahead", "%s", giga_ahead_text(reads, stat));
     heading(rows, "checkpoint");
     row(rows, "State", "%s", checkpoint_text(stat->checkpoint_state));
     row(rows, "Left to write", "%s", ftk_bytes_text(text, stat->checkpoint_left_bytes));

@@ -499,8 +499,8 @@ a_view_shows_the_moment(void)
     CHECK_STR(view.work.rows[2].value, "2,500,000 (25.0 %)");
     CHECK_HAS(view.cache.rows[3].value, "100 MiB");
     CHECK_STR(value_of(&view.work, "Stalls"), "250 ms, most: read");
-    CHECK_STR(value_of(&view.cache, "Pages read ahead"), "50,000, 98 % used");
-    CHECK_HAS(value_of(&view.cache, "Pages missed"), "200,000, ");
+    CHECK_STR(value_of(&view.cache, "Read ahead"), "50,000, 98 % used");
+    CHECK_HAS(value_of(&view.cache, "Missed"), "200,000, ");
     CHECK_STR(value_of(&view.device, "read"), "12, 250 ms, max 90 ms");
     giga_view_line(&moment, line, sizeof(line));
     CHECK_HAS(line, "loading  2,500,000 of 10,000,000 (25.0 %)");

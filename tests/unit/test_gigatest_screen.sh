@@ -44,6 +44,9 @@ screen "objects per second over time"
 screen "draw the screen anew"
 "${tmux[@]}" send-keys h
 screen "Per second now"
+"${tmux[@]}" resize-window -x 80 -y 24
+screen " %)" # no value is cut
+screen " an object"
 "${tmux[@]}" resize-window -x 50 -y 12
 screen " q c r ?" # the short foot: it was drawn anew
 screen "Total"
