@@ -203,8 +203,8 @@ typedef struct kiln_options {
      * over many pages, for each checkpoint writes all of those.
      * 0: unless rfl_bytes_max is set, a checkpoint starts when the first get would wait a second or
      * the first change four (kiln_open), but not while it would write more than four times the
-     * bytes of that log, not counting leaves that writers in key order have passed.  UINT64_MAX: no
-     * aim.
+     * bytes of that log, not counting leaves that were read ahead for writers in key order.
+     * UINT64_MAX: no aim.
      */
     uint64_t recovery_ms;
 } kiln_options;
@@ -491,7 +491,8 @@ KILN_API kiln_status kiln_release(kiln_txn *txn, const void *value, size_t value
  * An error that one meets then (KILN_IO, KILN_CORRUPT, KILN_NOMEM) is that of the call that applies
  * it, and after it none of them is lost.
  * Puts and deletes that go through a collection in order, up or down, also across transactions,
- * have its pages read ahead, up to a sixteenth of the cache. */
+ * have its leaves read ahead, up to a sixteenth of the cache; so do up to sixteen such walks that
+ * take turns in it. */
 KILN_API kiln_status kiln_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
                               const void *value, size_t value_size, uint32_t flags);
 KILN_API kiln_status kiln_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size);
@@ -743,7 +744,7 @@ KILN_API kiln_status kiln_record_get(kiln_txn *txn, kiln_container container, ui
  * not in the cache is read now, and together, which takes a small part of the time.  In any order;
  * ids without a record are fine.  A sixteenth of the cache is filled at most, and another with
  * records above a quarter of a page: name some hundred to some thousand at a time.  (A cursor of an
- * index does it by itself, once the records of its entries are read.) */
+ * index does it by itself, while the records of more than a third of its entries are read.) */
 KILN_API kiln_status kiln_record_prefetch(kiln_txn *txn, kiln_container container,
                                           const uint64_t *ids, size_t count);
 KILN_API kiln_status kiln_records_flush(kiln_txn *txn);
