@@ -6,9 +6,9 @@
  * reads in the time of one; so who names his records before he comes to them waits once for all.
  * A cursor of an index names them itself: when the record of the entry that it gave last was read,
  * and was missing, it looks at the next few entries, and then at twice as many each time, for as
- * long as over a third of their records are read and some are missing.  After a look that was of less use
- * it takes more records in a row to begin again.  One search with one record, records that are in
- * the cache, and a program that reads few of them, cost next to nothing.
+ * long as some are missing, and over a third of the last few were read.  After a look that was of
+ * less use it takes more records in a row to begin again.  One search with one record, records that
+ * are in the cache, and a program that reads few of them, cost next to nothing.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,7 @@
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 
-enum { WINDOW_FIRST = 8, WINDOW_MAX = 512 }; /* entries */
+enum { WINDOW_FIRST = INDEX_AHEAD_JUDGED, WINDOW_MAX = 512 }; /* entries */
 enum { USED_PART = 3, DOUBT_MAX = 31 };
 
 /* Ascending ids, which are lost. */
@@ -129,7 +129,8 @@ index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
     size_t pages_max = extension_fetch_max(state->txn), pages;
     size_t most = pages_max < WINDOW_MAX ? pages_max : WINDOW_MAX;
     struct place places[WINDOW_MAX];
-    bool read = ahead->used * USED_PART > ahead->window;
+    uint32_t judged = ahead->window < INDEX_AHEAD_JUDGED ? ahead->window : INDEX_AHEAD_JUDGED;
+    bool read = ahead->used * USED_PART > judged;
 
     window = window < most ? window : most;
     if (!read && ahead->doubt < DOUBT_MAX)

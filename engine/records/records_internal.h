@@ -213,11 +213,12 @@ ftk_status records_sums_agree(struct records_txn *state, const struct extension_
                               bool *shared, bool *agree_out);
 
 /* records_ahead.c: records of the entries that a cursor of an index comes to next. */
+enum { INDEX_AHEAD_JUDGED = 8 }; /* the last entries of a window tell whether another is wanted */
 struct index_ahead {
     kiln_cursor *scout; /* with the bounds of the cursor; NULL: none was needed yet */
     uint32_t window; /* so many entries were looked at last; 0: their records are not read ahead */
     uint32_t left;   /* of these the cursor has yet to come to so many */
-    uint32_t used;   /* records that were read since that look; without a window: in a row */
+    uint32_t used;   /* records of the judged entries that were read; without a window: in a row */
     uint32_t doubt;  /* more than so many in a row begin a window: it grows with each one in vain */
     uint64_t given;  /* the id of the last entry, and the misses before its record was read */
     uint64_t misses;
@@ -227,7 +228,7 @@ static inline bool
 index_ahead_due(struct index_ahead *ahead, const struct records_txn *state)
 {
     if (state->read_id == ahead->given && ahead->given != 0)
-        ahead->used++;
+        ahead->used += ahead->left < INDEX_AHEAD_JUDGED;
     else if (ahead->window == 0)
         ahead->used = 0;
     if (ahead->left > 0) {
