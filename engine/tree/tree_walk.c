@@ -160,39 +160,50 @@ leaf_ahead(const kiln_txn *txn, struct tree_path path, bool forward, uint32_t co
     return found;
 }
 
-/* Has that walk come to the path's leaf, and which way does it go?  far: it is likely enough for a
- * search through all that was read for it. */
+/* Is the path's leaf within so many of that one?  *behind_out: that one has lower keys. */
 static bool
-is_on_walk(const kiln_txn *txn, const struct walk_reads *reads, const struct tree_path *path,
-           bool far, bool *forward_out)
+is_around(const kiln_txn *txn, const struct tree_path *path, uint64_t leaf, uint32_t count,
+          bool *behind_out)
 {
-    uint32_t most = far ? BACK_MAX : BACK_NEAR, back = reads->window < most ? reads->window : most;
+    *behind_out = is_near(txn, *path, false, leaf, count);
+    return *behind_out || is_near(txn, *path, true, leaf, count);
+}
+
+/* Has that walk come to the path's leaf, and which way does it go? */
+static bool
+is_on_walk(const kiln_txn *txn, const struct tree_walk *walk, const struct walk_reads *reads,
+           const struct tree_path *path, bool *forward_out)
+{
+    uint32_t d = path->depth - 1;
+    bool marked = reads->mark == path->page[d];
+    uint32_t most = marked || reads == walk->reads ? BACK_MAX : BACK_NEAR;
+    uint32_t back = reads->window < most ? reads->window : most;
 
     if (back < BACK_MIN)
         back = BACK_MIN;
-    *forward_out = is_near(txn, *path, false, reads->last, back);
-    return *forward_out || is_near(txn, *path, true, reads->last, back);
+    if (reads->last != WALK_GONE && reads->last != path->page[d])
+        return is_around(txn, path, reads->last, back, forward_out);
+    /* It deletes, and has left nothing behind it; its mark, if it has one, tells where it is. */
+    if (walk->removed <= 1)
+        return false;
+    if (!marked && reads->mark != 0 && reads->mark != WALK_GONE &&
+        !is_around(txn, path, reads->mark, back, forward_out))
+        return false;
+    *forward_out = 2 * path->pos[d] < node_count(cache_address(txn->fast, path->page[d]));
+    return true;
 }
 
-/* The walk that goes on in the path's leaf; walk->count: none. */
+/* The walk that goes on in the path's leaf, rather one whose mark that is; walk->count: none. */
 static uint32_t
 walk_find(const kiln_txn *txn, const struct tree_walk *walk, const struct tree_path *path,
           bool *forward_out)
 {
-    uint32_t d = path->depth - 1, gone = walk->count;
-
-    for (uint32_t i = 0; i < walk->count && d > 0; i++) {
-        const struct walk_reads *reads = &walk->reads[i];
-        bool marked = reads->mark == path->page[d];
-        if (reads->last != WALK_GONE && reads->last != path->page[d]) {
-            if (is_on_walk(txn, reads, path, marked || i == 0, forward_out))
+    for (int marked = 1; marked >= 0 && path->depth > 1; marked--)
+        for (uint32_t i = 0; i < walk->count; i++)
+            if ((walk->reads[i].mark == path->page[path->depth - 1]) == marked &&
+                is_on_walk(txn, walk, &walk->reads[i], path, forward_out))
                 return i;
-        } else if (marked || reads->last != WALK_GONE || gone == walk->count) {
-            gone = i;
-        }
-    }
-    *forward_out = 2 * path->pos[d] < node_count(cache_address(txn->fast, path->page[d]));
-    return walk->removed > 1 ? gone : walk->count;
+    return walk->count;
 }
 
 /* It is taken for ended when there have been many other misses for each leaf read for it. */

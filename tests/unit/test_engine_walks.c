@@ -288,6 +288,30 @@ walks_that_take_turns_are_all_read_ahead(void)
 }
 
 static void
+a_miss_elsewhere_is_not_the_walk_that_deletes(void)
+{
+    uint8_t key[8];
+    kiln_stat stat;
+    kiln_txn *txn;
+
+    cold_make(4096, 300);
+    txn = engine_begin(db, KILN_WRITE);
+    for (uint64_t i = 0; i < KEYS / 2; i++) {
+        engine_key(i, key);
+        OK(kiln_delete(txn, 1, key, sizeof(key)));
+        engine_key(KEYS / 2 + ftk_random_at(1, i) % (KEYS / 2), key);
+        if (i % 50 == 49)
+            OK(kiln_put(txn, 1, key, sizeof(key), "", 0, KILN_PUT_UPDATE));
+    }
+    OK(kiln_txn_commit(txn));
+    stat = engine_stat(db);
+    CHECK_MSG(stat.cache_ahead_used > 2000 && stat.cache_ahead < stat.cache_ahead_used / 2 * 3,
+              "%llu of %llu used", (unsigned long long)stat.cache_ahead_used,
+              (unsigned long long)stat.cache_ahead);
+    engine_end(disk, db);
+}
+
+static void
 two_collections_of_one_place_keep_their_walks(void)
 {
     static struct tree_walk walks[DB_WALKS];
@@ -374,5 +398,6 @@ TEST_MAIN("engine_walks", TEST(leaves_stay_full),
           TEST(a_check_in_a_full_cache_waits_for_no_page),
           TEST(leaves_stay_full_behind_sparse_walks), TEST(readers_leave_the_walks_alone),
           TEST(appends_go_on_behind_a_walk), TEST(missing_leaves_come_first),
+          TEST(a_miss_elsewhere_is_not_the_walk_that_deletes),
           TEST(two_collections_of_one_place_keep_their_walks),
           TEST(walks_that_take_turns_are_all_read_ahead), TEST(downwards_and_for_deletes_too))
