@@ -515,7 +515,7 @@ make_room(struct node node, uint32_t slots, uint32_t body_bytes, uint8_t *scratc
             capacity_set(page, capacity + more);
             return true;
         }
-        /* Spare slots are given up without a rebuild, which would forget what node_run_length reads. */
+        /* Spare slots go without a rebuild, which would forget what node_run_length reads. */
         if (more == 0 && space + (capacity - count - slots) * slot >= body_bytes) {
             capacity_set(page, count + slots);
             return true;

@@ -231,6 +231,10 @@ uint32_t node_split_short(const struct node_source *source, uint32_t point);
  * rebuilt looks as if all its keys had come in order.
  */
 uint32_t node_run_length(struct node leaf, uint32_t pos, bool up);
+/* The same for keys that are only nearly in order, inside a leaf: so many next to pos are in the
+ * newest third of the heap, and came after the entry on its other side, which no rebuild brings
+ * about where a split would leave few entries alone. */
+uint32_t node_run_length_loose(struct node leaf, uint32_t pos, bool up);
 /* dst = left's entries, then right's; the separator (inner) gives right's entry 0 its key back.
  * False: does not fit, or the two are not in order. */
 bool node_merge(struct node left, struct node right, const void *separator, uint32_t separator_size,

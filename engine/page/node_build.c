@@ -375,6 +375,20 @@ node_run_length(struct node leaf, uint32_t pos, bool up)
     return length;
 }
 
+uint32_t
+node_run_length_loose(struct node leaf, uint32_t pos, bool up)
+{
+    const uint8_t *end = leaf.page + node_heap_at(leaf) + node_heap_bytes(leaf.page) / 3;
+    uint32_t most = up ? pos : node_count(leaf.page) - pos, length = 0;
+
+    FTK_ASSERT(most < node_count(leaf.page));
+    if (node_body(leaf.page, up ? pos : pos - 1) < end)
+        end = node_body(leaf.page, up ? pos : pos - 1);
+    while (length < most && node_body(leaf.page, up ? pos - 1 - length : pos + length) < end)
+        length++;
+    return length;
+}
+
 /* Are the left keys below the right ones, and the separator (inner) between them?  So it is in
  * every tree that is whole; pages of one whose separators lie are not put together. */
 static bool

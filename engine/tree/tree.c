@@ -196,6 +196,9 @@ is_run(const struct tree_walk *walk, uint64_t page, const struct node_source *so
 
     if (behind == count)
         return follows || length >= (count < ENTRIES_MANY ? 2 : 1);
+    if (length > 0 && count >= ENTRIES_MANY &&
+        node_run_length_loose(source->node, pos, up) > count / RUN_PART)
+        return true;
     if (!follows && length < 2)
         return false;
     /* Its first key may have changed the prefix, which is a rebuild. */

@@ -196,6 +196,22 @@ runs_that_take_turns_fill_their_pages(void)
     }
 }
 
+/* Each key is up to four places late. */
+static void
+runs_that_are_nearly_in_order_fill_their_pages(void)
+{
+    uint8_t key[16];
+
+    begin(4096);
+    for (uint64_t n = 0; n < 100000; n++) {
+        engine_key(n % 8, key);
+        engine_key((n / 8 + ftk_random_at(1, n) % 4) << 20 | n / 8, key + 8);
+        OK(kiln_put(txn, coll, key, sizeof(key), "8 bytes.", 8, KILN_PUT_INSERT));
+    }
+    CHECK_MSG(fill_percent() >= 65, "%u %% full", fill_percent());
+    end();
+}
+
 /* As the columns of a row: a few keys in order, and the next few anywhere. */
 static void
 few_keys_together_are_no_run(void)
@@ -512,6 +528,7 @@ TEST_MAIN("engine_tree_shape", TEST(full_leaf_is_split_though_its_best_prefix_ha
           TEST(long_keys_alike_do_not_make_a_tree_high),
           TEST(descending_keys_fill_pages_as_ascending_ones_do),
           TEST(runs_that_take_turns_fill_their_pages), TEST(few_keys_together_are_no_run),
+          TEST(runs_that_are_nearly_in_order_fill_their_pages),
           TEST(pairs_that_go_down_get_no_page_each),
           TEST(runs_in_the_middle_of_a_tree_fill_its_pages),
           TEST(sparse_pages_merge_whatever_the_order_of_deletes),
