@@ -49,7 +49,19 @@ the_estimate_stays_below_what_is_asked(void)
     engine_end(disk, db);
 }
 
-/* Checkpoints that a commit starts when a second's worth of operations has gathered. */
+/* Checkpoints that a commit starts when a second's worth of operations has gathered.  There have
+ * been `count` so far.  The database is closed then. */
+static uint64_t
+started_by_a_second(uint64_t count)
+{
+    CHECK_EQ(engine_stat(db).checkpoints, count);
+    db->replay.ops += 10000000;
+    put(0, 1);
+    count = engine_stat(db).checkpoints - count;
+    engine_end(disk, db);
+    return count;
+}
+
 static uint64_t
 started(uint64_t recovery_ms, uint64_t rfl_bytes_max, uint64_t step)
 {
@@ -61,12 +73,7 @@ started(uint64_t recovery_ms, uint64_t rfl_bytes_max, uint64_t step)
     count = engine_stat(db).checkpoints;
     for (uint64_t at = 0; at < 10000; at += step)
         put(at, at + 1);
-    CHECK_EQ(engine_stat(db).checkpoints, count);
-    db->replay.ops += 10000000;
-    put(0, 1);
-    count = engine_stat(db).checkpoints - count;
-    engine_end(disk, db);
-    return count;
+    return started_by_a_second(count);
 }
 
 static void
@@ -93,12 +100,7 @@ started_cold(uint64_t step)
     count = engine_stat(db).checkpoints;
     for (uint64_t i = 0; i < KEYS / 40; i++)
         put(i * step % KEYS, i * step % KEYS + 1);
-    CHECK_EQ(engine_stat(db).checkpoints, count);
-    db->replay.ops += 10000000;
-    put(0, 1);
-    count = engine_stat(db).checkpoints - count;
-    engine_end(disk, db);
-    return count;
+    return started_by_a_second(count);
 }
 
 static void
