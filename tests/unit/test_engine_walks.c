@@ -270,7 +270,7 @@ walks_that_take_turns_are_all_read_ahead(void)
         uint32_t walks;
         enum way way;
         uint32_t stray;
-    } all[] = {{2, PUTS, 0},    {5, PUTS, 0},  {12, PUTS, 0}, {2, DELETES, 0},
+    } all[] = {{2, PUTS, 0},    {5, PUTS, 0},  {16, PUTS, 0}, {2, DELETES, 0},
                {5, DELETES, 0}, {1, PUTS, 30}, {4, PUTS, 30}};
 
     for (unsigned i = 0; i < sizeof(all) / sizeof(*all); i++) {
