@@ -18,7 +18,10 @@
 #include "ftk/mem.h"
 
 enum { WINDOW_FIRST = INDEX_AHEAD_JUDGED, WINDOW_MAX = 512 }; /* entries */
-enum { USED_PART = 3, DOUBT_MAX = 31 };
+enum {
+    USED_PART = 3,  /* more than this part of the judged entries must have their records read */
+    DOUBT_MAX = 31, /* records in a row: one more always begins a window */
+};
 
 /* Ascending ids, which are lost. */
 static ftk_status

@@ -15,8 +15,8 @@
 
 enum {
     APPEND_AHEAD = 512, /* bytes */
-    RUN_PART = 4,
-    ENTRIES_MANY = 16, /* of a leaf: two random keys in a row seldom go to one end of it */
+    RUN_PART = 4,       /* of a leaf: a run inside it has filled more than this part */
+    ENTRIES_MANY = 16,  /* of a leaf: two random keys in a row seldom go to one end of it */
 };
 
 ftk_status

@@ -20,7 +20,7 @@ struct walk_reads {
     uint64_t mark;   /* who comes to this leaf has more read ahead; 0: nobody */
     uint64_t last;   /* the last leaf that was missing, or that was marked; or WALK_GONE */
     uint32_t window; /* so many leaves beyond it have been asked for */
-    uint32_t misses; /* those of the tree_walk by then */
+    uint32_t misses; /* tree_walk.misses when it last went on */
 };
 enum { WALK_READS = 16 }; /* walks that take turns in one tree */
 
