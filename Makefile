@@ -75,16 +75,18 @@ CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
 LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
 LIBS         := -laio -lxxhash -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
-LIBS_SCREEN  := -Wl,--as-needed -lncursesw -ltinfo
+LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lhiredis
 
 # ---- sources ----------------------------------------------------------------------------------
 # A folder that is not there, or is empty, is no error: what depends on it is left out.
 
-LIB_SRC     := $(filter-out replication/kilnd% $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
-               $(wildcard ftk/*.c cache/*.c rfl/*.c engine/*/*.c replication/*.c))
+LIB_SRC     := $(filter-out $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
+               $(wildcard ftk/*.c cache/*.c rfl/*.c engine/*/*.c))
 UTILS_SRC   := $(wildcard utils/*.c)
 GIGA_SRC    := $(wildcard gigatest/*.c)
-KILND_SRC   := $(wildcard replication/kilnd*.c)
+KILND_SRC   := $(wildcard replication/kilnd/*.c)
+REPL_SRC    := $(filter-out $(KILND_SRC),$(wildcard replication/*.c replication/*/*.c))
+CLUSTER_SRC := $(wildcard tests/sim/cluster/*.c tests/cluster/support/*.c)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 TEST_SRC    := $(wildcard tests/unit/test_*.c tests/crash/test_*.c tests/sim/test_*.c tests/cluster/test_*.c)
 FUZZ_SRC    := $(wildcard tests/fuzz/fuzz_*.c)
@@ -99,6 +101,8 @@ LIB_OBJ     := $(call obj,$(LIB_SRC))
 UTILS_OBJ   := $(call obj,$(UTILS_SRC))
 GIGA_OBJ    := $(call obj,$(GIGA_SRC))
 KILND_OBJ   := $(call obj,$(KILND_SRC))
+REPL_OBJ    := $(call obj,$(REPL_SRC))
+CLUSTER_OBJ := $(call obj,$(CLUSTER_SRC))
 SUPPORT_OBJ := $(call obj,$(SUPPORT_SRC))
 MICRO_OBJ   := $(call obj,$(MICRO_SRC) $(MICRO_SRCXX))
 NATIVE_OBJ  := $(call obj,$(wildcard tests/crash/native/*.c))
@@ -112,16 +116,26 @@ LIB_SHARED   := $(BUILD)/lib/libkiln.so.$(VERSION)
 LIB_SONAME   := libkiln.so.$(SOVERSION)
 INTERNAL     := $(BUILD)/internal/libkiln.a
 INTERNAL_AUX := $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
+RAFT_DIR     ?= $(BUILD)/libraft
+RAFT         := $(RAFT_DIR)/lib/libraft.a
+REPLICATION  := $(BUILD)/internal/libreplication.a $(RAFT)
 
 LIBRARIES := $(if $(LIB_SRC),$(LIB_STATIC) $(BUILD)/lib/libkiln.so)
-PROGRAMS  := $(if $(UTILS_SRC),$(BUILD)/bin/kiln) $(if $(GIGA_SRC),$(BUILD)/bin/gigatest) \
-             $(if $(KILND_SRC),$(BUILD)/bin/kilnd)
+PROGRAMS  := $(if $(UTILS_SRC),$(BUILD)/bin/kiln) $(if $(GIGA_SRC),$(BUILD)/bin/gigatest)
 TESTS     := $(patsubst %.c,$(BUILD)/%,$(TEST_SRC) $(FUZZ_SRC))
 WORLDS    := $(patsubst %.c,$(BUILD)/%,$(WORLD_SRC))
 EXAMPLES  := $(patsubst %.c,$(BUILD)/%,$(EXAMPLE_SRC))
 
+# Where libraft cannot be had, everything but kilnd is built, and that is no error.
 .PHONY: all
 all: $(LIBRARIES) $(PROGRAMS)
+	@if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
+	    $(MAKE) --no-print-directory kilnd; \
+	else echo 'kilnd is not built, for it needs libraft (see above); all else is.' >&2; fi
+
+.PHONY: kilnd
+kilnd: $(if $(KILND_SRC),$(BUILD)/bin/kilnd)
+	@:
 
 # make -j in the sub-makes below, unless the caller has said how many already.
 PAR = $(if $(findstring jobserver,$(MAKEFLAGS)),,-j$(JOBS))
@@ -137,7 +151,7 @@ say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
 
 # Objects are made anew when the flags change.
 FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
-SOURCES_NOW := $(LIB_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC)
+SOURCES_NOW := $(LIB_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
 $(BUILD)/flags: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
@@ -174,11 +188,20 @@ $(LIB_OBJ): POINTS := $(SCHEDULE_POINTS)
 $(SUPPORT_OBJ): POINTS := -DFTK_SCHEDULE_QUIET=1
 endif
 
+# Only replication/consensus.c sees libraft's header.
+$(RAFT): replication/libraft.sh
+	$(call say,MAKE,$@)
+	$(Q)CC='$(CC)' RAFT_CFLAGS='-O2 -g $(SAN)' sh $< '$(RAFT_DIR)'
+$(BUILD)/obj/replication/consensus.o: $(RAFT)
+$(BUILD)/obj/replication/consensus.o: POINTS := -isystem $(RAFT_DIR)/include
+
 # All symbols: for the tests and for our own programs.
 $(BUILD)/internal/libkiln.a: $(LIB_OBJ)
 $(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
 $(BUILD)/internal/libutils.a: $(UTILS_OBJ)
 $(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)
+$(BUILD)/internal/libreplication.a: $(REPL_OBJ)
+$(BUILD)/internal/libcluster.a: $(CLUSTER_OBJ)
 $(BUILD)/internal/lib%.a: $(BUILD)/sources
 	@mkdir -p $(@D)
 	@rm -f $@
@@ -207,11 +230,11 @@ $(BUILD)/lib/libkiln.so: $(LIB_SHARED)
 
 $(BUILD)/bin/kiln: $(UTILS_OBJ) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(INTERNAL)
-$(BUILD)/bin/kilnd: $(KILND_OBJ) $(INTERNAL)
+$(BUILD)/bin/kilnd: $(KILND_OBJ) $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_SCREEN)
+	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 # ---- tests ------------------------------------------------------------------------------------
 
@@ -219,19 +242,19 @@ $(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/obj/tests/fuzz/fuzz_%.o $(DRIVER_OBJ) $(INT
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
-	    $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_SCREEN)
+	    $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 $(WORLDS): $(BUILD)/tests/schedules/world_%: $(BUILD)/obj/tests/schedules/world_%.o $(WORLDS_OBJ) $(INTERNAL) $(INTERNAL_AUX)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
-	    $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_SCREEN)
+	    $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 $(BUILD)/tests/%: $(BUILD)/obj/tests/%.o $(INTERNAL) $(INTERNAL_AUX)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
-	    $(LDFLAGS_ALL) $(TEST_LDFLAGS) -Wl,--as-needed -lcunit $(LIBS_PROGRAM) $(LIBS_SCREEN)
+	    $(LDFLAGS_ALL) $(TEST_LDFLAGS) -Wl,--as-needed -lcunit $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 # Programs that record what they ask of the file system: tests/crash/native/recorder.h.
 NATIVE_WRAPS := open openat creat mkdir mkdirat link linkat unlink unlinkat rmdir remove rename renameat \
@@ -241,6 +264,14 @@ NATIVE_TESTS := $(filter $(BUILD)/tests/crash/test_native_%,$(TESTS))
 $(NATIVE_TESTS): $(NATIVE_OBJ)
 $(NATIVE_TESTS): TEST_LDFLAGS := $(NATIVE_WRAPS:%=-Wl,--wrap=%)
 
+# Tests of replication are known by their names; the others do not need libraft.
+REPL_NAMES := cluster consensus kilnd linearizable machine members node resp server store
+REPL_TESTS := $(foreach name,$(REPL_NAMES),$(BUILD)/tests/unit/test_$(name)% $(BUILD)/tests/sim/test_$(name)% \
+              $(BUILD)/tests/crash/test_$(name)% $(BUILD)/tests/fuzz/fuzz_$(name)% $(BUILD)/fuzzers/fuzz_$(name)%) \
+              $(BUILD)/tests/cluster/%
+$(filter $(REPL_TESTS),$(TESTS) $(patsubst tests/fuzz/%.c,$(BUILD)/fuzzers/%,$(FUZZ_SRC))): \
+    $(REPLICATION) $(BUILD)/internal/libcluster.a
+
 # As a user builds them: the public header and the library, nothing else.
 $(BUILD)/examples/%: examples/%.c $(BUILD)/lib/libkiln.so
 	@mkdir -p $(@D)
@@ -249,7 +280,7 @@ $(BUILD)/examples/%: examples/%.c $(BUILD)/lib/libkiln.so
 	    -L$(BUILD)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lkiln -pthread
 
 .PHONY: build-tests
-build-tests: all $(TESTS) $(EXAMPLES)
+build-tests: $(LIBRARIES) $(PROGRAMS) kilnd $(TESTS) $(EXAMPLES)
 
 SHELL_TESTS := $(sort $(wildcard tests/test_*.sh tests/*/test_*.sh tests/*/*/test_*.sh))
 
@@ -312,7 +343,7 @@ $(BUILD)/fuzzers/%: $(BUILD)/obj/tests/fuzz/%.o $(INTERNAL) $(INTERNAL_AUX)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -fsanitize=fuzzer -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) \
-	    -Wl,--end-group $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_SCREEN)
+	    -Wl,--end-group $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 .PHONY: fuzz fuzzers
 fuzzers: $(FUZZERS)
@@ -371,7 +402,7 @@ $(BUILD)/bin/kiln_microbench: $(MICRO_OBJ) $(INTERNAL) $(INTERNAL_AUX)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CXX) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
-	    $(LDFLAGS_ALL) -lbenchmark_main -lbenchmark $(LIBS_PROGRAM) $(LIBS_SCREEN)
+	    $(LDFLAGS_ALL) -lbenchmark_main -lbenchmark $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
 .PHONY: bench bench-peers
 BENCH_ARGS ?=
@@ -415,12 +446,12 @@ big:
 
 # ---- looking after the source -----------------------------------------------------------------
 
-ALL_C := $(wildcard $(addsuffix /*.[ch],ftk cache rfl engine/* replication utils gigatest include examples \
+ALL_C := $(wildcard $(addsuffix /*.[ch],ftk cache rfl engine/* replication replication/* utils gigatest include examples \
          tests/unit tests/crash tests/crash/native tests/sim tests/fuzz tests/schedules tests/support \
-         tests/cluster tests/bench/micro tests/bench/peers))
+         tests/sim/cluster tests/cluster tests/cluster/support tests/bench/micro tests/bench/peers))
 
 # For editors and language servers (.clangd says where it is).
-C_SRC := $(LIB_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(SUPPORT_SRC) $(TEST_SRC) $(FUZZ_SRC) $(MICRO_SRC)
+C_SRC := $(LIB_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(SUPPORT_SRC) $(TEST_SRC) $(FUZZ_SRC) $(MICRO_SRC)
 .PHONY: compile_commands
 compile_commands:
 	@mkdir -p '$(BUILD)'
@@ -455,7 +486,8 @@ install: all
 	    -e 's|@VERSION@|$(VERSION)|' -e 's|@LIBS@|$(LIBS)|' kiln.pc.in \
 	    >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
 	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
-	set -e; for program in $(PROGRAMS); do install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
+	set -e; for program in $(PROGRAMS) $$(ls $(BUILD)/bin/kilnd 2>/dev/null); do \
+	    install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
 	set -e; for page in $(MAN_PAGES); do \
 	    install -d "$(DESTDIR)$(MANDIR)/man$${page##*.}"; \
 	    install -m 644 $$page "$(DESTDIR)$(MANDIR)/man$${page##*.}/"; done
@@ -479,7 +511,7 @@ dist:
 # ---- what must be installed -------------------------------------------------------------------
 
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
-              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev
+              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev
 # What only tests use: the languages that load the library.
 DEPS_TEST  := python3 nodejs
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \

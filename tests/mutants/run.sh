@@ -25,9 +25,9 @@ trap 'rm -rf "$copy" "$work/run"' EXIT
 # What is built is taken along: only what a mutant changes is compiled again.
 copy_tree() {
     rm -rf "$copy" && mkdir -p "$copy/build" "$copy/tests" || return
-    (cd "$KILN_SRC" && cp -a Makefile kiln.map kiln.pc.in include ftk cache rfl engine utils gigatest "$copy/" &&
-        cp -a tests/support tests/unit tests/crash tests/sim tests/mutants "$copy/tests/") || return
-    for part in obj internal flags sources; do
+    (cd "$KILN_SRC" && cp -a Makefile kiln.map kiln.pc.in include ftk cache rfl engine replication utils gigatest "$copy/" &&
+        cp -a tests/support tests/unit tests/crash tests/sim tests/cluster tests/mutants "$copy/tests/") || return
+    for part in obj internal libraft flags sources; do
         [ ! -e "$KILN_BUILD/$part" ] || cp -a "$KILN_BUILD/$part" "$copy/build/" || return
     done
     find "$copy/build" -name '*.d' -exec sed -i 's|^[^ ]*/obj/|build/obj/|' {} +

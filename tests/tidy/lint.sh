@@ -6,8 +6,8 @@ set -u
 build=$1
 shift
 shopt -s nullglob
-code=({ftk,cache,rfl,engine/*,replication,utils,gigatest}/*.c)
-every=({ftk,cache,rfl,replication,utils,gigatest,include,examples,engine/*}/*.[ch]
+code=({ftk,cache,rfl,engine/*,replication,replication/*,utils,gigatest}/*.c)
+every=({ftk,cache,rfl,replication,utils,gigatest,include,examples,engine/*,replication/*}/*.[ch]
     tests/{unit,crash,crash/native,sim,fuzz,schedules,support,cluster}/*.[ch])
 [ ${#code[@]} -gt 0 ] || { echo "lint: there is no source file yet" >&2; exit 1; }
 mkdir -p "$build"

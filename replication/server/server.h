@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server.h -- the clients of a node: RESP2 and RESP3 as Redis 7.0 speaks them.
+ * Rules: replication/server/README.md.
+ *
+ * Like the node it has no thread, socket or clock; all calls are made by the node's loop.  Each
+ * round of the loop ends with server_turn, which makes the node's turns too.  Only server_turn and
+ * server_close call the host's send, pause and close.
+ */
+#ifndef REPLICATION_SERVER_H
+#define REPLICATION_SERVER_H
+
+#include "ftk/buffer.h"
+#include "ftk/log.h"
+
+struct node;
+struct server;  /* opaque: server_open to server_close */
+struct session; /* opaque: one client's connection */
+
+/* No function of the host calls the server.  `socket` is the host's own name for a connection. */
+struct server_host {
+    void *context;
+    uint64_t (*now_ms)(void *context);
+    uint64_t (*wall_us)(void *context);
+    void (*send)(void *context, void *socket, struct ftk_span bytes); /* to be copied */
+    size_t (*queued)(void *context, void *socket); /* bytes that the system has not taken yet */
+    void (*pause)(void *context, void *socket, bool paused); /* nothing is received meanwhile */
+    /* With `flush`, what is queued is sent first, for a bounded time.  The session is gone. */
+    void (*close)(void *context, void *socket, bool flush);
+    /* Add what only the host knows to a section of INFO, as lines "name:value\r\n".  Sections:
+     * "server", "memory", "persistence", "cpu". */
+    void (*info)(void *context, const char *section, struct ftk_buffer *text);
+    /* The host's own settings for CONFIG GET, n = 0, 1, ...; false behind the last.  Borrowed. */
+    bool (*setting)(void *context, size_t n, const char **name_out, const char **value_out);
+    void (*shutdown)(void *context); /* a client has asked for a graceful stop */
+};
+
+/* A number that is 0 gets the default. */
+struct server_options {
+    struct server_host host;
+    struct node *node;         /* stays the caller's */
+    const struct ftk_log *log; /* may be NULL */
+    uint64_t seed;
+    const char *password;      /* NULL: none is asked for; copied */
+    bool cross_slot;           /* keys of one request need only be in one shard, not in one slot */
+    uint32_t clients_max;      /* 10,000 */
+    uint64_t client_bytes_max; /* of all sessions' input, requests and replies; 256 MiB */
+    uint32_t stale_ms_max;     /* of reads behind READONLY; 5,000 */
+    uint32_t stall_ms_max;     /* a client that takes none of its replies for so long is cut off;
+                                  30,000 */
+};
+
+ftk_status server_open(const struct server_options *options, struct server **server_out);
+/* After node_close.  Sessions are closed through the host. */
+void server_close(struct server *server); /* NULL is fine */
+
+/* `address` is the client's, "host:port", and is copied.  NULL: no memory; close the socket. */
+struct session *server_accept(struct server *server, void *socket, const char *address);
+void session_receive(struct session *session, struct ftk_span bytes); /* cut anywhere */
+void session_drained(struct session *session); /* what the host had queued is all taken */
+/* The client sends no more (`failed`: nor receives).  The server answers with the host's close. */
+void session_ended(struct session *session, bool failed);
+
+/* Returns the time (now_ms) at which it is to be called again, if nothing happens before. */
+uint64_t server_turn(struct server *server);
+
+#endif
