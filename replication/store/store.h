@@ -26,7 +26,7 @@ struct store_txn {
     const struct store_ops *ops;
 };
 
-/* Keys in [low, high); bytes == NULL leaves that end open. */
+/* Keys in [low, high); bytes == NULL leaves that end open.  A bound is no longer than a key. */
 struct store_range {
     struct ftk_span low, high;
     bool descending;
@@ -38,10 +38,11 @@ struct store_range {
  * false: no more. */
 typedef bool (*store_each)(void *context, struct ftk_span key, struct ftk_span value);
 
-/* After any error of a write transaction but FTK_NOTFOUND it is to be aborted. */
+/* After any error of a write transaction but FTK_NOTFOUND it is to be aborted.  A key, bound or
+ * value beyond its limit is FTK_TOOBIG, also in a call that reads. */
 struct store_ops {
     ftk_status (*begin)(struct store *store, bool write, struct store_txn **txn_out);
-    /* `applied` grows from commit to commit.  The transaction is gone whatever the status; with an
+    /* Of a writer.  `applied` never goes down.  The transaction is gone whatever the status; with an
      * error other than FTK_FAILED nothing is committed, and the next may succeed. */
     ftk_status (*commit)(struct store_txn *txn, uint64_t applied);
     void (*abort)(struct store_txn *txn);
@@ -65,7 +66,8 @@ struct store_ops {
     ftk_status (*scan)(struct store_txn *txn, uint32_t coll, const struct store_range *range,
                        store_each each, void *context);
     /* Batches, in any order of keys: what is not in memory is read together.  get_many calls
-     * `each` once for each key, in an order of its own, with value.bytes NULL for an absent one. */
+     * `each` once for each key, in an order of its own, with value.bytes NULL for an absent one.
+     * Of equal keys in put_many the last wins. */
     ftk_status (*get_many)(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys,
                            size_t count,
                            void (*each)(void *context, size_t index, struct ftk_span value),
