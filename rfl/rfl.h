@@ -47,6 +47,8 @@ struct rfl_options {
                                    lsn_start: the owner has everything below elsewhere */
     bool archiving;      /* an earlier open had an archive function: without one no segment leaves.
                          The owner remembers it */
+    bool fill_always;    /* no record ends so near its segment's end that no filler fits: then the
+                            loss of the newest segment is always noticed */
     bool may_be_covered; /* the open before had no archive: what it released is not offered */
     /*
      * Called with a full segment's path, absolute and as of now, before it leaves the log; FTK_OK

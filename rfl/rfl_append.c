@@ -110,7 +110,7 @@ room_make(struct rfl_log *log, uint64_t size, bool reserved)
         struct rfl__buffer *buffer = &log->buffers[log->active];
         uint64_t need = size + (log->epoch_begun ? 0 : EPOCH_BYTES), since_ns;
         bool last = FTK_UNLIKELY(log->no_space) && !reserved && buffer->segment->next == NULL;
-        bool full = need > buffer->segment->lsn_end - buffer->lsn_end;
+        bool full = need + log->filler_bytes > buffer->segment->lsn_end - buffer->lsn_end;
         ftk_status rc;
 
         if (FTK_UNLIKELY(log->failed))

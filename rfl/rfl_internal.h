@@ -119,6 +119,7 @@ struct rfl_log {
     uint64_t segment_bytes;
     uint64_t buffer_bytes;
     uint64_t stream_bytes; /* the flusher begins to write when the buffer holds as much */
+    uint64_t filler_bytes; /* that records leave at the end of a segment */
     uint32_t spare_segments;
     uint64_t lazy_ns;
     bool read_only;
@@ -262,6 +263,9 @@ ftk_status rfl__segments_cut(struct rfl_log *log, struct rfl__segment *tail);
  */
 ftk_status rfl__segments_prepare(struct rfl_log *log, uint32_t ready);
 uint32_t rfl__segments_ready(const struct rfl_log *log);
+/* Not locked: a log that has a segment to release gets its reserve now, if the disk has room for it.
+ * errors: the log has failed. */
+ftk_status rfl__reserve_make(struct rfl_log *log);
 /* Space that is taken may be missed, and what is given back be gone at once.  Not locked. */
 bool rfl__disk_is_tight(const struct rfl_log *log);
 /* Take one segment off the log for good: a spare when it serves, else removed.  Not locked. */
@@ -321,6 +325,17 @@ ftk_status rfl__scan_claims(struct rfl__scan *scan, uint64_t lsn_bad, uint64_t b
 
 /* Are there zeros where a record's header would be? */
 ftk_status rfl__scan_blank(struct rfl__scan *scan, bool *blank_out);
+
+/* ---- rfl_reader.c ---- */
+
+/* Where the records of the segment begin that holds lsn, and those of the oldest.  Not locked. */
+uint64_t rfl__segment_begin(struct rfl_log *log, uint64_t lsn, uint64_t *lsn_oldest_out);
+/*
+ * Read written bytes of the log from lsn on, as far as its segment goes: *size_out of them, none
+ * when that segment has left.  Not locked.  errors: FTK_IO, FTK_CORRUPT, FTK_NOMEM.
+ */
+ftk_status rfl__bytes_read(struct rfl_log *log, uint64_t lsn, void *memory, size_t size,
+                           size_t *size_out);
 
 /* ---- rfl_check.c ---- */
 

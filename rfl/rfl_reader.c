@@ -39,6 +39,50 @@ segment_drop(struct rfl_log *log, struct rfl__segment *segment)
     }
 }
 
+uint64_t
+rfl__segment_begin(struct rfl_log *log, uint64_t lsn, uint64_t *lsn_oldest_out)
+{
+    const struct rfl__segment *s;
+
+    ftk_mutex_lock(&log->mutex);
+    *lsn_oldest_out = log->oldest->lsn_records;
+    for (s = log->oldest; lsn >= s->lsn_end && s->next != NULL; s = s->next)
+        continue;
+    lsn = s->lsn_records;
+    ftk_mutex_unlock(&log->mutex);
+    return lsn;
+}
+
+ftk_status
+rfl__bytes_read(struct rfl_log *log, uint64_t lsn, void *memory, size_t size, size_t *size_out)
+{
+    struct rfl__segment *segment;
+    struct ftk_file *file = NULL;
+    ftk_status rc;
+
+    *size_out = 0;
+    FTK_ASSERT(lsn + size <= atomic_load_explicit(&log->lsn_written, memory_order_acquire));
+    ftk_mutex_lock(&log->mutex);
+    segment = segment_hold(log, lsn);
+    ftk_mutex_unlock(&log->mutex);
+    if (segment == NULL)
+        return FTK_OK;
+    if (size > segment->lsn_end - lsn)
+        size = (size_t)(segment->lsn_end - lsn);
+    rc = rfl__file_open(log, segment->path, FTK_OPEN_READ_ONLY, &segment->identity, &file);
+    if (rc == FTK_NOTFOUND || rc == FTK_FOREIGN)
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: this log segment is gone", segment->path);
+    if (rc == FTK_OK)
+        rc = ftk_file_read(file, memory, size, rfl__offset(segment, lsn));
+    if (rc == FTK_OK)
+        *size_out = size;
+    ftk_file_close(file);
+    ftk_mutex_lock(&log->mutex);
+    segment_drop(log, segment);
+    ftk_mutex_unlock(&log->mutex);
+    return rc;
+}
+
 ftk_status
 rfl_reader_open(struct rfl_log *log, uint64_t lsn, struct rfl_reader **reader_out)
 {

@@ -702,6 +702,20 @@ rfl__segments_prepare(struct rfl_log *log, uint32_t ready)
     return rc == FTK_OK && log->failed ? rfl__failed(log) : rc;
 }
 
+ftk_status
+rfl__reserve_make(struct rfl_log *log)
+{
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&log->mutex);
+    if (log->oldest != active_segment(log))
+        rc = rfl__segments_prepare(log, RFL_RESERVE_SEGMENTS);
+    if (!log->failed) /* a shortage: `no_space` keeps the rest of the open segment instead */
+        rc = FTK_OK;
+    ftk_mutex_unlock(&log->mutex);
+    return rc;
+}
+
 /* ---- leave ---- */
 
 /* The file goes, or has gone: an archive function may have moved it. */
