@@ -432,6 +432,13 @@ demo:
 	@$(MAKE) --no-print-directory $(PAR) all
 	@tests/tidy/demo.sh '$(BUILD)' demo $(DEMO_COUNT) $(DEMO_ARGS)
 
+# Three nodes under load, the leader killed, and every acknowledged write read back from each.
+.PHONY: demo-cluster
+demo-cluster:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd
+	@TMPDIR='$(BUILD)' '$(BUILD)/bin/kiln' cluster demo
+
 # A long load with its report: make big COUNT=1g
 COUNT    ?= 100m
 BIG_ARGS ?=
@@ -532,6 +539,7 @@ clean:
 help:
 	@echo 'make all          libraries and programs, below $(BUILD); V=1 shows the commands'
 	@echo 'make demo         load $(DEMO_COUNT) objects and verify them (DEMO_COUNT, DEMO_ARGS)'
+	@echo 'make demo-cluster three nodes under load, the leader killed, nothing lost'
 	@echo 'make test         every test; NAME.run for one, e.g. tests/unit/test_x.run'
 	@echo 'make asan tsan    every test under the address and undefined, or the thread sanitizer'
 	@echo 'make schedules    threads in orders drawn from seeds, for SCHEDULE_SECONDS ($(SCHEDULE_SECONDS))'

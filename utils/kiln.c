@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/kiln.c -- the kiln command: look into databases, change them, move data in and out. */
+/*
+ * utils/kiln.c -- the kiln command: look into databases, change them, move data in and out;
+ * look after clusters.
+ */
 #include <errno.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -8,7 +12,7 @@
 
 #include "utils/kiln_command.h"
 
-enum { ALL = UTILS_CACHE | UTILS_RFL_DIR };
+enum { ALL = UTILS_CACHE | UTILS_RFL_DIR, REMOTE = UTILS_PASSWORD_FILE | UTILS_TIMEOUT };
 
 static const struct utils_command commands[] = {
     {"check", "DIR [--progress]",
@@ -34,6 +38,21 @@ static const struct utils_command commands[] = {
     {"recover", "DIR [--rfl-dir DIR --log-moved] [--without-log [--accept-loss]]",
      "Open a database that must be told where its log is, or that it is gone.", 1, 1,
      ALL | UTILS_WITHOUT_LOG | UTILS_ACCEPT_LOSS | UTILS_LOG_MOVED, utils_recover},
+    {"cluster status", "ADDRESS [--json]", "Ask every member of a cluster how it is.", 1, 1,
+     REMOTE | UTILS_JSON, utils_cluster_status},
+    {"cluster join", "ADDRESS NEW_ADDRESS ...",
+     "Have nodes that wait join the cluster, and wait until they vote.", 2, INT_MAX, REMOTE,
+     utils_cluster_join},
+    {"cluster remove", "ADDRESS ID", "Remove a member, alive or dead, for good.", 2, 2, REMOTE,
+     utils_cluster_remove},
+    {"cluster replace", "ADDRESS OLD_ID NEW_ADDRESS",
+     "Have a node join, and remove a member as soon as the new one votes.", 3, 3, REMOTE,
+     utils_cluster_replace},
+    {"cluster transfer", "ADDRESS [ID]", "Hand the lead to this member, or to any other.", 1, 2,
+     REMOTE, utils_cluster_transfer},
+    {"cluster demo", "",
+     "Run three nodes under load, kill the leader, and prove that nothing is lost.", 0, 0, 0,
+     utils_cluster_demo},
 };
 
 enum { COMMAND_COUNT = sizeof(commands) / sizeof(commands[0]) };
@@ -43,10 +62,12 @@ usage(FILE *out)
 {
     fputs("usage: kiln COMMAND ARGUMENT ...\n\n", out);
     for (size_t i = 0; i < COMMAND_COUNT; i++)
-        fprintf(out, "  kiln %-7s %s\n", commands[i].name, commands[i].synopsis);
+        fprintf(out, "  kiln %-7s%s%s\n", commands[i].name, commands[i].synopsis[0] ? " " : "",
+                commands[i].synopsis);
     fputs("  kiln version\n"
           "  kiln help [COMMAND]\n\n"
-          "All but the last two take --cache SIZE, --rfl-dir DIR and --help.  Manual: kiln(1).\n",
+          "Commands with a DIR take --cache SIZE and --rfl-dir DIR; all take --help.\n"
+          "Manuals: kiln(1), kiln-cluster(1).\n",
           out);
 }
 
@@ -121,11 +142,33 @@ finish(const char *name, int result)
     return UTILS_FAILED;
 }
 
+/* "cluster" and the word behind it are one name.  Without such a word, help is all that is asked
+ * for.  Returns the number of arguments that are left. */
+static int
+cluster_name_join(int argc, char **argv)
+{
+    static char name[64], help[] = "help";
+    int at = argc > 1 && strcmp(argv[1], "help") == 0 ? 2 : 1;
+
+    if (at >= argc || strcmp(argv[at], "cluster") != 0)
+        return argc;
+    if (at + 1 == argc || is_one_of(argv[at + 1], "--help", "-h")) {
+        argv[1] = help;
+        return argc == 2 ? 1 : 2;
+    }
+    snprintf(name, sizeof(name), "cluster %s", argv[at + 1]);
+    argv[at] = name;
+    memmove(argv + at + 1, argv + at + 2, (size_t)(argc - at - 1) * sizeof(*argv));
+    return argc - 1;
+}
+
 int
 main(int argc, char **argv)
 {
-    const char *name = argc < 2 ? "" : argv[1];
+    const char *name;
 
+    argc = cluster_name_join(argc, argv);
+    name = argc < 2 ? "" : argv[1];
     signal(SIGXFSZ, SIG_IGN); /* a file size limit is an error like a full disk */
     if (argc < 2) {
         usage(stderr);

@@ -28,6 +28,9 @@ static const struct {
     {UTILS_WITHOUT_LOG, "without-log", NULL, "go on without the log, which is missing"},
     {UTILS_ACCEPT_LOSS, "accept-loss", NULL, "do so although commits may be lost"},
     {UTILS_LOG_MOVED, "log-moved", NULL, "the log was moved to where --rfl-dir says"},
+    {UTILS_PASSWORD_FILE, "password-file", "FILE", "its first line is the nodes' password"},
+    {UTILS_TIMEOUT, "timeout", "TIME",
+     "how long to wait for a change (5m; status: for a node, 2s)"},
     {UTILS_HELP, "help", NULL, "this text; also -h"},
 };
 
@@ -59,7 +62,7 @@ utils_help(FILE *out, const struct utils_command *command)
             continue;
         snprintf(left, sizeof(left), "--%s %s", all_options[i].name,
                  argument != NULL ? argument : "");
-        fprintf(out, "  %-16s %s\n", left, all_options[i].about);
+        fprintf(out, "  %-20s %s\n", left, all_options[i].about);
     }
 }
 
@@ -108,10 +111,13 @@ option_take(struct utils_call *call, int option, const char *value)
 {
     static const struct ftk_number_rule batch = {FTK_NUMBER_COUNT, 1, INT64_MAX};
     static const struct ftk_number_rule cache = {FTK_NUMBER_SIZE, 4u << 20, 1ull << 50};
+    static const struct ftk_number_rule timeout = {FTK_NUMBER_TIME, 1, 1000ull * 3600 * 1000};
 
     switch (option) {
     case UTILS_BATCH: return number_take(call, "--batch", value, batch, &call->batch);
     case UTILS_CACHE: return number_take(call, "--cache", value, cache, &call->cache_bytes);
+    case UTILS_TIMEOUT: return number_take(call, "--timeout", value, timeout, &call->timeout_ms);
+    case UTILS_PASSWORD_FILE: call->password_file = value; return true;
     case UTILS_FILE: call->file = value; return true;
     case UTILS_RFL_DIR: call->rfl_dir = value; return true;
     default: return true;

@@ -17,8 +17,11 @@
 
 enum utils_exit {
     UTILS_OK = 0,
-    UTILS_FAILED = 1, /* findings, or an error */
-    UTILS_USAGE = 2,  /* the command line is wrong; nothing was done */
+    UTILS_FAILED = 1,     /* findings, or an error */
+    UTILS_USAGE = 2,      /* the command line is wrong; nothing was done */
+    UTILS_UNFINISHED = 3, /* a change of a cluster is not through in time */
+    UTILS_DEGRADED = 4,   /* a cluster has a leader, but not every member works */
+    UTILS_LEADERLESS = 5, /* a cluster has no leader */
 };
 
 /* Options; a command says which of them it takes. */
@@ -36,7 +39,9 @@ enum utils_option {
     UTILS_WITHOUT_LOG = 1 << 10,
     UTILS_ACCEPT_LOSS = 1 << 11,
     UTILS_LOG_MOVED = 1 << 12,
-    UTILS_HELP = 1 << 13, /* of every command */
+    UTILS_PASSWORD_FILE = 1 << 13,
+    UTILS_TIMEOUT = 1 << 14,
+    UTILS_HELP = 1 << 15, /* of every command */
 };
 
 struct utils_call;
@@ -58,6 +63,8 @@ struct utils_call {
     uint64_t cache_bytes;
     const char *rfl_dir;
     const char *file;
+    const char *password_file;
+    uint64_t timeout_ms;
     char **arguments;
     int argument_count;
 };
@@ -101,5 +108,11 @@ int utils_dump(const struct utils_call *call);
 int utils_load(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
+int utils_cluster_status(const struct utils_call *call);
+int utils_cluster_join(const struct utils_call *call);
+int utils_cluster_remove(const struct utils_call *call);
+int utils_cluster_replace(const struct utils_call *call);
+int utils_cluster_transfer(const struct utils_call *call);
+int utils_cluster_demo(const struct utils_call *call);
 
 #endif

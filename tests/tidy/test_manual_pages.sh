@@ -45,7 +45,7 @@ if [ -x "$KILN_BUILD/bin/kiln" ]; then
         fault "options of kiln help (<) and of kiln.1 (>) differ"
 fi
 
-for page in kiln.1 kiln.3 kiln_format.5; do
+for page in kiln.1 kiln-cluster.1 kiln.3 kiln_format.5; do
     if command -v mandoc >/dev/null 2>&1; then
         mandoc -Tlint -Wstyle "$man/$page" | grep -v 'referenced manual not found' && fault "mandoc: $page"
     fi

@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/kiln_cluster.c -- kiln cluster status, join, remove, replace and transfer. */
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <string.h>
+
+#include "ftk/clock.h"
+#include "ftk/number.h"
+#include "ftk/text.h"
+#include "utils/kiln_change.h"
+#include "utils/kiln_command.h"
+
+enum {
+    ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */
+    CHANGE_MS = 5 * 60 * 1000, /* without --timeout */
+    PASSWORD_MAX = 4096,
+};
+
+struct job {
+    const struct utils_call *call;
+    struct utils_route route;
+    char password[PASSWORD_MAX];
+    uint64_t deadline_ns;
+    char shown[FTK_ERROR_TEXT_MAX]; /* the last line of progress */
+    uint64_t shown_ns;
+};
+
+/* ---- arguments ------------------------------------------------------------------------------ */
+
+static bool
+address_is_sound(const struct utils_call *call, const char *address)
+{
+    char host[UTILS_ADDRESS_MAX];
+    int port;
+
+    if (utils_address_split(address, host, &port) == FTK_OK)
+        return true;
+    utils_complain(call, "%s", ftk_error_last()->text);
+    return false;
+}
+
+static bool
+id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
+{
+    static const struct ftk_number_rule rule = {FTK_NUMBER_COUNT, 1, UINT32_MAX};
+    char words[FTK_NUMBER_ERROR_MAX];
+
+    if (text[strspn(text, "0123456789")] == 0 && ftk_number_parse(&rule, text, id_out, words))
+        return true;
+    utils_complain(call, "\"%s\" is not the id of a member; kiln cluster status shows them", text);
+    return false;
+}
+
+static int
+password_read(struct job *job)
+{
+    const char *path = job->call->password_file;
+    FILE *file = fopen(path, "re");
+    int reason = errno;
+
+    if (file != NULL) {
+        reason = fgets(job->password, PASSWORD_MAX, file) == NULL && ferror(file) ? errno : 0;
+        fclose(file);
+    }
+    if (reason != 0)
+        return utils_complain(job->call, "%s: %s", path, strerror(reason));
+    job->password[strcspn(job->password, "\r\n")] = 0;
+    if (job->password[0] == 0)
+        return utils_complain(job->call, "%s: its first line is empty", path);
+    job->route.access.password = job->password;
+    return UTILS_OK;
+}
+
+/* The first argument is one address, or several with commas between them. */
+static int
+job_begin(const struct utils_call *call, struct job *job)
+{
+    uint64_t timeout_ms = call->options & UTILS_TIMEOUT ? call->timeout_ms : CHANGE_MS;
+    char *rest = call->arguments[0];
+
+    memset(job, 0, sizeof(*job));
+    job->call = call;
+    job->route.access.wait_ms = timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS;
+    job->shown_ns = ftk_clock_ns();
+    job->deadline_ns = job->shown_ns + timeout_ms * 1000000;
+    signal(SIGPIPE, SIG_IGN);
+    while (rest != NULL) {
+        const char *address = strsep(&rest, ",");
+
+        if (!address_is_sound(call, address))
+            return UTILS_USAGE;
+        utils_route_prefer(&job->route, address);
+    }
+    job->route.current = 0;
+    return call->password_file != NULL ? password_read(job) : UTILS_OK;
+}
+
+/* ---- status --------------------------------------------------------------------------------- */
+
+struct row {
+    const struct utils_member *member;
+    struct utils_view own;
+    char error[FTK_ERROR_TEXT_MAX]; /* empty: it has answered */
+};
+
+static void
+row_ask(const struct job *job, const struct utils_view *view, struct row *row)
+{
+    const struct utils_member *member = row->member;
+
+    row->error[0] = 0;
+    if (member->id == view->id)
+        row->own = *view;
+    else if (utils_view_ask(&job->route.access, member->client, &row->own) != FTK_OK)
+        snprintf(row->error, sizeof(row->error), "%s", ftk_error_last()->text);
+    else if (strcmp(row->own.uuid, member->uuid) != 0)
+        snprintf(row->error, sizeof(row->error), "%s: another node answers there", member->client);
+}
+
+/* What keeps a member that answers from doing its part; NULL: nothing. */
+static const char *
+row_trouble(const struct utils_view *view, const struct row *row)
+{
+    if (row->own.stalled)
+        return "cannot write to its disk";
+    if (row->own.fetching)
+        return "fetches a snapshot";
+    if (utils_view_leads(view) && row->member->id != view->id && !row->member->connected)
+        return "not connected with the leader";
+    return NULL;
+}
+
+static void
+row_print(const struct utils_view *view, const struct row *row, int width)
+{
+    const struct utils_member *member = row->member;
+    const struct utils_view *own = &row->own;
+    const char *trouble = row_trouble(view, row);
+    char keys[FTK_NUMBER_TEXT_MAX];
+
+    printf("%4" PRIu64 "  %-*s  ", member->id, width, member->client);
+    if (row->error[0] != 0) {
+        printf("%-9s  %6s  %11s  %11s  %13s  %s", "down", "-", "-", "-", "-", row->error);
+    } else {
+        printf("%-9s  %6" PRIu64 "  %11" PRIu64 "  %11" PRIu64 "  %13s  %s",
+               member->voter ? own->role : "learner", own->term, own->durable, own->applied,
+               ftk_count_text(keys, own->keys), trouble != NULL ? trouble : "ok");
+    }
+    if (member->leaving)
+        printf("; leaving");
+    if (member->replaces != 0)
+        printf("; replaces %" PRIu64, member->replaces);
+    putchar('\n');
+}
+
+static void
+table_print(const struct utils_view *view, const struct row *rows)
+{
+    int width = (int)strlen("address");
+    size_t voters = 0, working = 0;
+
+    for (size_t i = 0; i < view->count; i++) {
+        if ((int)strlen(view->members[i].client) > width)
+            width = (int)strlen(view->members[i].client);
+        voters += view->members[i].voter;
+        working += view->members[i].voter && !rows[i].error[0] && !row_trouble(view, &rows[i]);
+    }
+    printf("cluster %s: ", view->cluster);
+    if (utils_view_leads(view))
+        printf("node %" PRIu64 " leads", view->id);
+    else
+        printf("NO LEADER");
+    printf("; %zu of %zu voters work, %zu needed%s\n\n", working, voters, voters / 2 + 1,
+           view->changing ? "; a change is not committed yet" : "");
+    printf("%4s  %-*s  %-9s  %6s  %11s  %11s  %13s  %s\n", "id", width, "address", "role", "term",
+           "durable", "applied", "keys", "state");
+    for (size_t i = 0; i < view->count; i++)
+        row_print(view, &rows[i], width);
+}
+
+static void
+json_text(const char *name, const char *text)
+{
+    printf(", \"%s\": ", name);
+    ftk_json_write(stdout, text);
+}
+
+static void
+json_number(const char *name, uint64_t number)
+{
+    printf(", \"%s\": %" PRIu64, name, number);
+}
+
+static void
+json_flag(const char *name, bool flag)
+{
+    printf(", \"%s\": %s", name, flag ? "true" : "false");
+}
+
+static void
+json_print(const struct utils_view *view, const struct row *rows)
+{
+    printf("{\"leader\": %" PRIu64, utils_view_leads(view) ? view->id : 0);
+    json_text("cluster", view->cluster);
+    json_flag("changing", view->changing);
+    printf(", \"members\": [");
+    for (size_t i = 0; i < view->count; i++) {
+        const struct utils_member *member = rows[i].member;
+        const struct utils_view *own = &rows[i].own;
+
+        printf("%s\n  {\"id\": %" PRIu64, i > 0 ? "," : "", member->id);
+        json_text("uuid", member->uuid);
+        json_text("address", member->client);
+        json_text("peer_address", member->peer);
+        json_flag("voter", member->voter);
+        json_flag("leaving", member->leaving);
+        json_number("replaces", member->replaces);
+        json_flag("connected", member->connected || member->id == view->id);
+        if (rows[i].error[0] != 0) {
+            json_text("role", "down");
+            json_text("error", rows[i].error);
+        } else {
+            json_text("role", member->voter ? own->role : "learner");
+            json_text("version", own->version);
+            json_number("term", own->term);
+            json_number("durable", own->durable);
+            json_number("commit", own->commit);
+            json_number("applied", own->applied);
+            json_number("keys", own->keys);
+            json_flag("fetching", own->fetching);
+            json_flag("stalled", own->stalled);
+        }
+        putchar('}');
+    }
+    printf("\n]}\n");
+}
+
+int
+utils_cluster_status(const struct utils_call *call)
+{
+    struct row rows[UTILS_MEMBERS_MAX];
+    struct utils_view view;
+    struct job job;
+    int result = job_begin(call, &job);
+    ftk_status rc;
+
+    if (result != UTILS_OK)
+        return result;
+    if (call->options & UTILS_TIMEOUT)
+        job.route.access.wait_ms = call->timeout_ms;
+    rc = utils_route_leader(&job.route, &view);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    for (size_t i = 0; i < view.count; i++) {
+        rows[i].member = &view.members[i];
+        row_ask(&job, &view, &rows[i]);
+        if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
+            result = UTILS_DEGRADED;
+    }
+    if (call->options & UTILS_JSON)
+        json_print(&view, rows);
+    else
+        table_print(&view, rows);
+    return rc == FTK_OK ? result : UTILS_LEADERLESS;
+}
+
+/* ---- changes -------------------------------------------------------------------------------- */
+
+/* A line whenever the words change, but no more than two a second. */
+static void
+progress_show(void *context, const char *words)
+{
+    struct job *job = context;
+    uint64_t now_ns = ftk_clock_ns();
+
+    if (now_ns - job->shown_ns < 500000000 || strcmp(words, job->shown) == 0)
+        return;
+    snprintf(job->shown, sizeof(job->shown), "%s", words);
+    job->shown_ns = now_ns;
+    fprintf(stderr, "waiting: %s\n", words);
+}
+
+static int
+change_run(struct job *job, struct utils_change change)
+{
+    uint64_t id;
+    ftk_status rc;
+
+    change.deadline_ns = job->deadline_ns;
+    change.progress = progress_show;
+    change.context = job;
+    rc = utils_change_run(&job->route, &change, &id);
+    if (rc == FTK_TIMEOUT) {
+        utils_complain(job->call,
+                       "not through in time (%s); it may still go through, and the "
+                       "same command waits for it again",
+                       ftk_error_last()->text);
+        return UTILS_UNFINISHED;
+    }
+    if (rc != FTK_OK)
+        return utils_complain(job->call, "%s", ftk_error_last()->text);
+    printf("node %" PRIu64, id);
+    if (change.kind != UTILS_JOIN)
+        printf(change.kind == UTILS_REMOVE ? " is removed\n" : " leads\n");
+    else if (change.id == 0)
+        printf(" at %s is a voter\n", change.address);
+    else
+        printf(" at %s is a voter in place of node %" PRIu64 "\n", change.address, change.id);
+    fflush(stdout);
+    return UTILS_OK;
+}
+
+int
+utils_cluster_join(const struct utils_call *call)
+{
+    struct utils_change change = {.kind = UTILS_JOIN};
+    struct job job;
+    int result;
+
+    for (int i = 1; i < call->argument_count; i++) {
+        if (!address_is_sound(call, call->arguments[i]))
+            return UTILS_USAGE;
+    }
+    result = job_begin(call, &job);
+    for (int i = 1; i < call->argument_count && result == UTILS_OK; i++) {
+        change.address = call->arguments[i];
+        result = change_run(&job, change);
+    }
+    return result;
+}
+
+/* The second argument, where there is one, is the id that the change is about. */
+static int
+change_of_id(const struct utils_call *call, struct utils_change change)
+{
+    struct job job;
+    int result;
+
+    if (call->argument_count > 1 && !id_take(call, call->arguments[1], &change.id))
+        return UTILS_USAGE;
+    result = job_begin(call, &job);
+    return result == UTILS_OK ? change_run(&job, change) : result;
+}
+
+int
+utils_cluster_remove(const struct utils_call *call)
+{
+    return change_of_id(call, (struct utils_change){.kind = UTILS_REMOVE});
+}
+
+int
+utils_cluster_replace(const struct utils_call *call)
+{
+    const char *address = call->arguments[2];
+
+    if (!address_is_sound(call, address))
+        return UTILS_USAGE;
+    return change_of_id(call, (struct utils_change){.kind = UTILS_JOIN, .address = address});
+}
+
+int
+utils_cluster_transfer(const struct utils_call *call)
+{
+    return change_of_id(call, (struct utils_change){.kind = UTILS_TRANSFER});
+}
