@@ -134,7 +134,8 @@ static uint64_t
 bytes_that_fit(const struct simdisk *disk, const struct sim_node *node, uint64_t offset,
                uint64_t size)
 {
-    if (disk->options.capacity == 0 || node->apart)
+    if (disk->options.capacity == 0 || node->apart ||
+        sim_image_missing(&node->now, offset, size) == 0)
         return size;
     uint64_t used = sim_used_bytes(disk);
     uint64_t room = used < disk->options.capacity ? (disk->options.capacity - used) / SIM_PAGE : 0;

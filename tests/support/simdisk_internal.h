@@ -18,7 +18,7 @@ char *sim_strdup(const char *text);
 /* ---- images: bytes of a file in pages, shared copy on write (simdisk_image.c) ---- */
 
 #define SIM_PAGE 4096u
-#define SIM_CHUNK_PAGES 256u
+#define SIM_CHUNK_PAGES 64u /* a write behind a sync copies a chunk, a sync the list of chunks */
 #define SIM_CHUNK (SIM_PAGE * SIM_CHUNK_PAGES)
 #define SIM_SIZE_MAX (16ull << 30) /* of a file: keeps tables small; beyond is EFBIG */
 
