@@ -13,6 +13,21 @@ passes(ftk_status rc)
     return rc == FTK_NOSPACE || rc == FTK_NOMEM;
 }
 
+/*
+ * The log may fail in work that it does on the side, such as letting a segment go.  The caller who
+ * is the first to hear of that gets FTK_IO, with the words of the failure.
+ */
+static ftk_status
+failure_tell(struct rfl_log *log, ftk_status rc)
+{
+    if (rc != FTK_FAILED)
+        return rc;
+    ftk_mutex_lock(&log->mutex);
+    rc = FTK_FAIL_OS(FTK_IO, log->error.os_errno, "%s", log->error.text);
+    ftk_mutex_unlock(&log->mutex);
+    return rc;
+}
+
 /* ---- write ---- */
 
 /* One change into the log's buffer.  Its step is added to streams->steps. */
@@ -163,6 +178,7 @@ trim(struct rfl_streams *streams)
         if (!anchor->sure)
             FTK_TRY(rfl__anchor_write(anchor, anchor->slot.lsn_start));
         FTK_TRY(rfl_release(streams->log, anchor->slot.lsn_start));
+        FTK_TRY(rfl_has_failed(streams->log) ? FTK_FAILED : FTK_OK);
     }
     streams->trim_wanted = false;
 out:
@@ -190,7 +206,7 @@ rfl_streams_write(struct rfl_streams *streams, const struct rfl_change *changes,
             ftk_error_set(&refusal);
     }
     streams->failed = rc != FTK_OK && !passes(rc);
-    return rc;
+    return failure_tell(streams->log, rc);
 }
 
 /* ---- open and close ---- */
@@ -289,8 +305,8 @@ rfl_streams_open(const struct rfl_streams_options *options, struct rfl_streams *
         FTK_TRY(rfl__anchor_write(anchor, anchor->slot.lsn_start));
     }
     streams->trim_wanted = true;
-    FTK_TRY(trim(streams));
-    FTK_TRY(rfl__reserve_make(streams->log));
+    FTK_TRY(failure_tell(streams->log, trim(streams)));
+    FTK_TRY(failure_tell(streams->log, rfl__reserve_make(streams->log)));
     *streams_out = streams;
     streams = NULL;
 out:

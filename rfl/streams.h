@@ -32,7 +32,7 @@ struct rfl_streams_options {
 
 /*
  * Open the log, or begin one where there is none.  All that it holds is durable when this returns.
- * errors: those of rfl_open; damage is FTK_CORRUPT and never cut.
+ * errors: those of rfl_open; damage is FTK_CORRUPT and never cut, and so are missing files.
  */
 ftk_status rfl_streams_open(const struct rfl_streams_options *options,
                             struct rfl_streams **streams_out);
@@ -68,7 +68,9 @@ struct rfl_change {
  *
  * *done_out: so many are made and durable; all of them with FTK_OK.
  * errors: FTK_NOSPACE and FTK_NOMEM pass, and the rest may be tried again; states may use the log's
- * reserve, so that a full log can be released.  After any other only rfl_streams_close is legal.
+ * reserve, so that a full log can be released.  After any other only rfl_streams_close is legal:
+ * FTK_INVALID (the change at *done_out breaks its rule above, and is not written), FTK_IO (an open
+ * may find more changes made than *done_out).
  */
 ftk_status rfl_streams_write(struct rfl_streams *streams, const struct rfl_change *changes,
                              size_t count, size_t *done_out);

@@ -6,11 +6,12 @@
 set -u
 faults=0
 headers="engine/page/page_format.h engine/records/records_format.h rfl/rfl_format.h"
+headers="$headers rfl/streams_format.h"
 
 # Constants that are not bytes on disk.
 absent='RECORD_ITEM_HEAD_MAX|DICT_ROW_BYTES_MAX|DICT_COLLECTION_BYTES|PAGE_ID_MAX|RFL_DURABLE_UNKNOWN'
 absent="$absent|RFL_ALIGN_.*|RFL__.*|KEYCODE_.*BYTES.*|KEYCODE_BASE_.*|KEYCODE_DOUBLE_NAN|.*_SUFFIX|.*_H"
-absent="$absent|RFL_MAGIC|HEADER_MAGIC|DICT_COLLECTION|RECORDS_NAME_BYTE"
+absent="$absent|RFL_MAGIC|HEADER_MAGIC|DICT_COLLECTION|RECORDS_NAME_BYTE|RFL_CHANGE_HEAD_MAX"
 
 # assertions DOCUMENT -- a C program of static assertions
 assertions() {
