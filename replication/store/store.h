@@ -42,7 +42,7 @@ typedef bool (*store_each)(void *context, struct ftk_span key, struct ftk_span v
  * value beyond its limit is FTK_TOOBIG, also in a call that reads. */
 struct store_ops {
     ftk_status (*begin)(struct store *store, bool write, struct store_txn **txn_out);
-    /* Of a writer.  `applied` never goes down.  The transaction is gone whatever the status; with an
+    /* Of a writer; `applied` never goes down.  The transaction is gone whatever the status; with an
      * error other than FTK_FAILED nothing is committed, and the next may succeed. */
     ftk_status (*commit)(struct store_txn *txn, uint64_t applied);
     void (*abort)(struct store_txn *txn);

@@ -114,7 +114,7 @@ db_close(struct store *store)
 
 /* ---- single keys ----------------------------------------------------------------------------- */
 
-/* errors: FTK_NOTFOUND (the key is empty; no such collection, or there has never been such a key) */
+/* errors: FTK_NOTFOUND (of an empty key: no such collection, or none has ever had one). */
 static ftk_status
 place_find(struct store_txn *txn, uint32_t coll, struct ftk_span key, bool create,
            struct place *place_out)

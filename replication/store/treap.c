@@ -46,11 +46,7 @@ item_release(struct item *item)
 static int
 compare(struct ftk_span key, const struct treap *node)
 {
-    size_t size = node->item->key_size;
-    size_t common = key.size < size ? key.size : size;
-    int order = common > 0 ? memcmp(key.bytes, node->item->bytes, common) : 0;
-
-    return order != 0 ? order : (key.size > size) - (key.size < size);
+    return ftk_bytes_compare(key.bytes, key.size, node->item->bytes, node->item->key_size);
 }
 
 struct treap *
