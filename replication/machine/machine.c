@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/machine/machine.c -- apply and read.  Between two calls all state lies in the store,
+ * so a transaction that is aborted leaves no trace.
+ */
+#include <inttypes.h>
+
+#include "ftk/mem.h"
+#include "replication/machine/machine_internal.h"
+
+enum { FETCH_KEYS = 16384 }; /* fetched at once: with values of some hundred bytes they all fit */
+
+ftk_status
+machine_open(struct store *store, struct machine **machine_out)
+{
+    ftk_status rc = FTK_NEW(machine_out);
+
+    if (rc == FTK_OK)
+        (*machine_out)->store = store;
+    return rc;
+}
+
+void
+machine_close(struct machine *machine)
+{
+    ftk_free(machine);
+}
+
+ftk_status
+machine_checkpoint(struct machine *machine)
+{
+    return machine->store->ops->checkpoint(machine->store);
+}
+
+ftk_status
+machine_position(struct machine *machine, uint32_t shard, struct machine_position *position_out,
+                 struct ftk_buffer *note_out)
+{
+    struct ftk_span note;
+    struct view view;
+    struct head head;
+
+    view__begin(&view, machine->store, false);
+    view__head_load(&view, shard, &head);
+    head__position(&head, position_out);
+    if (note_out != NULL && table__get(&view, TABLE_NOTE, SPAN_EMPTY, &note)) {
+        ftk_buffer_add(note_out, note.bytes, note.size);
+        view__fail(&view, ftk_buffer_status(note_out));
+    }
+    return view__abort(&view);
+}
+
+static void
+run_begin(struct run *run, struct machine *machine, bool applying)
+{
+    *run = (struct run){.store = machine->store, .applying = applying};
+    run->overlay.view = run->written.view = &run->view;
+    view__begin(&run->view, machine->store, applying);
+}
+
+static void
+run_release(struct run *run)
+{
+    reply__unpin(run);
+    overlay__release(&run->overlay);
+    overlay__release(&run->written);
+    ftk_buffer_release(&run->references);
+    ftk_buffer_release(&run->claimed);
+    ftk_buffer_release(&run->arguments);
+    ftk_buffer_release(&run->chunk);
+    ftk_buffer_release(&run->unheard);
+    ftk_buffer_release(&run->wanted);
+}
+
+/* ---- apply ---- */
+
+/* The reader of the requests has failed if the entry has no header that this version knows. */
+static struct ftk_reader
+entry_open(const struct machine_entry *entry, uint64_t *time_ms_out, uint64_t *seed_out)
+{
+    struct ftk_reader reader = {.left = entry->bytes};
+    uint8_t version = ftk_reader_u8(&reader);
+
+    *time_ms_out = ftk_reader_u64(&reader);
+    *seed_out = ftk_reader_u64(&reader);
+    if (entry->type != MACHINE_REQUESTS || version != MACHINE_VERSION ||
+        *time_ms_out > ENTRY_TIME_MAX)
+        reader.failed = true;
+    return reader;
+}
+
+/* Fetches the keys of the first entries, as many as the overlay takes; returns how many entries. */
+static size_t
+entries_fetch(struct run *run, const struct machine_entry *entries, size_t count)
+{
+    size_t n = 0;
+
+    if (overlay__is_full(&run->overlay)) {
+        overlay__flush(&run->overlay);
+        overlay__release(&run->overlay);
+    }
+    do {
+        uint64_t time_ms, seed;
+        struct ftk_reader reader = entry_open(&entries[n], &time_ms, &seed);
+
+        while (!reader.failed && reader.left.size > 0)
+            run__want(run, machine__string_read(&reader));
+    } while (++n < count && entries[n].shard == entries[0].shard &&
+             run->overlay.cell_count < FETCH_KEYS);
+    run__fetch(run);
+    return n;
+}
+
+static void
+requests_apply(struct run *run, const struct machine_entry *entry)
+{
+    size_t heard = entry->replies != NULL ? entry->reply_count : 0, n = 0;
+    uint64_t time_ms, sweep;
+    struct ftk_reader reader = entry_open(entry, &time_ms, &run->seed);
+
+    if (!reader.failed && time_ms > run->head.clock_ms)
+        run->head.clock_ms = time_ms;
+    run->now_ms = run->head.clock_ms;
+    run->draws = run->entry_work = run->entry_writes = 0;
+    for (; !reader.failed && reader.left.size > 0 && run->view.rc == FTK_OK; n++)
+        run__request(run, machine__string_read(&reader), n < heard ? entry->replies[n] : NULL);
+    sweep = n == 0 ? SWEEP_TICK : SWEEP_ENTRY + 2 * run->entry_writes;
+    /* Requests that cannot be found in the entry are answered as malformed ones. */
+    for (; n < heard; n++)
+        run__request(run, SPAN_EMPTY, entry->replies[n]);
+    key__sweep(run, sweep);
+    trash__sweep(run, sweep);
+}
+
+static void
+entry_apply(struct run *run, const struct machine_entry *entry)
+{
+    struct head *head = &run->head;
+
+    if (run->view.rc != FTK_OK)
+        return;
+    if (entry->index != head->index + 1) {
+        run->view.rc = FTK_FAIL(FTK_INVALID, "shard %u is at %" PRIu64 " and gets entry %" PRIu64,
+                                entry->shard, head->index, entry->index);
+        return;
+    }
+    if (entry->term != head->term && head->stages > 0)
+        stage__end_all(run);
+    head->index = entry->index;
+    head->term = entry->term;
+    if (entry->type == MACHINE_REQUESTS)
+        requests_apply(run, entry);
+    else if (entry->type == MACHINE_NOTE && entry->bytes.size <= MACHINE_NOTE_MAX)
+        table__put(&run->view, TABLE_NOTE, SPAN_EMPTY, entry->bytes);
+}
+
+/* Applies the entries at the front that are of one shard, and returns how many they are. */
+static size_t
+shard_apply(struct run *run, const struct machine_entry *entries, size_t count)
+{
+    size_t n = 0;
+
+    view__head_load(&run->view, entries[0].shard, &run->head);
+    while (n < count && entries[n].shard == entries[0].shard)
+        for (size_t end = n + entries_fetch(run, entries + n, count - n); n < end; n++)
+            entry_apply(run, &entries[n]);
+    overlay__flush(&run->overlay);
+    overlay__release(&run->overlay);
+    view__head_save(&run->view, &run->head);
+    return n;
+}
+
+ftk_status
+machine_apply(struct machine *machine, const struct machine_entry *entries, size_t count)
+{
+    struct run run;
+    ftk_status rc;
+
+    if (count == 0)
+        return FTK_OK;
+    run_begin(&run, machine, true);
+    for (size_t n = 0; n < count; n++)
+        run.tracks |= entries[n].replies != NULL;
+    for (size_t n = 0; n < count && run.view.rc == FTK_OK;)
+        n += shard_apply(&run, entries + n, count - n);
+    run_release(&run);
+    rc = view__commit(&run.view);
+    for (size_t n = 0; n < count && rc != FTK_OK; n++)
+        for (size_t k = 0; entries[n].replies != NULL && k < entries[n].reply_count; k++)
+            if (entries[n].replies[k] != NULL)
+                machine_reply_release(entries[n].replies[k]);
+    return rc;
+}
+
+/* ---- read ---- */
+
+ftk_status
+machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
+             const struct machine_read *reads, size_t count, uint64_t *index_out)
+{
+    struct run run;
+    ftk_status rc;
+
+    run_begin(&run, machine, false);
+    view__head_load(&run.view, shard, &run.head);
+    run.now_ms = wall_ms > run.head.clock_ms ? wall_ms : run.head.clock_ms;
+    run.seed = atomic_fetch_add_explicit(&machine->reads, 1, memory_order_relaxed);
+    for (size_t n = 0; n < count; n++)
+        run__want(&run, reads[n].request);
+    run__fetch(&run);
+    for (size_t n = 0; n < count && run.view.rc == FTK_OK; n++)
+        run__request(&run, reads[n].request, reads[n].reply);
+    *index_out = run.head.index;
+    run_release(&run);
+    rc = view__abort(&run.view);
+    for (size_t n = 0; n < count && rc != FTK_OK; n++)
+        machine_reply_release(reads[n].reply);
+    return rc;
+}

@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/machine/machine_keys.c -- the Redis keys of a shard, their due list and their graves.
+ *
+ * 1. TABLE_DUE has one item for each key with a time to live, and the head counts both.
+ * 2. A key that is changed carries the entry's index.  One that is deleted leaves the index in the
+ *    grave of its bucket, or in head.flushed.
+ */
+#include "ftk/checksum.h"
+#include "replication/machine/machine_internal.h"
+
+struct ftk_span
+key__stored(struct ftk_span name, uint8_t stored_out[KEY_STORED_MAX])
+{
+    size_t size = machine__min(name.size, KEY_SHORT_MAX);
+    uint64_t hash = ftk_checksum(name.bytes, name.size, 0);
+
+    ftk_put_be64(stored_out, (uint64_t)request_slot(name) << 48 | hash >> 16);
+    if (size > 0)
+        memcpy(stored_out + KEY_PREFIX_BYTES, name.bytes, size);
+    if (name.size > KEY_SHORT_MAX) {
+        text__sha256(name, stored_out + KEY_PREFIX_BYTES + size);
+        size += KEY_DIGEST_BYTES;
+    }
+    return (struct ftk_span){stored_out, KEY_PREFIX_BYTES + size};
+}
+
+static bool
+is_due(const struct run *run, const struct record *record)
+{
+    return record->due_ms != 0 && record->due_ms <= run->head.clock_ms;
+}
+
+bool
+key__is_live(struct run *run, struct ftk_span value, struct record *record_out)
+{
+    if (record__decode(value, record_out))
+        return !is_due(run, record_out);
+    view__damaged(&run->view, TABLE_KEYS);
+    return false;
+}
+
+void
+key__find(struct run *run, struct ftk_span name, struct key *key_out)
+{
+    uint8_t stored[KEY_STORED_MAX];
+
+    FTK_ASSERT(name.size <= KEY_MAX);
+    record__load(run, TABLE_KEYS, key__stored(name, stored), key_out);
+    key_out->name = name;
+    if (!is_due(run, &key_out->record))
+        return;
+    if (run->applying)
+        key__delete(run, key_out);
+    key_out->found = false;
+    key_out->record = (struct record){0};
+}
+
+static void
+due_move(struct run *run, const struct key *key, uint64_t to_ms)
+{
+    uint8_t bytes[8 + KEY_STORED_MAX];
+    struct ftk_span item = {bytes, 8 + key->cell->key.size};
+    struct head *head = &run->head;
+
+    if (key->record.due_ms == to_ms)
+        return;
+    memcpy(bytes + 8, key->cell->key.bytes, key->cell->key.size);
+    if (key->record.due_ms != 0) {
+        ftk_put_be64(bytes, key->record.due_ms);
+        table__remove(&run->view, TABLE_DUE, item);
+        machine__lower(&head->keys_expiring, 1);
+    }
+    if (to_ms != 0) {
+        ftk_put_be64(bytes, to_ms);
+        table__put(&run->view, TABLE_DUE, item, SPAN_EMPTY);
+        if (head->keys_expiring++ == 0 || to_ms < head->due_ms)
+            head->due_ms = to_ms;
+    }
+}
+
+void
+key__set(struct run *run, struct key *key, struct record record)
+{
+    FTK_ASSERT(run->applying && record.due_ms <= INT64_MAX);
+    if (key->cell == NULL)
+        return;
+    record.version = run->head.index;
+    record.tail = SPAN_EMPTY;
+    if (key->name.size > KEY_SHORT_MAX)
+        record.tail =
+            (struct ftk_span){key->name.bytes + KEY_SHORT_MAX, key->name.size - KEY_SHORT_MAX};
+    if (key->record.value.row != record.value.row)
+        value__drop(run, run->head.space, &key->record.value);
+    due_move(run, key, record.due_ms);
+    run->head.keys += !key->found;
+    record__store(run, key, &record);
+}
+
+/* By the hash and not by the slot, which all keys with one tag share. */
+static struct cell *
+grave_of(struct run *run, const struct key *key)
+{
+    uint8_t bucket[2];
+
+    ftk_put_be16(bucket, (uint16_t)(ftk_get_be64(key->cell->key.bytes) % GRAVE_BUCKETS));
+    return overlay__get(&run->overlay, TABLE_GRAVES, SPAN(bucket));
+}
+
+void
+key__delete(struct run *run, struct key *key)
+{
+    struct cell *grave = grave_of(run, key);
+    uint8_t *index = overlay__alloc(&run->overlay, 8);
+
+    FTK_ASSERT(run->applying && key->found);
+    if (index == NULL)
+        return;
+    ftk_put_le64(index, run->head.index);
+    overlay__set(&run->overlay, grave, (struct ftk_span){index, 8});
+    value__drop(run, run->head.space, &key->record.value);
+    due_move(run, key, 0);
+    machine__lower(&run->head.keys, 1);
+    record__store(run, key, NULL);
+}
+
+bool
+key__changed_since(struct run *run, struct ftk_span name, uint64_t index)
+{
+    uint8_t stored[KEY_STORED_MAX];
+    struct cell *grave;
+    struct key key;
+
+    record__load(run, TABLE_KEYS, key__stored(name, stored), &key);
+    if (key.found)
+        return key.record.version > index || is_due(run, &key.record);
+    grave = key.cell != NULL ? grave_of(run, &key) : NULL;
+    if (grave != NULL && grave->value.size == 8 && ftk_get_le64(grave->value.bytes) > index)
+        return true;
+    return run->head.flushed > index;
+}
+
+struct sweep {
+    struct run *run;
+    uint64_t left;
+    struct ftk_buffer items;
+};
+
+static bool
+sweep_each(void *context, struct ftk_span item, struct ftk_span value)
+{
+    struct sweep *sweep = context;
+    struct run *run = sweep->run;
+
+    (void)value;
+    if (item.size < 8 + KEY_PREFIX_BYTES || item.size > 8 + KEY_STORED_MAX) {
+        view__damaged(&run->view, TABLE_DUE);
+        return false;
+    }
+    run->head.due_ms = ftk_get_be64(item.bytes);
+    if (run->head.due_ms > run->head.clock_ms || sweep->left == 0)
+        return false;
+    sweep->left--;
+    machine__string_add(&sweep->items, item);
+    if (!overlay__is_full(&run->overlay)) {
+        struct ftk_span stored = {item.bytes + 8, item.size - 8};
+        struct cell *cell = overlay__cell(&run->overlay, TABLE_KEYS, stored, true);
+
+        if (cell != NULL)
+            ftk_buffer_add(&run->wanted, &cell, sizeof(cell));
+    }
+    return true;
+}
+
+void
+key__sweep(struct run *run, uint64_t count)
+{
+    struct sweep sweep = {.run = run, .left = count};
+    struct ftk_reader reader;
+
+    if (run->head.keys_expiring == 0 || run->head.due_ms > run->head.clock_ms)
+        return;
+    table__scan(&run->view, TABLE_DUE, &(struct store_range){.keys_only = true}, sweep_each,
+                &sweep);
+    view__fail(&run->view, ftk_buffer_status(&sweep.items));
+    run__fetch(run);
+    reader = (struct ftk_reader){.left = ftk_buffer_span(&sweep.items)};
+    while (reader.left.size > 0 && run->view.rc == FTK_OK) {
+        struct ftk_span item = machine__string_read(&reader);
+        struct key key;
+
+        overlay__trim(&run->overlay);
+        record__load(run, TABLE_KEYS, (struct ftk_span){item.bytes + 8, item.size - 8}, &key);
+        if (key.found && key.record.due_ms == ftk_get_be64(item.bytes))
+            key__delete(run, &key);
+        else
+            table__remove(&run->view, TABLE_DUE, item);
+    }
+    ftk_buffer_release(&sweep.items);
+}
+
+void
+key__flush_all(struct run *run)
+{
+    if (run->head.keys == 0)
+        return;
+    overlay__flush(&run->overlay);
+    overlay__release(&run->overlay);
+    table__clear(&run->view, TABLE_KEYS);
+    table__clear(&run->view, TABLE_DUE);
+    trash__add(run, TRASH_SPACE, run->head.space);
+    run->head.space = ++run->head.ids;
+    run->head.keys = run->head.keys_expiring = 0;
+    run->head.flushed = run->head.index;
+}

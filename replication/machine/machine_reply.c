@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/machine/machine_reply.c -- replies that refer to values instead of holding them.
+ *
+ * A reply is its text and a list of references into a *pin*: a snapshot of the store that all
+ * replies of a call share.  A read pins the snapshot that it runs on.  An apply pins the state
+ * before the call, which has every chunk as the reply saw it but those that the call had written by
+ * then; these it copies into the pin's memory, once each.  So what later requests delete or
+ * overwrite does not reach the reply, and memory is bounded by what the call has written.
+ */
+#include "ftk/mem.h"
+#include "ftk/thread.h"
+#include "replication/machine/machine_internal.h"
+
+enum { FIRST_BYTES = 64 << 10, PART_BYTES = 256 << 10 };
+
+struct pin {
+    _Atomic size_t holders;
+    struct ftk_mutex mutex; /* a transaction is used by one thread at a time */
+    struct store_txn *txn;
+    struct ftk_buffer kept; /* does not change once the call has returned */
+};
+
+struct reference {
+    size_t text_at; /* it stands before this byte of the text */
+    enum { IN_ROW, IN_KEPT, IN_RECORD } kind;
+    enum table table; /* IN_RECORD */
+    uint64_t place;   /* the row; else where the bytes, or the record's key, lie in `kept` */
+    size_t key_size;
+    uint64_t offset, size;
+};
+
+/* The value of a cell of run->written. */
+struct written {
+    uint64_t origin; /* not 0: the pinned snapshot has the same chunk in this row */
+    bool is_kept;
+    size_t kept_at, kept_size;
+};
+
+struct machine_rest {
+    struct pin *pin; /* NULL without references */
+    struct view view;
+    struct ftk_buffer text, references;
+    size_t text_at, reference_at;
+    uint64_t offset; /* in the reference */
+};
+
+/* ---- pins ---- */
+
+static struct pin *
+pin_of(struct run *run)
+{
+    struct pin *pin = run->pin;
+
+    if (pin != NULL || run->view.rc != FTK_OK)
+        return pin;
+    view__fail(&run->view, FTK_NEW(&pin));
+    if (pin == NULL)
+        return NULL;
+    pin->txn = run->view.txn;
+    if (run->applying)
+        view__fail(&run->view, run->store->ops->begin(run->store, false, &pin->txn));
+    if (run->view.rc != FTK_OK) {
+        ftk_free(pin);
+        return NULL;
+    }
+    ftk_mutex_init(&pin->mutex);
+    atomic_init(&pin->holders, 1);
+    run->pin = pin;
+    return pin;
+}
+
+static void
+pin_release(struct pin *pin)
+{
+    if (pin == NULL || atomic_fetch_sub(&pin->holders, 1) > 1)
+        return;
+    pin->txn->ops->abort(pin->txn);
+    ftk_mutex_release(&pin->mutex);
+    ftk_buffer_release(&pin->kept);
+    ftk_free(pin);
+}
+
+void
+reply__unpin(struct run *run)
+{
+    if (run->pin != NULL && !run->applying)
+        run->view.txn = NULL;
+    pin_release(run->pin);
+    run->pin = NULL;
+}
+
+/* ---- making a reply ---- */
+
+static struct cell *
+written_cell(struct run *run, uint64_t row, uint64_t number, bool create)
+{
+    uint8_t key[4 + CHUNK_KEY_BYTES];
+
+    ftk_put_be32(key, run->view.shard);
+    chunk__key(row, number, key + 4);
+    return overlay__cell(&run->written, TABLE_CHUNKS, SPAN(key), create);
+}
+
+static struct written
+written_get(const struct cell *cell, uint64_t row)
+{
+    struct written written = {.origin = row};
+
+    if (cell != NULL && cell->value.bytes != NULL)
+        memcpy(&written, cell->value.bytes, sizeof(written));
+    return written;
+}
+
+static void
+written_set(struct run *run, struct cell *cell, struct written written)
+{
+    uint8_t *copy = overlay__alloc(&run->written, sizeof(written));
+
+    if (copy != NULL)
+        cell->value = (struct ftk_span){memcpy(copy, &written, sizeof(written)), sizeof(written)};
+}
+
+void
+reply__chunk_written(struct run *run, uint64_t row, uint64_t number, uint64_t origin)
+{
+    struct written written = {0};
+
+    if (!run->tracks)
+        return;
+    if (origin != 0)
+        written = written_get(written_cell(run, origin, number, false), origin);
+    written_set(run, written_cell(run, row, number, true), written);
+}
+
+static void
+refer(struct run *run, struct reference reference)
+{
+    struct ftk_buffer *list = &run->references;
+
+    reference.text_at = run->out.buffer->size;
+    if (list->size > 0 && reference.kind == IN_ROW) {
+        struct reference *last = (struct reference *)(void *)(list->bytes + list->size) - 1;
+
+        if (last->text_at == reference.text_at && last->kind == IN_ROW &&
+            last->place == reference.place && last->offset + last->size == reference.offset) {
+            last->size += reference.size;
+            return;
+        }
+    }
+    ftk_buffer_add(list, &reference, sizeof(reference));
+}
+
+/* To bytes that lie within one chunk, at apply. */
+static void
+refer_chunk(struct run *run, const struct value *value, uint64_t offset, uint64_t size)
+{
+    uint64_t at = offset % CHUNK_BYTES;
+    struct cell *cell = written_cell(run, value->row, offset / CHUNK_BYTES, false);
+    struct written written = written_get(cell, value->row);
+    struct ftk_buffer *kept = &run->pin->kept;
+
+    if (written.origin != 0) {
+        refer(run, (struct reference){
+                       .kind = IN_ROW, .place = written.origin, .offset = offset, .size = size});
+        return;
+    }
+    if (!written.is_kept || written.kept_size < at + size) {
+        size_t whole = machine__min(CHUNK_BYTES, value->bytes.size - (offset - at));
+        uint8_t *room = ftk_buffer_reserve(kept, whole);
+
+        if (room == NULL)
+            return;
+        value__read(&run->view, value, offset - at, whole, room);
+        written = (struct written){.is_kept = true, .kept_at = kept->size, .kept_size = whole};
+        kept->size += whole;
+        written_set(run, cell, written);
+    }
+    refer(run, (struct reference){
+                   .kind = IN_KEPT, .place = written.kept_at, .offset = at, .size = size});
+}
+
+static void
+refer_row(struct run *run, const struct value *value, uint64_t offset, uint64_t size)
+{
+    if (!run->applying) {
+        refer(run, (struct reference){
+                       .kind = IN_ROW, .place = value->row, .offset = offset, .size = size});
+        return;
+    }
+    while (size > 0 && run->view.rc == FTK_OK) {
+        uint64_t part = machine__min(size, CHUNK_BYTES - offset % CHUNK_BYTES);
+
+        refer_chunk(run, value, offset, part);
+        offset += part;
+        size -= part;
+    }
+}
+
+/* What is counted as work and what goes into the text never depends on run->heard (rule 1). */
+void
+reply__value(struct run *run, enum table table, struct ftk_span stored, const struct value *value,
+             uint64_t offset, uint64_t size)
+{
+    struct ftk_buffer *text = run->out.buffer;
+
+    resp_bulk_begin(run->out, size);
+    if (text->size + size <= REPLY_INLINE_MAX || size <= sizeof(struct reference) + stored.size ||
+        (run->applying && value->row == 0)) {
+        uint8_t *room = ftk_buffer_reserve(text, (size_t)size + 2);
+
+        if (room != NULL) {
+            value__read(&run->view, value, offset, (size_t)size, room);
+            text->size += (size_t)size;
+        }
+    } else if (value->row != 0) {
+        run->refers = true;
+        run->work += WORK_REFERENCE * (run->applying ? size / CHUNK_BYTES + 2 : 1);
+        if (run->heard && pin_of(run) != NULL)
+            refer_row(run, value, offset, size);
+    } else if (pin_of(run) != NULL) {
+        run->refers = true;
+        run->work += WORK_REFERENCE + stored.size;
+        refer(run, (struct reference){.kind = IN_RECORD,
+                                      .table = table,
+                                      .place = run->pin->kept.size,
+                                      .key_size = stored.size,
+                                      .offset = offset,
+                                      .size = size});
+        ftk_buffer_add(&run->pin->kept, stored.bytes, stored.size);
+    }
+    resp_bulk_end(run->out);
+}
+
+void
+reply__key_value(struct run *run, const struct key *key)
+{
+    const struct value *value = &key->record.value;
+
+    if (key->found)
+        reply__value(run, key->cell->table, key->cell->key, value, 0, value->bytes.size);
+    else
+        resp_null(run->out);
+}
+
+struct reply_mark
+reply__mark(const struct run *run)
+{
+    return (struct reply_mark){run->out.buffer->size, run->references.size, run->refers};
+}
+
+void
+reply__rewind(struct run *run, struct reply_mark mark)
+{
+    run->work += run->out.buffer->size - mark.bytes;
+    run->out.buffer->size = mark.bytes;
+    run->references.size = mark.references;
+    run->refers = mark.refers;
+}
+
+void
+reply__array_at(struct run *run, struct reply_mark mark, uint64_t count)
+{
+    struct ftk_buffer *text = run->out.buffer;
+    size_t end = text->size, size;
+    uint8_t line[24];
+
+    resp_array(run->out, count);
+    if (text->failed)
+        return;
+    size = text->size - end;
+    FTK_ASSERT(size <= sizeof(line));
+    memcpy(line, text->bytes + end, size);
+    memmove(text->bytes + mark.bytes + size, text->bytes + mark.bytes, end - mark.bytes);
+    memcpy(text->bytes + mark.bytes, line, size);
+    for (size_t at = mark.references; at < run->references.size; at += sizeof(struct reference))
+        ((struct reference *)(void *)(run->references.bytes + at))->text_at += size;
+}
+
+void
+reply__finish(struct run *run, struct machine_reply *reply)
+{
+    const struct reference *first = (const void *)run->references.bytes;
+    struct machine_rest *rest;
+
+    view__fail(&run->view, ftk_buffer_status(&run->references));
+    if (run->pin != NULL)
+        view__fail(&run->view, ftk_buffer_status(&run->pin->kept));
+    if (run->view.rc != FTK_OK || (!run->refers && reply->bytes.size <= 2 * FIRST_BYTES))
+        return;
+    view__fail(&run->view, FTK_NEW(&rest));
+    if (rest == NULL)
+        return;
+    rest->text = reply->bytes;
+    rest->text_at = machine__min(FIRST_BYTES, run->refers ? first->text_at : rest->text.size);
+    if (run->refers) {
+        rest->pin = run->pin;
+        atomic_fetch_add(&rest->pin->holders, 1);
+        rest->view.txn = rest->pin->txn;
+        view__turn(&rest->view, run->view.shard, run->view.generation);
+        rest->references = run->references;
+        run->references = (struct ftk_buffer){0};
+    }
+    *reply = (struct machine_reply){.rest = rest};
+    ftk_buffer_add(&reply->bytes, rest->text.bytes, rest->text_at);
+    view__fail(&run->view, ftk_buffer_status(&reply->bytes));
+}
+
+/* ---- giving it out ---- */
+
+static void
+rest_free(struct machine_rest *rest)
+{
+    if (rest == NULL)
+        return;
+    pin_release(rest->pin);
+    ftk_buffer_release(&rest->text);
+    ftk_buffer_release(&rest->references);
+    ftk_free(rest);
+}
+
+void
+machine_reply_release(struct machine_reply *reply)
+{
+    ftk_buffer_release(&reply->bytes);
+    rest_free(reply->rest);
+    reply->rest = NULL;
+}
+
+static void
+reference_read(struct machine_rest *rest, const struct reference *reference, size_t size,
+               uint8_t *bytes_out)
+{
+    uint64_t end = reference->offset + reference->size;
+    struct record record = {.value.bytes.size = (size_t)end};
+    struct pin *pin = rest->pin;
+    struct ftk_span found;
+
+    ftk_mutex_lock(&pin->mutex);
+    if (reference->kind == IN_ROW) {
+        record.value.row = reference->place;
+    } else if (reference->kind == IN_KEPT) {
+        record.value.bytes.bytes = pin->kept.bytes + reference->place;
+    } else {
+        struct ftk_span key = {pin->kept.bytes + reference->place, reference->key_size};
+
+        if (!table__get(&rest->view, reference->table, key, &found) ||
+            !record__decode(found, &record) || record.value.bytes.size < end)
+            view__damaged(&rest->view, reference->table);
+    }
+    if (rest->view.rc == FTK_OK)
+        value__read(&rest->view, &record.value, reference->offset + rest->offset, size, bytes_out);
+    ftk_mutex_unlock(&pin->mutex);
+}
+
+/* Up to `room` bytes of the text or of one reference; returns how many. */
+static size_t
+rest_step(struct machine_rest *rest, uint8_t *bytes_out, size_t room)
+{
+    const struct reference *reference = NULL;
+    size_t size;
+
+    if (rest->reference_at < rest->references.size)
+        reference = (const void *)(rest->references.bytes + rest->reference_at);
+    if (reference == NULL || rest->text_at < reference->text_at) {
+        size =
+            machine__min(room, (reference ? reference->text_at : rest->text.size) - rest->text_at);
+        memcpy(bytes_out, rest->text.bytes + rest->text_at, size);
+        rest->text_at += size;
+        return size;
+    }
+    size = machine__min(room, reference->size - rest->offset);
+    reference_read(rest, reference, size, bytes_out);
+    rest->offset += size;
+    if (rest->offset == reference->size) {
+        rest->reference_at += sizeof(*reference);
+        rest->offset = 0;
+    }
+    return size;
+}
+
+ftk_status
+machine_reply_next(struct machine_reply *reply)
+{
+    struct machine_rest rest;
+    size_t size = 0;
+    uint8_t *room;
+
+    FTK_ASSERT(reply->rest != NULL);
+    rest = *reply->rest; /* a copy, so that a call that fails can be repeated */
+    ftk_buffer_clear(&reply->bytes);
+    room = ftk_buffer_reserve(&reply->bytes, PART_BYTES);
+    if (room == NULL)
+        return ftk_buffer_status(&reply->bytes);
+    /* The text goes on behind each reference, so its end is the end of all. */
+    while (size < PART_BYTES && rest.text_at < rest.text.size && rest.view.rc == FTK_OK)
+        size += rest_step(&rest, room + size, PART_BYTES - size);
+    if (rest.view.rc != FTK_OK)
+        return rest.view.rc;
+    reply->bytes.size = size;
+    *reply->rest = rest;
+    if (rest.text_at == rest.text.size) {
+        rest_free(reply->rest);
+        reply->rest = NULL;
+    }
+    return FTK_OK;
+}
