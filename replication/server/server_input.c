@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_input.c -- from a session's bytes to its commands, and from each command
+ * to a reply, a place in a transaction, or a call.  The checks come in the order of Redis: name,
+ * arity, password, slots, leader.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "replication/server/server_internal.h"
+
+enum {
+    SESSION_WORK = 512,     /* of one session in one pass; see PASS_WORK */
+    PARSE_BYTES = 64 << 10, /* that the parser is given at a time */
+    /* A larger value goes into a stage; one of this size, with its key, still fits an entry. */
+    LARGE_BYTES = REQUEST_BYTES_MAX / 2,
+    /* Of the arguments of a local command, whose reply may be hundreds of times as large. */
+    LOCAL_BYTES_MAX = 64 << 10,
+};
+#define STAGED_BYTES_MAX (UINT64_C(1) << 30) /* of one request: Redis's limit on a client's input */
+#define MARK_THROWN_AWAY 2u                  /* no stage has an even number */
+
+/* ---- keys ---- */
+
+bool
+server__arity_fits(int arity, size_t count)
+{
+    return arity >= 0 ? count == (size_t)arity : count >= (size_t)-arity;
+}
+
+bool
+server__is_key(const struct request_command *command, size_t n, size_t count)
+{
+    int64_t last = command->key_last >= 0 ? command->key_last : (int64_t)count + command->key_last;
+
+    return command->key_first > 0 && n >= (size_t)command->key_first && (int64_t)n <= last &&
+           (n - (size_t)command->key_first) % (size_t)command->key_step == 0;
+}
+
+void
+server__route_join(const struct server *server, struct route *route, struct route other)
+{
+    if (route->group == 0)
+        *route = other;
+    else if (other.group != 0)
+        route->crossed |= other.crossed || other.group != route->group ||
+                          (other.slot != route->slot && !server->options.cross_slot);
+}
+
+void
+server__route_key(const struct server *server, struct route *route, struct ftk_span key)
+{
+    struct route of_key = {.slot = request_slot(key)};
+
+    of_key.group = node_group_of_slot(server->options.node, of_key.slot);
+    server__route_join(server, route, of_key);
+}
+
+/* ---- commands that are refused ---- */
+
+static void
+spoil(struct session *session)
+{
+    session->transaction.spoilt |= session->transaction.open;
+}
+
+/* A refusal spoils the transaction, and that of EXEC ends it. */
+__attribute__((format(printf, 3, 4))) static void
+reject(struct command *command, const char *code, const char *format, ...)
+{
+    char text[400];
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    if (server__is(command->arguments[0].bytes, "exec")) {
+        bool plain = strcmp(code, "ERR") == 0;
+
+        resp_error(command->out, "EXECABORT Transaction discarded because of: %s%s%s",
+                   plain ? "" : code, plain ? "" : " ", text);
+        server__transaction_end(command->session);
+    } else {
+        resp_error(command->out, "%s %s", code, text);
+        spoil(command->session);
+    }
+}
+
+static void
+reject_unknown(struct command *command)
+{
+    char quoted[128 + 4] = "";
+    int size = 0;
+
+    if (server__is(command->arguments[0].bytes, "post") ||
+        server__is(command->arguments[0].bytes, "host:")) {
+        command->server->counts.protocol_errors++;
+        server__cut(command->session, "it speaks HTTP, as a web page does that attacks this port");
+        return;
+    }
+    for (size_t n = 1; n < command->count && size < 128; n++) {
+        struct ftk_span argument = command->arguments[n].bytes;
+
+        if (argument.size > (size_t)(128 - size))
+            argument.size = (size_t)(128 - size);
+        size += snprintf(quoted + size, sizeof(quoted) - (size_t)size, "'%.*s' ",
+                         SERVER_QUOTE(argument));
+    }
+    reject(command, "ERR", "unknown command '%.*s', with args beginning with: %s",
+           SERVER_QUOTE(command->arguments[0].bytes), quoted);
+}
+
+static void
+reject_subcommand(struct command *command, const char *container)
+{
+    char capitals[SERVER_NAME_MAX];
+
+    reject(command, "ERR", "unknown subcommand '%.*s'. Try %s HELP.",
+           SERVER_QUOTE(command->arguments[1].bytes), server__capitals(container, capitals));
+}
+
+static bool
+admit(struct command *command, const char *name, int arity, bool needs_password)
+{
+    struct session *session = command->session;
+
+    session->command_last = name;
+    if (!server__arity_fits(arity, command->count))
+        reject(command, "ERR", "wrong number of arguments for '%s' command", name);
+    else if (needs_password && !session->authenticated)
+        reject(command, "NOAUTH", "Authentication required.");
+    else if (session->too_large)
+        reject(command, "ERR", "request is too large");
+    else
+        return true;
+    return false;
+}
+
+/* ---- commands of the state machine ---- */
+
+void
+server__use_stages(struct session *session)
+{
+    session->next->alone = session->stages.size > 0;
+    session->next->incomplete = session->incomplete;
+}
+
+static void
+run_of_shard(struct command *command, const struct request_command *found)
+{
+    struct session *session = command->session;
+    bool writes = (found->flags & REQUEST_WRITES) != 0;
+    struct route route = {0};
+    struct call *call;
+
+    if (!admit(command, found->name, found->arity, true))
+        return;
+    for (size_t n = 1; n < command->count; n++)
+        if (server__is_key(found, n, command->count))
+            server__route_key(command->server, &route, command->arguments[n].bytes);
+    if (route.crossed) {
+        reject(command, "CROSSSLOT", "Keys in request don't hash to the same slot");
+    } else if (session->transaction.open) {
+        if (server__serves(command, route, writes))
+            server__transaction_queue(command, found, route);
+        else
+            spoil(session);
+    } else if ((call = server__call(command, writes ? CALL_WRITE : CALL_READ, route)) != NULL) {
+        call->whole_shard = (found->flags & REQUEST_WHOLE_SHARD) != 0;
+        request_add(&call->bytes, command->arguments, command->count);
+        server__use_stages(session);
+    }
+}
+
+/* ---- commands of the server ---- */
+
+static void
+run_local(struct command *command, const struct local_command *found)
+{
+    struct session *session = command->session;
+    const struct transaction *transaction = &session->transaction;
+    size_t bytes = session->parser.bytes.size + session->parser.arguments.size;
+
+    if (!admit(command, found->name, found->arity, !(found->flags & LOCAL_NO_AUTH)))
+        return;
+    if (bytes > LOCAL_BYTES_MAX && !(found->flags & LOCAL_ANY_SIZE)) {
+        reject(command, "ERR", "request is too large");
+    } else if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
+        command->again = !(found->flags & LOCAL_PIPELINED) && session->reads + session->writes > 0;
+        if (!command->again)
+            found->run(command);
+    } else if ((found->flags & LOCAL_NO_MULTI) ||
+               ((found->flags & LOCAL_CHANGES) && transaction->watched.size > 0)) {
+        reject(command, "ERR", "Command not allowed inside a transaction");
+    } else {
+        server__transaction_queue(command, NULL, (struct route){0});
+    }
+}
+
+/* KILN.ONCE CLIENT SEQUENCE is taken off the front.  false: the command is answered. */
+static bool
+take_request_id(struct command *command, const struct local_command *once)
+{
+    const struct request_argument *arguments = command->arguments;
+    int64_t sequence;
+    bool is_exec;
+
+    if (!admit(command, once->name, once->arity, true))
+        return false;
+    is_exec = server__is(arguments[SERVER_ONCE_ARGUMENTS].bytes, "exec");
+    if (arguments[1].bytes.size == 0 || arguments[1].bytes.size > REQUEST_CLIENT_MAX) {
+        reject(command, "ERR", "the client of a request id has 1 to %u bytes", REQUEST_CLIENT_MAX);
+    } else if (!resp_number(arguments[2].bytes, &sequence) || sequence < 0) {
+        reject(command, "ERR", "value is not an integer or out of range");
+    } else if (!is_exec && command->session->transaction.open) {
+        reject(command, "ERR", "in a transaction only EXEC takes a request id");
+    } else if (!is_exec && server__local_find(arguments[SERVER_ONCE_ARGUMENTS].bytes) != NULL) {
+        reject(command, "ERR", "this command takes no request id");
+    } else {
+        command->head.client = arguments[1].bytes;
+        command->head.sequence = (uint64_t)sequence;
+        command->arguments += SERVER_ONCE_ARGUMENTS;
+        command->count -= SERVER_ONCE_ARGUMENTS;
+        return true;
+    }
+    return false;
+}
+
+static void
+dispatch(struct command *command)
+{
+    struct ftk_span name = command->arguments[0].bytes;
+    const struct request_command *of_shard = name.bytes != NULL ? request_command_find(name) : NULL;
+    const struct local_command *local = of_shard == NULL ? server__local_find(name) : NULL;
+    const struct local_command *sub;
+
+    if (of_shard != NULL) {
+        run_of_shard(command, of_shard);
+    } else if (local == NULL) {
+        reject_unknown(command);
+    } else if (local->flags & LOCAL_PREFIX) {
+        if (take_request_id(command, local))
+            dispatch(command);
+    } else if (!(local->flags & LOCAL_CONTAINER) || command->count == 1) {
+        run_local(command, local);
+    } else if ((sub = server__local_find_sub(local, command->arguments[1].bytes)) != NULL) {
+        run_local(command, sub);
+    } else {
+        reject_subcommand(command, local->name);
+    }
+}
+
+/* The parser's command.  false: it has to wait, and stays there. */
+static bool
+execute(struct session *session)
+{
+    struct server *server = session->server;
+    struct command command = {.server = server,
+                              .session = session,
+                              .count = resp_count(&session->parser),
+                              .out = {&server->reply, session->resp3},
+                              .silent = session->replies != REPLIES_ON};
+    bool skips = session->replies == REPLIES_SKIP;
+    struct request_argument *arguments;
+
+    ftk_buffer_clear(&server->arguments);
+    ftk_buffer_clear(&server->reply);
+    arguments = (void *)ftk_buffer_reserve(&server->arguments, command.count * sizeof(*arguments));
+    if (arguments == NULL) {
+        server__cut(session, "there is no memory for its request");
+        return false;
+    }
+    for (size_t n = 0; n < command.count; n++)
+        arguments[n] = (struct request_argument){resp_bytes(&session->parser, n),
+                                                 resp_argument(&session->parser, n)->mark};
+    command.arguments = arguments;
+    if (skips)
+        session->replies = REPLIES_ON;
+    dispatch(&command);
+    if (command.again) {
+        session->replies = skips ? REPLIES_SKIP : session->replies;
+        return false;
+    }
+    if (!command.silent && (server->reply.size > 0 || server->reply.failed))
+        server__reply(session, &server->reply);
+    if (!session->transaction.open && session->next == NULL && session->staged_bytes > 0)
+        server__stages_drop(session);
+    server->work -= (int64_t)(server->reply.size >> 7); /* words cost more than bytes do */
+    server->counts.commands++;
+    session->active_ms = server->now_ms;
+    session->too_large = false;
+    resp_next(&session->parser);
+    return true;
+}
+
+/* ---- large arguments ---- */
+
+/* The command, if the argument that is announced may go into a stage and its first key has come. */
+static const struct request_command *
+stageable(const struct resp_parser *parser, struct ftk_span *key_out)
+{
+    size_t n = resp_count(parser) - 1, first = 0;
+    const struct request_command *found;
+
+    if (n > 0 && server__is(resp_bytes(parser, 0), "kiln.once"))
+        first = SERVER_ONCE_ARGUMENTS;
+    if (n <= first || resp_argument(parser, first)->mark != 0)
+        return NULL;
+    found = request_command_find(resp_bytes(parser, first));
+    if (found == NULL || found->key_first <= 0 || first + (size_t)found->key_first >= n ||
+        !server__arity_fits(found->arity, parser->announced - first) ||
+        !request_may_stage(found, n - first, parser->announced - first))
+        return NULL;
+    *key_out = resp_bytes(parser, first + (size_t)found->key_first);
+    return key_out->bytes != NULL ? found : NULL;
+}
+
+/* Rule 8: it goes into a stage, is kept, or is thrown away while it arrives. */
+static void
+begin_large(struct session *session)
+{
+    struct resp_parser *parser = &session->parser;
+    uint64_t size = resp_argument(parser, resp_count(parser) - 1)->size;
+    struct route route = session->transaction.route;
+    struct ftk_span key;
+
+    if (stageable(parser, &key) != NULL) {
+        session->staged_bytes += size;
+        session->too_large |= session->staged_bytes > STAGED_BYTES_MAX;
+        server__route_key(session->server, &route, key);
+        if (session->too_large || route.crossed || session->incomplete ||
+            session->transaction.spoilt)
+            session->stage.number = 0;
+        else
+            server__stage_begin(session, route.group);
+    } else if (session->too_large ||
+               parser->bytes.size + parser->arguments.size + size > SERVER_COMMAND_BYTES_MAX) {
+        session->too_large = true;
+        session->staged_bytes += size;
+        session->stage.number = 0;
+    } else {
+        return;
+    }
+    resp_divert(parser, session->stage.number != 0 ? session->stage.number : MARK_THROWN_AWAY);
+}
+
+/* ---- input ---- */
+
+static void
+protocol_error(struct session *session)
+{
+    struct server *server = session->server;
+
+    server->counts.protocol_errors++;
+    ftk_log(server->options.log, FTK_LOG_DEBUG, "client %s: %s", session->address,
+            session->parser.error);
+    ftk_buffer_clear(&server->reply);
+    resp_error((struct resp_out){&server->reply, session->resp3}, "ERR %s", session->parser.error);
+    server__reply(session, &server->reply);
+    server__end(session);
+}
+
+/* false: the session waits for more bytes, or for its calls. */
+static bool
+parse(struct session *session)
+{
+    const struct resp_limits limits = {.guarded = !session->authenticated,
+                                       .large_bytes = LARGE_BYTES,
+                                       .piece_bytes = REQUEST_PIECE_BYTES,
+                                       .command_bytes = SERVER_COMMAND_BYTES_MAX};
+    size_t unparsed = session->input.size - session->input_offset;
+    size_t offered = unparsed < PARSE_BYTES ? unparsed : PARSE_BYTES;
+    struct ftk_span input = {offered > 0 ? session->input.bytes + session->input_offset : NULL,
+                             offered};
+    enum resp_event event = resp_parse(&session->parser, &limits, &input);
+
+    session->input_offset += offered - input.size;
+    session->server->work -= (int64_t)((offered - input.size) >> 10);
+    switch (event) {
+    case RESP_COMMAND: return execute(session);
+    case RESP_LARGE: begin_large(session); return true;
+    case RESP_PIECE:
+        server__stage_piece(session, ftk_buffer_span(&session->parser.piece));
+        return true;
+    case RESP_ERROR: protocol_error(session); return false;
+    default:
+        if (offered == unparsed && session->input_ended)
+            server__end(session);
+        return offered < unparsed;
+    }
+}
+
+bool
+server__input(struct session *session)
+{
+    struct server *server = session->server;
+    int64_t work_end = server->work - SESSION_WORK;
+    bool going = true;
+
+    while (going && session->state == SESSION_OPEN) {
+        if (server->work <= work_end)
+            return true;
+        if (session->next != NULL || session->whole != NULL) {
+            going = server__submit(session);
+        } else {
+            server->work--;
+            going = !session->alone && server__has_room(session) && parse(session);
+        }
+    }
+    if (session->state != SESSION_OPEN) {
+        session->waiting = false;
+        server__call_cancel(session);
+    }
+    return false;
+}

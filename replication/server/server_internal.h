@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_internal.h -- what the files of the server share.  "Rule n" is one of
+ * replication/server/README.md.
+ */
+#ifndef REPLICATION_SERVER_INTERNAL_H
+#define REPLICATION_SERVER_INTERNAL_H
+
+#include "ftk/random.h"
+#include "replication/machine/request.h"
+#include "replication/node/node.h"
+#include "replication/resp/resp_parse.h"
+#include "replication/resp/resp_write.h"
+#include "replication/server/server.h"
+
+#define SERVER_REDIS_VERSION "7.0.15" /* whose protocol and words these are */
+
+enum {
+    /* A session's requests and replies: at 64 KiB a piece, 32 pieces are under way, which fill
+     * eight entries of the log. */
+    SERVER_WINDOW_BYTES = 2 << 20,
+    SERVER_SHARE_BYTES = 64 << 10,   /* the same, and its input, when memory is scarce */
+    SERVER_STREAM_BYTES = 512 << 10, /* with less queued, more of a large reply is fetched */
+    SERVER_BUSY_MS = 2000,           /* for so long a request is offered to a node that is busy */
+    SERVER_TICK_MS = 100,
+    SERVER_ONCE_ARGUMENTS = 3, /* KILN.ONCE CLIENT SEQUENCE */
+    SERVER_NAME_MAX = 32,      /* bytes of a command's name, with the terminating zero */
+    /* Of a command or a transaction in memory, with room for the head of its request. */
+    SERVER_COMMAND_BYTES_MAX = REQUEST_STAGED_MAX - 1024,
+    SERVER_ID_CHARACTERS = 40, /* of a node's name in the replies of CLUSTER */
+};
+
+/* A ring with its head; a link that is in none points to itself. */
+struct link {
+    struct link *previous, *next;
+};
+
+/* Where the keys of a request lie. */
+struct route {
+    uint32_t group; /* 0: it has named no key yet */
+    uint32_t slot;  /* of the first key */
+    bool crossed;   /* they cannot be in one request */
+};
+
+struct stage {
+    uint64_t number;
+    uint32_t group;
+};
+
+enum call_kind {
+    CALL_REPLY, /* replies that the server has made itself */
+    CALL_READ,
+    CALL_WRITE,
+    CALL_WATCH,
+    CALL_PIECE, /* of a stage; it has no reply */
+};
+
+/* A request of a session on its way, and then its reply until the host has it. */
+struct call {
+    struct node_request request; /* first, so that `done` finds the call */
+    struct call *next;
+    struct session *session;
+    enum call_kind kind;
+    uint32_t slot;
+    uint64_t stage; /* CALL_PIECE */
+    bool resp3, silent;
+    bool whole_shard; /* a read that is too much work to go through the log */
+    bool alone;       /* nothing follows it until it is done (rule 6) */
+    bool incomplete;  /* a stage that it needs has not been written */
+    bool under_way;   /* it is the node's */
+    bool last;        /* its outcome is unknown: the connection ends behind its reply */
+    struct ftk_buffer bytes;
+    size_t charged; /* its part of session.call_bytes */
+};
+
+enum session_state {
+    SESSION_OPEN,
+    SESSION_ENDING, /* it takes no more commands, and is closed when its replies are out */
+    SESSION_CUT,    /* it is closed in the next turn, without its replies */
+    SESSION_CLOSED, /* the host has forgotten it; it is freed when the node has no call of it */
+};
+
+struct transaction {
+    bool open, spoilt; /* by MULTI; by a command that was refused */
+    bool writes, whole_shard;
+    uint32_t count, count_of_shard; /* commands; those of them that the state machine runs */
+    struct route route;
+    struct ftk_buffer commands;
+    struct ftk_buffer watched;
+    size_t watched_size; /* of the part of `watched` whose indexes are known */
+    struct route watched_route;
+};
+
+struct session {
+    struct link turn; /* first; in one of the server's ready, retrying and ticking, or in none */
+    struct link all;
+    struct server *server;
+    void *socket;
+    enum session_state state;
+    bool is_ready, paused, input_ended;
+    uint64_t held_bytes; /* its part of server.held_bytes */
+
+    /* What the client has said of itself. */
+    uint64_t id, born_ms, active_ms;
+    char address[64];
+    char *name, *library, *library_version; /* owned, or NULL */
+    const char *command_last;
+    bool authenticated, resp3, read_only, no_evict;
+    enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
+
+    /* Input. */
+    struct ftk_buffer input;
+    size_t input_offset;     /* of what is not parsed yet */
+    uint64_t received_bytes; /* since it began */
+    uint64_t refused_bytes;  /* writes that end within so many bytes are refused (rule 7) */
+    struct resp_parser parser;
+    bool too_large;   /* an argument of the command that is arriving was thrown away */
+    bool waiting;     /* in WAIT, */
+    uint64_t wait_ms; /* since then */
+    struct transaction transaction;
+
+    /* Stages of the request that is being put together, or is under way. */
+    struct ftk_buffer stages; /* of struct stage */
+    uint64_t staged_bytes;
+    struct stage stage; /* the one that is being filled; number 0: its pieces are thrown away */
+    uint64_t stage_offset;
+    bool incomplete; /* pieces of one of them were thrown away */
+
+    /* Calls. */
+    struct call *first, *last; /* in the order of their replies */
+    struct call *next;         /* made, and not submitted yet */
+    struct call *whole;        /* the same, while it goes into `stage` */
+    uint64_t busy_ms;          /* since when the node refuses `next`; UINT64_MAX: it does not */
+    uint32_t under_way, reads, writes;
+    bool alone;
+    uint64_t run;       /* the pass in which the reads that are under way were submitted, */
+    uint32_t run_group; /* and their group */
+    size_t call_bytes, reply_bytes_guess;
+
+    /* Output. */
+    size_t queued;     /* by the host, when it was last asked */
+    uint64_t taken_ms; /* when the client last took some of it, or there was none */
+
+    struct {
+        uint64_t written; /* the index of its last write */
+        uint64_t after;   /* that, or what KILN.AFTER has asked for */
+    } groups[];           /* group 1 first */
+};
+
+struct server_counts {
+    uint64_t connections, connections_refused, commands, input_bytes, output_bytes;
+    uint64_t evicted, stalled, protocol_errors, authentications_failed;
+    uint64_t moved, cluster_down, try_again, unknown;
+};
+
+struct server {
+    struct server_options options; /* with the defaults, and its own copy of the password */
+    struct ftk_random random;
+    uint32_t id, groups; /* the node's */
+    uint64_t now_ms, started_ms, tick_ms;
+    uint64_t pass;  /* counts the passes over the ready sessions */
+    int64_t work;   /* what is left for this pass */
+    bool submitted; /* since the node's last turn */
+
+    struct link all;
+    struct link ready;    /* they have something to do */
+    struct link retrying; /* they look again in each turn */
+    struct link ticking;  /* they look again every SERVER_TICK_MS */
+    uint32_t clients;
+    uint64_t id_last, held_bytes;
+    struct server_counts counts;
+
+    struct call *spare; /* for use again */
+    uint32_t spare_count;
+    struct ftk_buffer drops; /* of struct stage: they are to be dropped, one after the other */
+    struct call drop;
+    struct ftk_buffer arguments, reply, output; /* of the session that is being served */
+};
+
+/* A command that is being carried out. */
+struct command {
+    struct server *server;
+    struct session *session;
+    const struct request_argument *arguments;
+    size_t count;
+    struct request_head head; /* with the request id of KILN.ONCE */
+    struct resp_out out;
+    bool silent;         /* the client wants no reply */
+    bool in_transaction; /* EXEC runs it */
+    bool again;          /* it is not finished, and is run again later */
+};
+
+enum { /* local_command.flags; the first are those that COMMAND tells, in its order */
+       LOCAL_ADMIN = 1 << 0,
+       LOCAL_NOSCRIPT = 1 << 1,
+       LOCAL_LOADING = 1 << 2,
+       LOCAL_STALE = 1 << 3,
+       LOCAL_FAST = 1 << 4,
+       LOCAL_NO_AUTH = 1 << 5,
+       LOCAL_NO_MULTI = 1 << 6,
+       LOCAL_AT_ONCE = 1 << 7,    /* MULTI does not queue it */
+       LOCAL_CHANGES = 1 << 8,    /* it has an effect, which a void transaction must not have */
+       LOCAL_PIPELINED = 1 << 9,  /* it need not wait for the requests before it */
+       LOCAL_ANY_SIZE = 1 << 10,  /* its work grows no faster than its arguments */
+       LOCAL_KEYS = 1 << 11,      /* all its arguments are keys */
+       LOCAL_CONTAINER = 1 << 12, /* its subcommands follow it in the table */
+       LOCAL_PREFIX = 1 << 13,    /* another command follows its arguments */
+};
+
+/* A command that the server carries out itself. */
+struct local_command {
+    const char *name; /* as in struct request_command */
+    int arity;
+    unsigned flags;
+    void (*run)(struct command *command); /* NULL: it never runs by itself */
+    const char *group, *summary;
+};
+
+/* ---- server.c ---- */
+
+void server__ready(struct session *session);
+void server__cut(struct session *session, const char *reason); /* reason: for the log, or NULL */
+void server__end(struct session *session);
+struct session *server__session_after(struct server *server, struct session *session);
+
+/* ---- server_input.c ---- */
+
+/* Carry out what has arrived.  true: it has stopped only because its share of the pass is used. */
+bool server__input(struct session *session);
+void server__route_key(const struct server *server, struct route *route, struct ftk_span key);
+void server__route_join(const struct server *server, struct route *route, struct route other);
+/* Is n the position of a key, in a call with `count` arguments? */
+bool server__is_key(const struct request_command *command, size_t n, size_t count);
+/* session.next uses the session's stages. */
+void server__use_stages(struct session *session);
+bool server__arity_fits(int arity, size_t count);
+
+/* ---- server_calls.c ---- */
+
+/* It becomes session.next, with the head of a request in its bytes.  NULL: the session is cut. */
+struct call *server__call(struct command *command, enum call_kind kind, struct route route);
+void server__call_cancel(struct session *session); /* of session.next */
+void server__reply(struct session *session, const struct ftk_buffer *reply);
+bool server__has_room(const struct session *session);
+bool server__submit(struct session *session);           /* false: session.next has to wait */
+bool server__deliver(struct session *session);          /* true: more could be delivered at once */
+bool server__wants_more(const struct session *session); /* the node is busy; see server__deliver */
+void server__calls_abandon(struct session *session);    /* free those that are not under way */
+/* May this node take such a request?  If not, the error that says so is written. */
+bool server__serves(struct command *command, struct route route, bool writes);
+void server__redirect(struct server *server, struct resp_out out, struct route route);
+void server__stage_begin(struct session *session, uint32_t group);
+void server__stage_piece(struct session *session, struct ftk_span piece);
+void server__stages_drop(struct session *session);
+void server__drops_submit(struct server *server);
+
+/* ---- server_transaction.c ---- */
+
+void server__transaction_queue(struct command *command, const struct request_command *of_shard,
+                               struct route route);
+void server__transaction_end(struct session *session); /* watched keys are forgotten too */
+void server__watch_done(struct session *session, bool done, uint64_t index);
+
+/* ---- server_table.c ---- */
+
+const struct local_command *server__local_find(struct ftk_span name);
+/* NULL: the container has no such subcommand. */
+const struct local_command *server__local_find_sub(const struct local_command *container,
+                                                   struct ftk_span name);
+const char *server__capitals(const char *name, char capitals[SERVER_NAME_MAX]);
+bool server__is(struct ftk_span text, const char *word); /* word: in small letters */
+/* false: argument n is none, and the error is written. */
+bool server__integer(struct command *command, size_t n, int64_t *number_out);
+void server__syntax_error(struct command *command);
+/* Both add to the reply and release the buffer: a string, or elements that are in RESP already. */
+void server__text(struct command *command, struct ftk_buffer *text, bool verbatim);
+void server__elements(struct command *command, struct ftk_buffer *elements);
+
+/* For "%.*s": at most 128 bytes of an argument. */
+#define SERVER_QUOTE(span)                                                                         \
+    (int)((span).bytes == NULL ? 0                                                                 \
+          : (span).size < 128  ? (span).size                                                       \
+                               : 128),                                                              \
+        (span).bytes == NULL ? "" : (const char *)(span).bytes
+
+/* ---- server_cluster.c ---- */
+
+struct endpoint {
+    char host[MEMBERS_ADDRESS_MAX]; /* without the brackets of an IPv6 address */
+    int port;
+};
+struct endpoint server__endpoint(const char *address);
+void server__hex(const uint8_t bytes[MEMBERS_UUID_BYTES], char text[SERVER_ID_CHARACTERS + 1]);
+/* Returns the group's leader; NULL: none is known, or this node has failed. */
+const struct member *server__group(const struct server *server, uint32_t group,
+                                   struct node_group_status *status_out);
+/* Of a group that this node leads: the connected members that have all up to `index`. */
+uint32_t server__followers(const struct node_group_status *status, uint64_t index);
+bool server__leads_any(const struct server *server);
+const char *server__role_name(enum node_role role);
+
+/* ---- the commands of the table, by file ---- */
+
+/* server_connection.c */
+void server__ping(struct command *command);
+void server__echo(struct command *command);
+void server__hello(struct command *command);
+void server__auth(struct command *command);
+void server__select(struct command *command);
+void server__quit(struct command *command);
+void server__reset(struct command *command);
+void server__readonly(struct command *command);
+void server__readwrite(struct command *command);
+void server__ok(struct command *command);
+void server__client_id(struct command *command);
+void server__client_setname(struct command *command);
+void server__client_getname(struct command *command);
+void server__client_setinfo(struct command *command);
+void server__client_info(struct command *command);
+void server__client_list(struct command *command);
+void server__client_kill(struct command *command);
+void server__client_no_evict(struct command *command);
+void server__client_reply(struct command *command);
+void server__client_tracking(struct command *command);
+void server__client_getredir(struct command *command);
+
+/* server_transaction.c */
+void server__multi(struct command *command);
+void server__exec(struct command *command);
+void server__discard(struct command *command);
+void server__watch(struct command *command);
+void server__unwatch(struct command *command);
+
+/* server_info.c */
+void server__info(struct command *command);
+void server__config_get(struct command *command);
+void server__config_set(struct command *command);
+void server__config_resetstat(struct command *command);
+void server__time(struct command *command);
+void server__shutdown(struct command *command);
+
+/* server_cluster.c */
+void server__cluster_slots(struct command *command);
+void server__cluster_shards(struct command *command);
+void server__cluster_nodes(struct command *command);
+void server__cluster_replicas(struct command *command);
+void server__cluster_info(struct command *command);
+void server__cluster_myid(struct command *command);
+void server__cluster_keyslot(struct command *command);
+void server__cluster_countkeysinslot(struct command *command);
+void server__cluster_getkeysinslot(struct command *command);
+void server__role(struct command *command);
+void server__wait(struct command *command);
+
+/* server_kiln.c */
+void server__kiln_node(struct command *command);
+void server__kiln_status(struct command *command);
+void server__kiln_join(struct command *command);
+void server__kiln_remove(struct command *command);
+void server__kiln_transfer(struct command *command);
+void server__kiln_token(struct command *command);
+void server__kiln_after(struct command *command);
+
+#endif

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/server/server_kiln.c -- the commands of kiln's own about members and tokens. */
+#include <inttypes.h>
+
+#include "kiln.h"
+#include "replication/server/server_internal.h"
+
+void
+server__kiln_node(struct command *command)
+{
+    char uuid[SERVER_ID_CHARACTERS + 1], cluster[SERVER_ID_CHARACTERS + 1];
+    struct ftk_buffer text = {0};
+    struct node_status status;
+
+    node_status(command->server->options.node, &status);
+    server__hex(status.uuid, uuid);
+    server__hex(status.cluster, cluster);
+    ftk_buffer_printf(&text,
+                      "id:%u\nuuid:%s\ncluster:%s\npeer_address:%s\nclient_address:%s\n"
+                      "version:%d.%d.%d\n",
+                      status.id, uuid, cluster, status.peer_address, status.client_address,
+                      KILN_VERSION_MAJOR, KILN_VERSION_MINOR, KILN_VERSION_PATCH);
+    server__text(command, &text, false);
+}
+
+/* ---- KILN.CLUSTER ---- */
+
+static bool
+is_changing(const struct node_group_status *status, struct ftk_buffer *text)
+{
+    struct ftk_buffer newest = {0}, committed = {0};
+    bool differ;
+
+    members_encode(status->members, &newest);
+    members_encode(status->members_committed, &committed);
+    text->failed |= newest.failed || committed.failed;
+    differ = text->failed || newest.size != committed.size ||
+             memcmp(newest.bytes, committed.bytes, newest.size) != 0;
+    ftk_buffer_release(&newest);
+    ftk_buffer_release(&committed);
+    return differ;
+}
+
+void
+server__kiln_status(struct command *command)
+{
+    struct node_group_status group;
+    struct node_status node;
+    struct ftk_buffer text = {0};
+    bool changing;
+
+    node_status(command->server->options.node, &node);
+    node_group_status(command->server->options.node, 1, &group);
+    changing = group.members->count > 0 && is_changing(&group, &text);
+    ftk_buffer_printf(&text,
+                      "node id=%u role=%s leader=%u term=%" PRIu64 " first=%" PRIu64
+                      " last=%" PRIu64 " durable=%" PRIu64 " commit=%" PRIu64 " applied=%" PRIu64
+                      " keys=%" PRIu64 " stale_ms=%" PRIu64 " fetching=%d stalled=%d changing=%d\n",
+                      node.id, server__role_name(group.role), group.leader, group.term, group.first,
+                      group.last, group.durable, group.commit, group.applied.index,
+                      group.applied.keys, group.stale_ms, group.fetching, node.stalled, changing);
+    for (uint32_t n = 0; n < group.members->count; n++) {
+        const struct member *member = &group.members->at[n];
+        bool self = member->id == node.id;
+        char uuid[SERVER_ID_CHARACTERS + 1];
+
+        server__hex(member->uuid, uuid);
+        ftk_buffer_printf(&text,
+                          "member id=%u uuid=%s voter=%d leaving=%d replaces=%u peer=%s client=%s"
+                          " connected=%d match=%" PRIu64 "\n",
+                          member->id, uuid, member->voter, member->leaving, member->replaces,
+                          member->peer_address, member->client_address,
+                          self || group.progress[n].connected,
+                          self ? group.durable : group.progress[n].match);
+    }
+    server__text(command, &text, false);
+}
+
+/* These three write the error when they return false. */
+static bool
+take_id(struct command *command, size_t n, uint32_t *id_out)
+{
+    int64_t id;
+
+    if (resp_number(command->arguments[n].bytes, &id) && id > 0 && id <= UINT32_MAX) {
+        *id_out = (uint32_t)id;
+        return true;
+    }
+    resp_error(command->out, "ERR the id of a member is a number from 1 on");
+    return false;
+}
+
+static bool
+take_uuid(struct command *command, size_t n, uint8_t uuid[MEMBERS_UUID_BYTES])
+{
+    static const char digits[] = "0123456789abcdefABCDEF";
+    struct ftk_span text = command->arguments[n].bytes;
+    bool sound = text.size == 2 * MEMBERS_UUID_BYTES;
+
+    for (size_t i = 0; sound && i < text.size; i++) {
+        const char *digit = memchr(digits, text.bytes[i], sizeof(digits) - 1);
+        int value = digit != NULL ? (int)(digit - digits) : 0;
+
+        sound = digit != NULL;
+        uuid[i / 2] = (uint8_t)(uuid[i / 2] << 4 | (value < 16 ? value : value - 6));
+    }
+    if (!sound)
+        resp_error(command->out, "ERR a uuid is %d hex digits", 2 * MEMBERS_UUID_BYTES);
+    return sound;
+}
+
+static bool
+take_address(struct command *command, size_t n, char address[MEMBERS_ADDRESS_MAX])
+{
+    struct ftk_span text = command->arguments[n].bytes;
+
+    if (text.size < MEMBERS_ADDRESS_MAX) {
+        memcpy(address, text.bytes, text.size);
+        address[text.size] = 0;
+        if (strlen(address) == text.size && members_address_is_sound(address))
+            return true;
+    }
+    resp_error(command->out, "ERR '%.*s' is not an address such as host:7379", SERVER_QUOTE(text));
+    return false;
+}
+
+static void
+begin_change(struct command *command, const struct node_change *change)
+{
+    struct server *server = command->server;
+    uint32_t id = 0;
+    ftk_status rc = FTK_READONLY;
+
+    if (server->id != 0 && node_failure(server->options.node) == NULL)
+        rc = node_change(server->options.node, change, &id);
+    server->submitted = true;
+    if (rc == FTK_OK)
+        resp_integer(command->out, id);
+    else if (rc == FTK_READONLY)
+        server__redirect(server, command->out, (struct route){.group = change->group});
+    else
+        resp_error(command->out, "%s %s", rc == FTK_INUSE ? "TRYAGAIN" : "ERR",
+                   ftk_error_last()->text);
+}
+
+void
+server__kiln_join(struct command *command)
+{
+    struct node_change change = {.kind = NODE_JOIN, .group = 1};
+    bool replaces = command->count == 7 && server__is(command->arguments[5].bytes, "replaces");
+
+    if (command->count != 5 && !replaces)
+        server__syntax_error(command);
+    else if (take_uuid(command, 2, change.member.uuid) &&
+             take_address(command, 3, change.member.peer_address) &&
+             take_address(command, 4, change.member.client_address) &&
+             (!replaces || take_id(command, 6, &change.member.replaces)))
+        begin_change(command, &change);
+}
+
+void
+server__kiln_remove(struct command *command)
+{
+    struct node_change change = {.kind = NODE_REMOVE, .group = 1};
+
+    if (take_id(command, 2, &change.member.id))
+        begin_change(command, &change);
+}
+
+void
+server__kiln_transfer(struct command *command)
+{
+    struct node_change change = {.kind = NODE_TRANSFER, .group = 1};
+
+    if (command->count > 3)
+        server__syntax_error(command);
+    else if (command->count == 2 || server__is(command->arguments[2].bytes, "0") ||
+             take_id(command, 2, &change.member.id))
+        begin_change(command, &change);
+}
+
+/* ---- tokens: an index for each group, in their order, with dots between them ---- */
+
+void
+server__kiln_token(struct command *command)
+{
+    struct ftk_buffer text = {0};
+
+    for (uint32_t n = 0; n < command->server->groups; n++)
+        ftk_buffer_printf(&text, "%s%" PRIu64, n > 0 ? "." : "", command->session->groups[n].after);
+    server__text(command, &text, false);
+}
+
+void
+server__kiln_after(struct command *command)
+{
+    struct ftk_span left = command->arguments[1].bytes;
+    uint32_t groups = command->server->groups;
+    int64_t indexes[NODE_GROUPS_MAX];
+
+    for (uint32_t n = 0; n < groups; n++) {
+        const uint8_t *dot = memchr(left.bytes, '.', left.size);
+        struct ftk_span part = {left.bytes, dot != NULL ? (size_t)(dot - left.bytes) : left.size};
+
+        if ((dot == NULL) != (n + 1 == groups) || !resp_number(part, &indexes[n]) ||
+            indexes[n] < 0) {
+            resp_error(command->out, "ERR invalid token");
+            return;
+        }
+        if (dot != NULL)
+            left = (struct ftk_span){dot + 1, left.size - part.size - 1};
+    }
+    for (uint32_t n = 0; n < groups; n++)
+        if (command->session->groups[n].after < (uint64_t)indexes[n])
+            command->session->groups[n].after = (uint64_t)indexes[n];
+    resp_status(command->out, "OK");
+}

@@ -1,0 +1,586 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_table.c -- the commands that the server carries out itself, and COMMAND,
+ * which describes them and those of the state machine.
+ */
+#include <stdio.h>
+
+#include "replication/server/server_internal.h"
+
+/* ---- for all commands ---- */
+
+bool
+server__is(struct ftk_span text, const char *word)
+{
+    size_t i = 0;
+
+    for (; text.bytes != NULL && i < text.size && word[i] != 0; i++) {
+        uint8_t byte = text.bytes[i];
+
+        if ((byte >= 'A' && byte <= 'Z' ? byte - 'A' + 'a' : byte) != word[i])
+            return false;
+    }
+    return i == text.size && word[i] == 0;
+}
+
+bool
+server__integer(struct command *command, size_t n, int64_t *number_out)
+{
+    if (resp_number(command->arguments[n].bytes, number_out))
+        return true;
+    resp_error(command->out, "ERR value is not an integer or out of range");
+    return false;
+}
+
+void
+server__syntax_error(struct command *command)
+{
+    resp_error(command->out, "ERR syntax error");
+}
+
+void
+server__text(struct command *command, struct ftk_buffer *text, bool verbatim)
+{
+    if (verbatim)
+        resp_verbatim(command->out, ftk_buffer_span(text));
+    else
+        resp_bulk(command->out, text->bytes, text->size);
+    command->out.buffer->failed |= text->failed;
+    ftk_buffer_release(text);
+}
+
+void
+server__elements(struct command *command, struct ftk_buffer *elements)
+{
+    ftk_buffer_add(command->out.buffer, elements->bytes, elements->size);
+    command->out.buffer->failed |= elements->failed;
+    ftk_buffer_release(elements);
+}
+
+/* ---- the table ---- */
+
+static void help(struct command *command);
+static void command_count(struct command *command);
+static void command_docs(struct command *command);
+static void command_getkeys(struct command *command);
+static void command_info(struct command *command);
+static void command_list(struct command *command);
+
+enum {
+    ALWAYS = LOCAL_LOADING | LOCAL_STALE,
+    OWN = ALWAYS | LOCAL_NOSCRIPT,
+    QUICK = ALWAYS | LOCAL_FAST,
+    OPENING = OWN | LOCAL_FAST | LOCAL_NO_AUTH,
+    CONTROL = OWN | LOCAL_FAST | LOCAL_AT_ONCE | LOCAL_PIPELINED,
+    MANAGING = OWN | LOCAL_ADMIN | LOCAL_NO_MULTI,
+};
+
+/* A subcommand has the group of its container. */
+static const struct local_command commands[] = {
+    {"ping", -1, LOCAL_FAST | LOCAL_PIPELINED | LOCAL_ANY_SIZE, server__ping, "connection",
+     "Answer PONG, or with the message"},
+    {"multi", 1, CONTROL, server__multi, "transactions", "Begin to queue a transaction"},
+    {"exec", 1, CONTROL & ~LOCAL_FAST, server__exec, "transactions",
+     "Carry out the queued commands as one"},
+    {"kiln.once", -4, LOCAL_PREFIX | LOCAL_ANY_SIZE, NULL, "server",
+     "Run a command with a request id, so that it is done once however often it is sent"},
+    {"watch", -2, CONTROL | LOCAL_ANY_SIZE | LOCAL_KEYS, server__watch, "transactions",
+     "Make the next transaction void if one of the keys changes"},
+    {"unwatch", 1, CONTROL & ~LOCAL_AT_ONCE, server__unwatch, "transactions",
+     "Forget the watched keys"},
+    {"discard", 1, CONTROL, server__discard, "transactions",
+     "Forget the queued commands and the watched keys"},
+    {"echo", 2, QUICK | LOCAL_PIPELINED | LOCAL_ANY_SIZE, server__echo, "connection",
+     "Answer with the message"},
+    {"hello", -1, OPENING | LOCAL_NO_MULTI, server__hello, "connection",
+     "Choose the protocol, authenticate, and learn about the server"},
+    {"auth", -2, OPENING | LOCAL_CHANGES, server__auth, "connection", "Give the password"},
+    {"quit", -1, OPENING | LOCAL_AT_ONCE, server__quit, "connection", "End the connection"},
+    {"reset", 1, OPENING | LOCAL_AT_ONCE, server__reset, "connection",
+     "Make the connection as a new one is"},
+    {"select", 2, QUICK | LOCAL_PIPELINED, server__select, "connection",
+     "Choose database 0, the only one"},
+    {"readonly", 1, QUICK | LOCAL_CHANGES, server__readonly, "cluster",
+     "Read this node's own state, which may be behind the leader's"},
+    {"readwrite", 1, QUICK | LOCAL_CHANGES, server__readwrite, "cluster",
+     "Make reads linearizable again"},
+    {"asking", 1, LOCAL_FAST | LOCAL_PIPELINED, server__ok, "cluster",
+     "Do nothing, for no slot ever moves"},
+    {"wait", 3, LOCAL_NOSCRIPT, server__wait, "generic",
+     "Wait until so many followers have this connection's writes on their disks"},
+    {"role", 1, OWN | LOCAL_FAST, server__role, "server",
+     "Tell whether this node leads or follows"},
+    {"time", 1, QUICK, server__time, "server", "Tell this node's time"},
+    {"info", -1, ALWAYS, server__info, "server", "Tell the state and the counters of this node"},
+    {"shutdown", -1, MANAGING, server__shutdown, "server", "Stop this node gracefully"},
+
+    {"client", -2, LOCAL_CONTAINER, NULL, "connection", "Commands about connections"},
+    {"client|getname", 2, OWN, server__client_getname, NULL, "Tell this connection's name"},
+    {"client|getredir", 2, OWN, server__client_getredir, NULL, "Tell that no keys are tracked"},
+    {"client|id", 2, OWN, server__client_id, NULL, "Tell this connection's id"},
+    {"client|info", 2, OWN, server__client_info, NULL, "Describe this connection"},
+    {"client|kill", -3, MANAGING, server__client_kill, NULL,
+     "Close connections, chosen by ID, ADDR, LADDR, TYPE, USER and SKIPME"},
+    {"client|list", -2, OWN | LOCAL_ADMIN, server__client_list, NULL,
+     "Describe all connections, or those of a TYPE or an ID"},
+    {"client|no-evict", 3, OWN | LOCAL_ADMIN | LOCAL_CHANGES, server__client_no_evict, NULL,
+     "Be the last to be cut off when memory is short (ON, OFF)"},
+    {"client|reply", 3, OWN | LOCAL_NO_MULTI | LOCAL_PIPELINED, server__client_reply, NULL,
+     "Have replies sent or not (ON, OFF, SKIP)"},
+    {"client|setinfo", 4, OWN | LOCAL_CHANGES, server__client_setinfo, NULL,
+     "Name the client's library (LIB-NAME, LIB-VER)"},
+    {"client|setname", 3, OWN | LOCAL_CHANGES, server__client_setname, NULL,
+     "Give this connection a name"},
+    {"client|tracking", -3, OWN, server__client_tracking, NULL, "Leave the tracking of keys OFF"},
+    {"client|help", 2, ALWAYS, help, NULL, "List the subcommands"},
+
+    {"cluster", -2, LOCAL_CONTAINER, NULL, "cluster", "Commands about slots and nodes"},
+    {"cluster|countkeysinslot", 3, LOCAL_STALE | LOCAL_NO_MULTI, server__cluster_countkeysinslot,
+     NULL, "Count the keys of a slot"},
+    {"cluster|getkeysinslot", 4, LOCAL_STALE | LOCAL_NO_MULTI, server__cluster_getkeysinslot, NULL,
+     "List so many keys of a slot"},
+    {"cluster|info", 2, LOCAL_STALE, server__cluster_info, NULL, "Tell the state of the cluster"},
+    {"cluster|keyslot", 3, LOCAL_STALE, server__cluster_keyslot, NULL, "Tell the slot of a key"},
+    {"cluster|myid", 2, LOCAL_STALE, server__cluster_myid, NULL, "Tell this node's name"},
+    {"cluster|nodes", 2, LOCAL_STALE, server__cluster_nodes, NULL, "Describe each node in a line"},
+    {"cluster|replicas", 3, LOCAL_STALE | LOCAL_ADMIN, server__cluster_replicas, NULL,
+     "Describe the followers of a leader"},
+    {"cluster|slaves", 3, LOCAL_STALE | LOCAL_ADMIN, server__cluster_replicas, NULL,
+     "The same as REPLICAS"},
+    {"cluster|shards", 2, LOCAL_STALE, server__cluster_shards, NULL,
+     "List the shards with their slots and nodes"},
+    {"cluster|slots", 2, LOCAL_STALE, server__cluster_slots, NULL,
+     "List the ranges of slots with their nodes"},
+    {"cluster|help", 2, ALWAYS, help, NULL, "List the subcommands"},
+
+    {"command", -1, ALWAYS | LOCAL_CONTAINER, command_info, "server", "Describe all commands"},
+    {"command|count", 2, ALWAYS, command_count, NULL, "Count the commands"},
+    {"command|docs", -2, ALWAYS, command_docs, NULL, "Say what commands are for"},
+    {"command|getkeys", -4, ALWAYS, command_getkeys, NULL,
+     "List the keys among the arguments of a command"},
+    {"command|info", -2, ALWAYS, command_info, NULL,
+     "Tell arity, flags and key positions of commands"},
+    {"command|list", -2, ALWAYS, command_list, NULL,
+     "List the names of commands (FILTERBY PATTERN, ACLCAT or MODULE)"},
+    {"command|help", 2, ALWAYS, help, NULL, "List the subcommands"},
+
+    {"config", -2, LOCAL_CONTAINER, NULL, "server", "Commands about settings"},
+    {"config|get", -3, OWN | LOCAL_ADMIN, server__config_get, NULL,
+     "Tell the settings that match the patterns"},
+    {"config|resetstat", 2, OWN | LOCAL_ADMIN | LOCAL_CHANGES, server__config_resetstat, NULL,
+     "Set the counters of INFO STATS to zero"},
+    {"config|set", -4, OWN | LOCAL_ADMIN, server__config_set, NULL,
+     "Confirm settings, none of which can be changed"},
+    {"config|help", 2, ALWAYS, help, NULL, "List the subcommands"},
+
+    {"kiln.after", 2, QUICK | LOCAL_CHANGES, server__kiln_after, "cluster",
+     "Let reads behind READONLY see at least what a token stands for"},
+    {"kiln.token", 1, QUICK, server__kiln_token, "cluster",
+     "Give a token of this connection's writes"},
+    {"kiln.node", 1, ALWAYS, server__kiln_node, "cluster", "Tell who this node is"},
+    {"kiln.cluster", -2, LOCAL_CONTAINER, NULL, "cluster", "Commands about members"},
+    {"kiln.cluster|join", -5, MANAGING, server__kiln_join, NULL,
+     "Begin to add a member: UUID PEER_ADDRESS CLIENT_ADDRESS [REPLACES ID]"},
+    {"kiln.cluster|remove", 3, MANAGING, server__kiln_remove, NULL,
+     "Begin to remove the member with this ID"},
+    {"kiln.cluster|status", 2, ALWAYS, server__kiln_status, NULL,
+     "Tell this node's view of the members"},
+    {"kiln.cluster|transfer", -2, MANAGING, server__kiln_transfer, NULL,
+     "Begin to hand the lead to the member with this ID, or to any"},
+    {"kiln.cluster|help", 2, ALWAYS, help, NULL, "List the subcommands"},
+};
+
+#define COMMANDS_END (commands + sizeof(commands) / sizeof(commands[0]))
+
+static const char *
+sub_name(const char *name)
+{
+    const char *bar = strchr(name, '|');
+
+    return bar != NULL ? bar + 1 : NULL;
+}
+
+const struct local_command *
+server__local_find(struct ftk_span name)
+{
+    for (const struct local_command *at = commands; at < COMMANDS_END; at++)
+        if (at->group != NULL && server__is(name, at->name))
+            return at;
+    return NULL;
+}
+
+const struct local_command *
+server__local_find_sub(const struct local_command *container, struct ftk_span name)
+{
+    for (const struct local_command *at = container + 1; at < COMMANDS_END && at->group == NULL;
+         at++)
+        if (server__is(name, sub_name(at->name)))
+            return at;
+    return NULL;
+}
+
+const char *
+server__capitals(const char *name, char capitals[SERVER_NAME_MAX])
+{
+    snprintf(capitals, SERVER_NAME_MAX, "%s", name);
+    for (char *at = capitals; *at != 0; at++)
+        *at = *at >= 'a' && *at <= 'z' ? (char)(*at - 'a' + 'A') : *at;
+    return capitals;
+}
+
+static void
+help(struct command *command)
+{
+    const struct local_command *container = server__local_find(command->arguments[0].bytes);
+    const struct local_command *end = container + 1;
+    char line[160], capitals[SERVER_NAME_MAX];
+
+    while (end < COMMANDS_END && end->group == NULL)
+        end++;
+    resp_array(command->out, 2 * (uint64_t)(end - container) - 1);
+    snprintf(line, sizeof(line), "%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+             server__capitals(container->name, capitals));
+    resp_status(command->out, line);
+    for (const struct local_command *at = container + 1; at < end; at++) {
+        resp_status(command->out, server__capitals(sub_name(at->name), capitals));
+        snprintf(line, sizeof(line), "    %s.", at->summary);
+        resp_status(command->out, line);
+    }
+}
+
+/* ---- both tables as one ---- */
+
+struct description {
+    struct request_command command;
+    bool is_local;
+    unsigned local_flags;
+};
+
+/* The server's commands, then the state machine's; subcommands too.  false: behind the last. */
+static bool
+description_at(size_t n, struct description *out)
+{
+    const size_t locals = (size_t)(COMMANDS_END - commands);
+    const struct local_command *local, *container;
+    int keys;
+
+    if (n >= locals) {
+        const struct request_command *of_shard = request_command_at(n - locals);
+
+        if (of_shard != NULL)
+            *out = (struct description){.command = *of_shard};
+        return of_shard != NULL;
+    }
+    local = &commands[n];
+    for (container = local; container->group == NULL;)
+        container--;
+    keys = (local->flags & LOCAL_KEYS) != 0;
+    *out = (struct description){{local->name, local->arity,
+                                 local->flags & LOCAL_FAST ? REQUEST_FAST : 0, keys, -keys, keys,
+                                 container->group, local->summary},
+                                true,
+                                local->flags};
+    return true;
+}
+
+static bool
+description_find(struct ftk_span name, struct description *out)
+{
+    for (size_t n = 0; description_at(n, out); n++)
+        if (server__is(name, out->command.name))
+            return true;
+    return false;
+}
+
+/* Is it a subcommand of that container?  Of NULL are those that are no subcommands. */
+static bool
+belongs_to(const struct description *description, const char *container)
+{
+    const char *name = description->command.name;
+
+    if (container == NULL)
+        return sub_name(name) == NULL;
+    return strncmp(name, container, strlen(container)) == 0 && name[strlen(container)] == '|';
+}
+
+static uint64_t
+count_of(const char *container)
+{
+    struct description description;
+    uint64_t count = 0;
+
+    for (size_t n = 0; description_at(n, &description); n++)
+        count += belongs_to(&description, container);
+    return count;
+}
+
+static void
+command_count(struct command *command)
+{
+    resp_integer(command->out, (int64_t)count_of(NULL));
+}
+
+/* ---- COMMAND INFO ---- */
+
+struct words {
+    const char *at[12];
+    size_t count;
+};
+
+static void
+word_if(struct words *words, bool wanted, const char *word)
+{
+    FTK_ASSERT(words->count < sizeof(words->at) / sizeof(words->at[0]));
+    if (wanted)
+        words->at[words->count++] = word;
+}
+
+static void
+words_write(struct resp_out out, struct words words)
+{
+    resp_set(out, words.count);
+    for (size_t i = 0; i < words.count; i++)
+        resp_status(out, words.at[i]);
+}
+
+static struct words
+flags_of(const struct description *description)
+{
+    static const char *const local_names[] = {"admin", "noscript", "loading", "stale",
+                                              "fast",  "no_auth",  "no_multi"};
+    unsigned flags = description->command.flags;
+    struct words words = {0};
+
+    for (size_t bit = 0; bit < sizeof(local_names) / sizeof(local_names[0]); bit++)
+        word_if(&words, description->local_flags & 1u << bit, local_names[bit]);
+    word_if(&words, description->local_flags & LOCAL_PREFIX, "movablekeys");
+    if (!description->is_local) {
+        word_if(&words, true, flags & REQUEST_WRITES ? "write" : "readonly");
+        word_if(&words, flags & REQUEST_GROWS, "denyoom");
+        word_if(&words, flags & REQUEST_FAST, "fast");
+    }
+    return words;
+}
+
+static struct words
+categories_of(const struct description *description)
+{
+    const struct request_command *command = &description->command;
+    bool of_shard = !description->is_local, admin = description->local_flags & LOCAL_ADMIN;
+    struct words words = {0};
+
+    word_if(&words, of_shard && strcmp(command->group, "string") != 0, "@keyspace");
+    word_if(&words, of_shard, command->flags & REQUEST_WRITES ? "@write" : "@read");
+    word_if(&words, strcmp(command->group, "string") == 0, "@string");
+    word_if(&words, admin, "@admin");
+    word_if(&words, true, command->flags & REQUEST_FAST ? "@fast" : "@slow");
+    word_if(&words, admin, "@dangerous");
+    word_if(&words, strcmp(command->group, "connection") == 0, "@connection");
+    word_if(&words, strcmp(command->group, "transactions") == 0, "@transaction");
+    return words;
+}
+
+/* The positions again, in the form that Redis 7 has added. */
+static void
+key_specification(struct resp_out out, const struct request_command *command)
+{
+    bool writes = command->flags & REQUEST_WRITES;
+
+    resp_map(out, 3);
+    resp_text(out, "flags");
+    words_write(out, (struct words){{writes ? "RW" : "RO", "access", "update"}, writes ? 3 : 2});
+    resp_text(out, "begin_search");
+    resp_map(out, 2);
+    resp_text(out, "type");
+    resp_text(out, "index");
+    resp_text(out, "spec");
+    resp_map(out, 1);
+    resp_text(out, "index");
+    resp_integer(out, command->key_first);
+    resp_text(out, "find_keys");
+    resp_map(out, 2);
+    resp_text(out, "type");
+    resp_text(out, "range");
+    resp_text(out, "spec");
+    resp_map(out, 3);
+    resp_text(out, "lastkey");
+    resp_integer(out, command->key_last - (command->key_last < 0 ? 0 : command->key_first));
+    resp_text(out, "keystep");
+    resp_integer(out, command->key_step);
+    resp_text(out, "limit");
+    resp_integer(out, 0);
+}
+
+static void
+write_info(struct resp_out out, const struct description *description)
+{
+    const struct request_command *command = &description->command;
+    uint64_t subcommands = count_of(command->name);
+    struct description sub;
+
+    resp_array(out, 10);
+    resp_text(out, command->name);
+    resp_integer(out, command->arity);
+    words_write(out, flags_of(description));
+    resp_integer(out, command->key_first);
+    resp_integer(out, command->key_last);
+    resp_integer(out, command->key_step);
+    words_write(out, categories_of(description));
+    resp_set(out, 0); /* tips */
+    resp_set(out, command->key_first > 0);
+    if (command->key_first > 0)
+        key_specification(out, command);
+    (subcommands > 0 ? resp_array : resp_set)(out, subcommands);
+    for (size_t n = 0; subcommands > 0 && description_at(n, &sub); n++)
+        if (belongs_to(&sub, command->name))
+            write_info(out, &sub);
+}
+
+static void
+command_info(struct command *command)
+{
+    struct description description;
+
+    resp_array(command->out, command->count > 2 ? command->count - 2 : count_of(NULL));
+    for (size_t n = 0; command->count <= 2 && description_at(n, &description); n++)
+        if (belongs_to(&description, NULL))
+            write_info(command->out, &description);
+    for (size_t n = 2; n < command->count; n++) {
+        if (description_find(command->arguments[n].bytes, &description))
+            write_info(command->out, &description);
+        else
+            resp_null(command->out);
+    }
+}
+
+/* ---- COMMAND DOCS, LIST and GETKEYS ---- */
+
+static void
+write_docs(struct resp_out out, const struct request_command *command)
+{
+    uint64_t subcommands = count_of(command->name);
+    struct description sub;
+
+    resp_text(out, command->name);
+    resp_map(out, subcommands > 0 ? 3 : 2);
+    resp_text(out, "summary");
+    resp_text(out, command->summary);
+    resp_text(out, "group");
+    resp_text(out, command->group);
+    if (subcommands == 0)
+        return;
+    resp_text(out, "subcommands");
+    resp_map(out, subcommands);
+    for (size_t n = 0; description_at(n, &sub); n++)
+        if (belongs_to(&sub, command->name))
+            write_docs(out, &sub.command);
+}
+
+static void
+command_docs(struct command *command)
+{
+    struct ftk_buffer pairs = {0};
+    struct resp_out out = {&pairs, command->out.resp3};
+    struct description description;
+    uint64_t count = 0;
+
+    for (size_t n = 0; command->count == 2 && description_at(n, &description); n++) {
+        if (belongs_to(&description, NULL)) {
+            write_docs(out, &description.command);
+            count++;
+        }
+    }
+    for (size_t n = 2; n < command->count; n++) {
+        if (description_find(command->arguments[n].bytes, &description)) {
+            write_docs(out, &description.command);
+            count++;
+        }
+    }
+    resp_map(command->out, count);
+    server__elements(command, &pairs);
+}
+
+static bool
+passes_filter(const struct command *command, const struct description *description)
+{
+    const char *name = description->command.name;
+    struct words categories = categories_of(description);
+
+    if (command->count == 2)
+        return true;
+    if (server__is(command->arguments[3].bytes, "pattern"))
+        return request_glob(command->arguments[4].bytes,
+                            (struct ftk_span){(const uint8_t *)name, strlen(name)}, true);
+    for (size_t i = 0; i < categories.count; i++)
+        if (server__is(command->arguments[4].bytes, categories.at[i] + 1))
+            return server__is(command->arguments[3].bytes, "aclcat");
+    return false;
+}
+
+static void
+command_list(struct command *command)
+{
+    const struct request_argument *arguments = command->arguments;
+    struct ftk_buffer names = {0};
+    struct description description;
+    uint64_t count = 0;
+
+    if (command->count != 2 &&
+        (command->count != 5 || !server__is(arguments[2].bytes, "filterby") ||
+         !(server__is(arguments[3].bytes, "pattern") || server__is(arguments[3].bytes, "aclcat") ||
+           server__is(arguments[3].bytes, "module")))) {
+        server__syntax_error(command);
+        return;
+    }
+    for (size_t n = 0; description_at(n, &description); n++) {
+        if (passes_filter(command, &description)) {
+            resp_text((struct resp_out){&names, command->out.resp3}, description.command.name);
+            count++;
+        }
+    }
+    resp_array(command->out, count);
+    server__elements(command, &names);
+}
+
+/* Of the command that these arguments make: its subcommand's, if it has such.  false: none. */
+static bool
+description_of_call(const struct request_argument *arguments, size_t count, struct description *out)
+{
+    const char *container;
+
+    if (!description_find(arguments[0].bytes, out) || !belongs_to(out, NULL))
+        return false;
+    container = out->command.name;
+    if (count == 1 || count_of(container) == 0)
+        return true;
+    for (size_t n = 0; description_at(n, out); n++)
+        if (belongs_to(out, container) &&
+            server__is(arguments[1].bytes, sub_name(out->command.name)))
+            return true;
+    return false;
+}
+
+static void
+command_getkeys(struct command *command)
+{
+    bool once = command->count > 2 + SERVER_ONCE_ARGUMENTS &&
+                server__is(command->arguments[2].bytes, "kiln.once");
+    size_t first = once ? 2 + SERVER_ONCE_ARGUMENTS : 2, count = command->count - first, keys = 0;
+    const struct request_argument *arguments = command->arguments + first;
+    struct description description;
+
+    if (!description_of_call(arguments, count, &description)) {
+        resp_error(command->out, "ERR Invalid command specified");
+    } else if (description.command.key_first == 0) {
+        resp_error(command->out, "ERR The command has no key arguments");
+    } else if (!server__arity_fits(description.command.arity, count)) {
+        resp_error(command->out, "ERR Invalid number of arguments specified for command");
+    } else {
+        for (size_t n = 1; n < count; n++)
+            keys += server__is_key(&description.command, n, count);
+        resp_array(command->out, keys);
+        for (size_t n = 1; n < count; n++)
+            if (server__is_key(&description.command, n, count))
+                resp_bulk(command->out, arguments[n].bytes.bytes, arguments[n].bytes.size);
+    }
+}

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_transaction.c -- MULTI, EXEC, DISCARD, WATCH and UNWATCH (rule 12).
+ *
+ * A transaction is kept in the session until EXEC makes one request of it.  `commands` has, for
+ * each, the count of its arguments and then stage, size and bytes of each argument; `watched` has,
+ * for each key, an index of 8 bytes, its size and its bytes.  Neither leaves this file.
+ */
+#include "replication/server/server_internal.h"
+
+enum { LOCAL_REPLY_BYTES_MAX = 4 << 20 }; /* of the replies that EXEC has to make on the loop */
+
+static void
+forget_watched(struct transaction *transaction)
+{
+    ftk_buffer_release(&transaction->watched);
+    transaction->watched_size = 0;
+    transaction->watched_route = (struct route){0};
+}
+
+void
+server__transaction_end(struct session *session)
+{
+    ftk_buffer_release(&session->transaction.commands);
+    ftk_buffer_release(&session->transaction.watched);
+    session->transaction = (struct transaction){0};
+}
+
+static bool
+has_room(const struct session *session)
+{
+    const struct transaction *transaction = &session->transaction;
+
+    return transaction->commands.size + transaction->watched.size + session->parser.bytes.size +
+               session->parser.arguments.size <=
+           SERVER_COMMAND_BYTES_MAX;
+}
+
+/* ---- watched keys ---- */
+
+void
+server__watch(struct command *command)
+{
+    struct transaction *transaction = &command->session->transaction;
+    struct route route = {0};
+    struct call *call;
+
+    if (transaction->open) {
+        resp_error(command->out, "ERR WATCH inside MULTI is not allowed");
+        return;
+    }
+    for (size_t n = 1; n < command->count; n++)
+        server__route_key(command->server, &route, command->arguments[n].bytes);
+    /* Keys of several WATCH commands need only be in one shard, as for Redis on one node. */
+    if (route.crossed ||
+        (transaction->watched.size > 0 && route.group != transaction->watched_route.group)) {
+        resp_error(command->out, "CROSSSLOT Keys in request don't hash to the same slot");
+    } else if (!has_room(command->session)) {
+        resp_error(command->out, "ERR request is too large");
+    } else if ((call = server__call(command, CALL_WATCH, route)) != NULL) {
+        call->alone = true;
+        transaction->watched_route = route;
+        for (size_t n = 1; n < command->count; n++) {
+            struct ftk_span key = command->arguments[n].bytes;
+
+            ftk_buffer_u64(&transaction->watched, 0);
+            ftk_buffer_varint(&transaction->watched, key.size);
+            ftk_buffer_add(&transaction->watched, key.bytes, key.size);
+        }
+        call->bytes.failed |= transaction->watched.failed;
+    }
+}
+
+/* The keys of the last WATCH get the index of the state that it has seen, or are taken back. */
+void
+server__watch_done(struct session *session, bool done, uint64_t index)
+{
+    struct transaction *transaction = &session->transaction;
+    struct ftk_buffer *watched = &transaction->watched;
+
+    if (!done)
+        watched->size = transaction->watched_size;
+    while (transaction->watched_size < watched->size) {
+        uint8_t *at = watched->bytes + transaction->watched_size;
+        struct ftk_reader reader = {{at, watched->size - transaction->watched_size}, false};
+
+        ftk_put_le64(at, index);
+        ftk_reader_u64(&reader);
+        ftk_reader_span(&reader, ftk_reader_varint(&reader));
+        FTK_ASSERT(!reader.failed);
+        transaction->watched_size = watched->size - reader.left.size;
+    }
+}
+
+void
+server__unwatch(struct command *command)
+{
+    if (!command->in_transaction)
+        forget_watched(&command->session->transaction);
+    resp_status(command->out, "OK");
+}
+
+/* ---- queueing ---- */
+
+void
+server__multi(struct command *command)
+{
+    if (command->session->transaction.open) {
+        resp_error(command->out, "ERR MULTI calls can not be nested");
+        return;
+    }
+    command->session->transaction.open = true;
+    resp_status(command->out, "OK");
+}
+
+void
+server__discard(struct command *command)
+{
+    if (!command->session->transaction.open) {
+        resp_error(command->out, "ERR DISCARD without MULTI");
+        return;
+    }
+    server__transaction_end(command->session);
+    resp_status(command->out, "OK");
+}
+
+/* of_shard: NULL for a command of the server's own. */
+void
+server__transaction_queue(struct command *command, const struct request_command *of_shard,
+                          struct route route)
+{
+    struct transaction *transaction = &command->session->transaction;
+    struct ftk_buffer *commands = &transaction->commands;
+
+    FTK_ASSERT(transaction->open);
+    if (!has_room(command->session)) {
+        transaction->spoilt = true;
+        resp_error(command->out, "ERR request is too large");
+        return;
+    }
+    resp_status(command->out, "QUEUED");
+    if (transaction->spoilt)
+        return;
+    ftk_buffer_varint(commands, command->count);
+    for (size_t n = 0; n < command->count; n++) {
+        const struct request_argument *argument = &command->arguments[n];
+
+        ftk_buffer_varint(commands, argument->stage);
+        ftk_buffer_varint(commands, argument->bytes.size);
+        if (argument->stage == 0)
+            ftk_buffer_add(commands, argument->bytes.bytes, argument->bytes.size);
+    }
+    if (commands->failed)
+        server__cut(command->session, "there is no memory for its transaction");
+    transaction->count++;
+    if (of_shard != NULL) {
+        transaction->count_of_shard++;
+        transaction->writes |= (of_shard->flags & REQUEST_WRITES) != 0;
+        transaction->whole_shard |= (of_shard->flags & REQUEST_WHOLE_SHARD) != 0;
+        server__route_join(command->server, &transaction->route, route);
+    }
+}
+
+/* ---- EXEC ---- */
+
+/* The next queued command, with its arguments in `memory`.  false: no memory. */
+static bool
+take_queued(struct ftk_reader *reader, struct ftk_buffer *memory, struct command *command)
+{
+    size_t count = (size_t)ftk_reader_varint(reader);
+    struct request_argument *arguments =
+        (void *)ftk_buffer_reserve(memory, count * sizeof(*arguments));
+
+    for (size_t n = 0; n < count && arguments != NULL; n++) {
+        uint64_t stage = ftk_reader_varint(reader), size = ftk_reader_varint(reader);
+
+        arguments[n].stage = stage;
+        arguments[n].bytes =
+            stage == 0 ? ftk_reader_span(reader, size) : (struct ftk_span){NULL, (size_t)size};
+    }
+    FTK_ASSERT(!reader->failed && count > 0);
+    command->arguments = arguments;
+    command->count = count;
+    return arguments != NULL;
+}
+
+static void
+run_queued_local(struct command *command)
+{
+    const struct local_command *local = server__local_find(command->arguments[0].bytes);
+
+    if ((local->flags & LOCAL_CONTAINER) && command->count > 1)
+        local = server__local_find_sub(local, command->arguments[1].bytes);
+    local->run(command);
+}
+
+/* All commands go into `request`; without one, their replies follow that of `exec`.
+ * false: the replies of the server's own commands are too large. */
+static bool
+add_queued(struct command *exec, struct ftk_buffer *request)
+{
+    struct ftk_reader reader = {ftk_buffer_span(&exec->session->transaction.commands), false};
+    struct ftk_buffer memory = {0}, reply = {0};
+    struct command command = {.server = exec->server,
+                              .session = exec->session,
+                              .out = {&reply, exec->out.resp3},
+                              .in_transaction = true};
+    size_t reply_bytes = 0;
+
+    while (reader.left.size > 0 && reply_bytes <= LOCAL_REPLY_BYTES_MAX && !reply.failed &&
+           take_queued(&reader, &memory, &command)) {
+        if (request_command_find(command.arguments[0].bytes) != NULL) {
+            FTK_ASSERT(request != NULL);
+            request_add(request, command.arguments, command.count);
+            continue;
+        }
+        reply.size = 0;
+        run_queued_local(&command);
+        reply_bytes += reply.size;
+        if (request != NULL)
+            request_add_reply(request, ftk_buffer_span(&reply));
+        else
+            ftk_buffer_add(exec->out.buffer, reply.bytes, reply.size);
+    }
+    if (memory.failed || reply.failed)
+        server__cut(exec->session, "there is no memory for its transaction");
+    exec->server->work -= (int64_t)(exec->session->transaction.count + (reply_bytes >> 7));
+    ftk_buffer_release(&memory);
+    ftk_buffer_release(&reply);
+    return reply_bytes <= LOCAL_REPLY_BYTES_MAX;
+}
+
+static void
+add_watched(const struct transaction *transaction, struct ftk_buffer *request)
+{
+    struct ftk_reader reader = {ftk_buffer_span(&transaction->watched), false};
+
+    FTK_ASSERT(transaction->watched_size == transaction->watched.size);
+    while (reader.left.size > 0) {
+        uint64_t index = ftk_reader_u64(&reader);
+
+        request_watch(request, ftk_reader_span(&reader, ftk_reader_varint(&reader)), index);
+    }
+}
+
+/* false: it is too large. */
+static bool
+exec_on_shard(struct command *command, struct route route)
+{
+    struct session *session = command->session;
+    struct call *call;
+
+    command->head.flags |= REQUEST_TRANSACTION;
+    call = server__call(command, session->transaction.writes ? CALL_WRITE : CALL_READ, route);
+    if (call == NULL)
+        return true;
+    call->whole_shard = session->transaction.whole_shard;
+    add_watched(&session->transaction, &call->bytes);
+    if (!add_queued(command, &call->bytes) || call->bytes.size > REQUEST_STAGED_MAX) {
+        server__call_cancel(session);
+        return false;
+    }
+    server__use_stages(session);
+    return true;
+}
+
+void
+server__exec(struct command *command)
+{
+    struct transaction *transaction = &command->session->transaction;
+    bool watches = transaction->watched.size > 0, fits = true;
+    struct route route = transaction->route;
+
+    if (!transaction->open) {
+        resp_error(command->out, "ERR EXEC without MULTI");
+        return;
+    }
+    if (watches && route.group == 0)
+        route = transaction->watched_route;
+    if (transaction->spoilt) {
+        resp_error(command->out, "EXECABORT Transaction discarded because of previous errors.");
+    } else if (route.crossed || (watches && route.group != transaction->watched_route.group)) {
+        resp_error(command->out, "CROSSSLOT Keys in request don't hash to the same slot");
+    } else if (transaction->count_of_shard > 0 || watches) {
+        fits = exec_on_shard(command, route);
+    } else {
+        resp_array(command->out, transaction->count);
+        fits = add_queued(command, NULL);
+    }
+    if (!fits) {
+        command->out.buffer->size = 0;
+        resp_error(command->out,
+                   "EXECABORT Transaction discarded because of: request is too large");
+    }
+    server__transaction_end(command->session);
+}
