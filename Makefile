@@ -272,6 +272,9 @@ REPL_TESTS := $(foreach name,$(REPL_NAMES),$(BUILD)/tests/unit/test_$(name)% $(B
 $(filter $(REPL_TESTS),$(TESTS) $(patsubst tests/fuzz/%.c,$(BUILD)/fuzzers/%,$(FUZZ_SRC))): \
     $(REPLICATION) $(BUILD)/internal/libcluster.a
 
+# They run these programs.
+$(filter $(BUILD)/tests/cluster/%,$(TESTS)): | $(BUILD)/bin/kiln kilnd
+
 # As a user builds them: the public header and the library, nothing else.
 $(BUILD)/examples/%: examples/%.c $(BUILD)/lib/libkiln.so
 	@mkdir -p $(@D)
@@ -335,6 +338,17 @@ crash-native:
 	@$(MAKE) --no-print-directory $(PAR) $(NATIVE_TESTS)
 	@KILN_NATIVE_STATES=$(STATES) KILN_NATIVE_KILLS=$(KILLS) $(RUN_ENV) KILN_TEST_TIMEOUT=86400 \
 	    tests/tidy/run_tests.sh $(NATIVE_TESTS)
+
+# Replication for longer than `make test` has time for.
+SOAK_KILLS ?= 100
+.PHONY: soak soak-kills
+soak: soak-kills
+soak-kills:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(BUILD)/tests/cluster/test_cluster_kills
+	@mkdir -p '$(BUILD)/tmp'
+	@KILN_KILL_ROUNDS=$(SOAK_KILLS) KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' \
+	    KILN_TEST_TIMEOUT=86400 $(BUILD)/tests/cluster/test_cluster_kills
 
 # libFuzzer on every decoder; new inputs that reach new code stay in $(BUILD)/fuzz/corpus.
 FUZZ_SECONDS ?= 30
@@ -423,6 +437,16 @@ bench-peers:
 	@$(MAKE) --no-print-directory $(PAR) all
 	@$(MAKE) -C tests/bench/peers BUILD='$(if $(filter /%,$(BUILD)),,../../../)$(BUILD)' bench-peers
 
+# Three kilnd beside three etcd and three Redis: tests/bench/cluster/README.md.
+CLUSTERBENCH_LOAD := $(BUILD)/tests/bench/cluster/clusterbench_load
+build-tests: $(CLUSTERBENCH_LOAD)
+.PHONY: bench-cluster
+bench-cluster:
+	@$(MAKE) --no-print-directory deps
+	@sh tests/bench/cluster/clusterbench_peers.sh
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(CLUSTERBENCH_LOAD)
+	@python3 tests/bench/cluster/clusterbench.py --build '$(BUILD)' $(BENCH_ARGS)
+
 # One million objects into a database that stays in build/demo, then every one of them checked.
 DEMO_COUNT ?= 1m
 DEMO_ARGS  ?=
@@ -455,7 +479,8 @@ big:
 
 ALL_C := $(wildcard $(addsuffix /*.[ch],ftk cache rfl engine/* replication replication/* utils gigatest include examples \
          tests/unit tests/crash tests/crash/native tests/sim tests/fuzz tests/schedules tests/support \
-         tests/sim/cluster tests/cluster tests/cluster/support tests/bench/micro tests/bench/peers))
+         tests/sim/cluster tests/cluster tests/cluster/support tests/bench/micro tests/bench/peers \
+         tests/bench/cluster))
 
 # For editors and language servers (.clangd says where it is).
 C_SRC := $(LIB_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(SUPPORT_SRC) $(TEST_SRC) $(FUZZ_SRC) $(MICRO_SRC)
@@ -519,8 +544,8 @@ dist:
 
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev
-# What only tests use: the languages that load the library.
-DEPS_TEST  := python3 nodejs
+# What only tests use: the languages that load the library, and ip for partitions.
+DEPS_TEST  := python3 nodejs iproute2
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.
@@ -544,6 +569,7 @@ help:
 	@echo 'make asan tsan    every test under the address and undefined, or the thread sanitizer'
 	@echo 'make schedules    threads in orders drawn from seeds, for SCHEDULE_SECONDS ($(SCHEDULE_SECONDS))'
 	@echo 'make shortages    threads while memory and descriptors are refused, for SHORTAGE_SECONDS'
+	@echo 'make soak         replication for longer: SOAK_KILLS ($(SOAK_KILLS)) leaders of a real cluster are killed'
 	@echo 'make fuzz         libFuzzer on each decoder for FUZZ_SECONDS ($(FUZZ_SECONDS))'
 	@echo 'make crash        $(CRASH_STATES) crash states (CRASH_STATES)'
 	@echo 'make crash-native $(STATES) crash states of the native disk (STATES), kills (KILLS)'
@@ -553,6 +579,7 @@ help:
 	@echo 'make compile_commands    $(BUILD)/compile_commands.json, for editors'
 	@echo 'make bench        micro benchmarks (BENCH_ARGS)'
 	@echo 'make bench-peers  kiln beside LMDB, RocksDB, LevelDB, WiredTiger, Berkeley DB, SQLite'
+	@echo 'make bench-cluster a cluster of kiln beside etcd and Redis (BENCH_ARGS=--help)'
 	@echo 'make big          a load of COUNT ($(COUNT)) objects with its report'
 	@echo 'make install uninstall   PREFIX ($(PREFIX)), DESTDIR'
 	@echo 'make deps dist clean     packages the build needs; a tar file; remove $(BUILD)'

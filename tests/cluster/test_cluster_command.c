@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What `kiln cluster` says, and its exit statuses: kiln-cluster(1). */
+#include "tests/cluster/support/rig.h"
+
+#define ADDRESS(place) (rig_node(place)->address)
+#define CLUSTER(status, words, ...)                                                                \
+    do {                                                                                           \
+        RIG_SHELL(status, "$KILN cluster " __VA_ARGS__);                                           \
+        CHECK_HAS(rig_shell_output(), words);                                                      \
+    } while (0)
+
+static void
+wrong_command_lines_are_refused(void)
+{
+    rig_open(NULL);
+    CLUSTER(2, "kiln cluster replace", " ");
+    CLUSTER(0, "kiln cluster replace", "--help");
+    CLUSTER(0, "--password-file", "join --help");
+    RIG_SHELL(0, "$KILN help cluster demo");
+    CLUSTER(2, "no command \"cluster bake\"", "bake");
+    CLUSTER(2, "usage: kiln cluster status", "status");
+    CLUSTER(2, "usage: kiln cluster demo", "demo now");
+    CLUSTER(2, "is not an address", "status localhost");
+    CLUSTER(2, "is not an address", "status a:1,");
+    CLUSTER(2, "is not an address", "join a:1 b:65536");
+    CLUSTER(2, "is not an address", "replace a:1 2 3");
+    CLUSTER(2, "is not the id", "remove a:1 0");
+    CLUSTER(2, "is not the id", "transfer a:1 1k");
+    CLUSTER(2, "--timeout", "remove a:1 1 --timeout soon");
+    CLUSTER(2, "no such option", "remove a:1 1 --json");
+    CLUSTER(1, "missing", "status a:1 --password-file missing");
+    CLUSTER(1, "refused", "status %s", ADDRESS(0));
+    CLUSTER(1, "refused", "remove %s 1", ADDRESS(0));
+    rig_close();
+}
+
+static void
+status_tells_how_the_cluster_is(void)
+{
+    int leader;
+
+    rig_open(NULL);
+    rig_form();
+    RIG_UNTIL(rig_shell("$KILN cluster status %s", ADDRESS(2)) == 0);
+    CHECK_HAS(rig_shell_output(), "3 of 3 voters work");
+    for (int i = 0; i < 3; i++)
+        CHECK_HAS(rig_shell_output(), ADDRESS(i));
+    leader = rig_leader();
+    rig_kill(leader);
+    RIG_UNTIL(rig_shell("$KILN cluster status %s --json >status.json", ADDRESS(rig_leader())) == 4);
+    RIG_SHELL(
+        0,
+        "python3 -c 'import json; s = json.load(open(\"status.json\")); m = s[\"members\"]\n"
+        "assert len(m) == 3 and m[%d][\"role\"] == \"down\" and m[s[\"leader\"] - 1][\"keys\"]'",
+        leader);
+    rig_kill((leader + 1) % 3);
+    RIG_UNTIL(rig_shell("$KILN cluster status %s", ADDRESS((leader + 2) % 3)) == 5);
+    CHECK_HAS(rig_shell_output(), "NO LEADER; 1 of 3 voters work");
+    CLUSTER(3, "no leader", "remove %s 1 --timeout 1s", ADDRESS((leader + 2) % 3));
+    rig_close();
+}
+
+static void
+changes_that_cannot_be_are_refused(void)
+{
+    rig_open(NULL);
+    rig_found(0);
+    rig_start(1);
+    CLUSTER(1, "waits to be joined", "status %s", ADDRESS(1));
+    CLUSTER(1, "refuses", "remove %s 9", ADDRESS(0));
+    CLUSTER(1, "refuses", "remove %s 1", ADDRESS(0));
+    CLUSTER(1, "refuses", "transfer %s 9", ADDRESS(0));
+    CLUSTER(1, "refuses", "transfer %s", ADDRESS(0));
+    CLUSTER(1, "refuses", "replace %s 9 %s", ADDRESS(0), ADDRESS(1));
+    CLUSTER(1, "itself", "replace %s 1 %s", ADDRESS(0), ADDRESS(0));
+    CLUSTER(1, ADDRESS(2), "join %s %s", ADDRESS(0), ADDRESS(2));
+    CLUSTER(1, rig_node(0)->peer_address, "status %s", rig_node(0)->peer_address);
+    CHECK_EQ(rig_view_of(0).count, 1);
+    rig_close();
+}
+
+static void
+password_is_sent_to_every_node(void)
+{
+    const char *options[] = {"--password-file", test_path("right"), NULL};
+
+    rig_open(options);
+    RIG_SHELL(0, "umask 077; echo 'open %%s sesame' >right; echo barley >wrong");
+    rig_found(0);
+    rig_start(1);
+    CLUSTER(1, "asks for a password", "status %s", ADDRESS(0));
+    CLUSTER(1, "refuses the password", "status %s --password-file wrong", ADDRESS(0));
+    CLUSTER(0, "node 2 at", "join %s %s --password-file right", ADDRESS(0), ADDRESS(1));
+    RIG_UNTIL(rig_shell("$KILN cluster status %s --password-file right", ADDRESS(1)) == 0);
+    rig_close();
+}
+
+TEST_MAIN("cluster_command", TEST(wrong_command_lines_are_refused),
+          TEST(status_tells_how_the_cluster_is), TEST(changes_that_cannot_be_are_refused),
+          TEST(password_is_sent_to_every_node))

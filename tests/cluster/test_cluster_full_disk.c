@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The disk of one node runs full under load, and has room again later.  It is a tmpfs that only
+ * this process and its children see, and it is made as small as what it holds. */
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "tests/cluster/support/workload.h"
+
+enum { SMALL = 1 }; /* the place of the node with that disk */
+
+#define ROOMY "size=2g"
+
+static void
+disk_unmount(void)
+{
+    umount2(rig_node(SMALL)->dir, MNT_DETACH);
+}
+
+static bool
+cluster_begin(void)
+{
+    const char *dir;
+
+    rig_open(NULL);
+    dir = rig_node(SMALL)->dir;
+    if (!rig_unshare(CLONE_NEWNS) || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        mkdir(dir, 0700) != 0 || mount("tmpfs", dir, "tmpfs", 0, ROOMY) != 0) {
+        rig_not_permitted("a tmpfs in a mount namespace");
+        return false;
+    }
+    rig_at_close(false, disk_unmount);
+    rig_form();
+    workload_start(1000);
+    return true;
+}
+
+/* It fails when the files have grown between the two calls. */
+static bool
+disk_shrink(void)
+{
+    struct statvfs space;
+    char size[40];
+
+    if (statvfs(rig_node(SMALL)->dir, &space) != 0)
+        return false;
+    snprintf(size, sizeof(size), "size=%llu",
+             (unsigned long long)(space.f_blocks - space.f_bfree) * space.f_frsize);
+    return mount(NULL, rig_node(SMALL)->dir, NULL, MS_REMOUNT, size) == 0;
+}
+
+/* Files have room set aside, which must be used up. */
+static bool
+ballast_stalls(void)
+{
+    rig_ballast(16);
+    disk_shrink();
+    return rig_view_of(SMALL).stalled;
+}
+
+static void
+disk_fill(void)
+{
+    RIG_UNTIL(disk_shrink());
+    RIG_UNTIL(ballast_stalls());
+    workload_advance(200);
+}
+
+static void
+disk_grow_and_verify(void)
+{
+    RIG_REQUIRE(mount(NULL, rig_node(SMALL)->dir, NULL, MS_REMOUNT, ROOMY) == 0, "no remount");
+    if (rig_node(SMALL)->pid == 0)
+        rig_start(SMALL);
+    rig_level(SMALL);
+    RIG_UNTIL(!rig_view_of(SMALL).stalled);
+    rig_kill(0); /* nothing is committed now without the small disk */
+    workload_advance(100);
+    rig_kill(SMALL);
+    rig_start(SMALL);
+    rig_start(0);
+    workload_verify();
+    rig_close();
+}
+
+static void
+follower_resumes_when_there_is_room(void)
+{
+    if (!cluster_begin())
+        return;
+    RIG_SHELL(0, "$KILN cluster transfer %s 1", rig_node(0)->address);
+    disk_fill();
+    RIG_UNTIL(rig_shell("$KILN cluster status %s | grep 'cannot write'", rig_node(0)->address) ==
+              0);
+    disk_grow_and_verify();
+}
+
+static void
+leader_with_a_full_disk_stops_nobody(void)
+{
+    if (!cluster_begin())
+        return;
+    RIG_SHELL(0, "$KILN cluster transfer %s %d", rig_node(0)->address, SMALL + 1);
+    disk_fill();
+    disk_grow_and_verify();
+}
+
+static void
+node_killed_on_a_full_disk_loses_nothing(void)
+{
+    if (!cluster_begin())
+        return;
+    disk_fill();
+    rig_kill(SMALL);
+    disk_grow_and_verify();
+}
+
+TEST_MAIN("cluster_full_disk", TEST(follower_resumes_when_there_is_room),
+          TEST(leader_with_a_full_disk_stops_nobody),
+          TEST(node_killed_on_a_full_disk_loses_nothing))

@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Nodes are killed, frozen and stopped under load.  KILN_KILL_ROUNDS: of the first case (10). */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/cluster/support/workload.h"
+
+static int
+by_size(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) -
+           (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+/* The killed node is not always level when the next one dies: then it must vote while it lags. */
+static void
+killed_leaders_lose_nothing(void)
+{
+    const char *asked = getenv("KILN_KILL_ROUNDS");
+    uint64_t rounds = asked != NULL ? strtoull(asked, NULL, 10) : test_rounds(10), *gaps_ms;
+    struct ftk_random random = test_random();
+
+    REQUIRE(rounds > 0);
+    REQUIRE_OK(FTK_NEW_ARRAY(&gaps_ms, rounds));
+    rig_open(NULL);
+    rig_form();
+    workload_start(1000);
+    for (uint64_t round = 0; round < rounds; round++) {
+        int leader = rig_leader();
+        uint64_t killed_ns = ftk_clock_ns();
+
+        rig_kill(leader);
+        gaps_ms[round] =
+            (workload_advance(1 + ftk_random_below(&random, 200)) - killed_ns) / 1000000;
+        rig_start(leader);
+        if (ftk_random_below(&random, 2) == 0)
+            rig_level(leader);
+        workload_advance(1 + ftk_random_below(&random, 200));
+    }
+    workload_verify();
+    qsort(gaps_ms, rounds, sizeof(*gaps_ms), by_size);
+    printf("\n    %" PRIu64 " kills; gap: median %" PRIu64 " ms, worst %" PRIu64 " ms ", rounds,
+           gaps_ms[rounds / 2], gaps_ms[rounds - 1]);
+    ftk_free(gaps_ms);
+    rig_close();
+}
+
+static void
+all_nodes_killed_at_once_lose_nothing(void)
+{
+    struct ftk_random random = test_random();
+
+    rig_open(NULL);
+    rig_form();
+    workload_start(1000);
+    for (uint64_t round = 0; round < test_rounds(3); round++) {
+        int first = (int)ftk_random_below(&random, 3);
+
+        for (int i = 0; i < 3; i++)
+            rig_freeze(i);
+        for (int i = 0; i < 3; i++)
+            rig_kill(i);
+        rig_start(first); /* any two have all that was acknowledged */
+        rig_start((first + 1) % 3);
+        workload_advance(100);
+        rig_start((first + 2) % 3);
+        workload_advance(1 + ftk_random_below(&random, 300));
+    }
+    workload_verify();
+    rig_close();
+}
+
+/* The read waits in the socket of a leader that does not know yet that it is none. */
+static void
+woken_leader_answers_no_stale_read(void)
+{
+    const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
+
+    rig_open(NULL);
+    rig_form();
+    workload_start(500);
+    for (uint64_t round = 0; round < test_rounds(4); round++) {
+        redisContext *connection;
+        redisReply *reply = NULL;
+        int leader, sent = 0;
+
+        rig_write("SET news old");
+        leader = rig_leader();
+        RIG_REQUIRE_OK(utils_connect(&access, rig_node(leader)->address, &connection));
+        freeReplyObject(redisCommand(connection, "GET news"));
+        rig_freeze(leader);
+        rig_write("SET news new");
+        workload_advance(50);
+        redisAppendCommand(connection, "GET news");
+        RIG_REQUIRE(redisBufferWrite(connection, &sent) == REDIS_OK && sent, "GET is not sent");
+        rig_thaw(leader);
+        RIG_REQUIRE(redisGetReply(connection, (void **)&reply) == REDIS_OK, "no answer to GET");
+        RIG_REQUIRE(reply->str != NULL && (utils_reply_defers(reply) || !strcmp(reply->str, "new")),
+                    "the woken leader answers \"%s\"", reply->str != NULL ? reply->str : "nil");
+        freeReplyObject(reply);
+        redisFree(connection);
+        rig_level(leader);
+    }
+    workload_verify();
+    rig_close();
+}
+
+/* A request may meet a connection that is just being closed; it has no answer, and no effect.  The
+ * election time is long, so that a busy machine deposes no leader. */
+static void
+graceful_stops_leave_no_outcome_unknown(void)
+{
+    static const char *const options[] = {"--election", "3s", NULL};
+    struct workload_findings findings;
+
+    rig_open(options);
+    rig_form();
+    workload_start(RIG_PATIENCE_MS);
+    for (uint64_t round = 0; round < test_rounds(6); round++) {
+        int place = (rig_leader() + (round % 3 == 2)) % 3;
+
+        CHECK_EQ(rig_stop(place), 0);
+        workload_advance(100);
+        rig_start(place);
+        rig_level(place);
+    }
+    findings = workload_verify();
+    CHECK_EQ(findings.unknown, 0);
+    CHECK_EQ(findings.unanswered_done, 0);
+    rig_close();
+}
+
+/* The canary: data that go behind the clients' backs are missed. */
+static void
+judgement_notices_loss(void)
+{
+    struct workload_findings findings;
+
+    rig_open(NULL);
+    rig_form();
+    workload_start(RIG_PATIENCE_MS);
+    rig_write("FLUSHALL");
+    for (int i = 0; i < 20; i++) {
+        rig_write("SET register%d -1", i % 4);
+        workload_advance(10);
+    }
+    printf("\n    a report is expected here:");
+    findings = workload_judge();
+    CHECK(findings.lost >= 3 * 100);
+    CHECK(findings.histories > 0);
+    rig_close();
+}
+
+TEST_MAIN("cluster_kills", TEST(killed_leaders_lose_nothing),
+          TEST(all_nodes_killed_at_once_lose_nothing), TEST(woken_leader_answers_no_stale_read),
+          TEST(graceful_stops_leave_no_outcome_unknown), TEST(judgement_notices_loss))
