@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/frame_format.h -- every byte between two nodes.  Also in docs/wire.md.
+ *
+ * A frame, little-endian:
+ *
+ *   OFFSET SIZE FIELD     MEANING
+ *   0      4    size      of all of the frame, FRAME_HEADER_BYTES..FRAME_BYTES_MAX
+ *   4      1    version   the one agreed on; 0 in HELLO and REFUSE, whose beginnings are frozen
+ *   5      1    kind      enum frame_kind
+ *   6      1    group     1.., or 0 for the kinds that are about the link
+ *   7      1    flags     those of the kind; others are refused
+ *   8      8    checksum  XXH3 of all that follows, with bytes 0 to 7 as the seed
+ *   16          the kind's numbers, 8 bytes each, in the order of FRAME_KINDS; then its bytes
+ */
+#ifndef REPLICATION_FRAME_FORMAT_H
+#define REPLICATION_FRAME_FORMAT_H
+
+#include "replication/members.h"
+
+#define FRAME_VERSION_MIN 1
+#define FRAME_VERSION_MAX 1
+#define FRAME_HEADER_BYTES 16u
+#define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
+#define FRAME_GREETING_MAX 2048u            /* of a frame from somebody who is not known yet */
+
+enum { /* flags */
+       FRAME_CURRENT =
+           1,          /* APPEND: the leader has committed in its term, so `commit` is the latest */
+       FRAME_FULL = 1, /* APPENDED: it has too much to apply and wants no entries */
+       FRAME_STALLED = 2,  /* APPENDED: it cannot write, or is about to stop, and should not lead */
+       FRAME_PRE_VOTE = 1, /* VOTE, VOTED */
+       FRAME_DISRUPT = 2,  /* VOTE: the leader has asked for this election */
+       FRAME_GRANTED = 2,  /* VOTED */
+       FRAME_LAST = 1,     /* CHUNK */
+};
+
+/* Name, number, flags, has bytes, and its numbers as fields of struct frame. */
+#define FRAME_KINDS(X, F)                                                                          \
+    X(HELLO, 1, 0, true, F(version_min), F(version_max))                                           \
+    X(REFUSE, 2, 0, true, F(reason))                                                               \
+    X(PING, 3, 0, false, F(position))                                                              \
+    X(APPEND, 4, 1, true, F(term), F(index), F(index_term), F(commit), F(keep), F(entries_term))   \
+    X(APPENDED, 5, 3, false, F(term), F(index), F(rejected), F(position))                          \
+    X(VOTE, 6, 3, false, F(term), F(index), F(index_term))                                         \
+    X(VOTED, 7, 3, false, F(term))                                                                 \
+    X(TIMEOUT_NOW, 8, 0, false, F(term), F(index), F(index_term))                                  \
+    X(ROUND, 9, 0, false, F(term), F(number))                                                      \
+    X(CONFIRM, 10, 0, false, F(term), F(number))                                                   \
+    X(OFFER, 11, 0, false, F(term), F(index), F(index_term))                                       \
+    X(FETCH, 12, 0, false, F(snapshot), F(number))                                                 \
+    X(CHUNK, 13, 1, true, F(snapshot), F(number), F(index))                                        \
+    X(GONE, 14, 0, false, F(snapshot))
+
+#define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
+enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };
+#undef FRAME_KIND_ENUM
+
+/* Kinds from APPEND on name a group; those from FETCH on travel on a bulk link. */
+struct frame {
+    enum frame_kind kind;
+    uint32_t version, group, flags;
+    uint64_t version_min, version_max, reason;
+    uint64_t position; /* of the sender's log: it has made so much durable (struct frame_start) */
+    uint64_t term, index, index_term, commit, entries_term, rejected; /* struct consensus_message */
+    uint64_t keep;     /* every member has the entries up to here */
+    uint64_t number;   /* of a round of reads, or of a chunk */
+    uint64_t snapshot; /* chosen by who fetches it */
+    /* HELLO: struct frame_hello.  REFUSE: words.  CHUNK: the chunk.  APPEND: entries, each as its
+     * type (1 byte, enum machine_entry_type), its size (4) and its bytes. */
+    struct ftk_span bytes;
+};
+#define FRAME_ENTRY_HEADER_BYTES 5u
+
+enum frame_reason {
+    FRAME_REFUSED = 1,  /* for a reason that only the words tell */
+    FRAME_REMOVED = 2,  /* the receiver is no member any more */
+    FRAME_OLD_COPY = 3, /* the receiver has lost what it once had durable */
+};
+
+#define FRAME_STARTS_MAX 32
+
+/* One run of a node: a random number, and how far its log was durable in the end, or is by now. */
+struct frame_start {
+    uint64_t nonce, position;
+};
+
+/*
+ * bulk (1), groups (1), cluster (16), id (4), uuid (16), to_id (4), to_uuid (16), the two addresses
+ * (size 1, bytes), starts (8), start_count (1), and nonce (8) and position (8) of each.
+ */
+struct frame_hello {
+    bool bulk;
+    uint32_t groups;
+    uint8_t cluster[MEMBERS_UUID_BYTES];
+    uint32_t id, to_id;
+    uint8_t uuid[MEMBERS_UUID_BYTES], to_uuid[MEMBERS_UUID_BYTES];
+    char peer_address[MEMBERS_ADDRESS_MAX], client_address[MEMBERS_ADDRESS_MAX];
+    uint64_t starts; /* how often the sender has started; the last of these follow, in order */
+    uint32_t start_count;
+    struct frame_start history[FRAME_STARTS_MAX];
+};
+
+/* A frame is added in two steps, between which more of its bytes may be; begin returns its place. */
+size_t frame_begin(const struct frame *frame, struct ftk_buffer *buffer);
+void frame_end(struct ftk_buffer *buffer, size_t place);
+/* `bytes` is one whole frame, from which frame_out borrows.  Of HELLO and REFUSE, and of the
+ * versions of this build.  errors: FTK_CORRUPT. */
+ftk_status frame_decode(struct ftk_span bytes, struct frame *frame_out);
+
+void frame_hello_encode(const struct frame_hello *hello, struct ftk_buffer *buffer);
+ftk_status frame_hello_decode(struct ftk_span bytes, struct frame_hello *hello_out); /* CORRUPT */
+
+#endif

@@ -1,0 +1,485 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/group.c -- one group between its consensus, its log and its links: frames become
+ * steps, and steps become changes of the log and frames.
+ */
+#include <inttypes.h>
+
+#include "replication/machine/request.h"
+#include "replication/node/node_internal.h"
+
+enum {
+    ENTRY_BYTES_MAX = 2 * REQUEST_BYTES_MAX + 4096, /* a full entry and one more request */
+    BACKLOG_BYTES = 32u << 20, /* with so much to apply a member leaves the lead to others */
+    RELUCTANCE_ELECTIONS = 3,  /* for so long */
+};
+_Static_assert(ENTRY_BYTES_MAX <= RFL_ENTRY_MAX, "the log takes every entry");
+
+const struct members *
+group_members(const struct group *group)
+{
+    return &group_log_configuration(&group->log, group->log.last)->members;
+}
+
+const struct members *
+group_members_committed(const struct group *group)
+{
+    return &group_log_configuration(&group->log, group->commit)->members;
+}
+
+bool
+group_is_current(const struct group *group)
+{
+    return group->lead_term != 0 && group->commit >= group->lead_index;
+}
+
+uint32_t
+group_leader(const struct group *group)
+{
+    if (group->consensus == NULL || group->node->stopped)
+        return 0;
+    return consensus_leader(group->consensus, group->node->now_ms);
+}
+
+/* ---- sending ---- */
+
+bool
+group_may_send(const struct group *group)
+{
+    return group->node->writes_done >= group->save_write;
+}
+
+void
+group_send(struct group *group, uint32_t to, struct frame frame)
+{
+    struct peer *peer = peer_find(group->node, to);
+
+    frame.group = group->id;
+    if (group_may_send(group)) {
+        if (peer != NULL)
+            link_send(peer->link, frame);
+    } else if (group->held_count < HELD_MAX) {
+        FTK_ASSERT(frame.bytes.size == 0);
+        group->held[group->held_count].peer = to;
+        group->held[group->held_count++].frame = frame;
+    }
+}
+
+static uint64_t
+unapplied_weight(const struct group *group)
+{
+    return group_log_weight(&group->log, group->applied.index, group->commit);
+}
+
+static void
+message_send(struct group *group, const struct consensus_message *message)
+{
+    struct node *node = group->node;
+    struct frame frame = {.term = message->term,
+                          .index = message->index,
+                          .index_term = message->index_term,
+                          .rejected = message->rejected};
+
+    switch (message->kind) {
+    case CONSENSUS_APPENDED:
+        frame.kind = FRAME_APPENDED;
+        frame.position = *identity_position(node);
+        frame.flags = (unapplied_weight(group) > node->options.log_bytes_max ? FRAME_FULL : 0) |
+                      (node__is_stalled(node) || node->retiring ? FRAME_STALLED : 0);
+        break;
+    case CONSENSUS_VOTE:
+        frame.kind = FRAME_VOTE;
+        frame.flags =
+            (message->pre_vote ? FRAME_PRE_VOTE : 0) | (message->disrupt ? FRAME_DISRUPT : 0);
+        break;
+    case CONSENSUS_VOTED:
+        frame.kind = FRAME_VOTED;
+        frame.flags =
+            (message->pre_vote ? FRAME_PRE_VOTE : 0) | (message->granted ? FRAME_GRANTED : 0);
+        break;
+    default: FTK_ASSERT(message->kind == CONSENSUS_TIMEOUT_NOW); frame.kind = FRAME_TIMEOUT_NOW;
+    }
+    group_send(group, message->peer, frame);
+}
+
+/* ---- steps ---- */
+
+static void
+entry_append(struct group *group, struct rfl_entry entry, const struct members *members)
+{
+    struct node *node = group->node;
+    struct group_log *log = &group->log;
+    struct group_entry kept = {.term = entry.term,
+                               .payload = payload_new(entry.bytes),
+                               .type = entry.type,
+                               .size = (uint32_t)entry.bytes.size};
+
+    FTK_ASSERT(entry.index > group->commit && entry.index <= log->last + 1);
+    if (entry.index <= log->last) {
+        ftk_log(node->options.log, FTK_LOG_INFO,
+                "entries %" PRIu64 " to %" PRIu64
+                " were not committed, and give way to the leader's",
+                entry.index, log->last);
+        group_log_cut(log, entry.index);
+        /* What a write under way makes durable there is not what the log has now. */
+        group->durable = min_u64(group->durable, log->last);
+        group->writing_last = min_u64(group->writing_last, log->last);
+        node->members_changed = true;
+    }
+    if (node__check(node,
+                    kept.payload == NULL ? FTK_NOMEM : group_log_append(log, kept, members))) {
+        entry.bytes = payload_span(kept.payload);
+        log_queue(node,
+                  (struct rfl_change){.kind = RFL_APPEND, .stream = group->id, .entry = entry},
+                  kept.payload);
+        node->members_changed |= members != NULL;
+        node__observe(group, (struct node_event){NODE_APPENDED, 0, entry.index, entry.term,
+                                                 entry.type, entry.bytes});
+    }
+    payload_drop(kept.payload);
+}
+
+void
+group_lead_end(struct group *group)
+{
+    if (group->lead_term == 0)
+        return;
+    ftk_log(group->node->options.log, FTK_LOG_INFO, "no longer leads group %" PRIu32 ": %s",
+            group->id,
+            group->transfer.asked                                 ? "it has handed over"
+            : consensus_term(group->consensus) > group->lead_term ? "there is a later term"
+                                                                  : "no majority answers");
+    group->lead_term = 0;
+    feeds_close(group);
+    writes_lead_ended(group);
+    reads_lead_ended(group);
+}
+
+/* Its first entry is its own, for until that is committed it does not know what else is. */
+static void
+lead_begin(struct group *group)
+{
+    struct node *node = group->node;
+    uint64_t term = consensus_term(group->consensus);
+    bool has_barrier = group_log_term(&group->log, group->log.last) == term;
+
+    group->lead_term = term;
+    group->lead_index = group->log.last + !has_barrier;
+    group->beat_ms = node->now_ms + node->options.heartbeat_ms;
+    group->beat_commit = NEVER;
+    group->transfer = (struct transfer){0};
+    node->counts.elections++;
+    node__observe(group, (struct node_event){.kind = NODE_ELECTED, .term = term});
+    feeds_renew(group, group->lead_index - 1);
+    if (!has_barrier)
+        group_propose(group, MACHINE_EMPTY, (struct ftk_span){0}, NULL);
+}
+
+static void
+commit_advance(struct group *group)
+{
+    uint64_t commit = consensus_commit(group->consensus);
+
+    if (commit <= group->commit)
+        return;
+    if (group_log_configuration(&group->log, commit)->index > group->commit)
+        group->node->members_changed = true;
+    group->commit = commit;
+    node__observe(group, (struct node_event){.kind = NODE_COMMITTED,
+                                             .index = commit,
+                                             .term = group_log_term(&group->log, commit)});
+}
+
+/* The first part of a step: the term goes into the log before any entry of that term. */
+static bool
+step_save(struct group *group, ftk_status status, const struct consensus_step *step)
+{
+    if (node__check(group->node, status) && step->save)
+        group->save_write = group_save(group);
+    return !group->node->stopped;
+}
+
+/* The last part, behind its entries. */
+static void
+step_finish(struct group *group, const struct consensus_step *step)
+{
+    bool leads = consensus_role(group->consensus) == CONSENSUS_LEADER;
+
+    if (group->node->stopped)
+        return;
+    for (uint32_t i = 0; i < step->message_count; i++)
+        message_send(group, &step->messages[i]);
+    if (!leads)
+        group_lead_end(group);
+    commit_advance(group);
+    if (leads && group->lead_term == 0)
+        lead_begin(group);
+    FTK_ASSERT(!leads || group->lead_term == consensus_term(group->consensus));
+}
+
+static void
+barrier_append(struct group *group, const struct consensus_step *step)
+{
+    if (step->barrier)
+        entry_append(group,
+                     (struct rfl_entry){.index = step->append_index,
+                                        .term = consensus_term(group->consensus),
+                                        .type = MACHINE_EMPTY},
+                     NULL);
+}
+
+void
+group_step(struct group *group, ftk_status status, const struct consensus_step *step)
+{
+    if (!step_save(group, status, step))
+        return;
+    FTK_ASSERT(step->append_count == step->barrier);
+    barrier_append(group, step);
+    step_finish(group, step);
+}
+
+void
+group_propose(struct group *group, enum machine_entry_type type, struct ftk_span bytes,
+              const struct members *members)
+{
+    struct node *node = group->node;
+    struct consensus_step step;
+
+    FTK_ASSERT(group->lead_term != 0 && bytes.size <= ENTRY_BYTES_MAX);
+    if (node->stopped ||
+        !node__check(node, consensus_submit(group->consensus, node->now_ms, members, &step)))
+        return;
+    FTK_ASSERT(!step.save && step.append_count == 1 && step.append_index == group->log.last + 1);
+    entry_append(group, (struct rfl_entry){step.append_index, group->lead_term, type, bytes},
+                 members);
+    node->counts.entries++;
+    if (members != NULL && !node->stopped)
+        feeds_renew(group, group->log.last);
+    step_finish(group, &step);
+}
+
+void
+group_written(struct group *group)
+{
+    struct consensus_step step;
+
+    if (group_may_send(group)) {
+        for (uint32_t i = 0; i < group->held_count; i++)
+            group_send(group, group->held[i].peer, group->held[i].frame);
+        group->held_count = 0;
+    }
+    if (group->writing_last <= group->durable)
+        return;
+    group->durable = group->writing_last;
+    group_step(group,
+               consensus_durable(group->consensus, group->node->now_ms, group->durable, &step),
+               &step);
+}
+
+/* ---- receiving ---- */
+
+static struct rfl_entry
+entry_read(struct ftk_reader *reader)
+{
+    struct rfl_entry entry = {.type = ftk_reader_u8(reader)};
+
+    entry.bytes = ftk_reader_span(reader, ftk_reader_u32(reader));
+    return entry;
+}
+
+static ftk_status
+entries_judge(const struct group *group, const struct frame *append,
+              struct consensus_message *message, struct members *members)
+{
+    struct ftk_reader reader = {.left = append->bytes};
+
+    while (reader.left.size > 0) {
+        struct rfl_entry entry = entry_read(&reader);
+
+        if (reader.failed || entry.type < MACHINE_REQUESTS || entry.type > MACHINE_NOTE ||
+            entry.bytes.size > ENTRY_BYTES_MAX)
+            return FTK_ANSWER(FTK_CORRUPT, "an entry is malformed");
+        message->count++;
+        if (entry.type != MACHINE_NOTE)
+            continue;
+        if (members_decode(entry.bytes, members) != FTK_OK)
+            return FTK_CORRUPT;
+        if (memcmp(members->cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES) != 0)
+            return FTK_ANSWER(FTK_CORRUPT, "a configuration is of another cluster");
+        message->members = members;
+    }
+    return FTK_OK;
+}
+
+static void
+entries_append(struct group *group, const struct frame *append,
+               const struct consensus_message *message, const struct consensus_step *step)
+{
+    struct ftk_reader reader = {.left = append->bytes};
+
+    FTK_ASSERT(step->append_index + step->append_count == append->index + message->count + 1);
+    for (uint64_t index = append->index + 1; reader.left.size > 0; index++) {
+        struct rfl_entry entry = entry_read(&reader);
+
+        entry.index = index;
+        entry.term = append->entries_term;
+        if (index >= step->append_index && !group->node->stopped)
+            entry_append(group, entry, message->members);
+    }
+}
+
+static ftk_status
+message_receive(struct group *group, const struct frame *frame, struct consensus_message *message)
+{
+    struct consensus_step step;
+    ftk_status rc = consensus_receive(group->consensus, group->node->now_ms, message, &step);
+
+    if (!step_save(group, rc == FTK_INVALID ? FTK_OK : rc, &step))
+        return FTK_OK;
+    barrier_append(group, &step);
+    if (step.append_count > 0 && !step.barrier)
+        entries_append(group, frame, message, &step);
+    step_finish(group, &step);
+    return rc;
+}
+
+static ftk_status
+append_receive(struct group *group, const struct frame *frame, struct consensus_message *message)
+{
+    struct members members;
+    ftk_status rc;
+
+    /* A leader keeps to its window; but one leader after the other could fill the memory. */
+    if (group_log_weight(&group->log, group->durable, group->log.last) < 4 * WINDOW_BYTES)
+        FTK_TRY(entries_judge(group, frame, message, &members));
+    FTK_TRY(message_receive(group, frame, message));
+    if (group_leader(group) == message->peer && consensus_term(group->consensus) == frame->term) {
+        group->keep = frame->keep;
+        if (frame->flags & FRAME_CURRENT)
+            reads_note_commit(group, frame->commit);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+group_receive(struct group *group, struct peer *from, const struct frame *frame)
+{
+    struct consensus_message message = {.peer = from->id,
+                                        .term = frame->term,
+                                        .index = frame->index,
+                                        .index_term = frame->index_term,
+                                        .rejected = frame->rejected,
+                                        .commit = frame->commit,
+                                        .entries_term = frame->entries_term,
+                                        .pre_vote = frame->flags & FRAME_PRE_VOTE,
+                                        .disrupt = frame->flags & FRAME_DISRUPT,
+                                        .granted = frame->flags & FRAME_GRANTED};
+    ftk_status rc = FTK_OK;
+
+    switch (frame->kind) {
+    case FRAME_APPEND:
+        message.kind = CONSENSUS_APPEND;
+        return append_receive(group, frame, &message);
+    case FRAME_APPENDED:
+        message.kind = CONSENSUS_APPENDED;
+        rc = message_receive(group, frame, &message);
+        if (rc == FTK_OK && frame->term == group->lead_term)
+            feed_answered(group, from->id, frame);
+        break;
+    case FRAME_VOTE:
+    case FRAME_VOTED:
+    case FRAME_TIMEOUT_NOW:
+        message.kind = frame->kind == FRAME_VOTE    ? CONSENSUS_VOTE
+                       : frame->kind == FRAME_VOTED ? CONSENSUS_VOTED
+                                                    : CONSENSUS_TIMEOUT_NOW;
+        return message_receive(group, frame, &message);
+    case FRAME_ROUND:
+    case FRAME_CONFIRM: reads_receive(group, from->id, frame); break;
+    case FRAME_FETCH: serving_asked(group, from->id, frame); break;
+    default: fetch_receive(group, from->id, frame);
+    }
+    return rc;
+}
+
+/*
+ * The system closes the links of a process that dies, so its followers need not wait out an
+ * election time.  They ask one after the other, in the order of their ids.  If the leader lives
+ * after all, those who still hear it refuse the pre-vote, and nothing has happened.
+ */
+void
+group_link_changed(struct group *group, uint32_t peer, bool up)
+{
+    const struct members *members = group_members(group);
+    struct node *node = group->node;
+    struct feed *feed = feed_find(group, peer);
+    uint32_t before = 0;
+
+    if (feed != NULL && up)
+        feed->probing = feed->beat = true;
+    if (up || group_leader(group) != peer)
+        return;
+    for (uint32_t i = 0; i < members->count && members->at[i].id < node->identity.id; i++)
+        before += members->at[i].voter && members->at[i].id != peer;
+    consensus_suspect(group->consensus, node->now_ms,
+                      (2 * before + 1) * node->options.heartbeat_ms / 4);
+}
+
+/* ---- the turn ---- */
+
+static bool
+timer_turn(struct group *group)
+{
+    struct node *node = group->node;
+    struct consensus_step step;
+    uint64_t deadline =
+        group->lead_term != 0 ? group->beat_ms : consensus_deadline(group->consensus);
+
+    if (group->lead_term == 0 && deadline != NEVER &&
+        (node->retiring || node__is_stalled(node) || unapplied_weight(group) > BACKLOG_BYTES))
+        deadline += RELUCTANCE_ELECTIONS * node->options.election_ms;
+    if (!node__due(node, deadline))
+        return false;
+    group->beat_ms = node->now_ms + node->options.heartbeat_ms;
+    group_step(group, consensus_tick(group->consensus, node->now_ms, &step), &step);
+    node__due(node, group->beat_ms);
+    return true;
+}
+
+static void
+leader_tell(struct group *group)
+{
+    uint32_t leader = group_leader(group);
+
+    if (leader == group->leader_told)
+        return;
+    group->leader_told = leader;
+    if (leader == 0)
+        ftk_log(group->node->options.log, FTK_LOG_WARNING, "group %" PRIu32 " has no leader",
+                group->id);
+    else
+        ftk_log(group->node->options.log, FTK_LOG_INFO,
+                "group %" PRIu32 " is led by node %" PRIu32 "%s in term %" PRIu64, group->id,
+                leader, group->lead_term != 0 ? ", this one," : "",
+                consensus_term(group->consensus));
+}
+
+void
+group_turn(struct group *group)
+{
+    bool beat = group->consensus != NULL && timer_turn(group) && group->lead_term != 0;
+
+    if (beat && !group->node->stopped)
+        feeds_beat(group);
+    if (group->lead_term != 0 && !group->node->stopped)
+        members_turn(group, beat);
+    writes_turn(group);
+    reads_turn(group);
+    if (group->consensus == NULL || group->node->stopped)
+        return;
+    if (group->lead_term != 0)
+        feeds_turn(group);
+    fetch_turn(group);
+    release_turn(group);
+    leader_tell(group);
+}

@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/group_feed.c -- what a leader sends each member: flow control, in bytes.
+ *
+ * Nothing here decides what is committed, and a frame that is lost or sent twice does no harm: each
+ * names the entry before its own, and the member rejects it when it lacks that.  Then the feed
+ * *probes* with empty frames until the member accepts one, and goes on from there.  A member that
+ * rejects the oldest entry that the leader knows of is offered a snapshot.
+ */
+#include <inttypes.h>
+
+#include "replication/node/node_internal.h"
+
+enum {
+    FRAME_AIM = 256u << 10, /* bytes of entries in a frame, unless one alone has more */
+    BACKLOG_AIM = 1u << 20, /* on a link; a heartbeat waits behind no more than about this */
+    LOAD_AIM = 1u << 20,    /* of entries that are read back at a time */
+    ALIVE_ELECTIONS = 2,
+};
+
+struct load_job {
+    struct job job;
+    struct group *group;
+    uint32_t peer;
+    uint64_t term, first;
+    size_t count;
+    struct payload **payloads;
+};
+
+static void
+payloads_free(struct payload **payloads, size_t count)
+{
+    for (size_t i = 0; payloads != NULL && i < count; i++)
+        payload_drop(payloads[i]);
+    ftk_free(payloads);
+}
+
+static void
+loaded_drop(struct feed *feed)
+{
+    payloads_free(feed->loaded, feed->loaded_count);
+    feed->loaded = NULL;
+    feed->loaded_count = 0;
+}
+
+struct feed *
+feed_find(struct group *group, uint32_t id)
+{
+    for (uint32_t i = 0; i < group->feed_count; i++) {
+        if (group->feeds[i].id == id)
+            return &group->feeds[i];
+    }
+    return NULL;
+}
+
+bool
+feed_is_alive(const struct group *group, const struct feed *feed)
+{
+    const struct peer *peer = peer_find(group->node, feed->id);
+
+    return peer != NULL && link_is_ready(peer->link) && feed->heard_ms != NEVER &&
+           group->node->now_ms - feed->heard_ms <
+               ALIVE_ELECTIONS * group->node->options.election_ms;
+}
+
+void
+feeds_renew(struct group *group, uint64_t guess)
+{
+    const struct members *members = group_members(group);
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < group->feed_count; i++) {
+        if (members_find(members, group->feeds[i].id) != NULL)
+            group->feeds[kept++] = group->feeds[i];
+        else
+            loaded_drop(&group->feeds[i]);
+    }
+    group->feed_count = kept;
+    for (uint32_t i = 0; i < members->count; i++) {
+        uint32_t id = members->at[i].id;
+
+        if (id != group->node->identity.id && feed_find(group, id) == NULL)
+            group->feeds[group->feed_count++] = (struct feed){
+                .id = id, .sent = guess, .probing = true, .beat = true, .heard_ms = NEVER};
+    }
+}
+
+void
+feeds_close(struct group *group)
+{
+    while (group->feed_count > 0)
+        loaded_drop(&group->feeds[--group->feed_count]);
+}
+
+void
+feed_answered(struct group *group, uint32_t id, const struct frame *appended)
+{
+    struct feed *feed = feed_find(group, id);
+
+    if (feed == NULL)
+        return;
+    feed->heard_ms = group->node->now_ms;
+    feed->full = appended->flags & FRAME_FULL;
+    feed->stalled = appended->flags & FRAME_STALLED;
+    if (appended->rejected == 0) {
+        feed->match = max_u64(feed->match, appended->index);
+        if (feed->match >= feed->sent) {
+            feed->sent = feed->match;
+            feed->probing = feed->lacks_base = false;
+        }
+        return;
+    }
+    /* The answers to frames that were under way when the probing began say nothing new. */
+    if (appended->rejected <= feed->match || appended->rejected > feed->sent ||
+        (feed->probing && appended->rejected != feed->sent))
+        return;
+    feed->probing = true;
+    if (appended->rejected <= group->log.base) {
+        feed->beat = !feed->lacks_base;
+        feed->lacks_base = true;
+        return;
+    }
+    feed->sent = max_u64(feed->match, min_u64(appended->index, appended->rejected - 1));
+    feed->beat = true;
+}
+
+void
+feeds_beat(struct group *group)
+{
+    uint32_t half_ms = group->node->options.heartbeat_ms / 2;
+
+    for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        /* Entries are answered only after a sync, and an empty frame at once. */
+        if (feed->probing || feed->heard_ms + half_ms <= group->node->now_ms ||
+            feed->sent_ms + half_ms <= group->node->now_ms)
+            feed->beat = true;
+    }
+    if (group_is_current(group))
+        reads_note_commit(group, group->commit);
+}
+
+/* ---- entries that are on the disk only ---- */
+
+static ftk_status
+load_run(struct job *job)
+{
+    struct load_job *load = (struct load_job *)job;
+    ftk_status rc = FTK_NEW_ARRAY(&load->payloads, load->count);
+
+    if (rc == FTK_OK)
+        rc = log_load(job->node, load->group->id, load->first, load->count, load->payloads);
+    return rc;
+}
+
+static void
+load_done(struct job *job)
+{
+    struct load_job *load = (struct load_job *)job;
+    struct feed *feed = feed_find(load->group, load->peer);
+
+    if (job->status != FTK_NOTFOUND && job->status != FTK_NOMEM)
+        node__check(job->node, job->status);
+    /* While it leads, its log changes at the ends only. */
+    if (feed == NULL || load->group->lead_term != load->term)
+        return;
+    feed->loading = false;
+    if (job->status != FTK_OK) {
+        feed->load_ms = job->node->now_ms + job->node->options.heartbeat_ms;
+        return;
+    }
+    feed->loaded = load->payloads;
+    feed->loaded_first = load->first;
+    feed->loaded_count = load->count;
+    load->payloads = NULL;
+}
+
+static void
+load_release(struct job *job)
+{
+    struct load_job *load = (struct load_job *)job;
+
+    payloads_free(load->payloads, load->count);
+}
+
+static void
+load_begin(struct group *group, struct feed *feed)
+{
+    const struct group_log *log = &group->log;
+    struct load_job *load;
+
+    if (feed->loading || !node__due(group->node, feed->load_ms) ||
+        (load = node__job_new(group->node, sizeof(*load))) == NULL)
+        return;
+    loaded_drop(feed);
+    load->job.run = load_run;
+    load->job.done = load_done;
+    load->job.release = load_release;
+    load->group = group;
+    load->peer = feed->id;
+    load->term = group->lead_term;
+    load->first = feed->sent + 1;
+    while (feed->sent + load->count < log->evicted &&
+           group_log_weight(log, feed->sent, feed->sent + load->count) < LOAD_AIM)
+        load->count++;
+    feed->loading = true;
+    node__job_submit(&load->job, NODE_LANE_READ);
+}
+
+static const struct payload *
+payload_for(const struct group *group, const struct feed *feed, uint64_t index)
+{
+    if (index > group->log.evicted)
+        return group_log_entry(&group->log, index)->payload;
+    if (index >= feed->loaded_first && index - feed->loaded_first < feed->loaded_count)
+        return feed->loaded[index - feed->loaded_first];
+    return NULL;
+}
+
+/* ---- sending ---- */
+
+/* How many entries the next frame takes: they are of one term, and a configuration goes alone. */
+static uint32_t
+frame_count(const struct group *group, const struct feed *feed)
+{
+    const struct group_log *log = &group->log;
+    const struct group_entry *first = group_log_entry(log, feed->sent + 1);
+    size_t size = first->size;
+    uint32_t count = 1;
+
+    for (; feed->sent + count < log->last && count < CONSENSUS_ENTRIES_MAX; count++) {
+        const struct group_entry *entry = group_log_entry(log, feed->sent + 1 + count);
+
+        size += entry->size;
+        if (first->type == MACHINE_NOTE || entry->type == MACHINE_NOTE)
+            break;
+        if (entry->term != first->term || size > FRAME_AIM ||
+            payload_for(group, feed, feed->sent + 1 + count) == NULL)
+            break;
+    }
+    return count;
+}
+
+static void
+append_send(struct group *group, struct feed *feed, struct node_link *link, uint32_t count)
+{
+    const struct group_log *log = &group->log;
+    struct frame frame = {.kind = FRAME_APPEND,
+                          .version = link->version,
+                          .group = group->id,
+                          .flags = group_is_current(group) ? FRAME_CURRENT : 0,
+                          .term = group->lead_term,
+                          .index = feed->sent,
+                          .index_term = group_log_term(log, feed->sent),
+                          .commit = group->commit,
+                          .keep = group->keep,
+                          .entries_term = count > 0 ? group_log_term(log, feed->sent + 1) : 0};
+    size_t place;
+
+    FTK_ASSERT(frame.index_term != 0);
+    feed->sent_ms = group->node->now_ms;
+    if (count == 0) {
+        link_send(link, frame);
+        return;
+    }
+    place = frame_begin(&frame, &link->out);
+    while (count-- > 0) {
+        const struct payload *payload = payload_for(group, feed, ++feed->sent);
+
+        FTK_ASSERT(payload->size == group_log_entry(log, feed->sent)->size);
+        ftk_buffer_u8(&link->out, (uint8_t)group_log_entry(log, feed->sent)->type);
+        ftk_buffer_u32(&link->out, payload->size);
+        ftk_buffer_add(&link->out, payload->bytes, payload->size);
+    }
+    frame_end(&link->out, place);
+}
+
+static void
+feed_turn(struct group *group, struct feed *feed, struct node_link *link)
+{
+    const struct group_log *log = &group->log;
+
+    if (feed->sent < log->base) {
+        feed->sent = log->base;
+        feed->beat |= !feed->probing;
+        feed->probing = true;
+    }
+    if (feed->beat)
+        append_send(group, feed, link, 0);
+    if (feed->beat && feed->lacks_base)
+        group_send(group, feed->id,
+                   (struct frame){.kind = FRAME_OFFER,
+                                  .term = group->lead_term,
+                                  .index = log->base,
+                                  .index_term = log->base_term});
+    feed->beat = false;
+    while (feed->sent < log->last && !feed->probing && !feed->full && !link->out.failed &&
+           link_backlog(link) < BACKLOG_AIM &&
+           group_log_weight(log, feed->match, feed->sent) < WINDOW_BYTES) {
+        if (payload_for(group, feed, feed->sent + 1) == NULL) {
+            load_begin(group, feed);
+            break;
+        }
+        append_send(group, feed, link, frame_count(group, feed));
+    }
+    if (feed->loaded != NULL && feed->sent + 1 >= feed->loaded_first + feed->loaded_count)
+        loaded_drop(feed);
+}
+
+void
+feeds_turn(struct group *group)
+{
+    struct feed *end = group->feeds + group->feed_count;
+
+    group->keep = group->durable;
+    for (struct feed *feed = group->feeds; feed < end; feed++)
+        group->keep = min_u64(group->keep, feed->match);
+    for (struct feed *feed = group->feeds; feed < end && group_may_send(group); feed++) {
+        struct peer *peer;
+
+        if (!feed->beat && feed->sent == group->log.last)
+            continue;
+        peer = peer_find(group->node, feed->id);
+        if (peer != NULL && link_is_ready(peer->link))
+            feed_turn(group, feed, peer->link);
+    }
+}

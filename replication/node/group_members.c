@@ -1,0 +1,422 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/group_members.c -- changes of members, and of the lead.
+ *
+ * An operator's wish is one configuration entry of group 1: a new learner, perhaps with whom it
+ * replaces, or a mark that a member is leaving.  The rest follows from the configuration, one entry
+ * at a time, whoever leads, so nothing is lost with a leader or with the operator's command.  Each
+ * entry changes at most one voter (the thesis, 4.1), and none is made before the leader has
+ * committed one of its own term.  A leader never removes itself: it hands over first.
+ *
+ * The other groups follow group 1, which lets a member go only when they have.
+ */
+#include <inttypes.h>
+
+#include "replication/node/node_internal.h"
+
+enum {
+    TRANSFER_ELECTIONS = 2, /* the longest that writes are held up by a hand-over */
+    AGAIN_ELECTIONS = 3,    /* until one that nobody has asked for is tried again */
+};
+
+static bool
+is_self(const struct group *group, uint32_t id)
+{
+    return id == group->node->identity.id;
+}
+
+static bool
+is_alive(struct group *group, uint32_t id)
+{
+    const struct feed *feed = feed_find(group, id);
+
+    return is_self(group, id) || (feed != NULL && feed_is_alive(group, feed));
+}
+
+static bool
+is_leaving(const struct node *node, uint32_t id)
+{
+    const struct members *wished = group_members_committed(node->groups);
+    const struct member *member = members_find(wished, id);
+
+    return member != NULL ? member->leaving : members_has_removed(wished, id);
+}
+
+/* ---- the lead ---- */
+
+/* The voter that can take over soonest; 0: none can. */
+static uint32_t
+successor(const struct group *group)
+{
+    const struct feed *best = NULL;
+
+    for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        if (members_is_voter(group_members(group), feed->id) && feed_is_alive(group, feed) &&
+            !feed->stalled && !feed->full && !feed->lacks_base &&
+            !is_leaving(group->node, feed->id) && (best == NULL || feed->match > best->match))
+            best = feed;
+    }
+    return best != NULL ? best->id : 0;
+}
+
+static void
+transfer_begin(struct group *group, uint32_t to, const char *reason)
+{
+    struct node *node = group->node;
+    uint64_t until_ms = node->now_ms + TRANSFER_ELECTIONS * node->options.election_ms;
+
+    group->transfer = (struct transfer){
+        .to = to,
+        .until_ms = until_ms,
+        .again_ms = until_ms + (node->retiring ? 0 : AGAIN_ELECTIONS * node->options.election_ms)};
+    ftk_log(node->options.log, FTK_LOG_INFO, "hands group %" PRIu32 " over to node %" PRIu32 ": %s",
+            group->id, to, reason);
+}
+
+/* The successor is asked when it has all entries and they are committed: no write is in doubt. */
+static void
+transfer_turn(struct group *group)
+{
+    struct node *node = group->node;
+    struct transfer *transfer = &group->transfer;
+    const struct feed *feed = feed_find(group, transfer->to);
+    struct consensus_step step;
+
+    if (feed == NULL || node__due(node, transfer->until_ms)) {
+        ftk_log(node->options.log, FTK_LOG_WARNING, "node %" PRIu32 " has not taken over",
+                transfer->to);
+        transfer->to = 0;
+        transfer->asked = false;
+    } else if (!transfer->asked && feed->match == group->log.last &&
+               group->commit == group->log.last && consensus_may_submit(group->consensus)) {
+        transfer->asked = true;
+        group_step(group, consensus_transfer(group->consensus, node->now_ms, transfer->to, &step),
+                   &step);
+    }
+}
+
+bool
+group_takes_requests(struct group *group)
+{
+    /* After a hand-over they wait a moment, to be sent to the new leader and not to nobody. */
+    return group->lead_term != 0 || (group->transfer.asked && group_leader(group) == 0 &&
+                                     !node__due(group->node, group->transfer.until_ms));
+}
+
+bool
+group_is_handing_over(const struct group *group)
+{
+    if (group->lead_term != 0)
+        return group->transfer.to != 0 || successor(group) != 0;
+    return group->transfer.asked && group_leader(group) == 0 &&
+           group->node->now_ms < group->transfer.until_ms;
+}
+
+/* ---- configurations ---- */
+
+static bool
+may_change(const struct group *group)
+{
+    return group_is_current(group) && group->transfer.to == 0 && !group->node->log_full &&
+           consensus_may_submit(group->consensus) &&
+           group_members(group) == group_members_committed(group);
+}
+
+static void
+change_propose(struct group *group, const struct members *members, uint32_t id, const char *what)
+{
+    struct node *node = group->node;
+
+    ftk_buffer_clear(&node->scratch);
+    members_encode(members, &node->scratch);
+    ftk_log(node->options.log, FTK_LOG_INFO, "group %" PRIu32 ": node %" PRIu32 " %s", group->id,
+            id, what);
+    if (node__check(node, ftk_buffer_status(&node->scratch)))
+        group_propose(group, MACHINE_NOTE, ftk_buffer_span(&node->scratch), members);
+}
+
+static struct member *
+member_of(struct members *members, uint32_t id)
+{
+    const struct member *member = members_find(members, id);
+
+    return member != NULL ? &members->at[member - members->at] : NULL;
+}
+
+/* Would a majority of the voters answer, without this one (and with `all`, those who leave)? */
+static bool
+can_spare(struct group *group, uint32_t id, bool all)
+{
+    const struct members *members = group_members(group);
+    uint32_t voters = 0, alive = 0;
+
+    for (const struct member *member = members->at; member < members->at + members->count;
+         member++) {
+        if (member->voter && member->id != id && !(all && member->leaving)) {
+            voters++;
+            alive += is_alive(group, member->id);
+        }
+    }
+    return alive > voters / 2;
+}
+
+/* As far as this node knows, do all groups but the first have it as a voter, or, without `voter`,
+ * have they let it go? */
+static bool
+others_agree(const struct node *node, uint32_t id, bool voter)
+{
+    for (uint32_t i = 1; i < node->options.groups; i++) {
+        const struct members *members = group_members_committed(&node->groups[i]);
+
+        if (!(voter ? members_is_voter(members, id) : members_has_removed(members, id)))
+            return false;
+    }
+    return true;
+}
+
+static bool
+has_caught_up(struct group *group, uint32_t id)
+{
+    const struct feed *feed = feed_find(group, id);
+
+    return feed != NULL && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
+           feed->match >= max_u64(group->beat_commit, group->lead_index);
+}
+
+/* The addresses that a member has announced; false: the configuration has them, or they are not
+ * known. */
+static bool
+addresses_renew(struct group *group, struct member *member)
+{
+    struct node *node = group->node;
+    const struct peer *peer = peer_find(node, member->id);
+    const char *peer_address = node->peer_address, *client_address = node->client_address;
+
+    if (!is_self(group, member->id)) {
+        if (peer == NULL || !link_is_ready(peer->link))
+            return false;
+        peer_address = peer->peer_address;
+        client_address = peer->client_address;
+    }
+    if (strcmp(member->peer_address, peer_address) == 0 &&
+        strcmp(member->client_address, client_address) == 0)
+        return false;
+    memcpy(member->peer_address, peer_address, MEMBERS_ADDRESS_MAX);
+    memcpy(member->client_address, client_address, MEMBERS_ADDRESS_MAX);
+    return true;
+}
+
+/* Make the next change that concerns this one of `members`, and say what it is; NULL: none. */
+static const char *
+member_advance(struct group *group, struct members *members, struct member *member)
+{
+    struct node *node = group->node;
+
+    if (is_leaving(node, member->id)) {
+        if (is_self(group, member->id) || !can_spare(group, member->id, false) ||
+            (group->id == 1 && !others_agree(node, member->id, false)))
+            return NULL;
+        members->count--;
+        memmove(member, member + 1,
+                (size_t)(members->at + members->count - member) * sizeof(*member));
+        return "is removed";
+    }
+    if (!member->voter && has_caught_up(group, member->id)) {
+        member->voter = true;
+        return "has caught up, and becomes a voter";
+    }
+    if (member->voter && member->replaces != 0 && others_agree(node, member->id, true)) {
+        if (member_of(members, member->replaces) != NULL)
+            member_of(members, member->replaces)->leaving = true;
+        member->replaces = 0;
+        return "takes the place of the one that it replaces";
+    }
+    return addresses_renew(group, member) ? "has new addresses" : NULL;
+}
+
+/* Each id that group 1 has given passes through the others once, in order. */
+static void
+newcomer_follow(struct group *group, struct members *members)
+{
+    const struct members *wished = group_members_committed(group->node->groups);
+    const struct member *member = members_find(wished, members->id_next);
+    bool joins = member != NULL && !member->leaving;
+
+    if (members->id_next >= wished->id_next || (joins && members->count == MEMBERS_MAX))
+        return;
+    if (joins) {
+        members->at[members->count] = *member;
+        members->at[members->count].voter = false;
+        members->at[members->count++].replaces = 0;
+    }
+    members->id_next++;
+    change_propose(group, members, members->id_next - 1, joins ? "joins" : "has come and gone");
+}
+
+static void
+configuration_advance(struct group *group)
+{
+    struct members members;
+
+    memcpy(&members, group_members(group),
+           offsetof(struct members, at) + group_members(group)->count * sizeof(struct member));
+    for (uint32_t i = 0; i < members.count; i++) {
+        uint32_t id = members.at[i].id;
+        const char *what = member_advance(group, &members, &members.at[i]);
+
+        if (what != NULL) {
+            change_propose(group, &members, id, what);
+            return;
+        }
+    }
+    if (group->id != 1)
+        newcomer_follow(group, &members);
+}
+
+void
+members_turn(struct group *group, bool beat)
+{
+    struct node *node = group->node;
+
+    if (group->transfer.to == 0 && (beat || node->retiring) &&
+        node->now_ms >= group->transfer.again_ms) {
+        const char *reason = node->retiring                        ? "this node stops"
+                             : node__is_stalled(node)              ? "this node cannot write"
+                             : is_leaving(node, node->identity.id) ? "this node leaves"
+                                                                   : NULL;
+
+        if (reason != NULL && successor(group) != 0)
+            transfer_begin(group, successor(group), reason);
+    }
+    if (group->transfer.to != 0)
+        transfer_turn(group);
+    if (!beat || node->stopped)
+        return;
+    if (may_change(group))
+        configuration_advance(group);
+    group->beat_commit = group->commit;
+}
+
+/* ---- an operator's wishes ---- */
+
+static ftk_status
+change_wait(void)
+{
+    return FTK_ANSWER(FTK_INUSE, "another change of the members or of the lead is under way");
+}
+
+static ftk_status
+join_judge(const struct members *members, const struct member *wish)
+{
+    if (memchr(wish->peer_address, 0, MEMBERS_ADDRESS_MAX) == NULL ||
+        memchr(wish->client_address, 0, MEMBERS_ADDRESS_MAX) == NULL ||
+        !members_address_is_sound(wish->peer_address) ||
+        !members_address_is_sound(wish->client_address))
+        return FTK_FAIL(FTK_INVALID, "an address is not HOST:PORT");
+    if (wish->replaces != 0 && members_find(members, wish->replaces) == NULL)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, wish->replaces);
+    for (const struct member *member = members->at; member < members->at + members->count;
+         member++) {
+        if (member->id != wish->replaces && !member->leaving &&
+            (strcmp(member->peer_address, wish->peer_address) == 0 ||
+             strcmp(member->client_address, wish->client_address) == 0))
+            return FTK_FAIL(FTK_INVALID,
+                            "node %" PRIu32
+                            " has this address; if its directory is lost, replace it",
+                            member->id);
+    }
+    if (members->count == MEMBERS_MAX || members->id_next == UINT32_MAX)
+        return FTK_FAIL(FTK_STATE, "a cluster has at most %d members", MEMBERS_MAX);
+    return FTK_OK;
+}
+
+static ftk_status
+join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
+{
+    struct members members = *group_members(group);
+    struct member *member;
+    ftk_status rc;
+
+    for (member = members.at; member < members.at + members.count; member++) {
+        if (memcmp(member->uuid, wish->uuid, MEMBERS_UUID_BYTES) != 0)
+            continue;
+        *id_out = member->id;
+        return member->leaving
+                   ? FTK_FAIL(FTK_STATE, "node %" PRIu32 " is being removed", member->id)
+                   : FTK_OK;
+    }
+    rc = may_change(group) ? join_judge(&members, wish) : change_wait();
+    if (rc != FTK_OK)
+        return rc;
+    *member = *wish;
+    member->id = *id_out = members.id_next++;
+    member->voter = member->leaving = false;
+    members.count++;
+    change_propose(group, &members, member->id, "joins as a learner");
+    return FTK_OK;
+}
+
+static ftk_status
+remove_begin(struct group *group, uint32_t id)
+{
+    struct members members = *group_members(group);
+    struct member *member = member_of(&members, id);
+
+    if (members_has_removed(&members, id) || (member != NULL && member->leaving))
+        return FTK_OK;
+    if (!may_change(group))
+        return change_wait();
+    if (member == NULL)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, id);
+    if (!can_spare(group, id, true))
+        return FTK_FAIL(FTK_STATE,
+                        "without node %" PRIu32 " no majority of the voters would answer", id);
+    member->leaving = true;
+    change_propose(group, &members, id, "is to leave");
+    return FTK_OK;
+}
+
+static ftk_status
+transfer_wish(struct group *group, uint32_t *id)
+{
+    const struct feed *feed;
+
+    if (group->transfer.to != 0 && (*id == 0 || *id == group->transfer.to)) {
+        *id = group->transfer.to;
+        return FTK_OK;
+    }
+    if (group->transfer.to != 0 || !group_is_current(group))
+        return change_wait();
+    if (is_self(group, *id))
+        return FTK_OK;
+    if (*id == 0 && (*id = successor(group)) == 0)
+        return FTK_FAIL(FTK_STATE, "no other voter can take over");
+    feed = feed_find(group, *id);
+    if (feed == NULL)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, *id);
+    if (!members_is_voter(group_members(group), *id) || is_leaving(group->node, *id))
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a learner, or is leaving", *id);
+    if (!feed_is_alive(group, feed) || feed->stalled)
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " does not answer, or cannot write", *id);
+    transfer_begin(group, *id, "an operator has asked");
+    return FTK_OK;
+}
+
+ftk_status
+node_change(struct node *node, const struct node_change *change, uint32_t *id_out)
+{
+    uint32_t id = change->kind == NODE_TRANSFER ? change->group : 1;
+    struct group *group;
+
+    FTK_ASSERT(id >= 1 && id <= node->options.groups);
+    group = &node->groups[id - 1];
+    node__clock(node);
+    *id_out = change->kind == NODE_JOIN ? 0 : change->member.id;
+    if (node->stopped || group->lead_term == 0)
+        return FTK_ANSWER(FTK_READONLY, "this node is not the leader");
+    if (change->kind == NODE_JOIN)
+        return join_begin(group, &change->member, id_out);
+    if (change->kind == NODE_REMOVE)
+        return remove_begin(group, change->member.id);
+    return transfer_wish(group, id_out);
+}

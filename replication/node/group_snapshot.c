@@ -1,0 +1,422 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/group_snapshot.c -- a member that is behind the leader's log fetches a snapshot.
+ *
+ * It asks for one numbered chunk after the other on a bulk link, and asks again when none comes, so
+ * a fetch outlives lost links and changes of leader.  The source pins its state meanwhile and keeps
+ * the last chunk.  Consensus goes on with the old log on both sides.  Only when the new state is
+ * installed and has a checkpoint is the log begun anew behind it (group_restore).
+ */
+#include <inttypes.h>
+
+#include "replication/node/node_internal.h"
+
+enum {
+    PATIENCE_MS = 30000,  /* either side gives up when nothing has moved for so long */
+    ASK_ELECTIONS = 2,    /* until a chunk is asked for again */
+    DESERT_ELECTIONS = 8, /* patience with a source that does not lead any more */
+};
+
+/* ---- the source ---- */
+
+struct serving {
+    struct serving *next;
+    struct group *group;
+    uint32_t peer;
+    uint64_t snapshot;
+    uint64_t index;  /* of the snapshot; before it is pinned, no more than that */
+    uint64_t wanted; /* the chunk that was last asked for */
+    uint64_t asked_ms;
+    bool owed, busy, dropped;
+    /* The job's while `busy`. */
+    struct machine_export *export;
+    struct ftk_buffer chunk; /* number made - 1 */
+    uint64_t made, pinned;
+    bool last;
+};
+
+struct export_job {
+    struct job job;
+    struct serving *serving;
+};
+
+static void
+bulk_send(struct group *group, uint32_t to, struct frame frame)
+{
+    struct peer *peer = peer_find(group->node, to);
+
+    frame.group = group->id;
+    if (peer != NULL)
+        link_send(frame.kind == FRAME_FETCH ? peer->bulk_out : peer->bulk_in, frame);
+}
+
+void
+serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
+{
+    struct node *node = group->node;
+    struct serving *serving = node->servings;
+
+    while (serving != NULL &&
+           (serving->group != group || serving->peer != peer || serving->dropped))
+        serving = serving->next;
+    if (serving == NULL || serving->snapshot != fetch->snapshot) {
+        bool may_begin = fetch->number == 0 && group->applied.index > 0;
+
+        if (serving != NULL && may_begin)
+            serving->dropped = true;
+        if (serving != NULL && serving->busy && may_begin)
+            return; /* it asks again, and no peer has two jobs */
+        if (!may_begin || FTK_NEW(&serving) != FTK_OK) {
+            bulk_send(group, peer, (struct frame){.kind = FRAME_GONE, .snapshot = fetch->snapshot});
+            return;
+        }
+        *serving = (struct serving){.next = node->servings,
+                                    .group = group,
+                                    .peer = peer,
+                                    .snapshot = fetch->snapshot,
+                                    .index = group->applied.index};
+        node->servings = serving;
+        ftk_log(node->options.log, FTK_LOG_INFO,
+                "serves node %" PRIu32 " a snapshot of group %" PRIu32, peer, group->id);
+    }
+    serving->asked_ms = node->now_ms;
+    if (fetch->number >= serving->wanted) {
+        serving->wanted = fetch->number;
+        serving->owed = true;
+    }
+}
+
+static ftk_status
+export_run(struct job *job)
+{
+    struct serving *serving = ((struct export_job *)job)->serving;
+    const struct node_options *options = &job->node->options;
+    struct machine_position position;
+    ftk_status rc = FTK_OK;
+
+    if (serving->made == 0) {
+        FTK_TRY(
+            machine_export_open(options->machine, serving->group->id, &position, &serving->export));
+        serving->pinned = position.index;
+    }
+    ftk_buffer_clear(&serving->chunk);
+    FTK_TRY(machine_export_next(serving->export, options->snapshot_chunk_bytes, &serving->chunk,
+                                &serving->last));
+    serving->made++;
+    if (serving->last) {
+        machine_export_close(serving->export);
+        serving->export = NULL;
+    }
+out:
+    return rc;
+}
+
+static void
+export_done(struct job *job)
+{
+    struct serving *serving = ((struct export_job *)job)->serving;
+    struct node *node = job->node;
+
+    serving->busy = false;
+    if (job->status != FTK_OK) {
+        node__complain(node, "a snapshot cannot be read: %s", job->error.text);
+        serving->dropped = true;
+        return;
+    }
+    serving->index = serving->pinned;
+    node->counts.snapshots_served += serving->last;
+    node->counts.snapshot_bytes += serving->chunk.size;
+    /* Time that was not used counts for one heartbeat. */
+    node->serve_us =
+        max_u64(node->serve_us + 1000 * node->options.heartbeat_ms, 1000 * node->now_ms) +
+        serving->chunk.size * 1000000 / node->options.snapshot_bytes_per_s;
+    node->serve_us -= min_u64(node->serve_us, 1000 * node->options.heartbeat_ms);
+}
+
+static void
+serving_turn(struct node *node, struct serving *serving)
+{
+    struct export_job *export;
+
+    if (serving->wanted + 1 == serving->made) {
+        serving->owed = false;
+        bulk_send(serving->group, serving->peer,
+                  (struct frame){.kind = FRAME_CHUNK,
+                                 .flags = serving->last ? FRAME_LAST : 0,
+                                 .snapshot = serving->snapshot,
+                                 .number = serving->wanted,
+                                 .index = serving->index,
+                                 .bytes = ftk_buffer_span(&serving->chunk)});
+    } else if (serving->wanted != serving->made || serving->last) {
+        serving->dropped = true;
+    } else if (node__due(node, node->serve_us / 1000) &&
+               (export = node__job_new(node, sizeof(*export))) != NULL) {
+        export->job.run = export_run;
+        export->job.done = export_done;
+        export->serving = serving;
+        serving->busy = true;
+        node__job_submit(&export->job, NODE_LANE_READ);
+    }
+}
+
+static void
+serving_free(struct serving **place)
+{
+    struct serving *serving = *place;
+
+    *place = serving->next;
+    machine_export_close(serving->export);
+    ftk_buffer_release(&serving->chunk);
+    ftk_free(serving);
+}
+
+void
+servings_turn(struct node *node)
+{
+    for (struct serving **place = &node->servings, *serving; (serving = *place) != NULL;) {
+        if (!serving->busy && !serving->dropped && serving->owed)
+            serving_turn(node, serving);
+        if (!serving->busy &&
+            (serving->dropped || node__due(node, serving->asked_ms + PATIENCE_MS)))
+            serving_free(place);
+        else
+            place = &serving->next;
+    }
+}
+
+uint64_t
+servings_oldest(const struct group *group)
+{
+    uint64_t oldest = NEVER;
+
+    for (const struct serving *serving = group->node->servings; serving; serving = serving->next) {
+        if (serving->group == group && !serving->dropped)
+            oldest = min_u64(oldest, serving->index);
+    }
+    return oldest;
+}
+
+void
+servings_close(struct node *node)
+{
+    while (node->servings != NULL)
+        serving_free(&node->servings);
+}
+
+/* ---- who fetches ---- */
+
+struct import_job {
+    struct job job;
+    struct group *group;
+    enum fetch_state state; /* what it was begun for */
+    struct payload *chunk;
+    bool first, last, installed;
+    struct machine_position position;
+    struct members members;
+};
+
+static void
+fetch_give_up(struct group *group, const char *reason)
+{
+    struct fetch *fetch = &group->fetch;
+
+    ftk_log(group->node->options.log, FTK_LOG_WARNING,
+            "gives up the snapshot of group %" PRIu32 " from node %" PRIu32 ": %s", group->id,
+            fetch->source, reason);
+    payload_drop(fetch->chunk);
+    fetch->chunk = NULL;
+    fetch->state = FETCH_DISCARDING;
+}
+
+static void
+fetch_begin(struct group *group, uint32_t peer, const struct frame *offer)
+{
+    struct node *node = group->node;
+    struct fetch *fetch = &group->fetch;
+
+    if (fetch->state != FETCH_NONE || offer->term != consensus_term(group->consensus) ||
+        group_leader(group) != peer || group->applied.index >= offer->index ||
+        group->commit >= offer->index ||
+        group_log_term(&group->log, offer->index) == offer->index_term)
+        return;
+    *fetch = (struct fetch){.state = FETCH_RUNNING,
+                            .source = peer,
+                            .snapshot = ftk_random_next(&node->random),
+                            .progress_ms = node->now_ms};
+    ftk_log(node->options.log, FTK_LOG_INFO,
+            "fetches a snapshot of group %" PRIu32 " from node %" PRIu32
+            ", whose log begins behind entry %" PRIu64,
+            group->id, peer, offer->index);
+}
+
+void
+fetch_receive(struct group *group, uint32_t peer, const struct frame *frame)
+{
+    struct fetch *fetch = &group->fetch;
+
+    if (frame->kind == FRAME_OFFER)
+        fetch_begin(group, peer, frame);
+    if (frame->kind == FRAME_OFFER || fetch->state != FETCH_RUNNING || fetch->last ||
+        peer != fetch->source || frame->snapshot != fetch->snapshot)
+        return;
+    if (frame->kind == FRAME_GONE) {
+        fetch_give_up(group, "it has let it go");
+    } else if (frame->number == fetch->received && fetch->chunk == NULL &&
+               (fetch->chunk = payload_new(frame->bytes)) != NULL) {
+        fetch->received++;
+        fetch->index = frame->index;
+        fetch->last = frame->flags & FRAME_LAST;
+        fetch->ask_ms = 0;
+        fetch->progress_ms = group->node->now_ms;
+    }
+}
+
+static ftk_status
+import_run(struct job *job)
+{
+    struct import_job *import = (struct import_job *)job;
+    struct machine *machine = job->node->options.machine;
+    uint32_t shard = import->group->id;
+    struct ftk_buffer note = {0};
+    ftk_status rc = FTK_OK;
+
+    if (import->first || import->state == FETCH_DISCARDING)
+        FTK_TRY(machine_import_begin(machine, shard));
+    if (import->state == FETCH_RUNNING)
+        FTK_TRY(machine_import_chunk(machine, shard, payload_span(import->chunk)));
+    if (import->state == FETCH_INSTALLING) {
+        FTK_TRY(machine_import_end(machine, shard));
+        import->installed = true;
+        FTK_TRY(machine_position(machine, shard, &import->position, &note));
+        FTK_TRY(members_decode(ftk_buffer_span(&note), &import->members));
+    }
+out:
+    ftk_buffer_release(&note);
+    return rc;
+}
+
+static void
+import_installed(struct group *group, const struct import_job *import)
+{
+    struct fetch *fetch = &group->fetch;
+    const struct machine_position *at = &import->position;
+
+    if (at->index != fetch->index || at->term == 0 || at->term > CONSENSUS_NUMBER_MAX) {
+        node__check(group->node, FTK_FAIL(FTK_CORRUPT, "a snapshot is not the one announced"));
+        return;
+    }
+    fetch->state = FETCH_SETTLING;
+    fetch->position = group->applied = *at;
+    fetch->members = import->members;
+    node__finish_all(group->node, &group->waiters, NODE_UNKNOWN);
+    node__observe(group,
+                  (struct node_event){.kind = NODE_RESTORED, .index = at->index, .term = at->term});
+}
+
+static void
+import_done(struct job *job)
+{
+    struct import_job *import = (struct import_job *)job;
+    struct group *group = import->group;
+    struct fetch *fetch = &group->fetch;
+    /* A chunk is the source's word, and no fault of this node. */
+    bool refused =
+        job->status == FTK_CORRUPT && !import->installed && import->state != FETCH_DISCARDING;
+    bool imported;
+
+    if (refused)
+        job->status = FTK_OK;
+    imported = apply_ended(job, import->installed);
+    fetch->importing = false;
+    if (fetch->state != import->state || job->node->stopped)
+        return;
+    fetch->progress_ms = job->node->now_ms;
+    if (refused || (!imported && fetch->state == FETCH_RUNNING))
+        fetch_give_up(group, job->error.text);
+    else if (imported && fetch->state == FETCH_DISCARDING)
+        fetch->state = FETCH_NONE;
+    else if (imported && fetch->state == FETCH_INSTALLING)
+        import_installed(group, import);
+    else if (imported && import->last)
+        fetch->state = FETCH_INSTALLING;
+}
+
+static void
+import_release(struct job *job)
+{
+    payload_drop(((struct import_job *)job)->chunk);
+}
+
+bool
+fetch_import(struct group *group)
+{
+    struct fetch *fetch = &group->fetch;
+    struct import_job *import;
+
+    /* No apply is under way, so this is the last word: the state never goes back. */
+    if (fetch->state == FETCH_INSTALLING &&
+        fetch->index <= max_u64(group->commit, group->applied.index))
+        fetch_give_up(group, "the log has caught up");
+    if (fetch->state == FETCH_NONE || fetch->state == FETCH_SETTLING ||
+        (fetch->state == FETCH_RUNNING && fetch->chunk == NULL) ||
+        (import = node__job_new(group->node, sizeof(*import))) == NULL)
+        return false;
+    import->job.run = import_run;
+    import->job.done = import_done;
+    import->job.release = import_release;
+    import->group = group;
+    import->state = fetch->state;
+    import->chunk = fetch->chunk;
+    import->first = fetch->state == FETCH_RUNNING && fetch->received == 1;
+    import->last = fetch->last;
+    fetch->chunk = NULL;
+    fetch->importing = true;
+    node__job_submit(&import->job, NODE_LANE_APPLY);
+    node__due(group->node, group->node->now_ms + 1); /* to ask for the next chunk meanwhile */
+    return true;
+}
+
+static void
+fetch_ask(struct group *group)
+{
+    struct node *node = group->node;
+    struct fetch *fetch = &group->fetch;
+    struct peer *peer = peer_find(node, fetch->source);
+    uint64_t patience_ms = group_leader(group) == fetch->source || group_leader(group) == 0
+                               ? PATIENCE_MS
+                               : DESERT_ELECTIONS * node->options.election_ms;
+
+    if (peer == NULL || (!fetch->importing && node__due(node, fetch->progress_ms + patience_ms))) {
+        fetch_give_up(group, "it does not answer");
+        return;
+    }
+    links_want_bulk(node, peer);
+    if (!link_is_ready(peer->bulk_out)) {
+        fetch->ask_ms = 0;
+    } else if (node__due(node, fetch->ask_ms)) {
+        fetch->ask_ms = node->now_ms + ASK_ELECTIONS * node->options.election_ms;
+        bulk_send(group, fetch->source,
+                  (struct frame){
+                      .kind = FRAME_FETCH, .snapshot = fetch->snapshot, .number = fetch->received});
+    }
+}
+
+void
+fetch_turn(struct group *group)
+{
+    struct fetch *fetch = &group->fetch;
+
+    if (fetch->state == FETCH_RUNNING && fetch->received > 0 && fetch->index <= group->commit)
+        fetch_give_up(group, "the log has caught up");
+    if (fetch->state == FETCH_RUNNING && !fetch->last && fetch->chunk == NULL)
+        fetch_ask(group);
+    if (fetch->state == FETCH_SETTLING && group->checkpointed >= fetch->index) {
+        fetch->state = FETCH_NONE;
+        group->node->counts.snapshots_installed++;
+        ftk_log(group->node->options.log, FTK_LOG_INFO,
+                "has installed a snapshot of group %" PRIu32 " at entry %" PRIu64, group->id,
+                fetch->index);
+        group_restore(group, &fetch->position, &fetch->members);
+        node__due(group->node, group->node->now_ms + 1);
+    }
+}

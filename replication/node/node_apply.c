@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_apply.c -- committed entries into the state machine, its checkpoints, and
+ * the entries that the log can then let go.
+ *
+ * Entries are applied when they are committed and on this node's disk, those of all groups in one
+ * job.  They leave the log when a checkpoint has them and every member does; or, when the log is
+ * beyond its budget, whether every member does or not.
+ */
+#include <inttypes.h>
+
+#include "replication/node/node_internal.h"
+
+enum {
+    APPLY_AIM = 4u << 20,  /* weight of the entries of one job */
+    CHECKPOINT_MS = 30000, /* the longest that applied entries stay without one */
+    CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
+    RELEASE_SHARE = 64,    /* less than this part of it is not worth a state record */
+    SERVING_BUDGETS = 4,   /* the log may grow so far for a member that fetches a snapshot */
+};
+
+/* One group's part of a job. */
+struct run {
+    struct group *group;
+    size_t first, count, missing; /* of the job's entries; the first `missing` are to be read */
+    struct queue waiters;
+    struct machine_position position;
+};
+
+struct apply_job {
+    struct job job;
+    struct machine_entry *entries;
+    struct payload **payloads;
+    struct machine_reply **replies;
+    size_t count, reply_count, run_count;
+    bool applied;
+    struct run runs[];
+};
+
+/* ---- apply ---- */
+
+static ftk_status
+apply_run(struct job *job)
+{
+    struct apply_job *apply = (struct apply_job *)job;
+    struct machine *machine = job->node->options.machine;
+    ftk_status rc = FTK_OK;
+
+    for (struct run *run = apply->runs; run < apply->runs + apply->run_count; run++) {
+        if (run->missing > 0)
+            FTK_TRY(log_load(job->node, run->group->id, apply->entries[run->first].index,
+                             run->missing, apply->payloads + run->first));
+    }
+    for (size_t i = 0; i < apply->count; i++)
+        apply->entries[i].bytes = payload_span(apply->payloads[i]);
+    FTK_TRY(machine_apply(machine, apply->entries, apply->count));
+    apply->applied = true;
+    for (struct run *run = apply->runs; run < apply->runs + apply->run_count; run++)
+        FTK_TRY(machine_position(machine, run->group->id, &run->position, NULL));
+out:
+    return rc;
+}
+
+bool
+apply_ended(struct job *job, bool changed)
+{
+    struct node *node = job->node;
+    bool passes = !changed && (job->status == FTK_NOSPACE || job->status == FTK_NOMEM);
+
+    node->apply_busy = false;
+    if (passes) {
+        node->apply_retry_ms = node->now_ms + RETRY_MS;
+        node__complain(node, "the database cannot be changed, and waits: %s", job->error.text);
+    } else if (node__check(node, job->status) && node->apply_full) {
+        ftk_log(node->options.log, FTK_LOG_INFO, "the database can be changed again");
+    }
+    node->apply_full = passes;
+    return job->status == FTK_OK;
+}
+
+static void
+apply_done(struct job *job)
+{
+    struct apply_job *apply = (struct apply_job *)job;
+    bool applied = apply_ended(job, apply->applied);
+
+    job->node->counts.applies += applied;
+    for (struct run *run = apply->runs; run < apply->runs + apply->run_count; run++) {
+        struct group *group = run->group;
+
+        if (!applied) {
+            queue_move(&run->waiters, &group->waiters);
+            group->waiters = run->waiters;
+            continue;
+        }
+        FTK_ASSERT(run->position.index == group->applied.index + run->count);
+        group->applied = run->position;
+        for (size_t i = run->first; i < run->first + run->count; i++)
+            node__observe(group, (struct node_event){.kind = NODE_APPLIED,
+                                                     .index = apply->entries[i].index,
+                                                     .term = apply->entries[i].term});
+        node__finish_all(job->node, &run->waiters, NODE_DONE);
+    }
+}
+
+static void
+apply_release(struct job *job)
+{
+    struct apply_job *apply = (struct apply_job *)job;
+
+    for (size_t i = 0; i < apply->count; i++)
+        payload_drop(apply->payloads[i]);
+}
+
+/* The last entry of the group that the next job takes. */
+static uint64_t
+run_last(const struct group *group)
+{
+    uint64_t applied = group->applied.index, last = min_u64(group->commit, group->durable);
+    uint64_t aim = APPLY_AIM / group->node->options.groups;
+
+    if (last > applied + 1 && group_log_weight(&group->log, applied, last) > aim) {
+        last = applied + 1;
+        while (group_log_weight(&group->log, applied, last + 1) <= aim)
+            last++;
+    }
+    return max_u64(last, applied);
+}
+
+/* Waiters are in the order of terms and indexes, and so are the entries that they meet here. */
+static void
+entry_add(struct apply_job *apply, struct run *run, uint64_t index)
+{
+    struct group *group = run->group;
+    const struct group_entry *kept = group_log_entry(&group->log, index);
+    struct machine_entry *entry = &apply->entries[apply->count];
+    struct queue *waiters = &group->waiters;
+
+    *entry = (struct machine_entry){
+        .shard = group->id, .type = kept->type, .index = index, .term = kept->term};
+    apply->payloads[apply->count++] = payload_share(kept->payload);
+    run->count++;
+    run->missing += kept->payload == NULL;
+    while (waiters->head != NULL && waiters->head->term < kept->term)
+        node__finish(group->node, queue_take(waiters), NODE_NOT_LEADER);
+    while (waiters->head != NULL && waiters->head->term == kept->term &&
+           waiters->head->index == index) {
+        if (entry->reply_count++ == 0)
+            entry->replies = &apply->replies[apply->reply_count];
+        apply->replies[apply->reply_count++] = &waiters->head->reply;
+        queue_add(&run->waiters, queue_take(waiters));
+    }
+}
+
+static size_t
+waiters_up_to(const struct group *group, uint64_t last)
+{
+    uint64_t term = group_log_term(&group->log, last);
+    size_t count = 0;
+
+    for (const struct node_request *request = group->waiters.head;
+         request != NULL && (request->term < term || request->index <= last);
+         request = request->next)
+        count++;
+    return count;
+}
+
+static bool
+apply_begin(struct node *node)
+{
+    size_t runs = 0, entries = 0, replies = 0;
+    struct apply_job *apply;
+
+    EACH_GROUP(node, group)
+    {
+        uint64_t last = run_last(group);
+
+        if (last == group->applied.index)
+            continue;
+        runs++;
+        entries += last - group->applied.index;
+        replies += waiters_up_to(group, last);
+    }
+    if (runs == 0)
+        return false;
+    apply = node__job_new(node, sizeof(*apply) + runs * sizeof(struct run) +
+                                    entries * (sizeof(struct machine_entry) + sizeof(void *)) +
+                                    replies * sizeof(void *));
+    if (apply == NULL)
+        return false;
+    apply->job.run = apply_run;
+    apply->job.done = apply_done;
+    apply->job.release = apply_release;
+    apply->entries = (struct machine_entry *)(apply->runs + runs);
+    apply->payloads = (struct payload **)(apply->entries + entries);
+    apply->replies = (struct machine_reply **)(apply->payloads + entries);
+    EACH_GROUP(node, group)
+    {
+        uint64_t last = run_last(group);
+        struct run *run = &apply->runs[apply->run_count];
+
+        if (last == group->applied.index)
+            continue;
+        apply->run_count++;
+        *run = (struct run){.group = group, .first = apply->count};
+        for (uint64_t index = group->applied.index + 1; index <= last; index++)
+            entry_add(apply, run, index);
+    }
+    FTK_ASSERT(apply->count == entries && apply->reply_count <= replies);
+    node__job_submit(&apply->job, NODE_LANE_APPLY);
+    return true;
+}
+
+static bool
+import_begin(struct node *node)
+{
+    EACH_GROUP(node, group)
+    {
+        if (fetch_import(group))
+            return true;
+    }
+    return false;
+}
+
+/* Entries and chunks of snapshots take turns. */
+void
+apply_turn(struct node *node)
+{
+    if (node->stopped || node->apply_busy || !node__due(node, node->apply_retry_ms))
+        return;
+    node->import_next = !node->import_next;
+    if (node->import_next)
+        node->apply_busy = import_begin(node) || apply_begin(node);
+    else
+        node->apply_busy = apply_begin(node) || import_begin(node);
+    node->apply_full &= node->apply_busy;
+}
+
+/* ---- checkpoints ---- */
+
+struct checkpoint_job {
+    struct job job;
+    uint64_t applied[]; /* of each group, when it began */
+};
+
+static ftk_status
+checkpoint_run(struct job *job)
+{
+    return machine_checkpoint(job->node->options.machine);
+}
+
+static void
+checkpoint_done(struct job *job)
+{
+    struct checkpoint_job *checkpoint = (struct checkpoint_job *)job;
+    struct node *node = job->node;
+
+    node->checkpoint_busy = false;
+    node->checkpoint_full = job->status == FTK_NOSPACE || job->status == FTK_NOMEM;
+    if (node->checkpoint_full) {
+        node->checkpoint_retry_ms = node->now_ms + RETRY_MS;
+        node__complain(node, "no checkpoint can be written, and it waits: %s", job->error.text);
+    } else if (node__check(node, job->status)) {
+        node->counts.checkpoints++;
+        EACH_GROUP(node, group)
+        group->checkpointed = checkpoint->applied[group->id - 1];
+    }
+}
+
+void
+checkpoint_turn(struct node *node)
+{
+    struct checkpoint_job *checkpoint;
+    uint64_t weight = 0;
+    bool wanted = node->checkpoint_full;
+
+    if (node->stopped || node->checkpoint_busy)
+        return;
+    EACH_GROUP(node, group)
+    {
+        weight += group_log_weight(&group->log, group->checkpointed, group->applied.index);
+        wanted |= group->fetch.state == FETCH_SETTLING;
+    }
+    if (weight == 0)
+        node->checkpoint_ms = node->now_ms;
+    wanted = wanted || weight >= node->options.log_bytes_max / CHECKPOINT_SHARE + 1 ||
+             node__due(node, node->checkpoint_ms + CHECKPOINT_MS);
+    if (!wanted || !node__due(node, node->checkpoint_retry_ms))
+        return;
+    checkpoint = node__job_new(node, sizeof(*checkpoint) + node->options.groups * sizeof(uint64_t));
+    if (checkpoint == NULL)
+        return;
+    checkpoint->job.run = checkpoint_run;
+    checkpoint->job.done = checkpoint_done;
+    EACH_GROUP(node, group)
+    checkpoint->applied[group->id - 1] = group->applied.index;
+    node->checkpoint_busy = true;
+    node->checkpoint_ms = node->now_ms;
+    node__job_submit(&checkpoint->job, NODE_LANE_CHECKPOINT);
+}
+
+/* ---- what the log lets go ---- */
+
+static void
+cache_trim(struct group *group)
+{
+    const struct node_options *options = &group->node->options;
+    struct group_log *log = &group->log;
+    uint64_t budget = options->log_cache_bytes / options->groups;
+    uint64_t index = min_u64(group->applied.index, group->keep);
+
+    if (group_log_weight(log, log->evicted, log->last) > budget)
+        index = max_u64(index, group_log_tail(log, budget));
+    group_log_evict(log, min_u64(index, group->durable));
+}
+
+void
+release_turn(struct group *group)
+{
+    struct node *node = group->node;
+    struct group_log *log = &group->log;
+    uint64_t budget = node->options.log_bytes_max / node->options.groups;
+    uint64_t safe = min_u64(group->checkpointed, min_u64(group->commit, group->durable));
+    uint64_t weight, index = group->keep;
+
+    cache_trim(group);
+    if (safe <= log->base || node->log_full)
+        return;
+    weight = group_log_weight(log, log->base, log->last);
+    if (weight > budget) {
+        uint64_t forced = group_log_tail(log, budget - budget / 8);
+
+        if (weight / SERVING_BUDGETS <= budget)
+            forced = min_u64(forced, servings_oldest(group));
+        index = max_u64(index, forced);
+    }
+    if (index < safe && group_log_weight(log, log->base, index) <= budget / RELEASE_SHARE)
+        return;
+    index = min_u64(index, safe);
+    consensus_release(group->consensus, node->now_ms, index);
+    group_log_forget(log, index);
+    group_save(group);
+}

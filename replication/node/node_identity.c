@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_identity.c -- who a node is, what it remembers of its peers, and whom it
+ * takes a greeting from.
+ *
+ * Raft is safe only while no member forgets what it has made durable.  A wiped directory has
+ * another uuid.  An old copy has the same, so each run draws a nonce, tells its peers how far its
+ * log is durable, and greets them with the nonces and final positions of its last runs.  A peer
+ * that remembers a run which is not among them, or a later position in one, refuses it.
+ *
+ * The record is the state of stream 0 (docs/format.md).
+ */
+#include <inttypes.h>
+
+#include "replication/node/node_internal.h"
+
+enum { FORMAT = 1, IS_FOUNDER = 1, IS_OLD_COPY = 2, REMEMBER_MS = 5000 };
+
+#define OLD_COPY_ADVICE "empty its directory, start it, and let it replace its former self"
+
+static void
+uuid_draw(struct node *node, uint8_t uuid[MEMBERS_UUID_BYTES])
+{
+    ftk_put_le64(uuid, ftk_random_next(&node->random));
+    ftk_put_le64(uuid + 8, ftk_random_next(&node->random));
+}
+
+static bool
+uuid_same(const uint8_t *a, const uint8_t *b)
+{
+    return memcmp(a, b, MEMBERS_UUID_BYTES) == 0;
+}
+
+uint64_t *
+identity_position(struct node *node)
+{
+    return &node->identity.history[node->identity.start_count - 1].position;
+}
+
+uint64_t
+identity_save(struct node *node)
+{
+    const struct identity *self = &node->identity;
+    struct ftk_buffer *record = &node->scratch;
+
+    ftk_buffer_clear(record);
+    ftk_buffer_u8(record, FORMAT);
+    ftk_buffer_u8(record, (self->founder ? IS_FOUNDER : 0) | (self->old_copy ? IS_OLD_COPY : 0));
+    ftk_buffer_u8(record, (uint8_t)node->options.groups);
+    ftk_buffer_add(record, self->uuid, MEMBERS_UUID_BYTES);
+    ftk_buffer_add(record, self->cluster, MEMBERS_UUID_BYTES);
+    ftk_buffer_u32(record, self->id);
+    ftk_buffer_u64(record, self->starts);
+    ftk_buffer_u8(record, (uint8_t)self->start_count);
+    for (uint32_t i = 0; i < self->start_count; i++) {
+        ftk_buffer_u64(record, self->history[i].nonce);
+        ftk_buffer_u64(record, self->history[i].position);
+    }
+    for (const struct peer *peer = node->peers; peer < node->peers + PEERS_MAX; peer++) {
+        if (peer->id == 0 || peer->seen.starts == 0)
+            continue;
+        ftk_buffer_u32(record, peer->id);
+        ftk_buffer_add(record, peer->uuid, MEMBERS_UUID_BYTES);
+        ftk_buffer_u64(record, peer->seen.starts);
+        ftk_buffer_u64(record, peer->seen.start.nonce);
+        ftk_buffer_u64(record, peer->seen.start.position);
+    }
+    node->remember_ms = NEVER;
+    return log_queue_state(node, (struct rfl_change){.kind = RFL_STATE, .stream = 0, .first = 1});
+}
+
+static ftk_status
+identity_decode(struct node *node, struct ftk_span record)
+{
+    struct identity *self = &node->identity;
+    struct ftk_reader reader = {.left = record};
+    uint8_t format = ftk_reader_u8(&reader), flags = ftk_reader_u8(&reader);
+    uint32_t groups = ftk_reader_u8(&reader);
+
+    if (format != FORMAT)
+        return FTK_FAIL(FTK_VERSION, "the node's record has the format %u", format);
+    self->founder = flags & IS_FOUNDER;
+    self->old_copy = flags & IS_OLD_COPY;
+    ftk_reader_copy(&reader, self->uuid, MEMBERS_UUID_BYTES);
+    ftk_reader_copy(&reader, self->cluster, MEMBERS_UUID_BYTES);
+    self->id = ftk_reader_u32(&reader);
+    self->starts = ftk_reader_u64(&reader);
+    self->start_count = ftk_reader_u8(&reader);
+    reader.failed |= self->start_count == 0 || self->start_count > FRAME_STARTS_MAX ||
+                     self->starts < self->start_count || (flags & ~(IS_FOUNDER | IS_OLD_COPY)) != 0;
+    for (uint32_t i = 0; !reader.failed && i < self->start_count; i++) {
+        self->history[i].nonce = ftk_reader_u64(&reader);
+        self->history[i].position = ftk_reader_u64(&reader);
+    }
+    for (uint32_t i = 0; !reader.failed && reader.left.size > 0 && i < PEERS_MAX; i++) {
+        struct peer *peer = &node->peers[i];
+
+        peer->id = ftk_reader_u32(&reader);
+        ftk_reader_copy(&reader, peer->uuid, MEMBERS_UUID_BYTES);
+        peer->seen.starts = ftk_reader_u64(&reader);
+        peer->seen.start.nonce = ftk_reader_u64(&reader);
+        peer->seen.start.position = ftk_reader_u64(&reader);
+    }
+    if (!ftk_reader_ended(&reader))
+        return FTK_FAIL(FTK_CORRUPT, "the node's record in the log is malformed");
+    if (self->id != 0 && groups != node->options.groups)
+        return FTK_FAIL(FTK_INVALID, "the node has %" PRIu32 " groups, not %" PRIu32, groups,
+                        node->options.groups);
+    return FTK_OK;
+}
+
+/* What cannot be opened is left as it is. */
+static ftk_status
+identity_admit(struct node *node)
+{
+    const struct identity *self = &node->identity;
+    struct machine_position position;
+    ftk_status rc;
+
+    FTK_TRY(machine_position(node->options.machine, 1, &position, NULL));
+    if (self->id == 0 && position.index > 0)
+        rc = FTK_FAIL(FTK_CORRUPT, "the node has a database but not its log: " OLD_COPY_ADVICE);
+    else if (self->old_copy)
+        rc = FTK_FAIL(FTK_STATE, "node %" PRIu32 " was found to be an old copy: " OLD_COPY_ADVICE,
+                      self->id);
+    else if (self->id != 0 && node->options.found)
+        rc = FTK_FAIL(FTK_EXISTS,
+                      "this is node %" PRIu32 " of a cluster already, and founds no other",
+                      self->id);
+out:
+    return rc;
+}
+
+ftk_status
+identity_open(struct node *node)
+{
+    struct identity *self = &node->identity;
+    struct ftk_span record = rfl_stream_info(node->options.streams, 0).state;
+    uint64_t position = rfl_streams_stats(node->options.streams).position;
+    ftk_status rc;
+
+    if (record.size > 0) {
+        FTK_TRY(identity_decode(node, record));
+        *identity_position(node) = position;
+    } else {
+        uuid_draw(node, self->uuid);
+    }
+    FTK_TRY(identity_admit(node));
+    if (node->options.found) {
+        uuid_draw(node, self->cluster);
+        self->id = 1;
+        self->founder = true;
+    }
+    if (self->start_count == FRAME_STARTS_MAX)
+        memmove(self->history, self->history + 1, --self->start_count * sizeof(self->history[0]));
+    self->history[self->start_count++] =
+        (struct frame_start){ftk_random_next(&node->random), position};
+    self->starts++;
+    identity_save(node);
+    FTK_TRY(log_write_now(node));
+out:
+    return rc;
+}
+
+void
+identity_turn(struct node *node)
+{
+    if (!node->log_full && node__due(node, node->remember_ms))
+        identity_save(node);
+}
+
+void
+identity_note_position(struct node *node, struct peer *peer, uint64_t position)
+{
+    if (position <= peer->seen.start.position)
+        return;
+    peer->seen.start.position = position;
+    node->remember_ms = min_u64(node->remember_ms, node->now_ms + REMEMBER_MS);
+}
+
+void
+identity_hello(const struct node *node, const struct peer *to, struct frame_hello *hello)
+{
+    const struct identity *self = &node->identity;
+
+    *hello = (struct frame_hello){.groups = node->options.groups,
+                                  .id = self->id,
+                                  .to_id = to->id,
+                                  .starts = self->starts,
+                                  .start_count = self->start_count};
+    memcpy(hello->cluster, self->cluster, MEMBERS_UUID_BYTES);
+    memcpy(hello->uuid, self->uuid, MEMBERS_UUID_BYTES);
+    memcpy(hello->to_uuid, to->uuid, MEMBERS_UUID_BYTES);
+    memcpy(hello->peer_address, node->peer_address, MEMBERS_ADDRESS_MAX);
+    memcpy(hello->client_address, node->client_address, MEMBERS_ADDRESS_MAX);
+    memcpy(hello->history, self->history, sizeof(hello->history));
+}
+
+/* Is the greeting for this node?  One that waits to be joined becomes what it is greeted as. */
+static ftk_status
+addressee_judge(struct node *node, const struct frame_hello *hello)
+{
+    struct identity *self = &node->identity;
+
+    if (self->id != 0 && !uuid_same(hello->cluster, self->cluster))
+        return FTK_FAIL(FTK_FOREIGN, "%s is of cluster %08" PRIx32 " and %s of cluster %08" PRIx32,
+                        hello->peer_address, ftk_get_be32(hello->cluster), node->peer_address,
+                        ftk_get_be32(self->cluster));
+    if (!uuid_same(hello->to_uuid, self->uuid) || (self->id != 0 && hello->to_id != self->id))
+        return FTK_FAIL(FTK_FOREIGN,
+                        "%s is not node %" PRIu32 ", but has another directory; an id is not given "
+                        "twice, so if that of node %" PRIu32 " is lost, replace it",
+                        node->peer_address, hello->to_id, hello->to_id);
+    if (hello->groups != node->options.groups)
+        return FTK_FAIL(FTK_INVALID, "%s has %" PRIu32 " groups and %s has %" PRIu32,
+                        hello->peer_address, hello->groups, node->peer_address,
+                        node->options.groups);
+    if (self->id == 0) {
+        self->id = hello->to_id;
+        memcpy(self->cluster, hello->cluster, MEMBERS_UUID_BYTES);
+        node->identity_write = identity_save(node);
+        ftk_log(node->options.log, FTK_LOG_INFO, "joins cluster %08" PRIx32 " as node %" PRIu32,
+                ftk_get_be32(self->cluster), self->id);
+        EACH_GROUP(node, group)
+        group_join(group);
+    }
+    return FTK_OK;
+}
+
+static bool
+has_forgotten(const struct sighting *seen, const struct frame_hello *hello)
+{
+    uint64_t runs_since = hello->starts - seen->starts;
+    const struct frame_start *start;
+
+    if (seen->starts > hello->starts)
+        return true;
+    if (seen->starts == 0 || runs_since >= hello->start_count)
+        return false; /* nothing is remembered, or it is too long ago to tell */
+    start = &hello->history[hello->start_count - 1 - runs_since];
+    /* Within one run a greeting may be overtaken by later frames, and proves nothing. */
+    return start->nonce != seen->start.nonce ||
+           (runs_since > 0 && start->position < seen->start.position);
+}
+
+static void
+peer_meet(struct node *node, struct peer *peer, const struct frame_hello *hello)
+{
+    const struct frame_start *start = &hello->history[hello->start_count - 1];
+
+    memcpy(peer->uuid, hello->uuid, MEMBERS_UUID_BYTES);
+    memcpy(peer->peer_address, hello->peer_address, MEMBERS_ADDRESS_MAX);
+    memcpy(peer->client_address, hello->client_address, MEMBERS_ADDRESS_MAX);
+    peer->announced = true;
+    if (peer->seen.starts != hello->starts) {
+        peer->seen = (struct sighting){hello->starts, *start};
+        node->remember_ms = node->now_ms;
+    }
+    identity_note_position(node, peer, start->position);
+}
+
+struct peer *
+identity_judge(struct node *node, const struct frame_hello *hello, enum frame_reason *reason_out)
+{
+    const struct member *member;
+    struct peer *peer;
+
+    *reason_out = FRAME_REFUSED;
+    if (addressee_judge(node, hello) != FTK_OK)
+        return NULL;
+    member = members_find(group_members_committed(node->groups), hello->id);
+    peer = peer_find(node, hello->id);
+    if (members_has_removed(group_members_committed(node->groups), hello->id)) {
+        *reason_out = FRAME_REMOVED;
+        FTK_FAIL(FTK_STATE, "node %" PRIu32 " was removed from the cluster", hello->id);
+    } else if ((member != NULL && !uuid_same(member->uuid, hello->uuid)) ||
+               (peer != NULL && !uuid_same(peer->uuid, hello->uuid))) {
+        FTK_FAIL(FTK_FOREIGN, "%s calls itself node %" PRIu32 ", which has another directory",
+                 hello->peer_address, hello->id);
+    } else if (peer != NULL && has_forgotten(&peer->seen, hello)) {
+        *reason_out = FRAME_OLD_COPY;
+        FTK_FAIL(FTK_STATE,
+                 "node %" PRIu32 " at %s runs on an old copy of its directory: it has lost some of "
+                 "what it had in its start number %" PRIu64,
+                 hello->id, hello->peer_address, peer->seen.starts);
+    } else if ((peer = peer_add(node, hello->id)) == NULL) {
+        FTK_FAIL(FTK_TOOBIG, "%s knows too many nodes", node->peer_address);
+    } else {
+        peer_meet(node, peer, hello);
+        return peer;
+    }
+    return NULL;
+}
+
+void
+identity_refused(struct node *node, uint32_t by, enum frame_reason reason)
+{
+    struct identity *self = &node->identity;
+
+    if (reason == FRAME_REMOVED) {
+        node__check(node,
+                    FTK_FAIL(FTK_STATE,
+                             "node %" PRIu32 " was removed from the cluster, says node %" PRIu32,
+                             self->id, by));
+    } else if (reason == FRAME_OLD_COPY) {
+        self->old_copy = true;
+        node->identity_write = identity_save(node);
+        self->old_copy = !node->stopped;
+        node__check(node,
+                    FTK_FAIL(FTK_STATE,
+                             "node %" PRIu32 " runs on an old copy of its directory, says node "
+                             "%" PRIu32 ": " OLD_COPY_ADVICE,
+                             self->id, by));
+    }
+}

@@ -1,0 +1,388 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_internal.h -- what the files of a node share.  Rules: replication/README.md.
+ *
+ * All of it belongs to the loop, but for the fields of a job between its submit and its done.
+ */
+#ifndef REPLICATION_NODE_INTERNAL_H
+#define REPLICATION_NODE_INTERNAL_H
+
+#include "ftk/mem.h"
+#include "ftk/random.h"
+#include "replication/consensus.h"
+#include "replication/node/frame_format.h"
+#include "replication/node/group_log.h"
+#include "replication/node/node.h"
+#include "rfl/streams.h"
+
+#define NEVER UINT64_MAX
+#define PEERS_MAX (2 * MEMBERS_MAX) /* the members, and as many whose removal is not known yet */
+#define REQUEST_WAIT_MS 10000       /* after which a request is given up */
+#define RETRY_MS 200                /* of a write that found no room */
+#define WINDOW_BYTES (8u << 20)     /* of entries that a member has not acknowledged */
+
+static inline uint64_t
+min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t
+max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Requests, first in, first out. */
+struct queue {
+    struct node_request *head, *tail;
+};
+
+/* The beginning of every job.  It is freed after `done`, or by node_close. */
+struct job {
+    struct node_job base;
+    struct node *node;
+    ftk_status (*run)(struct job *job); /* on the lane's thread */
+    void (*done)(struct job *job);      /* the thread's last error is that of run */
+    void (*release)(struct job *job);   /* may be NULL */
+    ftk_status status;
+    struct ftk_error error;
+    struct job *before, *after;
+};
+
+/* ---- links ---- */
+
+enum link_state {
+    LINK_GREETING, /* the other's HELLO has not come */
+    LINK_UP,
+    LINK_ENDED, /* the next turn sends what is left, and closes it */
+};
+
+struct node_link {
+    struct node *node;
+    struct node_link *next;
+    void *socket;
+    enum link_state state;
+    bool dialed, bulk;
+    bool hello_owed; /* nothing is sent before it */
+    uint32_t version;
+    struct peer *peer; /* NULL: not known yet, or ended */
+    struct ftk_buffer in, out;
+    size_t queued;   /* by the host, as of the last turn */
+    uint64_t starts; /* of the peer, in its greeting */
+    uint64_t heard_ms, sent_ms;
+    uint64_t wanted_ms; /* a bulk link that no fetch wants is closed */
+};
+
+/* The newest run of a peer that this node has met. */
+struct sighting {
+    uint64_t starts;
+    struct frame_start start;
+};
+
+enum { PEER_LINKS = 5 };
+
+struct peer {
+    uint32_t id; /* 0: the place is free */
+    uint8_t uuid[MEMBERS_UUID_BYTES];
+    char peer_address[MEMBERS_ADDRESS_MAX], client_address[MEMBERS_ADDRESS_MAX];
+    bool wanted;    /* it is a member, and a link to it is kept up */
+    bool announced; /* the addresses are its own word, not the configuration's */
+    union {
+        struct {
+            struct node_link *link, *bulk_in, *bulk_out; /* up */
+            struct node_link *dialing, *bulk_dialing;
+        };
+        struct node_link *links[PEER_LINKS];
+    };
+    uint64_t dial_ms, bulk_dial_ms; /* not before */
+    struct sighting seen;
+};
+
+/* ---- groups ---- */
+
+/* What a leader knows of another member, and sends it. */
+struct feed {
+    uint32_t id;
+    uint64_t match; /* it has the leader's log up to here, durable */
+    uint64_t sent;  /* the entries up to here are on their way */
+    bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
+    bool lacks_base, full, stalled;
+    bool beat; /* a frame is to go, with entries or without */
+    uint64_t heard_ms, sent_ms;
+    uint64_t round; /* the last round of reads that it has confirmed */
+    bool loading;
+    uint64_t load_ms; /* not before */
+    uint64_t loaded_first;
+    size_t loaded_count;
+    struct payload **loaded; /* entries that were read back for it */
+};
+
+enum { HELD_MAX = 4 * MEMBERS_MAX };
+
+struct freshness {
+    uint64_t index, at_ms; /* at this time no more than this was committed */
+};
+
+enum fetch_state {
+    FETCH_NONE,
+    FETCH_RUNNING,
+    FETCH_INSTALLING, /* all chunks are imported */
+    FETCH_SETTLING,   /* installed; the log goes on from it after a checkpoint */
+    FETCH_DISCARDING,
+};
+
+struct fetch {
+    enum fetch_state state;
+    uint32_t source;
+    uint64_t snapshot, index;
+    uint64_t received; /* chunks */
+    uint64_t ask_ms, progress_ms;
+    struct payload *chunk; /* received and not imported */
+    bool last, importing;
+    struct machine_position position; /* FETCH_SETTLING: these two are the snapshot's */
+    struct members members;
+};
+
+struct transfer {
+    uint32_t to; /* 0: none is under way; while one is, no entries are made */
+    bool asked;  /* that member has been told to take over */
+    uint64_t until_ms, again_ms;
+};
+
+struct group {
+    struct node *node;
+    uint32_t id;
+    struct consensus *consensus; /* NULL: the node is no member yet */
+    struct group_log log;
+    uint64_t durable, commit, checkpointed;
+    uint64_t writing_last; /* the write that is under way makes the log durable up to here */
+    uint64_t keep;         /* every member has the entries up to here */
+    struct machine_position applied;
+
+    /* Frames wait here until the write that has term and vote is durable. */
+    uint64_t save_write;
+    uint32_t held_count;
+    struct {
+        uint32_t peer;
+        struct frame frame;
+    } held[HELD_MAX];
+
+    uint64_t lead_term;  /* that it leads; 0: it does not */
+    uint64_t lead_index; /* of its first entry in that term */
+    uint64_t beat_ms, beat_commit;
+    uint32_t leader_told; /* to the operator */
+    struct feed feeds[MEMBERS_MAX];
+    uint32_t feed_count;
+    struct transfer transfer;
+
+    struct queue proposals; /* writes that are in no entry yet */
+    uint64_t proposal_bytes, entry_ms;
+    struct queue waiters; /* writes in entries, by term and index */
+
+    struct queue reads, reads_asking, reads_confirmed, reads_local;
+    uint64_t round, round_ms;
+    struct freshness fresh, fresh_next, fresh_newest;
+
+    struct fetch fetch;
+};
+
+/* ---- the node ---- */
+
+struct identity {
+    uint8_t uuid[MEMBERS_UUID_BYTES], cluster[MEMBERS_UUID_BYTES];
+    uint32_t id;
+    bool founder, old_copy;
+    uint64_t starts;
+    uint32_t start_count;
+    struct frame_start history[FRAME_STARTS_MAX]; /* the last is this run */
+};
+
+/* Changes for one write of the log, and the payloads that they borrow from. */
+struct batch {
+    struct rfl_change *changes;
+    struct payload **payloads;
+    size_t count, capacity, done;
+    bool has_groups;
+};
+
+enum { COMPLAINTS_MAX = 16 };
+
+struct node {
+    struct node_options options;
+    char peer_address[MEMBERS_ADDRESS_MAX], client_address[MEMBERS_ADDRESS_MAX];
+    struct ftk_random random;
+    uint64_t now_ms, wake_ms;
+    bool stopped, retiring;
+    uint64_t retire_ms;
+    struct ftk_error failure;
+    struct node_status counts;
+    struct job *jobs;
+    struct queue finished, reads_more;
+    uint64_t request_count, read_bytes;
+    struct ftk_buffer scratch;
+
+    struct identity identity;
+    uint64_t identity_write; /* that no HELLO may overtake */
+    uint64_t remember_ms;    /* when the peers' positions are next written down */
+
+    struct batch gathering, writing;
+    uint64_t writes_begun, writes_done;
+    bool log_busy, log_full;
+    uint64_t log_since_ms, log_retry_ms;
+
+    bool apply_busy, apply_full, import_next;
+    uint64_t apply_retry_ms;
+    bool checkpoint_busy, checkpoint_full;
+    uint64_t checkpoint_ms, checkpoint_retry_ms;
+
+    struct node_link *links;
+    struct peer peers[PEERS_MAX];
+    uint32_t peer_end; /* none from here on is wanted */
+    bool members_changed;
+    struct {
+        uint64_t hash, at_ms;
+    } complaints[COMPLAINTS_MAX];
+    uint32_t complaint_next;
+
+    struct serving *servings;
+    uint64_t serve_us; /* the rate allows the next chunk at this time */
+
+    struct group *groups; /* groups[0] is group 1 */
+};
+
+#define EACH_GROUP(node, group)                                                                    \
+    for (struct group *group = (node)->groups; group < (node)->groups + (node)->options.groups;    \
+         group++)
+
+/* node.c */
+void node__clock(struct node *node);
+/* Has the time come?  If not, the next turn is no later. */
+bool node__due(struct node *node, uint64_t at_ms);
+/* Unless the status is FTK_OK, the node stops for good with the thread's last error. */
+bool node__check(struct node *node, ftk_status status);
+bool node__is_stalled(const struct node *node);
+void node__observe(struct group *group, struct node_event event);
+/* A warning that is not repeated for some time. */
+void node__complain(struct node *node, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+void *node__job_new(struct node *node, size_t size); /* zeroed; NULL: the node has stopped */
+void node__job_submit(struct job *job, enum node_lane lane);
+void queue_add(struct queue *queue, struct node_request *request);
+struct node_request *queue_take(struct queue *queue);  /* NULL: it is empty */
+void queue_move(struct queue *to, struct queue *from); /* all, behind those of `to` */
+void node__finish(struct node *node, struct node_request *request, enum node_outcome outcome);
+void node__finish_all(struct node *node, struct queue *queue, enum node_outcome outcome);
+/* Those at the head whose deadline has come. */
+void node__finish_late(struct node *node, struct queue *queue, enum node_outcome outcome);
+
+/* node_identity.c */
+ftk_status identity_open(struct node *node);
+uint64_t identity_save(struct node *node); /* the write that has it */
+void identity_turn(struct node *node);
+void identity_hello(const struct node *node, const struct peer *to, struct frame_hello *hello_out);
+/* The peer that a HELLO is from; or NULL, with a reason and the thread's last error. */
+struct peer *identity_judge(struct node *node, const struct frame_hello *hello,
+                            enum frame_reason *reason_out);
+void identity_refused(struct node *node, uint32_t by, enum frame_reason reason);
+void identity_note_position(struct node *node, struct peer *peer, uint64_t position);
+uint64_t *identity_position(struct node *node);
+
+/* node_links.c */
+struct peer *peer_find(struct node *node, uint32_t id); /* NULL: none */
+struct peer *peer_add(struct node *node, uint32_t id);  /* or find; NULL: too many */
+bool link_is_ready(const struct node_link *link);       /* NULL is not */
+size_t link_backlog(const struct node_link *link);      /* bytes that wait */
+/* Frames may be lost: on a link that is not ready or too far behind, this one is. */
+void link_send(struct node_link *link, struct frame frame);
+void links_want_bulk(struct node *node, struct peer *peer);
+void links_turn(struct node *node);
+void links_flush(struct node *node);
+void links_end(struct node *node);
+
+/* node_log.c: `change` borrows from `payload`.  Returns the write that will have it. */
+uint64_t log_queue(struct node *node, struct rfl_change change, struct payload *payload);
+/* A state record, from node->scratch. */
+uint64_t log_queue_state(struct node *node, struct rfl_change change);
+void log_turn(struct node *node);
+ftk_status log_write_now(struct node *node); /* at the open */
+void log_close(struct node *node);
+/* On a lane's thread: entries from `first` on into payloads[0..count). */
+ftk_status log_load(struct node *node, uint32_t group, uint64_t first, size_t count,
+                    struct payload **payloads);
+
+/* group_open.c */
+ftk_status group_open(struct group *group);
+void group_join(struct group *group); /* the node has just become a member */
+/* The state machine has a checkpoint at this entry: the log goes on from there, if it lacks it. */
+void group_restore(struct group *group, const struct machine_position *at,
+                   const struct members *members);
+uint64_t group_save(struct group *group); /* the write that has its state record */
+
+/* group.c */
+const struct members *group_members(const struct group *group);
+const struct members *group_members_committed(const struct group *group);
+bool group_is_current(const struct group *group); /* it leads, and has committed in its term */
+uint32_t group_leader(const struct group *group);
+/* Act on a step whose entries, if it has any, are a barrier. */
+void group_step(struct group *group, ftk_status status, const struct consensus_step *step);
+void group_propose(struct group *group, enum machine_entry_type type, struct ftk_span bytes,
+                   const struct members *members);
+void group_send(struct group *group, uint32_t peer, struct frame frame);
+bool group_may_send(const struct group *group);
+/* errors: FTK_CORRUPT, FTK_INVALID (the frame is refused). */
+ftk_status group_receive(struct group *group, struct peer *from, const struct frame *frame);
+void group_lead_end(struct group *group);
+void group_written(struct group *group);
+void group_link_changed(struct group *group, uint32_t peer, bool up);
+void group_turn(struct group *group);
+
+/* group_feed.c */
+struct feed *feed_find(struct group *group, uint32_t id); /* NULL: none */
+bool feed_is_alive(const struct group *group, const struct feed *feed);
+/* The members or the lead have changed; new feeds probe at `guess`. */
+void feeds_renew(struct group *group, uint64_t guess);
+void feeds_close(struct group *group);
+void feed_answered(struct group *group, uint32_t id, const struct frame *appended);
+void feeds_beat(struct group *group);
+void feeds_turn(struct group *group);
+
+/* group_write.c */
+bool writes_submit(struct group *group, struct node_request *request);
+void writes_turn(struct group *group);
+void writes_lead_ended(struct group *group);
+/* The index of an entry, made now, that brings the clock up to keys that are due; or 0. */
+uint64_t writes_tick_for_reads(struct group *group);
+
+/* group_read.c */
+bool reads_submit(struct node *node, struct node_request *request);
+void reads_receive(struct group *group, uint32_t peer, const struct frame *frame);
+void reads_lead_ended(struct group *group);
+void reads_note_commit(struct group *group, uint64_t commit);
+uint64_t reads_stale_ms(const struct group *group, uint64_t now_ms);
+void reads_turn(struct group *group);
+void reads_more_turn(struct node *node);
+
+/* node_apply.c */
+void apply_turn(struct node *node);
+/* A job of the apply lane has ended.  false: it has failed; unless it has `changed` the state
+ * it may be made again later. */
+bool apply_ended(struct job *job, bool changed);
+void checkpoint_turn(struct node *node);
+void release_turn(struct group *group);
+
+/* group_snapshot.c */
+void fetch_receive(struct group *group, uint32_t peer, const struct frame *frame);
+void fetch_turn(struct group *group);
+bool fetch_import(struct group *group); /* has it taken the apply lane? */
+void serving_asked(struct group *group, uint32_t peer, const struct frame *fetch);
+uint64_t servings_oldest(const struct group *group); /* index of a snapshot; NEVER: none */
+void servings_turn(struct node *node);
+void servings_close(struct node *node);
+
+/* group_members.c */
+bool group_takes_requests(struct group *group); /* else they are sent to the leader */
+bool group_is_handing_over(const struct group *group);
+void members_turn(struct group *group, bool beat);
+
+#endif

@@ -1,0 +1,512 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_links.c -- connections with other nodes.
+ *
+ * Two nodes have one link for consensus, which either may dial; a newer one replaces it.  Who
+ * fetches a snapshot dials a bulk link besides.  Both sides begin with HELLO, the dialer first, and
+ * a refusal is said before the link is closed.  Whatever is to be sent waits in link->out until the
+ * end of the turn, so receiving never sends.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "replication/node/node_internal.h"
+
+enum {
+    STRANGERS_MAX = 64,      /* links that have not greeted; the oldest gives way */
+    SILENCE_ELECTIONS = 5,   /* a link that brings nothing for so long is dead */
+    REFUSED_ELECTIONS = 4,   /* until one who has refused is dialed again */
+    BACKLOG_MAX = 16u << 20, /* bytes; frames beyond it are lost */
+    BUFFER_KEPT = 1u << 20,  /* capacity that an empty buffer may keep */
+};
+
+/* ---- peers ---- */
+
+struct peer *
+peer_find(struct node *node, uint32_t id)
+{
+    for (struct peer *peer = node->peers; peer < node->peers + PEERS_MAX; peer++) {
+        if (peer->id == id)
+            return peer;
+    }
+    return NULL;
+}
+
+struct peer *
+peer_add(struct node *node, uint32_t id)
+{
+    struct peer *peer = peer_find(node, id);
+
+    FTK_ASSERT(id != 0 && id != node->identity.id);
+    if (peer == NULL && (peer = peer_find(node, 0)) != NULL)
+        *peer = (struct peer){.id = id};
+    return peer;
+}
+
+/* The lower id dials first, so that the two seldom cross. */
+static uint64_t
+dial_time(struct node *node, const struct peer *peer)
+{
+    uint32_t beat = node->options.heartbeat_ms;
+
+    return node->now_ms + (peer->id < node->identity.id ? 2 * beat : beat / 2) +
+           ftk_random_below(&node->random, beat);
+}
+
+/* ---- the life of a link ---- */
+
+static void
+link_end(struct node_link *link)
+{
+    struct peer *peer = link->peer;
+
+    link->state = LINK_ENDED;
+    link->peer = NULL;
+    if (peer == NULL)
+        return;
+    if (peer->link == link || peer->dialing == link)
+        peer->dial_ms = max_u64(peer->dial_ms, dial_time(link->node, peer));
+    if (peer->bulk_out == link || peer->bulk_dialing == link)
+        peer->bulk_dial_ms = dial_time(link->node, peer);
+    for (struct node_link **place = peer->links; place < peer->links + PEER_LINKS; place++) {
+        if (*place == link)
+            *place = NULL;
+    }
+}
+
+static void
+link_lose(struct node_link *link, const char *reason)
+{
+    struct peer *peer = link->peer;
+
+    if (peer != NULL && peer->link == link)
+        ftk_log(link->node->options.log, FTK_LOG_WARNING, "lost node %" PRIu32 " at %s: %s",
+                peer->id, peer->peer_address, reason);
+    else if (peer != NULL && peer->dialing == link && peer->link == NULL)
+        node__complain(link->node, "cannot reach node %" PRIu32 " at %s: %s", peer->id,
+                       peer->peer_address, reason);
+    link_end(link);
+}
+
+static void
+frame_add(struct node_link *link, struct frame *frame)
+{
+    frame->version = link->version;
+    frame_end(&link->out, frame_begin(frame, &link->out));
+}
+
+/* With the words of the thread's last error, which both sides log. */
+static void
+link_refuse(struct node_link *link, enum frame_reason reason)
+{
+    const char *words = ftk_error_last()->text;
+    struct frame refuse = {.kind = FRAME_REFUSE, .reason = reason};
+
+    refuse.bytes = (struct ftk_span){(const uint8_t *)words, strlen(words)};
+    frame_add(link, &refuse);
+    node__complain(link->node, "refuses a link: %s", words);
+    link->node->counts.links_refused++;
+    if (link->peer != NULL)
+        link->peer->dial_ms =
+            link->node->now_ms + REFUSED_ELECTIONS * link->node->options.election_ms;
+    link_end(link);
+}
+
+static struct node_link *
+link_new(struct node *node)
+{
+    struct node_link *link;
+
+    if (FTK_NEW(&link) != FTK_OK)
+        return NULL;
+    link->node = node;
+    link->heard_ms = link->sent_ms = node->now_ms;
+    link->next = node->links;
+    node->links = link;
+    return link;
+}
+
+static struct node_link *
+link_dial(struct node *node, struct peer *peer, bool bulk)
+{
+    struct node_link *link = link_new(node);
+
+    if (link == NULL)
+        return NULL;
+    link->dialed = link->hello_owed = true;
+    link->bulk = bulk;
+    link->peer = peer;
+    link->socket = node->options.host.dial(node->options.host.context, peer->peer_address, link);
+    node__due(node, node->now_ms + 1);
+    return link;
+}
+
+struct node_link *
+node_link_accept(struct node *node, void *socket)
+{
+    struct node_link *link, *oldest = NULL;
+    unsigned strangers = 0, ended = 0;
+
+    node__clock(node);
+    for (link = node->links; link != NULL; link = link->next) {
+        ended += link->state == LINK_ENDED;
+        if (link->state == LINK_GREETING && !link->dialed) {
+            strangers++;
+            oldest = link;
+        }
+    }
+    if (node->stopped || ended >= 4 * STRANGERS_MAX)
+        return NULL;
+    if (strangers >= STRANGERS_MAX)
+        link_end(oldest);
+    link = link_new(node);
+    if (link != NULL)
+        link->socket = socket;
+    return link;
+}
+
+void
+node_link_closed(struct node_link *link, const char *reason)
+{
+    struct node *node = link->node;
+    uint32_t lost = link->peer != NULL && link->peer->link == link ? link->peer->id : 0;
+
+    node__clock(node);
+    link_lose(link, reason);
+    ftk_buffer_clear(&link->out);
+    EACH_GROUP(node, group)
+    {
+        if (lost != 0 && !node->stopped)
+            group_link_changed(group, lost, false);
+    }
+}
+
+bool
+link_is_ready(const struct node_link *link)
+{
+    return link != NULL && link->state == LINK_UP && !link->hello_owed;
+}
+
+size_t
+link_backlog(const struct node_link *link)
+{
+    return link->queued + link->out.size;
+}
+
+void
+link_send(struct node_link *link, struct frame frame)
+{
+    if (link_is_ready(link) && link_backlog(link) < BACKLOG_MAX)
+        frame_add(link, &frame);
+}
+
+/* ---- receiving ---- */
+
+static void
+link_establish(struct node_link *link, struct peer *peer)
+{
+    struct node *node = link->node;
+    struct node_link **place = !link->bulk    ? &peer->link
+                               : link->dialed ? &peer->bulk_out
+                                              : &peer->bulk_in;
+
+    if (*place != NULL)
+        link_end(*place);
+    else if (!link->bulk)
+        ftk_log(node->options.log, FTK_LOG_INFO, "connected with node %" PRIu32 " at %s", peer->id,
+                peer->peer_address);
+    if (link->dialed)
+        *(link->bulk ? &peer->bulk_dialing : &peer->dialing) = NULL;
+    *place = link;
+    link->peer = peer;
+    link->state = LINK_UP;
+    link->hello_owed = !link->dialed;
+    EACH_GROUP(node, group)
+    {
+        if (!link->bulk && !node->stopped)
+            group_link_changed(group, peer->id, true);
+    }
+}
+
+/* What an earlier run of the peer has sent is not to be taken for the word of this one. */
+static void
+links_end_of_earlier_run(struct peer *peer)
+{
+    struct node_link *links[] = {peer->link, peer->bulk_in, peer->bulk_out};
+
+    for (size_t i = 0; i < sizeof(links) / sizeof(links[0]); i++) {
+        if (links[i] != NULL && links[i]->starts != peer->seen.starts)
+            link_end(links[i]);
+    }
+}
+
+static ftk_status
+hello_receive(struct node_link *link, const struct frame *frame)
+{
+    struct frame_hello hello;
+    enum frame_reason reason;
+    struct peer *peer;
+
+    if (frame->version_min > FRAME_VERSION_MAX || frame->version_max < FRAME_VERSION_MIN)
+        return FTK_FAIL(FTK_VERSION,
+                        "%s speaks the versions %d to %d, the other %" PRIu64 " to %" PRIu64,
+                        link->node->peer_address, FRAME_VERSION_MIN, FRAME_VERSION_MAX,
+                        frame->version_min, frame->version_max);
+    if (frame_hello_decode(frame->bytes, &hello) != FTK_OK)
+        return FTK_CORRUPT;
+    if (link->dialed &&
+        (link->hello_owed || hello.id != link->peer->id || hello.bulk != link->bulk))
+        return FTK_ANSWER(FTK_CORRUPT, "a greeting is not the answer to ours");
+    peer = identity_judge(link->node, &hello, &reason);
+    if (peer == NULL) {
+        link_refuse(link, reason);
+        return FTK_OK;
+    }
+    link->version = (uint32_t)min_u64(frame->version_max, FRAME_VERSION_MAX);
+    link->bulk = hello.bulk;
+    link->starts = hello.starts;
+    links_end_of_earlier_run(peer);
+    link_establish(link, peer);
+    return FTK_OK;
+}
+
+static void
+refuse_receive(struct node_link *link, const struct frame *frame)
+{
+    struct node *node = link->node;
+    struct peer *peer = link->peer;
+    char words[FTK_ERROR_TEXT_MAX];
+    size_t size = min_u64(frame->bytes.size, sizeof(words) - 1);
+
+    for (size_t i = 0; i < size; i++) {
+        uint8_t byte = frame->bytes.bytes[i];
+
+        words[i] = byte >= ' ' && byte <= '~' ? (char)byte : '?';
+    }
+    words[size] = '\0';
+    /* A stranger's word counts for nothing. */
+    if (peer != NULL) {
+        node__complain(node, "refused at %s: %s", peer->peer_address, words);
+        peer->dial_ms = node->now_ms + REFUSED_ELECTIONS * node->options.election_ms;
+        if (frame->reason == FRAME_REMOVED || frame->reason == FRAME_OLD_COPY)
+            identity_refused(node, peer->id, (enum frame_reason)frame->reason);
+    }
+    link_end(link);
+}
+
+static ftk_status
+frame_receive(struct node_link *link, struct ftk_span bytes)
+{
+    struct node *node = link->node;
+    struct frame frame;
+
+    if (frame_decode(bytes, &frame) != FTK_OK)
+        return FTK_CORRUPT;
+    if (frame.kind == FRAME_REFUSE) {
+        refuse_receive(link, &frame);
+        return FTK_OK;
+    }
+    if (link->state == LINK_GREETING && frame.kind == FRAME_HELLO)
+        return hello_receive(link, &frame);
+    if (!link_is_ready(link) || frame.version != link->version ||
+        frame.group > node->options.groups ||
+        (frame.kind != FRAME_PING && link->bulk != (frame.kind >= FRAME_FETCH)))
+        return FTK_FAIL(FTK_CORRUPT, "a frame of kind %d is out of place", frame.kind);
+    identity_note_position(node, link->peer, frame.position);
+    if (frame.kind == FRAME_PING)
+        return FTK_OK;
+    return group_receive(&node->groups[frame.group - 1], link->peer, &frame);
+}
+
+/* Returns how many of the bytes are dealt with; the rest is the beginning of a frame. */
+static size_t
+frames_receive(struct node_link *link, struct ftk_span bytes)
+{
+    size_t done = 0;
+
+    while (bytes.size - done >= 4 && link->state != LINK_ENDED && !link->node->stopped) {
+        uint32_t size = ftk_get_le32(bytes.bytes + done);
+        ftk_status rc;
+
+        if (size < FRAME_HEADER_BYTES ||
+            size > (link->state == LINK_UP ? FRAME_BYTES_MAX : FRAME_GREETING_MAX))
+            rc = FTK_ANSWER(FTK_CORRUPT, "what came is not a frame of kiln's nodes");
+        else if (size > bytes.size - done)
+            return done;
+        else
+            rc = frame_receive(link, (struct ftk_span){bytes.bytes + done, size});
+        if (rc != FTK_OK) {
+            link->node->counts.frames_refused++;
+            link_refuse(link, FRAME_REFUSED);
+            break;
+        }
+        done += size;
+    }
+    return link->state == LINK_ENDED || link->node->stopped ? bytes.size : done;
+}
+
+void
+node_link_receive(struct node_link *link, struct ftk_span bytes)
+{
+    node__clock(link->node);
+    if (link->state == LINK_UP)
+        link->heard_ms = link->node->now_ms;
+    if (link->in.size == 0) {
+        size_t done = frames_receive(link, bytes);
+
+        if (done < bytes.size)
+            ftk_buffer_add(&link->in, bytes.bytes + done, bytes.size - done);
+    } else {
+        ftk_buffer_add(&link->in, bytes.bytes, bytes.size);
+        if (!link->in.failed)
+            ftk_buffer_consume(&link->in, frames_receive(link, ftk_buffer_span(&link->in)));
+    }
+    if (link->in.failed)
+        link_lose(link, "no memory for a frame");
+}
+
+/* ---- the turn ---- */
+
+static void
+peer_want(struct node *node, const struct member *member)
+{
+    struct peer *peer = member->id != node->identity.id ? peer_add(node, member->id) : NULL;
+
+    if (peer == NULL || peer->wanted)
+        return;
+    peer->wanted = true;
+    memcpy(peer->uuid, member->uuid, MEMBERS_UUID_BYTES);
+    if (!peer->announced)
+        memcpy(peer->peer_address, member->peer_address, MEMBERS_ADDRESS_MAX);
+}
+
+/*
+ * A greeting makes a waiting node a member for good, so only those are dialed whose entry is
+ * committed; that of a voter is, for it was a learner first.
+ */
+static void
+peers_renew(struct node *node)
+{
+    const struct members *committed = group_members_committed(node->groups);
+
+    for (struct peer *peer = node->peers; peer < node->peers + PEERS_MAX; peer++) {
+        peer->wanted = false;
+        if (!members_has_removed(committed, peer->id))
+            continue;
+        FTK_FAIL(FTK_STATE, "node %" PRIu32 " was removed from the cluster", peer->id);
+        for (size_t i = 0; i < PEER_LINKS; i++) {
+            if (link_is_ready(peer->links[i]))
+                link_refuse(peer->links[i], FRAME_REMOVED);
+            else if (peer->links[i] != NULL)
+                link_end(peer->links[i]);
+        }
+        *peer = (struct peer){0};
+    }
+    for (uint32_t i = 0; i < committed->count; i++)
+        peer_want(node, &committed->at[i]);
+    EACH_GROUP(node, group)
+    {
+        const struct members *members = group_members(group);
+
+        for (uint32_t i = 0; i < members->count; i++) {
+            if (members->at[i].voter && !members_has_removed(committed, members->at[i].id))
+                peer_want(node, &members->at[i]);
+        }
+    }
+    node->peer_end = 0;
+    for (uint32_t i = 0; i < PEERS_MAX; i++)
+        node->peer_end = node->peers[i].wanted ? i + 1 : node->peer_end;
+    node->members_changed = false;
+}
+
+void
+links_want_bulk(struct node *node, struct peer *peer)
+{
+    if (peer->bulk_out != NULL)
+        peer->bulk_out->wanted_ms = node->now_ms;
+    else if (peer->bulk_dialing == NULL && node__due(node, peer->bulk_dial_ms))
+        peer->bulk_dialing = link_dial(node, peer, true);
+}
+
+static void
+hello_send(struct node_link *link)
+{
+    struct frame frame = {
+        .kind = FRAME_HELLO, .version_min = FRAME_VERSION_MIN, .version_max = FRAME_VERSION_MAX};
+    size_t place = frame_begin(&frame, &link->out);
+    struct frame_hello hello;
+
+    identity_hello(link->node, link->peer, &hello);
+    hello.bulk = link->bulk;
+    frame_hello_encode(&hello, &link->out);
+    frame_end(&link->out, place);
+    link->hello_owed = false;
+    link->wanted_ms = link->node->now_ms;
+}
+
+void
+links_turn(struct node *node)
+{
+    const struct node_host *host = &node->options.host;
+    uint64_t silence_ms = SILENCE_ELECTIONS * node->options.election_ms;
+
+    if (node->members_changed)
+        peers_renew(node);
+    for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        if (peer->wanted && peer->link == NULL && peer->dialing == NULL &&
+            node__due(node, peer->dial_ms))
+            peer->dialing = link_dial(node, peer, false);
+    }
+    for (struct node_link *link = node->links; link != NULL; link = link->next) {
+        if (link->state == LINK_ENDED)
+            continue;
+        if (link->queued > 0)
+            link->queued = host->queued(host->context, link->socket);
+        if (link->hello_owed && node->writes_done >= node->identity_write)
+            hello_send(link);
+        if (node__due(node, link->heard_ms + silence_ms))
+            link_lose(link, "it is silent");
+        else if (link->bulk && link->dialed && node__due(node, link->wanted_ms + silence_ms))
+            link_end(link);
+        else if (link_is_ready(link) && node__due(node, link->sent_ms + node->options.election_ms))
+            link_send(link,
+                      (struct frame){.kind = FRAME_PING, .position = *identity_position(node)});
+    }
+}
+
+void
+links_flush(struct node *node)
+{
+    const struct node_host *host = &node->options.host;
+
+    for (struct node_link **place = &node->links, *link; (link = *place) != NULL;) {
+        if (link->out.failed) {
+            link_lose(link, "no memory for a frame");
+        } else if (link->out.size > 0) {
+            host->send(host->context, link->socket, ftk_buffer_span(&link->out));
+            link->queued = host->queued(host->context, link->socket);
+            link->sent_ms = node->now_ms;
+            ftk_buffer_clear(&link->out);
+        }
+        if (link->state == LINK_ENDED || link->out.capacity > BUFFER_KEPT)
+            ftk_buffer_release(&link->out);
+        if (link->state != LINK_ENDED) {
+            place = &link->next;
+            continue;
+        }
+        host->close(host->context, link->socket);
+        *place = link->next;
+        ftk_buffer_release(&link->in);
+        ftk_free(link);
+        node__due(node, node->now_ms + node->options.heartbeat_ms); /* to dial again */
+    }
+}
+
+void
+links_end(struct node *node)
+{
+    for (struct node_link *link = node->links; link != NULL; link = link->next) {
+        ftk_buffer_clear(&link->out);
+        link_end(link);
+    }
+}

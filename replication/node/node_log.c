@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_log.c -- the log's lane: one write is under way, and all that the groups
+ * change meanwhile is gathered for the next, so that one sync commits for all of it.
+ *
+ * Writes are numbered from 1.  A change is durable when writes_done has reached its write.
+ */
+#include <inttypes.h>
+
+#include "replication/node/node_internal.h"
+
+enum { BATCH_CAPACITY_MIN = 16 };
+
+struct write_job {
+    struct job job;
+    size_t done;
+    uint64_t position;
+};
+
+static void
+batch_clear(struct batch *batch)
+{
+    for (size_t i = 0; i < batch->count; i++)
+        payload_drop(batch->payloads[i]);
+    batch->count = batch->done = 0;
+    batch->has_groups = false;
+}
+
+static ftk_status
+batch_grow(struct batch *batch)
+{
+    size_t capacity = batch->capacity == 0 ? BATCH_CAPACITY_MIN : 2 * batch->capacity;
+    ftk_status rc;
+
+    FTK_TRY(ftk_realloc((void **)&batch->changes, capacity * sizeof(*batch->changes)));
+    FTK_TRY(ftk_realloc((void **)&batch->payloads, capacity * sizeof(*batch->payloads)));
+    batch->capacity = capacity;
+out:
+    return rc;
+}
+
+uint64_t
+log_queue(struct node *node, struct rfl_change change, struct payload *payload)
+{
+    struct batch *batch = &node->gathering;
+
+    /* Once a change is lost no later one may follow it, so a node that has stopped takes none. */
+    if (!node->stopped &&
+        (batch->count < batch->capacity || node__check(node, batch_grow(batch)))) {
+        batch->changes[batch->count] = change;
+        batch->payloads[batch->count++] = payload_share(payload);
+        batch->has_groups |= change.stream != 0;
+    }
+    return node->writes_begun + 1;
+}
+
+uint64_t
+log_queue_state(struct node *node, struct rfl_change change)
+{
+    struct payload *payload = NULL;
+    uint64_t write = node->writes_begun + 1;
+
+    if (node__check(node, ftk_buffer_status(&node->scratch)))
+        payload = payload_new(ftk_buffer_span(&node->scratch));
+    if (node__check(node, payload == NULL ? FTK_NOMEM : FTK_OK)) {
+        change.state = payload_span(payload);
+        write = log_queue(node, change, payload);
+    }
+    payload_drop(payload);
+    return write;
+}
+
+static void
+write_begin(struct node *node)
+{
+    struct batch empty = node->writing;
+
+    FTK_ASSERT(empty.count == 0 && node->writes_begun == node->writes_done);
+    node->writing = node->gathering;
+    node->gathering = empty;
+    node->writes_begun++;
+    EACH_GROUP(node, group)
+    group->writing_last = group->log.last;
+}
+
+static void
+write_end(struct node *node, uint64_t position)
+{
+    if (node->writing.has_groups)
+        *identity_position(node) = position;
+    batch_clear(&node->writing);
+    node->writes_done = node->writes_begun;
+}
+
+static ftk_status
+write_run(struct job *job)
+{
+    struct write_job *write = (struct write_job *)job;
+    struct rfl_streams *streams = job->node->options.streams;
+    const struct batch *batch = &job->node->writing;
+    ftk_status rc = rfl_streams_write(streams, batch->changes + batch->done,
+                                      batch->count - batch->done, &write->done);
+
+    write->position = rfl_streams_stats(streams).position;
+    return rc;
+}
+
+static void
+write_done(struct job *job)
+{
+    struct write_job *write = (struct write_job *)job;
+    struct node *node = job->node;
+
+    node->log_busy = false;
+    if (job->status != FTK_OK) {
+        bool passes = job->status == FTK_NOSPACE || job->status == FTK_NOMEM;
+
+        node->log_full = true;
+        node->writing.done += write->done;
+        node->log_retry_ms = passes ? node->now_ms + RETRY_MS : NEVER;
+        if (passes)
+            node__complain(node, "the log cannot be written, and waits: %s", job->error.text);
+        else
+            node__check(node, job->status);
+        return;
+    }
+    if (node->log_full)
+        ftk_log(node->options.log, FTK_LOG_INFO, "the log can be written again");
+    node->log_full = false;
+    write_end(node, write->position);
+    EACH_GROUP(node, group)
+    {
+        if (!node->stopped && group->consensus != NULL)
+            group_written(group);
+    }
+}
+
+void
+log_turn(struct node *node)
+{
+    struct write_job *write;
+
+    if (node->log_busy || (node->stopped && !node->identity.old_copy))
+        return;
+    if (node->log_full ? !node__due(node, node->log_retry_ms) : node->gathering.count == 0)
+        return;
+    write = node__job_new(node, sizeof(*write));
+    if (write == NULL)
+        return;
+    if (!node->log_full)
+        write_begin(node);
+    write->job.run = write_run;
+    write->job.done = write_done;
+    node->log_busy = true;
+    node->log_since_ms = node->now_ms;
+    node__job_submit(&write->job, NODE_LANE_LOG);
+}
+
+ftk_status
+log_write_now(struct node *node)
+{
+    struct write_job write = {.job.node = node};
+    ftk_status rc;
+
+    if (node->stopped) {
+        ftk_error_set(&node->failure);
+        return node->failure.status;
+    }
+    write_begin(node);
+    rc = write_run(&write.job);
+    if (rc == FTK_OK)
+        write_end(node, write.position);
+    return rc;
+}
+
+void
+log_close(struct node *node)
+{
+    struct batch *batches[] = {&node->gathering, &node->writing};
+
+    for (size_t i = 0; i < 2; i++) {
+        batch_clear(batches[i]);
+        ftk_free(batches[i]->changes);
+        ftk_free(batches[i]->payloads);
+    }
+}
+
+struct load {
+    uint64_t first;
+    struct payload **payloads;
+};
+
+static ftk_status
+load_each(void *context, const struct rfl_entry *entry)
+{
+    struct load *load = context;
+    struct payload **place = &load->payloads[entry->index - load->first];
+
+    FTK_ASSERT(*place == NULL);
+    *place = payload_new(entry->bytes);
+    return *place == NULL ? FTK_NOMEM : FTK_OK;
+}
+
+ftk_status
+log_load(struct node *node, uint32_t group, uint64_t first, size_t count, struct payload **payloads)
+{
+    struct load load = {first, payloads};
+
+    FTK_ASSERT(count > 0);
+    return rfl_stream_read(node->options.streams, group, first, first + count - 1, load_each,
+                           &load);
+}
