@@ -226,8 +226,7 @@ node_group_of_slot(const struct node *node, uint32_t slot)
 static void
 requests_abandon(struct node *node)
 {
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         node__finish_all(node, &group->waiters, NODE_UNKNOWN);
         node__finish_all(node, &group->proposals, NODE_NOT_LEADER);
         node__finish_all(node, &group->reads_confirmed, NODE_NOT_LEADER);
@@ -256,8 +255,7 @@ static void
 work(struct node *node)
 {
     links_turn(node);
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         if (!node->stopped)
             group_turn(group);
     }
@@ -331,14 +329,13 @@ node_open(const struct node_options *options, struct node **node_out)
     node__clock(node);
     node->checkpoint_ms = node->now_ms;
     node->remember_ms = NEVER;
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         group->node = node;
         group->id = (uint32_t)(group - node->groups) + 1;
     }
     FTK_TRY(identity_open(node));
-    EACH_GROUP(node, group)
-    FTK_TRY(group_open(group));
+    EACH_GROUP (node, group)
+        FTK_TRY(group_open(group));
     if (node->stopped) {
         ftk_error_set(&node->failure);
         FTK_TRY(node->failure.status);
@@ -407,8 +404,7 @@ node_is_idle(const struct node *node)
         return true;
     if (node->request_count > 0 || node->log_busy || (node->gathering.count > 0 && !node->stopped))
         return false;
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         if (!node->stopped && group_is_handing_over(group))
             return false;
     }
@@ -434,8 +430,7 @@ node_status(const struct node *node, struct node_status *status)
     status->log_syncs = stats.syncs;
     status->log_sync_ns = stats.sync_ns;
     status->stalled = node__is_stalled(node);
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         status->log_bytes += group_log_weight(&group->log, 0, group->log.last);
         status->log_cache_bytes +=
             group_log_weight(&group->log, group->log.evicted, group->log.last);

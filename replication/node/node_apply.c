@@ -171,8 +171,7 @@ apply_begin(struct node *node)
     size_t runs = 0, entries = 0, replies = 0;
     struct apply_job *apply;
 
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         uint64_t last = run_last(group);
 
         if (last == group->applied.index)
@@ -194,8 +193,7 @@ apply_begin(struct node *node)
     apply->entries = (struct machine_entry *)(apply->runs + runs);
     apply->payloads = (struct payload **)(apply->entries + entries);
     apply->replies = (struct machine_reply **)(apply->payloads + entries);
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         uint64_t last = run_last(group);
         struct run *run = &apply->runs[apply->run_count];
 
@@ -214,8 +212,7 @@ apply_begin(struct node *node)
 static bool
 import_begin(struct node *node)
 {
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         if (fetch_import(group))
             return true;
     }
@@ -262,8 +259,8 @@ checkpoint_done(struct job *job)
         node__complain(node, "no checkpoint can be written, and it waits: %s", job->error.text);
     } else if (node__check(node, job->status)) {
         node->counts.checkpoints++;
-        EACH_GROUP(node, group)
-        group->checkpointed = checkpoint->applied[group->id - 1];
+        EACH_GROUP (node, group)
+            group->checkpointed = checkpoint->applied[group->id - 1];
     }
 }
 
@@ -276,8 +273,7 @@ checkpoint_turn(struct node *node)
 
     if (node->stopped || node->checkpoint_busy)
         return;
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         weight += group_log_weight(&group->log, group->checkpointed, group->applied.index);
         wanted |= group->fetch.state == FETCH_SETTLING;
     }
@@ -292,8 +288,8 @@ checkpoint_turn(struct node *node)
         return;
     checkpoint->job.run = checkpoint_run;
     checkpoint->job.done = checkpoint_done;
-    EACH_GROUP(node, group)
-    checkpoint->applied[group->id - 1] = group->applied.index;
+    EACH_GROUP (node, group)
+        checkpoint->applied[group->id - 1] = group->applied.index;
     node->checkpoint_busy = true;
     node->checkpoint_ms = node->now_ms;
     node__job_submit(&checkpoint->job, NODE_LANE_CHECKPOINT);

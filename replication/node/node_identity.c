@@ -221,8 +221,8 @@ addressee_judge(struct node *node, const struct frame_hello *hello)
         node->identity_write = identity_save(node);
         ftk_log(node->options.log, FTK_LOG_INFO, "joins cluster %08" PRIx32 " as node %" PRIu32,
                 ftk_get_be32(self->cluster), self->id);
-        EACH_GROUP(node, group)
-        group_join(group);
+        EACH_GROUP (node, group)
+            group_join(group);
     }
     return FTK_OK;
 }

@@ -174,8 +174,7 @@ node_link_closed(struct node_link *link, const char *reason)
     node__clock(node);
     link_lose(link, reason);
     ftk_buffer_clear(&link->out);
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         if (lost != 0 && !node->stopped)
             group_link_changed(group, lost, false);
     }
@@ -221,8 +220,7 @@ link_establish(struct node_link *link, struct peer *peer)
     link->peer = peer;
     link->state = LINK_UP;
     link->hello_owed = !link->dialed;
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         if (!link->bulk && !node->stopped)
             group_link_changed(group, peer->id, true);
     }
@@ -404,8 +402,7 @@ peers_renew(struct node *node)
     }
     for (uint32_t i = 0; i < committed->count; i++)
         peer_want(node, &committed->at[i]);
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         const struct members *members = group_members(group);
 
         for (uint32_t i = 0; i < members->count; i++) {

@@ -79,8 +79,8 @@ write_begin(struct node *node)
     node->writing = node->gathering;
     node->gathering = empty;
     node->writes_begun++;
-    EACH_GROUP(node, group)
-    group->writing_last = group->log.last;
+    EACH_GROUP (node, group)
+        group->writing_last = group->log.last;
 }
 
 static void
@@ -128,8 +128,7 @@ write_done(struct job *job)
         ftk_log(node->options.log, FTK_LOG_INFO, "the log can be written again");
     node->log_full = false;
     write_end(node, write->position);
-    EACH_GROUP(node, group)
-    {
+    EACH_GROUP (node, group) {
         if (!node->stopped && group->consensus != NULL)
             group_written(group);
     }
