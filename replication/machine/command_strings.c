@@ -377,3 +377,25 @@ command__incr(struct run *run)
     key__set(run, &key, record);
     resp_integer(run->out, number);
 }
+
+void
+command__incrbyfloat(struct run *run)
+{
+    struct ftk_span old = {(const uint8_t *)"0", 1};
+    struct record record = {.encoding = RECORD_TEXT};
+    uint8_t text[FLOAT_TEXT_MAX];
+    const char *error;
+    struct key key;
+
+    key__find(run, run->args[1].bytes, &key);
+    if (key.found)
+        old = number_text(run, &key.record.value, text, sizeof(text));
+    error = float__add(old, run->args[2].bytes, text, &record.value.bytes, &run->work);
+    if (error != NULL) {
+        resp_error(run->out, "ERR %s", error);
+        return;
+    }
+    record.due_ms = key.record.due_ms;
+    key__set(run, &key, record);
+    resp_bulk(run->out, record.value.bytes.bytes, record.value.bytes.size);
+}

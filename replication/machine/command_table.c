@@ -20,6 +20,11 @@ static const struct command commands[] = {
     {{"incr", 2, W | G | F, 1, 1, 1, "string", "Add one to an integer"}, command__incr, 1},
     {{"mget", -2, F, 1, -1, 1, "string", "Read several values"}, command__mget, 0},
     {{"mset", -3, W | G, 1, -1, 2, "string", "Write several values"}, command__mset, 0},
+    {{"kiln.get", -3, F, 1, 1, 1, "kiln", "Read an item of a collection"}, command__item_get, 0},
+    {{"kiln.put", -4, W | G, 1, 1, 1, "kiln", "Write an item of a collection"},
+     command__item_change, 1},
+    {{"kiln.del", -3, W, 1, 1, 1, "kiln", "Delete an item of a collection"},
+     command__item_change, 0},
     {{"append", 3, W | G | F, 1, 1, 1, "string", "Add to the end of a value"}, command__append, 0},
     {{"exists", -2, F, 1, -1, 1, "generic", "Count the keys that exist"}, command__exists, 0},
     {{"expire", -3, W | F, 1, 1, 1, "generic", "Set a time to live in seconds"},
@@ -45,6 +50,10 @@ static const struct command commands[] = {
     {{"decr", 2, W | G | F, 1, 1, 1, "string", "Take one from an integer"}, command__incr, -1},
     {{"incrby", 3, W | G | F, 1, 1, 1, "string", "Add to an integer"}, command__incr, 1},
     {{"decrby", 3, W | G | F, 1, 1, 1, "string", "Take from an integer"}, command__incr, -1},
+    {{"incrbyfloat", 3, W | G | F, 1, 1, 1, "string", "Add to a number with a fraction"},
+     command__incrbyfloat, 0},
+    {{"lcs", -3, 0, 1, 2, 1, "string", "Find the longest common subsequence of two values"},
+     command__lcs, 0},
     {{"unlink", -2, W | F, 1, -1, 1, "generic", "Delete keys"}, command__del, 0},
     {{"touch", -2, F, 1, -1, 1, "generic", "Count the keys that exist"}, command__exists, 0},
     {{"type", 2, F, 1, 1, 1, "generic", "Tell the type of a value"}, command__type, 0},
@@ -66,13 +75,28 @@ static const struct command commands[] = {
      command__ttl, AT},
     {{"persist", 2, W | F, 1, 1, 1, "generic", "Remove a time to live"}, command__persist, 0},
     {{"object", -2, 0, 2, 2, 1, "generic", "Tell about a value"}, command__object, 0},
+    {{"keys", 2, ALL, 0, 0, 0, "generic", "List the keys that match a pattern"}, command__keys, 0},
+    {{"scan", -2, ALL, 0, 0, 0, "generic", "List the keys, a page at a time"}, command__scan, 0},
+    {{"randomkey", 1, ALL, 0, 0, 0, "generic", "Name a key by chance"}, command__randomkey, 0},
     {{"dbsize", 1, F | ALL, 0, 0, 0, "server", "Count all keys"}, command__dbsize, 0},
     {{"flushdb", -1, W | ALL, 0, 0, 0, "server", "Delete all keys"}, command__flush, 0},
     {{"flushall", -1, W | ALL, 0, 0, 0, "server", "Delete all keys"}, command__flush, 0},
+    {{"kiln.batch", -4, W | G, 1, 1, 1, "kiln", "Change several items if all conditions hold"},
+     command__batch, 0},
+    {{"kiln.range", -4, 0, 1, 1, 1, "kiln", "Read items in the order of their keys"},
+     command__range, 0},
+    {{"kiln.count", -2, 0, 1, 1, 1, "kiln", "Count the items of a collection, or of a range"},
+     command__range, 1},
+    {{"kiln.drop", 2, W | F, 1, 1, 1, "kiln", "Delete a collection"}, command__drop, 0},
+    {{"kiln.collections", 1, ALL, 0, 0, 0, "kiln", "List the collections"},
+     command__collections, 0},
     {{"kiln.digest", 1, ALL, 0, 0, 0, "kiln", "Hash all data of the shard"}, command__digest, 0},
+    /* The last one is not public: the server has CLUSTER, and hands two subcommands down. */
+    {{"cluster", -2, ALL, 0, 0, 0, "cluster", "List or count the keys of a slot"},
+     command__cluster, 0},
 };
 /* clang-format on */
-enum { COMMANDS = sizeof(commands) / sizeof(*commands), PUBLIC = COMMANDS };
+enum { COMMANDS = sizeof(commands) / sizeof(*commands), PUBLIC = COMMANDS - 1 };
 
 const struct command *
 command__find(struct ftk_span name)
@@ -107,13 +131,15 @@ request_command_at(size_t n)
 bool
 request_may_stage(const struct request_command *command, size_t n, size_t count)
 {
-    void (*run)(struct run *) = ((const struct command *)command)->run;
+    const struct command *whole = (const struct command *)command;
+    void (*run)(struct run *) = whole->run;
 
     if (n >= count)
         return false;
     if (run == command__mset)
         return n > 0 && n % 2 == 0;
-    if (run == command__setex || run == command__setrange)
+    if (run == command__setex || run == command__setrange ||
+        (run == command__item_change && whole->variant == 1))
         return n == 3;
     return n == 2 && (run == command__set || run == command__setnx || run == command__getset ||
                       run == command__append);

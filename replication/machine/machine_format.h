@@ -147,6 +147,12 @@ enum { SNAPSHOT_LAST_AT = 1, SNAPSHOT_HEADER_BYTES = 10, SNAPSHOT_CHECKSUM_BYTES
 #define REPLY_HELD_MAX (64u << 20)   /* bytes of a reply that are held in memory */
 #define REPLY_INLINE_MAX (80u << 10) /* beyond it a reply refers to values */
 
+#define FLOAT_TEXT_MAX 5119       /* bytes of a number for INCRBYFLOAT, as in Redis */
+#define LCS_VALUE_MAX (1u << 20)  /* its rows have 8 bytes for each byte of a value */
+#define LCS_CELLS_MAX (32u << 20) /* the product of the sizes: half the work of a request */
+#define SCAN_COUNT_MAX 100000u    /* a page of SCAN ends at either of these, whatever its COUNT */
+#define SCAN_PAGE_BYTES (1u << 20)
+
 /* Keys that are due, and pieces of trash, that an entry removes.  One with requests removes two
  * more for each record and chunk that it has written, so that removal keeps up with any load. */
 #define SWEEP_ENTRY 32u

@@ -187,7 +187,7 @@ struct run {
     /* Of replies that refer to values (machine_reply.c). */
     struct pin *pin;
     bool tracks;            /* some reply of the call is heard */
-    struct overlay written; /* chunks that the call has written */
+    struct overlay written; /* chunks that the call has written, and records that are kept */
 
     struct ftk_buffer arguments, chunk, unheard, wanted;
 };
@@ -213,6 +213,12 @@ bool text__integer(struct ftk_span text, int64_t *number_out); /* only as it wou
 /* No more than *steps, which it lowers; at 0 the answer means nothing. */
 bool text__glob(struct ftk_span pattern, struct ftk_span text, bool any_case, uint64_t *steps);
 void text__sha256(struct ftk_span text, uint8_t digest_out[KEY_DIGEST_BYTES]);
+
+/* ---- machine_float.c ---- */
+
+/* The sum lies in `room`, where `a` may lie too.  Returns the words of an error, or NULL. */
+const char *float__add(struct ftk_span a, struct ftk_span b, uint8_t room[FLOAT_TEXT_MAX],
+                       struct ftk_span *sum_out, uint64_t *work);
 
 /* ---- machine_value.c: records, rows, trash, stages ---- */
 
@@ -262,6 +268,8 @@ struct reply_mark {
 };
 struct reply_mark reply__mark(const struct run *run);
 void reply__rewind(struct run *run, struct reply_mark mark);
+/* Move a few bytes of text, those from `end` on, back to the mark. */
+void reply__move_to(struct run *run, struct reply_mark mark, size_t end);
 void reply__array_at(struct run *run, struct reply_mark mark, uint64_t count);
 /* A part of the value of the record at `stored` in `table`, as a bulk string. */
 void reply__value(struct run *run, enum table table, struct ftk_span stored,
@@ -280,6 +288,7 @@ void once__keep(struct run *run, const struct request_head *head);
 /* ---- machine_run.c ---- */
 
 void run__want(struct run *run, struct ftk_span request); /* note its keys for run__fetch */
+void run__want_stored(struct run *run, enum table table, struct ftk_span stored);
 void run__fetch(struct run *run);
 void run__request(struct run *run, struct ftk_span request, struct machine_reply *reply);
 bool run__is_spent(const struct run *run);
@@ -311,6 +320,8 @@ void command__strlen(struct run *run);
 void command__getrange(struct run *run);
 void command__setrange(struct run *run);
 void command__incr(struct run *run); /* variant: the sign */
+void command__incrbyfloat(struct run *run);
+void command__lcs(struct run *run);
 
 void command__del(struct run *run);
 void command__exists(struct run *run);
@@ -324,6 +335,18 @@ void command__persist(struct run *run);
 void command__dbsize(struct run *run);
 void command__flush(struct run *run);
 
+void command__keys(struct run *run);
+void command__scan(struct run *run);
+void command__randomkey(struct run *run);
+void command__cluster(struct run *run);
+
+void command__item_get(struct run *run);
+void command__item_change(struct run *run);
+void command__want_item(struct run *run, struct ftk_span name, struct ftk_span key);
+void command__batch(struct run *run);
+void command__range(struct run *run);
+void command__drop(struct run *run);
+void command__collections(struct run *run);
 void command__digest(struct run *run);
 
 #endif

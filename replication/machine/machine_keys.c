@@ -162,13 +162,8 @@ sweep_each(void *context, struct ftk_span item, struct ftk_span value)
         return false;
     sweep->left--;
     machine__string_add(&sweep->items, item);
-    if (!overlay__is_full(&run->overlay)) {
-        struct ftk_span stored = {item.bytes + 8, item.size - 8};
-        struct cell *cell = overlay__cell(&run->overlay, TABLE_KEYS, stored, true);
-
-        if (cell != NULL)
-            ftk_buffer_add(&run->wanted, &cell, sizeof(cell));
-    }
+    if (!overlay__is_full(&run->overlay))
+        run__want_stored(run, TABLE_KEYS, (struct ftk_span){item.bytes + 8, item.size - 8});
     return true;
 }
 

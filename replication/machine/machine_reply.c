@@ -4,9 +4,9 @@
  *
  * A reply is its text and a list of references into a *pin*: a snapshot of the store that all
  * replies of a call share.  A read pins the snapshot that it runs on.  An apply pins the state
- * before the call, which has every chunk as the reply saw it but those that the call had written by
- * then; these it copies into the pin's memory, once each.  So what later requests delete or
- * overwrite does not reach the reply, and memory is bounded by what the call has written.
+ * before the call, which has every chunk and record as the reply saw it but those that the call had
+ * written by then; these it copies into the pin's memory, once each.  So what later requests delete
+ * or overwrite does not reach the reply, and memory is bounded by what the call has written.
  */
 #include "ftk/mem.h"
 #include "ftk/thread.h"
@@ -32,9 +32,8 @@ struct reference {
 
 /* The value of a cell of run->written. */
 struct written {
-    uint64_t origin; /* not 0: the pinned snapshot has the same chunk in this row */
-    bool is_kept;
-    size_t kept_at, kept_size;
+    uint64_t origin;           /* not 0: the pinned snapshot has the same chunk in this row */
+    size_t kept_at, kept_size; /* where a copy lies in the pin; size 0: nowhere */
 };
 
 struct machine_rest {
@@ -165,14 +164,14 @@ refer_chunk(struct run *run, const struct value *value, uint64_t offset, uint64_
                        .kind = IN_ROW, .place = written.origin, .offset = offset, .size = size});
         return;
     }
-    if (!written.is_kept || written.kept_size < at + size) {
+    if (written.kept_size < at + size) {
         size_t whole = machine__min(CHUNK_BYTES, value->bytes.size - (offset - at));
         uint8_t *room = ftk_buffer_reserve(kept, whole);
 
         if (room == NULL)
             return;
         value__read(&run->view, value, offset - at, whole, room);
-        written = (struct written){.is_kept = true, .kept_at = kept->size, .kept_size = whole};
+        written = (struct written){.kept_at = kept->size, .kept_size = whole};
         kept->size += whole;
         written_set(run, cell, written);
     }
@@ -197,6 +196,51 @@ refer_row(struct run *run, const struct value *value, uint64_t offset, uint64_t 
     }
 }
 
+/* Whether the record has this value in the pinned snapshot, which an apply has not written to. */
+static bool
+is_pinned(struct run *run, enum table table, struct ftk_span stored, struct ftk_span value)
+{
+    struct view before = {.txn = run->pin->txn};
+    struct record record;
+    struct ftk_span found;
+    bool same;
+
+    view__turn(&before, run->view.shard, run->view.generation);
+    same = table__get(&before, table, stored, &found) && record__decode(found, &record) &&
+           record.value.row == 0 && record.value.bytes.size == value.size &&
+           memcmp(record.value.bytes.bytes, value.bytes, value.size) == 0;
+    view__fail(&run->view, before.rc);
+    return same;
+}
+
+/* To a value that lies in its record; `reference` has table, offset and size. */
+static void
+refer_record(struct run *run, struct reference reference, struct ftk_span stored,
+             struct ftk_span value)
+{
+    struct ftk_buffer *kept = &run->pin->kept;
+
+    if (!run->applying || is_pinned(run, reference.table, stored, value)) {
+        reference.kind = IN_RECORD;
+        reference.place = kept->size;
+        reference.key_size = stored.size;
+        ftk_buffer_add(kept, stored.bytes, stored.size);
+    } else {
+        struct cell *cell = overlay__cell(&run->written, reference.table, stored, true);
+        struct written written = written_get(cell, 0);
+
+        if (written.kept_size != value.size || kept->failed ||
+            memcmp(kept->bytes + written.kept_at, value.bytes, value.size) != 0) {
+            written = (struct written){.kept_at = kept->size, .kept_size = value.size};
+            ftk_buffer_add(kept, value.bytes, value.size);
+            written_set(run, cell, written);
+        }
+        reference.kind = IN_KEPT;
+        reference.place = written.kept_at;
+    }
+    refer(run, reference);
+}
+
 /* What is counted as work and what goes into the text never depends on run->heard (rule 1). */
 void
 reply__value(struct run *run, enum table table, struct ftk_span stored, const struct value *value,
@@ -205,8 +249,7 @@ reply__value(struct run *run, enum table table, struct ftk_span stored, const st
     struct ftk_buffer *text = run->out.buffer;
 
     resp_bulk_begin(run->out, size);
-    if (text->size + size <= REPLY_INLINE_MAX || size <= sizeof(struct reference) + stored.size ||
-        (run->applying && value->row == 0)) {
+    if (text->size + size <= REPLY_INLINE_MAX || size <= sizeof(struct reference) + stored.size) {
         uint8_t *room = ftk_buffer_reserve(text, (size_t)size + 2);
 
         if (room != NULL) {
@@ -218,16 +261,12 @@ reply__value(struct run *run, enum table table, struct ftk_span stored, const st
         run->work += WORK_REFERENCE * (run->applying ? size / CHUNK_BYTES + 2 : 1);
         if (run->heard && pin_of(run) != NULL)
             refer_row(run, value, offset, size);
-    } else if (pin_of(run) != NULL) {
+    } else {
         run->refers = true;
-        run->work += WORK_REFERENCE + stored.size;
-        refer(run, (struct reference){.kind = IN_RECORD,
-                                      .table = table,
-                                      .place = run->pin->kept.size,
-                                      .key_size = stored.size,
-                                      .offset = offset,
-                                      .size = size});
-        ftk_buffer_add(&run->pin->kept, stored.bytes, stored.size);
+        run->work += WORK_REFERENCE + stored.size + (run->applying ? value->bytes.size : 0);
+        if (run->heard && pin_of(run) != NULL)
+            refer_record(run, (struct reference){.table = table, .offset = offset, .size = size},
+                         stored, value->bytes);
     }
     resp_bulk_end(run->out);
 }
@@ -259,22 +298,29 @@ reply__rewind(struct run *run, struct reply_mark mark)
 }
 
 void
-reply__array_at(struct run *run, struct reply_mark mark, uint64_t count)
+reply__move_to(struct run *run, struct reply_mark mark, size_t end)
 {
     struct ftk_buffer *text = run->out.buffer;
-    size_t end = text->size, size;
-    uint8_t line[24];
+    size_t size = text->size - end;
+    uint8_t line[64];
 
-    resp_array(run->out, count);
     if (text->failed)
         return;
-    size = text->size - end;
     FTK_ASSERT(size <= sizeof(line));
     memcpy(line, text->bytes + end, size);
     memmove(text->bytes + mark.bytes + size, text->bytes + mark.bytes, end - mark.bytes);
     memcpy(text->bytes + mark.bytes, line, size);
     for (size_t at = mark.references; at < run->references.size; at += sizeof(struct reference))
         ((struct reference *)(void *)(run->references.bytes + at))->text_at += size;
+}
+
+void
+reply__array_at(struct run *run, struct reply_mark mark, uint64_t count)
+{
+    size_t end = run->out.buffer->size;
+
+    resp_array(run->out, count);
+    reply__move_to(run, mark, end);
 }
 
 void

@@ -61,8 +61,8 @@ run__arity_error(struct run *run, const char *name)
 
 /* ---- fetching ahead ---- */
 
-static void
-want(struct run *run, enum table table, struct ftk_span stored)
+void
+run__want_stored(struct run *run, enum table table, struct ftk_span stored)
 {
     size_t before = run->overlay.cell_count;
     struct cell *cell = overlay__cell(&run->overlay, table, stored, true);
@@ -80,6 +80,15 @@ want_command(struct run *run, const struct part *part)
     size_t next = command != NULL ? (size_t)command->public.key_first : 0;
     size_t last = next > 0 ? command__key_last(&command->public, (size_t)part->number) : 0;
 
+    if (last > 0 && strncmp(command->public.name, "kiln.", 5) == 0) {
+        struct request_argument collection = request__argument_read(&reader);
+        struct request_argument key = request__argument_read(&reader);
+
+        if ((command->run == command__item_get || command->run == command__item_change) &&
+            collection.stage == 0 && key.stage == 0)
+            command__want_item(run, collection.bytes, key.bytes);
+        return;
+    }
     for (size_t n = 1; n <= last && !overlay__is_full(&run->overlay); n++) {
         struct request_argument key = request__argument_read(&reader);
         uint8_t stored[KEY_STORED_MAX];
@@ -88,7 +97,7 @@ want_command(struct run *run, const struct part *part)
             continue;
         next += (size_t)command->public.key_step;
         if (key.stage == 0 && key.bytes.size <= KEY_SHORT_MAX)
-            want(run, TABLE_KEYS, key__stored(key.bytes, stored));
+            run__want_stored(run, TABLE_KEYS, key__stored(key.bytes, stored));
     }
 }
 

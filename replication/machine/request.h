@@ -33,7 +33,7 @@ enum { /* request_command.flags; without WRITES it only reads */
 
 /* The name of one of kiln's ordered collections counts as a key: it decides the slot. */
 struct request_command {
-    const char *name; /* small letters; of a subcommand "object|encoding" */
+    const char *name; /* in small letters */
     int arity;        /* with the name; -n: at least n */
     unsigned flags;
     int key_first, key_last, key_step; /* as COMMAND tells them; 0, 0, 0: no keys */
