@@ -27,6 +27,8 @@ LIBDIR     ?= $(PREFIX)/lib
 BINDIR     ?= $(PREFIX)/bin
 INCLUDEDIR ?= $(PREFIX)/include
 MANDIR     ?= $(PREFIX)/share/man
+DOCDIR     ?= $(PREFIX)/share/doc/kiln
+UNITDIR    ?= $(PREFIX)/lib/systemd/system
 
 # The public header is the one place that knows the version.
 VERSION := $(shell awk '/^.define KILN_VERSION_(MAJOR|MINOR|PATCH) / { v = v dot $$3; dot = "." } END { print v }' \
@@ -202,6 +204,7 @@ $(BUILD)/internal/libutils.a: $(UTILS_OBJ)
 $(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)
 $(BUILD)/internal/libreplication.a: $(REPL_OBJ)
 $(BUILD)/internal/libcluster.a: $(CLUSTER_OBJ)
+$(BUILD)/internal/libkilnd.a: $(filter-out %/kilnd_main.o,$(KILND_OBJ))
 $(BUILD)/internal/lib%.a: $(BUILD)/sources
 	@mkdir -p $(@D)
 	@rm -f $@
@@ -270,7 +273,7 @@ REPL_TESTS := $(foreach name,$(REPL_NAMES),$(BUILD)/tests/unit/test_$(name)% $(B
               $(BUILD)/tests/crash/test_$(name)% $(BUILD)/tests/fuzz/fuzz_$(name)% $(BUILD)/fuzzers/fuzz_$(name)%) \
               $(BUILD)/tests/cluster/%
 $(filter $(REPL_TESTS),$(TESTS) $(patsubst tests/fuzz/%.c,$(BUILD)/fuzzers/%,$(FUZZ_SRC))): \
-    $(REPLICATION) $(BUILD)/internal/libcluster.a
+    $(REPLICATION) $(BUILD)/internal/libcluster.a $(BUILD)/internal/libkilnd.a
 
 # They run these programs.
 $(filter $(BUILD)/tests/cluster/%,$(TESTS)): | $(BUILD)/bin/kiln kilnd
@@ -518,8 +521,14 @@ install: all
 	    -e 's|@VERSION@|$(VERSION)|' -e 's|@LIBS@|$(LIBS)|' kiln.pc.in \
 	    >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
 	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
-	set -e; for program in $(PROGRAMS) $$(ls $(BUILD)/bin/kilnd 2>/dev/null); do \
-	    install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
+	set -e; for program in $(PROGRAMS); do install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
+	set -e; if [ -f '$(BUILD)/bin/kilnd' ]; then \
+	    install -d '$(DESTDIR)$(DOCDIR)' '$(DESTDIR)$(UNITDIR)'; \
+	    install -m 755 '$(BUILD)/bin/kilnd' '$(DESTDIR)$(BINDIR)/'; \
+	    install -m 644 replication/kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
+	    sed 's|@BINDIR@|$(BINDIR)|' replication/kilnd/kilnd.service.in \
+	        >'$(DESTDIR)$(UNITDIR)/kilnd.service'; \
+	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
 	set -e; for page in $(MAN_PAGES); do \
 	    install -d "$(DESTDIR)$(MANDIR)/man$${page##*.}"; \
 	    install -m 644 $$page "$(DESTDIR)$(MANDIR)/man$${page##*.}/"; done
@@ -529,7 +538,8 @@ uninstall:
 	rm -f '$(DESTDIR)$(INCLUDEDIR)/kiln.h' '$(DESTDIR)$(LIBDIR)/libkiln.a' \
 	    '$(DESTDIR)$(LIBDIR)/libkiln.so' '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' \
 	    '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))' '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc' \
-	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd'
+	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd' \
+	    '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
 	for page in $(MAN_PAGES); do \
 	    rm -f "$(DESTDIR)$(MANDIR)/man$${page##*.}/$${page##*/}"; done
 

@@ -16,6 +16,13 @@ make_quietly install
 for file in include/kiln.h lib/libkiln.a lib/libkiln.so lib/pkgconfig/kiln.pc; do
     [ -e "$stage/usr/$file" ] || { echo "$file was not installed"; faults=1; }
 done
+if [ -x "$KILN_BUILD/bin/kilnd" ]; then
+    for file in bin/kilnd share/man/man8/kilnd.8 share/doc/kiln/kilnd.conf; do
+        [ -e "$stage/usr/$file" ] || { echo "$file was not installed"; faults=1; }
+    done
+    grep -q '^ExecStart=/usr/bin/kilnd ' "$stage/usr/lib/systemd/system/kilnd.service" ||
+        { echo "the unit does not start the kilnd that was installed"; faults=1; }
+fi
 [ -z "$(find "$stage" -xtype l)" ] || { echo "a link leads nowhere"; faults=1; }
 grep -n '@[A-Z]*@' "$stage/usr/lib/pkgconfig/kiln.pc" && faults=1
 

@@ -1,0 +1,412 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/kilnd/kilnd_options.c -- the table of options, and its readers. */
+#include "replication/kilnd/kilnd_options.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "ftk/number.h"
+#include "replication/kilnd/kilnd_address.h"
+
+#define PEER_PORT_DISTANCE 10000u
+#define BLANKS " \t\r"
+#define LINE_MAX_BYTES (2 * KILND_VALUE_MAX)
+
+enum kind { FLAG, PATH, ADDRESS, NUMBER, CHOICE };
+
+struct row {
+    const char *name;
+    enum kind kind;
+    const char *shape;   /* of the value; of a choice its words, between bars */
+    const char *initial; /* NULL: none, or one that is derived */
+    const char *help;
+    struct ftk_number_rule rule;
+};
+
+/* clang-format off */
+static const struct row rows[KILND_OPTIONS] = {
+    [KILND_DIR] = {"dir", PATH, "DIR", NULL,
+        "where the node keeps its data; made when it is missing", {0}},
+    [KILND_LISTEN] = {"listen", ADDRESS, "HOST:PORT", "127.0.0.1:7379",
+        "where clients connect", {0}},
+    [KILND_PEER_LISTEN] = {"peer-listen", ADDRESS, "HOST:PORT", NULL,
+        "where other nodes connect (the host of listen, its port + 10000)", {0}},
+    [KILND_ANNOUNCE] = {"announce", ADDRESS, "HOST:PORT", NULL,
+        "the address to which clients are sent (listen)", {0}},
+    [KILND_PEER_ANNOUNCE] = {"peer-announce", ADDRESS, "HOST:PORT", NULL,
+        "the address that other nodes dial (peer-listen)", {0}},
+    [KILND_CACHE] = {"cache", NUMBER, "SIZE", "256m",
+        "memory for pages of the database", {FTK_NUMBER_SIZE, 8 << 20, UINT64_C(1) << 44}},
+    [KILND_HEARTBEAT] = {"heartbeat", NUMBER, "TIME", "50ms",
+        "between a leader's signs of life", {FTK_NUMBER_TIME, 1, 60000}},
+    [KILND_ELECTION] = {"election", NUMBER, "TIME", "300ms",
+        "without one before an election begins", {FTK_NUMBER_TIME, 10, 600000}},
+    [KILND_LOG_MAX] = {"log-max", NUMBER, "SIZE", "1g",
+        "of the log that is kept for members that lag", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 44}},
+    [KILND_SNAPSHOT_RATE] = {"snapshot-rate", NUMBER, "SIZE", "64m",
+        "of a snapshot that is served in a second", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 40}},
+    [KILND_PASSWORD_FILE] = {"password-file", PATH, "FILE", NULL,
+        "its first line is the password that clients must give", {0}},
+    [KILND_CROSS_SLOT] = {"cross-slot", CHOICE, "no|yes", "no",
+        "allow keys of several hash slots in one command", {0}},
+    [KILND_CLIENTS_MAX] = {"clients-max", NUMBER, "N", "10000",
+        "connections of clients", {FTK_NUMBER_COUNT, 1, 1000000}},
+    [KILND_READ_THREADS] = {"read-threads", NUMBER, "N", "4",
+        "threads that answer reads", {FTK_NUMBER_COUNT, 1, 256}},
+    /* In the order of enum ftk_log_level. */
+    [KILND_LOG_LEVEL] = {"log-level", CHOICE, "error|warning|info|debug", "info",
+        "what is written to stderr", {0}},
+    [KILND_CONFIG] = {"config", PATH, "FILE", NULL,
+        "read the options above from lines \"name value\"; the command line wins", {0}},
+    [KILND_NEW] = {"new", FLAG, "", NULL,
+        "found a cluster of this one node; else a new node waits to be joined", {0}},
+    [KILND_HELP] = {"help", FLAG, "", NULL, "show this text", {0}},
+    [KILND_VERSION] = {"version", FLAG, "", NULL, "show the version", {0}},
+};
+/* clang-format on */
+
+const char *
+kilnd_option_name(enum kilnd_option option)
+{
+    FTK_ASSERT(option < KILND_OPTIONS);
+    return rows[option].name;
+}
+
+/* KILND_OPTIONS: there is none. */
+static enum kilnd_option
+option_find(const char *name, size_t size)
+{
+    enum kilnd_option option = 0;
+
+    while (option < KILND_OPTIONS &&
+           (strlen(rows[option].name) != size || memcmp(rows[option].name, name, size) != 0))
+        option++;
+    return option;
+}
+
+/* ---- values ---------------------------------------------------------------------------------- */
+
+static bool
+choice_find(const char *words, const char *text, uint64_t *place_out)
+{
+    for (*place_out = 0;; ++*place_out) {
+        size_t size = strcspn(words, "|");
+
+        if (size == strlen(text) && memcmp(words, text, size) == 0)
+            return true;
+        if (words[size] == '\0')
+            return false;
+        words += size + 1;
+    }
+}
+
+void
+kilnd_options_set_number(struct kilnd_options *options, enum kilnd_option option, uint64_t number)
+{
+    const struct row *row = &rows[option];
+    struct kilnd_value *value = &options->at[option];
+
+    FTK_ASSERT(row->kind == NUMBER && number >= row->rule.min && number <= row->rule.max);
+    value->number = number;
+    snprintf(value->text, sizeof(value->text), "%" PRIu64 "%s", number,
+             row->rule.kind == FTK_NUMBER_TIME ? "ms" : "");
+}
+
+/* `where` stands before the option's name in an error. */
+static ftk_status
+option_take(struct kilnd_options *options, enum kilnd_option option, const char *text,
+            enum kilnd_source source, const char *where)
+{
+    const struct row *row = &rows[option];
+    struct kilnd_value *value = &options->at[option];
+    char error[FTK_NUMBER_ERROR_MAX];
+    struct kilnd_address address;
+    uint64_t number = row->kind == FLAG;
+
+    if (row->kind == FLAG && text[0] != '\0')
+        return FTK_FAIL(FTK_INVALID, "%s%s takes no value", where, row->name);
+    if (row->kind != FLAG && text[0] == '\0')
+        return FTK_FAIL(FTK_INVALID, "%s%s needs a value: %s", where, row->name, row->shape);
+    if (strlen(text) >= sizeof(value->text))
+        return FTK_FAIL(FTK_INVALID, "%s%s: the value is too long", where, row->name);
+    if (row->kind == NUMBER && !ftk_number_parse(&row->rule, text, &number, error))
+        return FTK_FAIL(FTK_INVALID, "%s%s: %s", where, row->name, error);
+    if (row->kind == CHOICE && !choice_find(row->shape, text, &number))
+        return FTK_FAIL(FTK_INVALID, "%s%s: \"%.60s\" is not one of %s", where, row->name, text,
+                        row->shape);
+    if (row->kind == ADDRESS && !kilnd_address_parse(text, &address))
+        return FTK_FAIL(FTK_INVALID,
+                        "%s%s: \"%.60s\" is not an address such as 10.0.0.1:7379 or [::1]:7379",
+                        where, row->name, text);
+    if (source < value->source)
+        return FTK_OK;
+    value->source = source;
+    value->number = number;
+    memcpy(value->text, text, strlen(text) + 1);
+    if (row->kind == NUMBER)
+        kilnd_options_set_number(options, option, number);
+    return FTK_OK;
+}
+
+void
+kilnd_options_init(struct kilnd_options *options)
+{
+    memset(options, 0, sizeof(*options));
+    for (enum kilnd_option option = 0; option < KILND_OPTIONS; option++) {
+        if (rows[option].initial != NULL) {
+            ftk_status rc =
+                option_take(options, option, rows[option].initial, KILND_BY_DEFAULT, "");
+
+            FTK_ASSERT(rc == FTK_OK);
+        }
+    }
+}
+
+/* ---- the command line ------------------------------------------------------------------------ */
+
+static bool
+is_dashed(const char *argument)
+{
+    return strncmp(argument, "--", 2) == 0;
+}
+
+ftk_status
+kilnd_options_take_arguments(struct kilnd_options *options, int count, const char *const *arguments)
+{
+    ftk_status rc = FTK_OK;
+
+    for (int i = 0; i < count && rc == FTK_OK; i++) {
+        const char *argument = arguments[i], *text = "";
+        size_t size = strcspn(argument, "=");
+        enum kilnd_option option =
+            is_dashed(argument) ? option_find(argument + 2, size - 2) : KILND_OPTIONS;
+
+        if (option == KILND_OPTIONS)
+            return FTK_FAIL(FTK_INVALID, "\"%.60s\" is not an option", argument);
+        if (argument[size] == '=')
+            text = argument + size + 1;
+        else if (rows[option].kind != FLAG && i + 1 < count && !is_dashed(arguments[i + 1]))
+            text = arguments[++i];
+        rc = option_take(options, option, text, KILND_BY_ARGUMENT, "--");
+    }
+    return rc;
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+/* Cut off a comment, which begins with a # at the beginning or behind a blank, and the blanks at
+ * both ends. */
+static char *
+line_trim(char *line)
+{
+    size_t size = 0;
+
+    line += strspn(line, BLANKS);
+    while (line[size] != '\0' &&
+           (line[size] != '#' || (size > 0 && strchr(BLANKS, line[size - 1]) == NULL)))
+        size++;
+    while (size > 0 && strchr(BLANKS, line[size - 1]) != NULL)
+        size--;
+    line[size] = '\0';
+    return line;
+}
+
+/* seen[option]: the line that has given it. */
+static ftk_status
+line_take(struct kilnd_options *options, const char *path, unsigned number, struct ftk_span bytes,
+          unsigned seen[KILND_SETTINGS])
+{
+    char where[FTK_ERROR_TEXT_MAX / 2], copy[LINE_MAX_BYTES], *line;
+    enum kilnd_option option;
+    size_t size;
+
+    snprintf(where, sizeof(where), "%.100s:%u: ", path, number);
+    if (bytes.size >= sizeof(copy) || memchr(bytes.bytes, '\0', bytes.size) != NULL)
+        return FTK_FAIL(FTK_INVALID, "%sthe line is too long, or not text", where);
+    memcpy(copy, bytes.bytes, bytes.size);
+    copy[bytes.size] = '\0';
+    line = line_trim(copy);
+    size = strcspn(line, BLANKS);
+    if (size == 0)
+        return FTK_OK;
+    option = option_find(line, size);
+    if (option == KILND_OPTIONS)
+        return FTK_FAIL(FTK_INVALID, "%s\"%.*s\" is not an option", where,
+                        size < 60 ? (int)size : 60, line);
+    if (option >= KILND_SETTINGS)
+        return FTK_FAIL(FTK_INVALID, "%s%s is for the command line only", where, rows[option].name);
+    if (seen[option] != 0)
+        return FTK_FAIL(FTK_INVALID, "%s%s was given in line %u already", where, rows[option].name,
+                        seen[option]);
+    seen[option] = number;
+    return option_take(options, option, line + size + strspn(line + size, BLANKS), KILND_BY_FILE,
+                       where);
+}
+
+ftk_status
+kilnd_options_take_lines(struct kilnd_options *options, const char *path, struct ftk_span text)
+{
+    unsigned seen[KILND_SETTINGS] = {0}, number = 0;
+    ftk_status rc = FTK_OK;
+
+    for (size_t offset = 0; offset < text.size && rc == FTK_OK;) {
+        const uint8_t *line = text.bytes + offset, *end = memchr(line, '\n', text.size - offset);
+        size_t size = end != NULL ? (size_t)(end - line) : text.size - offset;
+
+        rc = line_take(options, path, ++number, (struct ftk_span){line, size}, seen);
+        offset += size + 1;
+    }
+    return rc;
+}
+
+/* It may be a pipe.  A zero follows the text in memory. */
+static ftk_status
+file_read(const char *path, struct ftk_buffer *text)
+{
+    uint8_t *bytes = ftk_buffer_reserve(text, KILND_FILE_MAX + 2);
+    ftk_status rc = FTK_OK;
+    FILE *file;
+
+    if (bytes == NULL)
+        return ftk_buffer_status(text);
+    file = fopen(path, "re");
+    if (file == NULL)
+        return FTK_FAIL_OS(FTK_INVALID, errno, "cannot read %s: %s", path, strerror(errno));
+    text->size = fread(bytes, 1, KILND_FILE_MAX + 1, file);
+    bytes[text->size] = '\0';
+    if (ferror(file))
+        rc = FTK_FAIL_OS(FTK_INVALID, errno, "cannot read %s: %s", path, strerror(errno));
+    else if (text->size > KILND_FILE_MAX)
+        rc = FTK_FAIL(FTK_INVALID, "%s is longer than %u bytes", path, KILND_FILE_MAX);
+    fclose(file);
+    return rc;
+}
+
+ftk_status
+kilnd_options_password(const struct kilnd_options *options, char password_out[KILND_VALUE_MAX])
+{
+    const char *path = options->at[KILND_PASSWORD_FILE].text;
+    struct ftk_buffer text = {0};
+    ftk_status rc;
+    size_t size;
+
+    password_out[0] = '\0';
+    if (path[0] == '\0')
+        return FTK_OK;
+    FTK_TRY(file_read(path, &text));
+    size = strcspn((const char *)text.bytes, "\r\n");
+    if (size == 0 || size >= KILND_VALUE_MAX || (size < text.size && text.bytes[size] == '\0'))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the first line of %s must be a text of 1 to %u bytes", path,
+                         KILND_VALUE_MAX - 1));
+    memcpy(password_out, text.bytes, size);
+    password_out[size] = '\0';
+out:
+    ftk_buffer_release(&text);
+    return rc;
+}
+
+/* ---- all together ---------------------------------------------------------------------------- */
+
+static struct kilnd_address
+address_of(const struct kilnd_options *options, enum kilnd_option option)
+{
+    struct kilnd_address address;
+    bool sound = kilnd_address_parse(options->at[option].text, &address);
+
+    FTK_ASSERT(sound);
+    return address;
+}
+
+/* An address that was not given is `host` with `port`. */
+static ftk_status
+address_derive(struct kilnd_options *options, enum kilnd_option option,
+               const struct kilnd_address *host, unsigned port)
+{
+    struct kilnd_value *value = &options->at[option];
+
+    if (value->source == KILND_BY_DEFAULT && !kilnd_address_join(host, port, value->text))
+        return FTK_FAIL(FTK_INVALID, "--%s is needed: it cannot be %s with port %u",
+                        rows[option].name, host->host, port);
+    return FTK_OK;
+}
+
+static ftk_status
+announced_check(const struct kilnd_options *options, enum kilnd_option option)
+{
+    struct kilnd_address address = address_of(options, option);
+
+    if (kilnd_address_is_wildcard(&address))
+        return FTK_FAIL(FTK_INVALID,
+                        "nobody can connect to %s: say with --%s how this node is reached",
+                        options->at[option].text, rows[option].name);
+    return FTK_OK;
+}
+
+ftk_status
+kilnd_options_finish(struct kilnd_options *options)
+{
+    struct kilnd_address listen = address_of(options, KILND_LISTEN), peer, announce;
+    unsigned port = kilnd_address_port(&listen);
+    bool borrows;
+    ftk_status rc;
+
+    if (options->at[KILND_DIR].text[0] == '\0')
+        return FTK_FAIL(FTK_INVALID, "--dir is needed");
+    if (options->at[KILND_ELECTION].number < 2 * options->at[KILND_HEARTBEAT].number)
+        return FTK_FAIL(FTK_INVALID,
+                        "--election (%.20s) must be at least twice --heartbeat (%.20s)",
+                        options->at[KILND_ELECTION].text, options->at[KILND_HEARTBEAT].text);
+    FTK_TRY(address_derive(options, KILND_PEER_LISTEN, &listen, port + PEER_PORT_DISTANCE));
+    FTK_TRY(address_derive(options, KILND_ANNOUNCE, &listen, port));
+    FTK_TRY(announced_check(options, KILND_ANNOUNCE));
+    peer = address_of(options, KILND_PEER_LISTEN);
+    announce = address_of(options, KILND_ANNOUNCE);
+    borrows =
+        kilnd_address_is_wildcard(&peer) && options->at[KILND_ANNOUNCE].source != KILND_BY_DEFAULT;
+    FTK_TRY(address_derive(options, KILND_PEER_ANNOUNCE, borrows ? &announce : &peer,
+                           kilnd_address_port(&peer)));
+    FTK_TRY(announced_check(options, KILND_PEER_ANNOUNCE));
+    if (strcmp(options->at[KILND_LISTEN].text, options->at[KILND_PEER_LISTEN].text) == 0)
+        rc = FTK_FAIL(FTK_INVALID, "--listen and --peer-listen must differ");
+out:
+    return rc;
+}
+
+ftk_status
+kilnd_options_load(struct kilnd_options *options, int count, const char *const *arguments)
+{
+    const char *path = options->at[KILND_CONFIG].text;
+    struct ftk_buffer text = {0};
+    ftk_status rc;
+
+    kilnd_options_init(options);
+    FTK_TRY(kilnd_options_take_arguments(options, count, arguments));
+    if (options->at[KILND_HELP].number || options->at[KILND_VERSION].number)
+        goto out;
+    if (path[0] != '\0') {
+        FTK_TRY(file_read(path, &text));
+        FTK_TRY(kilnd_options_take_lines(options, path, ftk_buffer_span(&text)));
+    }
+    FTK_TRY(kilnd_options_finish(options));
+out:
+    ftk_buffer_release(&text);
+    return rc;
+}
+
+void
+kilnd_options_help(struct ftk_buffer *text)
+{
+    ftk_buffer_printf(text, "usage: kilnd --dir DIR [--new] [option ...]\n"
+                            "A node of a replicated kiln database, for Redis clients.\n\n");
+    for (const struct row *row = rows; row < rows + KILND_OPTIONS; row++) {
+        ftk_buffer_printf(text, "  --%s%s%s\n      %s", row->name, row->kind == FLAG ? "" : " ",
+                          row->shape, row->help);
+        if (row->initial != NULL)
+            ftk_buffer_printf(text, " (%s)", row->initial);
+        ftk_buffer_printf(text, "\n");
+    }
+    ftk_buffer_printf(text,
+                      "\nDefaults stand in parentheses.  SIZE: 512k, 64m, 2g.  TIME: 50ms, 2s.\n");
+}
