@@ -554,17 +554,21 @@ dist:
 
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev
-# What only tests use: the languages that load the library, and ip for partitions.
-DEPS_TEST  := python3 nodejs iproute2
+# What only tests use: the languages that load the library, ip for partitions, redis-cli.
+DEPS_TEST  := python3 nodejs iproute2 redis-tools
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.
 DEPS_FUZZ   = $(shell apt-cache depends clang 2>/dev/null | \
                 sed -n 's/.*Depends: clang-\([0-9][0-9]*\)$$/libclang-rt-\1-dev/p' | head -n 1)
 
+# libraft comes as a package where apt offers 0.22; else replication/libraft.sh builds it.
+DEPS_RAFT   = $(shell LC_ALL=C apt-cache policy libraft-dev 2>/dev/null | \
+                sed -n 's/^ *Candidate: 0\.22\.[1-9].*/libraft-dev/p')
+
 .PHONY: deps
 deps:
-	@sh tests/tidy/deps.sh $(DEPS_BUILD)
+	@sh tests/tidy/deps.sh $(DEPS_BUILD) $(DEPS_RAFT)
 
 .PHONY: clean
 clean:

@@ -17,9 +17,15 @@ core="byte client compress configuration convert election entry err heap legacy 
       recv_install_snapshot recv_request_vote recv_request_vote_result recv_timeout_now replication
       restore snapshot state syscall timeout tracing trail"
 
+# The archive must do without other libraries: a package may have been configured to need some.
 system_has_it() {
-    printf '#include <raft.h>\n#if RAFT_VERSION_NUMBER < 2201 || RAFT_VERSION_NUMBER >= 2300\n#error\n#endif\n' |
-        $CC -E -x c - >/dev/null 2>&1 && [ -f "$($CC -print-file-name=libraft.a)" ]
+    $CC -o "$dir/probe" -x c - -x none "$($CC -print-file-name=libraft.a)" >/dev/null 2>&1 <<'END'
+#include <raft.h>
+#if RAFT_VERSION_NUMBER < 2201 || RAFT_VERSION_NUMBER >= 2300
+#error
+#endif
+int main(void) { return raft_init(0, 0, 0, 0, 0) + raft_step(0, 0, 0); }
+END
 }
 
 is_fetched() {

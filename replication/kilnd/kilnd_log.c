@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_log.c -- two buffers of lines: one is filled while the other is written. */
+/* replication/kilnd/kilnd_log.c -- one buffer of lines is filled while the other is written. */
 #include "replication/kilnd/kilnd_log.h"
 
 #include <errno.h>

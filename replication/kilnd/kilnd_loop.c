@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_loop.c -- the rounds of the loop (rules 1 and 2), and its stop (rule 7). */
+/* replication/kilnd/kilnd_loop.c -- the rounds of the loop, and its stop (rules 1, 2 and 7). */
 #include <sys/eventfd.h>
 
 #include "ftk/clock.h"

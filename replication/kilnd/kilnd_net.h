@@ -47,8 +47,8 @@ ftk_status kilnd_net_open(const struct kilnd_net_options *options, struct kilnd_
 bool kilnd_net_close(struct kilnd_net *net, uint32_t wait_ms); /* NULL is fine */
 
 /*
- * Listen on all addresses that `address` stands for; it waits for the lookup of a name.  The service
- * outlives the net.  *exposed_out: one of them is not loopback.
+ * Listen on all addresses that `address` stands for; it waits for the lookup of a name.  The
+ * service outlives the net.  *exposed_out: one of them is not loopback.
  * errors: FTK_INUSE, FTK_INVALID (no such name), FTK_IO, FTK_NOMEM.
  */
 ftk_status kilnd_net_listen(struct kilnd_net *net, const char *address,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/kilnd/kilnd_options.h -- the options of kilnd.  One table serves the command line, the
- * configuration file, --help and CONFIG GET.
+ * replication/kilnd/kilnd_options.h -- the options of kilnd.  One table serves the command line,
+ * the configuration file, --help and CONFIG GET.
  *
  * Errors of all calls are FTK_INVALID with words for the operator, unless something else is said.
  */

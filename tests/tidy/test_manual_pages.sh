@@ -45,7 +45,16 @@ if [ -x "$KILN_BUILD/bin/kiln" ]; then
         fault "options of kiln help (<) and of kiln.1 (>) differ"
 fi
 
-for page in kiln.1 kiln-cluster.1 kiln.3 kiln_format.5; do
+if [ -x "$KILN_BUILD/bin/kilnd" ]; then
+    "$KILN_BUILD/bin/kilnd" --help | sed -n 's/^  \(--[a-z-]*\).*/\1/p' >options.txt
+    sed -n 's/^\.It Fl -\([a-z-]*\).*/--\1/p' "$man/kilnd.8" | diff options.txt - ||
+        fault "options of kilnd --help (<) and of kilnd.8 (>) differ"
+    sed -n 's/^#\{0,1\}\([a-z][a-z-]*\) .*/--\1/p' "$KILN_SRC/replication/kilnd/kilnd.conf" | sort |
+        diff <(sed '/^--config/,$d' options.txt | sort) - ||
+        fault "options of kilnd --help (<) and of kilnd.conf (>) differ"
+fi
+
+for page in kiln.1 kiln-cluster.1 kiln.3 kiln_format.5 kilnd.8; do
     if command -v mandoc >/dev/null 2>&1; then
         mandoc -Tlint -Wstyle "$man/$page" | grep -v 'referenced manual not found' && fault "mandoc: $page"
     fi
