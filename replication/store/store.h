@@ -37,6 +37,8 @@ struct store_range {
 /* Key and value are borrowed for the call, which may read the transaction but not change it.
  * false: no more. */
 typedef bool (*store_each)(void *context, struct ftk_span key, struct ftk_span value);
+/* Likewise, for the key of this index in a batch. */
+typedef void (*store_found)(void *context, size_t index, struct ftk_span value);
 
 /* After any error of a write transaction but FTK_NOTFOUND it is to be aborted.  A key, bound or
  * value beyond its limit is FTK_TOOBIG, also in a call that reads. */
@@ -69,9 +71,7 @@ struct store_ops {
      * `each` once for each key, in an order of its own, with value.bytes NULL for an absent one.
      * Of equal keys in put_many the last wins. */
     ftk_status (*get_many)(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys,
-                           size_t count,
-                           void (*each)(void *context, size_t index, struct ftk_span value),
-                           void *context);
+                           size_t count, store_found each, void *context);
     ftk_status (*put_many)(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys,
                            const struct ftk_span *values, size_t count);
 };

@@ -324,7 +324,7 @@ struct batch {
     kiln_slice *keys, *values;
     size_t *indexes; /* in the caller's arrays */
     size_t count;
-    void (*each)(void *context, size_t index, struct ftk_span value);
+    store_found each;
     void *context;
     kiln_slice small[2 * BATCH_SMALL];
     size_t small_indexes[BATCH_SMALL];
@@ -379,7 +379,7 @@ batch_each(void *context, size_t index, kiln_slice value)
 
 static ftk_status
 db_get_many(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys, size_t count,
-            void (*each)(void *context, size_t index, struct ftk_span value), void *context)
+            store_found each, void *context)
 {
     struct ftk_buffer copy = {0};
     struct ftk_span value;

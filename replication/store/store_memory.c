@@ -401,7 +401,7 @@ out:
 /* From the last key to the first, so that a caller who relies on an order is found out. */
 static ftk_status
 memory_get_many(struct store_txn *txn, uint32_t number, const struct ftk_span *keys, size_t count,
-                void (*each)(void *context, size_t index, struct ftk_span value), void *context)
+                store_found each, void *context)
 {
     struct coll *coll;
     ftk_status rc;
