@@ -343,15 +343,18 @@ crash-native:
 	    tests/tidy/run_tests.sh $(NATIVE_TESTS)
 
 # Replication for longer than `make test` has time for.
-SOAK_KILLS ?= 100
-.PHONY: soak soak-kills
-soak: soak-kills
-soak-kills:
+SOAK_KILLS  ?= 100
+SOAK_FRAMES ?= 1000000
+SOAK_REAL   := $(BUILD)/tests/cluster/test_cluster_kills $(BUILD)/tests/cluster/test_cluster_frames
+.PHONY: soak soak-real
+soak: soak-real
+soak-real:
 	@$(MAKE) --no-print-directory deps
-	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(BUILD)/tests/cluster/test_cluster_kills
+	@$(MAKE) --no-print-directory $(PAR) $(SOAK_REAL)
 	@mkdir -p '$(BUILD)/tmp'
-	@KILN_KILL_ROUNDS=$(SOAK_KILLS) KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' \
-	    KILN_TEST_TIMEOUT=86400 $(BUILD)/tests/cluster/test_cluster_kills
+	@set -e; for program in $(SOAK_REAL); do \
+	    $(RUN_ENV) KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp' KILN_TEST_TIMEOUT=86400 \
+	        KILN_KILL_ROUNDS=$(SOAK_KILLS) KILN_BAD_FRAMES=$(SOAK_FRAMES) $$program; done
 
 # libFuzzer on every decoder; new inputs that reach new code stay in $(BUILD)/fuzz/corpus.
 FUZZ_SECONDS ?= 30
@@ -583,7 +586,7 @@ help:
 	@echo 'make asan tsan    every test under the address and undefined, or the thread sanitizer'
 	@echo 'make schedules    threads in orders drawn from seeds, for SCHEDULE_SECONDS ($(SCHEDULE_SECONDS))'
 	@echo 'make shortages    threads while memory and descriptors are refused, for SHORTAGE_SECONDS'
-	@echo 'make soak         replication for longer: SOAK_KILLS ($(SOAK_KILLS)) leaders of a real cluster are killed'
+	@echo 'make soak         replication for longer: SOAK_KILLS ($(SOAK_KILLS)) real leaders killed, SOAK_FRAMES bad frames'
 	@echo 'make fuzz         libFuzzer on each decoder for FUZZ_SECONDS ($(FUZZ_SECONDS))'
 	@echo 'make crash        $(CRASH_STATES) crash states (CRASH_STATES)'
 	@echo 'make crash-native $(STATES) crash states of the native disk (STATES), kills (KILLS)'

@@ -8,16 +8,22 @@
 
 #include "ftk/clock.h"
 
-enum { LOOK_EVERY_NS = 25 * 1000 * 1000 };
+enum {
+    LOOK_EVERY_NS = 25 * 1000 * 1000,
+    /* A leader that was just elected has not heard every member yet, and may refuse what it will
+     * grant a moment later.  So a refusal counts when it has been given at so many looks. */
+    REFUSALS_MAX = 20,
+};
 
-enum stage { TO_BE_ASKED, UNDER_WAY, THROUGH };
+enum stage { TO_BE_ASKED, UNDER_WAY, THROUGH, IMPOSSIBLE };
 
 struct run {
     struct utils_route *route;
     const struct utils_change *change;
     struct utils_view leader, joiner;
-    uint64_t leader_first;          /* who led at the first look */
-    uint64_t id;                    /* the member that it is about, once the cluster has named it */
+    uint64_t leader_first; /* who led at the first look */
+    uint64_t id;           /* the member that it is about, once the cluster has named it */
+    unsigned refusals;
     char words[FTK_ERROR_TEXT_MAX]; /* what it waits for */
 };
 
@@ -49,12 +55,15 @@ join_stage(struct run *run)
         if (strcmp(run->leader.members[i].uuid, run->joiner.uuid) == 0)
             member = &run->leader.members[i];
     }
-    if (member == NULL || member->leaving || strcmp(member->peer, run->joiner.peer_address) != 0 ||
-        strcmp(member->client, run->joiner.client_address) != 0)
+    if (member == NULL || member->leaving)
         return TO_BE_ASKED;
     run->id = member->id;
-    if (old != NULL && !old->leaving && member->replaces != old->id)
-        return TO_BE_ASKED;
+    if (old != NULL && !old->leaving && member->replaces != old->id) {
+        WAITS(run,
+              "%s is a member already, node %" PRIu64 "; to be rid of node %" PRIu64 ", remove it",
+              run->change->address, member->id, old->id);
+        return IMPOSSIBLE;
+    }
     if (!member->voter)
         learner_describe(run, member);
     else if (old != NULL)
@@ -123,8 +132,10 @@ request(struct run *run)
     } else if (utils_reply_defers(reply) || utils_reply_is(reply, "UNKNOWN")) {
         WAITS(run, "%s", reply->str + strcspn(reply->str, " ") + (strchr(reply->str, ' ') != NULL));
     } else {
-        rc = FTK_FAIL(FTK_STATE, "the cluster refuses: %s",
-                      utils_reply_is(reply, "ERR ") ? reply->str + 4 : "its answer is no member");
+        WAITS(run, "the cluster refuses: %s",
+              utils_reply_is(reply, "ERR ") ? reply->str + 4 : "its answer is no member");
+        if (++run->refusals == REFUSALS_MAX || ftk_clock_ns() >= run->change->deadline_ns)
+            rc = FTK_FAIL(FTK_STATE, "%s", run->words);
     }
     freeReplyObject(reply);
     return rc;
@@ -142,6 +153,8 @@ look(struct run *run, bool *through_out)
     stage = kind == UTILS_JOIN     ? join_stage(run)
             : kind == UTILS_REMOVE ? remove_stage(run)
                                    : transfer_stage(run);
+    if (stage == IMPOSSIBLE)
+        return FTK_FAIL(FTK_STATE, "%s", run->words);
     if (stage == THROUGH && run->leader.changing && kind != UTILS_TRANSFER)
         WAITS(run, "the new configuration is not committed yet");
     else

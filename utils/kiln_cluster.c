@@ -267,14 +267,14 @@ utils_cluster_status(const struct utils_call *call)
 
 /* ---- changes -------------------------------------------------------------------------------- */
 
-/* A line whenever the words change, but no more than two a second. */
+/* A line whenever the words change, but no more than one a second. */
 static void
 progress_show(void *context, const char *words)
 {
     struct job *job = context;
     uint64_t now_ns = ftk_clock_ns();
 
-    if (now_ns - job->shown_ns < 500000000 || strcmp(words, job->shown) == 0)
+    if (now_ns - job->shown_ns < 1000000000 || strcmp(words, job->shown) == 0)
         return;
     snprintf(job->shown, sizeof(job->shown), "%s", words);
     job->shown_ns = now_ns;
