@@ -1,0 +1,537 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/sim/cluster/sim_hosts.c -- machines: their disks, clocks and jobs, and the node's process. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/db/open.h"
+#include "rfl/streams.h"
+#include "tests/sim/cluster/simulator.h"
+
+#define NEVER UINT64_MAX
+#define WALL_START_MS UINT64_C(1800000000000)
+#define SEGMENT_BYTES (2u << 20)
+
+static void turn(struct sim_host *host);
+
+/* ---- clocks ---- */
+
+static uint64_t
+now_ms(void *context)
+{
+    struct sim_host *host = context;
+
+    return host->clock_base + host->sim->now * host->clock_permille / (1000 * SIM_MS);
+}
+
+static uint64_t
+wall_ms(void *context)
+{
+    struct sim_host *host = context;
+
+    return WALL_START_MS + (uint64_t)host->wall_offset_ms + now_ms(host) - host->clock_base;
+}
+
+bool
+sim_host_runs(const struct sim_host *host)
+{
+    return host->node != NULL && host->paused_until <= host->sim->now;
+}
+
+/* A paused process does what it has missed when it goes on, in any order. */
+static bool
+is_put_off(struct sim_host *host, void (*run)(struct sim *, void *, uint64_t), void *subject,
+           uint64_t tag)
+{
+    struct sim *sim = host->sim;
+
+    if (host->paused_until <= sim->now)
+        return false;
+    sim_after(sim, host->paused_until - sim->now + sim_below(sim, 2 * SIM_MS), run, subject, tag);
+    return true;
+}
+
+/* ---- turns ---- */
+
+static void
+on_timer(struct sim *sim, void *subject, uint64_t at)
+{
+    struct sim_host *host = subject;
+
+    if (host->node == NULL || host->timer_at != at || is_put_off(host, on_timer, host, at))
+        return;
+    host->timer_at = NEVER;
+    if (host->turn_at <= sim->now) {
+        turn(host);
+    } else if (host->turn_at != NEVER) {
+        host->timer_at = host->turn_at;
+        sim_after(sim, host->turn_at - sim->now, on_timer, host, host->timer_at);
+    }
+}
+
+static void
+turn_at(struct sim_host *host, uint64_t at)
+{
+    host->turn_at = at;
+    if (at < host->timer_at) {
+        host->timer_at = at;
+        sim_after(host->sim, at - host->sim->now, on_timer, host, at);
+    }
+}
+
+static void
+stop_for_failure(struct sim_host *host, const struct ftk_error *failure)
+{
+    struct sim *sim = host->sim;
+
+    host->failure = *failure;
+    SIM_TRACE(sim, host, "stops: %s", failure->text);
+    if (failure->status == FTK_STATE) {
+        if (!sim->expects_refusals && !members_has_removed(sim_members(sim, 1), host->id))
+            sim_fail(sim, "h%u, a member, is turned away: %s", host->number, failure->text);
+        host->wanted = false;
+    } else if (host->bad_disk || (host->full && failure->status == FTK_NOSPACE)) {
+        sim->counters[SIM_DISK_FAILURES]++;
+    } else {
+        sim_fail(sim, "h%u fails on a sound disk: %s (%s:%d)", host->number, failure->text,
+                 failure->file, failure->line);
+    }
+    sim_host_end(host, sim_chance(sim, 2) ? SIM_EXIT : SIM_KILL,
+                 sim_spread(&sim->random, 20 * SIM_MS, SIM_SECOND));
+}
+
+static void
+turn(struct sim_host *host)
+{
+    struct sim *sim = host->sim;
+    uint64_t next_ms = node_turn(host->node), at = NEVER;
+    struct node_status status;
+
+    if (node_failure(host->node) != NULL) {
+        stop_for_failure(host, node_failure(host->node));
+        return;
+    }
+    if (host->id == 0 || host->full) {
+        node_status(host->node, &status);
+        host->id = status.id;
+        sim->counters[SIM_STALLS] += status.stalled && !host->stalled;
+        host->stalled = status.stalled;
+    }
+    sim_oracle_turned(host);
+    if (host->retiring && node_is_idle(host->node)) {
+        sim->counters[SIM_STOPS]++;
+        sim_host_end(host, SIM_EXIT, sim_spread(&sim->random, SIM_MS, 2 * SIM_SECOND));
+        return;
+    }
+    if (next_ms <= now_ms(host))
+        at = sim->now + 20;
+    else if (next_ms - now_ms(host) < UINT32_MAX)
+        at = (next_ms - host->clock_base) * 1000 * SIM_MS / host->clock_permille + 1;
+    turn_at(host, at);
+}
+
+void
+sim_host_wake(struct sim_host *host)
+{
+    struct sim *sim = host->sim;
+    uint64_t at = 0;
+
+    if (sim->plan.turn_delay == 0) {
+        turn(host);
+        return;
+    }
+    at = sim->now + sim_below(sim, sim->plan.turn_delay);
+    if (at < host->turn_at)
+        turn_at(host, at);
+}
+
+/* ---- jobs; the tag of their events is life, host and lane ---- */
+
+static struct sim_host *
+job_host(struct sim *sim, uint64_t tag)
+{
+    struct sim_host *host = &sim->hosts[tag >> 8 & 0xff];
+
+    return host->life == tag >> 16 ? host : NULL;
+}
+
+static uint64_t
+job_delay(struct sim_host *host, enum node_lane lane)
+{
+    struct sim *sim = host->sim;
+    uint64_t longest = host->slow_until > sim->now ? host->slow_delay : sim->plan.disk_delay;
+
+    if (lane == NODE_LANE_CHECKPOINT || (!sim->calm && sim_chance(sim, 50)))
+        longest *= host->slow_until > sim->now ? 2 : 10;
+    return 1 + sim_below(sim, longest);
+}
+
+static bool
+ends_torn(struct sim_host *host)
+{
+    struct sim *sim = host->sim;
+
+    if (host->torn == NULL)
+        return false;
+    sim->counters[SIM_TORN]++;
+    sim_host_end(host, sim_chance(sim, 3) ? SIM_KILL : SIM_POWER,
+                 sim_spread(&sim->random, SIM_MS, SIM_SECOND));
+    return true;
+}
+
+static void
+on_job_done(struct sim *sim, void *subject, uint64_t tag)
+{
+    struct sim_host *host = job_host(sim, tag);
+    struct node_job *job = subject;
+
+    if (host == NULL || is_put_off(host, on_job_done, job, tag))
+        return;
+    host->jobs[tag & 0xff]--;
+    job->done(job);
+    sim_host_wake(host);
+}
+
+static void
+on_job_run(struct sim *sim, void *subject, uint64_t tag)
+{
+    struct sim_host *host = job_host(sim, tag);
+    enum node_lane lane = (enum node_lane)(tag & 0xff);
+    struct node_job *job = subject;
+    uint64_t reads = 0;
+
+    if (host == NULL || is_put_off(host, on_job_run, job, tag))
+        return;
+    reads = simdisk_count(host->disk, SIMDISK_READ);
+    job->run(job);
+    if (!sim->plan.kiln)
+        sim->counters[SIM_LOADS] += simdisk_count(host->disk, SIMDISK_READ) > reads;
+    if (ends_torn(host))
+        return;
+    if (lane == NODE_LANE_LOG)
+        sim_oracle_written(host);
+    sim_after(sim, job_delay(host, lane), on_job_done, job, tag);
+}
+
+static void
+submit(void *context, enum node_lane lane, struct node_job *job)
+{
+    struct sim_host *host = context;
+
+    if (host->jobs[lane]++ > 0 && lane != NODE_LANE_READ)
+        sim_fail(host->sim, "h%u has two jobs in lane %d", host->number, (int)lane);
+    sim_after(host->sim, job_delay(host, lane), on_job_run, job,
+              host->life << 16 | host->number << 8 | lane);
+}
+
+/* ---- disks ---- */
+
+static void
+after_disk_step(void *context, struct simdisk *disk, uint64_t step)
+{
+    struct sim_host *host = context;
+
+    (void)step;
+    if (host->tear_in > 0 && --host->tear_in == 0 && host->torn == NULL)
+        host->torn = simdisk_clone(disk, ftk_random_next(&host->sim->random));
+}
+
+void
+sim_host_fill(struct sim_host *host, bool full)
+{
+    host->full = full;
+    host->stalled = false;
+    if (host->disk != NULL)
+        simdisk_capacity(host->disk, full ? simdisk_used(host->disk) + 1 : 0);
+}
+
+static ftk_status
+memory_begin(struct store *base, bool write, struct store_txn **txn_out)
+{
+    struct sim_store *store = (struct sim_store *)base;
+
+    *txn_out = NULL;
+    if (write && store->host->full && !sim_chance(store->host->sim, 4))
+        return FTK_FAIL(FTK_NOSPACE, "the simulated disk is full");
+    return store->memory->ops->begin(store->memory, write, txn_out);
+}
+
+static ftk_status
+memory_checkpoint(struct store *base)
+{
+    struct sim_store *store = (struct sim_store *)base;
+
+    if (store->host->full && !sim_chance(store->host->sim, 4))
+        return FTK_FAIL(FTK_NOSPACE, "the simulated disk is full");
+    return store->memory->ops->checkpoint(store->memory);
+}
+
+static ftk_status
+open_store(struct sim_host *host)
+{
+    struct db_environment environment = {.disk = simdisk_disk(host->disk), .manual = true};
+    kiln_options options = KILN_OPTIONS_INIT;
+    struct sim_store *store = &host->memory;
+    ftk_status rc = FTK_OK;
+
+    if (host->sim->plan.kiln) {
+        options.flags = KILN_CREATE | KILN_EXTERNAL_LOG;
+        options.page_bytes = 4096;
+        options.io_depth = 8;
+        FTK_TRY(db_open("/db", &options, &environment, &host->db));
+        FTK_TRY(store_kiln_open(host->db, &host->store));
+    } else {
+        if (store->memory == NULL)
+            FTK_TRY(store_memory_open(&store->memory));
+        store->host = host;
+        store->ops = *store->memory->ops;
+        store->ops.begin = memory_begin;
+        store->ops.checkpoint = memory_checkpoint;
+        store->base.ops = &store->ops;
+        host->store = &store->base;
+    }
+out:
+    return rc;
+}
+
+/* ---- a process ---- */
+
+static void
+write_line(void *context, enum ftk_log_level level, const char *text)
+{
+    struct sim_host *host = context;
+
+    (void)level;
+    SIM_TRACE(host->sim, host, "says: %s", text);
+    if (host->sim->keeps_lines)
+        ftk_buffer_printf(&host->said, "%s\n", text);
+}
+
+static ftk_status
+open_process(struct sim_host *host)
+{
+    struct sim *sim = host->sim;
+    struct rfl_streams_options log = {simdisk_disk(host->disk), &host->log, "/log", SEGMENT_BYTES,
+                                      false};
+    struct node_options options = sim->plan.node;
+    ftk_status rc = FTK_OK;
+
+    FTK_TRY(open_store(host));
+    FTK_TRY(machine_open(host->store, &host->machine));
+    FTK_TRY(rfl_streams_open(&log, &host->streams));
+    if (host->torn == NULL)
+        sim_oracle_starting(host);
+    options.host = (struct node_host){host,           now_ms,        wall_ms,
+                                      submit,         sim_net_dial,  sim_net_send,
+                                      sim_net_queued, sim_net_close, sim_oracle_observe};
+    options.streams = host->streams;
+    options.machine = host->machine;
+    options.log = &host->log;
+    options.seed = ftk_random_next(&sim->random);
+    options.found = host->founder;
+    options.peer_address = options.client_address = host->address;
+    FTK_TRY(node_open(&options, &host->node));
+out:
+    return rc;
+}
+
+static void
+close_process(struct sim_host *host)
+{
+    host->ending = true;
+    node_close(host->node);
+    host->node = NULL;
+    sim_clients_cut_off(host);
+    machine_close(host->machine);
+    (void)rfl_streams_close(host->streams);
+    if (host->db != NULL && host->store != NULL)
+        host->store->ops->close(host->store);
+    if (host->db != NULL)
+        (void)kiln_close(host->db);
+    host->machine = NULL;
+    host->streams = NULL;
+    host->store = NULL;
+    host->db = NULL;
+    host->ending = false;
+}
+
+void
+sim_host_start(struct sim_host *host)
+{
+    struct sim *sim = host->sim;
+    struct node_status status;
+    struct ftk_error failure;
+    ftk_status rc = FTK_OK;
+
+    host->wanted = host->powered = true;
+    if (host->node != NULL)
+        return;
+    SIM_TRACE(sim, host, "starts");
+    if (host->disk == NULL)
+        host->disk = simdisk_new(&(struct simdisk_options){.seed = ftk_random_next(&sim->random)});
+    simdisk_hook(host->disk, after_disk_step, host);
+    sim_host_fill(host, host->full);
+    host->life++;
+    host->log.level_max = sim->tracing ? FTK_LOG_DEBUG : FTK_LOG_INFO;
+    host->log.write = sim->tracing || sim->keeps_lines ? write_line : NULL;
+    host->clock_base = sim_chance(sim, 2) ? 1 : sim_below(sim, UINT32_MAX);
+    host->clock_permille =
+        1000 - sim->plan.skew_permille + sim_below(sim, 2 * sim->plan.skew_permille + 1);
+    rc = open_process(host);
+    if (ends_torn(host))
+        return;
+    if (rc != FTK_OK) {
+        ftk_error_copy(&failure, rc);
+        stop_for_failure(host, &failure);
+        return;
+    }
+    host->founder = false;
+    node_status(host->node, &status);
+    host->id = status.id;
+    memcpy(host->uuid, status.uuid, sizeof(host->uuid));
+    turn(host);
+}
+
+static void
+on_restart(struct sim *sim, void *subject, uint64_t life)
+{
+    struct sim_host *host = subject;
+
+    (void)sim;
+    if (host->life == life && host->wanted)
+        sim_host_start(host);
+}
+
+void
+sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime)
+{
+    static const char *const words[] = {"is killed", "loses power", "exits"};
+    struct sim *sim = host->sim;
+    struct simdisk *left = host->torn;
+
+    if (host->disk == NULL)
+        return;
+    SIM_TRACE(sim, host, "%s%s", words[how], left != NULL ? " inside a job" : "");
+    sim->counters[SIM_KILLS] += how == SIM_KILL;
+    sim->counters[SIM_POWER_CUTS] += how == SIM_POWER;
+    host->tear_in = 0;
+    host->torn = NULL;
+    if (left == NULL && how != SIM_EXIT)
+        left = simdisk_clone(host->disk, ftk_random_next(&sim->random));
+    if (left != NULL)
+        simdisk_kill(host->disk, 0); /* so that closing writes nothing */
+    sim_net_abandon(host, how);
+    close_process(host);
+    if (left != NULL) {
+        simdisk_free(host->disk);
+        host->disk = left;
+    }
+    if (how == SIM_POWER)
+        simdisk_crash(host->disk, ftk_random_next(&sim->random));
+    simdisk_fail_clear(host->disk);
+    if (host->memory.memory != NULL)
+        store_memory_crash(host->memory.memory, sim_chance(sim, 3));
+    memset(host->jobs, 0, sizeof(host->jobs));
+    host->life++;
+    host->powered = host->powered && how != SIM_POWER;
+    host->retiring = host->bad_disk = false;
+    host->turn_at = host->timer_at = NEVER;
+    host->paused_until = 0;
+    if (host->wanted)
+        sim_after(sim, downtime, on_restart, host, host->life);
+}
+
+void
+sim_host_halt(struct sim_host *host, enum sim_end how)
+{
+    host->wanted = false;
+    sim_host_end(host, how, 0);
+}
+
+static void
+on_retirement_overdue(struct sim *sim, void *subject, uint64_t life)
+{
+    struct sim_host *host = subject;
+
+    if (host->life == life)
+        sim_host_end(host, SIM_KILL, sim_below(sim, SIM_SECOND));
+}
+
+void
+sim_host_retire(struct sim_host *host)
+{
+    if (!sim_host_runs(host) || host->retiring)
+        return;
+    SIM_TRACE(host->sim, host, "retires");
+    host->retiring = true;
+    sim_after(host->sim, 10 * SIM_SECOND, on_retirement_overdue, host, host->life);
+    node_retire(host->node);
+    sim_host_wake(host);
+}
+
+void
+sim_host_wipe(struct sim_host *host)
+{
+    sim_host_halt(host, SIM_KILL);
+    simdisk_free(host->disk);
+    if (host->memory.memory != NULL)
+        host->memory.memory->ops->close(host->memory.memory);
+    host->disk = NULL;
+    host->memory.memory = NULL;
+    host->id = 0;
+    host->full = false;
+    memset(host->uuid, 0, sizeof(host->uuid));
+    sim_oracle_forget(host);
+}
+
+void
+sim_host_init(struct sim *sim, uint32_t number)
+{
+    struct sim_host *host = &sim->hosts[number];
+
+    host->sim = sim;
+    host->number = number;
+    host->log.context = host;
+    host->turn_at = host->timer_at = NEVER;
+    snprintf(host->address, sizeof(host->address), "h%u:1", number);
+}
+
+void
+sim_host_release(struct sim_host *host)
+{
+    host->sim->tracing = false;
+    sim_host_wipe(host);
+    ftk_buffer_release(&host->said);
+}
+
+struct sim_host *
+sim_leader(struct sim *sim, uint32_t group)
+{
+    struct sim_host *leader = NULL;
+    uint64_t term = 0;
+
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
+        struct node_group_status status;
+
+        if (host->node == NULL || host->id == 0 || node_leader(host->node, group) != host->id)
+            continue;
+        node_group_status(host->node, group, &status);
+        if (status.role == NODE_LEADER && status.term > term) {
+            leader = host;
+            term = status.term;
+        }
+    }
+    return leader;
+}
+
+struct sim_host *
+sim_host_of(struct sim *sim, uint32_t id)
+{
+    const struct member *member = members_find(sim_members(sim, 1), id);
+
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
+        if (host->id == id ||
+            (member != NULL && memcmp(member->uuid, host->uuid, sizeof(host->uuid)) == 0))
+            return host;
+    return NULL;
+}

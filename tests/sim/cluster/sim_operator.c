@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/sim/cluster/sim_operator.c -- who forms the cluster and changes its members.
+ *
+ * It has one task at a time.  It asks any node that takes itself for the leader, again and again,
+ * as an operator must whose request may be lost; only to see that the task is done does it look at
+ * the oracle.  It destroys a disk only where the other members can do without it.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/simulator.h"
+
+struct sim_task {
+    bool busy;
+    uint32_t to_form;        /* hosts that are still to join a new cluster */
+    struct sim_host *joiner; /* or NULL */
+    uint32_t leaver;         /* an id, or 0 */
+    bool regrets;            /* the joiner is removed again as soon as it is a member */
+};
+
+static const struct member *
+member_on(const struct members *members, const struct sim_host *host)
+{
+    for (uint32_t i = 0; i < members->count; i++)
+        if (memcmp(members->at[i].uuid, host->uuid, sizeof(host->uuid)) == 0)
+            return &members->at[i];
+    return NULL;
+}
+
+uint32_t
+sim_member_hosts(struct sim *sim)
+{
+    uint32_t hosts = 0;
+
+    for (uint32_t i = 0; i < SIM_HOSTS; i++)
+        hosts |= (uint32_t)(member_on(sim_members(sim, 1), &sim->hosts[i]) != NULL) << i;
+    return hosts;
+}
+
+static bool
+is_done(struct sim *sim, const struct sim_task *task)
+{
+    for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
+        const struct members *members = sim_members(sim, group);
+
+        if (members->count == 0 || members_voters(members) != members->count ||
+            (task->joiner != NULL && member_on(members, task->joiner) == NULL) ||
+            (task->leaver != 0 && !members_has_removed(members, task->leaver)))
+            return false;
+    }
+    return true;
+}
+
+static void
+ask(struct sim *sim, const struct node_change *change)
+{
+    uint32_t first = sim_below(sim, SIM_HOSTS), id = 0;
+
+    for (uint32_t i = 0; i < SIM_HOSTS; i++) {
+        struct sim_host *host = &sim->hosts[(first + i) % SIM_HOSTS];
+        ftk_status rc = FTK_OK;
+
+        if (!sim_host_runs(host) || host->id == 0 ||
+            node_leader(host->node, change->group) != host->id)
+            continue;
+        rc = node_change(host->node, change, &id);
+        SIM_TRACE(sim, host, "is asked for change %d of member %u %s: %s", (int)change->kind,
+                  change->member.id, change->member.peer_address,
+                  rc == FTK_OK ? "begun" : ftk_error_last()->text);
+        sim->counters[SIM_TRANSFERS] += rc == FTK_OK && change->kind == NODE_TRANSFER;
+        sim_host_wake(host);
+        return;
+    }
+}
+
+static void
+on_poll(struct sim *sim, void *subject, uint64_t tag)
+{
+    struct sim_task *task = subject;
+    struct node_change change = {.kind = NODE_REMOVE, .group = 1, .member.id = task->leaver};
+    const struct member *joined =
+        task->joiner ? member_on(sim_members(sim, 1), task->joiner) : NULL;
+
+    (void)tag;
+    if (task->regrets && joined != NULL) {
+        task->busy = task->regrets = false;
+        sim_operator_remove(sim, joined->id);
+        return;
+    }
+    if (is_done(sim, task)) {
+        SIM_TRACE(sim, NULL, "the change is done");
+        sim->counters[SIM_JOINS] += task->joiner != NULL && task->leaver == 0;
+        sim->counters[SIM_REPLACEMENTS] += task->joiner != NULL && task->leaver != 0;
+        sim->counters[SIM_REMOVALS] += task->joiner == NULL && task->leaver != 0;
+        task->busy = false;
+        if (task->to_form > 0)
+            sim_operator_join(sim, &sim->hosts[sim->plan.nodes - task->to_form--], 0);
+        return;
+    }
+    if (task->joiner != NULL) {
+        change.kind = NODE_JOIN;
+        change.member = (struct member){.replaces = task->leaver};
+        memcpy(change.member.uuid, task->joiner->uuid, MEMBERS_UUID_BYTES);
+        snprintf(change.member.peer_address, MEMBERS_ADDRESS_MAX, "%s", task->joiner->address);
+        snprintf(change.member.client_address, MEMBERS_ADDRESS_MAX, "%s", task->joiner->address);
+    }
+    if (task->joiner != NULL ? task->joiner->node != NULL : task->leaver != 0)
+        ask(sim, &change);
+    sim_after(sim, sim_spread(&sim->random, 5 * SIM_MS, 200 * SIM_MS), on_poll, task, 0);
+}
+
+static void
+begin(struct sim *sim, struct sim_host *joiner, uint32_t leaver)
+{
+    struct sim_task *task = sim->task;
+
+    FTK_ASSERT(!task->busy);
+    SIM_TRACE(sim, joiner, "a change begins: %s, member %u leaves",
+              joiner != NULL ? "it joins" : "none joins", leaver);
+    task->busy = true;
+    task->joiner = joiner;
+    task->leaver = leaver;
+    sim_after(sim, 1, on_poll, task, 0);
+}
+
+void
+sim_operator_join(struct sim *sim, struct sim_host *host, uint32_t replaces)
+{
+    sim_host_start(host);
+    begin(sim, host, replaces);
+}
+
+void
+sim_operator_remove(struct sim *sim, uint32_t id)
+{
+    begin(sim, NULL, id);
+}
+
+void
+sim_operator_form(struct sim *sim)
+{
+    sim->hosts[0].founder = true;
+    sim_host_start(&sim->hosts[0]);
+    sim->task->to_form = sim->plan.nodes - 1;
+    begin(sim, NULL, 0);
+}
+
+/* A machine that is no member, with an empty disk.  Until then one that was removed runs on. */
+static struct sim_host *
+spare_host(struct sim *sim)
+{
+    uint32_t members = sim_member_hosts(sim), number = sim_below(sim, SIM_HOSTS);
+
+    while (members >> number & 1)
+        number = (number + 1) % SIM_HOSTS;
+    sim_host_wipe(&sim->hosts[number]);
+    return &sim->hosts[number];
+}
+
+static uint32_t
+some_member(struct sim *sim)
+{
+    const struct members *members = sim_members(sim, 1);
+    struct sim_host *leader = sim_leader(sim, 1);
+
+    if (leader != NULL && members_find(members, leader->id) != NULL && sim_chance(sim, 3))
+        return leader->id;
+    return members->at[sim_below(sim, members->count)].id;
+}
+
+void
+sim_operator_change(struct sim *sim)
+{
+    uint32_t count = sim_members(sim, 1)->count, nodes = sim->plan.nodes;
+
+    if (sim->task->busy)
+        return;
+    if (sim_chance(sim, 3)) {
+        sim_operator_join(sim, spare_host(sim), some_member(sim));
+    } else if (count > nodes || (count + 1 >= nodes && sim_chance(sim, count == nodes ? 2 : 4))) {
+        sim_operator_remove(sim, some_member(sim));
+    } else {
+        sim->task->regrets = sim_chance(sim, 4);
+        sim_operator_join(sim, spare_host(sim), 0);
+    }
+}
+
+void
+sim_operator_wipe(struct sim *sim)
+{
+    struct sim_host *host = NULL;
+    uint32_t id = 0;
+
+    if (sim->task->busy || sim_members(sim, 1)->count < 3)
+        return;
+    id = some_member(sim);
+    host = sim_host_of(sim, id);
+    SIM_TRACE(sim, host, "loses its disk");
+    sim->counters[SIM_WIPES]++;
+    sim_host_wipe(host);
+    if (sim_chance(sim, 2))
+        sim_host_start(host);
+    if (sim_chance(sim, 4))
+        sim_operator_remove(sim, id);
+    else
+        sim_operator_join(sim, sim_chance(sim, 2) ? host : spare_host(sim), id);
+}
+
+void
+sim_operator_transfer(struct sim *sim, uint32_t group, uint32_t id)
+{
+    ask(sim, &(struct node_change){.kind = NODE_TRANSFER, .group = group, .member.id = id});
+}
+
+bool
+sim_operator_idle(struct sim *sim)
+{
+    return !sim->task->busy;
+}
+
+void
+sim_operator_open(struct sim *sim)
+{
+    sim->task = sim_new(sizeof(*sim->task));
+}
+
+void
+sim_operator_close(struct sim *sim)
+{
+    ftk_free(sim->task);
+}

@@ -1,0 +1,382 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/sim/cluster/simulator.h -- a cluster in one thread, from one seed: its machines, network,
+ * clients and operator, and the oracle that watches them.  Rules: tests/sim/README.md.
+ *
+ * Times are microseconds of the simulation unless their names say otherwise.  A chance is "one in
+ * so many", where 0 is never.  A set of hosts is a mask with a bit for each.
+ */
+#ifndef TESTS_SIM_CLUSTER_SIMULATOR_H
+#define TESTS_SIM_CLUSTER_SIMULATOR_H
+
+#include "ftk/mem.h"
+#include "ftk/random.h"
+#include "replication/node/node.h"
+#include "replication/store/store.h"
+#include "tests/sim/cluster/linearizable.h"
+#include "tests/support/simdisk.h"
+
+#define SIM_MS UINT64_C(1000)
+#define SIM_SECOND UINT64_C(1000000)
+#define SIM_HOSTS 10 /* seven members and three spare machines */
+#define SIM_ALL ((1u << SIM_HOSTS) - 1)
+#define SIM_GROUPS 3
+#define SIM_CLIENTS 8
+
+/* The keys of a group: integers, then one that expires, then one with large values. */
+enum { SIM_INTEGERS = 4, SIM_KEY_EXPIRING = SIM_INTEGERS, SIM_KEY_LARGE, SIM_KEYS };
+
+/* What runs have reached.  A campaign fails if one of these stays 0. */
+#define SIM_COUNTER_MAP(X)                                                                         \
+    X(STEPS, "steps")                                                                              \
+    X(FRAMES, "frames")                                                                            \
+    X(ELECTIONS, "elections")                                                                      \
+    X(COMMITS, "committed entries")                                                                \
+    X(INHERITED, "entries committed in a later term")                                              \
+    X(TRUNCATIONS, "truncations")                                                                  \
+    X(ROLLBACKS, "configurations rolled back")                                                     \
+    X(SNAPSHOTS, "snapshots installed")                                                            \
+    X(RELEASES, "releases of log")                                                                 \
+    X(LOADS, "reads of the log from disk")                                                         \
+    X(JOINS, "joins")                                                                              \
+    X(REMOVALS, "removals")                                                                        \
+    X(REPLACEMENTS, "replacements")                                                                \
+    X(TRANSFERS, "transfers")                                                                      \
+    X(WIPES, "wiped disks")                                                                        \
+    X(KILLS, "killed processes")                                                                   \
+    X(POWER_CUTS, "power cuts")                                                                    \
+    X(TORN, "crashes inside a job")                                                                \
+    X(BLACKOUTS, "power cuts of all")                                                              \
+    X(STOPS, "graceful stops")                                                                     \
+    X(DISK_FAILURES, "nodes stopped by their disks")                                               \
+    X(STALLS, "stalls on a full disk")                                                             \
+    X(PAUSES, "pauses")                                                                            \
+    X(JUMPS, "jumps of a clock")                                                                   \
+    X(PARTITIONS, "partitions")                                                                    \
+    X(RESETS, "connections reset")                                                                 \
+    X(HOLES, "black holes")                                                                        \
+    X(MANGLED, "frames lost, doubled or late")                                                     \
+    X(AIMED, "aimed faults")                                                                       \
+    X(WRITES, "acknowledged writes")                                                               \
+    X(READS, "linearizable reads")                                                                 \
+    X(LOCAL_READS, "local reads")                                                                  \
+    X(UNKNOWN, "unknown outcomes")                                                                 \
+    X(REPEATS, "requests answered from the reply table")                                           \
+    X(STAGED, "staged values")                                                                     \
+    X(EXPIRED, "reads of an expired key")                                                          \
+    X(STATES, "states compared with the model")                                                    \
+    X(KILN_RUNS, "runs on kiln databases")                                                         \
+    X(MINORITIES, "runs that end without a minority")
+
+#define SIM_COUNTER_ENUM(name, text) SIM_##name,
+enum sim_counter { SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS };
+#undef SIM_COUNTER_ENUM
+
+enum sim_fault {
+    SIM_FAULT_CRASH,
+    SIM_FAULT_TEAR,
+    SIM_FAULT_BLACKOUT,
+    SIM_FAULT_STOP,
+    SIM_FAULT_PAUSE,
+    SIM_FAULT_JUMP,
+    SIM_FAULT_ISOLATE,
+    SIM_FAULT_SPLIT,
+    SIM_FAULT_ONE_WAY,
+    SIM_FAULT_RESET,
+    SIM_FAULT_HOLE,
+    SIM_FAULT_SLOW_DISK,
+    SIM_FAULT_FULL_DISK,
+    SIM_FAULT_BAD_DISK,
+    SIM_FAULT_TRANSFER,
+    SIM_FAULT_MEMBERS,
+    SIM_FAULT_WIPE,
+    SIM_FAULTS
+};
+
+/* Moments at which faults are aimed. */
+enum sim_moment {
+    SIM_AT_CANDIDACY,
+    SIM_AT_VOTE,
+    SIM_AT_ELECTION,
+    SIM_AT_CONFIGURATION,
+    SIM_AT_COMMIT,
+    SIM_AT_FETCH,
+    SIM_AT_INSTALL,
+    SIM_MOMENTS
+};
+
+/* All that distinguishes one run from another, besides its random numbers. */
+struct sim_plan {
+    uint64_t seed;
+    uint32_t nodes, clients;
+    bool kiln; /* else the store in memory */
+    struct node_options node;
+    uint64_t duration, fault_gap, think;
+    uint64_t net_delay, disk_delay, turn_delay; /* the longest usual ones */
+    uint64_t net_bytes_per_ms, socket_bytes;
+    uint32_t skew_permille;
+    uint32_t lose, repeat, delay; /* chances of a frame */
+    bool cuts_drop;               /* a partition loses frames; else they wait, as with TCP */
+    uint32_t large;               /* chance that a request is about a large value */
+    uint32_t compare;             /* chance that a state is compared with the model */
+    uint32_t faults;              /* a bit for each sim_fault */
+    uint32_t aims[SIM_MOMENTS];   /* chances */
+    bool early_faults;            /* while the cluster is formed */
+    bool minority_dies;           /* at the end */
+};
+
+/* ---- hosts ---- */
+
+enum sim_end { SIM_KILL, SIM_POWER, SIM_EXIT };
+
+struct sim_store { /* one in memory, on a disk that may be full */
+    struct store base;
+    struct store_ops ops;
+    struct store *memory;
+    struct sim_host *host;
+};
+
+struct sim_host {
+    struct sim *sim;
+    uint32_t number;
+    char address[16];
+    struct ftk_log log;
+    struct ftk_buffer said; /* its log lines, if sim.keeps_lines */
+
+    /* What outlives a process. */
+    struct simdisk *disk;
+    struct sim_store memory;
+    uint32_t id; /* as it last said; 0: none */
+    uint8_t uuid[MEMBERS_UUID_BYTES];
+    bool founder, wanted; /* wanted: it is started again when it ends */
+    bool stranger;        /* a script has made it no true member: the oracle looks away */
+    bool powered, full, bad_disk;
+    uint64_t slow_until, slow_delay;
+    int64_t wall_offset_ms;
+    struct ftk_error failure; /* of its last process */
+
+    /* The process; `node` is NULL when there is none. */
+    uint64_t life; /* counts its beginnings and ends: events of another life are void */
+    struct kiln_db *db;
+    struct store *store;
+    struct machine *machine;
+    struct rfl_streams *streams;
+    struct node *node;
+    uint64_t clock_base, clock_permille;
+    uint64_t turn_at, timer_at, paused_until;
+    uint32_t jobs[NODE_LANES];
+    bool ending, retiring, stalled;
+    uint64_t tear_in;     /* the power fails after so many more steps of its disk; 0: it does not */
+    struct simdisk *torn; /* the disk as it was then */
+};
+
+/* ---- what clients ask ---- */
+
+enum sim_verb { SIM_GET, SIM_SET, SIM_DEL, SIM_INCR, SIM_SET_NX };
+
+struct sim_command {
+    enum sim_verb verb;
+    uint32_t key;
+    int64_t value; /* of a large one: the number from which its bytes are made */
+    uint32_t ttl_ms;
+};
+
+#define SIM_COMMANDS SIM_KEYS
+#define SIM_REFUSED (INT64_MIN + 1) /* as a result: -TRYAGAIN */
+
+struct sim_ask {
+    uint32_t group, count; /* more than one command: a transaction */
+    struct sim_command commands[SIM_COMMANDS];
+    uint32_t client;
+    uint64_t sequence;      /* of its request id; 0: it has none */
+    uint64_t stage;         /* of its large value; without commands it is a piece of that */
+    uint32_t piece, pieces; /* which one it is; how many the value has */
+};
+
+/* ---- the simulation ---- */
+
+struct sim_event {
+    uint64_t at, order;
+    void (*run)(struct sim *sim, void *subject, uint64_t tag);
+    void *subject;
+    uint64_t tag;
+};
+
+struct sim {
+    struct sim_plan plan;
+    struct ftk_random random;
+    uint64_t now, order, hash;
+    struct ftk_buffer events; /* a heap */
+    uint64_t counters[SIM_COUNTERS];
+    bool tracing, traces_frames, keeps_lines;
+    bool calm;                 /* no fault begins, and no frame is mangled */
+    bool expects_refusals;     /* a script makes nodes stop that were not removed */
+    struct ftk_buffer failure; /* the first; the run ends with it */
+    struct sim_host hosts[SIM_HOSTS];
+
+    struct sim_connection *connections;
+    uint64_t cut_until[SIM_HOSTS][SIM_HOSTS]; /* from, to */
+    /* A script sees each frame that is sent, may change it, and loses it by returning false. */
+    bool (*filter)(struct sim *sim, uint32_t from, uint32_t to, uint8_t *frame, size_t size);
+    void *script;
+
+    struct sim_oracle *oracle;
+    struct sim_model *model;
+    struct sim_clients *clients;
+    struct sim_task *task;
+};
+
+/* ---- sim_events.c ---- */
+
+struct sim *sim_open(const struct sim_plan *plan); /* one at a time: it owns ftk's clock */
+void sim_close(struct sim *sim);
+void sim_after(struct sim *sim, uint64_t delay, void (*run)(struct sim *, void *, uint64_t),
+               void *subject, uint64_t tag);
+void sim_run_for(struct sim *sim, uint64_t duration);
+/* Whether the condition came to hold in that time.  It is looked at every `pace`; 0: every step. */
+bool sim_run_until(struct sim *sim, bool (*holds)(struct sim *sim), uint64_t pace, uint64_t limit);
+void sim_fail(struct sim *sim, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void sim_print(struct sim *sim, const struct sim_host *host, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+#define SIM_TRACE(sim, ...) ((sim)->tracing ? sim_print((sim), __VA_ARGS__) : (void)0)
+void sim_mix(struct sim *sim, uint64_t number); /* into the hash of the run */
+uint64_t sim_hash(struct ftk_span bytes);
+void *sim_new(size_t size); /* zeroed; free with ftk_free */
+/* Element n of a buffer that is an array of elements of that size; it grows with zeros. */
+void *sim_element(struct ftk_buffer *array, size_t size, uint64_t n);
+
+static inline bool
+sim_failed(const struct sim *sim)
+{
+    return sim->failure.size > 0;
+}
+
+static inline uint32_t
+sim_below(struct sim *sim, uint64_t bound)
+{
+    return (uint32_t)ftk_random_below(&sim->random, bound);
+}
+
+static inline bool
+sim_chance(struct sim *sim, uint32_t one_in)
+{
+    return one_in > 0 && sim_below(sim, one_in) == 0;
+}
+
+/* From low to high, where each doubling is as likely as any other. */
+uint64_t sim_spread(struct ftk_random *random, uint64_t low, uint64_t high);
+
+/* ---- sim_hosts.c ---- */
+
+void sim_host_init(struct sim *sim, uint32_t number);
+void sim_host_release(struct sim_host *host);
+void sim_host_start(struct sim_host *host); /* and again whenever it ends, while it is wanted */
+/* The process ends, if there is one.  A host that is wanted starts again after `downtime`. */
+void sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime);
+void sim_host_halt(struct sim_host *host, enum sim_end how); /* it ends, and is not wanted */
+void sim_host_retire(struct sim_host *host);
+void sim_host_wipe(struct sim_host *host); /* it is halted, and gets an empty disk */
+void sim_host_fill(struct sim_host *host, bool full);
+void sim_host_wake(struct sim_host *host);       /* after a call of its node: a turn is due */
+bool sim_host_runs(const struct sim_host *host); /* it has a process that is not paused */
+struct sim_host *sim_leader(struct sim *sim, uint32_t group); /* of the highest term; or NULL */
+struct sim_host *sim_host_of(struct sim *sim, uint32_t id);   /* NULL: its disk is gone */
+
+/* ---- sim_network.c ---- */
+
+void *sim_net_dial(void *context, const char *address, struct node_link *link);
+void sim_net_send(void *context, void *socket, struct ftk_span bytes);
+size_t sim_net_queued(void *context, void *socket);
+void sim_net_close(void *context, void *socket);
+void sim_net_abandon(struct sim_host *host, enum sim_end how); /* before its node is closed */
+void sim_net_cut(struct sim *sim, uint32_t from, uint32_t to, uint64_t duration); /* one way */
+void sim_net_split(struct sim *sim, uint32_t side, uint64_t duration); /* from all the others */
+void sim_net_heal(struct sim *sim);
+void sim_net_break(struct sim *sim, bool silently); /* some connection */
+void sim_net_release(struct sim *sim);
+
+/* ---- sim_oracle.c ---- */
+
+void sim_oracle_open(struct sim *sim);
+void sim_oracle_close(struct sim *sim);
+void sim_oracle_observe(void *context, const struct node_event *event);
+void sim_oracle_starting(struct sim_host *host); /* its log is open, its node not yet */
+void sim_oracle_written(struct sim_host *host);  /* a job of its log has run */
+void sim_oracle_turned(struct sim_host *host);
+void sim_oracle_forget(struct sim_host *host);
+void sim_oracle_frame(struct sim_host *host, struct sim_host *to, struct ftk_span frame);
+uint64_t sim_committed(struct sim *sim, uint32_t group);
+const struct members *sim_members(struct sim *sim, uint32_t group); /* the last committed ones */
+
+/* ---- sim_model.c ---- */
+
+void sim_model_open(struct sim *sim);
+void sim_model_close(struct sim *sim);
+void sim_ask_encode(struct sim *sim, const struct sim_ask *ask, struct ftk_buffer *request);
+/* false: it is no reply to that. */
+bool sim_ask_decode(const struct sim_ask *ask, struct ftk_span reply, int64_t *results_out);
+uint32_t sim_large_pieces(int64_t value); /* 0: it is not staged */
+void sim_model_offer(struct sim *sim, const struct sim_ask *ask, struct ftk_span request);
+void sim_model_withdraw(struct sim *sim, struct ftk_span request); /* it is to have no effect */
+void sim_model_commit(struct sim *sim, uint32_t group, uint64_t index, uint64_t term,
+                      struct ftk_span requests);
+void sim_model_check_write(struct sim *sim, struct ftk_span request, uint64_t index,
+                           const int64_t *results);
+void sim_model_check_read(struct sim *sim, const struct sim_ask *ask, uint64_t index,
+                          const int64_t *results);
+void sim_model_compare(struct sim_host *host, uint32_t group, bool large); /* that key too */
+uint64_t sim_digest(struct sim_host *host, uint32_t group);
+
+/* ---- sim_clients.c ---- */
+
+void sim_clients_open(struct sim *sim);
+void sim_clients_close(struct sim *sim);
+void sim_clients_start(struct sim *sim);
+void sim_clients_stop(struct sim *sim); /* each ends what it has begun */
+bool sim_clients_idle(struct sim *sim);
+void sim_clients_cut_off(struct sim_host *host); /* its node has been closed */
+/* An idle client does one command, on that host alone, or with NULL wherever it can be done. */
+void sim_client_do(struct sim *sim, uint32_t client, struct sim_host *host, uint32_t group,
+                   struct sim_command command);
+/* Whether that has been answered with NODE_DONE, and with what. */
+bool sim_client_result(struct sim *sim, uint32_t client, int64_t *result_out);
+void sim_clients_check(struct sim *sim); /* all histories */
+
+/* ---- sim_operator.c ---- */
+
+void sim_operator_open(struct sim *sim);
+void sim_operator_close(struct sim *sim);
+bool sim_operator_idle(struct sim *sim);
+/* One at a time; each is asked for again until all groups have committed its end. */
+void sim_operator_join(struct sim *sim, struct sim_host *host, uint32_t replaces);
+void sim_operator_remove(struct sim *sim, uint32_t id);
+void sim_operator_form(struct sim *sim); /* host 0 founds the cluster, and the others join it */
+void sim_operator_change(struct sim *sim);
+void sim_operator_wipe(struct sim *sim);
+void sim_operator_transfer(struct sim *sim, uint32_t group, uint32_t id);
+uint32_t sim_member_hosts(struct sim *sim); /* those of group 1 */
+
+/* ---- sim_faults.c ---- */
+
+void sim_faults_start(struct sim *sim);
+void sim_faults_heal(struct sim *sim);
+void sim_aim(struct sim_host *host, enum sim_moment moment);
+
+/* ---- sim_runs.c ---- */
+
+struct sim_plan sim_plan_quiet(uint64_t seed, uint32_t nodes); /* without any fault */
+struct sim_plan sim_plan_draw(uint64_t seed);
+void sim_finish(struct sim *sim); /* heal, and check all that is checked at the end */
+
+struct sim_totals {
+    uint64_t runs, time, hash; /* hash: of the last run */
+    uint64_t counters[SIM_COUNTERS];
+    double seconds; /* of this thread on a processor */
+};
+/* A whole run.  false: it has failed, and has printed why and how it is replayed. */
+bool sim_run(const struct sim_plan *plan, struct sim_totals *totals);
+void sim_totals_print(const struct sim_totals *totals);
+/* The seeds first..last, up to one that fails.  false also if something was never reached. */
+bool sim_campaign(uint64_t first, uint64_t last);
+
+#endif
