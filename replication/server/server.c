@@ -284,6 +284,22 @@ watch_output(struct session *session)
     }
 }
 
+/* The stages of a shard are few and take its disk, so nobody may sit on one (rule 8). */
+static void
+watch_stages(struct session *session)
+{
+    struct server *server = session->server;
+
+    if (session->stages.size == 0 || session->state != SESSION_OPEN)
+        return;
+    if (session->under_way > 0 || session->next != NULL || session->whole != NULL) {
+        session->active_ms = server->now_ms;
+    } else if (server->now_ms - session->active_ms >= server->options.stall_ms_max) {
+        server->counts.stalled++;
+        server__cut(session, "it does not go on with its large request");
+    }
+}
+
 /* Buffers that hold nothing are freed, and the socket is read only while there is room. */
 static void
 settle_input(struct session *session)
@@ -318,7 +334,7 @@ schedule(struct session *session, bool more)
         server__ready(session);
     else if (session->busy_ms != UINT64_MAX || waits_briefly || server__wants_more(session))
         link_append(&server->retrying, &session->turn);
-    else if (session->queued > 0 || session->waiting)
+    else if (session->queued > 0 || session->waiting || session->stages.size > 0)
         link_append(&server->ticking, &session->turn);
 }
 
@@ -337,6 +353,7 @@ serve(struct session *session)
         had_room = server__has_room(session);
         more |= server__deliver(session);
         more |= !had_room && server__has_room(session);
+        watch_stages(session);
     }
     if (session->state == SESSION_CUT)
         close_session(session, false);

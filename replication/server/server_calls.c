@@ -260,6 +260,7 @@ server__stage_piece(struct session *session, struct ftk_span piece)
     }
     session->incomplete |= session->stage.number == 0;
     session->stage_offset += piece.size;
+    session->active_ms = session->server->now_ms;
 }
 
 /* If memory is short they are not dropped, and end with the leader's term. */
@@ -359,8 +360,11 @@ conclude(struct call *call, bool refused)
         if (!refused)
             resp_status(own_reply(call), "OK");
     }
-    if (call->alone && call->kind != CALL_WATCH)
+    if (call->alone && call->kind != CALL_WATCH) {
+        if (!refused) /* it has used them up */
+            session->stages.size = 0;
         server__stages_drop(session);
+    }
     if (call->request.reply.bytes.failed)
         server__cut(session, "there is no memory for its reply");
     if (call->silent)

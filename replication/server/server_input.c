@@ -141,7 +141,7 @@ admit(struct command *command, const char *name, int arity, bool needs_password)
 void
 server__use_stages(struct session *session)
 {
-    session->next->alone = session->stages.size > 0;
+    session->next->alone = session->staged_bytes > 0;
     session->next->incomplete = session->incomplete;
 }
 
