@@ -33,7 +33,7 @@ const struct member *members_find(const struct members *members, uint32_t id); /
 uint32_t members_voters(const struct members *members);
 bool members_is_voter(const struct members *members, uint32_t id);
 bool members_has_removed(const struct members *members, uint32_t id);
-/* 1 to MEMBERS_ADDRESS_MAX - 1 printable characters without blanks and commas, ending in ":port". */
+/* 1 to MEMBERS_ADDRESS_MAX - 1 visible characters, without commas, ending in ":port". */
 bool members_address_is_sound(const char *address);
 
 void members_encode(const struct members *members, struct ftk_buffer *buffer);

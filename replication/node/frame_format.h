@@ -101,7 +101,7 @@ struct frame_hello {
     struct frame_start history[FRAME_STARTS_MAX];
 };
 
-/* A frame is added in two steps, between which more of its bytes may be; begin returns its place. */
+/* A frame is added in two steps, with more of its bytes between; begin returns its place. */
 size_t frame_begin(const struct frame *frame, struct ftk_buffer *buffer);
 void frame_end(struct ftk_buffer *buffer, size_t place);
 /* `bytes` is one whole frame, from which frame_out borrows.  Of HELLO and REFUSE, and of the

@@ -129,9 +129,7 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
     if (node__check(node,
                     kept.payload == NULL ? FTK_NOMEM : group_log_append(log, kept, members))) {
         entry.bytes = payload_span(kept.payload);
-        log_queue(node,
-                  (struct rfl_change){.kind = RFL_APPEND, .stream = group->id, .entry = entry},
-                  kept.payload);
+        log_queue(node, (struct rfl_change){RFL_APPEND, group->id, entry, {0}, 0}, kept.payload);
         node->members_changed |= members != NULL;
         node__observe(group, (struct node_event){NODE_APPENDED, 0, entry.index, entry.term,
                                                  entry.type, entry.bytes});

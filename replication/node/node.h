@@ -64,7 +64,7 @@ struct node_host {
     /* Begin to connect; never NULL.  Bytes that are sent meanwhile wait; a failure is told by
      * node_link_closed. */
     void *(*dial)(void *context, const char *address, struct node_link *link);
-    /* Whole frames, to be copied.  Each begins with the size of all of it, 4 bytes little-endian. */
+    /* Whole frames, to be copied.  Each begins with its whole size, 4 bytes little-endian. */
     void (*send)(void *context, void *socket, struct ftk_span bytes);
     size_t (*queued)(void *context, void *socket); /* bytes that the system has not taken yet */
     /* What was sent may still arrive.  The link is gone, and the node hears no more of it. */
@@ -75,7 +75,7 @@ struct node_host {
 /* Somebody has connected to the peer address.  NULL: too many have, or no memory; close it. */
 struct node_link *node_link_accept(struct node *node, void *socket);
 void node_link_receive(struct node_link *link, struct ftk_span bytes); /* cut anywhere */
-/* The connection has ended or failed.  The node answers with the host's close, as for every link. */
+/* The connection has ended or failed.  The node answers with the close of its socket. */
 void node_link_closed(struct node_link *link, const char *reason);
 
 /* ---- life ---- */

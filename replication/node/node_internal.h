@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/node/node_internal.h -- what the files of a node share.  Rules: replication/README.md.
+ * replication/node/node_internal.h -- what the files of a node share.  Rules: README.md beside it.
  *
  * All of it belongs to the loop, but for the fields of a job between its submit and its done.
  */
