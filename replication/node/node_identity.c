@@ -227,6 +227,19 @@ addressee_judge(struct node *node, const struct frame_hello *hello)
     return FTK_OK;
 }
 
+/* An old copy draws a new nonce, so a known one tells the late greeting from it. */
+bool
+identity_is_late(struct node *node, const struct frame_hello *hello)
+{
+    const struct peer *peer = peer_find(node, hello->id);
+
+    for (size_t i = 0; peer != NULL && i < FRAME_STARTS_MAX - 1; i++) {
+        if (peer->earlier[i] == hello->history[hello->start_count - 1].nonce)
+            return hello->starts < peer->seen.starts;
+    }
+    return false;
+}
+
 static bool
 has_forgotten(const struct sighting *seen, const struct frame_hello *hello)
 {
@@ -252,6 +265,8 @@ peer_meet(struct node *node, struct peer *peer, const struct frame_hello *hello)
     memcpy(peer->peer_address, hello->peer_address, MEMBERS_ADDRESS_MAX);
     memcpy(peer->client_address, hello->client_address, MEMBERS_ADDRESS_MAX);
     peer->announced = true;
+    for (uint32_t i = 0; i + 1 < hello->start_count; i++)
+        peer->earlier[i] = hello->history[i].nonce;
     if (peer->seen.starts != hello->starts) {
         peer->seen = (struct sighting){hello->starts, *start};
         node->remember_ms = node->now_ms;

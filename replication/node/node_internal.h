@@ -97,6 +97,7 @@ struct peer {
     };
     uint64_t dial_ms, bulk_dial_ms; /* not before */
     struct sighting seen;
+    uint64_t earlier[FRAME_STARTS_MAX - 1]; /* nonces of the runs before it, by its greeting */
 };
 
 /* ---- groups ---- */
@@ -281,6 +282,8 @@ ftk_status identity_open(struct node *node);
 uint64_t identity_save(struct node *node); /* the write that has it */
 void identity_turn(struct node *node);
 void identity_hello(const struct node *node, const struct peer *to, struct frame_hello *hello_out);
+/* It is of a run that is over, and has been overtaken by the greeting of a later one. */
+bool identity_is_late(struct node *node, const struct frame_hello *hello);
 /* The peer that a HELLO is from; or NULL, with a reason and the thread's last error. */
 struct peer *identity_judge(struct node *node, const struct frame_hello *hello,
                             enum frame_reason *reason_out);

@@ -255,6 +255,10 @@ hello_receive(struct node_link *link, const struct frame *frame)
     if (link->dialed &&
         (link->hello_owed || hello.id != link->peer->id || hello.bulk != link->bulk))
         return FTK_ANSWER(FTK_CORRUPT, "a greeting is not the answer to ours");
+    if (identity_is_late(link->node, &hello)) {
+        link_end(link);
+        return FTK_OK;
+    }
     peer = identity_judge(link->node, &hello, &reason);
     if (peer == NULL) {
         link_refuse(link, reason);
