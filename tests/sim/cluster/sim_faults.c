@@ -87,6 +87,7 @@ strike_disk(struct sim *sim, struct sim_host *host, enum sim_fault fault)
     } else if (fault == SIM_FAULT_BAD_DISK && host->disk != NULL) {
         SIM_TRACE(sim, host, "has a disk that will fail");
         host->bad_disk = true;
+        simdisk_fail_clear(host->disk);
         simdisk_fail(host->disk, ops[sim_below(sim, 4)], 1 + sim_below(sim, 4), 1, EIO);
     } else if (fault == SIM_FAULT_TEAR) {
         host->tear_in = sim_spread(&sim->random, 1, 16);

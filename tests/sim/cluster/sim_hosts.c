@@ -87,7 +87,7 @@ stop_for_failure(struct sim_host *host, const struct ftk_error *failure)
     host->failure = *failure;
     SIM_TRACE(sim, host, "stops: %s", failure->text);
     if (failure->status == FTK_STATE) {
-        if (!sim->expects_refusals && !members_has_removed(sim_members(sim, 1), host->id))
+        if (!host->stranger && !members_has_removed(sim_members(sim, 1), host->id))
             sim_fail(sim, "h%u, a member, is turned away: %s", host->number, failure->text);
         host->wanted = false;
     } else if (host->bad_disk || (host->full && failure->status == FTK_NOSPACE)) {
@@ -428,6 +428,8 @@ sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime)
     }
     if (how == SIM_POWER)
         simdisk_crash(host->disk, ftk_random_next(&sim->random));
+    else
+        simdisk_kill(host->disk, ftk_random_next(&sim->random));
     simdisk_fail_clear(host->disk);
     if (host->memory.memory != NULL)
         store_memory_crash(host->memory.memory, sim_chance(sim, 3));
@@ -479,7 +481,7 @@ sim_host_wipe(struct sim_host *host)
     host->disk = NULL;
     host->memory.memory = NULL;
     host->id = 0;
-    host->full = false;
+    host->full = host->stranger = false;
     memset(host->uuid, 0, sizeof(host->uuid));
     sim_oracle_forget(host);
 }

@@ -28,6 +28,7 @@ struct end {
     struct sim_host *host;
     struct end *peer;
     struct node_link *link; /* NULL: its node is to hear nothing */
+    uint64_t life;          /* of the host that was dialed, at that time */
     bool closed;
     bool ended;    /* it has sent PACKET_END */
     bool swallows; /* what it sends never arrives */
@@ -159,8 +160,9 @@ on_arrival(struct sim *sim, void *subject, uint64_t tag)
     bool told = false;
 
     (void)tag;
+    /* A process that was paused still finds in its backlog what a dead one has sent it. */
     if (end->closed && to->closed &&
-        (end->swallows || end->first == NULL || !host->powered || end->first->kind != PACKET_OPEN))
+        (end->first == NULL || end->first->kind != PACKET_OPEN || host->life != to->life))
         drop_queue(end);
     while (!end->swallows && again == 0 && end->first != NULL && end->first->arrival <= sim->now) {
         bool cut = sim->cut_until[end->host->number][host->number] > sim->now || !host->powered;
@@ -203,6 +205,7 @@ sim_net_dial(void *context, const char *address, struct node_link *link)
     ends[0].host = host;
     ends[0].link = link;
     ends[1].host = &sim->hosts[number];
+    ends[1].life = ends[1].host->life;
     ends[1].closed = true; /* until it is accepted */
     connection->next = sim->connections;
     connection->link = &sim->connections;

@@ -355,6 +355,11 @@ sim_oracle_frame(struct sim_host *host, struct sim_host *to, struct ftk_span byt
                   " commit %" PRIu64 " rejected %" PRIu64 " number %" PRIu64 ", %zu bytes",
                   to->number, names[frame.kind], frame.group, frame.flags, frame.term, frame.index,
                   frame.index_term, frame.commit, frame.rejected, frame.number, frame.bytes.size);
+    if (frame.kind == FRAME_REFUSE && frame.reason == FRAME_OLD_COPY && !to->stranger)
+        sim_fail(host->sim, "h%u takes h%u for an old copy", host->number, to->number);
+    if (frame.kind == FRAME_REFUSE && memmem(bytes.bytes, bytes.size, "consensus:", 10) != NULL)
+        sim_fail(host->sim, "h%u says that h%u breaks the rules: %.*s", host->number, to->number,
+                 (int)frame.bytes.size, (const char *)frame.bytes.bytes);
     if (frame.kind < FRAME_APPEND || frame.kind > FRAME_VOTED || host->stranger ||
         (frame.kind >= FRAME_VOTE && (frame.flags & FRAME_PRE_VOTE)))
         return;

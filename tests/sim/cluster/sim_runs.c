@@ -226,6 +226,9 @@ sim_finish(struct sim *sim)
     if (dies_now)
         kill_minority(sim);
     sim_faults_heal(sim);
+    /* Under load a member never catches up whose snapshot takes longer than the log lasts. */
+    if (!sim_run_until(sim, sim_operator_idle, PACE, PATIENCE / 10))
+        sim_clients_stop(sim);
     await(sim, sim_operator_idle, "a change of members does not end");
     if (sim->plan.minority_dies && !dies_now && !sim_failed(sim))
         kill_minority(sim);

@@ -210,7 +210,6 @@ struct sim {
     uint64_t counters[SIM_COUNTERS];
     bool tracing, traces_frames, keeps_lines;
     bool calm;                 /* no fault begins, and no frame is mangled */
-    bool expects_refusals;     /* a script makes nodes stop that were not removed */
     struct ftk_buffer failure; /* the first; the run ends with it */
     struct sim_host hosts[SIM_HOSTS];
 
@@ -218,7 +217,6 @@ struct sim {
     uint64_t cut_until[SIM_HOSTS][SIM_HOSTS]; /* from, to */
     /* A script sees each frame that is sent, may change it, and loses it by returning false. */
     bool (*filter)(struct sim *sim, uint32_t from, uint32_t to, uint8_t *frame, size_t size);
-    void *script;
 
     struct sim_oracle *oracle;
     struct sim_model *model;

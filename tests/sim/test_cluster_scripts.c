@@ -1,0 +1,403 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/sim/test_cluster_scripts.c -- histories that have broken implementations of Raft, and nodes
+ * that must be refused, played step by step in the simulator.  Its oracle watches all along.
+ *
+ * Host n is the member with the id n + 1, and host 0 leads at first.
+ */
+#include <string.h>
+
+#include "replication/node/frame_format.h"
+#include "tests/sim/cluster/simulator.h"
+#include "tests/support/test.h"
+
+#define H(n) (&sim->hosts[n])
+#define BIT(n) (1u << (n))
+#define MOMENT (50 * SIM_MS) /* many round trips, and far less than an election time */
+
+/* Which frames get through; the links stay up whatever it says. */
+static struct script {
+    uint32_t candidates;         /* who may ask for votes */
+    uint32_t reaches[SIM_HOSTS]; /* whom each reaches with the frames of a group */
+    uint32_t feeds[SIM_HOSTS];   /* ... and with entries */
+    bool old_terms_only;         /* no leader gets an entry of its own term across */
+    uint32_t from_the_future;    /* who greets with versions that nobody has */
+    uint32_t awaited;            /* the host that a condition is about */
+} script;
+
+static bool
+filter(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
+{
+    struct frame frame;
+
+    (void)sim;
+    FTK_ASSERT(frame_decode((struct ftk_span){bytes, size}, &frame) == FTK_OK);
+    if (frame.kind == FRAME_HELLO && (script.from_the_future & BIT(from))) {
+        ftk_put_le64(bytes + FRAME_HEADER_BYTES, 90);
+        ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, 99);
+        frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
+    }
+    if (frame.kind == FRAME_VOTE && !(script.candidates & BIT(from)))
+        return false;
+    if (frame.kind == FRAME_APPEND && frame.bytes.size > 0 &&
+        (!(script.feeds[from] & BIT(to)) ||
+         (script.old_terms_only && frame.entries_term == frame.term)))
+        return false;
+    return frame.kind < FRAME_APPEND || (script.reaches[from] & BIT(to));
+}
+
+static void
+let_all_pass(void)
+{
+    script = (struct script){.candidates = SIM_ALL};
+    for (uint32_t i = 0; i < SIM_HOSTS; i++)
+        script.reaches[i] = script.feeds[i] = SIM_ALL;
+}
+
+static struct node_group_status
+status_of(struct sim_host *host)
+{
+    struct node_group_status status;
+
+    node_group_status(host->node, 1, &status);
+    return status;
+}
+
+static const char *
+failure_of(struct sim *sim)
+{
+    return sim_failed(sim) ? (const char *)sim->failure.bytes : "no promise is broken";
+}
+
+#define AWAIT(sim, holds)                                                                          \
+    do {                                                                                           \
+        bool held_ = sim_run_until((sim), (holds), 0, 20 * SIM_SECOND);                            \
+        REQUIRE_MSG(held_, "%s", failure_of(sim));                                                 \
+    } while (0)
+
+static bool
+awaited_leads(struct sim *sim)
+{
+    return status_of(H(script.awaited)).role == NODE_LEADER;
+}
+
+static bool
+awaited_has_stopped(struct sim *sim)
+{
+    return H(script.awaited)->node == NULL;
+}
+
+static void
+elect(struct sim *sim, uint32_t host)
+{
+    script.candidates = BIT(host);
+    script.awaited = host;
+    AWAIT(sim, awaited_leads);
+}
+
+static void
+hand_over(struct sim *sim, uint32_t host)
+{
+    sim_run_for(sim, SIM_SECOND);
+    sim_operator_transfer(sim, 1, H(host)->id);
+    elect(sim, host);
+    let_all_pass();
+}
+
+static struct sim *
+begin(uint32_t nodes, bool kiln)
+{
+    struct sim_plan plan = sim_plan_quiet(1, nodes);
+    struct sim *sim = NULL;
+
+    plan.kiln = kiln;
+    sim = sim_open(&plan);
+    sim->keeps_lines = true;
+    sim->filter = filter;
+    let_all_pass();
+    sim_operator_form(sim);
+    AWAIT(sim, sim_operator_idle);
+    sim_run_for(sim, SIM_SECOND);
+    REQUIRE(sim_leader(sim, 1) == H(0));
+    return sim;
+}
+
+static void
+end(struct sim *sim)
+{
+    let_all_pass();
+    sim_finish(sim);
+    CHECK_MSG(!sim_failed(sim), "%s", failure_of(sim));
+    sim_close(sim);
+}
+
+/* Whether it is acknowledged at once; else that client goes on waiting. */
+static bool
+set(struct sim *sim, uint32_t client, uint32_t host, int64_t value)
+{
+    sim_client_do(sim, client, H(host), 1, (struct sim_command){SIM_SET, 1, value, 0});
+    sim_run_for(sim, MOMENT);
+    return sim_client_result(sim, client, &value);
+}
+
+static int64_t
+get(struct sim *sim, uint32_t host)
+{
+    int64_t value = 0;
+
+    sim_client_do(sim, 0, H(host), 1, (struct sim_command){SIM_GET, 1, 0, 0});
+    sim_run_for(sim, MOMENT);
+    REQUIRE_MSG(sim_client_result(sim, 0, &value), "%s", failure_of(sim));
+    return value;
+}
+
+static const char *
+said_by(struct sim_host *host)
+{
+    return host->said.size > 0 ? (const char *)host->said.bytes : "";
+}
+
+/* ---- Raft's counter-examples ---- */
+
+/* Figure 8 of Ongaro and Ousterhout, 2014. */
+static void
+an_old_entry_on_a_majority_is_not_committed_by_that(void)
+{
+    struct sim *sim = begin(5, false);
+    uint64_t before = sim_committed(sim, 1);
+
+    script.feeds[0] = BIT(1);
+    CHECK(!set(sim, 1, 0, 100));
+    sim_host_halt(H(0), SIM_KILL);
+    script.feeds[4] = 0;
+    elect(sim, 4);
+    CHECK(!set(sim, 2, 4, 200));
+    sim_host_halt(H(4), SIM_KILL);
+
+    script.feeds[0] = SIM_ALL;
+    script.old_terms_only = true;
+    sim_host_start(H(0));
+    elect(sim, 0);
+    sim_run_for(sim, 4 * MOMENT);
+    for (uint32_t i = 1; i < 4; i++)
+        CHECK_EQ(status_of(H(0)).progress[i].match, before + 1);
+    CHECK_EQ(sim_committed(sim, 1), before);
+    sim_host_halt(H(0), SIM_KILL);
+
+    let_all_pass();
+    sim_host_start(H(4));
+    elect(sim, 4);
+    CHECK_EQ(get(sim, 4), 200);
+    CHECK_EQ(sim->counters[SIM_TRUNCATIONS], 3);
+    sim_host_start(H(0));
+    end(sim);
+}
+
+static void
+a_stale_tail_is_not_taken_for_the_leaders_entries(void)
+{
+    struct sim *sim = begin(3, false);
+    uint64_t before = 0;
+    int64_t result = 0;
+
+    script.feeds[0] = 0;
+    for (uint32_t client = 1; client <= 4; client++)
+        CHECK(!set(sim, client, 0, client));
+    sim_host_halt(H(0), SIM_POWER);
+    script.feeds[1] = 0;
+    elect(sim, 1);
+    before = sim_committed(sim, 1);
+    sim_host_start(H(0));
+    CHECK(!set(sim, 5, 1, 100));
+    sim_run_for(sim, SIM_SECOND);
+    CHECK(status_of(H(0)).leader == 2 && status_of(H(0)).durable > status_of(H(1)).last);
+    CHECK_EQ(status_of(H(1)).progress[0].match, before);
+    CHECK_EQ(sim_committed(sim, 1), before);
+
+    script.feeds[1] = BIT(0);
+    sim_run_for(sim, 4 * MOMENT);
+    CHECK(sim_client_result(sim, 5, &result));
+    CHECK_EQ(get(sim, 1), 100);
+    end(sim);
+}
+
+static void
+who_got_a_configuration_behind_other_entries_can_change_it(void)
+{
+    struct sim *sim = begin(3, false);
+
+    script.feeds[0] = SIM_ALL & ~BIT(2);
+    CHECK(set(sim, 0, 0, 1) && set(sim, 0, 0, 2));
+    sim_operator_join(sim, H(3), 0);
+    AWAIT(sim, sim_operator_idle);
+    CHECK_EQ(status_of(H(2)).members->count, 3);
+    let_all_pass();
+    hand_over(sim, 2);
+    sim_operator_remove(sim, 1);
+    AWAIT(sim, sim_operator_idle);
+    CHECK(sim_leader(sim, 1) == H(2));
+    end(sim);
+}
+
+static bool
+the_last_is_leaving(struct sim *sim)
+{
+    return sim_members(sim, 1)->at[4].leaving;
+}
+
+static bool
+awaited_has_five_members(struct sim *sim)
+{
+    return status_of(H(script.awaited)).members->count == 5;
+}
+
+static void
+a_configuration_behind_other_entries_is_rolled_back_with_them(void)
+{
+    struct sim *sim = begin(5, false);
+    uint64_t before = 0;
+
+    sim_operator_remove(sim, 5);
+    AWAIT(sim, the_last_is_leaving);
+    before = sim_committed(sim, 1);
+    script.feeds[0] = 0;
+    CHECK(!set(sim, 1, 0, 100));
+    sim_run_for(sim, MOMENT);
+    REQUIRE(status_of(H(0)).last == before + 2 && status_of(H(0)).members->count == 4);
+    script.feeds[0] = BIT(1);
+    sim_run_for(sim, 2 * MOMENT);
+    REQUIRE_EQ(status_of(H(1)).members->count, 4);
+    sim_host_halt(H(0), SIM_KILL);
+
+    elect(sim, 2);
+    script.awaited = 1;
+    AWAIT(sim, awaited_has_five_members);
+    CHECK_EQ(sim->counters[SIM_ROLLBACKS], 1);
+    /* Whatever it commits as leader, the oracle counts by the configuration of its log. */
+    script.feeds[2] = 0;
+    sim_run_for(sim, MOMENT);
+    sim_host_halt(H(2), SIM_KILL);
+    elect(sim, 1);
+    sim_host_start(H(0));
+    sim_host_start(H(2));
+    AWAIT(sim, sim_operator_idle);
+    end(sim);
+}
+
+static void
+the_new_leader_of_an_idle_cluster_reads_at_once(void)
+{
+    struct sim *sim = begin(3, false);
+
+    CHECK(set(sim, 0, 0, 7));
+    sim_run_for(sim, SIM_SECOND);
+    CHECK_EQ(status_of(H(1)).commit, status_of(H(1)).last);
+    sim_host_halt(H(0), SIM_POWER);
+    elect(sim, 1);
+    CHECK_EQ(get(sim, 1), 7);
+    end(sim);
+}
+
+/* ---- refusals ---- */
+
+static void
+check_both_say(struct sim *sim, const char *words)
+{
+    sim_run_for(sim, 3 * SIM_SECOND);
+    CHECK_HAS(said_by(H(0)), words);
+    CHECK_HAS(said_by(H(2)), words);
+    CHECK(!status_of(H(0)).progress[2].connected);
+    CHECK(set(sim, 0, 0, 1000));
+}
+
+static void
+replace_the_third(struct sim *sim)
+{
+    sim_host_wipe(H(2));
+    sim_operator_join(sim, H(2), 3);
+    AWAIT(sim, sim_operator_idle);
+    CHECK_EQ(H(2)->id, 4);
+    end(sim);
+}
+
+static void
+a_node_of_another_cluster_is_refused(void)
+{
+    struct sim *sim = begin(3, false);
+
+    sim_host_wipe(H(2));
+    H(2)->stranger = H(2)->founder = true;
+    sim_host_start(H(2));
+    check_both_say(sim, "h0:1 is of cluster");
+    CHECK_EQ(status_of(H(2)).members->count, 1);
+    replace_the_third(sim);
+}
+
+static void
+a_wiped_disk_does_not_get_its_old_id(void)
+{
+    struct sim *sim = begin(3, false);
+    struct node_change change = {
+        NODE_JOIN, 1, {.id = 3, .peer_address = "h2:1", .client_address = "h2:1"}};
+    uint32_t id = 0;
+
+    sim_host_wipe(H(2));
+    sim_host_start(H(2));
+    check_both_say(sim, "h2:1 is not node 3");
+    CHECK_EQ(H(2)->id, 0);
+    memcpy(change.member.uuid, H(2)->uuid, MEMBERS_UUID_BYTES);
+    CHECK_STATUS(node_change(H(0)->node, &change, &id), FTK_INVALID);
+    CHECK_HAS(ftk_error_last()->text, "replace it");
+    replace_the_third(sim);
+}
+
+static void
+refuse_old_copy(bool restarts_between)
+{
+    struct sim *sim = begin(3, true);
+    struct simdisk *copy = simdisk_clone(H(2)->disk, 1);
+
+    if (restarts_between)
+        sim_host_end(H(2), SIM_EXIT, 1);
+    sim_run_for(sim, SIM_SECOND);
+    CHECK(set(sim, 0, 0, 1));
+    sim_host_halt(H(2), SIM_KILL);
+    simdisk_free(H(2)->disk);
+    H(2)->disk = copy;
+    H(2)->stranger = true;
+    sim_host_start(H(2));
+    script.awaited = 2;
+    AWAIT(sim, awaited_has_stopped);
+    CHECK_EQ(H(2)->failure.status, FTK_STATE);
+    check_both_say(sim, "node 3 at h2:1 runs on an old copy");
+    sim_host_start(H(2));
+    CHECK(H(2)->node == NULL);
+    CHECK_HAS(H(2)->failure.text, "was found to be an old copy");
+    replace_the_third(sim);
+}
+
+static void
+an_old_copy_of_a_directory_is_refused(void)
+{
+    refuse_old_copy(false);
+    refuse_old_copy(true);
+}
+
+static void
+a_version_out_of_range_is_refused(void)
+{
+    struct sim *sim = begin(3, false);
+
+    script.from_the_future = BIT(2);
+    sim_host_end(H(2), SIM_EXIT, 1);
+    check_both_say(sim, "the other 90 to 99");
+    end(sim);
+}
+
+TEST_MAIN("cluster_scripts", TEST(an_old_entry_on_a_majority_is_not_committed_by_that),
+          TEST(a_stale_tail_is_not_taken_for_the_leaders_entries),
+          TEST(who_got_a_configuration_behind_other_entries_can_change_it),
+          TEST(a_configuration_behind_other_entries_is_rolled_back_with_them),
+          TEST(the_new_leader_of_an_idle_cluster_reads_at_once),
+          TEST(a_node_of_another_cluster_is_refused), TEST(a_wiped_disk_does_not_get_its_old_id),
+          TEST(an_old_copy_of_a_directory_is_refused), TEST(a_version_out_of_range_is_refused))
