@@ -52,6 +52,7 @@ measure() {
             if (size > longest) longest = size
             if (size > 70) { long_count++; tell(FILENAME ":" open ": " name ": " size " lines") }
             parameters = named; sub(/^[^(]*\(/, "", parameters)
+            while (gsub(/\([^()]*\)/, "", parameters) > 0) continue # those of a callback are its own
             if (gsub(/,/, "", parameters) + 1 > 6) { many++; tell(FILENAME ":" open ": " name ": more than 6 parameters") }
             open = 0; head = ""
             next

@@ -29,6 +29,7 @@ mkdir -p tree/ftk
     for ((i = 0; i < 69; i++)); do echo '    a++;'; done
     printf '}\n\nstatic int\nmany(int a, int b, int c,\n     int d, int e, int f, int g)\n{\n'
     printf '                        if (a) {\n                        }\n}\n'
+    printf '\nint\nsix(int a, int b, int c, int d, int (*each)(void *p, int n), void *p)\n{\n}\n'
     printf '/* %0120d */\n' 0
 } >tree/ftk/faulty.c
 {
