@@ -263,8 +263,8 @@ ftk_status rfl__segments_cut(struct rfl_log *log, struct rfl__segment *tail);
  */
 ftk_status rfl__segments_prepare(struct rfl_log *log, uint32_t ready);
 uint32_t rfl__segments_ready(const struct rfl_log *log);
-/* Not locked: a log that has a segment to release gets its reserve now, if the disk has room for it.
- * errors: the log has failed. */
+/* A log that has a segment to release gets its reserve now, if the disk has room for it.  Not
+ * locked.  errors: the log has failed. */
 ftk_status rfl__reserve_make(struct rfl_log *log);
 /* Space that is taken may be missed, and what is given back be gone at once.  Not locked. */
 bool rfl__disk_is_tight(const struct rfl_log *log);

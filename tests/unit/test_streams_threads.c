@@ -2,6 +2,7 @@
 /* tests/unit/test_streams_threads.c -- those who look at streams, beside the one who writes. */
 #include <inttypes.h>
 
+#include "ftk/clock.h"
 #include "ftk/thread.h"
 #include "tests/support/gatedisk.h"
 #include "tests/unit/streams_testing.h"
@@ -179,7 +180,41 @@ slow_reader_holds_nothing_back(void)
     simdisk_free(disk);
 }
 
+/* The log's own thread recycles the released segments: the entry is taken when it has. */
+static void
+full_log_with_threads_goes_on_after_each_release(void)
+{
+    struct simdisk *disk = simdisk_new(&(struct simdisk_options){.capacity = 11u << 20});
+    struct rfl_streams_options options = {.disk = simdisk_disk(disk),
+                                          .dir = STREAMS_DIR,
+                                          .segment_bytes = STREAMS_SEGMENT,
+                                          .background = true};
+    struct rfl_streams *streams;
+    unsigned releases = 0;
+
+    REQUIRE_OK(rfl_streams_open(&options, &streams));
+    for (uint64_t index = 1; index <= 100; index++) {
+        struct rfl_change change = append_of(1, index, 1, 500u << 10);
+        ftk_status rc = write_one(streams, change);
+
+        if (rc == FTK_NOSPACE) {
+            CHECK_OK(write_one(streams, state_of(1, index, pattern(index, 100))));
+            releases++;
+        }
+        for (int turn = 0; rc == FTK_NOSPACE && turn < 30000; turn++) {
+            ftk_clock_sleep_ns(1000000);
+            rc = write_one(streams, change);
+        }
+        if (!CHECK_OK(rc))
+            break;
+    }
+    CHECK(releases >= 4);
+    CHECK_OK(rfl_streams_close(streams));
+    simdisk_free(disk);
+}
+
 TEST_MAIN("streams_threads", TEST(readers_see_whole_entries_on_the_simulated_disk),
           TEST(readers_see_whole_entries_on_the_native_disk),
           TEST(nobody_waits_for_a_sync_or_sees_what_it_covers),
-          TEST(slow_reader_holds_nothing_back))
+          TEST(slow_reader_holds_nothing_back),
+          TEST(full_log_with_threads_goes_on_after_each_release))
