@@ -73,32 +73,41 @@ command__rename(struct run *run)
         resp_status(run->out, "OK");
 }
 
+/* Redis knows of sixteen databases even where only the first can be used. */
+static bool
+database_read(struct run *run, size_t n, int64_t *database_out)
+{
+    if (!run__integer(run, n, database_out))
+        return false;
+    if (*database_out < INT32_MIN || *database_out > INT32_MAX)
+        resp_error(run->out, "ERR value is out of range, value must between %d and %d", INT32_MIN,
+                   INT32_MAX);
+    else if (*database_out < 0 || *database_out >= 16)
+        resp_error(run->out, "ERR DB index is out of range");
+    else
+        return true;
+    return false;
+}
+
 static bool
 copy_options_read(struct run *run, bool *replaces_out)
 {
+    int64_t database = 0;
+
     *replaces_out = false;
     for (size_t n = 3; n < run->count; n++) {
-        int64_t database;
-
         if (text__is(run->args[n].bytes, "replace")) {
             *replaces_out = true;
-            continue;
-        }
-        if (!text__is(run->args[n].bytes, "db") || ++n == run->count) {
+        } else if (!text__is(run->args[n].bytes, "db") || ++n == run->count) {
             run__syntax_error(run);
             return false;
+        } else if (!database_read(run, n, &database)) {
+            return false;
         }
-        if (!run__integer(run, n, &database))
-            return false;
-        if (database < INT32_MIN || database > INT32_MAX)
-            resp_error(run->out, "ERR value is out of range, value must between %d and %d",
-                       INT32_MIN, INT32_MAX);
-        else if (database != 0)
-            resp_error(run->out, "ERR DB index is out of range");
-        if (database != 0)
-            return false;
     }
-    return true;
+    if (database != 0)
+        resp_error(run->out, "ERR Copying to another database is not allowed in cluster mode");
+    return database == 0;
 }
 
 void
