@@ -463,7 +463,7 @@ choose_kind(struct call *call)
     request->kind = session->read_only ? NODE_READ_LOCAL : NODE_READ;
     request->index_min = session->read_only ? session->groups[request->group - 1].after : 0;
     request->stale_ms_max = session->read_only ? session->server->options.stale_ms_max : 0;
-    return session->reads == 0 || session->run == session->server->pass;
+    return session->reads == 0 || (session->run == session->server->pass && !call->whole_shard);
 }
 
 static bool

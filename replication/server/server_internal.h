@@ -64,7 +64,7 @@ struct call {
     uint32_t slot;
     uint64_t stage; /* CALL_PIECE */
     bool resp3, silent;
-    bool whole_shard; /* a read that is too much work to go through the log */
+    bool whole_shard; /* a read whose work and reply may be large (rules 4 and 5) */
     bool alone;       /* nothing follows it until it is done (rule 6) */
     bool incomplete;  /* a stage that it needs has not been written */
     bool under_way;   /* it is the node's */

@@ -517,6 +517,17 @@ large_replies_narrow_the_window(void)
 }
 
 static void
+reads_of_the_whole_shard_go_one_by_one(void)
+{
+    begin();
+    manual_send(&client, "dbsize\nget a\ndbsize\ndbsize\n");
+    CHECK_STR(held(), "RR");
+    finish_all(NODE_DONE, ":0");
+    CHECK_STR(held(), "R");
+    end();
+}
+
+static void
 idle_sessions_cost_nothing(void)
 {
     static struct manual_client crowd[10000];
@@ -636,6 +647,7 @@ TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(groups_have_no_order_between_them), TEST(changes_of_members_reach_the_node),
           TEST(a_large_value_waits_for_the_log), TEST(a_stage_that_is_left_standing_is_dropped),
           TEST(a_value_that_lacks_a_piece_is_refused_alone), TEST(large_replies_narrow_the_window),
-          TEST(idle_sessions_cost_nothing), TEST(a_long_pipeline_takes_turns_with_others),
+          TEST(reads_of_the_whole_shard_go_one_by_one), TEST(idle_sessions_cost_nothing),
+          TEST(a_long_pipeline_takes_turns_with_others),
           TEST(a_slow_reader_is_paused_and_then_cut_off),
           TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))

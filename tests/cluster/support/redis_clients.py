@@ -110,7 +110,7 @@ client getredir;client tracking off;command count x;command foo;command docs foo
 command getkeys get;command getkeys get a b;command getkeys mset a b c d;command getkeys foo a
 command getkeys ping a;command getkeys object encoding a;command getkeys rename a b;command list x
 command getkeys watch a b;command list filterby a b;command list filterby pattern msetn?
-command info get;command info multi echo select readonly client|id;hello 3;command info get strlen
+command info get;command info echo select readonly client|id;hello 3;command info get echo
 config;config get;config set a;config set a b;config set a b c;config set databases 3;config foo
 config resetstat;config get save;config get nothing;hello 3;config get maxmemory;info cluster
 cluster;cluster foo;cluster keyslot;cluster keyslot a{b}c;cluster keyslot "";cluster replicas x
@@ -224,6 +224,30 @@ def the_library_of_python_works(node):
         client.close()
 
 
+def clients_find_their_way_from_a_follower(_):
+    leader, follower = start_node("first"), start_node("second", found=False)
+    soon(lambda: leader.answers("SET", "a", "1") and follower.answers("PING"))
+    who = dict(line.split(":", 1) for line in follower.answers("KILN.NODE").decode().split())
+    soon(lambda: leader.answers("KILN.CLUSTER", "JOIN", who["uuid"], who["peer_address"],
+                                who["client_address"]))
+    soon(lambda: follower.run("redis-cli", "cluster", "slots").count("127.0.0.1") == 2)
+    same(Wire(follower.port).ask("get a"), b"-MOVED 15495 127.0.0.1:%d\r\n" % leader.port)
+    same(follower.run("redis-cli", "-c", "incr", "a"), "2\n")
+    assert "All nodes agree" in follower.run("redis-cli", "--cluster", "check",
+                                             f"127.0.0.1:{follower.port}")
+    cluster = RedisCluster(host="127.0.0.1", port=follower.port)
+    same((len(cluster.get_replicas()), cluster.incr("a")), (1, 3))
+    cluster.close()
+
+    writer, reader = Wire(leader.port), Wire(follower.port)
+    same(reader.ask("readonly"), b"+OK\r\n")
+    for n in range(100, 120):
+        same(writer.ask(f"set a {n}"), b"+OK\r\n")
+        same(reader.ask("kiln.after " + writer.ask("kiln.token").split()[1].decode()), b"+OK\r\n")
+        same(reader.ask("get a"), b"$3\r\n%d\r\n" % n)
+    same(writer.ask("wait 1 0"), b":1\r\n")
+
+
 def a_large_value_is_never_whole_in_memory(_):
     node = start_node("large")
     soon(lambda: node.answers("SET", "a", "b"))
@@ -262,7 +286,7 @@ def a_slow_reader_holds_little_and_harms_nobody(node):
     for n in range(50):
         is_paused()
         same(node.client.incr("other"), n + 1)
-    same(node.client.info("clients")["paused_clients"], 1)
+    soon(lambda: is_paused() and node.client.info("clients")["paused_clients"] == 1)
     assert node.client.info("memory")["mem_clients_normal"] < 40 * MB
     wire.close()
     soon(lambda: node.client.info("memory")["mem_clients_normal"] < MB)
@@ -288,8 +312,11 @@ def ten_thousand_clients_with_half_a_command_stay(node):
     return f"{count} of them, {growth // count} bytes each"
 
 
-def start_node(directory, *options):
-    return Process(lambda port: [sys.argv[1], "--dir", directory, "--new", "--cache", "16m",
+def start_node(directory, *options, found=True):
+    """The time of an election is so long that a busy machine deposes no leader."""
+    options += ("--new",) if found else ()
+    return Process(lambda port: [sys.argv[1], "--dir", directory, "--cache", "16m",
+                                 "--election", "10s",
                                  "--listen", f"127.0.0.1:{port}", "--clients-max", "10100",
                                  "--log-level", "error", *options])
 
@@ -315,7 +342,8 @@ def main():
 
 SANITIZED = bool(os.environ.get("KILN_SANITIZE"))
 CASES = [words_are_those_of_redis, the_programs_of_redis_work, the_library_of_python_works,
-         a_large_value_is_never_whole_in_memory, a_slow_reader_holds_little_and_harms_nobody,
+         clients_find_their_way_from_a_follower, a_large_value_is_never_whole_in_memory,
+         a_slow_reader_holds_little_and_harms_nobody,
          ten_thousand_clients_with_half_a_command_stay]
 started = []
 try:

@@ -78,7 +78,7 @@ close_nothing(void *context, void *socket)
 void
 single_node_open(struct single_node *single, bool found, struct server_options options)
 {
-    struct rfl_streams_options log = {.dir = "/log"};
+    struct rfl_streams_options log = {.dir = "/log", .segment_bytes = 2 << 20};
     struct node_options node = {.host = {.context = single,
                                          .now_ms = now_ms,
                                          .wall_ms = wall_ms,
