@@ -87,8 +87,8 @@ ready_all(struct link *list)
 /* ---- what sessions hold ---- */
 
 /* One that is cut counts no more: its buffers go in this turn, and the node bounds its calls. */
-static void
-account(struct session *session)
+void
+server__account(struct session *session)
 {
     uint64_t bytes = 0;
 
@@ -113,7 +113,7 @@ server__cut(struct session *session, const char *reason)
         ftk_log(session->server->options.log, FTK_LOG_WARNING, "client %s is cut off: %s",
                 session->address, reason);
     session->state = SESSION_CUT;
-    account(session);
+    server__account(session);
     server__ready(session);
 }
 
@@ -209,7 +209,7 @@ session_receive(struct session *session, struct ftk_span bytes)
     session->received_bytes += bytes.size;
     if (session->input.failed)
         server__cut(session, "there is no memory for its input");
-    account(session);
+    server__account(session);
     server__ready(session);
 }
 
@@ -249,7 +249,7 @@ close_session(struct session *session, bool flush)
     server->options.host.close(server->options.host.context, session->socket, flush);
     server->clients--;
     release_input(session);
-    account(session);
+    server__account(session);
 }
 
 static void
@@ -368,7 +368,7 @@ serve(struct session *session)
         return;
     }
     settle_input(session);
-    account(session);
+    server__account(session);
     schedule(session, more);
 }
 
@@ -382,7 +382,7 @@ pass_of_input(struct server *server)
          link = link->next) {
         server->work--;
         server__input(session_of_turn(link));
-        account(session_of_turn(link));
+        server__account(session_of_turn(link));
     }
 }
 

@@ -10,7 +10,10 @@ enum {
     SPARE_MAX = 4096,                /* calls that are kept for use again, */
     SPARE_BYTES_MAX = 512,           /* each with a buffer of up to this capacity: 3 MiB in all */
     REPLY_BYTES_GUESS_MIN = 2 << 10, /* so that at most 1,024 requests of a session are under way */
-    SEND_BYTES = 256 << 10,          /* gathered for a session in one turn */
+    /* A reply holds some 80 KiB before it refers to the store.  With one read under way for each
+     * 160 KiB of client_bytes_max, their replies cannot take more than half of it. */
+    READ_RESERVE_BYTES = 160 << 10,
+    SEND_BYTES = 256 << 10, /* gathered for a session in one turn */
 };
 
 /* ---- calls ---- */
@@ -170,6 +173,8 @@ server__has_room(const struct session *session)
     uint64_t window =
         session->call_bytes + (uint64_t)session->under_way * session->reply_bytes_guess;
 
+    if (session->under_way > 0 && server->reads * READ_RESERVE_BYTES >= bytes_max)
+        return false;
     if (server->held_bytes > bytes_max - bytes_max / 4)
         return window + session->queued == 0;
     if (server->held_bytes > bytes_max / 2 || !session->authenticated)
@@ -421,6 +426,7 @@ call_done(struct node_request *request)
         session->reads--;
     else if (call->kind != CALL_PIECE)
         session->writes--;
+    session->server->reads -= call->kind == CALL_READ;
     session->alone &= !call->alone;
     if (request->outcome == NODE_DONE) {
         note_done(call);
@@ -438,6 +444,7 @@ call_done(struct node_request *request)
         redirect(call);
     }
     conclude(call, refused);
+    server__account(session);
 }
 
 /* ---- submitting ---- */
@@ -508,6 +515,7 @@ offer(struct session *session)
     session->call_bytes += call->charged;
     call->under_way = server->submitted = true;
     session->under_way++;
+    server->reads += call->kind == CALL_READ;
     session->alone |= call->alone;
     if (call->kind != CALL_PIECE) {
         *(call->request.kind == NODE_WRITE ? &session->writes : &session->reads) += 1;

@@ -167,6 +167,7 @@ struct server {
     struct link retrying; /* they look again in each turn */
     struct link ticking;  /* they look again every SERVER_TICK_MS */
     uint32_t clients;
+    uint64_t reads; /* calls of the kind CALL_READ that are under way */
     uint64_t id_last, held_bytes;
     struct server_counts counts;
 
@@ -198,13 +199,14 @@ enum { /* local_command.flags; the first are those that COMMAND tells, in its or
        LOCAL_FAST = 1 << 4,
        LOCAL_NO_AUTH = 1 << 5,
        LOCAL_NO_MULTI = 1 << 6,
-       LOCAL_AT_ONCE = 1 << 7,    /* MULTI does not queue it */
-       LOCAL_CHANGES = 1 << 8,    /* it has an effect, which a void transaction must not have */
-       LOCAL_PIPELINED = 1 << 9,  /* it need not wait for the requests before it */
-       LOCAL_ANY_SIZE = 1 << 10,  /* its work grows no faster than its arguments */
-       LOCAL_KEYS = 1 << 11,      /* all its arguments are keys */
-       LOCAL_CONTAINER = 1 << 12, /* its subcommands follow it in the table */
-       LOCAL_PREFIX = 1 << 13,    /* another command follows its arguments */
+       LOCAL_AT_ONCE = 1 << 7,     /* MULTI does not queue it */
+       LOCAL_CHANGES = 1 << 8,     /* it has an effect, which a void transaction must not have */
+       LOCAL_PIPELINED = 1 << 9,   /* it need not wait for the requests before it */
+       LOCAL_ANY_SIZE = 1 << 10,   /* its work grows no faster than its arguments */
+       LOCAL_KEYS = 1 << 11,       /* all its arguments are keys */
+       LOCAL_CONTAINER = 1 << 12,  /* its subcommands follow it in the table */
+       LOCAL_PREFIX = 1 << 13,     /* another command follows its arguments */
+       LOCAL_CONNECTION = 1 << 14, /* of the category @connection, though not of that group */
 };
 
 /* A command that the server carries out itself. */
@@ -219,6 +221,7 @@ struct local_command {
 /* ---- server.c ---- */
 
 void server__ready(struct session *session);
+void server__account(struct session *session);                 /* what it holds may have changed */
 void server__cut(struct session *session, const char *reason); /* reason: for the log, or NULL */
 void server__end(struct session *session);
 struct session *server__session_after(struct server *server, struct session *session);

@@ -100,13 +100,13 @@ static const struct local_command commands[] = {
      "Make the connection as a new one is"},
     {"select", 2, QUICK | LOCAL_PIPELINED, server__select, "connection",
      "Choose database 0, the only one"},
-    {"readonly", 1, QUICK | LOCAL_CHANGES, server__readonly, "cluster",
+    {"readonly", 1, QUICK | LOCAL_CONNECTION | LOCAL_CHANGES, server__readonly, "cluster",
      "Read this node's own state, which may be behind the leader's"},
-    {"readwrite", 1, QUICK | LOCAL_CHANGES, server__readwrite, "cluster",
+    {"readwrite", 1, QUICK | LOCAL_CONNECTION | LOCAL_CHANGES, server__readwrite, "cluster",
      "Make reads linearizable again"},
-    {"asking", 1, LOCAL_FAST | LOCAL_PIPELINED, server__ok, "cluster",
+    {"asking", 1, LOCAL_FAST | LOCAL_CONNECTION | LOCAL_PIPELINED, server__ok, "cluster",
      "Do nothing, for no slot ever moves"},
-    {"wait", 3, LOCAL_NOSCRIPT, server__wait, "generic",
+    {"wait", 3, LOCAL_NOSCRIPT | LOCAL_CONNECTION, server__wait, "generic",
      "Wait until so many followers have this connection's writes on their disks"},
     {"role", 1, OWN | LOCAL_FAST, server__role, "server",
      "Tell whether this node leads or follows"},
@@ -375,7 +375,10 @@ categories_of(const struct description *description)
     word_if(&words, admin, "@admin");
     word_if(&words, true, command->flags & REQUEST_FAST ? "@fast" : "@slow");
     word_if(&words, admin, "@dangerous");
-    word_if(&words, strcmp(command->group, "connection") == 0, "@connection");
+    word_if(&words,
+            description->local_flags & LOCAL_CONNECTION ||
+                strcmp(command->group, "connection") == 0,
+            "@connection");
     word_if(&words, strcmp(command->group, "transactions") == 0, "@transaction");
     return words;
 }

@@ -528,6 +528,21 @@ reads_of_the_whole_shard_go_one_by_one(void)
 }
 
 static void
+all_sessions_together_have_few_reads_under_way(void)
+{
+    begin_with(1, (struct server_options){.client_bytes_max = 16 << 20});
+    for (int i = 0; i < 1000; i++) {
+        manual_send(&client, "get a\n");
+        manual_send(&other, "get a\n");
+    }
+    CHECK_EQ(strlen(held()), 103 + 1); /* by 160 KiB each, and one that any session may have */
+    while (strlen(held()) > 0)
+        finish_all(NODE_DONE, ":1");
+    CHECK_EQ(strlen(manual_hear(&client)) + strlen(manual_hear(&other)), 2000 * 3);
+    end();
+}
+
+static void
 idle_sessions_cost_nothing(void)
 {
     static struct manual_client crowd[10000];
@@ -647,7 +662,8 @@ TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(groups_have_no_order_between_them), TEST(changes_of_members_reach_the_node),
           TEST(a_large_value_waits_for_the_log), TEST(a_stage_that_is_left_standing_is_dropped),
           TEST(a_value_that_lacks_a_piece_is_refused_alone), TEST(large_replies_narrow_the_window),
-          TEST(reads_of_the_whole_shard_go_one_by_one), TEST(idle_sessions_cost_nothing),
+          TEST(reads_of_the_whole_shard_go_one_by_one),
+          TEST(all_sessions_together_have_few_reads_under_way), TEST(idle_sessions_cost_nothing),
           TEST(a_long_pipeline_takes_turns_with_others),
           TEST(a_slow_reader_is_paused_and_then_cut_off),
           TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))

@@ -71,9 +71,10 @@ class Wire:
 
 
 class Process:
-    def __init__(self, command):
+    def __init__(self, command, executable=None):
         self.port = free_port()
-        self.process = subprocess.Popen(command(self.port), stdout=subprocess.DEVNULL)
+        self.process = subprocess.Popen(command(self.port), executable=executable,
+                                        stdout=subprocess.DEVNULL)
         self.client = redis.Redis(port=self.port, socket_timeout=PATIENCE)
         started.append(self.process)
 
@@ -150,8 +151,10 @@ def compare(theirs, ours, conversations):
 
 
 def words_are_those_of_redis(node):
+    # This program of redis-tools is the server when it is called by that name.  Debian's package
+    # redis-server adds only the link, and would start a service.
     theirs = Process(lambda port: ["redis-server", "--bind", "127.0.0.1", "--port", str(port),
-                                   "--cluster-enabled", "yes", "--save", ""])
+                                   "--cluster-enabled", "yes", "--save", ""], "redis-check-rdb")
     soon(lambda: theirs.answers("PING"))
     if not theirs.client.info()["redis_version"].startswith("7.0."):
         return "skipped: redis-server is not version 7.0"
