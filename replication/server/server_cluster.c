@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_cluster.c -- the cluster as a client of Redis Cluster sees it: a group's
- * leader is the master of its slots, and the other members are replicas.
+ * replication/server/server_cluster.c -- the cluster as a client of Redis Cluster sees it: a
+ * group's leader is the master of its slots, and the other members are replicas.
  */
 #include <inttypes.h>
 #include <stdio.h>

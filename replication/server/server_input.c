@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_input.c -- from a session's bytes to its commands, and from each command
- * to a reply, a place in a transaction, or a call.  The checks come in the order of Redis: name,
- * arity, password, slots, leader.
+ * replication/server/server_input.c -- from a session's bytes to its commands, and from each
+ * command to a reply, a place in a transaction, or a call.  The checks come in the order of Redis:
+ * name, arity, password, slots, leader.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@ enum {
     /* A larger value goes into a stage; one of this size, with its key, still fits an entry. */
     LARGE_BYTES = REQUEST_BYTES_MAX / 2,
     /* Of the arguments of a local command, whose reply may be hundreds of times as large. */
-    LOCAL_BYTES_MAX = 64 << 10,
+    LOCAL_BYTES_MAX = 20 << 10,
 };
 #define STAGED_BYTES_MAX (UINT64_C(1) << 30) /* of one request: Redis's limit on a client's input */
 #define MARK_THROWN_AWAY 2u                  /* no stage has an even number */

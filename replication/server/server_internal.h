@@ -280,11 +280,15 @@ void server__text(struct command *command, struct ftk_buffer *text, bool verbati
 void server__elements(struct command *command, struct ftk_buffer *elements);
 
 /* For "%.*s": at most 128 bytes of an argument. */
-#define SERVER_QUOTE(span)                                                                         \
-    (int)((span).bytes == NULL ? 0                                                                 \
-          : (span).size < 128  ? (span).size                                                       \
-                               : 128),                                                              \
-        (span).bytes == NULL ? "" : (const char *)(span).bytes
+#define SERVER_QUOTE(span) (int)server__quoted(span).size, (const char *)server__quoted(span).bytes
+
+static inline struct ftk_span
+server__quoted(struct ftk_span argument)
+{
+    if (argument.bytes == NULL)
+        return (struct ftk_span){(const uint8_t *)"", 0};
+    return (struct ftk_span){argument.bytes, argument.size < 128 ? argument.size : 128};
+}
 
 /* ---- server_cluster.c ---- */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_table.c -- the commands that the server carries out itself, and COMMAND,
- * which describes them and those of the state machine.
+ * replication/server/server_table.c -- the commands that the server carries out itself, and
+ * COMMAND, which describes them and those of the state machine.
  */
 #include <stdio.h>
 
@@ -140,7 +140,8 @@ static const struct local_command commands[] = {
     {"cluster|getkeysinslot", 4, LOCAL_STALE | LOCAL_NO_MULTI, server__cluster_getkeysinslot, NULL,
      "List so many keys of a slot"},
     {"cluster|info", 2, LOCAL_STALE, server__cluster_info, NULL, "Tell the state of the cluster"},
-    {"cluster|keyslot", 3, LOCAL_STALE, server__cluster_keyslot, NULL, "Tell the slot of a key"},
+    {"cluster|keyslot", 3, LOCAL_STALE | LOCAL_ANY_SIZE, server__cluster_keyslot, NULL,
+     "Tell the slot of a key"},
     {"cluster|myid", 2, LOCAL_STALE, server__cluster_myid, NULL, "Tell this node's name"},
     {"cluster|nodes", 2, LOCAL_STALE, server__cluster_nodes, NULL, "Describe each node in a line"},
     {"cluster|replicas", 3, LOCAL_STALE | LOCAL_ADMIN, server__cluster_replicas, NULL,
@@ -156,7 +157,7 @@ static const struct local_command commands[] = {
     {"command", -1, ALWAYS | LOCAL_CONTAINER, command_info, "server", "Describe all commands"},
     {"command|count", 2, ALWAYS, command_count, NULL, "Count the commands"},
     {"command|docs", -2, ALWAYS, command_docs, NULL, "Say what commands are for"},
-    {"command|getkeys", -4, ALWAYS, command_getkeys, NULL,
+    {"command|getkeys", -4, ALWAYS | LOCAL_ANY_SIZE, command_getkeys, NULL,
      "List the keys among the arguments of a command"},
     {"command|info", -2, ALWAYS, command_info, NULL,
      "Tell arity, flags and key positions of commands"},

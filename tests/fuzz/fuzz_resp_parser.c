@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/fuzz/fuzz_resp_parser.c -- any bytes give the same events at once and cut into parts, and
- * take memory only as they arrive.  Input: a byte that picks limits and cuts, then a client's bytes.
+ * take memory only as they arrive.  Input: a byte that picks limits and cuts, then a client's
+ * bytes.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/cluster/support/manual_host.h -- the host of a server in a test: its sockets are buffers, and
- * its clock moves when the test says so.  It asserts that the server keeps the host's contract.
+ * tests/cluster/support/manual_host.h -- the host of a server in a test: its sockets are buffers,
+ * and its clock moves when the test says so.  It asserts that no closed socket is used.
  */
 #ifndef TESTS_MANUAL_HOST_H
 #define TESTS_MANUAL_HOST_H

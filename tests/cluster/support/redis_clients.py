@@ -187,8 +187,8 @@ def the_programs_of_redis_work(node):
                       "-t", "ping,set,get,incr,mset")
     assert report.count("requests per second") == 6 and "WARNING" not in report, report
     same(node.client.get("counter:__rand_int__"), b"3200")
-    piped = subprocess.run(["redis-cli", "-p", str(node.port), "--pipe"], input=b"incr n\r\n" * 5000,
-                           capture_output=True, timeout=PATIENCE, check=True)
+    piped = subprocess.run(["redis-cli", "-p", str(node.port), "--pipe"], capture_output=True,
+                           input=b"incr n\r\n" * 5000, timeout=PATIENCE, check=True)
     assert b"errors: 0, replies: 5000" in piped.stdout, piped
 
 
