@@ -337,6 +337,7 @@ batch_init(struct batch *batch, const struct ftk_span *keys, const struct ftk_sp
 {
     ftk_status rc;
 
+    batch->small[0] = (kiln_slice){NULL, 0}; /* gcc takes an empty batch for one that is not set */
     batch->keys = batch->small;
     batch->indexes = batch->small_indexes;
     batch->count = 0;

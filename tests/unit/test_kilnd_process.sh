@@ -122,6 +122,14 @@ soon says "$told" get count || fault "$told was told last, and $(cli get count) 
 cli shutdown >/dev/null
 ends 0
 
+# ---- a second signal ends it at once; both wait while it is stopped
+start --dir node
+is_stopped() { grep -q '^State:.T' "/proc/$pid/status"; }
+kill -STOP "$pid"
+soon is_stopped && kill -TERM "$pid" && kill -INT "$pid"
+kill -CONT "$pid"
+ends 1
+
 # ---- the example file, a password, and few descriptors
 echo secret >password
 before="prlimit --nofile=128:256" start --config "$KILN_SRC/replication/kilnd/kilnd.conf" --dir node \
