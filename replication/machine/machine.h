@@ -44,7 +44,8 @@ struct machine_reply {
     struct machine_rest *rest; /* owned; it may pin a snapshot of the store */
 };
 void machine_reply_release(struct machine_reply *reply); /* by any thread; it does not wait */
-/* Replace reply->bytes by the next part, some hundred KiB; reply->rest is NULL with the last. */
+/* Replace reply->bytes by the next part, some hundred KiB; reply->rest is NULL with the last.
+ * After an error the bytes are empty, and the same part can be asked for again. */
 ftk_status machine_reply_next(struct machine_reply *reply);
 
 /* ---- apply ---- */
@@ -64,7 +65,8 @@ struct machine_entry {
     struct machine_reply **replies;
     size_t reply_count;
 };
-/* All of them in one transaction of the store. */
+/* All of them in one transaction of the store.  A note above MACHINE_NOTE_MAX is not kept.
+ * errors: FTK_INVALID (an index is not the next one). */
 ftk_status machine_apply(struct machine *machine, const struct machine_entry *entries,
                          size_t count);
 
@@ -86,7 +88,8 @@ ftk_status machine_read(struct machine *machine, uint32_t shard, uint64_t wall_m
 ftk_status machine_export_open(struct machine *machine, uint32_t shard,
                                struct machine_position *position_out,
                                struct machine_export **export_out);
-/* Add the next chunk, of about bytes_aim and at most MACHINE_CHUNK_MAX bytes, to *chunk. */
+/* Add the next chunk, of about bytes_aim and at most MACHINE_CHUNK_MAX bytes, to *chunk.  A chunk
+ * follows only the one before it of the same export.  errors: FTK_STATE (behind the last). */
 ftk_status machine_export_next(struct machine_export *export, size_t bytes_aim,
                                struct ftk_buffer *chunk, bool *last_out);
 void machine_export_close(struct machine_export *export); /* NULL is fine; it does not wait */
