@@ -60,9 +60,11 @@ net__dial_next(struct kilnd_socket *socket)
     FTK_ASSERT(socket->state == SOCKET_DIALING && dial->count > 0);
     while (dial->tried < dial->count) {
         const struct addrinfo *address = dial->addresses;
+        uint32_t n = (dial->first + dial->tried++) % dial->count;
 
-        for (uint32_t n = (dial->first + dial->tried++) % dial->count; n > 0; n--)
+        for (; n > 0 && address != NULL; n--)
             address = address->ai_next;
+        FTK_ASSERT(address != NULL);
         dial->error = connect_begin(socket, address);
         if (dial->error == 0) {
             net__socket_watch(socket);

@@ -357,7 +357,7 @@ kilnd_socket_pause(struct kilnd_socket *socket, bool paused)
 static void
 linger_end(struct kilnd_socket *socket)
 {
-    FTK_ASSERT(socket->state == SOCKET_LINGERING);
+    FTK_ASSERT(socket != NULL && socket->state == SOCKET_LINGERING);
     input_exhaust(socket);
     if (socket->state == SOCKET_LINGERING)
         socket_drop(socket);
