@@ -449,7 +449,11 @@ leader_tell(struct group *group)
 {
     uint32_t leader = group_leader(group);
 
-    if (leader == group->leader_told)
+    /* The moment between two leaders is not worth a warning. */
+    if (leader != 0)
+        group->led_ms = group->node->now_ms;
+    if (leader == group->leader_told ||
+        (leader == 0 && group->node->now_ms < group->led_ms + group->node->options.election_ms))
         return;
     group->leader_told = leader;
     if (leader == 0)

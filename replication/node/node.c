@@ -304,8 +304,8 @@ options_take(struct node *node, const struct node_options *given)
     o->snapshot_chunk_bytes = o->snapshot_chunk_bytes != 0 ? o->snapshot_chunk_bytes : 256 << 10;
     if (o->groups > NODE_GROUPS_MAX)
         return FTK_FAIL(FTK_INVALID, "a node has at most %d groups", NODE_GROUPS_MAX);
-    if (o->election_ms / 3 < o->heartbeat_ms || o->election_ms > 600000)
-        return FTK_FAIL(FTK_INVALID, "the election time is three heartbeats to ten minutes");
+    if (o->election_ms / 2 < o->heartbeat_ms || o->election_ms > 600000)
+        return FTK_FAIL(FTK_INVALID, "the election time is two heartbeats to ten minutes");
     if (!members_address_is_sound(o->peer_address) || !members_address_is_sound(o->client_address))
         return FTK_FAIL(FTK_INVALID, "\"%s\" or \"%s\" is not HOST:PORT", o->peer_address,
                         o->client_address);

@@ -173,6 +173,7 @@ struct group {
     uint64_t lead_index; /* of its first entry in that term */
     uint64_t beat_ms, beat_commit;
     uint32_t leader_told; /* to the operator */
+    uint64_t led_ms;      /* when it last knew of a leader */
     struct feed feeds[MEMBERS_MAX];
     uint32_t feed_count;
     struct transfer transfer;
