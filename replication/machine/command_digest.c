@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/machine/command_digest.c -- KILN.DIGEST: a hash of the keys that are not due, of the
- * ordered collections and of the reply table.  What ticks and new terms clear away (due keys, trash,
- * stages) is left out, so replicas can be compared while such entries go on.
+ * ordered collections and of the reply table.  What ticks and new terms clear away (due keys,
+ * trash, stages) is left out, so replicas can be compared while such entries go on.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -106,7 +106,7 @@ entries_fetch(struct run *run, const struct machine_entry *entries, size_t count
         while (!reader.failed && reader.left.size > 0)
             run__want(run, machine__string_read(&reader));
     } while (++n < count && entries[n].shard == entries[0].shard &&
-             run->overlay.cell_count < FETCH_KEYS);
+             run->overlay.cell_count < FETCH_KEYS && !overlay__is_full(&run->overlay));
     run__fetch(run);
     return n;
 }

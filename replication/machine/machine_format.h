@@ -128,7 +128,7 @@ static_assert(KEY_MAX + VALUE_INLINE_MAX + 64 <= STORE_VALUE_MAX, "a record");
  *      0    1 version
  *      1    1 1 in the last chunk, else 0
  *      2    8 number, from 0
- *     10      in chunk 0 the head; then items in ascending order: u8 table, string key, string value
+ *     10      in chunk 0 the head; then items, ascending: u8 table, string key, string value
  *     -8    8 checksum of all before it, seeded with that of the chunk before (0 at first)
  */
 enum { SNAPSHOT_LAST_AT = 1, SNAPSHOT_HEADER_BYTES = 10, SNAPSHOT_CHECKSUM_BYTES = 8 };

@@ -225,6 +225,22 @@ ON_BOTH(one_value_asked_for_many_times_is_not_held_as_often)
     }
 }
 
+ON_BOTH(a_request_larger_than_the_overlay_sees_its_own_changes)
+{
+    struct ftk_buffer line = {0}, request = {0};
+    const char *end = "$1\r\n2\r\n:2500\r\n";
+
+    ftk_buffer_printf(&line, "incr n;");
+    for (int n = 0; n < 2500; n++)
+        ftk_buffer_printf(&line, "setrange k%d 15999 x; del k%d;", n, n - 1000 * (n % 2));
+    ftk_buffer_printf(&line, "incr n; get n; incrby n 2498;");
+    request_of_line(rig->head, (const char *)line.bytes, &request);
+    rig_apply(rig, &request);
+    CHECK_MEM(rig->reply.bytes + rig->reply.size - strlen(end), end, strlen(end));
+    SAYS("?dbsize; strlen k1499; strlen k1501; strlen k1502;", "*4 :501 :0 :16000 :0");
+    ftk_buffer_release(&line);
+}
+
 ON_BOTH(long_keys_are_keys_like_others)
 {
     SAYS("mset #512 a #513 b #65536 c", "+OK");
@@ -602,6 +618,7 @@ TEST_MAIN("machine_commands", TEST(only_the_clock_of_the_log_expires_a_key),
           TEST(a_stage_is_used_once_and_only_whole), TEST(a_request_may_be_staged_whole),
           TEST(the_largest_value_is_replied_in_little_memory_after_it_is_gone),
           TEST(one_value_asked_for_many_times_is_not_held_as_often),
+          TEST(a_request_larger_than_the_overlay_sees_its_own_changes),
           TEST(long_keys_are_keys_like_others), TEST(too_much_work_is_refused),
           TEST(an_entry_that_is_too_much_work_sends_the_rest_back),
           TEST(malformed_requests_change_nothing), TEST(a_request_with_an_id_is_done_once),

@@ -274,7 +274,7 @@ replicas_agree_however_they_get_the_entries(void)
     rig_open(&world.others[0], NULL);
     rig_open(&world.others[1], test_path("db"));
     make_failing(world.others[1].store);
-    for (uint64_t round = test_rounds(150); round > 0; round--) {
+    for (uint64_t round = test_rounds(300); round > 0; round--) {
         size_t count = 1 + below(&world, BATCH_MAX);
 
         for (struct made *made = world.made; made < world.made + count; made++) {
