@@ -346,8 +346,14 @@ crash-native:
 SOAK_KILLS  ?= 100
 SOAK_FRAMES ?= 1000000
 SOAK_REAL   := $(BUILD)/tests/cluster/test_cluster_kills $(BUILD)/tests/cluster/test_cluster_frames
-.PHONY: soak soak-real
-soak: soak-real
+SOAK_SECONDS ?= 600
+.PHONY: soak soak-sim soak-real
+soak: soak-sim soak-real
+soak-sim:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/tests/sim/test_cluster_soak
+	@$(RUN_ENV) KILN_TEST_TIMEOUT=$$(($(SOAK_SECONDS) * 10 + 300)) KILN_SOAK_SECONDS=$(SOAK_SECONDS) \
+	    $(BUILD)/tests/sim/test_cluster_soak seeds_
 soak-real:
 	@$(MAKE) --no-print-directory deps
 	@$(MAKE) --no-print-directory $(PAR) $(SOAK_REAL)
@@ -586,7 +592,7 @@ help:
 	@echo 'make asan tsan    every test under the address and undefined, or the thread sanitizer'
 	@echo 'make schedules    threads in orders drawn from seeds, for SCHEDULE_SECONDS ($(SCHEDULE_SECONDS))'
 	@echo 'make shortages    threads while memory and descriptors are refused, for SHORTAGE_SECONDS'
-	@echo 'make soak         replication for longer: SOAK_KILLS ($(SOAK_KILLS)) real leaders killed, SOAK_FRAMES bad frames'
+	@echo 'make soak         simulated clusters for SOAK_SECONDS ($(SOAK_SECONDS)), SOAK_KILLS ($(SOAK_KILLS)) real kills, SOAK_FRAMES bad frames'
 	@echo 'make fuzz         libFuzzer on each decoder for FUZZ_SECONDS ($(FUZZ_SECONDS))'
 	@echo 'make crash        $(CRASH_STATES) crash states (CRASH_STATES)'
 	@echo 'make crash-native $(STATES) crash states of the native disk (STATES), kills (KILLS)'

@@ -187,18 +187,41 @@ on_done(struct node_request *request)
     sim_after(sim, 1, on_try, client, 0);
 }
 
+static bool
+is_open(const struct sim_host *host)
+{
+    return sim_host_runs(host) && !host->lost;
+}
+
+/* Any node that takes itself for the leader, rightly or not; or NULL. */
+static struct sim_host *
+some_leader(struct sim *sim, uint32_t group)
+{
+    struct sim_host *leader = NULL;
+    uint32_t seen = 0;
+
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
+        if (sim_host_runs(host) && host->id != 0 && node_leader(host->node, group) == host->id &&
+            sim_chance(sim, ++seen))
+            leader = host;
+    return leader;
+}
+
 static struct sim_host *
 choose_host(struct client *client)
 {
     struct sim *sim = client->sim;
     uint32_t *target = &client->targets[client->ask.group], number = sim_below(sim, SIM_HOSTS);
+    struct sim_host *host = client->only;
 
-    if (client->only != NULL)
-        return client->only;
-    if (client->kind != NODE_READ_LOCAL && *target < SIM_HOSTS && !sim_chance(sim, 16) &&
-        sim_host_runs(&sim->hosts[*target]))
+    if (host == NULL && client->kind != NODE_READ_LOCAL && sim_chance(sim, 2))
+        host = some_leader(sim, client->ask.group);
+    if (host != NULL)
+        return host;
+    if (client->kind != NODE_READ_LOCAL && *target < SIM_HOSTS && !sim_chance(sim, 8) &&
+        is_open(&sim->hosts[*target]))
         return &sim->hosts[*target];
-    for (uint32_t i = 0; i < SIM_HOSTS && !sim_host_runs(&sim->hosts[number]); i++)
+    for (uint32_t i = 0; i < SIM_HOSTS && !is_open(&sim->hosts[number]); i++)
         number = (number + 1) % SIM_HOSTS;
     if (client->kind != NODE_READ_LOCAL)
         *target = number;

@@ -67,6 +67,8 @@ static void
 on_disk_freed(struct sim *sim, void *subject, uint64_t tag)
 {
     (void)tag;
+    if (sim->calm)
+        return;
     SIM_TRACE(sim, subject, "has room on its disk");
     sim_host_fill(subject, false);
 }
@@ -74,7 +76,8 @@ on_disk_freed(struct sim *sim, void *subject, uint64_t tag)
 static void
 strike_disk(struct sim *sim, struct sim_host *host, enum sim_fault fault)
 {
-    static const unsigned ops[] = {SIMDISK_SYNC, SIMDISK_SYNC, SIMDISK_WRITE, SIMDISK_SYNC_DIR};
+    static const unsigned ops[] = {SIMDISK_SYNC, SIMDISK_SYNC, SIMDISK_WRITE, SIMDISK_READ,
+                                   SIMDISK_ANY};
 
     if (fault == SIM_FAULT_SLOW_DISK) {
         SIM_TRACE(sim, host, "has a slow disk");
@@ -88,7 +91,7 @@ strike_disk(struct sim *sim, struct sim_host *host, enum sim_fault fault)
         SIM_TRACE(sim, host, "has a disk that will fail");
         host->bad_disk = true;
         simdisk_fail_clear(host->disk);
-        simdisk_fail(host->disk, ops[sim_below(sim, 4)], 1 + sim_below(sim, 4), 1, EIO);
+        simdisk_fail(host->disk, ops[sim_below(sim, 5)], 1 + sim_below(sim, 4), 1, EIO);
     } else if (fault == SIM_FAULT_TEAR) {
         host->tear_in = sim_spread(&sim->random, 1, 16);
     }
@@ -168,6 +171,8 @@ on_aimed(struct sim *sim, void *subject, uint64_t moment)
         sim_net_cut(sim, 1u << host->number, sim_below(sim, SIM_ALL + 1), a_while(sim));
     else if (moment == SIM_AT_VOTE)
         crash(sim, host, true);
+    else if (moment == SIM_AT_CONFIGURATION && sim_chance(sim, 2))
+        sim_net_split(sim, 1u << host->number | 1u << some_host(sim)->number, a_while(sim));
     else if (moment == SIM_AT_ELECTION && sim_chance(sim, 3))
         strike_voters(sim, host);
     else

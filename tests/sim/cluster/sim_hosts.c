@@ -202,6 +202,8 @@ on_job_run(struct sim *sim, void *subject, uint64_t tag)
 
     if (host == NULL || is_put_off(host, on_job_run, job, tag))
         return;
+    if (host->stuck && lane == NODE_LANE_LOG)
+        return;
     reads = simdisk_count(host->disk, SIMDISK_READ);
     job->run(job);
     if (!sim->plan.kiln)
@@ -245,13 +247,20 @@ sim_host_fill(struct sim_host *host, bool full)
         simdisk_capacity(host->disk, full ? simdisk_used(host->disk) + 1 : 0);
 }
 
+/* Some changes fit into what a full disk has already given. */
+static bool
+has_no_room(struct sim_host *host)
+{
+    return host->full && (host->lost || !sim_chance(host->sim, 4));
+}
+
 static ftk_status
 memory_begin(struct store *base, bool write, struct store_txn **txn_out)
 {
     struct sim_store *store = (struct sim_store *)base;
 
     *txn_out = NULL;
-    if (write && store->host->full && !sim_chance(store->host->sim, 4))
+    if (write && has_no_room(store->host))
         return FTK_FAIL(FTK_NOSPACE, "the simulated disk is full");
     return store->memory->ops->begin(store->memory, write, txn_out);
 }
@@ -261,7 +270,7 @@ memory_checkpoint(struct store *base)
 {
     struct sim_store *store = (struct sim_store *)base;
 
-    if (store->host->full && !sim_chance(store->host->sim, 4))
+    if (has_no_room(store->host))
         return FTK_FAIL(FTK_NOSPACE, "the simulated disk is full");
     return store->memory->ops->checkpoint(store->memory);
 }

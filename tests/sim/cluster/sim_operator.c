@@ -2,7 +2,7 @@
 /*
  * tests/sim/cluster/sim_operator.c -- who forms the cluster and changes its members.
  *
- * It has one task at a time.  It asks any node that takes itself for the leader, again and again,
+ * It has up to two tasks at a time.  It asks any node that takes itself for the leader, again and again,
  * as an operator must whose request may be lost; only to see that the task is done does it look at
  * the oracle.  It destroys a disk only where the other members can do without it.
  */
@@ -11,13 +11,18 @@
 
 #include "tests/sim/cluster/simulator.h"
 
+enum { TASKS = 2 };
+
 struct sim_task {
     bool busy;
     uint32_t to_form;        /* hosts that are still to join a new cluster */
     struct sim_host *joiner; /* or NULL */
     uint32_t leaver;         /* an id, or 0 */
+    bool alone;              /* no other task begins beside it */
     bool regrets;            /* the joiner is removed again as soon as it is a member */
 };
+
+static void form(struct sim *sim, struct sim_host *host, uint32_t to_form);
 
 static const struct member *
 member_on(const struct members *members, const struct sim_host *host)
@@ -84,9 +89,8 @@ on_poll(struct sim *sim, void *subject, uint64_t tag)
 
     (void)tag;
     if (task->regrets && joined != NULL) {
-        task->busy = task->regrets = false;
-        sim_operator_remove(sim, joined->id);
-        return;
+        *task = (struct sim_task){.busy = true, .alone = true, .leaver = joined->id};
+        change.member.id = task->leaver;
     }
     if (is_done(sim, task)) {
         SIM_TRACE(sim, NULL, "the change is done");
@@ -95,7 +99,7 @@ on_poll(struct sim *sim, void *subject, uint64_t tag)
         sim->counters[SIM_REMOVALS] += task->joiner == NULL && task->leaver != 0;
         task->busy = false;
         if (task->to_form > 0)
-            sim_operator_join(sim, &sim->hosts[sim->plan.nodes - task->to_form--], 0);
+            form(sim, &sim->hosts[sim->plan.nodes - task->to_form], task->to_form - 1);
         return;
     }
     if (task->joiner != NULL) {
@@ -110,24 +114,33 @@ on_poll(struct sim *sim, void *subject, uint64_t tag)
     sim_after(sim, sim_spread(&sim->random, 5 * SIM_MS, 200 * SIM_MS), on_poll, task, 0);
 }
 
-static void
+static struct sim_task *
 begin(struct sim *sim, struct sim_host *joiner, uint32_t leaver)
 {
-    struct sim_task *task = sim->task;
+    struct sim_task *task = &sim->tasks[sim->tasks[0].busy];
 
     FTK_ASSERT(!task->busy);
+    if (joiner != NULL)
+        sim_host_start(joiner);
     SIM_TRACE(sim, joiner, "a change begins: %s, member %u leaves",
               joiner != NULL ? "it joins" : "none joins", leaver);
-    task->busy = true;
-    task->joiner = joiner;
-    task->leaver = leaver;
+    *task = (struct sim_task){.busy = true, .joiner = joiner, .leaver = leaver};
     sim_after(sim, 1, on_poll, task, 0);
+    return task;
+}
+
+static void
+form(struct sim *sim, struct sim_host *host, uint32_t to_form)
+{
+    struct sim_task *task = begin(sim, host, 0);
+
+    task->to_form = to_form;
+    task->alone = true;
 }
 
 void
 sim_operator_join(struct sim *sim, struct sim_host *host, uint32_t replaces)
 {
-    sim_host_start(host);
     begin(sim, host, replaces);
 }
 
@@ -142,8 +155,7 @@ sim_operator_form(struct sim *sim)
 {
     sim->hosts[0].founder = true;
     sim_host_start(&sim->hosts[0]);
-    sim->task->to_form = sim->plan.nodes - 1;
-    begin(sim, NULL, 0);
+    form(sim, NULL, sim->plan.nodes - 1);
 }
 
 /* A machine that is no member, with an empty disk.  Until then one that was removed runs on. */
@@ -152,6 +164,10 @@ spare_host(struct sim *sim)
 {
     uint32_t members = sim_member_hosts(sim), number = sim_below(sim, SIM_HOSTS);
 
+    for (const struct sim_task *task = sim->tasks; task < sim->tasks + TASKS; task++)
+        if (task->busy && task->joiner != NULL)
+            members |= 1u << task->joiner->number;
+    FTK_ASSERT(members != SIM_ALL);
     while (members >> number & 1)
         number = (number + 1) % SIM_HOSTS;
     sim_host_wipe(&sim->hosts[number]);
@@ -169,21 +185,42 @@ some_member(struct sim *sim)
     return members->at[sim_below(sim, members->count)].id;
 }
 
+/* A second task is about other members than the first, and leaves enough of them and of machines. */
+static void
+change_hastily(struct sim *sim, const struct sim_task *first)
+{
+    uint32_t count = sim_members(sim, 1)->count, id = some_member(sim);
+    bool removes = count >= 4 && sim_chance(sim, 2);
+
+    if (first->alone || id == first->leaver || sim_host_of(sim, id) == first->joiner)
+        return;
+    if (removes)
+        begin(sim, NULL, id);
+    else if (count <= sim->plan.nodes)
+        begin(sim, spare_host(sim), sim_chance(sim, 2) ? id : 0);
+}
+
 void
 sim_operator_change(struct sim *sim)
 {
     uint32_t count = sim_members(sim, 1)->count, nodes = sim->plan.nodes;
+    struct sim_task *task = NULL;
 
-    if (sim->task->busy)
+    if (!sim_operator_idle(sim)) {
+        if (!sim->tasks[1].busy)
+            change_hastily(sim, &sim->tasks[0]);
         return;
-    if (sim_chance(sim, 3)) {
-        sim_operator_join(sim, spare_host(sim), some_member(sim));
-    } else if (count > nodes || (count + 1 >= nodes && sim_chance(sim, count == nodes ? 2 : 4))) {
-        sim_operator_remove(sim, some_member(sim));
-    } else {
-        sim->task->regrets = sim_chance(sim, 4);
-        sim_operator_join(sim, spare_host(sim), 0);
     }
+    if (count <= nodes + 1 && sim_chance(sim, 3)) {
+        task = begin(sim, spare_host(sim), some_member(sim));
+    } else if (count > nodes || (count + 1 >= nodes && sim_chance(sim, count == nodes ? 2 : 4))) {
+        task = begin(sim, NULL, some_member(sim));
+    } else {
+        task = begin(sim, spare_host(sim), 0);
+        task->alone = task->regrets = sim_chance(sim, 4);
+    }
+    if (sim_chance(sim, 4))
+        change_hastily(sim, task);
 }
 
 void
@@ -192,7 +229,7 @@ sim_operator_wipe(struct sim *sim)
     struct sim_host *host = NULL;
     uint32_t id = 0;
 
-    if (sim->task->busy || sim_members(sim, 1)->count < 3)
+    if (!sim_operator_idle(sim) || sim_members(sim, 1)->count < 3)
         return;
     id = some_member(sim);
     host = sim_host_of(sim, id);
@@ -202,9 +239,9 @@ sim_operator_wipe(struct sim *sim)
     if (sim_chance(sim, 2))
         sim_host_start(host);
     if (sim_chance(sim, 4))
-        sim_operator_remove(sim, id);
+        begin(sim, NULL, id)->alone = true;
     else
-        sim_operator_join(sim, sim_chance(sim, 2) ? host : spare_host(sim), id);
+        begin(sim, sim_chance(sim, 2) ? host : spare_host(sim), id)->alone = true;
 }
 
 void
@@ -216,17 +253,17 @@ sim_operator_transfer(struct sim *sim, uint32_t group, uint32_t id)
 bool
 sim_operator_idle(struct sim *sim)
 {
-    return !sim->task->busy;
+    return !sim->tasks[0].busy && !sim->tasks[1].busy;
 }
 
 void
 sim_operator_open(struct sim *sim)
 {
-    sim->task = sim_new(sizeof(*sim->task));
+    sim->tasks = sim_new(TASKS * sizeof(*sim->tasks));
 }
 
 void
 sim_operator_close(struct sim *sim)
 {
-    ftk_free(sim->task);
+    ftk_free(sim->tasks);
 }

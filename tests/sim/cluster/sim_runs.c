@@ -13,6 +13,7 @@
 
 /* Once all is healed, each thing that is waited for comes within this. */
 #define PATIENCE (60 * SIM_SECOND)
+#define FOR_GOOD (100 * PATIENCE)
 #define PACE (20 * SIM_MS)
 
 /* ---- plans ---- */
@@ -66,7 +67,7 @@ draw_faults(struct ftk_random *random, struct sim_plan *plan)
     plan->cuts_drop = one_in(random, 3);
     plan->skew_permille = some_chance(random, 2, 1, 300);
     plan->early_faults = one_in(random, 4);
-    plan->minority_dies = one_in(random, 3);
+    plan->loses_minority = one_in(random, 2);
 }
 
 struct sim_plan
@@ -115,7 +116,7 @@ members_agree(struct sim *sim)
     uint32_t hosts = sim_member_hosts(sim);
 
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
-        if (!(hosts >> host->number & 1) || !host->wanted)
+        if (!(hosts >> host->number & 1) || host->lost)
             continue;
         for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
             struct node_group_status status;
@@ -163,16 +164,38 @@ await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what)
     describe_hosts(sim);
 }
 
+/* For good.  A node that half works is a harder test of the others than a dead one. */
 static void
-kill_minority(struct sim *sim)
+lose_host(struct sim *sim, struct sim_host *host)
+{
+    uint32_t self = 1u << host->number, way = sim_below(sim, 8);
+
+    SIM_TRACE(sim, host, "is lost for good, in way %u", way);
+    host->lost = true;
+    if (way == 0)
+        sim_net_cut(sim, self, SIM_ALL, FOR_GOOD);
+    else if (way == 1)
+        sim_net_cut(sim, SIM_ALL, self, FOR_GOOD);
+    else if (way == 2)
+        sim_host_fill(host, true);
+    else if (way == 3)
+        host->stuck = true;
+    else
+        sim_host_halt(host, SIM_POWER);
+}
+
+static void
+lose_minority(struct sim *sim)
 {
     uint32_t hosts = sim_member_hosts(sim);
 
     for (int left = (__builtin_popcount(hosts) - 1) / 2; left > 0;) {
-        struct sim_host *host = &sim->hosts[sim_below(sim, SIM_HOSTS)];
+        struct sim_host *host = sim_chance(sim, 3) ? sim_leader(sim, 1) : NULL;
 
-        if ((hosts >> host->number & 1) && host->wanted) {
-            sim_host_halt(host, SIM_POWER);
+        if (host == NULL)
+            host = &sim->hosts[sim_below(sim, SIM_HOSTS)];
+        if ((hosts >> host->number & 1) && !host->lost) {
+            lose_host(sim, host);
             left--;
         }
     }
@@ -206,7 +229,7 @@ compare_replicas(struct sim *sim, uint32_t group)
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
         uint64_t digest = 0;
 
-        if (!(hosts >> host->number & 1) || host->node == NULL || sim_failed(sim))
+        if (!(hosts >> host->number & 1) || host->lost || sim_failed(sim))
             continue;
         sim_model_compare(host, group, true);
         digest = sim_digest(host, group);
@@ -219,19 +242,15 @@ compare_replicas(struct sim *sim, uint32_t group)
 void
 sim_finish(struct sim *sim)
 {
-    bool dies_now = sim->plan.minority_dies && sim_operator_idle(sim);
-
     if (sim_failed(sim))
         return;
-    if (dies_now)
-        kill_minority(sim);
     sim_faults_heal(sim);
     /* Under load a member never catches up whose snapshot takes longer than the log lasts. */
     if (!sim_run_until(sim, sim_operator_idle, PACE, PATIENCE / 10))
         sim_clients_stop(sim);
     await(sim, sim_operator_idle, "a change of members does not end");
-    if (sim->plan.minority_dies && !dies_now && !sim_failed(sim))
-        kill_minority(sim);
+    if (sim->plan.loses_minority && !sim_failed(sim))
+        lose_minority(sim);
     sim_clients_stop(sim);
     await(sim, sim_clients_idle, "a request is never answered");
     for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {

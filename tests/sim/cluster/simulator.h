@@ -122,7 +122,7 @@ struct sim_plan {
     uint32_t faults;              /* a bit for each sim_fault */
     uint32_t aims[SIM_MOMENTS];   /* chances */
     bool early_faults;            /* while the cluster is formed */
-    bool minority_dies;           /* at the end */
+    bool loses_minority;          /* at the end */
 };
 
 /* ---- hosts ---- */
@@ -150,7 +150,9 @@ struct sim_host {
     uint8_t uuid[MEMBERS_UUID_BYTES];
     bool founder, wanted; /* wanted: it is started again when it ends */
     bool stranger;        /* a script has made it no true member: the oracle looks away */
+    bool lost;            /* it is of the minority that stays dead or ill at the end */
     bool powered, full, bad_disk;
+    bool stuck; /* no write of its log ends */
     uint64_t slow_until, slow_delay;
     int64_t wall_offset_ms;
     struct ftk_error failure; /* of its last process */
@@ -221,7 +223,7 @@ struct sim {
     struct sim_oracle *oracle;
     struct sim_model *model;
     struct sim_clients *clients;
-    struct sim_task *task;
+    struct sim_task *tasks;
 };
 
 /* ---- sim_events.c ---- */
@@ -345,7 +347,7 @@ void sim_clients_check(struct sim *sim); /* all histories */
 void sim_operator_open(struct sim *sim);
 void sim_operator_close(struct sim *sim);
 bool sim_operator_idle(struct sim *sim);
-/* One at a time; each is asked for again until all groups have committed its end. */
+/* Two at a time at most; each is asked for again until all groups have committed its end. */
 void sim_operator_join(struct sim *sim, struct sim_host *host, uint32_t replaces);
 void sim_operator_remove(struct sim *sim, uint32_t id);
 void sim_operator_form(struct sim *sim); /* host 0 founds the cluster, and the others join it */
