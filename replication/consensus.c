@@ -520,6 +520,9 @@ consensus_durable(struct consensus *c, uint64_t now_ms, uint64_t index, struct c
     struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries.index = index};
 
     FTK_ASSERT(index > c->raft.last_stored && index <= c->last);
+    /* Under another index the core would not go back with the log, or would never settle it. */
+    FTK_ASSERT(c->raft.configuration_uncommitted_index == 0 ||
+               c->log.members_of(c->log.context, c->raft.configuration_uncommitted_index) != NULL);
     return step_run(c, now_ms, &event, step);
 }
 
