@@ -295,6 +295,7 @@ the_new_leader_of_an_idle_cluster_reads_at_once(void)
     sim_host_halt(H(0), SIM_POWER);
     elect(sim, 1);
     CHECK_EQ(get(sim, 1), 7);
+    sim_host_start(H(0));
     end(sim);
 }
 
