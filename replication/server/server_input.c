@@ -16,6 +16,8 @@ enum {
     LARGE_BYTES = REQUEST_BYTES_MAX / 2,
     /* Of the arguments of a local command, whose reply may be hundreds of times as large. */
     LOCAL_BYTES_MAX = 20 << 10,
+    /* Of those of one with LOCAL_LARGE, which are copied a few times while the loop waits. */
+    LOCAL_LARGE_BYTES_MAX = 2 << 20,
 };
 #define STAGED_BYTES_MAX (UINT64_C(1) << 30) /* of one request: Redis's limit on a client's input */
 #define MARK_THROWN_AWAY 2u                  /* no stage has an even number */
@@ -183,7 +185,7 @@ run_local(struct command *command, const struct local_command *found)
 
     if (!admit(command, found->name, found->arity, !(found->flags & LOCAL_NO_AUTH)))
         return;
-    if (bytes > LOCAL_BYTES_MAX && !(found->flags & LOCAL_ANY_SIZE)) {
+    if (bytes > (found->flags & LOCAL_LARGE ? LOCAL_LARGE_BYTES_MAX : LOCAL_BYTES_MAX)) {
         reject(command, "ERR", "request is too large");
     } else if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
         command->again = !(found->flags & LOCAL_PIPELINED) && session->reads + session->writes > 0;

@@ -202,7 +202,7 @@ enum { /* local_command.flags; the first are those that COMMAND tells, in its or
        LOCAL_AT_ONCE = 1 << 7,     /* MULTI does not queue it */
        LOCAL_CHANGES = 1 << 8,     /* it has an effect, which a void transaction must not have */
        LOCAL_PIPELINED = 1 << 9,   /* it need not wait for the requests before it */
-       LOCAL_ANY_SIZE = 1 << 10,   /* its work grows no faster than its arguments */
+       LOCAL_LARGE = 1 << 10,      /* its work grows no faster than its arguments */
        LOCAL_KEYS = 1 << 11,       /* all its arguments are keys */
        LOCAL_CONTAINER = 1 << 12,  /* its subcommands follow it in the table */
        LOCAL_PREFIX = 1 << 13,     /* another command follows its arguments */

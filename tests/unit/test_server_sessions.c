@@ -270,6 +270,9 @@ an_argument_that_is_too_large_is_skipped(void)
     manual_send_value(&client, 0, 70000000);
     CHECK(ftk_mem_bytes() < bytes + (1 << 20));
     CHECK_STR(manual_ask(&client, "\r\nping\n"), "-ERR request is too large|+PONG|");
+    manual_send(&client, "*2\r\n$4\r\nECHO\r\n");
+    send_value(3000000);
+    CHECK_STR(manual_hear(&client), "-ERR request is too large|");
     end();
 }
 
