@@ -97,6 +97,7 @@ server__account(struct session *session)
                 session->transaction.commands.capacity + session->transaction.watched.capacity +
                 session->stages.capacity + session->call_bytes + session->queued;
         bytes += session->next != NULL ? session->next->bytes.capacity : 0;
+        bytes += session->transaction.call != NULL ? session->transaction.call->bytes.capacity : 0;
         bytes += session->whole != NULL ? session->whole->bytes.capacity : 0;
     }
     FTK_ASSERT(session->server->held_bytes >= session->held_bytes);

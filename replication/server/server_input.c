@@ -252,7 +252,7 @@ dispatch(struct command *command)
     }
 }
 
-/* The parser's command.  false: it has to wait, and stays there. */
+/* The parser's command, which stays there until it is finished.  false: it has to wait. */
 static bool
 execute(struct session *session)
 {
@@ -281,7 +281,7 @@ execute(struct session *session)
     dispatch(&command);
     if (command.again) {
         session->replies = skips ? REPLIES_SKIP : session->replies;
-        return false;
+        return session->transaction.call != NULL; /* EXEC has not waited, only paused */
     }
     if (!command.silent && (server->reply.size > 0 || server->reply.failed))
         server__reply(session, &server->reply);

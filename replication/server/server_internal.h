@@ -89,6 +89,10 @@ struct transaction {
     struct ftk_buffer watched;
     size_t watched_size; /* of the part of `watched` whose indexes are known */
     struct route watched_route;
+    /* EXEC makes the request of a large transaction in several steps. */
+    struct call *call;
+    size_t added_size;  /* of the part of `commands` that is in it */
+    size_t reply_bytes; /* that the server's own commands have made */
 };
 
 struct session {

@@ -8,7 +8,10 @@
  */
 #include "replication/server/server_internal.h"
 
-enum { LOCAL_REPLY_BYTES_MAX = 4 << 20 }; /* of the replies that EXEC has to make on the loop */
+enum {
+    LOCAL_REPLY_BYTES_MAX = 4 << 20, /* of the replies that EXEC has to make on the loop */
+    STEP_BYTES = 64 << 10,           /* of queued commands, added to the request at a time */
+};
 
 static void
 forget_watched(struct transaction *transaction)
@@ -21,6 +24,11 @@ forget_watched(struct transaction *transaction)
 void
 server__transaction_end(struct session *session)
 {
+    if (session->transaction.call != NULL) {
+        FTK_ASSERT(session->next == NULL);
+        session->next = session->transaction.call;
+        server__call_cancel(session);
+    }
     ftk_buffer_release(&session->transaction.commands);
     ftk_buffer_release(&session->transaction.watched);
     session->transaction = (struct transaction){0};
@@ -194,21 +202,26 @@ run_queued_local(struct command *command)
     local->run(command);
 }
 
-/* All commands go into `request`; without one, their replies follow that of `exec`.
+/* The next commands go into `request`; without one, all of their replies follow that of `exec`.
  * false: the replies of the server's own commands are too large. */
 static bool
 add_queued(struct command *exec, struct ftk_buffer *request)
 {
-    struct ftk_reader reader = {ftk_buffer_span(&exec->session->transaction.commands), false};
+    struct transaction *transaction = &exec->session->transaction;
+    struct ftk_reader reader = {ftk_buffer_span(&transaction->commands), false};
     struct ftk_buffer memory = {0}, reply = {0};
     struct command command = {.server = exec->server,
                               .session = exec->session,
                               .out = {&reply, exec->out.resp3},
                               .in_transaction = true};
-    size_t reply_bytes = 0;
+    size_t begin = transaction->added_size;
 
-    while (reader.left.size > 0 && reply_bytes <= LOCAL_REPLY_BYTES_MAX && !reply.failed &&
+    ftk_reader_span(&reader, begin);
+    while (reader.left.size > 0 && transaction->reply_bytes <= LOCAL_REPLY_BYTES_MAX &&
+           (request == NULL || transaction->added_size - begin < STEP_BYTES) && !reply.failed &&
            take_queued(&reader, &memory, &command)) {
+        transaction->added_size = transaction->commands.size - reader.left.size;
+        exec->server->work--;
         if (request_command_find(command.arguments[0].bytes) != NULL) {
             FTK_ASSERT(request != NULL);
             request_add(request, command.arguments, command.count);
@@ -216,7 +229,8 @@ add_queued(struct command *exec, struct ftk_buffer *request)
         }
         reply.size = 0;
         run_queued_local(&command);
-        reply_bytes += reply.size;
+        transaction->reply_bytes += reply.size;
+        exec->server->work -= (int64_t)(reply.size >> 7);
         if (request != NULL)
             request_add_reply(request, ftk_buffer_span(&reply));
         else
@@ -224,10 +238,10 @@ add_queued(struct command *exec, struct ftk_buffer *request)
     }
     if (memory.failed || reply.failed)
         server__cut(exec->session, "there is no memory for its transaction");
-    exec->server->work -= (int64_t)(exec->session->transaction.count + (reply_bytes >> 7));
+    exec->server->work -= (int64_t)((transaction->added_size - begin) >> 10);
     ftk_buffer_release(&memory);
     ftk_buffer_release(&reply);
-    return reply_bytes <= LOCAL_REPLY_BYTES_MAX;
+    return transaction->reply_bytes <= LOCAL_REPLY_BYTES_MAX;
 }
 
 static void
@@ -243,24 +257,33 @@ add_watched(const struct transaction *transaction, struct ftk_buffer *request)
     }
 }
 
-/* false: it is too large. */
+/* One step; command->again says that more are needed.  false: it is too large. */
 static bool
 exec_on_shard(struct command *command, struct route route)
 {
     struct session *session = command->session;
-    struct call *call;
+    struct transaction *transaction = &session->transaction;
+    struct call *call = transaction->call;
 
-    command->head.flags |= REQUEST_TRANSACTION;
-    call = server__call(command, session->transaction.writes ? CALL_WRITE : CALL_READ, route);
-    if (call == NULL)
-        return true;
-    call->whole_shard = session->transaction.whole_shard;
-    add_watched(&session->transaction, &call->bytes);
-    if (!add_queued(command, &call->bytes) || call->bytes.size > REQUEST_STAGED_MAX) {
-        server__call_cancel(session);
-        return false;
+    if (call == NULL) {
+        command->head.flags |= REQUEST_TRANSACTION;
+        if ((call = server__call(command, transaction->writes ? CALL_WRITE : CALL_READ, route)) ==
+            NULL)
+            return true;
+        session->next = NULL;
+        transaction->call = call;
+        call->whole_shard = transaction->whole_shard;
+        add_watched(transaction, &call->bytes);
+        ftk_buffer_reserve(&call->bytes, transaction->commands.size); /* so that it seldom moves */
     }
-    server__use_stages(session);
+    if (!add_queued(command, &call->bytes) || call->bytes.size > REQUEST_STAGED_MAX)
+        return false;
+    command->again = transaction->added_size < transaction->commands.size;
+    if (!command->again) {
+        transaction->call = NULL;
+        session->next = call;
+        server__use_stages(session);
+    }
     return true;
 }
 
@@ -292,5 +315,6 @@ server__exec(struct command *command)
         resp_error(command->out,
                    "EXECABORT Transaction discarded because of: request is too large");
     }
-    server__transaction_end(command->session);
+    if (!command->again)
+        server__transaction_end(command->session);
 }

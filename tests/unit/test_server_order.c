@@ -583,6 +583,22 @@ a_long_pipeline_takes_turns_with_others(void)
 }
 
 static void
+a_large_transaction_takes_turns_and_can_end_in_any(void)
+{
+    begin();
+    manual_send(&client, "multi\n");
+    for (int i = 0; i < 100000; i++)
+        manual_send(&client, "incr a\n");
+    manual_hear(&client);
+    manual_send(&client, "exec\n");
+    CHECK_EQ(server_turn(host.server), host.now_ms);
+    CHECK_EQ(played.count, 0);
+    session_ended(client.session, true);
+    CHECK_STR(held(), "");
+    end();
+}
+
+static void
 a_slow_reader_is_paused_and_then_cut_off(void)
 {
     begin_with(1, (struct server_options){.client_bytes_max = 8 << 20});
@@ -665,5 +681,6 @@ TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(reads_of_the_whole_shard_go_one_by_one),
           TEST(all_sessions_together_have_few_reads_under_way), TEST(idle_sessions_cost_nothing),
           TEST(a_long_pipeline_takes_turns_with_others),
+          TEST(a_large_transaction_takes_turns_and_can_end_in_any),
           TEST(a_slow_reader_is_paused_and_then_cut_off),
           TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))
