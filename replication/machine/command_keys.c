@@ -311,8 +311,9 @@ command__dbsize(struct run *run)
 void
 command__flush(struct run *run)
 {
-    if (run->count > 2 || (run->count == 2 && !text__is(run->args[1].bytes, "sync") &&
-                           !text__is(run->args[1].bytes, "async"))) {
+    struct ftk_span mode = run->args[run->count - 1].bytes;
+
+    if (run->count != (text__is(mode, "sync") || text__is(mode, "async") ? 2 : 1)) {
         run__syntax_error(run);
         return;
     }

@@ -181,9 +181,12 @@ reply_hash(struct world *world, struct machine_reply *reply)
     world->rests += reply->rest != NULL;
     ftk_buffer_add(whole, reply->bytes.bytes, reply->bytes.size);
     faults = &world->random;
-    while (reply->rest != NULL)
-        if (machine_reply_next(reply) == FTK_OK)
-            ftk_buffer_add(whole, reply->bytes.bytes, reply->bytes.size);
+    while (reply->rest != NULL) {
+        ftk_status rc = machine_reply_next(reply);
+
+        REQUIRE(rc == FTK_OK || rc == FTK_IO);
+        ftk_buffer_add(whole, reply->bytes.bytes, reply->bytes.size);
+    }
     faults = NULL;
     machine_reply_release(reply);
     return ftk_checksum(whole->bytes, whole->size, 0);
