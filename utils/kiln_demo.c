@@ -238,13 +238,27 @@ node_start(struct demo *demo, size_t i, bool founds)
     return rc == FTK_OK ? utils_local_await(&demo->nodes[i], PATIENCE_MS) : rc;
 }
 
+/* A leader that answers a read has committed an entry of its own, and so all earlier ones. */
+static bool
+leader_serves(struct demo *demo, struct utils_view *view_out)
+{
+    redisReply *reply = NULL;
+    bool serves = utils_route_leader(&demo->route, view_out) == FTK_OK &&
+                  utils_ask(&demo->route.access, view_out->address, &reply, "DBSIZE") == FTK_OK &&
+                  reply->type == REDIS_REPLY_INTEGER;
+    uint64_t term = serves ? view_out->term : 0;
+
+    freeReplyObject(reply);
+    return serves && utils_route_leader(&demo->route, view_out) == FTK_OK && view_out->term == term;
+}
+
 static ftk_status
 leader_await(struct demo *demo, struct utils_view *view_out)
 {
     uint64_t since_ns = ftk_clock_ns();
     ftk_status rc = FTK_OK;
 
-    while (rc == FTK_OK && utils_route_leader(&demo->route, view_out) != FTK_OK)
+    while (rc == FTK_OK && !leader_serves(demo, view_out))
         rc = pause_until(demo, since_ns, "no leader");
     if (rc == FTK_OK && view_out->id > NODES)
         rc = FTK_FAIL(FTK_STATE, "node %" PRIu64 " leads, which is not ours", view_out->id);
@@ -438,8 +452,8 @@ prove(struct demo *demo, uint64_t gap_ms)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT, "ACKNOWLEDGED WRITES ARE MISSING"));
     if (!equal)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT, "THE COPIES DIFFER"));
-    printf("\nThe leader was killed, and writes paused for %" PRIu64 " ms.  Lost: 0 of %s.  The "
-           "three copies are equal.\n",
+    printf("\nThe leader was killed, and writes paused for %" PRIu64 " ms.\n"
+           "Lost: 0 of %s acknowledged writes.  The three copies are equal.\n",
            gap_ms, texts[0]);
 out:
     return rc;

@@ -140,9 +140,8 @@ judgement_notices_loss(void)
     rig_open(NULL);
     rig_form();
     workload_start(RIG_PATIENCE_MS);
-    rig_write("FLUSHALL");
     for (int i = 0; i < 20; i++) {
-        rig_write("SET register%d -1", i % 4);
+        rig_write("FLUSHALL");
         workload_advance(10);
     }
     printf("\n    a report is expected here:");

@@ -34,6 +34,8 @@ cluster_grows_and_shrinks_under_load(void)
         CLUSTER(0, "join %s %s %s", ADDRESS(1), ADDRESS(3), ADDRESS(4));
         CHECK_HAS(rig_shell_output(), "node 5 at");
     }
+    CLUSTER(1, "replace %s 1 %s", ADDRESS(1), ADDRESS(3));
+    CHECK_HAS(rig_shell_output(), "is a member already");
     members_are(5);
     workload_advance(100);
 
@@ -186,16 +188,10 @@ living_leader_is_replaced(void)
     rig_close();
 }
 
-/* The copy is only one start older than the node, so it counts to a start that the peers know. */
+/* Node 3 works on for a while, and then its directory is replaced by the one named "copy". */
 static void
-old_copy_of_a_directory_is_refused(void)
+copy_is_refused(void)
 {
-    rig_open(NULL);
-    rig_form();
-    workload_start(1000);
-    CHECK_EQ(rig_stop(2), 0);
-    RIG_SHELL(0, "cp -a node2 copy");
-    rig_start(2);
     workload_advance(100);
     rig_level(2);
     rig_kill(2);
@@ -211,6 +207,33 @@ old_copy_of_a_directory_is_refused(void)
     CLUSTER(0, "replace %s 3 %s", ADDRESS(0), ADDRESS(2));
     workload_verify();
     rig_close();
+}
+
+/* The copy is only one start older than the node, so it counts to a start that the peers know. */
+static void
+old_copy_of_a_stopped_node_is_refused(void)
+{
+    rig_open(NULL);
+    rig_form();
+    workload_start(1000);
+    CHECK_EQ(rig_stop(2), 0);
+    RIG_SHELL(0, "cp -a node2 copy");
+    rig_start(2);
+    copy_is_refused();
+}
+
+/* As a snapshot of its disk: no count of starts can tell it from a node that has crashed. */
+static void
+old_copy_of_a_running_node_is_refused(void)
+{
+    rig_open(NULL);
+    rig_form();
+    workload_start(1000);
+    rig_freeze(2);
+    RIG_SHELL(0, "cp -a node2 copy");
+    rig_thaw(2);
+    rig_level(2);
+    copy_is_refused();
 }
 
 /* A cluster of one is founded at the addresses of a member that is down. */
@@ -240,5 +263,5 @@ node_of_another_cluster_is_refused(void)
 TEST_MAIN("cluster_members", TEST(cluster_grows_and_shrinks_under_load),
           TEST(lead_is_handed_over_without_doubt), TEST(join_outlives_its_command_and_its_leader),
           TEST(follower_behind_the_log_gets_a_snapshot), TEST(wiped_node_comes_back_under_a_new_id),
-          TEST(living_leader_is_replaced), TEST(old_copy_of_a_directory_is_refused),
-          TEST(node_of_another_cluster_is_refused))
+          TEST(living_leader_is_replaced), TEST(old_copy_of_a_stopped_node_is_refused),
+          TEST(old_copy_of_a_running_node_is_refused), TEST(node_of_another_cluster_is_refused))
