@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "replication/node/frame_format.h"
-#include "tests/cluster/support/workload.h"
+#include "tests/cluster/support/traffic.h"
 
 enum {
     STRANGER = 99, /* the id under which the test greets; no member has it */
@@ -44,7 +44,7 @@ attack_begin(struct attack *attack, bool on_leader)
 {
     rig_open(options);
     rig_form();
-    workload_start(RIG_PATIENCE_MS);
+    traffic_start(RIG_PATIENCE_MS);
     *attack = (struct attack){.random = test_random(), .place = (rig_leader() + !on_leader) % 3};
     attack->view = rig_view_of(attack->place);
     attack->resident_bytes = rig_resident_bytes(attack->place);
@@ -56,16 +56,16 @@ attack_end(struct attack *attack)
 {
     const char *sanitizer = getenv("KILN_SANITIZE");
     uint64_t resident_bytes = rig_resident_bytes(attack->place);
-    struct workload_findings findings;
+    struct traffic_findings findings;
 
     printf("\n    resident: %" PRIu64 " KiB before, %" PRIu64 " KiB after",
            attack->resident_bytes >> 10, resident_bytes >> 10);
     if (sanitizer == NULL || sanitizer[0] == 0)
         CHECK(resident_bytes < attack->resident_bytes + GROWTH_MAX);
     RIG_SHELL(0, "test $(wc -l <node%d.txt) -lt 5000", attack->place); /* nor is its log flooded */
-    workload_advance(100);
+    traffic_advance(100);
     CHECK_EQ(rig_view_of(attack->place).term, attack->view.term);
-    findings = workload_verify();
+    findings = traffic_verify();
     CHECK_EQ(findings.unknown + findings.unanswered, 0);
     ftk_buffer_release(&attack->bytes);
     rig_close();

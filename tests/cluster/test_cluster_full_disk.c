@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "tests/cluster/support/workload.h"
+#include "tests/cluster/support/traffic.h"
 
 enum { SMALL = 1 }; /* the place of the node with that disk */
 
@@ -32,7 +32,7 @@ cluster_begin(void)
     }
     rig_at_close(false, disk_unmount);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     return true;
 }
 
@@ -64,7 +64,7 @@ disk_fill(void)
 {
     RIG_UNTIL(disk_shrink());
     RIG_UNTIL(ballast_stalls());
-    workload_advance(200);
+    traffic_advance(200);
 }
 
 static void
@@ -76,11 +76,11 @@ disk_grow_and_verify(void)
     rig_level(SMALL);
     RIG_UNTIL(!rig_view_of(SMALL).stalled);
     rig_kill(0); /* nothing is committed now without the small disk */
-    workload_advance(100);
+    traffic_advance(100);
     rig_kill(SMALL);
     rig_start(SMALL);
     rig_start(0);
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/cluster/support/workload.h"
+#include "tests/cluster/support/traffic.h"
 
 static int
 by_size(const void *a, const void *b)
@@ -25,20 +25,20 @@ killed_leaders_lose_nothing(void)
     REQUIRE_OK(FTK_NEW_ARRAY(&gaps_ms, rounds));
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     for (uint64_t round = 0; round < rounds; round++) {
         int leader = rig_leader();
         uint64_t killed_ns = ftk_clock_ns();
 
         rig_kill(leader);
         gaps_ms[round] =
-            (workload_advance(1 + ftk_random_below(&random, 200)) - killed_ns) / 1000000;
+            (traffic_advance(1 + ftk_random_below(&random, 200)) - killed_ns) / 1000000;
         rig_start(leader);
         if (ftk_random_below(&random, 2) == 0)
             rig_level(leader);
-        workload_advance(1 + ftk_random_below(&random, 200));
+        traffic_advance(1 + ftk_random_below(&random, 200));
     }
-    workload_verify();
+    traffic_verify();
     qsort(gaps_ms, rounds, sizeof(*gaps_ms), by_size);
     printf("\n    %" PRIu64 " kills; gap: median %" PRIu64 " ms, worst %" PRIu64 " ms ", rounds,
            gaps_ms[rounds / 2], gaps_ms[rounds - 1]);
@@ -53,7 +53,7 @@ all_nodes_killed_at_once_lose_nothing(void)
 
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     for (uint64_t round = 0; round < test_rounds(3); round++) {
         int first = (int)ftk_random_below(&random, 3);
 
@@ -63,11 +63,11 @@ all_nodes_killed_at_once_lose_nothing(void)
             rig_kill(i);
         rig_start(first); /* any two have all that was acknowledged */
         rig_start((first + 1) % 3);
-        workload_advance(100);
+        traffic_advance(100);
         rig_start((first + 2) % 3);
-        workload_advance(1 + ftk_random_below(&random, 300));
+        traffic_advance(1 + ftk_random_below(&random, 300));
     }
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 
@@ -79,7 +79,7 @@ woken_leader_answers_no_stale_read(void)
 
     rig_open(NULL);
     rig_form();
-    workload_start(500);
+    traffic_start(500);
     for (uint64_t round = 0; round < test_rounds(4); round++) {
         redisContext *connection;
         redisReply *reply = NULL;
@@ -91,7 +91,7 @@ woken_leader_answers_no_stale_read(void)
         freeReplyObject(redisCommand(connection, "GET news"));
         rig_freeze(leader);
         rig_write("SET news new");
-        workload_advance(50);
+        traffic_advance(50);
         redisAppendCommand(connection, "GET news");
         RIG_REQUIRE(redisBufferWrite(connection, &sent) == REDIS_OK && sent, "GET is not sent");
         rig_thaw(leader);
@@ -102,7 +102,7 @@ woken_leader_answers_no_stale_read(void)
         redisFree(connection);
         rig_level(leader);
     }
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 
@@ -112,20 +112,20 @@ static void
 graceful_stops_leave_no_outcome_unknown(void)
 {
     static const char *const options[] = {"--election", "3s", NULL};
-    struct workload_findings findings;
+    struct traffic_findings findings;
 
     rig_open(options);
     rig_form();
-    workload_start(RIG_PATIENCE_MS);
+    traffic_start(RIG_PATIENCE_MS);
     for (uint64_t round = 0; round < test_rounds(6); round++) {
         int place = (rig_leader() + (round % 3 == 2)) % 3;
 
         CHECK_EQ(rig_stop(place), 0);
-        workload_advance(100);
+        traffic_advance(100);
         rig_start(place);
         rig_level(place);
     }
-    findings = workload_verify();
+    findings = traffic_verify();
     CHECK_EQ(findings.unknown, 0);
     CHECK_EQ(findings.unanswered_done, 0);
     rig_close();
@@ -135,17 +135,17 @@ graceful_stops_leave_no_outcome_unknown(void)
 static void
 judgement_notices_loss(void)
 {
-    struct workload_findings findings;
+    struct traffic_findings findings;
 
     rig_open(NULL);
     rig_form();
-    workload_start(RIG_PATIENCE_MS);
+    traffic_start(RIG_PATIENCE_MS);
     for (int i = 0; i < 20; i++) {
         rig_write("FLUSHALL");
-        workload_advance(10);
+        traffic_advance(10);
     }
     printf("\n    a report is expected here:");
-    findings = workload_judge();
+    findings = traffic_judge();
     CHECK(findings.lost >= 3 * 100);
     CHECK(findings.histories > 0);
     rig_close();

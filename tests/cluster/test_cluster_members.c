@@ -3,7 +3,7 @@
 #include <signal.h>
 #include <string.h>
 
-#include "tests/cluster/support/workload.h"
+#include "tests/cluster/support/traffic.h"
 
 enum { REFUSED_FOR_GOOD = 78 }; /* the exit status of a kilnd that is no member any more */
 
@@ -27,7 +27,7 @@ cluster_grows_and_shrinks_under_load(void)
 
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     rig_start(3);
     rig_start(4);
     for (int again = 0; again < 2; again++) {
@@ -37,14 +37,14 @@ cluster_grows_and_shrinks_under_load(void)
     CLUSTER(1, "replace %s 1 %s", ADDRESS(1), ADDRESS(3));
     CHECK_HAS(rig_shell_output(), "is a member already");
     members_are(5);
-    workload_advance(100);
+    traffic_advance(100);
 
     leader = rig_leader();
     rig_may_end(leader);
     CLUSTER(0, "remove %s %d", ADDRESS(leader), leader + 1);
     CHECK_EQ(rig_end(leader), REFUSED_FOR_GOOD);
     CLUSTER(0, "remove %s,%s %d", ADDRESS(leader), ADDRESS(rig_leader()), leader + 1);
-    workload_advance(100);
+    traffic_advance(100);
 
     follower = (rig_leader() + 1) % 5;
     follower = follower == leader ? (follower + 1) % 5 : follower;
@@ -53,8 +53,8 @@ cluster_grows_and_shrinks_under_load(void)
     rig_launch(follower); /* it has missed its removal */
     CHECK_EQ(rig_end(follower), REFUSED_FOR_GOOD);
     members_are(3);
-    workload_advance(100);
-    workload_verify();
+    traffic_advance(100);
+    traffic_verify();
     rig_close();
 }
 
@@ -63,22 +63,22 @@ static void
 lead_is_handed_over_without_doubt(void)
 {
     static const char *const options[] = {"--election", "3s", NULL};
-    struct workload_findings findings;
+    struct traffic_findings findings;
     int leader;
 
     rig_open(options);
     rig_form();
-    workload_start(RIG_PATIENCE_MS);
+    traffic_start(RIG_PATIENCE_MS);
     for (int round = 1; round <= 4; round++) {
         for (int again = 0; again < 2; again++)
             CLUSTER(0, "transfer %s %d", ADDRESS(0), round % 3 + 1);
         CHECK_EQ(rig_leader(), round % 3);
-        workload_advance(50);
+        traffic_advance(50);
     }
     leader = rig_leader();
     CLUSTER(0, "transfer %s", ADDRESS(2));
     CHECK(rig_leader() != leader);
-    findings = workload_verify();
+    findings = traffic_verify();
     CHECK_EQ(findings.unknown + findings.unanswered, 0);
     rig_close();
 }
@@ -95,7 +95,7 @@ join_outlives_its_command_and_its_leader(void)
     rig_open(options);
     rig_form();
     rig_ballast(64);
-    workload_start(1000);
+    traffic_start(1000);
     rig_start(3);
     command = rig_shell_begin("exec $KILN cluster join %s %s", ADDRESS(0), ADDRESS(3));
     RIG_UNTIL(rig_view(3, &view) && view.id != 0);
@@ -108,13 +108,22 @@ join_outlives_its_command_and_its_leader(void)
     command = rig_shell_begin("exec $KILN cluster join %s,%s %s", ADDRESS(leader),
                               ADDRESS((leader + 1) % 3), ADDRESS(3));
     rig_kill(leader);
-    workload_advance(10);
+    traffic_advance(10);
     rig_start(leader);
     RIG_REQUIRE(rig_shell_end(command) == 0, "%s", rig_shell_output());
     CHECK_HAS(rig_shell_output(), "node 4 at");
     members_are(4);
-    workload_verify();
+    traffic_verify();
     rig_close();
+}
+
+/* Both other nodes have let this entry go. */
+static bool
+ballast_cuts_logs(int follower, uint64_t index)
+{
+    rig_ballast(32);
+    return rig_view_of((follower + 1) % 3).first > index &&
+           rig_view_of((follower + 2) % 3).first > index;
 }
 
 static void
@@ -126,22 +135,18 @@ follower_behind_the_log_gets_a_snapshot(void)
 
     rig_open(options);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     follower = (rig_leader() + 1) % 3;
     rig_kill(follower);
     last = rig_view_of(rig_leader()).last;
-    for (uint64_t since_ns = ftk_clock_ns(); rig_view_of((follower + 1) % 3).first <= last + 1 ||
-                                             rig_view_of((follower + 2) % 3).first <= last + 1;) {
-        rig_ballast(32);
-        rig_pause(since_ns, "the logs are cut", __FILE__, __LINE__);
-    }
+    RIG_UNTIL(ballast_cuts_logs(follower, last + 1));
     rig_start(follower);
     rig_level(follower);
     CHECK(rig_info(follower, "raft_snapshots_installed") > 0);
     rig_kill(follower); /* what it has installed is on its disk */
     rig_start(follower);
-    workload_advance(100);
-    workload_verify();
+    traffic_advance(100);
+    traffic_verify();
     rig_close();
 }
 
@@ -152,12 +157,12 @@ wiped_node_comes_back_under_a_new_id(void)
 
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     place = rig_leader();
     rig_kill(place);
     rig_wipe(place);
     rig_start(place);
-    workload_advance(200);
+    traffic_advance(200);
     CHECK_EQ(rig_view_of(place).id, 0);
     RIG_UNTIL(rig_shell("$KILN cluster status %s", ADDRESS(rig_leader())) == 4);
     CHECK_HAS(rig_shell_output(), "another node answers there");
@@ -165,7 +170,7 @@ wiped_node_comes_back_under_a_new_id(void)
         CLUSTER(0, "replace %s %d %s", ADDRESS(rig_leader()), place + 1, ADDRESS(place));
     CHECK_EQ(rig_view_of(place).id, 4);
     members_are(3);
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 
@@ -176,15 +181,15 @@ living_leader_is_replaced(void)
 
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     rig_start(3);
     leader = rig_leader();
     rig_may_end(leader);
     CLUSTER(0, "replace %s %d %s", ADDRESS(leader), leader + 1, ADDRESS(3));
     CHECK_EQ(rig_end(leader), REFUSED_FOR_GOOD);
     members_are(3);
-    workload_advance(100);
-    workload_verify();
+    traffic_advance(100);
+    traffic_verify();
     rig_close();
 }
 
@@ -192,7 +197,7 @@ living_leader_is_replaced(void)
 static void
 copy_is_refused(void)
 {
-    workload_advance(100);
+    traffic_advance(100);
     rig_level(2);
     rig_kill(2);
     RIG_SHELL(0, "rm -r node2 && mv copy node2");
@@ -205,7 +210,7 @@ copy_is_refused(void)
     rig_wipe(2);
     rig_start(2);
     CLUSTER(0, "replace %s 3 %s", ADDRESS(0), ADDRESS(2));
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 
@@ -215,7 +220,7 @@ old_copy_of_a_stopped_node_is_refused(void)
 {
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     CHECK_EQ(rig_stop(2), 0);
     RIG_SHELL(0, "cp -a node2 copy");
     rig_start(2);
@@ -228,7 +233,7 @@ old_copy_of_a_running_node_is_refused(void)
 {
     rig_open(NULL);
     rig_form();
-    workload_start(1000);
+    traffic_start(1000);
     rig_freeze(2);
     RIG_SHELL(0, "cp -a node2 copy");
     rig_thaw(2);
@@ -255,8 +260,8 @@ node_of_another_cluster_is_refused(void)
     rig_kill(2);
     RIG_SHELL(0, "rm -r node2 && mv ours node2");
     rig_start(2);
-    workload_start(1000);
-    workload_verify();
+    traffic_start(1000);
+    traffic_verify();
     rig_close();
 }
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tests/cluster/support/workload.h"
+#include "tests/cluster/support/traffic.h"
 
 static bool
 network_make(void)
@@ -46,7 +46,7 @@ cluster_begin(void)
         return false;
     }
     rig_form();
-    workload_start(500);
+    traffic_start(500);
     return true;
 }
 
@@ -78,7 +78,7 @@ leader_is_cut_off(bool outward, bool inward)
 
     ways_around("add", leader, outward, inward);
     rig_leader_but(leader);
-    workload_advance(100);
+    traffic_advance(100);
     RIG_UNTIL(rig_view(leader, &view) && !utils_view_leads(&view));
     RIG_REQUIRE_OK(utils_ask(&access, rig_node(leader)->address, &reply, "GET level"));
     CHECK_MSG(utils_reply_defers(reply), "a node that is cut off answers a read");
@@ -97,7 +97,7 @@ leader_that_is_cut_off_is_replaced(void)
         leader_is_cut_off(true, false);
         leader_is_cut_off(false, true);
     }
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 
@@ -114,10 +114,10 @@ one_broken_link_stops_nobody(void)
     way("add", leader, leader + 1);
     way("add", leader + 1, leader);
     RIG_UNTIL(rig_view((leader + 1) % 3, &view) && view.leader != (uint64_t)leader + 1);
-    workload_advance(1000);
+    traffic_advance(1000);
     way("del", leader, leader + 1);
     way("del", leader + 1, leader);
-    workload_verify();
+    traffic_verify();
     rig_close();
 }
 
@@ -131,8 +131,8 @@ three_islands_come_together_again(void)
     RIG_UNTIL(rig_shell("$KILN cluster status %s", rig_node(0)->address) == 5);
     for (int i = 0; i < 3; i++)
         ways_around("del", i, true, false);
-    workload_advance(100);
-    workload_verify();
+    traffic_advance(100);
+    traffic_verify();
     rig_close();
 }
 

@@ -21,8 +21,10 @@ ROWS = ("writes", "reads", "pipelined", "gaps", "catch-up", "snapshot", "memory"
 DEPTHS = (1, 16, 256)
 READ_RATIOS = (2, 2.5, 3)
 FULL_LOAD = (50, 16)  # connections, pipeline
+ETCD_TIMING = ("--heartbeat-interval", 50, "--election-timeout", 300)  # as kilnd has them
 MIB = 1 << 20
-# What a node may hold besides its cache: README.md.
+# What a node may hold besides its cache: 256 MiB for its clients, and the queues that
+# replication/README.md lists, rounded up.
 QUEUES_BYTES = 512 * MIB
 
 
@@ -113,8 +115,7 @@ def gaps(system, how, count):
 def row_gaps(options, table):
     for how, name in ((signal.SIGKILL, "kill -9"), (signal.SIGSTOP, "SIGSTOP")):
         own = gaps(Kiln(options), how, options.kills)
-        etcd = options.peers and gaps(
-            Etcd(options, "--heartbeat-interval", 50, "--election-timeout", 300), how, options.kills)
+        etcd = options.peers and gaps(Etcd(options, *ETCD_TIMING), how, options.kills)
         for word, pick in (("median", statistics.median), ("worst", max)):
             asked = how == signal.SIGKILL and word == "median"
             table.add(f"write gap after {name}, {word} of {options.kills}", f"{pick(own):.0f} ms",
@@ -272,7 +273,8 @@ def main():
     busy = os.getloadavg()[0]
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
-    with tempfile.TemporaryDirectory(prefix="clusterbench-", dir=options.dir or options.build) as top:
+    parent = options.dir or options.build
+    with tempfile.TemporaryDirectory(prefix="clusterbench-", dir=parent) as top:
         options.dir = os.path.abspath(top)
         measure(options, table)
     print(f"\n{', '.join(versions)}: three nodes and the client on {os.cpu_count()} processors "

@@ -3,8 +3,8 @@
  * tests/cluster/support/rig.h -- real kilnd processes for one case of a test.
  *
  * There is one rig at a time, and only the thread of the case calls it.  Nodes are known by their
- * places, from 0; after rig_form the node at place i has the id i + 1.  A function that does not get
- * what it waits for shows what the nodes have printed, closes the rig and ends the case.
+ * places, from 0; after rig_form the node at place i has the id i + 1.  A function that does not
+ * get what it waits for shows what the nodes have printed, closes the rig and ends the case.
  */
 #ifndef TESTS_CLUSTER_SUPPORT_RIG_H
 #define TESTS_CLUSTER_SUPPORT_RIG_H
@@ -81,8 +81,8 @@ const char *rig_shell_output(void); /* of the last one; borrowed */
     RIG_REQUIRE(rig_shell(__VA_ARGS__) == (status), "the status is not %d: %s", (status),          \
                 rig_shell_output())
 
-/* This process, which must have one thread, gets a namespace of its own (CLONE_NEWNS, CLONE_NEWNET),
- * if need be as root of a user namespace.  false: the system does not permit it. */
+/* This process, which must have one thread, gets a namespace of its own (CLONE_NEWNS or
+ * CLONE_NEWNET), if need be as root of a user namespace.  false: that is not permitted. */
 bool rig_unshare(int kind);
 /* Say that the case cannot be run here, and close the rig. */
 void rig_not_permitted(const char *what);

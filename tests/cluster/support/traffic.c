@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/cluster/support/workload.c -- clients that record and judge. */
-#include "tests/cluster/support/workload.h"
+/* tests/cluster/support/traffic.c -- clients that record and judge. */
+#include "tests/cluster/support/traffic.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -214,7 +214,7 @@ clients_stop(void)
 }
 
 static void
-workload_release(void)
+traffic_release(void)
 {
     clients_stop();
     for (int i = 0; i < CLIENTS; i++) {
@@ -224,13 +224,13 @@ workload_release(void)
 }
 
 void
-workload_start(uint64_t wait_ms)
+traffic_start(uint64_t wait_ms)
 {
     memset(load.clients, 0, sizeof(load.clients));
     load.access.wait_ms = wait_ms;
     load.stopping = false;
     load.register_writes = 0;
-    rig_at_close(true, workload_release);
+    rig_at_close(true, traffic_release);
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct client *client = &load.clients[i];
 
@@ -239,7 +239,7 @@ workload_start(uint64_t wait_ms)
         client->random = test_random();
         RIG_REQUIRE_OK(ftk_thread_start(&client->thread, "client", client_run, client));
     }
-    workload_advance(100);
+    traffic_advance(100);
 }
 
 static bool
@@ -255,7 +255,7 @@ has_advanced(uint64_t writes, uint64_t *first_ns_out)
 }
 
 uint64_t
-workload_advance(uint64_t writes)
+traffic_advance(uint64_t writes)
 {
     uint64_t first_ns;
 
@@ -270,7 +270,7 @@ workload_advance(uint64_t writes)
 /* ---- the judgement -------------------------------------------------------------------------- */
 
 static void
-histories_judge(struct workload_findings *findings)
+histories_judge(struct traffic_findings *findings)
 {
     uint64_t keys = (load.register_writes / REGISTER_WRITES + 1) * REGISTERS;
     struct ftk_buffer *histories, report = {0};
@@ -300,7 +300,7 @@ histories_judge(struct workload_findings *findings)
 /* As many keys of a ledger as one MGET takes.  false: the node does not answer that now. */
 static bool
 ledger_read(redisContext *connection, const struct client *client, size_t first,
-            struct workload_findings *findings)
+            struct traffic_findings *findings)
 {
     size_t left = client->ledger.size - first;
     size_t count = left < READ_BACK_KEYS ? left : READ_BACK_KEYS;
@@ -329,7 +329,7 @@ ledger_read(redisContext *connection, const struct client *client, size_t first,
 }
 
 static void
-member_judge(int place, struct workload_findings *findings)
+member_judge(int place, struct traffic_findings *findings)
 {
     redisContext *connection;
 
@@ -362,10 +362,10 @@ digests_compare(const int *places, size_t count, uint64_t *unequal_out)
     return true;
 }
 
-struct workload_findings
-workload_judge(void)
+struct traffic_findings
+traffic_judge(void)
 {
-    struct workload_findings findings = {0};
+    struct traffic_findings findings = {0};
     int places[UTILS_MEMBERS_MAX];
     struct utils_view view;
 
@@ -390,10 +390,10 @@ workload_judge(void)
     return findings;
 }
 
-struct workload_findings
-workload_verify(void)
+struct traffic_findings
+traffic_verify(void)
 {
-    struct workload_findings found = workload_judge();
+    struct traffic_findings found = traffic_judge();
 
     printf("\n    %" PRIu64 " acknowledged writes, %" PRIu64 " lost; %" PRIu64
            " operations on registers; %" PRIu64 " unknown, %" PRIu64 " unanswered ",
