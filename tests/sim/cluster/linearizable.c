@@ -150,7 +150,7 @@ front_of(struct search *search, int64_t value)
     return front;
 }
 
-/* Whether the open increments from `first` on might lead from the value to one that is waited for. */
+/* Whether the open increments from `first` on might lead from the value to an awaited one. */
 static bool
 increments_may_help(struct search *search, const struct front *front, uint32_t first, int64_t value)
 {

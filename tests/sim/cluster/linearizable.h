@@ -4,7 +4,7 @@
  *
  * The key holds an integer or is absent.  A history is linearizable when its operations can be put
  * in a row that gives each the result it had, and in which an operation that ended before another
- * began stands before it (Herlihy and Wing, 1990).  That holds of a store when it holds of each key.
+ * began stands before it (Herlihy and Wing, 1990).  A store is so when each of its keys is.
  */
 #ifndef TESTS_SIM_CLUSTER_LINEARIZABLE_H
 #define TESTS_SIM_CLUSTER_LINEARIZABLE_H

@@ -3,8 +3,8 @@
  * tests/sim/cluster/sim_clients.c -- clients, and the histories of what they were told.
  *
  * A client stands beside each node and reaches it across any partition, as the users of a deposed
- * leader do.  It has one request under way.  An operation begins when a node first takes it and ends
- * when a node answers it, so that its interval is as narrow, and the check as sharp, as can be.
+ * leader do.  It has one request under way.  An operation begins when a node first takes it and
+ * ends when one answers it, so that its interval is as narrow, and the check as sharp, as can be.
  */
 #include <inttypes.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/sim/cluster/sim_hosts.c -- machines: their disks, clocks and jobs, and the node's process. */
+/* tests/sim/cluster/sim_hosts.c -- machines: disks, clocks, jobs, and the node's process. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

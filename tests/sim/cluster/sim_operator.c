@@ -2,9 +2,9 @@
 /*
  * tests/sim/cluster/sim_operator.c -- who forms the cluster and changes its members.
  *
- * It has up to two tasks at a time.  It asks any node that takes itself for the leader, again and again,
- * as an operator must whose request may be lost; only to see that the task is done does it look at
- * the oracle.  It destroys a disk only where the other members can do without it.
+ * It has up to two tasks at a time.  It asks any node that takes itself for the leader, again and
+ * again, as an operator must whose request may be lost; only to see that a task is done does it
+ * look at the oracle.  It destroys a disk only where the other members can do without it.
  */
 #include <stdio.h>
 #include <string.h>
@@ -185,7 +185,7 @@ some_member(struct sim *sim)
     return members->at[sim_below(sim, members->count)].id;
 }
 
-/* A second task is about other members than the first, and leaves enough of them and of machines. */
+/* A second task is about other members than the first, and leaves enough members and machines. */
 static void
 change_hastily(struct sim *sim, const struct sim_task *first)
 {

@@ -241,11 +241,11 @@ on_committed(struct sim_host *host, const struct node_event *event)
     struct replica *replica = replica_of(host, event->group);
     struct entry *entry = entry_on_path(history, replica->tip, event->index);
     uint64_t known = history->committed->index;
+    uint64_t shared = event->index < known ? event->index : known;
 
     replica->commit = event->index;
     if (entry == NULL || entry->term != event->term ||
-        (event->index <= known ? entry->commit_term == 0
-                               : entry_on_path(history, entry, known) != history->committed)) {
+        entry_on_path(history, entry, shared) != level_at(history, shared)->committed) {
         BREACH(host, event->group,
                "it commits entry %" PRIu64 " of term %" PRIu64 ", against what is committed",
                event->index, event->term);
