@@ -43,9 +43,15 @@ node__check(struct node *node, ftk_status status)
 }
 
 bool
+node__lacks_room(const struct node *node)
+{
+    return node->log_full || node->apply_full || node->checkpoint_full;
+}
+
+bool
 node__is_stalled(const struct node *node)
 {
-    return node->log_full || node->apply_full || node->checkpoint_full ||
+    return node__lacks_room(node) ||
            (node->log_busy &&
             node->now_ms - node->log_since_ms > STALL_ELECTIONS * node->options.election_ms);
 }

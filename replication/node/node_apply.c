@@ -5,7 +5,7 @@
  *
  * Entries are applied when they are committed and on this node's disk, those of all groups in one
  * job.  They leave the log when a checkpoint has them and every member does; or, when the log is
- * beyond its budget, whether every member does or not.
+ * beyond its budget or the disk stays full, whether every member does or not.
  */
 #include <inttypes.h>
 
@@ -279,7 +279,8 @@ checkpoint_turn(struct node *node)
     }
     if (weight == 0)
         node->checkpoint_ms = node->now_ms;
-    wanted = wanted || weight >= node->options.log_bytes_max / CHECKPOINT_SHARE + 1 ||
+    wanted = wanted || (weight > 0 && node__lacks_room(node)) ||
+             weight >= node->options.log_bytes_max / CHECKPOINT_SHARE + 1 ||
              node__due(node, node->checkpoint_ms + CHECKPOINT_MS);
     if (!wanted || !node__due(node, node->checkpoint_retry_ms))
         return;
@@ -320,8 +321,13 @@ release_turn(struct group *group)
     uint64_t weight, index = group->keep;
 
     cache_trim(group);
-    if (safe <= log->base || node->log_full)
+    if (!node__lacks_room(node))
+        group->roomy_ms = node->now_ms;
+    if (safe <= log->base || (node->log_full && node->log_busy))
         return;
+    /* Members that are well have caught up by then.  To wait for others may be to wait for ever. */
+    if (node__lacks_room(node) && node__due(node, group->roomy_ms + node->options.election_ms))
+        index = safe;
     weight = group_log_weight(log, log->base, log->last);
     if (weight > budget) {
         uint64_t forced = group_log_tail(log, budget - budget / 8);
@@ -336,4 +342,6 @@ release_turn(struct group *group)
     consensus_release(group->consensus, node->now_ms, index);
     group_log_forget(log, index);
     group_save(group);
+    if (node->log_full)
+        log_hasten_state(node);
 }

@@ -159,6 +159,7 @@ struct group {
     uint64_t durable, commit, checkpointed;
     uint64_t writing_last; /* the write that is under way makes the log durable up to here */
     uint64_t keep;         /* every member has the entries up to here */
+    uint64_t roomy_ms;     /* when the node last had room */
     struct machine_position applied;
 
     /* Frames wait here until the write that has term and vote is durable. */
@@ -263,6 +264,7 @@ void node__clock(struct node *node);
 bool node__due(struct node *node, uint64_t at_ms);
 /* Unless the status is FTK_OK, the node stops for good with the thread's last error. */
 bool node__check(struct node *node, ftk_status status);
+bool node__lacks_room(const struct node *node);
 bool node__is_stalled(const struct node *node);
 void node__observe(struct group *group, struct node_event event);
 /* A warning that is not repeated for some time. */
@@ -308,6 +310,8 @@ void links_end(struct node *node);
 uint64_t log_queue(struct node *node, struct rfl_change change, struct payload *payload);
 /* A state record, from node->scratch. */
 uint64_t log_queue_state(struct node *node, struct rfl_change change);
+/* The state record that was queued last overtakes a write that waits for room. */
+void log_hasten_state(struct node *node);
 void log_turn(struct node *node);
 ftk_status log_write_now(struct node *node); /* at the open */
 void log_close(struct node *node);

@@ -71,6 +71,51 @@ log_queue_state(struct node *node, struct rfl_change change)
 }
 
 static void
+states_replace(struct batch *batch, struct rfl_change state, struct payload *payload)
+{
+    for (size_t i = batch->done; i < batch->count; i++) {
+        if (batch->changes[i].stream != state.stream)
+            continue;
+        FTK_ASSERT(batch->changes[i].kind != RFL_RESET);
+        if (batch->changes[i].kind == RFL_STATE && batch->payloads[i] != payload) {
+            payload_drop(batch->payloads[i]);
+            batch->changes[i] = state;
+            batch->payloads[i] = payload_share(payload);
+        }
+    }
+}
+
+/*
+ * Only a state can make room, and the log has a reserve for it.  The older states that it overtakes
+ * become copies of it, so none undoes it; a term or a vote that is durable early does no harm.  No
+ * reset waits, for behind one nothing is durable that could be let go.
+ */
+void
+log_hasten_state(struct node *node)
+{
+    struct batch *writing = &node->writing, *gathering = &node->gathering;
+    size_t at = writing->done, behind = writing->count - at;
+    struct rfl_change state;
+    struct payload *payload;
+
+    FTK_ASSERT(node->log_full && !node->log_busy);
+    if (node->stopped ||
+        (writing->count == writing->capacity && !node__check(node, batch_grow(writing))))
+        return;
+    state = gathering->changes[gathering->count - 1];
+    payload = gathering->payloads[gathering->count - 1];
+    FTK_ASSERT(state.kind == RFL_STATE);
+    states_replace(writing, state, payload);
+    states_replace(gathering, state, payload);
+    memmove(writing->changes + at + 1, writing->changes + at, behind * sizeof(state));
+    memmove(writing->payloads + at + 1, writing->payloads + at, behind * sizeof(payload));
+    writing->changes[at] = state;
+    writing->payloads[at] = payload_share(payload);
+    writing->count++;
+    node->log_retry_ms = node->now_ms;
+}
+
+static void
 write_begin(struct node *node)
 {
     struct batch empty = node->writing;
@@ -115,13 +160,13 @@ write_done(struct job *job)
     if (job->status != FTK_OK) {
         bool passes = job->status == FTK_NOSPACE || job->status == FTK_NOMEM;
 
+        if (!passes)
+            node__check(node, job->status);
+        else if (!node->log_full) /* each try names another file */
+            node__complain(node, "the log cannot be written, and waits: %s", job->error.text);
         node->log_full = true;
         node->writing.done += write->done;
         node->log_retry_ms = passes ? node->now_ms + RETRY_MS : NEVER;
-        if (passes)
-            node__complain(node, "the log cannot be written, and waits: %s", job->error.text);
-        else
-            node__check(node, job->status);
         return;
     }
     if (node->log_full)

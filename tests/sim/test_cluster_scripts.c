@@ -299,6 +299,54 @@ the_new_leader_of_an_idle_cluster_reads_at_once(void)
     end(sim);
 }
 
+/* ---- disks ---- */
+
+static bool
+is_acknowledged(struct sim *sim)
+{
+    int64_t result;
+
+    return sim_client_result(sim, 0, &result);
+}
+
+/* One key is written again and again, twice as much in all as the disks take. */
+static void
+outgrow_the_disks(uint32_t nodes)
+{
+    enum { ROOM = 8 << 20, VALUE_MEAN = 33000 };
+    struct sim *sim = begin(nodes, false);
+    uint32_t living = nodes / 2 + 1, refused = 0;
+
+    for (uint32_t i = 0; i < nodes; i++) {
+        if (i < living)
+            simdisk_capacity(H(i)->disk, simdisk_used(H(i)->disk) + ROOM);
+        else
+            sim_host_halt(H(i), SIM_KILL);
+    }
+    for (int64_t value = 1, count = 0; count < 2 * ROOM / VALUE_MEAN; value++) {
+        if (sim_large_pieces(value) > 0)
+            continue;
+        sim_client_do(sim, 0, sim_leader(sim, 1), 1,
+                      (struct sim_command){SIM_SET, SIM_KEY_LARGE, value, 0});
+        refused = sim_run_until(sim, is_acknowledged, 0, 20 * SIM_SECOND) ? 0 : refused + 1;
+        REQUIRE_MSG(refused < 2, "%s", failure_of(sim)); /* once, for the lead is handed over */
+        count++;
+    }
+    CHECK_HAS(said_by(H(0)), "the log can be written again");
+    for (uint32_t i = 0; i < nodes; i++) {
+        sim_host_halt(H(i), SIM_POWER);
+        sim_host_start(H(i));
+    }
+    end(sim);
+}
+
+static void
+a_log_that_has_filled_the_disk_is_let_go(void)
+{
+    outgrow_the_disks(1);
+    outgrow_the_disks(3);
+}
+
 /* ---- refusals ---- */
 
 static void
@@ -400,5 +448,6 @@ TEST_MAIN("cluster_scripts", TEST(an_old_entry_on_a_majority_is_not_committed_by
           TEST(who_got_a_configuration_behind_other_entries_can_change_it),
           TEST(a_configuration_behind_other_entries_is_rolled_back_with_them),
           TEST(the_new_leader_of_an_idle_cluster_reads_at_once),
+          TEST(a_log_that_has_filled_the_disk_is_let_go),
           TEST(a_node_of_another_cluster_is_refused), TEST(a_wiped_disk_does_not_get_its_old_id),
           TEST(an_old_copy_of_a_directory_is_refused), TEST(a_version_out_of_range_is_refused))
