@@ -161,7 +161,8 @@ on_done(struct node_request *request)
         uint32_t id = node_leader(host->node, request->group);
         struct sim_host *leader = id != 0 ? sim_host_of(sim, id) : NULL;
 
-        if (request->outcome == NODE_FAILED && !host->bad_disk && !host->full)
+        if (request->outcome == NODE_FAILED && !host->bad_disk && !host->full &&
+            host->short_until == 0)
             sim_fail(sim, "a read fails on the sound disk of h%u", host->number);
         client->targets[request->group] = leader != NULL ? leader->number : SIM_HOSTS;
         take_refusal(client, request->outcome);

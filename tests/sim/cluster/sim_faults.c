@@ -122,6 +122,10 @@ strike(struct sim *sim, struct sim_host *host, enum sim_fault fault)
         break;
     case SIM_FAULT_RESET:
     case SIM_FAULT_HOLE: sim_net_break(sim, fault == SIM_FAULT_HOLE); break;
+    case SIM_FAULT_NO_MEMORY:
+        SIM_TRACE(sim, host, "is short of memory");
+        host->short_until = sim->now + a_while(sim);
+        break;
     case SIM_FAULT_TRANSFER:
         sim_operator_transfer(sim, some_group(sim), some & 1 ? 0 : some_host(sim)->id);
         break;

@@ -92,7 +92,7 @@ stop_for_failure(struct sim_host *host, const struct ftk_error *failure)
         host->wanted = false;
     } else if (host->bad_disk || (host->full && failure->status == FTK_NOSPACE)) {
         sim->counters[SIM_DISK_FAILURES]++;
-    } else {
+    } else if (host->short_until == 0 || failure->status != FTK_NOMEM) {
         sim_fail(sim, "h%u fails on a sound disk: %s (%s:%d)", host->number, failure->text,
                  failure->file, failure->line);
     }
@@ -205,7 +205,14 @@ on_job_run(struct sim *sim, void *subject, uint64_t tag)
     if (host->stuck && lane == NODE_LANE_LOG)
         return;
     reads = simdisk_count(host->disk, SIMDISK_READ);
-    job->run(job);
+    if (host->short_until > sim->now && !sim->calm && sim_chance(sim, 2)) {
+        ftk_fault_arm(FTK_FAULT_ALLOC, sim_spread(&sim->random, 1, 64), 1 + sim_below(sim, 3));
+        job->run(job);
+        sim->counters[SIM_SHORTAGES] += ftk_fault_hits(FTK_FAULT_ALLOC) > 0;
+        ftk_fault_disarm();
+    } else {
+        job->run(job);
+    }
     if (!sim->plan.kiln)
         sim->counters[SIM_LOADS] += simdisk_count(host->disk, SIMDISK_READ) > reads;
     if (ends_torn(host))
@@ -447,7 +454,7 @@ sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime)
     host->powered = host->powered && how != SIM_POWER;
     host->retiring = host->bad_disk = false;
     host->turn_at = host->timer_at = NEVER;
-    host->paused_until = 0;
+    host->paused_until = host->short_until = 0;
     if (host->wanted)
         sim_after(sim, downtime, on_restart, host, host->life);
 }

@@ -50,6 +50,7 @@ enum { SIM_INTEGERS = 4, SIM_KEY_EXPIRING = SIM_INTEGERS, SIM_KEY_LARGE, SIM_KEY
     X(STOPS, "graceful stops")                                                                     \
     X(DISK_FAILURES, "nodes stopped by their disks")                                               \
     X(STALLS, "stalls on a full disk")                                                             \
+    X(SHORTAGES, "jobs that were refused memory")                                                  \
     X(PAUSES, "pauses")                                                                            \
     X(JUMPS, "jumps of a clock")                                                                   \
     X(PARTITIONS, "partitions")                                                                    \
@@ -87,6 +88,7 @@ enum sim_fault {
     SIM_FAULT_SLOW_DISK,
     SIM_FAULT_FULL_DISK,
     SIM_FAULT_BAD_DISK,
+    SIM_FAULT_NO_MEMORY,
     SIM_FAULT_TRANSFER,
     SIM_FAULT_MEMBERS,
     SIM_FAULT_WIPE,
@@ -167,6 +169,7 @@ struct sim_host {
     uint64_t clock_base, clock_permille;
     uint64_t turn_at, timer_at, paused_until;
     uint32_t jobs[NODE_LANES];
+    uint64_t short_until; /* so long its jobs may be refused memory; 0: they never were */
     bool ending, retiring, stalled;
     uint64_t tear_in;     /* the power fails after so many more steps of its disk; 0: it does not */
     struct simdisk *torn; /* the disk as it was then */
