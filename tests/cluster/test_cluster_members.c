@@ -141,8 +141,8 @@ follower_behind_the_log_gets_a_snapshot(void)
     last = rig_view_of(rig_leader()).last;
     RIG_UNTIL(ballast_cuts_logs(follower, last + 1));
     rig_start(follower);
+    RIG_UNTIL(rig_info(follower, "raft_snapshots_installed") > 0);
     rig_level(follower);
-    CHECK(rig_info(follower, "raft_snapshots_installed") > 0);
     rig_kill(follower); /* what it has installed is on its disk */
     rig_start(follower);
     traffic_advance(100);
