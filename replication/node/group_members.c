@@ -174,13 +174,16 @@ others_agree(const struct node *node, uint32_t id, bool voter)
     return true;
 }
 
+/* It must have the configuration that names it: a node that is not in its own gives no vote, and
+ * its vote may be needed before it hears of another entry. */
 static bool
 has_caught_up(struct group *group, uint32_t id)
 {
     const struct feed *feed = feed_find(group, id);
+    uint64_t named = group_log_configuration(&group->log, group->log.last)->index;
 
     return feed != NULL && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
-           feed->match >= max_u64(group->beat_commit, group->lead_index);
+           feed->match >= named && feed->match >= max_u64(group->beat_commit, group->lead_index);
 }
 
 /* The addresses that a member has announced; false: the configuration has them, or they are not

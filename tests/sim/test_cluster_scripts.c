@@ -105,11 +105,12 @@ hand_over(struct sim *sim, uint32_t host)
 }
 
 static struct sim *
-begin(uint32_t nodes, bool kiln)
+begin(uint32_t nodes, uint32_t groups, bool kiln)
 {
     struct sim_plan plan = sim_plan_quiet(1, nodes);
     struct sim *sim = NULL;
 
+    plan.node.groups = groups;
     plan.kiln = kiln;
     sim = sim_open(&plan);
     sim->keeps_lines = true;
@@ -163,7 +164,7 @@ said_by(struct sim_host *host)
 static void
 an_old_entry_on_a_majority_is_not_committed_by_that(void)
 {
-    struct sim *sim = begin(5, false);
+    struct sim *sim = begin(5, 1, false);
     uint64_t before = sim_committed(sim, 1);
 
     script.feeds[0] = BIT(1);
@@ -196,7 +197,7 @@ an_old_entry_on_a_majority_is_not_committed_by_that(void)
 static void
 a_stale_tail_is_not_taken_for_the_leaders_entries(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3, 1, false);
     uint64_t before = 0;
     int64_t result = 0;
 
@@ -224,7 +225,7 @@ a_stale_tail_is_not_taken_for_the_leaders_entries(void)
 static void
 who_got_a_configuration_behind_other_entries_can_change_it(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3, 1, false);
 
     script.feeds[0] = SIM_ALL & ~BIT(2);
     CHECK(set(sim, 0, 0, 1) && set(sim, 0, 0, 2));
@@ -254,7 +255,7 @@ awaited_has_five_members(struct sim *sim)
 static void
 a_configuration_behind_other_entries_is_rolled_back_with_them(void)
 {
-    struct sim *sim = begin(5, false);
+    struct sim *sim = begin(5, 1, false);
     uint64_t before = 0;
 
     sim_operator_remove(sim, 5);
@@ -287,7 +288,7 @@ a_configuration_behind_other_entries_is_rolled_back_with_them(void)
 static void
 the_new_leader_of_an_idle_cluster_reads_at_once(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3, 1, false);
 
     CHECK(set(sim, 0, 0, 7));
     sim_run_for(sim, SIM_SECOND);
@@ -347,6 +348,32 @@ a_log_that_has_filled_the_disk_is_let_go(void)
     outgrow_the_disks(3);
 }
 
+static bool
+a_fourth_is_admitted(struct sim *sim)
+{
+    return sim_members(sim, 1)->count == 4;
+}
+
+/* Its snapshot of group 2 has all that is committed, but not yet its own entry. */
+static void
+a_learner_that_lacks_its_own_entry_is_not_promoted(void)
+{
+    struct sim *sim = begin(3, 2, false);
+    struct node_group_status status;
+
+    sim_operator_join(sim, H(3), 0);
+    AWAIT(sim, a_fourth_is_admitted);
+    script.feeds[0] = 0;
+    sim_run_for(sim, 10 * MOMENT);
+    script.feeds[0] = SIM_ALL & ~BIT(3);
+    sim_run_for(sim, SIM_SECOND);
+    node_group_status(H(3)->node, 2, &status);
+    CHECK_EQ(status.members->count, 3);
+    CHECK_EQ(sim_members(sim, 2)->count, 4);
+    CHECK_EQ(members_voters(sim_members(sim, 2)), 3);
+    end(sim);
+}
+
 /* ---- refusals ---- */
 
 static void
@@ -372,7 +399,7 @@ replace_the_third(struct sim *sim)
 static void
 a_node_of_another_cluster_is_refused(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3, 1, false);
 
     sim_host_wipe(H(2));
     H(2)->stranger = H(2)->founder = true;
@@ -385,7 +412,7 @@ a_node_of_another_cluster_is_refused(void)
 static void
 a_wiped_disk_does_not_get_its_old_id(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3, 1, false);
     struct node_change change = {
         NODE_JOIN, 1, {.id = 3, .peer_address = "h2:1", .client_address = "h2:1"}};
     uint32_t id = 0;
@@ -403,7 +430,7 @@ a_wiped_disk_does_not_get_its_old_id(void)
 static void
 refuse_old_copy(bool restarts_between)
 {
-    struct sim *sim = begin(3, true);
+    struct sim *sim = begin(3, 1, true);
     struct simdisk *copy = simdisk_clone(H(2)->disk, 1);
 
     if (restarts_between)
@@ -435,7 +462,7 @@ an_old_copy_of_a_directory_is_refused(void)
 static void
 a_version_out_of_range_is_refused(void)
 {
-    struct sim *sim = begin(3, false);
+    struct sim *sim = begin(3, 1, false);
 
     script.from_the_future = BIT(2);
     sim_host_end(H(2), SIM_EXIT, 1);
@@ -449,5 +476,6 @@ TEST_MAIN("cluster_scripts", TEST(an_old_entry_on_a_majority_is_not_committed_by
           TEST(a_configuration_behind_other_entries_is_rolled_back_with_them),
           TEST(the_new_leader_of_an_idle_cluster_reads_at_once),
           TEST(a_log_that_has_filled_the_disk_is_let_go),
+          TEST(a_learner_that_lacks_its_own_entry_is_not_promoted),
           TEST(a_node_of_another_cluster_is_refused), TEST(a_wiped_disk_does_not_get_its_old_id),
           TEST(an_old_copy_of_a_directory_is_refused), TEST(a_version_out_of_range_is_refused))

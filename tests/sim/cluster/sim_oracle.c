@@ -155,6 +155,21 @@ on_elected(struct sim_host *host, const struct node_event *event)
     sim_aim(host, SIM_AT_ELECTION);
 }
 
+/* A voter whose disk does not name it would refuse a vote that may be needed. */
+static void
+judge_voters(struct sim_host *host, uint32_t group, const struct entry *entry)
+{
+    const struct entry *before = entry->previous->configuration;
+
+    for (uint32_t i = 0; i < entry->members->count; i++) {
+        uint32_t id = entry->members->at[i].id;
+
+        if (entry->members->at[i].voter && !members_is_voter(before->members, id) &&
+            !(before->holders >> id % 64 & 1))
+            BREACH(host, group, "it makes node %u a voter, which lacks the configuration", id);
+    }
+}
+
 static void
 on_appended(struct sim_host *host, const struct node_event *event)
 {
@@ -186,7 +201,8 @@ on_appended(struct sim_host *host, const struct node_event *event)
                event->term, event->index);
     host->sim->counters[SIM_TRUNCATIONS] += replica->tip != previous;
     host->sim->counters[SIM_ROLLBACKS] += replica->tip->configuration != previous->configuration;
-    entry->appends++;
+    if (entry->appends++ == 0 && entry->members != NULL)
+        judge_voters(host, event->group, entry);
     replica->tip = entry;
     if (event->type == MACHINE_NOTE &&
         (event->term == replica->led_term || sim_chance(host->sim, 4)))
