@@ -9,6 +9,11 @@
 #include "ftk/mem.h"
 #include "replication/kilnd/kilnd_internal.h"
 #include "replication/kilnd/kilnd_system.h"
+#include "rfl/streams.h"
+
+/* Kept from the data: five segments of 64 MiB, which a log that is let go may still hold, and
+ * 64 MiB for the writes under way and for the pages that deleting copies. */
+#define ROOM_KEPT_BYTES (UINT64_C(384) << 20)
 
 /* ---- from the net ---------------------------------------------------------------------------- */
 
@@ -139,6 +144,24 @@ host_close_link(void *context, void *socket)
     host_close(context, socket, kilnd_socket_queued(socket) == 0);
 }
 
+/* The log and the dead pages of the database count as room: a node that lacks it frees them. */
+static bool
+host_is_cramped(void *context)
+{
+    struct kilnd *kilnd = context;
+    uint64_t room, total, kept;
+    kiln_stat stat;
+
+    if (!kilnd_system_space(kilnd->options.at[KILND_DIR].text, &room, &total))
+        return false;
+    kept = total / 2 < ROOM_KEPT_BYTES ? total / 2 : ROOM_KEPT_BYTES;
+    kiln_stat_init(&stat);
+    if (room >= kept || kiln_stat_get(kilnd->db, &stat) != KILN_OK)
+        return false;
+    room += rfl_streams_stats(kilnd->streams).disk_bytes;
+    return room + (stat.file_pages_free + stat.pages_pending) * stat.page_bytes < kept;
+}
+
 struct node_host
 kilnd__node_host(struct kilnd *kilnd)
 {
@@ -149,7 +172,8 @@ kilnd__node_host(struct kilnd *kilnd)
                               .dial = host_dial,
                               .send = host_send,
                               .queued = host_queued,
-                              .close = host_close_link};
+                              .close = host_close_link,
+                              .is_cramped = host_is_cramped};
 }
 
 /* ---- for the server -------------------------------------------------------------------------- */

@@ -12,6 +12,7 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/un.h>
 #include <unistd.h>
 #include <uv.h>
@@ -97,6 +98,18 @@ kilnd_system_directory(const char *path)
 out:
     ftk_dir_close(dir);
     return rc;
+}
+
+bool
+kilnd_system_space(const char *path, uint64_t *free_out, uint64_t *total_out)
+{
+    struct statvfs space;
+
+    if (statvfs(path, &space) != 0 || space.f_blocks == 0)
+        return false;
+    *free_out = (uint64_t)space.f_bavail * space.f_frsize;
+    *total_out = (uint64_t)space.f_blocks * space.f_frsize;
+    return true;
 }
 
 void

@@ -18,6 +18,8 @@ uint64_t kilnd_system_descriptors(void);
 /* Make the directory, for this user alone, if it is missing; then its name is durable, and it can
  * be written. */
 ftk_status kilnd_system_directory(const char *path);
+/* Of the file system that has the path, in bytes.  false: it does not say. */
+bool kilnd_system_space(const char *path, uint64_t *free_out, uint64_t *total_out);
 /* Tell a service manager, if there is one, a state such as "READY=1" (sd_notify(3)). */
 void kilnd_system_notify(const char *state);
 uint64_t kilnd_system_resident_bytes(void); /* 0: unknown */

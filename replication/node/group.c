@@ -85,7 +85,8 @@ message_send(struct group *group, const struct consensus_message *message)
         frame.kind = FRAME_APPENDED;
         frame.position = *identity_position(node);
         frame.flags = (unapplied_weight(group) > node->options.log_bytes_max ? FRAME_FULL : 0) |
-                      (node__is_stalled(node) || node->retiring ? FRAME_STALLED : 0);
+                      (node__is_stalled(node) || node->retiring ? FRAME_STALLED : 0) |
+                      (node->cramped ? FRAME_CRAMPED : 0);
         break;
     case CONSENSUS_VOTE:
         frame.kind = FRAME_VOTE;

@@ -102,6 +102,7 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->heard_ms = group->node->now_ms;
     feed->full = appended->flags & FRAME_FULL;
     feed->stalled = appended->flags & FRAME_STALLED;
+    feed->cramped = appended->flags & FRAME_CRAMPED;
     if (appended->rejected == 0) {
         feed->match = max_u64(feed->match, appended->index);
         if (feed->match >= feed->sent) {

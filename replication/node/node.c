@@ -10,6 +10,7 @@
 
 enum {
     COMPLAINT_MS = 30000,
+    CRAMPED_MS = 20,      /* between two looks at the disk */
     STALL_ELECTIONS = 8,  /* a write of the log that takes so many election times is stuck */
     RETIRE_ELECTIONS = 8, /* the longest that a graceful stop waits */
 };
@@ -258,8 +259,22 @@ requests_answer(struct node *node)
 }
 
 static void
+room_turn(struct node *node)
+{
+    const struct node_host *host = &node->options.host;
+
+    if (host->is_cramped == NULL || node->now_ms < node->cramped_ms)
+        return;
+    node->cramped_ms = node->now_ms + CRAMPED_MS;
+    node->cramped = host->is_cramped(host->context);
+    if (node->cramped)
+        node__complain(node, "the disk is nearly full: delete keys, or make it larger");
+}
+
+static void
 work(struct node *node)
 {
+    room_turn(node);
     links_turn(node);
     EACH_GROUP (node, group) {
         if (!node->stopped)

@@ -70,6 +70,7 @@ struct node_host {
     /* What was sent may still arrive.  The link is gone, and the node hears no more of it. */
     void (*close)(void *context, void *socket);
     void (*observe)(void *context, const struct node_event *event); /* may be NULL */
+    bool (*is_cramped)(void *context); /* the data have nearly filled the disk; may be NULL */
 };
 
 /* Somebody has connected to the peer address.  NULL: too many have, or no memory; close it. */
@@ -162,6 +163,10 @@ struct node_request {
  * in one go see the same state.  Nothing orders a read and a write that are under way together.
  */
 bool node_submit(struct node *node, struct node_request *request);
+
+/* It leads the group, and no majority has room for more data.  Only what deletes or reads should be
+ * submitted then: once the disks are quite full, not even that can be applied. */
+bool node_is_full(const struct node *node, uint32_t group);
 
 /* The groups have equal ranges of the hash slots, in their order. */
 uint32_t node_group_of_slot(const struct node *node, uint32_t slot);

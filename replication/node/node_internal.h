@@ -108,7 +108,7 @@ struct feed {
     uint64_t match; /* it has the leader's log up to here, durable */
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
-    bool lacks_base, full, stalled;
+    bool lacks_base, full, stalled, cramped;
     bool beat; /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
     uint64_t round; /* the last round of reads that it has confirmed */
@@ -238,6 +238,8 @@ struct node {
     uint64_t apply_retry_ms;
     bool checkpoint_busy, checkpoint_full;
     uint64_t checkpoint_ms, checkpoint_retry_ms;
+    bool cramped;        /* as the host has said */
+    uint64_t cramped_ms; /* it is not asked again before */
 
     struct node_link *links;
     struct peer peers[PEERS_MAX];

@@ -213,13 +213,16 @@ server__redirect(struct server *server, struct resp_out out, struct route route)
 {
     struct node_group_status status;
     const struct member *leader = server__group(server, route.group, &status);
+    struct node_status node;
 
     if (leader == NULL) {
         server->counts.cluster_down++;
         resp_error(out, "CLUSTERDOWN %s",
                    server->id == 0 ? "Hash slot not served" : "The cluster is down");
     } else if (leader->id == server->id) {
-        try_again(server, out, "The leader is changing");
+        node_status(server->options.node, &node);
+        try_again(server, out,
+                  node.stalled ? "The leader cannot write to its disk" : "The leader is changing");
     } else {
         struct endpoint endpoint = server__endpoint(leader->client_address);
 

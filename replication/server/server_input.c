@@ -162,6 +162,9 @@ run_of_shard(struct command *command, const struct request_command *found)
             server__route_key(command->server, &route, command->arguments[n].bytes);
     if (route.crossed) {
         reject(command, "CROSSSLOT", "Keys in request don't hash to the same slot");
+    } else if ((found->flags & REQUEST_GROWS) &&
+               node_is_full(command->server->options.node, route.group)) {
+        reject(command, "OOM", "command not allowed when the disks are nearly full");
     } else if (session->transaction.open) {
         if (server__serves(command, route, writes))
             server__transaction_queue(command, found, route);
@@ -382,6 +385,9 @@ parse(struct session *session)
     case RESP_COMMAND: return execute(session);
     case RESP_LARGE: begin_large(session); return true;
     case RESP_PIECE:
+        if (session->stage.number != 0 &&
+            node_is_full(session->server->options.node, session->stage.group))
+            session->stage.number = 0;
         server__stage_piece(session, ftk_buffer_span(&session->parser.piece));
         return true;
     case RESP_ERROR: protocol_error(session); return false;

@@ -19,18 +19,26 @@ disk_unmount(void)
 }
 
 static bool
-cluster_begin(void)
+disk_begin(const char *size)
 {
     const char *dir;
 
     rig_open(NULL);
     dir = rig_node(SMALL)->dir;
     if (!rig_unshare(CLONE_NEWNS) || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        mkdir(dir, 0700) != 0 || mount("tmpfs", dir, "tmpfs", 0, ROOMY) != 0) {
+        mkdir(dir, 0700) != 0 || mount("tmpfs", dir, "tmpfs", 0, size) != 0) {
         rig_not_permitted("a tmpfs in a mount namespace");
         return false;
     }
     rig_at_close(false, disk_unmount);
+    return true;
+}
+
+static bool
+cluster_begin(void)
+{
+    if (!disk_begin(ROOMY))
+        return false;
     rig_form();
     traffic_start(1000);
     return true;
@@ -116,6 +124,46 @@ node_killed_on_a_full_disk_loses_nothing(void)
     disk_grow_and_verify();
 }
 
+/* false: it is refused for lack of room. */
+static bool
+value_set(unsigned key, size_t size)
+{
+    static const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
+    static const char value[1 << 20];
+    redisReply *reply;
+    bool done, refused;
+
+    RIG_REQUIRE_OK(
+        utils_ask(&access, rig_node(SMALL)->address, &reply, "SET key%u %b", key, value, size));
+    done = reply->type == REDIS_REPLY_STATUS;
+    refused = utils_reply_is(reply, "OOM");
+    freeReplyObject(reply);
+    RIG_REQUIRE(done || refused, "key%u is neither set nor refused for lack of room", key);
+    return done;
+}
+
+static void
+who_has_filled_the_disk_can_delete_and_go_on(void)
+{
+    unsigned count = 0;
+
+    if (!disk_begin("size=256m"))
+        return;
+    RIG_SHELL(0, "fallocate -l 96m %s/other", rig_node(SMALL)->dir);
+    rig_found(SMALL);
+    rig_write("SET first 1");
+    while (value_set(count, 100000))
+        count++;
+    CHECK(count > 100);
+    CHECK(!value_set(count, 1 << 20));
+    rig_write("GET first");
+    for (unsigned key = 0; key < count; key++)
+        rig_write("DEL key%u", key);
+    RIG_UNTIL(value_set(0, 100000));
+    rig_close();
+}
+
 TEST_MAIN("cluster_full_disk", TEST(follower_resumes_when_there_is_room),
           TEST(leader_with_a_full_disk_stops_nobody),
-          TEST(node_killed_on_a_full_disk_loses_nothing))
+          TEST(node_killed_on_a_full_disk_loses_nothing),
+          TEST(who_has_filled_the_disk_can_delete_and_go_on))

@@ -67,6 +67,14 @@ node_leader(const struct node *node, uint32_t group)
     return node->leaders[group - 1];
 }
 
+bool
+node_is_full(const struct node *node, uint32_t group)
+{
+    (void)node;
+    (void)group;
+    return false;
+}
+
 ftk_status
 node_change(struct node *node, const struct node_change *change, uint32_t *id_out)
 {

@@ -337,9 +337,16 @@ open_process(struct sim_host *host)
     FTK_TRY(rfl_streams_open(&log, &host->streams));
     if (host->torn == NULL)
         sim_oracle_starting(host);
-    options.host = (struct node_host){host,           now_ms,        wall_ms,
-                                      submit,         sim_net_dial,  sim_net_send,
-                                      sim_net_queued, sim_net_close, sim_oracle_observe};
+    options.host = (struct node_host){host,
+                                      now_ms,
+                                      wall_ms,
+                                      submit,
+                                      sim_net_dial,
+                                      sim_net_send,
+                                      sim_net_queued,
+                                      sim_net_close,
+                                      sim_oracle_observe,
+                                      NULL};
     options.streams = host->streams;
     options.machine = host->machine;
     options.log = &host->log;
