@@ -3,7 +3,7 @@
 #ifndef REPLICATION_KILND_LANES_H
 #define REPLICATION_KILND_LANES_H
 
-#include "replication/node/node.h"
+#include "replication/node/cluster_node.h"
 
 struct kilnd_lanes; /* opaque: kilnd_lanes_open to kilnd_lanes_close */
 

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "replication/machine/request.h"
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     ENTRY_BYTES_MAX = 2 * REQUEST_BYTES_MAX + 4096, /* a full entry and one more request */

@@ -9,7 +9,7 @@
  */
 #include <inttypes.h>
 
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     FRAME_AIM = 256u << 10, /* bytes of entries in a frame, unless one alone has more */

@@ -12,7 +12,7 @@
  */
 #include <inttypes.h>
 
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     TRANSFER_ELECTIONS = 2, /* the longest that writes are held up by a hand-over */

@@ -9,7 +9,7 @@
  */
 #include <inttypes.h>
 
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum { FORMAT = 1 };
 

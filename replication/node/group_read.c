@@ -8,7 +8,7 @@
  * not, no other leader had committed anything by then, and the read is made as soon as that index
  * is applied.  One round serves all reads that wait, and no clock is trusted.
  */
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     READ_BYTES_MAX = 32u << 20, /* of requests under way */

@@ -7,7 +7,7 @@
  * be (node_apply.c); when neither happens in time its outcome is unknown.
  */
 #include "replication/machine/request.h"
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     ENTRY_AIM = 256u << 10,   /* bytes of requests in an entry, unless one alone has more */

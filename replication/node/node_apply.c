@@ -9,7 +9,7 @@
  */
 #include <inttypes.h>
 
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     APPLY_AIM = 4u << 20,  /* weight of the entries of one job */

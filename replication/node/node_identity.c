@@ -12,7 +12,7 @@
  */
 #include <inttypes.h>
 
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum { FORMAT = 1, IS_FOUNDER = 1, IS_OLD_COPY = 2, REMEMBER_MS = 5000 };
 

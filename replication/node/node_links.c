@@ -10,7 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     STRANGERS_MAX = 64,      /* links that have not greeted; the oldest gives way */

@@ -8,7 +8,7 @@
 
 #include "ftk/random.h"
 #include "replication/machine/request.h"
-#include "replication/node/node.h"
+#include "replication/node/cluster_node.h"
 #include "replication/resp/resp_parse.h"
 #include "replication/resp/resp_write.h"
 #include "replication/server/server.h"

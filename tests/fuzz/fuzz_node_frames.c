@@ -9,8 +9,8 @@
  */
 #include <stdlib.h>
 
+#include "replication/node/cluster_node.h"
 #include "replication/node/frame_format.h"
-#include "replication/node/node.h"
 #include "replication/store/store.h"
 #include "rfl/streams.h"
 #include "tests/support/simdisk.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "replication/machine/request.h"
-#include "replication/node/node.h"
+#include "replication/node/cluster_node.h"
 #include "tests/cluster/support/manual_host.h"
 #include "tests/support/test.h"
 

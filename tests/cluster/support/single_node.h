@@ -6,7 +6,7 @@
 #ifndef TESTS_SINGLE_NODE_H
 #define TESTS_SINGLE_NODE_H
 
-#include "replication/node/node.h"
+#include "replication/node/cluster_node.h"
 #include "tests/cluster/support/manual_host.h"
 
 struct single_node {

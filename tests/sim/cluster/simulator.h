@@ -11,7 +11,7 @@
 
 #include "ftk/mem.h"
 #include "ftk/random.h"
-#include "replication/node/node.h"
+#include "replication/node/cluster_node.h"
 #include "replication/store/store.h"
 #include "tests/sim/cluster/linearizable.h"
 #include "tests/support/simdisk.h"

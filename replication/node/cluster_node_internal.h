@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/node/node_internal.h -- what the files of a node share.  Rules: README.md beside it.
+ * replication/node/cluster_node_internal.h -- what the files of a node share.
  *
  * All of it belongs to the loop, but for the fields of a job between its submit and its done.
  */
@@ -10,9 +10,9 @@
 #include "ftk/mem.h"
 #include "ftk/random.h"
 #include "replication/consensus.h"
+#include "replication/node/cluster_node.h"
 #include "replication/node/frame_format.h"
 #include "replication/node/group_log.h"
-#include "replication/node/node.h"
 #include "rfl/streams.h"
 
 #define NEVER UINT64_MAX
@@ -260,7 +260,7 @@ struct node {
     for (struct group *group = (node)->groups; group < (node)->groups + (node)->options.groups;    \
          group++)
 
-/* node.c */
+/* cluster_node.c */
 void node__clock(struct node *node);
 /* Has the time come?  If not, the next turn is no later. */
 bool node__due(struct node *node, uint64_t at_ms);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/node/node.h -- one node of a cluster: its groups, their logs and state machines, and
- * its links to the other nodes.  Rules: replication/README.md.
+ * replication/node/cluster_node.h -- one node of a cluster: its groups, their logs and state
+ * machines, and its links to the other nodes.  Rules: replication/README.md.
  *
  * A node has no thread, socket or clock.  Its *host* (kilnd, or the simulator) tells it what has
  * happened and then calls node_turn.  All calls are made by one thread, the loop.  Only node_turn

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/node/node.c -- a node's life, its turn, its jobs and requests, and its status. */
+/* replication/node/cluster_node.c -- a node's life, its turn, its jobs and requests, its status. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "ftk/checksum.h"
 #include "replication/machine/request.h"
-#include "replication/node/node_internal.h"
+#include "replication/node/cluster_node_internal.h"
 
 enum {
     COMPLAINT_MS = 30000,
