@@ -22,6 +22,7 @@ static_assert(RAFT_VERSION_NUMBER >= 2201 && RAFT_VERSION_NUMBER < 2300,
 /* Its own APPENDs are not sent, so it is told to think of few. */
 #define HEARTBEAT_NEVER_MS (1u << 30)
 #define MESSAGE_VERSION 2 /* of votes: they say whether they are pre-votes */
+#define DOUBLINGS_MAX 3   /* of the wait between elections: consensus_deadline */
 
 struct consensus {
     struct raft raft;
@@ -31,6 +32,7 @@ struct consensus {
     uint64_t ahead_ms; /* of the core's clock over the owner's: consensus_suspect */
     uint32_t leader;   /* of the present term, last heard at heard_ms; or 0 */
     uint64_t heard_ms;
+    uint32_t vain_terms; /* that it has entered since it last knew a leader */
 };
 
 static ftk_status
@@ -186,6 +188,7 @@ core_step(struct consensus *c, uint64_t now_ms, struct raft_event *event,
           struct consensus_step *step)
 {
     bool followed = c->raft.state == RAFT_FOLLOWER;
+    uint64_t term = c->raft.current_term;
     struct raft_update update;
     int code;
 
@@ -196,6 +199,10 @@ core_step(struct consensus *c, uint64_t now_ms, struct raft_event *event,
         step->save = true;
     if ((update.flags & RAFT_UPDATE_CURRENT_TERM) || c->raft.state != RAFT_FOLLOWER)
         c->leader = 0;
+    if (c->raft.state == RAFT_LEADER)
+        c->vain_terms = 0;
+    else if (c->raft.current_term > term && c->vain_terms <= DOUBLINGS_MAX)
+        c->vain_terms++;
     /* Core: a sole voter takes the lead in the term that it has.  After a crash it could give an
      * index and term that a learner has already to another entry. */
     if (followed && c->raft.state == RAFT_LEADER) {
@@ -300,6 +307,7 @@ consensus_open(const struct consensus_options *options, uint64_t now_ms,
         consensus_close(c);
         return core_failure(code);
     }
+    c->vain_terms = 0;
     *consensus_out = c;
     return FTK_OK;
 }
@@ -413,6 +421,7 @@ append_receive(struct consensus *c, uint64_t now_ms, struct consensus_message m,
         return code;
     c->leader = m.peer;
     c->heard_ms = now_ms;
+    c->vain_terms = 0;
     if (step->message_count > 0 && step->messages[0].rejected != 0 && m.index <= c->last)
         step->messages[0].index = before_term_of(c, m.index);
     return 0;
@@ -511,6 +520,13 @@ consensus_receive(struct consensus *c, uint64_t now_ms, const struct consensus_m
 ftk_status
 consensus_tick(struct consensus *c, uint64_t now_ms, struct consensus_step *step)
 {
+    /* Core: a candidate whose election fails begins the next without a pre-vote.  Cut off, it comes
+     * back with a term that deposes the leader; on a slow disk, it has a new term to save before
+     * the last is durable, and never sends anything again. */
+    if (c->raft.state == RAFT_CANDIDATE && now_ms + c->ahead_ms >= raft_timeout(&c->raft)) {
+        c->raft.candidate_state.in_pre_vote = true;
+        c->raft.candidate_state.disrupt_leader = false;
+    }
     return step_run(c, now_ms, &(struct raft_event){.type = RAFT_TIMEOUT}, step);
 }
 
@@ -627,5 +643,9 @@ consensus_deadline(const struct consensus *c)
     /* Core: it would answer a tick by waiting another whole election time. */
     if (c->raft.last_stored < c->last)
         return UINT64_MAX;
+    /* An election takes two syncs, one after the other.  If that is longer than the wait, each is
+     * ended by the next; so the wait doubles with each term after the first that has no leader. */
+    if (c->vain_terms > 1)
+        deadline += (deadline - c->raft.election_timer_start) * ((1u << (c->vain_terms - 1)) - 1);
     return deadline > c->ahead_ms ? deadline - c->ahead_ms : 0;
 }
