@@ -96,6 +96,7 @@ struct peer {
         struct node_link *links[PEER_LINKS];
     };
     uint64_t dial_ms, bulk_dial_ms; /* not before */
+    uint64_t greeting_ms;           /* from the last dial that was answered to that answer */
     struct sighting seen;
     uint64_t earlier[FRAME_STARTS_MAX - 1]; /* nonces of the runs before it, by its greeting */
 };
@@ -235,7 +236,7 @@ struct node {
     uint64_t log_since_ms, log_retry_ms;
 
     bool apply_busy, apply_full, import_next;
-    uint64_t apply_retry_ms;
+    uint64_t apply_since_ms, apply_retry_ms;
     bool checkpoint_busy, checkpoint_full;
     uint64_t checkpoint_ms, checkpoint_retry_ms;
     bool cramped;        /* as the host has said */

@@ -170,12 +170,32 @@ serving_free(struct serving **place)
     ftk_free(serving);
 }
 
+/* A member that has all chunks still needs the log behind them, until it is well within the
+ * budget.  Else the log would be cut while it installs or catches up, and it would begin anew. */
+static void
+serving_follow(struct node *node, struct serving *serving)
+{
+    struct group *group = serving->group;
+    const struct feed *feed = feed_find(group, serving->peer);
+    uint64_t budget = node->options.log_bytes_max / node->options.groups;
+
+    if (feed == NULL || !feed_is_alive(group, feed))
+        return;
+    serving->asked_ms = node->now_ms;
+    if (feed->match < serving->index)
+        return;
+    serving->index = feed->match;
+    serving->dropped = group_log_weight(&group->log, feed->match, group->log.last) <= budget / 2;
+}
+
 void
 servings_turn(struct node *node)
 {
     for (struct serving **place = &node->servings, *serving; (serving = *place) != NULL;) {
         if (!serving->busy && !serving->dropped && serving->owed)
             serving_turn(node, serving);
+        if (!serving->busy && !serving->dropped && serving->last)
+            serving_follow(node, serving);
         if (!serving->busy &&
             (serving->dropped || node__due(node, serving->asked_ms + PATIENCE_MS)))
             serving_free(place);

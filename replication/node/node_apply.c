@@ -231,6 +231,7 @@ apply_turn(struct node *node)
     else
         node->apply_busy = apply_begin(node) || import_begin(node);
     node->apply_full &= node->apply_busy;
+    node->apply_since_ms = node->now_ms;
 }
 
 /* ---- checkpoints ---- */

@@ -43,13 +43,13 @@ peer_add(struct node *node, uint32_t id)
     return peer;
 }
 
-/* The lower id dials first, so that the two seldom cross. */
+/* The lower id dials first, by more than a greeting takes: two links that cross end each other. */
 static uint64_t
 dial_time(struct node *node, const struct peer *peer)
 {
     uint32_t beat = node->options.heartbeat_ms;
 
-    return node->now_ms + (peer->id < node->identity.id ? 2 * beat : beat / 2) +
+    return node->now_ms + (peer->id < node->identity.id ? 2 * beat + peer->greeting_ms : beat / 2) +
            ftk_random_below(&node->random, beat);
 }
 
@@ -209,6 +209,8 @@ link_establish(struct node_link *link, struct peer *peer)
                                : link->dialed ? &peer->bulk_out
                                               : &peer->bulk_in;
 
+    if (link->dialed)
+        peer->greeting_ms = node->now_ms - link->heard_ms;
     if (*place != NULL)
         link_end(*place);
     else if (!link->bulk)

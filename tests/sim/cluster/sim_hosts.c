@@ -229,7 +229,7 @@ submit(void *context, enum node_lane lane, struct node_job *job)
 
     if (host->jobs[lane]++ > 0 && lane != NODE_LANE_READ)
         sim_fail(host->sim, "h%u has two jobs in lane %d", host->number, (int)lane);
-    sim_after(host->sim, job_delay(host, lane), on_job_run, job,
+    sim_after(host->sim, host->lane_delay[lane] + job_delay(host, lane), on_job_run, job,
               host->life << 16 | host->number << 8 | lane);
 }
 

@@ -106,6 +106,7 @@ enqueue(struct end *end, struct packet *packet)
         end->busy_until = sim->now;
     end->busy_until += packet->size * SIM_MS / sim->plan.net_bytes_per_ms;
     packet->arrival = end->busy_until + end->delay + sim_below(sim, end->delay);
+    packet->arrival += sim->plan.net_distance;
     if (!sim->calm && sim_chance(sim, 200))
         packet->arrival += sim_spread(&sim->random, SIM_MS, 400 * SIM_MS);
     *(end->first == NULL ? &end->first : &end->last->next) = packet;

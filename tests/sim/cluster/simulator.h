@@ -115,6 +115,7 @@ struct sim_plan {
     struct node_options node;
     uint64_t duration, fault_gap, think;
     uint64_t net_delay, disk_delay, turn_delay; /* the longest usual ones */
+    uint64_t net_distance;                      /* added to the way of every packet */
     uint64_t net_bytes_per_ms, socket_bytes;
     uint32_t skew_permille;
     uint32_t lose, repeat, delay; /* chances of a frame */
@@ -156,6 +157,7 @@ struct sim_host {
     bool powered, full, bad_disk;
     bool stuck; /* no write of its log ends */
     uint64_t slow_until, slow_delay;
+    uint64_t lane_delay[NODE_LANES]; /* of a script: each job waits so much longer to be run */
     int64_t wall_offset_ms;
     struct ftk_error failure; /* of its last process */
 
