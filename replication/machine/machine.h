@@ -102,6 +102,8 @@ void machine_export_close(struct machine_export *export); /* NULL is fine; it do
 ftk_status machine_import_begin(struct machine *machine, uint32_t shard);
 ftk_status machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span chunk);
 ftk_status machine_import_end(struct machine *machine, uint32_t shard);
+/* Whether there are chunks that neither end nor begin has followed. */
+ftk_status machine_import_left(struct machine *machine, uint32_t shard, bool *left_out);
 
 /* What was applied and imported before this call survives a crash.  Beside all other calls. */
 ftk_status machine_checkpoint(struct machine *machine);

@@ -201,7 +201,7 @@ import_refuse(struct import *import, const char *reason)
 }
 
 static void
-import_load(struct import *import, struct machine *machine, uint32_t shard)
+import_load(struct import *import, struct machine *machine, uint32_t shard, bool write)
 {
     struct view *view = &import->view;
     struct ftk_span value;
@@ -209,7 +209,7 @@ import_load(struct import *import, struct machine *machine, uint32_t shard)
 
     *import = (struct import){.key[4] = 'i'};
     ftk_put_be32(import->key, shard);
-    view__begin(view, machine->store, true);
+    view__begin(view, machine->store, write);
     view__head_load(view, shard, &present);
     view__turn(view, shard, !view->generation);
     import->begun = table__get(view, TABLES, SPAN(import->key), &value) &&
@@ -247,7 +247,7 @@ machine_import_begin(struct machine *machine, uint32_t shard)
 {
     struct import import;
 
-    import_load(&import, machine, shard);
+    import_load(&import, machine, shard, true);
     tables_drop(&import.view);
     import.chunks = import.checksum = 0;
     import.ended = false;
@@ -299,7 +299,7 @@ machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span ch
     struct import import;
     uint8_t version, last;
 
-    import_load(&import, machine, shard);
+    import_load(&import, machine, shard, true);
     if (chunk.size < SNAPSHOT_HEADER_BYTES + SNAPSHOT_CHECKSUM_BYTES ||
         chunk.size > MACHINE_CHUNK_MAX) {
         import_refuse(&import, "no chunk has this size");
@@ -331,7 +331,7 @@ machine_import_end(struct machine *machine, uint32_t shard)
     struct import import;
     struct view *view = &import.view;
 
-    import_load(&import, machine, shard);
+    import_load(&import, machine, shard, true);
     if (!import.ended)
         import_refuse(&import, "the last chunk has not come");
     else if (table__count(view, TABLE_KEYS) != import.head.keys ||
@@ -343,4 +343,14 @@ machine_import_end(struct machine *machine, uint32_t shard)
     view__turn(view, shard, !view->generation);
     tables_drop(view);
     return view__commit(view);
+}
+
+ftk_status
+machine_import_left(struct machine *machine, uint32_t shard, bool *left_out)
+{
+    struct import import;
+
+    import_load(&import, machine, shard, false);
+    *left_out = import.chunks > 0;
+    return view__abort(&import.view);
 }

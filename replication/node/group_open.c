@@ -213,6 +213,19 @@ out:
     return rc;
 }
 
+/* The only voter fetches no snapshot, and has no peer that would notice what it has forgotten.  It
+ * starts all the same, for nobody has more than its database. */
+static void
+loss_tell(const struct group *group, const struct members *members)
+{
+    if (group->applied.index > 1 && members_voters(members) == 1 &&
+        members_is_voter(members, group->node->identity.id))
+        ftk_log(group->node->options.log, FTK_LOG_ERROR,
+                "the log is older than the database, or has lost its end: what was written behind "
+                "entry %" PRIu64 " is lost",
+                group->applied.index);
+}
+
 ftk_status
 group_open(struct group *group)
 {
@@ -222,6 +235,7 @@ group_open(struct group *group)
     struct ftk_buffer note = {0};
     struct members members;
     struct ballot ballot;
+    bool import_left;
     ftk_status rc;
 
     if (node->identity.id == 0)
@@ -238,10 +252,15 @@ group_open(struct group *group)
                          at->index, group->log.base));
     if (at->index > 0)
         FTK_TRY(members_take(group, ftk_buffer_span(&note), &members));
+    FTK_TRY(machine_import_left(machine, group->id, &import_left));
+    if (import_left)
+        group->fetch.state = FETCH_DISCARDING;
     FTK_TRY(machine_checkpoint(machine));
     group->commit = group->checkpointed = at->index;
-    if (group_log_term(&group->log, at->index) != at->term)
+    if (group_log_term(&group->log, at->index) != at->term) {
+        loss_tell(group, &members);
         FTK_TRY(log_restart(group, at, &members, &ballot));
+    }
     node__observe(group,
                   (struct node_event){.kind = NODE_RESTORED, .index = at->index, .term = at->term});
     consensus_begin(group, ballot);

@@ -315,7 +315,7 @@ static void
 outgrow_the_disks(uint32_t nodes)
 {
     enum { ROOM = 8 << 20, VALUE_MEAN = 33000 };
-    struct sim *sim = begin(nodes, false);
+    struct sim *sim = begin(nodes, 1, false);
     uint32_t living = nodes / 2 + 1, refused = 0;
 
     for (uint32_t i = 0; i < nodes; i++) {
@@ -372,6 +372,49 @@ a_learner_that_lacks_its_own_entry_is_not_promoted(void)
     CHECK_EQ(sim_members(sim, 2)->count, 4);
     CHECK_EQ(members_voters(sim_members(sim, 2)), 3);
     end(sim);
+}
+
+static void
+a_start_throws_away_half_a_snapshot(void)
+{
+    struct sim *sim = begin(3, 1, true);
+    struct machine_export *export;
+    struct machine_position position;
+    struct ftk_buffer chunk = {0};
+    bool last, left;
+
+    CHECK(set(sim, 0, 0, 1));
+    REQUIRE_OK(machine_export_open(H(0)->machine, 1, &position, &export));
+    CHECK_OK(machine_export_next(export, 1, &chunk, &last));
+    machine_export_close(export);
+    CHECK_OK(machine_import_begin(H(2)->machine, 1));
+    CHECK_OK(machine_import_chunk(H(2)->machine, 1, ftk_buffer_span(&chunk)));
+    ftk_buffer_release(&chunk);
+    CHECK_OK(machine_checkpoint(H(2)->machine));
+    CHECK(machine_import_left(H(2)->machine, 1, &left) == FTK_OK && left);
+    sim_host_halt(H(2), SIM_KILL);
+    sim_host_start(H(2));
+    sim_run_for(sim, SIM_SECOND);
+    CHECK(machine_import_left(H(2)->machine, 1, &left) == FTK_OK && !left);
+    end(sim);
+}
+
+static void
+a_lone_node_says_that_its_log_is_older_than_its_database(void)
+{
+    struct sim *sim = begin(1, 1, false); /* so the disk has the log alone */
+    struct simdisk *copy = simdisk_clone(H(0)->disk, 1);
+
+    CHECK(set(sim, 0, 0, 1));
+    CHECK_OK(machine_checkpoint(H(0)->machine));
+    sim_host_halt(H(0), SIM_KILL);
+    CHECK(strstr(said_by(H(0)), "older") == NULL);
+    simdisk_free(H(0)->disk);
+    H(0)->disk = copy;
+    H(0)->stranger = true;
+    sim_host_start(H(0));
+    CHECK_HAS(said_by(H(0)), "the log is older than the database");
+    sim_close(sim);
 }
 
 /* ---- refusals ---- */
@@ -477,5 +520,7 @@ TEST_MAIN("cluster_scripts", TEST(an_old_entry_on_a_majority_is_not_committed_by
           TEST(the_new_leader_of_an_idle_cluster_reads_at_once),
           TEST(a_log_that_has_filled_the_disk_is_let_go),
           TEST(a_learner_that_lacks_its_own_entry_is_not_promoted),
+          TEST(a_start_throws_away_half_a_snapshot),
+          TEST(a_lone_node_says_that_its_log_is_older_than_its_database),
           TEST(a_node_of_another_cluster_is_refused), TEST(a_wiped_disk_does_not_get_its_old_id),
           TEST(an_old_copy_of_a_directory_is_refused), TEST(a_version_out_of_range_is_refused))
