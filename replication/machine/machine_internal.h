@@ -194,6 +194,8 @@ struct run {
 
 /* ---- request.c ---- */
 
+static_assert(REQUEST_KEY_MAX == KEY_MAX, "the server knows which keys will be refused");
+
 struct part {
     enum part_kind kind;
     struct ftk_span bytes; /* the key, the reply, or the encoded arguments */

@@ -21,18 +21,28 @@ request_watch(struct ftk_buffer *request, struct ftk_span key, uint64_t index)
 }
 
 void
-request_add(struct ftk_buffer *request, const struct request_argument *arguments, size_t count)
+request_command_begin(struct ftk_buffer *request, size_t count)
 {
     ftk_buffer_u8(request, PART_COMMAND);
     ftk_buffer_varint(request, count);
-    for (size_t n = 0; n < count; n++) {
-        const struct request_argument *argument = &arguments[n];
+}
 
-        ftk_buffer_varint(request, 2 * (uint64_t)argument->bytes.size + (argument->stage != 0));
-        if (argument->stage != 0)
-            ftk_buffer_u64(request, argument->stage);
-        else
-            ftk_buffer_add(request, argument->bytes.bytes, argument->bytes.size);
+void
+request_argument_begin(struct ftk_buffer *request, const struct request_argument *argument)
+{
+    ftk_buffer_varint(request, 2 * (uint64_t)argument->bytes.size + (argument->stage != 0));
+    if (argument->stage != 0)
+        ftk_buffer_u64(request, argument->stage);
+}
+
+void
+request_add(struct ftk_buffer *request, const struct request_argument *arguments, size_t count)
+{
+    request_command_begin(request, count);
+    for (size_t n = 0; n < count; n++) {
+        request_argument_begin(request, &arguments[n]);
+        if (arguments[n].stage == 0)
+            ftk_buffer_add(request, arguments[n].bytes.bytes, arguments[n].bytes.size);
     }
 }
 

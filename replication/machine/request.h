@@ -20,6 +20,7 @@
 #define REQUEST_BYTES_MAX (256u << 10)  /* of a request in an entry; a larger one is staged whole */
 #define REQUEST_STAGED_MAX (64u << 20)  /* of a request that is staged whole, or is only read */
 #define REQUEST_VALUE_MAX (512u << 20)
+#define REQUEST_KEY_MAX (64u << 10)
 
 /* ---- commands ---- */
 
@@ -80,6 +81,9 @@ void request_watch(struct ftk_buffer *request, struct ftk_span key, uint64_t ind
 /* Also "cluster countkeysinslot N" and "cluster getkeysinslot N COUNT", which the table lacks. */
 void request_add(struct ftk_buffer *request, const struct request_argument *arguments,
                  size_t count);
+/* The same in parts.  The caller adds the bytes of each argument that is not staged. */
+void request_command_begin(struct ftk_buffer *request, size_t count);
+void request_argument_begin(struct ftk_buffer *request, const struct request_argument *argument);
 /* In place of a command: one whose reply is known, such as that of PING in a transaction. */
 void request_add_reply(struct ftk_buffer *request, struct ftk_span reply);
 

@@ -97,7 +97,7 @@ server__account(struct session *session)
                 session->transaction.commands.capacity + session->transaction.watched.capacity +
                 session->stages.capacity + session->call_bytes + session->queued;
         bytes += session->next != NULL ? session->next->bytes.capacity : 0;
-        bytes += session->transaction.call != NULL ? session->transaction.call->bytes.capacity : 0;
+        bytes += session->unfinished != NULL ? session->unfinished->bytes.capacity : 0;
         bytes += session->whole != NULL ? session->whole->bytes.capacity : 0;
     }
     FTK_ASSERT(session->server->held_bytes >= session->held_bytes);
@@ -530,6 +530,7 @@ server_close(struct server *server)
     ftk_buffer_release(&server->drop.bytes);
     ftk_buffer_release(&server->drops);
     ftk_buffer_release(&server->arguments);
+    ftk_buffer_release(&server->piece);
     ftk_buffer_release(&server->reply);
     ftk_buffer_release(&server->output);
     ftk_free((void *)(uintptr_t)server->options.password);

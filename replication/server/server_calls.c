@@ -123,7 +123,9 @@ server__call_cancel(struct session *session)
 {
     if (session->next != NULL)
         call_free(session->server, session->next);
-    session->next = NULL;
+    if (session->unfinished != NULL)
+        call_free(session->server, session->unfinished);
+    session->next = session->unfinished = NULL;
     session->busy_ms = UINT64_MAX;
 }
 

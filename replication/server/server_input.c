@@ -12,6 +12,9 @@
 enum {
     SESSION_WORK = 512,     /* of one session in one pass; see PASS_WORK */
     PARSE_BYTES = 64 << 10, /* that the parser is given at a time */
+    /* Those that dispatch may look at: an unknown command's error quotes up to 3 + 1 + 128 / 3. */
+    FIRST_ARGUMENTS = 48,
+    ARGUMENT_COST = 16, /* of a step's bytes, for each argument besides its own */
     /* A larger value goes into a stage; one of this size, with its key, still fits an entry. */
     LARGE_BYTES = REQUEST_BYTES_MAX / 2,
     /* Of the arguments of a local command, whose reply may be hundreds of times as large. */
@@ -22,7 +25,36 @@ enum {
 #define STAGED_BYTES_MAX (UINT64_C(1) << 30) /* of one request: Redis's limit on a client's input */
 #define MARK_THROWN_AWAY 2u                  /* no stage has an even number */
 
-/* ---- keys ---- */
+/* ---- arguments and keys ---- */
+
+/* Argument n of the command, which is the end of the parser's. */
+static struct request_argument
+argument_at(const struct command *command, size_t n)
+{
+    const struct resp_parser *parser = &command->session->parser;
+
+    n += resp_count(parser) - command->count;
+    return (struct request_argument){resp_bytes(parser, n), resp_argument(parser, n)->mark};
+}
+
+/* command->arguments gets the first `count`.  false: the session is cut. */
+static bool
+list_arguments(struct command *command, size_t count)
+{
+    struct ftk_buffer *memory = &command->server->arguments;
+    struct request_argument *arguments;
+
+    ftk_buffer_clear(memory);
+    arguments = (void *)ftk_buffer_reserve(memory, count * sizeof(*arguments));
+    if (arguments == NULL) {
+        server__cut(command->session, "there is no memory for its request");
+        return false;
+    }
+    for (size_t n = 0; n < count; n++)
+        arguments[n] = argument_at(command, n);
+    command->arguments = arguments;
+    return true;
+}
 
 bool
 server__arity_fits(int arity, size_t count)
@@ -52,8 +84,11 @@ server__route_join(const struct server *server, struct route *route, struct rout
 void
 server__route_key(const struct server *server, struct route *route, struct ftk_span key)
 {
-    struct route of_key = {.slot = request_slot(key)};
+    struct route of_key = {0};
 
+    if (key.size > REQUEST_KEY_MAX) /* it will be refused, and is not worth its checksum */
+        key.size = REQUEST_KEY_MAX;
+    of_key.slot = request_slot(key);
     of_key.group = node_group_of_slot(server->options.node, of_key.slot);
     server__route_join(server, route, of_key);
 }
@@ -147,34 +182,118 @@ server__use_stages(struct session *session)
     session->next->incomplete = session->incomplete;
 }
 
+/* The next keys go into the route.  true: all are there. */
+static bool
+route_step(struct command *command, const struct request_command *found)
+{
+    struct progress *progress = &command->session->progress;
+    size_t bytes = 0;
+
+    for (; progress->routed < command->count && bytes < SERVER_STEP_BYTES; progress->routed++) {
+        bytes += ARGUMENT_COST;
+        if (server__is_key(found, progress->routed, command->count)) {
+            struct ftk_span key = argument_at(command, progress->routed).bytes;
+
+            server__route_key(command->server, &progress->route, key);
+            bytes += key.size < REQUEST_KEY_MAX ? key.size : REQUEST_KEY_MAX;
+        }
+    }
+    command->server->work -= (int64_t)(bytes >> 8);
+    return progress->routed == command->count;
+}
+
+/* The next arguments go into `request`; a long one in parts.  true: all are there. */
+static bool
+add_step(struct command *command, struct ftk_buffer *request)
+{
+    struct progress *progress = &command->session->progress;
+    size_t bytes = 0;
+
+    if (progress->added == 0)
+        request_command_begin(request, command->count);
+    while (progress->added < command->count && bytes < SERVER_STEP_BYTES) {
+        struct request_argument argument = argument_at(command, progress->added);
+        size_t left = argument.stage == 0 ? argument.bytes.size - progress->offset : 0;
+        size_t size = left < SERVER_STEP_BYTES ? left : SERVER_STEP_BYTES;
+
+        if (progress->offset == 0)
+            request_argument_begin(request, &argument);
+        if (size > 0)
+            ftk_buffer_add(request, argument.bytes.bytes + progress->offset, size);
+        progress->offset = size < left ? progress->offset + size : 0;
+        progress->added += size == left;
+        bytes += ARGUMENT_COST + size;
+    }
+    command->server->work -= (int64_t)(bytes >> 10);
+    return progress->added == command->count;
+}
+
+/* Outside a transaction it gets session.unfinished.  false: it is answered, or the session cut. */
+static bool
+accept_routed(struct command *command, const struct request_command *found)
+{
+    struct session *session = command->session;
+    struct route route = session->progress.route;
+    bool writes = (found->flags & REQUEST_WRITES) != 0;
+
+    if (route.crossed) {
+        reject(command, "CROSSSLOT", "Keys in request don't hash to the same slot");
+        return false;
+    }
+    if ((found->flags & REQUEST_GROWS) &&
+        node_is_full(command->server->options.node, route.group)) {
+        reject(command, "OOM", "command not allowed when the disks are nearly full");
+        return false;
+    }
+    if (session->transaction.open) {
+        if (server__serves(command, route, writes))
+            return server__transaction_takes(command);
+        spoil(session);
+        return false;
+    }
+    session->unfinished = server__call(command, writes ? CALL_WRITE : CALL_READ, route);
+    session->next = NULL;
+    if (session->unfinished == NULL)
+        return false;
+    session->unfinished->whole_shard = (found->flags & REQUEST_WHOLE_SHARD) != 0;
+    return true;
+}
+
+/* One step, which is all that most commands need.  false: more are needed. */
+static bool
+step_of_shard(struct command *command, const struct request_command *found)
+{
+    struct session *session = command->session;
+    struct progress *progress = &session->progress;
+    struct ftk_buffer *piece = &command->server->piece;
+    bool whole;
+
+    if (!progress->accepted && !route_step(command, found))
+        return false;
+    if (!progress->accepted && !accept_routed(command, found))
+        return true;
+    progress->accepted = true;
+    if (!session->transaction.open) {
+        if (!add_step(command, &session->unfinished->bytes))
+            return false;
+        session->next = session->unfinished;
+        session->unfinished = NULL;
+        server__use_stages(session);
+        return true;
+    }
+    ftk_buffer_clear(piece);
+    whole = add_step(command, piece);
+    server__transaction_add(session, piece);
+    if (whole)
+        server__transaction_queued(command, found, progress->route);
+    return whole;
+}
+
 static void
 run_of_shard(struct command *command, const struct request_command *found)
 {
-    struct session *session = command->session;
-    bool writes = (found->flags & REQUEST_WRITES) != 0;
-    struct route route = {0};
-    struct call *call;
-
-    if (!admit(command, found->name, found->arity, true))
-        return;
-    for (size_t n = 1; n < command->count; n++)
-        if (server__is_key(found, n, command->count))
-            server__route_key(command->server, &route, command->arguments[n].bytes);
-    if (route.crossed) {
-        reject(command, "CROSSSLOT", "Keys in request don't hash to the same slot");
-    } else if ((found->flags & REQUEST_GROWS) &&
-               node_is_full(command->server->options.node, route.group)) {
-        reject(command, "OOM", "command not allowed when the disks are nearly full");
-    } else if (session->transaction.open) {
-        if (server__serves(command, route, writes))
-            server__transaction_queue(command, found, route);
-        else
-            spoil(session);
-    } else if ((call = server__call(command, writes ? CALL_WRITE : CALL_READ, route)) != NULL) {
-        call->whole_shard = (found->flags & REQUEST_WHOLE_SHARD) != 0;
-        request_add(&call->bytes, command->arguments, command->count);
-        server__use_stages(session);
-    }
+    if (admit(command, found->name, found->arity, true))
+        command->again = command->stepping = !step_of_shard(command, found);
 }
 
 /* ---- commands of the server ---- */
@@ -190,15 +309,20 @@ run_local(struct command *command, const struct local_command *found)
         return;
     if (bytes > (found->flags & LOCAL_LARGE ? LOCAL_LARGE_BYTES_MAX : LOCAL_BYTES_MAX)) {
         reject(command, "ERR", "request is too large");
-    } else if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
+        return;
+    }
+    if (command->count > FIRST_ARGUMENTS && !list_arguments(command, command->count))
+        return;
+    command->server->work -= (int64_t)(bytes >> 8);
+    if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
         command->again = !(found->flags & LOCAL_PIPELINED) && session->reads + session->writes > 0;
         if (!command->again)
             found->run(command);
     } else if ((found->flags & LOCAL_NO_MULTI) ||
                ((found->flags & LOCAL_CHANGES) && transaction->watched.size > 0)) {
         reject(command, "ERR", "Command not allowed inside a transaction");
-    } else {
-        server__transaction_queue(command, NULL, (struct route){0});
+    } else if (server__transaction_takes(command)) {
+        server__transaction_queue_local(command);
     }
 }
 
@@ -266,25 +390,17 @@ execute(struct session *session)
                               .out = {&server->reply, session->resp3},
                               .silent = session->replies != REPLIES_ON};
     bool skips = session->replies == REPLIES_SKIP;
-    struct request_argument *arguments;
 
-    ftk_buffer_clear(&server->arguments);
     ftk_buffer_clear(&server->reply);
-    arguments = (void *)ftk_buffer_reserve(&server->arguments, command.count * sizeof(*arguments));
-    if (arguments == NULL) {
-        server__cut(session, "there is no memory for its request");
+    if (!list_arguments(&command,
+                        command.count < FIRST_ARGUMENTS ? command.count : FIRST_ARGUMENTS))
         return false;
-    }
-    for (size_t n = 0; n < command.count; n++)
-        arguments[n] = (struct request_argument){resp_bytes(&session->parser, n),
-                                                 resp_argument(&session->parser, n)->mark};
-    command.arguments = arguments;
     if (skips)
         session->replies = REPLIES_ON;
     dispatch(&command);
     if (command.again) {
         session->replies = skips ? REPLIES_SKIP : session->replies;
-        return session->transaction.call != NULL; /* EXEC has not waited, only paused */
+        return command.stepping;
     }
     if (!command.silent && (server->reply.size > 0 || server->reply.failed))
         server__reply(session, &server->reply);
@@ -294,6 +410,7 @@ execute(struct session *session)
     server->counts.commands++;
     session->active_ms = server->now_ms;
     session->too_large = false;
+    session->progress = (struct progress){0};
     resp_next(&session->parser);
     return true;
 }

@@ -21,6 +21,7 @@ enum {
     SERVER_WINDOW_BYTES = 2 << 20,
     SERVER_SHARE_BYTES = 64 << 10,   /* the same, and its input, when memory is scarce */
     SERVER_STREAM_BYTES = 512 << 10, /* with less queued, more of a large reply is fetched */
+    SERVER_STEP_BYTES = 64 << 10,    /* of a request that are put together at a time */
     SERVER_BUSY_MS = 2000,           /* for so long a request is offered to a node that is busy */
     SERVER_TICK_MS = 100,
     SERVER_ONCE_ARGUMENTS = 3, /* KILN.ONCE CLIENT SEQUENCE */
@@ -90,9 +91,16 @@ struct transaction {
     size_t watched_size; /* of the part of `watched` whose indexes are known */
     struct route watched_route;
     /* EXEC makes the request of a large transaction in several steps. */
-    struct call *call;
-    size_t added_size;  /* of the part of `commands` that is in it */
-    size_t reply_bytes; /* that the server's own commands have made */
+    size_t watched_added, commands_added; /* bytes of each that are in it */
+    size_t reply_bytes;                   /* that the server's own commands have made */
+};
+
+/* How far the parser's command, one of the state machine, has been dealt with (rule 1). */
+struct progress {
+    size_t routed; /* arguments whose keys are in `route` */
+    struct route route;
+    bool accepted;
+    size_t added, offset; /* arguments that are in the request, and bytes of the next */
 };
 
 struct session {
@@ -121,6 +129,7 @@ struct session {
     bool too_large;   /* an argument of the command that is arriving was thrown away */
     bool waiting;     /* in WAIT, */
     uint64_t wait_ms; /* since then */
+    struct progress progress;
     struct transaction transaction;
 
     /* Stages of the request that is being put together, or is under way. */
@@ -132,6 +141,7 @@ struct session {
 
     /* Calls. */
     struct call *first, *last; /* in the order of their replies */
+    struct call *unfinished;   /* it is being made, in steps */
     struct call *next;         /* made, and not submitted yet */
     struct call *whole;        /* the same, while it goes into `stage` */
     uint64_t busy_ms;          /* since when the node refuses `next`; UINT64_MAX: it does not */
@@ -179,20 +189,21 @@ struct server {
     uint32_t spare_count;
     struct ftk_buffer drops; /* of struct stage: they are to be dropped, one after the other */
     struct call drop;
-    struct ftk_buffer arguments, reply, output; /* of the session that is being served */
+    struct ftk_buffer arguments, piece, reply, output; /* of the session that is being served */
 };
 
 /* A command that is being carried out. */
 struct command {
     struct server *server;
     struct session *session;
-    const struct request_argument *arguments;
+    const struct request_argument *arguments; /* all of them only when a local command runs */
     size_t count;
     struct request_head head; /* with the request id of KILN.ONCE */
     struct resp_out out;
     bool silent;         /* the client wants no reply */
     bool in_transaction; /* EXEC runs it */
     bool again;          /* it is not finished, and is run again later */
+    bool stepping;       /* ... and that at once: it waits for nothing */
 };
 
 enum { /* local_command.flags; the first are those that COMMAND tells, in its order */
@@ -246,7 +257,7 @@ bool server__arity_fits(int arity, size_t count);
 
 /* It becomes session.next, with the head of a request in its bytes.  NULL: the session is cut. */
 struct call *server__call(struct command *command, enum call_kind kind, struct route route);
-void server__call_cancel(struct session *session); /* of session.next */
+void server__call_cancel(struct session *session); /* of session.next and session.unfinished */
 void server__reply(struct session *session, const struct ftk_buffer *reply);
 bool server__has_room(const struct session *session);
 bool server__submit(struct session *session);           /* false: session.next has to wait */
@@ -263,8 +274,13 @@ void server__drops_submit(struct server *server);
 
 /* ---- server_transaction.c ---- */
 
-void server__transaction_queue(struct command *command, const struct request_command *of_shard,
-                               struct route route);
+/* false: the parser's command is not to be kept, and is answered. */
+bool server__transaction_takes(struct command *command);
+void server__transaction_queue_local(struct command *command);
+/* A command of the state machine is queued as pieces of a request, and then counted. */
+void server__transaction_add(struct session *session, const struct ftk_buffer *piece);
+void server__transaction_queued(struct command *command, const struct request_command *of_shard,
+                                struct route route);
 void server__transaction_end(struct session *session); /* watched keys are forgotten too */
 void server__watch_done(struct session *session, bool done, uint64_t index);
 

@@ -3,14 +3,15 @@
  * replication/server/server_transaction.c -- MULTI, EXEC, DISCARD, WATCH and UNWATCH (rule 12).
  *
  * A transaction is kept in the session until EXEC makes one request of it.  `commands` has, for
- * each, the count of its arguments and then stage, size and bytes of each argument; `watched` has,
- * for each key, an index of 8 bytes, its size and its bytes.  Neither leaves this file.
+ * each of the server's own, the count of its arguments and then stage, size and bytes of each; for
+ * each piece of those of the state machine, a count of 0, its size, and its bytes as the request
+ * will have them.  `watched` has, for each key, an index of 8 bytes, its size and its bytes.
+ * Neither leaves this file.
  */
 #include "replication/server/server_internal.h"
 
 enum {
     LOCAL_REPLY_BYTES_MAX = 4 << 20, /* of the replies that EXEC has to make on the loop */
-    STEP_BYTES = 64 << 10,           /* of queued commands, added to the request at a time */
 };
 
 static void
@@ -24,9 +25,8 @@ forget_watched(struct transaction *transaction)
 void
 server__transaction_end(struct session *session)
 {
-    if (session->transaction.call != NULL) {
+    if (session->unfinished != NULL) {
         FTK_ASSERT(session->next == NULL);
-        session->next = session->transaction.call;
         server__call_cancel(session);
     }
     ftk_buffer_release(&session->transaction.commands);
@@ -132,23 +132,35 @@ server__discard(struct command *command)
     resp_status(command->out, "OK");
 }
 
-/* of_shard: NULL for a command of the server's own. */
-void
-server__transaction_queue(struct command *command, const struct request_command *of_shard,
-                          struct route route)
+bool
+server__transaction_takes(struct command *command)
 {
     struct transaction *transaction = &command->session->transaction;
-    struct ftk_buffer *commands = &transaction->commands;
 
     FTK_ASSERT(transaction->open);
     if (!has_room(command->session)) {
         transaction->spoilt = true;
         resp_error(command->out, "ERR request is too large");
-        return;
+    } else if (transaction->spoilt) {
+        resp_status(command->out, "QUEUED");
     }
+    return !transaction->spoilt;
+}
+
+static void
+count_queued(struct command *command)
+{
+    if (command->session->transaction.commands.failed)
+        server__cut(command->session, "there is no memory for its transaction");
+    command->session->transaction.count++;
     resp_status(command->out, "QUEUED");
-    if (transaction->spoilt)
-        return;
+}
+
+void
+server__transaction_queue_local(struct command *command)
+{
+    struct ftk_buffer *commands = &command->session->transaction.commands;
+
     ftk_buffer_varint(commands, command->count);
     for (size_t n = 0; n < command->count; n++) {
         const struct request_argument *argument = &command->arguments[n];
@@ -158,18 +170,49 @@ server__transaction_queue(struct command *command, const struct request_command 
         if (argument->stage == 0)
             ftk_buffer_add(commands, argument->bytes.bytes, argument->bytes.size);
     }
-    if (commands->failed)
-        server__cut(command->session, "there is no memory for its transaction");
-    transaction->count++;
-    if (of_shard != NULL) {
-        transaction->count_of_shard++;
-        transaction->writes |= (of_shard->flags & REQUEST_WRITES) != 0;
-        transaction->whole_shard |= (of_shard->flags & REQUEST_WHOLE_SHARD) != 0;
-        server__route_join(command->server, &transaction->route, route);
-    }
+    count_queued(command);
+}
+
+void
+server__transaction_add(struct session *session, const struct ftk_buffer *piece)
+{
+    struct ftk_buffer *commands = &session->transaction.commands;
+
+    ftk_buffer_varint(commands, 0);
+    ftk_buffer_varint(commands, piece->size);
+    ftk_buffer_add(commands, piece->bytes, piece->size);
+    commands->failed |= piece->failed;
+}
+
+void
+server__transaction_queued(struct command *command, const struct request_command *of_shard,
+                           struct route route)
+{
+    struct transaction *transaction = &command->session->transaction;
+
+    transaction->count_of_shard++;
+    transaction->writes |= (of_shard->flags & REQUEST_WRITES) != 0;
+    transaction->whole_shard |= (of_shard->flags & REQUEST_WHOLE_SHARD) != 0;
+    server__route_join(command->server, &transaction->route, route);
+    count_queued(command);
 }
 
 /* ---- EXEC ---- */
+
+/* false: what comes next is no piece of the request, but a command of the server's own. */
+static bool
+take_piece(struct ftk_reader *reader, struct ftk_buffer *request)
+{
+    struct ftk_span piece;
+
+    if (reader->left.bytes[0] != 0)
+        return false;
+    ftk_reader_u8(reader);
+    piece = ftk_reader_span(reader, ftk_reader_varint(reader));
+    FTK_ASSERT(request != NULL && !reader->failed);
+    ftk_buffer_add(request, piece.bytes, piece.size);
+    return true;
+}
 
 /* The next queued command, with its arguments in `memory`.  false: no memory. */
 static bool
@@ -214,19 +257,16 @@ add_queued(struct command *exec, struct ftk_buffer *request)
                               .session = exec->session,
                               .out = {&reply, exec->out.resp3},
                               .in_transaction = true};
-    size_t begin = transaction->added_size;
+    size_t begin = transaction->commands_added, left = transaction->commands.size - begin;
 
     ftk_reader_span(&reader, begin);
     while (reader.left.size > 0 && transaction->reply_bytes <= LOCAL_REPLY_BYTES_MAX &&
-           (request == NULL || transaction->added_size - begin < STEP_BYTES) && !reply.failed &&
-           take_queued(&reader, &memory, &command)) {
-        transaction->added_size = transaction->commands.size - reader.left.size;
+           (request == NULL || left - reader.left.size < SERVER_STEP_BYTES) && !reply.failed) {
         exec->server->work--;
-        if (request_command_find(command.arguments[0].bytes) != NULL) {
-            FTK_ASSERT(request != NULL);
-            request_add(request, command.arguments, command.count);
+        if (take_piece(&reader, request))
             continue;
-        }
+        if (!take_queued(&reader, &memory, &command))
+            break;
         reply.size = 0;
         run_queued_local(&command);
         transaction->reply_bytes += reply.size;
@@ -238,23 +278,33 @@ add_queued(struct command *exec, struct ftk_buffer *request)
     }
     if (memory.failed || reply.failed)
         server__cut(exec->session, "there is no memory for its transaction");
-    exec->server->work -= (int64_t)((transaction->added_size - begin) >> 10);
+    transaction->commands_added += left - reader.left.size;
+    exec->server->work -= (int64_t)((left - reader.left.size) >> 10);
     ftk_buffer_release(&memory);
     ftk_buffer_release(&reply);
     return transaction->reply_bytes <= LOCAL_REPLY_BYTES_MAX;
 }
 
-static void
-add_watched(const struct transaction *transaction, struct ftk_buffer *request)
+/* The next watched keys go into `request`.  true: all are there. */
+static bool
+add_watched(struct session *session, struct ftk_buffer *request)
 {
+    struct transaction *transaction = &session->transaction;
     struct ftk_reader reader = {ftk_buffer_span(&transaction->watched), false};
+    size_t left = transaction->watched.size - transaction->watched_added;
 
     FTK_ASSERT(transaction->watched_size == transaction->watched.size);
-    while (reader.left.size > 0) {
+    if (left == 0)
+        return true;
+    ftk_reader_span(&reader, transaction->watched_added);
+    while (reader.left.size > 0 && left - reader.left.size < SERVER_STEP_BYTES) {
         uint64_t index = ftk_reader_u64(&reader);
 
         request_watch(request, ftk_reader_span(&reader, ftk_reader_varint(&reader)), index);
     }
+    transaction->watched_added += left - reader.left.size;
+    session->server->work -= (int64_t)((left - reader.left.size) >> 8);
+    return reader.left.size == 0;
 }
 
 /* One step; command->again says that more are needed.  false: it is too large. */
@@ -263,7 +313,7 @@ exec_on_shard(struct command *command, struct route route)
 {
     struct session *session = command->session;
     struct transaction *transaction = &session->transaction;
-    struct call *call = transaction->call;
+    struct call *call = session->unfinished;
 
     if (call == NULL) {
         command->head.flags |= REQUEST_TRANSACTION;
@@ -271,16 +321,20 @@ exec_on_shard(struct command *command, struct route route)
             NULL)
             return true;
         session->next = NULL;
-        transaction->call = call;
+        session->unfinished = call;
         call->whole_shard = transaction->whole_shard;
-        add_watched(transaction, &call->bytes);
-        ftk_buffer_reserve(&call->bytes, transaction->commands.size); /* so that it seldom moves */
+        /* So that it seldom moves. */
+        ftk_buffer_reserve(&call->bytes, transaction->watched.size + transaction->commands.size);
+    }
+    if (!add_watched(session, &call->bytes)) {
+        command->again = command->stepping = true;
+        return true;
     }
     if (!add_queued(command, &call->bytes) || call->bytes.size > REQUEST_STAGED_MAX)
         return false;
-    command->again = transaction->added_size < transaction->commands.size;
+    command->again = command->stepping = transaction->commands_added < transaction->commands.size;
     if (!command->again) {
-        transaction->call = NULL;
+        session->unfinished = NULL;
         session->next = call;
         server__use_stages(session);
     }

@@ -606,6 +606,103 @@ a_large_transaction_takes_turns_and_can_end_in_any(void)
     end();
 }
 
+static size_t
+turns_until_settled(void)
+{
+    size_t turns = 1;
+
+    while (server_turn(host.server) == host.now_ms)
+        turns++;
+    return turns;
+}
+
+/* `name` and `count` times an argument of `size` bytes, all but the last byte. */
+static void
+send_nearly_all(const char *name, size_t count, size_t size)
+{
+    struct ftk_buffer text = {0};
+
+    ftk_buffer_printf(&text, "*%zu\r\n$%zu\r\n%s\r", count + 1, strlen(name), name);
+    for (size_t n = 0; n < count; n++) {
+        ftk_buffer_printf(&text, "\n$%zu\r\n", size);
+        REQUIRE(ftk_buffer_reserve(&text, size) != NULL);
+        memset(text.bytes + text.size, 'k', size);
+        text.size += size;
+        ftk_buffer_u8(&text, '\r');
+    }
+    session_receive(client.session, ftk_buffer_span(&text));
+    manual_host_settle(&host);
+    ftk_buffer_release(&text);
+}
+
+/* Each has 16 MiB, of which a turn takes less than two. */
+static void
+a_large_command_takes_turns(void)
+{
+    static const size_t counts[] = {1, 256, 1 << 20};
+
+    for (size_t i = 0; i < 2 * sizeof(counts) / sizeof(counts[0]); i++) {
+        size_t count = counts[i / 2], size = (16 << 20) / count;
+        struct request_argument key = {0};
+        struct ftk_buffer head = {0};
+
+        begin();
+        if (i % 2 == 1)
+            CHECK_STR(manual_ask(&client, "multi\n"), "+OK|");
+        send_nearly_all("exists", count, size);
+        manual_send(&client, "\n");
+        CHECK(turns_until_settled() >= 8);
+        if (i % 2 == 1) {
+            CHECK_STR(manual_hear(&client), "+QUEUED|");
+            manual_send(&client, "exec\n");
+            CHECK(turns_until_settled() >= 8);
+        }
+        REQUIRE(played.count == 1);
+        request_begin(&head, &(struct request_head){0});
+        request_command_begin(&head, count + 1);
+        request_argument_begin(&head, &(struct request_argument){.bytes.size = 6});
+        key.bytes.size = size;
+        for (size_t n = 0; n < count; n++)
+            request_argument_begin(&head, &key);
+        CHECK_EQ(played.held[0]->bytes.size, head.size + 6 + count * size);
+        ftk_buffer_release(&head);
+        end();
+    }
+}
+
+static void
+a_large_command_can_end_in_any_turn(void)
+{
+    for (int turns = 1; turns < 8; turns++) {
+        begin();
+        send_nearly_all("mset", 8192, 1024);
+        manual_send(&client, "\n");
+        for (int turn = 0; turn < 2 * turns; turn++)
+            CHECK_EQ(server_turn(host.server), host.now_ms);
+        session_ended(client.session, true);
+        manual_host_settle(&host);
+        end();
+    }
+}
+
+static void
+many_watched_keys_take_turns(void)
+{
+    begin();
+    for (int i = 0; i < 16; i++) {
+        send_nearly_all("watch", 1024, 1024);
+        manual_send(&client, "\n");
+        CHECK_STR(held(), "R");
+        finish(0, NODE_DONE, NULL);
+    }
+    manual_send(&client, "multi\n");
+    manual_hear(&client);
+    manual_send(&client, "exec\n");
+    CHECK(turns_until_settled() >= 8);
+    CHECK_STR(held(), "R");
+    end();
+}
+
 static void
 a_slow_reader_is_paused_and_then_cut_off(void)
 {
@@ -690,5 +787,6 @@ TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(all_sessions_together_have_few_reads_under_way), TEST(idle_sessions_cost_nothing),
           TEST(a_long_pipeline_takes_turns_with_others),
           TEST(a_large_transaction_takes_turns_and_can_end_in_any),
-          TEST(a_slow_reader_is_paused_and_then_cut_off),
+          TEST(a_large_command_takes_turns), TEST(a_large_command_can_end_in_any_turn),
+          TEST(many_watched_keys_take_turns), TEST(a_slow_reader_is_paused_and_then_cut_off),
           TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))
