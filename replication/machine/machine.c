@@ -8,7 +8,8 @@
 #include "ftk/mem.h"
 #include "replication/machine/machine_internal.h"
 
-enum { FETCH_KEYS = 16384 }; /* fetched at once: with values of some hundred bytes they all fit */
+enum { FETCH_KEYS = 16384 };   /* fetched at once: with values of some hundred bytes they all fit */
+enum { READS_WORK = 8 << 20 }; /* after so much, some milliseconds or 8 MiB, reads stop early */
 
 ftk_status
 machine_open(struct store *store, struct machine **machine_out)
@@ -196,8 +197,10 @@ machine_apply(struct machine *machine, const struct machine_entry *entries, size
 
 ftk_status
 machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
-             const struct machine_read *reads, size_t count, uint64_t *index_out)
+             const struct machine_read *reads, size_t *count, uint64_t *index_out)
 {
+    uint64_t work = 0;
+    size_t made = 0;
     struct run run;
     ftk_status rc;
 
@@ -205,15 +208,19 @@ machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
     view__head_load(&run.view, shard, &run.head);
     run.now_ms = wall_ms > run.head.clock_ms ? wall_ms : run.head.clock_ms;
     run.seed = atomic_fetch_add_explicit(&machine->reads, 1, memory_order_relaxed);
-    for (size_t n = 0; n < count; n++)
+    for (size_t n = 0; n < *count; n++)
         run__want(&run, reads[n].request);
     run__fetch(&run);
-    for (size_t n = 0; n < count && run.view.rc == FTK_OK; n++)
-        run__request(&run, reads[n].request, reads[n].reply);
+    for (; made < *count && work + run.passed < READS_WORK && run.view.rc == FTK_OK; made++) {
+        run__request(&run, reads[made].request, reads[made].reply);
+        work += run.work + machine_reply_held_bytes(reads[made].reply);
+    }
     *index_out = run.head.index;
     run_release(&run);
     rc = view__abort(&run.view);
-    for (size_t n = 0; n < count && rc != FTK_OK; n++)
+    for (size_t n = 0; n < made && rc != FTK_OK; n++)
         machine_reply_release(reads[n].reply);
+    if (rc == FTK_OK)
+        *count = made;
     return rc;
 }

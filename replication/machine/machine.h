@@ -44,6 +44,8 @@ struct machine_reply {
     struct machine_rest *rest; /* owned; it may pin a snapshot of the store */
 };
 void machine_reply_release(struct machine_reply *reply); /* by any thread; it does not wait */
+/* The memory that releasing it gives back, with its share of what replies have in common. */
+size_t machine_reply_held_bytes(const struct machine_reply *reply);
 /* Replace reply->bytes by the next part, some hundred KiB; reply->rest is NULL with the last.
  * After an error the bytes are empty, and the same part can be asked for again. */
 ftk_status machine_reply_next(struct machine_reply *reply);
@@ -77,11 +79,13 @@ struct machine_read {
     struct machine_reply *reply;
 };
 /*
- * All of them on one snapshot, which is at *index_out.  wall_ms decides nothing but how much is
- * left of a time to live.  The replies are empty after an error.
+ * The first *count of them, on one snapshot, which is at *index_out.  It stops early, but not
+ * before one is made, when they have been much work or their replies are large; *count then says
+ * how many are made.  wall_ms decides nothing but how much is left of a time to live.  The replies
+ * are empty after an error.
  */
 ftk_status machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
-                        const struct machine_read *reads, size_t count, uint64_t *index_out);
+                        const struct machine_read *reads, size_t *count, uint64_t *index_out);
 
 /* ---- snapshots ---- */
 

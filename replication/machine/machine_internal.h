@@ -164,6 +164,7 @@ struct run {
     struct head head;
     struct overlay overlay;
     bool applying;
+    uint64_t passed; /* the work that unhurried requests have not paid for */
 
     /* The entry. */
     uint64_t now_ms; /* what a time to live is measured from */

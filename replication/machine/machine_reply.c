@@ -19,6 +19,7 @@ struct pin {
     struct ftk_mutex mutex; /* a transaction is used by one thread at a time */
     struct store_txn *txn;
     struct ftk_buffer kept; /* does not change once the call has returned */
+    size_t kept_shared;     /* so much of it is the share of some reply */
 };
 
 struct reference {
@@ -40,6 +41,7 @@ struct machine_rest {
     struct pin *pin; /* NULL without references */
     struct view view;
     struct ftk_buffer text, references;
+    size_t kept_share; /* what was added to pin->kept for this reply */
     size_t text_at, reference_at;
     uint64_t offset; /* in the reference */
 };
@@ -342,6 +344,8 @@ reply__finish(struct run *run, struct machine_reply *reply)
     if (run->refers) {
         rest->pin = run->pin;
         atomic_fetch_add(&rest->pin->holders, 1);
+        rest->kept_share = rest->pin->kept.size - rest->pin->kept_shared;
+        rest->pin->kept_shared = rest->pin->kept.size;
         rest->view.txn = rest->pin->txn;
         view__turn(&rest->view, run->view.shard, run->view.generation);
         rest->references = run->references;
@@ -371,6 +375,15 @@ machine_reply_release(struct machine_reply *reply)
     ftk_buffer_release(&reply->bytes);
     rest_free(reply->rest);
     reply->rest = NULL;
+}
+
+size_t
+machine_reply_held_bytes(const struct machine_reply *reply)
+{
+    const struct machine_rest *rest = reply->rest;
+
+    return reply->bytes.capacity +
+           (rest != NULL ? rest->text.size + rest->references.size + rest->kept_share : 0);
 }
 
 static void

@@ -33,8 +33,7 @@ run__refuse_spent(struct run *run, struct reply_mark mark)
 bool
 run__visit(struct run *run, size_t bytes)
 {
-    if (!run->unhurried)
-        run->work += WORK_VISIT + bytes;
+    *(run->unhurried ? &run->passed : &run->work) += WORK_VISIT + bytes;
     return !run__is_spent(run);
 }
 

@@ -29,7 +29,8 @@ enum { /* request_command.flags; without WRITES it only reads */
        REQUEST_FAST = 2,
        REQUEST_GROWS = 4, /* "denyoom" of COMMAND INFO */
        REQUEST_WHOLE_SHARD =
-           8, /* it names no key and is about all of them: SCAN, DBSIZE, FLUSHDB */
+           8,               /* it names no key and is about all of them: SCAN, DBSIZE, FLUSHDB */
+       REQUEST_COSTLY = 16, /* a short call of it can be much work, or have a large reply */
 };
 
 /* The name of one of kiln's ordered collections counts as a key: it decides the slot. */

@@ -148,6 +148,7 @@ struct node_request {
     uint64_t index_min;    /* NODE_READ_LOCAL: an `index` that the client has been told; or 0 */
     uint32_t stale_ms_max; /* NODE_READ_LOCAL: of node_group_status.stale_ms; 0: any */
     void (*done)(struct node_request *request); /* may call node_submit */
+    const void *client; /* of a read: it tells whose it is, and is only compared */
 
     enum node_outcome outcome;
     struct machine_reply reply; /* empty at first; the caller's to release */
@@ -159,8 +160,9 @@ struct node_request {
 
 /*
  * false: too much is under way and it is not taken; try again after a later turn.  Else done is
- * called once, in a bounded time.  Reads of one group and kind (and index_min) that are submitted
- * in one go see the same state.  Nothing orders a read and a write that are under way together.
+ * called once, in a bounded time.  Of the reads of one client, group and kind (and index_min) that
+ * are submitted in one go, none sees an older state than one before it.  Nothing orders a read and
+ * a write that are under way together.
  */
 bool node_submit(struct node *node, struct node_request *request);
 

@@ -20,7 +20,7 @@ struct read_job {
     uint32_t group;
     uint64_t wall_ms, index;
     struct queue requests;
-    size_t count;
+    size_t count; /* of `reads`; when it has run, of those that are made */
     struct machine_read reads[];
 };
 
@@ -51,24 +51,51 @@ read_run(struct job *job)
     if (read->count == 0)
         return machine_reply_next(&read->requests.head->reply);
     return machine_read(job->node->options.machine, read->group, read->wall_ms, read->reads,
-                        read->count, &read->index);
+                        &read->count, &read->index);
+}
+
+static void read_begin(struct node *node, struct queue *requests, size_t count);
+
+/* The machine has stopped early, after a read of `costly`.  The other clients do not wait for the
+ * rest of that one's reads, and the server sees the memory of its replies before more are made. */
+static void
+reads_resume(struct node *node, struct queue *requests, const void *costly)
+{
+    struct queue parts[2] = {{0}, {0}};
+    size_t counts[2] = {0, 0};
+
+    for (struct node_request *request; (request = queue_take(requests)) != NULL;) {
+        queue_add(&parts[request->client == costly], request);
+        counts[request->client == costly]++;
+    }
+    for (int n = 0; n < 2; n++)
+        if (counts[n] > 0)
+            read_begin(node, &parts[n], counts[n]);
 }
 
 static void
 read_done(struct job *job)
 {
     struct read_job *read = (struct read_job *)job;
-    struct node_request *request;
+    const void *client = NULL;
 
     if (job->status != FTK_OK)
         node__complain(job->node, "a read has failed: %s", job->error.text);
-    while ((request = queue_take(&read->requests)) != NULL) {
-        if (read->count > 0 && job->status == FTK_OK) {
-            FTK_ASSERT(read->index >= request->index);
-            request->index = read->index;
-        }
-        node__finish(job->node, request, job->status == FTK_OK ? NODE_DONE : NODE_FAILED);
+    if (job->status != FTK_OK || read->count == 0) {
+        node__finish_all(job->node, &read->requests,
+                         job->status == FTK_OK ? NODE_DONE : NODE_FAILED);
+        return;
     }
+    job->node->counts.reads += read->count;
+    for (size_t n = 0; n < read->count; n++) {
+        struct node_request *request = queue_take(&read->requests);
+
+        FTK_ASSERT(read->index >= request->index);
+        request->index = read->index;
+        client = request->client;
+        node__finish(job->node, request, NODE_DONE);
+    }
+    reads_resume(job->node, &read->requests, client);
 }
 
 /* `count` requests of a group; or, with 0, one for more of a reply. */
@@ -89,7 +116,6 @@ read_begin(struct node *node, struct queue *requests, size_t count)
          request = request->next)
         read->reads[read->count++] = (struct machine_read){request->bytes, &request->reply};
     queue_move(&read->requests, requests);
-    node->counts.reads += count;
     node__job_submit(&read->job, NODE_LANE_READ);
 }
 

@@ -59,7 +59,8 @@ call_free(struct server *server, struct call *call)
 static void
 charge(struct call *call)
 {
-    size_t bytes = sizeof(*call) + call->bytes.capacity + call->request.reply.bytes.capacity;
+    size_t bytes =
+        sizeof(*call) + call->bytes.capacity + machine_reply_held_bytes(&call->request.reply);
 
     call->session->call_bytes += bytes - call->charged;
     call->charged = bytes;
@@ -399,14 +400,16 @@ note_done(struct call *call)
     struct session *session = call->session;
     uint32_t n = call->request.group - 1;
     size_t guess = session->reply_bytes_guess - session->reply_bytes_guess / 16;
+    const struct machine_reply *reply = &call->request.reply;
+    size_t size = reply->rest != NULL ? machine_reply_held_bytes(reply) : reply->bytes.size;
 
     if (call->kind == CALL_WRITE) {
         session->groups[n].written = call->request.index;
         if (session->groups[n].after < call->request.index)
             session->groups[n].after = call->request.index;
     }
-    if (guess < call->request.reply.bytes.size)
-        guess = call->request.reply.bytes.size;
+    if (guess < size)
+        guess = size;
     session->reply_bytes_guess = guess > REPLY_BYTES_GUESS_MIN ? guess : REPLY_BYTES_GUESS_MIN;
 }
 
@@ -467,6 +470,8 @@ choose_kind(struct call *call)
         return true;
     if (session->reads + session->writes > 0 && !same_group)
         return false;
+    if (call->costly && session->writes > 0)
+        return false;
     if (call->kind == CALL_WRITE)
         return session->reads == 0;
     if (session->writes > 0)
@@ -514,6 +519,7 @@ offer(struct session *session)
 
     call->request.bytes = ftk_buffer_span(&call->bytes);
     call->request.done = call_done;
+    call->request.client = session;
     if (!node_submit(server->options.node, &call->request))
         return false;
     call->charged = sizeof(*call) + call->bytes.capacity;

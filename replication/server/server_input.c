@@ -256,6 +256,7 @@ accept_routed(struct command *command, const struct request_command *found)
     if (session->unfinished == NULL)
         return false;
     session->unfinished->whole_shard = (found->flags & REQUEST_WHOLE_SHARD) != 0;
+    session->unfinished->costly = (found->flags & REQUEST_COSTLY) != 0;
     return true;
 }
 

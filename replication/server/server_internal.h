@@ -66,6 +66,7 @@ struct call {
     uint64_t stage; /* CALL_PIECE */
     bool resp3, silent;
     bool whole_shard; /* a read whose work and reply may be large (rules 4 and 5) */
+    bool costly;      /* it has a command with REQUEST_COSTLY (rule 5) */
     bool alone;       /* nothing follows it until it is done (rule 6) */
     bool incomplete;  /* a stage that it needs has not been written */
     bool under_way;   /* it is the node's */
@@ -83,7 +84,7 @@ enum session_state {
 
 struct transaction {
     bool open, spoilt; /* by MULTI; by a command that was refused */
-    bool writes, whole_shard;
+    bool writes, whole_shard, costly;
     uint32_t count, count_of_shard; /* commands; those of them that the state machine runs */
     struct route route;
     struct ftk_buffer commands;

@@ -193,6 +193,7 @@ server__transaction_queued(struct command *command, const struct request_command
     transaction->count_of_shard++;
     transaction->writes |= (of_shard->flags & REQUEST_WRITES) != 0;
     transaction->whole_shard |= (of_shard->flags & REQUEST_WHOLE_SHARD) != 0;
+    transaction->costly |= (of_shard->flags & REQUEST_COSTLY) != 0;
     server__route_join(command->server, &transaction->route, route);
     count_queued(command);
 }
@@ -323,6 +324,7 @@ exec_on_shard(struct command *command, struct route route)
         session->next = NULL;
         session->unfinished = call;
         call->whole_shard = transaction->whole_shard;
+        call->costly = transaction->costly;
         /* So that it seldom moves. */
         ftk_buffer_reserve(&call->bytes, transaction->watched.size + transaction->commands.size);
     }

@@ -56,7 +56,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct machine_read read = {machine__string_read(&reader), &replies[n]};
         uint64_t index;
 
-        MUST(machine_read(leader.machine, RIG_SHARD, RIG_START_MS, &read, 1, &index));
+        MUST(machine_read(leader.machine, RIG_SHARD, RIG_START_MS, &read, &(size_t){1}, &index));
         reply_skim(&replies[n]);
     }
     rig_close(&leader);

@@ -151,7 +151,7 @@ rig_read(struct rig *rig, struct ftk_buffer *request)
     struct machine_read read = {ftk_buffer_span(request), &reply};
     uint64_t index;
 
-    MUST(machine_read(rig->machine, RIG_SHARD, rig->now_ms, &read, 1, &index));
+    MUST(machine_read(rig->machine, RIG_SHARD, rig->now_ms, &read, &(size_t){1}, &index));
     FTK_ASSERT(index == rig->index);
     ftk_buffer_release(request);
     return rig_take(rig, &reply);

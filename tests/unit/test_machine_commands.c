@@ -216,13 +216,33 @@ ON_BOTH(one_value_asked_for_many_times_is_not_held_as_often)
             reply = rig_submit(rig, &request);
         else
             REQUIRE_OK(machine_read(rig->machine, RIG_SHARD, 0,
-                                    &(struct machine_read){ftk_buffer_span(&request), &reply}, 1,
-                                    &index));
+                                    &(struct machine_read){ftk_buffer_span(&request), &reply},
+                                    &(size_t){1}, &index));
         CHECK_MEM(reply.bytes.bytes, "*10000\r\n", 8);
         CHECK(reply.bytes.size <= 64 << 10 && ftk_mem_bytes() < before + (4 << 20));
         machine_reply_release(&reply);
         ftk_buffer_release(&request);
     }
+}
+
+ON_BOTH(reads_stop_early_and_tell_what_their_replies_hold)
+{
+    struct ftk_buffer request = repeated("mget", "a", 100000);
+    struct machine_reply replies[8] = {0};
+    struct machine_read reads[8];
+    size_t count = 8;
+    uint64_t index;
+
+    CHECK_STR(say(rig, "set a %050d", 1), "+OK");
+    for (size_t n = 0; n < 8; n++)
+        reads[n] = (struct machine_read){ftk_buffer_span(&request), &replies[n]};
+    REQUIRE_OK(machine_read(rig->machine, RIG_SHARD, 0, reads, &count, &index));
+    CHECK(count >= 1 && count <= 2);
+    for (size_t n = 0; n < 8; n++) {
+        CHECK_EQ(machine_reply_held_bytes(&replies[n]) > 50 * 100000, n < count);
+        machine_reply_release(&replies[n]);
+    }
+    ftk_buffer_release(&request);
 }
 
 ON_BOTH(a_request_larger_than_the_overlay_sees_its_own_changes)
@@ -624,7 +644,9 @@ TEST_MAIN("machine_commands", TEST(only_the_clock_of_the_log_expires_a_key),
           TEST(malformed_requests_change_nothing), TEST(a_request_with_an_id_is_done_once),
           TEST(a_silent_client_loses_its_replies_and_is_still_not_served_twice),
           TEST(conditions_guard_items), TEST(a_batch_is_all_or_nothing),
-          TEST(ranges_are_ordered_and_bounded), TEST(a_scan_gives_each_key_once_while_others_come),
+          TEST(ranges_are_ordered_and_bounded),
+          TEST(reads_stop_early_and_tell_what_their_replies_hold),
+          TEST(a_scan_gives_each_key_once_while_others_come),
           TEST(randomkey_finds_each_key_of_one_slot),
           TEST(the_digest_follows_the_data_and_not_the_ticks),
           TEST(an_import_takes_only_the_next_chunk_and_shows_only_at_its_end),

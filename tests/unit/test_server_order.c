@@ -253,6 +253,22 @@ a_read_behind_writes_goes_through_the_log(void)
     end();
 }
 
+static void
+costly_commands_wait_for_the_writes(void)
+{
+    begin();
+    manual_send(&client, "set a 1\nkiln.range c - +\nlcs a a\n");
+    CHECK_STR(held(), "W");
+    finish(0, NODE_DONE, "+OK");
+    CHECK_STR(held(), "RR");
+    finish_all(NODE_DONE, ":1");
+    manual_send(&client, "multi\nset a 1\nkeys *\nexec\nmulti\nset a 2\nkeys *\nexec\n");
+    CHECK_STR(held(), "W");
+    finish(0, NODE_DONE, "*0");
+    CHECK_STR(held(), "W");
+    end();
+}
+
 /* In the log it would have the index of an entry in which others write behind it, unnoticed. */
 static void
 watch_never_goes_through_the_log(void)
@@ -788,5 +804,6 @@ TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(a_long_pipeline_takes_turns_with_others),
           TEST(a_large_transaction_takes_turns_and_can_end_in_any),
           TEST(a_large_command_takes_turns), TEST(a_large_command_can_end_in_any_turn),
-          TEST(many_watched_keys_take_turns), TEST(a_slow_reader_is_paused_and_then_cut_off),
+          TEST(many_watched_keys_take_turns), TEST(costly_commands_wait_for_the_writes),
+          TEST(a_slow_reader_is_paused_and_then_cut_off),
           TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))

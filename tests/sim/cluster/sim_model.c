@@ -404,7 +404,7 @@ read_directly(struct sim_host *host, uint32_t group, struct ftk_buffer *reply_ou
 {
     struct machine_reply reply = {0};
     struct machine_read read = {ftk_buffer_span(&host->sim->model->request), &reply};
-    ftk_status rc = machine_read(host->machine, group, 0, &read, 1, index_out);
+    ftk_status rc = machine_read(host->machine, group, 0, &read, &(size_t){1}, index_out);
 
     while (rc == FTK_OK) {
         ftk_buffer_add(reply_out, reply.bytes.bytes, reply.bytes.size);
