@@ -11,18 +11,22 @@
 
 #define SLOT_SHIFT 48
 #define POSITION_END ((uint64_t)REQUEST_SLOTS << SLOT_SHIFT)
+/* A cursor is a position without its last 9 bits.  That leaves 14 + 48 - 9 = 53, and so many a
+ * double holds: clients in JavaScript and Lua keep it in one, and would skip keys with more. */
+#define CURSOR_SHIFT 9
+#define CURSOR_END (POSITION_END >> CURSOR_SHIFT)
 
 struct walk {
     struct run *run;
     const struct ftk_span *pattern; /* NULL: all keys */
     bool silent;                    /* keys are counted and not replied */
-    bool pages; /* it stops between two positions when `passed_max` is reached */
+    bool pages;                     /* it stops between two cursors when `passed_max` is reached */
     uint64_t passed_max, found_max;
     struct reply_mark mark;
 
     uint64_t passed, found;
     uint64_t position; /* of the last key that was passed */
-    uint64_t next;     /* where a page has stopped; else 0 */
+    uint64_t next;     /* the cursor at which a page has stopped; else 0 */
     struct ftk_buffer name;
 };
 
@@ -64,10 +68,11 @@ walk_each(void *context, struct ftk_span stored, struct ftk_span value)
         view__damaged(&run->view, TABLE_KEYS);
         return false;
     }
-    if (walk->pages && walk->passed > 0 && ftk_get_be64(stored.bytes) != walk->position &&
+    if (walk->pages && walk->passed > 0 &&
+        ftk_get_be64(stored.bytes) >> CURSOR_SHIFT != walk->position >> CURSOR_SHIFT &&
         (walk->passed >= walk->passed_max || run->work > WORK_REQUEST_MAX / 4 ||
          run->out.buffer->size - walk->mark.bytes >= SCAN_PAGE_BYTES)) {
-        walk->next = ftk_get_be64(stored.bytes);
+        walk->next = ftk_get_be64(stored.bytes) >> CURSOR_SHIFT;
         return false;
     }
     walk->position = ftk_get_be64(stored.bytes);
@@ -170,7 +175,8 @@ command__scan(struct run *run)
         resp_error(run->out, "ERR invalid cursor");
         return;
     }
-    if (!scan_options_read(run, &walk) || !walk_run(&walk, cursor, POSITION_END))
+    if (!scan_options_read(run, &walk) ||
+        !walk_run(&walk, machine__min(cursor, CURSOR_END) << CURSOR_SHIFT, POSITION_END))
         return;
     end = run->out.buffer->size;
     snprintf(text, sizeof(text), "%" PRIu64, walk.next);

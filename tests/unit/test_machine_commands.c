@@ -449,6 +449,7 @@ ON_BOTH(a_scan_gives_each_key_once_while_others_come)
         const char *reply = say(rig, "?scan %llu match k*", cursor);
 
         REQUIRE(sscanf(reply, "*2 $%*d %llu", &cursor) == 1);
+        cursor = (unsigned long long)(double)cursor; /* as a client in JavaScript has it */
         while ((reply = strchr(reply, 'k')) != NULL)
             seen[atoi(++reply)]++;
         say(rig, "set new%d 1", pages++);
