@@ -76,6 +76,19 @@ offset_of(const struct server *server, const struct node_group_status *status, u
     return status->members->at[n].id == server->id ? status->durable : status->progress[n].match;
 }
 
+/* As server__group, but while no leader is known a member stands in for it.  Libraries replace all
+ * that they know of the cluster by this answer, and some never recover from one without a master.
+ * Here they get CLUSTERDOWN, and then MOVED. */
+static const struct member *
+master_of(const struct server *server, uint32_t group, struct node_group_status *status_out)
+{
+    const struct member *leader = server__group(server, group, status_out);
+
+    if (leader == NULL && (leader = members_find(status_out->members, server->id)) != NULL)
+        status_out->leader = server->id;
+    return leader;
+}
+
 /* ---- CLUSTER SLOTS and SHARDS ---- */
 
 static void
@@ -108,10 +121,10 @@ server__cluster_slots(struct command *command)
     uint32_t led = 0;
 
     for (uint32_t group = 1; group <= server->groups; group++)
-        led += server__group(server, group, &status) != NULL;
+        led += master_of(server, group, &status) != NULL;
     resp_array(command->out, led);
     for (uint32_t group = 1; group <= server->groups; group++) {
-        const struct member *leader = server__group(server, group, &status);
+        const struct member *leader = master_of(server, group, &status);
         uint32_t replicas = 0;
 
         if (leader == NULL)
@@ -165,7 +178,7 @@ server__cluster_shards(struct command *command)
     for (uint32_t group = 1; group <= groups; group++) {
         struct node_group_status status;
 
-        server__group(command->server, group, &status);
+        master_of(command->server, group, &status);
         resp_map(command->out, 2);
         resp_text(command->out, "slots");
         resp_array(command->out, 2);
@@ -190,18 +203,18 @@ leads_some(const struct server *server, uint32_t id)
     struct node_group_status status;
 
     for (uint32_t group = 1; group <= server->groups; group++)
-        if (server__group(server, group, &status) != NULL && status.leader == id)
+        if (master_of(server, group, &status) != NULL && status.leader == id)
             return true;
     return false;
 }
 
-/* Without the end of the line.  A node that follows no leader is a master without slots. */
+/* Without the end of the line.  A node that is no member is a master without slots. */
 static void
 nodes_line(const struct server *server, const struct member *member, bool reachable,
            struct ftk_buffer *text)
 {
     struct node_group_status status;
-    const struct member *leader = server__group(server, 1, &status);
+    const struct member *leader = master_of(server, 1, &status);
     bool master = leader == NULL || leads_some(server, member->id);
     struct endpoint endpoint = server__endpoint(member->client_address);
     char name[SERVER_ID_CHARACTERS + 1], leader_name[SERVER_ID_CHARACTERS + 1];
@@ -213,7 +226,7 @@ nodes_line(const struct server *server, const struct member *member, bool reacha
         reachable ? "" : ",fail?", master ? "-" : node_name(leader->uuid, leader_name), status.term,
         reachable ? "connected" : "disconnected");
     for (uint32_t group = 1; group <= server->groups; group++)
-        if (server__group(server, group, &status) != NULL && status.leader == member->id)
+        if (master_of(server, group, &status) != NULL && status.leader == member->id)
             ftk_buffer_printf(text, " %u-%u", status.slot_first, status.slot_last);
 }
 
@@ -224,7 +237,7 @@ server__cluster_nodes(struct command *command)
     struct node_group_status status;
     struct ftk_buffer text = {0};
 
-    server__group(server, 1, &status);
+    master_of(server, 1, &status);
     for (uint32_t n = 0; n < status.members->count; n++) {
         nodes_line(server, &status.members->at[n], is_reachable(server, &status, n), &text);
         ftk_buffer_u8(&text, '\n');
@@ -249,7 +262,7 @@ server__cluster_replicas(struct command *command)
     const struct server *server = command->server;
     struct ftk_span asked = command->arguments[2].bytes;
     struct node_group_status status;
-    const struct member *leader = server__group(server, 1, &status), *found = NULL;
+    const struct member *leader = master_of(server, 1, &status), *found = NULL;
     char name[SERVER_ID_CHARACTERS + 1];
     uint32_t replicas = 0;
 

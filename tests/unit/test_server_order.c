@@ -337,8 +337,9 @@ without_a_leader_the_answer_comes_at_once(void)
 {
     begin();
     played.leaders[0] = 0;
-    CHECK_STR(manual_ask(&client, "get a\nping\ncluster slots\n"),
-              "-CLUSTERDOWN The cluster is down|+PONG|*0|");
+    CHECK_STR(manual_ask(&client, "get a\nping\n"), "-CLUSTERDOWN The cluster is down|+PONG|");
+    CHECK_HAS(manual_ask(&client, "cluster slots\n"), "*1|*4|:0|:16383|*4|$1|a|:1|");
+    CHECK_HAS(manual_ask(&client, "cluster nodes\n"), " myself,master - 0 0 0 connected 0-16383\n");
     CHECK_HAS(manual_ask(&client, "cluster info\n"), "cluster_state:fail");
     played.leaders[0] = 1;
     played.failed = true;
