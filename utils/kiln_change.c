@@ -64,6 +64,8 @@ join_stage(struct run *run)
               run->change->address, member->id, old->id);
         return IMPOSSIBLE;
     }
+    if (!member->voter && !member->connected && strcmp(member->peer, run->joiner.peer_address) != 0)
+        return TO_BE_ASKED; /* it was started again with another address */
     if (!member->voter)
         learner_describe(run, member);
     else if (old != NULL)

@@ -176,7 +176,7 @@ uint32_t node_group_of_slot(const struct node *node, uint32_t slot);
 /* ---- members ---- */
 
 enum node_change_kind {
-    NODE_JOIN,     /* member: uuid, addresses, replaces.  Of a member: nothing */
+    NODE_JOIN,     /* member: uuid, addresses, replaces.  A learner may get new ones */
     NODE_REMOVE,   /* member.id */
     NODE_TRANSFER, /* the lead of `group` to member.id; 0: to any voter */
 };

@@ -333,6 +333,31 @@ join_judge(const struct members *members, const struct member *wish)
     return FTK_OK;
 }
 
+/* A node that has never been greeted cannot announce new addresses, so the wish brings them. */
+static ftk_status
+join_again(struct group *group, struct members *members, struct member *member,
+           const struct member *wish)
+{
+    struct members others = *members;
+    struct member moved = *wish;
+    ftk_status rc;
+
+    if (member->leaving)
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is being removed", member->id);
+    if (member->voter || is_alive(group, member->id) ||
+        strncmp(member->peer_address, wish->peer_address, MEMBERS_ADDRESS_MAX) == 0)
+        return FTK_OK;
+    others.at[member - members->at] = others.at[--others.count];
+    moved.replaces = members_find(&others, member->replaces) != NULL ? member->replaces : 0;
+    rc = may_change(group) ? join_judge(&others, &moved) : change_wait();
+    if (rc != FTK_OK)
+        return rc;
+    memcpy(member->peer_address, wish->peer_address, MEMBERS_ADDRESS_MAX);
+    memcpy(member->client_address, wish->client_address, MEMBERS_ADDRESS_MAX);
+    change_propose(group, members, member->id, "has new addresses");
+    return FTK_OK;
+}
+
 static ftk_status
 join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
 {
@@ -344,9 +369,7 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
         if (memcmp(member->uuid, wish->uuid, MEMBERS_UUID_BYTES) != 0)
             continue;
         *id_out = member->id;
-        return member->leaving
-                   ? FTK_FAIL(FTK_STATE, "node %" PRIu32 " is being removed", member->id)
-                   : FTK_OK;
+        return join_again(group, &members, member, wish);
     }
     rc = may_change(group) ? join_judge(&members, wish) : change_wait();
     if (rc != FTK_OK)
@@ -371,6 +394,8 @@ remove_begin(struct group *group, uint32_t id)
         return change_wait();
     if (member == NULL)
         return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, id);
+    if (member->voter && members_voters(&members) == 1)
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is the last voter", id);
     if (!can_spare(group, id, true))
         return FTK_FAIL(FTK_STATE,
                         "without node %" PRIu32 " no majority of the voters would answer", id);

@@ -68,7 +68,7 @@ changes_that_cannot_be_are_refused(void)
     rig_start(1);
     CLUSTER(1, "waits to be joined", "status %s", ADDRESS(1));
     CLUSTER(1, "refuses", "remove %s 9", ADDRESS(0));
-    CLUSTER(1, "refuses", "remove %s 1", ADDRESS(0));
+    CLUSTER(1, "the last voter", "remove %s 1", ADDRESS(0));
     CLUSTER(1, "refuses", "transfer %s 9", ADDRESS(0));
     CLUSTER(1, "refuses", "transfer %s", ADDRESS(0));
     CLUSTER(1, "refuses", "replace %s 9 %s", ADDRESS(0), ADDRESS(1));
@@ -76,6 +76,19 @@ changes_that_cannot_be_are_refused(void)
     CLUSTER(1, ADDRESS(2), "join %s %s", ADDRESS(0), ADDRESS(2));
     CLUSTER(1, rig_node(0)->peer_address, "status %s", rig_node(0)->peer_address);
     CHECK_EQ(rig_view_of(0).count, 1);
+    rig_close();
+}
+
+static void
+join_at_a_wrong_address_can_be_repeated(void)
+{
+    rig_open(NULL);
+    rig_found(0);
+    rig_start(1);
+    /* As if the node had been started with a wrong --peer-announce, and now with the right one. */
+    RIG_UNTIL(rig_shell("redis-cli -u redis://%s kiln.cluster join %s 127.0.0.1:1 %s | grep -x 2",
+                        ADDRESS(0), rig_view_of(1).uuid, ADDRESS(1)) == 0);
+    CLUSTER(0, "node 2 at", "join %s %s --timeout 20s", ADDRESS(0), ADDRESS(1));
     rig_close();
 }
 
@@ -97,4 +110,4 @@ password_is_sent_to_every_node(void)
 
 TEST_MAIN("cluster_command", TEST(wrong_command_lines_are_refused),
           TEST(status_tells_how_the_cluster_is), TEST(changes_that_cannot_be_are_refused),
-          TEST(password_is_sent_to_every_node))
+          TEST(join_at_a_wrong_address_can_be_repeated), TEST(password_is_sent_to_every_node))
