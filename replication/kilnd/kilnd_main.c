@@ -147,6 +147,7 @@ node_start(struct kilnd *kilnd)
         .heartbeat_ms = (uint32_t)number(kilnd, KILND_HEARTBEAT),
         .election_ms = (uint32_t)number(kilnd, KILND_ELECTION),
         .log_bytes_max = number(kilnd, KILND_LOG_MAX),
+        .apply_bytes = number(kilnd, KILND_CACHE) / 256,
         .snapshot_bytes_per_s = number(kilnd, KILND_SNAPSHOT_RATE),
     };
     ftk_status rc = node_open(&options, &kilnd->node);

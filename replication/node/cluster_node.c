@@ -10,6 +10,7 @@
 
 enum {
     COMPLAINT_MS = 30000,
+    APPLY_BYTES_MAX = 4u << 20,
     CRAMPED_MS = 20,      /* between two looks at the disk */
     STALL_ELECTIONS = 8,  /* a write of the log that takes so many election times is stuck */
     RETIRE_ELECTIONS = 8, /* the longest that a graceful stop waits */
@@ -326,6 +327,8 @@ options_take(struct node *node, const struct node_options *given)
     o->log_cache_bytes = o->log_cache_bytes != 0 ? o->log_cache_bytes : 16 << 20;
     o->snapshot_bytes_per_s = o->snapshot_bytes_per_s != 0 ? o->snapshot_bytes_per_s : 64 << 20;
     o->snapshot_chunk_bytes = o->snapshot_chunk_bytes != 0 ? o->snapshot_chunk_bytes : 256 << 10;
+    o->apply_bytes =
+        o->apply_bytes != 0 ? min_u64(o->apply_bytes, APPLY_BYTES_MAX) : APPLY_BYTES_MAX;
     if (o->groups > NODE_GROUPS_MAX)
         return FTK_FAIL(FTK_INVALID, "a node has at most %d groups", NODE_GROUPS_MAX);
     if (o->election_ms / 2 < o->heartbeat_ms || o->election_ms > 600000)

@@ -20,6 +20,7 @@
 #define REQUEST_WAIT_MS 10000       /* after which a request is given up */
 #define RETRY_MS 200                /* of a write that found no room */
 #define WINDOW_BYTES (8u << 20)     /* of entries that a member has not acknowledged */
+#define BEHIND_BYTES (2 * WINDOW_BYTES) /* of entries that a member lacks, or has to apply */
 
 static inline uint64_t
 min_u64(uint64_t a, uint64_t b)
@@ -109,7 +110,7 @@ struct feed {
     uint64_t match; /* it has the leader's log up to here, durable */
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
-    bool lacks_base, full, stalled, cramped;
+    bool lacks_base, full, behind, stalled, cramped;
     bool beat; /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
     uint64_t round; /* the last round of reads that it has confirmed */
@@ -355,6 +356,7 @@ bool feed_is_alive(const struct group *group, const struct feed *feed);
 void feeds_renew(struct group *group, uint64_t guess);
 void feeds_close(struct group *group);
 void feed_answered(struct group *group, uint32_t id, const struct frame *appended);
+bool feeds_lag(const struct group *group); /* a member that could catch up is behind */
 void feeds_beat(struct group *group);
 void feeds_turn(struct group *group);
 

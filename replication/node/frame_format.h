@@ -30,6 +30,7 @@ enum { /* flags */
        FRAME_FULL = 1, /* APPENDED: it has too much to apply and wants no entries */
        FRAME_STALLED = 2,  /* APPENDED: it cannot write, or is about to stop, and should not lead */
        FRAME_CRAMPED = 4,  /* APPENDED: its disk is nearly full */
+       FRAME_BEHIND = 8,   /* APPENDED: it has much to apply */
        FRAME_PRE_VOTE = 1, /* VOTE, VOTED */
        FRAME_DISRUPT = 2,  /* VOTE: the leader has asked for this election */
        FRAME_GRANTED = 2,  /* VOTED */
@@ -42,7 +43,7 @@ enum { /* flags */
     X(REFUSE, 2, 0, true, F(reason))                                                               \
     X(PING, 3, 0, false, F(position))                                                              \
     X(APPEND, 4, 1, true, F(term), F(index), F(index_term), F(commit), F(keep), F(entries_term))   \
-    X(APPENDED, 5, 7, false, F(term), F(index), F(rejected), F(position))                          \
+    X(APPENDED, 5, 15, false, F(term), F(index), F(rejected), F(position))                         \
     X(VOTE, 6, 3, false, F(term), F(index), F(index_term))                                         \
     X(VOTED, 7, 3, false, F(term))                                                                 \
     X(TIMEOUT_NOW, 8, 0, false, F(term), F(index), F(index_term))                                  \

@@ -10,8 +10,7 @@
 
 enum {
     ENTRY_BYTES_MAX = 2 * REQUEST_BYTES_MAX + 4096, /* a full entry and one more request */
-    BACKLOG_BYTES = 32u << 20, /* with so much to apply a member leaves the lead to others */
-    RELUCTANCE_ELECTIONS = 3,  /* for so long */
+    RELUCTANCE_ELECTIONS = 3, /* for so long one that is behind leaves the lead to others */
 };
 _Static_assert(ENTRY_BYTES_MAX <= RFL_ENTRY_MAX, "the log takes every entry");
 
@@ -85,6 +84,7 @@ message_send(struct group *group, const struct consensus_message *message)
         frame.kind = FRAME_APPENDED;
         frame.position = *identity_position(node);
         frame.flags = (unapplied_weight(group) > node->options.log_bytes_max ? FRAME_FULL : 0) |
+                      (unapplied_weight(group) > BEHIND_BYTES ? FRAME_BEHIND : 0) |
                       (node__is_stalled(node) || node->retiring ? FRAME_STALLED : 0) |
                       (node->cramped ? FRAME_CRAMPED : 0);
         break;
@@ -435,7 +435,7 @@ timer_turn(struct group *group)
         group->lead_term != 0 ? group->beat_ms : consensus_deadline(group->consensus);
 
     if (group->lead_term == 0 && deadline != NEVER &&
-        (node->retiring || node__is_stalled(node) || unapplied_weight(group) > BACKLOG_BYTES))
+        (node->retiring || node__is_stalled(node) || unapplied_weight(group) > BEHIND_BYTES))
         deadline += RELUCTANCE_ELECTIONS * node->options.election_ms;
     if (!node__due(node, deadline))
         return false;

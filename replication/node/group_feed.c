@@ -102,6 +102,7 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->heard_ms = group->node->now_ms;
     feed->full = appended->flags & FRAME_FULL;
     feed->stalled = appended->flags & FRAME_STALLED;
+    feed->behind = appended->flags & FRAME_BEHIND;
     feed->cramped = appended->flags & FRAME_CRAMPED;
     if (appended->rejected == 0) {
         feed->match = max_u64(feed->match, appended->index);
@@ -123,6 +124,18 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     }
     feed->sent = max_u64(feed->match, min_u64(appended->index, appended->rejected - 1));
     feed->beat = true;
+}
+
+bool
+feeds_lag(const struct group *group)
+{
+    for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        if (feed_is_alive(group, feed) && !feed->stalled && !feed->lacks_base &&
+            (feed->behind ||
+             group_log_weight(&group->log, feed->match, group->commit) > BEHIND_BYTES))
+            return true;
+    }
+    return false;
 }
 
 void

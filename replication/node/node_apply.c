@@ -12,7 +12,7 @@
 #include "replication/node/cluster_node_internal.h"
 
 enum {
-    APPLY_AIM = 4u << 20,  /* weight of the entries of one job */
+    YIELD_SHARE = 5,       /* of the time of a job, for which a leader then applies nothing */
     CHECKPOINT_MS = 30000, /* the longest that applied entries stay without one */
     CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
     RELEASE_SHARE = 64,    /* less than this part of it is not worth a state record */
@@ -33,6 +33,7 @@ struct apply_job {
     struct payload **payloads;
     struct machine_reply **replies;
     size_t count, reply_count, run_count;
+    uint64_t begun_ms;
     bool applied;
     struct run runs[];
 };
@@ -78,6 +79,21 @@ apply_ended(struct job *job, bool changed)
     return job->status == FTK_OK;
 }
 
+/*
+ * Where applying is the bottleneck, a member that is as fast as its leader never catches up.  So
+ * while one is behind, the leader rests for a fixed share of the time that it applies: that leaves
+ * the member room, and however slow the member is, it cannot slow the cluster by more.
+ */
+static void
+apply_yield(struct group *group, uint64_t begun_ms)
+{
+    struct node *node = group->node;
+    uint64_t rest_ms = min_u64((node->now_ms - begun_ms) / YIELD_SHARE, node->options.election_ms);
+
+    if (rest_ms > 0 && feeds_lag(group))
+        node->apply_retry_ms = node->now_ms + rest_ms;
+}
+
 static void
 apply_done(struct job *job)
 {
@@ -95,6 +111,7 @@ apply_done(struct job *job)
         }
         FTK_ASSERT(run->position.index == group->applied.index + run->count);
         group->applied = run->position;
+        apply_yield(group, apply->begun_ms);
         for (size_t i = run->first; i < run->first + run->count; i++)
             node__observe(group, (struct node_event){.kind = NODE_APPLIED,
                                                      .index = apply->entries[i].index,
@@ -117,7 +134,7 @@ static uint64_t
 run_last(const struct group *group)
 {
     uint64_t applied = group->applied.index, last = min_u64(group->commit, group->durable);
-    uint64_t aim = APPLY_AIM / group->node->options.groups;
+    uint64_t aim = group->node->options.apply_bytes / group->node->options.groups;
 
     if (last > applied + 1 && group_log_weight(&group->log, applied, last) > aim) {
         last = applied + 1;
@@ -187,6 +204,7 @@ apply_begin(struct node *node)
                                     replies * sizeof(void *));
     if (apply == NULL)
         return false;
+    apply->begun_ms = node->now_ms;
     apply->job.run = apply_run;
     apply->job.done = apply_done;
     apply->job.release = apply_release;
