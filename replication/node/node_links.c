@@ -32,13 +32,29 @@ peer_find(struct node *node, uint32_t id)
     return NULL;
 }
 
+/* One that has greeted, is in no configuration that this node knows, and has gone again. */
+static bool
+peer_is_spare(const struct peer *peer)
+{
+    for (size_t i = 0; i < PEER_LINKS; i++) {
+        if (peer->links[i] != NULL)
+            return false;
+    }
+    return !peer->wanted;
+}
+
 struct peer *
 peer_add(struct node *node, uint32_t id)
 {
     struct peer *peer = peer_find(node, id);
 
     FTK_ASSERT(id != 0 && id != node->identity.id);
-    if (peer == NULL && (peer = peer_find(node, 0)) != NULL)
+    if (peer != NULL)
+        return peer;
+    peer = peer_find(node, 0);
+    for (size_t i = PEERS_MAX; peer == NULL && i-- > 0;)
+        peer = peer_is_spare(&node->peers[i]) ? &node->peers[i] : NULL;
+    if (peer != NULL)
         *peer = (struct peer){.id = id};
     return peer;
 }
@@ -79,7 +95,7 @@ link_lose(struct node_link *link, const char *reason)
 {
     struct peer *peer = link->peer;
 
-    if (peer != NULL && peer->link == link)
+    if (peer != NULL && peer->link == link && peer->wanted)
         ftk_log(link->node->options.log, FTK_LOG_WARNING, "lost node %" PRIu32 " at %s: %s",
                 peer->id, peer->peer_address, reason);
     else if (peer != NULL && peer->dialing == link && peer->link == NULL)
@@ -213,7 +229,7 @@ link_establish(struct node_link *link, struct peer *peer)
         peer->greeting_ms = node->now_ms - link->heard_ms;
     if (*place != NULL)
         link_end(*place);
-    else if (!link->bulk)
+    else if (!link->bulk && peer->wanted)
         ftk_log(node->options.log, FTK_LOG_INFO, "connected with node %" PRIu32 " at %s", peer->id,
                 peer->peer_address);
     if (link->dialed)

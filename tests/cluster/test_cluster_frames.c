@@ -63,7 +63,7 @@ attack_end(struct attack *attack)
     if (sanitizer == NULL || sanitizer[0] == 0)
         CHECK(resident_bytes < attack->resident_bytes + GROWTH_MAX);
     /* Nor do refusals flood its log.  A link whose greeting was taken is logged, as any peer's. */
-    RIG_SHELL(0, "test $(grep -vc ' node %d at ' node%d.txt) -lt 5000", STRANGER, attack->place);
+    RIG_SHELL(0, "test $(wc -l <node%d.txt) -lt 5000", attack->place);
     traffic_advance(100);
     CHECK_EQ(rig_view_of(attack->place).term, attack->view.term);
     findings = traffic_verify();
