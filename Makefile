@@ -564,7 +564,7 @@ dist:
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
-DEPS_TEST  := python3 nodejs iproute2 redis-tools redis-server python3-redis
+DEPS_TEST  := python3 nodejs iproute2 redis-tools python3-redis
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.

@@ -24,17 +24,17 @@
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
 #define FRAME_GREETING_MAX 2048u            /* of a frame from somebody who is not known yet */
 
-enum { /* flags */
-       FRAME_CURRENT =
-           1,          /* APPEND: the leader has committed in its term, so `commit` is the latest */
-       FRAME_FULL = 1, /* APPENDED: it has too much to apply and wants no entries */
-       FRAME_STALLED = 2,  /* APPENDED: it cannot write, or is about to stop, and should not lead */
-       FRAME_CRAMPED = 4,  /* APPENDED: its disk is nearly full */
-       FRAME_BEHIND = 8,   /* APPENDED: it has much to apply */
-       FRAME_PRE_VOTE = 1, /* VOTE, VOTED */
-       FRAME_DISRUPT = 2,  /* VOTE: the leader has asked for this election */
-       FRAME_GRANTED = 2,  /* VOTED */
-       FRAME_LAST = 1,     /* CHUNK */
+/* Flags. */
+enum {
+    FRAME_CURRENT = 1,  /* APPEND: the leader has committed in its term */
+    FRAME_FULL = 1,     /* APPENDED: it has too much to apply and wants no entries */
+    FRAME_STALLED = 2,  /* APPENDED: it cannot write, or is about to stop, and should not lead */
+    FRAME_CRAMPED = 4,  /* APPENDED: its disk is nearly full */
+    FRAME_BEHIND = 8,   /* APPENDED: it has much to apply */
+    FRAME_PRE_VOTE = 1, /* VOTE, VOTED */
+    FRAME_DISRUPT = 2,  /* VOTE: the leader has asked for this election */
+    FRAME_GRANTED = 2,  /* VOTED */
+    FRAME_LAST = 1,     /* CHUNK */
 };
 
 /* Name, number, flags, has bytes, and its numbers as fields of struct frame. */

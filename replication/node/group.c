@@ -114,6 +114,7 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
                                .payload = payload_new(entry.bytes),
                                .type = entry.type,
                                .size = (uint32_t)entry.bytes.size};
+    ftk_status rc;
 
     FTK_ASSERT(entry.index > group->commit && entry.index <= log->last + 1);
     if (entry.index <= log->last) {
@@ -127,10 +128,12 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
         group->writing_last = min_u64(group->writing_last, log->last);
         node->members_changed = true;
     }
-    if (node__check(node,
-                    kept.payload == NULL ? FTK_NOMEM : group_log_append(log, kept, members))) {
-        entry.bytes = payload_span(kept.payload);
-        log_queue(node, (struct rfl_change){RFL_APPEND, group->id, entry, {0}, 0}, kept.payload);
+    rc = kept.payload == NULL ? FTK_NOMEM : group_log_append(log, kept, members);
+    if (node__check(node, rc)) {
+        struct rfl_change change = {.kind = RFL_APPEND, .stream = group->id, .entry = entry};
+
+        change.entry.bytes = payload_span(kept.payload);
+        log_queue(node, change, kept.payload);
         node->members_changed |= members != NULL;
         node__observe(group, (struct node_event){NODE_APPENDED, 0, entry.index, entry.term,
                                                  entry.type, entry.bytes});

@@ -62,7 +62,7 @@ attack_end(struct attack *attack)
            attack->resident_bytes >> 10, resident_bytes >> 10);
     if (sanitizer == NULL || sanitizer[0] == 0)
         CHECK(resident_bytes < attack->resident_bytes + GROWTH_MAX);
-    /* Nor do refusals flood its log.  A link whose greeting was taken is logged, as any peer's. */
+    /* Nor is its log flooded. */
     RIG_SHELL(0, "test $(wc -l <node%d.txt) -lt 5000", attack->place);
     traffic_advance(100);
     CHECK_EQ(rig_view_of(attack->place).term, attack->view.term);

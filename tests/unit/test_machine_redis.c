@@ -111,7 +111,9 @@ redis_spawn(struct redis *redis)
     if (redis->pid > 0)
         return;
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    execlp("redis-server", "redis-server", "--port", "0", "--bind", "127.0.0.1", "--unixsocket",
+    /* Debian's redis-tools has the server under this name, without the service that its own package
+     * would start. */
+    execlp("redis-check-rdb", "redis-server", "--port", "0", "--bind", "127.0.0.1", "--unixsocket",
            "socket", "--cluster-enabled", "yes", "--cluster-port", port, "--save", "", "--logfile",
            "log", (char *)NULL);
     _exit(127);
