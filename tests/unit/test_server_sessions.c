@@ -360,12 +360,36 @@ a_node_that_waits_to_be_joined_says_so(void)
     end();
 }
 
+/* A hundred ranges of 2 MB each, all submitted in one go. */
+static void
+large_replies_count_before_more_are_made(void)
+{
+    char line[1100];
+    uint64_t before;
+
+    begin_with(true, (struct server_options){.client_bytes_max = 32 << 20});
+    for (int i = 0; i < 2000; i++) {
+        snprintf(line, sizeof(line), "kiln.put c %01000d v\n", i);
+        manual_send(&client, line);
+    }
+    manual_hear(&client);
+    before = ftk_mem_bytes();
+    other.deaf = true;
+    for (int i = 0; i < 100; i++)
+        manual_send(&other, "kiln.range c - +\n");
+    CHECK_STR(manual_ask(&client, "kiln.count c\n"), ":2000|");
+    CHECK(ftk_mem_bytes() < before + (64 << 20));
+    CHECK_HAS(manual_ask(&client, "info stats\n"), "evicted_clients:1|");
+    end();
+}
+
 TEST_MAIN("server_sessions", TEST(a_pipeline_is_answered_as_if_one_by_one),
           TEST(replies_can_be_switched_off), TEST(each_request_has_the_protocol_of_its_time),
           TEST(a_watched_key_that_changes_voids_the_transaction),
           TEST(a_queued_command_has_no_effect_without_exec),
           TEST(a_transaction_cannot_hold_the_loop_with_local_replies),
-          TEST(a_request_id_is_done_once), TEST(keys_may_cross_slots_when_that_is_allowed),
+          TEST(a_request_id_is_done_once), TEST(large_replies_count_before_more_are_made),
+          TEST(keys_may_cross_slots_when_that_is_allowed),
           TEST(a_large_value_goes_in_and_out_in_pieces),
           TEST(large_values_can_be_queued_and_have_request_ids),
           TEST(a_request_of_many_small_parts_is_staged_whole),
