@@ -233,8 +233,8 @@ def clients_find_their_way_from_a_follower(_):
     who = dict(line.split(":", 1) for line in follower.answers("KILN.NODE").decode().split())
     soon(lambda: leader.answers("KILN.CLUSTER", "JOIN", who["uuid"], who["peer_address"],
                                 who["client_address"]))
-    soon(lambda: follower.run("redis-cli", "cluster", "slots").count("127.0.0.1") == 2)
     soon(lambda: "cluster_state:ok" in follower.run("redis-cli", "cluster", "info"))
+    soon(lambda: follower.run("redis-cli", "cluster", "slots").count("127.0.0.1") == 2)
     same(Wire(follower.port).ask("get a"), b"-MOVED 15495 127.0.0.1:%d\r\n" % leader.port)
     same(follower.run("redis-cli", "-c", "incr", "a"), "2\n")
     assert "All nodes agree" in follower.run("redis-cli", "--cluster", "check",
