@@ -101,7 +101,7 @@ void machine_export_close(struct machine_export *export); /* NULL is fine; it do
 /*
  * Chunks are gathered beside the shard, which goes on applying meanwhile, and put in its place in
  * one transaction.  begin throws away what an earlier import has left, also one before a crash.
- * errors: FTK_CORRUPT (chunk: it is malformed or not the next one; end: the last has not come).
+ * errors: FTK_INVALID (chunk: it is malformed or not the next one; end: the last has not come).
  */
 ftk_status machine_import_begin(struct machine *machine, uint32_t shard);
 ftk_status machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span chunk);

@@ -196,7 +196,7 @@ static void
 import_refuse(struct import *import, const char *reason)
 {
     if (import->view.rc == FTK_OK)
-        import->view.rc = FTK_FAIL(FTK_CORRUPT, "snapshot of shard %u, at chunk %" PRIu64 ": %s",
+        import->view.rc = FTK_FAIL(FTK_INVALID, "snapshot of shard %u, at chunk %" PRIu64 ": %s",
                                    import->view.shard, import->chunks, reason);
 }
 

@@ -341,7 +341,7 @@ import_done(struct job *job)
     struct fetch *fetch = &group->fetch;
     /* A chunk is the source's word, and no fault of this node. */
     bool refused =
-        job->status == FTK_CORRUPT && !import->installed && import->state != FETCH_DISCARDING;
+        job->status == FTK_INVALID && !import->installed && import->state != FETCH_DISCARDING;
     bool imported;
 
     if (refused)

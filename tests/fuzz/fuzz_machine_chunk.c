@@ -50,7 +50,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (rc == FTK_OK)
         use(&rig);
     else
-        FTK_ASSERT(rc == FTK_CORRUPT && strcmp(say(&rig, "?get old"), "$1 1") == 0);
+        FTK_ASSERT(rc == FTK_INVALID && strcmp(say(&rig, "?get old"), "$1 1") == 0);
     ftk_buffer_release(&chunk);
     rig_close(&rig);
     return 0;

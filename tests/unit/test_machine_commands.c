@@ -512,21 +512,21 @@ ON_BOTH(an_import_takes_only_the_next_chunk_and_shows_only_at_its_end)
     machine_export_close(export);
     rig_close(&from);
 
-    CHECK_STATUS(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[0])), FTK_CORRUPT);
+    CHECK_STATUS(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[0])), FTK_INVALID);
     REQUIRE_OK(machine_import_begin(machine, 1));
-    CHECK_STATUS(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[1])), FTK_CORRUPT);
+    CHECK_STATUS(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[1])), FTK_INVALID);
     for (size_t n = 0; n < chunks[0].size; n++) {
         chunks[0].bytes[n] ^= 4;
-        CHECK_STATUS(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[0])), FTK_CORRUPT);
+        CHECK_STATUS(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[0])), FTK_INVALID);
         chunks[0].bytes[n] ^= 4;
     }
     REQUIRE_OK(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[0])));
-    CHECK_STATUS(machine_import_end(machine, 1), FTK_CORRUPT);
+    CHECK_STATUS(machine_import_end(machine, 1), FTK_INVALID);
     SAYS("set b ours", "+OK");
     REQUIRE_OK(machine_import_chunk(machine, 1, ftk_buffer_span(&chunks[1])));
     SAYS("?mget a b", "*2 $-1 $4 ours");
     REQUIRE_OK(machine_import_end(machine, 1));
-    CHECK_STATUS(machine_import_end(machine, 1), FTK_CORRUPT);
+    CHECK_STATUS(machine_import_end(machine, 1), FTK_INVALID);
     rig->index = 2;
     SAYS("?mget a b", "*2 $6 theirs $-1");
     REQUIRE_OK(machine_position(machine, 1, &position, &note));
