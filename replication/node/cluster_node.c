@@ -47,15 +47,15 @@ node__check(struct node *node, ftk_status status)
 bool
 node__lacks_room(const struct node *node)
 {
-    /* An apply may be long on every member alike, so it is stuck only when requests give up. */
-    if (node->apply_busy && node->now_ms - node->apply_since_ms > REQUEST_WAIT_MS)
-        return true;
     return node->log_full || node->apply_full || node->checkpoint_full;
 }
 
 bool
 node__is_stalled(const struct node *node)
 {
+    /* An apply may be long on every member alike, so it is stuck only when requests give up. */
+    if (node->apply_busy && node->now_ms - node->apply_since_ms > REQUEST_WAIT_MS)
+        return true;
     return node__lacks_room(node) ||
            (node->log_busy &&
             node->now_ms - node->log_since_ms > STALL_ELECTIONS * node->options.election_ms);

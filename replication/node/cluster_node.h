@@ -163,9 +163,9 @@ struct node_request {
 
 /*
  * false: too much is under way and it is not taken; try again after a later turn.  Else done is
- * called once, in a bounded time.  Of the reads of one client, group and kind (and index_min) that
- * are submitted in one go, none sees an older state than one before it.  Nothing orders a read and
- * a write that are under way together.
+ * called once, in a bounded time unless the device hangs under its job.  Of the reads of one
+ * client, group and kind (and index_min) that are submitted in one go, none sees an older state
+ * than one before it.  Nothing orders a read and a write that are under way together.
  */
 bool node_submit(struct node *node, struct node_request *request);
 
