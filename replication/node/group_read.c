@@ -12,6 +12,7 @@
 
 enum {
     READ_BYTES_MAX = 32u << 20, /* of requests under way */
+    FIRST_ASK_MS = 3,           /* until a round is put to all voters */
     LOCAL_ELECTIONS = 4,        /* how long a local read waits for the index that it names */
 };
 
@@ -144,23 +145,28 @@ round_is_confirmed(struct group *group)
     return confirmed > members_voters(members) / 2;
 }
 
-static void
-round_ask(struct group *group)
+/* Ask up to `count` voters that have not confirmed this round, but have one from `since` on. */
+static uint32_t
+round_ask(struct group *group, uint32_t count, uint64_t since)
 {
     struct frame round = {.kind = FRAME_ROUND, .term = group->lead_term, .number = group->round};
+    uint32_t asked = 0;
 
     for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
-        if (feed->round != group->round && members_is_voter(group_members(group), feed->id))
+        if (asked < count && feed->round >= since && feed->round != group->round &&
+            members_is_voter(group_members(group), feed->id)) {
             group_send(group, feed->id, round);
+            asked++;
+        }
     }
-    group->round_ms = group->node->now_ms + group->node->options.heartbeat_ms;
-    node__due(group->node, group->round_ms);
+    return asked;
 }
 
 static void
 round_begin(struct group *group)
 {
     uint64_t index = max_u64(writes_tick_for_reads(group), group->commit);
+    uint32_t needed = members_voters(group_members(group)) / 2;
 
     for (struct node_request *request = group->reads.head; request; request = request->next) {
         request->index = index;
@@ -169,7 +175,10 @@ round_begin(struct group *group)
     queue_move(&group->reads_asking, &group->reads);
     group->round++;
     group->node->counts.read_rounds++;
-    round_ask(group);
+    /* Those who made the last round's majority are asked first, and the others only if need be. */
+    group->round_ms = group->node->now_ms;
+    if (round_ask(group, needed, group->round - 1) == needed)
+        group->round_ms += FIRST_ASK_MS;
 }
 
 void
@@ -213,8 +222,11 @@ rounds_turn(struct group *group)
             round_begin(group);
     }
     node__finish_late(node, &group->reads_asking, NODE_NOT_LEADER);
-    if (group->reads_asking.head != NULL && node__due(node, group->round_ms))
-        round_ask(group);
+    if (group->reads_asking.head != NULL && node__due(node, group->round_ms)) {
+        round_ask(group, MEMBERS_MAX, 0);
+        group->round_ms = node->now_ms + node->options.heartbeat_ms;
+        node__due(node, group->round_ms);
+    }
     if (group->reads.head == NULL)
         return;
     if (group->reads.head->deadline_ms == 0)
