@@ -288,7 +288,7 @@ consensus_open(const struct consensus_options *options, uint64_t now_ms,
     *consensus_out = NULL;
     step_begin(step);
     if (FTK_NEW(&c) != FTK_OK)
-        return FTK_NOMEM;
+        return core_failure(RAFT_NOMEM);
     code = raft_init(&c->raft, NULL, NULL, options->id, ADDRESS);
     if (code != 0) {
         ftk_free(c);

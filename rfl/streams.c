@@ -178,7 +178,8 @@ trim(struct rfl_streams *streams)
         if (!anchor->sure)
             FTK_TRY(rfl__anchor_write(anchor, anchor->slot.lsn_start));
         FTK_TRY(rfl_release(streams->log, anchor->slot.lsn_start));
-        FTK_TRY(rfl_has_failed(streams->log) ? FTK_FAILED : FTK_OK);
+        if (rfl_has_failed(streams->log))
+            FTK_TRY(FTK_ANSWER(FTK_FAILED, "the log has failed while segments were let go"));
     }
     streams->trim_wanted = false;
 out:

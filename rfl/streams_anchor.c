@@ -112,7 +112,7 @@ rfl__anchor_write(struct rfl__anchor *anchor, uint64_t lsn_start)
     ftk_error_copy(&error, rc);
     error.status = FTK_IO; /* whatever it was, it does not pass: invariant 7 */
     ftk_error_set(&error);
-    return FTK_IO;
+    return error.status;
 }
 
 /* The anchor is durable, with its name, before the log makes its first file. */

@@ -111,10 +111,9 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
     struct node *node = group->node;
     struct group_log *log = &group->log;
     struct group_entry kept = {.term = entry.term,
-                               .payload = payload_new(entry.bytes),
+
                                .type = entry.type,
                                .size = (uint32_t)entry.bytes.size};
-    ftk_status rc;
 
     FTK_ASSERT(entry.index > group->commit && entry.index <= log->last + 1);
     if (entry.index <= log->last) {
@@ -128,8 +127,8 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
         group->writing_last = min_u64(group->writing_last, log->last);
         node->members_changed = true;
     }
-    rc = kept.payload == NULL ? FTK_NOMEM : group_log_append(log, kept, members);
-    if (node__check(node, rc)) {
+    if (node__check(node, payload_new(entry.bytes, &kept.payload)) &&
+        node__check(node, group_log_append(log, kept, members))) {
         struct rfl_change change = {.kind = RFL_APPEND, .stream = group->id, .entry = entry};
 
         change.entry.bytes = payload_span(kept.payload);
@@ -305,7 +304,7 @@ entries_judge(const struct group *group, const struct frame *append,
         if (entry.type != MACHINE_NOTE)
             continue;
         if (members_decode(entry.bytes, members) != FTK_OK)
-            return FTK_CORRUPT;
+            return FTK_ANSWER(FTK_CORRUPT, "a configuration is malformed");
         if (memcmp(members->cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES) != 0)
             return FTK_ANSWER(FTK_CORRUPT, "a configuration is of another cluster");
         message->members = members;

@@ -6,18 +6,20 @@
 
 enum { RING_CAPACITY_MIN = 64 };
 
-struct payload *
-payload_new(struct ftk_span bytes)
+ftk_status
+payload_new(struct ftk_span bytes, struct payload **payload_out)
 {
     struct payload *payload;
+    ftk_status rc = ftk_alloc(sizeof(*payload) + bytes.size, (void **)&payload);
 
-    if (ftk_alloc(sizeof(*payload) + bytes.size, (void **)&payload) != FTK_OK)
-        return NULL;
+    *payload_out = payload;
+    if (rc != FTK_OK)
+        return rc;
     payload->references = 1;
     payload->size = (uint32_t)bytes.size;
     if (bytes.size > 0)
         memcpy(payload->bytes, bytes.bytes, bytes.size);
-    return payload;
+    return FTK_OK;
 }
 
 struct payload *

@@ -17,7 +17,7 @@ struct payload {
     uint32_t references, size;
     uint8_t bytes[];
 };
-struct payload *payload_new(struct ftk_span bytes); /* with one reference; NULL: no memory */
+ftk_status payload_new(struct ftk_span bytes, struct payload **payload_out); /* one reference */
 struct payload *payload_share(struct payload *payload);
 void payload_drop(struct payload *payload); /* NULL is fine */
 struct ftk_span payload_span(const struct payload *payload);

@@ -282,7 +282,7 @@ fetch_receive(struct group *group, uint32_t peer, const struct frame *frame)
     if (frame->kind == FRAME_GONE) {
         fetch_give_up(group, "it has let it go");
     } else if (frame->number == fetch->received && fetch->chunk == NULL &&
-               (fetch->chunk = payload_new(frame->bytes)) != NULL) {
+               payload_new(frame->bytes, &fetch->chunk) == FTK_OK) {
         fetch->received++;
         fetch->index = frame->index;
         fetch->last = frame->flags & FRAME_LAST;

@@ -262,14 +262,16 @@ hello_receive(struct node_link *link, const struct frame *frame)
     struct frame_hello hello;
     enum frame_reason reason;
     struct peer *peer;
+    ftk_status rc;
 
     if (frame->version_min > FRAME_VERSION_MAX || frame->version_max < FRAME_VERSION_MIN)
         return FTK_FAIL(FTK_VERSION,
                         "%s speaks the versions %d to %d, the other %" PRIu64 " to %" PRIu64,
                         link->node->peer_address, FRAME_VERSION_MIN, FRAME_VERSION_MAX,
                         frame->version_min, frame->version_max);
-    if (frame_hello_decode(frame->bytes, &hello) != FTK_OK)
-        return FTK_CORRUPT;
+    rc = frame_hello_decode(frame->bytes, &hello);
+    if (rc != FTK_OK)
+        return rc;
     if (link->dialed &&
         (link->hello_owed || hello.id != link->peer->id || hello.bulk != link->bulk))
         return FTK_ANSWER(FTK_CORRUPT, "a greeting is not the answer to ours");
@@ -319,9 +321,10 @@ frame_receive(struct node_link *link, struct ftk_span bytes)
 {
     struct node *node = link->node;
     struct frame frame;
+    ftk_status rc = frame_decode(bytes, &frame);
 
-    if (frame_decode(bytes, &frame) != FTK_OK)
-        return FTK_CORRUPT;
+    if (rc != FTK_OK)
+        return rc;
     if (frame.kind == FRAME_REFUSE) {
         refuse_receive(link, &frame);
         return FTK_OK;

@@ -60,9 +60,8 @@ log_queue_state(struct node *node, struct rfl_change change)
     struct payload *payload = NULL;
     uint64_t write = node->writes_begun + 1;
 
-    if (node__check(node, ftk_buffer_status(&node->scratch)))
-        payload = payload_new(ftk_buffer_span(&node->scratch));
-    if (node__check(node, payload == NULL ? FTK_NOMEM : FTK_OK)) {
+    if (node__check(node, ftk_buffer_status(&node->scratch)) &&
+        node__check(node, payload_new(ftk_buffer_span(&node->scratch), &payload))) {
         change.state = payload_span(payload);
         write = log_queue(node, change, payload);
     }
@@ -241,8 +240,7 @@ load_each(void *context, const struct rfl_entry *entry)
     struct payload **place = &load->payloads[entry->index - load->first];
 
     FTK_ASSERT(*place == NULL);
-    *place = payload_new(entry->bytes);
-    return *place == NULL ? FTK_NOMEM : FTK_OK;
+    return payload_new(entry->bytes, place);
 }
 
 ftk_status

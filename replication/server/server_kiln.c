@@ -129,7 +129,7 @@ begin_change(struct command *command, const struct node_change *change)
 {
     struct server *server = command->server;
     uint32_t id = 0;
-    ftk_status rc = FTK_READONLY;
+    ftk_status rc = FTK_ANSWER(FTK_READONLY, "this node is not the leader");
 
     if (server->id != 0 && node_failure(server->options.node) == NULL)
         rc = node_change(server->options.node, change, &id);

@@ -104,6 +104,10 @@ test_path(const char *name)
 {
     char *path = NULL;
 
+    for (size_t i = 0; i < run.paths_count; i++) {
+        if (strcmp(run.paths[i] + strlen(test_dir()) + 1, name) == 0)
+            return run.paths[i];
+    }
     if (run.paths_count == PATHS_MAX || asprintf(&path, "%s/%s", test_dir(), name) < 0) {
         fprintf(stderr, "test_path: too many paths in one case (%d)\n", PATHS_MAX);
         abort();
