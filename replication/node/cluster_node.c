@@ -14,6 +14,8 @@ enum {
     CRAMPED_MS = 20,      /* between two looks at the disk */
     STALL_ELECTIONS = 8,  /* a write of the log that takes so many election times is stuck */
     RETIRE_ELECTIONS = 8, /* the longest that a graceful stop waits */
+    PAUSE_ELECTIONS = 2,  /* a node that runs has a turn in each election time */
+    DAZED_ELECTIONS = 3,  /* a leader that nobody answers has stepped down after two */
 };
 
 void
@@ -22,6 +24,8 @@ node__clock(struct node *node)
     uint64_t now_ms = node->options.host.now_ms(node->options.host.context);
 
     FTK_ASSERT(now_ms >= node->now_ms);
+    if (node->now_ms != 0 && now_ms - node->now_ms > PAUSE_ELECTIONS * node->options.election_ms)
+        node->dazed_ms = now_ms + DAZED_ELECTIONS * node->options.election_ms;
     node->now_ms = now_ms;
 }
 

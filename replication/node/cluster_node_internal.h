@@ -218,6 +218,7 @@ struct node {
     char peer_address[MEMBERS_ADDRESS_MAX], client_address[MEMBERS_ADDRESS_MAX];
     struct ftk_random random;
     uint64_t now_ms, wake_ms;
+    uint64_t dazed_ms; /* until then, what it hears and believes may be from before a pause */
     bool stopped, retiring;
     uint64_t retire_ms;
     struct ftk_error failure;
@@ -371,6 +372,7 @@ uint64_t writes_tick_for_reads(struct group *group);
 bool reads_submit(struct node *node, struct node_request *request);
 void reads_receive(struct group *group, uint32_t peer, const struct frame *frame);
 void reads_lead_ended(struct group *group);
+bool reads_may_vouch(const struct group *group);
 void reads_note_commit(struct group *group, uint64_t commit);
 uint64_t reads_stale_ms(const struct group *group, uint64_t now_ms);
 void reads_turn(struct group *group);

@@ -26,7 +26,7 @@
 
 /* Flags. */
 enum {
-    FRAME_CURRENT = 1,  /* APPEND: the leader has committed in its term */
+    FRAME_CURRENT = 1,  /* APPEND: the leader has committed in its term, and has not just paused */
     FRAME_FULL = 1,     /* APPENDED: it has too much to apply and wants no entries */
     FRAME_STALLED = 2,  /* APPENDED: it cannot write, or is about to stop, and should not lead */
     FRAME_CRAMPED = 4,  /* APPENDED: its disk is nearly full */

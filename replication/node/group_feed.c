@@ -258,10 +258,11 @@ static void
 append_send(struct group *group, struct feed *feed, struct node_link *link, uint32_t count)
 {
     const struct group_log *log = &group->log;
+    bool current = group_is_current(group) && reads_may_vouch(group);
     struct frame frame = {.kind = FRAME_APPEND,
                           .version = link->version,
                           .group = group->id,
-                          .flags = group_is_current(group) ? FRAME_CURRENT : 0,
+                          .flags = current ? FRAME_CURRENT : 0,
                           .term = group->lead_term,
                           .index = feed->sent,
                           .index_term = group_log_term(log, feed->sent),

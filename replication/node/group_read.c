@@ -249,9 +249,20 @@ freshness_advance(struct group *group)
     }
 }
 
+/* Whether the commit index that it knows is of the present.  After a pause, frames that have waited
+ * look new, and a leader has not yet noticed that there is another. */
+bool
+reads_may_vouch(const struct group *group)
+{
+    return group->node->now_ms >= group->node->dazed_ms ||
+           (group->lead_term != 0 && members_voters(group_members(group)) == 1);
+}
+
 void
 reads_note_commit(struct group *group, uint64_t commit)
 {
+    if (!reads_may_vouch(group))
+        return;
     group->fresh_newest = (struct freshness){commit, group->node->now_ms};
     freshness_advance(group);
 }

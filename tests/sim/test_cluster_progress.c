@@ -161,6 +161,60 @@ the_log_waits_for_who_has_just_got_a_snapshot(void)
     end(sim);
 }
 
+/* ---- how far behind a member is ---- */
+
+static uint32_t suspects; /* hosts */
+
+static bool
+a_suspect_seems_fresh(struct sim *sim)
+{
+    for (uint32_t i = 0; i < SIM_HOSTS; i++) {
+        if ((suspects >> i & 1) && status_of(H(i)).stale_ms < 5000)
+            return true;
+    }
+    return false;
+}
+
+/* The others elect a leader, and the paused one wakes in the belief that it leads. */
+static void
+pause_in_a_minority(uint32_t nodes, uint32_t minority)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim *sim = begin(sim_plan_quiet(seed, nodes));
+
+        sim_run_for(sim, seed * 70 * SIM_MS);
+        H(0)->paused_until = sim->now + 12 * SIM_SECOND;
+        suspects = minority;
+        sim_net_split(sim, minority, 20 * SIM_SECOND);
+        sim_run_for(sim, 10 * SIM_SECOND);
+        CHECK(sim_leader(sim, 1) != H(0));
+        CHECK_MSG(!sim_run_until(sim, a_suspect_seems_fresh, 0, 6 * SIM_SECOND), "seed %d",
+                  (int)seed);
+        end(sim);
+    }
+}
+
+static void
+a_leader_that_was_paused_makes_nobody_seem_fresh(void)
+{
+    pause_in_a_minority(3, 1u << 0);
+    pause_in_a_minority(5, 1u << 0 | 1u << 1);
+}
+
+/* Its leader's frames have waited for it, and are as old as the pause. */
+static void
+a_follower_that_was_paused_is_not_fresh_at_once(void)
+{
+    struct sim *sim = begin(sim_plan_quiet(1, 3));
+
+    H(1)->paused_until = sim->now + 10 * SIM_SECOND;
+    suspects = 1u << 1;
+    sim_run_for(sim, 9 * SIM_SECOND);
+    CHECK(!sim_run_until(sim, a_suspect_seems_fresh, 0, SIM_SECOND + 100 * SIM_MS));
+    CHECK(sim_run_until(sim, a_suspect_seems_fresh, 0, 2 * SIM_SECOND));
+    end(sim);
+}
+
 /* ---- links ---- */
 
 static void
@@ -184,4 +238,6 @@ TEST_MAIN("cluster_progress", TEST(disks_that_are_all_slow_elect_a_leader),
           TEST(a_candidate_that_was_cut_off_deposes_nobody),
           TEST(a_leader_whose_database_hangs_hands_over),
           TEST(the_log_waits_for_who_has_just_got_a_snapshot),
+          TEST(a_leader_that_was_paused_makes_nobody_seem_fresh),
+          TEST(a_follower_that_was_paused_is_not_fresh_at_once),
           TEST(two_that_are_far_apart_get_a_link))
