@@ -13,6 +13,7 @@ enum {
     /* A reply holds some 80 KiB before it refers to the store.  With one read under way for each
      * 160 KiB of client_bytes_max, their replies cannot take more than half of it. */
     READ_RESERVE_BYTES = 160 << 10,
+    COSTLY_RUN_MAX = 32, /* replies of 4 MiB each then take half of the clients' default memory */
     SEND_BYTES = 256 << 10, /* gathered for a session in one turn */
 };
 
@@ -470,7 +471,7 @@ choose_kind(struct call *call)
         return true;
     if (session->reads + session->writes > 0 && !same_group)
         return false;
-    if (call->costly && session->writes > 0)
+    if (call->costly && (session->writes > 0 || session->reads >= COSTLY_RUN_MAX))
         return false;
     if (call->kind == CALL_WRITE)
         return session->reads == 0;
@@ -489,6 +490,13 @@ follows_a_refusal(const struct session *session)
     size_t unparsed = session->input.size - session->input_offset;
 
     return session->received_bytes - unparsed <= session->refused_bytes;
+}
+
+void
+server__note_refusal(struct session *session)
+{
+    if (!follows_a_refusal(session))
+        session->refused_bytes = session->received_bytes;
 }
 
 /* session.next goes no further.  reason: for -TRYAGAIN; NULL: it belongs to another node. */

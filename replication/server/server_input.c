@@ -243,11 +243,14 @@ accept_routed(struct command *command, const struct request_command *found)
     if ((found->flags & REQUEST_GROWS) &&
         node_is_full(command->server->options.node, route.group)) {
         reject(command, "OOM", "command not allowed when the disks are nearly full");
+        server__note_refusal(session);
         return false;
     }
     if (session->transaction.open) {
         if (server__serves(command, route, writes))
             return server__transaction_takes(command);
+        if (writes)
+            server__note_refusal(session);
         spoil(session);
         return false;
     }

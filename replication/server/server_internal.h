@@ -267,6 +267,8 @@ bool server__wants_more(const struct session *session); /* the node is busy; see
 void server__calls_abandon(struct session *session);    /* free those that are not under way */
 /* May this node take such a request?  If not, the error that says so is written. */
 bool server__serves(struct command *command, struct route route, bool writes);
+/* The parser's command is a write that is refused before it has a call (rule 7). */
+void server__note_refusal(struct session *session);
 void server__redirect(struct server *server, struct resp_out out, struct route route);
 void server__stage_begin(struct session *session, uint32_t group);
 void server__stage_piece(struct session *session, struct ftk_span piece);

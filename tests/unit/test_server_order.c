@@ -15,7 +15,7 @@ enum { HELD_MAX = 4096 };
 
 static struct node {
     uint32_t id, groups, leaders[2];
-    bool busy, failed;
+    bool busy, failed, full;
     struct members members;
     uint64_t match, index;
     struct node_request *held[HELD_MAX]; /* in the order of node_submit */
@@ -70,9 +70,8 @@ node_leader(const struct node *node, uint32_t group)
 bool
 node_is_full(const struct node *node, uint32_t group)
 {
-    (void)node;
     (void)group;
-    return false;
+    return node->full;
 }
 
 ftk_status
@@ -306,6 +305,34 @@ no_write_overtakes_one_that_was_refused(void)
                                     "-TRYAGAIN An earlier command of this pipeline was refused|");
     manual_send(&client, "set a 3\n");
     CHECK_STR(held(), "W");
+    end();
+}
+
+static void
+no_write_overtakes_one_for_which_there_was_no_room(void)
+{
+    begin();
+    played.full = true;
+    CHECK_STR(manual_ask(&client, "set new 1\ndel old\n"),
+              "-OOM command not allowed when the disks are nearly full|"
+              "-TRYAGAIN An earlier command of this pipeline was refused|");
+    CHECK_HAS(manual_ask(&client, "multi\nset new 1\nexec\ndel old\n"), "|-TRYAGAIN An earlier");
+    CHECK_STR(held(), "");
+    manual_send(&client, "del old\n");
+    CHECK_STR(held(), "W");
+    end();
+}
+
+/* Small replies before them say nothing about the size of theirs. */
+static void
+few_costly_reads_are_under_way_at_once(void)
+{
+    begin();
+    for (int n = 0; n < 40; n++)
+        manual_send(&client, "kiln.range c - +\n");
+    CHECK_EQ(strlen(held()), 32);
+    finish_all(NODE_DONE, "*0");
+    CHECK_EQ(strlen(held()), 8);
     end();
 }
 
@@ -793,7 +820,9 @@ refused_memory_costs_a_session_at_most(void)
 TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(a_later_run_of_reads_and_a_write_wait_for_the_reads),
           TEST(a_read_behind_writes_goes_through_the_log), TEST(watch_never_goes_through_the_log),
-          TEST(no_write_overtakes_one_that_was_refused), TEST(a_follower_names_the_leader),
+          TEST(no_write_overtakes_one_that_was_refused),
+          TEST(no_write_overtakes_one_for_which_there_was_no_room),
+          TEST(few_costly_reads_are_under_way_at_once), TEST(a_follower_names_the_leader),
           TEST(without_a_leader_the_answer_comes_at_once), TEST(nothing_follows_an_unknown_outcome),
           TEST(a_session_outlives_its_requests), TEST(readonly_reads_see_the_token),
           TEST(wait_counts_the_followers_that_have_the_writes),
