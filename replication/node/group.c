@@ -251,7 +251,8 @@ group_propose(struct group *group, enum machine_entry_type type, struct ftk_span
         !node__check(node, consensus_submit(group->consensus, node->now_ms, members, &step)))
         return;
     FTK_ASSERT(!step.save && step.append_count == 1 && step.append_index == group->log.last + 1);
-    entry_append(group, (struct rfl_entry){step.append_index, group->lead_term, type, bytes},
+    entry_append(group,
+                 (struct rfl_entry){step.append_index, group->lead_term, (uint8_t)type, bytes},
                  members);
     node->counts.entries++;
     if (members != NULL && !node->stopped)
