@@ -8,7 +8,7 @@ shift
 shopt -s nullglob
 code=({ftk,cache,rfl,engine/*,replication,replication/*,utils,gigatest}/*.c)
 every=({ftk,cache,rfl,replication,utils,gigatest,include,examples,engine/*,replication/*}/*.[ch]
-    tests/{unit,crash,crash/native,sim,fuzz,schedules,support,cluster}/*.[ch])
+    tests/{unit,crash,crash/native,sim,sim/cluster,fuzz,schedules,support,cluster,cluster/support}/*.[ch])
 [ ${#code[@]} -gt 0 ] || { echo "lint: there is no source file yet" >&2; exit 1; }
 mkdir -p "$build"
 bad=0
