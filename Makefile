@@ -509,7 +509,8 @@ compile_commands:
 lint:
 	@$(MAKE) --no-print-directory deps
 	@sh tests/tidy/deps.sh clang clang-tidy clang-format cppcheck
-	@bash tests/tidy/lint.sh '$(BUILD)' $(CPPFLAGS_ALL)
+	@$(MAKE) --no-print-directory -s '$(RAFT)'
+	@bash tests/tidy/lint.sh '$(BUILD)' $(CPPFLAGS_ALL) -isystem '$(RAFT_DIR)/include'
 format:
 	@sh tests/tidy/deps.sh clang-format
 	clang-format -i --style=file $(ALL_C)

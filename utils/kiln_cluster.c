@@ -239,7 +239,7 @@ json_print(const struct utils_view *view, const struct row *rows)
 int
 utils_cluster_status(const struct utils_call *call)
 {
-    struct row rows[UTILS_MEMBERS_MAX];
+    struct row rows[UTILS_MEMBERS_MAX] = {0};
     struct utils_view view;
     struct job job;
     int result = job_begin(call, &job);

@@ -224,9 +224,9 @@ program_find(char program[PATH_MAX])
     char *slash = size > 0 ? memrchr(program, '/', (size_t)size) : NULL;
 
     if (slash != NULL)
-        strcpy(slash + 1, "kilnd");
+        memcpy(slash + 1, "kilnd", sizeof("kilnd"));
     if (slash == NULL || access(program, X_OK) != 0)
-        strcpy(program, "kilnd");
+        memcpy(program, "kilnd", sizeof("kilnd"));
 }
 
 static ftk_status

@@ -364,7 +364,7 @@ listing_each(void *context, struct ftk_span stored, struct ftk_span value)
 {
     struct listing *listing = context;
     struct run *run = listing->run;
-    struct record record;
+    struct record record = {0};
 
     if (!listing->range.keys_only && !record__decode(value, &record)) {
         view__damaged(&run->view, TABLE_ITEMS);

@@ -63,11 +63,11 @@ static bool
 buckets_grow(struct overlay *overlay)
 {
     size_t count = overlay->bucket_count > 0 ? 4 * overlay->bucket_count : BUCKETS_MIN;
-    struct cell **buckets = overlay__alloc(overlay, count * sizeof(*buckets));
+    struct cell **buckets = overlay__alloc(overlay, count * sizeof(struct cell *));
 
     if (buckets == NULL)
         return false;
-    memset(buckets, 0, count * sizeof(*buckets));
+    memset(buckets, 0, count * sizeof(struct cell *));
     for (size_t n = 0; n < overlay->bucket_count; n++)
         for (struct cell *cell = overlay->buckets[n], *next; cell != NULL; cell = next) {
             next = cell->next;
@@ -172,7 +172,7 @@ overlay__fetch(struct overlay *overlay, enum table table, struct cell **cells, s
     size_t taken = 0;
     uint32_t coll;
 
-    fetch.cells = overlay__alloc(overlay, count * sizeof(*fetch.cells));
+    fetch.cells = overlay__alloc(overlay, count * sizeof(struct cell *));
     for (size_t n = 0; n < count && view->rc == FTK_OK; n++)
         if (cells[n]->table == table && !cells[n]->known) {
             fetch.cells[taken] = cells[n];

@@ -334,7 +334,7 @@ reply__finish(struct run *run, struct machine_reply *reply)
     view__fail(&run->view, ftk_buffer_status(&run->references));
     if (run->pin != NULL)
         view__fail(&run->view, ftk_buffer_status(&run->pin->kept));
-    if (run->view.rc != FTK_OK || (!run->refers && reply->bytes.size <= 2 * FIRST_BYTES))
+    if (run->view.rc != FTK_OK || (!run->refers && reply->bytes.size <= (size_t)2 * FIRST_BYTES))
         return;
     view__fail(&run->view, FTK_NEW(&rest));
     if (rest == NULL)

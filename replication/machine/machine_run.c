@@ -67,7 +67,7 @@ run__want_stored(struct run *run, enum table table, struct ftk_span stored)
     struct cell *cell = overlay__cell(&run->overlay, table, stored, true);
 
     if (run->overlay.cell_count > before)
-        ftk_buffer_add(&run->wanted, &cell, sizeof(cell));
+        ftk_buffer_add(&run->wanted, &cell, sizeof(struct cell *));
 }
 
 static void
@@ -117,7 +117,7 @@ void
 run__fetch(struct run *run)
 {
     struct cell **cells = (void *)run->wanted.bytes;
-    size_t count = run->wanted.size / sizeof(*cells);
+    size_t count = run->wanted.size / sizeof(struct cell *);
 
     view__fail(&run->view, ftk_buffer_status(&run->wanted));
     if (count > 1) {

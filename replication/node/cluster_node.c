@@ -340,8 +340,9 @@ options_take(struct node *node, const struct node_options *given)
     if (!members_address_is_sound(o->peer_address) || !members_address_is_sound(o->client_address))
         return FTK_FAIL(FTK_INVALID, "\"%s\" or \"%s\" is not HOST:PORT", o->peer_address,
                         o->client_address);
-    o->peer_address = strcpy(node->peer_address, o->peer_address);
-    o->client_address = strcpy(node->client_address, o->client_address);
+    o->peer_address = memcpy(node->peer_address, o->peer_address, strlen(o->peer_address) + 1);
+    o->client_address =
+        memcpy(node->client_address, o->client_address, strlen(o->client_address) + 1);
     return FTK_OK;
 }
 

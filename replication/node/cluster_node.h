@@ -93,8 +93,8 @@ struct node_options {
     bool found;
     const char *peer_address, *client_address; /* as others reach it */
     uint32_t groups;                           /* the same in the whole cluster, for ever; 1 */
-    uint32_t heartbeat_ms;                     /* 50 */
-    uint32_t election_ms;                      /* 300; a follower waits once to twice as long */
+    uint64_t heartbeat_ms;                     /* 50 */
+    uint64_t election_ms;                      /* 300; a follower waits once to twice as long */
     uint64_t log_bytes_max;        /* of entries kept for members that lag, all groups; 1 GiB */
     uint64_t log_cache_bytes;      /* of entries in memory that are on the disk too; 16 MiB */
     uint64_t snapshot_bytes_per_s; /* at which it serves snapshots; 64 MiB */

@@ -16,11 +16,11 @@
 #include "rfl/streams.h"
 
 #define NEVER UINT64_MAX
-#define PEERS_MAX (2 * MEMBERS_MAX) /* the members, and as many whose removal is not known yet */
-#define REQUEST_WAIT_MS 10000       /* after which a request is given up */
-#define RETRY_MS 200                /* of a write that found no room */
-#define WINDOW_BYTES (8u << 20)     /* of entries that a member has not acknowledged */
-#define BEHIND_BYTES (2 * WINDOW_BYTES) /* of entries that a member lacks, or has to apply */
+#define PEERS_MAX ((size_t)2 * MEMBERS_MAX) /* members, and those whose removal is not known yet */
+#define REQUEST_WAIT_MS 10000               /* after which a request is given up */
+#define RETRY_MS 200                        /* of a write that found no room */
+#define WINDOW_BYTES (UINT64_C(8) << 20)    /* of entries that a member has not acknowledged */
+#define BEHIND_BYTES (2 * WINDOW_BYTES)     /* of entries that a member lacks, or has to apply */
 
 static inline uint64_t
 min_u64(uint64_t a, uint64_t b)

@@ -346,16 +346,16 @@ message_receive(struct group *group, const struct frame *frame, struct consensus
 }
 
 static ftk_status
-append_receive(struct group *group, const struct frame *frame, struct consensus_message *message)
+append_receive(struct group *group, const struct frame *frame, struct consensus_message message)
 {
     struct members members;
     ftk_status rc;
 
     /* A leader keeps to its window; but one leader after the other could fill the memory. */
     if (group_log_weight(&group->log, group->durable, group->log.last) < 4 * WINDOW_BYTES)
-        FTK_TRY(entries_judge(group, frame, message, &members));
-    FTK_TRY(message_receive(group, frame, message));
-    if (group_leader(group) == message->peer && consensus_term(group->consensus) == frame->term) {
+        FTK_TRY(entries_judge(group, frame, &message, &members));
+    FTK_TRY(message_receive(group, frame, &message));
+    if (group_leader(group) == message.peer && consensus_term(group->consensus) == frame->term) {
         group->keep = frame->keep;
         if (frame->flags & FRAME_CURRENT)
             reads_note_commit(group, frame->commit);
@@ -382,7 +382,7 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
     switch (frame->kind) {
     case FRAME_APPEND:
         message.kind = CONSENSUS_APPEND;
-        return append_receive(group, frame, &message);
+        return append_receive(group, frame, message);
     case FRAME_APPENDED:
         message.kind = CONSENSUS_APPENDED;
         rc = message_receive(group, frame, &message);
@@ -424,7 +424,7 @@ group_link_changed(struct group *group, uint32_t peer, bool up)
     for (uint32_t i = 0; i < members->count && members->at[i].id < node->identity.id; i++)
         before += members->at[i].voter && members->at[i].id != peer;
     consensus_suspect(group->consensus, node->now_ms,
-                      (2 * before + 1) * node->options.heartbeat_ms / 4);
+                      (2 * before + 1) * (uint32_t)node->options.heartbeat_ms / 4);
 }
 
 /* ---- the turn ---- */

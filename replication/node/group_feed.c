@@ -141,7 +141,7 @@ feeds_lag(const struct group *group)
 void
 feeds_beat(struct group *group)
 {
-    uint32_t half_ms = group->node->options.heartbeat_ms / 2;
+    uint64_t half_ms = group->node->options.heartbeat_ms / 2;
 
     for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
         /* Entries are answered only after a sync, and an empty frame at once. */
@@ -159,7 +159,8 @@ static ftk_status
 load_run(struct job *job)
 {
     struct load_job *load = (struct load_job *)job;
-    ftk_status rc = FTK_NEW_ARRAY(&load->payloads, load->count);
+    ftk_status rc =
+        ftk_zalloc_array(sizeof(struct payload *), load->count, (void **)&load->payloads);
 
     if (rc == FTK_OK)
         rc = log_load(job->node, load->group->id, load->first, load->count, load->payloads);

@@ -76,7 +76,7 @@ consensus_begin(struct group *group, struct ballot ballot)
         .term = ballot.term,
         .vote = ballot.vote,
         .log = {log, term_of, members_of, log->base, log->last, group->commit},
-        .election_ms = node->options.election_ms,
+        .election_ms = (uint32_t)node->options.election_ms,
         .seed = (uint32_t)ftk_random_next(&node->random),
     };
     struct consensus_step step;

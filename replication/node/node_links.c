@@ -63,7 +63,7 @@ peer_add(struct node *node, uint32_t id)
 static uint64_t
 dial_time(struct node *node, const struct peer *peer)
 {
-    uint32_t beat = node->options.heartbeat_ms;
+    uint64_t beat = node->options.heartbeat_ms;
 
     return node->now_ms + (peer->id < node->identity.id ? 2 * beat + peer->greeting_ms : beat / 2) +
            ftk_random_below(&node->random, beat);

@@ -33,7 +33,7 @@ batch_grow(struct batch *batch)
     ftk_status rc;
 
     FTK_TRY(ftk_realloc((void **)&batch->changes, capacity * sizeof(*batch->changes)));
-    FTK_TRY(ftk_realloc((void **)&batch->payloads, capacity * sizeof(*batch->payloads)));
+    FTK_TRY(ftk_realloc((void **)&batch->payloads, capacity * sizeof(struct payload *)));
     batch->capacity = capacity;
 out:
     return rc;
@@ -107,7 +107,7 @@ log_hasten_state(struct node *node)
     states_replace(writing, state, payload);
     states_replace(gathering, state, payload);
     memmove(writing->changes + at + 1, writing->changes + at, behind * sizeof(state));
-    memmove(writing->payloads + at + 1, writing->payloads + at, behind * sizeof(payload));
+    memmove(writing->payloads + at + 1, writing->payloads + at, behind * sizeof(struct payload *));
     writing->changes[at] = state;
     writing->payloads[at] = payload_share(payload);
     writing->count++;

@@ -35,7 +35,8 @@ static const char *
 node_name(const uint8_t uuid[MEMBERS_UUID_BYTES], char text[SERVER_ID_CHARACTERS + 1])
 {
     server__hex(uuid, text);
-    memset(text + 2 * MEMBERS_UUID_BYTES, '0', SERVER_ID_CHARACTERS - 2 * MEMBERS_UUID_BYTES);
+    memset(text + (size_t)2 * MEMBERS_UUID_BYTES, '0',
+           SERVER_ID_CHARACTERS - 2 * MEMBERS_UUID_BYTES);
     text[SERVER_ID_CHARACTERS] = 0;
     return text;
 }

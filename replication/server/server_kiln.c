@@ -95,7 +95,7 @@ take_uuid(struct command *command, size_t n, uint8_t uuid[MEMBERS_UUID_BYTES])
 {
     static const char digits[] = "0123456789abcdefABCDEF";
     struct ftk_span text = command->arguments[n].bytes;
-    bool sound = text.size == 2 * MEMBERS_UUID_BYTES;
+    bool sound = text.size == (size_t)2 * MEMBERS_UUID_BYTES;
 
     for (size_t i = 0; sound && i < text.size; i++) {
         const char *digit = memchr(digits, text.bytes[i], sizeof(digits) - 1);
