@@ -113,7 +113,8 @@ struct feed {
     bool lacks_base, full, behind, stalled, cramped;
     bool beat; /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
-    uint64_t round; /* the last round of reads that it has confirmed */
+    uint64_t wall_ms; /* its clock, as heard at heard_ms */
+    uint64_t round;   /* the last round of reads that it has confirmed */
     bool loading;
     uint64_t load_ms; /* not before */
     uint64_t loaded_first;
@@ -358,6 +359,8 @@ void feeds_renew(struct group *group, uint64_t guess);
 void feeds_close(struct group *group);
 void feed_answered(struct group *group, uint32_t id, const struct frame *appended);
 bool feeds_lag(const struct group *group); /* a member that could catch up is behind */
+/* The node's clock; a leader's as far as a majority of the voters bears it out. */
+uint64_t feeds_wall_ms(const struct group *group);
 void feeds_beat(struct group *group);
 void feeds_turn(struct group *group);
 

@@ -43,7 +43,7 @@ enum {
     X(REFUSE, 2, 0, true, F(reason))                                                               \
     X(PING, 3, 0, false, F(position))                                                              \
     X(APPEND, 4, 1, true, F(term), F(index), F(index_term), F(commit), F(keep), F(entries_term))   \
-    X(APPENDED, 5, 15, false, F(term), F(index), F(rejected), F(position))                         \
+    X(APPENDED, 5, 15, false, F(term), F(index), F(rejected), F(position), F(wall_ms))             \
     X(VOTE, 6, 3, false, F(term), F(index), F(index_term))                                         \
     X(VOTED, 7, 3, false, F(term))                                                                 \
     X(TIMEOUT_NOW, 8, 0, false, F(term), F(index), F(index_term))                                  \
@@ -65,6 +65,7 @@ struct frame {
     uint64_t version_min, version_max, reason;
     uint64_t position; /* of the sender's log: it has made so much durable (struct frame_start) */
     uint64_t term, index, index_term, commit, entries_term, rejected; /* struct consensus_message */
+    uint64_t wall_ms;  /* the sender's clock, since 1970 */
     uint64_t keep;     /* every member has the entries up to here */
     uint64_t number;   /* of a round of reads, or of a chunk */
     uint64_t snapshot; /* chosen by who fetches it */

@@ -82,6 +82,7 @@ message_send(struct group *group, const struct consensus_message *message)
     switch (message->kind) {
     case CONSENSUS_APPENDED:
         frame.kind = FRAME_APPENDED;
+        frame.wall_ms = node->options.host.wall_ms(node->options.host.context);
         frame.position = *identity_position(node);
         frame.flags = (unapplied_weight(group) > node->options.log_bytes_max ? FRAME_FULL : 0) |
                       (unapplied_weight(group) > BEHIND_BYTES ? FRAME_BEHIND : 0) |

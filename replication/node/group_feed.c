@@ -7,7 +7,7 @@
  * *probes* with empty frames until the member accepts one, and goes on from there.  A member that
  * rejects the oldest entry that the leader knows of is offered a snapshot.
  */
-#include <inttypes.h>
+#include <stdlib.h>
 
 #include "replication/node/cluster_node_internal.h"
 
@@ -16,6 +16,8 @@ enum {
     BACKLOG_AIM = 1u << 20, /* on a link; a heartbeat waits behind no more than about this */
     LOAD_AIM = 1u << 20,    /* of entries that are read back at a time */
     ALIVE_ELECTIONS = 2,
+    WALL_SLACK_MS = 1000, /* by which good clocks may differ, besides an election time */
+    WALL_DRIFT = 1000,    /* and they drift by one part in so many */
 };
 
 struct load_job {
@@ -100,6 +102,7 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     if (feed == NULL)
         return;
     feed->heard_ms = group->node->now_ms;
+    feed->wall_ms = min_u64(appended->wall_ms, INT64_MAX);
     feed->full = appended->flags & FRAME_FULL;
     feed->stalled = appended->flags & FRAME_STALLED;
     feed->behind = appended->flags & FRAME_BEHIND;
@@ -136,6 +139,27 @@ feeds_lag(const struct group *group)
             return true;
     }
     return false;
+}
+
+/* The shard's clock never goes back, so a single clock that jumps ahead must not move it. */
+uint64_t
+feeds_wall_ms(const struct group *group)
+{
+    const struct node *node = group->node;
+    const struct members *members = group_members(group);
+    uint64_t own = node->options.host.wall_ms(node->options.host.context);
+    uint64_t clocks[MEMBERS_MAX] = {own};
+    uint32_t count = 1, majority = members_voters(members) / 2 + 1;
+
+    for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        uint64_t age_ms = node->now_ms - feed->heard_ms;
+
+        if (feed->heard_ms != NEVER && members_is_voter(members, feed->id))
+            clocks[count++] = feed->wall_ms + age_ms + age_ms / WALL_DRIFT + WALL_SLACK_MS +
+                              node->options.election_ms;
+    }
+    qsort(clocks, count, sizeof(clocks[0]), ftk_u64_order);
+    return min_u64(own, clocks[count > majority ? count - majority : 0]);
 }
 
 void

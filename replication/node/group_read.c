@@ -112,7 +112,7 @@ read_begin(struct node *node, struct queue *requests, size_t count)
     read->job.run = read_run;
     read->job.done = read_done;
     read->group = requests->head->group;
-    read->wall_ms = node->options.host.wall_ms(node->options.host.context);
+    read->wall_ms = count > 0 ? feeds_wall_ms(&node->groups[read->group - 1]) : 0;
     for (struct node_request *request = requests->head; read->count < count;
          request = request->next)
         read->reads[read->count++] = (struct machine_read){request->bytes, &request->reply};

@@ -61,10 +61,11 @@ proposal_take(struct group *group)
     return queue_take(&group->proposals);
 }
 
+/* A leader that has committed in its term has heard the clocks of a majority. */
 static bool
 may_propose(const struct group *group)
 {
-    return group->lead_term != 0 && group->transfer.to == 0 && !group->node->stopped &&
+    return group_is_current(group) && group->transfer.to == 0 && !group->node->stopped &&
            consensus_may_submit(group->consensus) &&
            group_log_weight(&group->log, group->applied.index, group->log.last) < UNAPPLIED_MAX;
 }
@@ -92,8 +93,7 @@ entry_propose(struct group *group)
     }
     if (!node__check(node, ftk_buffer_status(entry)))
         return;
-    request_entry_seal(entry, node->options.host.wall_ms(node->options.host.context),
-                       ftk_random_next(&node->random));
+    request_entry_seal(entry, feeds_wall_ms(group), ftk_random_next(&node->random));
     group->entry_ms = node->now_ms;
     group_propose(group, MACHINE_REQUESTS, ftk_buffer_span(entry), NULL);
 }
@@ -101,12 +101,10 @@ entry_propose(struct group *group)
 uint64_t
 writes_tick_for_reads(struct group *group)
 {
-    const struct node_host *host = &group->node->options.host;
     const struct machine_position *at = &group->applied;
 
     if (at->due_ms <= at->clock_ms || group->node->now_ms < group->entry_ms + TICK_URGENT_MS ||
-        at->due_ms > host->wall_ms(host->context) || !may_propose(group) ||
-        node__is_stalled(group->node))
+        at->due_ms > feeds_wall_ms(group) || !may_propose(group) || node__is_stalled(group->node))
         return 0;
     entry_propose(group);
     return group->log.last;
@@ -126,7 +124,7 @@ tick_turn(struct group *group)
             entry_propose(group);
         return;
     }
-    wall_ms = node->options.host.wall_ms(node->options.host.context);
+    wall_ms = feeds_wall_ms(group);
     if (at->due_ms > wall_ms)
         node__due(node, node->now_ms + min_u64(at->due_ms - wall_ms, TICK_MS));
     else if (node__due(node, group->entry_ms + TICK_MS))

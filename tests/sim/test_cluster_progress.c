@@ -233,8 +233,29 @@ two_that_are_far_apart_get_a_link(void)
     }
 }
 
-TEST_MAIN("cluster_progress", TEST(disks_that_are_all_slow_elect_a_leader),
-          TEST(a_slow_disk_that_is_needed_can_vote),
+/* The cluster's time never goes back, so one that had gone years ahead would stand still. */
+static void
+one_wrong_clock_does_not_move_the_time(void)
+{
+    const int64_t year_ms = INT64_C(365) * 24 * 3600 * 1000;
+
+    for (uint32_t wrong = 0; wrong < 4; wrong++) {
+        struct sim *sim = begin(sim_plan_quiet(1 + wrong, 3));
+        uint64_t before;
+
+        REQUIRE(takes_a_write(sim, 5));
+        before = status_of(H(0)).applied.clock_ms;
+        H(wrong % 3)->wall_offset_ms += wrong < 3 ? year_ms : 0;
+        H(1)->wall_offset_ms -= wrong < 3 ? 0 : year_ms;
+        sim_run_for(sim, SIM_SECOND);
+        REQUIRE(takes_a_write(sim, 5));
+        CHECK_MSG(status_of(H(0)).applied.clock_ms - before - 5000 < 5000, "case %u", wrong);
+        end(sim);
+    }
+}
+
+TEST_MAIN("cluster_progress", TEST(one_wrong_clock_does_not_move_the_time),
+          TEST(disks_that_are_all_slow_elect_a_leader), TEST(a_slow_disk_that_is_needed_can_vote),
           TEST(a_candidate_that_was_cut_off_deposes_nobody),
           TEST(a_leader_whose_database_hangs_hands_over),
           TEST(the_log_waits_for_who_has_just_got_a_snapshot),

@@ -172,7 +172,8 @@ an_old_entry_on_a_majority_is_not_committed_by_that(void)
     sim_host_halt(H(0), SIM_KILL);
     script.feeds[4] = 0;
     elect(sim, 4);
-    CHECK(!set(sim, 2, 4, 200));
+    sim_run_for(sim, MOMENT);
+    CHECK_EQ(status_of(H(4)).durable, before + 1); /* its first entry, where the write is */
     sim_host_halt(H(4), SIM_KILL);
 
     script.feeds[0] = SIM_ALL;
@@ -188,7 +189,7 @@ an_old_entry_on_a_majority_is_not_committed_by_that(void)
     let_all_pass();
     sim_host_start(H(4));
     elect(sim, 4);
-    CHECK_EQ(get(sim, 4), 200);
+    CHECK_EQ(get(sim, 4), LINEARIZABLE_ABSENT);
     CHECK_EQ(sim->counters[SIM_TRUNCATIONS], 3);
     sim_host_start(H(0));
     end(sim);
