@@ -19,6 +19,7 @@ from clusterbench_systems import KEYS, Etcd, Failure, Kiln, Load, Redis, run, sp
 
 ROWS = ("writes", "reads", "pipelined", "gaps", "catch-up", "snapshot", "memory")
 DEPTHS = (1, 16, 256)
+TURNS = 3  # that each system has in a round
 READ_RATIOS = (2, 2.5, 3)
 FULL_LOAD = (50, 16)  # connections, pipeline
 ETCD_TIMING = ("--heartbeat-interval", 50, "--election-timeout", 300)  # as kilnd has them
@@ -42,6 +43,7 @@ class Table:
         """Of the rounds, that with the worst ratio."""
         if not peer:
             return self.add(what, f"{min(own):,.0f}/s")
+        note(f"{what}, each round: " + ", ".join(f"{a:,.0f} / {b:,.0f}" for a, b in zip(own, peer)))
         own, peer = min(zip(own, peer), key=lambda pair: pair[0] / pair[1])
         return self.add(what, f"{own:,.0f}/s", (peer_name, f"{peer:,.0f}/s"), f"{own / peer:.2f}",
                         f">= {asked}", own / peer >= asked)
@@ -67,40 +69,47 @@ def note(words):
     print(words, file=sys.stderr, flush=True)
 
 
-def rates(system, reads):
-    with system:
-        if reads and isinstance(system, Kiln):
-            system.fill(KEYS)
-        return [system.rate(reads, depth) for depth in DEPTHS]
+def in_turns(options, systems, rate):
+    """The mean rate of each system.  They take short turns, so that all meet the same machine."""
+    turns = [[rate(system, options.seconds / TURNS) for system in systems] for _ in range(TURNS)]
+    return [statistics.mean(figures) for figures in zip(*turns)]
+
+
+@contextlib.contextmanager
+def fresh(options, peers):
+    """kiln, and its peers if they are wanted; each is idle while another is measured."""
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(make(options)) for make in [Kiln] + peers * options.peers]
 
 
 def row_rates(options, table, reads):
-    """Only one system runs at a time, and each round has fresh ones."""
-    own, etcd, redis = [], [], []
+    peers = {"etcd": Etcd}
+    if not reads:
+        peers["Redis, WAIT 2"] = lambda options: Redis(options, durable=True)
+    rounds = {depth: [] for depth in DEPTHS}
     for _ in range(options.rounds):
-        own.append(rates(Kiln(options), reads))
-        if options.peers:
-            etcd.append(rates(Etcd(options), reads))
-        if options.peers and not reads:
-            redis.append(rates(Redis(options, durable=True), reads))
-    for i, depth in enumerate(DEPTHS):
+        with fresh(options, list(peers.values())) as systems:
+            if reads:
+                systems[0].fill(KEYS)
+            for depth in DEPTHS:
+                rounds[depth].append(in_turns(
+                    options, systems, lambda system, seconds: system.rate(reads, depth, seconds)))
+    for depth, read_ratio in zip(DEPTHS, READ_RATIOS):
         what = f"{'linearizable reads' if reads else 'durable writes'}, depth {depth}"
-        ours = [figures[i] for figures in own]
-        table.add_rates(what, ours, "etcd", [figures[i] for figures in etcd],
-                        READ_RATIOS[i] if reads else 2.5)
-        if redis:
-            table.add_rates(what, ours, "Redis, WAIT 2", [figures[i] for figures in redis], 1)
+        own, *others = zip(*rounds[depth])
+        for name, peer, asked in zip(peers, others or [()], (read_ratio if reads else 2.5, 1)):
+            table.add_rates(what, own, name, peer, asked)
 
 
 def row_pipelined(options, table):
-    own, redis = [], []
+    rounds = []
     for _ in range(options.rounds):
-        with Kiln(options) as system:
-            own.append(system.pipelined_rate())
-        if options.peers:
-            with Redis(options, durable=False) as system:
-                redis.append(system.pipelined_rate())
-    table.add_rates("SET, redis-benchmark -P 16 -c 50", own, "Redis, no sync", redis, 0.5)
+        with fresh(options, [lambda options: Redis(options, durable=False)]) as systems:
+            rounds.append(in_turns(options, systems,
+                                   lambda system, seconds: system.pipelined_rate(seconds)))
+    own, *others = zip(*rounds)
+    table.add_rates("SET, redis-benchmark -P 16 -c 50", own, "Redis, no sync",
+                    others[0] if others else (), 0.5)
 
 
 def gaps(system, how, count):

@@ -202,21 +202,21 @@ class System:
 class RespSystem(System):
     WRITE = "set"
 
-    def rate(self, reads, depth):
+    def rate(self, reads, depth, seconds):
         with Load(self, "get" if reads else self.WRITE, (depth, 1), KEYS) as load:
-            return load.steady_rate(self.options.seconds)
+            return load.steady_rate(seconds)
 
     def fill(self, keys):
         with Load(self, "fill", (8, 256), keys) as load:
             load.process.wait()
             load.samples()
 
-    def pipelined_rate(self):
+    def pipelined_rate(self, seconds):
         def benchmark(requests):
             output = run(["redis-benchmark", "-p", self.leader().port, "-t", "set", "-P", 16, "-c",
                           50, "-d", VALUE_BYTES, "-r", KEYS, "-n", requests, "--csv"])
             return float(re.search(r'"SET","([0-9.]+)"', output)[1])
-        return benchmark(max(8000, int(benchmark(40000) * self.options.seconds)))
+        return benchmark(max(8000, int(benchmark(40000) * seconds)))
 
 
 class Kiln(RespSystem):
@@ -341,7 +341,7 @@ class Etcd(System):
         counts = {code: float(n) for code, n in re.findall(pattern, self.http(node, "/metrics"))}
         return counts.pop("OK"), sum(counts.values())
 
-    def h2load(self, method, connections, streams):
+    def h2load(self, method, connections, streams, seconds):
         """gRPC answers a failure with status 200 too, so etcd's own count must bear h2load out."""
         message = b"\x0a" + bytes([len(self.KEY)]) + self.KEY  # field 1, the key
         if method == "Put":  # field 2, the value; its size is a varint of two bytes
@@ -351,16 +351,16 @@ class Etcd(System):
         node = self.leader()
         before = self.handled(node, method)
         output = run(["h2load", "-c", connections, "-m", streams, "-d", self.dir + "/body", "-D",
-                      f"{int(self.options.seconds * 1000)}ms", "--warm-up-time",
+                      f"{int(seconds * 1000)}ms", "--warm-up-time",
                       f"{int(WARM_UP_S * 1000)}ms", "-H", "content-type: application/grpc", "-H",
                       "te: trailers", f"http://{node.address}/etcdserverpb.KV/{method}"])
         counted = int(re.search(r"(\d+) succeeded", output)[1])
         good, bad = (now - then for now, then in zip(self.handled(node, method), before))
         if not 0 < counted <= good or bad > 2 * connections * streams:  # the last ones are cut off
             raise Failure(f"h2load counts {counted}, etcd {good:.0f} good and {bad:.0f} bad calls")
-        return counted / self.options.seconds
+        return counted / seconds
 
-    def rate(self, reads, depth):
+    def rate(self, reads, depth, seconds):
         """The better of `depth` connections, and one connection with so many streams."""
         shapes = {(depth, 1), (1, depth)}
-        return max(self.h2load("Range" if reads else "Put", *shape) for shape in shapes)
+        return max(self.h2load("Range" if reads else "Put", *shape, seconds) for shape in shapes)
