@@ -79,6 +79,7 @@ struct rfl_stats {
     uint64_t syncs, sync_ns;        /* fdatasync calls and time in them */
     uint64_t waiters_served;        /* commits made durable; / syncs = group size */
     uint64_t segments, segments_spare, bytes_on_disk;
+    bool files_change;     /* one is being made or retired, and bytes_on_disk may lack it */
     uint64_t prewrites;    /* pieces written with zeros ahead of use */
     uint64_t segments_raw; /* segments taken into use with their space allocated only */
     uint64_t lsn_oldest, lsn_end, lsn_written, lsn_durable;

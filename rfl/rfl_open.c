@@ -691,6 +691,7 @@ rfl_stats(struct rfl_log *log, struct rfl_stats *stats_out)
     stats_out->segments = 0;
     stats_out->segments_spare = 0;
     stats_out->bytes_on_disk = 0;
+    stats_out->files_change = log->preparing || log->recycling;
     for (const struct rfl__segment *s = log->oldest; s != NULL; s = s->next) {
         stats_out->segments++;
         stats_out->bytes_on_disk += s->bytes;

@@ -334,6 +334,7 @@ rfl_streams_stats(struct rfl_streams *streams)
     rfl_stats(streams->log, &stats);
     return (struct rfl_streams_stats){.position = atomic_load(&streams->position),
                                       .disk_bytes = stats.bytes_on_disk + RFL_ANCHOR_BYTES,
+                                      .files_change = stats.files_change,
                                       .syncs = stats.syncs,
                                       .sync_ns = stats.sync_ns};
 }

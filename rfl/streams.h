@@ -100,6 +100,7 @@ struct rfl_streams_stats {
      * open makes it smaller than a value that was told. */
     uint64_t position;
     uint64_t disk_bytes; /* of all files */
+    bool files_change;   /* disk_bytes may lack one that is being made or retired */
     uint64_t syncs, sync_ns;
 };
 struct rfl_streams_stats rfl_streams_stats(struct rfl_streams *streams);

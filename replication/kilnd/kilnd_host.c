@@ -149,6 +149,7 @@ static bool
 host_is_cramped(void *context)
 {
     struct kilnd *kilnd = context;
+    struct rfl_streams_stats before = rfl_streams_stats(kilnd->streams), after;
     uint64_t room, total, kept;
     kiln_stat stat;
 
@@ -157,9 +158,14 @@ host_is_cramped(void *context)
     kept = total / 2 < ROOM_KEPT_BYTES ? total / 2 : ROOM_KEPT_BYTES;
     kiln_stat_init(&stat);
     if (room >= kept || kiln_stat_get(kilnd->db, &stat) != KILN_OK)
-        return false;
-    room += rfl_streams_stats(kilnd->streams).disk_bytes;
-    return room + (stat.file_pages_free + stat.pages_pending) * stat.page_bytes < kept;
+        return kilnd->cramped = false;
+    after = rfl_streams_stats(kilnd->streams);
+    room += after.disk_bytes + (stat.file_pages_free + stat.pages_pending) * stat.page_bytes;
+    /* A segment in the making has taken its room and is not counted yet: no alarm begins then. */
+    if (room >= kept ||
+        !(before.files_change || after.files_change || before.disk_bytes != after.disk_bytes))
+        kilnd->cramped = room < kept;
+    return kilnd->cramped;
 }
 
 struct node_host

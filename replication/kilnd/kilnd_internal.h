@@ -25,6 +25,7 @@ struct kilnd {
 
     uv_loop_t loop;
     bool looping; /* the loop and its three handles are open */
+    bool cramped; /* as it last told the node */
     uv_prepare_t before_sleep;
     uv_timer_t alarm;
     uv_poll_t bell_poll;
