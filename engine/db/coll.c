@@ -431,6 +431,10 @@ coll_name_next(kiln_txn *txn, kiln_coll after, uint64_t skip, char *buffer, size
             rc = FTK_FAIL(FTK_CORRUPT, "catalog entry of %zu bytes", value.size);
             goto out;
         }
+        if (ftk_get_be32((const uint8_t *)key.data + 1) < after) {
+            rc = FTK_FAIL(FTK_CORRUPT, "the catalog is out of order behind collection %u", after);
+            goto out;
+        }
         if (ftk_get_be32((const uint8_t *)key.data + 1) == after ||
             ((const uint8_t *)value.data)[CATALOG_NAME] == COLL_RESERVED_NAME_BYTE || skip-- > 0)
             continue;

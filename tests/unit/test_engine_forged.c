@@ -126,6 +126,45 @@ container_in_the_dictionary_s_collection_is_corrupt(void)
     end(db, txn);
 }
 
+/* The first leaf of the catalog comes again behind the second. */
+static void
+list_of_a_catalog_that_goes_back_is_corrupt(void)
+{
+    char name[KILN_COLLECTION_NAME_MAX + 1];
+    kiln_coll after = 0, coll;
+    uint8_t page[PAGE];
+    kiln_status rc;
+    uint64_t root;
+    kiln_db *db;
+    kiln_txn *txn;
+
+    disk = simdisk_new(NULL);
+    db = engine_open(disk, KILN_CREATE);
+    txn = engine_begin(db, KILN_WRITE);
+    for (unsigned i = 0; i < 400; i++) {
+        snprintf(name, sizeof name, "collection of number %u", i);
+        (void)engine_coll(txn, name);
+    }
+    OK(kiln_txn_commit(txn));
+    REQUIRE_EQ(db->newest.catalog_height, 2);
+    root = page_ref_id(db->newest.catalog_root);
+    OK(kiln_close(db));
+    forge = forge_of(disk, "/db/data.kdb");
+    forge_read(&forge, root, page);
+    node_set_child((struct node){page, PAGE}, 2, node_child(page, 0));
+    forge_write(&forge, root, page);
+    db = engine_open(disk, 0);
+    txn = engine_begin(db, KILN_READ);
+    for (; (rc = kiln_coll_next(txn, after, name, sizeof name, &coll)) == KILN_OK; after = coll)
+        REQUIRE(coll > after);
+    STATUS(rc, KILN_CORRUPT);
+    CHECK_HAS(kiln_txn_error(txn)->text, "out of order");
+    for (uint64_t n = 0; (rc = kiln_coll_name(txn, n, name, sizeof name, &coll)) == KILN_OK; n++)
+        REQUIRE(n < 400);
+    STATUS(rc, KILN_CORRUPT);
+    end(db, txn);
+}
+
 /* ---- the dictionary -------------------------------------------------------------------------- */
 
 /* Row `number` of a kind comes behind the one after it. */
@@ -682,6 +721,7 @@ leaf_splits_whatever_its_entries_are(void)
 }
 
 TEST_MAIN("engine_forged", TEST(catalog_name_of_number_0_is_corrupt),
+          TEST(list_of_a_catalog_that_goes_back_is_corrupt),
           TEST(container_in_the_dictionary_s_collection_is_corrupt),
           TEST(containers_out_of_order_are_corrupt), TEST(indexes_out_of_order_are_corrupt),
           TEST(page_of_a_transaction_to_come_is_corrupt), TEST(reference_to_no_page_is_corrupt),
