@@ -316,6 +316,8 @@ struct cache_run {
 };
 ftk_status cache_fetch_run(struct cache *cache, const struct cache_run *run);
 void cache_unpin_run(struct cache *cache, uint64_t first, uint64_t count);
+/* Pin all of these pages, which are a run's if `raw`, if that takes no read; else none: false. */
+bool cache_pin_resident(struct cache *cache, uint64_t first, uint64_t count, bool raw);
 /*
  * Outside an epoch: read whole runs that are going to be wanted, with I/Os under way together, and
  * wait for them.  Nothing is pinned.  Best effort: a run is left out if it is longer than

@@ -778,6 +778,22 @@ cache_fetch_run(struct cache *cache, const struct cache_run *run)
     return rc;
 }
 
+bool
+cache_pin_resident(struct cache *cache, uint64_t first, uint64_t count, bool raw)
+{
+    const struct cache__read read = {.cache = cache, .raw = raw};
+    uint64_t pinned = 0;
+    uint32_t state;
+
+    if (check_range(cache, first, count) != FTK_OK) /* who fetches them gets the error */
+        return false;
+    while (pinned < count && try_pin(&read, first + pinned, &state))
+        pinned++;
+    if (pinned < count)
+        cache_unpin_run(cache, first, pinned);
+    return pinned == count;
+}
+
 /* ---- many short runs ------------------------------------------------------------------------- */
 
 struct claimed_runs { /* READING, so none overlaps another; ascending */

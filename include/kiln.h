@@ -77,7 +77,8 @@ typedef enum kiln_status {
     KILN_CANCELED = 16,    /* a callback asked to stop */
     KILN_UNSUPPORTED = 17, /* not supported on this system */
     KILN_TRUNCATED = 18,   /* the caller's buffer is too small; the needed size is told */
-    KILN_CONSTRAINT = 19   /* a record lacks a required field, or has a wrong type */
+    KILN_CONSTRAINT = 19,  /* a record lacks a required field, or has a wrong type */
+    KILN_WOULDBLOCK = 20   /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
 } kiln_status;
 
 KILN_API const char *kiln_status_text(kiln_status status); /* static, never NULL */
@@ -319,11 +320,18 @@ KILN_API kiln_status kiln_compact(kiln_db *db,
 
 /* ---- transactions ---------------------------------------------------------------------------- */
 
-enum { KILN_READ = 0, KILN_WRITE = 1 };
+/*
+ * KILN_READ_NOWAIT is a reader for the thread of an event loop: it never reads from the device and
+ * never waits for it, for memory or for the replay of the log.  Its begin and each of its calls may
+ * answer KILN_WOULDBLOCK instead, which changes nothing: a cursor that steps stays where it was.
+ * Nothing is fetched because of it, so repeat the work in a KILN_READ on another thread.  It cannot
+ * be renewed (KILN_STATE).
+ */
+enum { KILN_READ = 0, KILN_WRITE = 1, KILN_READ_NOWAIT = 2 };
 
 typedef struct kiln_txn_options {
     size_t size;
-    uint32_t kind;              /* KILN_READ or KILN_WRITE */
+    uint32_t kind;              /* KILN_READ, KILN_WRITE or KILN_READ_NOWAIT */
     kiln_durability durability; /* of this commit */
     uint32_t timeout_ms;        /* KILN_WRITE: wait for the writer lock; 0xffffffff: the database's;
                                    0: do not wait */
@@ -334,7 +342,7 @@ KILN_API void kiln_txn_options_init(kiln_txn_options *options);
 /*
  * Begin a transaction.  Writers: one at a time, first come first served.  Readers: any number, they
  * see the newest commit and keep seeing it, take no lock and block no one.
- * errors: KILN_TIMEOUT, KILN_READONLY, KILN_FAILED, KILN_NOMEM.
+ * errors: KILN_TIMEOUT, KILN_READONLY, KILN_FAILED, KILN_NOMEM, KILN_WOULDBLOCK.
  */
 KILN_API kiln_status kiln_txn_begin(kiln_db *db, uint32_t kind, kiln_txn **txn_out);
 KILN_API kiln_status kiln_txn_begin_with(kiln_db *db, const kiln_txn_options *options,

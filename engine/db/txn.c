@@ -170,7 +170,7 @@ catalog_set(kiln_txn *txn)
 static void
 txn_start(kiln_txn *txn)
 {
-    txn->inside = false;
+    txn->inside = txn->reader.nowait = false;
     txn->refusal = TXN_FIT;
     txn->error.status = FTK_OK;
     txn->error.text[0] = 0;
@@ -335,6 +335,28 @@ begin(kiln_db *db, bool write, kiln_durability durability, kiln_txn **txn_out)
     return FTK_OK;
 }
 
+static ftk_status
+begin_nowait(kiln_db *db, kiln_txn **txn_out)
+{
+    kiln_txn *txn;
+    ftk_status rc;
+
+    if (!early_is_done(db))
+        return txn_would_block();
+    rc = begin_blank(db, false, &txn);
+    if (rc != FTK_OK)
+        return rc;
+    if (!db_try_pin(db, txn->slot, &txn->snapshot, &txn->reader.beside)) {
+        txn_abort(txn);
+        return txn_would_block();
+    }
+    catalog_set(txn);
+    txn->reader.nowait = true;
+    FTK_DEBUG_ASSERT((txn_check(txn), true));
+    *txn_out = txn;
+    return FTK_OK;
+}
+
 ftk_status
 txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
           kiln_txn **txn_out)
@@ -345,8 +367,11 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
         return rc;
     if (kind == KILN_READ)
         return begin(db, false, durability, txn_out);
+    if (kind == KILN_READ_NOWAIT)
+        return begin_nowait(db, txn_out);
     if (kind != KILN_WRITE)
-        return FTK_FAIL(FTK_INVALID, "a transaction is KILN_READ or KILN_WRITE, not %u", kind);
+        return FTK_FAIL(FTK_INVALID,
+                        "a transaction is KILN_READ, KILN_WRITE or KILN_READ_NOWAIT, not %u", kind);
     if (db->read_only)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only");
     rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
@@ -385,6 +410,8 @@ txn_renew(kiln_txn *txn)
         return rc;
     if (txn->write)
         return FTK_FAIL(FTK_STATE, "a write transaction cannot be renewed");
+    if (txn->reader.nowait)
+        return FTK_FAIL(FTK_STATE, "a transaction that does not wait cannot be renewed");
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
     for (kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next) {
         cursor_unposition(cursor);

@@ -159,7 +159,7 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
     uint32_t count = node_count(parent.page);
     uint32_t from = pos + 1, n = 0, most;
 
-    if (!(cursor->flags & KILN_CURSOR_SCAN))
+    if (!(cursor->flags & KILN_CURSOR_SCAN) || cursor->txn->reader.nowait)
         return;
     if (++cursor->scanned >= LONG_SCAN || !forward) {
         if (cursor->scanned >= cursor->scan_on)

@@ -369,6 +369,8 @@ void
 tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *children, uint32_t count,
                     uint32_t at)
 {
+    if (txn->reader.nowait)
+        return;
     if (level == 2 && !txn->write)
         parents_ahead(txn, children, count, at);
     else if (level <= 2)

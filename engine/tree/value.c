@@ -509,7 +509,7 @@ value_batch_read(kiln_txn *txn, const struct value_batch *batch)
     struct verify verifies[CACHE_RUNS_MAX];
     struct cache_run spans[CACHE_RUNS_MAX];
 
-    if (batch->count == 0)
+    if (batch->count == 0 || txn->reader.nowait)
         return;
     for (uint32_t i = 0; i < batch->count; i++) {
         runs[i] = only_run(txn, batch->refs[i]);

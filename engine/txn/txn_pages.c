@@ -165,6 +165,8 @@ txn_fetch(kiln_txn *txn, uint64_t page_id, unsigned flags, uint32_t keep)
     struct cache_room room = {0};
     ftk_status rc = txn->write ? room_take(txn, 1, keep, &room) : FTK_OK;
 
+    if (txn->reader.nowait)
+        return cache_pin_resident(txn->cache, page_id, 1, false) ? FTK_OK : txn_would_block();
     if (rc == FTK_OK)
         rc = cache_fetch_in(txn->cache, page_id, flags, txn->write ? &room : NULL);
     cache_room_give(txn->cache, &room);
@@ -177,6 +179,8 @@ txn_fetch_many(kiln_txn *txn, const uint64_t *ids, size_t count, uint32_t keep)
     struct cache_room room = {0};
     ftk_status rc = txn->write && count > 0 ? room_take(txn, 1, keep, &room) : FTK_OK;
 
+    if (txn->reader.nowait)
+        return count == 0 ? FTK_OK : txn_would_block();
     if (rc == FTK_OK)
         rc = cache_fetch_many_in(txn->cache, ids, count, 0, txn->write ? &room : NULL);
     cache_room_give(txn->cache, &room);
@@ -189,6 +193,9 @@ txn_fetch_run(kiln_txn *txn, struct cache_run *run)
     struct cache_room room = {0};
     ftk_status rc = txn->write ? room_take(txn, run->count, 0, &room) : FTK_OK;
 
+    if (txn->reader.nowait)
+        return cache_pin_resident(txn->cache, run->first, run->count, true) ? FTK_OK
+                                                                            : txn_would_block();
     run->room = txn->write ? &room : NULL;
     if (rc == FTK_OK)
         rc = cache_fetch_run(txn->cache, run);

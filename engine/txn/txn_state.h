@@ -82,6 +82,7 @@ struct txn_reader {
     struct window *beside; /* it began beside this one: leaves are settled before they are read */
     uint64_t renewals;     /* trees of earlier ones are read again */
     struct txn_lent lent;  /* values that it lent, newest and before */
+    bool nowait;           /* KILN_READ_NOWAIT: it starts no read and waits for none */
 };
 
 /*
@@ -198,6 +199,13 @@ txn_answer(kiln_txn *txn, ftk_status status)
     if (FTK_UNLIKELY(status != FTK_OK) && !txn->inside)
         ftk_error_copy(&txn->error, status);
     return status;
+}
+
+/* The answer of a reader that does not wait.  It is an everyday one. */
+static inline ftk_status
+txn_would_block(void)
+{
+    return FTK_ANSWER(FTK_WOULDBLOCK, "what is asked for cannot be had without waiting");
 }
 
 static inline bool

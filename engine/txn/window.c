@@ -179,7 +179,7 @@ mutex_lock(kiln_db *db)
     ftk_stall_end(&db->stalls, FTK_STALL_WINDOW, since_ns);
 }
 
-/* A reader has announced its pin.  False: a commit was being decided, look again. */
+/* A reader has announced its pin.  False: a commit is being decided. */
 static bool
 reader_looks(kiln_db *db, struct window **beside_out)
 {
@@ -188,11 +188,8 @@ reader_looks(kiln_db *db, struct window **beside_out)
 
     *beside_out = NULL;
     state = ask(window);
-    if (state == WINDOW_COMMITTING) {
-        mutex_lock(db); /* until it is published */
-        ftk_mutex_unlock(&window->mutex);
+    if (state == WINDOW_COMMITTING)
         return false;
-    }
     if (state == WINDOW_ASKED) {
         *beside_out = window;
         atomic_store_explicit(&window->rest, REST, memory_order_relaxed);
@@ -200,14 +197,27 @@ reader_looks(kiln_db *db, struct window **beside_out)
     return true;
 }
 
-void
-db_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot,
-       struct window **beside_out)
+bool
+db_try_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot,
+           struct window **beside_out)
 {
     do {
         db_published_get(db, snapshot);
         atomic_store(&slot->snapshot, snapshot->id);
-    } while (!reader_looks(db, beside_out) || db_published_id(db) != snapshot->id);
+        if (!reader_looks(db, beside_out))
+            return false;
+    } while (db_published_id(db) != snapshot->id);
+    return true;
+}
+
+void
+db_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot,
+       struct window **beside_out)
+{
+    while (!db_try_pin(db, slot, snapshot, beside_out)) {
+        mutex_lock(db); /* until the commit is published */
+        ftk_mutex_unlock(&db->window.mutex);
+    }
 }
 
 /* ---- the set of leaves ----------------------------------------------------------------------- */
@@ -595,7 +605,9 @@ window_settle(kiln_txn *reader, uint64_t page)
     if (!reader_enters(reader))
         return FTK_OK;
     leaf = leaf_find(window, page);
-    if (leaf != NULL)
+    if (leaf != NULL && !leaf->returned && reader->reader.nowait) /* its parents may be absent */
+        rc = txn_would_block();
+    else if (leaf != NULL)
         rc = leaf_return(reader->db, (uint32_t)(leaf - window->leaves));
     if (rc == FTK_OK && is_asked(window, reader->snapshot.id) &&
         window->returned == window->leaf_count)
@@ -612,7 +624,7 @@ window_settle_all(kiln_txn *reader)
 
     FTK_ASSERT(atomic_load(&reader->slot->epoch) == 0);
     while (rc == FTK_OK && reader_enters(reader)) {
-        rc = leaves_return(reader->db, UINT32_MAX);
+        rc = reader->reader.nowait ? txn_would_block() : leaves_return(reader->db, UINT32_MAX);
         ftk_mutex_unlock(&window->mutex);
     }
     return rc;

@@ -146,6 +146,9 @@ window_state(const struct window *window)
  * read. */
 void db_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot_out,
             struct window **beside_out);
+/* The same; false where that would wait: the slot then has a pin that protects nothing. */
+bool db_try_pin(kiln_db *db, struct cache_slot *slot, struct db_snapshot *snapshot_out,
+                struct window **beside_out);
 /* A checkpoint that is going to pin the newest snapshot.  When this returns FTK_OK there is no
  * window, and there is none until checkpoint_pin is a number again.  errors: of reading the parents
  * of leaves; nothing is pinned, and the caller puts back the number that was there. */

@@ -383,6 +383,43 @@ bank_glance(struct bank *bank, kiln_txn *txn, uint32_t low, struct ftk_random *r
     return state;
 }
 
+/* false: it would have to wait. */
+static bool
+get_nowait(const struct bank *bank, kiln_txn *txn, uint32_t k, uint32_t *version_out)
+{
+    uint8_t key[4];
+    kiln_slice value;
+    kiln_status status;
+
+    key_make(k, key);
+    status = kiln_get(txn, bank->coll, key, sizeof key, &value);
+    MUST(status == KILN_OK || status == KILN_NOTFOUND || status == KILN_WOULDBLOCK,
+         "get of key %u without waiting: %s", k, kiln_status_name(status));
+    *version_out = status == KILN_OK ? ftk_get_le32(value.data) : 0;
+    bytes_look(value.data, value.size, k, *version_out, 0);
+    return status != KILN_WOULDBLOCK;
+}
+
+void
+bank_read_nowait(struct bank *bank, uint32_t low)
+{
+    uint32_t first, version;
+    kiln_txn *txn;
+    kiln_status status = kiln_txn_begin(bank->db, KILN_READ_NOWAIT, &txn);
+
+    if (status == KILN_WOULDBLOCK)
+        return;
+    MUST_OK(status);
+    if (get_nowait(bank, txn, 0, &first)) {
+        MUST(first > low && first - 1 <= bank->newest, "state %u after %u", first - 1, low);
+        for (uint32_t k = 1; k < bank->shape.keys; k++)
+            MUST(!get_nowait(bank, txn, k, &version) || version == bank->states[first - 1][k],
+                 "state %u: key %u has version %u", first - 1, k, version);
+        promises_hold(bank, first - 1);
+    }
+    kiln_txn_abort(txn);
+}
+
 void
 bank_crash_draw(struct bank_crash *crash, const struct bank *bank, struct simdisk *disk,
                 struct ftk_random *random)

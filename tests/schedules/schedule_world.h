@@ -130,6 +130,8 @@ void bank_write_in(struct bank *bank, kiln_txn *txn, struct ftk_random *random, 
 uint32_t bank_read(struct bank *bank, kiln_txn *txn, uint32_t low);
 /* The same, but only at some of the keys. */
 uint32_t bank_glance(struct bank *bank, kiln_txn *txn, uint32_t low, struct ftk_random *random);
+/* As bank_read, in a KILN_READ_NOWAIT of its own: the keys that it is not refused. */
+void bank_read_nowait(struct bank *bank, uint32_t low);
 /* A write transaction that only reads, and commits: what it saw is promised from then on. */
 uint32_t bank_write_nothing(struct bank *bank);
 void bank_check(const struct bank *bank); /* kiln_check finds nothing */

@@ -83,6 +83,8 @@ read_some(void *context)
     for (unsigned i = 0; i < scene->reads; i++) {
         schedule_stand(&scene->reader_random, scene->stand);
         uint32_t low = bank->returned;
+        if (ftk_random_below(&scene->reader_random, 4) == 0)
+            bank_read_nowait(bank, low);
         MUST_OK(kiln_txn_begin(bank->db, KILN_READ, &txn));
         uint32_t state = bank_read(bank, txn, low);
         MUST(bank_read(bank, txn, low) == state, "the snapshot has moved");
@@ -91,6 +93,8 @@ read_some(void *context)
     for (unsigned i = 0; i < scene->glances; i++) {
         schedule_stand(&scene->reader_random, scene->stand);
         uint32_t low = bank->returned;
+        if (ftk_random_below(&scene->reader_random, 4) == 0)
+            bank_read_nowait(bank, low);
         MUST_OK(kiln_txn_begin(bank->db, KILN_READ, &txn));
         bank_glance(bank, txn, low, &scene->reader_random);
         kiln_txn_abort(txn);
