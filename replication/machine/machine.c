@@ -10,6 +10,7 @@
 
 enum { FETCH_KEYS = 16384 };   /* fetched at once: with values of some hundred bytes they all fit */
 enum { READS_WORK = 8 << 20 }; /* after so much, some milliseconds or 8 MiB, reads stop early */
+enum { NOWAIT_BYTES = 16 << 10, NOWAIT_WORK = 1 << 20 }; /* of requests; of what is done for them */
 
 ftk_status
 machine_open(struct store *store, struct machine **machine_out)
@@ -52,10 +53,16 @@ machine_position(struct machine *machine, uint32_t shard, struct machine_positio
 }
 
 static void
-run_begin(struct run *run, struct machine *machine, bool applying)
+run_init(struct run *run, struct machine *machine, bool applying)
 {
     *run = (struct run){.store = machine->store, .applying = applying};
     run->overlay.view = run->written.view = &run->view;
+}
+
+static void
+run_begin(struct run *run, struct machine *machine, bool applying)
+{
+    run_init(run, machine, applying);
     view__begin(&run->view, machine->store, applying);
 }
 
@@ -195,6 +202,28 @@ machine_apply(struct machine *machine, const struct machine_entry *entries, size
 
 /* ---- read ---- */
 
+static void
+reads_begin(struct run *run, struct machine *machine, uint32_t shard, uint64_t wall_ms)
+{
+    view__head_load(&run->view, shard, &run->head);
+    run->now_ms = wall_ms > run->head.clock_ms ? wall_ms : run->head.clock_ms;
+    run->seed = atomic_fetch_add_explicit(&machine->reads, 1, memory_order_relaxed);
+}
+
+/* The first `made` have replies. */
+static ftk_status
+reads_end(struct run *run, const struct machine_read *reads, size_t made, uint64_t *index_out)
+{
+    ftk_status rc;
+
+    *index_out = run->head.index;
+    run_release(run);
+    rc = view__abort(&run->view);
+    for (size_t n = 0; n < made && rc != FTK_OK; n++)
+        machine_reply_release(reads[n].reply);
+    return rc;
+}
+
 ftk_status
 machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
              const struct machine_read *reads, size_t *count, uint64_t *index_out)
@@ -205,9 +234,7 @@ machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
     ftk_status rc;
 
     run_begin(&run, machine, false);
-    view__head_load(&run.view, shard, &run.head);
-    run.now_ms = wall_ms > run.head.clock_ms ? wall_ms : run.head.clock_ms;
-    run.seed = atomic_fetch_add_explicit(&machine->reads, 1, memory_order_relaxed);
+    reads_begin(&run, machine, shard, wall_ms);
     for (size_t n = 0; n < *count; n++)
         run__want(&run, reads[n].request);
     run__fetch(&run);
@@ -215,12 +242,31 @@ machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
         run__request(&run, reads[made].request, reads[made].reply);
         work += run.work + machine_reply_held_bytes(reads[made].reply);
     }
-    *index_out = run.head.index;
-    run_release(&run);
-    rc = view__abort(&run.view);
-    for (size_t n = 0; n < made && rc != FTK_OK; n++)
-        machine_reply_release(reads[n].reply);
+    rc = reads_end(&run, reads, made, index_out);
     if (rc == FTK_OK)
         *count = made;
     return rc;
+}
+
+/* Keys are looked up as commands come to them: to fetch them together pays only for misses. */
+ftk_status
+machine_read_nowait(struct machine *machine, uint32_t shard, uint64_t wall_ms,
+                    const struct machine_read *reads, size_t count, uint64_t *index_out)
+{
+    size_t made = 0, bytes = 0;
+    struct run run;
+
+    *index_out = 0;
+    for (size_t n = 0; n < count; n++)
+        bytes += reads[n].request.size;
+    if (bytes > NOWAIT_BYTES)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the reads are many");
+    run_init(&run, machine, false);
+    view__begin_nowait(&run.view, machine->store, NOWAIT_WORK);
+    reads_begin(&run, machine, shard, wall_ms);
+    for (; made < count && run.view.rc == FTK_OK; made++) {
+        run__request(&run, reads[made].request, reads[made].reply);
+        view__spend(&run.view, machine_reply_held_bytes(reads[made].reply));
+    }
+    return reads_end(&run, reads, made, index_out);
 }

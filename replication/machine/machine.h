@@ -86,6 +86,12 @@ struct machine_read {
  */
 ftk_status machine_read(struct machine *machine, uint32_t shard, uint64_t wall_ms,
                         const struct machine_read *reads, size_t *count, uint64_t *index_out);
+/*
+ * The same for a thread that must not wait, and has a fraction of a millisecond: all `count` of
+ * them, or none.  errors: FTK_WOULDBLOCK (the store would wait, or they could be much work).
+ */
+ftk_status machine_read_nowait(struct machine *machine, uint32_t shard, uint64_t wall_ms,
+                               const struct machine_read *reads, size_t count, uint64_t *index_out);
 
 /* ---- snapshots ---- */
 

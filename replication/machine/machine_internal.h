@@ -55,9 +55,15 @@ struct view {
     uint32_t shard;
     uint8_t generation;
     uint32_t heads, colls[TABLES]; /* 0: not opened yet */
+    bool nowait;                   /* rule 14 */
+    uint64_t nowait_work;          /* what it may still spend */
 };
 
 void view__begin(struct view *view, struct store *store, bool write);
+void view__begin_nowait(struct view *view, struct store *store, uint64_t work);
+/* A view that does not wait fails with FTK_WOULDBLOCK when this is more than it has left;
+ * UINT64_MAX always is.  false: the view has failed. */
+bool view__spend(struct view *view, uint64_t work);
 ftk_status view__commit(struct view *view);        /* aborts if the view has failed */
 ftk_status view__abort(struct view *view);         /* returns view->rc */
 void view__fail(struct view *view, ftk_status rc); /* FTK_OK is none; the first one stays */

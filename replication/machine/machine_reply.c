@@ -53,7 +53,7 @@ pin_of(struct run *run)
 {
     struct pin *pin = run->pin;
 
-    if (pin != NULL || run->view.rc != FTK_OK)
+    if (pin != NULL || !view__spend(&run->view, UINT64_MAX)) /* the rest may have to wait */
         return pin;
     view__fail(&run->view, FTK_NEW(&pin));
     if (pin == NULL)

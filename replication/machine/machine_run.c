@@ -178,6 +178,8 @@ command_run(struct run *run, const struct part *part, struct ftk_reader *rows)
     run->count = count;
     run->command = args[0].row == 0 ? command__find(args[0].bytes) : NULL;
     overlay__trim(&run->overlay);
+    if (run->command != NULL && (run->command->public.flags & REQUEST_COSTLY) != 0)
+        (void)view__spend(&run->view, UINT64_MAX);
     if (run->command == NULL)
         resp_error(run->out, "ERR unknown command");
     else if (command_check(run) && !run__refuse_spent(run, reply__mark(run)))

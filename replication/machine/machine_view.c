@@ -4,6 +4,8 @@
 
 enum { NUMBERS_MAX = 4 };
 
+enum { GET_WORK = 1024 }; /* what a lookup costs a view that does not wait */
+
 void
 view__begin(struct view *view, struct store *store, bool write)
 {
@@ -11,6 +13,24 @@ view__begin(struct view *view, struct store *store, bool write)
     view->rc = store->ops->begin(store, write, &view->txn);
     if (view->rc != FTK_OK)
         view->txn = NULL;
+}
+
+void
+view__begin_nowait(struct view *view, struct store *store, uint64_t work)
+{
+    *view = (struct view){.nowait = true, .nowait_work = work};
+    view->rc = store->ops->begin_nowait(store, &view->txn);
+    if (view->rc != FTK_OK)
+        view->txn = NULL;
+}
+
+bool
+view__spend(struct view *view, uint64_t work)
+{
+    if (view->nowait && view->rc == FTK_OK && work > view->nowait_work)
+        view->rc = FTK_ANSWER(FTK_WOULDBLOCK, "the reads are more than a moment's work");
+    machine__lower(&view->nowait_work, work);
+    return view->rc == FTK_OK;
 }
 
 ftk_status
@@ -164,7 +184,9 @@ table__get(struct view *view, enum table table, struct ftk_span key, struct ftk_
 {
     uint32_t coll = table__open(view, table, false);
 
-    if (coll != 0 && found(view, view->txn->ops->get(view->txn, coll, key, value_out)))
+    if (coll != 0 && view__spend(view, GET_WORK) &&
+        found(view, view->txn->ops->get(view->txn, coll, key, value_out)) &&
+        view__spend(view, value_out->size))
         return true;
     *value_out = SPAN_EMPTY;
     return false;
@@ -224,7 +246,7 @@ table__scan(struct view *view, enum table table, const struct store_range *range
 {
     uint32_t coll = table__open(view, table, false);
 
-    if (coll != 0)
+    if (coll != 0 && view__spend(view, UINT64_MAX))
         view__fail(view, view->txn->ops->scan(view->txn, coll, range, each, context));
 }
 

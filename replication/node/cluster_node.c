@@ -301,6 +301,7 @@ uint64_t
 node_turn(struct node *node)
 {
     node__clock(node);
+    node->loop_read_tries = 0;
     do {
         node->wake_ms = node->now_ms + node->options.election_ms;
         requests_answer(node);

@@ -227,6 +227,7 @@ struct node {
     struct job *jobs;
     struct queue finished, reads_more;
     uint64_t request_count, read_bytes;
+    uint32_t loop_read_tries; /* in this turn */
     struct ftk_buffer scratch;
 
     struct identity identity;

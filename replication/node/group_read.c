@@ -14,6 +14,8 @@ enum {
     READ_BYTES_MAX = 32u << 20, /* of requests under way */
     FIRST_ASK_MS = 3,           /* until a round is put to all voters */
     LOCAL_ELECTIONS = 4,        /* how long a local read waits for the index that it names */
+    LOOP_READS_MAX = 256,       /* that the loop makes at a time, */
+    LOOP_TRIES_MAX = 4,         /* and so often in a turn */
 };
 
 struct read_job {
@@ -74,11 +76,29 @@ reads_resume(struct node *node, struct queue *requests, const void *costly)
             read_begin(node, &parts[n], counts[n]);
 }
 
+/* The first `count` of them are made, at `index`.  Returns the client of the last. */
+static const void *
+reads_finish(struct node *node, struct queue *requests, size_t count, uint64_t index)
+{
+    const void *client = NULL;
+
+    node->counts.reads += count;
+    for (size_t n = 0; n < count; n++) {
+        struct node_request *request = queue_take(requests);
+
+        FTK_ASSERT(index >= request->index);
+        request->index = index;
+        client = request->client;
+        node__finish(node, request, NODE_DONE);
+    }
+    return client;
+}
+
 static void
 read_done(struct job *job)
 {
     struct read_job *read = (struct read_job *)job;
-    const void *client = NULL;
+    const void *client;
 
     if (job->status != FTK_OK)
         node__complain(job->node, "a read has failed: %s", job->error.text);
@@ -87,15 +107,7 @@ read_done(struct job *job)
                          job->status == FTK_OK ? NODE_DONE : NODE_FAILED);
         return;
     }
-    job->node->counts.reads += read->count;
-    for (size_t n = 0; n < read->count; n++) {
-        struct node_request *request = queue_take(&read->requests);
-
-        FTK_ASSERT(read->index >= request->index);
-        request->index = read->index;
-        client = request->client;
-        node__finish(job->node, request, NODE_DONE);
-    }
+    client = reads_finish(job->node, &read->requests, read->count, read->index);
     reads_resume(job->node, &read->requests, client);
 }
 
@@ -118,6 +130,31 @@ read_begin(struct node *node, struct queue *requests, size_t count)
         read->reads[read->count++] = (struct machine_read){request->bytes, &request->reply};
     queue_move(&read->requests, requests);
     node__job_submit(&read->job, NODE_LANE_READ);
+}
+
+/*
+ * What is in memory and little work is read by the loop itself: to hand it to a thread and back
+ * costs more.  false: they are to become a job, which also meets any error again and reports it.
+ */
+static bool
+read_on_loop(struct group *group, struct queue *requests, size_t count)
+{
+    struct node *node = group->node;
+    struct machine_read reads[LOOP_READS_MAX];
+    uint64_t index;
+    size_t n = 0;
+
+    if (count > LOOP_READS_MAX || node->loop_read_tries >= LOOP_TRIES_MAX)
+        return false;
+    node->loop_read_tries++;
+    for (struct node_request *request = requests->head; n < count; request = request->next)
+        reads[n++] = (struct machine_read){request->bytes, &request->reply};
+    if (machine_read_nowait(node->options.machine, group->id, feeds_wall_ms(group), reads, count,
+                            &index) != FTK_OK)
+        return false;
+    node->counts.reads_on_loop += count;
+    reads_finish(node, requests, count, index);
+    return true;
 }
 
 void
@@ -316,6 +353,6 @@ reads_turn(struct group *group)
         count++;
     }
     node__finish_late(group->node, &group->reads_confirmed, NODE_NOT_LEADER);
-    if (count > 0)
+    if (count > 0 && !read_on_loop(group, &ready, count))
         read_begin(group->node, &ready, count);
 }

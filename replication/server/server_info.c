@@ -168,6 +168,7 @@ info_raft(struct report *report)
     number(report, "raft_entries", node->entries);
     number(report, "raft_applies", node->applies);
     number(report, "raft_reads", node->reads);
+    number(report, "raft_reads_on_loop", node->reads_on_loop);
     number(report, "raft_read_rounds", node->read_rounds);
     number(report, "raft_snapshots_served", node->snapshots_served);
     number(report, "raft_snapshots_installed", node->snapshots_installed);

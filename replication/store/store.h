@@ -44,6 +44,8 @@ typedef void (*store_found)(void *context, size_t index, struct ftk_span value);
  * value beyond its limit is FTK_TOOBIG, also in a call that reads. */
 struct store_ops {
     ftk_status (*begin)(struct store *store, bool write, struct store_txn **txn_out);
+    /* A reader that never waits for a device: this and each of its calls may be FTK_WOULDBLOCK. */
+    ftk_status (*begin_nowait)(struct store *store, struct store_txn **txn_out);
     /* Of a writer; `applied` never goes down.  The transaction is gone whatever the status; with an
      * error other than FTK_FAILED nothing is committed, and the next may succeed. */
     ftk_status (*commit)(struct store_txn *txn, uint64_t applied);

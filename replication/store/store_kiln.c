@@ -50,22 +50,33 @@ span_of(kiln_slice slice)
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 static ftk_status
-db_begin(struct store *store, bool write, struct store_txn **txn_out)
+begin_as(struct store *store, uint32_t kind, struct store_txn **txn_out)
 {
     struct db_txn *txn = NULL;
     ftk_status rc;
 
     *txn_out = NULL;
     FTK_TRY(FTK_NEW(&txn));
-    FTK_TRY(
-        kiln_txn_begin(((struct db_store *)store)->db, write ? KILN_WRITE : KILN_READ, &txn->txn));
+    FTK_TRY(kiln_txn_begin(((struct db_store *)store)->db, kind, &txn->txn));
     txn->base.ops = store->ops;
-    txn->write = write;
+    txn->write = kind == KILN_WRITE;
     *txn_out = &txn->base;
     txn = NULL;
 out:
     ftk_free(txn);
     return rc;
+}
+
+static ftk_status
+db_begin(struct store *store, bool write, struct store_txn **txn_out)
+{
+    return begin_as(store, write ? KILN_WRITE : KILN_READ, txn_out);
+}
+
+static ftk_status
+db_begin_nowait(struct store *store, struct store_txn **txn_out)
+{
+    return begin_as(store, KILN_READ_NOWAIT, txn_out);
 }
 
 static void
@@ -423,6 +434,7 @@ out:
 
 static const struct store_ops db_ops = {
     .begin = db_begin,
+    .begin_nowait = db_begin_nowait,
     .commit = db_commit,
     .abort = db_abort,
     .applied = db_applied,

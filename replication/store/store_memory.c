@@ -135,6 +135,12 @@ out:
 }
 
 static ftk_status
+memory_begin_nowait(struct store *store, struct store_txn **txn_out)
+{
+    return memory_begin(store, false, txn_out);
+}
+
+static ftk_status
 memory_commit(struct store_txn *base, uint64_t applied)
 {
     struct memory_txn *txn = (struct memory_txn *)base;
@@ -416,6 +422,7 @@ out:
 
 static const struct store_ops memory_ops = {
     .begin = memory_begin,
+    .begin_nowait = memory_begin_nowait,
     .commit = memory_commit,
     .abort = memory_abort,
     .applied = memory_applied,

@@ -147,12 +147,21 @@ rig_apply(struct rig *rig, struct ftk_buffer *request)
 static inline const char *
 rig_read(struct rig *rig, struct ftk_buffer *request)
 {
-    struct machine_reply reply = {0};
+    struct machine_reply reply = {0}, quick = {0};
     struct machine_read read = {ftk_buffer_span(request), &reply};
     uint64_t index;
+    ftk_status rc;
 
     MUST(machine_read(rig->machine, RIG_SHARD, rig->now_ms, &read, &(size_t){1}, &index));
     FTK_ASSERT(index == rig->index);
+    /* Each read of each test shows rule 14. */
+    read.reply = &quick;
+    rc = machine_read_nowait(rig->machine, RIG_SHARD, rig->now_ms, &read, 1, &index);
+    FTK_ASSERT(rc == FTK_OK ? index == rig->index : rc == FTK_WOULDBLOCK && quick.bytes.size == 0);
+    FTK_ASSERT(rc != FTK_OK || quick.bytes.size == reply.bytes.size);
+    FTK_ASSERT(quick.bytes.size == 0 ||
+               memcmp(quick.bytes.bytes, reply.bytes.bytes, quick.bytes.size) == 0);
+    machine_reply_release(&quick);
     ftk_buffer_release(request);
     return rig_take(rig, &reply);
 }

@@ -273,6 +273,17 @@ memory_begin(struct store *base, bool write, struct store_txn **txn_out)
 }
 
 static ftk_status
+memory_begin_nowait(struct store *base, struct store_txn **txn_out)
+{
+    struct sim_store *store = (struct sim_store *)base;
+
+    *txn_out = NULL;
+    if (sim_chance(store->host->sim, 2))
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the simulated cache does not have it");
+    return store->memory->ops->begin_nowait(store->memory, txn_out);
+}
+
+static ftk_status
 memory_checkpoint(struct store *base)
 {
     struct sim_store *store = (struct sim_store *)base;
@@ -302,6 +313,7 @@ open_store(struct sim_host *host)
         store->host = host;
         store->ops = *store->memory->ops;
         store->ops.begin = memory_begin;
+        store->ops.begin_nowait = memory_begin_nowait;
         store->ops.checkpoint = memory_checkpoint;
         store->base.ops = &store->ops;
         host->store = &store->base;
