@@ -22,6 +22,9 @@ DEPTHS = (1, 16, 256)
 TURNS = 3  # that each system has in a round
 READ_RATIOS = (2, 2.5, 3)
 FULL_LOAD = (50, 16)  # connections, pipeline
+# A large cluster is fast until its cache is dirty, and then swings with its checkpoints.  So it gets
+# this many times --seconds to settle, and as many for each rate that another is compared with.
+STEADY_TIMES = 5
 ETCD_TIMING = ("--heartbeat-interval", 50, "--election-timeout", 300)  # as kilnd has them
 MIB = 1 << 20
 # What a node may hold besides its cache: 256 MiB for its clients, and the queues that
@@ -152,18 +155,24 @@ def follower_catches_up(system, leader, follower):
     return False
 
 
-def add_shares(table, what, share, asked):
-    during, before = share
-    table.add(what, f"{during:,.0f}/s", ("kiln, before", f"{before:,.0f}/s"),
-              f"{during / before:.2f}", f">= {asked}" if asked else "",
-              during / before >= asked if asked else None)
+def usual_rate(system, load):
+    return load.steady_rate(STEADY_TIMES * system.options.seconds)
+
+
+def add_shares(table, what, rates, asked):
+    before, during, after = rates
+    usual = (before + after) / 2
+    note(f"{what.strip()}: before {before:,.0f}/s, after {after:,.0f}/s")
+    table.add(what, f"{during:,.0f}/s", ("kiln, before and after", f"{usual:,.0f}/s"),
+              f"{during / usual:.2f}", f">= {asked}" if asked else "",
+              during / usual >= asked if asked else None)
 
 
 def row_catch_up(system, table, load):
     options = system.options
     leader = system.leader()
     follower = next(node for node in system.nodes if node is not leader)
-    before = load.steady_rate(options.seconds)
+    before = usual_rate(system, load)
     follower.kill()
     files_forget(follower.dir)
     time.sleep(options.seconds)
@@ -173,14 +182,15 @@ def row_catch_up(system, table, load):
     end = time.monotonic()
     table.add(f"cold follower, {options.keys:,} keys, {options.seconds:g} s behind",
               f"{'' if level else 'over '}{end - begin:.1f} s", asked="catches up", met=level)
-    add_shares(table, "  the leader's writes meanwhile", (load.rate(begin, end), before), 0.7)
+    add_shares(table, "  the leader's writes meanwhile",
+               (before, load.rate(begin, end), usual_rate(system, load)), 0.7)
 
 
 def row_snapshot(system, table, load):
     options = system.options
     leader = system.leader()
     follower = next(node for node in system.nodes if node is not leader)
-    before = load.steady_rate(options.seconds)
+    before = usual_rate(system, load)
     old = system.status(follower)["id"]
     follower.kill()
     shutil.rmtree(follower.dir)
@@ -196,8 +206,8 @@ def row_snapshot(system, table, load):
     table.add("  until that node votes",
               f"{'' if votes else 'over '}{time.monotonic() - begin:.1f} s",
               asked="catches up", met=votes)
-    add_shares(table, "  the leader's writes during the snapshot", (load.rate(begin, end), before),
-               None)
+    add_shares(table, "  the leader's writes during the snapshot",
+               (before, load.rate(begin, end), usual_rate(system, load)), None)
 
 
 def rows_large(options, table):
@@ -213,10 +223,9 @@ def rows_large(options, table):
             if name not in options.rows:
                 continue
             with table.attempt(name), Load(system, "set", FULL_LOAD, options.keys) as load:
+                usual_rate(system, load)
                 if row:
                     row(system, table, load)
-                else:
-                    load.steady_rate(options.seconds)
                 peak = max(peak, *(node.memory("VmHWM") for node in system.nodes))
     if "memory" in options.rows:
         limit = options.cache + QUEUES_BYTES

@@ -13,7 +13,7 @@ fi
 
 mkdir nodes
 python3 "$KILN_SRC/tests/bench/cluster/clusterbench.py" --build "$KILN_BUILD" --dir nodes \
-    --no-peers --rows $rows --seconds 0.2 --kills 1 --keys 20k --cache 64m >table.txt || faults=1
+    --no-peers --rows $rows --seconds 0.1 --kills 1 --keys 20k --cache 64m >table.txt || faults=1
 cat table.txt
 [ "$(grep -cE '  (over )?[0-9][0-9,.]*(/s| ms| s| MiB)' table.txt)" -eq $lines ] ||
     { echo "FAULT: the table has not $lines figures"; faults=1; }
