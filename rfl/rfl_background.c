@@ -273,6 +273,17 @@ rfl__prepare_wake(struct rfl_log *log)
     rfl__keeper_wake(log);
 }
 
+/* On a disk that stays tight a recycled segment makes an attempt succeed now and then: that does not
+ * end the shortage, which is told once. */
+static void
+shortage_tell(struct rfl_log *log, ftk_status prepared)
+{
+    if (prepared != FTK_OK && !log->shortage_told)
+        ftk_log(log->messages, FTK_LOG_WARNING, "%s: no log segment could be prepared ahead: %s",
+                log->dir, ftk_error_last()->text);
+    log->shortage_told = prepared != FTK_OK || (log->shortage_told && rfl__disk_is_tight(log));
+}
+
 /* With the mutex, which is dropped meanwhile. */
 static void
 prepare_ahead(struct rfl_log *log)
@@ -284,12 +295,12 @@ prepare_ahead(struct rfl_log *log)
         ready = 1 + RFL_RESERVE_SEGMENTS;
     rc = rfl__segments_prepare(log, ready);
     FTK_ASSERT(rc != FTK_FAILED || log->failed);
-    if (rc == FTK_OK || log->failed)
+    if (log->failed || (rc == FTK_OK && !log->shortage_told))
         return;
-    log->lsn_prepare = log->lsn_end + log->segment_bytes / 16; /* try again then */
+    if (rc != FTK_OK)
+        log->lsn_prepare = log->lsn_end + log->segment_bytes / 16; /* try again then */
     ftk_mutex_unlock(&log->mutex);
-    ftk_log(log->messages, FTK_LOG_WARNING, "%s: no log segment could be prepared ahead: %s",
-            log->dir, ftk_error_last()->text);
+    shortage_tell(log, rc);
     ftk_mutex_lock(&log->mutex);
 }
 

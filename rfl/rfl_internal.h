@@ -192,6 +192,7 @@ struct rfl_log {
     uint64_t lsn_prepare;   /* the keeper is to prepare segments when lsn_end reaches it */
     bool prepare_wanted;    /* the keeper has been told */
     bool no_space;          /* the last attempt to prepare a segment met a full disk */
+    bool shortage_told;     /* the keeper's own: it has warned that it can prepare no segment */
     uint64_t lsn_writeback; /* the operating system was asked to write back all below */
     bool writeback_wanted;
 

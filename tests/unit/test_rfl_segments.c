@@ -299,6 +299,35 @@ messages_are_given_out_without_the_append_lock(void)
     end();
 }
 
+static void
+a_disk_that_stays_tight_is_told_of_once(void)
+{
+    const struct ftk_log told = {message, NULL, FTK_LOG_WARNING};
+    uint64_t lsn_end = 0, lsn;
+
+    begin();
+    REQUIRE_OK(rfl_close(log_));
+    options.background = true;
+    options.log = &told;
+    messages = 0;
+    REQUIRE_OK(rfl_open(&options, false, 0, &log_));
+    simdisk_capacity(disk, 8 * (uint64_t)RFL_SEGMENT_BYTES_MIN);
+    for (unsigned round = 0; round < 4; round++) {
+        while (testing_append(log_, appended, 100000, &lsn) == FTK_OK) {
+            lsn_end = lsn;
+            appended++;
+            REQUIRE_OK(rfl_commit(log_, lsn_end, RFL_FULL));
+            ftk_thread_yield();
+        }
+        while (messages == 0) /* the test's time limit ends a promise not kept */
+            ftk_thread_yield();
+        simdisk_capacity(disk, (12 + 4 * round) * (uint64_t)RFL_SEGMENT_BYTES_MIN);
+    }
+    simdisk_capacity(disk, 0);
+    end();
+    CHECK_EQ(messages, 1);
+}
+
 /* What the owner still needs may be the last bytes of a segment, or the first. */
 static void
 a_segment_that_is_released_in_part_stays(void)
@@ -433,6 +462,7 @@ TEST_MAIN("rfl_segments", TEST(a_close_leaves_what_is_needed),
           TEST(a_full_disk_leaves_the_log_as_it_was_with_threads),
           TEST(a_disk_that_fills_up_under_full_commits), TEST(releasing_on_a_full_disk_makes_room),
           TEST(messages_are_given_out_without_the_append_lock),
+          TEST(a_disk_that_stays_tight_is_told_of_once),
           TEST(a_segment_that_is_released_in_part_stays),
           TEST(a_record_that_fills_its_segment_to_the_last_byte_is_read),
           TEST(a_segment_leaves_when_its_last_reader_does))
