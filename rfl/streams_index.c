@@ -50,20 +50,20 @@ static ftk_status
 row_reserve(struct rfl__index *index, struct rfl__row *row, size_t item_size, size_t more)
 {
     size_t need = row->count + more;
-    struct rfl__row old = *row,
-                    new = {.count = row->count, .capacity = need + need / 2 + ROW_SLACK};
+    struct rfl__row old = *row;
+    struct rfl__row fresh = {.count = row->count, .capacity = need + need / 2 + ROW_SLACK};
     bool fits = row->head + need <= row->capacity;
     ftk_status rc;
 
     if (fits && row->capacity <= 4 * need + ROW_WASTED)
         return FTK_OK;
-    rc = ftk_alloc(new.capacity *item_size, &new.items);
+    rc = ftk_alloc(fresh.capacity * item_size, &fresh.items);
     if (rc != FTK_OK)
         return fits ? FTK_OK : rc;
     if (old.count > 0)
-        memcpy(new.items, (uint8_t *)old.items + old.head * item_size, old.count * item_size);
+        memcpy(fresh.items, (uint8_t *)old.items + old.head * item_size, old.count * item_size);
     ftk_mutex_lock(&index->mutex);
-    *row = new;
+    *row = fresh;
     ftk_mutex_unlock(&index->mutex);
     ftk_free(old.items);
     return FTK_OK;
