@@ -273,8 +273,8 @@ rfl__prepare_wake(struct rfl_log *log)
     rfl__keeper_wake(log);
 }
 
-/* On a disk that stays tight a recycled segment makes an attempt succeed now and then: that does not
- * end the shortage, which is told once. */
+/* On a disk that stays tight a recycled segment makes an attempt succeed now and then: that does
+ * not end the shortage, which is told once. */
 static void
 shortage_tell(struct rfl_log *log, ftk_status prepared)
 {

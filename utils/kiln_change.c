@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "ftk/number.h"
 
 enum {
     LOOK_EVERY_NS = 25 * 1000 * 1000,
@@ -33,11 +34,16 @@ static void
 learner_describe(struct run *run, const struct utils_member *member)
 {
     struct utils_view own;
+    bool answers = member->connected &&
+                   utils_view_ask(&run->route->access, run->change->address, &own) == FTK_OK;
+    char bytes[FTK_NUMBER_TEXT_MAX];
 
     if (!member->connected)
         WAITS(run, "the leader cannot reach node %" PRIu64 " at %s", member->id, member->peer);
-    else if (utils_view_ask(&run->route->access, run->change->address, &own) == FTK_OK &&
-             own.fetching)
+    else if (answers && own.lacks_bytes > 0)
+        WAITS(run, "node %" PRIu64 " waits for room for a snapshot: give its disk %s more",
+              member->id, ftk_bytes_text(bytes, own.lacks_bytes));
+    else if (answers && own.fetching)
         WAITS(run, "node %" PRIu64 " fetches a snapshot of %" PRIu64 " keys", member->id,
               run->leader.keys);
     else

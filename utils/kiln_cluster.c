@@ -122,6 +122,8 @@ row_ask(const struct job *job, const struct utils_view *view, struct row *row)
 static const char *
 row_trouble(const struct utils_view *view, const struct row *row)
 {
+    if (row->own.lacks_bytes > 0)
+        return "waits for room for a snapshot";
     if (row->own.stalled)
         return "cannot write to its disk";
     if (row->own.fetching)
@@ -137,7 +139,7 @@ row_print(const struct utils_view *view, const struct row *row, int width)
     const struct utils_member *member = row->member;
     const struct utils_view *own = &row->own;
     const char *trouble = row_trouble(view, row);
-    char keys[FTK_NUMBER_TEXT_MAX];
+    char number[FTK_NUMBER_TEXT_MAX];
 
     printf("%4" PRIu64 "  %-*s  ", member->id, width, member->client);
     if (row->error[0] != 0) {
@@ -145,7 +147,9 @@ row_print(const struct utils_view *view, const struct row *row, int width)
     } else {
         printf("%-9s  %6" PRIu64 "  %11" PRIu64 "  %11" PRIu64 "  %13s  %s",
                member->voter ? own->role : "learner", own->term, own->durable, own->applied,
-               ftk_count_text(keys, own->keys), trouble != NULL ? trouble : "ok");
+               ftk_count_text(number, own->keys), trouble != NULL ? trouble : "ok");
+        if (own->lacks_bytes > 0)
+            printf(": give its disk %s more", ftk_bytes_text(number, own->lacks_bytes));
     }
     if (member->leaving)
         printf("; leaving");
@@ -229,6 +233,7 @@ json_print(const struct utils_view *view, const struct row *rows)
             json_number("applied", own->applied);
             json_number("keys", own->keys);
             json_flag("fetching", own->fetching);
+            json_number("lacks_bytes", own->lacks_bytes);
             json_flag("stalled", own->stalled);
         }
         putchar('}');

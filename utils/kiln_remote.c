@@ -160,16 +160,13 @@ struct field {
 /* clang-format on */
 
 static const struct field view_fields[] = {
-    TEXT(utils_view, uuid),         TEXT(utils_view, cluster),
-    TEXT(utils_view, version),      TEXT(utils_view, role),
-    TEXT(utils_view, peer_address), TEXT(utils_view, client_address),
-    NUMBER(utils_view, id),         NUMBER(utils_view, leader),
-    NUMBER(utils_view, term),       NUMBER(utils_view, first),
-    NUMBER(utils_view, last),       NUMBER(utils_view, durable),
-    NUMBER(utils_view, commit),     NUMBER(utils_view, applied),
-    NUMBER(utils_view, keys),       NUMBER(utils_view, stale_ms),
-    NUMBER(utils_view, fetching),   NUMBER(utils_view, stalled),
-    NUMBER(utils_view, changing),   {NULL, 0, 0},
+    TEXT(utils_view, uuid),       TEXT(utils_view, cluster),       TEXT(utils_view, version),
+    TEXT(utils_view, role),       TEXT(utils_view, peer_address),  TEXT(utils_view, client_address),
+    NUMBER(utils_view, id),       NUMBER(utils_view, leader),      NUMBER(utils_view, term),
+    NUMBER(utils_view, first),    NUMBER(utils_view, last),        NUMBER(utils_view, durable),
+    NUMBER(utils_view, commit),   NUMBER(utils_view, applied),     NUMBER(utils_view, keys),
+    NUMBER(utils_view, stale_ms), NUMBER(utils_view, fetching),    NUMBER(utils_view, stalled),
+    NUMBER(utils_view, changing), NUMBER(utils_view, lacks_bytes), {NULL, 0, 0},
 };
 
 static const struct field member_fields[] = {

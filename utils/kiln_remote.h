@@ -57,7 +57,7 @@ struct utils_view {
     char peer_address[UTILS_ADDRESS_MAX], client_address[UTILS_ADDRESS_MAX];
     uint64_t id; /* 0: it waits to be joined */
     uint64_t leader, term, first, last, durable, commit, applied, keys, stale_ms;
-    uint64_t fetching, stalled, changing;
+    uint64_t fetching, lacks_bytes, stalled, changing;
     size_t count;
     struct utils_member members[UTILS_MEMBERS_MAX];
 };

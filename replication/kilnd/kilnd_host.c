@@ -168,6 +168,21 @@ host_is_cramped(void *context)
     return kilnd->cramped;
 }
 
+static struct node_space
+host_space(void *context)
+{
+    struct kilnd *kilnd = context;
+    uint64_t room, total, dead;
+    kiln_stat stat;
+
+    kiln_stat_init(&stat);
+    if (!kilnd_system_space(kilnd->options.at[KILND_DIR].text, &room, &total) ||
+        kiln_stat_get(kilnd->db, &stat) != KILN_OK)
+        return (struct node_space){0, UINT64_MAX};
+    dead = (stat.file_pages_free + stat.pages_pending) * stat.page_bytes;
+    return (struct node_space){stat.file_bytes > dead ? stat.file_bytes - dead : 0, room + dead};
+}
+
 struct node_host
 kilnd__node_host(struct kilnd *kilnd)
 {
@@ -179,6 +194,7 @@ kilnd__node_host(struct kilnd *kilnd)
                               .send = host_send,
                               .queued = host_queued,
                               .close = host_close_link,
+                              .space = host_space,
                               .is_cramped = host_is_cramped};
 }
 

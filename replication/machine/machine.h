@@ -102,6 +102,10 @@ ftk_status machine_export_open(struct machine *machine, uint32_t shard,
  * follows only the one before it of the same export.  errors: FTK_STATE (behind the last). */
 ftk_status machine_export_next(struct machine_export *export, size_t bytes_aim,
                                struct ftk_buffer *chunk, bool *last_out);
+/* The next chunk is the one of this number, which an import with that bookmark expects; no wait.
+ * errors: FTK_INVALID (the import is of another state, or the bookmark is malformed). */
+ftk_status machine_export_seek(struct machine_export *export, uint64_t number,
+                               struct ftk_span bookmark);
 void machine_export_close(struct machine_export *export); /* NULL is fine; it does not wait */
 
 /*
@@ -112,8 +116,15 @@ void machine_export_close(struct machine_export *export); /* NULL is fine; it do
 ftk_status machine_import_begin(struct machine *machine, uint32_t shard);
 ftk_status machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span chunk);
 ftk_status machine_import_end(struct machine *machine, uint32_t shard);
-/* Whether there are chunks that neither end nor begin has followed. */
-ftk_status machine_import_left(struct machine *machine, uint32_t shard, bool *left_out);
+
+struct machine_import {
+    uint64_t chunks; /* that neither end nor begin has followed; 0: there is no import */
+    uint64_t index;  /* of the snapshot */
+    bool ended;      /* the last chunk is among them */
+};
+/* How far an import has come.  Its bookmark is added to *bookmark_out, which may be NULL. */
+ftk_status machine_import_left(struct machine *machine, uint32_t shard,
+                               struct machine_import *left_out, struct ftk_buffer *bookmark_out);
 
 /* What was applied and imported before this call survives a crash.  Beside all other calls. */
 ftk_status machine_checkpoint(struct machine *machine);

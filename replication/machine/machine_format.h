@@ -74,10 +74,10 @@ enum { CHUNK_KEY_BYTES = 12, TRASH_KEY_BYTES = 9, CLIENT_BYTES = 32, AGE_PREFIX_
 /*
  * The collection of all shards' heads.
  *     be32 shard      -> u8 generation, head
- *     be32 shard, 'i' -> an import: u64 chunks taken, u64 the last one's checksum, u8 ended, head
+ *     be32 shard, 'i' -> the bookmark of an import: u64 chunks taken, u64 the last one's checksum,
+ *                        u8 ended, head, and of the last item u8 table and the key
  */
 #define HEADS_NAME "shards"
-enum { IMPORT_CHECKSUM_AT = 8, IMPORT_ENDED_AT = 16, IMPORT_HEAD_AT = 17 };
 
 /* Each field is a u64 below 2^63, in this order. */
 struct head {

@@ -2,10 +2,12 @@
 /*
  * replication/machine/machine_snapshot.c -- a shard as a row of chunks, and back.
  *
- * An import fills the tables of the other generation, and how far it has come lies in the store
- * beside the head.  Each item is checked for what its readers rely on.  Between tables only counts
- * are compared: commands are written so that a row, a due key or a client that is missing does no
- * harm.
+ * An import fills the tables of the other generation, and its *bookmark*, which says how far it has
+ * come, lies in the store beside the head.  Equal heads mean equal states (rule 1), so any export
+ * with that head can go on from it.
+ *
+ * Each item is checked for what its readers rely on.  Between tables only counts are compared:
+ * commands are written so that a row, a due key or a client that is missing does no harm.
  */
 #include <inttypes.h>
 
@@ -15,6 +17,68 @@
 
 /* A chunk is full once it has reached its aim, so it may exceed that by one item. */
 #define AIM_MAX (MACHINE_CHUNK_MAX - STORE_VALUE_MAX - STORE_KEY_MAX - 64)
+
+/* ---- bookmarks ---- */
+
+struct bookmark {
+    uint64_t chunks, checksum; /* of the last one */
+    bool ended;
+    struct head head;
+    enum table table; /* with the key, the last item; before the first, no item is so low */
+    size_t key_size;
+    uint8_t key[STORE_KEY_MAX - 1];
+};
+
+static void
+bookmark_encode(const struct bookmark *mark, struct ftk_buffer *bytes)
+{
+    uint8_t head[HEAD_BYTES];
+
+    head__encode(&mark->head, head);
+    ftk_buffer_u64(bytes, mark->chunks);
+    ftk_buffer_u64(bytes, mark->checksum);
+    ftk_buffer_u8(bytes, mark->ended);
+    ftk_buffer_add(bytes, head, sizeof(head));
+    ftk_buffer_u8(bytes, (uint8_t)mark->table);
+    ftk_buffer_add(bytes, mark->key, mark->key_size);
+}
+
+static bool
+head_read(struct ftk_reader *reader, struct head *head_out)
+{
+    uint8_t bytes[HEAD_BYTES] = {0};
+    bool sound;
+
+    ftk_reader_copy(reader, bytes, sizeof(bytes));
+    sound = head__decode(bytes, head_out) && !reader->failed;
+    for (size_t at = 0; at < HEAD_BYTES; at += 8)
+        sound &= ftk_get_le64(bytes + at) <= INT64_MAX;
+    return sound;
+}
+
+static bool
+bookmark_decode(struct ftk_span bytes, struct bookmark *mark_out)
+{
+    struct ftk_reader reader = {.left = bytes};
+    uint8_t ended, table;
+    bool sound;
+
+    mark_out->chunks = ftk_reader_u64(&reader);
+    mark_out->checksum = ftk_reader_u64(&reader);
+    ended = ftk_reader_u8(&reader);
+    sound = head_read(&reader, &mark_out->head);
+    table = ftk_reader_u8(&reader);
+    if (!sound || reader.failed || mark_out->chunks > INT64_MAX || ended > 1 || table >= TABLES ||
+        reader.left.size > sizeof(mark_out->key)) {
+        *mark_out = (struct bookmark){0};
+        return false;
+    }
+    mark_out->ended = ended;
+    mark_out->table = table;
+    mark_out->key_size = reader.left.size;
+    ftk_reader_copy(&reader, mark_out->key, mark_out->key_size);
+    return true;
+}
 
 /* ---- export ---- */
 
@@ -53,6 +117,23 @@ machine_export_close(struct machine_export *export)
     if (export != NULL)
         view__abort(&export->view);
     ftk_free(export);
+}
+
+ftk_status
+machine_export_seek(struct machine_export *export, uint64_t number, struct ftk_span bookmark)
+{
+    struct bookmark mark;
+
+    if (!bookmark_decode(bookmark, &mark) || mark.chunks != number || number == 0 || mark.ended ||
+        memcmp(&mark.head, &export->head, sizeof(mark.head)) != 0)
+        return FTK_FAIL(FTK_INVALID, "the bookmark is not within this snapshot");
+    export->number = number;
+    export->checksum = mark.checksum;
+    export->table = mark.table;
+    memcpy(export->from, mark.key, mark.key_size);
+    export->from[mark.key_size] = 0; /* the lowest key behind it */
+    export->from_size = mark.key_size + 1;
+    return FTK_OK;
 }
 
 struct filling {
@@ -182,14 +263,21 @@ item_is_sound(const struct head *head, unsigned table, struct ftk_span key, stru
     }
 }
 
+static bool
+item_follows(const struct bookmark *mark, unsigned table, struct ftk_span key)
+{
+    if (table != mark->table)
+        return table > mark->table;
+    return ftk_bytes_compare(key.bytes, key.size, mark->key, mark->key_size) > 0;
+}
+
 /* ---- import ---- */
 
 struct import {
     struct view view; /* turned to the generation that is being filled */
     uint8_t key[5];
-    bool begun, ended;
-    uint64_t chunks, checksum;
-    struct head head;
+    bool begun;
+    struct bookmark mark;
 };
 
 static void
@@ -197,7 +285,7 @@ import_refuse(struct import *import, const char *reason)
 {
     if (import->view.rc == FTK_OK)
         import->view.rc = FTK_FAIL(FTK_INVALID, "snapshot of shard %u, at chunk %" PRIu64 ": %s",
-                                   import->view.shard, import->chunks, reason);
+                                   import->view.shard, import->mark.chunks, reason);
 }
 
 static void
@@ -213,25 +301,19 @@ import_load(struct import *import, struct machine *machine, uint32_t shard, bool
     view__head_load(view, shard, &present);
     view__turn(view, shard, !view->generation);
     import->begun = table__get(view, TABLES, SPAN(import->key), &value) &&
-                    value.size == IMPORT_HEAD_AT + HEAD_BYTES &&
-                    head__decode(value.bytes + IMPORT_HEAD_AT, &import->head);
-    if (import->begun) {
-        import->chunks = ftk_get_le64(value.bytes);
-        import->checksum = ftk_get_le64(value.bytes + IMPORT_CHECKSUM_AT);
-        import->ended = value.bytes[IMPORT_ENDED_AT] != 0;
-    }
+                    bookmark_decode(value, &import->mark);
 }
 
 static ftk_status
 import_commit(struct import *import)
 {
-    uint8_t value[IMPORT_HEAD_AT + HEAD_BYTES];
+    struct ftk_buffer value = {0};
 
-    ftk_put_le64(value, import->chunks);
-    ftk_put_le64(value + IMPORT_CHECKSUM_AT, import->checksum);
-    value[IMPORT_ENDED_AT] = import->ended;
-    head__encode(&import->head, value + IMPORT_HEAD_AT);
-    table__put(&import->view, TABLES, SPAN(import->key), SPAN(value));
+    bookmark_encode(&import->mark, &value);
+    if (import->view.rc == FTK_OK)
+        import->view.rc = ftk_buffer_status(&value);
+    table__put(&import->view, TABLES, SPAN(import->key), ftk_buffer_span(&value));
+    ftk_buffer_release(&value);
     return view__commit(&import->view);
 }
 
@@ -249,46 +331,30 @@ machine_import_begin(struct machine *machine, uint32_t shard)
 
     import_load(&import, machine, shard, true);
     tables_drop(&import.view);
-    import.chunks = import.checksum = 0;
-    import.ended = false;
-    import.head = (struct head){0};
+    import.mark = (struct bookmark){0};
     return import_commit(&import);
-}
-
-static void
-import_head(struct import *import, struct ftk_reader *reader)
-{
-    uint8_t bytes[HEAD_BYTES];
-    bool sound;
-
-    ftk_reader_copy(reader, bytes, sizeof(bytes));
-    sound = !reader->failed && head__decode(bytes, &import->head);
-    for (size_t at = 0; at < HEAD_BYTES; at += 8)
-        sound &= ftk_get_le64(bytes + at) <= INT64_MAX;
-    if (!sound)
-        import_refuse(import, "the head is malformed");
 }
 
 static void
 import_items(struct import *import, struct ftk_reader *reader)
 {
-    struct ftk_span key_before = {0};
-    int table_before = -1;
+    struct bookmark *mark = &import->mark;
 
     while (reader->left.size > 0 && import->view.rc == FTK_OK) {
         uint8_t table = ftk_reader_u8(reader);
         struct ftk_span key = machine__string_read(reader), value = machine__string_read(reader);
 
-        if (reader->failed || !item_is_sound(&import->head, table, key, value))
+        if (reader->failed || !item_is_sound(&mark->head, table, key, value)) {
             import_refuse(import, "an item is malformed");
-        else if (table < table_before ||
-                 (table == table_before &&
-                  ftk_bytes_compare(key.bytes, key.size, key_before.bytes, key_before.size) <= 0))
+        } else if (!item_follows(mark, table, key)) {
             import_refuse(import, "its items are not in order");
-        else
+        } else {
             table__put(&import->view, table, key, value);
-        table_before = table;
-        key_before = key;
+            FTK_ASSERT(key.size <= sizeof(mark->key));
+            mark->table = table;
+            mark->key_size = key.size;
+            memcpy(mark->key, key.bytes, key.size);
+        }
     }
 }
 
@@ -306,22 +372,23 @@ machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span ch
         return view__abort(&import.view);
     }
     reader.left = (struct ftk_span){chunk.bytes, chunk.size - SNAPSHOT_CHECKSUM_BYTES};
-    import.checksum = ftk_checksum(chunk.bytes, reader.left.size, import.checksum);
+    import.mark.checksum = ftk_checksum(chunk.bytes, reader.left.size, import.mark.checksum);
     version = ftk_reader_u8(&reader);
     last = ftk_reader_u8(&reader);
-    if (!import.begun || import.ended)
+    if (!import.begun || import.mark.ended)
         import_refuse(&import, "no chunk is expected");
     else if (version != MACHINE_VERSION || last > 1)
         import_refuse(&import, "its version or flags are unknown");
-    else if (ftk_reader_u64(&reader) != import.chunks)
+    else if (ftk_reader_u64(&reader) != import.mark.chunks)
         import_refuse(&import, "another chunk has come");
-    else if (ftk_get_le64(chunk.bytes + chunk.size - SNAPSHOT_CHECKSUM_BYTES) != import.checksum)
+    else if (ftk_get_le64(chunk.bytes + chunk.size - SNAPSHOT_CHECKSUM_BYTES) !=
+             import.mark.checksum)
         import_refuse(&import, "its checksum is wrong, or it is of another snapshot");
-    else if (import.chunks == 0)
-        import_head(&import, &reader);
+    else if (import.mark.chunks == 0 && !head_read(&reader, &import.mark.head))
+        import_refuse(&import, "the head is malformed");
     import_items(&import, &reader);
-    import.chunks++;
-    import.ended = last;
+    import.mark.chunks++;
+    import.mark.ended = last;
     return import_commit(&import);
 }
 
@@ -332,13 +399,13 @@ machine_import_end(struct machine *machine, uint32_t shard)
     struct view *view = &import.view;
 
     import_load(&import, machine, shard, true);
-    if (!import.ended)
+    if (!import.mark.ended)
         import_refuse(&import, "the last chunk has not come");
-    else if (table__count(view, TABLE_KEYS) != import.head.keys ||
-             table__count(view, TABLE_DUE) != import.head.keys_expiring ||
-             table__count(view, TABLE_STAGES) != import.head.stages)
+    else if (table__count(view, TABLE_KEYS) != import.mark.head.keys ||
+             table__count(view, TABLE_DUE) != import.mark.head.keys_expiring ||
+             table__count(view, TABLE_STAGES) != import.mark.head.stages)
         import_refuse(&import, "the head counts other items than have come");
-    view__head_save(view, &import.head);
+    view__head_save(view, &import.mark.head);
     table__remove(view, TABLES, SPAN(import.key));
     view__turn(view, shard, !view->generation);
     tables_drop(view);
@@ -346,11 +413,17 @@ machine_import_end(struct machine *machine, uint32_t shard)
 }
 
 ftk_status
-machine_import_left(struct machine *machine, uint32_t shard, bool *left_out)
+machine_import_left(struct machine *machine, uint32_t shard, struct machine_import *left_out,
+                    struct ftk_buffer *bookmark_out)
 {
     struct import import;
 
     import_load(&import, machine, shard, false);
-    *left_out = import.chunks > 0;
+    *left_out =
+        (struct machine_import){import.mark.chunks, import.mark.head.index, import.mark.ended};
+    if (bookmark_out != NULL && import.mark.chunks > 0) {
+        bookmark_encode(&import.mark, bookmark_out);
+        view__fail(&import.view, ftk_buffer_status(bookmark_out));
+    }
     return view__abort(&import.view);
 }

@@ -400,7 +400,7 @@ node_close(struct node *node)
         struct group *group = &node->groups[i];
 
         feeds_close(group);
-        payload_drop(group->fetch.chunk);
+        fetch_close(group);
         consensus_close(group->consensus);
         group_log_release(&group->log);
     }
@@ -510,6 +510,7 @@ node_group_status(const struct node *node, uint32_t id, struct node_group_status
         .applied = group->applied,
         .stale_ms = reads_stale_ms(group, node->options.host.now_ms(node->options.host.context)),
         .fetching = group->fetch.state != FETCH_NONE,
+        .lacks_bytes = group->shortage.lacks_bytes,
         .members = group_members(group),
         .members_committed = group_members_committed(group),
     };

@@ -55,6 +55,11 @@ struct node_event {
     struct ftk_span bytes;        /* NODE_APPENDED; borrowed */
 };
 
+struct node_space {
+    uint64_t data_bytes; /* that the states of all groups take on the disk */
+    uint64_t room_bytes; /* by which they can grow; UINT64_MAX: it is not known */
+};
+
 /* No function of the host calls the node.  `socket` is the host's own name for a connection. */
 struct node_host {
     void *context;
@@ -71,6 +76,7 @@ struct node_host {
     void (*close)(void *context, void *socket);
     void (*observe)(void *context, const struct node_event *event); /* may be NULL */
     bool (*is_cramped)(void *context); /* the data have nearly filled the disk; may be NULL */
+    struct node_space (*space)(void *context); /* may be NULL */
 };
 
 /* Somebody has connected to the peer address.  NULL: too many have, or no memory; close it. */
@@ -227,7 +233,8 @@ struct node_group_status {
     /* For so long, at most, has it lacked something that was committed, not counting the way of a
      * frame from the leader.  UINT64_MAX: it has never been up to date. */
     uint64_t stale_ms;
-    bool fetching; /* a snapshot */
+    bool fetching;        /* a snapshot */
+    uint64_t lacks_bytes; /* not 0: it needs a snapshot, and waits for about so much more room */
     /* The newest configuration, which is the one in force, and the newest committed one.  Borrowed
      * until the next call that is not const; both have no members before the first snapshot. */
     const struct members *members, *members_committed;

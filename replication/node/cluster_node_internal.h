@@ -130,6 +130,7 @@ struct freshness {
 
 enum fetch_state {
     FETCH_NONE,
+    FETCH_INTERRUPTED, /* a start has found chunks; it goes on when a snapshot is offered */
     FETCH_RUNNING,
     FETCH_INSTALLING, /* all chunks are imported */
     FETCH_SETTLING,   /* installed; the log goes on from it after a checkpoint */
@@ -142,10 +143,23 @@ struct fetch {
     uint64_t snapshot, index;
     uint64_t received; /* chunks */
     uint64_t ask_ms, progress_ms;
-    struct payload *chunk; /* received and not imported */
+    struct payload *chunk;      /* received and not imported */
+    struct ftk_buffer bookmark; /* of the import that a start has found, until a chunk follows it */
+    uint64_t offered_bytes;
+    uint64_t data_bytes;    /* of this node, when it began */
+    uint64_t unsaved_bytes; /* of the chunks that no checkpoint has */
     bool last, importing;
     struct machine_position position; /* FETCH_SETTLING: these two are the snapshot's */
     struct members members;
+};
+
+/* What is known of the room for a snapshot that the group needs. */
+struct shortage {
+    uint64_t lacks_bytes; /* not 0: it waits for room */
+    uint64_t index;       /* ... unless its log gets this entry after all */
+    /* Of the last fetch that has filled the disk: the room that it had, and what was offered. */
+    uint64_t had_bytes, offered_bytes;
+    uint64_t rest_ms, again_ms;
 };
 
 struct transfer {
@@ -191,6 +205,7 @@ struct group {
     struct freshness fresh, fresh_next, fresh_newest;
 
     struct fetch fetch;
+    struct shortage shortage;
 };
 
 /* ---- the node ---- */
@@ -391,9 +406,12 @@ void checkpoint_turn(struct node *node);
 void release_turn(struct group *group);
 
 /* group_snapshot.c */
+ftk_status fetch_open(struct group *group); /* at a start */
+void fetch_close(struct group *group);
 void fetch_receive(struct group *group, uint32_t peer, const struct frame *frame);
 void fetch_turn(struct group *group);
-bool fetch_import(struct group *group); /* has it taken the apply lane? */
+bool fetch_import(struct group *group);            /* has it taken the apply lane? */
+uint64_t serving_bytes(const struct group *group); /* for an offer */
 void serving_asked(struct group *group, uint32_t peer, const struct frame *fetch);
 uint64_t servings_oldest(const struct group *group); /* index of a snapshot; NEVER: none */
 void servings_turn(struct node *node);

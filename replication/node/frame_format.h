@@ -49,8 +49,8 @@ enum {
     X(TIMEOUT_NOW, 8, 0, false, F(term), F(index), F(index_term))                                  \
     X(ROUND, 9, 0, false, F(term), F(number))                                                      \
     X(CONFIRM, 10, 0, false, F(term), F(number))                                                   \
-    X(OFFER, 11, 0, false, F(term), F(index), F(index_term))                                       \
-    X(FETCH, 12, 0, false, F(snapshot), F(number))                                                 \
+    X(OFFER, 11, 0, false, F(term), F(index), F(index_term), F(data_bytes))                        \
+    X(FETCH, 12, 0, true, F(snapshot), F(number))                                                  \
     X(CHUNK, 13, 1, true, F(snapshot), F(number), F(index))                                        \
     X(GONE, 14, 0, false, F(snapshot))
 
@@ -65,12 +65,14 @@ struct frame {
     uint64_t version_min, version_max, reason;
     uint64_t position; /* of the sender's log: it has made so much durable (struct frame_start) */
     uint64_t term, index, index_term, commit, entries_term, rejected; /* struct consensus_message */
-    uint64_t wall_ms;  /* the sender's clock, since 1970 */
-    uint64_t keep;     /* every member has the entries up to here */
-    uint64_t number;   /* of a round of reads, or of a chunk */
-    uint64_t snapshot; /* chosen by who fetches it */
-    /* HELLO: struct frame_hello.  REFUSE: words.  CHUNK: the chunk.  APPEND: entries, each as its
-     * type (1 byte, enum machine_entry_type), its size (4) and its bytes. */
+    uint64_t wall_ms;    /* the sender's clock, since 1970 */
+    uint64_t keep;       /* every member has the entries up to here */
+    uint64_t number;     /* of a round of reads, or of a chunk */
+    uint64_t snapshot;   /* chosen by who fetches it */
+    uint64_t data_bytes; /* that the group's state takes on the sender's disk; 0: not known */
+    /* HELLO: struct frame_hello.  REFUSE: words.  FETCH: none, or the bookmark of an import that is
+     * to go on.  CHUNK: the chunk.  APPEND: entries, each as its type (1 byte, enum
+     * machine_entry_type), its size (4) and its bytes. */
     struct ftk_span bytes;
 };
 #define FRAME_ENTRY_HEADER_BYTES 5u

@@ -331,7 +331,8 @@ feed_turn(struct group *group, struct feed *feed, struct node_link *link)
                    (struct frame){.kind = FRAME_OFFER,
                                   .term = group->lead_term,
                                   .index = log->base,
-                                  .index_term = log->base_term});
+                                  .index_term = log->base_term,
+                                  .data_bytes = serving_bytes(group)});
     feed->beat = false;
     while (feed->sent < log->last && !feed->probing && !feed->full && !link->out.failed &&
            link_backlog(link) < BACKLOG_AIM &&

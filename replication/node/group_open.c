@@ -235,7 +235,6 @@ group_open(struct group *group)
     struct ftk_buffer note = {0};
     struct members members;
     struct ballot ballot;
-    bool import_left;
     ftk_status rc;
 
     if (node->identity.id == 0)
@@ -252,9 +251,7 @@ group_open(struct group *group)
                          at->index, group->log.base));
     if (at->index > 0)
         FTK_TRY(members_take(group, ftk_buffer_span(&note), &members));
-    FTK_TRY(machine_import_left(machine, group->id, &import_left));
-    if (import_left)
-        group->fetch.state = FETCH_DISCARDING;
+    FTK_TRY(fetch_open(group));
     FTK_TRY(machine_checkpoint(machine));
     group->commit = group->checkpointed = at->index;
     if (group_log_term(&group->log, at->index) != at->term) {

@@ -6,16 +6,34 @@
  * a fetch outlives lost links and changes of leader.  The source pins its state meanwhile and keeps
  * the last chunk.  Consensus goes on with the old log on both sides.  Only when the new state is
  * installed and has a checkpoint is the log begun anew behind it (group_restore).
+ *
+ * After a start the member shows the bookmark of the chunks that its checkpoint had.  A source that
+ * still pins that state goes on from there; else the chunks are thrown away.
+ *
+ * The old state stays until the new one is whole (rule 3), so the disk must hold both.  A member
+ * whose disk cannot does not fetch: it says what it lacks, and looks again at each offer.
  */
 #include <inttypes.h>
 
+#include "ftk/number.h"
 #include "replication/node/cluster_node_internal.h"
 
 enum {
     PATIENCE_MS = 30000,  /* either side gives up when nothing has moved for so long */
     ASK_ELECTIONS = 2,    /* until a chunk is asked for again */
     DESERT_ELECTIONS = 8, /* patience with a source that does not lead any more */
+    REST_MS_MIN = 1000,   /* behind a fetch that has filled the disk; it doubles with each one */
+    REST_MS_MAX = 3600000,
+    SPARE_BYTES = 64 << 20, /* for a database's reserve, and the steps by which it grows */
 };
+
+static struct node_space
+space_of(const struct node *node)
+{
+    const struct node_host *host = &node->options.host;
+
+    return host->space != NULL ? host->space(host->context) : (struct node_space){0, UINT64_MAX};
+}
 
 /* ---- the source ---- */
 
@@ -24,7 +42,7 @@ struct serving {
     struct group *group;
     uint32_t peer;
     uint64_t snapshot;
-    uint64_t index;  /* of the snapshot; before it is pinned, no more than that */
+    uint64_t index;  /* the member needs the log behind it */
     uint64_t wanted; /* the chunk that was last asked for */
     uint64_t asked_ms;
     bool owed, busy, dropped;
@@ -50,6 +68,23 @@ bulk_send(struct group *group, uint32_t to, struct frame frame)
         link_send(frame.kind == FRAME_FETCH ? peer->bulk_out : peer->bulk_in, frame);
 }
 
+uint64_t
+serving_bytes(const struct group *group)
+{
+    return space_of(group->node).data_bytes / group->node->options.groups;
+}
+
+/* The fetch of a member that has started again takes over what was served to its last run. */
+static void
+serving_resume(struct serving *serving, const struct frame *fetch)
+{
+    if (serving->export == NULL ||
+        machine_export_seek(serving->export, fetch->number, fetch->bytes) != FTK_OK)
+        return;
+    serving->snapshot = fetch->snapshot;
+    serving->wanted = serving->made = fetch->number;
+}
+
 void
 serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
 {
@@ -59,6 +94,11 @@ serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
     while (serving != NULL &&
            (serving->group != group || serving->peer != peer || serving->dropped))
         serving = serving->next;
+    if (serving != NULL && serving->snapshot != fetch->snapshot && fetch->bytes.size > 0) {
+        if (serving->busy)
+            return; /* it asks again */
+        serving_resume(serving, fetch);
+    }
     if (serving == NULL || serving->snapshot != fetch->snapshot) {
         bool may_begin = fetch->number == 0 && group->applied.index > 0;
 
@@ -145,7 +185,7 @@ serving_turn(struct node *node, struct serving *serving)
                                  .flags = serving->last ? FRAME_LAST : 0,
                                  .snapshot = serving->snapshot,
                                  .number = serving->wanted,
-                                 .index = serving->index,
+                                 .index = serving->pinned,
                                  .bytes = ftk_buffer_span(&serving->chunk)});
     } else if (serving->wanted != serving->made || serving->last) {
         serving->dropped = true;
@@ -182,8 +222,10 @@ serving_follow(struct node *node, struct serving *serving)
     if (feed == NULL || !feed_is_alive(group, feed))
         return;
     serving->asked_ms = node->now_ms;
-    if (feed->match < serving->index)
+    if (feed->match < serving->index) {
+        serving->dropped = serving->index < group->log.base;
         return;
+    }
     serving->index = feed->match;
     serving->dropped = group_log_weight(&group->log, feed->match, group->log.last) <= budget / 2;
 }
@@ -235,38 +277,134 @@ struct import_job {
     struct members members;
 };
 
+ftk_status
+fetch_open(struct group *group)
+{
+    struct fetch *fetch = &group->fetch;
+    struct machine_import left;
+    ftk_status rc =
+        machine_import_left(group->node->options.machine, group->id, &left, &fetch->bookmark);
+
+    if (rc == FTK_OK && left.chunks > 0) {
+        fetch->state = FETCH_INTERRUPTED;
+        fetch->received = left.chunks;
+        fetch->index = left.index;
+        fetch->last = left.ended;
+        fetch->progress_ms = group->node->now_ms;
+    }
+    return rc;
+}
+
+void
+fetch_close(struct group *group)
+{
+    payload_drop(group->fetch.chunk);
+    group->fetch.chunk = NULL;
+    ftk_buffer_release(&group->fetch.bookmark);
+}
+
 static void
 fetch_give_up(struct group *group, const char *reason)
 {
     struct fetch *fetch = &group->fetch;
 
     ftk_log(group->node->options.log, FTK_LOG_WARNING,
-            "gives up the snapshot of group %" PRIu32 " from node %" PRIu32 ": %s", group->id,
-            fetch->source, reason);
-    payload_drop(fetch->chunk);
-    fetch->chunk = NULL;
+            "gives up the snapshot of group %" PRIu32 ": %s", group->id, reason);
+    fetch_close(group);
     fetch->state = FETCH_DISCARDING;
 }
+
+/* ---- room for two states ---- */
+
+/*
+ * The room without which a fetch is not begun.  An import fills its pages, and the source's may be
+ * half empty, so half of what is offered is worth a try.  Where a try has failed it takes an eighth
+ * more than that had, or an offer that is an eighth smaller; and twice the offer is always enough.
+ */
+static uint64_t
+room_wanted(const struct shortage *shortage, uint64_t offered_bytes)
+{
+    if (shortage->rest_ms == 0 ||
+        offered_bytes < shortage->offered_bytes - shortage->offered_bytes / 8)
+        return offered_bytes / 2;
+    return max_u64(offered_bytes / 2, min_u64(shortage->had_bytes + shortage->had_bytes / 8 + 1,
+                                              2 * offered_bytes + SPARE_BYTES));
+}
+
+static bool
+room_suffices(struct group *group, uint64_t index, uint64_t offered_bytes, uint64_t room_bytes)
+{
+    struct shortage *shortage = &group->shortage;
+    uint64_t wanted = room_wanted(shortage, offered_bytes);
+    uint64_t needed = max_u64(wanted, offered_bytes + SPARE_BYTES); /* so that it is sure to fit */
+    char texts[3][FTK_NUMBER_TEXT_MAX];
+
+    if (room_bytes >= wanted) {
+        shortage->lacks_bytes = 0;
+        return group->node->now_ms >= shortage->again_ms;
+    }
+    if (shortage->lacks_bytes == 0)
+        ftk_log(group->node->options.log, FTK_LOG_WARNING,
+                "waits for room: it needs a snapshot of group %" PRIu32 ", of up to %s beside its "
+                "old data, and the disk has %s; give it %s more, or empty this node and replace it",
+                group->id, ftk_bytes_text(texts[0], needed), ftk_bytes_text(texts[1], room_bytes),
+                ftk_bytes_text(texts[2], needed - room_bytes));
+    shortage->lacks_bytes = needed - room_bytes;
+    shortage->index = index;
+    return false;
+}
+
+/* The rest is for limits that the host does not see, such as a quota. */
+static void
+room_ran_out(struct group *group)
+{
+    struct shortage *shortage = &group->shortage;
+    struct node_space space = space_of(group->node);
+    uint64_t taken = space.data_bytes - min_u64(space.data_bytes, group->fetch.data_bytes);
+
+    shortage->had_bytes = min_u64(space.room_bytes, INT64_MAX) + taken;
+    shortage->offered_bytes = group->fetch.offered_bytes;
+    shortage->rest_ms = min_u64(max_u64(2 * shortage->rest_ms, REST_MS_MIN), REST_MS_MAX);
+    shortage->again_ms = group->node->now_ms + shortage->rest_ms;
+}
+
+/* ---- chunks come ---- */
 
 static void
 fetch_begin(struct group *group, uint32_t peer, const struct frame *offer)
 {
     struct node *node = group->node;
     struct fetch *fetch = &group->fetch;
+    uint64_t offered_bytes = min_u64(offer->data_bytes, UINT64_MAX / 4);
+    struct node_space space;
 
-    if (fetch->state != FETCH_NONE || offer->term != consensus_term(group->consensus) ||
-        group_leader(group) != peer || group->applied.index >= offer->index ||
-        group->commit >= offer->index ||
+    if ((fetch->state != FETCH_NONE && fetch->state != FETCH_INTERRUPTED) ||
+        offer->term != consensus_term(group->consensus) || group_leader(group) != peer ||
+        group->applied.index >= offer->index || group->commit >= offer->index ||
         group_log_term(&group->log, offer->index) == offer->index_term)
         return;
-    *fetch = (struct fetch){.state = FETCH_RUNNING,
-                            .source = peer,
-                            .snapshot = ftk_random_next(&node->random),
-                            .progress_ms = node->now_ms};
-    ftk_log(node->options.log, FTK_LOG_INFO,
-            "fetches a snapshot of group %" PRIu32 " from node %" PRIu32
-            ", whose log begins behind entry %" PRIu64,
-            group->id, peer, offer->index);
+    space = space_of(node);
+    if (fetch->state == FETCH_INTERRUPTED) {
+        ftk_log(node->options.log, FTK_LOG_INFO,
+                "goes on with the snapshot of group %" PRIu32 " behind its first %" PRIu64
+                " chunks",
+                group->id, fetch->received);
+    } else if (room_suffices(group, offer->index, offered_bytes, space.room_bytes)) {
+        fetch_close(group);
+        *fetch = (struct fetch){0};
+        ftk_log(node->options.log, FTK_LOG_INFO,
+                "fetches a snapshot of group %" PRIu32 " from node %" PRIu32
+                ", whose log begins behind entry %" PRIu64,
+                group->id, peer, offer->index);
+    } else {
+        return;
+    }
+    fetch->state = fetch->last ? FETCH_INSTALLING : FETCH_RUNNING;
+    fetch->source = peer;
+    fetch->snapshot = ftk_random_next(&node->random);
+    fetch->progress_ms = node->now_ms;
+    fetch->offered_bytes = offered_bytes;
+    fetch->data_bytes = space.data_bytes;
 }
 
 void
@@ -280,9 +418,10 @@ fetch_receive(struct group *group, uint32_t peer, const struct frame *frame)
         peer != fetch->source || frame->snapshot != fetch->snapshot)
         return;
     if (frame->kind == FRAME_GONE) {
-        fetch_give_up(group, "it has let it go");
+        fetch_give_up(group, "its source has let it go");
     } else if (frame->number == fetch->received && fetch->chunk == NULL &&
                payload_new(frame->bytes, &fetch->chunk) == FTK_OK) {
+        ftk_buffer_release(&fetch->bookmark);
         fetch->received++;
         fetch->index = frame->index;
         fetch->last = frame->flags & FRAME_LAST;
@@ -348,8 +487,12 @@ import_done(struct job *job)
         job->status = FTK_OK;
     imported = apply_ended(job, import->installed);
     fetch->importing = false;
+    if (imported && import->chunk != NULL)
+        fetch->unsaved_bytes += import->chunk->size;
     if (fetch->state != import->state || job->node->stopped)
         return;
+    if (job->status == FTK_NOSPACE && fetch->state == FETCH_RUNNING)
+        room_ran_out(group);
     fetch->progress_ms = job->node->now_ms;
     if (refused || (!imported && fetch->state == FETCH_RUNNING))
         fetch_give_up(group, job->error.text);
@@ -377,8 +520,8 @@ fetch_import(struct group *group)
     if (fetch->state == FETCH_INSTALLING &&
         fetch->index <= max_u64(group->commit, group->applied.index))
         fetch_give_up(group, "the log has caught up");
-    if (fetch->state == FETCH_NONE || fetch->state == FETCH_SETTLING ||
-        (fetch->state == FETCH_RUNNING && fetch->chunk == NULL) ||
+    if (fetch->state == FETCH_NONE || fetch->state == FETCH_INTERRUPTED ||
+        fetch->state == FETCH_SETTLING || (fetch->state == FETCH_RUNNING && fetch->chunk == NULL) ||
         (import = node__job_new(group->node, sizeof(*import))) == NULL)
         return false;
     import->job.run = import_run;
@@ -407,7 +550,7 @@ fetch_ask(struct group *group)
                                : DESERT_ELECTIONS * node->options.election_ms;
 
     if (peer == NULL || (!fetch->importing && node__due(node, fetch->progress_ms + patience_ms))) {
-        fetch_give_up(group, "it does not answer");
+        fetch_give_up(group, "its source does not answer");
         return;
     }
     links_want_bulk(node, peer);
@@ -416,8 +559,10 @@ fetch_ask(struct group *group)
     } else if (node__due(node, fetch->ask_ms)) {
         fetch->ask_ms = node->now_ms + ASK_ELECTIONS * node->options.election_ms;
         bulk_send(group, fetch->source,
-                  (struct frame){
-                      .kind = FRAME_FETCH, .snapshot = fetch->snapshot, .number = fetch->received});
+                  (struct frame){.kind = FRAME_FETCH,
+                                 .snapshot = fetch->snapshot,
+                                 .number = fetch->received,
+                                 .bytes = ftk_buffer_span(&fetch->bookmark)});
     }
 }
 
@@ -426,12 +571,19 @@ fetch_turn(struct group *group)
 {
     struct fetch *fetch = &group->fetch;
 
-    if (fetch->state == FETCH_RUNNING && fetch->received > 0 && fetch->index <= group->commit)
+    if (group->commit >= group->shortage.index)
+        group->shortage.lacks_bytes = 0;
+    if ((fetch->state == FETCH_RUNNING || fetch->state == FETCH_INTERRUPTED) &&
+        fetch->received > 0 && fetch->index <= group->commit)
         fetch_give_up(group, "the log has caught up");
+    if (fetch->state == FETCH_INTERRUPTED &&
+        node__due(group->node, fetch->progress_ms + PATIENCE_MS))
+        fetch_give_up(group, "nobody offers the rest");
     if (fetch->state == FETCH_RUNNING && !fetch->last && fetch->chunk == NULL)
         fetch_ask(group);
     if (fetch->state == FETCH_SETTLING && group->checkpointed >= fetch->index) {
         fetch->state = FETCH_NONE;
+        group->shortage = (struct shortage){0};
         group->node->counts.snapshots_installed++;
         ftk_log(group->node->options.log, FTK_LOG_INFO,
                 "has installed a snapshot of group %" PRIu32 " at entry %" PRIu64, group->id,

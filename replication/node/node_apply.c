@@ -13,7 +13,7 @@
 
 enum {
     YIELD_SHARE = 5,       /* of the time of a job, for which a leader then applies nothing */
-    CHECKPOINT_MS = 30000, /* the longest that applied entries stay without one */
+    CHECKPOINT_MS = 30000, /* the longest that applied entries and chunks stay without one */
     CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
     RELEASE_SHARE = 64,    /* less than this part of it is not worth a state record */
     SERVING_BUDGETS = 4,   /* the log may grow so far for a member that fetches a snapshot */
@@ -294,6 +294,7 @@ checkpoint_turn(struct node *node)
         return;
     EACH_GROUP (node, group) {
         weight += group_log_weight(&group->log, group->checkpointed, group->applied.index);
+        weight += group->fetch.unsaved_bytes;
         wanted |= group->fetch.state == FETCH_SETTLING;
     }
     if (weight == 0)
@@ -308,8 +309,10 @@ checkpoint_turn(struct node *node)
         return;
     checkpoint->job.run = checkpoint_run;
     checkpoint->job.done = checkpoint_done;
-    EACH_GROUP (node, group)
+    EACH_GROUP (node, group) {
         checkpoint->applied[group->id - 1] = group->applied.index;
+        group->fetch.unsaved_bytes = 0;
+    }
     node->checkpoint_busy = true;
     node->checkpoint_ms = node->now_ms;
     node__job_submit(&checkpoint->job, NODE_LANE_CHECKPOINT);

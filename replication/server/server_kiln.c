@@ -52,13 +52,14 @@ server__kiln_status(struct command *command)
     node_status(command->server->options.node, &node);
     node_group_status(command->server->options.node, 1, &group);
     changing = group.members->count > 0 && is_changing(&group, &text);
-    ftk_buffer_printf(&text,
-                      "node id=%u role=%s leader=%u term=%" PRIu64 " first=%" PRIu64
-                      " last=%" PRIu64 " durable=%" PRIu64 " commit=%" PRIu64 " applied=%" PRIu64
-                      " keys=%" PRIu64 " stale_ms=%" PRIu64 " fetching=%d stalled=%d changing=%d\n",
-                      node.id, server__role_name(group.role), group.leader, group.term, group.first,
-                      group.last, group.durable, group.commit, group.applied.index,
-                      group.applied.keys, group.stale_ms, group.fetching, node.stalled, changing);
+    ftk_buffer_printf(
+        &text,
+        "node id=%u role=%s leader=%u term=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64
+        " durable=%" PRIu64 " commit=%" PRIu64 " applied=%" PRIu64 " keys=%" PRIu64
+        " stale_ms=%" PRIu64 " fetching=%d lacks_bytes=%" PRIu64 " stalled=%d changing=%d\n",
+        node.id, server__role_name(group.role), group.leader, group.term, group.first, group.last,
+        group.durable, group.commit, group.applied.index, group.applied.keys, group.stale_ms,
+        group.fetching, group.lacks_bytes, node.stalled, changing);
     for (uint32_t n = 0; n < group.members->count; n++) {
         const struct member *member = &group.members->at[n];
         bool self = member->id == node.id;

@@ -19,11 +19,11 @@ disk_unmount(void)
 }
 
 static bool
-disk_begin(const char *size)
+disk_begin(const char *size, const char *const *options)
 {
     const char *dir;
 
-    rig_open(NULL);
+    rig_open(options);
     dir = rig_node(SMALL)->dir;
     if (!rig_unshare(CLONE_NEWNS) || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         mkdir(dir, 0700) != 0 || mount("tmpfs", dir, "tmpfs", 0, size) != 0) {
@@ -37,7 +37,7 @@ disk_begin(const char *size)
 static bool
 cluster_begin(void)
 {
-    if (!disk_begin(ROOMY))
+    if (!disk_begin(ROOMY, NULL))
         return false;
     rig_form();
     traffic_start(1000);
@@ -124,6 +124,28 @@ node_killed_on_a_full_disk_loses_nothing(void)
     disk_grow_and_verify();
 }
 
+static void
+follower_without_room_for_a_snapshot_says_so_and_waits(void)
+{
+    static const char *const options[] = {"--log-max", "4m", NULL};
+    static const char value[1 << 20];
+
+    if (!disk_begin(ROOMY, options))
+        return;
+    rig_form();
+    traffic_start(1000);
+    RIG_SHELL(0, "$KILN cluster transfer %s 1", rig_node(0)->address);
+    rig_freeze(SMALL);
+    for (unsigned key = 0; key < 64; key++)
+        rig_write("SET key%u %b", key, value, sizeof(value));
+    RIG_UNTIL(disk_shrink());
+    rig_thaw(SMALL);
+    RIG_UNTIL(rig_shell("$KILN cluster status %s | grep 'for a snapshot: give its disk .* more'",
+                        rig_node(0)->address) == 0);
+    CHECK(rig_has_said(SMALL, "waits for room"));
+    disk_grow_and_verify();
+}
+
 /* false: it is refused for lack of room. */
 static bool
 value_set(unsigned key, size_t size)
@@ -147,7 +169,7 @@ who_has_filled_the_disk_can_delete_and_go_on(void)
 {
     unsigned count = 0;
 
-    if (!disk_begin("size=256m"))
+    if (!disk_begin("size=256m", NULL))
         return;
     RIG_SHELL(0, "fallocate -l 96m %s/other", rig_node(SMALL)->dir);
     rig_found(SMALL);
@@ -166,4 +188,5 @@ who_has_filled_the_disk_can_delete_and_go_on(void)
 TEST_MAIN("cluster_full_disk", TEST(follower_resumes_when_there_is_room),
           TEST(leader_with_a_full_disk_stops_nobody),
           TEST(node_killed_on_a_full_disk_loses_nothing),
+          TEST(follower_without_room_for_a_snapshot_says_so_and_waits),
           TEST(who_has_filled_the_disk_can_delete_and_go_on))

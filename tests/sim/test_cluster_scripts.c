@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "replication/machine/machine_format.h"
 #include "replication/node/frame_format.h"
 #include "tests/sim/cluster/simulator.h"
 #include "tests/support/test.h"
@@ -17,12 +18,14 @@
 
 /* Which frames get through; the links stay up whatever it says. */
 static struct script {
-    uint32_t candidates;         /* who may ask for votes */
-    uint32_t reaches[SIM_HOSTS]; /* whom each reaches with the frames of a group */
-    uint32_t feeds[SIM_HOSTS];   /* ... and with entries */
-    bool old_terms_only;         /* no leader gets an entry of its own term across */
-    uint32_t from_the_future;    /* who greets with versions that nobody has */
-    uint32_t awaited;            /* the host that a condition is about */
+    uint32_t candidates;             /* who may ask for votes */
+    uint32_t reaches[SIM_HOSTS];     /* whom each reaches with the frames of a group */
+    uint32_t feeds[SIM_HOSTS];       /* ... and with entries */
+    bool old_terms_only;             /* no leader gets an entry of its own term across */
+    uint32_t from_the_future;        /* who greets with versions that nobody has */
+    uint32_t awaited;                /* the host that a condition is about */
+    uint64_t chunks, first_chunks;   /* of snapshots, that were sent */
+    bool last_chunk_ends_all, ended; /* it is lost, and so is every later frame of a bulk link */
 } script;
 
 static bool
@@ -37,6 +40,12 @@ filter(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
         ftk_put_le64(bytes + FRAME_HEADER_BYTES + 8, 99);
         frame_end(&(struct ftk_buffer){.bytes = bytes, .size = size}, 0);
     }
+    script.ended |=
+        script.last_chunk_ends_all && frame.kind == FRAME_CHUNK && frame.flags == FRAME_LAST;
+    if (script.ended && frame.kind >= FRAME_FETCH)
+        return false;
+    script.chunks += frame.kind == FRAME_CHUNK;
+    script.first_chunks += frame.kind == FRAME_CHUNK && frame.number == 0;
     if (frame.kind == FRAME_VOTE && !(script.candidates & BIT(from)))
         return false;
     if (frame.kind == FRAME_APPEND && frame.bytes.size > 0 &&
@@ -105,14 +114,10 @@ hand_over(struct sim *sim, uint32_t host)
 }
 
 static struct sim *
-begin(uint32_t nodes, uint32_t groups, bool kiln)
+begin_plan(const struct sim_plan *plan)
 {
-    struct sim_plan plan = sim_plan_quiet(1, nodes);
-    struct sim *sim = NULL;
+    struct sim *sim = sim_open(plan);
 
-    plan.node.groups = groups;
-    plan.kiln = kiln;
-    sim = sim_open(&plan);
     sim->keeps_lines = true;
     sim->filter = filter;
     let_all_pass();
@@ -121,6 +126,16 @@ begin(uint32_t nodes, uint32_t groups, bool kiln)
     sim_run_for(sim, SIM_SECOND);
     REQUIRE(sim_leader(sim, 1) == H(0));
     return sim;
+}
+
+static struct sim *
+begin(uint32_t nodes, uint32_t groups, bool kiln)
+{
+    struct sim_plan plan = sim_plan_quiet(1, nodes);
+
+    plan.node.groups = groups;
+    plan.kiln = kiln;
+    return begin_plan(&plan);
 }
 
 static void
@@ -376,13 +391,14 @@ a_learner_that_lacks_its_own_entry_is_not_promoted(void)
 }
 
 static void
-a_start_throws_away_half_a_snapshot(void)
+a_start_throws_away_half_a_snapshot_that_the_log_overtakes(void)
 {
     struct sim *sim = begin(3, 1, true);
     struct machine_export *export;
     struct machine_position position;
     struct ftk_buffer chunk = {0};
-    bool last, left;
+    struct machine_import left;
+    bool last;
 
     CHECK(set(sim, 0, 0, 1));
     REQUIRE_OK(machine_export_open(H(0)->machine, 1, &position, &export));
@@ -392,11 +408,11 @@ a_start_throws_away_half_a_snapshot(void)
     CHECK_OK(machine_import_chunk(H(2)->machine, 1, ftk_buffer_span(&chunk)));
     ftk_buffer_release(&chunk);
     CHECK_OK(machine_checkpoint(H(2)->machine));
-    CHECK(machine_import_left(H(2)->machine, 1, &left) == FTK_OK && left);
+    CHECK(machine_import_left(H(2)->machine, 1, &left, NULL) == FTK_OK && left.chunks == 1);
     sim_host_halt(H(2), SIM_KILL);
     sim_host_start(H(2));
     sim_run_for(sim, SIM_SECOND);
-    CHECK(machine_import_left(H(2)->machine, 1, &left) == FTK_OK && !left);
+    CHECK(machine_import_left(H(2)->machine, 1, &left, NULL) == FTK_OK && left.chunks == 0);
     end(sim);
 }
 
@@ -416,6 +432,172 @@ a_lone_node_says_that_its_log_is_older_than_its_database(void)
     sim_host_start(H(0));
     CHECK_HAS(said_by(H(0)), "the log is older than the database");
     sim_close(sim);
+}
+
+/* ---- large snapshots ---- */
+
+enum { BALLAST_CHUNKS = 96, BALLAST_BYTES = BALLAST_CHUNKS * CHUNK_BYTES };
+
+/* The model knows a few keys only, so the leader's state gets a row that no key owns. */
+static void
+ballast_add(struct store *store)
+{
+    static const uint8_t value[CHUNK_BYTES];
+    uint8_t key[CHUNK_KEY_BYTES] = {0x7f};
+    struct store_txn *txn;
+    uint32_t coll;
+
+    REQUIRE_OK(store->ops->begin(store, true, &txn));
+    REQUIRE_OK(txn->ops->open(txn, "shard.1.0.g", true, &coll));
+    for (uint32_t n = 0; n < BALLAST_CHUNKS; n++) {
+        ftk_put_be32(key + 8, n);
+        REQUIRE_OK(txn->ops->put(txn, coll, (struct ftk_span){key, sizeof(key)},
+                                 (struct ftk_span){value, sizeof(value)}));
+    }
+    REQUIRE_OK(txn->ops->commit(txn, txn->ops->applied(txn) + 1));
+}
+
+/* Host 2 is halted, and needs a snapshot that takes three seconds. */
+static struct sim *
+begin_behind(void)
+{
+    struct sim_plan plan = sim_plan_quiet(1, 3);
+    struct sim *sim = NULL;
+    uint64_t last = 0;
+
+    plan.kiln = true;
+    plan.node.log_bytes_max = 4u << 10;
+    plan.node.snapshot_chunk_bytes = CHUNK_BYTES;
+    plan.node.snapshot_bytes_per_s = BALLAST_BYTES / 3;
+    sim = begin_plan(&plan);
+    last = status_of(H(2)).last;
+    sim_host_halt(H(2), SIM_EXIT);
+    for (int64_t value = 0; status_of(H(0)).first <= last + 1; value++)
+        REQUIRE(set(sim, 0, 0, value));
+    ballast_add(H(0)->store);
+    let_all_pass();
+    return sim;
+}
+
+static bool
+the_third_is_level(struct sim *sim)
+{
+    return H(2)->node != NULL && status_of(H(2)).applied.index == sim_committed(sim, 1) &&
+           !status_of(H(2)).fetching;
+}
+
+static void
+end_level(struct sim *sim)
+{
+    struct store_txn *txn;
+    uint64_t count = 0;
+    uint32_t coll;
+
+    AWAIT(sim, the_third_is_level);
+    REQUIRE_OK(H(2)->store->ops->begin(H(2)->store, false, &txn));
+    CHECK(txn->ops->open(txn, "shard.1.0.g", false, &coll) == FTK_OK &&
+          txn->ops->count(txn, coll, &count) == FTK_OK && count == BALLAST_CHUNKS);
+    txn->ops->abort(txn);
+    end(sim);
+}
+
+static void
+a_fetch_goes_on_behind_what_a_checkpoint_had(void)
+{
+    struct sim *sim = begin_behind();
+
+    for (uint32_t round = 0; round < 3; round++) {
+        sim_host_start(H(2));
+        sim_run_for(sim, 800 * SIM_MS);
+        CHECK(status_of(H(2)).fetching);
+        sim_host_halt(H(2), round == 1 ? SIM_KILL : SIM_POWER);
+        CHECK(set(sim, 0, 0, round));
+    }
+    sim_host_start(H(2));
+    AWAIT(sim, the_third_is_level);
+    CHECK_HAS(said_by(H(2)), "goes on with the snapshot");
+    CHECK_EQ(script.first_chunks, 1);
+    CHECK(script.chunks < BALLAST_CHUNKS + 16);
+    end_level(sim);
+}
+
+static void
+a_fetch_begins_anew_when_its_source_has_let_go(void)
+{
+    struct sim *sim = begin_behind();
+
+    sim_host_start(H(2));
+    sim_run_for(sim, SIM_SECOND);
+    sim_host_halt(H(2), SIM_POWER);
+    sim_run_for(sim, 31 * SIM_SECOND);
+    sim_host_start(H(2));
+    AWAIT(sim, the_third_is_level);
+    CHECK_HAS(said_by(H(2)), "its source has let it go");
+    CHECK_EQ(script.first_chunks, 2);
+    end_level(sim);
+}
+
+static bool
+the_last_chunk_is_lost(struct sim *sim)
+{
+    (void)sim;
+    return script.ended;
+}
+
+static void
+no_log_is_kept_for_a_snapshot_that_it_has_left_behind(void)
+{
+    struct sim *sim = begin_behind();
+    struct node_status status;
+    uint64_t index = status_of(H(0)).last;
+    int64_t value = 0;
+
+    script.last_chunk_ends_all = true;
+    sim_host_start(H(2));
+    AWAIT(sim, the_last_chunk_is_lost);
+    while (status_of(H(0)).first <= index + 1)
+        REQUIRE(set(sim, 0, 0, value++));
+    for (int64_t more = value; more > 0; more--) {
+        REQUIRE(set(sim, 0, 0, value++));
+        node_status(H(0)->node, &status);
+        REQUIRE(status.log_bytes < 2 * sim->plan.node.log_bytes_max);
+    }
+    end(sim);
+}
+
+static void
+wait_for_room(uint64_t room_bytes, uint64_t tries)
+{
+    struct sim *sim = begin_behind();
+    const char *said = NULL;
+    uint64_t capacity = 0;
+
+    sim_host_start(H(2));
+    capacity = simdisk_used(H(2)->disk) + room_bytes;
+    simdisk_capacity(H(2)->disk, capacity);
+    sim_run_for(sim, 60 * SIM_SECOND);
+    CHECK_EQ(script.first_chunks, tries);
+    said = strstr(said_by(H(2)), "waits for room");
+    CHECK(said != NULL && strstr(said + 1, "waits for room") == NULL);
+    CHECK(!status_of(H(2)).fetching && status_of(H(2)).lacks_bytes > 0);
+    simdisk_capacity(H(2)->disk, capacity + status_of(H(2)).lacks_bytes);
+    AWAIT(sim, the_third_is_level);
+    CHECK_EQ(script.first_chunks, tries + 1);
+    CHECK_EQ(status_of(H(2)).lacks_bytes, 0);
+    simdisk_capacity(H(2)->disk, 0);
+    end_level(sim);
+}
+
+static void
+no_fetch_begins_that_cannot_fit(void)
+{
+    wait_for_room(BALLAST_BYTES / 24, 0);
+}
+
+static void
+a_fetch_that_has_filled_the_disk_is_not_repeated(void)
+{
+    wait_for_room(BALLAST_BYTES / 3 * 2, 1);
 }
 
 /* ---- refusals ---- */
@@ -521,7 +703,12 @@ TEST_MAIN("cluster_scripts", TEST(an_old_entry_on_a_majority_is_not_committed_by
           TEST(the_new_leader_of_an_idle_cluster_reads_at_once),
           TEST(a_log_that_has_filled_the_disk_is_let_go),
           TEST(a_learner_that_lacks_its_own_entry_is_not_promoted),
-          TEST(a_start_throws_away_half_a_snapshot),
+          TEST(a_start_throws_away_half_a_snapshot_that_the_log_overtakes),
           TEST(a_lone_node_says_that_its_log_is_older_than_its_database),
+          TEST(a_fetch_goes_on_behind_what_a_checkpoint_had),
+          TEST(a_fetch_begins_anew_when_its_source_has_let_go),
+          TEST(no_log_is_kept_for_a_snapshot_that_it_has_left_behind),
+          TEST(no_fetch_begins_that_cannot_fit),
+          TEST(a_fetch_that_has_filled_the_disk_is_not_repeated),
           TEST(a_node_of_another_cluster_is_refused), TEST(a_wiped_disk_does_not_get_its_old_id),
           TEST(an_old_copy_of_a_directory_is_refused), TEST(a_version_out_of_range_is_refused))

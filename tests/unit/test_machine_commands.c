@@ -536,6 +536,54 @@ ON_BOTH(an_import_takes_only_the_next_chunk_and_shows_only_at_its_end)
     ftk_buffer_release(&chunks[1]);
 }
 
+/* Each chunk comes from another export, which has only the bookmark to go by. */
+ON_BOTH(an_export_of_the_same_state_goes_on_from_a_bookmark)
+{
+    struct ftk_buffer chunk = {0}, bookmark = {0};
+    struct machine_import left = {0};
+    struct machine_position position;
+    struct machine_export *export;
+    struct rig from;
+    bool last = false;
+
+    rig_open(&from, NULL);
+    say(&from, "mset a 1 b 2 c 3");
+    say(&from, "set d 4 px 100000");
+    REQUIRE_OK(machine_import_begin(rig->machine, RIG_SHARD));
+    while (!last) {
+        struct ftk_span mark = ftk_buffer_span(&bookmark);
+
+        REQUIRE_OK(machine_export_open(from.machine, RIG_SHARD, &position, &export));
+        CHECK_STATUS(machine_export_seek(export, left.chunks + 1, mark), FTK_INVALID);
+        if (left.chunks > 0) {
+            CHECK_STATUS(
+                machine_export_seek(export, left.chunks, (struct ftk_span){mark.bytes, 100}),
+                FTK_INVALID);
+            REQUIRE_OK(machine_export_seek(export, left.chunks, mark));
+        }
+        ftk_buffer_clear(&chunk);
+        REQUIRE_OK(machine_export_next(export, 1, &chunk, &last));
+        machine_export_close(export);
+        REQUIRE_OK(machine_import_chunk(rig->machine, RIG_SHARD, ftk_buffer_span(&chunk)));
+        if (!last)
+            ftk_buffer_clear(&bookmark);
+        REQUIRE_OK(machine_import_left(rig->machine, RIG_SHARD, &left, last ? NULL : &bookmark));
+        CHECK(left.ended == last && left.index == position.index);
+    }
+    CHECK_EQ(left.chunks, 5);
+    REQUIRE_OK(machine_import_end(rig->machine, RIG_SHARD));
+    rig->index = from.index;
+    SAYS("?mget a b c d", "*4 $1 1 $1 2 $1 3 $1 4");
+
+    say(&from, "set a later");
+    REQUIRE_OK(machine_export_open(from.machine, RIG_SHARD, &position, &export));
+    CHECK_STATUS(machine_export_seek(export, 4, ftk_buffer_span(&bookmark)), FTK_INVALID);
+    machine_export_close(export);
+    rig_close(&from);
+    ftk_buffer_release(&chunk);
+    ftk_buffer_release(&bookmark);
+}
+
 ON_BOTH(shards_in_one_call_stay_apart)
 {
     static const uint32_t shards[] = {1, 12, 1, 12, 12};
@@ -651,5 +699,6 @@ TEST_MAIN("machine_commands", TEST(only_the_clock_of_the_log_expires_a_key),
           TEST(randomkey_finds_each_key_of_one_slot),
           TEST(the_digest_follows_the_data_and_not_the_ticks),
           TEST(an_import_takes_only_the_next_chunk_and_shows_only_at_its_end),
+          TEST(an_export_of_the_same_state_goes_on_from_a_bookmark),
           TEST(shards_in_one_call_stay_apart), TEST(the_bytes_of_a_shard_are_frozen),
           TEST(floats_are_added_as_on_x86), TEST(sha256_gives_the_digests_of_its_standard))

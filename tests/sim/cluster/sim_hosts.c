@@ -254,6 +254,25 @@ sim_host_fill(struct sim_host *host, bool full)
         simdisk_capacity(host->disk, full ? simdisk_used(host->disk) + 1 : 0);
 }
 
+static struct node_space
+space(void *context)
+{
+    struct sim_host *host = context;
+    uint64_t room = 0, total = 0, dead = 0;
+    struct ftk_dir *root = NULL;
+    kiln_stat stat;
+
+    if (ftk_dir_open(simdisk_disk(host->disk), "/", &root) != FTK_OK ||
+        ftk_dir_space(root, &room, &total) != FTK_OK)
+        room = UINT64_MAX;
+    ftk_dir_close(root);
+    kiln_stat_init(&stat);
+    if (room == UINT64_MAX || host->db == NULL || kiln_stat_get(host->db, &stat) != KILN_OK)
+        return (struct node_space){0, room};
+    dead = (stat.file_pages_free + stat.pages_pending) * stat.page_bytes;
+    return (struct node_space){stat.file_bytes - dead, room + dead};
+}
+
 /* Some changes fit into what a full disk has already given. */
 static bool
 has_no_room(struct sim_host *host)
@@ -349,16 +368,10 @@ open_process(struct sim_host *host)
     FTK_TRY(rfl_streams_open(&log, &host->streams));
     if (host->torn == NULL)
         sim_oracle_starting(host);
-    options.host = (struct node_host){host,
-                                      now_ms,
-                                      wall_ms,
-                                      submit,
-                                      sim_net_dial,
-                                      sim_net_send,
-                                      sim_net_queued,
-                                      sim_net_close,
-                                      sim_oracle_observe,
-                                      NULL};
+    options.host = (struct node_host){host,           now_ms,        wall_ms,
+                                      submit,         sim_net_dial,  sim_net_send,
+                                      sim_net_queued, sim_net_close, sim_oracle_observe,
+                                      NULL,           space};
     options.streams = host->streams;
     options.machine = host->machine;
     options.log = &host->log;
