@@ -39,6 +39,7 @@ mix_prefixed(struct digest *digest, enum table table, uint64_t id, store_each ea
 
     ftk_put_be64(low, id);
     ftk_put_be64(high, id + 1);
+    run__visit(digest->run, WORK_STORE);
     table__scan(&digest->run->view, table, &range, each, digest);
 }
 
@@ -74,14 +75,13 @@ command__digest(struct run *run)
     uint64_t keys;
     char text[17];
 
+    run->work += 4 * WORK_STORE;
     overlay__flush(&run->overlay);
     table__scan(&run->view, TABLE_KEYS, &all, record_each, &digest);
     keys = digest.keys;
     table__scan(&run->view, TABLE_COLLECTIONS, &all, collection_each, &digest);
     table__scan(&run->view, TABLE_CLIENTS, &all, plain_each, &digest);
     table__scan(&run->view, TABLE_REPLIES, &all, plain_each, &digest);
-    if (run__refuse_spent(run, reply__mark(run)))
-        return;
     snprintf(text, sizeof(text), "%016" PRIx64, digest.hash);
     resp_array(run->out, 3);
     resp_integer(run->out, (int64_t)run->head.index);

@@ -14,13 +14,11 @@ same(struct ftk_span a, struct ftk_span b)
 static void
 count_keys(struct run *run, bool deletes)
 {
+    struct key_list list = key__list(run, true);
     int64_t count = 0;
+    struct key key;
 
-    for (size_t n = 1; n < run->count; n++) {
-        struct key key;
-
-        overlay__trim(&run->overlay);
-        key__find(run, run->args[n].bytes, &key);
+    while (key__next(run, &list, &key) != 0) {
         count += key.found;
         if (key.found && deletes)
             key__delete(run, &key);

@@ -136,7 +136,9 @@ command__lcs(struct run *run)
         return;
     }
     size = 8 * (lcs.b_size + 1) + 2 * lcs.a_size + lcs.b_size + (size_t)cells / 8 + 1;
-    run->work += 4 * cells + size;
+    run->work += WORK_STEP * cells + size;
+    if (run__is_spent(run))
+        return;
     view__fail(&run->view, ftk_zalloc(size, (void **)&lcs.lengths));
     if (lcs.lengths == NULL)
         return;
@@ -144,8 +146,8 @@ command__lcs(struct run *run)
     lcs.b = lcs.a + lcs.a_size;
     lcs.common = lcs.b + lcs.b_size;
     lcs.up = lcs.common + lcs.a_size;
-    value__read(&run->view, &a.record.value, 0, lcs.a_size, lcs.a);
-    value__read(&run->view, &b.record.value, 0, lcs.b_size, lcs.b);
+    value__load(run, &a.record.value, 0, lcs.a_size, lcs.a);
+    value__load(run, &b.record.value, 0, lcs.b_size, lcs.b);
     table_fill(&lcs);
     lcs_reply(run, &lcs);
     ftk_free(lcs.lengths);

@@ -221,6 +221,8 @@ step_read(struct run *run, size_t *at, struct step *step)
 {
     size_t n = *at;
 
+    if (run__is_spent(run))
+        return false;
     step->kind = step_kind_of(run->args[n].bytes);
     if (step->kind == STEP_KINDS || n + step_forms[step->kind].arguments >= run->count) {
         run__syntax_error(run);
@@ -233,33 +235,47 @@ step_read(struct run *run, size_t *at, struct step *step)
         return key_check(run, step->key) &&
                (step->kind != STEP_VERSION || natural_read(run, n + 2, &step->version));
     step->name = step->key;
+    run->work += WORK_STORE;
     if (request_slot(step->name) == request_slot(run->args[1].bytes))
         return name_check(run, step->name);
     resp_error(run->out, "CROSSSLOT Keys in request don't hash to the same slot");
     return false;
 }
 
+/* Fetches the items of the conditions, or of the changes, of a batch that is sound. */
+static void
+batch_fetch(struct run *run, bool conditions)
+{
+    struct step step = {.name = run->args[1].bytes};
+
+    for (size_t at = 2; at < run->count && step_read(run, &at, &step);)
+        if (step.kind != STEP_IN && (step.kind >= STEP_ABSENT) == conditions &&
+            !overlay__is_full(&run->overlay))
+            command__want_item(run, step.name, step.key);
+    run__fetch(run);
+}
+
+/* All conditions are looked at, so that none is fetched without being counted. */
 void
 command__batch(struct run *run)
 {
     const struct step first = {.name = run->args[1].bytes};
-    bool sound = name_check(run, first.name), changed = false;
+    bool sound = name_check(run, first.name), holds = true, changed = false;
     struct step step = first;
 
-    for (size_t at = 2; sound && at < run->count;) {
+    for (size_t at = 2; sound && at < run->count;)
         sound = step_read(run, &at, &step);
-        if (sound && step.kind != STEP_IN && !overlay__is_full(&run->overlay))
-            command__want_item(run, step.name, step.key);
-    }
-    run__fetch(run);
     if (!sound)
         return;
+    batch_fetch(run, true);
     step = first;
     for (size_t at = 2; at < run->count && step_read(run, &at, &step);)
-        if (!step_holds(run, &step)) {
-            resp_null(run->out);
-            return;
-        }
+        holds &= step_holds(run, &step);
+    if (!holds) {
+        resp_null(run->out);
+        return;
+    }
+    batch_fetch(run, false);
     step = first;
     for (size_t at = 2; at < run->count && step_read(run, &at, &step);)
         changed |= step_do(run, &step);
@@ -278,6 +294,7 @@ command__drop(struct run *run)
     if (collection.space != 0) {
         overlay__set(&run->overlay, collection.cell, (struct ftk_span){0});
         overlay__flush(&run->overlay); /* the sweep of the trash looks at the store */
+        run->work += WORK_STORE;
         trash__add(run, TRASH_SPACE, collection.space);
     }
     resp_integer(run->out, collection.space != 0);
@@ -378,7 +395,8 @@ listing_each(void *context, struct ftk_span stored, struct ftk_span value)
         reply__value(run, TABLE_ITEMS, stored, &record.value, 0, record.value.bytes.size);
     if (listing->versioned)
         resp_integer(run->out, (int64_t)record.version);
-    return ++listing->count < listing->count_max && run__visit(run, stored.size + value.size);
+    listing->count++;
+    return run__visit(run, stored.size + value.size) && listing->count < listing->count_max;
 }
 
 /* The variant is 1 for KILN.COUNT and 0 for KILN.RANGE. */
@@ -408,12 +426,11 @@ command__range(struct run *run)
         return;
     range->keys_only = listing.keys_only && !listing.versioned;
     range->long_scan = counts;
+    run->work += WORK_STORE;
     overlay__flush(&run->overlay);
     if (collection.space != 0 && listing.count_max > 0 &&
         ftk_bytes_compare(listing.low, range->low.size, listing.high, range->high.size) < 0)
         table__scan(&run->view, TABLE_ITEMS, range, listing_each, &listing);
-    if (run__refuse_spent(run, mark))
-        return;
     if (counts)
         resp_integer(run->out, (int64_t)listing.count);
     else
@@ -437,8 +454,8 @@ command__collections(struct run *run)
     struct listing listing = {.run = run, .range.keys_only = true};
     struct reply_mark mark = reply__mark(run);
 
+    run->work += WORK_STORE;
     overlay__flush(&run->overlay);
     table__scan(&run->view, TABLE_COLLECTIONS, &listing.range, name_each, &listing);
-    if (!run__refuse_spent(run, mark))
-        reply__array_at(run, mark, listing.count);
+    reply__array_at(run, mark, listing.count);
 }

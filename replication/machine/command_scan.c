@@ -23,6 +23,7 @@ struct walk {
     bool pages;                     /* it stops between two cursors when `passed_max` is reached */
     uint64_t passed_max, found_max;
     struct reply_mark mark;
+    uint64_t work_before;
 
     uint64_t passed, found;
     uint64_t position; /* of the last key that was passed */
@@ -34,12 +35,14 @@ static bool
 walk_matches(struct walk *walk, struct ftk_span name)
 {
     struct run *run = walk->run;
-    /* What an ordinary pattern takes is part of passing the key. */
-    uint64_t steps = WORK_REQUEST_MAX / 4, paid = steps - 4 * name.size - WORK_VISIT;
+    uint64_t allowed = REQUEST_WORK_MAX / WORK_STEP + 1, steps = allowed;
     bool matches = text__glob(*walk->pattern, name, false, &steps);
+    uint64_t taken = allowed - steps;
 
-    if (steps < paid)
-        run->work += steps == 0 ? WORK_REQUEST_MAX + 1 : 4 * (paid - steps);
+    /* What an ordinary pattern takes is part of passing the key. */
+    if (run->unhurried && steps > 0)
+        machine__lower(&taken, 4 * name.size + WORK_VISIT);
+    run->work += WORK_STEP * taken;
     return matches;
 }
 
@@ -70,7 +73,8 @@ walk_each(void *context, struct ftk_span stored, struct ftk_span value)
     }
     if (walk->pages && walk->passed > 0 &&
         ftk_get_be64(stored.bytes) >> CURSOR_SHIFT != walk->position >> CURSOR_SHIFT &&
-        (walk->passed >= walk->passed_max || run->work > WORK_REQUEST_MAX / 4 ||
+        (walk->passed >= walk->passed_max ||
+         run->work - walk->work_before > REQUEST_WORK_MAX / 16 ||
          run->out.buffer->size - walk->mark.bytes >= SCAN_PAGE_BYTES)) {
         walk->next = ftk_get_be64(stored.bytes) >> CURSOR_SHIFT;
         return false;
@@ -85,17 +89,18 @@ walk_each(void *context, struct ftk_span stored, struct ftk_span value)
         if (matches && !walk->silent)
             resp_bulk(run->out, name.bytes, name.size);
     }
-    return run__visit(run, value.size) && walk->found != walk->found_max;
+    return run__visit(run, stored.size + value.size) && walk->found != walk->found_max;
 }
 
 static struct walk
 walk_of(struct run *run)
 {
     overlay__flush(&run->overlay);
-    return (struct walk){.run = run, .found_max = UINT64_MAX, .mark = reply__mark(run)};
+    return (struct walk){
+        .run = run, .found_max = UINT64_MAX, .mark = reply__mark(run), .work_before = run->work};
 }
 
-/* Over the positions in [from, to); false: it was too much, and an error is replied. */
+/* Over the positions in [from, to); false: the run is spent. */
 static bool
 walk_run(struct walk *walk, uint64_t from, uint64_t to)
 {
@@ -105,10 +110,11 @@ walk_run(struct walk *walk, uint64_t from, uint64_t to)
 
     ftk_put_be64(low, from);
     ftk_put_be64(high, to);
+    walk->run->work += WORK_STORE;
     if (from < to && walk->found_max > 0)
         table__scan(&walk->run->view, TABLE_KEYS, &range, walk_each, walk);
     ftk_buffer_release(&walk->name);
-    return !run__refuse_spent(walk->run, walk->mark);
+    return !run__is_spent(walk->run);
 }
 
 void

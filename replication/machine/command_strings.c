@@ -5,6 +5,8 @@
 
 #include "replication/machine/machine_internal.h"
 
+enum { MGET_HELD_MAX = 1 << 20 }; /* of a read, whose further keys then wait to be looked up */
+
 static void
 set_to(struct run *run, struct key *key, const struct value *argument, uint64_t due_ms)
 {
@@ -201,41 +203,40 @@ command__getex(struct run *run)
 void
 command__mget(struct run *run)
 {
-    struct reply_mark mark = reply__mark(run);
+    struct key_list list = key__list(run, false);
+    struct key key;
 
-    resp_array(run->out, run->count - 1);
-    for (size_t n = 1; n < run->count && !run__refuse_spent(run, mark); n++) {
-        struct key key;
-
-        overlay__trim(&run->overlay);
-        key__find(run, run->args[n].bytes, &key);
+    resp_array(run->out, list.count);
+    for (size_t n; (n = key__next(run, &list, &key)) != 0;) {
         reply__key_value(run, &key);
+        if (!run->applying && reply__held_bytes(run) > MGET_HELD_MAX && n < list.count) {
+            reply__later(run, n + 1);
+            break;
+        }
     }
 }
 
 void
 command__mset(struct run *run)
 {
-    bool only_new = run->command->variant;
+    bool only_new = run->command->variant, any = false;
+    struct key_list list;
     struct key key;
 
     if (run->count % 2 == 0) {
         run__arity_error(run, run->command->public.name);
         return;
     }
-    for (size_t n = 1; only_new && n < run->count; n += 2) {
-        overlay__trim(&run->overlay);
-        key__find(run, run->args[n].bytes, &key);
-        if (key.found) {
-            resp_integer(run->out, 0);
-            return;
-        }
+    list = key__list(run, true);
+    /* It goes on behind one that exists, so that none is fetched without being counted. */
+    for (struct key_list first = list; only_new && key__next(run, &first, &key) != 0;)
+        any |= key.found;
+    if (any) {
+        resp_integer(run->out, 0);
+        return;
     }
-    for (size_t n = 1; n < run->count; n += 2) {
-        overlay__trim(&run->overlay);
-        key__find(run, run->args[n].bytes, &key);
+    for (size_t n; (n = key__next(run, &list, &key)) != 0;)
         set_to(run, &key, &run->args[n + 1], 0);
-    }
     if (only_new)
         resp_integer(run->out, 1);
     else
@@ -343,7 +344,7 @@ number_text(struct run *run, const struct value *value, uint8_t *room, size_t ca
 {
     size_t size = value->bytes.size <= capacity ? value->bytes.size : 0;
 
-    value__read(&run->view, value, 0, size, room);
+    value__load(run, value, 0, size, room);
     return (struct ftk_span){room, size};
 }
 

@@ -118,6 +118,41 @@ command__key_last(const struct request_command *command, size_t count)
     return command->key_last < 0 ? count - 1 : machine__min((size_t)command->key_last, count - 1);
 }
 
+static uint64_t
+key_bound(const struct command *command, size_t count)
+{
+    void (*run)(struct run *) = command->run;
+
+    if (run == command__incrbyfloat)
+        return BOUND_FLOAT;
+    if ((run == command__set && count == 3) || run == command__mset || run == command__setex ||
+        run == command__setnx || run == command__del || run == command__exists ||
+        run == command__item_change || run == command__batch)
+        return BOUND_KEY;
+    return BOUND_VALUE;
+}
+
+/* Without what its bytes add. */
+uint64_t
+command__work_bound(const struct part *part)
+{
+    struct ftk_reader reader = {.left = part->bytes};
+    struct request_argument name = request__argument_read(&reader);
+    const struct command *command = name.stage == 0 ? command__find(name.bytes) : NULL;
+    size_t count = (size_t)part->number, keys;
+
+    if (command == NULL)
+        return BOUND_KEY * count;
+    if ((command->public.flags & (ALL | C)) || command->run == command__copy)
+        return REQUEST_WORK_MAX + 1;
+    if (part->staged) /* the stages are claimed, and APPEND and SETRANGE copy theirs */
+        return REQUEST_WORK_MAX + 1;
+    keys = command->run == command__batch
+               ? count / 2
+               : command__key_last(&command->public, count) / (size_t)command->public.key_step;
+    return key_bound(command, count) * (keys > 0 ? keys : 1) + WORK_ARGUMENT * count;
+}
+
 const struct request_command *
 request_command_find(struct ftk_span name)
 {

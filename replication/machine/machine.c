@@ -66,20 +66,6 @@ run_begin(struct run *run, struct machine *machine, bool applying)
     view__begin(&run->view, machine->store, applying);
 }
 
-static void
-run_release(struct run *run)
-{
-    reply__unpin(run);
-    overlay__release(&run->overlay);
-    overlay__release(&run->written);
-    ftk_buffer_release(&run->references);
-    ftk_buffer_release(&run->claimed);
-    ftk_buffer_release(&run->arguments);
-    ftk_buffer_release(&run->chunk);
-    ftk_buffer_release(&run->unheard);
-    ftk_buffer_release(&run->wanted);
-}
-
 /* ---- apply ---- */
 
 /* The reader of the requests has failed if the entry has no header that this version knows. */
@@ -103,10 +89,7 @@ entries_fetch(struct run *run, const struct machine_entry *entries, size_t count
 {
     size_t n = 0;
 
-    if (overlay__is_full(&run->overlay)) {
-        overlay__flush(&run->overlay);
-        overlay__release(&run->overlay);
-    }
+    overlay__make_room(&run->overlay);
     do {
         uint64_t time_ms, seed;
         struct ftk_reader reader = entry_open(&entries[n], &time_ms, &seed);
@@ -132,7 +115,7 @@ requests_apply(struct run *run, const struct machine_entry *entry)
     run->draws = run->entry_work = run->entry_writes = 0;
     for (; !reader.failed && reader.left.size > 0 && run->view.rc == FTK_OK; n++)
         run__request(run, machine__string_read(&reader), n < heard ? entry->replies[n] : NULL);
-    sweep = n == 0 ? SWEEP_TICK : SWEEP_ENTRY + 2 * run->entry_writes;
+    sweep = n == 0 ? SWEEP_TICK : machine__min(SWEEP_ENTRY + 2 * run->entry_writes, SWEEP_MAX);
     /* Requests that cannot be found in the entry are answered as malformed ones. */
     for (; n < heard; n++)
         run__request(run, SPAN_EMPTY, entry->replies[n]);
@@ -191,7 +174,7 @@ machine_apply(struct machine *machine, const struct machine_entry *entries, size
         run.tracks |= entries[n].replies != NULL;
     for (size_t n = 0; n < count && run.view.rc == FTK_OK;)
         n += shard_apply(&run, entries + n, count - n);
-    run_release(&run);
+    run__release(&run);
     rc = view__commit(&run.view);
     for (size_t n = 0; n < count && rc != FTK_OK; n++)
         for (size_t k = 0; entries[n].replies != NULL && k < entries[n].reply_count; k++)
@@ -217,7 +200,7 @@ reads_end(struct run *run, const struct machine_read *reads, size_t made, uint64
     ftk_status rc;
 
     *index_out = run->head.index;
-    run_release(run);
+    run__release(run);
     rc = view__abort(&run->view);
     for (size_t n = 0; n < made && rc != FTK_OK; n++)
         machine_reply_release(reads[n].reply);

@@ -139,24 +139,47 @@ enum { SNAPSHOT_LAST_AT = 1, SNAPSHOT_HEADER_BYTES = 10, SNAPSHOT_CHECKSUM_BYTES
 #define STAGES_MAX 16384u                   /* of a shard: more than it has connections */
 #define STAGE_BYTES_MAX (UINT64_C(2) << 30) /* of a shard: four values of the largest size */
 
-/* Work is counted in bytes that are moved, or their equal in time (rule 6). */
-#define WORK_REQUEST_MAX (UINT64_C(256) << 20) /* some tenths of a second */
-#define WORK_ENTRY_MAX (UINT64_C(1) << 30)
-#define WORK_VISIT 256u              /* a key that a scan passes: a million in a request */
-#define WORK_REFERENCE 64u           /* a chunk that a reply refers to */
+/* Work is counted in units of about a nanosecond, up to REQUEST_WORK_MAX (rule 6).  A byte that is
+ * read or replied is one. */
+#define WORK_COMMAND 512u
+#define WORK_ARGUMENT 32u  /* besides twice its bytes */
+#define WORK_NAME 4u       /* a byte of a key that is looked up, for its slot and its hash */
+#define WORK_NAME_LONG 12u /* ... and its SHA-256 */
+#define WORK_STORE 1024u   /* a call of the store for one key */
+#define WORK_SORTED 128u   /* in its place, for a key among more than KEYS_FEW, which are sorted */
+#define WORK_CHANGE 384u   /* a record that is written or removed, with many others at once */
+#define WORK_WRITTEN 4u    /* a byte that goes to the store */
+#define WORK_VISIT 256u    /* a key that a scan passes */
+#define WORK_STEP 8u       /* a step of a pattern, or a cell of LCS */
+#define WORK_REFERENCE 64u /* a chunk that a reply refers to */
+#define WORK_FLUSH (1u << 20)
+#define KEYS_FEW 1024u
+
+/* The most that a key can cost, besides 32 for each byte of the request.  In any command: a record
+ * is read, and a dozen calls of the store are made. */
+#define BOUND_KEY (32u << 10)
+/* If the value is replied: 8,192 references.  If it is changed: two chunks, read and written. */
+#define BOUND_VALUE (1u << 20)
+#define BOUND_FLOAT (80u << 20) /* two numbers of 5,000 digits, each divided by 10^10000 */
+#define BOUND_BYTE 32u
+
 #define REPLY_HELD_MAX (64u << 20)   /* bytes of a reply that are held in memory */
 #define REPLY_INLINE_MAX (80u << 10) /* beyond it a reply refers to values */
+#define REPLY_REFERENCE_BYTES 24u    /* that a reference holds, besides a key */
 
 #define FLOAT_TEXT_MAX 5119       /* bytes of a number for INCRBYFLOAT, as in Redis */
 #define LCS_VALUE_MAX (1u << 20)  /* its rows have 8 bytes for each byte of a value */
-#define LCS_CELLS_MAX (32u << 20) /* the product of the sizes: half the work of a request */
+#define LCS_CELLS_MAX (32u << 20) /* the product of the sizes: a quarter of the work of a request */
 #define SCAN_COUNT_MAX 100000u    /* a page of SCAN ends at either of these, whatever its COUNT */
 #define SCAN_PAGE_BYTES (1u << 20)
 
 /* Keys that are due, and pieces of trash, that an entry removes.  One with requests removes two
- * more for each record and chunk that it has written, so that removal keeps up with any load. */
+ * more for each record and chunk that it has written, so that removal keeps up, but no more than
+ * SWEEP_MAX, and no further keys when that has been SWEEP_WORK_MAX. */
 #define SWEEP_ENTRY 32u
 #define SWEEP_TICK 4096u
+#define SWEEP_MAX 32768u
+#define SWEEP_WORK_MAX (REQUEST_WORK_MAX / 8)
 
 #define ONCE_WINDOW 1024u           /* sequences of a client */
 #define ONCE_REPLY_MAX (20u << 10)  /* a window of these is 20 MiB, so one client always fits */

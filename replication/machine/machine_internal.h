@@ -68,6 +68,8 @@ ftk_status view__commit(struct view *view);        /* aborts if the view has fai
 ftk_status view__abort(struct view *view);         /* returns view->rc */
 void view__fail(struct view *view, ftk_status rc); /* FTK_OK is none; the first one stays */
 void view__damaged(struct view *view, enum table table);
+void view__savepoint(struct view *view);
+void view__savepoint_end(struct view *view, bool keep);
 void view__turn(struct view *view, uint32_t shard, uint8_t generation);
 /* Turn to the shard's present generation. */
 void view__head_load(struct view *view, uint32_t shard, struct head *head_out);
@@ -125,11 +127,12 @@ void *overlay__alloc(struct overlay *overlay, size_t size); /* NULL: the view ha
 struct cell *overlay__cell(struct overlay *overlay, enum table table, struct ftk_span key,
                            bool create);
 struct cell *overlay__get(struct overlay *overlay, enum table table, struct ftk_span key);
-/* Of a cell from overlay__get.  The value lies in the overlay's memory; bytes NULL removes. */
+/* The value lies in the overlay's memory.  bytes NULL removes, a cell from overlay__get only. */
 void overlay__set(struct overlay *overlay, struct cell *cell, struct ftk_span value);
 void overlay__fetch(struct overlay *overlay, enum table table, struct cell **cells, size_t count);
 void overlay__flush(struct overlay *overlay);         /* before a scan; the cells stay */
 void overlay__trim(struct overlay *overlay);          /* if it is large: flush and release */
+void overlay__make_room(struct overlay *overlay);     /* the same if it is full */
 bool overlay__is_full(const struct overlay *overlay); /* enough has been fetched ahead */
 void overlay__release(struct overlay *overlay);
 
@@ -147,6 +150,12 @@ struct record {
     struct ftk_span tail;
     struct value value;
 };
+
+static inline bool
+record__is_due(const struct record *record, uint64_t clock_ms)
+{
+    return record->due_ms != 0 && record->due_ms <= clock_ms;
+}
 
 /* A Redis key or an item that has been looked up; good until the overlay is trimmed. */
 struct key {
@@ -181,8 +190,10 @@ struct run {
     struct resp_out out;
     bool heard;     /* somebody waits for the reply */
     bool unhurried; /* one command that is only read: it may pass all keys once */
-    bool refers;    /* the reply has more than its buffer holds */
+    bool limited;   /* it may be too much, and can be undone */
     uint64_t work;
+    uint64_t referred; /* the bytes that its references hold, or would if it were heard */
+    uint64_t fresh;    /* bytes that it has written, of which a reference needs a copy */
     struct ftk_buffer references;
     struct ftk_buffer claimed; /* the rows of its stages, in order */
 
@@ -196,7 +207,7 @@ struct run {
     bool tracks;            /* some reply of the call is heard */
     struct overlay written; /* chunks that the call has written, and records that are kept */
 
-    struct ftk_buffer arguments, chunk, unheard, wanted;
+    struct ftk_buffer arguments, chunk, order, unheard, wanted;
 };
 
 /* ---- request.c ---- */
@@ -238,6 +249,9 @@ void record__store(struct run *run, struct key *key, const struct record *record
 
 void value__read(struct view *view, const struct value *value, uint64_t offset, size_t size,
                  uint8_t *bytes_out);
+/* The same, and the work is counted. */
+void value__load(struct run *run, const struct value *value, uint64_t offset, size_t size,
+                 uint8_t *bytes_out);
 /* These return a value that a record of the space can hold. */
 struct value value__adopt(struct run *run, uint64_t space, const struct value *argument);
 struct value value__copy(struct run *run, uint64_t space, const struct value *value);
@@ -260,6 +274,15 @@ void stage__end_all(struct run *run);
 struct ftk_span key__stored(struct ftk_span name, uint8_t stored_out[KEY_STORED_MAX]);
 /* One that is due is not found.  name.size <= KEY_MAX. */
 void key__find(struct run *run, struct ftk_span name, struct key *key_out);
+/* The keys of the running command, fetched ahead.  If they are many and `any_order` allows it, they
+ * come in the order of the store; equal ones always in their own. */
+struct key_list {
+    size_t count, at, fetched;
+    const uint64_t *order; /* NULL: that of the arguments */
+};
+struct key_list key__list(struct run *run, bool any_order);
+/* Finds the next one and returns which argument it is; 0: there is none, or the run is spent. */
+size_t key__next(struct run *run, struct key_list *list, struct key *key_out);
 /* Of the record only encoding, due_ms and value count.  A row that it replaces is dropped. */
 void key__set(struct run *run, struct key *key, struct record record);
 void key__delete(struct run *run, struct key *key);
@@ -273,10 +296,9 @@ void key__flush_all(struct run *run);
 
 struct reply_mark {
     size_t bytes, references;
-    bool refers;
 };
 struct reply_mark reply__mark(const struct run *run);
-void reply__rewind(struct run *run, struct reply_mark mark);
+void reply__undo(struct run *run); /* the request has been undone, and its reply begins anew */
 /* Move a few bytes of text, those from `end` on, back to the mark. */
 void reply__move_to(struct run *run, struct reply_mark mark, size_t end);
 void reply__array_at(struct run *run, struct reply_mark mark, uint64_t count);
@@ -284,6 +306,9 @@ void reply__array_at(struct run *run, struct reply_mark mark, uint64_t count);
 void reply__value(struct run *run, enum table table, struct ftk_span stored,
                   const struct value *value, uint64_t offset, uint64_t size);
 void reply__key_value(struct run *run, const struct key *key); /* null if it is not found */
+/* Of a read: the values of the keys from argument n on, which are looked up as they are taken. */
+void reply__later(struct run *run, size_t n);
+size_t reply__held_bytes(const struct run *run);
 /* Note that a chunk was written; `origin`, unless 0, is a row that has the same chunk. */
 void reply__chunk_written(struct run *run, uint64_t row, uint64_t number, uint64_t origin);
 void reply__finish(struct run *run, struct machine_reply *reply);
@@ -298,11 +323,11 @@ void once__keep(struct run *run, const struct request_head *head);
 
 void run__want(struct run *run, struct ftk_span request); /* note its keys for run__fetch */
 void run__want_stored(struct run *run, enum table table, struct ftk_span stored);
+void run__release(struct run *run); /* all but its view */
 void run__fetch(struct run *run);
 void run__request(struct run *run, struct ftk_span request, struct machine_reply *reply);
+/* The request will be undone and its reply replaced, so a command may end anywhere. */
 bool run__is_spent(const struct run *run);
-/* If it is spent, an error takes the place of what was replied since the mark. */
-bool run__refuse_spent(struct run *run, struct reply_mark mark);
 bool run__visit(struct run *run, size_t bytes); /* a scan passes a key; false: it is to stop */
 bool run__integer(struct run *run, size_t n, int64_t *number_out); /* false: an error is replied */
 void run__syntax_error(struct run *run);
@@ -312,6 +337,7 @@ void run__arity_error(struct run *run, const char *name);
 
 const struct command *command__find(struct ftk_span name);
 size_t command__key_last(const struct request_command *command, size_t count);
+uint64_t command__work_bound(const struct part *part);
 
 enum { TIME_SECONDS = 1, TIME_ABSOLUTE = 2 }; /* variants of commands with a time */
 

@@ -50,11 +50,13 @@ once__answer(struct run *run, const struct request_head *head)
     uint8_t key[PLACE_KEY_MAX];
     struct ftk_reader place = {0};
 
+    run->work += 2 * WORK_STORE;
     if (!table__get_numbers(&run->view, TABLE_CLIENTS, head->client, fields, CLIENT_FIELDS) ||
         head->sequence > fields[CLIENT_HIGHEST])
         return false;
     table__get(&run->view, TABLE_REPLIES, place_key(head->client, head->sequence, key),
                &place.left);
+    run->work += place.left.size;
     sequence = ftk_reader_u64(&place);
     if (!place.failed && sequence == head->sequence)
         ftk_buffer_add(run->out.buffer, place.left.bytes, place.left.size);
@@ -100,6 +102,7 @@ retire(struct run *run, struct ftk_span client)
     for (size_t n = 0; n < count; n++)
         table__remove(&run->view, TABLE_REPLIES, machine__string_read(&reader));
     ftk_buffer_release(&keys);
+    run->work += (count + 6) * WORK_STORE;
     table__get_numbers(&run->view, TABLE_CLIENTS, client, fields, CLIENT_FIELDS);
     machine__lower(&run->head.reply_bytes, fields[CLIENT_HELD]);
     fields[CLIENT_HELD] = 0;
@@ -118,6 +121,7 @@ evict(struct run *run)
         retire(run, client);
     while (run->head.clients_retired > ONCE_RETIRED_MAX && oldest_take(run, 1, &keys, &client)) {
         table__remove(&run->view, TABLE_CLIENTS, client);
+        run->work += 3 * WORK_STORE;
         run->head.clients_retired--;
     }
     ftk_buffer_release(&keys);
@@ -136,7 +140,7 @@ once__keep(struct run *run, const struct request_head *head)
     bool known = table__get_numbers(&run->view, TABLE_CLIENTS, head->client, fields, CLIENT_FIELDS);
     bool moves = fields[CLIENT_HELD] == 0 || fields[CLIENT_AGE] != age;
 
-    if (run->refers || reply.size > ONCE_REPLY_MAX)
+    if (run->referred > 0 || reply.size > ONCE_REPLY_MAX)
         reply = (struct ftk_span){(const uint8_t *)too_large, sizeof(too_large) - 1};
     value = overlay__alloc(&run->overlay, 8 + reply.size);
     if (value == NULL)
@@ -147,6 +151,7 @@ once__keep(struct run *run, const struct request_head *head)
         machine__lower(&fields[CLIENT_HELD], ONCE_OVERHEAD + old.size);
         machine__lower(&run->head.reply_bytes, ONCE_OVERHEAD + old.size);
     }
+    run->work += 6 * WORK_STORE + old.size + WORK_WRITTEN * reply.size;
     ftk_put_le64(value, head->sequence);
     if (reply.size > 0)
         memcpy(value + 8, reply.bytes, reply.size);

@@ -14,7 +14,7 @@ enum {
     BLOCK_MIN = 2 << 10,
     BLOCK_MAX = 256 << 10,
     BUCKETS_MIN = 16,
-    FETCH_MAX = 8 << 20, /* bytes up to which values are kept that were fetched ahead */
+    FETCH_MAX = 8 << 20, /* bytes up to which keys are noted; half as many more for their values */
     TRIM_AT = 16 << 20,
 };
 
@@ -133,7 +133,9 @@ overlay__get(struct overlay *overlay, enum table table, struct ftk_span key)
 void
 overlay__set(struct overlay *overlay, struct cell *cell, struct ftk_span value)
 {
-    FTK_ASSERT(cell->known);
+    FTK_ASSERT(cell->known || value.bytes != NULL);
+    cell->stored |= !cell->known; /* it may be, and then a later removal must reach the store */
+    cell->known = true;
     cell->value = value;
     if (!cell->changed) {
         cell->changed = true;
@@ -154,13 +156,13 @@ struct fetch {
     struct cell **cells;
 };
 
-static void
+static bool
 fetch_each(void *context, size_t index, struct ftk_span value)
 {
     struct fetch *fetch = context;
 
-    if (!fetch->cells[index]->known && !overlay__is_full(fetch->overlay))
-        cell_fill(fetch->overlay, fetch->cells[index], value.bytes != NULL, value);
+    cell_fill(fetch->overlay, fetch->cells[index], value.bytes != NULL, value);
+    return fetch->overlay->bytes < FETCH_MAX + FETCH_MAX / 2;
 }
 
 void
@@ -179,7 +181,7 @@ overlay__fetch(struct overlay *overlay, enum table table, struct cell **cells, s
             keys[taken++] = cells[n]->key;
         }
     coll = taken > 1 ? table__open(view, table, false) : 0;
-    if (coll != 0)
+    if (coll != 0 && view__spend(view, UINT64_MAX))
         view__fail(view,
                    view->txn->ops->get_many(view->txn, coll, keys, taken, fetch_each, &fetch));
 }
@@ -190,6 +192,7 @@ flush_table(struct overlay *overlay, struct ftk_span *keys, struct ftk_span *val
 {
     struct view *view = overlay->view;
     enum table table = overlay->changed->table;
+    struct ftk_span *gone = values; /* the keys to be removed fill their array from its end */
     size_t count = 0;
 
     for (struct cell **link = &overlay->changed, *cell; (cell = *link) != NULL;) {
@@ -202,11 +205,14 @@ flush_table(struct overlay *overlay, struct ftk_span *keys, struct ftk_span *val
             keys[count] = cell->key;
             values[count++] = cell->value;
         } else if (cell->stored) {
-            table__remove(view, table, cell->key);
+            *--gone = cell->key;
         }
         cell->stored = cell->value.bytes != NULL;
         cell->changed = false;
     }
+    if (gone < values && table__open(view, table, false) != 0)
+        view__fail(view, view->txn->ops->remove_many(view->txn, view->colls[table], gone,
+                                                     (size_t)(values - gone)));
     if (count == 1)
         table__put(view, table, keys[0], values[0]);
     else if (count > 1 && table__open(view, table, true) != 0)
@@ -228,10 +234,17 @@ overlay__flush(struct overlay *overlay)
 }
 
 void
-overlay__trim(struct overlay *overlay)
+overlay__make_room(struct overlay *overlay)
 {
-    if (overlay->bytes >= TRIM_AT) {
+    if (overlay__is_full(overlay)) {
         overlay__flush(overlay);
         overlay__release(overlay);
     }
+}
+
+void
+overlay__trim(struct overlay *overlay)
+{
+    if (overlay->bytes >= TRIM_AT)
+        overlay__make_room(overlay);
 }

@@ -22,14 +22,21 @@ struct pin {
     size_t kept_shared;     /* so much of it is the share of some reply */
 };
 
-struct reference {
-    size_t text_at; /* it stands before this byte of the text */
-    enum { IN_ROW, IN_KEPT, IN_RECORD } kind;
-    enum table table; /* IN_RECORD */
-    uint64_t place;   /* the row; else where the bytes, or the record's key, lie in `kept` */
-    size_t key_size;
-    uint64_t offset, size;
+enum reference_kind {
+    IN_ROW,
+    IN_KEPT,
+    IN_RECORD,
+    IN_NAMES, /* it stands for the replies to GET of the keys that lie in `kept` as strings */
 };
+
+struct reference {
+    uint64_t place; /* the row; else where the bytes, the record's key or the names lie in `kept` */
+    uint32_t text_at; /* it stands before this byte of the text */
+    uint32_t offset, size;
+    uint16_t key_size;
+    uint8_t kind, table; /* the table of IN_RECORD */
+};
+static_assert(sizeof(struct reference) <= REPLY_REFERENCE_BYTES, "as it is counted");
 
 /* The value of a cell of run->written. */
 struct written {
@@ -43,7 +50,11 @@ struct machine_rest {
     struct ftk_buffer text, references;
     size_t kept_share; /* what was added to pin->kept for this reply */
     size_t text_at, reference_at;
-    uint64_t offset; /* in the reference */
+    uint32_t offset; /* in the reference */
+    /* IN_NAMES */
+    size_t given; /* bytes of the reply for the name at `offset` */
+    uint64_t clock_ms;
+    bool resp3;
 };
 
 /* ---- pins ---- */
@@ -139,7 +150,7 @@ refer(struct run *run, struct reference reference)
 {
     struct ftk_buffer *list = &run->references;
 
-    reference.text_at = run->out.buffer->size;
+    reference.text_at = (uint32_t)run->out.buffer->size;
     if (list->size > 0 && reference.kind == IN_ROW) {
         struct reference *last = (struct reference *)(void *)(list->bytes + list->size) - 1;
 
@@ -154,9 +165,9 @@ refer(struct run *run, struct reference reference)
 
 /* To bytes that lie within one chunk, at apply. */
 static void
-refer_chunk(struct run *run, const struct value *value, uint64_t offset, uint64_t size)
+refer_chunk(struct run *run, const struct value *value, uint32_t offset, uint32_t size)
 {
-    uint64_t at = offset % CHUNK_BYTES;
+    uint32_t at = offset % CHUNK_BYTES;
     struct cell *cell = written_cell(run, value->row, offset / CHUNK_BYTES, false);
     struct written written = written_get(cell, value->row);
     struct ftk_buffer *kept = &run->pin->kept;
@@ -182,7 +193,7 @@ refer_chunk(struct run *run, const struct value *value, uint64_t offset, uint64_
 }
 
 static void
-refer_row(struct run *run, const struct value *value, uint64_t offset, uint64_t size)
+refer_row(struct run *run, const struct value *value, uint32_t offset, uint32_t size)
 {
     if (!run->applying) {
         refer(run, (struct reference){
@@ -190,7 +201,7 @@ refer_row(struct run *run, const struct value *value, uint64_t offset, uint64_t 
         return;
     }
     while (size > 0 && run->view.rc == FTK_OK) {
-        uint64_t part = machine__min(size, CHUNK_BYTES - offset % CHUNK_BYTES);
+        uint32_t part = (uint32_t)machine__min(size, CHUNK_BYTES - offset % CHUNK_BYTES);
 
         refer_chunk(run, value, offset, part);
         offset += part;
@@ -225,7 +236,7 @@ refer_record(struct run *run, struct reference reference, struct ftk_span stored
     if (!run->applying || is_pinned(run, reference.table, stored, value)) {
         reference.kind = IN_RECORD;
         reference.place = kept->size;
-        reference.key_size = stored.size;
+        reference.key_size = (uint16_t)stored.size;
         ftk_buffer_add(kept, stored.bytes, stored.size);
     } else {
         struct cell *cell = overlay__cell(&run->written, reference.table, stored, true);
@@ -243,6 +254,18 @@ refer_record(struct run *run, struct reference reference, struct ftk_span stored
     refer(run, reference);
 }
 
+/* Which writes a reference meets depends on how entries are cut into calls, so it counts as if it
+ * met those of its request, each once. */
+static void
+count_copy(struct run *run, uint64_t size_max)
+{
+    uint64_t size = machine__min(run->fresh, size_max);
+
+    run->fresh -= size;
+    run->referred += size;
+    run->work += size;
+}
+
 /* What is counted as work and what goes into the text never depends on run->heard (rule 1). */
 void
 reply__value(struct run *run, enum table table, struct ftk_span stored, const struct value *value,
@@ -251,23 +274,30 @@ reply__value(struct run *run, enum table table, struct ftk_span stored, const st
     struct ftk_buffer *text = run->out.buffer;
 
     resp_bulk_begin(run->out, size);
-    if (text->size + size <= REPLY_INLINE_MAX || size <= sizeof(struct reference) + stored.size) {
+    if (text->size + size <= REPLY_INLINE_MAX || size <= REPLY_REFERENCE_BYTES + stored.size) {
         uint8_t *room = ftk_buffer_reserve(text, (size_t)size + 2);
 
         if (room != NULL) {
-            value__read(&run->view, value, offset, (size_t)size, room);
+            value__load(run, value, offset, (size_t)size, room);
             text->size += (size_t)size;
         }
     } else if (value->row != 0) {
-        run->refers = true;
-        run->work += WORK_REFERENCE * (run->applying ? size / CHUNK_BYTES + 2 : 1);
+        uint64_t chunks = run->applying ? size / CHUNK_BYTES + 2 : 1;
+
+        run->referred += REPLY_REFERENCE_BYTES * chunks;
+        run->work += WORK_REFERENCE * chunks;
+        count_copy(run, chunks * CHUNK_BYTES);
         if (run->heard && pin_of(run) != NULL)
-            refer_row(run, value, offset, size);
+            refer_row(run, value, (uint32_t)offset, (uint32_t)size);
     } else {
-        run->refers = true;
-        run->work += WORK_REFERENCE + stored.size + (run->applying ? value->bytes.size : 0);
+        run->referred += REPLY_REFERENCE_BYTES + stored.size;
+        run->work += WORK_REFERENCE + (run->applying ? WORK_STORE + 2 * value->bytes.size : 0);
+        count_copy(run, value->bytes.size);
         if (run->heard && pin_of(run) != NULL)
-            refer_record(run, (struct reference){.table = table, .offset = offset, .size = size},
+            refer_record(run,
+                         (struct reference){.table = (uint8_t)table,
+                                            .offset = (uint32_t)offset,
+                                            .size = (uint32_t)size},
                          stored, value->bytes);
     }
     resp_bulk_end(run->out);
@@ -287,16 +317,50 @@ reply__key_value(struct run *run, const struct key *key)
 struct reply_mark
 reply__mark(const struct run *run)
 {
-    return (struct reply_mark){run->out.buffer->size, run->references.size, run->refers};
+    return (struct reply_mark){run->out.buffer->size, run->references.size};
 }
 
 void
-reply__rewind(struct run *run, struct reply_mark mark)
+reply__later(struct run *run, size_t n)
 {
-    run->work += run->out.buffer->size - mark.bytes;
-    run->out.buffer->size = mark.bytes;
-    run->references.size = mark.references;
-    run->refers = mark.refers;
+    struct reference reference = {.kind = IN_NAMES};
+    struct ftk_buffer *kept;
+
+    FTK_ASSERT(!run->applying && n < run->count);
+    if (pin_of(run) == NULL)
+        return;
+    kept = &run->pin->kept;
+    reference.place = kept->size;
+    for (; n < run->count; n++)
+        machine__string_add(kept, run->args[n].bytes);
+    reference.size = (uint32_t)(kept->size - reference.place);
+    run->referred += REPLY_REFERENCE_BYTES + reference.size;
+    refer(run, reference);
+}
+
+size_t
+reply__held_bytes(const struct run *run)
+{
+    return run->out.buffer->size + (size_t)run->referred;
+}
+
+/* What was noted of written chunks may be of undone writes, so all are read anew from now on.  The
+ * pin gives back what it has kept for this reply, since no other refers to that. */
+void
+reply__undo(struct run *run)
+{
+    const struct overlay *written = &run->written;
+
+    for (size_t n = 0; n < written->bucket_count; n++)
+        for (struct cell *cell = written->buckets[n]; cell != NULL; cell = cell->next)
+            written_set(run, cell, (struct written){0});
+    if (run->pin != NULL)
+        run->pin->kept.size = run->pin->kept_shared;
+    view__fail(&run->view, ftk_buffer_status(run->out.buffer));
+    run->work += run->out.buffer->size;
+    ftk_buffer_release(run->out.buffer);
+    run->references.size = 0;
+    run->referred = 0;
 }
 
 void
@@ -313,7 +377,7 @@ reply__move_to(struct run *run, struct reply_mark mark, size_t end)
     memmove(text->bytes + mark.bytes + size, text->bytes + mark.bytes, end - mark.bytes);
     memcpy(text->bytes + mark.bytes, line, size);
     for (size_t at = mark.references; at < run->references.size; at += sizeof(struct reference))
-        ((struct reference *)(void *)(run->references.bytes + at))->text_at += size;
+        ((struct reference *)(void *)(run->references.bytes + at))->text_at += (uint32_t)size;
 }
 
 void
@@ -329,25 +393,28 @@ void
 reply__finish(struct run *run, struct machine_reply *reply)
 {
     const struct reference *first = (const void *)run->references.bytes;
+    bool refers = run->referred > 0;
     struct machine_rest *rest;
 
     view__fail(&run->view, ftk_buffer_status(&run->references));
     if (run->pin != NULL)
         view__fail(&run->view, ftk_buffer_status(&run->pin->kept));
-    if (run->view.rc != FTK_OK || (!run->refers && reply->bytes.size <= (size_t)2 * FIRST_BYTES))
+    if (run->view.rc != FTK_OK || (!refers && reply->bytes.size <= (size_t)2 * FIRST_BYTES))
         return;
     view__fail(&run->view, FTK_NEW(&rest));
     if (rest == NULL)
         return;
     rest->text = reply->bytes;
-    rest->text_at = machine__min(FIRST_BYTES, run->refers ? first->text_at : rest->text.size);
-    if (run->refers) {
+    rest->text_at = machine__min(FIRST_BYTES, refers ? first->text_at : rest->text.size);
+    if (refers) {
         rest->pin = run->pin;
         atomic_fetch_add(&rest->pin->holders, 1);
         rest->kept_share = rest->pin->kept.size - rest->pin->kept_shared;
         rest->pin->kept_shared = rest->pin->kept.size;
         rest->view.txn = rest->pin->txn;
         view__turn(&rest->view, run->view.shard, run->view.generation);
+        rest->clock_ms = run->head.clock_ms;
+        rest->resp3 = run->out.resp3;
         rest->references = run->references;
         run->references = (struct ftk_buffer){0};
     }
@@ -390,7 +457,7 @@ static void
 reference_read(struct machine_rest *rest, const struct reference *reference, size_t size,
                uint8_t *bytes_out)
 {
-    uint64_t end = reference->offset + reference->size;
+    uint64_t end = (uint64_t)reference->offset + reference->size;
     struct record record = {.value.bytes.size = (size_t)end};
     struct pin *pin = rest->pin;
     struct ftk_span found;
@@ -412,6 +479,66 @@ reference_read(struct machine_rest *rest, const struct reference *reference, siz
     ftk_mutex_unlock(&pin->mutex);
 }
 
+/* Up to `room` bytes of the reply for the next name; returns how many.  Once it is whole, `offset`
+ * is behind the name.  `line` is the caller's to release. */
+static size_t
+name_read(struct machine_rest *rest, const struct reference *reference, struct ftk_buffer *line,
+          uint8_t *bytes_out, size_t room)
+{
+    struct ftk_reader names = {.left = {rest->pin->kept.bytes + reference->place + rest->offset,
+                                        reference->size - rest->offset}};
+    struct resp_out out = {line, rest->resp3};
+    uint8_t stored[KEY_STORED_MAX];
+    struct ftk_span key = key__stored(machine__string_read(&names), stored), found;
+    struct record record = {0};
+    struct value parts[3] = {0}; /* what stands before the value, the value, and what behind it */
+    size_t size = 0, start = 0;
+    bool exists = table__get(&rest->view, TABLE_KEYS, key, &found);
+
+    if (exists && !record__decode(found, &record))
+        view__damaged(&rest->view, TABLE_KEYS);
+    line->size = 0;
+    if (exists && !record__is_due(&record, rest->clock_ms)) {
+        resp_bulk_begin(out, record.value.bytes.size);
+        parts[1] = record.value;
+        parts[2].bytes = (struct ftk_span){(const uint8_t *)"\r\n", 2};
+    } else {
+        resp_null(out);
+    }
+    parts[0].bytes = ftk_buffer_span(line);
+    view__fail(&rest->view, ftk_buffer_status(line));
+    for (size_t n = 0; n < 3 && rest->view.rc == FTK_OK; start += parts[n++].bytes.size) {
+        size_t end = start + parts[n].bytes.size, part;
+
+        if (rest->given >= end || size == room)
+            continue;
+        part = machine__min(end - rest->given, room - size);
+        value__read(&rest->view, &parts[n], rest->given - start, part, bytes_out + size);
+        rest->given += part;
+        size += part;
+    }
+    if (rest->given == start) {
+        rest->given = 0;
+        rest->offset = reference->size - (uint32_t)names.left.size;
+    }
+    return size;
+}
+
+static size_t
+names_read(struct machine_rest *rest, const struct reference *reference, uint8_t *bytes_out,
+           size_t room)
+{
+    struct ftk_buffer line = {0};
+    size_t size = 0;
+
+    ftk_mutex_lock(&rest->pin->mutex);
+    while (size < room && rest->offset < reference->size && rest->view.rc == FTK_OK)
+        size += name_read(rest, reference, &line, bytes_out + size, room - size);
+    ftk_mutex_unlock(&rest->pin->mutex);
+    ftk_buffer_release(&line);
+    return size;
+}
+
 /* Up to `room` bytes of the text or of one reference; returns how many. */
 static size_t
 rest_step(struct machine_rest *rest, uint8_t *bytes_out, size_t room)
@@ -428,14 +555,24 @@ rest_step(struct machine_rest *rest, uint8_t *bytes_out, size_t room)
         rest->text_at += size;
         return size;
     }
-    size = machine__min(room, reference->size - rest->offset);
-    reference_read(rest, reference, size, bytes_out);
-    rest->offset += size;
+    if (reference->kind == IN_NAMES) {
+        size = names_read(rest, reference, bytes_out, room);
+    } else {
+        size = machine__min(room, reference->size - rest->offset);
+        reference_read(rest, reference, size, bytes_out);
+        rest->offset += (uint32_t)size;
+    }
     if (rest->offset == reference->size) {
         rest->reference_at += sizeof(*reference);
         rest->offset = 0;
     }
     return size;
+}
+
+static bool
+rest_ended(const struct machine_rest *rest)
+{
+    return rest->text_at == rest->text.size && rest->reference_at == rest->references.size;
 }
 
 ftk_status
@@ -451,14 +588,13 @@ machine_reply_next(struct machine_reply *reply)
     room = ftk_buffer_reserve(&reply->bytes, PART_BYTES);
     if (room == NULL)
         return ftk_buffer_status(&reply->bytes);
-    /* The text goes on behind each reference, so its end is the end of all. */
-    while (size < PART_BYTES && rest.text_at < rest.text.size && rest.view.rc == FTK_OK)
+    while (size < PART_BYTES && !rest_ended(&rest) && rest.view.rc == FTK_OK)
         size += rest_step(&rest, room + size, PART_BYTES - size);
     if (rest.view.rc != FTK_OK)
         return rest.view.rc;
     reply->bytes.size = size;
     *reply->rest = rest;
-    if (rest.text_at == rest.text.size) {
+    if (rest_ended(&rest)) {
         rest_free(reply->rest);
         reply->rest = NULL;
     }

@@ -5,29 +5,15 @@
  */
 #include "replication/machine/machine_internal.h"
 
+enum { COMMANDS_AHEAD = 8192 }; /* of a long transaction, whose keys are fetched together */
+
 /* ---- for commands ---- */
 
 bool
 run__is_spent(const struct run *run)
 {
-    return run->work > WORK_REQUEST_MAX || run->out.buffer->size > REPLY_HELD_MAX ||
-           run->view.rc != FTK_OK;
-}
-
-bool
-run__refuse_spent(struct run *run, struct reply_mark mark)
-{
-    bool large = run->out.buffer->size > REPLY_HELD_MAX;
-
-    if (!run__is_spent(run))
-        return false;
-    reply__rewind(run, mark);
-    if (large)
-        resp_error(run->out, "ERR the reply would hold more than %u MiB in memory; ask for less",
-                   REPLY_HELD_MAX >> 20);
-    else
-        resp_error(run->out, "ERR the request is more work than one request may be; ask for less");
-    return true;
+    return run->view.rc != FTK_OK || (run->limited && (run->work > REQUEST_WORK_MAX ||
+                                                       reply__held_bytes(run) > REPLY_HELD_MAX));
 }
 
 bool
@@ -88,6 +74,8 @@ want_command(struct run *run, const struct part *part)
             command__want_item(run, collection.bytes, key.bytes);
         return;
     }
+    if (last > 0 && last / (size_t)command->public.key_step > KEYS_FEW) /* key__next fetches them */
+        return;
     for (size_t n = 1; n <= last && !overlay__is_full(&run->overlay); n++) {
         struct request_argument key = request__argument_read(&reader);
         uint8_t stored[KEY_STORED_MAX];
@@ -100,17 +88,26 @@ want_command(struct run *run, const struct part *part)
     }
 }
 
+static void
+want_parts(struct run *run, struct ftk_reader reader)
+{
+    struct part part;
+
+    for (size_t n = 0; n < COMMANDS_AHEAD && !overlay__is_full(&run->overlay) &&
+                       request__part_read(&reader, &part);
+         n++)
+        if (part.kind == PART_COMMAND)
+            want_command(run, &part);
+}
+
 void
 run__want(struct run *run, struct ftk_span request)
 {
     struct ftk_reader reader = {.left = request};
     struct request_head head;
-    struct part part;
 
     request__head_read(&reader, &head);
-    while (!overlay__is_full(&run->overlay) && request__part_read(&reader, &part))
-        if (part.kind == PART_COMMAND)
-            want_command(run, &part);
+    want_parts(run, reader);
 }
 
 void
@@ -174,6 +171,7 @@ command_run(struct run *run, const struct part *part, struct ftk_reader *rows)
         args[n] = (struct value){argument.bytes, argument.stage != 0 ? ftk_reader_u64(rows) : 0};
         FTK_ASSERT(argument.stage == 0 || args[n].row != 0);
     }
+    run->work += WORK_COMMAND + WORK_ARGUMENT * (uint64_t)count + 2 * (uint64_t)part->bytes.size;
     run->args = args;
     run->count = count;
     run->command = args[0].row == 0 ? command__find(args[0].bytes) : NULL;
@@ -182,7 +180,7 @@ command_run(struct run *run, const struct part *part, struct ftk_reader *rows)
         (void)view__spend(&run->view, UINT64_MAX);
     if (run->command == NULL)
         resp_error(run->out, "ERR unknown command");
-    else if (command_check(run) && !run__refuse_spent(run, reply__mark(run)))
+    else if (command_check(run))
         run->command->run(run);
 }
 
@@ -256,19 +254,57 @@ parts_run(struct run *run, struct ftk_reader reader, const struct shape *shape, 
 
     for (uint64_t n = 0; n < shape->watches && request__part_read(&reader, &part); n++) {
         overlay__trim(&run->overlay);
-        if (key__changed_since(run, part.bytes, part.number)) {
+        if (run__is_spent(run) || key__changed_since(run, part.bytes, part.number)) {
             resp_null_array(run->out);
             return;
         }
     }
     if (transaction)
         resp_array(run->out, shape->replies);
-    while (run->view.rc == FTK_OK && request__part_read(&reader, &part)) {
+    for (size_t n = 1; !run__is_spent(run) && request__part_read(&reader, &part); n++) {
         if (part.kind == PART_COMMAND)
             command_run(run, &part, &rows);
         else
             ftk_buffer_add(run->out.buffer, part.bytes.bytes, part.bytes.size);
+        if (n % COMMANDS_AHEAD == 0) {
+            overlay__make_room(&run->overlay);
+            want_parts(run, reader);
+            run__fetch(run);
+        }
     }
+}
+
+/* Rule 6: all of it, or if that is too much, nothing. */
+static void
+parts_try(struct run *run, struct ftk_reader reader, const struct shape *shape, bool transaction)
+{
+    struct head head = run->head;
+    uint64_t entry_writes = run->entry_writes;
+    bool spent, large;
+
+    if (run->applying) {
+        overlay__flush(&run->overlay);
+        view__savepoint(&run->view);
+    }
+    run->limited = true;
+    parts_run(run, reader, shape, transaction);
+    spent = run__is_spent(run);
+    large = reply__held_bytes(run) > REPLY_HELD_MAX;
+    run->limited = false;
+    if (run->applying)
+        view__savepoint_end(&run->view, !spent);
+    if (!spent)
+        return;
+    run->head = head;
+    run->entry_writes = entry_writes;
+    overlay__release(&run->overlay);
+    reply__undo(run);
+    if (large)
+        resp_error(run->out,
+                   "ERR the reply would hold more than %u MiB in memory; nothing was done",
+                   REPLY_HELD_MAX >> 20);
+    else
+        resp_error(run->out, "ERR the request is more work than one may be; nothing was done");
 }
 
 static void
@@ -295,10 +331,13 @@ commands_request(struct run *run, struct ftk_span request)
         refuse_stage(run);
     } else if (shape.crowded || shape.replies > ARGUMENTS_MAX / 2) {
         resp_error(run->out, "ERR too many arguments or commands in one request");
-    } else if (run->entry_work > WORK_ENTRY_MAX && (transaction || shape.replies > 0)) {
+    } else if (run->entry_work > REQUEST_WORK_MAX && (transaction || shape.replies > 0)) {
         resp_error(run->out, "TRYAGAIN the requests before this one were too much work");
     } else {
-        parts_run(run, reader, &shape, transaction);
+        if (run->applying && request_work_bound(request) <= REQUEST_WORK_MAX)
+            parts_run(run, reader, &shape, transaction);
+        else
+            parts_try(run, reader, &shape, transaction);
         if (once)
             once__keep(run, &head);
     }
@@ -316,7 +355,7 @@ staged_request(struct run *run, uint64_t stage, uint64_t size)
         refuse_malformed(run);
     } else if (ftk_buffer_reserve(&request, (size_t)size) != NULL) {
         request.size = (size_t)size;
-        value__read(&run->view, &value, 0, request.size, request.bytes);
+        value__load(run, &value, 0, request.size, request.bytes);
         run__want(run, ftk_buffer_span(&request));
         run__fetch(run);
         commands_request(run, ftk_buffer_span(&request));
@@ -352,15 +391,30 @@ run__request(struct run *run, struct ftk_span request, struct machine_reply *rep
     run->heard = reply != NULL;
     run->out = (struct resp_out){.buffer = reply != NULL ? &reply->bytes : &run->unheard};
     run->unheard.size = run->references.size = run->claimed.size = 0;
-    run->refers = false;
-    run->work = 0;
+    run->work = run->referred = run->fresh = 0;
     if (run->applying && request.size > 0 && request.bytes[0] != KIND_COMMANDS)
         stage_request(run, request);
     else
         commands_request(run, request);
     view__fail(&run->view, ftk_buffer_status(run->out.buffer));
+    run->work += run->out.buffer->size;
     if (run->applying)
-        run->entry_work += run->work + run->out.buffer->size;
+        run->entry_work += run->work;
     if (reply != NULL)
         reply__finish(run, reply);
+}
+
+void
+run__release(struct run *run)
+{
+    reply__unpin(run);
+    overlay__release(&run->overlay);
+    overlay__release(&run->written);
+    ftk_buffer_release(&run->references);
+    ftk_buffer_release(&run->claimed);
+    ftk_buffer_release(&run->arguments);
+    ftk_buffer_release(&run->chunk);
+    ftk_buffer_release(&run->order);
+    ftk_buffer_release(&run->unheard);
+    ftk_buffer_release(&run->wanted);
 }

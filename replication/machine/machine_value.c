@@ -44,8 +44,10 @@ void
 record__load(struct run *run, enum table table, struct ftk_span stored, struct key *key_out)
 {
     *key_out = (struct key){.cell = overlay__get(&run->overlay, table, stored)};
+    run->work += WORK_STORE;
     if (key_out->cell == NULL || key_out->cell->value.bytes == NULL)
         return;
+    run->work += key_out->cell->value.size;
     key_out->found = record__decode(key_out->cell->value, &key_out->record);
     if (!key_out->found) {
         view__damaged(&run->view, table);
@@ -70,6 +72,7 @@ record__store(struct run *run, struct key *key, const struct record *record)
     if (key->cell == NULL)
         return;
     run->entry_writes++;
+    run->work += WORK_CHANGE + key->cell->key.size;
     key->found = record != NULL;
     if (record == NULL) {
         key->record = (struct record){0};
@@ -93,7 +96,8 @@ record__store(struct run *run, struct key *key, const struct record *record)
     if (record->value.row != 0)
         at = ftk_varint_put(ftk_varint_put(at, record->value.row), record->value.bytes.size);
     at = bytes_put(at, value);
-    run->work += (uint64_t)(at - start);
+    run->fresh += value.size;
+    run->work += WORK_WRITTEN * (uint64_t)(at - start);
     overlay__set(&run->overlay, key->cell, (struct ftk_span){start, (size_t)(at - start)});
 }
 
@@ -127,7 +131,8 @@ chunk_put(struct run *run, uint64_t row, uint64_t number, struct ftk_span chunk,
     chunk__key(row, number, key);
     table__put(&run->view, TABLE_CHUNKS, SPAN(key), chunk);
     reply__chunk_written(run, row, number, origin);
-    run->work += chunk.size;
+    run->work += WORK_STORE + WORK_WRITTEN * chunk.size;
+    run->fresh += origin == 0 ? CHUNK_BYTES : 0;
     run->entry_writes++;
 }
 
@@ -163,12 +168,23 @@ value__read(struct view *view, const struct value *value, uint64_t offset, size_
     }
 }
 
+/* The store reads a chunk whole, however little of it is wanted. */
+void
+value__load(struct run *run, const struct value *value, uint64_t offset, size_t size,
+            uint8_t *bytes_out)
+{
+    if (value->row != 0 && size > 0)
+        run->work += ((offset + size - 1) / CHUNK_BYTES - offset / CHUNK_BYTES + 1) *
+                     (WORK_STORE + machine__min(value->bytes.size, CHUNK_BYTES));
+    value__read(&run->view, value, offset, size, bytes_out);
+}
+
 static void
 row_write(struct run *run, uint64_t row, uint64_t offset, const struct value *source)
 {
     uint8_t *room = chunk_room(run);
 
-    for (size_t done = 0; done < source->bytes.size && run->view.rc == FTK_OK;) {
+    for (size_t done = 0; done < source->bytes.size && !run__is_spent(run);) {
         uint64_t number = (offset + done) / CHUNK_BYTES;
         size_t at = (offset + done) % CHUNK_BYTES;
         size_t part = machine__min(source->bytes.size - done, CHUNK_BYTES - at);
@@ -178,7 +194,8 @@ row_write(struct run *run, uint64_t row, uint64_t offset, const struct value *so
             memcpy(room, old.bytes, old.size);
         if (old.size < at)
             memset(room + old.size, 0, at - old.size);
-        value__read(&run->view, source, done, part, room + at);
+        run->work += WORK_STORE + old.size;
+        value__load(run, source, done, part, room + at);
         chunk_put(run, row, number,
                   (struct ftk_span){room, old.size > at + part ? old.size : at + part}, 0);
         done += part;
@@ -192,6 +209,7 @@ row_own(struct run *run, uint64_t space, uint64_t row, bool owned)
 
     ftk_put_be64(key, space);
     ftk_put_be64(key + 8, row);
+    run->work += WORK_STORE;
     if (owned)
         table__put(&run->view, TABLE_ROWS, SPAN(key), SPAN_EMPTY);
     else
@@ -223,6 +241,7 @@ value__adopt(struct run *run, uint64_t space, const struct value *argument)
     if (argument->row != 0) {
         trash_key(TRASH_ROW, argument->row, key);
         table__remove(&run->view, TABLE_TRASH, SPAN(key));
+        run->work += WORK_STORE;
         row_own(run, space, argument->row, true);
     } else if (argument->bytes.size > VALUE_INLINE_MAX) {
         value = row_new(run, space, argument->bytes.size);
@@ -241,11 +260,13 @@ value__copy(struct run *run, uint64_t space, const struct value *value)
         return *value;
     copy = row_new(run, space, value->bytes.size);
     room = chunk_room(run);
-    for (uint64_t number = 0; number * CHUNK_BYTES < value->bytes.size; number++) {
+    for (uint64_t number = 0; number * CHUNK_BYTES < value->bytes.size && !run__is_spent(run);
+         number++) {
         struct ftk_span chunk;
 
-        run->work += WORK_VISIT;
+        run->work += WORK_STORE;
         if (chunk_get(&run->view, value->row, number, &chunk)) {
+            run->work += chunk.size;
             chunk.bytes = memcpy(room, chunk.bytes, chunk.size);
             chunk_put(run, copy.row, number, chunk, value->row);
         }
@@ -269,7 +290,7 @@ value__write(struct run *run, uint64_t space, const struct value *value, uint64_
         if (bytes == NULL)
             return result;
         memset(bytes_put(bytes, value->bytes), 0, size - value->bytes.size);
-        value__read(&run->view, argument, 0, argument->bytes.size, bytes + offset);
+        value__load(run, argument, 0, argument->bytes.size, bytes + offset);
         return (struct value){.bytes = {bytes, size}};
     }
     if (value->row == 0) {
@@ -299,6 +320,7 @@ trash__add(struct run *run, enum trash_kind kind, uint64_t id)
 
     trash_key(kind, id, key);
     table__put(&run->view, TABLE_TRASH, SPAN(key), SPAN_EMPTY);
+    run->work += WORK_STORE;
     run->head.trash = 1;
 }
 
@@ -365,6 +387,7 @@ stage__claim(struct run *run, uint64_t stage, struct value *value_out)
     uint8_t key[8];
 
     ftk_put_be64(key, stage);
+    run->work += 2 * WORK_STORE;
     if (!table__get_numbers(&run->view, TABLE_STAGES, SPAN(key), fields, STAGE_FIELDS))
         return false;
     table__remove(&run->view, TABLE_STAGES, SPAN(key));
@@ -388,6 +411,7 @@ stage__piece(struct run *run, uint64_t stage, uint64_t offset, struct ftk_span b
     if (offset == 0)
         stage__claim(run, stage, &ended);
     ftk_put_be64(key, stage);
+    run->work += 2 * WORK_STORE;
     exists = table__get_numbers(&run->view, TABLE_STAGES, SPAN(key), fields, STAGE_FIELDS);
     if (offset != fields[STAGE_SIZE] || offset % CHUNK_BYTES != 0 || bytes.size == 0 ||
         bytes.size > CHUNK_BYTES || offset + bytes.size > REQUEST_VALUE_MAX ||

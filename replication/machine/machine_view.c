@@ -79,6 +79,22 @@ view__turn(struct view *view, uint32_t shard, uint8_t generation)
     memset(view->colls, 0, sizeof(view->colls));
 }
 
+void
+view__savepoint(struct view *view)
+{
+    if (view->rc == FTK_OK)
+        view->rc = view->txn->ops->savepoint(view->txn);
+}
+
+void
+view__savepoint_end(struct view *view, bool keep)
+{
+    if (view->rc == FTK_OK)
+        view->rc = view->txn->ops->savepoint_end(view->txn, keep);
+    if (!keep)
+        view__turn(view, view->shard, view->generation);
+}
+
 /* ---- heads ---- */
 
 void

@@ -77,6 +77,23 @@ request_staged(struct ftk_buffer *request, uint64_t stage, uint64_t size)
     ftk_buffer_u64(request, size);
 }
 
+uint64_t
+request_work_bound(struct ftk_span request)
+{
+    struct ftk_reader reader = {.left = request};
+    uint64_t bound = BOUND_KEY + BOUND_BYTE * (uint64_t)request.size;
+    struct request_head head;
+    struct part part;
+
+    if (request.size > 0 && request.bytes[0] == KIND_STAGED)
+        return REQUEST_WORK_MAX + 1;
+    if (request__head_read(&reader, &head) && head.client.size > 0)
+        bound += WORK_WRITTEN * ONCE_REPLY_MAX;
+    while (bound <= REQUEST_WORK_MAX && request__part_read(&reader, &part))
+        bound += part.kind == PART_COMMAND ? command__work_bound(&part) : BOUND_KEY;
+    return machine__min(bound, REQUEST_WORK_MAX + 1);
+}
+
 void
 request_entry_begin(struct ftk_buffer *entry)
 {

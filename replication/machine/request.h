@@ -21,6 +21,7 @@
 #define REQUEST_STAGED_MAX (64u << 20)  /* of a request that is staged whole, or is only read */
 #define REQUEST_VALUE_MAX (512u << 20)
 #define REQUEST_KEY_MAX (64u << 10)
+#define REQUEST_WORK_MAX (UINT64_C(1) << 30) /* about a second of a processor */
 
 /* ---- commands ---- */
 
@@ -95,6 +96,11 @@ void request_piece(struct ftk_buffer *request, uint64_t stage, uint64_t offset,
 void request_drop(struct ftk_buffer *request, uint64_t stage);
 void request_staged(struct ftk_buffer *request, uint64_t stage,
                     uint64_t size); /* it is a request */
+
+/* The most work that the request can be at apply, whatever the state; REQUEST_WORK_MAX + 1 for all
+ * that is more.  The requests of an entry should together stay within REQUEST_WORK_MAX, unless it
+ * has only one: behind so much work the others are answered with -TRYAGAIN. */
+uint64_t request_work_bound(struct ftk_span request);
 
 /* ---- entries ---- */
 

@@ -158,6 +158,7 @@ struct node_request {
     uint32_t stale_ms_max; /* NODE_READ_LOCAL: of node_group_status.stale_ms; 0: any */
     void (*done)(struct node_request *request); /* may call node_submit */
     const void *client; /* of a read: it tells whose it is, and is only compared */
+    uint64_t work;      /* of a write: its request_work_bound */
 
     enum node_outcome outcome;
     struct machine_reply reply; /* empty at first; the caller's to release */

@@ -70,20 +70,27 @@ may_propose(const struct group *group)
            group_log_weight(&group->log, group->applied.index, group->log.last) < UNAPPLIED_MAX;
 }
 
+static bool
+entry_takes(uint64_t weight, uint64_t work, const struct node_request *request)
+{
+    return weight == 0 ||
+           (weight + weight_of(request) <= ENTRY_AIM && work + request->work <= REQUEST_WORK_MAX);
+}
+
 static void
 entry_propose(struct group *group)
 {
     struct node *node = group->node;
     struct ftk_buffer *entry = &node->scratch;
-    uint64_t weight = 0;
+    uint64_t weight = 0, work = 0;
 
     ftk_buffer_clear(entry);
     request_entry_begin(entry);
-    while (group->proposals.head != NULL &&
-           (weight == 0 || weight + weight_of(group->proposals.head) <= ENTRY_AIM)) {
+    while (group->proposals.head != NULL && entry_takes(weight, work, group->proposals.head)) {
         struct node_request *request = proposal_take(group);
 
         weight += weight_of(request);
+        work += request->work;
         request_entry_add(entry, request->bytes);
         request->term = group->lead_term;
         request->index = group->log.last + 1;

@@ -435,6 +435,7 @@ call_done(struct node_request *request)
         session->reads--;
     else if (call->kind != CALL_PIECE)
         session->writes--;
+    session->work -= request->work;
     session->server->reads -= call->kind == CALL_READ;
     session->alone &= !call->alone;
     if (request->outcome == NODE_DONE) {
@@ -458,6 +459,16 @@ call_done(struct node_request *request)
 
 /* ---- submitting ---- */
 
+/* Rule 3: whoever writes behind this session's writes waits for the work of one request at most. */
+static bool
+work_fits(struct call *call)
+{
+    if (call->request.work == 0 && call->bytes.size <= REQUEST_BYTES_MAX)
+        call->request.work = request_work_bound(ftk_buffer_span(&call->bytes));
+    return call->session->writes == 0 ||
+           call->session->work + call->request.work <= REQUEST_WORK_MAX;
+}
+
 /* Rules 3 to 5.  false: it has to wait for those before it. */
 static bool
 choose_kind(struct call *call)
@@ -474,10 +485,10 @@ choose_kind(struct call *call)
     if (call->costly && (session->writes > 0 || session->reads >= COSTLY_RUN_MAX))
         return false;
     if (call->kind == CALL_WRITE)
-        return session->reads == 0;
+        return session->reads == 0 && work_fits(call);
     if (session->writes > 0)
         return call->kind == CALL_READ && !call->whole_shard &&
-               call->bytes.size <= REQUEST_PIECE_BYTES;
+               call->bytes.size <= REQUEST_PIECE_BYTES && work_fits(call);
     request->kind = session->read_only ? NODE_READ_LOCAL : NODE_READ;
     request->index_min = session->read_only ? session->groups[request->group - 1].after : 0;
     request->stale_ms_max = session->read_only ? session->server->options.stale_ms_max : 0;
@@ -534,6 +545,7 @@ offer(struct session *session)
     session->call_bytes += call->charged;
     call->under_way = server->submitted = true;
     session->under_way++;
+    session->work += call->request.work;
     server->reads += call->kind == CALL_READ;
     session->alone |= call->alone;
     if (call->kind != CALL_PIECE) {

@@ -147,6 +147,7 @@ struct session {
     struct call *whole;        /* the same, while it goes into `stage` */
     uint64_t busy_ms;          /* since when the node refuses `next`; UINT64_MAX: it does not */
     uint32_t under_way, reads, writes;
+    uint64_t work; /* the most that its writes under way can be (rule 3) */
     bool alone;
     uint64_t run;       /* the pass in which the reads that are under way were submitted, */
     uint32_t run_group; /* and their group */

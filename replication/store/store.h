@@ -38,7 +38,7 @@ struct store_range {
  * false: no more. */
 typedef bool (*store_each)(void *context, struct ftk_span key, struct ftk_span value);
 /* Likewise, for the key of this index in a batch. */
-typedef void (*store_found)(void *context, size_t index, struct ftk_span value);
+typedef bool (*store_found)(void *context, size_t index, struct ftk_span value);
 
 /* After any error of a write transaction but FTK_NOTFOUND it is to be aborted.  A key, bound or
  * value beyond its limit is FTK_TOOBIG, also in a call that reads. */
@@ -53,6 +53,10 @@ struct store_ops {
     uint64_t (*applied)(struct store_txn *txn); /* of the commit it began with; 0: none */
     ftk_status (*checkpoint)(struct store *store);
     void (*close)(struct store *store);
+    /* Of a writer, one at a time, and ended before the commit.  Without `keep` all that was done
+     * since is undone, and collections that were made since are gone. */
+    ftk_status (*savepoint)(struct store_txn *txn);
+    ftk_status (*savepoint_end)(struct store_txn *txn, bool keep);
 
     /* A number, not 0, that is good in each transaction that sees the collection.  FTK_NOTFOUND. */
     ftk_status (*open)(struct store_txn *txn, const char *name, bool create, uint32_t *coll_out);
@@ -71,11 +75,13 @@ struct store_ops {
                        store_each each, void *context);
     /* Batches, in any order of keys: what is not in memory is read together.  get_many calls
      * `each` once for each key, in an order of its own, with value.bytes NULL for an absent one.
-     * Of equal keys in put_many the last wins. */
+     * Of equal keys in put_many the last wins.  remove_many passes over absent keys. */
     ftk_status (*get_many)(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys,
                            size_t count, store_found each, void *context);
     ftk_status (*put_many)(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys,
                            const struct ftk_span *values, size_t count);
+    ftk_status (*remove_many)(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys,
+                              size_t count);
 };
 
 /* On a database opened with KILN_EXTERNAL_LOG, which stays the caller's and outlives the store. */

@@ -112,6 +112,19 @@ db_applied(struct store_txn *txn)
 }
 
 static ftk_status
+db_savepoint(struct store_txn *txn)
+{
+    return kiln_savepoint(engine_txn(txn));
+}
+
+static ftk_status
+db_savepoint_end(struct store_txn *txn, bool keep)
+{
+    return keep ? kiln_savepoint_release(engine_txn(txn))
+                : kiln_savepoint_rollback(engine_txn(txn));
+}
+
+static ftk_status
 db_checkpoint(struct store *store)
 {
     return kiln_checkpoint(((struct db_store *)store)->db);
@@ -385,8 +398,8 @@ batch_each(void *context, size_t index, kiln_slice value)
     struct batch *batch = context;
 
     FTK_ASSERT(index < batch->count);
-    batch->each(batch->context, batch->indexes[index], (struct ftk_span){value.data, value.size});
-    return 0;
+    return !batch->each(batch->context, batch->indexes[index],
+                        (struct ftk_span){value.data, value.size});
 }
 
 static ftk_status
@@ -405,13 +418,13 @@ db_get_many(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys, s
     if (batch.count < count) {
         FTK_TRY(empty_key_copy(txn, coll, &copy, &value));
         for (size_t i = 0; i < count; i++)
-            if (keys[i].size == 0)
-                each(context, i, value);
+            if (keys[i].size == 0 && !each(context, i, value))
+                break;
     }
 out:
     ftk_buffer_release(&copy);
     batch_release(&batch);
-    return rc;
+    return rc == FTK_CANCELED ? FTK_OK : rc;
 }
 
 static ftk_status
@@ -432,6 +445,22 @@ out:
     return rc;
 }
 
+static ftk_status
+db_remove_many(struct store_txn *txn, uint32_t coll, const struct ftk_span *keys, size_t count)
+{
+    struct batch batch;
+    uint64_t removed;
+    ftk_status rc;
+
+    FTK_TRY(batch_init(&batch, keys, NULL, count));
+    FTK_TRY(kiln_delete_many(engine_txn(txn), coll, batch.keys, batch.count, &removed));
+    if (batch.count < count)
+        rc = empty_key_remove(txn, coll);
+out:
+    batch_release(&batch);
+    return rc;
+}
+
 static const struct store_ops db_ops = {
     .begin = db_begin,
     .begin_nowait = db_begin_nowait,
@@ -440,6 +469,8 @@ static const struct store_ops db_ops = {
     .applied = db_applied,
     .checkpoint = db_checkpoint,
     .close = db_close,
+    .savepoint = db_savepoint,
+    .savepoint_end = db_savepoint_end,
     .open = db_open,
     .drop = db_drop,
     .clear = db_clear,
@@ -450,6 +481,7 @@ static const struct store_ops db_ops = {
     .scan = db_scan,
     .get_many = db_get_many,
     .put_many = db_put_many,
+    .remove_many = db_remove_many,
 };
 
 ftk_status

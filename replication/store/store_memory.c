@@ -42,6 +42,7 @@ struct memory_txn {
     struct memory *memory;
     struct state *state;
     bool write;
+    struct state *saved; /* that of the savepoint */
 };
 
 /* ---- states ---------------------------------------------------------------------------------- */
@@ -107,6 +108,7 @@ txn_end(struct memory_txn *txn, bool keep)
         ftk_mutex_unlock(&memory->mutex);
     }
     state_release(spent);
+    state_release(txn->saved);
     ftk_free(txn);
 }
 
@@ -122,7 +124,7 @@ memory_begin(struct store *store, bool write, struct store_txn **txn_out)
     ftk_mutex_lock(&memory->mutex);
     FTK_ASSERT(!write || !memory->writing);
     memory->writing |= write;
-    *txn = (struct memory_txn){{store->ops}, memory, state_retain(memory->newest), write};
+    *txn = (struct memory_txn){{store->ops}, memory, state_retain(memory->newest), write, NULL};
     ftk_mutex_unlock(&memory->mutex);
     if (write)
         rc = state_copy(&txn->state);
@@ -146,7 +148,7 @@ memory_commit(struct store_txn *base, uint64_t applied)
     struct memory_txn *txn = (struct memory_txn *)base;
     bool keep = applied >= txn->state->applied;
 
-    FTK_ASSERT(txn->write);
+    FTK_ASSERT(txn->write && txn->saved == NULL);
     txn->state->applied = applied;
     txn_end(txn, keep);
     return keep ? FTK_OK : FTK_FAIL(FTK_INVALID, "applied index would go down");
@@ -162,6 +164,34 @@ static uint64_t
 memory_applied(struct store_txn *txn)
 {
     return ((struct memory_txn *)txn)->state->applied;
+}
+
+static ftk_status
+memory_savepoint(struct store_txn *base)
+{
+    struct memory_txn *txn = (struct memory_txn *)base;
+    struct state *saved = state_retain(txn->state);
+    ftk_status rc = state_copy(&txn->state);
+
+    FTK_ASSERT(txn->write && txn->saved == NULL);
+    if (rc == FTK_OK)
+        txn->saved = saved;
+    else
+        state_release(saved);
+    return rc;
+}
+
+static ftk_status
+memory_savepoint_end(struct store_txn *base, bool keep)
+{
+    struct memory_txn *txn = (struct memory_txn *)base;
+
+    FTK_ASSERT(txn->saved != NULL);
+    state_release(keep ? txn->saved : txn->state);
+    if (!keep)
+        txn->state = txn->saved;
+    txn->saved = NULL;
+    return FTK_OK;
 }
 
 /* *to = *from, of the two states that the store refers to. */
@@ -391,6 +421,22 @@ out:
 }
 
 static ftk_status
+memory_remove_many(struct store_txn *txn, uint32_t number, const struct ftk_span *keys,
+                   size_t count)
+{
+    struct coll *coll;
+    ftk_status rc;
+
+    FTK_TRY(store__check_items(keys, NULL, count));
+    FTK_TRY(coll_find(txn, number, true, &coll));
+    for (size_t i = 0; i < count; i++)
+        if (treap__get(coll->root, keys[i]).bytes != NULL)
+            FTK_TRY(memory_remove(txn, number, keys[i]));
+out:
+    return rc;
+}
+
+static ftk_status
 memory_scan(struct store_txn *txn, uint32_t number, const struct store_range *range,
             store_each each, void *context)
 {
@@ -415,7 +461,8 @@ memory_get_many(struct store_txn *txn, uint32_t number, const struct ftk_span *k
     FTK_TRY(store__check_items(keys, NULL, count));
     FTK_TRY(coll_find(txn, number, false, &coll));
     for (size_t i = count; i-- > 0;)
-        each(context, i, treap__get(coll->root, keys[i]));
+        if (!each(context, i, treap__get(coll->root, keys[i])))
+            break;
 out:
     return rc;
 }
@@ -428,6 +475,8 @@ static const struct store_ops memory_ops = {
     .applied = memory_applied,
     .checkpoint = memory_checkpoint,
     .close = memory_close,
+    .savepoint = memory_savepoint,
+    .savepoint_end = memory_savepoint_end,
     .open = memory_open,
     .drop = memory_drop,
     .clear = memory_clear,
@@ -438,6 +487,7 @@ static const struct store_ops memory_ops = {
     .scan = memory_scan,
     .get_many = memory_get_many,
     .put_many = memory_put_many,
+    .remove_many = memory_remove_many,
 };
 
 ftk_status

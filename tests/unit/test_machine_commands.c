@@ -227,7 +227,7 @@ ON_BOTH(one_value_asked_for_many_times_is_not_held_as_often)
 
 ON_BOTH(reads_stop_early_and_tell_what_their_replies_hold)
 {
-    struct ftk_buffer request = repeated("mget", "a", 100000);
+    struct ftk_buffer request = repeated("mget", "a", 8000);
     struct machine_reply replies[8] = {0};
     struct machine_read reads[8];
     size_t count = 8;
@@ -239,7 +239,7 @@ ON_BOTH(reads_stop_early_and_tell_what_their_replies_hold)
     REQUIRE_OK(machine_read(rig->machine, RIG_SHARD, 0, reads, &count, &index));
     CHECK(count >= 1 && count <= 2);
     for (size_t n = 0; n < 8; n++) {
-        CHECK_EQ(machine_reply_held_bytes(&replies[n]) > 50 * 100000, n < count);
+        CHECK_EQ(machine_reply_held_bytes(&replies[n]) > 50 * 8000, n < count);
         machine_reply_release(&replies[n]);
     }
     ftk_buffer_release(&request);
@@ -283,7 +283,7 @@ ON_BOTH(too_much_work_is_refused)
 
     SAYS("mset a #6000 b #6000 c #16000", "+OK");
     SAYS("lcs a b", "-ERR String too long for LCS");
-    request = repeated("mget", "c", 20000);
+    request = repeated("mget", "c", 30000);
     CHECK_HAS(rig_apply(rig, &request), "-ERR the request is more work");
     memset(key, 'a', sizeof(key) - 1);
     request = repeated("set", key, 2);
@@ -296,7 +296,7 @@ ON_BOTH(too_much_work_is_refused)
 ON_BOTH(an_entry_that_is_too_much_work_sends_the_rest_back)
 {
     struct machine_reply replies[8] = {{{0}, NULL}}, *pointers[8];
-    struct ftk_buffer bytes = {0}, request = repeated("mget", "c", 20000);
+    struct ftk_buffer bytes = {0}, request = repeated("mget", "c", 30000);
 
     SAYS("set c #16000", "+OK");
     request_entry_begin(&bytes);
@@ -309,7 +309,7 @@ ON_BOTH(an_entry_that_is_too_much_work_sends_the_rest_back)
                                                      ftk_buffer_span(&bytes), pointers, 8},
                              1));
     for (size_t n = 0; n < 8; n++)
-        CHECK_HAS(rig_take(rig, &replies[n]), n < 4 ? "-ERR the request is more" : "-TRYAGAIN");
+        CHECK_HAS(rig_take(rig, &replies[n]), n < 1 ? "-ERR the request is more" : "-TRYAGAIN");
     SAYS("strlen c", ":16000");
     ftk_buffer_release(&bytes);
     ftk_buffer_release(&request);

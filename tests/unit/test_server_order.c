@@ -268,6 +268,27 @@ costly_commands_wait_for_the_writes(void)
     end();
 }
 
+static void
+a_session_has_the_work_of_one_request_under_way(void)
+{
+    begin();
+    manual_send(&client, "set a 1\ncopy a a\ncopy a a\nget a\n");
+    for (int n = 0; n < 3; n++) {
+        CHECK_STR(held(), "W");
+        finish(0, NODE_DONE, ":1");
+    }
+    CHECK_STR(held(), "R");
+    finish(0, NODE_DONE, ":1");
+    for (int n = 0; n < 100; n++)
+        manual_send(&client, "incrbyfloat a 1\n");
+    CHECK_EQ(strlen(held()), 12);
+    manual_send(&other, "set b 1\n");
+    CHECK_EQ(strlen(held()), 13);
+    finish(0, NODE_DONE, ":1");
+    CHECK_EQ(strlen(held()), 13);
+    end();
+}
+
 /* In the log it would have the index of an entry in which others write behind it, unnoticed. */
 static void
 watch_never_goes_through_the_log(void)
@@ -835,5 +856,6 @@ TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
           TEST(a_large_transaction_takes_turns_and_can_end_in_any),
           TEST(a_large_command_takes_turns), TEST(a_large_command_can_end_in_any_turn),
           TEST(many_watched_keys_take_turns), TEST(costly_commands_wait_for_the_writes),
+          TEST(a_session_has_the_work_of_one_request_under_way),
           TEST(a_slow_reader_is_paused_and_then_cut_off),
           TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))

@@ -239,7 +239,7 @@ look_scan(struct look *look)
     REQUIRE_EQ(look->seen, look->wanted_count);
 }
 
-static void
+static bool
 batch_each(void *context, size_t index, struct ftk_span value)
 {
     struct look *look = context;
@@ -249,6 +249,7 @@ batch_each(void *context, size_t index, struct ftk_span value)
     look->seen++;
     look_aside(look);
     require_value(value, look->values[look->wanted[index]]);
+    return look->seen != BATCH_MAX / 2;
 }
 
 static void
@@ -263,7 +264,7 @@ look_batch(struct look *look)
     }
     REQUIRE_OK(look->txn->ops->get_many(look->txn, look->coll, batch, look->wanted_count,
                                         batch_each, look));
-    REQUIRE_EQ(look->seen, look->wanted_count);
+    REQUIRE_EQ(look->seen, look->wanted_count < BATCH_MAX / 2 ? look->wanted_count : BATCH_MAX / 2);
 }
 
 static void
@@ -301,7 +302,7 @@ static void
 step_change(struct world *world)
 {
     size_t c = below(world, COLLS), kind = below(world, 100), ks[BATCH_MAX];
-    size_t count = kind < 10 ? below(world, BATCH_MAX + 1) : 1;
+    size_t count = kind < 10 || kind == 45 ? below(world, BATCH_MAX + 1) : 1;
     struct ftk_span *model = world->writer.model.colls[c].values;
     struct ftk_span batch[BATCH_MAX], values[BATCH_MAX];
 
@@ -321,6 +322,8 @@ step_change(struct world *world)
             REQUIRE_OK(txn->ops->put_many(txn, coll, batch, values, count));
         else if (kind < 45)
             REQUIRE_OK(txn->ops->put(txn, coll, batch[0], values[0]));
+        else if (kind == 45)
+            REQUIRE_OK(txn->ops->remove_many(txn, coll, batch, count));
         else if (kind < 98)
             REQUIRE_STATUS(txn->ops->remove(txn, coll, batch[0]),
                            model[ks[0]].bytes != NULL ? FTK_OK : FTK_NOTFOUND);
@@ -332,10 +335,27 @@ step_change(struct world *world)
     world->writer.model.colls[c].exists = kind != 99;
     for (size_t i = 0; i < count && kind < 45; i++)
         model[ks[i]] = values[i].size > 0 ? values[i] : (struct ftk_span){noise, 0};
+    for (size_t i = 0; i < count && kind >= 45; i++)
+        model[ks[i]] = (struct ftk_span){NULL, 0};
     if (kind >= 98)
         memset(model, 0, KEYS * sizeof(*model));
-    else if (kind >= 45)
-        model[ks[0]] = (struct ftk_span){NULL, 0};
+}
+
+static void
+step_savepoint(struct world *world)
+{
+    struct view *writer = &world->writer;
+    struct model before = writer->model;
+    bool keep = below(world, 2);
+
+    for (int b = 0; b < 2; b++)
+        REQUIRE_OK(writer->txns[b]->ops->savepoint(writer->txns[b]));
+    for (size_t n = below(world, 8); n > 0; n--)
+        step_change(world);
+    for (int b = 0; b < 2; b++)
+        REQUIRE_OK(writer->txns[b]->ops->savepoint_end(writer->txns[b], keep));
+    if (!keep)
+        writer->model = before;
 }
 
 static void
@@ -375,6 +395,8 @@ both_backends_answer_as_the_model_does(void)
             view_begin(world, &world->writer);
         if (step % 5000 == 2500)
             step_reopen(world);
+        else if (kind < 3)
+            step_savepoint(world);
         else if (kind < 50)
             step_change(world);
         else if (kind < 70)
