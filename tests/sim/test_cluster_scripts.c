@@ -474,7 +474,7 @@ begin_behind(void)
     sim_host_halt(H(2), SIM_EXIT);
     for (int64_t value = 0; status_of(H(0)).first <= last + 1; value++)
         REQUIRE(set(sim, 0, 0, value));
-    ballast_add(H(0)->store);
+    ballast_add(&H(0)->store.base);
     let_all_pass();
     return sim;
 }
@@ -494,7 +494,7 @@ end_level(struct sim *sim)
     uint32_t coll;
 
     AWAIT(sim, the_third_is_level);
-    REQUIRE_OK(H(2)->store->ops->begin(H(2)->store, false, &txn));
+    REQUIRE_OK(H(2)->store.ops.begin(&H(2)->store.base, false, &txn));
     CHECK(txn->ops->open(txn, "shard.1.0.g", false, &coll) == FTK_OK &&
           txn->ops->count(txn, coll, &count) == FTK_OK && count == BALLAST_CHUNKS);
     txn->ops->abort(txn);

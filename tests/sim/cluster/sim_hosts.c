@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/sim/cluster/sim_hosts.c -- machines: disks, clocks, jobs, and the node's process. */
+/* tests/sim/cluster/sim_hosts.c -- machines: disks, clocks, and the node's process. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/db/open.h"
 #include "rfl/streams.h"
 #include "tests/sim/cluster/simulator.h"
 
@@ -38,10 +37,9 @@ sim_host_runs(const struct sim_host *host)
     return host->node != NULL && host->paused_until <= host->sim->now;
 }
 
-/* A paused process does what it has missed when it goes on, in any order. */
-static bool
-is_put_off(struct sim_host *host, void (*run)(struct sim *, void *, uint64_t), void *subject,
-           uint64_t tag)
+bool
+sim_host_puts_off(struct sim_host *host, void (*run)(struct sim *, void *, uint64_t), void *subject,
+                  uint64_t tag)
 {
     struct sim *sim = host->sim;
 
@@ -58,7 +56,7 @@ on_timer(struct sim *sim, void *subject, uint64_t at)
 {
     struct sim_host *host = subject;
 
-    if (host->node == NULL || host->timer_at != at || is_put_off(host, on_timer, host, at))
+    if (host->node == NULL || host->timer_at != at || sim_host_puts_off(host, on_timer, host, at))
         return;
     host->timer_at = NEVER;
     if (host->turn_at <= sim->now) {
@@ -145,29 +143,21 @@ sim_host_wake(struct sim_host *host)
         turn_at(host, at);
 }
 
-/* ---- jobs; the tag of their events is life, host and lane ---- */
+/* ---- disks ---- */
 
-static struct sim_host *
-job_host(struct sim *sim, uint64_t tag)
+static void
+after_disk_step(void *context, struct simdisk *disk, uint64_t step)
 {
-    struct sim_host *host = &sim->hosts[tag >> 8 & 0xff];
+    struct sim_host *host = context;
 
-    return host->life == tag >> 16 ? host : NULL;
+    (void)step;
+    if (host->tear_in > 0 && --host->tear_in == 0 && host->torn == NULL)
+        host->torn = simdisk_clone(disk, ftk_random_next(&host->sim->random));
+    sim_job_may_rest(host, 1u << NODE_LANE_LOG); /* the engine holds locks at its steps */
 }
 
-static uint64_t
-job_delay(struct sim_host *host, enum node_lane lane)
-{
-    struct sim *sim = host->sim;
-    uint64_t longest = host->slow_until > sim->now ? host->slow_delay : sim->plan.disk_delay;
-
-    if (lane == NODE_LANE_CHECKPOINT || (!sim->calm && sim_chance(sim, 50)))
-        longest *= host->slow_until > sim->now ? 2 : 10;
-    return 1 + sim_below(sim, longest);
-}
-
-static bool
-ends_torn(struct sim_host *host)
+bool
+sim_host_ends_torn(struct sim_host *host)
 {
     struct sim *sim = host->sim;
 
@@ -179,72 +169,6 @@ ends_torn(struct sim_host *host)
     return true;
 }
 
-static void
-on_job_done(struct sim *sim, void *subject, uint64_t tag)
-{
-    struct sim_host *host = job_host(sim, tag);
-    struct node_job *job = subject;
-
-    if (host == NULL || is_put_off(host, on_job_done, job, tag))
-        return;
-    host->jobs[tag & 0xff]--;
-    job->done(job);
-    sim_host_wake(host);
-}
-
-static void
-on_job_run(struct sim *sim, void *subject, uint64_t tag)
-{
-    struct sim_host *host = job_host(sim, tag);
-    enum node_lane lane = (enum node_lane)(tag & 0xff);
-    struct node_job *job = subject;
-    uint64_t reads = 0;
-
-    if (host == NULL || is_put_off(host, on_job_run, job, tag))
-        return;
-    if (host->stuck && lane == NODE_LANE_LOG)
-        return;
-    reads = simdisk_count(host->disk, SIMDISK_READ);
-    if (host->short_until > sim->now && !sim->calm && sim_chance(sim, 2)) {
-        ftk_fault_arm(FTK_FAULT_ALLOC, sim_spread(&sim->random, 1, 64), 1 + sim_below(sim, 3));
-        job->run(job);
-        sim->counters[SIM_SHORTAGES] += ftk_fault_hits(FTK_FAULT_ALLOC) > 0;
-        ftk_fault_disarm();
-    } else {
-        job->run(job);
-    }
-    if (!sim->plan.kiln)
-        sim->counters[SIM_LOADS] += simdisk_count(host->disk, SIMDISK_READ) > reads;
-    if (ends_torn(host))
-        return;
-    if (lane == NODE_LANE_LOG)
-        sim_oracle_written(host);
-    sim_after(sim, job_delay(host, lane), on_job_done, job, tag);
-}
-
-static void
-submit(void *context, enum node_lane lane, struct node_job *job)
-{
-    struct sim_host *host = context;
-
-    if (host->jobs[lane]++ > 0 && lane != NODE_LANE_READ)
-        sim_fail(host->sim, "h%u has two jobs in lane %d", host->number, (int)lane);
-    sim_after(host->sim, host->lane_delay[lane] + job_delay(host, lane), on_job_run, job,
-              host->life << 16 | host->number << 8 | lane);
-}
-
-/* ---- disks ---- */
-
-static void
-after_disk_step(void *context, struct simdisk *disk, uint64_t step)
-{
-    struct sim_host *host = context;
-
-    (void)step;
-    if (host->tear_in > 0 && --host->tear_in == 0 && host->torn == NULL)
-        host->torn = simdisk_clone(disk, ftk_random_next(&host->sim->random));
-}
-
 void
 sim_host_fill(struct sim_host *host, bool full)
 {
@@ -254,91 +178,10 @@ sim_host_fill(struct sim_host *host, bool full)
         simdisk_capacity(host->disk, full ? simdisk_used(host->disk) + 1 : 0);
 }
 
-static struct node_space
-space(void *context)
-{
-    struct sim_host *host = context;
-    uint64_t room = 0, total = 0, dead = 0;
-    struct ftk_dir *root = NULL;
-    kiln_stat stat;
-
-    if (ftk_dir_open(simdisk_disk(host->disk), "/", &root) != FTK_OK ||
-        ftk_dir_space(root, &room, &total) != FTK_OK)
-        room = UINT64_MAX;
-    ftk_dir_close(root);
-    kiln_stat_init(&stat);
-    if (room == UINT64_MAX || host->db == NULL || kiln_stat_get(host->db, &stat) != KILN_OK)
-        return (struct node_space){0, room};
-    dead = (stat.file_pages_free + stat.pages_pending) * stat.page_bytes;
-    return (struct node_space){stat.file_bytes - dead, room + dead};
-}
-
-/* Some changes fit into what a full disk has already given. */
 static bool
-has_no_room(struct sim_host *host)
+is_cramped(void *context)
 {
-    return host->full && (host->lost || !sim_chance(host->sim, 4));
-}
-
-static ftk_status
-memory_begin(struct store *base, bool write, struct store_txn **txn_out)
-{
-    struct sim_store *store = (struct sim_store *)base;
-
-    *txn_out = NULL;
-    if (write && has_no_room(store->host))
-        return FTK_FAIL(FTK_NOSPACE, "the simulated disk is full");
-    return store->memory->ops->begin(store->memory, write, txn_out);
-}
-
-static ftk_status
-memory_begin_nowait(struct store *base, struct store_txn **txn_out)
-{
-    struct sim_store *store = (struct sim_store *)base;
-
-    *txn_out = NULL;
-    if (sim_chance(store->host->sim, 2))
-        return FTK_ANSWER(FTK_WOULDBLOCK, "the simulated cache does not have it");
-    return store->memory->ops->begin_nowait(store->memory, txn_out);
-}
-
-static ftk_status
-memory_checkpoint(struct store *base)
-{
-    struct sim_store *store = (struct sim_store *)base;
-
-    if (has_no_room(store->host))
-        return FTK_FAIL(FTK_NOSPACE, "the simulated disk is full");
-    return store->memory->ops->checkpoint(store->memory);
-}
-
-static ftk_status
-open_store(struct sim_host *host)
-{
-    struct db_environment environment = {.disk = simdisk_disk(host->disk), .manual = true};
-    kiln_options options = KILN_OPTIONS_INIT;
-    struct sim_store *store = &host->memory;
-    ftk_status rc = FTK_OK;
-
-    if (host->sim->plan.kiln) {
-        options.flags = KILN_CREATE | KILN_EXTERNAL_LOG;
-        options.page_bytes = 4096;
-        options.io_depth = 8;
-        FTK_TRY(db_open("/db", &options, &environment, &host->db));
-        FTK_TRY(store_kiln_open(host->db, &host->store));
-    } else {
-        if (store->memory == NULL)
-            FTK_TRY(store_memory_open(&store->memory));
-        store->host = host;
-        store->ops = *store->memory->ops;
-        store->ops.begin = memory_begin;
-        store->ops.begin_nowait = memory_begin_nowait;
-        store->ops.checkpoint = memory_checkpoint;
-        store->base.ops = &store->ops;
-        host->store = &store->base;
-    }
-out:
-    return rc;
+    return ((struct sim_host *)context)->cramped;
 }
 
 /* ---- a process ---- */
@@ -363,15 +206,22 @@ open_process(struct sim_host *host)
     struct node_options options = sim->plan.node;
     ftk_status rc = FTK_OK;
 
-    FTK_TRY(open_store(host));
-    FTK_TRY(machine_open(host->store, &host->machine));
+    FTK_TRY(sim_store_open(host));
+    FTK_TRY(machine_open(&host->store.base, &host->machine));
     FTK_TRY(rfl_streams_open(&log, &host->streams));
     if (host->torn == NULL)
         sim_oracle_starting(host);
-    options.host = (struct node_host){host,           now_ms,        wall_ms,
-                                      submit,         sim_net_dial,  sim_net_send,
-                                      sim_net_queued, sim_net_close, sim_oracle_observe,
-                                      NULL,           space};
+    options.host = (struct node_host){.context = host,
+                                      .now_ms = now_ms,
+                                      .wall_ms = wall_ms,
+                                      .submit = sim_job_submit,
+                                      .dial = sim_net_dial,
+                                      .send = sim_net_send,
+                                      .queued = sim_net_queued,
+                                      .close = sim_net_close,
+                                      .observe = sim_oracle_observe,
+                                      .is_cramped = is_cramped,
+                                      .space = sim_store_space};
     options.streams = host->streams;
     options.machine = host->machine;
     options.log = &host->log;
@@ -387,19 +237,15 @@ static void
 close_process(struct sim_host *host)
 {
     host->ending = true;
+    sim_jobs_end(host);
     node_close(host->node);
     host->node = NULL;
     sim_clients_cut_off(host);
     machine_close(host->machine);
     (void)rfl_streams_close(host->streams);
-    if (host->db != NULL && host->store != NULL)
-        host->store->ops->close(host->store);
-    if (host->db != NULL)
-        (void)kiln_close(host->db);
+    sim_store_close(host);
     host->machine = NULL;
     host->streams = NULL;
-    host->store = NULL;
-    host->db = NULL;
     host->ending = false;
 }
 
@@ -426,7 +272,7 @@ sim_host_start(struct sim_host *host)
     host->clock_permille =
         1000 - sim->plan.skew_permille + sim_below(sim, 2 * sim->plan.skew_permille + 1);
     rc = open_process(host);
-    if (ends_torn(host))
+    if (sim_host_ends_torn(host))
         return;
     if (rc != FTK_OK) {
         ftk_error_copy(&failure, rc);
@@ -479,9 +325,8 @@ sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime)
     else
         simdisk_kill(host->disk, ftk_random_next(&sim->random));
     simdisk_fail_clear(host->disk);
-    if (host->memory.memory != NULL)
-        store_memory_crash(host->memory.memory, sim_chance(sim, 3));
-    memset(host->jobs, 0, sizeof(host->jobs));
+    if (host->memory != NULL)
+        store_memory_crash(host->memory, sim_chance(sim, 3));
     host->life++;
     host->powered = host->powered && how != SIM_POWER;
     host->retiring = host->bad_disk = false;
@@ -524,12 +369,12 @@ sim_host_wipe(struct sim_host *host)
 {
     sim_host_halt(host, SIM_KILL);
     simdisk_free(host->disk);
-    if (host->memory.memory != NULL)
-        host->memory.memory->ops->close(host->memory.memory);
+    if (host->memory != NULL)
+        host->memory->ops->close(host->memory);
     host->disk = NULL;
-    host->memory.memory = NULL;
+    host->memory = NULL;
     host->id = 0;
-    host->full = host->stranger = false;
+    host->full = host->cramped = host->stranger = false;
     memset(host->uuid, 0, sizeof(host->uuid));
     sim_oracle_forget(host);
 }

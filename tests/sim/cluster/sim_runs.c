@@ -104,6 +104,7 @@ sim_plan_draw(uint64_t seed)
         plan.node.snapshot_bytes_per_s *= 128;
         plan.net_bytes_per_ms += 10000;
     }
+    plan.rest = some_chance(random, 2, 2, 8);
     draw_faults(random, &plan);
     return plan;
 }

@@ -46,6 +46,8 @@ enum { SIM_INTEGERS = 4, SIM_KEY_EXPIRING = SIM_INTEGERS, SIM_KEY_LARGE, SIM_KEY
     X(KILLS, "killed processes")                                                                   \
     X(POWER_CUTS, "power cuts")                                                                    \
     X(TORN, "crashes inside a job")                                                                \
+    X(RESTS, "rests in the middle of a job")                                                       \
+    X(OVERLAPS, "jobs that ran while another of their node rested")                                \
     X(BLACKOUTS, "power cuts of all")                                                              \
     X(STOPS, "graceful stops")                                                                     \
     X(DISK_FAILURES, "nodes stopped by their disks")                                               \
@@ -60,6 +62,7 @@ enum { SIM_INTEGERS = 4, SIM_KEY_EXPIRING = SIM_INTEGERS, SIM_KEY_LARGE, SIM_KEY
     X(AIMED, "aimed faults")                                                                       \
     X(WRITES, "acknowledged writes")                                                               \
     X(READS, "linearizable reads")                                                                 \
+    X(DECLINED, "reads that the loop gave up half way")                                            \
     X(LOCAL_READS, "local reads")                                                                  \
     X(UNKNOWN, "unknown outcomes")                                                                 \
     X(REPEATS, "requests answered from the reply table")                                           \
@@ -122,6 +125,7 @@ struct sim_plan {
     bool cuts_drop;               /* a partition loses frames; else they wait, as with TCP */
     uint32_t large;               /* chance that a request is about a large value */
     uint32_t compare;             /* chance that a state is compared with the model */
+    uint32_t rest;                /* chance that a job rests where it can */
     uint32_t faults;              /* a bit for each sim_fault */
     uint32_t aims[SIM_MOMENTS];   /* chances */
     bool early_faults;            /* while the cluster is formed */
@@ -132,10 +136,11 @@ struct sim_plan {
 
 enum sim_end { SIM_KILL, SIM_POWER, SIM_EXIT };
 
-struct sim_store { /* one in memory, on a disk that may be full */
+struct sim_store { /* what the state machine is given: it stands before one of the two backends */
     struct store base;
     struct store_ops ops;
-    struct store *memory;
+    struct store *backend;
+    struct store_txn *nowait; /* the one that the loop has open; or NULL */
     struct sim_host *host;
 };
 
@@ -148,14 +153,15 @@ struct sim_host {
 
     /* What outlives a process. */
     struct simdisk *disk;
-    struct sim_store memory;
+    struct store *memory;
     uint32_t id; /* as it last said; 0: none */
     uint8_t uuid[MEMBERS_UUID_BYTES];
     bool founder, wanted; /* wanted: it is started again when it ends */
     bool stranger;        /* a script has made it no true member: the oracle looks away */
     bool lost;            /* it is of the minority that stays dead or ill at the end */
     bool powered, full, bad_disk;
-    bool stuck; /* no write of its log ends */
+    bool cramped; /* the data have nearly filled its disk */
+    bool stuck;   /* no write of its log ends */
     uint64_t slow_until, slow_delay;
     uint64_t lane_delay[NODE_LANES]; /* of a script: each job waits so much longer to be run */
     int64_t wall_offset_ms;
@@ -164,14 +170,15 @@ struct sim_host {
     /* The process; `node` is NULL when there is none. */
     uint64_t life; /* counts its beginnings and ends: events of another life are void */
     struct kiln_db *db;
-    struct store *store;
+    struct sim_store store;
     struct machine *machine;
     struct rfl_streams *streams;
     struct node *node;
     uint64_t clock_base, clock_permille;
     uint64_t turn_at, timer_at, paused_until;
     uint32_t jobs[NODE_LANES];
-    uint64_t short_until; /* so long its jobs may be refused memory; 0: they never were */
+    struct sim_thread *threads; /* of the jobs that rest in their middle */
+    uint64_t short_until;       /* so long its jobs may be refused memory; 0: they never were */
     bool ending, retiring, stalled;
     uint64_t tear_in;     /* the power fails after so many more steps of its disk; 0: it does not */
     struct simdisk *torn; /* the disk as it was then */
@@ -229,6 +236,7 @@ struct sim {
     struct sim_model *model;
     struct sim_clients *clients;
     struct sim_task *tasks;
+    struct sim_thread *thread; /* which runs now; NULL: the queue of events */
 };
 
 /* ---- sim_events.c ---- */
@@ -284,8 +292,26 @@ void sim_host_wipe(struct sim_host *host); /* it is halted, and gets an empty di
 void sim_host_fill(struct sim_host *host, bool full);
 void sim_host_wake(struct sim_host *host);       /* after a call of its node: a turn is due */
 bool sim_host_runs(const struct sim_host *host); /* it has a process that is not paused */
+/* If it is paused, the event comes again when it goes on, in any order with others. */
+bool sim_host_puts_off(struct sim_host *host, void (*run)(struct sim *, void *, uint64_t),
+                       void *subject, uint64_t tag);
+bool sim_host_ends_torn(struct sim_host *host);               /* it ends if `torn` has been set */
 struct sim_host *sim_leader(struct sim *sim, uint32_t group); /* of the highest term; or NULL */
 struct sim_host *sim_host_of(struct sim *sim, uint32_t id);   /* NULL: its disk is gone */
+
+/* ---- sim_jobs.c ---- */
+
+void sim_job_submit(void *context, enum node_lane lane, struct node_job *job);
+/* A job of one of those lanes (a bit for each) may stand still here, while all else goes on.  The
+ * caller holds no lock.  On the loop nothing happens. */
+void sim_job_may_rest(struct sim_host *host, uint32_t lanes);
+void sim_jobs_end(struct sim_host *host); /* those that rest run to their ends; all are forgotten */
+
+/* ---- sim_store.c ---- */
+
+ftk_status sim_store_open(struct sim_host *host); /* sim_store_close also after an error */
+void sim_store_close(struct sim_host *host);
+struct node_space sim_store_space(void *context);
 
 /* ---- sim_network.c ---- */
 
