@@ -65,6 +65,8 @@ draw_history(struct ftk_random *random, struct linearizable_op *ops, uint32_t co
         op->value = values > 0 ? (int64_t)ftk_random_below(random, values) - 1 : 100000 * (i + 1ll);
         if (op->kind == LINEARIZABLE_INCREMENT && values == 0)
             op->value = 1;
+        if (op->kind != LINEARIZABLE_INCREMENT && values > 0 && ftk_random_below(random, 6) == 0)
+            op->value = ABSENT;
         op->expected = ftk_random_below(random, 2) ? ABSENT : value;
         if (ftk_random_below(random, open_one_in) == 0)
             op->end = UNKNOWN;

@@ -19,10 +19,10 @@
 
 enum linearizable_kind {
     LINEARIZABLE_READ,      /* result: the value */
-    LINEARIZABLE_WRITE,     /* of `value` */
+    LINEARIZABLE_WRITE,     /* of `value`, which may be absent */
     LINEARIZABLE_DELETE,    /* result: 1 if the key existed, else 0 */
     LINEARIZABLE_INCREMENT, /* by `value`, where absent is 0; result: the sum */
-    LINEARIZABLE_SWAP,      /* to `value` if it is `expected`, which may be absent; result: 1, 0 */
+    LINEARIZABLE_SWAP,      /* to `value` if it is `expected`; both may be absent; result: 1, 0 */
 };
 
 /* An operation that is known to have had no effect is left out of the history. */

@@ -27,8 +27,11 @@ struct client {
     uint64_t began, floor; /* floor: what anybody had been told by then is not above this index */
     uint32_t tries, pieces_sent;
     bool busy, scripted, answered;
-    bool doubt; /* an earlier try may have taken effect */
+    bool doubt;    /* an earlier try may have taken effect */
+    bool watching; /* its request is a read, whose keys the next one watches */
     int64_t results[SIM_COMMANDS];
+    int64_t seen[SIM_GROUPS + 1][SIM_KEYS]; /* what it has last read, or put, there */
+    int64_t expected[SIM_COMMANDS];         /* `seen` of its commands' keys, when it drew them */
 };
 
 struct sim_clients {
@@ -42,26 +45,107 @@ struct sim_clients {
 static void on_try(struct sim *sim, void *subject, uint64_t tag);
 static void on_idle(struct sim *sim, void *subject, uint64_t tag);
 
+/* ---- histories ---- */
+
 static void
-record(struct client *client)
+record_op(struct client *client, uint32_t key, struct linearizable_op op)
+{
+    if (key != SIM_KEY_EXPIRING)
+        ftk_buffer_add(&client->sim->clients->histories[client->ask.group][key], &op, sizeof(op));
+}
+
+static void
+record_key(struct client *client, uint32_t n, struct linearizable_op op)
 {
     static const enum linearizable_kind kinds[] = {[SIM_GET] = LINEARIZABLE_READ,
                                                    [SIM_SET] = LINEARIZABLE_WRITE,
                                                    [SIM_DEL] = LINEARIZABLE_DELETE,
                                                    [SIM_INCR] = LINEARIZABLE_INCREMENT,
                                                    [SIM_SET_NX] = LINEARIZABLE_SWAP};
-    struct sim_clients *clients = client->sim->clients;
-    uint64_t end = client->answered ? ++clients->clock : LINEARIZABLE_UNKNOWN;
+    const struct sim_command *command = &client->ask.commands[n];
 
-    for (uint32_t i = 0; i < client->ask.count; i++) {
-        const struct sim_command *command = &client->ask.commands[i];
-        struct linearizable_op op = {
-            kinds[command->verb], client->ask.client,  client->began,     end,
-            command->value,       LINEARIZABLE_ABSENT, client->results[i]};
-
-        if (command->key != SIM_KEY_EXPIRING)
-            ftk_buffer_add(&clients->histories[client->ask.group][command->key], &op, sizeof(op));
+    op.kind = kinds[command->verb];
+    if (command->verb == SIM_SET && (client->ask.watched >> command->key & 1)) {
+        op.kind = LINEARIZABLE_SWAP;
+        op.expected = client->expected[n];
     }
+    record_op(client, command->key, op);
+}
+
+/* A version stands for its value, since each value is written once. */
+static void
+record_item(struct client *client, uint32_t n, struct linearizable_op op)
+{
+    const struct sim_command *command = &client->ask.commands[n];
+    enum sim_condition condition = client->ask.terms[n].condition;
+    bool swaps = condition == SIM_IF_ABSENT || condition == SIM_IF_VERSION;
+    uint32_t first = sim_first_item(command->key);
+
+    op.kind = swaps ? LINEARIZABLE_SWAP : LINEARIZABLE_WRITE;
+    op.value = command->verb == SIM_SET ? command->value : LINEARIZABLE_ABSENT;
+    if (condition == SIM_IF_VERSION)
+        op.expected = SIM_ITEM_VALUE(client->expected[n]);
+    op.result = !client->answered || op.result != SIM_UNMET;
+    if (command->verb == SIM_GET) {
+        op.kind = LINEARIZABLE_READ;
+        op.result = SIM_ITEM_VALUE(client->results[n]);
+        record_op(client, command->key, op);
+    } else if (command->verb == SIM_DROP) {
+        for (uint32_t key = first; key < first + SIM_ITEMS; key++)
+            record_op(client, key, op);
+    } else if (command->verb < SIM_RANGE && (swaps || op.result == 1)) {
+        record_op(client, command->key, op);
+    }
+}
+
+static void
+record(struct client *client)
+{
+    const struct sim_ask *ask = &client->ask;
+    uint64_t end = client->answered ? ++client->sim->clients->clock : LINEARIZABLE_UNKNOWN;
+
+    if (client->answered &&
+        (client->results[0] == SIM_VOID || (ask->batch && client->results[0] == SIM_UNMET)))
+        return;
+    for (uint32_t n = 0; n < ask->count; n++) {
+        struct linearizable_op op = {.client = ask->client,
+                                     .begin = client->began,
+                                     .end = end,
+                                     .value = ask->commands[n].value,
+                                     .expected = LINEARIZABLE_ABSENT,
+                                     .result = client->results[n]};
+
+        (ask->commands[n].key < SIM_KEY_ITEM ? record_key : record_item)(client, n, op);
+    }
+}
+
+/* ---- answers ---- */
+
+static void
+remember(struct client *client)
+{
+    const struct sim_ask *ask = &client->ask;
+
+    for (uint32_t n = 0; n < ask->count && client->results[0] != SIM_VOID; n++) {
+        const struct sim_command *command = &ask->commands[n];
+        int64_t result = client->results[ask->batch ? 0 : n];
+
+        if (command->verb == SIM_GET)
+            client->seen[ask->group][command->key] = result;
+        else if (command->verb == SIM_SET && command->key >= SIM_KEY_ITEM && result != SIM_UNMET)
+            client->seen[ask->group][command->key] = SIM_ITEM(result, command->value);
+    }
+}
+
+/* Now and then a watch is held for long enough to see another leader. */
+static uint64_t
+think(struct client *client)
+{
+    struct sim *sim = client->sim;
+
+    if (client->watching && sim_chance(sim, 8))
+        return 1 + sim_below(sim, 3 * sim->plan.node.election_ms * SIM_MS);
+    return sim_chance(sim, 2) ? 1 : 1 + sim_below(sim, 4 * sim->plan.think);
 }
 
 static void
@@ -71,11 +155,13 @@ finish(struct client *client, bool answered)
 
     client->answered = answered;
     client->busy = false;
+    client->watching &= answered;
+    if (answered)
+        remember(client);
     if (client->kind != NODE_READ_LOCAL && (answered || client->doubt))
         record(client);
     if (!client->scripted)
-        sim_after(sim, sim_chance(sim, 2) ? 1 : 1 + sim_below(sim, 4 * sim->plan.think), on_idle,
-                  client, client->sequence);
+        sim_after(sim, think(client), on_idle, client, client->sequence);
 }
 
 static void
@@ -116,7 +202,8 @@ take_answer(struct client *client)
                  " was told",
                  ask->client, client->index, ask->group, least);
     if (client->kind == NODE_WRITE)
-        sim_model_check_write(sim, ftk_buffer_span(&client->bytes), client->index, client->results);
+        sim_model_check_write(sim, ask->group, ftk_buffer_span(&client->bytes), client->index,
+                              client->results);
     else
         sim_model_check_read(sim, ask, client->index, client->results);
     client->tokens[ask->group] = client->index;
@@ -141,7 +228,7 @@ take_refusal(struct client *client, enum node_outcome outcome)
         client->sim->counters[SIM_UNKNOWN]++;
         client->doubt |= !sends_pieces(client);
     } else if (client->kind == NODE_WRITE) {
-        sim_model_withdraw(client->sim, ftk_buffer_span(&client->bytes));
+        sim_model_withdraw(client->sim, client->ask.group, ftk_buffer_span(&client->bytes));
     }
     try_again(client);
 }
@@ -188,6 +275,8 @@ on_done(struct node_request *request)
     sim_after(sim, 1, on_try, client, 0);
 }
 
+/* ---- asking ---- */
+
 static bool
 is_open(const struct sim_host *host)
 {
@@ -229,6 +318,26 @@ choose_host(struct client *client)
     return &sim->hosts[number];
 }
 
+/* As the server does, which then says OOM. */
+static bool
+finds_no_room(struct client *client, struct sim_host *host)
+{
+    const struct sim_ask *ask = &client->ask;
+    bool grows = false;
+
+    for (const struct sim_command *at = ask->commands; at < ask->commands + ask->count; at++)
+        grows |= at->verb == SIM_SET || at->verb == SIM_SET_NX || at->verb == SIM_INCR;
+    if (!grows || !node_is_full(host->node, ask->group))
+        return false;
+    SIM_TRACE(host->sim, host, "has no room for client %u", ask->client);
+    host->sim->counters[SIM_NO_ROOM]++;
+    if (!host->sim->cramps || node_leader(host->node, ask->group) != host->id)
+        sim_fail(host->sim, "h%u refuses a write for want of room, without cause", host->number);
+    if (!host->sim->calm && sim_chance(host->sim, 2))
+        client->tries = TRIES_MAX; /* it turns to something else */
+    return true;
+}
+
 static void
 on_try(struct sim *sim, void *subject, uint64_t tag)
 {
@@ -246,14 +355,14 @@ on_try(struct sim *sim, void *subject, uint64_t tag)
     }
     ftk_buffer_clear(&client->bytes);
     ftk_buffer_clear(&client->reply);
-    sim_ask_encode(sim, &ask, &client->bytes);
+    sim_ask_encode(&ask, &client->bytes);
     *request = (struct node_request){.kind = client->kind, .group = ask.group, .done = on_done};
     request->bytes = ftk_buffer_span(&client->bytes);
     if (client->kind == NODE_READ_LOCAL) {
         request->index_min = sim_chance(sim, 4) ? 0 : client->tokens[ask.group];
         request->stale_ms_max = sim_chance(sim, 4) ? 1 + sim_below(sim, 500) : 0;
     }
-    if (!sim_host_runs(host) || !node_submit(host->node, request)) {
+    if (!sim_host_runs(host) || finds_no_room(client, host) || !node_submit(host->node, request)) {
         try_again(client);
         return;
     }
@@ -267,6 +376,8 @@ on_try(struct sim *sim, void *subject, uint64_t tag)
         sim_model_offer(sim, &ask, request->bytes);
     sim_host_wake(host);
 }
+
+/* ---- what is asked ---- */
 
 /* Each value is written once, and no row of increments leads from one to another. */
 static struct sim_command
@@ -289,6 +400,104 @@ draw_command(struct sim *sim, uint32_t key, bool reads)
 }
 
 static void
+draw_item(struct client *client, uint32_t n, uint32_t key, bool reads)
+{
+    static const enum sim_verb looks[] = {SIM_GET, SIM_GET, SIM_RANGE, SIM_COUNT};
+    struct sim *sim = client->sim;
+    struct sim_ask *ask = &client->ask;
+    struct sim_terms *terms = &ask->terms[n];
+    enum sim_verb verb = sim_chance(sim, 3) ? SIM_DEL : SIM_SET;
+
+    if (reads)
+        verb = looks[sim_below(sim, 4)];
+    else if (!ask->batch && sim_chance(sim, 20))
+        verb = SIM_DROP;
+    ask->commands[n] = (struct sim_command){verb, key, (int64_t)++sim->clients->values, 0};
+    client->expected[n] = client->seen[ask->group][key];
+    if ((verb == SIM_SET || verb == SIM_DEL) && sim_chance(sim, 1 + ask->count)) {
+        terms->condition = (enum sim_condition)(SIM_IF_ABSENT + sim_below(sim, 3));
+        terms->version = SIM_ITEM_VERSION(client->expected[n]);
+    }
+    if ((verb == SIM_RANGE || verb == SIM_COUNT) && sim_chance(sim, 2)) {
+        terms->low = (uint8_t)sim_below(sim, 2 * SIM_ITEMS + 1);
+        terms->high = (uint8_t)sim_below(sim, 2 * SIM_ITEMS + 1);
+    }
+    if (verb == SIM_RANGE) {
+        terms->reverse = sim_chance(sim, 2);
+        terms->limit = (uint8_t)sim_below(sim, SIM_ITEMS + 1);
+    }
+}
+
+/* One command, a batch, or a transaction that may read what it has changed. */
+static void
+draw_ordered(struct client *client)
+{
+    enum { ALL = SIM_KEYS - SIM_KEY_ITEM };
+    struct sim *sim = client->sim;
+    struct sim_ask *ask = &client->ask;
+    uint32_t first = sim_below(sim, ALL);
+    bool writes = client->kind == NODE_WRITE;
+
+    ask->batch = writes && sim_chance(sim, 4);
+    if (ask->batch || sim_chance(sim, 4))
+        ask->count = 1 + sim_below(sim, 4);
+    for (uint32_t n = 0; n < ask->count; n++)
+        draw_item(client, n, SIM_KEY_ITEM + (first + n) % ALL,
+                  !writes || (n > 0 && !ask->batch && sim_chance(sim, 2)));
+}
+
+static void
+draw_keys(struct client *client, uint32_t first, uint32_t count)
+{
+    struct sim_ask *ask = &client->ask;
+
+    ask->count = count;
+    for (uint32_t n = 0; n < count; n++) {
+        uint32_t key = (first + n) % SIM_KEY_LARGE;
+
+        ask->commands[n] = draw_command(
+            client->sim, key, client->kind != NODE_WRITE || (n > 0 && sim_chance(client->sim, 3)));
+        client->expected[n] = client->seen[ask->group][key];
+    }
+}
+
+/* It watches the keys that it has just read, from that state on, and is mostly about them. */
+static void
+draw_watched(struct client *client)
+{
+    struct sim *sim = client->sim;
+    struct sim_ask *ask = &client->ask;
+    uint32_t watched = 0, first = ask->commands[0].key;
+
+    for (uint32_t n = 0; n < ask->count; n++)
+        watched |= 1u << ask->commands[n].key;
+    *ask = (struct sim_ask){.group = ask->group, .watched = watched, .watch_index = client->index};
+    client->kind = sim_chance(sim, 6) ? NODE_READ : NODE_WRITE;
+    client->watching = false;
+    first += sim_chance(sim, 4);
+    draw_keys(client, first, 1 + sim_below(sim, 3));
+}
+
+static void
+draw_ask(struct client *client)
+{
+    struct sim *sim = client->sim;
+    struct sim_ask *ask = &client->ask;
+    uint32_t draw = sim_below(sim, 10), key = sim_below(sim, SIM_KEY_LARGE);
+
+    client->kind = draw < 5 ? NODE_WRITE : draw < 9 ? NODE_READ : NODE_READ_LOCAL;
+    *ask = (struct sim_ask){.group = 1 + sim_below(sim, sim->plan.node.groups), .count = 1};
+    if (sim_chance(sim, sim->plan.large)) {
+        ask->commands[0] = draw_command(sim, SIM_KEY_LARGE, client->kind != NODE_WRITE);
+    } else if (sim_chance(sim, sim->plan.ordered)) {
+        draw_ordered(client);
+    } else {
+        client->watching = client->kind != NODE_WRITE && sim_chance(sim, sim->plan.watches);
+        draw_keys(client, key, sim_chance(sim, 5) ? 2 + sim_below(sim, 2) : 1);
+    }
+}
+
+static void
 begin(struct client *client, bool identified)
 {
     struct sim_ask *ask = &client->ask;
@@ -308,24 +517,15 @@ static void
 on_idle(struct sim *sim, void *subject, uint64_t sequence)
 {
     struct client *client = subject;
-    uint32_t draw = sim_below(sim, 10), key = sim_below(sim, SIM_KEY_LARGE);
-    struct sim_ask *ask = &client->ask;
 
     if (!sim->clients->running || client->busy || client->sequence != sequence)
         return;
-    client->kind = draw < 5 ? NODE_WRITE : draw < 9 ? NODE_READ : NODE_READ_LOCAL;
     client->scripted = false;
     client->only = NULL;
-    *ask = (struct sim_ask){.group = 1 + sim_below(sim, sim->plan.node.groups), .count = 1};
-    if (sim_chance(sim, sim->plan.large)) {
-        ask->commands[0] = draw_command(sim, SIM_KEY_LARGE, client->kind != NODE_WRITE);
-    } else {
-        if (sim_chance(sim, 5))
-            ask->count = 2 + sim_below(sim, 2);
-        for (uint32_t i = 0; i < ask->count; i++)
-            ask->commands[i] = draw_command(sim, (key + i) % SIM_KEY_LARGE,
-                                            client->kind != NODE_WRITE || (i > 0 && draw < 2));
-    }
+    if (client->watching)
+        draw_watched(client);
+    else
+        draw_ask(client);
     begin(client, !sim_chance(sim, 3));
 }
 
@@ -338,6 +538,7 @@ sim_client_do(struct sim *sim, uint32_t number, struct sim_host *host, uint32_t 
     FTK_ASSERT(!client->busy);
     client->kind = command.verb == SIM_GET ? NODE_READ : NODE_WRITE;
     client->scripted = true;
+    client->watching = false;
     client->only = host;
     client->ask = (struct sim_ask){.group = group, .count = 1, .commands = {command}};
     begin(client, true);
@@ -409,8 +610,13 @@ void
 sim_clients_open(struct sim *sim)
 {
     sim->clients = sim_new(sizeof(*sim->clients));
-    for (uint32_t i = 0; i < SIM_CLIENTS; i++)
-        sim->clients->at[i].sim = sim;
+    for (struct client *client = sim->clients->at; client < sim->clients->at + SIM_CLIENTS;
+         client++) {
+        client->sim = sim;
+        for (uint32_t group = 1; group <= SIM_GROUPS; group++)
+            for (uint32_t key = 0; key < SIM_KEYS; key++)
+                client->seen[group][key] = LINEARIZABLE_ABSENT;
+    }
 }
 
 void

@@ -74,6 +74,26 @@ on_disk_freed(struct sim *sim, void *subject, uint64_t tag)
 }
 
 static void
+on_room_made(struct sim *sim, void *subject, uint64_t tag)
+{
+    (void)tag;
+    if (!sim->calm)
+        sim_host_cramp(subject, false);
+}
+
+/* Replicas have the same data, so their disks fill at about the same time. */
+static void
+cramp(struct sim *sim, uint32_t hosts)
+{
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
+        if (hosts >> host->number & 1) {
+            sim_host_cramp(host, true);
+            sim_after(sim, a_while(sim), on_room_made, host, 0);
+        }
+    }
+}
+
+static void
 strike_disk(struct sim *sim, struct sim_host *host, enum sim_fault fault)
 {
     static const unsigned ops[] = {SIMDISK_SYNC, SIMDISK_SYNC, SIMDISK_WRITE, SIMDISK_READ,
@@ -122,6 +142,7 @@ strike(struct sim *sim, struct sim_host *host, enum sim_fault fault)
         break;
     case SIM_FAULT_RESET:
     case SIM_FAULT_HOLE: sim_net_break(sim, fault == SIM_FAULT_HOLE); break;
+    case SIM_FAULT_CRAMPED: cramp(sim, self | some); break;
     case SIM_FAULT_NO_MEMORY:
         SIM_TRACE(sim, host, "is short of memory");
         host->short_until = sim->now + a_while(sim);
@@ -214,6 +235,7 @@ sim_faults_heal(struct sim *sim)
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
         host->slow_until = host->tear_in = 0;
         sim_host_fill(host, false);
+        sim_host_cramp(host, false);
         if (host->disk != NULL)
             simdisk_fail_clear(host->disk);
         if (host->wanted)

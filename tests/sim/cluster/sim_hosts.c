@@ -178,6 +178,15 @@ sim_host_fill(struct sim_host *host, bool full)
         simdisk_capacity(host->disk, full ? simdisk_used(host->disk) + 1 : 0);
 }
 
+void
+sim_host_cramp(struct sim_host *host, bool cramped)
+{
+    if (host->cramped != cramped)
+        SIM_TRACE(host->sim, host, cramped ? "is cramped" : "is cramped no more");
+    host->cramped = cramped;
+    host->sim->cramps |= cramped;
+}
+
 static bool
 is_cramped(void *context)
 {

@@ -7,8 +7,6 @@
  * that made it.
  */
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "replication/machine/machine_format.h"
@@ -42,190 +40,33 @@ struct stage {
     uint32_t pieces;
 };
 
+struct moment {
+    uint64_t clock_ms, term;
+};
+
 struct shard {
-    char names[SIM_KEYS][16];
     struct ftk_buffer versions[SIM_KEYS];
-    struct ftk_buffer clocks;               /* by index */
+    struct ftk_buffer moments;              /* by index */
     struct ftk_buffer replies[SIM_CLIENTS]; /* outcomes by sequence number */
-    uint64_t index, term, clock_ms;
+    uint64_t index, term, clock_ms, revision;
+    bool exists[SIM_KEYS]; /* the collection that begins with this key */
 };
 
 struct sim_model {
     struct shard shards[SIM_GROUPS + 1];
     struct text *texts[BUCKETS];
     struct ftk_buffer stages; /* by number */
-    struct ftk_buffer request, value;
+    struct ftk_buffer request;
 };
 
-/* ---- requests and replies as bytes ---- */
-
-static size_t
-large_size(int64_t value)
-{
-    return 2000 + ftk_random_at(0, (uint64_t)value) % (value % 4 == 0 ? 400000 : 100000);
-}
-
-uint32_t
-sim_large_pieces(int64_t value)
-{
-    size_t size = large_size(value);
-
-    return size > REQUEST_PIECE_BYTES ? (uint32_t)((size - 1) / REQUEST_PIECE_BYTES + 1) : 0;
-}
-
-/* Each eight bytes are the value plus their offset. */
-static struct ftk_span
-large_bytes(struct ftk_buffer *buffer, int64_t value, size_t offset, size_t size)
-{
-    uint8_t *bytes = sim_element(buffer, size + 8, 0);
-
-    for (size_t at = 0; at < size; at += 8)
-        ftk_put_le64(bytes + at, (uint64_t)value + offset + at);
-    return (struct ftk_span){bytes, size};
-}
-
-static struct request_argument
-word(const char *text)
-{
-    return (struct request_argument){{(const uint8_t *)text, strlen(text)}, 0};
-}
-
-static void
-encode_command(struct sim_model *model, const struct sim_ask *ask, uint32_t n,
-               struct ftk_buffer *request)
-{
-    static const char *const verbs[] = {"get", "set", "del", "incr", "set"};
-    const struct sim_command *command = &ask->commands[n];
-    struct request_argument words[6] = {word(verbs[command->verb]),
-                                        word(model->shards[ask->group].names[command->key])};
-    char value[24], ttl[16];
-    size_t count = 2;
-
-    if (command->verb == SIM_SET && ask->pieces > 0) {
-        words[count++] = (struct request_argument){{NULL, large_size(command->value)}, ask->stage};
-    } else if (command->verb == SIM_SET && command->key == SIM_KEY_LARGE) {
-        words[count++].bytes =
-            large_bytes(&model->value, command->value, 0, large_size(command->value));
-    } else if (command->verb == SIM_SET || command->verb == SIM_SET_NX) {
-        snprintf(value, sizeof(value), "%" PRId64, command->value);
-        words[count++] = word(value);
-    }
-    if (command->verb == SIM_SET_NX)
-        words[count++] = word("nx");
-    if (command->ttl_ms > 0) {
-        snprintf(ttl, sizeof(ttl), "%u", command->ttl_ms);
-        words[count++] = word("px");
-        words[count++] = word(ttl);
-    }
-    request_add(request, words, count);
-}
-
-void
-sim_ask_encode(struct sim *sim, const struct sim_ask *ask, struct ftk_buffer *request)
-{
-    uint8_t client = (uint8_t)('a' + ask->client);
-    struct request_head head = {
-        ask->count > 1 ? REQUEST_TRANSACTION : 0, {&client, ask->sequence > 0}, ask->sequence};
-
-    if (ask->count == 0) {
-        int64_t value = ask->commands[0].value;
-        size_t offset = (size_t)ask->piece * REQUEST_PIECE_BYTES, left = large_size(value) - offset;
-
-        request_piece(request, ask->stage, offset,
-                      large_bytes(&sim->model->value, value, offset,
-                                  left < REQUEST_PIECE_BYTES ? left : REQUEST_PIECE_BYTES));
-    } else {
-        request_begin(request, &head);
-    }
-    for (uint32_t i = 0; i < ask->count; i++)
-        encode_command(sim->model, ask, i, request);
-    FTK_ASSERT(!request->failed);
-}
-
-static bool
-takes(struct ftk_reader *reader, const char *text)
-{
-    size_t size = strlen(text);
-
-    if (reader->left.size < size || memcmp(reader->left.bytes, text, size) != 0)
-        return false;
-    ftk_reader_span(reader, size);
-    return true;
-}
-
-/* Digits up to the end of a line. */
-static int64_t
-take_number(struct ftk_reader *reader)
-{
-    uint64_t number = 0;
-
-    while (!reader->failed && !takes(reader, "\r\n")) {
-        uint8_t digit = (uint8_t)(ftk_reader_u8(reader) - '0');
-
-        reader->failed |= digit > 9;
-        number = 10 * number + digit;
-    }
-    return (int64_t)number;
-}
-
-static int64_t
-take_large(struct ftk_reader *reader, size_t size)
-{
-    struct ftk_span span = ftk_reader_span(reader, size);
-    uint64_t value = span.size >= 8 ? ftk_get_le64(span.bytes) : 0;
-
-    for (size_t at = 0; at + 8 <= span.size; at += 8)
-        reader->failed |= ftk_get_le64(span.bytes + at) != value + at;
-    reader->failed |= size != large_size((int64_t)value) || !takes(reader, "\r\n");
-    return (int64_t)value;
-}
-
-static int64_t
-take_result(struct ftk_reader *reader, const struct sim_command *command)
-{
-    bool sets = command->verb == SIM_SET || command->verb == SIM_SET_NX;
-
-    if (sets && takes(reader, "+OK\r\n"))
-        return 1;
-    if ((command->verb == SIM_GET || command->verb == SIM_SET_NX) && takes(reader, "$-1\r\n"))
-        return sets ? 0 : ABSENT;
-    if ((command->verb == SIM_DEL || command->verb == SIM_INCR) && takes(reader, ":"))
-        return take_number(reader);
-    if (command->verb == SIM_GET && takes(reader, "$")) {
-        int64_t size = take_number(reader);
-
-        return command->key == SIM_KEY_LARGE ? take_large(reader, (size_t)size)
-                                             : take_number(reader);
-    }
-    reader->failed = true;
-    return 0;
-}
-
-bool
-sim_ask_decode(const struct sim_ask *ask, struct ftk_span reply, int64_t *results_out)
-{
-    struct ftk_reader reader = {reply, false};
-
-    memset(results_out, 0, SIM_COMMANDS * sizeof(*results_out));
-    if (ask->pieces > 0 && takes(&reader, "-TRYAGAIN")) {
-        results_out[0] = SIM_REFUSED;
-        return true;
-    }
-    if (ask->count > 1 && (!takes(&reader, "*") || take_number(&reader) != ask->count))
-        return false;
-    for (uint32_t i = 0; i < ask->count; i++)
-        results_out[i] = take_result(&reader, &ask->commands[i]);
-    return ftk_reader_ended(&reader);
-}
-
-/* ---- what they do ---- */
+/* ---- requests ---- */
 
 static struct text *
-find_text(struct sim_model *model, uint64_t hash)
+find_text(struct sim_model *model, uint32_t group, uint64_t hash)
 {
     struct text *text = model->texts[hash % BUCKETS];
 
-    while (text != NULL && text->hash != hash)
+    while (text != NULL && (text->hash != hash || text->ask.group != group))
         text = text->next;
     return text;
 }
@@ -234,7 +75,7 @@ void
 sim_model_offer(struct sim *sim, const struct sim_ask *ask, struct ftk_span request)
 {
     uint64_t hash = sim_hash(request);
-    struct text *text = find_text(sim->model, hash);
+    struct text *text = find_text(sim->model, ask->group, hash);
 
     if (text == NULL) {
         text = sim_new(sizeof(*text));
@@ -245,18 +86,25 @@ sim_model_offer(struct sim *sim, const struct sim_ask *ask, struct ftk_span requ
 }
 
 void
-sim_model_withdraw(struct sim *sim, struct ftk_span request)
+sim_model_withdraw(struct sim *sim, uint32_t group, struct ftk_span request)
 {
-    struct text *text = find_text(sim->model, sim_hash(request));
+    struct text *text = find_text(sim->model, group, sim_hash(request));
 
     if (--text->offers < text->commits)
         sim_fail(sim, "a write of client %u is committed, and is said to have no effect",
                  text->ask.client);
 }
 
-/* The key as it is at that index, where the clock reads so. */
+/* ---- the state at an index ---- */
+
+static struct moment *
+moment_at(struct shard *shard, uint64_t index)
+{
+    return sim_element(&shard->moments, sizeof(struct moment), index);
+}
+
 static struct version
-version_at(const struct shard *shard, uint32_t key, uint64_t index, uint64_t clock_ms)
+version_at(struct shard *shard, uint32_t key, uint64_t index)
 {
     const struct version *versions = (const void *)shard->versions[key].bytes;
     size_t count = shard->versions[key].size / sizeof(*versions);
@@ -266,32 +114,162 @@ version_at(const struct shard *shard, uint32_t key, uint64_t index, uint64_t clo
         count--;
     if (count > 0)
         version = versions[count - 1];
-    if (version.due_ms != 0 && version.due_ms <= clock_ms)
+    if (version.due_ms != 0 && version.due_ms <= moment_at(shard, index)->clock_ms)
         version.value = ABSENT;
     return version;
 }
 
-static int64_t
-perform(struct shard *shard, const struct sim_command *command)
+static bool
+is_within(const struct sim_terms *terms, uint32_t n)
 {
-    struct version old = version_at(shard, command->key, shard->index, shard->clock_ms);
-    struct version new = {shard->index, command->ttl_ms > 0 ? shard->clock_ms + command->ttl_ms : 0,
-                          command->value};
-    int64_t result = 1;
+    return (terms->low == 0 || n >= terms->low / 2u) &&
+           (terms->high == 0 || n + 1 - terms->high % 2u <= (terms->high - 1u) / 2);
+}
 
-    if (command->verb == SIM_GET)
-        return old.value;
+/* The result of command n, which only reads. */
+static int64_t
+look(struct sim *sim, const struct sim_ask *ask, uint32_t n, uint64_t index)
+{
+    struct shard *shard = &sim->model->shards[ask->group];
+    const struct sim_command *command = &ask->commands[n];
+    const struct sim_terms *terms = &ask->terms[n];
+    int64_t range = 0, count = 0;
+
+    if (command->verb == SIM_GET) {
+        struct version version = version_at(shard, command->key, index);
+
+        sim->counters[SIM_EXPIRED] += version.due_ms != 0 && version.value == ABSENT;
+        return version.value;
+    }
+    for (uint32_t i = 0; i < SIM_ITEMS && (terms->limit == 0 || count < terms->limit); i++) {
+        uint32_t place = terms->reverse ? SIM_ITEMS - 1 - i : i;
+        uint32_t key = sim_first_item(command->key) + place;
+        int64_t item = version_at(shard, key, index).value;
+
+        if (item != ABSENT && is_within(terms, place)) {
+            range = sim_range_add(range, key, item);
+            count++;
+        }
+    }
+    sim->counters[SIM_LISTED] += command->verb == SIM_RANGE ? count : 0;
+    return command->verb == SIM_RANGE ? range : count;
+}
+
+/* Whether a watched key has been written, has been deleted or has expired.  No two of these few
+ * keys share a grave, so the machine has no reason to be void without need. */
+static bool
+is_void(struct sim *sim, const struct sim_ask *ask, uint64_t index)
+{
+    struct shard *shard = &sim->model->shards[ask->group];
+    uint64_t term = moment_at(shard, index)->term;
+    bool changed = false;
+
+    if (ask->watched == 0)
+        return false;
+    for (uint32_t key = 0; key < SIM_KEY_ITEM; key++) {
+        struct version then = version_at(shard, key, ask->watch_index);
+        struct version now = version_at(shard, key, index);
+
+        changed |=
+            (ask->watched >> key & 1) && (now.index != then.index || now.value != then.value);
+    }
+    sim->counters[changed ? SIM_CONFLICTS : SIM_WATCHES]++;
+    sim->counters[SIM_FAILOVERS] += moment_at(shard, ask->watch_index)->term != term;
+    return changed;
+}
+
+/* ---- changes ---- */
+
+/* Returns whether anything has changed. */
+static bool
+change(struct shard *shard, uint32_t key, int64_t value, uint64_t due_ms)
+{
+    struct version version = {shard->index, due_ms, value};
+
+    if (value == ABSENT && version_at(shard, key, shard->index).value == ABSENT)
+        return false;
+    ftk_buffer_add(&shard->versions[key], &version, sizeof(version));
+    if (key >= SIM_KEY_ITEM)
+        shard->exists[sim_first_item(key)] = true;
+    return true;
+}
+
+static int64_t
+change_key(struct shard *shard, const struct sim_command *command)
+{
+    struct version old = version_at(shard, command->key, shard->index);
+
+    if (command->verb == SIM_DEL)
+        return change(shard, command->key, ABSENT, 0);
     if (command->verb == SIM_SET_NX && old.value != ABSENT)
         return 0;
-    if (command->verb == SIM_DEL) {
-        new.value = ABSENT;
-        result = old.value != ABSENT;
-    } else if (command->verb == SIM_INCR) {
-        result = new.value = old.value != ABSENT ? old.value + 1 : 1;
-        new.due_ms = old.value != ABSENT ? old.due_ms : 0;
+    if (command->verb != SIM_INCR)
+        return change(shard, command->key, command->value,
+                      command->ttl_ms > 0 ? shard->clock_ms + command->ttl_ms : 0);
+    if (old.value == ABSENT)
+        old = (struct version){0};
+    change(shard, command->key, old.value + 1, old.due_ms);
+    return old.value + 1;
+}
+
+static bool
+holds(const struct sim_terms *terms, int64_t item)
+{
+    if (terms->condition == SIM_IF_VERSION)
+        return SIM_ITEM_VERSION(item) == terms->version;
+    return terms->condition == SIM_ALWAYS ||
+           (terms->condition == SIM_IF_ABSENT) == (item == ABSENT);
+}
+
+/* The commands from `first` to before `end`, all or none.  Returns their version, or 0 if they have
+ * changed nothing. */
+static int64_t
+change_items(struct sim *sim, const struct sim_ask *ask, uint32_t first, uint32_t end)
+{
+    struct shard *shard = &sim->model->shards[ask->group];
+    bool changed = false;
+
+    for (uint32_t n = first; n < end; n++) {
+        if (!holds(&ask->terms[n], version_at(shard, ask->commands[n].key, shard->index).value)) {
+            sim->counters[SIM_UNMET_CONDITIONS]++;
+            return SIM_UNMET;
+        }
     }
-    ftk_buffer_add(&shard->versions[command->key], &new, sizeof(new));
-    return result;
+    for (const struct sim_command *step = ask->commands + first; step < ask->commands + end; step++)
+        changed |=
+            change(shard, step->key,
+                   step->verb == SIM_SET ? SIM_ITEM(shard->revision + 1, step->value) : ABSENT, 0);
+    sim->counters[SIM_ITEMS_CHANGED] += changed;
+    return changed ? (int64_t)++shard->revision : 0;
+}
+
+/* A collection exists from its first put until it is dropped, also when it is empty. */
+static int64_t
+drop(struct shard *shard, uint32_t first)
+{
+    bool existed = shard->exists[first];
+
+    for (uint32_t key = first; key < first + SIM_ITEMS; key++)
+        change(shard, key, ABSENT, 0);
+    shard->exists[first] = false;
+    return existed;
+}
+
+static int64_t
+perform(struct sim *sim, const struct sim_ask *ask, uint32_t n)
+{
+    struct shard *shard = &sim->model->shards[ask->group];
+    const struct sim_command *command = &ask->commands[n];
+    int64_t result = 0;
+
+    if (command->verb == SIM_GET || command->verb == SIM_RANGE || command->verb == SIM_COUNT)
+        return look(sim, ask, n, shard->index);
+    if (command->key < SIM_KEY_ITEM)
+        return change_key(shard, command);
+    if (command->verb == SIM_DROP)
+        return drop(shard, sim_first_item(command->key));
+    result = change_items(sim, ask, n, n + 1);
+    return command->verb == SIM_DEL && result > 0 ? 1 : result;
 }
 
 static void
@@ -314,8 +292,14 @@ commit_request(struct sim *sim, struct shard *shard, struct text *text)
     } else if (stage->pieces < ask->pieces) {
         outcome.results[0] = SIM_REFUSED;
     } else {
-        for (uint32_t i = 0; i < ask->count; i++)
-            outcome.results[i] = perform(shard, &ask->commands[i]);
+        sim->counters[SIM_BATCHES] += ask->batch;
+        if (is_void(sim, ask, shard->index))
+            outcome.results[0] = SIM_VOID;
+        else if (ask->batch)
+            outcome.results[0] = change_items(sim, ask, 0, ask->count);
+        else
+            for (uint32_t i = 0; i < ask->count; i++)
+                outcome.results[i] = perform(sim, ask, i);
         *kept = outcome;
     }
     ftk_buffer_add(&text->outcomes, &outcome, sizeof(outcome));
@@ -336,12 +320,12 @@ sim_model_commit(struct sim *sim, uint32_t group, uint64_t index, uint64_t term,
 
         shard->clock_ms = time_ms > shard->clock_ms ? time_ms : shard->clock_ms;
     }
-    *(uint64_t *)sim_element(&shard->clocks, sizeof(uint64_t), index) = shard->clock_ms;
+    *moment_at(shard, index) = (struct moment){shard->clock_ms, term};
     while (reader.left.size > 0) {
         struct ftk_span request = ftk_reader_span(&reader, ftk_reader_varint(&reader));
-        struct text *text = find_text(sim->model, sim_hash(request));
+        struct text *text = find_text(sim->model, group, sim_hash(request));
 
-        if (text == NULL || text->ask.group != group || ++text->commits > text->offers) {
+        if (text == NULL || ++text->commits > text->offers) {
             sim_fail(sim, "entry %" PRIu64 " of group %u has a request that nobody stands for",
                      index, group);
             return;
@@ -353,47 +337,49 @@ sim_model_commit(struct sim *sim, uint32_t group, uint64_t index, uint64_t term,
 /* ---- checks ---- */
 
 void
-sim_model_check_write(struct sim *sim, struct ftk_span request, uint64_t index,
+sim_model_check_write(struct sim *sim, uint32_t group, struct ftk_span request, uint64_t index,
                       const int64_t *results)
 {
-    struct text *text = find_text(sim->model, sim_hash(request));
+    struct text *text = find_text(sim->model, group, sim_hash(request));
     struct outcome *outcomes = (void *)text->outcomes.bytes;
     int64_t wanted = ABSENT;
+    uint32_t n = 0; /* the first command whose result differs */
 
     for (size_t i = text->outcomes.size / sizeof(*outcomes); i-- > 0;) {
         if (outcomes[i].index != index || outcomes[i].told)
             continue;
-        wanted = outcomes[i].results[0];
-        outcomes[i].told = memcmp(outcomes[i].results, results, sizeof(outcomes[i].results)) == 0;
+        for (n = 0; n < SIM_COMMANDS && outcomes[i].results[n] == results[n];)
+            n++;
+        outcomes[i].told = n == SIM_COMMANDS;
         if (outcomes[i].told)
             return;
+        wanted = outcomes[i].results[n];
     }
     sim_fail(sim,
              "a write (verb %d, key %u) at index %" PRIu64 " of group %u is answered with %" PRId64
              "; the model has %" PRId64,
-             (int)text->ask.commands[0].verb, text->ask.commands[0].key, index, text->ask.group,
-             results[0], wanted);
+             (int)text->ask.commands[n].verb, text->ask.commands[n].key, index, group, results[n],
+             wanted);
 }
 
 void
 sim_model_check_read(struct sim *sim, const struct sim_ask *ask, uint64_t index,
                      const int64_t *results)
 {
-    struct shard *shard = &sim->model->shards[ask->group];
-    uint64_t clock_ms = *(uint64_t *)sim_element(&shard->clocks, sizeof(uint64_t), index);
+    bool voided = is_void(sim, ask, index);
 
-    if (index > shard->index)
+    if (index > sim->model->shards[ask->group].index)
         sim_fail(sim, "index %" PRIu64 " of group %u is read, but not committed", index,
                  ask->group);
-    for (uint32_t i = 0; i < ask->count; i++) {
-        struct version version = version_at(shard, ask->commands[i].key, index, clock_ms);
+    for (uint32_t i = 0; i < (voided ? 1 : ask->count); i++) {
+        int64_t wanted = voided ? SIM_VOID : look(sim, ask, i, index);
 
-        sim->counters[SIM_EXPIRED] += version.due_ms != 0 && version.value == ABSENT;
-        if (results[i] != version.value)
+        if (results[i] != wanted)
             sim_fail(sim,
-                     "key %u of group %u at index %" PRIu64 " is %" PRId64
+                     "a read (verb %d, key %u) at index %" PRIu64 " of group %u gives %" PRId64
                      "; the model has %" PRId64,
-                     ask->commands[i].key, ask->group, index, results[i], version.value);
+                     (int)ask->commands[i].verb, ask->commands[i].key, index, ask->group,
+                     results[i], wanted);
     }
 }
 
@@ -422,15 +408,19 @@ void
 sim_model_compare(struct sim_host *host, uint32_t group, bool large)
 {
     struct sim *sim = host->sim;
-    struct sim_ask ask = {.group = group, .count = large ? SIM_KEYS : SIM_KEY_LARGE};
+    struct sim_ask ask = {.group = group, .count = large ? SIM_KEY_ITEM : SIM_KEY_LARGE};
     struct ftk_buffer reply = {0};
     int64_t results[SIM_COMMANDS];
     uint64_t index = 0;
 
     for (uint32_t key = 0; key < ask.count; key++)
         ask.commands[key].key = key;
+    for (uint32_t key = SIM_KEY_ITEM; key < SIM_KEYS && sim->plan.ordered > 0; key += SIM_ITEMS) {
+        ask.commands[ask.count++] = (struct sim_command){.verb = SIM_RANGE, .key = key};
+        ask.commands[ask.count++] = (struct sim_command){.verb = SIM_COUNT, .key = key};
+    }
     ftk_buffer_clear(&sim->model->request);
-    sim_ask_encode(sim, &ask, &sim->model->request);
+    sim_ask_encode(&ask, &sim->model->request);
     if (read_directly(host, group, &reply, &index)) {
         if (!sim_ask_decode(&ask, ftk_buffer_span(&reply), results))
             sim_fail(sim, "the state of group %u on h%u has a damaged value", group, host->number);
@@ -443,7 +433,7 @@ sim_model_compare(struct sim_host *host, uint32_t group, bool large)
 uint64_t
 sim_digest(struct sim_host *host, uint32_t group)
 {
-    struct request_argument name = word("kiln.digest");
+    struct request_argument name = {{(const uint8_t *)"kiln.digest", 11}, 0};
     struct ftk_buffer *request = &host->sim->model->request, reply = {0};
     uint64_t index = 0, digest = 0;
 
@@ -462,9 +452,6 @@ void
 sim_model_open(struct sim *sim)
 {
     sim->model = sim_new(sizeof(*sim->model));
-    for (uint32_t group = 1; group <= SIM_GROUPS; group++)
-        for (uint32_t key = 0; key < SIM_KEYS; key++)
-            snprintf(sim->model->shards[group].names[key], 16, "g%u:k%u", group, key);
 }
 
 void
@@ -477,7 +464,7 @@ sim_model_close(struct sim *sim)
             ftk_buffer_release(&shard->versions[key]);
         for (uint32_t client = 0; client < SIM_CLIENTS; client++)
             ftk_buffer_release(&shard->replies[client]);
-        ftk_buffer_release(&shard->clocks);
+        ftk_buffer_release(&shard->moments);
     }
     for (uint32_t i = 0; i < BUCKETS; i++) {
         while (model->texts[i] != NULL) {
@@ -490,6 +477,5 @@ sim_model_close(struct sim *sim)
     }
     ftk_buffer_release(&model->stages);
     ftk_buffer_release(&model->request);
-    ftk_buffer_release(&model->value);
     ftk_free(model);
 }

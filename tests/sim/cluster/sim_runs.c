@@ -104,6 +104,8 @@ sim_plan_draw(uint64_t seed)
         plan.node.snapshot_bytes_per_s *= 128;
         plan.net_bytes_per_ms += 10000;
     }
+    plan.ordered = some_chance(random, 3, 1, 4);
+    plan.watches = some_chance(random, 2, 1, 4);
     plan.rest = some_chance(random, 2, 2, 8);
     draw_faults(random, &plan);
     return plan;
@@ -221,6 +223,49 @@ must_do(struct sim *sim, uint32_t group, struct sim_command command)
     }
 }
 
+/* No majority of the members is alive and has room. */
+static bool
+ought_to_be_full(struct sim *sim)
+{
+    uint32_t hosts = sim_member_hosts(sim);
+    int roomy = 0;
+
+    for (const struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
+        roomy += (hosts >> host->number & 1) && !host->lost && !host->cramped;
+    return roomy <= __builtin_popcount(hosts) / 2;
+}
+
+static bool
+leaders_know_their_room(struct sim *sim)
+{
+    for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
+        struct sim_host *leader = sim_leader(sim, group);
+
+        if (leader == NULL || node_is_full(leader->node, group) != ought_to_be_full(sim))
+            return false;
+    }
+    return true;
+}
+
+/* Some disks are nearly full.  Those of the lost are so too if they can still say it, and else they
+ * are remembered with room.  A full cluster goes on deleting and reading. */
+static void
+try_room(struct sim *sim)
+{
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
+        sim_host_cramp(host, host->lost || sim_chance(sim, 2));
+    sim_run_for(sim, 4 * sim->plan.node.election_ms * SIM_MS);
+    await(sim, leaders_know_their_room, "a leader is wrong about the room of its members");
+    sim->counters[SIM_FULL_ENDS] += ought_to_be_full(sim);
+    for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
+        must_do(sim, group, (struct sim_command){SIM_GET, 1, 0, 0});
+        must_do(sim, group,
+                (struct sim_command){ought_to_be_full(sim) ? SIM_DEL : SIM_INCR, 1, 1, 0});
+    }
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
+        sim_host_cramp(host, host->lost);
+}
+
 static void
 compare_replicas(struct sim *sim, uint32_t group)
 {
@@ -254,9 +299,11 @@ sim_finish(struct sim *sim)
         lose_minority(sim);
     sim_clients_stop(sim);
     await(sim, sim_clients_idle, "a request is never answered");
+    if (sim->cramps)
+        try_room(sim);
     for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
         must_do(sim, group, (struct sim_command){SIM_INCR, 0, 1, 0});
-        for (uint32_t key = 0; key < SIM_KEYS; key++)
+        for (uint32_t key = 0; key < (sim->plan.ordered > 0 ? SIM_KEYS : SIM_KEY_ITEM); key++)
             must_do(sim, group, (struct sim_command){SIM_GET, key, 0, 0});
     }
     await(sim, members_agree, "a member does not catch up");

@@ -23,8 +23,16 @@
 #define SIM_GROUPS 3
 #define SIM_CLIENTS 8
 
-/* The keys of a group: integers, then one that expires, then one with large values. */
-enum { SIM_INTEGERS = 4, SIM_KEY_EXPIRING = SIM_INTEGERS, SIM_KEY_LARGE, SIM_KEYS };
+/* The keys of a group.  The Redis keys are integers, then one that expires, then one with large
+ * values.  Behind them stand the items of one ordered collection after the other. */
+enum { SIM_COLLECTIONS = 2, SIM_ITEMS = 3 /* of each */ };
+enum {
+    SIM_INTEGERS = 4,
+    SIM_KEY_EXPIRING = SIM_INTEGERS,
+    SIM_KEY_LARGE,
+    SIM_KEY_ITEM,
+    SIM_KEYS = SIM_KEY_ITEM + SIM_COLLECTIONS * SIM_ITEMS
+};
 
 /* What runs have reached.  A campaign fails if one of these stays 0. */
 #define SIM_COUNTER_MAP(X)                                                                         \
@@ -68,6 +76,15 @@ enum { SIM_INTEGERS = 4, SIM_KEY_EXPIRING = SIM_INTEGERS, SIM_KEY_LARGE, SIM_KEY
     X(REPEATS, "requests answered from the reply table")                                           \
     X(STAGED, "staged values")                                                                     \
     X(EXPIRED, "reads of an expired key")                                                          \
+    X(WATCHES, "transactions whose watched keys had not changed")                                  \
+    X(CONFLICTS, "transactions that were void")                                                    \
+    X(FAILOVERS, "transactions watched in an earlier term")                                        \
+    X(ITEMS_CHANGED, "changes of items")                                                           \
+    X(BATCHES, "batches")                                                                          \
+    X(UNMET_CONDITIONS, "conditions that did not hold")                                            \
+    X(LISTED, "items in ranges")                                                                   \
+    X(NO_ROOM, "writes refused for want of room")                                                  \
+    X(FULL_ENDS, "runs that end with a full cluster")                                              \
     X(STATES, "states compared with the model")                                                    \
     X(KILN_RUNS, "runs on kiln databases")                                                         \
     X(MINORITIES, "runs that end without a minority")
@@ -90,6 +107,7 @@ enum sim_fault {
     SIM_FAULT_HOLE,
     SIM_FAULT_SLOW_DISK,
     SIM_FAULT_FULL_DISK,
+    SIM_FAULT_CRAMPED,
     SIM_FAULT_BAD_DISK,
     SIM_FAULT_NO_MEMORY,
     SIM_FAULT_TRANSFER,
@@ -124,6 +142,7 @@ struct sim_plan {
     uint32_t lose, repeat, delay; /* chances of a frame */
     bool cuts_drop;               /* a partition loses frames; else they wait, as with TCP */
     uint32_t large;               /* chance that a request is about a large value */
+    uint32_t ordered, watches;    /* ... about the collections; begins with WATCH */
     uint32_t compare;             /* chance that a state is compared with the model */
     uint32_t rest;                /* chance that a job rests where it can */
     uint32_t faults;              /* a bit for each sim_fault */
@@ -186,7 +205,9 @@ struct sim_host {
 
 /* ---- what clients ask ---- */
 
-enum sim_verb { SIM_GET, SIM_SET, SIM_DEL, SIM_INCR, SIM_SET_NX };
+/* Of an item, the first three are KILN.GET, KILN.PUT and KILN.DEL.  The last three are about the
+ * collection of an item. */
+enum sim_verb { SIM_GET, SIM_SET, SIM_DEL, SIM_INCR, SIM_SET_NX, SIM_RANGE, SIM_COUNT, SIM_DROP };
 
 struct sim_command {
     enum sim_verb verb;
@@ -195,12 +216,35 @@ struct sim_command {
     uint32_t ttl_ms;
 };
 
-#define SIM_COMMANDS SIM_KEYS
-#define SIM_REFUSED (INT64_MIN + 1) /* as a result: -TRYAGAIN */
+enum sim_condition { SIM_ALWAYS, SIM_IF_ABSENT, SIM_IF_PRESENT, SIM_IF_VERSION };
+
+/* What a command on a collection has besides. */
+struct sim_terms {
+    enum sim_condition condition;
+    uint32_t version;
+    uint8_t low, high; /* 0: no bound; 2 n + 1: item n is the bound, and within; 2 n + 2: without */
+    uint8_t limit;     /* 0: none */
+    bool reverse;
+};
+
+#define SIM_COMMANDS (SIM_KEY_ITEM + 2 * SIM_COLLECTIONS)
+
+/* A reply is a number for each command, its *result*.  Besides LINEARIZABLE_ABSENT there are: */
+#define SIM_UNMET (INT64_MIN + 1)   /* a condition does not hold */
+#define SIM_REFUSED (INT64_MIN + 2) /* only as the first: -TRYAGAIN */
+#define SIM_VOID (INT64_MIN + 3)    /* only as the first: a watched key has changed */
+/* An item is given as its version and its value in one number, and a range as a hash of those. */
+#define SIM_ITEM(version, value) ((int64_t)(version) << 32 | (value))
+#define SIM_ITEM_VERSION(item) ((item) == LINEARIZABLE_ABSENT ? 0 : (uint32_t)((item) >> 32))
+#define SIM_ITEM_VALUE(item) ((item) == LINEARIZABLE_ABSENT ? (item) : (item)&UINT32_MAX)
 
 struct sim_ask {
-    uint32_t group, count; /* more than one command: a transaction */
+    uint32_t group, count; /* more than one command, or a watched key: a transaction */
     struct sim_command commands[SIM_COMMANDS];
+    struct sim_terms terms[SIM_COMMANDS];
+    bool batch;       /* the commands are the steps of one KILN.BATCH, which has one result */
+    uint32_t watched; /* a bit for each key */
+    uint64_t watch_index;
     uint32_t client;
     uint64_t sequence;      /* of its request id; 0: it has none */
     uint64_t stage;         /* of its large value; without commands it is a piece of that */
@@ -224,6 +268,7 @@ struct sim {
     uint64_t counters[SIM_COUNTERS];
     bool tracing, traces_frames, keeps_lines;
     bool calm;                 /* no fault begins, and no frame is mangled */
+    bool cramps;               /* some host has been cramped */
     struct ftk_buffer failure; /* the first; the run ends with it */
     struct sim_host hosts[SIM_HOSTS];
 
@@ -290,6 +335,7 @@ void sim_host_halt(struct sim_host *host, enum sim_end how); /* it ends, and is 
 void sim_host_retire(struct sim_host *host);
 void sim_host_wipe(struct sim_host *host); /* it is halted, and gets an empty disk */
 void sim_host_fill(struct sim_host *host, bool full);
+void sim_host_cramp(struct sim_host *host, bool cramped);
 void sim_host_wake(struct sim_host *host);       /* after a call of its node: a turn is due */
 bool sim_host_runs(const struct sim_host *host); /* it has a process that is not paused */
 /* If it is paused, the event comes again when it goes on, in any order with others. */
@@ -339,19 +385,25 @@ void sim_oracle_frame(struct sim_host *host, struct sim_host *to, struct ftk_spa
 uint64_t sim_committed(struct sim *sim, uint32_t group);
 const struct members *sim_members(struct sim *sim, uint32_t group); /* the last committed ones */
 
+/* ---- sim_asks.c ---- */
+
+void sim_ask_encode(const struct sim_ask *ask, struct ftk_buffer *request);
+/* false: it is no reply to that. */
+bool sim_ask_decode(const struct sim_ask *ask, struct ftk_span reply, int64_t *results_out);
+uint32_t sim_large_pieces(int64_t value); /* 0: it is not staged */
+uint32_t sim_first_item(uint32_t key);    /* of the collection of that item */
+int64_t sim_range_add(int64_t range, uint32_t key, int64_t item); /* an empty one is 0 */
+
 /* ---- sim_model.c ---- */
 
 void sim_model_open(struct sim *sim);
 void sim_model_close(struct sim *sim);
-void sim_ask_encode(struct sim *sim, const struct sim_ask *ask, struct ftk_buffer *request);
-/* false: it is no reply to that. */
-bool sim_ask_decode(const struct sim_ask *ask, struct ftk_span reply, int64_t *results_out);
-uint32_t sim_large_pieces(int64_t value); /* 0: it is not staged */
 void sim_model_offer(struct sim *sim, const struct sim_ask *ask, struct ftk_span request);
-void sim_model_withdraw(struct sim *sim, struct ftk_span request); /* it is to have no effect */
+/* It has been answered with "no effect". */
+void sim_model_withdraw(struct sim *sim, uint32_t group, struct ftk_span request);
 void sim_model_commit(struct sim *sim, uint32_t group, uint64_t index, uint64_t term,
                       struct ftk_span requests);
-void sim_model_check_write(struct sim *sim, struct ftk_span request, uint64_t index,
+void sim_model_check_write(struct sim *sim, uint32_t group, struct ftk_span request, uint64_t index,
                            const int64_t *results);
 void sim_model_check_read(struct sim *sim, const struct sim_ask *ask, uint64_t index,
                           const int64_t *results);
