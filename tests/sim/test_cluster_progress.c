@@ -7,26 +7,10 @@
  */
 #include <string.h>
 
-#include "tests/sim/cluster/simulator.h"
+#include "tests/sim/cluster/sim_script.h"
 #include "tests/support/test.h"
 
-#define H(n) (&sim->hosts[n])
 #define SEEDS 10
-
-static const char *
-failure_of(struct sim *sim)
-{
-    return sim_failed(sim) ? (const char *)sim->failure.bytes : "no promise is broken";
-}
-
-static struct node_group_status
-status_of(struct sim_host *host)
-{
-    struct node_group_status status;
-
-    node_group_status(host->node, 1, &status);
-    return status;
-}
 
 static struct sim *
 begin(struct sim_plan plan)

@@ -9,10 +9,9 @@
 
 #include "replication/machine/machine_format.h"
 #include "replication/node/frame_format.h"
-#include "tests/sim/cluster/simulator.h"
+#include "tests/sim/cluster/sim_script.h"
 #include "tests/support/test.h"
 
-#define H(n) (&sim->hosts[n])
 #define BIT(n) (1u << (n))
 #define MOMENT (50 * SIM_MS) /* many round trips, and far less than an election time */
 
@@ -61,21 +60,6 @@ let_all_pass(void)
     script = (struct script){.candidates = SIM_ALL};
     for (uint32_t i = 0; i < SIM_HOSTS; i++)
         script.reaches[i] = script.feeds[i] = SIM_ALL;
-}
-
-static struct node_group_status
-status_of(struct sim_host *host)
-{
-    struct node_group_status status;
-
-    node_group_status(host->node, 1, &status);
-    return status;
-}
-
-static const char *
-failure_of(struct sim *sim)
-{
-    return sim_failed(sim) ? (const char *)sim->failure.bytes : "no promise is broken";
 }
 
 #define AWAIT(sim, holds)                                                                          \

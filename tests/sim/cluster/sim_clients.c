@@ -248,7 +248,7 @@ on_done(struct node_request *request)
         uint32_t id = node_leader(host->node, request->group);
         struct sim_host *leader = id != 0 ? sim_host_of(sim, id) : NULL;
 
-        if (request->outcome == NODE_FAILED && !host->bad_disk && !host->full &&
+        if (request->outcome == NODE_FAILED && !sim_host_disk_failed(host) &&
             host->short_until == 0)
             sim_fail(sim, "a read fails on the sound disk of h%u", host->number);
         client->targets[request->group] = leader != NULL ? leader->number : SIM_HOSTS;
@@ -598,6 +598,7 @@ sim_clients_check(struct sim *sim)
             const struct ftk_buffer *history = &sim->clients->histories[group][key];
             size_t count = history->size / sizeof(struct linearizable_op);
 
+            sim->counters[SIM_HISTORIES] += count;
             if (linearizable_check((const void *)history->bytes, count, 0, &report) !=
                 LINEARIZABLE_YES)
                 sim_fail(sim, "key %u of group %u: %s", key, group, (const char *)report.bytes);

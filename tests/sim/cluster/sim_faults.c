@@ -109,7 +109,6 @@ strike_disk(struct sim *sim, struct sim_host *host, enum sim_fault fault)
         sim_after(sim, 2 * a_while(sim), on_disk_freed, host, 0);
     } else if (fault == SIM_FAULT_BAD_DISK && host->disk != NULL) {
         SIM_TRACE(sim, host, "has a disk that will fail");
-        host->bad_disk = true;
         simdisk_fail_clear(host->disk);
         simdisk_fail(host->disk, ops[sim_below(sim, 5)], 1 + sim_below(sim, 4), 1, EIO);
     } else if (fault == SIM_FAULT_TEAR) {

@@ -88,7 +88,8 @@ stop_for_failure(struct sim_host *host, const struct ftk_error *failure)
         if (!host->stranger && !members_has_removed(sim_members(sim, 1), host->id))
             sim_fail(sim, "h%u, a member, is turned away: %s", host->number, failure->text);
         host->wanted = false;
-    } else if (host->bad_disk || (host->full && failure->status == FTK_NOSPACE)) {
+    } else if (sim_host_disk_failed(host) ||
+               (host->node == NULL && host->full && failure->status == FTK_NOSPACE)) {
         sim->counters[SIM_DISK_FAILURES]++;
     } else if (host->short_until == 0 || failure->status != FTK_NOMEM) {
         sim_fail(sim, "h%u fails on a sound disk: %s (%s:%d)", host->number, failure->text,
@@ -154,6 +155,12 @@ after_disk_step(void *context, struct simdisk *disk, uint64_t step)
     if (host->tear_in > 0 && --host->tear_in == 0 && host->torn == NULL)
         host->torn = simdisk_clone(disk, ftk_random_next(&host->sim->random));
     sim_job_may_rest(host, 1u << NODE_LANE_LOG); /* the engine holds locks at its steps */
+}
+
+bool
+sim_host_disk_failed(struct sim_host *host)
+{
+    return simdisk_failed(host->disk) > host->disk_faults;
 }
 
 bool
@@ -275,6 +282,7 @@ sim_host_start(struct sim_host *host)
     simdisk_hook(host->disk, after_disk_step, host);
     sim_host_fill(host, host->full);
     host->life++;
+    host->disk_faults = simdisk_failed(host->disk);
     host->log.level_max = sim->tracing ? FTK_LOG_DEBUG : FTK_LOG_INFO;
     host->log.write = sim->tracing || sim->keeps_lines ? write_line : NULL;
     host->clock_base = sim_chance(sim, 2) ? 1 : sim_below(sim, UINT32_MAX);
@@ -315,7 +323,7 @@ sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime)
     if (host->disk == NULL)
         return;
     SIM_TRACE(sim, host, "%s%s", words[how], left != NULL ? " inside a job" : "");
-    sim->counters[SIM_KILLS] += how == SIM_KILL;
+    sim->counters[SIM_KILLS] += how == SIM_KILL && host->node != NULL;
     sim->counters[SIM_POWER_CUTS] += how == SIM_POWER;
     host->tear_in = 0;
     host->torn = NULL;
@@ -338,7 +346,7 @@ sim_host_end(struct sim_host *host, enum sim_end how, uint64_t downtime)
         store_memory_crash(host->memory, sim_chance(sim, 3));
     host->life++;
     host->powered = host->powered && how != SIM_POWER;
-    host->retiring = host->bad_disk = false;
+    host->retiring = false;
     host->turn_at = host->timer_at = NEVER;
     host->paused_until = host->short_until = 0;
     if (host->wanted)

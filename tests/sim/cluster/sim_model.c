@@ -399,7 +399,7 @@ read_directly(struct sim_host *host, uint32_t group, struct ftk_buffer *reply_ou
         rc = machine_reply_next(&reply);
     }
     machine_reply_release(&reply);
-    if (rc != FTK_OK && !host->bad_disk)
+    if (rc != FTK_OK && !sim_host_disk_failed(host))
         sim_fail(host->sim, "h%u cannot read its state: %s", host->number, ftk_error_last()->text);
     return rc == FTK_OK;
 }
@@ -410,6 +410,7 @@ sim_model_compare(struct sim_host *host, uint32_t group, bool large)
     struct sim *sim = host->sim;
     struct sim_ask ask = {.group = group, .count = large ? SIM_KEY_ITEM : SIM_KEY_LARGE};
     struct ftk_buffer reply = {0};
+    struct node_group_status status;
     int64_t results[SIM_COMMANDS];
     uint64_t index = 0;
 
@@ -424,6 +425,9 @@ sim_model_compare(struct sim_host *host, uint32_t group, bool large)
     if (read_directly(host, group, &reply, &index)) {
         if (!sim_ask_decode(&ask, ftk_buffer_span(&reply), results))
             sim_fail(sim, "the state of group %u on h%u has a damaged value", group, host->number);
+        node_group_status(host->node, group, &status);
+        if (index < status.applied.index)
+            sim_fail(sim, "the state of group %u on h%u is behind its node", group, host->number);
         sim_model_check_read(sim, &ask, index, results);
         sim->counters[SIM_STATES]++;
     }

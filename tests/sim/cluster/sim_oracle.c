@@ -32,6 +32,7 @@ struct level {
 /* What is known of one group on one host. */
 struct replica {
     struct entry *tip;
+    struct entry *durable; /* the last one of its log that it takes for synced; or NULL */
     uint64_t led_term, commit, applied, first;
     uint64_t vote_term, spoken_term; /* the latest in any frame */
     uint64_t term_min;               /* what it had spoken of when its process began */
@@ -425,8 +426,14 @@ sim_oracle_starting(struct sim_host *host)
 {
     for (uint32_t group = 1; group <= host->sim->plan.node.groups && !host->stranger; group++) {
         struct replica *replica = replica_of(host, group);
+        const struct entry *durable = replica->durable;
 
         replica->tip = note_held(host, group);
+        if (durable != NULL &&
+            entry_on_path(history_of(host->sim, group), replica->tip, durable->index) != durable)
+            BREACH(host, group, "its disk has lost entry %" PRIu64 ", which was synced",
+                   durable->index);
+        replica->durable = NULL;
         replica->led_term = replica->commit = replica->applied = replica->first = 0;
         replica->term_min = replica->spoken_term;
     }
@@ -462,6 +469,9 @@ check_status(struct sim_host *host, uint32_t group)
         status.checkpointed > status.applied.index || status.durable > status.last)
         BREACH(host, group, "the indexes of its log up to %" PRIu64 " are out of order",
                status.last);
+    replica->durable = status.durable >= status.first
+                           ? entry_on_path(history_of(sim, group), replica->tip, status.durable)
+                           : NULL;
     sim->counters[SIM_RELEASES] += replica->first != 0 && status.first > replica->first;
     replica->first = status.first;
     if (status.fetching && (!replica->fetching || sim_chance(sim, 30)))

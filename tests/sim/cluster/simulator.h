@@ -86,6 +86,7 @@ enum {
     X(NO_ROOM, "writes refused for want of room")                                                  \
     X(FULL_ENDS, "runs that end with a full cluster")                                              \
     X(STATES, "states compared with the model")                                                    \
+    X(HISTORIES, "operations in linearizable histories")                                           \
     X(KILN_RUNS, "runs on kiln databases")                                                         \
     X(MINORITIES, "runs that end without a minority")
 
@@ -178,7 +179,7 @@ struct sim_host {
     bool founder, wanted; /* wanted: it is started again when it ends */
     bool stranger;        /* a script has made it no true member: the oracle looks away */
     bool lost;            /* it is of the minority that stays dead or ill at the end */
-    bool powered, full, bad_disk;
+    bool powered, full;
     bool cramped; /* the data have nearly filled its disk */
     bool stuck;   /* no write of its log ends */
     uint64_t slow_until, slow_delay;
@@ -193,6 +194,7 @@ struct sim_host {
     struct machine *machine;
     struct rfl_streams *streams;
     struct node *node;
+    uint64_t disk_faults; /* that its disk had delivered before it began */
     uint64_t clock_base, clock_permille;
     uint64_t turn_at, timer_at, paused_until;
     uint32_t jobs[NODE_LANES];
@@ -341,6 +343,7 @@ bool sim_host_runs(const struct sim_host *host); /* it has a process that is not
 /* If it is paused, the event comes again when it goes on, in any order with others. */
 bool sim_host_puts_off(struct sim_host *host, void (*run)(struct sim *, void *, uint64_t),
                        void *subject, uint64_t tag);
+bool sim_host_disk_failed(struct sim_host *host);             /* under its present process */
 bool sim_host_ends_torn(struct sim_host *host);               /* it ends if `torn` has been set */
 struct sim_host *sim_leader(struct sim *sim, uint32_t group); /* of the highest term; or NULL */
 struct sim_host *sim_host_of(struct sim *sim, uint32_t id);   /* NULL: its disk is gone */
