@@ -255,9 +255,10 @@ info_cpu(const struct kilnd *kilnd, struct ftk_buffer *text)
     ftk_buffer_printf(text, "used_cpu_sys:%ld.%06ld\r\nused_cpu_user:%ld.%06ld\r\n",
                       (long)usage.ru_stime.tv_sec, (long)usage.ru_stime.tv_usec,
                       (long)usage.ru_utime.tv_sec, (long)usage.ru_utime.tv_usec);
-    line(text, "loop_turns", kilnd->turns);
-    line(text, "loop_turn_usec", kilnd->turn_ns / 1000);
-    line(text, "loop_turn_usec_max", kilnd->turn_ns_max / 1000);
+    line(text, "loop_turns", kilnd->counts.turns);
+    line(text, "loop_turn_usec", kilnd->counts.turn_ns / 1000);
+    line(text, "loop_turn_usec_max", kilnd->counts.turn_ns_max / 1000);
+    line(text, "loop_round_cpu_usec_max", kilnd->counts.round_cpu_ns_max / 1000);
 }
 
 static void
@@ -288,6 +289,12 @@ host_setting(void *context, size_t n, const char **name_out, const char **value_
 }
 
 static void
+host_reset_counts(void *context)
+{
+    ((struct kilnd *)context)->counts = (struct kilnd_counts){0};
+}
+
+static void
 host_shutdown(void *context)
 {
     ((struct kilnd *)context)->stop_asked = true;
@@ -305,5 +312,6 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .close = host_close,
                                 .info = host_info,
                                 .setting = host_setting,
+                                .reset_counts = host_reset_counts,
                                 .shutdown = host_shutdown};
 }

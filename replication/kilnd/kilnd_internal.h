@@ -17,6 +17,12 @@ enum kilnd_phase {
     KILND_STOPPED,
 };
 
+struct kilnd_counts {
+    uint64_t turns, turn_ns,
+        turn_ns_max;           /* by the clock, so with the time that others had the core */
+    uint64_t round_cpu_ns_max; /* the thread's own time for a whole round: events and turn */
+};
+
 struct kilnd {
     struct kilnd_options options;
     char password[KILND_VALUE_MAX];
@@ -32,7 +38,8 @@ struct kilnd {
     enum kilnd_phase phase;
     uint64_t phase_end_ms;
     bool stop_asked; /* by a client */
-    uint64_t turns, turn_ns, turn_ns_max;
+    uint64_t cpu_ns; /* that the loop's thread had used at the end of the last round */
+    struct kilnd_counts counts;
 
     struct kilnd_service clients, peers;
     struct kilnd_net *net;

@@ -62,6 +62,21 @@ earlier(uint64_t a_ms, uint64_t b_ms)
 }
 
 static void
+round_count(struct kilnd *kilnd, uint64_t turn_ns)
+{
+    struct kilnd_counts *counts = &kilnd->counts;
+    uint64_t cpu_ns = kilnd_system_thread_cpu_ns();
+
+    counts->turns++;
+    counts->turn_ns += turn_ns;
+    if (turn_ns > counts->turn_ns_max)
+        counts->turn_ns_max = turn_ns;
+    if (cpu_ns - kilnd->cpu_ns > counts->round_cpu_ns_max)
+        counts->round_cpu_ns_max = cpu_ns - kilnd->cpu_ns;
+    kilnd->cpu_ns = cpu_ns;
+}
+
+static void
 on_before_sleep(uv_prepare_t *before_sleep)
 {
     struct kilnd *kilnd = before_sleep->data;
@@ -71,10 +86,7 @@ on_before_sleep(uv_prepare_t *before_sleep)
     deadline_ms = server_turn(kilnd->server);
     end_ns = ftk_clock_ns();
     now_ms = end_ns / 1000000;
-    kilnd->turns++;
-    kilnd->turn_ns += end_ns - begin_ns;
-    if (end_ns - begin_ns > kilnd->turn_ns_max)
-        kilnd->turn_ns_max = end_ns - begin_ns;
+    round_count(kilnd, end_ns - begin_ns);
 
     if (phase_advance(kilnd, now_ms))
         deadline_ms = 0;
@@ -126,6 +138,7 @@ kilnd__loop_open(struct kilnd *kilnd)
 void
 kilnd__loop_run(struct kilnd *kilnd)
 {
+    kilnd->cpu_ns = kilnd_system_thread_cpu_ns();
     uv_prepare_start(&kilnd->before_sleep, on_before_sleep);
     uv_poll_start(&kilnd->bell_poll, UV_READABLE, on_bell);
     uv_run(&kilnd->loop, UV_RUN_DEFAULT);

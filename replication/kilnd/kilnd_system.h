@@ -22,6 +22,7 @@ ftk_status kilnd_system_directory(const char *path);
 bool kilnd_system_space(const char *path, uint64_t *free_out, uint64_t *total_out);
 /* Tell a service manager, if there is one, a state such as "READY=1" (sd_notify(3)). */
 void kilnd_system_notify(const char *state);
+uint64_t kilnd_system_thread_cpu_ns(void);  /* that the calling thread has used */
 uint64_t kilnd_system_resident_bytes(void); /* 0: unknown */
 
 #endif

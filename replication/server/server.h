@@ -32,7 +32,8 @@ struct server_host {
     void (*info)(void *context, const char *section, struct ftk_buffer *text);
     /* The host's own settings for CONFIG GET, n = 0, 1, ...; false behind the last.  Borrowed. */
     bool (*setting)(void *context, size_t n, const char **name_out, const char **value_out);
-    void (*shutdown)(void *context); /* a client has asked for a graceful stop */
+    void (*reset_counts)(void *context); /* those of its lines of INFO, for CONFIG RESETSTAT */
+    void (*shutdown)(void *context);     /* a client has asked for a graceful stop */
 };
 
 /* A number that is 0 gets the default. */

@@ -373,7 +373,10 @@ server__config_set(struct command *command)
 void
 server__config_resetstat(struct command *command)
 {
+    const struct server_host *host = &command->server->options.host;
+
     command->server->counts = (struct server_counts){0};
+    host->reset_counts(host->context);
     resp_status(command->out, "OK");
 }
 

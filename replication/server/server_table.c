@@ -169,7 +169,7 @@ static const struct local_command commands[] = {
     {"config|get", -3, OWN | LOCAL_ADMIN, server__config_get, NULL,
      "Tell the settings that match the patterns"},
     {"config|resetstat", 2, OWN | LOCAL_ADMIN | LOCAL_CHANGES, server__config_resetstat, NULL,
-     "Set the counters of INFO STATS to zero"},
+     "Set the counters of INFO STATS, and those of the loop, to zero"},
     {"config|set", -4, OWN | LOCAL_ADMIN, server__config_set, NULL,
      "Confirm settings, none of which can be changed"},
     {"config|help", 2, ALWAYS, help, NULL, "List the subcommands"},

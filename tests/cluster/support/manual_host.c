@@ -72,6 +72,12 @@ host_setting(void *context, size_t n, const char **name_out, const char **value_
 }
 
 static void
+host_reset_counts(void *context)
+{
+    (void)context;
+}
+
+static void
 host_shutdown(void *context)
 {
     ((struct manual_host *)context)->shutdown = true;
@@ -89,6 +95,7 @@ manual_host_open(struct manual_host *host, struct server_options options)
                                         .close = host_close,
                                         .info = host_info,
                                         .setting = host_setting,
+                                        .reset_counts = host_reset_counts,
                                         .shutdown = host_shutdown};
     return server_open(&options, &host->server);
 }
