@@ -135,8 +135,9 @@ alloc_shard(void)
 
 /* In front of every allocation. */
 struct alloc_head {
-    size_t bytes;    /* as asked for */
-    uint32_t offset; /* of the caller's memory in the allocator's */
+    size_t bytes;         /* as asked for */
+    uint32_t offset : 31; /* of the caller's memory in the allocator's */
+    uint32_t mapped : 1;  /* it is not the allocator's, but a mapping of its own */
     uint32_t mark;
 };
 static_assert(sizeof(struct alloc_head) == 16, "malloc's alignment is kept");
@@ -159,7 +160,7 @@ head_put(void *base, size_t offset, size_t bytes)
     void *memory = (uint8_t *)base + offset;
 
     ((struct alloc_head *)memory)[-1] =
-        (struct alloc_head){.bytes = bytes, .offset = (uint32_t)offset, .mark = ALLOC_MARK};
+        (struct alloc_head){.bytes = bytes, .offset = offset & INT32_MAX, .mark = ALLOC_MARK};
     atomic_fetch_add_explicit(&alloc_shard()->bytes, bytes, memory_order_relaxed);
     return memory;
 }
@@ -215,7 +216,7 @@ ftk_alloc_aligned(size_t alignment, size_t size, void **out)
     void *base = NULL;
 
     FTK_ASSERT(alignment >= sizeof(void *) && (alignment & (alignment - 1)) == 0);
-    FTK_ASSERT(alignment <= UINT32_MAX);
+    FTK_ASSERT(alignment <= INT32_MAX);
     *out = NULL;
     if (!alloc_begin(size) || posix_memalign(&base, offset, offset + size) != 0)
         return alloc_failed(size);
@@ -223,20 +224,45 @@ ftk_alloc_aligned(size_t alignment, size_t size, void **out)
     return FTK_OK;
 }
 
+static _Thread_local struct ftk_waste *waste_own;
+
+/* As realloc, to a mapping. */
+static void *
+remap(struct alloc_head *head, size_t size)
+{
+    void *base;
+
+    if (head != NULL && head->mapped) {
+        base = mremap(head, sizeof(*head) + head->bytes, sizeof(*head) + size, MREMAP_MAYMOVE);
+        return base != MAP_FAILED ? base : NULL;
+    }
+    base = mmap(NULL, sizeof(*head) + size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1,
+                0);
+    if (base == MAP_FAILED)
+        return NULL;
+    if (head != NULL)
+        memcpy(base, head, sizeof(*head) + head->bytes);
+    free(head);
+    return base;
+}
+
 ftk_status
 ftk_realloc(void **inout, size_t size)
 {
     struct alloc_head *head = *inout == NULL ? NULL : head_of(*inout);
     size_t before = head == NULL ? 0 : head->bytes;
+    bool mapped = (head != NULL && head->mapped) ||
+                  (size >= FTK_LARGE_BYTES && size > before && waste_own != NULL);
     void *base = NULL;
 
     FTK_ASSERT(head == NULL || head->offset == sizeof(*head)); /* aligned memory does not move */
     if (alloc_begin(size))
-        base = realloc(head, sizeof(*head) + size);
+        base = mapped ? remap(head, size) : realloc(head, sizeof(*head) + size);
     if (base == NULL)
         return alloc_failed(size);
     atomic_fetch_sub_explicit(&alloc_shard()->bytes, before, memory_order_relaxed);
     *inout = head_put(base, sizeof(*head), size);
+    head_of(*inout)->mapped = mapped;
     return FTK_OK;
 }
 
@@ -251,6 +277,25 @@ ftk_strdup(const char *text, char **out)
     return rc;
 }
 
+static void
+memory_free(void *memory)
+{
+    struct alloc_head *head = head_of(memory);
+
+    head->mark = 0;
+    atomic_fetch_sub_explicit(&alloc_shard()->bytes, head->bytes, memory_order_relaxed);
+    if (head->mapped) {
+        ftk_region_release(head, sizeof(*head) + head->bytes);
+        return;
+    }
+#ifdef FTK_SCHEDULE
+    ftk__schedule_memory_free((uint8_t *)memory - head->offset, memory, head->bytes);
+#else
+    free((uint8_t *)memory - head->offset);
+#endif
+}
+
+/* Each piece of a waste begins with the address of the next. */
 void
 ftk_free(void *memory)
 {
@@ -259,13 +304,39 @@ ftk_free(void *memory)
     if (memory == NULL)
         return;
     head = head_of(memory);
-    head->mark = 0;
-    atomic_fetch_sub_explicit(&alloc_shard()->bytes, head->bytes, memory_order_relaxed);
-#ifdef FTK_SCHEDULE
-    ftk__schedule_memory_free((uint8_t *)memory - head->offset, memory, head->bytes);
-#else
-    free((uint8_t *)memory - head->offset);
-#endif
+    if (FTK_LIKELY(head->bytes < FTK_LARGE_BYTES) || waste_own == NULL ||
+        head->offset != sizeof(*head)) {
+        memory_free(memory);
+        return;
+    }
+    *(void **)memory = waste_own->first;
+    waste_own->first = memory;
+    waste_own->bytes += head->bytes;
+}
+
+void
+ftk_waste_use(struct ftk_waste *waste)
+{
+    waste_own = waste;
+}
+
+void
+ftk_waste_free(struct ftk_waste *waste, size_t bytes)
+{
+    while (waste->first != NULL && bytes > 0) {
+        void *piece = waste->first;
+        size_t size = head_of(piece)->bytes;
+
+        if (size > bytes && size - bytes >= sizeof(void *) &&
+            ftk_realloc(&waste->first, size - bytes) == FTK_OK) {
+            waste->bytes -= bytes;
+            return;
+        }
+        waste->first = *(void **)piece;
+        waste->bytes -= size;
+        bytes -= size < bytes ? size : bytes;
+        memory_free(piece);
+    }
 }
 
 /* ---- regions ------------------------------------------------------------------------------ */

@@ -19,6 +19,20 @@ ftk_status ftk_realloc(void **inout, size_t size);
 ftk_status ftk_strdup(const char *text, char **out);
 void ftk_free(void *memory); /* NULL is fine; memory of any of the functions above */
 
+/*
+ * To free or to move memory takes time by its size.  A thread that must never be held for long has
+ * a *waste*.  What it frees of FTK_LARGE_BYTES and more goes there, and is given back in parts;
+ * until then ftk_mem_bytes counts it.  What it enlarges to so much gets a mapping of its own, and
+ * is never copied again.  All zero is an empty waste.
+ */
+#define FTK_LARGE_BYTES (4u << 20)
+struct ftk_waste {
+    void *first;
+    size_t bytes;
+};
+void ftk_waste_use(struct ftk_waste *waste); /* for the calling thread; NULL: it has none */
+void ftk_waste_free(struct ftk_waste *waste, size_t bytes); /* so many, or all if it has fewer */
+
 /* Typed forms: struct foo *p; FTK_TRY(FTK_NEW(&p)); */
 #define FTK_NEW(pp) ftk_zalloc(sizeof(**(pp)), (void **)(pp))
 #define FTK_NEW_ARRAY(pp, n) ftk_zalloc_array(sizeof(**(pp)), (size_t)(n), (void **)(pp))

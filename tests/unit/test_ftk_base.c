@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
@@ -423,9 +425,64 @@ a_loop_in_vain_sleeps_in_the_end(void)
     ftk_clock_use(NULL, NULL);
 }
 
-TEST_MAIN("ftk_base", TEST(every_code_has_a_name_and_a_text),
-          TEST(the_last_error_belongs_to_its_thread), TEST(memory_is_given_and_refused),
-          TEST(live_allocations_are_counted_in_bytes),
+static void
+a_waste_gives_large_memory_back_in_parts(void)
+{
+    const size_t part = FTK_LARGE_BYTES / 4;
+    uint64_t before = ftk_mem_bytes();
+    struct ftk_waste waste = {0};
+    void *small, *large, *grown = NULL;
+
+    ftk_waste_use(&waste);
+    REQUIRE_OK(ftk_alloc(FTK_LARGE_BYTES - 1, &small));
+    REQUIRE_OK(ftk_alloc(4 * part + 1, &large));
+    REQUIRE_OK(ftk_realloc(&grown, 6 * part));
+    ftk_free(small);
+    ftk_free(large);
+    ftk_free(grown);
+    ftk_waste_use(NULL);
+    for (size_t left = 10 * part + 1; left > part + 1; left -= part) {
+        CHECK_EQ(waste.bytes, left);
+        CHECK_EQ(ftk_mem_bytes() - before, left);
+        ftk_waste_free(&waste, part);
+    }
+    ftk_waste_free(&waste, part);
+    CHECK(waste.bytes == 0 && waste.first == NULL);
+    CHECK_EQ(ftk_mem_bytes(), before);
+}
+
+/* A copy would have touched every page of the new place. */
+static void
+with_a_waste_large_memory_grows_without_a_copy(void)
+{
+    const size_t size = 4 * (size_t)FTK_LARGE_BYTES, page = (size_t)sysconf(_SC_PAGESIZE);
+    uint64_t before = ftk_mem_bytes();
+    struct ftk_waste waste = {0};
+    unsigned char resident = 1;
+    uint8_t *bytes = NULL, *middle;
+
+    ftk_waste_use(&waste);
+    REQUIRE_OK(ftk_strdup("first", (char **)&bytes));
+    REQUIRE_OK(ftk_realloc((void **)&bytes, size));
+    bytes[size - 1] = 7;
+    ftk_fault_arm(FTK_FAULT_ALLOC, 1, 1);
+    CHECK_EQ(ftk_realloc((void **)&bytes, 4 * size), FTK_NOMEM);
+    ftk_fault_disarm();
+    REQUIRE_OK(ftk_realloc((void **)&bytes, 4 * size));
+    ftk_waste_use(NULL);
+    CHECK(strcmp((char *)bytes, "first") == 0 && bytes[size - 1] == 7);
+    middle = bytes + size / 2 - (uintptr_t)bytes % page;
+    CHECK(mincore(middle, page, &resident) == 0 && resident % 2 == 0);
+    REQUIRE_OK(ftk_realloc((void **)&bytes, 6)); /* any thread may resize it, and free it */
+    CHECK_STR((char *)bytes, "first");
+    ftk_free(bytes);
+    CHECK_EQ(ftk_mem_bytes(), before);
+}
+
+TEST_MAIN("ftk_base", TEST(a_waste_gives_large_memory_back_in_parts),
+          TEST(with_a_waste_large_memory_grows_without_a_copy),
+          TEST(every_code_has_a_name_and_a_text), TEST(the_last_error_belongs_to_its_thread),
+          TEST(memory_is_given_and_refused), TEST(live_allocations_are_counted_in_bytes),
           TEST(faults_hit_the_calls_they_were_armed_for),
           TEST(faults_by_chance_are_drawn_from_a_seed),
           TEST(a_region_is_address_space_until_touched),
