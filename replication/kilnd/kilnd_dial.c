@@ -45,15 +45,17 @@ connect_begin(struct kilnd_socket *socket, const struct addrinfo *address)
 
     if (descriptor < 0)
         return uv_translate_sys_error(errno);
-    if (connect(descriptor, address->ai_addr, address->ai_addrlen) == 0 || errno == EINPROGRESS)
-        return net__socket_attach(socket, descriptor);
+    if (connect(descriptor, address->ai_addr, address->ai_addrlen) == 0 || errno == EINPROGRESS) {
+        socket->descriptor = descriptor;
+        return 0;
+    }
     error = uv_translate_sys_error(errno);
     close(descriptor);
     return error;
 }
 
-void
-net__dial_next(struct kilnd_socket *socket)
+static void
+dial_next(struct kilnd_socket *socket)
 {
     struct net_dial *dial = socket->dial;
 
@@ -83,6 +85,7 @@ net__dial_connected(struct kilnd_socket *socket)
     if (error != 0) {
         socket->dial->error = uv_translate_sys_error(error);
         net__socket_detach(socket);
+        dial_next(socket);
         return false;
     }
     net__dial_end(socket);
@@ -98,7 +101,7 @@ dial_begin(struct kilnd_socket *socket)
     for (const struct addrinfo *at = dial->addresses; at != NULL; at = at->ai_next)
         dial->count++;
     dial->first = (uint16_t)ftk_random_at(0, socket->net->dials++);
-    net__dial_next(socket);
+    dial_next(socket);
 }
 
 static void
@@ -108,9 +111,11 @@ on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *addresses)
 
     socket->dial->looking = false;
     socket->dial->addresses = addresses;
-    if (socket->state != SOCKET_DIALING) {
+    if (socket->state == SOCKET_GONE) {
         net__dial_end(socket);
         net__socket_settle(socket);
+    } else if (socket->state == SOCKET_FAILED) {
+        net__dial_end(socket);
     } else if (status != 0) {
         net__socket_fail(socket, status);
     } else {

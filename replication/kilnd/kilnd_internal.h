@@ -3,6 +3,7 @@
 #ifndef REPLICATION_KILND_INTERNAL_H
 #define REPLICATION_KILND_INTERNAL_H
 
+#include "ftk/mem.h"
 #include "kiln.h"
 #include "replication/kilnd/kilnd_lanes.h"
 #include "replication/kilnd/kilnd_net.h"
@@ -40,6 +41,7 @@ struct kilnd {
     bool stop_asked; /* by a client */
     uint64_t cpu_ns; /* that the loop's thread had used at the end of the last round */
     struct kilnd_counts counts;
+    struct ftk_waste waste; /* of the loop's thread */
 
     struct kilnd_service clients, peers;
     struct kilnd_net *net;

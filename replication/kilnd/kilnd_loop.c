@@ -9,6 +9,9 @@
 #define RETIRE_ELECTIONS 4 /* election times that a hand-over may take */
 #define DRAIN_MS 2000
 #define FLUSH_MS 1000
+/* A round frees so much of the waste, and a share of it besides, so that it stays small. */
+#define WASTE_BYTES (2u << 20)
+#define WASTE_SHARE 32
 
 static void
 phase_enter(struct kilnd *kilnd, enum kilnd_phase phase, uint64_t end_ms)
@@ -84,11 +87,12 @@ on_before_sleep(uv_prepare_t *before_sleep)
 
     kilnd_net_round(kilnd->net, begin_ns / 1000000);
     deadline_ms = server_turn(kilnd->server);
+    ftk_waste_free(&kilnd->waste, WASTE_BYTES + kilnd->waste.bytes / WASTE_SHARE);
     end_ns = ftk_clock_ns();
     now_ms = end_ns / 1000000;
     round_count(kilnd, end_ns - begin_ns);
 
-    if (phase_advance(kilnd, now_ms))
+    if (phase_advance(kilnd, now_ms) || kilnd->waste.bytes > 0)
         deadline_ms = 0;
     if (kilnd->phase == KILND_STOPPED) {
         /* libuv still polls once, without sleeping; no request may come of that. */
@@ -141,7 +145,10 @@ kilnd__loop_run(struct kilnd *kilnd)
     kilnd->cpu_ns = kilnd_system_thread_cpu_ns();
     uv_prepare_start(&kilnd->before_sleep, on_before_sleep);
     uv_poll_start(&kilnd->bell_poll, UV_READABLE, on_bell);
+    ftk_waste_use(&kilnd->waste);
     uv_run(&kilnd->loop, UV_RUN_DEFAULT);
+    ftk_waste_use(NULL);
+    ftk_waste_free(&kilnd->waste, SIZE_MAX);
     FTK_ASSERT(kilnd->phase == KILND_STOPPED);
 }
 

@@ -22,6 +22,12 @@ enum { EXIT_STOPPED = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_MEMBER = EX_CO
 #define DESCRIPTORS_MIN 128u
 #define LINGER_MS 10000
 
+/* jemalloc reads it before main.  Else the thread that happens to call it gives unused memory back
+ * to the system, tens of MiB at a time, and that may be the loop. */
+extern const char *malloc_conf;
+__attribute__((visibility("default"))) const char *malloc_conf =
+    "background_thread:true,max_background_threads:1";
+
 static uint64_t
 number(const struct kilnd *kilnd, enum kilnd_option option)
 {

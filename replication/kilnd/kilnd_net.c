@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <unistd.h>
 
 #include "ftk/clock.h"
@@ -10,13 +11,16 @@
 #include "replication/kilnd/kilnd_address.h"
 #include "replication/kilnd/kilnd_net_internal.h"
 
-/* Clients share ROUND_BYTES, in equal parts for as many as were read in the round before. */
-#define ROUND_BYTES (512u << 10)
-#define CLIENT_READ_BYTES_MIN 1024u
-#define CLIENT_READ_BYTES_MAX (64u << 10)
-#define ROUND_ACCEPTS_MAX 32 /* of one listener */
-#define BACKLOG 65535        /* the system lowers it to its own limit */
-#define REST_MS 100          /* of the listeners, when there are no descriptors */
+/* So many sockets of a poller are served in a round.  The costliest event, a close, takes 10 us. */
+#define ROUND_EVENTS_MAX 256
+/* They share these in equal parts. */
+#define ROUND_CLIENT_READ_BYTES (512u << 10)
+#define ROUND_PEER_READ_BYTES (4u << 20)
+#define ROUND_WRITE_BYTES (2u << 20)
+#define CLIENT_READ_BYTES (64u << 10) /* of one read */
+#define ROUND_ACCEPTS_MAX 32          /* of one listener */
+#define BACKLOG 65535                 /* the system lowers it to its own limit */
+#define REST_MS 100                   /* of the listeners, when there are no descriptors */
 #define COMPLAIN_MS 10000
 /* A machine that has vanished is noticed after 60 + 3 * 20 seconds of silence. */
 #define KEEPALIVE_IDLE_S 60
@@ -93,8 +97,8 @@ adopt(struct net_listener *listener, int descriptor, const struct sockaddr_stora
     }
     socket->state = SOCKET_OPEN;
     kilnd_sockaddr_text(name, address);
-    if (net__socket_attach(socket, descriptor) == 0)
-        socket->owner = service->accept(service->context, socket, address);
+    socket->descriptor = descriptor;
+    socket->owner = service->accept(service->context, socket, address);
     if (socket->owner != NULL)
         net__socket_watch(socket);
     else
@@ -111,9 +115,6 @@ on_connection(uv_poll_t *poll, int status, int events)
         listeners_rest(listener->net, -status);
         return;
     }
-    if (listener->round == listener->net->round)
-        return;
-    listener->round = listener->net->round;
     for (int i = 0; i < ROUND_ACCEPTS_MAX; i++) {
         struct sockaddr_storage name = {0};
         int descriptor = accept4(listener->descriptor, (struct sockaddr *)&name,
@@ -215,16 +216,35 @@ kilnd_net_mute_clients(struct kilnd_net *net)
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
 
+static size_t
+share_of(size_t bytes, int count, size_t share_max)
+{
+    return bytes / (size_t)count < share_max ? bytes / (size_t)count : share_max;
+}
+
+/* epoll puts a socket that it has told of behind all others that are ready (epoll_wait(2)). */
+static void
+on_sockets(uv_poll_t *poll, int status, int poll_events)
+{
+    struct net_poller *poller = poll->data;
+    struct kilnd_net *net = poller->net;
+    struct epoll_event events[ROUND_EVENTS_MAX];
+    int count = epoll_wait(poller->descriptor, events, ROUND_EVENTS_MAX, 0);
+
+    FTK_ASSERT(status == 0 && poll_events == UV_READABLE);
+    if (count <= 0)
+        return;
+    net->read_bytes = poller == &net->pollers[true]
+                          ? share_of(ROUND_CLIENT_READ_BYTES, count, CLIENT_READ_BYTES)
+                          : share_of(ROUND_PEER_READ_BYTES, count, NET_READ_BYTES);
+    net->write_bytes = share_of(ROUND_WRITE_BYTES, count, NET_WRITE_BYTES);
+    for (int i = 0; i < count; i++)
+        net__socket_event(events[i].data.ptr, events[i].events);
+}
+
 void
 kilnd_net_round(struct kilnd_net *net, uint64_t now_ms)
 {
-    size_t share = ROUND_BYTES / (net->client_reads + 1);
-
-    net->client_read_bytes = share < CLIENT_READ_BYTES_MIN   ? CLIENT_READ_BYTES_MIN
-                             : share > CLIENT_READ_BYTES_MAX ? CLIENT_READ_BYTES_MAX
-                                                             : share;
-    net->client_reads = 0;
-    net->round++;
     if (net->resume_ms != 0 && now_ms >= net->resume_ms) {
         net->resume_ms = 0;
         listeners_watch(net);
@@ -246,19 +266,43 @@ kilnd_net_deadline_ms(const struct kilnd_net *net)
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
+static ftk_status
+poller_open(struct kilnd_net *net)
+{
+    struct net_poller *poller = &net->pollers[net->poller_count];
+    int descriptor = epoll_create1(EPOLL_CLOEXEC);
+    int error =
+        descriptor < 0 ? errno : -uv_poll_init(net->options.loop, &poller->poll, descriptor);
+
+    if (error != 0) {
+        if (descriptor >= 0)
+            close(descriptor);
+        return FTK_FAIL_OS(FTK_NOMEM, error, "cannot watch sockets: %s", strerror(error));
+    }
+    poller->poll.data = poller;
+    poller->net = net;
+    poller->descriptor = descriptor;
+    net->poller_count++;
+    uv_poll_start(&poller->poll, UV_READABLE, on_sockets);
+    return FTK_OK;
+}
+
 ftk_status
 kilnd_net_open(const struct kilnd_net_options *options, struct kilnd_net **net_out)
 {
-    struct kilnd_net *net;
+    struct kilnd_net *net = NULL;
     ftk_status rc;
 
     *net_out = NULL;
     FTK_TRY(FTK_NEW(&net));
     net->options = *options;
     net->nowhere = (struct kilnd_socket){.net = net, .state = SOCKET_FAILED, .descriptor = -1};
-    kilnd_net_round(net, 0);
+    FTK_TRY(poller_open(net));
+    FTK_TRY(poller_open(net));
     *net_out = net;
+    net = NULL;
 out:
+    kilnd_net_close(net, 0);
     return rc;
 }
 
@@ -285,14 +329,18 @@ kilnd_net_close(struct kilnd_net *net, uint32_t wait_ms)
     }
     for (bool late = false; net->held > 0 && !late;) {
         late = net__now_ms() >= deadline_ms;
-        net->round++;
-        net__sockets_sweep(net, late);
         uv_run(net->options.loop, UV_RUN_NOWAIT);
+        net__sockets_sweep(net, late);
         if (net->held > 0) /* no event says that bytes were acknowledged */
             ftk_clock_sleep_ns(1000000);
     }
     if (net->held > 0)
         return false;
+    for (struct net_poller *at = net->pollers; at < net->pollers + net->poller_count; at++) {
+        uv_close((uv_handle_t *)&at->poll, NULL);
+        close(at->descriptor);
+    }
+    uv_run(net->options.loop, UV_RUN_NOWAIT); /* libuv lets go of the polls */
     ftk_free(net);
     return true;
 }

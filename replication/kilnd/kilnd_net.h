@@ -38,6 +38,7 @@ struct kilnd_net_options {
     uint32_t linger_ms;        /* for so long */
 };
 
+/* errors: FTK_NOMEM (of descriptors too). */
 ftk_status kilnd_net_open(const struct kilnd_net_options *options, struct kilnd_net **net_out);
 /*
  * All sockets have been closed.  Runs the loop until what they had to send has arrived, for at most

@@ -5,12 +5,13 @@
 
 #include "replication/kilnd/kilnd_net.h"
 
-#define NET_READ_BYTES (256u << 10) /* of one read */
+#define NET_READ_BYTES (256u << 10)  /* of one read */
+#define NET_WRITE_BYTES (512u << 10) /* of a socket's queue that are sent in a round */
 #define NET_LISTENERS_MAX 16
 
 /*
- * DIALING --> OPEN --> LINGERING --> GONE      A socket is freed when it is GONE and libuv has let
- *    |         |                      ^        go of its poll and its lookup.  The owner's close
+ * DIALING --> OPEN --> LINGERING --> GONE      A socket that is GONE is freed in the next round, or
+ *    |         |                      ^        when its lookup has ended.  The owner's close
  *    +---------+-----> FAILED --------+        leads to GONE from each of the first three too.
  */
 enum socket_state { SOCKET_DIALING, SOCKET_OPEN, SOCKET_FAILED, SOCKET_LINGERING, SOCKET_GONE };
@@ -20,22 +21,26 @@ struct socket_list {
     uint32_t count;
 };
 
+/* A part of a socket's queue.  Its bytes never move, however long the queue is. */
+struct net_block {
+    struct net_block *next;
+    size_t sent, size, capacity;
+    uint8_t bytes[];
+};
+
 struct kilnd_socket {
-    uv_poll_t poll;
     struct kilnd_net *net;
     const struct kilnd_service *service;
     void *owner;
     enum socket_state state;
     int descriptor;    /* -1: none */
-    int events;        /* that the poll waits for */
-    bool polled;       /* libuv has the poll, if only to close it */
+    uint32_t events;   /* that its poller waits for */
     bool paused;       /* by the owner, or because clients are muted */
     bool input_ended;  /* the other end has sent all */
     int error;         /* FAILED: why, as libuv numbers it */
-    uint64_t round;    /* in which it was last read */
     uint64_t until_ms; /* LINGERING */
-    struct ftk_buffer output;
-    size_t output_sent;       /* bytes at its beginning that the system has taken */
+    struct net_block *output, *output_last;
+    size_t queued;            /* bytes in them that the system has not taken */
     struct net_dial *dial;    /* DIALING, or its lookup is still under way */
     struct socket_list *list; /* that it is in, or NULL */
     struct kilnd_socket *previous, *next;
@@ -46,17 +51,24 @@ struct net_listener {
     struct kilnd_net *net;
     const struct kilnd_service *service;
     int descriptor;
-    uint64_t round; /* in which it last accepted */
+};
+
+/* The sockets of clients, or those of peers, in an epoll instance of their own (rule 3). */
+struct net_poller {
+    uv_poll_t poll;
+    struct kilnd_net *net;
+    int descriptor;
 };
 
 struct kilnd_net {
     struct kilnd_net_options options;
-    uint64_t round;
-    uint32_t client_reads;    /* in this round */
-    size_t client_read_bytes; /* of each of them, at most */
+    struct net_poller pollers[2]; /* by kilnd_service.clients */
+    uint32_t poller_count;
+    size_t read_bytes, write_bytes; /* of each socket that the present poller has found ready */
     bool muted;
     struct socket_list failed;    /* whose owners are still to be told */
     struct socket_list lingering; /* by until_ms */
+    struct socket_list gone;      /* they are to be freed */
     uint64_t held;                /* sockets and listeners that are not freed or closed yet */
     uint64_t dials;
     struct kilnd_socket nowhere; /* FAILED for ever: what a dial gives without memory */
@@ -71,19 +83,18 @@ struct kilnd_net {
 uint64_t net__now_ms(void);
 /* DIALING, without a descriptor.  NULL: no memory. */
 struct kilnd_socket *net__socket_new(struct kilnd_net *net, const struct kilnd_service *service);
-/* The descriptor is moved whatever the result: 0 or an error of libuv. */
-int net__socket_attach(struct kilnd_socket *socket, int descriptor);
-/* Close the descriptor.  A socket that is DIALING then tries its next address. */
-void net__socket_detach(struct kilnd_socket *socket);
-void net__socket_watch(struct kilnd_socket *socket); /* make the poll fit the state */
+void net__socket_detach(struct kilnd_socket *socket); /* close the descriptor */
+void net__socket_watch(
+    struct kilnd_socket *socket); /* make its poller fit its state; it may fail */
+void net__socket_event(struct kilnd_socket *socket, uint32_t events); /* those of epoll */
 void net__socket_fail(struct kilnd_socket *socket, int error);
-void net__socket_settle(struct kilnd_socket *socket); /* free it if it is time for that */
+void net__socket_settle(
+    struct kilnd_socket *socket); /* it is GONE, and its lookup may have ended */
 void net__sockets_round(struct kilnd_net *net, uint64_t now_ms);
-/* Let go of the lingering sockets whose bytes have all arrived, or of all. */
+/* Free the lingering sockets whose bytes have all arrived, or all. */
 void net__sockets_sweep(struct kilnd_net *net, bool all);
 
 /* kilnd_dial.c */
-void net__dial_next(struct kilnd_socket *socket);
 bool net__dial_connected(struct kilnd_socket *socket); /* its descriptor has an event */
 void net__dial_end(struct kilnd_socket *socket);       /* `dial` stays while its lookup runs */
 

@@ -2,12 +2,13 @@
 /*
  * replication/kilnd/kilnd_socket.c -- the bytes of a connection, and its end.
  *
- * libuv only says when a descriptor is ready.  Its streams would read one socket up to 32 times in
- * a row and want a request for each write; here a socket is read once in a round (rule 3), and its
- * queue is one buffer.
+ * libuv's streams would read one socket up to 32 times in a row and want a request for each write;
+ * here a socket is read once in a round (rule 3), and small writes share a block of its queue.
  */
 #include <errno.h>
 #include <linux/sockios.h>
+#include <string.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -15,7 +16,9 @@
 #include "ftk/mem.h"
 #include "replication/kilnd/kilnd_net_internal.h"
 
-#define LAST_READS_MAX 32 /* times NET_READ_BYTES: more than a system keeps for one socket */
+#define LAST_READS_MAX 32       /* times NET_READ_BYTES: more than a system keeps for one socket */
+#define BLOCK_BYTES (64u << 10) /* of a block for several writes, at most */
+#define SEND_COST_BYTES (8u << 10) /* a call of the system takes as long as copying so many */
 
 uint64_t
 net__now_ms(void)
@@ -93,58 +96,60 @@ net__socket_new(struct kilnd_net *net, const struct kilnd_service *service)
 void
 net__socket_settle(struct kilnd_socket *socket)
 {
-    if (socket->state != SOCKET_GONE || socket->polled || socket->dial != NULL)
-        return;
-    FTK_ASSERT(socket->list == NULL && socket->descriptor < 0 && socket->net->held > 0);
-    socket->net->held--;
-    ftk_free(socket);
-}
-
-int
-net__socket_attach(struct kilnd_socket *socket, int descriptor)
-{
-    int error;
-
-    FTK_ASSERT(!socket->polled && socket->descriptor < 0);
-    error = uv_poll_init_socket(socket->net->options.loop, &socket->poll, descriptor);
-    if (error != 0) {
-        close(descriptor);
-        return error;
-    }
-    socket->poll.data = socket;
-    socket->polled = true;
-    socket->descriptor = descriptor;
-    socket->events = 0;
-    return 0;
+    FTK_ASSERT(socket->state == SOCKET_GONE && socket->descriptor < 0);
+    if (socket->dial == NULL)
+        list_add(&socket->net->gone, socket);
 }
 
 static void
-on_poll_closed(uv_handle_t *poll)
+gone_free(struct kilnd_net *net)
 {
-    struct kilnd_socket *socket = poll->data;
+    for (struct kilnd_socket *socket = net->gone.first, *next; socket != NULL; socket = next) {
+        next = socket->next;
+        FTK_ASSERT(net->held > 0);
+        net->held--;
+        ftk_free(socket);
+    }
+    net->gone = (struct socket_list){0};
+}
 
-    socket->polled = false;
-    if (socket->state == SOCKET_DIALING)
-        net__dial_next(socket);
-    else
-        net__socket_settle(socket);
+/* 0, or an error of libuv. */
+static int
+events_set(struct kilnd_socket *socket, uint32_t events)
+{
+    int operation = socket->events == 0 ? EPOLL_CTL_ADD
+                    : events == 0       ? EPOLL_CTL_DEL
+                                        : EPOLL_CTL_MOD;
+
+    if (events != socket->events &&
+        epoll_ctl(socket->net->pollers[socket->service->clients].descriptor, operation,
+                  socket->descriptor, &(struct epoll_event){events, {.ptr = socket}}) != 0)
+        return uv_translate_sys_error(errno);
+    socket->events = events;
+    return 0;
 }
 
 void
 net__socket_detach(struct kilnd_socket *socket)
 {
+    int error;
+
     if (socket->descriptor < 0)
         return;
-    uv_close((uv_handle_t *)&socket->poll, on_poll_closed);
+    error = events_set(socket, 0);
+    FTK_ASSERT(error == 0);
     close(socket->descriptor);
     socket->descriptor = -1;
 }
 
 static void
-output_release(struct kilnd_socket *socket)
+block_drop(struct kilnd_socket *socket)
 {
-    ftk_buffer_release(&socket->output);
-    socket->output_sent = 0;
+    struct net_block *block = socket->output;
+
+    socket->queued -= block->size - block->sent;
+    socket->output = block->next;
+    ftk_free(block);
 }
 
 static void
@@ -154,7 +159,8 @@ connection_end(struct kilnd_socket *socket, enum socket_state state)
     list_leave(socket);
     net__dial_end(socket);
     net__socket_detach(socket);
-    output_release(socket);
+    while (socket->output != NULL)
+        block_drop(socket);
 }
 
 static void
@@ -164,7 +170,6 @@ socket_drop(struct kilnd_socket *socket)
     net__socket_settle(socket);
 }
 
-/* A socket that had a descriptor is not freed before the end of the round. */
 void
 net__socket_fail(struct kilnd_socket *socket, int error)
 {
@@ -183,7 +188,29 @@ net__socket_fail(struct kilnd_socket *socket, int error)
 size_t
 kilnd_socket_queued(const struct kilnd_socket *socket)
 {
-    return socket->output.size - socket->output_sent;
+    return socket->queued;
+}
+
+/* A new block has room for an eighth of what is queued already.  false: no memory. */
+static bool
+output_add(struct kilnd_socket *socket, const uint8_t *bytes, size_t size)
+{
+    struct net_block *block = socket->output != NULL ? socket->output_last : NULL;
+
+    if (block == NULL || size > block->capacity - block->size) {
+        size_t capacity = socket->queued / 8 < BLOCK_BYTES ? socket->queued / 8 : BLOCK_BYTES;
+
+        capacity = capacity > size ? capacity : size;
+        if (ftk_alloc(sizeof(*block) + capacity, (void **)&block) != FTK_OK)
+            return false;
+        *block = (struct net_block){.capacity = capacity};
+        *(socket->output != NULL ? &socket->output_last->next : &socket->output) = block;
+        socket->output_last = block;
+    }
+    memcpy(block->bytes + block->size, bytes, size);
+    block->size += size;
+    socket->queued += size;
+    return true;
 }
 
 void
@@ -199,8 +226,7 @@ kilnd_socket_send(struct kilnd_socket *socket, struct ftk_span bytes)
     if (done < 0) {
         net__socket_fail(socket, (int)done);
     } else if ((size_t)done < bytes.size) {
-        ftk_buffer_add(&socket->output, bytes.bytes + done, bytes.size - (size_t)done);
-        if (socket->output.failed)
+        if (!output_add(socket, bytes.bytes + done, bytes.size - (size_t)done))
             net__socket_fail(socket, UV_ENOMEM);
         net__socket_watch(socket);
     }
@@ -219,25 +245,31 @@ output_end(struct kilnd_socket *socket)
 static void
 output_continue(struct kilnd_socket *socket)
 {
-    ssize_t done = wire_write(socket, (struct ftk_span){socket->output.bytes + socket->output_sent,
-                                                        kilnd_socket_queued(socket)});
+    size_t room = socket->net->write_bytes;
 
-    if (done < 0) {
-        net__socket_fail(socket, (int)done);
-        return;
+    while (socket->output != NULL) {
+        struct net_block *block = socket->output;
+        size_t size = block->size - block->sent < room ? block->size - block->sent : room;
+        ssize_t done = wire_write(socket, (struct ftk_span){block->bytes + block->sent, size});
+
+        if (done < 0) {
+            net__socket_fail(socket, (int)done);
+            return;
+        }
+        block->sent += (size_t)done;
+        socket->queued -= (size_t)done;
+        room -= (size_t)done;
+        if (block->sent < block->size)
+            return;
+        block_drop(socket);
+        if (room <= SEND_COST_BYTES && socket->output != NULL)
+            return;
+        room -= SEND_COST_BYTES;
     }
-    socket->output_sent += (size_t)done;
-    if (kilnd_socket_queued(socket) == 0) {
-        output_release(socket);
-        if (socket->state == SOCKET_LINGERING)
-            output_end(socket);
-        else if (socket->service->drained != NULL)
-            socket->service->drained(socket->owner);
-    } else if (socket->output_sent >= kilnd_socket_queued(socket)) {
-        /* No more bytes are moved than have been sent. */
-        ftk_buffer_consume(&socket->output, socket->output_sent);
-        socket->output_sent = 0;
-    }
+    if (socket->state == SOCKET_LINGERING)
+        output_end(socket);
+    else if (socket->service->drained != NULL)
+        socket->service->drained(socket->owner);
 }
 
 /* ---- input ----------------------------------------------------------------------------------- */
@@ -265,7 +297,7 @@ input_end(struct kilnd_socket *socket)
 
 /* One read.  true: it has brought bytes. */
 static bool
-input_continue(struct kilnd_socket *socket)
+input_continue(struct kilnd_socket *socket, size_t size)
 {
     struct kilnd_net *net = socket->net;
     bool client = socket->service->clients && socket->state == SOCKET_OPEN;
@@ -275,8 +307,7 @@ input_continue(struct kilnd_socket *socket)
         socket->paused = true;
         return false;
     }
-    net->client_reads += client;
-    done = wire_read(socket, client ? net->client_read_bytes : NET_READ_BYTES);
+    done = wire_read(socket, size);
     if (done == UV_EOF)
         input_end(socket);
     else if (done < 0 && done != UV_EAGAIN)
@@ -289,7 +320,9 @@ input_continue(struct kilnd_socket *socket)
 static void
 input_exhaust(struct kilnd_socket *socket)
 {
-    for (int i = 0; i < LAST_READS_MAX && input_is_wanted(socket) && input_continue(socket); i++)
+    for (int i = 0;
+         i < LAST_READS_MAX && input_is_wanted(socket) && input_continue(socket, NET_READ_BYTES);
+         i++)
         continue;
 }
 
@@ -308,22 +341,18 @@ on_broken(struct kilnd_socket *socket)
         net__socket_fail(socket, error != 0 ? uv_translate_sys_error(error) : UV_ECONNRESET);
 }
 
-static void
-on_event(uv_poll_t *poll, int status, int events)
+void
+net__socket_event(struct kilnd_socket *socket, uint32_t events)
 {
-    struct kilnd_socket *socket = poll->data;
-
     if (socket->state == SOCKET_DIALING && !net__dial_connected(socket))
         return;
-    if (status < 0) {
+    if (events & EPOLLERR) {
         on_broken(socket);
         return;
     }
-    if ((events & UV_READABLE) && input_is_wanted(socket) && socket->round != socket->net->round) {
-        socket->round = socket->net->round;
-        input_continue(socket);
-    }
-    if ((events & UV_WRITABLE) && kilnd_socket_queued(socket) > 0)
+    if ((events & (EPOLLIN | EPOLLHUP)) && input_is_wanted(socket))
+        input_continue(socket, socket->net->read_bytes);
+    if ((events & (EPOLLOUT | EPOLLHUP)) && socket->queued > 0)
         output_continue(socket);
     net__socket_watch(socket);
 }
@@ -331,15 +360,14 @@ on_event(uv_poll_t *poll, int status, int events)
 void
 net__socket_watch(struct kilnd_socket *socket)
 {
-    bool writes = socket->state == SOCKET_DIALING || kilnd_socket_queued(socket) > 0;
-    int events = (input_is_wanted(socket) ? UV_READABLE : 0) | (writes ? UV_WRITABLE : 0), error;
+    bool writes = socket->state == SOCKET_DIALING || socket->queued > 0;
+    int error;
 
-    if (socket->descriptor < 0 || events == socket->events)
+    if (socket->descriptor < 0)
         return;
-    socket->events = events;
-    error =
-        events != 0 ? uv_poll_start(&socket->poll, events, on_event) : uv_poll_stop(&socket->poll);
-    FTK_ASSERT(error == 0);
+    error = events_set(socket, (input_is_wanted(socket) ? EPOLLIN : 0) | (writes ? EPOLLOUT : 0));
+    if (error != 0)
+        net__socket_fail(socket, error);
 }
 
 void
@@ -403,6 +431,7 @@ net__sockets_round(struct kilnd_net *net, uint64_t now_ms)
     }
     while ((socket = net->lingering.first) != NULL && socket->until_ms <= now_ms)
         linger_end(socket);
+    gone_free(net);
 }
 
 /* The other end has acknowledged all bytes; the end of the stream counts as one. */
@@ -423,4 +452,5 @@ net__sockets_sweep(struct kilnd_net *net, bool all)
         if (all || has_delivered(socket))
             linger_end(socket);
     }
+    gone_free(net);
 }

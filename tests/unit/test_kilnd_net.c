@@ -18,7 +18,7 @@
 #include "replication/kilnd/kilnd_net.h"
 #include "tests/support/test.h"
 
-enum { ENDS_MAX = 8, WAIT_MS = 60000, LARGE = 24 << 20, LINGERING_MAX = 2 };
+enum { ENDS_MAX = 400, WAIT_MS = 60000, LARGE = 24 << 20, LINGERING_MAX = 2 };
 
 /* The owner of a socket. */
 struct end {
@@ -339,7 +339,6 @@ a_busy_socket_is_read_once_in_a_round(void)
         while (send(client, rig.large, 1 << 20, MSG_DONTWAIT) > 0)
             continue;
         round_run();
-        uv_run(&rig.loop, UV_RUN_NOWAIT); /* libuv may poll again without a turn */
         CHECK(rig.ends[0].reads <= rounds && rig.ends[0].received.size <= rounds * (64u << 10));
     }
     CHECK(rig.ends[0].reads > 0);
@@ -450,7 +449,70 @@ a_blocked_log_drops_lines_and_counts_them(void)
     close(ends[1]);
 }
 
-TEST_MAIN("kilnd_net", TEST(what_is_sent_while_dialling_arrives_in_order),
+static unsigned
+reads_of_all(void)
+{
+    unsigned reads = 0;
+
+    for (unsigned i = 0; i < rig.accepted; i++)
+        reads += rig.ends[i].reads;
+    return reads;
+}
+
+/* Each has more to be read than two rounds take. */
+static void
+a_crowd_is_served_in_parts_and_in_turn(void)
+{
+    int clients[ENDS_MAX];
+    unsigned before = 0;
+
+    rig_open("127.0.0.1");
+    for (size_t i = 0; i < ENDS_MAX; i++)
+        clients[i] = client_open();
+    for (size_t i = 0; i < ENDS_MAX; i++)
+        REQUIRE(send(clients[i], rig.large, 16 << 10, 0) == 16 << 10);
+    for (int rounds = 0; rounds < 3; rounds++) {
+        round_run();
+        CHECK(reads_of_all() - before <= 256);
+        before = reads_of_all();
+    }
+    for (size_t i = 0; i < ENDS_MAX; i++)
+        CHECK(rig.ends[i].reads <= 2);
+    for (size_t i = 0; i < ENDS_MAX; i++) {
+        UNTIL(rig.ends[i].received.size == 16 << 10);
+        close(clients[i]);
+    }
+    rig_close();
+}
+
+static void
+a_long_queue_leaves_in_parts_and_is_freed_as_it_goes(void)
+{
+    struct end *end = &rig.ends[0];
+    size_t size = 0;
+    int client;
+
+    rig_open("127.0.0.1");
+    client = client_open();
+    for (size_t at = 0, part = 1; at < LARGE; at += part, part = part * 7 % 100003)
+        kilnd_socket_send(end->socket,
+                          (struct ftk_span){rig.large + at, part < LARGE - at ? part : LARGE - at});
+    for (uint64_t until_ms = now_ms() + WAIT_MS; size < LARGE; client_take(client, &size)) {
+        size_t queued = kilnd_socket_queued(end->socket);
+
+        REQUIRE(now_ms() < until_ms);
+        round_run();
+        REQUIRE(queued - kilnd_socket_queued(end->socket) <= 512 << 10);
+        REQUIRE(ftk_mem_bytes() - rig.heap_bytes <= 2 * queued + (1 << 20));
+    }
+    CHECK_EQ(end->drains, 1);
+    close(client);
+    rig_close();
+}
+
+TEST_MAIN("kilnd_net", TEST(a_crowd_is_served_in_parts_and_in_turn),
+          TEST(a_long_queue_leaves_in_parts_and_is_freed_as_it_goes),
+          TEST(what_is_sent_while_dialling_arrives_in_order),
           TEST(a_name_is_tried_at_each_of_its_addresses),
           TEST(a_failed_dial_is_told_once_and_in_a_later_round),
           TEST(a_dial_without_memory_can_be_used_and_closed),

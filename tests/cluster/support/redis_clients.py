@@ -316,6 +316,25 @@ def ten_thousand_clients_with_half_a_command_stay(node):
     return f"{count} of them, {growth // count} bytes each"
 
 
+def no_round_does_much_of_a_large_request(node):
+    """By the loop's own processor time, of which a round that copies the request takes a fifth."""
+    def loop_usec():
+        with open(f"/proc/{node.process.pid}/task/{node.process.pid}/stat") as stat:
+            return sum(map(int, stat.read().split()[13:15])) * 1000000 // os.sysconf("SC_CLK_TCK")
+
+    def is_even():
+        node.client.config_resetstat()
+        before = loop_usec()
+        same(node.client.exists(*[b"k" * 60000] * 1000), 0)
+        return node.client.info("cpu")["loop_round_cpu_usec_max"] * 20 < loop_usec() - before
+
+    soon(is_even)
+    turns = node.client.info("cpu")["loop_turns"]
+    transaction = node.client.pipeline().config_resetstat().info("cpu")
+    same({value for name, value in transaction.execute()[1].items() if "loop" in name}, {0})
+    assert turns > 100
+
+
 def start_node(directory, *options, found=True):
     """The time of an election is so long that a busy machine deposes no leader."""
     options += ("--new",) if found else ()
@@ -348,7 +367,7 @@ SANITIZED = bool(os.environ.get("KILN_SANITIZE"))
 CASES = [words_are_those_of_redis, the_programs_of_redis_work, the_library_of_python_works,
          clients_find_their_way_from_a_follower, a_large_value_is_never_whole_in_memory,
          a_slow_reader_holds_little_and_harms_nobody,
-         ten_thousand_clients_with_half_a_command_stay]
+         ten_thousand_clients_with_half_a_command_stay, no_round_does_much_of_a_large_request]
 started = []
 try:
     sys.exit(main())
