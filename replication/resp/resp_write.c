@@ -86,14 +86,20 @@ resp_text(struct resp_out out, const char *text)
 }
 
 void
-resp_verbatim(struct resp_out out, struct ftk_span text)
+resp_verbatim_begin(struct resp_out out, uint64_t size)
 {
     if (out.resp3) {
-        number_line(out, '=', false, text.size + 4);
+        number_line(out, '=', false, size + 4);
         ftk_buffer_add(out.buffer, "txt:", 4);
     } else {
-        resp_bulk_begin(out, text.size);
+        resp_bulk_begin(out, size);
     }
+}
+
+void
+resp_verbatim(struct resp_out out, struct ftk_span text)
+{
+    resp_verbatim_begin(out, text.size);
     ftk_buffer_add(out.buffer, text.bytes, text.size);
     resp_bulk_end(out);
 }

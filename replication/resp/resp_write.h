@@ -22,6 +22,7 @@ void resp_text(struct resp_out out, const char *text); /* as a bulk string */
 /* The caller adds the bytes, and then the end. */
 void resp_bulk_begin(struct resp_out out, uint64_t size);
 void resp_bulk_end(struct resp_out out);
+void resp_verbatim_begin(struct resp_out out, uint64_t size);  /* it ends as a bulk string does */
 void resp_verbatim(struct resp_out out, struct ftk_span text); /* RESP2: a bulk string */
 void resp_null(struct resp_out out);                           /* in place of a string */
 void resp_null_array(struct resp_out out);

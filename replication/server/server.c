@@ -16,6 +16,7 @@ enum {
      * passes then stay well below the 10 ms that the loop may be held. */
     PASS_WORK = 4096,
     VISIT_WORK = 16,
+    FREE_WORK_BYTES = 4 << 10, /* to free so many is a unit too */
     RETRY_MS = 5,
     SCRATCH_BYTES_MAX = 1 << 20,  /* the server's own buffers are not kept when they are larger */
     REPLY_BYTES_GUESS = 16 << 10, /* of a new session: 128 requests fill its window */
@@ -59,8 +60,8 @@ session_of_turn(struct link *link)
 }
 
 /* In the order of their ids; NULL stands before the first and behind the last. */
-struct session *
-server__session_after(struct server *server, struct session *session)
+static struct session *
+session_after(struct server *server, struct session *session)
 {
     struct link *link = session != NULL ? session->all.next : server->all.next;
 
@@ -77,11 +78,36 @@ server__ready(struct session *session)
     session->is_ready = true;
 }
 
+/* Without a look at any of them, so their is_ready stays false. */
 static void
-ready_all(struct link *list)
+ready_all(struct server *server, struct link *list)
 {
-    while (!link_is_alone(list))
-        server__ready(session_of_turn(list->next));
+    if (link_is_alone(list))
+        return;
+    list->next->previous = server->ready.previous;
+    server->ready.previous->next = list->next;
+    list->previous->next = &server->ready;
+    server->ready.previous = list->previous;
+    link_init(list);
+}
+
+static void
+walk_move(struct session *walker, struct session *to)
+{
+    struct session *from = walker->walk;
+
+    walker->walk = to;
+    if (to != NULL)
+        to->walkers++;
+    if (from != NULL && --from->walkers == 0 && from->state == SESSION_CLOSED)
+        server__ready(from);
+}
+
+struct session *
+server__walk(struct session *walker)
+{
+    walk_move(walker, session_after(walker->server, walker->walk));
+    return walker->walk;
 }
 
 /* ---- what sessions hold ---- */
@@ -90,12 +116,19 @@ ready_all(struct link *list)
 void
 server__account(struct session *session)
 {
+    bool paused = session->state == SESSION_OPEN && session->paused;
+    bool waiting = session->state == SESSION_OPEN && session->waiting;
     uint64_t bytes = 0;
 
+    session->server->paused += (uint32_t)(paused - session->counted_paused);
+    session->server->waiting += (uint32_t)(waiting - session->counted_waiting);
+    session->counted_paused = paused;
+    session->counted_waiting = waiting;
     if (session->state < SESSION_CUT) {
         bytes = session->input.capacity + resp_held_bytes(&session->parser) +
                 session->transaction.commands.capacity + session->transaction.watched.capacity +
-                session->stages.capacity + session->call_bytes + session->queued;
+                session->stages.capacity + session->gathered.capacity + session->call_bytes +
+                session->queued;
         bytes += session->next != NULL ? session->next->bytes.capacity : 0;
         bytes += session->unfinished != NULL ? session->unfinished->bytes.capacity : 0;
         bytes += session->whole != NULL ? session->whole->bytes.capacity : 0;
@@ -142,11 +175,11 @@ evict(struct server *server)
     while (server->held_bytes > bytes_max) {
         uint64_t largest = 0;
 
-        while ((session = server__session_after(server, session)) != NULL)
+        while ((session = session_after(server, session)) != NULL)
             if (eviction_weight(session) > largest)
                 largest = eviction_weight(session);
         FTK_ASSERT(largest > 0);
-        while ((session = server__session_after(server, session)) != NULL) {
+        while ((session = session_after(server, session)) != NULL) {
             if (eviction_weight(session) > largest / 2 &&
                 server->held_bytes > bytes_max - bytes_max / 8) {
                 server->counts.evicted++;
@@ -237,6 +270,9 @@ release_input(struct session *session)
     ftk_buffer_release(&session->input);
     session->input_offset = 0;
     resp_release(&session->parser);
+    ftk_buffer_release(&session->gathered);
+    session->giving = false;
+    walk_move(session, NULL);
     server__transaction_end(session);
 }
 
@@ -247,6 +283,7 @@ close_session(struct session *session, bool flush)
 
     FTK_ASSERT(session->state != SESSION_CLOSED && server->clients > 0);
     session->state = SESSION_CLOSED;
+    server->work -= (int64_t)((session->call_bytes + session->queued) / FREE_WORK_BYTES);
     server->options.host.close(server->options.host.context, session->socket, flush);
     server->clients--;
     release_input(session);
@@ -257,7 +294,7 @@ static void
 free_session(struct session *session)
 {
     FTK_ASSERT(session->state == SESSION_CLOSED && session->first == NULL);
-    FTK_ASSERT(session->held_bytes == 0 && session->call_bytes == 0);
+    FTK_ASSERT(session->held_bytes == 0 && session->call_bytes == 0 && session->walkers == 0);
     server__stages_drop(session);
     link_leave(&session->turn);
     link_leave(&session->all);
@@ -364,7 +401,7 @@ serve(struct session *session)
     session->is_ready = false;
     if (session->state == SESSION_CLOSED) {
         server__calls_abandon(session);
-        if (session->under_way == 0)
+        if (session->under_way == 0 && session->walkers == 0)
             free_session(session);
         return;
     }
@@ -439,10 +476,10 @@ server_turn(struct server *server)
     uint64_t due_ms;
 
     server->now_ms = server->options.host.now_ms(server->options.host.context);
-    ready_all(&server->retrying);
+    ready_all(server, &server->retrying);
     if (server->now_ms >= server->tick_ms) {
         server->tick_ms = server->now_ms + SERVER_TICK_MS;
-        ready_all(&server->ticking);
+        ready_all(server, &server->ticking);
     }
     pass_of_input(server);
     due_ms = turn_node(server);
@@ -506,13 +543,14 @@ out:
 void
 server_close(struct server *server)
 {
-    struct session *session;
+    struct session *session = NULL;
 
     if (server == NULL)
         return;
-    while ((session = server__session_after(server, NULL)) != NULL) {
+    while ((session = session_after(server, session)) != NULL)
         if (session->state != SESSION_CLOSED)
             close_session(session, session->state != SESSION_CUT);
+    while ((session = session_after(server, NULL)) != NULL) {
         for (struct call *call = session->first; call != NULL; call = call->next)
             call->under_way = false; /* the node is closed, and has forgotten it */
         server__calls_abandon(session);

@@ -13,6 +13,8 @@ enum {
     /* A reply holds some 80 KiB before it refers to the store.  With one read under way for each
      * 160 KiB of client_bytes_max, their replies cannot take more than half of it. */
     READ_RESERVE_BYTES = 160 << 10,
+    /* The node may end them all at once, in 0.1 us each.  Beyond it each session has one. */
+    UNDER_WAY_MAX = 16384,
     COSTLY_RUN_MAX = 32, /* replies of 4 MiB each then take half of the clients' default memory */
     SEND_BYTES = 256 << 10, /* gathered for a session in one turn */
 };
@@ -168,6 +170,26 @@ server__reply(struct session *session, const struct ftk_buffer *reply)
         server__cut(session, "there is no memory for its reply");
 }
 
+void
+server__gathered_give(struct session *session)
+{
+    struct ftk_buffer *gathered = &session->gathered;
+    size_t left = gathered->size - session->gathered_given;
+    size_t size = left < SERVER_STEP_BYTES ? left : SERVER_STEP_BYTES;
+
+    if (gathered->failed) {
+        server__cut(session, "there is no memory for its reply");
+        return;
+    }
+    server__reply(session, &(struct ftk_buffer){.bytes = gathered->bytes + session->gathered_given,
+                                                .size = size});
+    session->server->work -= (int64_t)(size >> 10);
+    session->giving = size < left;
+    session->gathered_given = session->giving ? session->gathered_given + size : 0;
+    if (!session->giving)
+        ftk_buffer_release(gathered);
+}
+
 /* Rule 9.  A session that holds nothing always has room. */
 bool
 server__has_room(const struct session *session)
@@ -177,7 +199,8 @@ server__has_room(const struct session *session)
     uint64_t window =
         session->call_bytes + (uint64_t)session->under_way * session->reply_bytes_guess;
 
-    if (session->under_way > 0 && server->reads * READ_RESERVE_BYTES >= bytes_max)
+    if (session->under_way > 0 &&
+        (server->reads * READ_RESERVE_BYTES >= bytes_max || server->under_way >= UNDER_WAY_MAX))
         return false;
     if (server->held_bytes > bytes_max - bytes_max / 4)
         return window + session->queued == 0;
@@ -357,6 +380,26 @@ redirect(struct call *call)
                      (struct route){.group = call->request.group, .slot = call->slot});
 }
 
+/* Not in `done`, for a node that loses its lead ends all its requests in one turn (rule 1). */
+static void
+word_outcome(struct call *call)
+{
+    struct server *server = call->session->server;
+    enum node_outcome outcome = call->request.outcome;
+
+    if (call->last)
+        resp_error(own_reply(call), "UNKNOWN The write may or may not have taken effect");
+    else if (outcome == NODE_FAILED)
+        try_again(server, own_reply(call), "The node cannot read its data");
+    else if (outcome == NODE_STALE && leads(server, call->request.group))
+        try_again(server, own_reply(call), "The node is not up to date");
+    else
+        redirect(call);
+    server->work--;
+    if (call->request.reply.bytes.failed)
+        server__cut(call->session, "there is no memory for its reply");
+}
+
 /* The call is over, with the reply that it has now.  `refused`: it has had no effect. */
 static void
 conclude(struct call *call, bool refused)
@@ -424,6 +467,7 @@ call_done(struct node_request *request)
     FTK_ASSERT(call->under_way && session->under_way > 0);
     call->under_way = false;
     session->under_way--;
+    session->server->under_way--;
     server__ready(session);
     if (request->kind == NODE_READ_MORE) {
         charge(call);
@@ -443,16 +487,10 @@ call_done(struct node_request *request)
         refused = call->kind == CALL_WRITE && reply_says_try_again(call);
     } else if (request->outcome == NODE_UNKNOWN && call->kind == CALL_WRITE) {
         session->server->counts.unknown++;
-        resp_error(own_reply(call), "UNKNOWN The write may or may not have taken effect");
         call->last = true;
         server__end(session);
-    } else if (request->outcome == NODE_FAILED) {
-        try_again(session->server, own_reply(call), "The node cannot read its data");
-    } else if (request->outcome == NODE_STALE && leads(session->server, request->group)) {
-        try_again(session->server, own_reply(call), "The node is not up to date");
-    } else if (call->kind != CALL_PIECE) {
-        redirect(call);
     }
+    call->unworded = request->outcome != NODE_DONE;
     conclude(call, refused);
     server__account(session);
 }
@@ -546,6 +584,7 @@ offer(struct session *session)
     call->under_way = server->submitted = true;
     session->under_way++;
     session->work += call->request.work;
+    server->under_way++;
     server->reads += call->kind == CALL_READ;
     session->alone |= call->alone;
     if (call->kind != CALL_PIECE) {
@@ -612,7 +651,7 @@ send_bytes(struct session *session, struct ftk_span bytes)
         return;
     server->options.host.send(server->options.host.context, session->socket, bytes);
     server->counts.output_bytes += bytes.size;
-    server->work -= (int64_t)(bytes.size >> 10);
+    server->work -= (int64_t)(bytes.size >> 9); /* the system's copy is the slower one */
     session->queued = server->options.host.queued(server->options.host.context, session->socket);
 }
 
@@ -650,6 +689,7 @@ fetch_more(struct session *session)
     if (node_submit(session->server->options.node, &call->request)) {
         call->under_way = session->server->submitted = true;
         session->under_way++;
+        session->server->under_way++;
     }
 }
 
@@ -676,6 +716,8 @@ server__deliver(struct session *session)
             call->kind == CALL_REPLY ? &call->bytes : &call->request.reply.bytes;
         bool last = call->last;
 
+        if (call->unworded && !call->silent)
+            word_outcome(call);
         bytes += reply->size;
         emit(session, reply);
         if (call->request.reply.rest != NULL)

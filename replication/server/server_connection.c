@@ -417,13 +417,22 @@ is_listed(const struct ftk_buffer *ids, uint64_t id)
     return ids->size == 0;
 }
 
+/* false: all are seen; or the step has had its share of work, and the command is run again. */
+static bool
+walk_on(struct command *command, int64_t work_end, struct session **session_out)
+{
+    command->again = command->stepping = --command->server->work < work_end;
+    return !command->again && (*session_out = server__walk(command->session)) != NULL;
+}
+
 void
 server__client_list(struct command *command)
 {
     const char *address = own_address(command->server);
-    struct ftk_buffer text = {0}, ids = {0};
-    struct session *session = NULL;
+    struct ftk_buffer *text = &command->session->gathered, ids = {0};
+    int64_t work_end = command->server->work - SERVER_STEP_WORK;
     bool normal = true, sound = command->count == 2;
+    struct session *session;
 
     if (command->count == 4 && server__is(argument(command, 2), "type"))
         sound = type_of(command, argument(command, 3), &normal);
@@ -431,12 +440,18 @@ server__client_list(struct command *command)
         sound = list_ids(command, &ids);
     else if (!sound)
         server__syntax_error(command);
-    while (sound && normal && (session = server__session_after(command->server, session)) != NULL)
+    while (sound && normal && walk_on(command, work_end, &session)) {
+        size_t size = text->size;
+
         if (session->state < SESSION_CUT && is_listed(&ids, session->id))
-            describe(session, address, &text);
-    text.failed |= ids.failed;
-    if (sound)
-        server__text(command, &text, true);
+            describe(session, address, text);
+        command->server->work -= (int64_t)((text->size - size) >> 8);
+    }
+    text->failed |= ids.failed;
+    if (sound && !command->again) {
+        resp_verbatim_begin(command->out, text->size);
+        resp_bulk_end((struct resp_out){text, command->out.resp3});
+    }
     ftk_buffer_release(&ids);
 }
 
@@ -487,8 +502,9 @@ server__client_kill(struct command *command)
 {
     bool by_address = command->count == 3;
     struct kill_filter filter = {.spares_caller = !by_address};
-    struct session *session = NULL;
-    int64_t killed = 0;
+    int64_t work_end = command->server->work - SERVER_STEP_WORK;
+    int64_t *killed = &command->session->progress.killed;
+    struct session *session;
 
     if (by_address)
         filter.address = argument(command, 2);
@@ -498,22 +514,25 @@ server__client_kill(struct command *command)
         if (n + 1 == command->count || !kill_option(command, n, &filter))
             return;
     }
-    while (!filter.nobody && (session = server__session_after(command->server, session)) != NULL) {
+    while (!filter.nobody && walk_on(command, work_end, &session)) {
         if (session->state >= SESSION_CUT ||
             (filter.id != 0 && session->id != (uint64_t)filter.id) ||
             (filter.address.bytes != NULL && !equals(filter.address, session->address)) ||
             (filter.spares_caller && session == command->session))
             continue;
-        killed++;
+        ++*killed;
         if (session == command->session)
-            server__end(session);
+            session->progress.killed_itself = true;
         else
             server__cut(session, NULL);
     }
-    command->server->work -= command->server->clients / 64;
+    if (command->again)
+        return;
+    if (command->session->progress.killed_itself)
+        server__end(command->session);
     if (!by_address)
-        resp_integer(command->out, killed);
-    else if (killed == 0)
+        resp_integer(command->out, *killed);
+    else if (*killed == 0)
         resp_error(command->out, "ERR No such client");
     else
         server__ok(command);

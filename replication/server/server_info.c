@@ -55,18 +55,10 @@ info_server(struct report *report)
 static void
 info_clients(struct report *report)
 {
-    struct session *session = NULL;
-    uint64_t blocked = 0, paused = 0;
-
-    while ((session = server__session_after(report->server, session)) != NULL) {
-        blocked += session->state == SESSION_OPEN && session->waiting;
-        paused += session->state == SESSION_OPEN && session->paused;
-    }
-    report->server->work -= report->server->clients / 64;
     number(report, "connected_clients", report->server->clients);
     number(report, "maxclients", report->server->options.clients_max);
-    number(report, "blocked_clients", blocked);
-    number(report, "paused_clients", paused);
+    number(report, "blocked_clients", report->server->waiting);
+    number(report, "paused_clients", report->server->paused);
 }
 
 static void
@@ -272,6 +264,8 @@ server__info(struct command *command)
 
 /* ---- CONFIG ---- */
 
+enum { SETTING_NAMES_BYTES = 512 }; /* of all together, about */
+
 struct setting {
     const char *name, *value;
     char digits[24];
@@ -321,6 +315,8 @@ server__config_get(struct command *command)
     struct setting setting;
     uint64_t count = 0;
 
+    if (!server__patterns_fit(command, 2, SETTING_NAMES_BYTES))
+        return;
     for (size_t i = 0; setting_at(command->server, i, &setting); i++) {
         struct ftk_span name = {(const uint8_t *)setting.name, strlen(setting.name)};
         bool matches = false;
@@ -350,6 +346,7 @@ server__config_set(struct command *command)
         struct setting setting;
         bool found = false;
 
+        command->server->work -= 4;
         for (size_t i = 0; !found && setting_at(command->server, i, &setting); i++)
             found = server__is(name, setting.name);
         if (!found) {

@@ -258,6 +258,10 @@ accept_routed(struct command *command, const struct request_command *found)
     session->next = NULL;
     if (session->unfinished == NULL)
         return false;
+    if (session->parser.bytes.size + command->count >
+        SERVER_STEP_BYTES) /* so that it seldom moves */
+        ftk_buffer_reserve(&session->unfinished->bytes,
+                           session->parser.bytes.size + 3 * command->count + SERVER_STEP_BYTES);
     session->unfinished->whole_shard = (found->flags & REQUEST_WHOLE_SHARD) != 0;
     session->unfinished->costly = (found->flags & REQUEST_COSTLY) != 0;
     return true;
@@ -408,6 +412,9 @@ execute(struct session *session)
     }
     if (!command.silent && (server->reply.size > 0 || server->reply.failed))
         server__reply(session, &server->reply);
+    if (command.silent)
+        ftk_buffer_release(&session->gathered);
+    session->giving = session->gathered.size > 0 || session->gathered.failed;
     if (!session->transaction.open && session->next == NULL && session->staged_bytes > 0)
         server__stages_drop(session);
     server->work -= (int64_t)(server->reply.size >> 7); /* words cost more than bytes do */
@@ -531,6 +538,9 @@ server__input(struct session *session)
             return true;
         if (session->next != NULL || session->whole != NULL) {
             going = server__submit(session);
+        } else if (session->giving) {
+            if ((going = server__has_room(session)))
+                server__gathered_give(session);
         } else {
             server->work--;
             going = !session->alone && server__has_room(session) && parse(session);

@@ -22,6 +22,7 @@ enum {
     SERVER_SHARE_BYTES = 64 << 10,   /* the same, and its input, when memory is scarce */
     SERVER_STREAM_BYTES = 512 << 10, /* with less queued, more of a large reply is fetched */
     SERVER_STEP_BYTES = 64 << 10,    /* of a request that are put together at a time */
+    SERVER_STEP_WORK = 256,          /* the same for a command of the server's own; see PASS_WORK */
     SERVER_BUSY_MS = 2000,           /* for so long a request is offered to a node that is busy */
     SERVER_TICK_MS = 100,
     SERVER_ONCE_ARGUMENTS = 3, /* KILN.ONCE CLIENT SEQUENCE */
@@ -70,6 +71,7 @@ struct call {
     bool alone;       /* nothing follows it until it is done (rule 6) */
     bool incomplete;  /* a stage that it needs has not been written */
     bool under_way;   /* it is the node's */
+    bool unworded;    /* the node has not done it, and the error that says so is still to be made */
     bool last;        /* its outcome is unknown: the connection ends behind its reply */
     struct ftk_buffer bytes;
     size_t charged; /* its part of session.call_bytes */
@@ -102,6 +104,8 @@ struct progress {
     struct route route;
     bool accepted;
     size_t added, offset; /* arguments that are in the request, and bytes of the next */
+    int64_t killed;       /* by CLIENT KILL, which takes steps too */
+    bool killed_itself;
 };
 
 struct session {
@@ -110,7 +114,10 @@ struct session {
     struct server *server;
     void *socket;
     enum session_state state;
-    bool is_ready, paused, input_ended;
+    bool is_ready; /* it is in `ready`; one that is there may not know it yet */
+    bool paused, input_ended;
+    bool counted_paused, counted_waiting; /* in server.paused and server.waiting */
+    uint32_t walkers;    /* sessions whose walk stands at this one, which is not freed meanwhile */
     uint64_t held_bytes; /* its part of server.held_bytes */
 
     /* What the client has said of itself. */
@@ -132,6 +139,11 @@ struct session {
     uint64_t wait_ms; /* since then */
     struct progress progress;
     struct transaction transaction;
+    struct session *walk; /* the last one that its CLIENT LIST or CLIENT KILL has seen */
+    /* The rest of a reply that is made in steps; when its command has ended, it leaves in steps. */
+    struct ftk_buffer gathered;
+    size_t gathered_given;
+    bool giving;
 
     /* Stages of the request that is being put together, or is under way. */
     struct ftk_buffer stages; /* of struct stage */
@@ -182,8 +194,9 @@ struct server {
     struct link ready;    /* they have something to do */
     struct link retrying; /* they look again in each turn */
     struct link ticking;  /* they look again every SERVER_TICK_MS */
-    uint32_t clients;
-    uint64_t reads; /* calls of the kind CALL_READ that are under way */
+    uint32_t clients, paused, waiting;
+    uint64_t under_way; /* calls of all sessions */
+    uint64_t reads;     /* calls of the kind CALL_READ that are under way */
     uint64_t id_last, held_bytes;
     struct server_counts counts;
 
@@ -241,7 +254,9 @@ void server__ready(struct session *session);
 void server__account(struct session *session);                 /* what it holds may have changed */
 void server__cut(struct session *session, const char *reason); /* reason: for the log, or NULL */
 void server__end(struct session *session);
-struct session *server__session_after(struct server *server, struct session *session);
+/* The next of all sessions, one step after the other; NULL ends the walk.  Those that come or go
+ * meanwhile may be left out. */
+struct session *server__walk(struct session *walker);
 
 /* ---- server_input.c ---- */
 
@@ -261,6 +276,7 @@ bool server__arity_fits(int arity, size_t count);
 struct call *server__call(struct command *command, enum call_kind kind, struct route route);
 void server__call_cancel(struct session *session); /* of session.next and session.unfinished */
 void server__reply(struct session *session, const struct ftk_buffer *reply);
+void server__gathered_give(struct session *session); /* a step; the last one ends session.giving */
 bool server__has_room(const struct session *session);
 bool server__submit(struct session *session);           /* false: session.next has to wait */
 bool server__deliver(struct session *session);          /* true: more could be delivered at once */
@@ -299,6 +315,9 @@ bool server__is(struct ftk_span text, const char *word); /* word: in small lette
 /* false: argument n is none, and the error is written. */
 bool server__integer(struct command *command, size_t n, int64_t *number_out);
 void server__syntax_error(struct command *command);
+/* Are the arguments from n on, as patterns, short enough to be matched against names of `bytes`
+ * bytes in all?  false: the error is written. */
+bool server__patterns_fit(struct command *command, size_t n, size_t bytes);
 /* Both add to the reply and release the buffer: a string, or elements that are in RESP already. */
 void server__text(struct command *command, struct ftk_buffer *text, bool verbatim);
 void server__elements(struct command *command, struct ftk_buffer *elements);

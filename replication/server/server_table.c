@@ -7,6 +7,12 @@
 
 #include "replication/server/server_internal.h"
 
+enum {
+    MATCH_STEPS_MAX = 512 << 10, /* a step is a byte of a pattern against one of a name: 5 ns */
+    COMMAND_NAMES_BYTES = 2048,  /* of all together, about */
+    NAMES_MAX = 256,             /* that COMMAND is asked about; there are fewer commands */
+};
+
 /* ---- for all commands ---- */
 
 bool
@@ -36,6 +42,21 @@ void
 server__syntax_error(struct command *command)
 {
     resp_error(command->out, "ERR syntax error");
+}
+
+bool
+server__patterns_fit(struct command *command, size_t n, size_t bytes)
+{
+    size_t steps = 0;
+
+    for (; n < command->count; n++)
+        steps += (command->arguments[n].bytes.size + 1) * bytes;
+    if (steps > MATCH_STEPS_MAX) {
+        resp_error(command->out, "ERR request is too large");
+        return false;
+    }
+    command->server->work -= (int64_t)(steps >> 7);
+    return true;
 }
 
 void
@@ -121,7 +142,7 @@ static const struct local_command commands[] = {
     {"client|info", 2, OWN, server__client_info, NULL, "Describe this connection"},
     {"client|kill", -3, MANAGING, server__client_kill, NULL,
      "Close connections, chosen by ID, ADDR, LADDR, TYPE, USER and SKIPME"},
-    {"client|list", -2, OWN | LOCAL_ADMIN, server__client_list, NULL,
+    {"client|list", -2, MANAGING, server__client_list, NULL,
      "Describe all connections, or those of a TYPE or an ID"},
     {"client|no-evict", 3, OWN | LOCAL_ADMIN | LOCAL_CHANGES, server__client_no_evict, NULL,
      "Be the last to be cut off when memory is short (ON, OFF)"},
@@ -315,6 +336,22 @@ count_of(const char *container)
     return count;
 }
 
+/* false: the error is written. */
+static bool
+names_fit(struct command *command)
+{
+    if (command->count <= 2 + NAMES_MAX)
+        return true;
+    resp_error(command->out, "ERR request is too large");
+    return false;
+}
+
+static uint64_t
+subcommands_of(const struct description *description)
+{
+    return description->local_flags & LOCAL_CONTAINER ? count_of(description->command.name) : 0;
+}
+
 static void
 command_count(struct command *command)
 {
@@ -419,7 +456,7 @@ static void
 write_info(struct resp_out out, const struct description *description)
 {
     const struct request_command *command = &description->command;
-    uint64_t subcommands = count_of(command->name);
+    uint64_t subcommands = subcommands_of(description);
     struct description sub;
 
     resp_array(out, 10);
@@ -445,6 +482,8 @@ command_info(struct command *command)
 {
     struct description description;
 
+    if (!names_fit(command))
+        return;
     resp_array(command->out, command->count > 2 ? command->count - 2 : count_of(NULL));
     for (size_t n = 0; command->count <= 2 && description_at(n, &description); n++)
         if (belongs_to(&description, NULL))
@@ -460,9 +499,10 @@ command_info(struct command *command)
 /* ---- COMMAND DOCS, LIST and GETKEYS ---- */
 
 static void
-write_docs(struct resp_out out, const struct request_command *command)
+write_docs(struct resp_out out, const struct description *description)
 {
-    uint64_t subcommands = count_of(command->name);
+    const struct request_command *command = &description->command;
+    uint64_t subcommands = subcommands_of(description);
     struct description sub;
 
     resp_text(out, command->name);
@@ -477,7 +517,7 @@ write_docs(struct resp_out out, const struct request_command *command)
     resp_map(out, subcommands);
     for (size_t n = 0; description_at(n, &sub); n++)
         if (belongs_to(&sub, command->name))
-            write_docs(out, &sub.command);
+            write_docs(out, &sub);
 }
 
 static void
@@ -488,15 +528,17 @@ command_docs(struct command *command)
     struct description description;
     uint64_t count = 0;
 
+    if (!names_fit(command))
+        return;
     for (size_t n = 0; command->count == 2 && description_at(n, &description); n++) {
         if (belongs_to(&description, NULL)) {
-            write_docs(out, &description.command);
+            write_docs(out, &description);
             count++;
         }
     }
     for (size_t n = 2; n < command->count; n++) {
         if (description_find(command->arguments[n].bytes, &description)) {
-            write_docs(out, &description.command);
+            write_docs(out, &description);
             count++;
         }
     }
@@ -536,6 +578,8 @@ command_list(struct command *command)
         server__syntax_error(command);
         return;
     }
+    if (!server__patterns_fit(command, 4, COMMAND_NAMES_BYTES))
+        return;
     for (size_t n = 0; description_at(n, &description); n++) {
         if (passes_filter(command, &description)) {
             resp_text((struct resp_out){&names, command->out.resp3}, description.command.name);

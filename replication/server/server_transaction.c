@@ -11,6 +11,7 @@
 #include "replication/server/server_internal.h"
 
 enum {
+    WATCH_STEP_BYTES = 256 << 10,    /* of keys whose slots are found at a time, in 0.6 ms */
     LOCAL_REPLY_BYTES_MAX = 4 << 20, /* of the replies that EXEC has to make on the loop */
 };
 
@@ -50,15 +51,24 @@ void
 server__watch(struct command *command)
 {
     struct transaction *transaction = &command->session->transaction;
-    struct route route = {0};
+    struct progress *progress = &command->session->progress;
+    struct route route;
     struct call *call;
 
     if (transaction->open) {
         resp_error(command->out, "ERR WATCH inside MULTI is not allowed");
         return;
     }
-    for (size_t n = 1; n < command->count; n++)
-        server__route_key(command->server, &route, command->arguments[n].bytes);
+    for (size_t bytes = 0; progress->routed + 1 < command->count;) {
+        struct ftk_span key = command->arguments[++progress->routed].bytes;
+
+        server__route_key(command->server, &progress->route, key);
+        if ((bytes += key.size + 1) >= WATCH_STEP_BYTES) {
+            command->again = command->stepping = true;
+            return;
+        }
+    }
+    route = progress->route;
     /* Keys of several WATCH commands need only be in one shard, as for Redis on one node. */
     if (route.crossed ||
         (transaction->watched.size > 0 && route.group != transaction->watched_route.group)) {
@@ -246,7 +256,7 @@ run_queued_local(struct command *command)
     local->run(command);
 }
 
-/* The next commands go into `request`; without one, all of their replies follow that of `exec`.
+/* The next commands go into `request`; without one, their replies are gathered.
  * false: the replies of the server's own commands are too large. */
 static bool
 add_queued(struct command *exec, struct ftk_buffer *request)
@@ -259,10 +269,12 @@ add_queued(struct command *exec, struct ftk_buffer *request)
                               .out = {&reply, exec->out.resp3},
                               .in_transaction = true};
     size_t begin = transaction->commands_added, left = transaction->commands.size - begin;
+    int64_t work_end = exec->server->work - SERVER_STEP_WORK;
 
     ftk_reader_span(&reader, begin);
     while (reader.left.size > 0 && transaction->reply_bytes <= LOCAL_REPLY_BYTES_MAX &&
-           (request == NULL || left - reader.left.size < SERVER_STEP_BYTES) && !reply.failed) {
+           left - reader.left.size < SERVER_STEP_BYTES && exec->server->work > work_end &&
+           !reply.failed) {
         exec->server->work--;
         if (take_piece(&reader, request))
             continue;
@@ -275,7 +287,7 @@ add_queued(struct command *exec, struct ftk_buffer *request)
         if (request != NULL)
             request_add_reply(request, ftk_buffer_span(&reply));
         else
-            ftk_buffer_add(exec->out.buffer, reply.bytes, reply.size);
+            ftk_buffer_add(&exec->session->gathered, reply.bytes, reply.size);
     }
     if (memory.failed || reply.failed)
         server__cut(exec->session, "there is no memory for its transaction");
@@ -363,11 +375,14 @@ server__exec(struct command *command)
     } else if (transaction->count_of_shard > 0 || watches) {
         fits = exec_on_shard(command, route);
     } else {
-        resp_array(command->out, transaction->count);
         fits = add_queued(command, NULL);
+        command->again = command->stepping =
+            fits && transaction->commands_added < transaction->commands.size;
+        if (fits && !command->again)
+            resp_array(command->out, transaction->count);
     }
     if (!fits) {
-        command->out.buffer->size = 0;
+        ftk_buffer_release(&command->session->gathered);
         resp_error(command->out,
                    "EXECABORT Transaction discarded because of: request is too large");
     }

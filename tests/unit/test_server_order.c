@@ -11,7 +11,7 @@
 #include "tests/cluster/support/manual_host.h"
 #include "tests/support/test.h"
 
-enum { HELD_MAX = 4096 };
+enum { HELD_MAX = 32768 };
 
 static struct node {
     uint32_t id, groups, leaders[2];
@@ -25,7 +25,7 @@ static struct node {
 } played;
 
 static struct manual_host host;
-static struct manual_client client, other;
+static struct manual_client client, other, crowd[10000];
 static uint64_t heap_bytes;
 
 /* ---- the node ---- */
@@ -618,7 +618,6 @@ all_sessions_together_have_few_reads_under_way(void)
 static void
 idle_sessions_cost_nothing(void)
 {
-    static struct manual_client crowd[10000];
     uint64_t bytes;
 
     begin();
@@ -838,7 +837,129 @@ refused_memory_costs_a_session_at_most(void)
     test_each_fault(FTK_FAULT_ALLOC, converse_with_faults, NULL);
 }
 
-TEST_MAIN("server_order", TEST(replies_keep_their_order_and_share_a_send),
+/* ---- the server's own commands take turns too ---- */
+
+enum { CROWD = 5000 };
+
+static void
+crowd_connect(void)
+{
+    for (size_t i = 0; i < CROWD; i++)
+        manual_connect(&host, &crowd[i]);
+}
+
+static void
+crowd_end(void)
+{
+    server_close(host.server);
+    host.server = NULL;
+    for (size_t i = 0; i < CROWD; i++)
+        manual_release(&crowd[i]);
+    end();
+}
+
+static void
+a_list_of_many_clients_takes_turns(void)
+{
+    const char *heard;
+    size_t size, lines = 0;
+    int head;
+
+    begin();
+    crowd_connect();
+    manual_send(&client, "client list\nping\n");
+    CHECK(turns_until_settled() >= 4);
+    REQUIRE(sscanf(heard = manual_hear(&client), "$%zu|%n", &size, &head) == 1);
+    REQUIRE_EQ(strlen(heard), (size_t)head + size + strlen("|+PONG|"));
+    CHECK_STR(heard + head + size, "|+PONG|");
+    for (; *heard != 0; heard++)
+        lines += *heard == '\n';
+    CHECK_EQ(lines, CROWD + 2);
+    CHECK_STR(manual_ask(&client, "client reply skip\nclient list\nping\n"), "+PONG|");
+    crowd_end();
+}
+
+static void
+clients_may_go_while_they_are_listed_or_killed(void)
+{
+    begin();
+    crowd_connect();
+    manual_send(&other, "client list\n");
+    manual_send(&crowd[CROWD - 1], "client list\n");
+    server_turn(host.server);
+    for (size_t i = 0; i < CROWD / 2; i++)
+        session_ended(crowd[i].session, true);
+    session_ended(crowd[CROWD - 1].session, true);
+    CHECK_HAS(manual_hear(&other), "id=5001 ");
+    manual_send(&client, "client kill skipme no\nping\n");
+    CHECK(turns_until_settled() >= 4);
+    CHECK_STR(manual_hear(&client), ":2501|");
+    CHECK(client.session == NULL && other.session == NULL && crowd[CROWD - 2].session == NULL);
+    crowd_end();
+
+    begin();
+    crowd_connect();
+    manual_send(&client, "client list\n");
+    server_turn(host.server);
+    crowd_end();
+}
+
+static void
+a_transaction_of_the_servers_commands_takes_turns(void)
+{
+    begin();
+    manual_send(&client, "multi\n");
+    for (int i = 0; i < 100000; i++)
+        manual_send(&client, "ping\n");
+    manual_hear(&client);
+    manual_send(&client, "exec\necho x\n");
+    CHECK(turns_until_settled() >= 20);
+    CHECK_EQ(client.heard.size, strlen("*100000\r\n$1\r\nx\r\n") + 100000 * 7);
+    CHECK_MEM(manual_hear(&client), "*100000|+PONG|", 14);
+    end();
+}
+
+static void
+long_patterns_and_many_names_are_refused(void)
+{
+    static const char *const beginnings[] = {"config get ", "command list filterby pattern ",
+                                             "command info", "command docs"};
+
+    begin();
+    for (size_t i = 0; i < 4; i++) {
+        manual_send(&client, beginnings[i]);
+        for (int n = 0; n < 600; n++)
+            manual_send(&client, i < 2 ? "*a" : " a");
+        CHECK_STR(manual_ask(&client, "\n"), "-ERR request is too large|");
+    }
+    end();
+}
+
+static void
+the_node_never_has_more_requests_than_it_can_end_in_a_turn(void)
+{
+    begin();
+    crowd_connect();
+    for (size_t i = 0; i < 200; i++)
+        for (int n = 0; n < 120; n++)
+            manual_send(&crowd[i], "incr a\n");
+    manual_host_settle(&host);
+    CHECK(played.count >= 16384 && played.count <= 16384 + 200);
+    played.leaders[0] = 2;
+    while (played.count > 0)
+        finish(played.count - 1, NODE_NOT_LEADER, NULL);
+    CHECK(turns_until_settled() >= 4);
+    for (size_t i = 0; i < 200; i++)
+        CHECK_EQ(strlen(manual_hear(&crowd[i])), 120 * strlen("-MOVED 15495 ::1:2|"));
+    crowd_end();
+}
+
+TEST_MAIN("server_order", TEST(a_list_of_many_clients_takes_turns),
+          TEST(clients_may_go_while_they_are_listed_or_killed),
+          TEST(a_transaction_of_the_servers_commands_takes_turns),
+          TEST(long_patterns_and_many_names_are_refused),
+          TEST(the_node_never_has_more_requests_than_it_can_end_in_a_turn),
+          TEST(replies_keep_their_order_and_share_a_send),
           TEST(a_later_run_of_reads_and_a_write_wait_for_the_reads),
           TEST(a_read_behind_writes_goes_through_the_log), TEST(watch_never_goes_through_the_log),
           TEST(no_write_overtakes_one_that_was_refused),
