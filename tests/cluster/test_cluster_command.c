@@ -108,6 +108,51 @@ password_is_sent_to_every_node(void)
     rig_close();
 }
 
+static bool
+cluster_tells(int place, const char *subcommand, const char *words)
+{
+    return rig_shell("redis-cli -p %s cluster %s | tr '\\r\\n' '  ' | grep -- '%s'",
+                     strrchr(ADDRESS(place), ':') + 1, subcommand, words) == 0;
+}
+
+/* Libraries that are told of no master give up for good. */
+static void
+member_without_a_leader_names_itself_as_the_master(void)
+{
+    const char *port;
+    char words[200];
+
+    rig_open(NULL);
+    rig_form();
+    rig_level(2);
+    port = strrchr(ADDRESS(2), ':') + 1;
+    rig_kill(0);
+    rig_kill(1);
+    RIG_UNTIL(cluster_tells(2, "info", "cluster_state:fail .*slots_ok:0 .*known_nodes:3 "));
+    snprintf(words, sizeof(words), "^0 16383 127.0.0.1 %s [0-9a-f]\\{40\\} *$", port);
+    RIG_UNTIL(cluster_tells(2, "slots", words));
+    snprintf(words, sizeof(words),
+             "^slots 0 16383 nodes id [0-9a-f]* port %s [^m]*role master .*online"
+             " .*role replica .*fail .*role replica .*fail $",
+             port);
+    CHECK(cluster_tells(2, "shards", words));
+    snprintf(words, sizeof(words),
+             "slave,fail? .*slave,fail? .*:%s@[0-9]* myself,master - .* connected 0-16383 *$",
+             port);
+    CHECK(cluster_tells(2, "nodes", words));
+    RIG_SHELL(0, "redis-cli -c -p %s get a | grep CLUSTERDOWN", port);
+
+    rig_start(0);
+    RIG_UNTIL(cluster_tells(2, "info", "cluster_state:ok"));
+    RIG_UNTIL(rig_shell("redis-cli -c -p %s set a 1 | grep OK", port) == 0);
+
+    rig_start(3); /* it waits to be joined */
+    CHECK(cluster_tells(3, "slots", "^ *$") && cluster_tells(3, "shards", "^ *$"));
+    CHECK(cluster_tells(3, "nodes", "myself,master - 0 0 0 connected *$"));
+    rig_close();
+}
+
 TEST_MAIN("cluster_command", TEST(wrong_command_lines_are_refused),
           TEST(status_tells_how_the_cluster_is), TEST(changes_that_cannot_be_are_refused),
-          TEST(join_at_a_wrong_address_can_be_repeated), TEST(password_is_sent_to_every_node))
+          TEST(join_at_a_wrong_address_can_be_repeated), TEST(password_is_sent_to_every_node),
+          TEST(member_without_a_leader_names_itself_as_the_master))

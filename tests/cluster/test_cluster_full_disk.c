@@ -15,7 +15,8 @@ enum { SMALL = 1 }; /* the place of the node with that disk */
 static void
 disk_unmount(void)
 {
-    umount2(rig_node(SMALL)->dir, MNT_DETACH);
+    for (int place = 0; place < 3; place++)
+        umount2(rig_node(place)->dir, MNT_DETACH);
 }
 
 static bool
@@ -148,7 +149,7 @@ follower_without_room_for_a_snapshot_says_so_and_waits(void)
 
 /* false: it is refused for lack of room. */
 static bool
-value_set(unsigned key, size_t size)
+value_set(int place, unsigned key, size_t size)
 {
     static const struct utils_access access = {.wait_ms = RIG_PATIENCE_MS};
     static const char value[1 << 20];
@@ -156,7 +157,7 @@ value_set(unsigned key, size_t size)
     bool done, refused;
 
     RIG_REQUIRE_OK(
-        utils_ask(&access, rig_node(SMALL)->address, &reply, "SET key%u %b", key, value, size));
+        utils_ask(&access, rig_node(place)->address, &reply, "SET key%u %b", key, value, size));
     done = reply->type == REDIS_REPLY_STATUS;
     refused = utils_reply_is(reply, "OOM");
     freeReplyObject(reply);
@@ -174,14 +175,74 @@ who_has_filled_the_disk_can_delete_and_go_on(void)
     RIG_SHELL(0, "fallocate -l 96m %s/other", rig_node(SMALL)->dir);
     rig_found(SMALL);
     rig_write("SET first 1");
-    while (value_set(count, 100000))
+    while (value_set(SMALL, count, 100000))
         count++;
     CHECK(count > 100);
-    CHECK(!value_set(count, 1 << 20));
+    CHECK(!value_set(SMALL, count, 1 << 20));
     rig_write("GET first");
     for (unsigned key = 0; key < count; key++)
         rig_write("DEL key%u", key);
-    RIG_UNTIL(value_set(0, 100000));
+    RIG_UNTIL(value_set(SMALL, 0, 100000));
+    rig_close();
+}
+
+/* Half of a small disk is kept from the data: with the other file, less than that is left. */
+static void
+cramp(int place)
+{
+    RIG_SHELL(0, "fallocate -l 132m %s/other", rig_node(place)->dir);
+}
+
+static void
+uncramp(int place)
+{
+    RIG_SHELL(0, "rm %s/other", rig_node(place)->dir);
+}
+
+static void
+refused_until_there_is_room_at(int place)
+{
+    RIG_UNTIL(!value_set(0, 0, 10));
+    CHECK(!value_set(0, 99, 10) && !value_set(0, 99, 1 << 20));
+    rig_write("DEL key0");
+    rig_write("GET key0");
+    if (rig_node(place)->pid == 0)
+        rig_start(place);
+    else
+        uncramp(place);
+    RIG_UNTIL(value_set(0, 0, 10));
+}
+
+/* The election time is long, so that the founder stays the leader. */
+static void
+data_are_refused_while_no_majority_has_room(void)
+{
+    static const char *const options[] = {"--election", "3s", NULL};
+    uint64_t keys;
+
+    if (!disk_begin("size=256m", options))
+        return;
+    for (int place = 0; place < 3; place += 2)
+        RIG_REQUIRE(mkdir(rig_node(place)->dir, 0700) == 0 &&
+                        mount("tmpfs", rig_node(place)->dir, "tmpfs", 0, "size=256m") == 0,
+                    "no tmpfs");
+    rig_form();
+    rig_level(0);
+    keys = rig_view_of(0).keys;
+    cramp(0);
+    RIG_UNTIL(rig_has_said(0, "nearly full"));
+    CHECK(value_set(0, 1, 10)); /* the followers are a majority */
+    cramp(1);
+    refused_until_there_is_room_at(0);
+    cramp(2); /* the leader alone has room */
+    refused_until_there_is_room_at(2);
+    rig_kill(2); /* the room of one that is dead does not count */
+    refused_until_there_is_room_at(2);
+    rig_write("DEL key0");
+    for (int place = 0; place < 3; place++) {
+        rig_level(place);
+        CHECK_EQ(rig_view_of(place).keys, keys + 1);
+    }
     rig_close();
 }
 
@@ -189,4 +250,5 @@ TEST_MAIN("cluster_full_disk", TEST(follower_resumes_when_there_is_room),
           TEST(leader_with_a_full_disk_stops_nobody),
           TEST(node_killed_on_a_full_disk_loses_nothing),
           TEST(follower_without_room_for_a_snapshot_says_so_and_waits),
-          TEST(who_has_filled_the_disk_can_delete_and_go_on))
+          TEST(who_has_filled_the_disk_can_delete_and_go_on),
+          TEST(data_are_refused_while_no_majority_has_room))
