@@ -50,6 +50,8 @@ static const struct utils_command commands[] = {
      utils_cluster_replace},
     {"cluster transfer", "ADDRESS [ID]", "Hand the lead to this member, or to any other.", 1, 2,
      REMOTE, utils_cluster_transfer},
+    {"cluster locate", "ADDRESS,ADDRESS,...",
+     "Tell members that have all moved where the others are.", 1, 1, REMOTE, utils_cluster_locate},
     {"cluster demo", "",
      "Run three nodes under load, kill the leader, and prove that nothing is lost.", 0, 0, 0,
      utils_cluster_demo},

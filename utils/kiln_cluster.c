@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/kiln_cluster.c -- kiln cluster status, join, remove, replace and transfer. */
+/* utils/kiln_cluster.c -- kiln cluster status, join, remove, replace, transfer and locate. */
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -14,6 +14,7 @@
 enum {
     ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */
     CHANGE_MS = 5 * 60 * 1000, /* without --timeout */
+    LOOK_EVERY_NS = 25 * 1000 * 1000,
     PASSWORD_MAX = 4096,
 };
 
@@ -286,6 +287,17 @@ progress_show(void *context, const char *words)
     fprintf(stderr, "waiting: %s\n", words);
 }
 
+/* The thread's last error says what it has waited for. */
+static int
+unfinished(const struct job *job)
+{
+    utils_complain(job->call,
+                   "not through in time (%s); it may still go through, and the "
+                   "same command waits for it again",
+                   ftk_error_last()->text);
+    return UTILS_UNFINISHED;
+}
+
 static int
 change_run(struct job *job, struct utils_change change)
 {
@@ -296,13 +308,8 @@ change_run(struct job *job, struct utils_change change)
     change.progress = progress_show;
     change.context = job;
     rc = utils_change_run(&job->route, &change, &id);
-    if (rc == FTK_TIMEOUT) {
-        utils_complain(job->call,
-                       "not through in time (%s); it may still go through, and the "
-                       "same command waits for it again",
-                       ftk_error_last()->text);
-        return UTILS_UNFINISHED;
-    }
+    if (rc == FTK_TIMEOUT)
+        return unfinished(job);
     if (rc != FTK_OK)
         return utils_complain(job->call, "%s", ftk_error_last()->text);
     printf("node %" PRIu64, id);
@@ -368,4 +375,80 @@ int
 utils_cluster_transfer(const struct utils_call *call)
 {
     return change_of_id(call, (struct utils_change){.kind = UTILS_TRANSFER});
+}
+
+/* ---- locate --------------------------------------------------------------------------------- */
+
+/* A node that has missed a member's joining says that it knows none; that member dials it. */
+static ftk_status
+moved_tell(const struct job *job, const struct utils_view *views, size_t count)
+{
+    ftk_status rc = FTK_OK;
+
+    for (const struct utils_view *to = views; to < views + count; to++) {
+        for (const struct utils_view *of = views; of < views + count; of++) {
+            redisReply *reply;
+
+            FTK_TRY(utils_ask(&job->route.access, to->address, &reply,
+                              "KILN.CLUSTER LOCATE %llu %s", (unsigned long long)of->id,
+                              of->peer_address));
+            freeReplyObject(reply);
+        }
+    }
+out:
+    return rc;
+}
+
+/* errors: FTK_NOTFOUND, with what it waits for. */
+static ftk_status
+moved_are_known(struct job *job, const struct utils_view *views, size_t count)
+{
+    struct utils_view leader;
+
+    if (utils_route_leader(&job->route, &leader) != FTK_OK)
+        return FTK_ANSWER(FTK_NOTFOUND, "there is no leader");
+    for (const struct utils_view *view = views; view < views + count; view++) {
+        const struct utils_member *member = utils_view_member(&leader, view->id);
+
+        if (member != NULL && (leader.changing || strcmp(member->peer, view->peer_address) != 0 ||
+                               strcmp(member->client, view->client_address) != 0))
+            return FTK_ANSWER(FTK_NOTFOUND, "the new addresses are not committed yet");
+    }
+    return FTK_OK;
+}
+
+int
+utils_cluster_locate(const struct utils_call *call)
+{
+    struct utils_view views[UTILS_MEMBERS_MAX];
+    struct job job;
+    int result = job_begin(call, &job);
+    size_t count = job.route.count;
+
+    if (result != UTILS_OK)
+        return result;
+    if (count < 2 || count > UTILS_MEMBERS_MAX) {
+        utils_complain(call, "name 2 to %d members, with commas between them", UTILS_MEMBERS_MAX);
+        return UTILS_USAGE;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (utils_view_ask(&job.route.access, job.route.addresses[i], &views[i]) != FTK_OK)
+            return utils_complain(call, "%s", ftk_error_last()->text);
+        if (views[i].id == 0)
+            return utils_complain(call, "%s is no member of a cluster", views[i].address);
+        if (strcmp(views[i].cluster, views[0].cluster) != 0)
+            return utils_complain(call, "%s and %s are of different clusters", views[0].address,
+                                  views[i].address);
+    }
+    if (moved_tell(&job, views, count) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    while (moved_are_known(&job, views, count) != FTK_OK) {
+        if (ftk_clock_ns() >= job.deadline_ns)
+            return unfinished(&job);
+        progress_show(&job, ftk_error_last()->text);
+        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+    }
+    for (size_t i = 0; i < count; i++)
+        printf("node %" PRIu64 " is at %s\n", views[i].id, views[i].client_address);
+    return UTILS_OK;
 }

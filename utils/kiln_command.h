@@ -113,6 +113,7 @@ int utils_cluster_join(const struct utils_call *call);
 int utils_cluster_remove(const struct utils_call *call);
 int utils_cluster_replace(const struct utils_call *call);
 int utils_cluster_transfer(const struct utils_call *call);
+int utils_cluster_locate(const struct utils_call *call);
 int utils_cluster_demo(const struct utils_call *call);
 
 #endif

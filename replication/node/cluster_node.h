@@ -206,6 +206,13 @@ struct node_change {
  */
 ftk_status node_change(struct node *node, const struct node_change *change, uint32_t *id_out);
 
+/*
+ * On any member, with or without a leader: the member `id` is dialed at this address until it
+ * greets with its own, or this node stops.  A wrong one harms nobody: a greeting says who answers.
+ * errors: FTK_NOTFOUND (this node keeps no link to such a member).
+ */
+ftk_status node_locate(struct node *node, uint32_t id, const char *peer_address);
+
 /* ---- status ---- */
 
 struct node_status {

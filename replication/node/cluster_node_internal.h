@@ -88,7 +88,7 @@ struct peer {
     uint8_t uuid[MEMBERS_UUID_BYTES];
     char peer_address[MEMBERS_ADDRESS_MAX], client_address[MEMBERS_ADDRESS_MAX];
     bool wanted;    /* it is a member, and a link to it is kept up */
-    bool announced; /* the addresses are its own word, not the configuration's */
+    bool announced; /* the addresses are its own word or an operator's, not the configuration's */
     union {
         struct {
             struct node_link *link, *bulk_in, *bulk_out; /* up */

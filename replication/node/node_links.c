@@ -425,8 +425,13 @@ peers_renew(struct node *node)
         }
         *peer = (struct peer){0};
     }
-    for (uint32_t i = 0; i < committed->count; i++)
-        peer_want(node, &committed->at[i]);
+    for (uint32_t i = 0; i < committed->count; i++) {
+        /* For its addresses: a node that starts does not know yet how much is committed. */
+        const struct member *newest =
+            members_find(group_members(node->groups), committed->at[i].id);
+
+        peer_want(node, newest != NULL ? newest : &committed->at[i]);
+    }
     EACH_GROUP (node, group) {
         const struct members *members = group_members(group);
 
@@ -439,6 +444,27 @@ peers_renew(struct node *node)
     for (uint32_t i = 0; i < PEERS_MAX; i++)
         node->peer_end = node->peers[i].wanted ? i + 1 : node->peer_end;
     node->members_changed = false;
+}
+
+ftk_status
+node_locate(struct node *node, uint32_t id, const char *peer_address)
+{
+    struct peer *peer = peer_find(node, id);
+
+    FTK_ASSERT(members_address_is_sound(peer_address));
+    if (peer == NULL || !peer->wanted)
+        return FTK_FAIL(FTK_NOTFOUND, "this node knows no other member %" PRIu32, id);
+    if (peer->link != NULL || strcmp(peer->peer_address, peer_address) == 0)
+        return FTK_OK;
+    node__clock(node);
+    ftk_log(node->options.log, FTK_LOG_INFO, "is told that node %" PRIu32 " is at %s", id,
+            peer_address);
+    snprintf(peer->peer_address, sizeof(peer->peer_address), "%s", peer_address);
+    peer->announced = true;
+    if (peer->dialing != NULL)
+        link_end(peer->dialing);
+    peer->dial_ms = dial_time(node, peer);
+    return FTK_OK;
 }
 
 void

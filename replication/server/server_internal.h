@@ -408,6 +408,7 @@ void server__kiln_status(struct command *command);
 void server__kiln_join(struct command *command);
 void server__kiln_remove(struct command *command);
 void server__kiln_transfer(struct command *command);
+void server__kiln_locate(struct command *command);
 void server__kiln_token(struct command *command);
 void server__kiln_after(struct command *command);
 

@@ -180,6 +180,21 @@ server__kiln_transfer(struct command *command)
         begin_change(command, &change);
 }
 
+void
+server__kiln_locate(struct command *command)
+{
+    char address[MEMBERS_ADDRESS_MAX];
+    uint32_t id;
+
+    if (!take_id(command, 2, &id) || !take_address(command, 3, address))
+        return;
+    command->server->submitted = true;
+    if (node_locate(command->server->options.node, id, address) == FTK_OK)
+        resp_status(command->out, "OK");
+    else
+        resp_error(command->out, "ERR %s", ftk_error_last()->text);
+}
+
 /* ---- tokens: an index for each group, in their order, with dots between them ---- */
 
 void

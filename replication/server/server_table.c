@@ -203,6 +203,8 @@ static const struct local_command commands[] = {
     {"kiln.cluster", -2, LOCAL_CONTAINER, NULL, "cluster", "Commands about members"},
     {"kiln.cluster|join", -5, MANAGING, server__kiln_join, NULL,
      "Begin to add a member: UUID PEER_ADDRESS CLIENT_ADDRESS [REPLACES ID]"},
+    {"kiln.cluster|locate", 4, MANAGING, server__kiln_locate, NULL,
+     "Tell this node where a member that has moved is: ID PEER_ADDRESS"},
     {"kiln.cluster|remove", 3, MANAGING, server__kiln_remove, NULL,
      "Begin to remove the member with this ID"},
     {"kiln.cluster|status", 2, ALWAYS, server__kiln_status, NULL,

@@ -265,8 +265,52 @@ node_of_another_cluster_is_refused(void)
     rig_close();
 }
 
+/* One of them even gets the addresses that another had. */
+static void
+all_move_at_once_and_are_told_of_each_other(void)
+{
+    static const int places[] = {3, 4, 0};
+
+    rig_open(NULL);
+    rig_form();
+    rig_write("SET before 1");
+    for (int i = 0; i < 3; i++) {
+        rig_kill(i);
+        RIG_SHELL(0, "mv node%d node%d", i, places[i]);
+    }
+    for (int i = 0; i < 3; i++)
+        rig_start(places[i]);
+    RIG_UNTIL(rig_has_said(0, "has another directory"));
+    CLUSTER(5, "status %s", ADDRESS(3));
+    rig_start(1);
+    CLUSTER(1, "locate %s,%s", ADDRESS(3), ADDRESS(1));
+    CHECK_HAS(rig_shell_output(), "is no member");
+    rig_kill(1);
+    CLUSTER(2, "locate %s", ADDRESS(3));
+    for (int again = 0; again < 2; again++)
+        CLUSTER(0, "locate %s,%s,%s", ADDRESS(3), ADDRESS(4), ADDRESS(0));
+    rig_write("SET after 1");
+
+    for (int i = 0; i < 3; i++)
+        rig_level(places[i]);
+    for (int i = 0; i < 3; i++) {
+        rig_kill(places[i]);
+        RIG_SHELL(0, ": >%s", rig_node(places[i])->output);
+    }
+    for (int i = 0; i < 3; i++)
+        rig_start(places[i]);
+    RIG_UNTIL(rig_shell("$KILN cluster status %s", ADDRESS(4)) == 0);
+    RIG_UNTIL(
+        rig_shell("redis-cli -c -p %s get before | grep -x 1", strrchr(ADDRESS(0), ':') + 1) == 0);
+    /* They have not dialed where the others were, though no checkpoint has the new addresses. */
+    RIG_SHELL(1, "cat %s %s %s | grep 'cannot reach node 2 at %s'", rig_node(3)->output,
+              rig_node(4)->output, rig_node(0)->output, rig_node(1)->peer_address);
+    rig_close();
+}
+
 TEST_MAIN("cluster_members", TEST(cluster_grows_and_shrinks_under_load),
           TEST(lead_is_handed_over_without_doubt), TEST(join_outlives_its_command_and_its_leader),
           TEST(follower_behind_the_log_gets_a_snapshot), TEST(wiped_node_comes_back_under_a_new_id),
           TEST(living_leader_is_replaced), TEST(old_copy_of_a_stopped_node_is_refused),
-          TEST(old_copy_of_a_running_node_is_refused), TEST(node_of_another_cluster_is_refused))
+          TEST(old_copy_of_a_running_node_is_refused), TEST(node_of_another_cluster_is_refused),
+          TEST(all_move_at_once_and_are_told_of_each_other))

@@ -82,6 +82,14 @@ node_change(struct node *node, const struct node_change *change, uint32_t *id_ou
     return node->change_status == FTK_OK ? FTK_OK : FTK_FAIL(node->change_status, "a reason");
 }
 
+ftk_status
+node_locate(struct node *node, uint32_t id, const char *peer_address)
+{
+    node->change.member.id = id;
+    snprintf(node->change.member.peer_address, MEMBERS_ADDRESS_MAX, "%s", peer_address);
+    return id == 2 ? FTK_OK : FTK_FAIL(FTK_NOTFOUND, "a reason");
+}
+
 void
 node_status(const struct node *node, struct node_status *status_out)
 {
@@ -954,6 +962,18 @@ the_node_never_has_more_requests_than_it_can_end_in_a_turn(void)
     crowd_end();
 }
 
+static void
+a_node_without_a_leader_is_told_where_a_member_is(void)
+{
+    begin();
+    played.leaders[0] = 0;
+    CHECK_STR(manual_ask(&client, "kiln.cluster locate 9 d:1\nkiln.cluster locate 2 d:14\n"),
+              "-ERR a reason|+OK|");
+    CHECK_HAS(manual_ask(&client, "kiln.cluster locate 2 nowhere\n"), "is not an address");
+    CHECK_STR(played.change.member.peer_address, "d:14");
+    end();
+}
+
 TEST_MAIN("server_order", TEST(a_list_of_many_clients_takes_turns),
           TEST(clients_may_go_while_they_are_listed_or_killed),
           TEST(a_transaction_of_the_servers_commands_takes_turns),
@@ -979,4 +999,5 @@ TEST_MAIN("server_order", TEST(a_list_of_many_clients_takes_turns),
           TEST(many_watched_keys_take_turns), TEST(costly_commands_wait_for_the_writes),
           TEST(a_session_has_the_work_of_one_request_under_way),
           TEST(a_slow_reader_is_paused_and_then_cut_off),
-          TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most))
+          TEST(the_largest_go_when_all_hold_too_much), TEST(refused_memory_costs_a_session_at_most),
+          TEST(a_node_without_a_leader_is_told_where_a_member_is))
