@@ -77,6 +77,7 @@ walk_each(void *context, struct ftk_span stored, struct ftk_span value)
          run->work - walk->work_before > REQUEST_WORK_MAX / 16 ||
          run->out.buffer->size - walk->mark.bytes >= SCAN_PAGE_BYTES)) {
         walk->next = ftk_get_be64(stored.bytes) >> CURSOR_SHIFT;
+        run__visit(run, stored.size + value.size);
         return false;
     }
     walk->position = ftk_get_be64(stored.bytes);

@@ -126,8 +126,8 @@ key_bound(const struct command *command, size_t count)
     if (run == command__incrbyfloat)
         return BOUND_FLOAT;
     if ((run == command__set && count == 3) || run == command__mset || run == command__setex ||
-        run == command__setnx || run == command__del || run == command__exists ||
-        run == command__item_change || run == command__batch)
+        run == command__setnx || run == command__incr || run == command__del ||
+        run == command__exists || run == command__item_change || run == command__batch)
         return BOUND_KEY;
     return BOUND_VALUE;
 }

@@ -9,6 +9,7 @@
  */
 #include <inttypes.h>
 
+#include "replication/machine/request.h"
 #include "replication/node/cluster_node_internal.h"
 
 enum {
@@ -129,6 +130,21 @@ apply_release(struct job *job)
         payload_drop(apply->payloads[i]);
 }
 
+/* Replies are held, and their clients wait, until the job ends: so it is one request's work. */
+static uint64_t
+work_last(const struct group *group, uint64_t last)
+{
+    uint64_t work = 0;
+
+    for (const struct node_request *request = group->waiters.head;
+         request != NULL && request->index <= last; request = request->next) {
+        work += request->work;
+        if (work > REQUEST_WORK_MAX && request->index > group->applied.index + 1)
+            return request->index - 1;
+    }
+    return last;
+}
+
 /* The last entry of the group that the next job takes. */
 static uint64_t
 run_last(const struct group *group)
@@ -141,7 +157,7 @@ run_last(const struct group *group)
         while (group_log_weight(&group->log, applied, last + 1) <= aim)
             last++;
     }
-    return max_u64(last, applied);
+    return max_u64(work_last(group, last), applied);
 }
 
 /* Waiters are in the order of terms and indexes, and so are the entries that they meet here. */

@@ -179,7 +179,8 @@ many(const char *name, const char *word, size_t count, size_t keys, bool values)
 
 #define WORK_FORMS                                                                                 \
     REDIS_FORMS                                                                                    \
-    "|scan 0|scan 0 match P count 100|randomkey|dbsize|flushdb|flushall|kiln.get C I|"             \
+    "|scan 0 count 1|scan 0 count 3|"                                                              \
+    "scan 0 match P count 100|randomkey|dbsize|flushdb|flushall|kiln.get C I|"                     \
     "kiln.put C I V|kiln.put C I V ifpresent|kiln.del C I|kiln.batch C put I V del I ifpresent I|" \
     "kiln.batch C del I del I|kiln.range C - +|kiln.range C - + limit 1|kiln.count C - +|"         \
     "kiln.drop C|kiln.collections|kiln.digest|cluster countkeysinslot 15495|cluster "              \

@@ -61,6 +61,35 @@ check_value(const char *before, size_t size, const char *behind)
 
 /* ---- pipelines ---- */
 
+static uint64_t
+applies(void)
+{
+    struct node_status status;
+
+    node_status(single.node, &status);
+    return status.applies;
+}
+
+/* In its entry the other would be told to try again; in its job it would be answered no sooner. */
+static void
+a_request_that_can_be_much_work_has_an_entry_and_a_job_of_its_own(void)
+{
+    uint64_t before;
+
+    begin();
+    CHECK_STR(manual_ask(&client, "setrange a 5699 x\nmulti\nset a2{a} 1\n"), ":5700|+OK|+QUEUED|");
+    for (int n = 0; n < 5; n++)
+        CHECK_STR(manual_ask(&client, "lcs a a len\n"), "+QUEUED|");
+    before = applies();
+    manual_send(&client, "exec\n");
+    manual_send(&other, "set b 1\n");
+    CHECK_STR(manual_hear(&other), "+OK|");
+    CHECK_HAS(manual_hear(&client), "-ERR the request is more work");
+    CHECK_EQ(applies() - before, 2);
+    CHECK_STR(manual_ask(&client, "exists a2{a}\n"), ":0|");
+    end();
+}
+
 /* One command on one of a few counters, and the reply that it must have. */
 static void
 draw_command(struct ftk_random *random, unsigned counters[4], struct ftk_buffer *sent,
@@ -384,6 +413,7 @@ large_replies_count_before_more_are_made(void)
 }
 
 TEST_MAIN("server_sessions", TEST(a_pipeline_is_answered_as_if_one_by_one),
+          TEST(a_request_that_can_be_much_work_has_an_entry_and_a_job_of_its_own),
           TEST(replies_can_be_switched_off), TEST(each_request_has_the_protocol_of_its_time),
           TEST(a_watched_key_that_changes_voids_the_transaction),
           TEST(a_queued_command_has_no_effect_without_exec),
