@@ -247,6 +247,8 @@ sim_file_read(struct ftk_file *base, void *memory, size_t size, uint64_t offset)
     struct sim_file *file = file_of(base);
     struct simdisk *disk = sim_of(base->disk);
 
+    if (disk->read_hook != NULL)
+        disk->read_hook(disk->read_hook_context, base->path);
     ftk_mutex_lock(&disk->mutex);
     ftk_status rc = sim_transfer_check(file, FTK_IO_READ, memory, size, offset);
     if (rc == FTK_OK)
@@ -603,6 +605,14 @@ simdisk_hook(struct simdisk *disk, void (*hook)(void *context, struct simdisk *d
     disk->hook = hook;
     disk->hook_context = context;
     ftk_mutex_unlock(&disk->mutex);
+}
+
+void
+simdisk_hook_reads(struct simdisk *disk, void (*hook)(void *context, const char *path),
+                   void *context)
+{
+    disk->read_hook = hook;
+    disk->read_hook_context = context;
 }
 
 uint64_t

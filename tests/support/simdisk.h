@@ -60,6 +60,9 @@ struct ftk_disk *simdisk_disk(struct simdisk *disk);
  * the caller of the change learns of it, without the disk's lock.  step counts from 1. */
 void simdisk_hook(struct simdisk *disk,
                   void (*hook)(void *context, struct simdisk *disk, uint64_t step), void *context);
+/* Called before every synchronous read, without the disk's lock.  Set it while no thread reads. */
+void simdisk_hook_reads(struct simdisk *disk, void (*hook)(void *context, const char *path),
+                        void *context);
 uint64_t simdisk_steps(struct simdisk *disk);
 
 /*

@@ -151,6 +151,8 @@ struct simdisk {
     uint64_t steps;
     void (*hook)(void *context, struct simdisk *disk, uint64_t step);
     void *hook_context;
+    void (*read_hook)(void *context, const char *path);
+    void *read_hook_context;
 
     struct sim_node **nodes; /* by id; NULL where free */
     size_t nodes_count;

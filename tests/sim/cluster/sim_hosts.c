@@ -9,6 +9,7 @@
 
 #define NEVER UINT64_MAX
 #define WALL_START_MS UINT64_C(1800000000000)
+#define LOG_DIR "/log"
 #define SEGMENT_BYTES (2u << 20)
 
 static void turn(struct sim_host *host);
@@ -157,6 +158,17 @@ after_disk_step(void *context, struct simdisk *disk, uint64_t step)
     sim_job_may_rest(host, 1u << NODE_LANE_LOG); /* the engine holds locks at its steps */
 }
 
+static void
+before_disk_read(void *context, const char *path)
+{
+    struct sim_host *host = context;
+
+    if (host->node == NULL || strncmp(path, LOG_DIR, strlen(LOG_DIR)) != 0)
+        return;
+    host->sim->counters[SIM_LOADS]++;
+    sim_job_may_rest(host, 1u << NODE_LANE_READ | 1u << NODE_LANE_APPLY);
+}
+
 bool
 sim_host_disk_failed(struct sim_host *host)
 {
@@ -217,7 +229,7 @@ static ftk_status
 open_process(struct sim_host *host)
 {
     struct sim *sim = host->sim;
-    struct rfl_streams_options log = {simdisk_disk(host->disk), &host->log, "/log", SEGMENT_BYTES,
+    struct rfl_streams_options log = {simdisk_disk(host->disk), &host->log, LOG_DIR, SEGMENT_BYTES,
                                       false};
     struct node_options options = sim->plan.node;
     ftk_status rc = FTK_OK;
@@ -280,6 +292,7 @@ sim_host_start(struct sim_host *host)
     if (host->disk == NULL)
         host->disk = simdisk_new(&(struct simdisk_options){.seed = ftk_random_next(&sim->random)});
     simdisk_hook(host->disk, after_disk_step, host);
+    simdisk_hook_reads(host->disk, before_disk_read, host);
     sim_host_fill(host, host->full);
     host->life++;
     host->disk_faults = simdisk_failed(host->disk);

@@ -184,14 +184,12 @@ on_begin(struct sim *sim, void *subject, uint64_t tag)
 {
     struct sim_host *host = host_of(sim, tag);
     struct node_job *job = subject;
-    uint64_t reads = 0;
 
     if (host == NULL || sim_host_puts_off(host, on_begin, job, tag))
         return;
     if (host->stuck && lane_of(tag) == NODE_LANE_LOG)
         return;
     sim->counters[SIM_OVERLAPS] += host->threads != NULL;
-    reads = simdisk_count(host->disk, SIMDISK_READ);
     if (host->short_until > sim->now && !sim->calm && sim_chance(sim, 2)) {
         ftk_fault_arm(FTK_FAULT_ALLOC, sim_spread(&sim->random, 1, 64), 1 + sim_below(sim, 3));
         job->run(job);
@@ -203,8 +201,6 @@ on_begin(struct sim *sim, void *subject, uint64_t tag)
     } else {
         job->run(job);
     }
-    if (!sim->plan.kiln)
-        sim->counters[SIM_LOADS] += simdisk_count(host->disk, SIMDISK_READ) > reads;
     job_ended(host, job, tag);
 }
 
