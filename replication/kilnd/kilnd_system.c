@@ -52,6 +52,7 @@ kilnd_system_begin(int *bell_out)
     if (bell < 0)
         return FTK_FAIL_OS(FTK_NOMEM, errno, "cannot make an eventfd: %s", strerror(errno));
     umask(S_IRWXG | S_IRWXO);
+    sigaction(SIGHUP, &ignore, NULL); /* systemd would take that end for a wanted one */
     sigaction(SIGPIPE, &ignore, NULL);
     sigaction(SIGXFSZ, &ignore, NULL);
     sigaction(SIGTERM, &stop, NULL);

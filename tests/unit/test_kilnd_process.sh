@@ -124,6 +124,8 @@ ends 0
 
 # ---- a second signal ends it at once; both wait while it is stopped
 start --dir node
+kill -HUP "$pid"
+says PONG ping || fault "SIGHUP ends it"
 is_stopped() { grep -q '^State:.T' "/proc/$pid/status"; }
 kill -STOP "$pid"
 soon is_stopped && kill -TERM "$pid" && kill -INT "$pid"
