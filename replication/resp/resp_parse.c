@@ -164,6 +164,7 @@ in_inline(struct resp_parser *parser, struct ftk_span *input)
 
     if (found != LINE_WHOLE)
         return found == LINE_CUT ? RESP_MORE : broken(parser, "too big inline request");
+    parser->steps += (uint32_t)line.size;
     while (line.size > 0) {
         size_t offset = parser->bytes.size;
 
@@ -296,12 +297,14 @@ resp_parse(struct resp_parser *parser, const struct resp_limits *limits, struct 
     enum resp_event event = RESP_MORE;
 
     FTK_ASSERT(limits->piece_bytes > 0 && limits->command_bytes <= UINT32_MAX);
+    parser->steps = 0;
     if (parser->state == RESP_AT_END || parser->state == RESP_BROKEN)
         return parser->state == RESP_AT_END ? RESP_COMMAND : RESP_ERROR;
     if (parser->piece_given)
         parser->piece.size = 0;
     parser->piece_given = false;
     while (event == RESP_MORE && (input->size > 0 || parser->state == RESP_AT_BULK)) {
+        parser->steps++;
         event = step(parser, limits, input);
         if (parser->line.failed || parser->arguments.failed || parser->bytes.failed ||
             parser->piece.failed)

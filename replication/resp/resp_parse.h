@@ -50,6 +50,7 @@ struct resp_parser {
     uint32_t announced;          /* arguments of the command */
     uint32_t left;               /* bytes of the bulk string, or of its end, that are to come */
     bool piece_given;            /* the caller has seen `piece` */
+    uint32_t steps;              /* of the last resp_parse, each some 10 ns, besides its copying */
     struct ftk_buffer line;      /* the beginning of one that was cut */
     struct ftk_buffer arguments; /* of struct resp_argument */
     struct ftk_buffer bytes, piece;

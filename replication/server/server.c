@@ -14,7 +14,7 @@
 enum {
     /* A unit of work is a command or a KiB, about a microsecond; a visit with its send is 16.  Two
      * passes then stay well below the 10 ms that the loop may be held. */
-    PASS_WORK = 4096,
+    PASS_WORK = 3072,
     VISIT_WORK = 16,
     FREE_WORK_BYTES = 4 << 10, /* to free so many is a unit too */
     RETRY_MS = 5,

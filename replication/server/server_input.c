@@ -11,7 +11,7 @@
 
 enum {
     SESSION_WORK = 512,     /* of one session in one pass; see PASS_WORK */
-    PARSE_BYTES = 64 << 10, /* that the parser is given at a time */
+    PARSE_BYTES = 32 << 10, /* that the parser is given at a time */
     /* Those that dispatch may look at: an unknown command's error quotes up to 3 + 1 + 128 / 3. */
     FIRST_ARGUMENTS = 48,
     ARGUMENT_COST = 16, /* of a step's bytes, for each argument besides its own */
@@ -508,7 +508,7 @@ parse(struct session *session)
     enum resp_event event = resp_parse(&session->parser, &limits, &input);
 
     session->input_offset += offered - input.size;
-    session->server->work -= (int64_t)((offered - input.size) >> 10);
+    session->server->work -= (int64_t)((offered - input.size) >> 10) + (session->parser.steps >> 6);
     switch (event) {
     case RESP_COMMAND: return execute(session);
     case RESP_LARGE: begin_large(session); return true;

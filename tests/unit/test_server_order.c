@@ -927,6 +927,19 @@ a_transaction_of_the_servers_commands_takes_turns(void)
     end();
 }
 
+/* Each byte of them is twenty times the work of one of a value. */
+static void
+empty_lines_count_as_work(void)
+{
+    static char lines[(1 << 20) + 1];
+
+    begin();
+    memset(lines, '\n', sizeof(lines) - 1);
+    manual_send(&client, lines);
+    CHECK(turns_until_settled() >= 8);
+    end();
+}
+
 static void
 long_patterns_and_many_names_are_refused(void)
 {
@@ -976,7 +989,7 @@ a_node_without_a_leader_is_told_where_a_member_is(void)
 
 TEST_MAIN("server_order", TEST(a_list_of_many_clients_takes_turns),
           TEST(clients_may_go_while_they_are_listed_or_killed),
-          TEST(a_transaction_of_the_servers_commands_takes_turns),
+          TEST(a_transaction_of_the_servers_commands_takes_turns), TEST(empty_lines_count_as_work),
           TEST(long_patterns_and_many_names_are_refused),
           TEST(the_node_never_has_more_requests_than_it_can_end_in_a_turn),
           TEST(replies_keep_their_order_and_share_a_send),
