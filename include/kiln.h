@@ -548,9 +548,11 @@ KILN_API kiln_status kiln_range_estimate(kiln_txn *txn, kiln_coll coll, kiln_sli
                                          kiln_slice high, uint64_t *count_out);
 
 /*
- * Bulk builder: fill an empty collection from keys in strictly ascending order, with pages at least as full as puts leave them; it is not faster than puts in that order.  Until its end the collection reads as empty, and changes of it, savepoints (also
- * their release and rollback) and the commit, which then aborts, are KILN_STATE.  KILN_INVALID: a
- * key not above its predecessor.  A builder outlives its transaction until it is ended or aborted.
+ * Bulk builder: fill an empty collection from keys in strictly ascending order, with pages at least
+ * as full as puts leave them; it is not faster than puts in that order.  Until its end the
+ * collection reads as empty, and changes of it, savepoints (also their release and rollback) and
+ * the commit, which then aborts, are KILN_STATE.  KILN_INVALID: a key not above its predecessor.  A
+ * builder outlives its transaction until it is ended or aborted.
  */
 typedef struct kiln_bulk kiln_bulk;
 KILN_API kiln_status kiln_bulk_begin(kiln_txn *txn, kiln_coll coll, kiln_bulk **bulk_out);
