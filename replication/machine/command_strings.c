@@ -400,3 +400,37 @@ command__incrbyfloat(struct run *run)
     key__set(run, &key, record);
     resp_bulk(run->out, record.value.bytes.bytes, record.value.bytes.size);
 }
+
+/* ---- blind writes ---- */
+
+/* It is one that due_read takes at any time of the shard's clock. */
+static bool
+is_time_to_live(struct ftk_span text)
+{
+    int64_t number;
+
+    return text__integer(text, &number) && number > 0 &&
+           (uint64_t)number <= (INT64_MAX - ENTRY_TIME_MAX) / 1000;
+}
+
+bool
+command__is_blind(const struct part *part)
+{
+    struct ftk_reader reader = {.left = part->bytes};
+    struct ftk_span args[5] = {{0}};
+    const struct command *command;
+
+    for (size_t n = 0; n < 5 && n < part->number; n++)
+        args[n] = request__argument_read(&reader).bytes;
+    if ((command = command__find(args[0])) == NULL)
+        return false;
+    if (command->run == command__mset)
+        return !command->variant && part->number >= 3 && part->number % 2 == 1;
+    if (command->run == command__setex)
+        return part->number == 4 && is_time_to_live(args[2]);
+    if (command->run != command__set)
+        return false;
+    return part->number == 3 ||
+           (part->number == 5 && (text__is(args[3], "ex") || text__is(args[3], "px")) &&
+            is_time_to_live(args[4]));
+}

@@ -337,6 +337,7 @@ void run__arity_error(struct run *run, const char *name);
 
 const struct command *command__find(struct ftk_span name);
 size_t command__key_last(const struct request_command *command, size_t count);
+bool command__is_blind(const struct part *part);
 uint64_t command__work_bound(const struct part *part);
 
 enum { TIME_SECONDS = 1, TIME_ABSOLUTE = 2 }; /* variants of commands with a time */

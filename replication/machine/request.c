@@ -94,6 +94,20 @@ request_work_bound(struct ftk_span request)
     return machine__min(bound, REQUEST_WORK_MAX + 1);
 }
 
+bool
+request_is_blind(struct ftk_span request)
+{
+    struct ftk_reader reader = {.left = request};
+    struct request_head head;
+    struct part part;
+
+    /* No argument of so short a request is too long for a key, and it is not too much work. */
+    return request.size <= KEY_MAX && request__head_read(&reader, &head) && head.client.size == 0 &&
+           !(head.flags & REQUEST_TRANSACTION) && request__part_read(&reader, &part) &&
+           ftk_reader_ended(&reader) && part.kind == PART_COMMAND && !part.staged &&
+           command__is_blind(&part);
+}
+
 void
 request_entry_begin(struct ftk_buffer *entry)
 {

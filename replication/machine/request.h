@@ -101,6 +101,10 @@ void request_staged(struct ftk_buffer *request, uint64_t stage,
  * that is more.  The requests of an entry should together stay within REQUEST_WORK_MAX, unless it
  * has only one: behind so much work the others are answered with -TRYAGAIN. */
 uint64_t request_work_bound(struct ftk_span request);
+/* A *blind write* has the reply REQUEST_BLIND_REPLY whatever the state, in an entry that is within
+ * REQUEST_WORK_MAX: MSET, SETEX, PSETEX, and SET with no option but EX or PX, without an id. */
+bool request_is_blind(struct ftk_span request);
+#define REQUEST_BLIND_REPLY "+OK\r\n"
 
 /* ---- entries ---- */
 

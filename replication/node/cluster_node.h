@@ -223,6 +223,7 @@ struct node_status {
     uint64_t starts;
     uint64_t log_bytes, log_cache_bytes, log_disk_bytes, log_syncs, log_sync_ns;
     bool stalled; /* the log or the state cannot be written, and it tries again: a full disk */
+    uint64_t writes_at_commit; /* of the writes, those that were answered before apply */
     uint64_t writes, reads, reads_on_loop, entries, read_rounds, applies, checkpoints, elections;
     uint64_t snapshots_served, snapshots_installed, snapshot_bytes;
     uint64_t links, links_refused, frames_refused;

@@ -199,6 +199,7 @@ struct group {
     struct queue proposals; /* writes that are in no entry yet */
     uint64_t proposal_bytes, entry_ms;
     struct queue waiters; /* writes in entries, by term and index */
+    uint64_t answered;    /* the last entry whose writes were answered before it was applied */
 
     struct queue reads, reads_asking, reads_confirmed, reads_local;
     uint64_t round, round_ms;

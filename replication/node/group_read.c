@@ -14,7 +14,7 @@ enum {
     READ_BYTES_MAX = 32u << 20, /* of requests under way */
     FIRST_ASK_MS = 3,           /* until a round is put to all voters */
     LOCAL_ELECTIONS = 4,        /* how long a local read waits for the index that it names */
-    LOOP_READS_MAX = 256,       /* that the loop makes at a time, */
+    LOOP_READS_MAX = 64,        /* that the loop makes at a time, */
     LOOP_TRIES_MAX = 4,         /* and so often in a turn */
 };
 
@@ -40,6 +40,7 @@ reads_submit(struct node *node, struct node_request *request)
         return false;
     node->read_bytes += request->bytes.size + sizeof(*request);
     group = &node->groups[request->group - 1];
+    request->index = group->answered; /* a local read too sees all that this node has answered */
     queue_add(request->kind == NODE_READ ? &group->reads : &group->reads_local, request);
     return true;
 }
@@ -326,7 +327,8 @@ locals_sort(struct group *group, struct queue *ready)
 
         if (request->deadline_ms == 0)
             request->deadline_ms = node->now_ms + LOCAL_ELECTIONS * node->options.election_ms;
-        if (!stale && group->applied.index >= max_u64(request->index_min, 1)) {
+        if (!stale &&
+            group->applied.index >= max_u64(max_u64(request->index_min, request->index), 1)) {
             queue_add(ready, request);
             count++;
         } else if (stale || node__due(node, request->deadline_ms)) {

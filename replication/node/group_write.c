@@ -4,7 +4,8 @@
  *
  * A write is a *proposal* until it is put into an entry, and can be refused so long.  Then it is a
  * *waiter* until that entry is applied, or one of a later term is, which proves that it never will
- * be (node_apply.c); when neither happens in time its outcome is unknown.
+ * be (node_apply.c); when neither happens in time its outcome is unknown.  Blind writes need not
+ * wait for the state machine: they are answered when their entry is committed.
  */
 #include "replication/machine/request.h"
 #include "replication/node/cluster_node_internal.h"
@@ -14,6 +15,7 @@ enum {
     REQUEST_WEIGHT = 8,       /* bytes that a request takes in an entry besides its own, at most */
     PROPOSALS_MAX = 4u << 20, /* bytes */
     UNAPPLIED_MAX = 8u << 20, /* bytes of entries; beyond it proposals wait */
+    ANSWERED_MAX = 64u << 10, /* bytes of entries that are answered and not applied */
     DOUBT_ELECTIONS = 4,      /* how long a former leader waits to hear what became of its writes */
     TICK_MS = 100,            /* between entries that only bring the clock forward */
     TICK_URGENT_MS = 10,      /* ... when a read waits for one, or due keys are left over */
@@ -147,12 +149,58 @@ writes_lead_ended(struct group *group)
         request->deadline_ms = min_u64(request->deadline_ms, deadline);
 }
 
+/* Whether the first waiters are all those of a committed entry, and are blind writes. */
+static bool
+may_answer(const struct group *group)
+{
+    const struct node_request *first = group->waiters.head;
+
+    if (first == NULL || first->index > group->commit || first->index <= group->applied.index ||
+        first->term != group_log_term(&group->log, first->index) ||
+        group_log_weight(&group->log, group->applied.index, first->index) > ANSWERED_MAX)
+        return false;
+    for (const struct node_request *request = first;
+         request != NULL && request->index == first->index && request->term == first->term;
+         request = request->next) {
+        if (!request_is_blind(request->bytes))
+            return false;
+    }
+    return true;
+}
+
+/*
+ * That saves a client who is alone two hand-overs between threads.  Not while an apply job has
+ * waiters of its own, for writes are answered in their order; nor far ahead of the state machine,
+ * for which reads wait.
+ */
+static void
+blind_answer(struct group *group)
+{
+    struct node *node = group->node;
+    struct queue *waiters = &group->waiters;
+
+    while (!node->apply_busy && !node->apply_full && !node->stopped && may_answer(group)) {
+        uint64_t term = waiters->head->term;
+
+        group->answered = waiters->head->index;
+        while (waiters->head != NULL && waiters->head->index == group->answered &&
+               waiters->head->term == term) {
+            struct node_request *request = queue_take(waiters);
+
+            ftk_buffer_add(&request->reply.bytes, REQUEST_BLIND_REPLY, strlen(REQUEST_BLIND_REPLY));
+            node__finish(node, request, request->reply.bytes.failed ? NODE_UNKNOWN : NODE_DONE);
+            node->counts.writes_at_commit++;
+        }
+    }
+}
+
 void
 writes_turn(struct group *group)
 {
     struct node *node = group->node;
     struct node_request *head;
 
+    blind_answer(group);
     node__finish_late(node, &group->waiters, NODE_UNKNOWN);
     /* What comes while the log is being written goes into one entry, for the next write. */
     while (group->proposals.head != NULL && may_propose(group) && !node->log_full &&

@@ -157,6 +157,7 @@ info_raft(struct report *report)
     number(report, "raft_starts", node->starts);
     number(report, "raft_elections", node->elections);
     number(report, "raft_writes", node->writes);
+    number(report, "raft_writes_at_commit", node->writes_at_commit);
     number(report, "raft_entries", node->entries);
     number(report, "raft_applies", node->applies);
     number(report, "raft_reads", node->reads);

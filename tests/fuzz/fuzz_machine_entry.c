@@ -26,6 +26,23 @@ prepare(struct rig *rig)
     rig_stage(rig, 100, noise(100));
 }
 
+/* In an entry as a leader makes it, blind writes have their reply. */
+static void
+blind_check(struct ftk_reader entry, const struct machine_reply *replies)
+{
+    bool sound = ftk_reader_u8(&entry) == MACHINE_VERSION;
+    uint64_t work = 0;
+
+    sound &= ftk_reader_u64(&entry) <= ENTRY_TIME_MAX;
+    ftk_reader_u64(&entry);
+    for (size_t n = 0; sound && n < HEARD && !entry.failed && work <= REQUEST_WORK_MAX; n++) {
+        struct ftk_span request = machine__string_read(&entry);
+
+        FTK_ASSERT(!request_is_blind(request) || rig_is_blind_reply(&replies[n]));
+        work += request_work_bound(request);
+    }
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -47,6 +64,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     entries[0].replies = pointers;
     entries[0].reply_count = HEARD;
     MUST(machine_apply(leader.machine, entries, 2));
+    blind_check(reader, replies);
     for (size_t n = 0; n < HEARD; n++)
         reply_skim(&replies[n]);
     FTK_ASSERT(rigs_equal(&leader, &follower));

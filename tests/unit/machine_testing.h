@@ -114,6 +114,13 @@ rig_take(struct rig *rig, struct machine_reply *reply)
     return show(ftk_buffer_span(&rig->reply), &rig->shown);
 }
 
+static inline bool
+rig_is_blind_reply(const struct machine_reply *reply)
+{
+    return reply->bytes.size == strlen(REQUEST_BLIND_REPLY) &&
+           memcmp(reply->bytes.bytes, REQUEST_BLIND_REPLY, reply->bytes.size) == 0;
+}
+
 /* One entry with the request, or with NULL a tick; the reply is the caller's. */
 static inline struct machine_reply
 rig_submit(struct rig *rig, struct ftk_buffer *request)
@@ -122,6 +129,7 @@ rig_submit(struct rig *rig, struct ftk_buffer *request)
     struct ftk_buffer bytes = {0};
     struct machine_entry entry = {RIG_SHARD, MACHINE_REQUESTS, ++rig->index,   rig->term,
                                   {0},       replies,          request != NULL};
+    bool blind = request != NULL && request_is_blind(ftk_buffer_span(request));
 
     request_entry_begin(&bytes);
     if (request != NULL) {
@@ -131,6 +139,7 @@ rig_submit(struct rig *rig, struct ftk_buffer *request)
     request_entry_seal(&bytes, rig->now_ms, rig->index);
     entry.bytes = ftk_buffer_span(&bytes);
     MUST(machine_apply(rig->machine, &entry, 1));
+    FTK_ASSERT(!blind || rig_is_blind_reply(&reply));
     ftk_buffer_release(&bytes);
     return reply;
 }

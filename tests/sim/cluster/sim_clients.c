@@ -24,7 +24,7 @@ struct client {
     uint32_t targets[SIM_GROUPS + 1];
     uint64_t tokens[SIM_GROUPS + 1];
     uint64_t sequence, index;
-    uint64_t began, floor; /* floor: what anybody had been told by then is not above this index */
+    uint64_t began, floor; /* floor: the index that its answer must have, by what was told before */
     uint32_t tries, pieces_sent;
     bool busy, scripted, answered;
     bool doubt;    /* an earlier try may have taken effect */
@@ -189,7 +189,7 @@ take_answer(struct client *client)
 {
     struct sim *sim = client->sim;
     const struct sim_ask *ask = &client->ask;
-    uint64_t least = client->kind == NODE_READ_LOCAL ? client->request.index_min : client->floor;
+    uint64_t least = client->floor;
     struct ftk_span reply = ftk_buffer_span(&client->reply);
 
     sim_mix(sim, sim_hash(reply));
@@ -255,6 +255,8 @@ on_done(struct node_request *request)
         take_refusal(client, request->outcome);
         return;
     }
+    if (request->kind == NODE_WRITE && host->answered[request->group] < request->index)
+        host->answered[request->group] = request->index;
     if (request->kind != NODE_READ_MORE)
         client->index = request->index;
     ftk_buffer_add(&client->reply, request->reply.bytes.bytes, request->reply.bytes.size);
@@ -370,6 +372,10 @@ on_try(struct sim *sim, void *subject, uint64_t tag)
               (int)client->kind, ask.group, (int)ask.commands[0].verb, ask.commands[0].key);
     client->host = host;
     client->floor = sim->clients->told[ask.group];
+    if (client->kind == NODE_READ_LOCAL)
+        client->floor = host->answered[ask.group] > client->request.index_min
+                            ? host->answered[ask.group]
+                            : client->request.index_min;
     if (!client->doubt)
         client->began = ++sim->clients->clock;
     if (client->kind == NODE_WRITE)

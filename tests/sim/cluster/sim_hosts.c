@@ -256,6 +256,7 @@ open_process(struct sim_host *host)
     options.seed = ftk_random_next(&sim->random);
     options.found = host->founder;
     options.peer_address = options.client_address = host->address;
+    memset(host->answered, 0, sizeof(host->answered));
     FTK_TRY(node_open(&options, &host->node));
 out:
     return rc;

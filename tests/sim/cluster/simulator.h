@@ -194,7 +194,8 @@ struct sim_host {
     struct machine *machine;
     struct rfl_streams *streams;
     struct node *node;
-    uint64_t disk_faults; /* that its disk had delivered before it began */
+    uint64_t answered[SIM_GROUPS + 1]; /* the highest index of a write that it has acknowledged */
+    uint64_t disk_faults;              /* that its disk had delivered before it began */
     uint64_t clock_base, clock_permille;
     uint64_t turn_at, timer_at, paused_until;
     uint32_t jobs[NODE_LANES];
