@@ -671,13 +671,27 @@ emit(struct session *session, struct ftk_buffer *reply)
     reply->size = 0;
 }
 
+/* Rule 9.  A client whose socket is paused may read nothing until it has sent its whole pipeline,
+ * and the rest of that waits behind the large reply.  So that goes to the host ahead of need. */
+static bool
+host_takes_more(const struct session *session)
+{
+    const struct server *server = session->server;
+    uint64_t bytes_max = server->options.client_bytes_max;
+
+    if (session->queued < SERVER_STREAM_BYTES)
+        return true;
+    return session->paused && server->held_bytes <= bytes_max / 4 &&
+           session->queued <= bytes_max / 8;
+}
+
 bool
 server__wants_more(const struct session *session)
 {
     const struct call *call = session->first;
 
     return call != NULL && !call->under_way && call->request.reply.rest != NULL &&
-           call->request.reply.bytes.size == 0 && session->queued < SERVER_STREAM_BYTES;
+           call->request.reply.bytes.size == 0 && host_takes_more(session);
 }
 
 static void

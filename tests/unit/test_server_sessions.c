@@ -254,6 +254,34 @@ a_large_value_goes_in_and_out_in_pieces(void)
     end();
 }
 
+/* As libraries do it: nothing is read until all is sent. */
+static void
+send_pipeline_behind_a_large_reply(uint64_t client_bytes_max)
+{
+    begin_with(true, (struct server_options){.client_bytes_max = client_bytes_max});
+    manual_send(&client, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n");
+    send_value(5000001);
+    CHECK_STR(manual_hear(&client), "+OK|");
+    client.deaf = true;
+    manual_send(&client, "get a\n");
+    for (int i = 0; i < 20000; i++)
+        manual_send(&client, "strlen b\n");
+    manual_host_pass(&single.host, 100);
+    REQUIRE(client.session != NULL);
+}
+
+static void
+a_large_reply_holds_up_no_pipeline_whose_replies_fit(void)
+{
+    send_pipeline_behind_a_large_reply(256 << 20);
+    CHECK(!client.paused);
+    CHECK_EQ(client.queued, strlen("$5000001\r\n\r\n") + 5000001 + 20000 * strlen(":0\r\n"));
+    end();
+    send_pipeline_behind_a_large_reply(16 << 20);
+    CHECK(client.paused && client.queued < (4 << 20));
+    end();
+}
+
 static void
 large_values_can_be_queued_and_have_request_ids(void)
 {
@@ -421,6 +449,7 @@ TEST_MAIN("server_sessions", TEST(a_pipeline_is_answered_as_if_one_by_one),
           TEST(a_request_id_is_done_once), TEST(large_replies_count_before_more_are_made),
           TEST(keys_may_cross_slots_when_that_is_allowed),
           TEST(a_large_value_goes_in_and_out_in_pieces),
+          TEST(a_large_reply_holds_up_no_pipeline_whose_replies_fit),
           TEST(large_values_can_be_queued_and_have_request_ids),
           TEST(a_request_of_many_small_parts_is_staged_whole),
           TEST(an_argument_that_is_too_large_is_skipped), TEST(a_password_is_asked_for),
