@@ -324,8 +324,9 @@ KILN_API kiln_status kiln_compact(kiln_db *db,
  * KILN_READ_NOWAIT is a reader for the thread of an event loop: it never reads from the device and
  * never waits for it, for memory or for the replay of the log.  Its begin and each of its calls may
  * answer KILN_WOULDBLOCK instead, which changes nothing: a cursor that steps stays where it was.
- * Nothing is fetched because of it, so repeat the work in a KILN_READ on another thread.  It cannot
- * be renewed (KILN_STATE).
+ * But kiln_get_many may have called its function for some of the keys by then.  Nothing is fetched
+ * because of it, so repeat the work in a KILN_READ on another thread.  It cannot be renewed
+ * (KILN_STATE).
  */
 enum { KILN_READ = 0, KILN_WRITE = 1, KILN_READ_NOWAIT = 2 };
 
@@ -382,7 +383,7 @@ KILN_API const kiln_error *kiln_db_error(kiln_db *db);
 KILN_API void kiln_txn_abort(kiln_txn *txn);
 /* Move a read transaction to the newest commit (cheaper than begin and abort, and next to nothing
  * while there is no newer one); its cursors lose their position, those of records and indexes go on
- * from where they were.  Fails only for a write transaction (KILN_STATE). */
+ * from where they were.  Fails only for KILN_WRITE and KILN_READ_NOWAIT (KILN_STATE). */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
 /* A number that grows with every commit; of the snapshot the transaction reads.  A recovery gives
  * its result a number above those of all commits, which may be another one each time. */
