@@ -336,6 +336,12 @@ listing_passes_over_collections_of_records(void)
 
 enum { MANY = 40000 };
 
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+enum { SLOWER = 20 };
+#else
+enum { SLOWER = 1 };
+#endif
+
 static double
 cpu(void)
 {
@@ -347,7 +353,7 @@ static void
 a_transaction_with_many_collections_takes_time_in_proportion(void)
 {
     char name[KILN_COLLECTION_NAME_MAX + 1];
-    double allowed = cpu() + 20; /* searching took minutes */
+    double allowed = cpu() + 20 * SLOWER; /* searching took minutes */
     kiln_coll first, coll = 0;
     kiln_slice value;
     uint64_t n = 0;
@@ -403,7 +409,7 @@ renewing_with_many_collections_open_costs_what_is_used(void)
     for (unsigned i = 0; i < 3000; i++)
         OK(kiln_get(txn, first + i, "k", 1, &value));
     OK(kiln_cursor_open(txn, first + 7, 0, &cursor));
-    allowed = cpu() + 3;
+    allowed = cpu() + 3 * SLOWER;
     for (unsigned i = 0; i < 3000; i++) {
         OK(kiln_txn_renew(txn));
         OK(kiln_get(txn, first + i, "k", 1, &value));
@@ -423,6 +429,7 @@ renewing_with_many_collections_open_costs_what_is_used(void)
     OK(kiln_cursor_item(cursor, &value, NULL));
     CHECK_EQ(value.size == 1 && *(const char *)value.data == 'a', true);
     STATUS(kiln_get(txn, first + 9, "k", 1, &value), KILN_NOTFOUND);
+    kiln_cursor_close(cursor);
     end();
 }
 

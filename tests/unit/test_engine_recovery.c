@@ -172,6 +172,7 @@ what_unfinished_transactions_left_in_the_log_goes(void)
         txn = engine_begin(db, KILN_WRITE);
         OK(engine_series(txn, engine_coll(txn, "c"), 0, 12000, 1000));
         simdisk_kill(disk, test_seed());
+        kiln_txn_abort(txn); /* for its memory: its files are dead */
         db_abandon(db);
         db = engine_open(disk, 0);
         OK(kiln_checkpoint(db));
