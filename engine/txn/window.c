@@ -578,15 +578,26 @@ window_pin_all(kiln_db *db)
     return rc;
 }
 
-/* The mutex is held then, but for false: the reader has a window beside it no longer. */
+/*
+ * The mutex is held then, but for false: the reader has a window beside it no longer, or it is one
+ * that does not wait (*rc_out).  The mutex may be held by a later commit that writes the log.
+ */
 static bool
-reader_enters(kiln_txn *reader)
+reader_enters(kiln_txn *reader, ftk_status *rc_out)
 {
     struct window *window = reader->reader.beside;
 
     if (window == NULL)
         return false;
-    mutex_want(window);
+    if (!reader->reader.nowait) {
+        mutex_want(window);
+    } else if (!ftk_mutex_try_lock(&window->mutex)) {
+        if (window_state(window) == WINDOW_ASKED)
+            *rc_out = txn_would_block();
+        else
+            reader->reader.beside = NULL; /* its window was shut, behind the last undo */
+        return false;
+    }
     if (is_asked(window, reader->snapshot.id))
         return true;
     reader->reader.beside = NULL;
@@ -602,8 +613,8 @@ window_settle(kiln_txn *reader, uint64_t page)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(atomic_load(&reader->slot->epoch) == 0);
-    if (!reader_enters(reader))
-        return FTK_OK;
+    if (!reader_enters(reader, &rc))
+        return rc;
     leaf = leaf_find(window, page);
     if (leaf != NULL && !leaf->returned && reader->reader.nowait) /* its parents may be absent */
         rc = txn_would_block();
@@ -623,7 +634,7 @@ window_settle_all(kiln_txn *reader)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(atomic_load(&reader->slot->epoch) == 0);
-    while (rc == FTK_OK && reader_enters(reader)) {
+    while (rc == FTK_OK && reader_enters(reader, &rc)) {
         rc = reader->reader.nowait ? txn_would_block() : leaves_return(reader->db, UINT32_MAX);
         ftk_mutex_unlock(&window->mutex);
     }

@@ -252,5 +252,54 @@ a_leaf_that_a_writer_has_is_declined_and_the_others_are_read(void)
     simdisk_free(disk);
 }
 
+static kiln_txn *late_reader;
+static kiln_coll late_coll;
+
+static void
+read_in_the_commit(void *context, struct simdisk *hooked, uint64_t step)
+{
+    kiln_db *db = context;
+
+    (void)hooked;
+    (void)step;
+    if (window_state(&db->window) != WINDOW_COMMITTING || late_reader == NULL)
+        return;
+    CHECK_VALUE(late_reader, late_coll, "k", "old");
+    kiln_txn_abort(late_reader);
+    late_reader = NULL;
+}
+
+/* It began beside one window, and first reads while the commit of a later one writes the log. */
+static void
+a_later_commit_at_the_device_is_not_waited_for(void)
+{
+    const kiln_txn_options options = {sizeof(options), KILN_WRITE, KILN_OS, 0};
+    kiln_txn *writer;
+    kiln_db *db;
+
+    disk = simdisk_new(NULL);
+    db = engine_open(disk, KILN_CREATE);
+    writer = engine_begin(db, KILN_WRITE);
+    late_coll = engine_coll(writer, "one");
+    OK(engine_put(writer, late_coll, "k", "old"));
+    OK(kiln_txn_commit(writer));
+    OK(kiln_txn_begin_with(db, &options, &writer));
+    OK(engine_put(writer, late_coll, "k", "new"));
+    REQUIRE_EQ(window_state(&db->window), WINDOW_OPEN);
+    late_reader = engine_begin(db, KILN_READ_NOWAIT);
+    OK(kiln_txn_commit(writer));
+    simdisk_hook(disk, read_in_the_commit, db);
+    for (int n = 0; n < 1000 && late_reader != NULL; n++) {
+        OK(kiln_txn_begin_with(db, &options, &writer));
+        OK(engine_put(writer, late_coll, "k", n % 2 ? "odd" : "any"));
+        OK(kiln_txn_commit(writer));
+    }
+    simdisk_hook(disk, NULL, NULL);
+    REQUIRE(late_reader == NULL);
+    OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
 TEST_MAIN("engine_nowait", TEST(each_call_answers_or_declines_without_the_device),
-          TEST(a_leaf_that_a_writer_has_is_declined_and_the_others_are_read))
+          TEST(a_leaf_that_a_writer_has_is_declined_and_the_others_are_read),
+          TEST(a_later_commit_at_the_device_is_not_waited_for))
