@@ -200,6 +200,7 @@ struct group {
     uint64_t proposal_bytes, entry_ms;
     struct queue waiters; /* writes in entries, by term and index */
     uint64_t answered;    /* the last entry whose writes were answered before it was applied */
+    uint64_t answered_ms; /* ... and when */
 
     struct queue reads, reads_asking, reads_confirmed, reads_local;
     uint64_t round, round_ms;

@@ -107,13 +107,22 @@ entry_propose(struct group *group)
     group_propose(group, MACHINE_REQUESTS, ftk_buffer_span(entry), NULL);
 }
 
-uint64_t
-writes_tick_for_reads(struct group *group)
+/* The applied state does not know the times to live of writes that were answered ahead of it. */
+static bool
+keys_may_be_due(struct group *group)
 {
     const struct machine_position *at = &group->applied;
 
-    if (at->due_ms <= at->clock_ms || group->node->now_ms < group->entry_ms + TICK_URGENT_MS ||
-        at->due_ms > feeds_wall_ms(group) || !may_propose(group) || node__is_stalled(group->node))
+    if (group->answered > at->index && group->node->now_ms >= group->answered_ms + TICK_URGENT_MS)
+        return true;
+    return at->due_ms > at->clock_ms && at->due_ms <= feeds_wall_ms(group);
+}
+
+uint64_t
+writes_tick_for_reads(struct group *group)
+{
+    if (group->node->now_ms < group->entry_ms + TICK_URGENT_MS || !keys_may_be_due(group) ||
+        !may_propose(group) || node__is_stalled(group->node))
         return 0;
     entry_propose(group);
     return group->log.last;
@@ -183,6 +192,7 @@ blind_answer(struct group *group)
         uint64_t term = waiters->head->term;
 
         group->answered = waiters->head->index;
+        group->answered_ms = node->now_ms;
         while (waiters->head != NULL && waiters->head->index == group->answered &&
                waiters->head->term == term) {
             struct node_request *request = queue_take(waiters);
