@@ -231,6 +231,31 @@ asks_for(const struct command *command, const char *section)
     return command->count == 1;
 }
 
+enum { KEYSPACE_WAIT_MS = 100 }; /* INFO must also tell of a node whose apply hangs */
+
+/* A blind write is answered before it is applied, and only then is its key counted. */
+static bool
+waits_for_keyspace(struct command *command)
+{
+    struct session *session = command->session;
+    struct server *server = command->server;
+    struct node_group_status status;
+    bool behind = false;
+
+    if (command->in_transaction || !asks_for(command, "keyspace"))
+        return false;
+    for (uint32_t group = 1; group <= server->groups; group++) {
+        node_group_status(server->options.node, group, &status);
+        behind |= status.applied.index < session->groups[group - 1].written;
+    }
+    if (!session->waiting)
+        session->wait_ms = server->now_ms;
+    command->again = session->waiting =
+        behind && server->now_ms - session->wait_ms < KEYSPACE_WAIT_MS;
+    server__account(session);
+    return command->again;
+}
+
 void
 server__info(struct command *command)
 {
@@ -252,6 +277,8 @@ server__info(struct command *command)
     };
     struct report report = {.server = command->server};
 
+    if (waits_for_keyspace(command))
+        return;
     node_status(command->server->options.node, &report.node);
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
         if (!asks_for(command, sections[i].name))

@@ -135,7 +135,7 @@ struct session {
     uint64_t refused_bytes;  /* writes that end within so many bytes are refused (rule 7) */
     struct resp_parser parser;
     bool too_large;   /* an argument of the command that is arriving was thrown away */
-    bool waiting;     /* in WAIT, */
+    bool waiting;     /* in WAIT or INFO, */
     uint64_t wait_ms; /* since then */
     struct progress progress;
     struct transaction transaction;

@@ -108,6 +108,7 @@ node_group_status(const struct node *node, uint32_t group, struct node_group_sta
         .leader = node_leader(node, group),
         .slot_first = (group - 1) * REQUEST_SLOTS / node->groups,
         .slot_last = group * REQUEST_SLOTS / node->groups - 1,
+        .applied = {.index = node->index},
         .members = &node->members,
         .members_committed = &node->members,
         .progress = {{true, node->index}, {true, node->match}, {false, 0}}};

@@ -90,6 +90,53 @@ a_request_that_can_be_much_work_has_an_entry_and_a_job_of_its_own(void)
     end();
 }
 
+static bool (*run_a_job)(void *context);
+
+static bool
+run_jobs_until_answered(void *context)
+{
+    return client.heard.size == 0 && run_a_job(context);
+}
+
+/* The blind write is acknowledged, and then no job runs for so long, nor when `next` arrives. */
+static const char *
+ask_before_apply(const char *write, uint64_t ms, const char *next)
+{
+    uint64_t before = applies();
+
+    run_a_job = single.host.work;
+    single.host.work = run_jobs_until_answered;
+    manual_send(&client, write);
+    manual_host_settle(&single.host);
+    manual_host_pass(&single.host, ms);
+    manual_send(&client, next);
+    manual_host_settle(&single.host);
+    REQUIRE(client.heard.size > 0 && applies() == before);
+    single.host.work = run_a_job;
+    return manual_hear(&client);
+}
+
+static void
+a_key_expires_while_its_write_waits_to_be_applied(void)
+{
+    begin();
+    CHECK_STR(ask_before_apply("set a 1 px 20\n", 100, "get a\n"), "+OK|$-1|");
+    CHECK_STR(ask_before_apply("set a 1 px 200\n", 100, "get a\n"), "+OK|$1|1|");
+    end();
+}
+
+static void
+info_counts_the_keys_that_its_connection_has_written(void)
+{
+    const char *heard;
+
+    begin();
+    heard = ask_before_apply("set a 1\n", 0, "info\n");
+    CHECK_HAS(heard, "db0:keys=1,");
+    CHECK_HAS(heard, "blocked_clients:0|");
+    end();
+}
+
 /* One command on one of a few counters, and the reply that it must have. */
 static void
 draw_command(struct ftk_random *random, unsigned counters[4], struct ftk_buffer *sent,
@@ -440,7 +487,9 @@ large_replies_count_before_more_are_made(void)
     end();
 }
 
-TEST_MAIN("server_sessions", TEST(a_pipeline_is_answered_as_if_one_by_one),
+TEST_MAIN("server_sessions", TEST(a_key_expires_while_its_write_waits_to_be_applied),
+          TEST(info_counts_the_keys_that_its_connection_has_written),
+          TEST(a_pipeline_is_answered_as_if_one_by_one),
           TEST(a_request_that_can_be_much_work_has_an_entry_and_a_job_of_its_own),
           TEST(replies_can_be_switched_off), TEST(each_request_has_the_protocol_of_its_time),
           TEST(a_watched_key_that_changes_voids_the_transaction),
