@@ -122,8 +122,8 @@ kiln_stat_get(kiln_db *db, kiln_stat *stat_inout)
         return db_answer(db, FTK_FAIL(FTK_INVALID, "kiln_stat.size is not set"));
     stat.page_bytes = db->page_bytes;
     space_stats(db->space, &space);
-    stat.file_bytes = space.pages_file * db->page_bytes;
-    stat.file_pages_free = space.pages_avail;
+    stat.file_bytes = (space.pages_file + space.pages_ahead) * db->page_bytes;
+    stat.file_pages_free = space.pages_avail + space.pages_ahead;
     if (space.pages_file > space.pages_end) /* the file grows ahead of its pages */
         stat.file_pages_free += space.pages_file - space.pages_end;
     stat.pages_pending = space.pages_pending;

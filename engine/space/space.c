@@ -676,5 +676,6 @@ space_stats(struct space *space, struct space_stats *stats_out)
     ftk_mutex_lock(&space->mutex);
     *stats_out = space->shown;
     stats_out->map_bytes_written = space->map_bytes_written;
+    stats_out->pages_ahead = space__grower_added(space) >> space->page_shift;
     ftk_mutex_unlock(&space->mutex);
 }

@@ -198,6 +198,7 @@ ftk_status space_trim(struct space *space);
 
 struct space_stats {
     uint64_t pages_end, pages_file, pages_live, pages_avail, pages_pending;
+    uint64_t pages_ahead; /* that the file has beyond pages_file: not taken over yet */
     uint64_t map_bytes_written;
 };
 void space_stats(struct space *space, struct space_stats *stats_out);

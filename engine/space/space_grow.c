@@ -8,8 +8,8 @@
  * 1. One growth at a time, since one that fails cuts the file to the length that it found: the
  *    thread's is `asked`, and who wants to grow the file himself waits for its end first.  Until he
  *    has taken note of his own, nobody who takes pages meanwhile asks the thread.
- * 2. What the thread has added counts for nobody before the writer takes it over, at the moment at
- *    which he would have grown the file himself.
+ * 2. What the thread has added counts only for the statistics before the writer takes it over, at
+ *    the moment at which he would have grown the file himself.
  * 3. A growth ahead that fails is no shortage, and is not tried again before the writer has grown
  *    the file.
  */
@@ -171,6 +171,17 @@ space__grower_wait(struct space *space)
 
     space_grown(space, added_take(&space->grower));
     space->grow_failed = failed;
+}
+
+uint64_t
+space__grower_added(struct space *space)
+{
+    uint64_t added;
+
+    ftk_mutex_lock(&space->grower.mutex);
+    added = space->grower.added;
+    ftk_mutex_unlock(&space->grower.mutex);
+    return added;
 }
 
 void

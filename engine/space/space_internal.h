@@ -157,6 +157,7 @@ void space__hot_release(struct space *space);
 void space__grow_soon(struct space *space);
 /* By the writer: no growth is under way, and pages_file has what the thread has added. */
 void space__grower_wait(struct space *space);
+uint64_t space__grower_added(struct space *space); /* bytes that are not taken over yet */
 void space__grower_init(struct space *space);
 void space__grower_end(struct space *space); /* the thread; it may be called again */
 void space__grower_release(struct space *space);

@@ -647,6 +647,8 @@ the_file_grows_before_it_is_full(void)
         simdisk_fail_clear(disk);
         OK(ftk_file_size(db->data, &size));
         CHECK_EQ(size, db->space->pages_file * 4096 + grower->added);
+        CHECK_EQ(size, engine_stat(db).file_bytes);
+        CHECK(pages_in_use() <= pages_end());
         put_megabytes(40);
         OK(kiln_txn_commit(txn));
         end = pages_end();
