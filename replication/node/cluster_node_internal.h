@@ -113,7 +113,7 @@ struct feed {
     bool lacks_base, full, behind, stalled, cramped;
     bool beat; /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
-    uint64_t wall_ms; /* its clock, as heard at heard_ms */
+    uint64_t wall_ms; /* its clock as heard at heard_ms, or the leader's then if that was behind */
     uint64_t round;   /* the last round of reads that it has confirmed */
     bool loading;
     uint64_t load_ms; /* not before */

@@ -97,12 +97,14 @@ feeds_close(struct group *group)
 void
 feed_answered(struct group *group, uint32_t id, const struct frame *appended)
 {
+    const struct node_host *host = &group->node->options.host;
     struct feed *feed = feed_find(group, id);
 
     if (feed == NULL)
         return;
     feed->heard_ms = group->node->now_ms;
-    feed->wall_ms = min_u64(appended->wall_ms, INT64_MAX);
+    /* Else a member that died with its clock ahead would bear out any later jump of this one. */
+    feed->wall_ms = min_u64(appended->wall_ms, host->wall_ms(host->context));
     feed->full = appended->flags & FRAME_FULL;
     feed->stalled = appended->flags & FRAME_STALLED;
     feed->behind = appended->flags & FRAME_BEHIND;

@@ -238,7 +238,28 @@ one_wrong_clock_does_not_move_the_time(void)
     }
 }
 
+static void
+the_wrong_clock_of_a_dead_member_bears_nothing_out(void)
+{
+    const int64_t year_ms = INT64_C(365) * 24 * 3600 * 1000;
+    struct sim *sim = begin(sim_plan_quiet(1, 3));
+    uint64_t before;
+
+    REQUIRE(takes_a_write(sim, 5));
+    before = status_of(H(0)).applied.clock_ms;
+    H(1)->wall_offset_ms += year_ms;
+    sim_run_for(sim, SIM_SECOND);
+    sim_host_halt(H(1), SIM_KILL);
+    sim_run_for(sim, SIM_SECOND);
+    H(0)->wall_offset_ms += year_ms;
+    REQUIRE(takes_a_write(sim, 5));
+    CHECK(status_of(H(0)).applied.clock_ms - before < 20000);
+    sim_host_start(H(1));
+    end(sim);
+}
+
 TEST_MAIN("cluster_progress", TEST(one_wrong_clock_does_not_move_the_time),
+          TEST(the_wrong_clock_of_a_dead_member_bears_nothing_out),
           TEST(disks_that_are_all_slow_elect_a_leader), TEST(a_slow_disk_that_is_needed_can_vote),
           TEST(a_candidate_that_was_cut_off_deposes_nobody),
           TEST(a_leader_whose_database_hangs_hands_over),
