@@ -206,7 +206,12 @@ addressee_judge(struct node *node, const struct frame_hello *hello)
         return FTK_FAIL(FTK_FOREIGN, "%s is of cluster %08" PRIx32 " and %s of cluster %08" PRIx32,
                         hello->peer_address, ftk_get_be32(hello->cluster), node->peer_address,
                         ftk_get_be32(self->cluster));
-    if (!uuid_same(hello->to_uuid, self->uuid) || (self->id != 0 && hello->to_id != self->id))
+    if (self->id != 0 && hello->to_id != self->id)
+        return FTK_FAIL(FTK_FOREIGN,
+                        "%s is node %" PRIu32 ", not node %" PRIu32 "; if that has moved and does "
+                        "not find the others, use kiln cluster locate; if it is lost, replace it",
+                        node->peer_address, self->id, hello->to_id);
+    if (!uuid_same(hello->to_uuid, self->uuid))
         return FTK_FAIL(FTK_FOREIGN,
                         "%s is not node %" PRIu32 ", but has another directory; an id is not given "
                         "twice, so if that of node %" PRIu32 " is lost, replace it",

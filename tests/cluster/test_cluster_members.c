@@ -280,7 +280,7 @@ all_move_at_once_and_are_told_of_each_other(void)
     }
     for (int i = 0; i < 3; i++)
         rig_start(places[i]);
-    RIG_UNTIL(rig_has_said(0, "has another directory"));
+    RIG_UNTIL(rig_has_said(0, "is node 3, not node 1"));
     CLUSTER(5, "status %s", ADDRESS(3));
     rig_start(1);
     CLUSTER(1, "locate %s,%s", ADDRESS(3), ADDRESS(1));
