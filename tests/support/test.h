@@ -56,6 +56,13 @@ struct test_case {
 int test_main(const char *suite, const struct test_case *cases, size_t count, int argc,
               char **argv);
 
+/* What a bound on CPU time is multiplied by: sanitizers make programs slow. */
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+enum { TEST_SLOWDOWN = 20 };
+#else
+enum { TEST_SLOWDOWN = 1 };
+#endif
+
 /* ---- seeds ---- */
 
 /* The seed of this run: KILN_SEED, or drawn by chance; printed at the start and with failures. */

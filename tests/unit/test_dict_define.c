@@ -265,7 +265,7 @@ a_container_costs_the_same_beside_many_others(void)
     kiln_record *record;
     uint64_t id, count;
     char name[24];
-    double allowed = (double)clock() / CLOCKS_PER_SEC + 5;
+    double allowed = (double)clock() / CLOCKS_PER_SEC + 5 * TEST_SLOWDOWN;
 
     OK(kiln_field_define(txn, "n", KILN_INT, &field));
     OK(kiln_record_new(&record));

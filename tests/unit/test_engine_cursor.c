@@ -200,7 +200,7 @@ many_cursors_close_in_any_order_each_at_once(void)
 {
     static kiln_cursor *many[MANY];
     struct ftk_random random = test_random();
-    double allowed = (double)clock() / CLOCKS_PER_SEC + 3;
+    double allowed = (double)clock() / CLOCKS_PER_SEC + 3 * TEST_SLOWDOWN;
 
     begin("ace");
     for (unsigned order = 0; order < 4; order++) {

@@ -336,12 +336,6 @@ listing_passes_over_collections_of_records(void)
 
 enum { MANY = 40000 };
 
-#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-enum { SLOWER = 20 };
-#else
-enum { SLOWER = 1 };
-#endif
-
 static double
 cpu(void)
 {
@@ -353,7 +347,7 @@ static void
 a_transaction_with_many_collections_takes_time_in_proportion(void)
 {
     char name[KILN_COLLECTION_NAME_MAX + 1];
-    double allowed = cpu() + 20 * SLOWER; /* searching took minutes */
+    double allowed = cpu() + 20 * TEST_SLOWDOWN; /* searching took minutes */
     kiln_coll first, coll = 0;
     kiln_slice value;
     uint64_t n = 0;
@@ -409,7 +403,7 @@ renewing_with_many_collections_open_costs_what_is_used(void)
     for (unsigned i = 0; i < 3000; i++)
         OK(kiln_get(txn, first + i, "k", 1, &value));
     OK(kiln_cursor_open(txn, first + 7, 0, &cursor));
-    allowed = cpu() + 3 * SLOWER;
+    allowed = cpu() + 3 * TEST_SLOWDOWN;
     for (unsigned i = 0; i < 3000; i++) {
         OK(kiln_txn_renew(txn));
         OK(kiln_get(txn, first + i, "k", 1, &value));

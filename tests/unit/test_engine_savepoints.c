@@ -194,7 +194,7 @@ a_savepoint_costs_the_same_with_many_collections_open(void)
         snprintf(name, sizeof name, "n%u", i);
         OK(kiln_coll_open(txn, name, KILN_COLL_CREATE, &other));
     }
-    allowed = (double)clock() / CLOCKS_PER_SEC + 4;
+    allowed = (double)clock() / CLOCKS_PER_SEC + 4 * TEST_SLOWDOWN;
     for (unsigned i = 0; i < 50000; i++) {
         OK(kiln_savepoint(txn));
         OK(engine_put(txn, coll, "key", "value"));

@@ -365,6 +365,7 @@ verify_killed(const char *path)
             ftk_get_be64(key.data) != i || ftk_get_be64(value.data) != i)
             REQUIRE_MSG(false, "key %llu", (unsigned long long)i);
     }
+    kiln_cursor_close(cursor);
     kiln_txn_abort(txn);
     engine_check(db);
     OK(kiln_close(db));
