@@ -256,6 +256,21 @@ table__remove(struct view *view, enum table table, struct ftk_span key)
         found(view, view->txn->ops->remove(view->txn, coll, key));
 }
 
+struct scan {
+    const struct view *view;
+    store_each each;
+    void *context;
+};
+
+/* A view that has failed asks the store no more, whose next answer would replace the error. */
+static bool
+scan_each(void *context, struct ftk_span key, struct ftk_span value)
+{
+    const struct scan *scan = context;
+
+    return scan->each(scan->context, key, value) && scan->view->rc == FTK_OK;
+}
+
 void
 table__scan(struct view *view, enum table table, const struct store_range *range, store_each each,
             void *context)
@@ -263,7 +278,8 @@ table__scan(struct view *view, enum table table, const struct store_range *range
     uint32_t coll = table__open(view, table, false);
 
     if (coll != 0 && view__spend(view, UINT64_MAX))
-        view__fail(view, view->txn->ops->scan(view->txn, coll, range, each, context));
+        view__fail(view, view->txn->ops->scan(view->txn, coll, range, scan_each,
+                                              &(struct scan){view, each, context}));
 }
 
 struct first {
