@@ -56,7 +56,7 @@ warm_file_read(kiln_db *db, struct warm_pages *pages)
 static bool
 run_next(const kiln_db *db, struct warm_pages *pages)
 {
-    uint64_t gap, count;
+    uint64_t gap = 0, count = 0;
 
     if (pages->at == pages->end)
         return false;
