@@ -204,7 +204,7 @@ wait $reader || fault "the reader of a named pipe waits for ever"
 # a file size limit ends a load as a full disk does
 (
     ulimit -f 10000
-    run 1 $((1000000 / slow)) --db limited --quiet --html limited.html
+    run 1 1000000 --db limited --quiet --html limited.html
     says err.txt "the disk is full"
     says err.txt "objects are committed and kept"
     exit "$faults"
