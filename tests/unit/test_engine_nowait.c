@@ -8,7 +8,7 @@
 #include "ftk/random.h"
 #include "tests/unit/engine_testing.h"
 
-enum { KEYS = 6000, RECORDS = 2000, LARGE_EVERY = 50, LARGE_BYTES = 30000, STEPS = 200 };
+enum { KEYS = 6000, RECORDS = 2000, LARGE_EVERY = 20, LARGE_BYTES = 30000, STEPS = 200 };
 
 static struct simdisk *disk;
 static uint8_t bytes[LARGE_BYTES];
@@ -191,6 +191,17 @@ call_as(kiln_db *db, uint32_t kind, unsigned call, uint64_t i)
     return rc;
 }
 
+/* All leaves come into the cache, and no large value. */
+static void
+leaves_read(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+
+    for (uint64_t i = 1; i < KEYS; i += 2)
+        OK(call_get(txn, engine_coll(txn, "series"), i));
+    kiln_txn_abort(txn);
+}
+
 /* ---- tests ---- */
 
 static void
@@ -204,6 +215,8 @@ each_call_answers_or_declines_without_the_device(void)
     for (unsigned life = 0; life < 40 * CALLS; life++) {
         kiln_db *db = engine_open(disk, KILN_OPEN_READONLY);
 
+        if (life % 3 == 0)
+            leaves_read(db);
         for (unsigned n = 0; n < 4; n++) {
             unsigned call = n == 0 ? life % CALLS : (unsigned)ftk_random_below(&random, CALLS);
             uint64_t i = ftk_random_below(&random, KEYS);
