@@ -195,7 +195,7 @@ kilnd_socket_queued(const struct kilnd_socket *socket)
 static bool
 output_add(struct kilnd_socket *socket, const uint8_t *bytes, size_t size)
 {
-    struct net_block *block = socket->output != NULL ? socket->output_last : NULL;
+    struct net_block *last = socket->output != NULL ? socket->output_last : NULL, *block = last;
 
     if (block == NULL || size > block->capacity - block->size) {
         size_t capacity = socket->queued / 8 < BLOCK_BYTES ? socket->queued / 8 : BLOCK_BYTES;
@@ -204,7 +204,7 @@ output_add(struct kilnd_socket *socket, const uint8_t *bytes, size_t size)
         if (ftk_alloc(sizeof(*block) + capacity, (void **)&block) != FTK_OK)
             return false;
         *block = (struct net_block){.capacity = capacity};
-        *(socket->output != NULL ? &socket->output_last->next : &socket->output) = block;
+        *(last != NULL ? &last->next : &socket->output) = block;
         socket->output_last = block;
     }
     memcpy(block->bytes + block->size, bytes, size);

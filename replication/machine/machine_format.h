@@ -142,16 +142,16 @@ enum { SNAPSHOT_LAST_AT = 1, SNAPSHOT_HEADER_BYTES = 10, SNAPSHOT_CHECKSUM_BYTES
 /* Work is counted in units of about a nanosecond, up to REQUEST_WORK_MAX (rule 6).  A byte that is
  * read or replied is one. */
 #define WORK_COMMAND 512u
-#define WORK_ARGUMENT 32u  /* besides twice its bytes */
-#define WORK_NAME 4u       /* a byte of a key that is looked up, for its slot and its hash */
-#define WORK_NAME_LONG 12u /* ... and its SHA-256 */
-#define WORK_STORE 1024u   /* a call of the store for one key */
-#define WORK_SORTED 128u   /* in its place, for a key among more than KEYS_FEW, which are sorted */
-#define WORK_CHANGE 384u   /* a record that is written or removed, with many others at once */
-#define WORK_WRITTEN 4u    /* a byte that goes to the store */
-#define WORK_VISIT 256u    /* a key that a scan passes */
-#define WORK_STEP 8u       /* a step of a pattern, or a cell of LCS */
-#define WORK_REFERENCE 64u /* a chunk that a reply refers to */
+#define WORK_ARGUMENT 32u         /* besides twice its bytes */
+#define WORK_NAME 4u              /* a byte of a key that is looked up, for its slot and its hash */
+#define WORK_NAME_LONG 12u        /* ... and its SHA-256 */
+#define WORK_STORE UINT64_C(1024) /* a call of the store for one key */
+#define WORK_SORTED 128u /* in its place, for a key among more than KEYS_FEW, which are sorted */
+#define WORK_CHANGE 384u /* a record that is written or removed, with many others at once */
+#define WORK_WRITTEN UINT64_C(4) /* a byte that goes to the store */
+#define WORK_VISIT 256u          /* a key that a scan passes */
+#define WORK_STEP 8u             /* a step of a pattern, or a cell of LCS */
+#define WORK_REFERENCE 64u       /* a chunk that a reply refers to */
 #define WORK_FLUSH (1u << 20)
 #define KEYS_FEW 1024u
 

@@ -164,7 +164,7 @@ may_answer(const struct group *group)
 {
     const struct node_request *first = group->waiters.head;
 
-    if (first == NULL || first->index > group->commit || first->index <= group->applied.index ||
+    if (first->index > group->commit || first->index <= group->applied.index ||
         first->term != group_log_term(&group->log, first->index) ||
         group_log_weight(&group->log, group->applied.index, first->index) > ANSWERED_MAX)
         return false;
@@ -188,7 +188,8 @@ blind_answer(struct group *group)
     struct node *node = group->node;
     struct queue *waiters = &group->waiters;
 
-    while (!node->apply_busy && !node->apply_full && !node->stopped && may_answer(group)) {
+    while (!node->apply_busy && !node->apply_full && !node->stopped && waiters->head != NULL &&
+           may_answer(group)) {
         uint64_t term = waiters->head->term;
 
         group->answered = waiters->head->index;
