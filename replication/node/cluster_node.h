@@ -137,7 +137,7 @@ bool node_is_idle(const struct node *node);
 enum node_request_kind {
     NODE_WRITE,      /* through the log; they take effect in the order of node_submit */
     NODE_READ,       /* linearizable; of the leader */
-    NODE_READ_LOCAL, /* of any member, on what it has applied: at least index_min */
+    NODE_READ_LOCAL, /* of any member, on its own state: with index_min and all it has answered */
     NODE_READ_MORE,  /* machine_reply_next of `reply` */
 };
 
