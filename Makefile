@@ -77,7 +77,7 @@ CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
 LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
 LIBS         := -laio -lxxhash -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
-LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lhiredis
+LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lhiredis -ljansson -ledit
 
 # ---- sources ----------------------------------------------------------------------------------
 # A folder that is not there, or is empty, is no error: what depends on it is left out.
@@ -517,12 +517,13 @@ format:
 
 # ---- installing -------------------------------------------------------------------------------
 
+HEADERS   := $(wildcard include/*.h include/*.hpp)
 MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
 
 .PHONY: install uninstall
 install: all
 	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig' '$(DESTDIR)$(INCLUDEDIR)' '$(DESTDIR)$(BINDIR)'
-	install -m 644 include/kiln.h '$(DESTDIR)$(INCLUDEDIR)/kiln.h'
+	install -m 644 $(HEADERS) '$(DESTDIR)$(INCLUDEDIR)/'
 	install -m 644 $(LIB_STATIC) '$(DESTDIR)$(LIBDIR)/libkiln.a'
 	install -m 755 $(LIB_SHARED) '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))'
 	ln -sf $(notdir $(LIB_SHARED)) '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)'
@@ -545,7 +546,7 @@ install: all
 	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then ldconfig || true; fi
 
 uninstall:
-	rm -f '$(DESTDIR)$(INCLUDEDIR)/kiln.h' '$(DESTDIR)$(LIBDIR)/libkiln.a' \
+	rm -f $(HEADERS:include/%='$(DESTDIR)$(INCLUDEDIR)/%') '$(DESTDIR)$(LIBDIR)/libkiln.a' \
 	    '$(DESTDIR)$(LIBDIR)/libkiln.so' '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' \
 	    '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))' '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc' \
 	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd' \
@@ -563,7 +564,8 @@ dist:
 # ---- what must be installed -------------------------------------------------------------------
 
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
-              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev
+              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev \
+              libjansson-dev libedit-dev
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := python3 nodejs iproute2 redis-tools python3-redis
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \

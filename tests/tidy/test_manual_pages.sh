@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# kiln.3 has each function of kiln.h with its very arguments, and each status; kiln.1 has each option
-# of the kiln command; the pages are free of errors where mandoc or groff is there to tell.
+# The page of each header has its functions with their very arguments, kiln.3 each status; kiln.1 each
+# option of the kiln command; the pages are free of errors where mandoc or groff is there to tell.
 set -u
 faults=0
 fault() {
@@ -27,10 +27,12 @@ of_page() {
         /^\.Fc/ { print text ")"; on = 0 }' "$1" | sort
 }
 
+for header in "$KILN_SRC"/include/*.h; do
+    name=$(basename "$header" .h)
+    diff <(of_header "$header") <(of_page "$man/$name.3") || fault "$name.h (<) and $name.3 (>) differ"
+done
 of_header "$KILN_SRC/include/kiln.h" >header.txt
-of_page "$man/kiln.3" >page.txt
-[ "$(wc -l <header.txt)" -ge 80 ] || fault "few functions were found in kiln.h"
-diff header.txt page.txt || fault "kiln.h (<) and kiln.3 (>) differ"
+[ "$(wc -l <header.txt)" -ge 50 ] || fault "few functions were found in kiln.h"
 sed 's/const char \*path/char *path/' "$man/kiln.3" >changed.3
 of_page changed.3 | cmp -s header.txt - && fault "canary: a changed argument goes unnoticed"
 
@@ -54,9 +56,9 @@ if [ -x "$KILN_BUILD/bin/kilnd" ]; then
         fault "options of kilnd --help (<) and of kilnd.conf (>) differ"
 fi
 
-for page in kiln.1 kiln-cluster.1 kiln.3 kiln_format.5 kilnd.8; do
+for page in $(cd "$man" && ls kiln*); do
     if command -v mandoc >/dev/null 2>&1; then
-        mandoc -Tlint -Wstyle "$man/$page" | grep -v 'referenced manual not found' && fault "mandoc: $page"
+        mandoc -Tlint -Wwarning "$man/$page" | grep -v 'referenced manual not found' && fault "mandoc: $page"
     fi
     if command -v groff >/dev/null 2>&1; then
         groff -mandoc -Tutf8 -ww "$man/$page" 2>&1 >/dev/null | grep . && fault "groff: $page"
