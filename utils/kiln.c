@@ -12,34 +12,35 @@
 
 #include "utils/kiln_command.h"
 
-enum { ALL = UTILS_CACHE | UTILS_RFL_DIR, REMOTE = UTILS_PASSWORD_FILE | UTILS_TIMEOUT };
+#define LOCAL "cache rfl-dir "
+#define REMOTE "password-file timeout "
 
 static const struct utils_command commands[] = {
     {"check", "DIR [--progress]",
      "Check everything in a database, and write a line for each finding, or \"ok\".", 1, 1,
-     ALL | UTILS_PROGRESS, utils_check},
+     LOCAL "progress", utils_check},
     {"stat", "DIR [COLLECTION] [--json]", "Write the numbers of a database, or of a collection.", 1,
-     2, ALL | UTILS_JSON, utils_stat},
+     2, LOCAL "json", utils_stat},
     {"list", "DIR [--json]", "List the collections, with how many keys they have.", 1, 1,
-     ALL | UTILS_JSON, utils_list},
+     LOCAL "json", utils_list},
     {"get", "DIR COLLECTION KEY [--raw | --hex]", "Write the value of a key, and a line feed.", 3,
-     3, ALL | UTILS_RAW | UTILS_HEX, utils_get},
+     3, LOCAL "raw hex", utils_get},
     {"put", "DIR COLLECTION KEY VALUE | --file FILE [--create] [--insert] [--hex]",
-     "Put a value, replacing the one that is there.", 3, 4,
-     ALL | UTILS_CREATE | UTILS_INSERT | UTILS_HEX | UTILS_FILE, utils_put},
-    {"delete", "DIR COLLECTION KEY [--hex]", "Delete a key.", 3, 3, ALL | UTILS_HEX, utils_delete},
+     "Put a value, replacing the one that is there.", 3, 4, LOCAL "create insert hex file",
+     utils_put},
+    {"delete", "DIR COLLECTION KEY [--hex]", "Delete a key.", 3, 3, LOCAL "hex", utils_delete},
     {"dump", "DIR COLLECTION [--hex]", "Write all keys and values as lines that load reads.", 2, 2,
-     ALL | UTILS_HEX, utils_dump},
+     LOCAL "hex", utils_dump},
     {"load", "DIR COLLECTION [--create] [--insert] [--hex] [--batch N]",
      "Put the lines of standard input, KEY tab VALUE, and write how many there were.", 2, 2,
-     ALL | UTILS_CREATE | UTILS_INSERT | UTILS_HEX | UTILS_BATCH, utils_load},
-    {"compact", "DIR", "Give the free pages of a database back to the file system.", 1, 1, ALL,
+     LOCAL "create insert hex batch", utils_load},
+    {"compact", "DIR", "Give the free pages of a database back to the file system.", 1, 1, LOCAL,
      utils_compact},
     {"recover", "DIR [--rfl-dir DIR --log-moved] [--without-log [--accept-loss]]",
      "Open a database that must be told where its log is, or that it is gone.", 1, 1,
-     ALL | UTILS_WITHOUT_LOG | UTILS_ACCEPT_LOSS | UTILS_LOG_MOVED, utils_recover},
+     LOCAL "without-log accept-loss log-moved", utils_recover},
     {"cluster status", "ADDRESS [--json]", "Ask every member of a cluster how it is.", 1, 1,
-     REMOTE | UTILS_JSON, utils_cluster_status},
+     REMOTE "json", utils_cluster_status},
     {"cluster join", "ADDRESS NEW_ADDRESS ...",
      "Have nodes that wait join the cluster, and wait until they vote.", 2, INT_MAX, REMOTE,
      utils_cluster_join},
@@ -53,7 +54,7 @@ static const struct utils_command commands[] = {
     {"cluster locate", "ADDRESS,ADDRESS,...",
      "Tell members that have all moved where the others are.", 1, 1, REMOTE, utils_cluster_locate},
     {"cluster demo", "",
-     "Run three nodes under load, kill the leader, and prove that nothing is lost.", 0, 0, 0,
+     "Run three nodes under load, kill the leader, and prove that nothing is lost.", 0, 0, "",
      utils_cluster_demo},
 };
 
@@ -113,7 +114,7 @@ command_run(int argc, char **argv)
     result = utils_call_parse(command, argc, argv, &call);
     if (result != UTILS_OK)
         return result;
-    if (call.options & UTILS_HELP)
+    if (utils_given(&call, UTILS_HELP))
         return command_help(command->name);
     return command->run(&call);
 }

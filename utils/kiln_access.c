@@ -18,7 +18,7 @@ argument_bytes(const struct utils_call *call, int n, kiln_slice *slice)
     char *text = call->arguments[n];
     size_t size = strlen(text);
 
-    if ((call->options & UTILS_HEX) != 0 && !utils_read_hex(text, size, &size)) {
+    if (utils_given(call, UTILS_HEX) && !utils_read_hex(text, size, &size)) {
         utils_complain(call, "\"%s\" is not pairs of hexadecimal digits", text);
         return UTILS_USAGE;
     }
@@ -53,14 +53,14 @@ get_pieces(const struct utils_call *call, const struct utils_session *session, k
                                  PIECE_BYTES, &count);
         if (status != KILN_OK)
             break;
-        if (call->options & UTILS_HEX)
+        if (utils_given(call, UTILS_HEX))
             utils_write_hex(stdout, piece, count);
         else
             fwrite(piece, 1, count, stdout);
         offset += count;
     }
     free(piece);
-    if (status == KILN_OK && (call->options & UTILS_RAW) == 0)
+    if (status == KILN_OK && !utils_given(call, UTILS_RAW))
         putchar('\n');
     return status == KILN_OK ? UTILS_OK : access_fail(call, status);
 }
@@ -152,20 +152,20 @@ put_source(const struct utils_call *call, const struct utils_session *session, k
            source->head_size <= KILN_VALUE_MAX)
         room = room < KILN_VALUE_MAX / 2 ? room * 2 : (size_t)KILN_VALUE_MAX + 1;
     if (ferror(source->in))
-        return utils_complain(call, "%s: %s", call->file, strerror(errno));
+        return utils_complain(call, "%s: %s", call->values[UTILS_FILE], strerror(errno));
     if (source->head_size < room && !feof(source->in))
-        return utils_complain(call, "%s: out of memory", call->file);
+        return utils_complain(call, "%s: out of memory", call->values[UTILS_FILE]);
     if (size == 0)
         size = source->head_size;
     status = kiln_value_write(session->txn, session->coll, key.data, key.size, size, source_read,
                               source);
     if (status == KILN_CANCELED)
-        return utils_complain(call, "%s: %s", call->file,
+        return utils_complain(call, "%s: %s", call->values[UTILS_FILE],
                               ferror(source->in) ? strerror(errno) : "it became shorter meanwhile");
     if (status != KILN_OK)
         return access_fail(call, status);
     if (getc(source->in) != EOF)
-        return utils_complain(call, "%s: it became longer meanwhile", call->file);
+        return utils_complain(call, "%s: it became longer meanwhile", call->values[UTILS_FILE]);
     return UTILS_OK;
 }
 
@@ -176,12 +176,13 @@ put_file(const struct utils_call *call, const struct utils_session *session, kil
     uint64_t size;
     int result;
 
-    if ((call->options & UTILS_INSERT) &&
+    if (utils_given(call, UTILS_INSERT) &&
         kiln_value_size(session->txn, session->coll, key.data, key.size, &size) == KILN_OK)
         return access_fail(call, KILN_EXISTS);
-    source.in = strcmp(call->file, "-") == 0 ? stdin : fopen(call->file, "rb");
+    source.in =
+        strcmp(call->values[UTILS_FILE], "-") == 0 ? stdin : fopen(call->values[UTILS_FILE], "rb");
     if (source.in == NULL)
-        return utils_complain(call, "%s: %s", call->file, strerror(errno));
+        return utils_complain(call, "%s: %s", call->values[UTILS_FILE], strerror(errno));
     result = put_source(call, session, key, &source);
     if (source.in != stdin)
         fclose(source.in);
@@ -193,7 +194,7 @@ static int
 put_value(const struct utils_call *call, const struct utils_session *session, kiln_slice key,
           kiln_slice value)
 {
-    uint32_t flags = call->options & UTILS_INSERT ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
+    uint32_t flags = utils_given(call, UTILS_INSERT) ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
     kiln_status status =
         kiln_put(session->txn, session->coll, key.data, key.size, value.data, value.size, flags);
 
@@ -207,18 +208,18 @@ utils_put(const struct utils_call *call)
     kiln_slice key, value = {NULL, 0};
     int result;
 
-    if ((call->argument_count == 4) == (call->file != NULL)) {
+    if ((call->argument_count == 4) == (call->values[UTILS_FILE] != NULL)) {
         utils_complain(call, "either VALUE or --file FILE");
         return UTILS_USAGE;
     }
     result = argument_bytes(call, 2, &key);
-    if (result == UTILS_OK && call->file == NULL)
+    if (result == UTILS_OK && call->values[UTILS_FILE] == NULL)
         result = argument_bytes(call, 3, &value);
     if (result == UTILS_OK)
         result = utils_begin(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
-    if (call->file != NULL)
+    if (call->values[UTILS_FILE] != NULL)
         result = put_file(call, &session, key);
     else
         result = put_value(call, &session, key, value);

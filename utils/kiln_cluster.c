@@ -56,7 +56,7 @@ id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
 static int
 password_read(struct job *job)
 {
-    const char *path = job->call->password_file;
+    const char *path = job->call->values[UTILS_PASSWORD_FILE];
     FILE *file = fopen(path, "re");
     int reason = errno;
 
@@ -77,7 +77,7 @@ password_read(struct job *job)
 static int
 job_begin(const struct utils_call *call, struct job *job)
 {
-    uint64_t timeout_ms = call->options & UTILS_TIMEOUT ? call->timeout_ms : CHANGE_MS;
+    uint64_t timeout_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
     char *rest = call->arguments[0];
 
     memset(job, 0, sizeof(*job));
@@ -94,7 +94,7 @@ job_begin(const struct utils_call *call, struct job *job)
         utils_route_prefer(&job->route, address);
     }
     job->route.current = 0;
-    return call->password_file != NULL ? password_read(job) : UTILS_OK;
+    return call->values[UTILS_PASSWORD_FILE] != NULL ? password_read(job) : UTILS_OK;
 }
 
 /* ---- status --------------------------------------------------------------------------------- */
@@ -253,7 +253,7 @@ utils_cluster_status(const struct utils_call *call)
 
     if (result != UTILS_OK)
         return result;
-    if (call->options & UTILS_TIMEOUT)
+    if (utils_given(call, UTILS_TIMEOUT))
         job.route.access.wait_ms = call->timeout_ms;
     rc = utils_route_leader(&job.route, &view);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
@@ -264,7 +264,7 @@ utils_cluster_status(const struct utils_call *call)
         if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
             result = UTILS_DEGRADED;
     }
-    if (call->options & UTILS_JSON)
+    if (utils_given(call, UTILS_JSON))
         json_print(&view, rows);
     else
         table_print(&view, rows);

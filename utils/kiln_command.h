@@ -13,6 +13,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "ftk/number.h"
 #include "kiln.h"
 
 enum utils_exit {
@@ -24,24 +25,11 @@ enum utils_exit {
     UTILS_LEADERLESS = 5, /* a cluster has no leader */
 };
 
-/* Options; a command says which of them it takes. */
 enum utils_option {
-    UTILS_HEX = 1 << 0,
-    UTILS_JSON = 1 << 1,
-    UTILS_RAW = 1 << 2,
-    UTILS_CREATE = 1 << 3,
-    UTILS_INSERT = 1 << 4,
-    UTILS_BATCH = 1 << 5,
-    UTILS_FILE = 1 << 6,
-    UTILS_PROGRESS = 1 << 7,
-    UTILS_CACHE = 1 << 8,
-    UTILS_RFL_DIR = 1 << 9,
-    UTILS_WITHOUT_LOG = 1 << 10,
-    UTILS_ACCEPT_LOSS = 1 << 11,
-    UTILS_LOG_MOVED = 1 << 12,
-    UTILS_PASSWORD_FILE = 1 << 13,
-    UTILS_TIMEOUT = 1 << 14,
-    UTILS_HELP = 1 << 15, /* of every command */
+#define UTILS_OPTION(constant, name, argument, about) UTILS_##constant,
+#include "utils/kiln_options.h"
+#undef UTILS_OPTION
+    UTILS_OPTION_COUNT
 };
 
 struct utils_call;
@@ -51,23 +39,31 @@ struct utils_command {
     const char *synopsis;
     const char *about; /* a sentence */
     int arguments_min, arguments_max;
-    unsigned options; /* enum utils_option */
+    const char *options; /* their names, with blanks between; every command takes "help" */
     int (*run)(const struct utils_call *call);
 };
 
 /* A command line, understood. */
 struct utils_call {
     const struct utils_command *command;
-    unsigned options; /* those given */
-    uint64_t batch;   /* default 10000 */
+    const char *values[UTILS_OPTION_COUNT]; /* NULL: not given; "": one that takes no value */
+    uint64_t batch;                         /* default 10000 */
     uint64_t cache_bytes;
-    const char *rfl_dir;
-    const char *file;
-    const char *password_file;
     uint64_t timeout_ms;
     char **arguments;
     int argument_count;
 };
+
+static inline bool
+utils_given(const struct utils_call *call, enum utils_option option)
+{
+    return call->values[option] != NULL;
+}
+
+/* The value of an option as a number; *number_inout stays when the option is not given.  false:
+ * it is not as the rule says, which is reported. */
+bool utils_number(const struct utils_call *call, enum utils_option option,
+                  struct ftk_number_rule rule, uint64_t *number_inout);
 
 /* argv[0] is the command's name.  Reports what is wrong; UTILS_OK or UTILS_USAGE.  With UTILS_HELP
  * among the options given nothing else of the call is there. */

@@ -58,7 +58,7 @@ utils_check(const struct utils_call *call)
         return result;
     options.finding = check_finding;
     options.context = &findings;
-    if (call->options & UTILS_PROGRESS)
+    if (utils_given(call, UTILS_PROGRESS))
         options.progress = check_progress;
     options.progress_context = &shown;
     shown.start_ns = ftk_clock_ns();
@@ -119,7 +119,7 @@ list_json(uint64_t n, const char *name, uint64_t keys)
 int
 utils_list(const struct utils_call *call)
 {
-    bool json = (call->options & UTILS_JSON) != 0;
+    bool json = utils_given(call, UTILS_JSON);
     struct utils_session session;
     int result = utils_begin(call, KILN_READ, &session);
 
@@ -266,7 +266,7 @@ stat_collection(const struct utils_session *session, bool json)
 int
 utils_stat(const struct utils_call *call)
 {
-    bool json = (call->options & UTILS_JSON) != 0;
+    bool json = utils_given(call, UTILS_JSON);
     struct utils_session session;
     kiln_status status;
     int result = utils_begin(call, KILN_READ, &session);

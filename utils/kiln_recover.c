@@ -10,9 +10,9 @@ recover_open(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
     kiln_options options = KILN_OPTIONS_INIT;
 
     options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | flags |
-                    (call->options & UTILS_LOG_MOVED ? KILN_LOG_MOVED : 0);
+                    (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0);
     options.cache_bytes = call->cache_bytes;
-    options.rfl_dir = call->rfl_dir;
+    options.rfl_dir = call->values[UTILS_RFL_DIR];
     options.checkpoint_ms = UINT32_MAX; /* the close makes one */
     return kiln_open(call->arguments[0], &options, db_out);
 }
@@ -34,15 +34,15 @@ tell(const struct utils_call *call, kiln_db *db, const char *about)
 int
 utils_recover(const struct utils_call *call)
 {
-    bool without = (call->options & UTILS_WITHOUT_LOG) != 0;
-    bool accepts = (call->options & UTILS_ACCEPT_LOSS) != 0;
-    bool moved = (call->options & UTILS_LOG_MOVED) != 0;
+    bool without = utils_given(call, UTILS_WITHOUT_LOG);
+    bool accepts = utils_given(call, UTILS_ACCEPT_LOSS);
+    bool moved = utils_given(call, UTILS_LOG_MOVED);
     const char *about = "nothing is lost";
     kiln_db *db = NULL;
     kiln_status status, closed;
     int result = UTILS_OK;
 
-    if ((accepts && !without) || (moved && call->rfl_dir == NULL)) {
+    if ((accepts && !without) || (moved && call->values[UTILS_RFL_DIR] == NULL)) {
         utils_complain(call, "%s; usage: kiln %s %s",
                        accepts && !without ? "--accept-loss goes with --without-log"
                                            : "--log-moved goes with --rfl-dir, where the log is",

@@ -129,7 +129,7 @@ dump_all(struct dump *dump)
 int
 utils_dump(const struct utils_call *call)
 {
-    bool hex = (call->options & UTILS_HEX) != 0;
+    bool hex = utils_given(call, UTILS_HEX);
     struct utils_session session;
     struct dump dump = {&session, hex ? utils_write_hex : utils_write_escaped, {0, 0}};
     kiln_status status;
@@ -229,7 +229,7 @@ load_end_mark(struct load *load, const char *line, size_t size, bool whole)
 static int
 load_item(struct load *load, char *line, size_t size, char *tab)
 {
-    uint32_t flags = load->call->options & UTILS_INSERT ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
+    uint32_t flags = utils_given(load->call, UTILS_INSERT) ? KILN_PUT_INSERT : KILN_PUT_REPLACE;
     bool (*decode)(char *, size_t, size_t *) = load->hex ? utils_read_hex : utils_read_escaped;
     size_t key_size, value_size;
     kiln_status status;
@@ -292,7 +292,7 @@ static bool
 batch_is_full(const struct load *load)
 {
     return load->contents.count > 0 && load->contents.count % load->call->batch == 0 &&
-           (!load->marked || (load->call->options & UTILS_BATCH)) && !load->ended;
+           (!load->marked || utils_given(load->call, UTILS_BATCH)) && !load->ended;
 }
 
 static int
@@ -343,7 +343,7 @@ utils_load(const struct utils_call *call)
 
     if (result != UTILS_OK)
         return result;
-    load.hex = (call->options & UTILS_HEX) != 0;
+    load.hex = utils_given(call, UTILS_HEX);
     result = load_all(&load);
     if (result == UTILS_OK)
         result = load_commit(&load);

@@ -71,10 +71,12 @@ stream_back(FILE *stream, int before)
     close(before);
 }
 
+#define GIVEN(option) (1ull << UTILS_##option)
+
 struct command {
     const char *name;
     int (*run)(const struct utils_call *call);
-    unsigned options;
+    uint64_t options; /* GIVEN */
     int argument_count;
     const char *arguments[4]; /* behind the database's path */
 };
@@ -86,13 +88,14 @@ command_run(const struct command *command, enum ftk_fault fault, uint64_t n, str
     struct utils_command about = {.name = command->name, .synopsis = "..."};
     char *arguments[5] = {(char *)(uintptr_t)path_db};
     struct utils_call call = {.command = &about,
-                              .options = command->options,
                               .batch = batch,
                               .arguments = arguments,
                               .argument_count = 1 + command->argument_count};
     bool hit = false;
     int out, err;
 
+    for (int i = 0; i < UTILS_OPTION_COUNT && i < 64; i++)
+        call.values[i] = command->options >> i & 1 ? "" : NULL;
     for (int i = 0; i < command->argument_count; i++)
         arguments[1 + i] = (char *)(uintptr_t)command->arguments[i];
     FILE *standard = stdin;
@@ -140,18 +143,18 @@ lines_in(const char *text)
 
 /* ---- commands that read, and those that write ------------------------------------------------ */
 
-static const struct command load = {"load", utils_load, UTILS_CREATE, 1, {"c"}};
+static const struct command load = {"load", utils_load, GIVEN(CREATE), 1, {"c"}};
 
 static const struct command readers[] = {
-    {"dump", utils_dump, 0, 1, {"c"}},          {"dump", utils_dump, UTILS_HEX, 1, {"c"}},
-    {"check", utils_check, 0, 0, {NULL}},       {"stat", utils_stat, 0, 0, {NULL}},
-    {"stat", utils_stat, UTILS_JSON, 1, {"c"}}, {"list", utils_list, 0, 0, {NULL}},
+    {"dump", utils_dump, 0, 1, {"c"}},           {"dump", utils_dump, GIVEN(HEX), 1, {"c"}},
+    {"check", utils_check, 0, 0, {NULL}},        {"stat", utils_stat, 0, 0, {NULL}},
+    {"stat", utils_stat, GIVEN(JSON), 1, {"c"}}, {"list", utils_list, 0, 0, {NULL}},
     {"get", utils_get, 0, 2, {"c", "key 7"}},
 };
 
 static const struct command writers[] = {
-    {"load", utils_load, UTILS_CREATE, 1, {"c"}},
-    {"put", utils_put, UTILS_CREATE, 3, {"c", "key 7", "other"}},
+    {"load", utils_load, GIVEN(CREATE), 1, {"c"}},
+    {"put", utils_put, GIVEN(CREATE), 3, {"c", "key 7", "other"}},
     {"delete", utils_delete, 0, 2, {"c", "key 8"}},
     {"recover", utils_recover, 0, 0, {NULL}},
 };
@@ -328,7 +331,7 @@ half_a_line_is_not_loaded(void)
     size_t done = 0;
 
     paths_make();
-    command.options |= UTILS_BATCH;
+    command.options |= GIVEN(BATCH);
     input = fopencookie(&done, "r", (cookie_io_functions_t){.read = broken_read});
     REQUIRE(input != NULL);
     batch = 3; /* it would be the last of a batch */

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/kiln_options.h -- every option of the kiln command, in the order of the alphabet.
+ *
+ * UTILS_OPTION(constant, name, what its value is called or NULL, help).  Whoever includes this file
+ * defines the macro first.  A command names the options that it takes.
+ */
+UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "do so although commits may be lost")
+UTILS_OPTION(BATCH, "batch", "N", "lines in a transaction (10000; a dump: all of it)")
+UTILS_OPTION(CACHE, "cache", "SIZE", "memory for pages, at least 4M (a quarter of the machine's)")
+UTILS_OPTION(CREATE, "create", NULL, "make the database and the collection when they are missing")
+UTILS_OPTION(FILE, "file", "FILE", "where the value comes from (-: standard input)")
+UTILS_OPTION(HELP, "help", NULL, "this text; also -h")
+UTILS_OPTION(HEX, "hex", NULL, "keys and values are hexadecimal, two digits a byte")
+UTILS_OPTION(INSERT, "insert", NULL, "a key that is there already is an error")
+UTILS_OPTION(JSON, "json", NULL, "output as JSON")
+UTILS_OPTION(LOG_MOVED, "log-moved", NULL, "the log was moved to where --rfl-dir says")
+UTILS_OPTION(PASSWORD_FILE, "password-file", "FILE", "its first line is the nodes' password")
+UTILS_OPTION(PROGRESS, "progress", NULL, "show on standard error how far it is")
+UTILS_OPTION(RAW, "raw", NULL, "nothing but the bytes of the value")
+UTILS_OPTION(RFL_DIR, "rfl-dir", "DIR", "the roll-forward log (a new database: inside it)")
+UTILS_OPTION(TIMEOUT, "timeout", "TIME",
+             "how long to wait for a change (5m; status: for a node, 2s)")
+UTILS_OPTION(WITHOUT_LOG, "without-log", NULL, "go on without the log, which is missing")
