@@ -75,14 +75,23 @@ usage(FILE *out)
 }
 
 static const struct utils_command *
-command_find(const char *name)
+command_named(const char *name)
 {
     for (size_t i = 0; i < COMMAND_COUNT; i++) {
         if (strcmp(name, commands[i].name) == 0)
             return &commands[i];
     }
-    fprintf(stderr, "kiln: there is no command \"%s\"; see kiln help\n", name);
     return NULL;
+}
+
+static const struct utils_command *
+command_find(const char *name)
+{
+    const struct utils_command *command = command_named(name);
+
+    if (command == NULL)
+        fprintf(stderr, "kiln: there is no command \"%s\"; see kiln help\n", name);
+    return command;
 }
 
 static bool
@@ -145,21 +154,44 @@ finish(const char *name, int result)
     return UTILS_FAILED;
 }
 
-/* "cluster" and the word behind it are one name.  Without such a word, help is all that is asked
- * for.  Returns the number of arguments that are left. */
+/* Is there a command of two words whose first is `first`, and whose second is `second` unless that
+ * is NULL? */
+static const struct utils_command *
+pair_find(const char *first, const char *second)
+{
+    size_t size = strlen(first);
+
+    for (size_t i = 0; i < COMMAND_COUNT; i++) {
+        const char *name = commands[i].name;
+
+        if (strncmp(name, first, size) == 0 && name[size] == ' ' &&
+            (second == NULL || strcmp(name + size + 1, second) == 0))
+            return &commands[i];
+    }
+    return NULL;
+}
+
+/*
+ * Make one argument of the two words of a command such as "cluster status".  Where the first word is
+ * a command by itself, a second one that makes no pair is its argument.  Where it is not and stands
+ * alone, help is all that is asked for.  Returns the number of arguments that are left.
+ */
 static int
-cluster_name_join(int argc, char **argv)
+pair_join(int argc, char **argv)
 {
     static char name[64], help[] = "help";
     int at = argc > 1 && strcmp(argv[1], "help") == 0 ? 2 : 1;
 
-    if (at >= argc || strcmp(argv[at], "cluster") != 0)
+    if (at >= argc || pair_find(argv[at], NULL) == NULL)
+        return argc;
+    if (command_named(argv[at]) != NULL &&
+        (at + 1 == argc || pair_find(argv[at], argv[at + 1]) == NULL))
         return argc;
     if (at + 1 == argc || is_one_of(argv[at + 1], "--help", "-h")) {
         argv[1] = help;
         return argc == 2 ? 1 : 2;
     }
-    snprintf(name, sizeof(name), "cluster %s", argv[at + 1]);
+    snprintf(name, sizeof(name), "%s %s", argv[at], argv[at + 1]);
     argv[at] = name;
     memmove(argv + at + 1, argv + at + 2, (size_t)(argc - at - 1) * sizeof(*argv));
     return argc - 1;
@@ -170,7 +202,7 @@ main(int argc, char **argv)
 {
     const char *name;
 
-    argc = cluster_name_join(argc, argv);
+    argc = pair_join(argc, argv);
     name = argc < 2 ? "" : argv[1];
     signal(SIGXFSZ, SIG_IGN); /* a file size limit is an error like a full disk */
     if (argc < 2) {

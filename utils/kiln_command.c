@@ -175,9 +175,8 @@ open_database(const struct utils_call *call, uint32_t kind, kiln_db **db_out)
 }
 
 int
-utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session)
+utils_begin_database(const struct utils_call *call, uint32_t kind, struct utils_session *session)
 {
-    uint32_t flags = utils_given(call, UTILS_CREATE) ? KILN_COLL_CREATE : 0;
     kiln_status status;
     int result;
 
@@ -188,8 +187,18 @@ utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *
     status = kiln_txn_begin(session->db, kind, &session->txn);
     if (status != KILN_OK)
         return utils_end(call, session, utils_fail(call, status, call->arguments[0]));
-    if (call->argument_count < 2)
-        return UTILS_OK;
+    return UTILS_OK;
+}
+
+int
+utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session)
+{
+    uint32_t flags = utils_given(call, UTILS_CREATE) ? KILN_COLL_CREATE : 0;
+    kiln_status status;
+    int result = utils_begin_database(call, kind, session);
+
+    if (result != UTILS_OK || call->argument_count < 2)
+        return result;
     status = kiln_coll_open(session->txn, call->arguments[1], flags, &session->coll);
     if (status != KILN_OK)
         return utils_end(call, session, utils_fail(call, status, call->arguments[0]));

@@ -90,6 +90,9 @@ struct utils_session {
 
 /* kind: KILN_READ (the database is opened read-only) or KILN_WRITE.  Reports errors. */
 int utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session_out);
+/* The same for a command whose second argument is no collection. */
+int utils_begin_database(const struct utils_call *call, uint32_t kind,
+                         struct utils_session *session_out);
 /* Commit when `result` is UTILS_OK, else abort; close.  Reports errors; the first counts. */
 int utils_end(const struct utils_call *call, struct utils_session *session, int result);
 
