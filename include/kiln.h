@@ -608,6 +608,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 #include "kiln_records.h" /* records, their dictionary and indexes */
 
+#include "kiln_dictionary.h" /* what the dictionary holds, described */
+
 #include "kiln_monitor.h" /* check and statistics */
 
 #endif

@@ -22,9 +22,8 @@ dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1])
     return FTK_OK;
 }
 
-/* The buffer of a kiln_*_name call. */
-static ftk_status
-name_give(const char *name, char *buffer, size_t buffer_bytes)
+ftk_status
+dict_name_give(const char *name, char *buffer, size_t buffer_bytes)
 {
     size_t name_bytes = strlen(name);
 
@@ -181,8 +180,8 @@ kiln_field_name(kiln_txn *txn, kiln_field field, char *buffer, size_t buffer_siz
     if (field == 0 || field >= state->dict->types.count || state->dict->types.types[field] == 0)
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no field %u", field);
     else
-        rc = name_give(((struct dict_name *)dict_map_get(&state->dict->fields, field))->name,
-                       buffer, buffer_size);
+        rc = dict_name_give(((struct dict_name *)dict_map_get(&state->dict->fields, field))->name,
+                            buffer, buffer_size);
 out:
     return extension_answer(txn, rc);
 }

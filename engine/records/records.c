@@ -49,19 +49,17 @@ records_high_check(struct records_txn *state, const struct dict_container *conta
     return kept_read(state, container, &kept);
 }
 
+/* As the collection has it, without what is gathered. */
 static ftk_status
-gather_learn(struct records_txn *state, const struct dict_container *container,
-             struct record_gather *gather)
+high_read(struct records_txn *state, const struct dict_container *container, uint64_t *kept_out,
+          uint64_t *high_out)
 {
     kiln_cursor *cursor = NULL;
     kiln_slice key;
     uint64_t last = 0;
     ftk_status rc;
 
-    FTK_TRY(records_given_learn(state, container->number, gather));
-    if (records_high_recall(state, container->number, gather))
-        goto out;
-    FTK_TRY(kept_read(state, container, &gather->kept));
+    FTK_TRY(kept_read(state, container, kept_out));
     FTK_TRY(kiln_cursor_open(state->txn, container->coll, 0, &cursor));
     rc = kiln_cursor_last(cursor);
     if (rc == FTK_OK) {
@@ -76,11 +74,25 @@ gather_learn(struct records_txn *state, const struct dict_container *container,
         goto out;
     }
     rc = FTK_OK;
-    FTK_ASSERT(gather->count == 0);
-    gather->high = last > gather->kept ? last : gather->kept;
-    gather->known = true;
+    *high_out = last > *kept_out ? last : *kept_out;
 out:
     kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+gather_learn(struct records_txn *state, const struct dict_container *container,
+             struct record_gather *gather)
+{
+    ftk_status rc;
+
+    FTK_TRY(records_given_learn(state, container->number, gather));
+    if (records_high_recall(state, container->number, gather))
+        goto out;
+    FTK_TRY(high_read(state, container, &gather->kept, &gather->high));
+    FTK_ASSERT(gather->count == 0);
+    gather->known = true;
+out:
     return rc;
 }
 
@@ -559,6 +571,56 @@ kiln_container_count(kiln_txn *txn, kiln_container container, uint64_t *count_ou
     gather = records_gathered(state, found);
     if (rc == FTK_OK && gather != NULL)
         *count_out += gather->count;
+out:
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_container_id_last(kiln_txn *txn, kiln_container container, uint64_t *id_out)
+{
+    const struct dict_container *found;
+    const struct record_gather *gather;
+    struct records_txn *state;
+    uint64_t kept;
+    ftk_status rc;
+
+    if (id_out == NULL)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "id_out is NULL"));
+    *id_out = 0;
+    FTK_TRY(records_enter(txn, &state));
+    FTK_TRY(records_container(state, container, &found));
+    gather = records_gathered(state, found);
+    if (gather != NULL)
+        *id_out = gather->high;
+    else
+        FTK_TRY(high_read(state, found, &kept, id_out));
+out:
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_container_id_reserve(kiln_txn *txn, kiln_container container, uint64_t id)
+{
+    const struct dict_container *found;
+    struct record_gather *gather;
+    struct records_txn *state;
+    uint64_t before;
+    ftk_status rc;
+
+    FTK_TRY(records_enter_write(txn, &state));
+    FTK_TRY(records_container(state, container, &found));
+    gather = &state->gathers[found->position];
+    FTK_TRY(gather_begin(state, found));
+    if (!gather->known)
+        FTK_TRY(gather_learn(state, found, gather));
+    if (id <= gather->high)
+        goto out;
+    FTK_TRY(records_flush_container(state, found));
+    before = gather->high;
+    gather->high = id;
+    rc = keep_high(state, found, gather);
+    if (rc != FTK_OK)
+        gather->high = before;
 out:
     return extension_answer(txn, rc);
 }

@@ -244,6 +244,8 @@ void index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
 
 /* dict_define.c.  errors: FTK_INVALID (the name is malformed). */
 ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);
+/* Into the buffer of a kiln_*_name call.  errors: FTK_INVALID, FTK_TRUNCATED. */
+ftk_status dict_name_give(const char *name, char *buffer, size_t buffer_bytes);
 /* Write the row of a new index and make its collection; model gets its number and coll. */
 ftk_status dict_index_define(struct records_txn *state, struct dict_index *model);
 ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
