@@ -606,6 +606,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 /* ---- further parts of the interface ---------------------------------------------------------- */
 
+#include "kiln_collections.h" /* many entries in one call, ranges, changes of a value */
+
 #include "kiln_records.h" /* records, their dictionary and indexes */
 
 #include "kiln_dictionary.h" /* what the dictionary holds, described */

@@ -509,6 +509,67 @@ extension_delete(kiln_txn *txn, kiln_coll coll, kiln_slice key)
     return delete_key(txn, coll, key, EXTENSION);
 }
 
+/* The bounds of a call, copied: the low one always has data. */
+struct range {
+    kiln_slice low, high;
+    bool empty;
+    uint8_t bytes[2][KILN_KEY_MAX];
+};
+
+static ftk_status
+range_read(const kiln_slice *low, const kiln_slice *high, struct range *range)
+{
+    bool has_low = low != NULL && low->data != NULL, has_high = high != NULL && high->data != NULL;
+    int order = -1;
+
+    if ((has_low && low->size > KILN_KEY_MAX) || (has_high && high->size > KILN_KEY_MAX))
+        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", KILN_KEY_MAX);
+    range->low = (kiln_slice){"", 0};
+    range->high = (kiln_slice){NULL, 0};
+    if (has_low)
+        range->low = (kiln_slice){memcpy(range->bytes[0], low->data, low->size), low->size};
+    if (has_high) {
+        range->high = (kiln_slice){memcpy(range->bytes[1], high->data, high->size), high->size};
+        order = ftk_bytes_compare(range->low.data, range->low.size, high->data, high->size);
+    }
+    range->empty = order == 0;
+    return order <= 0 ? FTK_OK : FTK_FAIL(FTK_INVALID, "the low bound is above the high one");
+}
+
+static kiln_status
+delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+             enum writer writer, uint64_t *deleted_out)
+{
+    uint64_t deleted = 0;
+    struct range range;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(range_read(low, high, &range));
+    FTK_TRY(write_begin(txn, coll, writer, &tree));
+    if (!range.empty)
+        rc = logged_delete_range(txn, tree, range.low, range.high, &deleted);
+    FTK_ASSERT(rc == FTK_OK || deleted == 0);
+out:
+    if (deleted_out != NULL)
+        *deleted_out = deleted;
+    return write_answer(txn, rc);
+}
+
+kiln_status
+kiln_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+                  uint64_t *deleted_out)
+{
+    return delete_range(txn, coll, low, high, PROGRAM, deleted_out);
+}
+
+kiln_status
+extension_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+                       uint64_t *deleted_out)
+{
+    return delete_range(txn, coll, low, high, EXTENSION, deleted_out);
+}
+
 static ftk_status
 check_batch(const struct logged_batch *batch)
 {

@@ -2,6 +2,7 @@
 /* engine/api/api_cursor.c -- kiln.h: cursors. */
 #include <string.h>
 
+#include "engine/api/api_internal.h"
 #include "engine/api/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/tree/cursor.h"
@@ -167,6 +168,57 @@ kiln_cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out
     if (value_out != NULL)
         *value_out = (kiln_slice){NULL, 0};
     return rc;
+}
+
+void
+kiln_entries_init(kiln_entries *entries)
+{
+    *entries = (kiln_entries)KILN_ENTRIES_INIT;
+}
+
+ftk_status
+api_entries_check(kiln_entries *entries)
+{
+    kiln_entries known = KILN_ENTRIES_INIT;
+    ftk_status rc;
+
+    if (entries->size < sizeof(known))
+        return FTK_FAIL(FTK_INVALID, "kiln_entries: its size is not set (kiln_entries_init)");
+    entries->count = entries->bytes_needed = 0;
+    FTK_TRY(struct_options_read(entries, "kiln_entries", &known, sizeof(known)));
+    if (known.flags & ~(uint32_t)(KILN_ENTRIES_KEYS | KILN_ENTRIES_HERE))
+        rc = FTK_FAIL(FTK_INVALID, "kiln_entries: unknown flags %#x", known.flags);
+    else if (known.capacity == 0 || known.offsets == NULL)
+        rc = FTK_FAIL(FTK_INVALID, "kiln_entries: no room for the offsets of an entry");
+    else if (known.bytes == NULL && known.bytes_capacity > 0)
+        rc = FTK_FAIL(FTK_INVALID, "kiln_entries: no buffer");
+out:
+    return rc;
+}
+
+static kiln_status
+many(kiln_cursor *cursor, bool forward, kiln_entries *entries)
+{
+    ftk_status rc;
+
+    FTK_TRY(api_entries_check(entries));
+    FTK_TRY(ready(cursor));
+    rc = cursor_many(cursor, forward, entries);
+    FTK_ASSERT((rc == FTK_OK) == (entries->count > 0) && entries->count <= entries->capacity);
+out:
+    return answer(cursor, rc);
+}
+
+kiln_status
+kiln_cursor_next_many(kiln_cursor *cursor, kiln_entries *entries_inout)
+{
+    return many(cursor, true, entries_inout);
+}
+
+kiln_status
+kiln_cursor_prev_many(kiln_cursor *cursor, kiln_entries *entries_inout)
+{
+    return many(cursor, false, entries_inout);
 }
 
 kiln_status

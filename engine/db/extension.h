@@ -122,6 +122,8 @@ struct extension_batch {
 kiln_status extension_put_many(kiln_txn *txn, kiln_coll coll, struct extension_batch *batch);
 kiln_status extension_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
                                   size_t count);
+kiln_status extension_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low,
+                                   const kiln_slice *high, uint64_t *deleted_out);
 kiln_status extension_coll_drop(kiln_txn *txn, kiln_coll coll);
 
 #endif

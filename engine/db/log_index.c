@@ -20,7 +20,8 @@ enum {
     OPS_MAX = 1 << 24,
     PLAIN_BYTES = 2 << 20, /* a short log takes no huge page */
     SKIP_BYTES_MAX = 4 << 20,
-    LSN_UNIT = 8, /* records begin at multiples of it */
+    LSN_UNIT = 8,    /* records begin at multiples of it */
+    RANGES_MAX = 16, /* that one lookup reads from the log */
 };
 
 enum kind {
@@ -29,17 +30,18 @@ enum kind {
     EMPTIED,   /* a collection is made or cleared; hashed as its empty key */
     DROPPED,   /* likewise */
     SAVEPOINT, /* hashed by its own number */
+    RANGE,     /* a range is deleted; hashed by range_hash */
 };
 
 struct entry {
     uint32_t hash;
     uint32_t older; /* in its chain; 0: none */
     union {
-        uint32_t record; /* KEY, NAME: LSN_UNITs behind the start */
+        uint32_t record; /* KEY, NAME, RANGE: LSN_UNITs behind the start */
         kiln_coll coll;  /* EMPTIED, DROPPED */
         uint32_t outer;  /* SAVEPOINT: the one around it; 0: none */
     };
-    uint32_t offset : 24; /* KEY, NAME: of the operation in its record's body */
+    uint32_t offset : 24; /* KEY, NAME, RANGE: of the operation in its record's body */
     uint32_t kind : 8;
 };
 static_assert(sizeof(struct entry) == 16 && RFL_BODY_MAX < 1 << 24, "as log_index.h says");
@@ -97,6 +99,12 @@ hash_of(kiln_coll coll, const void *key, size_t key_size)
     return (uint32_t)ftk_checksum(key, key_size, coll);
 }
 
+static uint32_t
+range_hash(kiln_coll coll)
+{
+    return ~hash_of(coll, "", 0);
+}
+
 static inline void
 push(struct log_index *index, struct entry entry)
 {
@@ -149,6 +157,11 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
     case OP_DELETE:
     case OP_LARGE:
         entry.hash = hash_of(op->coll, op->key, op->key_size);
+        push(index, entry);
+        break;
+    case OP_DELETE_RANGE:
+        entry.hash = range_hash(op->coll);
+        entry.kind = RANGE;
         push(index, entry);
         break;
     case OP_COLL_CREATE:
@@ -228,6 +241,7 @@ struct reading {
     struct rfl_reader *reader;
     const uint8_t *at, *end; /* the rest of the record */
     struct log_operation op;
+    uint32_t entry; /* where the reading began */
 };
 
 static ftk_status
@@ -267,6 +281,22 @@ out:
     return rc;
 }
 
+/* The operation of an entry becomes reading->op. */
+static ftk_status
+op_read(const struct log_index *index, struct reading *reading, const struct entry *entry)
+{
+    ftk_status rc;
+
+    rfl_reader_close(reading->reader);
+    FTK_TRY(rfl_reader_open(reading->log, index->lsn_start + (uint64_t)entry->record * LSN_UNIT,
+                            &reading->reader));
+    FTK_TRY(record_next(reading, entry->offset));
+    FTK_TRY(op_next(reading));
+    reading->entry = (uint32_t)(entry - index->entries);
+out:
+    return rc;
+}
+
 /* The last operation with this key, or with this name if coll is 0, behind entry `after`: it is
  * reading->op.  FTK_NOTFOUND: there is none. */
 static ftk_status
@@ -281,17 +311,42 @@ op_find(const struct log_index *index, struct reading *reading, kiln_coll coll, 
         const struct entry *entry = &index->entries[i];
         if (entry->hash != hash || entry->kind != (coll == 0 ? NAME : KEY))
             continue;
-        rfl_reader_close(reading->reader);
-        FTK_TRY(rfl_reader_open(reading->log, index->lsn_start + (uint64_t)entry->record * LSN_UNIT,
-                                &reading->reader));
-        FTK_TRY(record_next(reading, entry->offset));
-        FTK_TRY(op_next(reading));
+        FTK_TRY(op_read(index, reading, entry));
         if ((coll == 0 || op->coll == coll) && op->key_size == key.size &&
             memcmp(op->key, key.data, key.size) == 0)
             goto out;
     }
     rc = FTK_ANSWER(FTK_NOTFOUND, "the log does not have it");
 out:
+    return rc;
+}
+
+/* *gone_out: a range with this key was deleted behind entry `after`.  FTK_TOOBIG: too many were. */
+static ftk_status
+ranges_search(const struct log_index *index, struct rfl_log *log, const struct log_lookup *lookup,
+              uint32_t after, bool *gone_out)
+{
+    struct reading reading = {.log = log};
+    const struct log_operation *op = &reading.op;
+    uint32_t hash = range_hash(lookup->coll), read = 0;
+    kiln_slice key = lookup->key;
+    ftk_status rc = FTK_OK;
+
+    *gone_out = false;
+    for (uint32_t i = index->heads[hash % CHAINS]; i > after && !*gone_out;
+         i = index->entries[i].older) {
+        if (index->entries[i].hash != hash || index->entries[i].kind != RANGE)
+            continue;
+        if (++read > RANGES_MAX)
+            FTK_TRY(FTK_ANSWER(FTK_TOOBIG, "the log deletes too many ranges"));
+        FTK_TRY(op_read(index, &reading, &index->entries[i]));
+        *gone_out = op->coll == lookup->coll &&
+                    ftk_bytes_compare(key.data, key.size, op->key, op->key_size) >= 0 &&
+                    (op->value_size == 0 ||
+                     ftk_bytes_compare(key.data, key.size, op->value, op->value_size) < 0);
+    }
+out:
+    rfl_reader_close(reading.reader);
     return rc;
 }
 
@@ -328,15 +383,20 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
     struct reading reading = {.log = log};
     uint32_t emptied = coll_find(index, lookup->coll);
     struct value_part part;
+    bool found, gone;
     ftk_status rc;
 
     FTK_ASSERT(index->count == index->committed && lookup->coll != 0);
     *verdict_out = LOG_ABSENT;
     rc = op_find(index, &reading, lookup->coll, lookup->key, emptied);
-    if (rc == FTK_NOTFOUND) {
+    found = rc == FTK_OK;
+    FTK_TRY(rc == FTK_NOTFOUND ? FTK_OK : rc);
+    FTK_TRY(ranges_search(index, log, lookup, found ? reading.entry : emptied, &gone));
+    if (gone)
+        goto out;
+    if (!found) {
         *verdict_out = emptied != 0 ? LOG_ABSENT : LOG_UNCHANGED;
-        rc = FTK_OK;
-    } else if (rc == FTK_OK && reading.op.op != OP_DELETE) {
+    } else if (reading.op.op != OP_DELETE) {
         *verdict_out = LOG_PRESENT;
         FTK_TRY(lookup->choose(lookup->context, reading.op.value_size, &part));
         rc = value_copy(&reading, part);

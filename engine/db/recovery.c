@@ -70,7 +70,7 @@ malformed(uint64_t lsn, const char *what)
     return FTK_FAIL(FTK_CORRUPT, "log record at LSN %llu: %s", (unsigned long long)lsn, what);
 }
 
-/* Before a collection is made, dropped or cleared, and before a commit. */
+/* Before any operation that is not gathered itself, and before a commit. */
 static ftk_status
 apply_gathered(struct replay *replay)
 {
@@ -142,6 +142,27 @@ op_coll(struct replay *replay, const struct log_operation *op, uint64_t lsn)
         return coll_drop(replay->txn, op->coll);
     rc = txn_tree(replay->txn, op->coll, &tree);
     return rc == FTK_OK ? tree_clear(replay->txn, tree) : rc;
+}
+
+static ftk_status
+op_delete_range(struct replay *replay, const struct log_operation *op, uint64_t lsn)
+{
+    kiln_slice low = {op->key, op->key_size};
+    kiln_slice high = {op->value_size > 0 ? op->value : NULL, (size_t)op->value_size};
+    struct tree *tree;
+    uint64_t deleted;
+    ftk_status rc;
+
+    if (low.size > NODE_KEY_MAX || high.size > NODE_KEY_MAX ||
+        (high.data != NULL && ftk_bytes_compare(low.data, low.size, high.data, high.size) >= 0))
+        return malformed(lsn, "range is malformed");
+    FTK_TRY(apply_gathered(replay));
+    FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
+    FTK_TRY(tree_delete_range(replay->txn, tree, low, high, &deleted));
+    if (deleted == 0)
+        rc = malformed(lsn, "range to be deleted has no key");
+out:
+    return rc;
 }
 
 static ftk_status
@@ -249,6 +270,7 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     case OP_ROLLBACK: return op_savepoint(replay, op->op, lsn);
     case OP_LARGE: return op_large(replay, op, lsn);
     case OP_CHUNK: return op_chunk(replay, op, lsn);
+    case OP_DELETE_RANGE: return op_delete_range(replay, op, lsn);
     }
     return malformed(lsn, "unknown operation"); /* the decoder knows no other */
 }

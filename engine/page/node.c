@@ -687,3 +687,30 @@ node_remove(struct node node, uint32_t pos)
                  (uint16_t)(node_garbage_bytes(page) + entry.body_bytes));
     FTK_DEBUG_ASSERT_SOUND(page[PAGE_TYPE] == PAGE_INNER ? NULL : node_check(node));
 }
+
+void
+node_remove_span(struct node node, uint32_t from, uint32_t to)
+{
+    uint8_t *page = node.page, *heads = page + node_heads_at(page), *offsets = node_offsets(page);
+    uint32_t count = node_count(page), garbage = node_garbage_bytes(page);
+    size_t head_bytes = page[PAGE_HEAD_BYTES];
+    struct node_entry entry;
+
+    FTK_ASSERT(from <= to && to <= count);
+    if (page[PAGE_TYPE] == PAGE_INNER && from == 0) { /* entry 0 has no key, and stays */
+        FTK_ASSERT(to < count);
+        node_set_child(node, 0, node_child(page, to));
+        from++;
+        to++;
+    }
+    for (uint32_t pos = from; pos < to; pos++) {
+        node_entry(node, pos, &entry);
+        garbage += entry.body_bytes;
+    }
+    memmove(heads + from * head_bytes, heads + to * head_bytes, (count - to) * head_bytes);
+    memmove(offsets + from * sizeof(uint16_t), offsets + to * sizeof(uint16_t),
+            (count - to) * sizeof(uint16_t));
+    ftk_put_le16(page + PAGE_COUNT, (uint16_t)(count - (to - from)));
+    ftk_put_le16(page + PAGE_GARBAGE_BYTES, (uint16_t)garbage);
+    FTK_DEBUG_ASSERT_SOUND(page[PAGE_TYPE] == PAGE_INNER ? NULL : node_check(node));
+}

@@ -257,6 +257,8 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_SAVEPOINT, OP_RELEASE, OP_ROLLBACK   nothing
  *   OP_LARGE        varint collection, varint key size, varint value size, key; a value follows
  *   OP_CHUNK        varint size, bytes: the next piece of it
+ *   OP_DELETE_RANGE varint collection, varint low size, varint high size, low, high: the keys in
+ *                   [low, high), of which there is at least one; an empty high is an open end
  */
 enum log_op {
     OP_PUT = 1,
@@ -269,6 +271,7 @@ enum log_op {
     OP_ROLLBACK = 8,
     OP_LARGE = 9,
     OP_CHUNK = 10,
+    OP_DELETE_RANGE = 11,
 };
 
 static_assert(PAGE_HEADER_BYTES == PAGE_HEADS_AT + 2, "page header");

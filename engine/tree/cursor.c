@@ -688,6 +688,94 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
     return FTK_OK;
 }
 
+/* ---- many items in one call ------------------------------------------------------------------ */
+
+/* The cursor is at this key again, or where it would be, and knows nothing else (invariant 2). */
+static void
+return_to(kiln_cursor *cursor, const uint8_t *key, size_t key_size, bool deleted)
+{
+    cursor_unposition(cursor);
+    memcpy(cursor->key, key, key_size);
+    cursor->key_size = (uint32_t)key_size;
+    cursor->positioned = true;
+    cursor->deleted = deleted;
+    cursor->changes = cursor->tree->changes - 1;
+    FTK_DEBUG_ASSERT(is_sound(cursor));
+}
+
+/* The present item becomes the next entry.  FTK_TRUNCATED: it does not fit. */
+static ftk_status
+item_copy(kiln_cursor *cursor, kiln_entries *entries)
+{
+    size_t *offsets = entries->offsets + 2 * entries->count;
+    struct node_entry entry = {0};
+    uint64_t value_size;
+    kiln_slice key;
+    uint8_t *to;
+    ftk_status rc;
+
+    FTK_TRY(cursor_item(cursor, &key, NULL));
+    if (!(entries->flags & KILN_ENTRIES_KEYS))
+        node_entry(cursor->leaf, *leaf_pos(cursor), &entry);
+    value_size = entry.large ? value_ref_size(entry.value) : entry.value_size;
+    if (FTK_UNLIKELY(value_size > KILN_VALUE_MAX))
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "large value of %llu bytes", (unsigned long long)value_size));
+    if (key.size + value_size > entries->bytes_capacity - offsets[0]) {
+        entries->bytes_needed = entries->count == 0 ? key.size + value_size : 0;
+        FTK_TRY(FTK_ANSWER(FTK_TRUNCATED, "the next entry needs a larger buffer"));
+    }
+    to = (uint8_t *)entries->bytes + offsets[0];
+    memcpy(to, key.data, key.size);
+    if (FTK_UNLIKELY(entry.large)) {
+        if (cursor->flags & KILN_CURSOR_SCAN)
+            values_ahead(cursor, entry.value);
+        FTK_TRY(value_read(cursor->txn, entry.value, 0, to + key.size, value_size));
+    } else if (value_size > 0) {
+        memcpy(to + key.size, entry.value, value_size);
+    }
+    offsets[1] = offsets[0] + key.size;
+    offsets[2] = offsets[1] + value_size;
+    entries->count++;
+out:
+    return rc;
+}
+
+/* Whether one more item fits, or is there at all, shows when the cursor has left the one before.
+ * Then it returns by that one's key, which cannot fail. */
+ftk_status
+cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries)
+{
+    bool positioned = cursor->positioned, deleted = cursor->deleted;
+    bool here = entries->flags & KILN_ENTRIES_HERE;
+    uint8_t start[NODE_KEY_BUFFER];
+    uint32_t start_size = cursor->key_size;
+    ftk_status rc = FTK_OK;
+
+    if (positioned && !cursor->txn->write && cursor->pinned != 0) /* it keeps no key */
+        start_size = node_key(cursor->leaf, *leaf_pos(cursor), start);
+    else if (positioned)
+        memcpy(start, cursor->key, start_size);
+    entries->offsets[0] = entries->count = 0;
+    for (; rc == FTK_OK && entries->count < entries->capacity; here = false) {
+        if (!here)
+            rc = forward ? cursor_next(cursor) : cursor_prev(cursor);
+        if (rc == FTK_OK)
+            rc = item_copy(cursor, entries);
+    }
+    if (rc == FTK_OK)
+        return FTK_OK;
+    if (entries->count > 0) {
+        const size_t *last = entries->offsets + 2 * (entries->count - 1);
+        return_to(cursor, (const uint8_t *)entries->bytes + last[0], last[1] - last[0], false);
+        return FTK_OK;
+    }
+    if (positioned && rc != FTK_NOTFOUND)
+        return_to(cursor, start, start_size, deleted);
+    else
+        cursor_unposition(cursor);
+    return rc;
+}
+
 bool
 cursors_lend(const kiln_txn *txn, uint64_t page, struct lent_run *run_out)
 {

@@ -242,6 +242,20 @@ logged_clear(kiln_txn *txn, struct tree *tree)
 }
 
 ftk_status
+logged_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                    uint64_t *deleted_out)
+{
+    ftk_status rc = txn_log_reserve(txn, log_op_bytes(OP_DELETE_RANGE, low.size, high.size));
+
+    *deleted_out = 0;
+    if (rc == FTK_OK)
+        rc = tree_delete_range(txn, tree, low, high, deleted_out);
+    if (*deleted_out > 0)
+        txn_log_delete_range(txn, tree->id, low, high);
+    return rc;
+}
+
+ftk_status
 logged_bulk_add(kiln_bulk *bulk, kiln_slice key, kiln_slice value)
 {
     kiln_txn *txn = bulk_txn(bulk);

@@ -112,8 +112,11 @@ ftk_status tree_put_over_large(kiln_txn *txn, struct tree *tree, kiln_slice key,
  * is there. */
 ftk_status tree_descend_to_large(kiln_txn *txn, const struct tree *tree, kiln_slice key,
                                  const uint8_t *ref, bool reserve, struct tree_path *path_out);
-/* Retire every page; or none, when one cannot be read, or for want of memory. */
-ftk_status tree_clear(kiln_txn *txn, struct tree *tree);
+/* The page at depth d of a path of mine is empty: it leaves the tree, and so do all parents that
+ * become empty.  Inside an epoch, pages prepared. */
+void tree_remove_empty(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t d);
+/* Sparse pages of all levels on the way to a key are merged, as far as they can be now. */
+void tree_rebalance_path(kiln_txn *txn, struct tree *tree, kiln_slice key);
 
 /* Put an entry into a page of mine: as it is, or under a shorter prefix.  False: no room. */
 bool tree_node_put(kiln_txn *txn, struct node node, uint32_t pos, const void *key,
@@ -159,12 +162,30 @@ bool tree_path_is_rightmost(const kiln_txn *txn, const struct tree_path *path);
  * together, some at a time, while those before are looked at.  Outside an epoch. */
 void tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *children,
                          uint32_t count, uint32_t at);
+/* Fetch the page that is meant; on success it is pinned.  Outside an epoch. */
+ftk_status tree_page_pin(kiln_txn *txn, struct page_ref ref, uint32_t level, unsigned fetch_flags);
+/* The children of a page above the leaves: owned, free with ftk_free.  Outside an epoch. */
+ftk_status tree_children_take(kiln_txn *txn, struct page_ref ref, uint32_t level,
+                              struct page_ref **children_out, uint32_t *count_out);
+/* As tree_each_page for each of these children of a page of that level. */
+ftk_status tree_each_below(kiln_txn *txn, uint32_t level, const struct page_ref *children,
+                           uint32_t count,
+                           ftk_status (*each)(void *context, struct page_ref ref, uint32_t level),
+                           void *context);
 /* Calls each for every page below and including the one meant, children first. */
 ftk_status tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
                           ftk_status (*each)(void *context, struct page_ref ref, uint32_t level),
                           void *context);
 void tree_root_new(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
                    const struct node_value *value);
+
+/* ---- engine/tree/tree_cut.c: these log nothing ---- */
+/* Retire every page; or none, when one cannot be read, or for want of memory. */
+ftk_status tree_clear(kiln_txn *txn, struct tree *tree);
+/* Likewise all keys in [low, high), or none.  low is below high; it may be empty, but has data.
+ * high.data NULL: an open end. */
+ftk_status tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                             uint64_t *deleted_out);
 
 /* ---- engine/tree/tree_get.c ---- */
 /* Finds the entry, and lends its value if it is small; ref gets the reference to a large one. */
@@ -475,6 +496,8 @@ ftk_status logged_put_large(kiln_txn *txn, struct tree *tree, kiln_slice key, ui
                             const struct value_source *source, uint32_t flags);
 ftk_status logged_delete(kiln_txn *txn, struct tree *tree, kiln_slice key);
 ftk_status logged_clear(kiln_txn *txn, struct tree *tree);
+ftk_status logged_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                               uint64_t *deleted_out);
 struct logged_batch {
     const kiln_slice *keys, *values;
     size_t count;

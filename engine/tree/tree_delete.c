@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/tree/tree_delete.c -- delete, merge, clear. */
-#include <string.h>
-
+/* engine/tree/tree_delete.c -- delete and merge. */
 #include "engine/tree/tree.h"
-#include "ftk/mem.h"
 
 /* A page whose entries take less than P / 4 looks for a neighbour to merge with; the result may use
  * up to 7/8 of a page, so that the next insert does not split it again. */
@@ -45,9 +42,8 @@ root_shrink(kiln_txn *txn, struct tree *tree)
     }
 }
 
-/* The page at path level d is empty: take it and all parents that become empty out of the tree. */
-static void
-remove_empty(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t d)
+void
+tree_remove_empty(kiln_txn *txn, struct tree *tree, struct tree_path *path, uint32_t d)
 {
     for (;;) {
         uint64_t page = path->page[d];
@@ -143,12 +139,12 @@ merge_at(kiln_txn *txn, const struct tree *tree, struct tree_path *path, uint32_
 }
 
 /*
- * After a removal at `key`: merge sparse pages on its path, from the leaf up.  What there is no
- * memory for, or what cannot be read, stays as it is: a tree with sparse pages is as good, and the
- * next removal tries again.
+ * After a removal at `key`: merge sparse pages on its path, from the leaf up, to the first that is
+ * not sparse or, with `whole`, to the root.  What there is no memory for, or what cannot be read,
+ * stays as it is: a tree with sparse pages is as good, and the next removal tries again.
  */
 static void
-rebalance(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
+rebalance(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size, bool whole)
 {
     struct tree_path path;
     uint32_t up = 0;    /* levels above the leaf that are done */
@@ -161,6 +157,8 @@ rebalance(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
             tree_descend(txn, tree, key, key_size, 0, &path) != FTK_OK)
             return;
         uint32_t d = path.depth - 1 - up;
+        for (; whole && path.depth >= 2 + up && !is_sparse(tree_node(txn, path.page[d])); d--)
+            up++;
         if (path.depth < 2 + up || !is_sparse(tree_node(txn, path.page[d]))) {
             root_shrink(txn, tree);
             txn_leave(txn);
@@ -176,6 +174,12 @@ rebalance(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
         else if (++tries > TREE_HEIGHT_MAX)
             return;
     }
+}
+
+void
+tree_rebalance_path(kiln_txn *txn, struct tree *tree, kiln_slice key)
+{
+    rebalance(txn, tree, key.data, key.size, true);
 }
 
 /* Take out the entry at the end of the path.  Inside an epoch, which is left.  True: its page, or
@@ -196,7 +200,7 @@ entry_remove(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     if (node_count(leaf.page) == 0) {
         tree->append_leaf = 0;
         tree_walk_gone(txn_walk(txn, tree), path->page[path->depth - 1], WALK_GONE);
-        remove_empty(txn, tree, path, path->depth - 1);
+        tree_remove_empty(txn, tree, path, path->depth - 1);
         sparse = !page_ref_is_none(tree->root);
     } else {
         sparse = is_sparse(leaf) && path->depth > 1;
@@ -246,67 +250,6 @@ tree_delete(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
     if (old_large)
         value_retire(txn);
     if (sparse)
-        rebalance(txn, tree, key, key_size);
-    return FTK_OK;
-}
-
-/* ---- whole trees ----------------------------------------------------------------------------- */
-
-static ftk_status
-clear_page(void *context, struct page_ref page_ref, uint32_t level)
-{
-    uint64_t page_id = page_ref_id(page_ref);
-    kiln_txn *txn = context;
-    struct node node;
-    uint8_t ref[LARGE_REF_BYTES];
-    struct node_entry entry;
-    ftk_status rc = txn_fetch(txn, page_id, CACHE_SCAN, 0);
-    uint64_t birth;
-
-    if (rc != FTK_OK)
-        return rc;
-    node = tree_node(txn, page_id);
-    birth = node_birth(node.page);
-    rc = tree_check_page(txn, page_ref, level);
-    for (uint32_t i = 0; rc == FTK_OK && level == 0 && i < node_count(node.page); i++) {
-        node_entry(node, i, &entry);
-        if (!entry.large)
-            continue;
-        memcpy(ref, entry.value, sizeof(ref));
-        rc = value_retire_prepare(txn, ref, 0, true);
-        if (rc == FTK_OK)
-            value_retire(txn);
-    }
-    cache_unpin(txn->fast, page_id);
-    if (rc == FTK_OK)
-        rc = txn_retire_reserve(txn, 1);
-    if (rc == FTK_OK)
-        txn_page_retire(txn, page_id, 1, birth);
-    return rc;
-}
-
-ftk_status
-tree_clear(kiln_txn *txn, struct tree *tree)
-{
-    struct txn_scope scope;
-    ftk_status rc = in_place_end(txn);
-
-    if (rc != FTK_OK)
-        return rc;
-    txn_scope_begin(txn, &scope); /* so that the pages that it had are there until all are found */
-    if (!page_ref_is_none(tree->root))
-        rc = tree_each_page(txn, tree->root, tree->height - 1u, clear_page, txn);
-    if (rc != FTK_OK) {
-        txn_scope_take_back(txn, &scope);
-        return rc;
-    }
-    txn_scope_keep(txn, &scope);
-    tree->root = (struct page_ref){0};
-    tree->height = 0;
-    tree->keys = 0;
-    tree->append_leaf = 0;
-    tree->dirty = true;
-    tree->changes++;
-    FTK_DEBUG_ASSERT(tree_check(txn, tree));
+        rebalance(txn, tree, key, key_size, false);
     return FTK_OK;
 }

@@ -378,6 +378,75 @@ tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *childr
 }
 
 ftk_status
+tree_page_pin(kiln_txn *txn, struct page_ref ref, uint32_t level, unsigned fetch_flags)
+{
+    uint64_t page = page_ref_id(ref);
+    ftk_status rc;
+
+    if (page >= txn->fast->pages_max)
+        return FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
+                        (unsigned long long)page);
+    rc = txn_fetch(txn, page, fetch_flags, 0);
+    if (rc != FTK_OK)
+        return rc;
+    rc = tree_check_page(txn, ref, level);
+    if (rc != FTK_OK)
+        cache_unpin(txn->fast, page);
+    return rc;
+}
+
+/* The headers of the next leaves are on their way into the processor's cache. */
+static void
+headers_ahead(const kiln_txn *txn, const struct page_ref *leaves, uint32_t count, uint32_t at)
+{
+    enum { STEP = 6 };
+
+    if (at + 2 * STEP < count && page_ref_id(leaves[at + 2 * STEP]) < txn->fast->pages_max)
+        tree_prefetch_frame(txn, page_ref_id(leaves[at + 2 * STEP]));
+    if (at + STEP < count && page_ref_id(leaves[at + STEP]) < txn->fast->pages_max)
+        FTK_PREFETCH(cache_address_hint(txn->fast, page_ref_id(leaves[at + STEP])));
+}
+
+ftk_status
+tree_children_take(kiln_txn *txn, struct page_ref ref, uint32_t level,
+                   struct page_ref **children_out, uint32_t *count_out)
+{
+    const uint8_t *page;
+    ftk_status rc;
+
+    FTK_ASSERT(level > 0);
+    *children_out = NULL;
+    *count_out = 0;
+    FTK_TRY(tree_page_pin(txn, ref, level, CACHE_SCAN));
+    page = cache_address(txn->fast, page_ref_id(ref));
+    rc = FTK_NEW_ARRAY(children_out, node_count(page));
+    if (rc == FTK_OK)
+        *count_out = node_count(page);
+    for (uint32_t i = 0; i < *count_out; i++)
+        (*children_out)[i] = node_child(page, i);
+    cache_unpin(txn->fast, page_ref_id(ref));
+out:
+    return rc;
+}
+
+ftk_status
+tree_each_below(kiln_txn *txn, uint32_t level, const struct page_ref *children, uint32_t count,
+                ftk_status (*each)(void *context, struct page_ref ref, uint32_t level),
+                void *context)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < count; i++) {
+        tree_children_ahead(txn, level, children, count, i);
+        if (level == 1)
+            headers_ahead(txn, children, count, i);
+        FTK_TRY(tree_each_page(txn, children[i], level - 1, each, context));
+    }
+out:
+    return rc;
+}
+
+ftk_status
 tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
                ftk_status (*each)(void *context, struct page_ref ref, uint32_t level),
                void *context)
@@ -391,26 +460,10 @@ tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
     if (page_id >= txn->fast->pages_max)
         return FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
                         (unsigned long long)page_id);
-    if (level > 0) {
-        rc = txn_fetch(txn, page_id, CACHE_SCAN, 0);
-        if (rc != FTK_OK)
-            return rc;
-        struct node node = tree_node(txn, page_id);
-        rc = tree_check_page(txn, ref, level);
-        if (rc == FTK_OK) {
-            count = node_count(node.page);
-            rc = FTK_NEW_ARRAY(&children, count);
-        }
-        for (uint32_t i = 0; rc == FTK_OK && i < count; i++)
-            children[i] = node_child(node.page, i);
-        cache_unpin(txn->fast, page_id);
-        if (rc != FTK_OK)
-            goto out;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        tree_children_ahead(txn, level, children, count, i);
-        FTK_TRY(tree_each_page(txn, children[i], level - 1, each, context));
-    }
+    if (level == 0)
+        return each(context, ref, level);
+    FTK_TRY(tree_children_take(txn, ref, level, &children, &count));
+    FTK_TRY(tree_each_below(txn, level, children, count, each, context));
     rc = each(context, ref, level);
 out:
     ftk_free(children);

@@ -39,6 +39,7 @@ log_op_parts(enum log_op op)
     case OP_ROLLBACK: return LOG_PART_NONE;
     case OP_LARGE: return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE;
     case OP_CHUNK: return LOG_PART_SIZE | LOG_PART_VALUE;
+    case OP_DELETE_RANGE: return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE | LOG_PART_VALUE;
     }
     return 0; /* unknown */
 }

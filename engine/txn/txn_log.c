@@ -144,6 +144,18 @@ txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size)
 }
 
 void
+txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice high)
+{
+    FTK_ASSERT((high.data == NULL) == (high.size == 0));
+    op_add(&txn->writer, &(struct log_operation){.op = OP_DELETE_RANGE,
+                                                 .coll = coll,
+                                                 .key = low.data,
+                                                 .key_size = low.size,
+                                                 .value = high.data,
+                                                 .value_size = high.size});
+}
+
+void
 txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                     size_t name_size)
 {

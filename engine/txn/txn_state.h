@@ -432,6 +432,7 @@ ftk_status txn_log_reserve(kiln_txn *txn, size_t bytes);
 void txn_log_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, const void *value,
                  size_t value_size);
 void txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size);
+void txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice high);
 void txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                          size_t name_size);
 void txn_log_coll(kiln_txn *txn, enum log_op op, kiln_coll coll);

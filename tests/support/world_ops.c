@@ -107,6 +107,39 @@ op_delete(struct world *world, unsigned c)
     return true;
 }
 
+/* Mostly short; an end may be open, or lie between two keys of the universe. */
+static bool
+op_delete_range(struct world *world, unsigned c)
+{
+    uint32_t keys = world->options.keys, from = any_key(world);
+    uint32_t to = from + below(world, (keys - from) / (1 + below(world, 8)) + 1);
+    kiln_slice low = {world->keys[from].bytes, world->keys[from].size}, high = {NULL, 0};
+    uint8_t behind[KILN_KEY_MAX];
+    uint64_t deleted = 1, wanted = 0;
+    kiln_status rc;
+
+    if (to < keys)
+        high = (kiln_slice){world->keys[to].bytes, world->keys[to].size};
+    if (below(world, 8) == 0) {
+        low.data = NULL;
+        from = 0;
+    } else if (from < to && low.size < KILN_KEY_MAX && below(world, 2) == 0) {
+        low.data = memcpy(behind, low.data, low.size);
+        behind[low.size++] = 0;
+        from++;
+    }
+    rc = kiln_delete_range(world->txn, world->colls[c], &low, &high, &deleted);
+    REQUIRE(rc == KILN_OK || deleted == 0);
+    if (!world_ok(world, (ftk_status)rc, "delete_range"))
+        return false;
+    for (uint32_t k = from; k < to; k++) {
+        wanted += world_value(world, world->work, c, k)->size_plus_1 != 0;
+        world_value(world, world->work, c, k)->size_plus_1 = 0;
+    }
+    REQUIRE_EQ(deleted, wanted);
+    return true;
+}
+
 struct batch {
     uint32_t count;
     uint32_t key[BATCH_MAX];
@@ -315,6 +348,59 @@ cursor_is_at(struct world *world, kiln_cursor *cursor, kiln_status rc, uint32_t 
     return true;
 }
 
+/* The key that a step from `at` (UINT32_MAX: unpositioned) leads to. */
+static uint32_t
+neighbour(struct world *world, unsigned c, uint32_t at, bool forward)
+{
+    if (forward)
+        return present(world, c, at == UINT32_MAX ? 0 : at + 1, true);
+    return at == 0 ? UINT32_MAX
+                   : present(world, c, (at == UINT32_MAX ? world->options.keys : at) - 1, false);
+}
+
+/* Some steps in one call, with a buffer that may be too small for them. */
+static bool
+cursor_move_many(struct world *world, unsigned c, kiln_cursor *cursor, uint32_t *at, bool *gone)
+{
+    bool forward = below(world, 2) == 0, values = below(world, 4) != 0;
+    bool here = *at != UINT32_MAX && !*gone && below(world, 4) == 0;
+    size_t offsets[2 * BATCH_MAX + 1];
+    kiln_entries entries = {
+        .size = sizeof(entries),
+        .flags = (values ? 0u : KILN_ENTRIES_KEYS) | (here ? KILN_ENTRIES_HERE : 0u),
+        .bytes = world->buffer,
+        .bytes_capacity = below(world, world->options.large_max + world->options.value_max),
+        .offsets = offsets,
+        .capacity = 1 + below(world, BATCH_MAX)};
+    kiln_status rc =
+        forward ? kiln_cursor_next_many(cursor, &entries) : kiln_cursor_prev_many(cursor, &entries);
+
+    if (rc != KILN_OK && rc != KILN_NOTFOUND && rc != KILN_TRUNCATED)
+        return world_ok(world, (ftk_status)rc, "next_many");
+    for (size_t i = 0; i < entries.count || i == 0; i++) {
+        uint32_t k = here && i == 0 ? *at : neighbour(world, c, *at, forward), size;
+        const size_t *offset = offsets + 2 * i;
+        REQUIRE_EQ(k == UINT32_MAX, rc == KILN_NOTFOUND);
+        if (rc == KILN_NOTFOUND) {
+            *at = UINT32_MAX;
+            break;
+        }
+        size = values ? world_value(world, world->work, c, k)->size_plus_1 - 1 : 0;
+        if (rc == KILN_TRUNCATED) {
+            REQUIRE_EQ(entries.bytes_needed, world->keys[k].size + size);
+            REQUIRE(entries.bytes_needed > entries.bytes_capacity);
+            return true;
+        }
+        REQUIRE(offset[1] - offset[0] == world->keys[k].size && offset[2] - offset[1] == size);
+        REQUIRE_MEM(world->buffer + offset[0], world->keys[k].bytes, world->keys[k].size);
+        world_fill(world->buffer2, size, world_value(world, world->work, c, k)->seed);
+        REQUIRE_MEM(world->buffer + offset[1], world->buffer2, size);
+        *at = k;
+    }
+    *gone = false;
+    return cursor_is_at(world, cursor, rc, *at, "next_many");
+}
+
 /* One move of a cursor at key *at (UINT32_MAX: unpositioned; gone: its item was deleted). */
 static bool
 cursor_move(struct world *world, unsigned c, kiln_cursor *cursor, uint32_t *at, bool *gone)
@@ -323,7 +409,7 @@ cursor_move(struct world *world, unsigned c, kiln_cursor *cursor, uint32_t *at, 
     const struct world_key *key = &world->keys[k];
     kiln_status rc;
 
-    switch (below(world, 6)) {
+    switch (below(world, 7)) {
     case 0:
         next = present(world, c, k, true);
         rc = kiln_cursor_seek(cursor, key->bytes, key->size);
@@ -334,15 +420,14 @@ cursor_move(struct world *world, unsigned c, kiln_cursor *cursor, uint32_t *at, 
         break;
     case 2:
     case 3:
-        next = present(world, c, *at == UINT32_MAX ? 0 : *at + 1, true);
+        next = neighbour(world, c, *at, true);
         rc = kiln_cursor_next(cursor);
         break;
     case 4:
-        next = *at == 0
-                   ? UINT32_MAX
-                   : present(world, c, (*at == UINT32_MAX ? world->options.keys : *at) - 1, false);
+        next = neighbour(world, c, *at, false);
         rc = kiln_cursor_prev(cursor);
         break;
+    case 5: return cursor_move_many(world, c, cursor, at, gone);
     default:
         if (*at == UINT32_MAX || *gone)
             return true;
@@ -373,7 +458,9 @@ op_cursor(struct world *world, unsigned c)
     for (unsigned i = 0, n = 1 + below(world, 12); i < n && ok; i++) {
         ok = cursor_move(world, c, cursor, &at, &gone);
         if (ok && below(world, 4) == 0) { /* a change under it */
-            ok = below(world, 2) ? op_put(world, c) : op_delete(world, c);
+            ok = below(world, 2)   ? op_put(world, c)
+                 : below(world, 3) ? op_delete(world, c)
+                                   : op_delete_range(world, c);
             gone = gone ||
                    (at != UINT32_MAX && world_value(world, world->work, c, at)->size_plus_1 == 0);
             if (gone && at != UINT32_MAX &&
@@ -590,6 +677,8 @@ operation(struct world *world)
         return op_put_run(world, c);
     if (dice < 46)
         return op_put_many(world, c);
+    if (dice < 49)
+        return op_delete_range(world, c);
     if (dice < 56)
         return op_delete(world, c);
     if (dice < 61)
