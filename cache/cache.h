@@ -390,6 +390,13 @@ cache_is_referenced(const struct cache_fast *fast, uint64_t page_id)
  * thread; others may evict them meanwhile. */
 bool cache_kept_next(const struct cache *cache, uint64_t *first_inout, uint64_t *bits_out);
 
+/*
+ * Another process has written these pages anew, and nobody here uses what they were: when this
+ * returns, what the cache has of them was read after the call began.  Outside an epoch.
+ * errors: FTK_CORRUPT (one stays pinned for seconds: something refers to it that should not).
+ */
+ftk_status cache_forget(struct cache *cache, const uint64_t *ids, size_t count);
+
 /* ---- for the writer (one thread at a time) ---- */
 
 /* Outside an epoch: see that the next `count` calls of cache_new need not wait: memory is charged,

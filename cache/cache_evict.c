@@ -293,3 +293,21 @@ cache__evict_dead(struct cache *cache)
     }
     return slots_left(cache, batch->epoch, false) ? batch_finish(cache) : 0;
 }
+
+void
+cache__evict_these(struct cache *cache, const uint64_t *ids, size_t count)
+{
+    struct cache__batch *batch = &cache->batch;
+
+    FTK_ASSERT(count <= CACHE__EVICT_PAGES);
+    if (batch->count > 0) { /* rule 4 */
+        (void)slots_left(cache, batch->epoch, true);
+        (void)batch_finish(cache);
+    }
+    batch->want = count;
+    for (size_t i = 0; i < count; i++)
+        mark(cache, batch, ids[i], true);
+    batch->epoch = atomic_fetch_add(&cache->epoch, 1) + 1;
+    (void)slots_left(cache, batch->epoch, true);
+    (void)batch_finish(cache);
+}

@@ -263,6 +263,8 @@ uint64_t cache__evict_pages(const struct cache *cache);
 void cache__evict_soon(struct cache *cache);
 /* Likewise, one batch of dead pages alone; their number. */
 uint64_t cache__evict_dead(struct cache *cache);
+/* Discard those of up to CACHE__EVICT_PAGES pages that can be, with no second chance. */
+void cache__evict_these(struct cache *cache, const uint64_t *ids, size_t count);
 
 /* ---- cache_fetch.c ---- */
 /* How pages that are not RAW are read. */

@@ -35,6 +35,7 @@
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
+#include "ftk/spin.h"
 
 #define STUCK_NS 3000000000u
 #define STUCK_SOON_NS 3000000u /* a checkpoint that was called for has begun by then */
@@ -540,6 +541,48 @@ cache__recycle(struct cache *cache, uint64_t pages)
         if (cache__evict_dead(cache) < CACHE__EVICT_PAGES / 2)
             break;
     ftk_mutex_unlock(&pool.mutex);
+}
+
+enum { FORGET_TURNS = 3000000000 / FTK_SPIN_NAP_NS }; /* three seconds and more */
+
+/* Those of ids[0..count) that the cache has, to the front of `to`, which may be ids. */
+static size_t
+present_pick(struct cache *cache, const uint64_t *ids, size_t count, uint64_t *to)
+{
+    size_t picked = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        uint64_t id = ids[i];
+        if ((atomic_load(&cache->fast.states[id]) & CACHE_STATE_MASK) == CACHE_ABSENT)
+            continue;
+        cache__wait_page(cache, id);
+        to[picked++] = id;
+    }
+    return picked;
+}
+
+/* Once a page has been seen ABSENT, a read of it begins after the call did. */
+ftk_status
+cache_forget(struct cache *cache, const uint64_t *ids, size_t count)
+{
+    for (size_t at = 0; at < count; at += CACHE__EVICT_PAGES) {
+        uint64_t left[CACHE__EVICT_PAGES];
+        size_t some = count - at < CACHE__EVICT_PAGES ? count - at : CACHE__EVICT_PAGES;
+
+        some = present_pick(cache, ids + at, some, left);
+        for (unsigned turns = 0, tries = 0; some > 0; tries++) {
+            if (tries > FORGET_TURNS)
+                return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is in use, and was free",
+                                cache->file->path, (unsigned long long)left[0]);
+            ftk_mutex_lock(&pool.mutex);
+            cache__evict_these(cache, left, some);
+            ftk_mutex_unlock(&pool.mutex);
+            some = present_pick(cache, left, some, left);
+            if (some > 0)
+                ftk_spin_turn(&turns);
+        }
+    }
+    return FTK_OK;
 }
 
 void

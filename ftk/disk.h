@@ -144,6 +144,17 @@ struct ftk_disk_ops {
      * gives it back.
      */
     ftk_status (*lock)(struct ftk_file *file, bool exclusive);
+    /*
+     * Marks: numbers up to INT64_MAX that an open file shows to the other opens of that file, in
+     * any process, until it clears them, is closed, or its process dies.  They need no right to
+     * write, exclude nobody, and have nothing to do with `lock`.  The file was opened with
+     * FTK_OPEN_LOCKABLE.  Setting one twice is as setting it once.
+     * errors of mark: FTK_NOMEM, FTK_UNSUPPORTED, FTK_INUSE (the file system makes no difference
+     * between marks and the lock).  is_marked asks for a mark of another open from low to high,
+     * both included, and says yes when it cannot tell.
+     */
+    ftk_status (*mark)(struct ftk_file *file, uint64_t number, bool set);
+    bool (*is_marked)(struct ftk_file *file, uint64_t low, uint64_t high);
     ftk_status (*aio_open)(struct ftk_disk *disk, enum ftk_aio_kind kind, unsigned depth,
                            struct ftk_aio **aio_out);
     void (*aio_close)(struct ftk_aio *aio); /* waits for what is under way */
@@ -314,6 +325,18 @@ static inline ftk_status
 ftk_file_lock(struct ftk_file *file, bool exclusive)
 {
     return file->disk->ops->lock(file, exclusive);
+}
+
+static inline ftk_status
+ftk_file_mark(struct ftk_file *file, uint64_t number, bool set)
+{
+    return file->disk->ops->mark(file, number, set);
+}
+
+static inline bool
+ftk_file_is_marked(struct ftk_file *file, uint64_t low, uint64_t high)
+{
+    return low <= high && file->disk->ops->is_marked(file, low, high);
 }
 
 static inline void

@@ -96,6 +96,8 @@ ftk_status ftk__path_shown(const struct ftk_dir *dir, const char *path, char **s
 
 /* disk_lock.c: locks, and what a fork does to open files. */
 ftk_status ftk__native_lock(struct ftk_file *file, bool exclusive);
+ftk_status ftk__native_mark(struct ftk_file *file, uint64_t number, bool set);
+bool ftk__native_is_marked(struct ftk_file *file, uint64_t low, uint64_t high);
 /* Open it with FTK_OPEN_LOCKABLE: file->fd, or -1 and errno. */
 void ftk__lockable_open(struct native_file *file, const struct ftk_dir *dir, const char *path,
                         int flags);

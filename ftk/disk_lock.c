@@ -13,6 +13,8 @@
  *    nobody closed, does not keep a closed database locked.
  * 4. A child does not unlock, and changes no file that was opened before the fork.
  * 5. What a process has once begins anew in a child, behind that (ftk_fork_in_child).
+ * 6. A mark is a shared byte-range lock of the open file (F_OFD_SETLK) on the byte of its number,
+ *    which need not be in the file.  2 to 4 hold for marks as for the lock.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -164,6 +166,57 @@ ftk__native_lock(struct ftk_file *base, bool exclusive)
     return FTK_FAIL(FTK_INUSE, "lock of %s refused: somebody has it open", base->path);
 }
 
+/* From byte `low` to `high`; 0, or an errno. */
+static int
+range_ask(int fd, int command, uint64_t low, uint64_t high, struct flock *range_inout)
+{
+    FTK_ASSERT(low <= high && high <= INT64_MAX);
+    range_inout->l_whence = SEEK_SET;
+    range_inout->l_start = (off_t)low;
+    range_inout->l_len = high == INT64_MAX ? 0 : (off_t)(high - low + 1); /* 0: to the end */
+    while (fcntl(fd, command, range_inout) != 0)
+        if (errno != EINTR)
+            return errno;
+    return 0;
+}
+
+static bool
+has_no_ranges(int err)
+{
+    return err == EINVAL || err == ENOSYS || err == EOPNOTSUPP;
+}
+
+ftk_status
+ftk__native_mark(struct ftk_file *base, uint64_t number, bool set)
+{
+    struct native_file *file = ftk__native_file(base);
+    struct flock range = {.l_type = set ? F_RDLCK : F_UNLCK};
+    ftk_status rc = ftk__change_check(base, "mark");
+    int err;
+
+    if (rc != FTK_OK)
+        return rc;
+    FTK_ASSERT(file->lockable);
+    err = range_ask(file->fd, F_OFD_SETLK, number, number, &range);
+    if (err == 0)
+        return FTK_OK;
+    rc = has_no_ranges(err)               ? FTK_UNSUPPORTED
+         : err == EAGAIN || err == EACCES ? FTK_INUSE
+         : err == ENOLCK                  ? FTK_NOMEM
+                                          : FTK_IO;
+    return FTK_FAIL_OS(rc, err, "a byte-range lock of %s failed: %s", base->path,
+                       ftk__errno_text(err));
+}
+
+bool
+ftk__native_is_marked(struct ftk_file *base, uint64_t low, uint64_t high)
+{
+    struct flock range = {.l_type = F_WRLCK};
+    int err = range_ask(ftk__native_file(base)->fd, F_OFD_GETLK, low, high, &range);
+
+    return err == 0 ? range.l_type != F_UNLCK : !has_no_ranges(err);
+}
+
 void
 ftk__lockable_open(struct native_file *file, const struct ftk_dir *dir, const char *path, int flags)
 {
@@ -192,6 +245,7 @@ ftk__lockable_end(struct native_file *file)
         *link = file->lockable_next;
         file->lockable = false;
         (void)lock_os(file->fd, F_UNLCK);
+        (void)range_ask(file->fd, F_OFD_SETLK, 0, INT64_MAX, &(struct flock){.l_type = F_UNLCK});
     }
     (void)pthread_mutex_unlock(&lockable_mutex);
 }

@@ -455,6 +455,8 @@ ftk_disk_native(void)
         .truncate = native_truncate,
         .allocate = native_allocate,
         .lock = ftk__native_lock,
+        .mark = ftk__native_mark,
+        .is_marked = ftk__native_is_marked,
         .dir_open = ftk__native_dir_open,
         .dir_close = ftk__native_dir_close,
         .dir_sync = ftk__native_dir_sync,

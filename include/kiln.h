@@ -148,6 +148,7 @@ enum { /* kiln_options.flags */
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
     KILN_NO_COMPACT = 1024, /* kiln_close does not compact a file that is half empty */
+    KILN_SECONDARY = 1 << 16, /* read-only, beside the open that writes: see kiln_refresh */
     KILN_REPLAY_FIRST = 2048 /* kiln_open returns when the log is replayed, however long it is */
 };
 
@@ -174,7 +175,8 @@ typedef struct kiln_options {
     uint64_t dirty_bytes_max;   /* ... or this much of the cache is dirty; default half the limit,
                                    three quarters where these pages have changed little */
     uint32_t checkpoint_ms;     /* ... or this long after the first change; default 60000;
-                                   0xffffffff: never */
+                                   0xffffffff: never.  With KILN_SECONDARY: how often it looks for
+                                   a later checkpoint; default 250 */
     uint32_t io_depth;          /* I/O buffers under way; default 64 */
     uint32_t txn_timeout_ms;    /* default wait for the writer lock; default 0xffffffff: forever */
     /* Messages; may be NULL.  Called from any thread, with locks of kiln held: must not call kiln,
@@ -273,8 +275,35 @@ KILN_API kiln_status kiln_remove(const char *path, const kiln_options *options);
 /* Write a checkpoint of what is committed now and wait for it.  A shortage of memory, or a page
  * that must be read first and cannot be, is an error of this call alone: the next may succeed. */
 KILN_API kiln_status kiln_checkpoint(kiln_db *db);
+
+/*
+ * Secondaries.  A database that is opened with KILN_SECONDARY is read-only, keeps nobody out and is
+ * kept out by nobody: any number of them, in any processes of the machine, read while another open
+ * writes, closes, crashes and comes back.  They need the right to read data.kdb and no other.
+ *
+ * A secondary does not read the log.  Its transactions see the writer's last checkpoint as of the
+ * open or the last refresh, so they lack what was committed since: up to the writer's
+ * checkpoint_ms of commits, or, behind a crash, those that wait for the next open for writing.
+ * A thread refreshes every checkpoint_ms of the secondary's own options; kiln_refresh does it now,
+ * and transactions that begin or are renewed behind it see what every kiln_checkpoint before it has
+ * written.  What has not changed stays in the cache.
+ *
+ * The writer keeps the pages of each checkpoint that a secondary has, as it does for its own
+ * readers.  They are used again when the secondary has refreshed with no transaction left on that
+ * checkpoint, has closed or has died, and the writer has begun another checkpoint.  A writer that
+ * opens while a secondary is behind the last checkpoint uses no free page of the file until then.
+ * Where the file system has no byte-range locks, or makes kiln's lock one of them (NFS), the open
+ * is KILN_UNSUPPORTED or KILN_INUSE.
+ *
+ * For other databases kiln_refresh does nothing.
+ * errors, with which it stays where it was: KILN_NOMEM, KILN_IO, KILN_CORRUPT; KILN_TIMEOUT (a
+ * thousand checkpoints in a row were written faster than they could be read).
+ */
+KILN_API kiln_status kiln_refresh(kiln_db *db);
+
 /* The directory of the roll-forward log, as a path from where kiln_open was called: a copy of the
- * database needs it too.  NULL with KILN_EXTERNAL_LOG.  Borrowed until kiln_close. */
+ * database needs it too.  NULL with KILN_EXTERNAL_LOG or KILN_SECONDARY.  Borrowed until
+ * kiln_close. */
 KILN_API const char *kiln_rfl_dir(const kiln_db *db);
 
 /* The memory limit of all page caches of this process together; takes effect at once, shrinking

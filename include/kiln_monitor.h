@@ -103,6 +103,15 @@ typedef struct kiln_stat {
     /* Pages of trees that searches and cursors found in the cache.  What a batch has read for its
      * keys beforehand is among these and among cache_misses. */
     uint64_t cache_hits;
+    /* When the last checkpoint was written (with KILN_SECONDARY: the one that is read), in
+     * nanoseconds since 1970. */
+    uint64_t checkpoint_wall_ns;
+    /* Older checkpoints whose pages are kept for secondaries and backups, as the last checkpoint
+     * found them, and the transaction of the oldest (0: none). */
+    uint64_t checkpoints_held, checkpoint_held_txn_id;
+    /* With KILN_SECONDARY, 1: at the open nobody was writing and the database had been closed
+     * cleanly, so the checkpoint had every commit.  0 once a later one is read. */
+    uint64_t checkpoint_has_all;
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

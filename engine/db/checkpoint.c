@@ -36,6 +36,8 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
 
     *due_out = false;
     rc = db_check_failed(db);
+    if (rc == FTK_OK)
+        rc = space_marks_review(db->space);
     if (rc != FTK_OK)
         return rc;
     rc = window_pin_all(db);
@@ -120,6 +122,7 @@ end(void *context, ftk_status status)
         return;
     }
     db->checkpoint++;
+    atomic_store(&db->checkpoint_wall_ns, ftk_clock_wall_ns());
     recovery_time_covered(db);
     db->durable_id = db->checkpoint_of.id;
     db->durable_coll_next = db->checkpoint_of.coll_next;

@@ -7,9 +7,11 @@
 #include <string.h>
 
 #include "engine/db/compact.h"
+#include "engine/db/durable_pin.h"
 #include "engine/db/early.h"
 #include "engine/db/extension.h"
 #include "engine/db/recovery_time.h"
+#include "engine/db/secondary.h"
 #include "engine/db/txn.h"
 #include "engine/db/warm.h"
 #include "engine/page/node.h"
@@ -21,6 +23,7 @@
 
 enum {
     CHECKPOINT_MS_DEFAULT = 60000,
+    FOLLOW_MS_DEFAULT = 250,
     LAZY_MS_DEFAULT = 100,
     IO_DEPTH_DEFAULT = 64,
     EARLY_BYTES_MIN = 8 << 20,
@@ -90,7 +93,7 @@ options_resolve(kiln_db *db, const kiln_options *options)
     if (o->rfl_segment_bytes == 0)
         o->rfl_segment_bytes = RFL_SEGMENT_BYTES_DEFAULT;
     if (o->checkpoint_ms == 0)
-        o->checkpoint_ms = CHECKPOINT_MS_DEFAULT;
+        o->checkpoint_ms = o->flags & KILN_SECONDARY ? FOLLOW_MS_DEFAULT : CHECKPOINT_MS_DEFAULT;
     if (o->io_depth == 0)
         o->io_depth = IO_DEPTH_DEFAULT;
     if (o->txn_timeout_ms == 0)
@@ -98,7 +101,7 @@ options_resolve(kiln_db *db, const kiln_options *options)
     db->log_to = (struct ftk_log){(void (*)(void *, enum ftk_log_level, const char *))o->log,
                                   o->log_context, (enum ftk_log_level)o->log_level};
     db->stalls.log = &db->log_to;
-    db->read_only = (o->flags & KILN_OPEN_READONLY) != 0;
+    db->read_only = (o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) != 0;
 }
 
 static ftk_status
@@ -110,16 +113,16 @@ options_check(const kiln_options *o)
                         PAGE_BYTES_MIN, PAGE_BYTES_MAX);
     if (o->durability > KILN_LAZY)
         return FTK_FAIL(FTK_INVALID, "durability %d", (int)o->durability);
-    if (o->flags &
-        ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
-                    KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
-                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_REPLAY_FIRST))
+    if (o->flags & ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY |
+                               KILN_NO_DIRECT_IO | KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE |
+                               KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_NO_WARM |
+                               KILN_NO_COMPACT | KILN_REPLAY_FIRST | KILN_SECONDARY))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
     if ((o->flags & KILN_ACCEPT_LOSS) && !(o->flags & KILN_WITHOUT_LOG))
         return FTK_FAIL(FTK_INVALID, "KILN_ACCEPT_LOSS goes with KILN_WITHOUT_LOG");
-    if ((o->flags & KILN_OPEN_READONLY) && (o->flags & KILN_CREATE))
+    if ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) && (o->flags & KILN_CREATE))
         return FTK_FAIL(FTK_INVALID, "a database cannot be created read-only");
     if (o->rfl_segment_bytes < RFL_SEGMENT_BYTES_MIN || o->rfl_segment_bytes % 4096 != 0)
         return FTK_FAIL(FTK_INVALID, "log segments of %u bytes: a multiple of 4096 from %u on",
@@ -171,9 +174,8 @@ pages_in_use(void *context, uint64_t first)
     return db->space == NULL ? 0 : space_live_bits(db->space, first);
 }
 
-/* Cache, space map and checkpointer over the open data file. */
 static ftk_status
-open_storage(kiln_db *db, const struct header *header)
+open_cache(kiln_db *db)
 {
     struct cache_options cache = {.file = db->data,
                                   .bufs = db->bufs,
@@ -184,19 +186,6 @@ open_storage(kiln_db *db, const struct header *header)
                                   .seal = seal_page,
                                   .in_use = pages_in_use,
                                   .context = db};
-    struct space_options space = {.file = db->data,
-                                  .page_bytes = db->page_bytes,
-                                  .salt = db->salt,
-                                  .pages_end = header->pages_end,
-                                  .checkpoint = header->checkpoint,
-                                  .map_hash = header->map_hash,
-                                  .read_only = db->read_only};
-    struct checkpointer_options checkpointer = {
-        .hooks = &db->hooks,
-        .log = &db->log_to,
-        .dirty_bytes_max = db->options.dirty_bytes_max,
-        .interval_ms = db->options.checkpoint_ms == UINT32_MAX ? 0 : db->options.checkpoint_ms,
-        .thread = !db->manual && !db->read_only};
     uint64_t free_bytes = 0, total_bytes = 0, size = 0, region;
     ftk_status rc;
 
@@ -215,12 +204,45 @@ open_storage(kiln_db *db, const struct header *header)
         cache.pages_want = cache.pages_need;
     FTK_TRY(cache_open(&cache, &db->cache));
     db->fast = cache_fast(db->cache);
+out:
+    return rc;
+}
+
+static ftk_status
+open_checkpointer(kiln_db *db)
+{
+    struct checkpointer_options checkpointer = {
+        .cache = db->cache,
+        .hooks = &db->hooks,
+        .log = &db->log_to,
+        .dirty_bytes_max = db->options.dirty_bytes_max,
+        .interval_ms = db->options.checkpoint_ms == UINT32_MAX ? 0 : db->options.checkpoint_ms,
+        .thread = !db->manual && !db->read_only};
+
+    checkpoint_hooks_init(db);
+    return checkpointer_open(&checkpointer, &db->checkpointer);
+}
+
+/* Cache, space map and checkpointer over the open data file. */
+static ftk_status
+open_storage(kiln_db *db, const struct header *header)
+{
+    struct space_options space = {.file = db->data,
+                                  .page_bytes = db->page_bytes,
+                                  .salt = db->salt,
+                                  .pages_end = header->pages_end,
+                                  .checkpoint = header->checkpoint,
+                                  .map_hash = header->map_hash,
+                                  .read_only = db->read_only};
+    ftk_status rc;
+
+    FTK_TRY(open_cache(db));
     space.cache = db->cache;
     FTK_TRY(space_open(&space, &db->space));
     space_set_durable(db->space, header->snapshot.id);
-    checkpoint_hooks_init(db);
-    checkpointer.cache = db->cache;
-    FTK_TRY(checkpointer_open(&checkpointer, &db->checkpointer));
+    if (!db->read_only)
+        FTK_TRY(durable_marks_heed(db));
+    FTK_TRY(open_checkpointer(db));
 out:
     return rc;
 }
@@ -239,6 +261,7 @@ adopt_header(kiln_db *db, const struct header *header)
     db->inline_max = db->page_bytes / 4 < KILN_KEY_MAX ? KILN_KEY_MAX : db->page_bytes / 4;
     identity_set(db, header->identity);
     db->checkpoint = header->checkpoint;
+    atomic_store(&db->checkpoint_wall_ns, header->wall_ns);
     db->newest = header->snapshot;
     recovery_time_restart(db);
     db->coll_next = header->snapshot.coll_next;
@@ -276,6 +299,7 @@ data_flags(const kiln_db *db)
 static void
 close_storage(kiln_db *db)
 {
+    secondary_close(db);
     warm_end(db);
     checkpointer_close(db->checkpointer);
     db->checkpointer = NULL;
@@ -593,25 +617,68 @@ out:
 }
 
 static ftk_status
-open_all(kiln_db *db)
+open_buffers(kiln_db *db)
 {
     struct ftk_iobufs_options bufs = FTK_IOBUFS_OPTIONS_INIT;
+
+    bufs.disk = db->disk;
+    bufs.aio_kind = db->aio_kind;
+    bufs.count = db->options.io_depth;
+    bufs.bytes_max = (uint64_t)db->options.io_depth << 20;
+    return ftk_iobufs_open(&bufs, &db->bufs);
+}
+
+/* The close note is read without the lock: one that is being written fails its checksum. */
+static void
+secondary_note_read(kiln_db *db)
+{
+    bool closed = false;
+
+    if (ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY, &db->lock_file) == FTK_OK)
+        (void)log_was_closed(db, &closed);
+    atomic_store(&db->checkpoint_has_all, closed);
+    ftk_file_close(db->lock_file);
+    db->lock_file = NULL;
+}
+
+/* It reads directly whatever the options say: the page cache may keep what a writer's direct write
+ * has replaced. */
+static ftk_status
+open_secondary(kiln_db *db)
+{
+    struct header header;
+    ftk_status rc;
+
+    FTK_TRY(open_buffers(db));
+    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, data_flags(db) | FTK_OPEN_DIRECT, &db->data));
+    FTK_TRY(durable_header_read(db->data, &header));
+    db->page_bytes = header.page_bytes;
+    identity_set(db, header.identity);
+    FTK_TRY(cache_check(db, db->page_bytes));
+    FTK_TRY(open_cache(db));
+    FTK_TRY(secondary_open(db, &header));
+    db->options.flags &= ~(uint32_t)KILN_EXTERNAL_LOG;
+    db->options.flags |= header.flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0;
+    adopt_header(db, &header);
+    secondary_note_read(db);
+    FTK_TRY(open_checkpointer(db));
+    FTK_TRY(secondary_follow(db));
+out:
+    return rc;
+}
+
+static ftk_status
+open_primary(kiln_db *db)
+{
     struct ftk_identity data;
     struct header header;
     bool whole;
     ftk_status rc;
 
-    if (db->options.cache_bytes != 0)
-        FTK_TRY(cache_limit_set(db->options.cache_bytes));
-    FTK_TRY(open_dir(db));
     if (!(db->options.flags & KILN_CREATE)) /* no file is made in a directory that is no database */
         FTK_TRY(ftk_dir_identify(db->dir, DATA_FILE, &data));
     FTK_TRY(db_lock(db));
-    bufs.disk = db->disk;
-    bufs.aio_kind = db->aio_kind;
-    bufs.count = db->options.io_depth;
-    bufs.bytes_max = (uint64_t)db->options.io_depth << 20;
-    FTK_TRY(ftk_iobufs_open(&bufs, &db->bufs));
+    FTK_TRY(open_buffers(db));
     FTK_TRY(open_data(db));
     FTK_TRY(header_read(db->data, &header, &whole));
     if (!(header.flags & HEADER_EXTERNAL_LOG) != !(db->options.flags & KILN_EXTERNAL_LOG)) {
@@ -630,6 +697,19 @@ open_all(kiln_db *db)
 out:
     if (rc != FTK_OK && db->made) /* the next open makes it, from what is there */
         create_undo(db);
+    return rc;
+}
+
+static ftk_status
+open_all(kiln_db *db)
+{
+    ftk_status rc;
+
+    if (db->options.cache_bytes != 0)
+        FTK_TRY(cache_limit_set(db->options.cache_bytes));
+    FTK_TRY(open_dir(db));
+    rc = db->options.flags & KILN_SECONDARY ? open_secondary(db) : open_primary(db);
+out:
     return rc;
 }
 

@@ -32,6 +32,8 @@ data_claim(const kiln_db *db, const char *name, struct ftk_file **file_out, stru
     *file_out = NULL;
     FTK_TRY(ftk_file_open_in(db->dir, name, flags, file_out));
     FTK_TRY(ftk_file_lock(*file_out, true));
+    if (ftk_file_is_marked(*file_out, 0, INT64_MAX))
+        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s: somebody reads it", (*file_out)->path));
     rc = header_read(*file_out, header, &whole);
     if (rc == FTK_CORRUPT) {
         *header = (struct header){0};

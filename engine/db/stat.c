@@ -127,6 +127,10 @@ kiln_stat_get(kiln_db *db, kiln_stat *stat_inout)
     if (space.pages_file > space.pages_end) /* the file grows ahead of its pages */
         stat.file_pages_free += space.pages_file - space.pages_end;
     stat.pages_pending = space.pages_pending;
+    stat.checkpoints_held = space.marks;
+    stat.checkpoint_held_txn_id = space.mark_oldest;
+    stat.checkpoint_wall_ns = atomic_load(&db->checkpoint_wall_ns);
+    stat.checkpoint_has_all = atomic_load(&db->checkpoint_has_all);
     stat_cache(db, &stat);
     stat_io(db, &stat);
     stat_log(db, &stat);

@@ -642,6 +642,8 @@ space_close(struct space *space)
     ftk_free(space->frozen_maps);
     ftk_free(space->frozen_groups);
     ftk_free(space->groups);
+    ftk_free(space->marks.items);
+    ftk_free(space->marks_seen.items);
     space__hot_release(space);
     ftk_mutex_release(&space->mutex);
     ftk_free(space);
@@ -655,6 +657,8 @@ space_trim(struct space *space)
     uint64_t pages;
 
     space__grower_end(space);
+    if (space->marks.count > 0) /* pages that are not live are read by others */
+        return FTK_OK;
     if (last < space->pages_end) /* groups are begun before the first of their pages is used */
         last = space->pages_end;
     while (last > space__first_page(space) + 2 && !space__bit(space->live, last - 1))
@@ -676,6 +680,8 @@ space_stats(struct space *space, struct space_stats *stats_out)
     ftk_mutex_lock(&space->mutex);
     *stats_out = space->shown;
     stats_out->map_bytes_written = space->map_bytes_written;
+    stats_out->marks = space->marks.count;
+    stats_out->mark_oldest = space->marks.count > 0 ? space->marks.items[0].high : 0;
     stats_out->pages_ahead = space__grower_added(space) >> space->page_shift;
     ftk_mutex_unlock(&space->mutex);
 }

@@ -179,6 +179,25 @@ void space_retreat(struct space *space);
  * piece of what it has beyond its pages and the reserve.  errors: FTK_IO, which does no harm. */
 ftk_status space_cut(struct space *space, bool *done_out);
 
+/* ---- checkpoints that others read (engine/db/durable_pin.h) ---- */
+
+/* Some snapshots from `low` to `high` are read by others; what `high` reaches is kept for them. */
+struct space_mark {
+    uint64_t low, high;
+};
+/*
+ * Before the first transaction: a snapshot below the durable one is read, and nobody knows its
+ * pages.  So all that are free count as its own.  errors: FTK_NOMEM.
+ */
+ftk_status space_marks_inherit(struct space *space);
+/* By the checkpointer: forget those that are not marked any more, and take the memory for one
+ * more.  errors: FTK_NOMEM. */
+ftk_status space_marks_review(struct space *space);
+/* Of a map that is only read: it becomes what `newer` is, which is left with the old one's memory,
+ * to be closed.  `publish` runs under the mutex. */
+void space_follow(struct space *space, struct space *newer, void (*publish)(void *context),
+                  void *context);
+
 /* ---- the checkpointer ---- */
 
 /* Begin: freeze the live map as of now; `pin` runs under the mutex (it takes the newest snapshot
@@ -188,7 +207,8 @@ ftk_status space_checkpoint_begin(struct space *space, uint64_t checkpoint,
 /* Write the frozen map pages; *pages_end_out and *map_hash_out go into the header. */
 ftk_status space_checkpoint_write(struct space *space, struct ftk_iobufs *bufs,
                                   uint64_t *pages_end_out, uint64_t *map_hash_out);
-/* ok: the header is durable: this checkpoint's snapshot replaces the last one's pin. */
+/* ok: the header is durable: this checkpoint's snapshot replaces the last one's pin, which stays
+ * when the file has a mark of it.  space_marks_review came before. */
 void space_checkpoint_end(struct space *space, bool ok);
 /* The snapshot of the header found at opening is durable. */
 void space_set_durable(struct space *space, uint64_t snapshot);
@@ -200,6 +220,7 @@ struct space_stats {
     uint64_t pages_end, pages_file, pages_live, pages_avail, pages_pending;
     uint64_t pages_ahead; /* that the file has beyond pages_file: not taken over yet */
     uint64_t map_bytes_written;
+    uint64_t marks, mark_oldest; /* older checkpoints that are kept for others; 0: none */
 };
 void space_stats(struct space *space, struct space_stats *stats_out);
 

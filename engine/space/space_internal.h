@@ -27,6 +27,11 @@ struct space_batches {
     size_t count, capacity;
 };
 
+struct space_marks { /* ascending */
+    struct space_mark *items;
+    size_t count, capacity;
+};
+
 struct space_hot {
     uint64_t *pages;
     size_t count, capacity;
@@ -61,6 +66,7 @@ struct space {
     size_t group_count, group_capacity;
     uint64_t pages_live;
     uint64_t durable, checkpointing; /* pinned snapshot ids; 0: none */
+    struct space_marks marks;        /* changed by the checkpointer alone */
     uint64_t checkpoint;             /* number of the one under way or last */
     uint8_t *frozen_maps;            /* map pages of the frozen groups, one after the other */
     uint32_t *frozen_groups;
@@ -93,6 +99,7 @@ struct space {
     struct space_grower grower;
     struct space_batches limbo, held;
     uint64_t pages_pending;
+    struct space_marks marks_seen; /* by the last reclaim */
 };
 
 static inline uint64_t
@@ -165,6 +172,10 @@ void space__grower_release(struct space *space);
 void space__groups_extend(struct space *space, uint64_t end);
 uint64_t space__group_hash(uint64_t group, uint64_t checkpoint);
 ftk_status space__maps_load(struct space *space, uint64_t checkpoint, uint64_t map_hash);
+/* Under the mutex: marks_seen is as marks.  False: no memory. */
+bool space__marks_see(struct space *space);
+/* Behind a durable header, without the mutex: the snapshot before it stays if it is marked. */
+void space__marks_add(struct space *space);
 void space__pending_release(struct space *space);
 void space__stats_show(struct space *space); /* under the mutex */
 

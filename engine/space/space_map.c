@@ -278,6 +278,8 @@ space_checkpoint_write(struct space *space, struct ftk_iobufs *bufs, uint64_t *p
 void
 space_checkpoint_end(struct space *space, bool ok)
 {
+    if (ok)
+        space__marks_add(space);
     ftk_mutex_lock(&space->mutex);
     FTK_ASSERT(!ok || space->checkpointing >= space->durable);
     for (size_t i = 0; i < space->frozen_count; i++) {

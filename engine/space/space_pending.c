@@ -158,6 +158,7 @@ struct pins {
     const uint64_t *readers;
     size_t reader_count;
     uint64_t durable, checkpointing;
+    const struct space_marks *marks;
 };
 
 /* The newest reader in [birth, death); 0: none. */
@@ -189,6 +190,9 @@ pin_newest(const struct pins *pins, uint64_t birth, uint64_t death)
         found = pins->durable;
     if (pins->checkpointing >= birth && pins->checkpointing < death && pins->checkpointing > found)
         found = pins->checkpointing;
+    for (size_t i = pins->marks->count; i-- > 0 && pins->marks->items[i].high > found;)
+        if (pins->marks->items[i].high >= birth && pins->marks->items[i].high < death)
+            found = pins->marks->items[i].high;
     return found;
 }
 
@@ -331,12 +335,16 @@ void
 space_reclaim(struct space *space, uint64_t published, const uint64_t *pinned, size_t count,
               size_t most)
 {
-    struct pins pins = {.readers = pinned, .reader_count = count};
+    struct pins pins = {.readers = pinned, .reader_count = count, .marks = &space->marks_seen};
     uint64_t hot_birth = space->hot_birth;
     size_t kept = 0, seen = 0;
 
     ftk_mutex_lock(&space->mutex);
     FTK_ASSERT(count == 0 || pinned[0] <= pinned[count - 1]);
+    if (!space__marks_see(space)) { /* later, then */
+        ftk_mutex_unlock(&space->mutex);
+        return;
+    }
     pins.durable = space->durable;
     pins.checkpointing = space->checkpointing;
     space->hot_birth = pins.checkpointing > pins.durable ? pins.checkpointing : pins.durable;

@@ -144,7 +144,9 @@ struct kiln_db {
     uint32_t durable_coll_next;       /* ... and number of the next collection */
     struct db_snapshot checkpoint_of; /* snapshot of the one under way */
     uint64_t checkpoint_pages_end, checkpoint_map_hash;
-    _Atomic uint64_t durable_lsn; /* of the last header */
+    _Atomic uint64_t durable_lsn;        /* of the last header */
+    _Atomic uint64_t checkpoint_wall_ns; /* when it was written */
+    _Atomic bool checkpoint_has_all;     /* of a secondary: see kiln_stat */
     /* newest snapshot that a checkpoint has pinned; PIN_ALL: one is about to */
     _Atomic uint64_t checkpoint_pin;
 
@@ -160,7 +162,8 @@ struct kiln_db {
 
     struct db_early early;
     struct db_warm warm;
-    _Atomic bool compacting; /* one at a time: engine/db/compact.c */
+    struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/db/secondary.h */
+    _Atomic bool compacting;        /* one at a time: engine/db/compact.c */
 
     void *extension; /* what the extension shares among transactions; NULL at first */
 

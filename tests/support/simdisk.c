@@ -495,6 +495,50 @@ sim_open(struct ftk_disk *base, const struct ftk_dir *dir, const char *path, uns
 }
 
 static void
+marks_clear(struct simdisk *disk, const struct sim_file *file, uint64_t low, uint64_t high)
+{
+    for (size_t i = disk->marks_count; i-- > 0;) {
+        const struct sim_mark *mark = &disk->marks[i];
+        if (mark->file == file && mark->number >= low && mark->number <= high)
+            disk->marks[i] = disk->marks[--disk->marks_count];
+    }
+}
+
+static ftk_status
+sim_file_mark(struct ftk_file *base, uint64_t number, bool set)
+{
+    struct simdisk *disk = sim_of(base->disk);
+
+    ftk_mutex_lock(&disk->mutex);
+    ftk_status rc = alive(file_of(base));
+    marks_clear(disk, file_of(base), number, number);
+    if (rc == FTK_OK && set) {
+        disk->marks = realloc(disk->marks, (disk->marks_count + 1) * sizeof(*disk->marks));
+        FTK_ASSERT(disk->marks != NULL);
+        disk->marks[disk->marks_count++] = (struct sim_mark){file_of(base), number};
+    }
+    ftk_mutex_unlock(&disk->mutex);
+    return rc;
+}
+
+static bool
+sim_file_is_marked(struct ftk_file *base, uint64_t low, uint64_t high)
+{
+    const struct sim_file *file = file_of(base);
+    struct simdisk *disk = sim_of(base->disk);
+    bool marked = false;
+
+    ftk_mutex_lock(&disk->mutex);
+    for (size_t i = 0; i < disk->marks_count; i++) {
+        const struct sim_mark *mark = &disk->marks[i];
+        marked |= mark->file != file && mark->file->generation == disk->generation &&
+                  mark->file->node == file->node && mark->number >= low && mark->number <= high;
+    }
+    ftk_mutex_unlock(&disk->mutex);
+    return marked;
+}
+
+static void
 sim_close(struct ftk_file *base)
 {
     struct sim_file *file = file_of(base);
@@ -509,6 +553,7 @@ sim_close(struct ftk_file *base)
             node->lock_exclusive = false;
         sim_nodes_collect(disk);
     }
+    marks_clear(disk, file, 0, UINT64_MAX);
     disk->files_open--;
     ftk_mutex_unlock(&disk->mutex);
     free(base->path);
@@ -530,6 +575,8 @@ sim_alloc(const struct simdisk_options *options)
         .truncate = sim_file_truncate,
         .allocate = sim_file_allocate,
         .lock = sim_file_lock,
+        .mark = sim_file_mark,
+        .is_marked = sim_file_is_marked,
         .dir_open = sim_dir_open,
         .dir_close = sim_dir_close,
         .dir_sync = sim_dir_sync,
@@ -587,6 +634,7 @@ simdisk_free(struct simdisk *disk)
     free(disk->nodes);
     free(disk->name_changes);
     free(disk->flights);
+    free(disk->marks);
     ftk_mutex_release(&disk->mutex);
     free(disk);
 }

@@ -160,6 +160,8 @@ struct simdisk {
     size_t name_changes_count;
     struct sim_flight *flights;
     size_t flights_count;
+    struct sim_mark *marks; /* also those of dead files, until they are closed */
+    size_t marks_count;
     size_t files_open;
     size_t aios_open;
 
@@ -176,6 +178,11 @@ struct sim_file {
     bool read_only;
     bool lock_shared;
     bool lock_exclusive;
+};
+
+struct sim_mark {
+    const struct sim_file *file;
+    uint64_t number;
 };
 
 struct sim_dir {
