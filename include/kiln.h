@@ -639,6 +639,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 #include "kiln_records.h" /* records, their dictionary and indexes */
 
+#include "kiln_edit.h" /* changes of single fields; versions, upserts, defaults */
+
 #include "kiln_dictionary.h" /* what the dictionary holds, described */
 
 #include "kiln_monitor.h" /* check and statistics */

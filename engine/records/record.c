@@ -57,6 +57,7 @@ kiln_record_clear(kiln_record *record)
         record->body_bytes = 0;
         record->item_count = 0;
         record->depth = 0;
+        record->stored = (struct record_stored){0, false};
     }
 }
 
@@ -84,16 +85,19 @@ record_body_room(struct kiln_record *record, size_t body_bytes)
     return rc;
 }
 
-static ftk_status
-item_room(struct kiln_record *record)
+ftk_status
+record_items_room(struct kiln_record *record, size_t count)
 {
-    uint32_t capacity =
-        record->item_capacity != 0 ? record->item_capacity * 2 : ITEM_CAPACITY_FIRST;
+    uint32_t capacity = record->item_capacity != 0 ? record->item_capacity : ITEM_CAPACITY_FIRST;
     void *items = record->items;
     ftk_status rc;
 
-    if (record->item_count == RECORD_ITEMS_MAX)
+    if (count <= record->item_capacity)
+        return FTK_OK;
+    if (count > RECORD_ITEMS_MAX)
         return FTK_FAIL(FTK_TOOBIG, "record of more than %u fields", RECORD_ITEMS_MAX);
+    while (capacity < count)
+        capacity *= 2;
     rc = ftk_realloc(&items, capacity * sizeof(*record->items));
     if (rc == FTK_OK) {
         record->items = items;
@@ -153,7 +157,7 @@ append(struct kiln_record *record, kiln_field field, kiln_type type, const void 
             data = record->body + at;
     }
     if (FTK_UNLIKELY(record->item_count == record->item_capacity)) {
-        rc = item_room(record);
+        rc = record_items_room(record, (size_t)record->item_count + 1);
         if (rc != FTK_OK)
             return rc;
     }
@@ -473,7 +477,7 @@ record_decode_in_place(struct kiln_record *record, const struct record_types *ty
         if (from == end)
             break;
         if (FTK_UNLIKELY(record->item_count == record->item_capacity)) {
-            rc = item_room(record);
+            rc = record_items_room(record, (size_t)record->item_count + 1);
             if (rc != FTK_OK) {
                 kiln_record_clear(record);
                 return rc;

@@ -28,11 +28,18 @@ struct record_item {
 };
 static_assert(sizeof(struct record_item) == 16, "small: four in a cache line");
 
+/* How the record that was read last is stored; zero after kiln_record_clear. */
+struct record_stored {
+    uint64_t version; /* 0: its container keeps none */
+    bool in_parts;
+};
+
 struct kiln_record {
     uint8_t *body;
     struct record_item *items;
     size_t body_bytes, body_capacity;
     uint32_t item_count, item_capacity;
+    struct record_stored stored;
     uint32_t depth;                       /* open groups */
     uint32_t open[KILN_RECORD_DEPTH_MAX]; /* their items */
 };
@@ -61,6 +68,8 @@ ftk_status record_decode_in_place(struct kiln_record *record, const struct recor
                                   size_t body_bytes);
 /* Room for body_bytes in record->body.  errors: FTK_NOMEM, FTK_TOOBIG. */
 ftk_status record_body_room(struct kiln_record *record, size_t body_bytes);
+/* Room for so many items in all.  errors: FTK_NOMEM, FTK_TOOBIG. */
+ftk_status record_items_room(struct kiln_record *record, size_t count);
 /* What record_decode leaves out for speed: texts are UTF-8.  errors: FTK_CORRUPT. */
 ftk_status record_check_texts(const struct kiln_record *record);
 
