@@ -9,35 +9,61 @@ static const char digits[] = "0123456789abcdef";
 
 /* ---- write ---------------------------------------------------------------------------------- */
 
+size_t
+utils_put_escaped(char *text, const void *data, size_t size)
+{
+    static const char letters[] = {['\t'] = 't', ['\n'] = 'n', ['\r'] = 'r', ['\\'] = '\\', [0x7f] = 0};
+    const uint8_t *bytes = data;
+    char *to = text;
+
+    for (size_t i = 0; i < size; i++) {
+        uint8_t byte = bytes[i];
+
+        if (byte >= 0x20 && byte != 0x7f && byte != '\\') {
+            *to++ = (char)byte;
+            continue;
+        }
+        *to++ = '\\';
+        *to++ = letters[byte] != 0 ? letters[byte] : 'x';
+        if (letters[byte] == 0)
+            to += utils_put_hex(to, &byte, 1);
+    }
+    return (size_t)(to - text);
+}
+
+size_t
+utils_put_hex(char *text, const void *data, size_t size)
+{
+    const uint8_t *bytes = data;
+
+    for (size_t i = 0; i < size; i++) {
+        text[2 * i] = digits[bytes[i] >> 4];
+        text[2 * i + 1] = digits[bytes[i] & 15];
+    }
+    return 2 * size;
+}
+
+/* In pieces, for a call of stdio for each byte costs more than all else in a dump. */
+static void
+write_with(FILE *out, size_t (*put)(char *, const void *, size_t), const uint8_t *data, size_t size)
+{
+    enum { PIECE_BYTES = 1024 };
+    char text[UTILS_ESCAPED_MAX * PIECE_BYTES];
+
+    for (size_t done = 0; done < size; done += PIECE_BYTES)
+        fwrite(text, 1, put(text, data + done, size - done < PIECE_BYTES ? size - done : PIECE_BYTES), out);
+}
+
 void
 utils_write_escaped(FILE *out, const void *data, size_t size)
 {
-    const uint8_t *at = data;
-
-    for (const uint8_t *end = at + size; at < end; at++) {
-        switch (*at) {
-        case '\\': fputs("\\\\", out); break;
-        case '\t': fputs("\\t", out); break;
-        case '\n': fputs("\\n", out); break;
-        case '\r': fputs("\\r", out); break;
-        default:
-            if (*at >= 0x20 && *at != 0x7f)
-                putc(*at, out);
-            else
-                fprintf(out, "\\x%02x", *at);
-        }
-    }
+    write_with(out, utils_put_escaped, data, size);
 }
 
 void
 utils_write_hex(FILE *out, const void *data, size_t size)
 {
-    const uint8_t *at = data;
-
-    for (const uint8_t *end = at + size; at < end; at++) {
-        putc(digits[*at >> 4], out);
-        putc(digits[*at & 15], out);
-    }
+    write_with(out, utils_put_hex, data, size);
 }
 
 /* ---- read ----------------------------------------------------------------------------------- */
