@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/kiln_inspect.c -- kiln check, kiln stat, kiln list. */
+/* utils/kiln_inspect.c -- kiln check, kiln stat. */
 #include <stdio.h>
 #include <string.h>
 
-#include "ftk/clock.h"
-#include "ftk/number.h"
 #include "ftk/text.h"
 #include "utils/kiln_command.h"
+#include "utils/kiln_progress.h"
 #include "utils/kiln_text.h"
 
 /* ---- check ---------------------------------------------------------------------------------- */
@@ -20,36 +19,12 @@ check_finding(void *context, const char *text)
     puts(text);
 }
 
-struct shown {
-    int percent; /* -1: nothing yet */
-    uint64_t start_ns;
-};
-
-/* A line when the percentage changes: a terminal and a file get at most 101 of them. */
-static int
-check_progress(void *context, uint64_t done, uint64_t total)
-{
-    struct shown *shown = context;
-    char left[FTK_NUMBER_TEXT_MAX];
-    int percent = total == 0 || done >= total ? 100 : (int)(100.0 * (double)done / (double)total);
-
-    if (percent <= shown->percent)
-        return 0;
-    shown->percent = percent;
-    fprintf(stderr, "\r%3d %% of %llu pages and records", percent, (unsigned long long)total);
-    if (percent > 0) {
-        double seconds = (double)(ftk_clock_ns() - shown->start_ns) / 1e9;
-        fprintf(stderr, ", %8s left", ftk_seconds_text(left, seconds * (100 - percent) / percent));
-    }
-    return 0;
-}
-
 int
 utils_check(const struct utils_call *call)
 {
     struct utils_session session;
     uint64_t findings = 0;
-    struct shown shown = {.percent = -1};
+    struct utils_progress shown;
     kiln_check_options options = KILN_CHECK_OPTIONS_INIT;
     kiln_status status;
     int result = utils_begin(call, KILN_READ, &session);
@@ -59,12 +34,11 @@ utils_check(const struct utils_call *call)
     options.finding = check_finding;
     options.context = &findings;
     if (utils_given(call, UTILS_PROGRESS))
-        options.progress = check_progress;
+        options.progress = utils_progress_show;
     options.progress_context = &shown;
-    shown.start_ns = ftk_clock_ns();
+    shown = utils_progress_begin("pages and records");
     status = kiln_check(session.db, &options);
-    if (shown.percent >= 0)
-        fputc('\n', stderr);
+    utils_progress_end(&shown);
     if (findings > 0)
         result = utils_complain(call, "%s: %llu findings", call->arguments[0],
                                 (unsigned long long)findings);
@@ -72,64 +46,6 @@ utils_check(const struct utils_call *call)
         result = utils_fail(call, status, call->arguments[0]);
     else
         puts("ok");
-    return utils_end(call, &session, result);
-}
-
-/* ---- list ----------------------------------------------------------------------------------- */
-
-/* Calls each for every collection; reports errors. */
-static int
-each_collection(const struct utils_call *call, const struct utils_session *session,
-                void (*each)(uint64_t n, const char *name, uint64_t keys))
-{
-    char name[KILN_COLLECTION_NAME_MAX + 1];
-    uint64_t keys;
-    kiln_coll coll = 0;
-    kiln_status status;
-
-    for (uint64_t n = 0;; n++) {
-        status = kiln_coll_next(session->txn, coll, name, sizeof(name), &coll);
-        if (status == KILN_NOTFOUND)
-            return UTILS_OK;
-        if (status == KILN_OK)
-            status = kiln_coll_count(session->txn, coll, &keys);
-        if (status != KILN_OK)
-            return utils_fail(call, status, call->arguments[0]);
-        each(n, name, keys);
-    }
-}
-
-static void
-list_text(uint64_t n, const char *name, uint64_t keys)
-{
-    (void)n;
-    printf("%llu\t", (unsigned long long)keys);
-    utils_write_escaped(stdout, name, strlen(name));
-    putchar('\n');
-}
-
-static void
-list_json(uint64_t n, const char *name, uint64_t keys)
-{
-    printf("%s{\"name\": ", n == 0 ? "" : ",\n  ");
-    ftk_json_write(stdout, name);
-    printf(", \"keys\": %llu}", (unsigned long long)keys);
-}
-
-int
-utils_list(const struct utils_call *call)
-{
-    bool json = utils_given(call, UTILS_JSON);
-    struct utils_session session;
-    int result = utils_begin(call, KILN_READ, &session);
-
-    if (result != UTILS_OK)
-        return result;
-    if (json)
-        fputs("[", stdout);
-    result = each_collection(call, &session, json ? list_json : list_text);
-    if (json)
-        fputs("]\n", stdout);
     return utils_end(call, &session, result);
 }
 

@@ -150,7 +150,8 @@ row_begin(struct utils_csv *csv)
 static void
 cell_end(struct utils_csv *csv, size_t column, size_t offset)
 {
-    ARRAY_OF(csv->cells, cell)[column - 1] = (struct cell){offset, csv->text.size - offset, true, 0, 0};
+    ARRAY_OF(csv->cells, cell)
+    [column - 1] = (struct cell){offset, csv->text.size - offset, true, 0, 0};
 }
 
 static ftk_status
@@ -283,7 +284,8 @@ cell_read(struct utils_csv *csv, FILE *in, struct cell *cell, int *next_out)
     *cell = (struct cell){csv->text.size, 0, false, csv->line + 1, csv->column + 1};
     for (c = character_read(csv, in); c != EOF && c != '\n' && c != (uint8_t)csv->separator;) {
         if (c == '\r' && (c = character_read(csv, in)) != '\n')
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "a carriage return that ends no line needs quotation marks"));
+            FTK_TRY(
+                FTK_FAIL(FTK_INVALID, "a carriage return that ends no line needs quotation marks"));
         if (c == '\n')
             break;
         if (cell->given)

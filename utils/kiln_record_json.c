@@ -131,15 +131,19 @@ member_add(struct members *members, kiln_field field, const char *key, json_t *v
     return made(members->run);
 }
 
+json_t *
+utils_id_to_json(uint64_t id)
+{
+    return id > INTEGER_SAFE ? json_sprintf("%" PRIu64, id) : json_integer((json_int_t)id);
+}
+
 static json_t *
 object_begin(uint64_t id)
 {
     json_t *object = json_object();
 
-    if (id > INTEGER_SAFE)
-        ftk_json_set(&object, UTILS_KEY_ID, json_sprintf("%" PRIu64, id));
-    else if (id != 0)
-        ftk_json_set(&object, UTILS_KEY_ID, json_integer((json_int_t)id));
+    if (id != 0)
+        ftk_json_set(&object, UTILS_KEY_ID, utils_id_to_json(id));
     return object;
 }
 
@@ -471,7 +475,8 @@ text_read(struct utils_reader *reader, const char *text, size_t size, bool whole
 
     reader->line = object == NULL && error.line > 0 ? (uint64_t)error.line : 1;
     reader->column = object == NULL && error.column > 0 ? (uint64_t)error.column : 1;
-    if (object == NULL && (error.text[0] == 0 || json_error_code(&error) == json_error_out_of_memory))
+    if (object == NULL &&
+        (error.text[0] == 0 || json_error_code(&error) == json_error_out_of_memory))
         return made(NULL);
     if (object == NULL)
         return FTK_FAIL(FTK_INVALID, "this is not JSON: %.*s", (int)strcspn(error.text, "\r\n"),

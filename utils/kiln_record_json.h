@@ -16,6 +16,8 @@
 
 /* The JSON of an item that is no group; of type 0, null.  NULL: memory was refused. */
 json_t *utils_item_to_json(const kiln_item *item);
+/* A number, or from 2^53 on a string. */
+json_t *utils_id_to_json(uint64_t id);
 /* The object of a record, with "$id" unless id is 0.  owner: the caller's.  errors: FTK_NOMEM,
  * FTK_NOTFOUND (a field that the dictionary does not know). */
 ftk_status utils_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id,

@@ -12,7 +12,8 @@ static const char digits[] = "0123456789abcdef";
 size_t
 utils_put_escaped(char *text, const void *data, size_t size)
 {
-    static const char letters[] = {['\t'] = 't', ['\n'] = 'n', ['\r'] = 'r', ['\\'] = '\\', [0x7f] = 0};
+    static const char letters[] = {
+        ['\t'] = 't', ['\n'] = 'n', ['\r'] = 'r', ['\\'] = '\\', [0x7f] = 0};
     const uint8_t *bytes = data;
     char *to = text;
 
@@ -51,7 +52,8 @@ write_with(FILE *out, size_t (*put)(char *, const void *, size_t), const uint8_t
     char text[UTILS_ESCAPED_MAX * PIECE_BYTES];
 
     for (size_t done = 0; done < size; done += PIECE_BYTES)
-        fwrite(text, 1, put(text, data + done, size - done < PIECE_BYTES ? size - done : PIECE_BYTES), out);
+        fwrite(text, 1,
+               put(text, data + done, size - done < PIECE_BYTES ? size - done : PIECE_BYTES), out);
 }
 
 void

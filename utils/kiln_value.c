@@ -21,8 +21,8 @@
 #define SECONDS_END INT64_C(253402300800)
 
 static const char *const type_names[] = {
-    [KILN_TEXT] = "text",   [KILN_INT] = "int",           [KILN_DOUBLE] = "double",
-    [KILN_BOOL] = "bool",   [KILN_BYTES] = "bytes",       [KILN_DATETIME] = "datetime",
+    [KILN_TEXT] = "text",   [KILN_INT] = "int",     [KILN_DOUBLE] = "double",
+    [KILN_BOOL] = "bool",   [KILN_BYTES] = "bytes", [KILN_DATETIME] = "datetime",
     [KILN_GROUP] = "group",
 };
 

@@ -1,0 +1,411 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/kiln_record_commands.c -- kiln record show, get, put, delete, dump and load. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "utils/kiln_command.h"
+#include "utils/kiln_progress.h"
+#include "utils/kiln_record_csv.h"
+#include "utils/kiln_text.h"
+#include "utils/kiln_value.h"
+
+/* A command on the records of the container that its second argument names. */
+struct work {
+    const struct utils_call *call;
+    struct utils_session session;
+    kiln_container container;
+    struct utils_reader reader; /* its txn is the session's, its record the one in hand */
+    struct utils_csv csv;
+    struct ftk_buffer out; /* what is to be printed next */
+    struct utils_progress progress;
+    uint64_t done, total; /* records */
+    uint64_t committed;
+};
+
+/* false: the options do not go together, which is reported. */
+static bool
+csv_options_take(const struct utils_call *call, struct utils_csv *csv)
+{
+    const char *separator = call->values[UTILS_SEPARATOR];
+
+    if (!utils_given(call, UTILS_CSV) &&
+        (separator != NULL || utils_given(call, UTILS_FIELDS) || utils_given(call, UTILS_TYPES))) {
+        utils_complain(call, "--fields, --separator and --types go with --csv");
+        return false;
+    }
+    if (separator == NULL || strcmp(separator, "tab") == 0)
+        separator = separator == NULL ? "," : "\t";
+    csv->separator = separator[0];
+    if (strlen(separator) == 1 && (separator[0] & 0x80) == 0 &&
+        strchr("\"\r\n", separator[0]) == NULL)
+        return true;
+    utils_complain(call, "--separator: \"tab\", or one character of ASCII that is no quotation "
+                         "mark and ends no line");
+    return false;
+}
+
+/* What `run` leaves in work->out is printed when the transaction is committed. */
+static int
+work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct work *work))
+{
+    struct work work = {.call = call, .progress = utils_progress_begin("records")};
+    ftk_status status;
+    int result;
+
+    if (!csv_options_take(call, &work.csv))
+        return UTILS_USAGE;
+    result = utils_begin_database(call, kind, &work.session);
+    if (result != UTILS_OK)
+        return result;
+    work.reader.txn = work.session.txn;
+    work.reader.learn = utils_given(call, UTILS_CREATE);
+    status = (work.reader.learn ? kiln_container_define : kiln_container_find)(
+        work.session.txn, call->arguments[1], &work.container);
+    if (status == FTK_OK)
+        status = kiln_record_new(&work.reader.record);
+    if (status == FTK_OK)
+        status = run(&work);
+    utils_progress_end(&work.progress);
+    if (status != FTK_OK)
+        result = utils_fail(call, status, call->arguments[0]);
+    result = utils_end(call, &work.session, result);
+    if (result == UTILS_OK && work.out.size > 0)
+        fwrite(work.out.bytes, 1, work.out.size, stdout);
+    kiln_record_free(work.reader.record);
+    utils_reader_release(&work.reader);
+    utils_csv_release(&work.csv);
+    ftk_buffer_release(&work.out);
+    return result;
+}
+
+/* An error of standard output is told when the command ends. */
+static void
+out_print(struct work *work)
+{
+    if (work->out.size > 0)
+        fwrite(work->out.bytes, 1, work->out.size, stdout);
+    ftk_buffer_clear(&work->out);
+}
+
+/* ---- show, get, delete ----------------------------------------------------------------------- */
+
+static ftk_status
+line_write(struct work *work, uint64_t id)
+{
+    return utils_record_line(&work->out, work->session.txn, work->reader.record, id);
+}
+
+/* A line for each item, indented by its depth. */
+static ftk_status
+tree_print(struct work *work, uint64_t id)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    kiln_walk walk;
+    kiln_item item;
+    ftk_status rc;
+
+    printf("%s %" PRIu64 "\n", work->call->arguments[1], id);
+    kiln_walk_begin(&walk, work->reader.record);
+    while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
+        FTK_TRY(kiln_field_describe(work->session.txn, item.field, &info));
+        if (item.type != KILN_GROUP)
+            utils_value_write(&work->out, &item);
+        FTK_TRY(ftk_buffer_status(&work->out));
+        printf("%*s%s (%s)%s", 2 + 2 * (int)item.depth, "", info.name, utils_type_name(item.type),
+               work->out.size > 0 ? ": " : "");
+        utils_write_escaped(stdout, work->out.bytes, work->out.size);
+        putchar('\n');
+        ftk_buffer_clear(&work->out);
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    return rc;
+}
+
+/* The records that the arguments name: each is read and given to `write`, or deleted without one. */
+static ftk_status
+ids_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t id))
+{
+    ftk_status rc = FTK_OK;
+    uint64_t id;
+
+    for (int i = 2; i < work->call->argument_count; i++) {
+        const char *word = work->call->arguments[i];
+
+        FTK_TRY(utils_id_read(word, strlen(word), &id));
+        if (write == NULL) {
+            FTK_TRY(kiln_record_delete(work->session.txn, work->container, id));
+            continue;
+        }
+        FTK_TRY(kiln_record_get(work->session.txn, work->container, id, work->reader.record));
+        FTK_TRY(write(work, id));
+        out_print(work);
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+records_show(struct work *work)
+{
+    return ids_visit(work, tree_print);
+}
+
+static ftk_status
+records_get(struct work *work)
+{
+    return ids_visit(work, line_write);
+}
+
+static ftk_status
+records_delete(struct work *work)
+{
+    return ids_visit(work, NULL);
+}
+
+int
+utils_record_show(const struct utils_call *call)
+{
+    return work_run(call, KILN_READ, records_show);
+}
+
+int
+utils_record_get(const struct utils_call *call)
+{
+    return work_run(call, KILN_READ, records_get);
+}
+
+int
+utils_record_delete(const struct utils_call *call)
+{
+    return work_run(call, KILN_WRITE, records_delete);
+}
+
+/* ---- put ------------------------------------------------------------------------------------- */
+
+/* The record that was read; one without an id gets it. */
+static ftk_status
+record_store(struct work *work)
+{
+    struct utils_reader *reader = &work->reader;
+    ftk_status rc = kiln_record_add(reader->txn, work->container, reader->record, &reader->id);
+
+    if (rc == FTK_EXISTS && reader->id != 0 && !utils_given(work->call, UTILS_INSERT))
+        rc = kiln_record_update(reader->txn, work->container, reader->id, reader->record);
+    return rc;
+}
+
+static ftk_status
+place_tell(const struct work *work, ftk_status status)
+{
+    return utils_error_at(status, "line %" PRIu64 ", column %" PRIu64, work->reader.line,
+                          work->reader.column);
+}
+
+static ftk_status
+record_put(struct work *work)
+{
+    const char *text = work->call->arguments[2];
+    ftk_status rc;
+
+    FTK_TRY(place_tell(work, utils_record_from_json(&work->reader, text, strlen(text))));
+    FTK_TRY(record_store(work));
+    ftk_buffer_printf(&work->out, "%" PRIu64 "\n", work->reader.id);
+    FTK_TRY(ftk_buffer_status(&work->out));
+out:
+    return rc;
+}
+
+int
+utils_record_put(const struct utils_call *call)
+{
+    return work_run(call, KILN_WRITE, record_put);
+}
+
+/* ---- dump ------------------------------------------------------------------------------------ */
+
+static ftk_status
+records_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t id))
+{
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_cursor_open(work->session.txn, work->container, 0, &cursor));
+    while (!ferror(stdout) &&
+           (rc = kiln_record_cursor_next(cursor, &id, work->reader.record)) == FTK_OK) {
+        FTK_TRY(write(work, id));
+        out_print(work);
+        if (work->total > 0)
+            utils_progress_show(&work->progress, ++work->done, work->total);
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+row_measure(struct work *work, uint64_t id)
+{
+    (void)id;
+    return utils_csv_measure(&work->csv, work->reader.record);
+}
+
+static ftk_status
+row_write(struct work *work, uint64_t id)
+{
+    return utils_csv_record_write(&work->csv, work->session.txn, work->reader.record, id,
+                                  &work->out);
+}
+
+static ftk_status
+columns_take(struct work *work)
+{
+    const char *list = work->call->values[UTILS_FIELDS];
+
+    return utils_error_at(utils_csv_columns_read(&work->csv, &work->reader, list), "--fields");
+}
+
+static ftk_status
+records_dump(struct work *work)
+{
+    bool csv = utils_given(work->call, UTILS_CSV);
+    ftk_status rc;
+
+    if (utils_given(work->call, UTILS_FIELDS)) {
+        FTK_TRY(columns_take(work));
+    } else if (csv) {
+        FTK_TRY(utils_csv_measure(&work->csv, NULL));
+        FTK_TRY(records_visit(work, row_measure));
+    }
+    if (csv)
+        FTK_TRY(utils_csv_header_write(&work->csv, work->session.txn,
+                                       utils_given(work->call, UTILS_TYPES), &work->out));
+    if (utils_given(work->call, UTILS_PROGRESS))
+        FTK_TRY(kiln_container_count(work->session.txn, work->container, &work->total));
+    FTK_TRY(records_visit(work, csv ? row_write : line_write));
+out:
+    return rc;
+}
+
+int
+utils_record_dump(const struct utils_call *call)
+{
+    return work_run(call, KILN_READ, records_dump);
+}
+
+/* ---- load ------------------------------------------------------------------------------------ */
+
+/* The lines of standard input. */
+struct lines {
+    char *text;
+    size_t capacity;
+    uint64_t number; /* where the record in hand begins, from 1 */
+};
+
+/* The next line that is not blank, into the reader's record. */
+static ftk_status
+json_read(struct work *work, struct lines *lines, bool *end_out)
+{
+    const char *text;
+    ssize_t size;
+    ftk_status rc;
+
+    do {
+        size = getline(&lines->text, &lines->capacity, stdin);
+        work->reader.line = ++lines->number;
+        work->reader.column = 1;
+        *end_out = size < 0;
+        if (ferror(stdin) || (size < 0 && !feof(stdin)))
+            return FTK_FAIL(ftk_status_of_errno(errno), "%s", strerror(errno));
+        if (size < 0)
+            return FTK_OK;
+        text = lines->text;
+        if (lines->number == 1 && strncmp(text, "\xef\xbb\xbf", 3) == 0) {
+            text += 3;
+            size -= 3;
+        }
+    } while (strspn(text, " \t\r\n") == (size_t)size);
+    rc = utils_record_from_json(&work->reader, text, (size_t)size - (text[size - 1] == '\n'));
+    work->reader.line = lines->number;
+    return rc;
+}
+
+/* End the transaction and begin the next. */
+static ftk_status
+load_commit(struct work *work)
+{
+    ftk_status rc = kiln_txn_commit(work->session.txn);
+
+    work->session.txn = NULL;
+    if (rc == FTK_FAILED)
+        return utils_error_at(rc, "the next %" PRIu64 " are all there or none of them",
+                              work->done - work->committed);
+    if (rc != FTK_OK)
+        return rc;
+    work->committed = work->done;
+    rc = kiln_txn_begin(work->session.db, KILN_WRITE, &work->session.txn);
+    work->reader.txn = work->session.txn;
+    return rc;
+}
+
+/* How far a load is can be told only of a file. */
+static void
+load_progress(struct work *work)
+{
+    struct stat info;
+    off_t at = ftello(stdin);
+
+    work->progress.unit = "bytes";
+    if (at >= 0 && fstat(fileno(stdin), &info) == 0 && S_ISREG(info.st_mode)) {
+        utils_progress_show(&work->progress, (uint64_t)at, (uint64_t)info.st_size);
+        return;
+    }
+    work->progress.percent = 0;
+    fprintf(stderr, "\r%" PRIu64 " records", work->done);
+}
+
+static ftk_status
+records_load(struct work *work)
+{
+    enum { PROGRESS_RECORDS = 4096 };
+    const struct utils_call *call = work->call;
+    bool csv = utils_given(call, UTILS_CSV), end = false;
+    struct lines lines = {NULL, 0, 0};
+    ftk_status rc = FTK_OK;
+
+    if (utils_given(call, UTILS_FIELDS))
+        FTK_TRY(columns_take(work));
+    else if (csv)
+        FTK_TRY(place_tell(work, utils_csv_header_read(&work->csv, &work->reader, stdin)));
+    while (!end) {
+        rc = csv ? utils_csv_record_read(&work->csv, &work->reader, stdin, &end)
+                 : json_read(work, &lines, &end);
+        FTK_TRY(place_tell(work, rc));
+        if (!end)
+            FTK_TRY(utils_error_at(record_store(work), "line %" PRIu64,
+                                   csv ? work->csv.row_line : lines.number));
+        work->done += !end;
+        if (end || (utils_given(call, UTILS_BATCH) && work->done % call->batch == 0))
+            FTK_TRY(load_commit(work));
+        if (utils_given(call, UTILS_PROGRESS) && (end || work->done % PROGRESS_RECORDS == 0))
+            load_progress(work);
+    }
+    ftk_buffer_printf(&work->out, "%" PRIu64 "\n", work->committed);
+    rc = ftk_buffer_status(&work->out);
+out:
+    free(lines.text);
+    return utils_error_at(rc, "%" PRIu64 " records are committed", work->committed);
+}
+
+int
+utils_record_load(const struct utils_call *call)
+{
+    return work_run(call, KILN_WRITE, records_load);
+}
