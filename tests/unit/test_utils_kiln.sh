@@ -2,38 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The kiln command: what each subcommand writes, its one-line errors and its exit status.
 set -u
-kiln=$KILN_BUILD/bin/kiln
-faults=0
-
-[ -x "$kiln" ] || { echo "there is no $kiln: was it built?"; exit 1; }
-
-fault() {
-    echo "FAULT: $*"
-    faults=$((faults + 1))
-}
-
-# run STATUS ARGUMENT... -- run kiln with in.txt as input; output in out.txt, err.txt
-run() {
-    local wanted=$1 status=0
-    shift
-    "$kiln" "$@" >out.txt 2>err.txt <in.txt || status=$?
-    [ "$status" -eq "$wanted" ] || { fault "kiln $*: exit status $status, not $wanted"; cat out.txt err.txt; }
-    if [ "$wanted" -eq 1 ] && [ "$(wc -l <err.txt)" -ne 1 ]; then
-        fault "kiln $*: an error is one line:"
-        cat err.txt
-    fi
-}
-
-# prints FILE TEXT -- the file is exactly this, and a line feed
-prints() {
-    printf '%s\n' "$2" | cmp -s - "$1" || { fault "$1 is not \"$2\":"; head -c 400 "$1"; }
-}
-
-says() {
-    grep -qF -e "$2" "$1" || { fault "$1 does not say \"$2\":"; head -c 400 "$1"; }
-}
-
-: >in.txt
+. "$KILN_SRC/tests/unit/utils_testing.sh"
 
 # ---- command lines
 run 2
