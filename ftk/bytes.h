@@ -113,4 +113,19 @@ ftk_bytes_compare(const void *a, size_t a_size, const void *b, size_t b_size)
     return a_size < b_size ? -1 : a_size > b_size;
 }
 
+/* The least byte string above all that begin with the prefix, into `end`, which may be the prefix
+ * itself.  Returns its size, which is no more than the prefix's; 0: there is none. */
+static inline size_t
+ftk_bytes_prefix_end(const void *prefix, size_t size, uint8_t *end)
+{
+    while (size > 0 && ((const uint8_t *)prefix)[size - 1] == 0xff)
+        size--;
+    if (size == 0)
+        return 0;
+    if (end != prefix)
+        memmove(end, prefix, size);
+    end[size - 1]++;
+    return size;
+}
+
 #endif

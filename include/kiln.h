@@ -641,6 +641,10 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 #include "kiln_edit.h" /* changes of single fields; versions, upserts, defaults */
 
+#include "kiln_ranges.h" /* ranges of indexes, cursors in both directions, counts */
+
+#include "kiln_keys.h" /* keys that sort as their values do */
+
 #include "kiln_dictionary.h" /* what the dictionary holds, described */
 
 #include "kiln_monitor.h" /* check and statistics */

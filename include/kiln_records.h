@@ -181,9 +181,9 @@ KILN_API kiln_status kiln_index_count(kiln_txn *txn, kiln_index index, uint64_t 
 typedef struct kiln_record_cursor kiln_record_cursor;
 KILN_API kiln_status kiln_record_cursor_open(kiln_txn *txn, kiln_container container,
                                              uint64_t id_first, kiln_record_cursor **cursor_out);
-/* KILN_NOTFOUND at the end.  Cursors of records and indexes only go forward, and the end is not
- * final: a later call gives what has come behind the last one given (from the beginning again goes
- * a new cursor, unlike kiln_cursor_next). */
+/* KILN_NOTFOUND at the end.  For cursors of records and indexes the end is not final: a later call
+ * gives what has come behind the last one given (unlike kiln_cursor_next, which begins again).
+ * Their other moves, and ranges, are in kiln_ranges.h. */
 KILN_API kiln_status kiln_record_cursor_next(kiln_record_cursor *cursor, uint64_t *id_out,
                                              kiln_record *record);
 KILN_API void kiln_record_cursor_close(kiln_record_cursor *cursor);

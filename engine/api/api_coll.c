@@ -380,6 +380,38 @@ out:
     return txn_answer(txn, rc);
 }
 
+/* A bound that the transaction may have lent is copied.  errors: FTK_INVALID. */
+static ftk_status
+bound_take(const kiln_slice *bound, uint8_t copy[KILN_KEY_MAX], kiln_slice *bound_out)
+{
+    *bound_out = (kiln_slice){NULL, 0};
+    if (bound == NULL || bound->data == NULL)
+        return FTK_OK;
+    if (bound->size > KILN_KEY_MAX)
+        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", KILN_KEY_MAX);
+    *bound_out = (kiln_slice){memcpy(copy, bound->data, bound->size), bound->size};
+    return FTK_OK;
+}
+
+kiln_status
+kiln_range_count(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+                 uint64_t *count_out)
+{
+    uint8_t low_copy[KILN_KEY_MAX], high_copy[KILN_KEY_MAX];
+    kiln_slice from, to;
+    struct tree *tree;
+    ftk_status rc;
+
+    *count_out = 0;
+    FTK_TRY(bound_take(low, low_copy, &from));
+    FTK_TRY(bound_take(high, high_copy, &to));
+    txn_unhold(txn);
+    FTK_TRY(txn_tree(txn, coll, &tree));
+    rc = tree_range_count(txn, tree, from, to, count_out);
+out:
+    return txn_answer(txn, rc);
+}
+
 /* ---- put, delete ----------------------------------------------------------------------------- */
 
 /* Puts wait to be applied, and here is another one.  What is not right about it is said where it is

@@ -134,7 +134,6 @@ kiln_status
 kiln_cursor_prefix(kiln_cursor *cursor, const void *prefix, size_t prefix_size)
 {
     uint8_t high[KILN_KEY_MAX];
-    size_t size = prefix_size;
     kiln_slice above = {NULL, 0};
     ftk_status rc = alive(cursor);
 
@@ -142,15 +141,9 @@ kiln_cursor_prefix(kiln_cursor *cursor, const void *prefix, size_t prefix_size)
         return rc;
     if (prefix_size > KILN_KEY_MAX || (prefix == NULL && prefix_size > 0))
         return answer(cursor, FTK_FAIL(FTK_INVALID, "a prefix of %zu bytes", prefix_size));
-    if (prefix_size > 0)
-        memcpy(high, prefix, prefix_size);
-    while (size > 0 && high[size - 1] == 0xff)
-        size--; /* the first byte string behind all with this prefix */
-    FTK_ASSERT(size <= prefix_size && (size == 0 || high[size - 1] < 0xff));
-    if (size > 0) {
-        high[size - 1]++;
-        above = (kiln_slice){high, size};
-    }
+    above.size = ftk_bytes_prefix_end(prefix, prefix_size, high);
+    if (above.size > 0)
+        above.data = high;
     return txn_answer(
         cursor->txn,
         cursor_bounds(cursor, (kiln_slice){prefix_size > 0 ? prefix : "", prefix_size}, above));

@@ -99,6 +99,28 @@ extension_cursor_ended(const kiln_cursor *cursor)
     return cursor->txn == NULL;
 }
 
+bool
+extension_cursor_placed(const kiln_cursor *cursor)
+{
+    return cursor->positioned;
+}
+
+ftk_status
+extension_cursor_step(kiln_cursor *cursor, bool backward, kiln_slice *key_out)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(cursor->positioned && !cursor->renewed);
+    rc = backward ? cursor_prev(cursor) : cursor_next(cursor);
+    return rc == FTK_OK ? cursor_item(cursor, key_out, NULL) : rc;
+}
+
+void
+extension_cursor_scans(kiln_cursor *cursor, bool scans)
+{
+    cursor->flags = scans ? KILN_CURSOR_SCAN : 0;
+}
+
 ftk_status
 extension_options_read(const void *options, const char *name, void *known, size_t known_size)
 {

@@ -1,159 +1,153 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/index_cursor.c -- entries of an index in its order.
+ * engine/records/index_cursor.c -- entries of a range of an index, one by one, in both directions.
+ * Invariants: index_cursor.h.
  *
  * A key holds all values of its parts, except texts longer than the index's text_limit: of these
- * the record is read, for the values returned and for the comparison with the values searched.
+ * the record is read, for the values returned and for the comparison with the range.
  */
-#include <string.h>
+#include "engine/records/index_cursor.h"
 
 #include "engine/records/keycode.h"
-#include "engine/records/records_internal.h"
-#include "ftk/bytes.h"
 #include "ftk/mem.h"
 
-struct kiln_index_cursor {
-    kiln_txn *txn;
-    kiln_index index;
-    kiln_cursor *cursor;                    /* bound to keys that begin as the values searched */
-    kiln_item wanted[KILN_INDEX_PARTS_MAX]; /* the values searched; texts are in wanted_text */
-    uint32_t wanted_count;
-    uint8_t *wanted_text;
-    bool again;                 /* the entry of key could not be given: it comes again */
-    uint8_t key[KILN_KEY_MAX];  /* the last entry given */
-    size_t key_bytes;           /* 0: none yet */
-    size_t values_bytes;        /* of the key: without container and id */
-    uint8_t text[KILN_KEY_MAX]; /* its texts, decoded */
-    struct index_whole whole;   /* its record, when a text was truncated */
-    struct index_ahead ahead;
-};
+/* A cursor that has passed so many bytes of keys in a row, some leaves, is a scan: it reads ahead,
+ * and spares the cache.  So is one that sets out over a whole index. */
+enum { SCAN_BYTES = 16 << 10 };
 
-/* ---- open ------------------------------------------------------------------------------------ */
+/* ---- open, aim, close ------------------------------------------------------------------------ */
 
-static bool
-has_text(kiln_type type)
+ftk_status
+index_cursor_alive(const kiln_index_cursor *cursor)
 {
-    return type == KILN_TEXT || type == KILN_BYTES;
-}
-
-static ftk_status
-value_check(const struct dict_index *index, const kiln_item *value, uint32_t number)
-{
-    if (value->type != 0 && value->type != (kiln_type)index->parts[number].type)
-        return FTK_FAIL(FTK_INVALID, "index '%s': value %u is of type %d, the field of type %d",
-                        index->name, number, (int)value->type, index->parts[number].type);
-    if (value->reserved[0] != 0 || value->reserved[1] != 0)
-        return FTK_FAIL(FTK_INVALID, "index '%s': value %u: reserved bytes are not zero",
-                        index->name, number);
-    if (has_text(value->type) && value->data.data == NULL && value->data.size > 0)
-        return FTK_FAIL(FTK_INVALID, "index '%s': value %u is NULL", index->name, number);
+    if (cursor == NULL)
+        return FTK_FAIL(FTK_INVALID, "cursor is NULL");
+    if (extension_cursor_ended(cursor->below))
+        return FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
     return FTK_OK;
 }
 
-/* Copies of the values, before anything else is asked of the transaction, which may have lent them;
- * texts into one piece of memory.  Too many, or a NULL, are refused later. */
-static ftk_status
-wanted_copy(kiln_index_cursor *cursor, const kiln_item *values, uint32_t count)
+static void
+ahead_forget(kiln_index_cursor *cursor)
 {
-    size_t bytes = 1;
-    uint8_t *to;
+    cursor->ahead = (struct index_ahead){.scout = cursor->ahead.scout};
+}
+
+void
+index_cursor_place(kiln_index_cursor *cursor, enum place_side side, const void *key,
+                   size_t key_size)
+{
+    FTK_ASSERT(side != PLACE_NONE || key_size == 0);
+    cursor->place.side = side;
+    index_key_set(&cursor->place.key, key, key_size);
+    cursor->in_step = false;
+    ahead_forget(cursor);
+}
+
+static struct index_range *
+range_spare(kiln_index_cursor *cursor)
+{
+    return &cursor->ranges[cursor->range == &cursor->ranges[0]];
+}
+
+/* Make the spare range.  It is to be released whatever the status. */
+static ftk_status
+spare_make(kiln_index_cursor *cursor, const kiln_index_range *asked,
+           const struct dict_index **index_out)
+{
+    struct records_txn *state;
     ftk_status rc;
 
-    if (values == NULL || count > KILN_INDEX_PARTS_MAX)
-        return FTK_OK;
-    for (uint32_t i = 0; i < count; i++)
-        bytes += has_text(values[i].type) && values[i].data.data != NULL ? values[i].data.size : 0;
-    FTK_TRY(ftk_alloc(bytes, (void **)&cursor->wanted_text));
-    to = cursor->wanted_text;
-    for (uint32_t i = 0; i < count; i++) {
-        cursor->wanted[i] = values[i];
-        if (has_text(values[i].type) && values[i].data.data != NULL) {
-            memcpy(to, values[i].data.data, values[i].data.size);
-            cursor->wanted[i].data.data = to;
-            to += values[i].data.size;
-        }
-    }
-    FTK_ASSERT((size_t)(to - cursor->wanted_text) < bytes);
-    cursor->wanted_count = count;
+    FTK_TRY(index_range_copy(range_spare(cursor), asked));
+    FTK_TRY(index_enter(cursor->txn, cursor->index, &state, index_out));
+    rc = index_range_bind(range_spare(cursor), *index_out);
 out:
     return rc;
 }
 
-static uint8_t *
-wanted_put(uint8_t *to, const struct dict_part *part, const kiln_item *value, size_t text_limit,
-           bool *truncated)
+static ftk_status
+aim(kiln_index_cursor *cursor, const kiln_index_range *asked, const struct dict_index **index_out)
 {
-    uint8_t *first = to;
+    ftk_status rc = spare_make(cursor, asked, index_out);
 
-    switch (value->type) {
-    case KILN_TEXT:
-    case KILN_BYTES:
-        to = keycode_text_put(to, value->data.data, value->data.size, text_limit, truncated);
-        break;
-    case KILN_INT:
-    case KILN_DATETIME: to = keycode_int_put(to, value->integer); break;
-    case KILN_DOUBLE: to = keycode_double_put(to, value->real); break;
-    case KILN_BOOL: to = keycode_bool_put(to, value->integer != 0); break;
-    default: to = keycode_missing_put(to, (kiln_type)part->type); break;
+    if (rc == FTK_OK) {
+        cursor->range = range_spare(cursor);
+        index_cursor_place(cursor, PLACE_NONE, "", 0);
     }
-    if ((part->flags & KILN_DESCENDING) != 0)
-        keycode_invert(first, to);
-    return to;
+    index_range_release(range_spare(cursor));
+    return rc;
 }
 
-/* A cursor for the entries with the values searched. */
-static ftk_status
-cursor_open(const kiln_index_cursor *cursor, const struct dict_index *index, kiln_cursor **out)
+ftk_status
+index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_range *range,
+                  kiln_index_cursor **cursor_out)
 {
-    uint8_t prefix[KILN_KEY_MAX];
-    uint8_t *to = prefix;
-    bool truncated = false; /* entry_next looks at what was found instead */
+    kiln_index_cursor *cursor = NULL;
+    const struct dict_index *found;
     ftk_status rc;
 
-    for (uint32_t i = 0; i < cursor->wanted_count; i++)
-        to = wanted_put(to, &index->parts[i], &cursor->wanted[i], index->text_limit, &truncated);
-    FTK_ASSERT((size_t)(to - prefix) <= sizeof(prefix)); /* text_limit */
-    FTK_ASSERT((to == prefix) == (cursor->wanted_count == 0));
-    FTK_TRY(kiln_cursor_open(cursor->txn, index->coll,
-                             cursor->wanted_count == 0 ? KILN_CURSOR_SCAN : 0, out));
-    if (cursor->wanted_count > 0)
-        rc = kiln_cursor_prefix(*out, prefix, (size_t)(to - prefix));
+    *cursor_out = NULL;
+    FTK_TRY(ftk_alloc(sizeof(*cursor), (void **)&cursor));
+    memset(cursor, 0, offsetof(kiln_index_cursor, place)); /* the rest is large, and set by aim */
+    cursor->ranges[0].text_long = cursor->ranges[1].text_long = NULL;
+    cursor->txn = txn;
+    cursor->index = index;
+    FTK_TRY(aim(cursor, range, &found));
+    FTK_TRY(kiln_cursor_open(txn, found->coll, 0, &cursor->below));
+    *cursor_out = cursor;
+    cursor = NULL;
 out:
+    kiln_index_cursor_close(cursor);
     return rc;
+}
+
+kiln_status
+kiln_index_cursor_open_range(kiln_txn *txn, kiln_index index, const kiln_index_range *range,
+                             kiln_index_cursor **cursor_out)
+{
+    if (cursor_out == NULL)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "cursor_out is NULL"));
+    return extension_answer(txn, index_cursor_open(txn, index, range, cursor_out));
 }
 
 kiln_status
 kiln_index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_item *values,
                        uint32_t value_count, kiln_index_cursor **cursor_out)
 {
-    kiln_index_cursor *cursor = NULL;
-    const struct dict_index *found;
-    struct records_txn *state;
-    ftk_status rc;
+    kiln_index_range range = {.size = sizeof(range), .equal = values, .equal_count = value_count};
 
-    if (cursor_out == NULL)
-        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "cursor_out is NULL"));
-    *cursor_out = NULL;
-    FTK_TRY(FTK_NEW(&cursor));
-    cursor->txn = txn;
-    cursor->index = index;
-    FTK_TRY(wanted_copy(cursor, values, value_count));
-    FTK_TRY(records_enter(txn, &state));
-    FTK_TRY(records_index(state, index, &found));
-    if (value_count > found->part_count || (values == NULL && value_count > 0)) {
-        rc = FTK_FAIL(FTK_INVALID, "index '%s' has %u parts; %u values, or NULL, were given",
-                      found->name, found->part_count, value_count);
-        goto out;
-    }
-    for (uint32_t i = 0; i < value_count; i++)
-        FTK_TRY(value_check(found, &cursor->wanted[i], i));
-    FTK_TRY(records_flush_index(state, found));
-    FTK_TRY(cursor_open(cursor, found, &cursor->cursor));
-    *cursor_out = cursor;
-    cursor = NULL;
+    return kiln_index_cursor_open_range(txn, index, &range, cursor_out);
+}
+
+kiln_status
+kiln_index_cursor_aim(kiln_index_cursor *cursor, const kiln_index_range *range)
+{
+    const struct dict_index *index;
+    ftk_status rc = index_cursor_alive(cursor);
+
+    return rc != FTK_OK ? rc : extension_answer(cursor->txn, aim(cursor, range, &index));
+}
+
+kiln_status
+kiln_index_cursor_seek(kiln_index_cursor *cursor, const kiln_item *values, uint32_t value_count,
+                       uint32_t flags)
+{
+    kiln_index_range range = {.size = sizeof(range), .equal = values, .equal_count = value_count};
+    const struct dict_index *index;
+    const struct index_span *span;
+    const kiln_key *key;
+    ftk_status rc = index_cursor_alive(cursor);
+
+    if (rc != FTK_OK)
+        return rc;
+    FTK_TRY(place_flags_check(flags));
+    FTK_TRY(spare_make(cursor, &range, &index));
+    span = &range_spare(cursor)->span;
+    key = flags == KILN_SEEK_BEHIND ? &span->end : &span->start;
+    index_cursor_place(cursor, PLACE_BEFORE, key->data, key->size);
 out:
-    kiln_index_cursor_close(cursor);
-    return extension_answer(txn, rc);
+    index_range_release(range_spare(cursor));
+    return extension_answer(cursor->txn, rc);
 }
 
 void
@@ -162,175 +156,238 @@ kiln_index_cursor_close(kiln_index_cursor *cursor)
     if (cursor == NULL)
         return;
     kiln_cursor_close(cursor->ahead.scout);
-    kiln_cursor_close(cursor->cursor);
+    kiln_cursor_close(cursor->below);
     index_whole_release(&cursor->whole);
-    ftk_free(cursor->wanted_text);
+    index_texts_free(cursor->texts);
+    index_range_release(&cursor->ranges[0]);
+    index_range_release(&cursor->ranges[1]);
     ftk_free(cursor);
 }
 
-/* ---- next ------------------------------------------------------------------------------------ */
+/* ---- keys ------------------------------------------------------------------------------------ */
 
-/* To the next key.  When the cursor below has lost its place (rollback, or it was at the end), to
- * the one after the last given. */
-static ftk_status
-key_step(kiln_index_cursor *cursor, const struct dict_index *index)
+static inline void
+scans_set(kiln_index_cursor *cursor, bool scans)
 {
-    kiln_slice key;
+    if (FTK_UNLIKELY(cursor->scans != scans))
+        extension_cursor_scans(cursor->below, scans);
+    cursor->scans = scans;
+}
+
+/* Has a cursor at this key yet to come to the span? */
+static bool
+key_is_short_of(const struct index_span *span, const kiln_key *key, bool backward)
+{
+    return backward ? index_key_compare(key, &span->end) >= 0
+                    : index_key_compare(key, &span->start) < 0;
+}
+
+/* In the move's direction, to the nearest key beyond the place and not before the range. */
+static ftk_status
+key_search(kiln_index_cursor *cursor, const struct index_move *move, kiln_slice *key_out)
+{
+    const struct index_span *span = &cursor->range->span;
+    const kiln_key *from = &cursor->place.key;
+    bool whole_index = span->start.size == 0 && span->end.size == KILN_KEY_MAX;
+    enum place_side side = move->from_end ? PLACE_NONE : cursor->place.side;
     ftk_status rc;
 
-    if (cursor->key_bytes == 0) {
-        FTK_TRY(kiln_cursor_first(cursor->cursor));
-    } else if (cursor->again) {
-        FTK_TRY(kiln_cursor_seek(cursor->cursor, cursor->key, cursor->key_bytes));
-    } else {
-        FTK_TRY(kiln_cursor_next(cursor->cursor));
+    cursor->passed_bytes = 0;
+    scans_set(cursor, side == PLACE_NONE && whole_index);
+    if (side == PLACE_NONE || key_is_short_of(span, from, move->backward)) {
+        from = move->backward ? &span->end : &span->start;
+        side = PLACE_BEFORE;
     }
-    FTK_TRY(kiln_cursor_item(cursor->cursor, &key, NULL));
-    if (cursor->key_bytes != 0 && !cursor->again &&
-        ftk_bytes_compare(key.data, key.size, cursor->key, cursor->key_bytes) <= 0) {
-        rc = kiln_cursor_seek(cursor->cursor, cursor->key, cursor->key_bytes);
-        for (; rc == FTK_OK; rc = kiln_cursor_next(cursor->cursor)) {
-            FTK_TRY(kiln_cursor_item(cursor->cursor, &key, NULL));
-            if (ftk_bytes_compare(key.data, key.size, cursor->key, cursor->key_bytes) > 0)
-                break;
-        }
-        if (rc != FTK_OK)
-            goto out;
-    }
-    if (key.size > sizeof(cursor->key)) {
-        rc = FTK_FAIL(FTK_CORRUPT, "index '%s': key of %zu bytes", index->name, key.size);
-        goto out;
-    }
-    FTK_DEBUG_ASSERT(cursor->key_bytes == 0 || cursor->again ||
-                     ftk_bytes_compare(key.data, key.size, cursor->key, cursor->key_bytes) > 0);
-    memcpy(cursor->key, key.data, key.size);
-    cursor->key_bytes = key.size;
+    FTK_TRY(move->backward ? kiln_cursor_seek_before(cursor->below, from->data, from->size)
+                           : kiln_cursor_seek(cursor->below, from->data, from->size));
+    FTK_TRY(kiln_cursor_item(cursor->below, key_out, NULL));
+    if (!place_has_ahead(side, move->backward) &&
+        ftk_bytes_compare(key_out->data, key_out->size, from->data, from->size) == 0)
+        rc = extension_cursor_step(cursor->below, move->backward, key_out);
 out:
     return rc;
 }
 
-/* The values of the key, into values[part_count]. */
-static ftk_status
-key_read(kiln_index_cursor *cursor, const struct dict_index *index, kiln_item *values,
-         bool *truncated_out)
+static inline bool
+key_is_beyond(const struct index_span *span, kiln_slice key, bool backward)
 {
-    const uint8_t *from = cursor->key, *end = cursor->key + cursor->key_bytes;
-    uint8_t *text = cursor->text;
-    struct keycode_part part;
-
-    *truncated_out = false;
-    for (uint32_t i = 0; i < index->part_count; i++) {
-        from = keycode_part_get(from, end, (kiln_type)index->parts[i].type,
-                                (index->parts[i].flags & KILN_DESCENDING) != 0, text, &part);
-        if (from == NULL)
-            return FTK_FAIL(FTK_CORRUPT, "index '%s': malformed key", index->name);
-        memset(&values[i], 0, sizeof(values[i]));
-        values[i].field = index->parts[i].field;
-        values[i].depth = index->parts[i].path_count;
-        values[i].type = part.type;
-        values[i].integer = part.integer;
-        values[i].real = part.real;
-        values[i].data = (kiln_slice){part.text, part.text_bytes};
-        *truncated_out |= part.truncated;
-        text += part.text_bytes;
-        FTK_ASSERT(text <= cursor->text + sizeof(cursor->text)); /* decoded is not longer */
-    }
-    cursor->values_bytes = (size_t)(from - cursor->key);
-    return FTK_OK;
+    if (backward)
+        return ftk_bytes_compare(key.data, key.size, span->start.data, span->start.size) < 0;
+    return ftk_bytes_compare(key.data, key.size, span->end.data, span->end.size) >= 0;
 }
 
-/* Does the combination equal the searched values, long texts too? */
-static bool
-is_wanted(const kiln_index_cursor *cursor, const kiln_item *values)
-{
-    for (uint32_t i = 0; i < cursor->wanted_count; i++) {
-        const kiln_item *wanted = &cursor->wanted[i];
-        if (has_text(wanted->type) &&
-            ftk_bytes_compare(wanted->data.data, wanted->data.size, values[i].data.data,
-                              values[i].data.size) != 0)
-            return false;
-    }
-    return true;
-}
+/* ---- entries --------------------------------------------------------------------------------- */
 
-/* The whole values of the entry, from its record.  FTK_NOTFOUND: they are not those searched. */
+/* The whole values of the entry, from its record.  FTK_NOTFOUND: they are not in the range. */
 static ftk_status
-whole_read(kiln_index_cursor *cursor, struct records_txn *state, const struct dict_index *index,
-           kiln_container container, uint64_t id, kiln_item *values)
+whole_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
 {
     const struct kiln_record *record = &cursor->whole.record;
-    kiln_slice key = {cursor->key, cursor->values_bytes};
+    const struct dict_index *index = move->index;
+    kiln_item values[KILN_INDEX_PARTS_MAX];
     struct index_combination combination;
     bool more, met;
     ftk_status rc;
 
-    rc = index_whole_read(&cursor->whole, state, index, container, id);
+    rc = index_whole_read(&cursor->whole, move->state, index, move->container, move->id);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
-        goto out;
+        return rc;
     met = more = rc == FTK_OK && index_whole_first(&cursor->whole, index, key, &combination);
     for (; more; more = index_whole_next(&cursor->whole, index, key, &combination)) {
         for (uint32_t i = 0; i < index->part_count; i++) {
-            memset(&values[i], 0, sizeof(values[i]));
+            values[i] = (kiln_item){.depth = index->parts[i].path_count};
             if (combination.items[i] != INDEX_NO_ITEM)
                 record_item_value(record, &record->items[combination.items[i]], &values[i]);
             values[i].field = index->parts[i].field;
         }
-        if (is_wanted(cursor, values))
-            goto out;
+        if (!index_range_has(cursor->range, values))
+            continue;
+        for (uint32_t i = 0; i < move->value_count; i++)
+            move->values[i] = values[i];
+        move->whole = true;
+        return FTK_OK;
     }
-    rc = met ? FTK_ANSWER(FTK_NOTFOUND, "no such entry")
-             : FTK_FAIL(FTK_CORRUPT, "index '%s': record %llu has no such entry", index->name,
-                        (unsigned long long)id);
-out:
+    return met ? FTK_ANSWER(FTK_NOTFOUND, "no such entry")
+               : FTK_FAIL(FTK_CORRUPT, "index '%s': record %llu has no such entry", index->name,
+                          (unsigned long long)move->id);
+}
+
+/* The entry of a key of the span.  FTK_NOTFOUND: it is not in the range. */
+static inline ftk_status
+entry_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
+{
+    const struct dict_index *index = move->index;
+    const uint8_t *first = key.data, *from = first, *end = first + key.size;
+    uint8_t *text = move->text;
+    bool truncated = false;
+    struct keycode_part part;
+    ftk_status rc;
+
+    if (FTK_UNLIKELY(key.size > KILN_KEY_MAX))
+        return FTK_FAIL(FTK_CORRUPT, "index '%s': key of %zu bytes", index->name, key.size);
+    for (uint32_t i = 0; i < index->part_count; i++) {
+        const struct dict_part *defined = &index->parts[i];
+        from = keycode_part_get(from, end, (kiln_type)defined->type,
+                                (defined->flags & KILN_DESCENDING) != 0, text, &part);
+        if (FTK_UNLIKELY(from == NULL))
+            return FTK_FAIL(FTK_CORRUPT, "index '%s': malformed key", index->name);
+        truncated |= part.truncated;
+        if (i >= move->value_count)
+            continue;
+        move->values[i] = (kiln_item){.field = defined->field,
+                                      .type = part.type,
+                                      .depth = defined->path_count,
+                                      .integer = part.integer,
+                                      .real = part.real,
+                                      .data = {part.text, part.text_bytes}};
+        text += part.text_bytes; /* no more than the key has had so far */
+    }
+    move->text_bytes = (size_t)(text - move->text);
+    move->whole = false;
+    rc = index_suffix_get(index, from, end, &move->container, &move->id);
+    if (FTK_UNLIKELY(truncated) && rc == FTK_OK)
+        rc = whole_read(cursor, move, (kiln_slice){first, (size_t)(from - first)});
     return rc;
 }
+
+ftk_status
+index_cursor_move(kiln_index_cursor *cursor, struct index_move *move)
+{
+    bool steps = cursor->in_step && !move->from_end && extension_cursor_placed(cursor->below);
+    kiln_slice key;
+    ftk_status rc;
+
+    cursor->in_step = false;
+    for (;; steps = true) {
+        rc = steps ? extension_cursor_step(cursor->below, move->backward, &key)
+                   : key_search(cursor, move, &key);
+        if (rc == FTK_OK && key_is_beyond(&cursor->range->span, key, move->backward))
+            rc = FTK_ANSWER(FTK_NOTFOUND, "no further entry");
+        if (rc != FTK_OK)
+            break;
+        cursor->passed_bytes += key.size;
+        if (cursor->passed_bytes > SCAN_BYTES)
+            scans_set(cursor, true);
+        rc = entry_read(cursor, move, key);
+        if (FTK_LIKELY(rc != FTK_NOTFOUND))
+            break;
+    }
+    if (FTK_LIKELY(rc == FTK_OK)) {
+        cursor->place.side = PLACE_AT;
+        index_key_set(&cursor->place.key, key.data, key.size);
+        cursor->in_step = true;
+    } else if (rc == FTK_NOTFOUND && move->from_end) {
+        index_cursor_place(cursor, PLACE_NONE, "", 0);
+    } else if (rc == FTK_NOTFOUND) {
+        cursor->place.side = place_at_end(cursor->place.side, move->backward);
+    }
+    return rc;
+}
+
+/* ---- one by one ------------------------------------------------------------------------------ */
 
 /* The records of the next entries are wanted, as it seems. */
 static ftk_status
-look_ahead(kiln_index_cursor *cursor, struct records_txn *state, const struct dict_index *index)
+look_ahead(kiln_index_cursor *cursor, const struct index_move *move)
 {
-    ftk_status rc = FTK_OK;
+    const struct index_span *span = &cursor->range->span;
+    ftk_status rc;
 
     if (cursor->ahead.scout == NULL)
-        FTK_TRY(cursor_open(cursor, index, &cursor->ahead.scout));
-    index_ahead_look(&cursor->ahead, state, index, (kiln_slice){cursor->key, cursor->key_bytes});
+        FTK_TRY(kiln_cursor_open(cursor->txn, move->index->coll, 0, &cursor->ahead.scout));
+    FTK_TRY(kiln_cursor_bounds(cursor->ahead.scout,
+                               (kiln_slice){span->start.data, span->start.size},
+                               (kiln_slice){span->end.data, span->end.size}));
+    index_ahead_look(&cursor->ahead, move->state, move->index,
+                     (kiln_slice){cursor->place.key.data, cursor->place.key.size}, move->backward);
 out:
     return rc;
 }
 
-static ftk_status
-entry_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
-           kiln_item *values, uint32_t *value_count_out)
+static inline ftk_status
+move_one(kiln_index_cursor *cursor, struct index_move *move)
 {
-    const struct dict_index *index;
-    struct records_txn *state;
-    bool truncated;
     ftk_status rc;
 
-    FTK_TRY(records_enter(cursor->txn, &state));
-    FTK_TRY(records_index(state, cursor->index, &index));
-    FTK_TRY(records_flush_index(state, index));
-    if (FTK_UNLIKELY(index_ahead_due(&cursor->ahead, state)))
-        FTK_TRY(look_ahead(cursor, state, index));
-    for (;;) {
-        FTK_TRY(key_step(cursor, index));
-        cursor->again = true; /* until its values are read */
-        FTK_TRY(key_read(cursor, index, values, &truncated));
-        FTK_TRY(index_suffix_get(index, cursor->key + cursor->values_bytes,
-                                 cursor->key + cursor->key_bytes, container_out, id_out));
-        cursor->ahead.misses = extension_misses(cursor->txn); /* whole_read's count, too */
-        if (truncated)
-            rc = whole_read(cursor, state, index, *container_out, *id_out, values);
-        if (rc != FTK_OK && rc != FTK_NOTFOUND)
-            break;
-        cursor->again = false;
-        if (rc == FTK_OK)
-            break;
-    }
-    cursor->ahead.given = *id_out;
-    if (rc == FTK_OK)
-        *value_count_out = index->part_count;
+    FTK_TRY(index_enter(cursor->txn, cursor->index, &move->state, &move->index));
+    if (move->value_count > move->index->part_count)
+        move->value_count = move->index->part_count;
+    move->text = cursor->text;
+    if (move->from_end)
+        ahead_forget(cursor);
+    else if (FTK_UNLIKELY(index_ahead_due(&cursor->ahead, move->state)))
+        FTK_TRY(look_ahead(cursor, move));
+    cursor->ahead.misses = extension_misses(cursor->txn); /* those of whole_read count, too */
+    rc = index_cursor_move(cursor, move);
+    if (FTK_LIKELY(rc == FTK_OK))
+        cursor->ahead.given = move->id;
+    else /* it has not come to the entry that the window has counted */
+        ahead_forget(cursor);
 out:
+    return rc;
+}
+
+static inline kiln_status
+give(kiln_index_cursor *cursor, enum place_move way, uint64_t *id_out,
+     kiln_container *container_out, kiln_item *values_out, uint32_t value_max)
+{
+    uint32_t room = values_out == NULL                 ? 0
+                    : value_max < KILN_INDEX_PARTS_MAX ? value_max
+                                                       : KILN_INDEX_PARTS_MAX;
+    struct index_move move = {.backward = way == PLACE_PREV || way == PLACE_LAST,
+                              .from_end = way == PLACE_FIRST || way == PLACE_LAST,
+                              .values = values_out,
+                              .value_count = room};
+    ftk_status rc = index_cursor_alive(cursor);
+
+    if (FTK_LIKELY(rc == FTK_OK))
+        rc = extension_answer(cursor->txn, move_one(cursor, &move));
+    if (id_out != NULL)
+        *id_out = rc == FTK_OK ? move.id : 0;
+    if (container_out != NULL)
+        *container_out = rc == FTK_OK ? move.container : 0;
+    for (uint32_t i = rc == FTK_OK ? move.value_count : 0; i < room; i++)
+        values_out[i] = (kiln_item){0};
     return rc;
 }
 
@@ -338,24 +395,26 @@ kiln_status
 kiln_index_cursor_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
                        kiln_item *values_out, uint32_t value_max)
 {
-    kiln_item values[KILN_INDEX_PARTS_MAX];
-    kiln_container container = 0;
-    uint32_t value_count = 0;
-    uint64_t id = 0;
-    ftk_status rc;
+    return give(cursor, PLACE_NEXT, id_out, container_out, values_out, value_max);
+}
 
-    if (cursor == NULL)
-        rc = FTK_FAIL(FTK_INVALID, "cursor is NULL");
-    else if (extension_cursor_ended(cursor->cursor))
-        rc = FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
-    else
-        rc = extension_answer(cursor->txn,
-                              entry_next(cursor, &id, &container, values, &value_count));
-    if (id_out != NULL)
-        *id_out = rc == FTK_OK ? id : 0;
-    if (container_out != NULL)
-        *container_out = rc == FTK_OK ? container : 0;
-    for (uint32_t i = 0; values_out != NULL && i < value_max && i < KILN_INDEX_PARTS_MAX; i++)
-        values_out[i] = i < value_count ? values[i] : (kiln_item){0};
-    return rc;
+kiln_status
+kiln_index_cursor_prev(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
+                       kiln_item *values_out, uint32_t value_max)
+{
+    return give(cursor, PLACE_PREV, id_out, container_out, values_out, value_max);
+}
+
+kiln_status
+kiln_index_cursor_first(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
+                        kiln_item *values_out, uint32_t value_max)
+{
+    return give(cursor, PLACE_FIRST, id_out, container_out, values_out, value_max);
+}
+
+kiln_status
+kiln_index_cursor_last(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
+                       kiln_item *values_out, uint32_t value_max)
+{
+    return give(cursor, PLACE_LAST, id_out, container_out, values_out, value_max);
 }

@@ -86,7 +86,7 @@ place_order(const void *left, const void *right)
 
 /* Where the records of the next entries are; their number. */
 static uint32_t
-places_find(const struct dict_index *index, kiln_cursor *scout, uint32_t count,
+places_find(const struct dict_index *index, kiln_cursor *scout, bool backward, uint32_t count,
             struct place *places)
 {
     size_t values_bytes;
@@ -94,8 +94,7 @@ places_find(const struct dict_index *index, kiln_cursor *scout, uint32_t count,
     kiln_slice key;
     uint32_t n = 0;
 
-    while (n < count && kiln_cursor_next(scout) == KILN_OK &&
-           kiln_cursor_item(scout, &key, NULL) == KILN_OK &&
+    while (n < count && extension_cursor_step(scout, backward, &key) == FTK_OK &&
            index_values_get(index, key.data, key.size, &values_bytes, &flags) == FTK_OK &&
            index_suffix_get(index, (const uint8_t *)key.data + values_bytes,
                             (const uint8_t *)key.data + key.size, &places[n].container,
@@ -126,7 +125,7 @@ places_fetch(struct records_txn *state, struct place *places, uint32_t count)
 /* Nothing depends on it: an error is met again by who comes to the entry, or to its record. */
 void
 index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
-                 const struct dict_index *index, kiln_slice key)
+                 const struct dict_index *index, kiln_slice key, bool backward)
 {
     size_t window = ahead->window == 0 ? WINDOW_FIRST : 2 * (size_t)ahead->window;
     size_t pages_max = extension_fetch_max(state->txn), pages;
@@ -143,7 +142,7 @@ index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
     ahead->window = ahead->left = ahead->used = 0;
     if (!read || kiln_cursor_seek(ahead->scout, key.data, key.size) != KILN_OK)
         return;
-    ahead->left = places_find(index, ahead->scout, (uint32_t)window, places);
+    ahead->left = places_find(index, ahead->scout, backward, (uint32_t)window, places);
     pages = places_fetch(state, places, ahead->left);
     if (pages == 0)
         ahead->left = 0;

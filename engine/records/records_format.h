@@ -134,6 +134,14 @@
  *
  * 5. Index.  Key: the parts in order (4); the container's number when the index is over all
  *    containers; the record id (both as "number").  Value: empty.
+ *
+ * 6. Position of a cursor of an index, which programs keep (kiln_index_cursor_position).
+ *      OFFSET SIZE FIELD            MEANING
+ *      0      4    checksum         the low 32 bits of XXH3 64 of all that follows, seed 0
+ *      4      1    form             INDEX_POSITION_FORM
+ *      5      1    side             0 no place (and no key), 1 before the key, 2 at it, 3 behind it
+ *      6      4    index            its number
+ *      10     n    key              up to 1024 bytes, compared with the keys of the index (5)
  */
 #ifndef ENGINE_RECORDS_FORMAT_H
 #define ENGINE_RECORDS_FORMAT_H
@@ -257,5 +265,16 @@ static_assert(KILN_INDEX_PARTS_MAX * KEYCODE_TEXT_LIMIT_MIN + KEYCODE_CONTAINER_
                       KEYCODE_NUMBER_BYTES_MAX <=
                   KILN_KEY_MAX,
               "a key always fits");
+
+/* 6. */
+#define INDEX_POSITION_FORM 1u
+
+struct index_position_head {
+    uint8_t checksum[4];
+    uint8_t form;
+    uint8_t side;
+    uint8_t index[4]; /* the key follows */
+};
+static_assert(sizeof(struct index_position_head) == 10, "frozen");
 
 #endif

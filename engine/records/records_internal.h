@@ -171,6 +171,15 @@ ftk_status records_index(const struct records_txn *state, kiln_index number,
 ftk_status records_read(struct records_txn *state, const struct dict_container *container,
                         uint64_t id, struct kiln_record *record);
 
+/* The same for many, together (records_get_many.c): as kiln_record_get_many, but that an error
+ * leaves anything in the records. */
+ftk_status records_read_many(struct records_txn *state, const struct dict_container *container,
+                             const uint64_t *ids, size_t count, kiln_record *const *records,
+                             bool *found_out);
+/* The record whose value in its container is this.  errors: FTK_CORRUPT, FTK_NOMEM. */
+ftk_status records_body_decode(struct records_txn *state, const struct dict_container *container,
+                               uint64_t id, kiln_slice value, struct kiln_record *record);
+
 /* The container's gathered records, whose ids are above all in its collection; NULL: none. */
 const struct record_gather *records_gathered(const struct records_txn *state,
                                              const struct dict_container *container);
@@ -238,9 +247,9 @@ index_ahead_due(struct index_ahead *ahead, const struct records_txn *state)
     return ahead->window > 0 ||
            (ahead->used > ahead->doubt && extension_misses(state->txn) != ahead->misses);
 }
-/* Look at those behind the key, if enough of the last ones were read, and read what is missing. */
+/* Look at those beyond the key, if enough of the last ones were read, and read what is missing. */
 void index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
-                      const struct dict_index *index, kiln_slice key);
+                      const struct dict_index *index, kiln_slice key, bool backward);
 
 /* dict_define.c.  errors: FTK_INVALID (the name is malformed). */
 ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);

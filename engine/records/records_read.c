@@ -42,9 +42,9 @@ out:
     return rc;
 }
 
-static ftk_status
-body_decode(struct records_txn *state, const struct dict_container *container, uint64_t id,
-            kiln_slice value, struct kiln_record *record)
+ftk_status
+records_body_decode(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                    kiln_slice value, struct kiln_record *record)
 {
     char text[FTK_ERROR_TEXT_MAX];
     ftk_status rc = record_decode(record, &state->dict->types, value.data, value.size);
@@ -93,8 +93,9 @@ records_read_gathered(struct records_txn *state, const struct dict_container *co
     FTK_ASSERT(first <= gather->ends[low] && gather->ends[low] <= gather->bodies_bytes);
     if (record == NULL)
         return FTK_OK;
-    return body_decode(state, container, *id_inout,
-                       (kiln_slice){gather->bodies + first, gather->ends[low] - first}, record);
+    return records_body_decode(state, container, *id_inout,
+                               (kiln_slice){gather->bodies + first, gather->ends[low] - first},
+                               record);
 }
 
 /* ---- read ------------------------------------------------------------------------------------ */
@@ -121,7 +122,7 @@ records_read(struct records_txn *state, const struct dict_container *container, 
     key_put(key, id);
     rc = extension_peek(state->txn, container->coll, (kiln_slice){key, sizeof(key)}, &peek);
     if (FTK_LIKELY(rc == FTK_OK)) {
-        rc = body_decode(state, container, id, peek.value, record);
+        rc = records_body_decode(state, container, id, peek.value, record);
         extension_peek_end(state->txn, &peek);
         return rc;
     }
@@ -150,7 +151,7 @@ records_cursor_read(struct records_txn *state, const struct dict_container *cont
         return FTK_OK;
     rc = kiln_cursor_item(cursor, NULL, &value);
     if (FTK_LIKELY(rc == FTK_OK))
-        return body_decode(state, container, *id_out, value, record);
+        return records_body_decode(state, container, *id_out, value, record);
     if (rc == FTK_TOOBIG)
         rc = read_large(state, container, copy, record);
     return rc;

@@ -580,11 +580,23 @@ cursor_next(kiln_cursor *cursor)
 }
 
 ftk_status
+cursor_next_leaf(kiln_cursor *cursor)
+{
+    FTK_ASSERT(cursor->positioned && cursor->pinned != 0);
+    *leaf_pos(cursor) = node_count(leaf_node(cursor).page);
+    return step_end(cursor, true, normalize(cursor, true));
+}
+
+ftk_status
 cursor_prev(kiln_cursor *cursor)
 {
     bool at;
     ftk_status rc;
 
+    if (FTK_LIKELY(cursor->plain && *leaf_pos(cursor) > 0 && cursor->held_first == 0)) {
+        --*leaf_pos(cursor);
+        return FTK_OK;
+    }
     if (!cursor->positioned)
         return cursor_last(cursor);
     rc = refresh(cursor, &at);

@@ -69,6 +69,8 @@ ftk_status cursor_first(kiln_cursor *cursor);
 ftk_status cursor_last(kiln_cursor *cursor);
 ftk_status cursor_next(kiln_cursor *cursor);
 ftk_status cursor_prev(kiln_cursor *cursor);
+/* From an item of a tree that has not changed since, to the first item of the next leaf. */
+ftk_status cursor_next_leaf(kiln_cursor *cursor);
 ftk_status cursor_seek(kiln_cursor *cursor, const void *key, size_t key_size);
 ftk_status cursor_seek_before(kiln_cursor *cursor, const void *key, size_t key_size);
 ftk_status cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out);

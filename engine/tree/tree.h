@@ -218,6 +218,11 @@ ftk_status tree_get_many(kiln_txn *txn, const struct tree *tree, const kiln_slic
 ftk_status tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low,
                                kiln_slice high, uint64_t *count_out);
 
+/* ---- engine/tree/tree_count.c ---- */
+/* The keys in [low, high), exactly; NULL data: an open end. */
+ftk_status tree_range_count(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                            uint64_t *count_out);
+
 /* ---- engine/tree/batch_sort.c ---- */
 /* Indices of keys in ascending order, equal keys in order of index.  order: count elements;
  * scratch: as many. */

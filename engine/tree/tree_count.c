@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/tree_count.c -- how many keys lie in a range, exactly.
+ *
+ * Pages above the leaves hold no counts, for every put would have to change them.  So a cursor goes
+ * from leaf to leaf and adds up what their headers say; only the leaves at the two ends are
+ * searched.  The tree knows the number of all its keys, so of a range that holds most of them the
+ * rest is counted instead.
+ */
+#include "engine/tree/cursor.h"
+
+enum {
+    SCAN_LEAVES = 2,   /* behind so many a count reads ahead, and spares the cache */
+    SHORT_LEAVES = 16, /* a range that has more is worth an estimate, which costs two searches */
+};
+
+/* Add the keys of [low, high), in no more than leaves_max leaves.  *done_out: these were all. */
+static ftk_status
+leaves_add(kiln_cursor *cursor, kiln_slice low, kiln_slice high, uint64_t leaves_max,
+           uint64_t *count_inout, bool *done_out)
+{
+    ftk_status rc;
+
+    cursor->flags = 0;
+    *done_out = true;
+    rc = cursor_seek(cursor, low.data != NULL ? low.data : "", low.data != NULL ? low.size : 0);
+    for (uint64_t leaves = 1; rc == FTK_OK; leaves++) {
+        uint32_t from = cursor->path.pos[cursor->path.depth - 1], to = cursor->leaf_count;
+        bool exact;
+        if (high.data != NULL)
+            to = node_lower_bound(cursor->leaf, high.data, (uint32_t)high.size, &exact);
+        *count_inout += to > from ? to - from : 0;
+        if (to < cursor->leaf_count)
+            break;
+        if (leaves == leaves_max) {
+            *done_out = false;
+            break;
+        }
+        if (leaves == SCAN_LEAVES)
+            cursor->flags = KILN_CURSOR_SCAN;
+        rc = cursor_next_leaf(cursor);
+    }
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* All keys but those outside the range. */
+static ftk_status
+outside_subtract(kiln_cursor *cursor, kiln_slice low, kiln_slice high, uint64_t *count_out)
+{
+    const kiln_slice open = {NULL, 0};
+    uint64_t outside = 0;
+    bool done;
+    ftk_status rc = FTK_OK;
+
+    if (low.data != NULL)
+        FTK_TRY(leaves_add(cursor, open, low, UINT64_MAX, &outside, &done));
+    if (high.data != NULL)
+        FTK_TRY(leaves_add(cursor, high, open, UINT64_MAX, &outside, &done));
+    if (outside > cursor->tree->keys)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u has more than the %llu keys that it says",
+                         cursor->tree->id, (unsigned long long)cursor->tree->keys));
+    *count_out = cursor->tree->keys - outside;
+out:
+    return rc;
+}
+
+ftk_status
+tree_range_count(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                 uint64_t *count_out)
+{
+    kiln_cursor *cursor = NULL;
+    uint64_t count = 0, estimate;
+    bool done;
+    ftk_status rc;
+
+    *count_out = 0;
+    FTK_ASSERT(low.data == NULL || low.size <= NODE_KEY_MAX);
+    FTK_ASSERT(high.data == NULL || high.size <= NODE_KEY_MAX);
+    FTK_TRY(cursor_open_tree(txn, tree, 0, &cursor));
+    FTK_TRY(leaves_add(cursor, low, high, SHORT_LEAVES, &count, &done));
+    if (!done) {
+        count = 0;
+        FTK_TRY(tree_range_estimate(txn, tree, low, high, &estimate));
+        FTK_TRY(estimate > tree->keys / 2
+                    ? outside_subtract(cursor, low, high, &count)
+                    : leaves_add(cursor, low, high, UINT64_MAX, &count, &done));
+    }
+    *count_out = count;
+out:
+    cursor_close(cursor);
+    return rc;
+}
