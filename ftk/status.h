@@ -32,7 +32,8 @@
     X(UNSUPPORTED, 17, "not supported here")                                                       \
     X(TRUNCATED, 18, "buffer too small")                                                           \
     X(CONSTRAINT, 19, "violates a constraint")                                                     \
-    X(WOULDBLOCK, 20, "it would have to wait")
+    X(WOULDBLOCK, 20, "it would have to wait")                                                     \
+    X(CONFLICT, 21, "not what was expected")
 
 #define FTK_STATUS_ENUM(name, number, text) FTK_##name = number,
 enum { FTK_STATUS_MAP(FTK_STATUS_ENUM) };

@@ -78,7 +78,8 @@ typedef enum kiln_status {
     KILN_UNSUPPORTED = 17, /* not supported on this system */
     KILN_TRUNCATED = 18,   /* the caller's buffer is too small; the needed size is told */
     KILN_CONSTRAINT = 19,  /* a record lacks a required field, or has a wrong type */
-    KILN_WOULDBLOCK = 20   /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
+    KILN_WOULDBLOCK = 20,  /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
+    KILN_CONFLICT = 21     /* what was to be replaced is not what the caller expected */
 } kiln_status;
 
 KILN_API const char *kiln_status_text(kiln_status status); /* static, never NULL */
@@ -226,7 +227,9 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
  *   costs about a read of the device.
  * - A get waits before any error but that of an absent key; when the values that its transaction
  *   has got, with 32 bytes for each, come to 4 MiB, or one to a sixteenth of the cache; for more
- *   than 1,024 keys in a call; and for a piece beyond the first 4 MiB of a value in the log.
+ *   than 1,024 keys in a call; for a piece beyond the first 4 MiB of a value in the log; for a
+ *   large value of which the log has only a change; and when more than 16 ranges of the collection
+ *   were deleted since the key was put.  kiln_coll_open waits when the log renames a collection.
  * - All others wait for it, with no timeout (KILN_STALL_REPLAY): changes, cursors, counts, records,
  *   kiln_txn_id, kiln_close.  Once a transaction has made such a call, the replay is done.
  * - If the replay fails, they and all later begins and gets return KILN_CORRUPT or KILN_FAILED with
@@ -398,10 +401,10 @@ KILN_API const kiln_error *kiln_txn_error(const kiln_txn *txn);
 KILN_API const kiln_error *kiln_db_error(kiln_db *db);
 /*
  * Functions of the program.  A function that a call of a transaction calls (each of kiln_get_many,
- * read of kiln_value_write) may read that transaction: gets, cursors, holds, records.  Every other
- * call of it is KILN_STATE and changes nothing: puts and deletes, collections that are made,
- * dropped or cleared, definitions, changes of records, reads of an index whose changes are
- * gathered, bulk builders (also their end and abort), savepoints and what ends them,
+ * read of kiln_value_write, merge of kiln_merge) may read that transaction: gets, cursors, holds,
+ * records.  Every other call of it is KILN_STATE and changes nothing: puts and deletes, collections
+ * that are made, dropped or cleared, definitions, changes of records, reads of an index whose
+ * changes are gathered, bulk builders (also their end and abort), savepoints and what ends them,
  * kiln_txn_set_applied, kiln_txn_renew, kiln_txn_commit (the transaction goes on); kiln_txn_abort
  * does nothing.
  * Other transactions and other databases may be used, as anywhere.  In the functions of kiln_check

@@ -70,6 +70,83 @@ KILN_API kiln_status kiln_cursor_prev_many(kiln_cursor *cursor, kiln_entries *en
 KILN_API kiln_status kiln_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low,
                                        const kiln_slice *high, uint64_t *deleted_out);
 
+/*
+ * Keys that part a range into points->capacity + 1 pieces with about as many keys each, for workers
+ * that share it: [low, point 0), [point 0, point 1) ... [last point, high).  They are keys of the
+ * collection, in ascending order, with empty values; there are fewer, or none, only where the range
+ * has too few keys.  It reads up to 16 pages of a level for each piece, and takes the pages below
+ * for equally full: over items of very different sizes the pieces are alike in bytes, not in keys.
+ * capacity is at most KILN_POINTS_MAX, which is 65,535; no flag has an effect.
+ * errors: KILN_TRUNCATED (bytes_needed is that of all points), KILN_INVALID (also for bounds as
+ * above), and those of a read.
+ */
+KILN_API kiln_status kiln_range_split(kiln_txn *txn, kiln_coll coll, const kiln_slice *low,
+                                      const kiln_slice *high, kiln_entries *points_inout);
+#define KILN_POINTS_MAX 65535
+
+/* ---- a new value of the old one -------------------------------------------------------------- */
+
+/*
+ * Put bytes behind a value, which is made when the key is absent; *size_out (may be NULL) is its
+ * new size.  Or put them over the value from `offset` on, which is at most its size; what reaches
+ * beyond its end makes it longer.  No bytes (or NULL) leave a value as it is.
+ * Either costs a put of the result, but for the log and for memory: of a large value (kiln_get) the
+ * log gets only the new bytes, if these are 256 KiB at most, and it is never in memory as a whole.
+ * Its pages are all written anew, since older snapshots keep the old ones.  So appending again and
+ * again costs the square of the size: what grows for long is better kept as pieces of some
+ * kilobytes, under keys that end with their number.
+ * errors: KILN_NOTFOUND (overwrite: no such key), KILN_INVALID (offset), KILN_TOOBIG (the result
+ * would exceed KILN_VALUE_MAX), and those of kiln_put.
+ */
+KILN_API kiln_status kiln_value_append(kiln_txn *txn, kiln_coll coll, const void *key,
+                                       size_t key_size, const kiln_slice *bytes,
+                                       uint64_t *size_out);
+KILN_API kiln_status kiln_value_overwrite(kiln_txn *txn, kiln_coll coll, const void *key,
+                                          size_t key_size, uint64_t offset,
+                                          const kiln_slice *bytes);
+
+/*
+ * If the key has the value `expected`, it gets the value `desired`.  For both NULL, or NULL data,
+ * stands for an absent key; an empty value has data.  So a change can be prepared from what a read
+ * transaction has seen, and made later if nobody came between.
+ * errors: KILN_CONFLICT (it has another value, which stays), and those of kiln_put.
+ */
+KILN_API kiln_status kiln_compare_swap(kiln_txn *txn, kiln_coll coll, const void *key,
+                                       size_t key_size, const kiln_slice *expected,
+                                       const kiln_slice *desired);
+
+/*
+ * Read, change and put a value with one search of the tree.  `merge` is called once, with a copy of
+ * the value in *value_inout (NULL data: the key is absent), which it may change where it is.  It
+ * leaves the new value there, which must be readable until kiln_merge returns (NULL data and size
+ * 0: the key is to be absent), and returns 0.  It may read the transaction and no more (kiln.h,
+ * functions of the program).  The log gets the result, so a recovery needs no function.
+ * errors: KILN_CANCELED (it returned something else), KILN_TOOBIG (the old value has more than
+ * KILN_LENT_VALUE_MAX bytes), and those of kiln_put.
+ */
+KILN_API kiln_status kiln_merge(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
+                                int (*merge)(void *context, kiln_slice *value_inout),
+                                void *context);
+
+/*
+ * Add to a counter: a value of 8 bytes, a signed number with its lowest byte first.  An absent key
+ * counts as 0.  *sum_out (may be NULL) is the new number.
+ * errors: KILN_CONSTRAINT (the value has another size), KILN_TOOBIG (the sum does not fit), and
+ * those of kiln_put.
+ */
+KILN_API kiln_status kiln_counter_add(kiln_txn *txn, kiln_coll coll, const void *key,
+                                      size_t key_size, int64_t delta, int64_t *sum_out);
+
+/* ---- names ----------------------------------------------------------------------------------- */
+
+/*
+ * Give a collection another name; its number, keys and cursors stay, and the old name is free.  The
+ * name that it has already is no error.
+ * errors: KILN_EXISTS (another collection has the name), KILN_INVALID (it is no name for one), and
+ * those of kiln_put.
+ */
+KILN_API kiln_status kiln_coll_rename(kiln_txn *txn, kiln_coll coll, const char *name);
+
 #ifdef __cplusplus
 }
 #endif

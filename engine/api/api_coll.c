@@ -2,6 +2,7 @@
 /* engine/api/api_coll.c -- kiln.h: collections, batches, bulk. */
 #include <string.h>
 
+#include "engine/api/api_internal.h"
 #include "engine/api/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/db/early.h"
@@ -61,6 +62,24 @@ check_key(const void *key, size_t size)
     return FTK_FAIL(FTK_INVALID, "an empty key");
 }
 
+ftk_status
+api_write_begin(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
+{
+    return write_begin(txn, coll, PROGRAM, tree_out);
+}
+
+kiln_status
+api_write_answer(kiln_txn *txn, ftk_status rc)
+{
+    return write_answer(txn, rc);
+}
+
+ftk_status
+api_key_check(const void *key, size_t size)
+{
+    return check_key(key, size);
+}
+
 static ftk_status
 check_keys(const kiln_slice *keys, size_t count)
 {
@@ -92,6 +111,23 @@ kiln_status
 extension_coll_drop(kiln_txn *txn, kiln_coll coll)
 {
     return drop(txn, coll, EXTENSION);
+}
+
+kiln_status
+kiln_coll_rename(kiln_txn *txn, kiln_coll coll, const char *name)
+{
+    size_t size = name == NULL ? 0 : strnlen(name, KILN_COLLECTION_NAME_MAX + 1);
+    char copy[KILN_COLLECTION_NAME_MAX]; /* it may have been lent */
+    struct tree *tree;
+    ftk_status rc;
+
+    if (size == 0 || size > sizeof(copy) || name[0] == COLL_RESERVED_NAME_BYTE)
+        return write_answer(txn, FTK_FAIL(FTK_INVALID, "not a name for a collection"));
+    memcpy(copy, name, size);
+    FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
+    rc = coll_rename(txn, coll, copy, size);
+out:
+    return write_answer(txn, rc);
 }
 
 kiln_status
@@ -541,67 +577,6 @@ extension_delete(kiln_txn *txn, kiln_coll coll, kiln_slice key)
     return delete_key(txn, coll, key, EXTENSION);
 }
 
-/* The bounds of a call, copied: the low one always has data. */
-struct range {
-    kiln_slice low, high;
-    bool empty;
-    uint8_t bytes[2][KILN_KEY_MAX];
-};
-
-static ftk_status
-range_read(const kiln_slice *low, const kiln_slice *high, struct range *range)
-{
-    bool has_low = low != NULL && low->data != NULL, has_high = high != NULL && high->data != NULL;
-    int order = -1;
-
-    if ((has_low && low->size > KILN_KEY_MAX) || (has_high && high->size > KILN_KEY_MAX))
-        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", KILN_KEY_MAX);
-    range->low = (kiln_slice){"", 0};
-    range->high = (kiln_slice){NULL, 0};
-    if (has_low)
-        range->low = (kiln_slice){memcpy(range->bytes[0], low->data, low->size), low->size};
-    if (has_high) {
-        range->high = (kiln_slice){memcpy(range->bytes[1], high->data, high->size), high->size};
-        order = ftk_bytes_compare(range->low.data, range->low.size, high->data, high->size);
-    }
-    range->empty = order == 0;
-    return order <= 0 ? FTK_OK : FTK_FAIL(FTK_INVALID, "the low bound is above the high one");
-}
-
-static kiln_status
-delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
-             enum writer writer, uint64_t *deleted_out)
-{
-    uint64_t deleted = 0;
-    struct range range;
-    struct tree *tree;
-    ftk_status rc;
-
-    FTK_TRY(range_read(low, high, &range));
-    FTK_TRY(write_begin(txn, coll, writer, &tree));
-    if (!range.empty)
-        rc = logged_delete_range(txn, tree, range.low, range.high, &deleted);
-    FTK_ASSERT(rc == FTK_OK || deleted == 0);
-out:
-    if (deleted_out != NULL)
-        *deleted_out = deleted;
-    return write_answer(txn, rc);
-}
-
-kiln_status
-kiln_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
-                  uint64_t *deleted_out)
-{
-    return delete_range(txn, coll, low, high, PROGRAM, deleted_out);
-}
-
-kiln_status
-extension_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
-                       uint64_t *deleted_out)
-{
-    return delete_range(txn, coll, low, high, EXTENSION, deleted_out);
-}
-
 static ftk_status
 check_batch(const struct logged_batch *batch)
 {
@@ -697,6 +672,88 @@ kiln_status
 extension_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count)
 {
     return delete_many(txn, coll, keys, count, EXTENSION, NULL);
+}
+
+/* ---- ranges ---------------------------------------------------------------------------------- */
+
+/* The bounds of a call, copied: the low one always has data. */
+struct range {
+    kiln_slice low, high;
+    bool empty;
+    uint8_t bytes[2][KILN_KEY_MAX];
+};
+
+static ftk_status
+range_read(const kiln_slice *low, const kiln_slice *high, struct range *range)
+{
+    bool has_low = low != NULL && low->data != NULL, has_high = high != NULL && high->data != NULL;
+    int order = -1;
+
+    if ((has_low && low->size > KILN_KEY_MAX) || (has_high && high->size > KILN_KEY_MAX))
+        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", KILN_KEY_MAX);
+    range->low = (kiln_slice){"", 0};
+    range->high = (kiln_slice){NULL, 0};
+    if (has_low)
+        range->low = (kiln_slice){memcpy(range->bytes[0], low->data, low->size), low->size};
+    if (has_high) {
+        range->high = (kiln_slice){memcpy(range->bytes[1], high->data, high->size), high->size};
+        order = ftk_bytes_compare(range->low.data, range->low.size, high->data, high->size);
+    }
+    range->empty = order == 0;
+    return order <= 0 ? FTK_OK : FTK_FAIL(FTK_INVALID, "the low bound is above the high one");
+}
+
+static kiln_status
+delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+             enum writer writer, uint64_t *deleted_out)
+{
+    uint64_t deleted = 0;
+    struct range range;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(range_read(low, high, &range));
+    FTK_TRY(write_begin(txn, coll, writer, &tree));
+    if (!range.empty)
+        rc = logged_delete_range(txn, tree, range.low, range.high, &deleted);
+    FTK_ASSERT(rc == FTK_OK || deleted == 0);
+out:
+    if (deleted_out != NULL)
+        *deleted_out = deleted;
+    return write_answer(txn, rc);
+}
+
+kiln_status
+kiln_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+                  uint64_t *deleted_out)
+{
+    return delete_range(txn, coll, low, high, PROGRAM, deleted_out);
+}
+
+kiln_status
+extension_delete_range(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+                       uint64_t *deleted_out)
+{
+    return delete_range(txn, coll, low, high, EXTENSION, deleted_out);
+}
+
+kiln_status
+kiln_range_split(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kiln_slice *high,
+                 kiln_entries *points_inout)
+{
+    struct range range;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(api_entries_check(points_inout));
+    if (points_inout->capacity > KILN_POINTS_MAX)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a range has up to %d points", KILN_POINTS_MAX));
+    FTK_TRY(range_read(low, high, &range));
+    FTK_TRY(txn_tree(txn, coll, &tree));
+    rc = tree_points(txn, tree, range.low, range.high, points_inout);
+    FTK_ASSERT(points_inout->count <= points_inout->capacity);
+out:
+    return txn_answer(txn, rc);
 }
 
 /* ---- bulk ------------------------------------------------------------------------------------ */

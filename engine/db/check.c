@@ -26,6 +26,7 @@ struct check {
     uint64_t done, total; /* pages, then records and entries */
     uint64_t findings;
     uint64_t keys; /* of the tree being walked */
+    bool large;    /* it has a large value */
 };
 
 static void finding(struct check *check, const char *format, ...)
@@ -114,6 +115,7 @@ check_leaf(struct check *check, struct node node, uint64_t page_id)
         struct node_entry entry;
         ftk_status rc;
         node_entry(node, i, &entry);
+        check->large = true;
         if (ahead == 0 && value_is_absent(check->txn, entry.value))
             ahead = value_batch_leaf(check->txn, node, i, node_count(node.page) - 1, UINT32_MAX);
         if (ahead > 0)
@@ -249,11 +251,15 @@ check_tree(struct check *check, const struct tree *tree, const char *name)
 
     FTK_ASSERT(page_ref_is_none(tree->root) == (tree->height == 0));
     check->keys = 0;
+    check->large = false;
     if (!page_ref_is_none(tree->root))
         rc = check_page(check, tree->root, tree->height - 1u, &none);
     if (rc == FTK_OK && check->keys != tree->keys && check->findings == findings)
         finding(check, "%s: %llu keys, the catalog says %llu", name,
                 (unsigned long long)check->keys, (unsigned long long)tree->keys);
+    if (rc == FTK_OK && check->large && (tree->flags & CATALOG_ALL_SMALL) &&
+        check->findings == findings)
+        finding(check, "%s: it has a large value, the catalog says it has none", name);
     return rc;
 }
 

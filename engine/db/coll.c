@@ -184,7 +184,7 @@ create(kiln_txn *txn, void *context)
     const struct creation *wanted = context;
     uint8_t key[5], entry[CATALOG_ENTRY_MAX], name_key[NAME_KEY_MAX], number[4];
     struct tree tree = {.id = wanted->coll,
-                        .flags = wanted->flags,
+                        .flags = wanted->flags | CATALOG_ALL_SMALL,
                         .reserved = *(const uint8_t *)wanted->name == COLL_RESERVED_NAME_BYTE,
                         .renewal = txn->reader.renewals};
     struct tree none = {.id = wanted->coll, .dropped = true, .renewal = txn->reader.renewals};
@@ -482,4 +482,51 @@ ftk_status
 coll_drop(kiln_txn *txn, kiln_coll coll)
 {
     return txn_statement(txn, drop, &coll);
+}
+
+/* The entry by number gets the name, and the one by name moves. */
+static ftk_status
+rename_entries(kiln_txn *txn, void *context)
+{
+    const struct creation *wanted = context;
+    uint8_t key[5], entry[CATALOG_ENTRY_MAX], name_key[NAME_KEY_MAX] = {'n'}, number[4];
+    uint32_t size = 0;
+    ftk_status rc;
+
+    number_key(wanted->coll, key);
+    ftk_put_le32(number, wanted->coll);
+    txn->writer.grows = true;
+    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_COLL_RENAME, wanted->name_size, 0)));
+    rc = catalog_get(txn, key, sizeof(key), entry, &size);
+    if (rc == FTK_OK && size > CATALOG_NAME) {
+        memcpy(name_key + 1, entry + CATALOG_NAME, size - CATALOG_NAME);
+        rc = tree_delete(txn, &txn->catalog, name_key, size - CATALOG_NAME + 1);
+    }
+    if (rc == FTK_NOTFOUND || (rc == FTK_OK && size <= CATALOG_NAME))
+        rc = FTK_FAIL(FTK_CORRUPT, "the catalog has lost the name of collection %u", wanted->coll);
+    FTK_TRY(rc);
+    memcpy(name_key + 1, wanted->name, wanted->name_size);
+    memcpy(entry + CATALOG_NAME, wanted->name, wanted->name_size);
+    FTK_TRY(catalog_put(txn, name_key, wanted->name_size + 1, number, sizeof(number)));
+    FTK_TRY(catalog_put(txn, key, sizeof(key), entry, CATALOG_NAME + (uint32_t)wanted->name_size));
+    txn_log_coll_rename(txn, wanted->coll, wanted->name, wanted->name_size);
+out:
+    return rc;
+}
+
+ftk_status
+coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size)
+{
+    struct creation wanted = {.coll = coll, .name = name, .name_size = name_size};
+    kiln_coll found;
+    ftk_status rc;
+
+    FTK_ASSERT(name_size > 0 && name_size <= KILN_COLLECTION_NAME_MAX);
+    FTK_TRY(name_find(txn, name, name_size, &found));
+    if (found == 0)
+        rc = txn_statement(txn, rename_entries, &wanted);
+    else if (found != coll)
+        rc = FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" exists", (int)name_size, (const char *)name);
+out:
+    return rc;
 }

@@ -25,6 +25,8 @@ txn_tree(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
 ftk_status coll_create_numbered(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                                 size_t name_size);
 ftk_status coll_drop(kiln_txn *txn, kiln_coll coll);
+/* The collection is there, and the name is of the same kind as its old one.  FTK_EXISTS. */
+ftk_status coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size);
 /* The cursor's transaction was renewed (cursor.renewed): its tree is read again. */
 ftk_status coll_cursor_ready(kiln_cursor *cursor);
 ftk_status coll_write_entries(kiln_txn *txn); /* at commit: dirty trees into the catalog */

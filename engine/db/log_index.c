@@ -25,7 +25,7 @@ enum {
 };
 
 enum kind {
-    KEY,       /* a put or a delete */
+    KEY,       /* a put, a splice or a delete */
     NAME,      /* a collection is made; hashed as a key of collection 0 */
     EMPTIED,   /* a collection is made or cleared; hashed as its empty key */
     DROPPED,   /* likewise */
@@ -54,6 +54,7 @@ struct log_index {
     uint32_t count, count_max;
     uint32_t committed; /* entries up to this one are */
     uint32_t savepoint; /* the innermost that is open; 0: none */
+    bool renames;       /* the log has one, committed or not: names are not told */
     uint32_t heads[CHAINS];
     struct entry entries[];
 };
@@ -156,6 +157,7 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
     case OP_PUT:
     case OP_DELETE:
     case OP_LARGE:
+    case OP_SPLICE:
         entry.hash = hash_of(op->coll, op->key, op->key_size);
         push(index, entry);
         break;
@@ -172,6 +174,7 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
         push(index, entry);
         coll_push(index, op->coll, EMPTIED);
         break;
+    case OP_COLL_RENAME: index->renames = true; break;
     case OP_COLL_CLEAR: coll_push(index, op->coll, EMPTIED); break;
     case OP_COLL_DROP: coll_push(index, op->coll, DROPPED); break;
     case OP_SAVEPOINT:
@@ -396,6 +399,8 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
         goto out;
     if (!found) {
         *verdict_out = emptied != 0 ? LOG_ABSENT : LOG_UNCHANGED;
+    } else if (reading.op.op == OP_SPLICE) {
+        rc = FTK_ANSWER(FTK_STATE, "the log has only a change of the value");
     } else if (reading.op.op != OP_DELETE) {
         *verdict_out = LOG_PRESENT;
         FTK_TRY(lookup->choose(lookup->context, reading.op.value_size, &part));
@@ -411,7 +416,8 @@ log_index_named(const struct log_index *index, struct rfl_log *log, kiln_slice n
                 kiln_coll *coll_out)
 {
     struct reading reading = {.log = log};
-    ftk_status rc = op_find(index, &reading, 0, name, 0);
+    ftk_status rc = index->renames ? FTK_ANSWER(FTK_STATE, "the log renames a collection")
+                                   : op_find(index, &reading, 0, name, 0);
 
     *coll_out = rc == FTK_OK ? reading.op.coll : 0;
     rfl_reader_close(reading.reader);

@@ -166,6 +166,44 @@ out:
 }
 
 static ftk_status
+op_rename(struct replay *replay, const struct log_operation *op, uint64_t lsn)
+{
+    struct tree *tree;
+    ftk_status rc;
+
+    if (op->key_size == 0 || op->key_size > KILN_COLLECTION_NAME_MAX)
+        return malformed(lsn, "name is malformed");
+    FTK_TRY(apply_gathered(replay));
+    FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
+    if (tree->reserved || *(const uint8_t *)op->key == COLL_RESERVED_NAME_BYTE)
+        FTK_TRY(malformed(lsn, "collection of records is renamed"));
+    rc = coll_rename(replay->txn, op->coll, op->key, op->key_size);
+out:
+    return rc;
+}
+
+static ftk_status
+op_splice(struct replay *replay, const struct log_operation *op, uint64_t lsn)
+{
+    struct value_splice splice = {.key = {op->key, op->key_size},
+                                  .offset = op->offset,
+                                  .bytes = {op->value, (size_t)op->value_size}};
+    struct tree *tree;
+    uint64_t size;
+    ftk_status rc;
+
+    if (!key_fits(op) || op->value_size == 0)
+        return malformed(lsn, "splice is malformed");
+    FTK_TRY(apply_gathered(replay));
+    FTK_TRY(txn_tree(replay->txn, op->coll, &tree));
+    if (tree->flags & CATALOG_KEYS_ONLY)
+        FTK_TRY(malformed(lsn, "splice in a collection without values"));
+    rc = value_splice(replay->txn, tree, splice, &size);
+out:
+    return rc;
+}
+
+static ftk_status
 large_next_part(struct replay *replay)
 {
     return value_writer_next(replay->txn, &replay->writer, &replay->large_to, &replay->large_left);
@@ -188,7 +226,7 @@ op_large(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     replay->large_coll = op->coll;
     memcpy(replay->large_key, op->key, op->key_size);
     replay->large_key_size = (uint32_t)op->key_size;
-    FTK_TRY(value_writer_begin(replay->txn, op->value_size, &replay->writer));
+    FTK_TRY(value_writer_begin(replay->txn, tree, op->value_size, &replay->writer));
     FTK_TRY(large_next_part(replay));
     replay->large_open = true;
 out:
@@ -271,6 +309,8 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     case OP_LARGE: return op_large(replay, op, lsn);
     case OP_CHUNK: return op_chunk(replay, op, lsn);
     case OP_DELETE_RANGE: return op_delete_range(replay, op, lsn);
+    case OP_SPLICE: return op_splice(replay, op, lsn);
+    case OP_COLL_RENAME: return op_rename(replay, op, lsn);
     }
     return malformed(lsn, "unknown operation"); /* the decoder knows no other */
 }

@@ -89,9 +89,11 @@ recovery_time_add(kiln_db *db, const struct txn_writer *writer)
         return;
     if (writer != NULL && (writer->logs || writer->reserve)) { /* a compaction is not replayed */
         replay->ops += writer->op_count;
+        replay->spliced_bytes += writer->spliced_bytes;
         pages_add(replay, writer);
     }
     made_bytes = replay->pages_made > 0 ? (uint64_t)replay->pages_made * db->page_bytes : 0;
+    made_bytes += replay->spliced_bytes;
     ns = replay->ops * OP_NS + log_bytes / 1024 * LOG_KIB_NS + made_bytes / 1024 * PAGE_KIB_NS +
          checkpointer_device_ns(db->checkpointer, replay->pages_read * db->page_bytes);
     atomic_store_explicit(&replay->ns, ns, memory_order_relaxed);
@@ -107,7 +109,7 @@ recovery_time_restart(kiln_db *db)
 
     replay->snapshot = db->newest.id;
     replay->lsn = db->newest.lsn;
-    replay->ops = replay->pages_read = replay->pages_walked = 0;
+    replay->ops = replay->pages_read = replay->pages_walked = replay->spliced_bytes = 0;
     replay->pages_made = 0;
     atomic_fetch_add(&replay->before_ns, atomic_exchange(&replay->ns, 0));
     atomic_store(&replay->due, NOT_DUE);

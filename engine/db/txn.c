@@ -154,7 +154,7 @@ writer_start(struct txn_writer *writer, uint64_t birth)
     writer->dead.count = writer->retired_own.count = 0;
     writer->ops_size = writer->ops_kept = 0;
     writer->mark = NULL;
-    writer->fragments = writer->op_count = 0;
+    writer->fragments = writer->op_count = writer->spliced_bytes = 0;
     writer->savepoint_count = 0;
     writer->scope_born = 0;
 }

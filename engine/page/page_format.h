@@ -228,7 +228,7 @@ enum {
  * OFFSET SIZE FIELD   MEANING
  *      0    8 root    page_ref, 0: empty
  *      8    1 height  levels, at most TREE_HEIGHT_MAX; 0: empty
- *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS
+ *      9    1 flags   CATALOG_KEYS_ONLY, CATALOG_U64_KEYS, CATALOG_ALL_SMALL
  *     10    8 keys    number of keys
  *     18      name    the rest
  */
@@ -240,7 +240,12 @@ enum {
     CATALOG_KEYS = 10,
     CATALOG_NAME = 18,
 };
-enum { CATALOG_KEYS_ONLY = 1, CATALOG_U64_KEYS = 2, CATALOG_FLAGS_KNOWN = 3 };
+enum {
+    CATALOG_KEYS_ONLY = 1,
+    CATALOG_U64_KEYS = 2,
+    CATALOG_ALL_SMALL = 4, /* no value is large; without it some may be */
+    CATALOG_FLAGS_KNOWN = 7,
+};
 
 /*
  * Log record kinds and the operations in their bodies.
@@ -259,6 +264,9 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_CHUNK        varint size, bytes: the next piece of it
  *   OP_DELETE_RANGE varint collection, varint low size, varint high size, low, high: the keys in
  *                   [low, high), of which there is at least one; an empty high is an open end
+ *   OP_SPLICE       varint collection, varint key size, varint size, varint offset, key, bytes: they
+ *                   go over the key's value from there on, and may make it longer
+ *   OP_COLL_RENAME  varint collection, varint name size, name
  */
 enum log_op {
     OP_PUT = 1,
@@ -272,6 +280,8 @@ enum log_op {
     OP_LARGE = 9,
     OP_CHUNK = 10,
     OP_DELETE_RANGE = 11,
+    OP_SPLICE = 12,
+    OP_COLL_RENAME = 13,
 };
 
 static_assert(PAGE_HEADER_BYTES == PAGE_HEADS_AT + 2, "page header");

@@ -7,6 +7,7 @@
  * are logged as they are written, before they are in their place.  One that is given up half way
  * takes its runs and its operations back (struct large), which cannot fail: nothing in a tree has
  * been changed by then, for the change of the tree comes last and takes all or nothing.
+ * Of a large value that is the old one with a short splice, the log gets only that.
  */
 #include <string.h>
 
@@ -27,6 +28,12 @@ value_source_read(kiln_txn *txn, const struct value_source *source, void *buffer
     return given_up ? FTK_FAIL(FTK_CANCELED, "the value's source gave up") : FTK_OK;
 }
 
+static bool
+logs_whole(const struct value_source *source)
+{
+    return source->splice == NULL || !source->splice->logs_change;
+}
+
 /* Fill and log one part. */
 static ftk_status
 large_part(kiln_txn *txn, struct value_writer *writer, const struct value_source *source)
@@ -39,13 +46,16 @@ large_part(kiln_txn *txn, struct value_writer *writer, const struct value_source
         return rc;
     if (source->data != NULL)
         memcpy(memory, source->data + writer->done, size);
+    else if (source->splice != NULL)
+        rc = value_splice_read(txn, source->splice, writer->done, memory, size);
     else
         rc = value_source_read(txn, source, memory, size);
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && logs_whole(source))
         rc = txn_log_reserve(txn, log_op_bytes(OP_CHUNK, 0, size));
     if (rc != FTK_OK)
         return rc;
-    txn_log_chunk(txn, memory, size);
+    if (logs_whole(source))
+        txn_log_chunk(txn, memory, size);
     value_writer_filled(txn, writer);
     return FTK_OK;
 }
@@ -64,8 +74,20 @@ large_fill(kiln_txn *txn, const struct tree *tree, kiln_slice key,
     struct value_writer *writer = large->writer;
     ftk_status rc;
 
-    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_LARGE, key.size, 0)));
-    txn_log_large(txn, tree->id, key.data, key.size, writer->size);
+    if (logs_whole(source)) {
+        FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_LARGE, key.size, 0)));
+        txn_log_large(txn, tree->id, key.data, key.size, writer->size);
+    } else {
+        const struct log_operation splice = {.op = OP_SPLICE,
+                                             .coll = tree->id,
+                                             .key = key.data,
+                                             .key_size = key.size,
+                                             .value = source->splice->bytes.data,
+                                             .value_size = source->splice->bytes.size,
+                                             .offset = source->splice->offset};
+        FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_SPLICE, key.size, splice.value_size)));
+        txn_log_splice(txn, &splice, writer->size);
+    }
     while (writer->done < writer->size)
         FTK_TRY(large_part(txn, writer, source));
     rc = value_writer_end(txn, writer, large->ref);
@@ -89,14 +111,14 @@ large_end(kiln_txn *txn, struct large *large, ftk_status rc)
 
 /* Write the value into runs and log it.  On success large_end is to follow. */
 static ftk_status
-large_write(kiln_txn *txn, const struct tree *tree, kiln_slice key, uint64_t size,
+large_write(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size,
             const struct value_source *source, struct large *large)
 {
     ftk_status rc = ftk_alloc(sizeof(*large->writer), (void **)&large->writer);
 
     if (rc != FTK_OK)
         return rc;
-    rc = value_writer_begin(txn, size, large->writer);
+    rc = value_writer_begin(txn, tree, size, large->writer);
     if (rc == FTK_OK)
         rc = txn_log_mark(txn, &large->mark);
     if (rc != FTK_OK) {
@@ -175,6 +197,23 @@ logged_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value, u
         rc = tree_put(txn, tree, key.data, key.size, &small, flags);
     if (rc == FTK_OK)
         txn_log_put(txn, tree->id, key.data, key.size, value.data, value.size);
+    return rc;
+}
+
+ftk_status
+logged_put_at(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value,
+              const struct tree_place *place)
+{
+    struct node_value small = {.data = value.data, .size = (uint32_t)value.size};
+    ftk_status rc;
+
+    FTK_ASSERT(txn->writer.gathered == NULL);
+    if (value_is_large(txn->db, key.size, value.size))
+        return logged_put(txn, tree, key, value, KILN_PUT_REPLACE);
+    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_PUT, key.size, value.size)));
+    FTK_TRY(tree_put_at(txn, tree, key, &small, place));
+    txn_log_put(txn, tree->id, key.data, key.size, value.data, value.size);
+out:
     return rc;
 }
 

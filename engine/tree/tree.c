@@ -402,11 +402,48 @@ takes_last_pages(const kiln_txn *txn, const struct tree *tree)
     return txn->writer.removes || (tree == &txn->catalog && !txn->writer.grows);
 }
 
+/* The put behind its descent.  Inside an epoch, which is left; pages prepared. */
+FTK_INLINE ftk_status
+put_on_path(kiln_txn *txn, struct tree *tree, struct tree_path *path, const void *key,
+            size_t key_size, const struct node_value *value)
+{
+    uint8_t old_ref[LARGE_REF_BYTES];
+    ftk_status rc;
+
+    tree_walk_enter(txn, tree, path);
+    if (in_place_put(txn, tree, path, key, (uint32_t)key_size, value)) {
+        txn_leave(txn);
+        return FTK_OK;
+    }
+    rc = tree_check_growth(txn, tree, path);
+    if (rc != FTK_OK) {
+        txn_leave(txn);
+        return rc;
+    }
+    if (path->exact && FTK_UNLIKELY(tree_large_at(txn, path, old_ref))) {
+        txn_leave(txn);
+        return tree_put_over_large(txn, tree, (kiln_slice){key, key_size}, value, old_ref);
+    }
+    tree_own_path(txn, tree, path);
+    if (path->exact) {
+        tree_replace_at(txn, tree, path, key, key_size, value);
+    } else {
+        uint32_t leaf = path->depth - 1;
+        bool last = path->pos[leaf] == node_count(cache_address(txn->fast, path->page[leaf])) &&
+                    tree_path_is_rightmost(txn, path);
+        if (last)
+            tree->append_leaf = path->page[leaf];
+        tree_insert_at(txn, tree, path, key, key_size, value);
+    }
+    FTK_DEBUG_ASSERT(tree_check(txn, tree));
+    txn_leave(txn);
+    return FTK_OK;
+}
+
 ftk_status
 tree_put(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
          const struct node_value *value, uint32_t flags)
 {
-    uint8_t old_ref[LARGE_REF_BYTES];
     struct tree_path path;
     ftk_status rc = txn_prepare(txn, tree_pages_needed(tree), takes_last_pages(txn, tree));
 
@@ -432,34 +469,42 @@ tree_put(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
         return path.exact ? FTK_ANSWER(FTK_EXISTS, "the key is there already")
                           : FTK_ANSWER(FTK_NOTFOUND, "no such key");
     }
-    tree_walk_enter(txn, tree, &path);
-    if (in_place_put(txn, tree, &path, key, (uint32_t)key_size, value)) {
-        txn_leave(txn);
-        return FTK_OK;
+    return put_on_path(txn, tree, &path, key, key_size, value);
+}
+
+/* Inside an epoch. */
+static bool
+place_holds(const kiln_txn *txn, const struct tree *tree, const struct tree_place *place)
+{
+    const struct tree_path *path = &place->path;
+
+    if (place->changes != tree->changes || path->depth == 0)
+        return false;
+    for (uint32_t d = 0; d < path->depth; d++) {
+        if (!tree_is_resident(txn, path->page[d]))
+            return false;
+        const uint8_t *page = cache_address(txn->fast, path->page[d]); /* perhaps read anew */
+        if (!tree_page_fits(page, path->ref[d], path->depth - 1 - d) ||
+            path->pos[d] + (d + 1 < path->depth || path->exact) > node_count(page))
+            return false;
     }
-    rc = tree_check_growth(txn, tree, &path);
-    if (rc != FTK_OK) {
-        txn_leave(txn);
+    return true;
+}
+
+ftk_status
+tree_put_at(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct node_value *value,
+            const struct tree_place *place)
+{
+    ftk_status rc = txn_prepare(txn, tree_pages_needed(tree), takes_last_pages(txn, tree));
+    struct tree_path path = place->path;
+
+    if (rc != FTK_OK)
         return rc;
-    }
-    if (path.exact && FTK_UNLIKELY(tree_large_at(txn, &path, old_ref))) {
-        txn_leave(txn);
-        return tree_put_over_large(txn, tree, (kiln_slice){key, key_size}, value, old_ref);
-    }
-    tree_own_path(txn, tree, &path);
-    if (path.exact) {
-        tree_replace_at(txn, tree, &path, key, key_size, value);
-    } else {
-        uint32_t leaf = path.depth - 1;
-        bool last = path.pos[leaf] == node_count(cache_address(txn->fast, path.page[leaf])) &&
-                    tree_path_is_rightmost(txn, &path);
-        if (last)
-            tree->append_leaf = path.page[leaf];
-        tree_insert_at(txn, tree, &path, key, key_size, value);
-    }
-    FTK_DEBUG_ASSERT(tree_check(txn, tree));
+    txn_enter(txn);
+    if (place_holds(txn, tree, place))
+        return put_on_path(txn, tree, &path, key.data, key.size, value);
     txn_leave(txn);
-    return FTK_OK;
+    return tree_put(txn, tree, key.data, key.size, value, KILN_PUT_REPLACE);
 }
 
 /* The writer is alone: nobody has changed the tree since the reference was found in it. */

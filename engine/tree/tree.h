@@ -96,6 +96,15 @@ tree_prefetch(const kiln_txn *txn, uint64_t page_id, uint32_t level)
  * An old large value is retired. */
 ftk_status tree_put(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
                     const struct node_value *value, uint32_t flags);
+/* Where a descent to a key has ended.  It is of use after its epoch as long as the tree's `changes`
+ * are what they were inside it, and its pages are in the cache. */
+struct tree_place {
+    struct tree_path path;
+    uint64_t changes;
+};
+/* A put that replaces, without another descent if it can be. */
+ftk_status tree_put_at(kiln_txn *txn, struct tree *tree, kiln_slice key,
+                       const struct node_value *value, const struct tree_place *place);
 /* The first `size` bytes of a key's value, the rest stays.  FTK_NOTFOUND; FTK_CORRUPT: it has no
  * more than these, or is a large value. */
 ftk_status tree_overwrite(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
@@ -222,6 +231,11 @@ ftk_status tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slic
 /* The keys in [low, high), exactly; NULL data: an open end. */
 ftk_status tree_range_count(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
                             uint64_t *count_out);
+
+/* ---- engine/tree/tree_points.c ---- */
+/* As kiln_range_split; bounds as for tree_delete_range, and the entries have been checked. */
+ftk_status tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+                       kiln_entries *points);
 
 /* ---- engine/tree/batch_sort.c ---- */
 /* Indices of keys in ascending order, equal keys in order of index.  order: count elements;
@@ -424,7 +438,9 @@ struct value_writer {
     uint32_t listed, list_count;
     uint8_t list[VALUE_LIST_MAX * LARGE_ID_BYTES];
 };
-ftk_status value_writer_begin(kiln_txn *txn, uint64_t size, struct value_writer *writer);
+/* tree: the one that it is for. */
+ftk_status value_writer_begin(kiln_txn *txn, struct tree *tree, uint64_t size,
+                              struct value_writer *writer);
 /* Memory for the next part; *size_out bytes of it are to be filled. */
 ftk_status value_writer_next(kiln_txn *txn, struct value_writer *writer, uint8_t **memory_out,
                              size_t *size_out);
@@ -482,11 +498,42 @@ void value_batch_read(kiln_txn *txn, const struct value_batch *batch);
 uint32_t value_batch_leaf(kiln_txn *txn, struct node leaf, uint32_t from, uint32_t last,
                           uint32_t most);
 
+/* ---- engine/tree/value_change.c: these do log; no argument lies in a page ---- */
+
+/* A key's value with some bytes put over it or behind it. */
+struct value_splice {
+    kiln_slice key, bytes;
+    uint64_t offset;
+    bool appends; /* the offset is the value's size, and an absent key has an empty value */
+    /* Set by value_splice: */
+    const struct tree *tree;
+    bool logs_change; /* a large result is logged as OP_SPLICE */
+};
+/* *size_out: of the result.  errors: FTK_NOTFOUND, FTK_INVALID (offset), FTK_TOOBIG, a put's. */
+ftk_status value_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice,
+                        uint64_t *size_out);
+/* A part of the result, while the key has its old value. */
+ftk_status value_splice_read(kiln_txn *txn, const struct value_splice *splice, uint64_t offset,
+                             uint8_t *buffer, size_t size);
+/* Data NULL: the key is absent, or is to be.  errors: FTK_CONFLICT, a put's. */
+ftk_status value_swap(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice expected,
+                      kiln_slice desired);
+struct value_merger {
+    /* As that of kiln_merge; its error is the call's. */
+    ftk_status (*merge)(void *context, kiln_slice *value_inout);
+    void *context;
+    size_t size_max;     /* of the old value, */
+    ftk_status too_long; /* or else this is the error */
+};
+ftk_status value_merge(kiln_txn *txn, struct tree *tree, kiln_slice key,
+                       const struct value_merger *merger);
+
 /* ---- engine/tree/logged.c ---- */
 
-/* Where the bytes of a large value come from: memory, or calls. */
+/* Where the bytes of a large value come from: memory, the value before it, or calls. */
 struct value_source {
     const uint8_t *data;
+    const struct value_splice *splice;
     int (*read)(void *context, void *buffer, size_t buffer_size);
     void *context;
 };
@@ -497,6 +544,9 @@ ftk_status value_source_read(kiln_txn *txn, const struct value_source *source, v
 /* A change and its operation in the log; the key has been checked.  flags: KILN_PUT_*. */
 ftk_status logged_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value,
                       uint32_t flags);
+/* A put that replaces, where a look has ended; nothing is gathered. */
+ftk_status logged_put_at(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value,
+                         const struct tree_place *place);
 ftk_status logged_put_large(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size,
                             const struct value_source *source, uint32_t flags);
 ftk_status logged_delete(kiln_txn *txn, struct tree *tree, kiln_slice key);

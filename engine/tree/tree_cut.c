@@ -4,6 +4,7 @@
  *
  * The paths to the two bounds part at the *fork*.  Whatever hangs between them goes as a whole: it
  * is only looked at, for the births of its pages, the number of its keys and its large values.
+ * In a tree that never had one of those (CATALOG_ALL_SMALL) the header of a leaf says all.
  * Then each path is copied and loses what lies towards the other.
  *
  * 1. All of that happens in a scope of its own (txn_scope_begin), in which the pages that the tree
@@ -62,7 +63,7 @@ leaf_retire_at_once(struct cut *cut, struct page_ref ref)
     if (tree_is_resident(txn, page)) {
         struct node leaf = tree_node(txn, page);
         simple = tree_page_fits(leaf.page, ref, 0);
-        if (simple && !(cut->tree->flags & CATALOG_KEYS_ONLY)) {
+        if (simple && !(cut->tree->flags & (CATALOG_KEYS_ONLY | CATALOG_ALL_SMALL))) {
             node_prefetch_heap(leaf);
             simple = node_next_large(leaf, 0) == node_count(leaf.page);
         }

@@ -244,7 +244,7 @@ value_move(kiln_txn *txn, struct tree *tree, struct tree_move *move, kiln_slice 
     if (!value_is_due(move, &spread) ||
         !space_fits_before(txn->db->space, spread.runs, spread.run_pages, spread.last))
         goto out;
-    FTK_TRY(value_writer_begin(txn, value_ref_size(ref), &writer));
+    FTK_TRY(value_writer_begin(txn, tree, value_ref_size(ref), &writer));
     while (writer.done < writer.size) {
         uint8_t *part;
         size_t size;

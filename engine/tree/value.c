@@ -80,7 +80,7 @@ run_sum(const kiln_txn *txn, const struct value_run *run, uint32_t page)
 /* ---- write ----------------------------------------------------------------------------------- */
 
 ftk_status
-value_writer_begin(kiln_txn *txn, uint64_t size, struct value_writer *writer)
+value_writer_begin(kiln_txn *txn, struct tree *tree, uint64_t size, struct value_writer *writer)
 {
     ftk_status rc = in_place_end(txn); /* who returns leaves makes pages */
 
@@ -91,6 +91,7 @@ value_writer_begin(kiln_txn *txn, uint64_t size, struct value_writer *writer)
     if (size > KILN_VALUE_MAX)
         return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes", (unsigned long long)size);
     FTK_ASSERT(size > 0);
+    tree->flags &= (uint8_t)~CATALOG_ALL_SMALL; /* the put of its reference makes the tree dirty */
     writer->list_count = (uint32_t)((size + LARGE_PIECE_BYTES - 1) / LARGE_PIECE_BYTES);
     return FTK_OK;
 }

@@ -55,8 +55,9 @@ struct db_warm {
 struct db_replay {
     uint64_t snapshot, lsn; /* of that checkpoint; guarded by the space mutex, as the sums */
     uint64_t ops;
-    uint64_t pages_read;   /* of that checkpoint, and replaced */
-    uint64_t pages_walked; /* read ahead for walks */
+    uint64_t pages_read;    /* of that checkpoint, and replaced */
+    uint64_t pages_walked;  /* read ahead for walks */
+    uint64_t spliced_bytes; /* of large values that short operations write anew */
     int64_t pages_made;
     bool records;        /* a commit of this open has used them; guarded by the writer's turn */
     _Atomic uint64_t ns; /* their replay takes so long, */

@@ -33,6 +33,8 @@ log_op_decode(const uint8_t *at, const uint8_t *end, struct log_operation *opera
         at = ftk_varint_get(at, end, &key_size);
     if (at != NULL && (parts & LOG_PART_SIZE))
         at = ftk_varint_get(at, end, &operation->value_size);
+    if (at != NULL && (parts & LOG_PART_OFFSET))
+        at = ftk_varint_get(at, end, &operation->offset);
     if (at != NULL && (parts & LOG_PART_KEY))
         at = bytes_get(at, end, key_size, &operation->key);
     if (at != NULL && (parts & LOG_PART_VALUE))

@@ -17,12 +17,13 @@
 #include "kiln.h"
 
 enum log_part {
-    LOG_PART_COLL = 1 << 0,  /* varint */
-    LOG_PART_FLAGS = 1 << 1, /* 1 byte */
-    LOG_PART_KEY = 1 << 2,   /* varint size, bytes; of OP_COLL_CREATE the name */
-    LOG_PART_SIZE = 1 << 3,  /* varint size of the value */
-    LOG_PART_VALUE = 1 << 4, /* so many bytes */
-    LOG_PART_NONE = 1 << 5,  /* a known operation without parts */
+    LOG_PART_COLL = 1 << 0,   /* varint */
+    LOG_PART_FLAGS = 1 << 1,  /* 1 byte */
+    LOG_PART_KEY = 1 << 2,    /* varint size, bytes; or a collection's name */
+    LOG_PART_SIZE = 1 << 3,   /* varint size of the value */
+    LOG_PART_VALUE = 1 << 4,  /* so many bytes */
+    LOG_PART_NONE = 1 << 5,   /* a known operation without parts */
+    LOG_PART_OFFSET = 1 << 6, /* varint */
 };
 
 static inline unsigned
@@ -40,6 +41,9 @@ log_op_parts(enum log_op op)
     case OP_LARGE: return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE;
     case OP_CHUNK: return LOG_PART_SIZE | LOG_PART_VALUE;
     case OP_DELETE_RANGE: return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE | LOG_PART_VALUE;
+    case OP_SPLICE:
+        return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE | LOG_PART_VALUE | LOG_PART_OFFSET;
+    case OP_COLL_RENAME: return LOG_PART_COLL | LOG_PART_KEY;
     }
     return 0; /* unknown */
 }
@@ -52,6 +56,7 @@ struct log_operation {
     size_t key_size;
     const void *value;
     uint64_t value_size; /* of OP_LARGE: of the value that follows in chunks */
+    uint64_t offset;
 };
 
 /* Bytes that an operation takes at most. */
@@ -66,6 +71,7 @@ log_op_bytes(enum log_op op, size_t key_size, size_t value_size)
     bytes += parts & LOG_PART_FLAGS ? 1 : 0;
     bytes += parts & LOG_PART_KEY ? FTK_VARINT_MAX + key_size : 0;
     bytes += parts & LOG_PART_SIZE ? FTK_VARINT_MAX : 0;
+    bytes += parts & LOG_PART_OFFSET ? FTK_VARINT_MAX : 0;
     bytes += parts & LOG_PART_VALUE ? value_size : 0;
     return bytes;
 }
@@ -86,6 +92,8 @@ log_op_encode(uint8_t *to, const struct log_operation *operation)
         to = ftk_varint_put(to, operation->key_size);
     if (parts & LOG_PART_SIZE)
         to = ftk_varint_put(to, operation->value_size);
+    if (parts & LOG_PART_OFFSET)
+        to = ftk_varint_put(to, operation->offset);
     if (parts & LOG_PART_KEY) {
         memcpy(to, operation->key, operation->key_size);
         to += operation->key_size;

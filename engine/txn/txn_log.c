@@ -167,6 +167,14 @@ txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *na
 }
 
 void
+txn_log_coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size)
+{
+    op_add(&txn->writer,
+           &(struct log_operation){
+               .op = OP_COLL_RENAME, .coll = coll, .key = name, .key_size = name_size});
+}
+
+void
 txn_log_coll(kiln_txn *txn, enum log_op op, kiln_coll coll)
 {
     FTK_ASSERT(log_op_parts(op) == LOG_PART_COLL);
@@ -189,6 +197,15 @@ txn_log_large(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, u
                                                  .key = key,
                                                  .key_size = key_size,
                                                  .value_size = value_size});
+}
+
+void
+txn_log_splice(kiln_txn *txn, const struct log_operation *splice, uint64_t value_size)
+{
+    FTK_ASSERT(splice->op == OP_SPLICE && splice->offset + splice->value_size <= value_size);
+    txn->writer.grows = true;
+    txn->writer.spliced_bytes += value_size;
+    op_add(&txn->writer, splice);
 }
 
 void

@@ -139,6 +139,7 @@ struct txn_writer {
     size_t ops_kept;           /* room set aside for what ends savepoints and marks */
     struct txn_log_mark *mark; /* the innermost; NULL: none */
     uint64_t op_count;         /* of all */
+    uint64_t spliced_bytes;    /* of large values that its splices have written */
     uint64_t fragments;        /* in the log */
 
     struct txn_savepoint *savepoints;
@@ -435,10 +436,13 @@ void txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_s
 void txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice high);
 void txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                          size_t name_size);
+void txn_log_coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size);
 void txn_log_coll(kiln_txn *txn, enum log_op op, kiln_coll coll);
 void txn_log_op(kiln_txn *txn, enum log_op op);
 void txn_log_large(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
                    uint64_t value_size);
+/* value_size: of the whole result, which a replay has to write. */
+void txn_log_splice(kiln_txn *txn, const struct log_operation *splice, uint64_t value_size);
 void txn_log_chunk(kiln_txn *txn, const void *data, size_t size);
 ftk_status txn_log_commit(kiln_txn *txn, uint64_t *lsn_end_out);
 /*

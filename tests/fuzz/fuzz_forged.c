@@ -533,6 +533,31 @@ read_all(kiln_db *db, uint32_t step)
     kiln_txn_abort(txn);
 }
 
+/* The calls of kiln_collections.h, with keys[0] and keys[1] as the bounds. */
+static void
+coll_change_more(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, uint32_t step)
+{
+    uint8_t bytes[3000];
+    size_t offsets[2 * 20 + 1];
+    kiln_entries entries = {sizeof(entries), 0, bytes, sizeof(bytes), offsets, 20, 0, 0};
+    bool up = memcmp(keys[0].data, keys[1].data, 8) <= 0;
+    const kiln_slice *low = step % 4 == 0 ? NULL : &keys[!up];
+    const kiln_slice *high = step % 6 == 1 ? NULL : &keys[up];
+    kiln_cursor *cursor;
+
+    (void)kiln_range_split(txn, coll, low, high, &entries);
+    if (said(kiln_cursor_open(txn, coll, 0, &cursor)) == KILN_OK) {
+        for (int i = 0; i < 20; i++)
+            (void)(i % 3 < 2 ? kiln_cursor_next_many : kiln_cursor_prev_many)(cursor, &entries);
+        kiln_cursor_close(cursor);
+    }
+    (void)said(kiln_value_append(txn, coll, keys[2].data, 8, &keys[3], NULL));
+    (void)kiln_counter_add(txn, coll, keys[3].data, 8, 1, NULL);
+    (void)said(kiln_delete_range(txn, coll, low, high, NULL));
+    if (step % 11 == 0)
+        (void)said(kiln_coll_rename(txn, coll, "renamed"));
+}
+
 static void
 coll_change(kiln_txn *txn, kiln_coll coll, uint32_t step)
 {
@@ -563,6 +588,8 @@ coll_change(kiln_txn *txn, kiln_coll coll, uint32_t step)
             (void)said(kiln_cursor_delete(cursor));
         kiln_cursor_close(cursor);
     }
+    if (step % 2 == 0 || step % 3 == 1)
+        coll_change_more(txn, coll, key_slices + 1 + step % 59, step);
     if (step % 5 == 0)
         (void)said(kiln_coll_clear(txn, coll));
     if (step % 7 == 0)

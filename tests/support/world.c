@@ -136,7 +136,7 @@ world_value(const struct world *world, struct world_state *state, unsigned coll,
 void
 world_fill(uint8_t *to, uint32_t size, uint32_t seed)
 {
-    uint64_t word = seed * UINT64_C(0x9e3779b97f4a7c15) + size;
+    uint64_t word = seed * UINT64_C(0x9e3779b97f4a7c15) + 1;
 
     for (; size >= 8; size -= 8, to += 8) {
         ftk_put_le64(to, word);

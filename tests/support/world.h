@@ -133,7 +133,7 @@ void world_transaction(struct world *world);
 void world_checkpoint(struct world *world);
 void world_compact(struct world *world); /* with transactions between its steps */
 
-/* Expected bytes of a value. */
+/* Expected bytes of a value; of one seed a shorter one is the beginning of a longer one. */
 void world_fill(uint8_t *to, uint32_t size, uint32_t seed);
 struct world_value *world_value(const struct world *world, struct world_state *state, unsigned coll,
                                 uint32_t key);

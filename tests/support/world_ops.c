@@ -257,6 +257,98 @@ op_value_write(struct world *world, unsigned c)
     return true;
 }
 
+/* ---- a new value of the old one -------------------------------------------------------------- */
+
+static kiln_slice
+value_bytes(const struct world_value *value, uint8_t *to)
+{
+    if (value->size_plus_1 == 0)
+        return (kiln_slice){NULL, 0};
+    world_fill(to, value->size_plus_1 - 1, value->seed);
+    return (kiln_slice){to, value->size_plus_1 - 1};
+}
+
+/* The value goes on as its seed says, or gets another seed in two overwrites, the end first. */
+static bool
+op_splice(struct world *world, unsigned c)
+{
+    uint32_t k = any_key(world), size = any_size(world, true), cut;
+    const struct world_key *key = &world->keys[k];
+    struct world_value *at = world_value(world, world->work, c, k), value = *at;
+    uint32_t old = at->size_plus_1 > 0 ? at->size_plus_1 - 1 : 0;
+    bool appends = at->size_plus_1 == 0 || below(world, 2) == 0;
+    uint64_t answer;
+    kiln_status rc;
+
+    value.size_plus_1 = (size > old ? size : old) + 1;
+    value.seed += !appends;
+    cut = appends ? old : below(world, old + 1);
+    size = (uint32_t)value_bytes(&value, world->buffer).size;
+    const kiln_slice front = {world->buffer, cut}, end = {world->buffer + cut, size - cut};
+    rc = appends
+             ? kiln_value_append(world->txn, world->colls[c], key->bytes, key->size, &end, &answer)
+             : kiln_value_overwrite(world->txn, world->colls[c], key->bytes, key->size, cut, &end);
+    if (!world_ok(world, (ftk_status)rc, "splice"))
+        return false;
+    if (appends)
+        REQUIRE_EQ(answer, size);
+    else
+        rc = kiln_value_overwrite(world->txn, world->colls[c], key->bytes, key->size, 0, &front);
+    if (!world_ok(world, (ftk_status)rc, "second overwrite")) {
+        world->maybe = true; /* the model has no name for half of a value */
+        return false;
+    }
+    *at = value;
+    return true;
+}
+
+struct merging {
+    kiln_slice old, result;
+};
+
+static int
+merge_compared(void *context, kiln_slice *value)
+{
+    const struct merging *merging = context;
+
+    REQUIRE((value->data == NULL) == (merging->old.data == NULL));
+    REQUIRE_EQ(value->size, merging->old.size);
+    if (value->size > 0)
+        REQUIRE_MEM(value->data, merging->old.data, value->size);
+    *value = merging->result;
+    return 0;
+}
+
+/* By a merge, or by a swap that may expect a wrong last byte. */
+static bool
+op_swap(struct world *world, unsigned c)
+{
+    uint32_t k = any_key(world);
+    const struct world_key *key = &world->keys[k];
+    struct world_value *at = world_value(world, world->work, c, k), value = {0};
+    struct merging merging = {.old = value_bytes(at, world->buffer2)};
+    bool merges = below(world, 2) == 0;
+    bool wrong = !merges && merging.old.size > 0 && below(world, 3) == 0;
+    kiln_status rc;
+
+    if (below(world, 4) != 0)
+        value = any_value(world, true, world->buffer);
+    merging.result = value_bytes(&value, world->buffer);
+    if (wrong)
+        world->buffer2[merging.old.size - 1] ^= 1;
+    rc = merges ? kiln_merge(world->txn, world->colls[c], key->bytes, key->size, merge_compared,
+                             &merging)
+                : kiln_compare_swap(world->txn, world->colls[c], key->bytes, key->size,
+                                    &merging.old, &merging.result);
+    if (wrong && rc == KILN_CONFLICT)
+        return true;
+    if (!world_ok(world, (ftk_status)rc, merges ? "merge" : "swap"))
+        return false;
+    REQUIRE_MSG(!wrong, "swap of key %u, which has another value", k);
+    *at = value;
+    return true;
+}
+
 /* ---- reading --------------------------------------------------------------------------------- */
 
 static bool
@@ -518,6 +610,28 @@ op_create(struct world *world, unsigned c)
     return true;
 }
 
+/* It takes the name of one that is not there. */
+static bool
+op_rename(struct world *world, unsigned c)
+{
+    unsigned to = (c + 1 + below(world, WORLD_COLLS - 1)) % WORLD_COLLS;
+    kiln_status rc = kiln_coll_rename(world->txn, world->colls[c], coll_names[to]);
+
+    if (world->work->exists[to] && rc == KILN_EXISTS)
+        return true;
+    if (!world_ok(world, (ftk_status)rc, "rename"))
+        return false;
+    REQUIRE(!world->work->exists[to]);
+    memcpy(world_value(world, world->work, to, 0), world_value(world, world->work, c, 0),
+           world->options.keys * sizeof(struct world_value));
+    model_clear(world, c);
+    world->work->exists[to] = true;
+    world->work->exists[c] = false;
+    world->colls[to] = world->colls[c];
+    world->colls[c] = 0;
+    return true;
+}
+
 static bool
 bulk_fill(struct world *world, unsigned c, kiln_bulk *bulk)
 {
@@ -671,6 +785,10 @@ operation(struct world *world)
         return dice < 94 ? op_savepoint(world) : op_savepoint_end(world, dice < 97);
     if (!world->work->exists[c])
         return op_create(world, c);
+    if (dice < 8)
+        return dice < 4 ? op_splice(world, c) : op_swap(world, c);
+    if (dice < 10)
+        return op_rename(world, c);
     if (dice < 30)
         return op_put(world, c);
     if (dice < 38)

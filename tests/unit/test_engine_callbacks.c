@@ -80,6 +80,12 @@ changes_are_refused(void)
     REFUSED(kiln_coll_open(txn, "made", KILN_COLL_CREATE, &made));
     REFUSED(kiln_coll_drop(txn, coll));
     REFUSED(kiln_coll_clear(txn, coll));
+    REFUSED(kiln_coll_rename(txn, coll, "renamed"));
+    REFUSED(kiln_delete_range(txn, coll, NULL, NULL, NULL));
+    REFUSED(kiln_value_append(txn, coll, "key", 3, &key, NULL));
+    REFUSED(kiln_value_overwrite(txn, coll, "key", 3, 0, &key));
+    REFUSED(kiln_compare_swap(txn, coll, "key", 3, NULL, &key));
+    REFUSED(kiln_counter_add(txn, coll, "key", 3, 1, NULL));
     REFUSED(kiln_bulk_begin(txn, coll, &other));
     REFUSED(kiln_txn_set_applied(txn, 1));
     if (bulk != NULL) {

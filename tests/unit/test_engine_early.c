@@ -24,6 +24,7 @@ static const char *const names[COLLS] = {"a", "b", "c"};
 static struct model model;
 static struct ftk_random rng;
 static kiln_db *db;
+static unsigned ranges_left; /* with more of them in the log a get would wait */
 static const char *_Atomic held_at;
 static _Atomic bool is_held, was_waited_for;
 
@@ -104,6 +105,13 @@ change(kiln_txn *txn)
         memset(model.versions[c], 0, sizeof(model.versions[c]));
         if (what == 0)
             model.colls[c] = 0;
+    } else if (what < 6 && model.colls[c] != 0 && ranges_left > 0) {
+        uint64_t high = key + ftk_random_below(&rng, KEYS - key + 1);
+        static_assert(KEYS < 256, "such keys are in the order of their numbers");
+        OK(kiln_delete_range(txn, model.colls[c], &(kiln_slice){&key, sizeof(key)},
+                             high < KEYS ? &(kiln_slice){&high, sizeof(high)} : NULL, NULL));
+        memset(&model.versions[c][key], 0, (high - key) * sizeof(model.versions[c][0]));
+        ranges_left--;
     } else if (what < 100 && model.versions[c][key] != 0) {
         OK(kiln_delete(txn, model.colls[c], &key, sizeof(key)));
         model.versions[c][key] = 0;
@@ -147,6 +155,7 @@ transact(bool commits)
 static void
 work_and_crash(void)
 {
+    ranges_left = 16;
     OK(kiln_checkpoint(db));
     for (unsigned i = 0; i < 6; i++)
         transact(i == 0 || ftk_random_below(&rng, 4) != 0);
@@ -336,6 +345,52 @@ waiting_call(kiln_txn *txn, unsigned which)
     }
 }
 
+/* The index of the log has no answer to these, and must not give the old one. */
+static void
+what_the_log_has_in_parts_is_left_to_the_replay(void)
+{
+    static uint8_t large[9000];
+    kiln_coll coll, found;
+    uint64_t size = sizeof(large);
+    kiln_txn *txn;
+    bool waits;
+
+    open_held(NULL, 0);
+    txn = engine_begin(db, KILN_WRITE);
+    coll = engine_coll(txn, "old");
+    OK(kiln_put(txn, coll, "spliced", 7, large, sizeof(large), 0));
+    OK(engine_put(txn, coll, "gone", "1"));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_value_append(txn, coll, "spliced", 7, &(kiln_slice){"x", 1}, NULL));
+    OK(kiln_delete_range(txn, coll, NULL, &(kiln_slice){"h", 1}, NULL));
+    for (unsigned i = 0; i < 16; i++) {
+        OK(engine_put(txn, coll, "z", "1"));
+        OK(kiln_delete_range(txn, coll, &(kiln_slice){"z", 1}, NULL, NULL));
+    }
+    OK(kiln_value_append(txn, coll, "spliced", 7, &(kiln_slice){"x", 1}, &size));
+    OK(engine_put(txn, coll, "plain", "1"));
+    OK(kiln_coll_rename(txn, coll, "new"));
+    OK(kiln_txn_commit(txn));
+    db_abandon(db);
+    open_held(AT_START, 0);
+    txn = engine_begin(db, KILN_READ);
+    CHECK_VALUE(txn, coll, "plain", "1");
+    waits = !early_get(txn, coll, (kiln_slice){"spliced", 7}, &(kiln_slice){0}) &&
+            !early_get(txn, coll, (kiln_slice){"gone", 4}, &(kiln_slice){0}) &&
+            !early_coll(txn, (kiln_slice){"old", 3}, &found);
+    CHECK(waits);
+    let_go();
+    OK(kiln_value_size(txn, coll, "spliced", 7, &size));
+    CHECK_EQ(size, sizeof(large) + 2);
+    CHECK_VALUE(txn, coll, "gone", NULL);
+    STATUS(kiln_coll_open(txn, "old", 0, &found), KILN_NOTFOUND);
+    CHECK_EQ(engine_coll(txn, "new"), coll);
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+}
+
 static void
 other_calls_wait_for_the_replay(void)
 {
@@ -461,5 +516,7 @@ TEST_MAIN("engine_early", TEST(a_database_that_was_killed_at_its_quota_opens),
           TEST(a_shortage_that_passes_does_not_fail_the_replay),
           TEST(gets_see_what_was_committed_before_during_and_behind_the_replay),
           TEST(an_early_reader_keeps_its_state_and_its_values),
-          TEST(sizes_and_pieces_of_large_values_do_not_wait), TEST(other_calls_wait_for_the_replay),
+          TEST(sizes_and_pieces_of_large_values_do_not_wait),
+          TEST(what_the_log_has_in_parts_is_left_to_the_replay),
+          TEST(other_calls_wait_for_the_replay),
           TEST(a_replay_that_fails_shows_no_old_state_and_loses_nothing))

@@ -84,6 +84,76 @@ call_clear(struct run *run)
 }
 
 static kiln_status
+range_delete(struct run *run, kiln_coll coll, uint64_t from, uint64_t to)
+{
+    uint8_t low[8], high[8];
+
+    engine_key(from, low);
+    engine_key(to, high);
+    return kiln_delete_range(run->txn, coll, &(kiln_slice){low, 8}, &(kiln_slice){high, 8}, NULL);
+}
+
+static kiln_status
+call_delete_range(struct run *run)
+{
+    return range_delete(run, run->small, 7, SMALL_KEYS - 7);
+}
+
+static kiln_status
+call_delete_range_large(struct run *run)
+{
+    return range_delete(run, run->large, 1, LARGE_KEYS - 1);
+}
+
+static kiln_status
+call_rename(struct run *run)
+{
+    return kiln_coll_rename(run->txn, run->small, "renamed");
+}
+
+static kiln_status
+call_append(struct run *run)
+{
+    uint8_t key[8];
+
+    engine_key(3, key);
+    return kiln_value_append(run->txn, run->large, key, 8, &(kiln_slice){"more", 4}, NULL);
+}
+
+static kiln_status
+call_swap(struct run *run)
+{
+    return kiln_compare_swap(run->txn, run->small, "new", 3, NULL, &(kiln_slice){"value", 5});
+}
+
+static int
+halve(void *context, kiln_slice *value)
+{
+    (void)context;
+    value->size /= 2;
+    return 0;
+}
+
+static kiln_status
+call_merge(struct run *run)
+{
+    uint8_t key[8];
+
+    engine_key(3, key);
+    return kiln_merge(run->txn, run->large, key, 8, halve, NULL);
+}
+
+static kiln_status
+call_split(struct run *run)
+{
+    uint8_t bytes[24];
+    size_t offsets[7];
+    kiln_entries points = {sizeof(points), 0, bytes, sizeof(bytes), offsets, 3, 0, 0};
+
+    return kiln_range_split(run->txn, run->small, NULL, NULL, &points);
+}
+
+static kiln_status
 call_drop(struct run *run)
 {
     return kiln_coll_drop(run->txn, run->small);
@@ -476,6 +546,14 @@ static const struct call calls[] = {
     {"read of a large value", 0, NULL, call_read_large},
     {"collection", 0, change, call_make},
     {"clear", 0, change, call_clear},
+    {"delete of a range", 0, change, call_delete_range},
+    {"delete of a range in scopes", 0, in_scopes, call_delete_range},
+    {"delete of a range of large values", 0, NULL, call_delete_range_large},
+    {"rename", 0, change, call_rename},
+    {"append to a large value", 0, NULL, call_append},
+    {"swap", 0, NULL, call_swap},
+    {"merge of a large value", 0, NULL, call_merge},
+    {"split points", 0, NULL, call_split},
     {"drop", 0, change, call_drop},
     {"drop in scopes", 0, in_scopes, call_drop},
     {"list", 0, NULL, call_list},

@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/api/api_change.c -- kiln_collections.h: a new value that is made of the old one. */
+#include <string.h>
+
+#include "engine/api/api_internal.h"
+#include "engine/api/api_lent.h"
+#include "engine/tree/tree.h"
+
+/* What a call works with.  Its key is a copy: it may have been lent, and other values are read
+ * before it is put. */
+struct change {
+    struct tree *tree;
+    kiln_slice key;
+    struct api_lent lent;
+    uint8_t key_bytes[KILN_KEY_MAX];
+};
+
+/* change_end follows, whatever the status. */
+static ftk_status
+change_begin(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct change *change)
+{
+    ftk_status rc;
+
+    change->lent = (struct api_lent){0};
+    FTK_TRY(api_key_check(key.data, key.size));
+    change->key = (kiln_slice){memcpy(change->key_bytes, key.data, key.size), key.size};
+    rc = api_write_begin(txn, coll, &change->tree);
+out:
+    return rc;
+}
+
+/* Values of the call are checked; those that were lent are replaced by copies. */
+static ftk_status
+values_take(kiln_txn *txn, struct change *change, kiln_slice *values, size_t count)
+{
+    ftk_status rc;
+
+    for (size_t i = 0; i < count; i++) {
+        if (values[i].data == NULL && values[i].size > 0)
+            return FTK_FAIL(FTK_INVALID, "a value of %zu bytes has no data", values[i].size);
+        if (values[i].size > KILN_VALUE_MAX)
+            return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes", values[i].size);
+    }
+    change->lent.values = values;
+    rc = api_lent_copy(txn, &change->lent, count);
+    if (change->lent.values != values)
+        memcpy(values, change->lent.values, count * sizeof(*values));
+    change->lent.values = NULL;
+    return rc;
+}
+
+static kiln_status
+change_end(kiln_txn *txn, struct change *change, ftk_status rc)
+{
+    api_lent_free(&change->lent);
+    return api_write_answer(txn, rc);
+}
+
+/* ---- append, overwrite ----------------------------------------------------------------------- */
+
+static kiln_status
+splice_call(kiln_txn *txn, kiln_coll coll, struct value_splice splice, uint64_t *size_out)
+{
+    struct change change;
+    uint64_t size = 0;
+    ftk_status rc;
+
+    FTK_TRY(change_begin(txn, coll, splice.key, &change));
+    FTK_TRY(values_take(txn, &change, &splice.bytes, 1));
+    splice.key = change.key;
+    rc = value_splice(txn, change.tree, splice, &size);
+out:
+    if (size_out != NULL)
+        *size_out = size;
+    return change_end(txn, &change, rc);
+}
+
+kiln_status
+kiln_value_append(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
+                  const kiln_slice *bytes, uint64_t *size_out)
+{
+    struct value_splice splice = {.key = {key, key_size}, .appends = true};
+
+    if (bytes != NULL)
+        splice.bytes = *bytes;
+    return splice_call(txn, coll, splice, size_out);
+}
+
+kiln_status
+kiln_value_overwrite(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
+                     uint64_t offset, const kiln_slice *bytes)
+{
+    struct value_splice splice = {.key = {key, key_size}, .offset = offset};
+
+    if (bytes != NULL)
+        splice.bytes = *bytes;
+    return splice_call(txn, coll, splice, NULL);
+}
+
+/* ---- compare and swap ------------------------------------------------------------------------ */
+
+kiln_status
+kiln_compare_swap(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
+                  const kiln_slice *expected, const kiln_slice *desired)
+{
+    const kiln_slice absent = {NULL, 0};
+    kiln_slice values[2] = {expected != NULL ? *expected : absent,
+                            desired != NULL ? *desired : absent};
+    struct change change;
+    ftk_status rc;
+
+    FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
+    FTK_TRY(values_take(txn, &change, values, 2));
+    rc = value_swap(txn, change.tree, change.key, values[0], values[1]);
+out:
+    return change_end(txn, &change, rc);
+}
+
+/* ---- merge ----------------------------------------------------------------------------------- */
+
+struct program_merge {
+    kiln_txn *txn;
+    struct change *change;
+    int (*merge)(void *context, kiln_slice *value_inout);
+    void *context;
+};
+
+static ftk_status
+program_merge(void *context, kiln_slice *value)
+{
+    const struct program_merge *program = context;
+
+    if (program->merge(program->context, value) != 0)
+        return FTK_ANSWER(FTK_CANCELED, "merge: stopped by its function");
+    return values_take(program->txn, program->change, value, 1);
+}
+
+kiln_status
+kiln_merge(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
+           int (*merge)(void *context, kiln_slice *value_inout), void *context)
+{
+    struct change change;
+    struct program_merge program = {txn, &change, merge, context};
+    const struct value_merger merger = {program_merge, &program, KILN_LENT_VALUE_MAX, FTK_TOOBIG};
+    ftk_status rc;
+
+    FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
+    rc = merge != NULL ? value_merge(txn, change.tree, change.key, &merger)
+                       : FTK_FAIL(FTK_INVALID, "merge: no function to call");
+out:
+    return change_end(txn, &change, rc);
+}
+
+struct counter {
+    int64_t delta, sum;
+    uint8_t bytes[8];
+};
+
+static ftk_status
+counter_merge(void *context, kiln_slice *value)
+{
+    struct counter *counter = context;
+    int64_t old = 0;
+
+    if (value->data != NULL && value->size != sizeof(counter->bytes))
+        return FTK_FAIL(FTK_CONSTRAINT, "a value of %zu bytes is no counter", value->size);
+    if (value->data != NULL)
+        old = (int64_t)ftk_get_le64(value->data);
+    if (counter->delta > 0 ? old > INT64_MAX - counter->delta : old < INT64_MIN - counter->delta)
+        return FTK_FAIL(FTK_TOOBIG, "the counter is %lld: the sum does not fit 64 bits",
+                        (long long)old);
+    counter->sum = old + counter->delta;
+    ftk_put_le64(counter->bytes, (uint64_t)counter->sum);
+    *value = (kiln_slice){counter->bytes, sizeof(counter->bytes)};
+    return FTK_OK;
+}
+
+kiln_status
+kiln_counter_add(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, int64_t delta,
+                 int64_t *sum_out)
+{
+    struct counter counter = {.delta = delta};
+    const struct value_merger merger = {counter_merge, &counter, sizeof(counter.bytes),
+                                        FTK_CONSTRAINT};
+    struct change change;
+    ftk_status rc;
+
+    FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
+    rc = value_merge(txn, change.tree, change.key, &merger);
+out:
+    if (sum_out != NULL)
+        *sum_out = rc == FTK_OK ? counter.sum : 0;
+    return change_end(txn, &change, rc);
+}
