@@ -252,7 +252,7 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * last checkpoint was not written: what was committed is in the log and is recovered by the next
  * open.
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
- * kiln_compact, unless KILN_NO_COMPACT: about 128 MiB are moved at most, the last of the file
+ * kiln_compact, but no leaf is filled, unless KILN_NO_COMPACT: about 128 MiB are moved at most, the last of the file
  * first, and 1 GiB is looked through for them; a later close goes on.  Of what can fail in that,
  * only a write or a sync is an error of the close.
  */
@@ -332,15 +332,16 @@ KILN_API kiln_status kiln_warm(kiln_db *db, uint64_t bytes,
                                void *context);
 
 /*
- * Give the free pages of data.kdb back to the file system: what lies at its end is moved to the
- * front, checkpoints are written, and the file is cut.  Contents do not change, nothing is logged,
- * and a crash at any moment loses nothing.  Pages are moved as they are, not filled.
+ * Give the free space of data.kdb back to the file system: all leaves are read and sparse ones are
+ * filled, what lies at the end of the file is moved to the front, checkpoints are written, and the
+ * file is cut.  Contents do not change, nothing is logged, and a crash at any moment loses nothing.
  * Returns when it is done; others read and write meanwhile.  It works in write transactions of
- * about a megabyte each, so the caller must have none open; a large value is moved in one, whatever
- * its size.  What a read transaction still sees stays, and so does a large value for which no room
+ * a megabyte at most, and of about sixteen pages while another writer waits, so the caller must
+ * have none open; a large value is moved in one, whatever its size.
+ * What a read transaction still sees stays, and so does a large value for which no room
  * is free in one piece: the file is cut behind them, and the call returns KILN_OK.  The next write
  * makes the file grow ahead of its pages again.
- * progress may be NULL; done, total: bytes to be moved; not 0: cancel (KILN_CANCELED).  It may do
+ * progress may be NULL; done, total: bytes in use, about; not 0: cancel (KILN_CANCELED).  It may do
  * all that those of kiln_check may.  The last call has done == total.  After an error what was
  * moved stays so, and the next call goes on.
  * errors: KILN_READONLY, KILN_STATE (another is under way), KILN_TIMEOUT (options.txn_timeout_ms),

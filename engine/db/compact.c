@@ -5,6 +5,7 @@
 #include "engine/db/early.h"
 #include "engine/db/log_place.h"
 #include "engine/db/txn.h"
+#include "engine/page/node_pack.h"
 #include "engine/tree/tree_move.h"
 #include "ftk/mem.h"
 
@@ -24,17 +25,21 @@ struct compaction {
     struct space_plan plan; /* of this round */
     uint64_t left;          /* from the cut up to this page nothing is live any more */
     uint64_t total;         /* pages that the first round was to move */
+    uint64_t live;          /* pages at the beginning */
+    bool filling;           /* this pass fills leaves; else it moves pages */
     struct tree_move move;
 };
 
+/* So much of this part of the work is done.  The whole is as many pages as were live: one half
+ * for filling, the other for moving. */
 static ftk_status
-tell(const struct compaction *compaction, uint64_t done)
+tell(const struct compaction *compaction, uint64_t part, uint64_t parts)
 {
     const struct compact_options *options = compaction->options;
-    uint64_t page_bytes = compaction->db->page_bytes, total = compaction->total;
+    uint64_t page_bytes = compaction->db->page_bytes, total = compaction->live;
+    double share = part < parts ? (double)part / (double)parts : 1;
+    uint64_t done = (uint64_t)((double)total * (share + !compaction->filling) / 2);
 
-    if (done > total)
-        done = total;
     if (options->progress == NULL ||
         options->progress(options->context, done * page_bytes, total * page_bytes) == 0)
         return FTK_OK;
@@ -49,6 +54,15 @@ turn_take(kiln_db *db)
     return rc != FTK_OK ? rc : db_writer_lock(db, db->options.txn_timeout_ms);
 }
 
+static uint64_t
+pages_live(kiln_db *db)
+{
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    return space.pages_live;
+}
+
 /* ---- steps ----------------------------------------------------------------------------------- */
 
 static ftk_status
@@ -59,7 +73,7 @@ tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
 }
 
 static ftk_status
-step_find(struct compaction *compaction, kiln_coll coll)
+step_find(struct compaction *compaction, kiln_coll coll, bool *due_out)
 {
     kiln_txn *txn = NULL;
     struct tree *tree;
@@ -67,7 +81,12 @@ step_find(struct compaction *compaction, kiln_coll coll)
 
     FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
     FTK_TRY(tree_of(txn, coll, &tree));
-    rc = tree_move_find(txn, tree, &compaction->move);
+    if (compaction->filling) {
+        rc = tree_refill_find(txn, tree, &compaction->move, due_out);
+    } else {
+        rc = tree_move_find(txn, tree, &compaction->move);
+        *due_out = compaction->move.count > 0;
+    }
 out:
     if (txn != NULL)
         txn_abort(txn);
@@ -85,7 +104,10 @@ step_apply(struct compaction *compaction, kiln_coll coll)
     txn->writer.logs = false;
     FTK_TRY(in_place_end(txn));
     FTK_TRY(tree_of(txn, coll, &tree));
-    FTK_TRY(tree_move_apply(txn, tree, &compaction->move));
+    if (compaction->filling)
+        FTK_TRY(tree_refill_apply(txn, tree, &compaction->move));
+    else
+        FTK_TRY(tree_move_apply(txn, tree, &compaction->move));
     rc = txn_commit(txn);
     txn = NULL;
 out:
@@ -100,6 +122,8 @@ goes_on(struct compaction *compaction)
 {
     kiln_db *db = compaction->db;
 
+    if (compaction->filling)
+        return true;
     compaction->left = space_live_next(db->space, compaction->left, compaction->plan.end);
     return compaction->left < compaction->plan.end &&
            compaction->move.seen < compaction->options->seen_bytes_max / db->page_bytes;
@@ -114,10 +138,12 @@ pass_tree(struct compaction *compaction, kiln_coll coll)
     move->next.size = 0;
     move->ended = false;
     while (!move->ended && goes_on(compaction)) {
-        FTK_TRY(step_find(compaction, coll));
-        if (move->count > 0)
+        bool due = false;
+        FTK_TRY(step_find(compaction, coll, &due));
+        for (; due; due = !compaction->filling && move->applied < move->count)
             FTK_TRY(step_apply(compaction, coll));
-        FTK_TRY(tell(compaction, move->moved));
+        FTK_TRY(compaction->filling ? tell(compaction, move->seen, compaction->live)
+                                    : tell(compaction, move->moved, compaction->total));
     }
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped meanwhile */
@@ -169,6 +195,31 @@ settle(struct compaction *compaction)
     compaction->left = compaction->move.cut = compaction->plan.cut;
     compaction->move.moved_max = most + most / 4; /* a value may begin in front of the cut */
 out:
+    return rc;
+}
+
+/* On a full disk the leaves that were spared make room for the next pass, as long as there are
+ * some; then moving is all that can be done. */
+static ftk_status
+leaves_fill(struct compaction *compaction)
+{
+    struct tree_move *move = &compaction->move;
+    uint64_t before;
+    ftk_status rc;
+
+    FTK_TRY(ftk_alloc(node_pack_memory(compaction->db->page_bytes), &move->pack_memory));
+    compaction->filling = true;
+    do {
+        before = pages_live(compaction->db);
+        FTK_TRY(settle(compaction));
+        rc = pass(compaction, false);
+    } while (rc == FTK_NOSPACE && pages_live(compaction->db) < before);
+    if (rc == FTK_NOSPACE)
+        rc = FTK_OK;
+out:
+    compaction->filling = false;
+    move->seen = 0;
+    ftk_free(move->pack_memory);
     return rc;
 }
 
@@ -224,9 +275,12 @@ compact_run(kiln_db *db, const struct compact_options *options)
     FTK_TRY(turn_take(db));
     space_pack_begin(db->space);
     db_writer_unlock(db);
+    compaction->live = pages_live(db);
+    if (options->fills)
+        FTK_TRY(leaves_fill(compaction));
     FTK_TRY(rounds_run(compaction));
     FTK_TRY(file_cut(db));
-    (void)tell(compaction, compaction->total); /* the whole, exactly */
+    (void)tell(compaction, 1, 1); /* the whole, exactly */
 out:
     space_pack_end(db->space);
     ftk_free(compaction);
@@ -266,7 +320,7 @@ kiln_status
 kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
              void *context)
 {
-    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context};
+    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true};
     ftk_status rc = db_check_caller(db);
 
     if (rc == FTK_OK && db->read_only)

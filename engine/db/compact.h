@@ -10,6 +10,7 @@ struct compact_options {
     uint64_t seen_bytes_max;  /* of pages that are looked through for what is to be moved */
     int (*progress)(void *context, uint64_t done, uint64_t total); /* may be NULL */
     void *context;
+    bool fills; /* first all leaves are read, and sparse ones are filled */
 };
 /* As kiln_compact, of a database that is open for writing. */
 ftk_status compact_run(kiln_db *db, const struct compact_options *options);

@@ -362,6 +362,21 @@ bool tree_repack_extend(const kiln_txn *txn, const struct tree *tree, const stru
 uint32_t tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
                      const struct tree_repack *repack);
 
+/* Neighbours under one parent, from the path's leaf on, become fewer leaves that are full. */
+enum { TREE_REFILL_LEAVES = 15 };
+struct tree_refill {
+    void *memory;      /* of node_pack_memory */
+    uint32_t leaves;   /* up to so many; out: so many are replaced */
+    uint8_t *last_key; /* NODE_KEY_MAX bytes; out: the first key of the last new leaf */
+    uint32_t last_key_size;
+};
+/* Bytes that a leaf has free for more entries like its own; 0: too few to be worth filling. */
+uint32_t tree_leaf_room(struct node leaf);
+uint32_t tree_refill_pages(const struct tree *tree); /* to be prepared */
+/* Inside an epoch; the path is stale then.  False: no page would be spared, nothing has changed. */
+bool tree_refill(kiln_txn *txn, struct tree *tree, struct tree_path *path,
+                 struct tree_refill *refill);
+
 /* ---- engine/tree/tree_batch.c: these do log; values are small ---- */
 ftk_status tree_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count,
                             uint64_t *deleted_out);

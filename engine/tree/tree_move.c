@@ -4,12 +4,13 @@
 
 enum {
     SEEN_PAGES = 2048, /* by one search: it pins a snapshot, and cannot be canceled */
+    KEYS_MIN = 16,     /* of a step, before it gives way to a writer who waits */
     CACHE_PART = 16,   /* no more of the cache is read before it is needed */
 };
 
-static ftk_status
-descend_to(kiln_txn *txn, const struct tree *tree, const struct tree_move_key *key,
-           struct tree_path *path_out)
+ftk_status
+tree_move_descend(kiln_txn *txn, const struct tree *tree, const struct tree_move_key *key,
+                  struct tree_path *path_out)
 {
     if (key->size == 0)
         return tree_descend_edge(txn, tree, false, CACHE_SCAN, path_out);
@@ -187,7 +188,7 @@ leaf_search(struct search *search)
     struct tree_path path;
     uint64_t leaf;
     bool more, full;
-    ftk_status rc = descend_to(txn, search->tree, &move->next, &path);
+    ftk_status rc = tree_move_descend(txn, search->tree, &move->next, &path);
 
     if (rc != FTK_OK)
         return rc;
@@ -219,7 +220,7 @@ tree_move_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move)
     search.pages_max =
         (uint32_t)(part < TREE_MOVE_BYTES ? part : TREE_MOVE_BYTES) / txn->db->page_bytes;
     FTK_ASSERT(!txn->write && search.pages_max > 0);
-    move->count = 0;
+    move->count = move->applied = 0;
     move->pages = 0;
     move->ended = tree->height == 0;
     while (rc == FTK_OK && !move->ended && move->pages < search.pages_max && move->seen < seen_max)
@@ -285,12 +286,16 @@ tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move)
     ftk_status rc = FTK_OK;
 
     FTK_ASSERT(txn->write && txn->window == NULL);
-    for (uint32_t i = 0; i < move->count && tree->height > 0; i++) {
-        const struct tree_move_key *key = &move->keys[i];
+    if (tree->height == 0)
+        move->applied = move->count;
+    for (uint32_t i = 0; move->applied < move->count; i++) {
+        if (i >= KEYS_MIN && db_writer_is_awaited(txn->db))
+            break;
+        const struct tree_move_key *key = &move->keys[move->applied++];
         uint8_t ref[LARGE_REF_BYTES];
         struct tree_path path;
         FTK_TRY(txn_prepare(txn, tree_pages_needed(tree), false));
-        FTK_TRY(descend_to(txn, tree, key, &path));
+        FTK_TRY(tree_move_descend(txn, tree, key, &path));
         bool large = key->value && path.exact && tree_large_at(txn, &path, ref);
         if (!large)
             path_move(txn, tree, move, &path);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/tree/tree_move.h -- pages and large values that lie behind a cut are moved to the
- * front of the file, a step at a time: engine/tree/README.md, "Moving".
+ * front of the file, and sparse leaves are filled, a step at a time: engine/tree/README.md,
+ * "Moving" and "Filling".
  */
 #ifndef ENGINE_TREE_MOVE_H
 #define ENGINE_TREE_MOVE_H
@@ -21,20 +22,34 @@ struct tree_move {
     bool all_leaves;      /* those in front of the cut are searched for large values, too */
     uint64_t moved_max;   /* a large value stays that would bring `moved` beyond this */
     uint64_t seen, moved; /* pages, of all steps */
+    void *pack_memory;    /* for filling: of node_pack_memory */
 
     struct tree_move_key next; /* where the search goes on */
     bool ended;                /* it has come to the end of the tree */
     uint32_t count;            /* of this step: keys, */
+    uint32_t applied;          /* of which so many are done, */
     uint64_t pages;            /* and the pages that they stand for */
     struct tree_move_key keys[TREE_MOVE_KEYS];
 };
+
+/* To the leaf of a key, as tree_descend. */
+ftk_status tree_move_descend(kiln_txn *txn, const struct tree *tree,
+                             const struct tree_move_key *key, struct tree_path *path_out);
 
 /* By a reader: the keys of the next step, which may be none; their pages are read.  errors: of
  * reading. */
 ftk_status tree_move_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move);
 /* By a writer without a window, while the space map packs: what these keys lead to now is moved,
- * where it lies behind the cut and there is room in front of it.  Logs nothing.  After an error the
- * transaction must be aborted. */
+ * where it lies behind the cut and there is room in front of it.  Logs nothing.  It ends early when
+ * another writer waits: move->applied tells.  After an error the transaction must be aborted. */
 ftk_status tree_move_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move);
+
+/* By a reader: the leaves from move->next on are read, and those that are full enough are passed.
+ * *due_out: a run begins there that is worth filling.  errors: of reading. */
+ftk_status tree_refill_find(kiln_txn *txn, const struct tree *tree, struct tree_move *move,
+                            bool *due_out);
+/* By a writer without a window: that run is filled, and some more while no other writer waits.
+ * Logs nothing.  After an error the transaction must be aborted. */
+ftk_status tree_refill_apply(kiln_txn *txn, struct tree *tree, struct tree_move *move);
 
 #endif

@@ -246,7 +246,14 @@ plan_suits(const struct plan *plan, struct node parent)
             return false;
         used += node_cost(parent.page, size - node_prefix_bytes(parent.page), &none);
     }
-    return used <= parent.bytes && node_count(parent.page) - plan->leaves + plan->parts > 1;
+    return used <= parent.bytes;
+}
+
+/* The parent keeps two children: nobody looks after one that has a single child behind a put. */
+static bool
+plan_branches(const struct plan *plan, struct node parent)
+{
+    return node_count(parent.page) - plan->leaves + plan->parts > 1;
 }
 
 /* ---- the change ------------------------------------------------------------------------------ */
@@ -343,6 +350,7 @@ tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
         return 0;
     plan_leaves(txn, path, repack, &plan);
     if (plan.puts == 0 || !plan_parts(&plan) || !plan_suits(&plan, parent) ||
+        !plan_branches(&plan, parent) ||
         !txn_is_prepared(txn, pages_needed(tree, plan.leaves, plan.parts), false))
         return 0;
     walk->leaf = plan.first > 0 ? page_ref_id(node_child(parent.page, plan.first - 1)) : 0;
@@ -354,4 +362,70 @@ tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
     parent_change(txn, tree, path, &plan, pages);
     tree->keys += plan.pack.added;
     return plan.puts;
+}
+
+/* ---- without new keys ------------------------------------------------------------------------ */
+
+static_assert((int)TREE_REFILL_LEAVES <= (int)LEAVES_MAX, "a plan has room for a run");
+
+uint32_t
+tree_leaf_room(struct node leaf)
+{
+    uint32_t count = node_count(leaf.page), room = leaf.bytes - node_used_bytes(leaf);
+
+    if (count == 0 || room < leaf.bytes / FREE_PART / 2)
+        return 0;
+    return room - room % (node_entry_bytes(leaf) / count);
+}
+
+uint32_t
+tree_refill_pages(const struct tree *tree)
+{
+    return pages_needed(tree, TREE_REFILL_LEAVES, TREE_REFILL_LEAVES);
+}
+
+/* Full leaves at the end of the run would be written anew for nothing. */
+static void
+plan_run(const kiln_txn *txn, const struct tree_path *path, const struct tree_refill *refill,
+         struct plan *plan)
+{
+    uint32_t leaves = 0, none = 0;
+
+    plan->first = path->pos[path->depth - 2];
+    for (uint32_t i = 0; i < refill->leaves; i++) {
+        if ((plan->leaf[i] = sibling(txn, path, plan->first + i)) == 0)
+            break;
+        if (tree_leaf_room(tree_node(txn, plan->leaf[i])) > 0)
+            leaves = i + 1;
+    }
+    node_pack_init(&plan->pack, refill->memory, tree_node(txn, path->page[path->depth - 1]));
+    for (plan->leaves = 0; plan->leaves < leaves; plan->leaves++) {
+        struct node leaf = tree_node(txn, plan->leaf[plan->leaves]);
+        if (!node_pack_add(&plan->pack, leaf, NULL, &none, false))
+            break;
+        plan->birth[plan->leaves] = node_birth(leaf.page);
+    }
+}
+
+bool
+tree_refill(kiln_txn *txn, struct tree *tree, struct tree_path *path, struct tree_refill *refill)
+{
+    struct tree_walk *walk = txn_walk(txn, tree);
+    uint64_t pages[PARTS_MAX];
+    struct plan plan;
+
+    FTK_ASSERT(path->depth > 1 && refill->leaves <= TREE_REFILL_LEAVES);
+    plan_run(txn, path, refill, &plan);
+    if (plan.leaves < 2 || !plan_parts(&plan) || plan.parts >= plan.leaves ||
+        !plan_suits(&plan, tree_node(txn, path->page[path->depth - 2])) ||
+        !txn_is_prepared(txn, pages_needed(tree, plan.leaves, plan.parts), false))
+        return false;
+    tree_own_parents(txn, tree, path);
+    pages_replace(txn, tree, &plan, pages);
+    walk->leaf = 0; /* no walk of puts has been here */
+    walk->repacked = false;
+    parent_change(txn, tree, path, &plan, pages);
+    refill->leaves = plan.leaves;
+    refill->last_key_size = node_key(tree_node(txn, pages[plan.parts - 1]), 0, refill->last_key);
+    return true;
 }

@@ -234,5 +234,7 @@ db_birth_take(kiln_db *db)
 /* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT. */
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
 void db_writer_unlock(kiln_db *db);
+/* Somebody waits for the turn that the caller has. */
+bool db_writer_is_awaited(kiln_db *db);
 
 #endif

@@ -78,3 +78,14 @@ db_writer_unlock(kiln_db *db)
     }
     ftk_mutex_unlock(&db->queue_mutex);
 }
+
+bool
+db_writer_is_awaited(kiln_db *db)
+{
+    bool awaited;
+
+    ftk_mutex_lock(&db->queue_mutex);
+    awaited = db->queue_first != NULL;
+    ftk_mutex_unlock(&db->queue_mutex);
+    return awaited;
+}

@@ -82,7 +82,7 @@ groups_are_given_back_in_steps_that_log_nothing(void)
     STATUS(kiln_compact(db, watch_step, &canceled), KILN_CANCELED);
     engine_check(db);
     OK(kiln_compact(db, watch_step, &watch));
-    CHECK(watch.done == watch.total && watch.total > 5 * MIB && watch.total < canceled.total);
+    CHECK(watch.done == watch.total && watch.total > 5 * MIB && watch.total == canceled.total);
     CHECK_EQ(db->newest.lsn, lsn);
     check_small(db);
     OK(kiln_close(db));
