@@ -13,6 +13,7 @@
 #include "utils/kiln_command.h"
 
 #define LOCAL "cache rfl-dir "
+#define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"
 #define REMOTE "password-file timeout "
 
 static const struct utils_command commands[] = {
@@ -28,7 +29,20 @@ static const struct utils_command commands[] = {
     {"put", "DIR COLLECTION KEY VALUE | --file FILE [--create] [--insert] [--hex]",
      "Put a value, replacing the one that is there.", 3, 4, LOCAL "create insert hex file",
      utils_put},
-    {"delete", "DIR COLLECTION KEY [--hex]", "Delete a key.", 3, 3, LOCAL "hex", utils_delete},
+    {"delete", "DIR COLLECTION KEY | " RANGE " [--hex]",
+     "Delete a key; or those of a range, and write how many there were.", 2, 3,
+     LOCAL "from to prefix hex", utils_delete},
+    {"scan", "DIR COLLECTION " RANGE " [--reverse] [--limit N] [--keys]",
+     "Write the keys and values of a range, a line for each.", 2, 2,
+     LOCAL "from to prefix reverse limit keys hex json", utils_scan},
+    {"count", "DIR COLLECTION " RANGE " [--estimate]", "Write how many keys a range has.", 2, 2,
+     LOCAL "from to prefix estimate hex json", utils_count},
+    {"collection clear", "DIR COLLECTION", "Delete every key of a collection.", 2, 2, LOCAL,
+     utils_collection_clear},
+    {"collection drop", "DIR COLLECTION", "Remove a collection with all its keys.", 2, 2, LOCAL,
+     utils_collection_drop},
+    {"collection rename", "DIR COLLECTION NAME", "Give a collection another name.", 3, 3, LOCAL,
+     utils_collection_rename},
     {"dump", "DIR COLLECTION [--hex]", "Write all keys and values as lines that load reads.", 2, 2,
      LOCAL "hex", utils_dump},
     {"load", "DIR COLLECTION [--create] [--insert] [--hex] [--batch N]",

@@ -234,8 +234,17 @@ utils_delete(const struct utils_call *call)
     struct utils_session session;
     kiln_slice key;
     kiln_status status;
-    int result = argument_bytes(call, 2, &key);
+    bool ranged = utils_given(call, UTILS_FROM) || utils_given(call, UTILS_TO) ||
+                  utils_given(call, UTILS_PREFIX);
+    int result;
 
+    if (ranged == (call->argument_count == 3)) {
+        utils_complain(call, "either KEY, or a range by --from, --to or --prefix");
+        return UTILS_USAGE;
+    }
+    if (ranged)
+        return utils_delete_range(call);
+    result = argument_bytes(call, 2, &key);
     if (result == UTILS_OK)
         result = utils_begin(call, KILN_WRITE, &session);
     if (result != UTILS_OK)

@@ -17,7 +17,7 @@ run 0 help
 says out.txt "kiln check"
 
 # ---- help of each command: what it does and every option it takes, on standard output
-for command in check stat list get put delete dump load compact recover; do
+for command in check stat list get put delete scan count dump load compact recover; do
     run 0 $command --help
     says out.txt "usage: kiln $command "
     says out.txt '--rfl-dir DIR'

@@ -149,7 +149,7 @@ static const struct command readers[] = {
     {"dump", utils_dump, 0, 1, {"c"}},           {"dump", utils_dump, GIVEN(HEX), 1, {"c"}},
     {"check", utils_check, 0, 0, {NULL}},        {"stat", utils_stat, 0, 0, {NULL}},
     {"stat", utils_stat, GIVEN(JSON), 1, {"c"}}, {"list", utils_list, 0, 0, {NULL}},
-    {"get", utils_get, 0, 2, {"c", "key 7"}},
+    {"get", utils_get, 0, 2, {"c", "key 7"}},    {"scan", utils_scan, GIVEN(JSON), 1, {"c"}},
 };
 
 static const struct command writers[] = {
