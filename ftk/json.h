@@ -9,6 +9,7 @@
 #ifndef FTK_JSON_H
 #define FTK_JSON_H
 
+#include <inttypes.h>
 #include <jansson.h>
 #include <math.h>
 #include <stdbool.h>
@@ -39,11 +40,11 @@ ftk_json_text(const char *text)
     return value;
 }
 
-/* From 2^63 on, which jansson has no integers for, the nearest real number. */
+/* From 2^63 on, which jansson has no integers for, a string of its digits. */
 static inline json_t *
 ftk_json_count(uint64_t count)
 {
-    return count <= INT64_MAX ? json_integer((json_int_t)count) : json_real((double)count);
+    return count <= INT64_MAX ? json_integer((json_int_t)count) : json_sprintf("%" PRIu64, count);
 }
 
 /* null when it is not finite. */

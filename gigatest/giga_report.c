@@ -167,7 +167,7 @@ report_fail(struct giga_run *run, const char *path, int cause)
 /* What a file had is there until now. */
 static bool
 report_write(struct giga_run *run, struct giga_output *output,
-             void (*write)(struct giga_run *, FILE *))
+             bool (*write)(struct giga_run *, FILE *))
 {
     FILE *out = output->file;
     bool good = !output->regular || ftruncate(fileno(out), 0) == 0;
@@ -175,8 +175,7 @@ report_write(struct giga_run *run, struct giga_output *output,
 
     if (good) {
         errno = 0;
-        write(run, out);
-        good = fflush(out) == 0 && !ferror(out);
+        good = write(run, out) && fflush(out) == 0 && !ferror(out);
         cause = errno;
     }
     output->file = NULL;

@@ -37,7 +37,8 @@ bool giga_outputs_open(const char *json, const char *html, struct giga_output ou
 /* Write and close it.  False: could not be written; noted with giga_fail. */
 bool giga_report_json(struct giga_run *run, struct giga_output *output);
 bool giga_report_html(struct giga_run *run, struct giga_output *output);
-void giga_report_json_write(struct giga_run *run, FILE *out);
-void giga_report_html_write(struct giga_run *run, FILE *out);
+/* false: memory was refused. */
+bool giga_report_json_write(struct giga_run *run, FILE *out);
+bool giga_report_html_write(struct giga_run *run, FILE *out);
 
 #endif

@@ -12,9 +12,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "ftk/json.h"
 #include "ftk/number.h"
 #include "ftk/text.h"
-#include "gigatest/giga_json.h"
 #include "gigatest/giga_points.h"
 #include "gigatest/giga_report.h"
 #include "gigatest/giga_waits.h"
@@ -578,59 +578,48 @@ waits_draw(FILE *out, struct giga_run *run, const struct giga_points *points)
         plot_draw(out, &plots[i], points, &run->series);
 }
 
-static void
-data_column(struct giga_json *json, const char *key, const double *values, uint32_t count,
-            double scale)
+static json_t *
+data_column(const struct giga_points *points, const double *values, double scale)
 {
-    giga_json_begin(json, key, '[');
-    for (uint32_t i = 0; i < count; i++)
-        giga_json_real(json, NULL, round(values[i] / scale * 100) / 100);
-    giga_json_end(json, ']');
+    json_t *column = json_array();
+
+    for (uint32_t i = 0; i < points->count; i++) {
+        double value = round(values[i] / scale * 100) / 100;
+        bool whole = value >= 0 && value < 1e15 && value == floor(value); /* it needs no ".0" */
+
+        ftk_json_append(&column, whole ? ftk_json_count((uint64_t)value) : ftk_json_real(value));
+    }
+    return column;
 }
 
-/* For the cross-hair: one list of [name, values] for each plot, in the plots' order. */
-static void
+/* For the cross-hair: the columns of each plot by their names, in the plots' order. */
+static bool
 data_write(FILE *out, const struct giga_points *points)
 {
-    struct giga_json json = {.out = out};
-    uint32_t count = points->count;
+    json_t *json = json_pack(
+        "{so so s[{so} {so} {so so so} {so so so} {so so} {so so so}]}", "seconds",
+        ftk_json_real(points->seconds), "t", data_column(points, points->t, 1), "plots",
+        "objects/s", data_column(points, points->objects_per_second, 1), "MB/s",
+        data_column(points, points->device_bytes_per_second, 1e6), "dirty MiB",
+        data_column(points, points->dirty_bytes, 1048576), "used MiB",
+        data_column(points, points->used_bytes, 1048576), "log MiB",
+        data_column(points, points->log_bytes, 1048576), "p50 µs",
+        data_column(points, points->p50_us, 1), "p99 µs", data_column(points, points->p99_us, 1),
+        "max µs", data_column(points, points->max_us, 1), "missed/s",
+        data_column(points, points->missed_per_second, 1), "ahead/s",
+        data_column(points, points->ahead_per_second, 1), "pages ms/s",
+        data_column(points, points->read_wait, 1e6), "log ms/s",
+        data_column(points, points->log_wait, 1e6), "else ms/s",
+        data_column(points, points->other_wait, 1e6));
+    bool good;
 
     fputs("<script type=\"application/json\" id=data>", out);
-    giga_json_begin(&json, NULL, '{');
-    giga_json_real(&json, "seconds", points->seconds);
-    data_column(&json, "t", points->t, count, 1);
-    giga_json_begin(&json, "plots", '[');
-    giga_json_begin(&json, NULL, '{');
-    data_column(&json, "objects/s", points->objects_per_second, count, 1);
-    giga_json_end(&json, '}');
-    giga_json_begin(&json, NULL, '{');
-    data_column(&json, "MB/s", points->device_bytes_per_second, count, 1e6);
-    giga_json_end(&json, '}');
-    giga_json_begin(&json, NULL, '{');
-    data_column(&json, "dirty MiB", points->dirty_bytes, count, 1048576);
-    data_column(&json, "used MiB", points->used_bytes, count, 1048576);
-    data_column(&json, "log MiB", points->log_bytes, count, 1048576);
-    giga_json_end(&json, '}');
-    giga_json_begin(&json, NULL, '{');
-    data_column(&json, "p50 µs", points->p50_us, count, 1);
-    data_column(&json, "p99 µs", points->p99_us, count, 1);
-    data_column(&json, "max µs", points->max_us, count, 1);
-    giga_json_end(&json, '}');
-    giga_json_begin(&json, NULL, '{');
-    data_column(&json, "missed/s", points->missed_per_second, count, 1);
-    data_column(&json, "ahead/s", points->ahead_per_second, count, 1);
-    giga_json_end(&json, '}');
-    giga_json_begin(&json, NULL, '{');
-    data_column(&json, "pages ms/s", points->read_wait, count, 1e6);
-    data_column(&json, "log ms/s", points->log_wait, count, 1e6);
-    data_column(&json, "else ms/s", points->other_wait, count, 1e6);
-    giga_json_end(&json, '}');
-    giga_json_end(&json, ']');
-    giga_json_end(&json, '}');
+    good = ftk_json_print(out, json, JSON_COMPACT | JSON_REAL_PRECISION(10));
     fputs("</script>\n", out);
+    return good;
 }
 
-void
+bool
 giga_report_html_write(struct giga_run *run, FILE *out)
 {
     struct giga_points *points = malloc(sizeof(*points));
@@ -638,9 +627,10 @@ giga_report_html_write(struct giga_run *run, FILE *out)
     time_t started = (time_t)(run->start_wall_ns / 1000000000);
     struct tm local;
     char when[64];
+    bool good;
 
     if (points == NULL)
-        return;
+        return false;
     giga_figures_make(&figures, run);
     giga_points_make(points, &run->series);
     localtime_r(&started, &local);
@@ -666,7 +656,8 @@ giga_report_html_write(struct giga_run *run, FILE *out)
     fputs("</div><div><h2>Machine and build</h2>\n", out);
     machine_table(out, &figures.machine);
     fputs("</div></section>\n", out);
-    data_write(out, points);
+    good = data_write(out, points);
     fputs(giga_html_tail, out);
     free(points);
+    return good;
 }

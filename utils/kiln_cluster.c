@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "ftk/json.h"
 #include "ftk/number.h"
-#include "ftk/text.h"
 #include "utils/kiln_change.h"
 #include "utils/kiln_command.h"
 
@@ -184,62 +184,52 @@ table_print(const struct utils_view *view, const struct row *rows)
         row_print(view, &rows[i], width);
 }
 
-static void
-json_text(const char *name, const char *text)
+static json_t *
+member_json(const struct utils_view *view, const struct row *row)
 {
-    printf(", \"%s\": ", name);
-    ftk_json_write(stdout, text);
+    const struct utils_member *member = row->member;
+    const struct utils_view *own = &row->own;
+    json_t *json = json_object();
+
+    ftk_json_set(&json, "id", ftk_json_count(member->id));
+    ftk_json_set(&json, "uuid", ftk_json_text(member->uuid));
+    ftk_json_set(&json, "address", ftk_json_text(member->client));
+    ftk_json_set(&json, "peer_address", ftk_json_text(member->peer));
+    ftk_json_set(&json, "voter", json_boolean(member->voter));
+    ftk_json_set(&json, "leaving", json_boolean(member->leaving));
+    ftk_json_set(&json, "replaces", ftk_json_count(member->replaces));
+    ftk_json_set(&json, "connected", json_boolean(member->connected || member->id == view->id));
+    if (row->error[0] != 0) {
+        ftk_json_set(&json, "role", ftk_json_text("down"));
+        ftk_json_set(&json, "error", ftk_json_text(row->error));
+    } else {
+        ftk_json_set(&json, "role", ftk_json_text(member->voter ? own->role : "learner"));
+        ftk_json_set(&json, "version", ftk_json_text(own->version));
+        ftk_json_set(&json, "term", ftk_json_count(own->term));
+        ftk_json_set(&json, "durable", ftk_json_count(own->durable));
+        ftk_json_set(&json, "commit", ftk_json_count(own->commit));
+        ftk_json_set(&json, "applied", ftk_json_count(own->applied));
+        ftk_json_set(&json, "keys", ftk_json_count(own->keys));
+        ftk_json_set(&json, "fetching", json_boolean(own->fetching));
+        ftk_json_set(&json, "lacks_bytes", ftk_json_count(own->lacks_bytes));
+        ftk_json_set(&json, "stalled", json_boolean(own->stalled));
+    }
+    return json;
 }
 
-static void
-json_number(const char *name, uint64_t number)
-{
-    printf(", \"%s\": %" PRIu64, name, number);
-}
-
-static void
-json_flag(const char *name, bool flag)
-{
-    printf(", \"%s\": %s", name, flag ? "true" : "false");
-}
-
-static void
+/* false: memory was refused. */
+static bool
 json_print(const struct utils_view *view, const struct row *rows)
 {
-    printf("{\"leader\": %" PRIu64, utils_view_leads(view) ? view->id : 0);
-    json_text("cluster", view->cluster);
-    json_flag("changing", view->changing);
-    printf(", \"members\": [");
-    for (size_t i = 0; i < view->count; i++) {
-        const struct utils_member *member = rows[i].member;
-        const struct utils_view *own = &rows[i].own;
+    json_t *json = json_object(), *members = json_array();
 
-        printf("%s\n  {\"id\": %" PRIu64, i > 0 ? "," : "", member->id);
-        json_text("uuid", member->uuid);
-        json_text("address", member->client);
-        json_text("peer_address", member->peer);
-        json_flag("voter", member->voter);
-        json_flag("leaving", member->leaving);
-        json_number("replaces", member->replaces);
-        json_flag("connected", member->connected || member->id == view->id);
-        if (rows[i].error[0] != 0) {
-            json_text("role", "down");
-            json_text("error", rows[i].error);
-        } else {
-            json_text("role", member->voter ? own->role : "learner");
-            json_text("version", own->version);
-            json_number("term", own->term);
-            json_number("durable", own->durable);
-            json_number("commit", own->commit);
-            json_number("applied", own->applied);
-            json_number("keys", own->keys);
-            json_flag("fetching", own->fetching);
-            json_number("lacks_bytes", own->lacks_bytes);
-            json_flag("stalled", own->stalled);
-        }
-        putchar('}');
-    }
-    printf("\n]}\n");
+    ftk_json_set(&json, "leader", ftk_json_count(utils_view_leads(view) ? view->id : 0));
+    ftk_json_set(&json, "cluster", ftk_json_text(view->cluster));
+    ftk_json_set(&json, "changing", json_boolean(view->changing));
+    for (size_t i = 0; i < view->count; i++)
+        ftk_json_append(&members, member_json(view, &rows[i]));
+    ftk_json_set(&json, "members", members);
+    return ftk_json_print(stdout, json, JSON_INDENT(2));
 }
 
 int
@@ -264,10 +254,10 @@ utils_cluster_status(const struct utils_call *call)
         if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
             result = UTILS_DEGRADED;
     }
-    if (utils_given(call, UTILS_JSON))
-        json_print(&view, rows);
-    else
+    if (!utils_given(call, UTILS_JSON))
         table_print(&view, rows);
+    else if (!json_print(&view, rows))
+        return utils_complain(call, "there is no memory for JSON");
     return rc == FTK_OK ? result : UTILS_LEADERLESS;
 }
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gigatest/giga_json.h"
+#include "ftk/json.h"
 #include "gigatest/giga_report.h"
 #include "gigatest/giga_view.h"
 #include "tests/support/test.h"
@@ -62,165 +62,32 @@ run_invent(const char *db)
 
 /* What the report writes, as a text to be freed. */
 static char *
-written(void (*write)(struct giga_run *, FILE *))
+written(bool (*write)(struct giga_run *, FILE *))
 {
     char *text = NULL;
     size_t size = 0;
     FILE *out = open_memstream(&text, &size);
 
     REQUIRE(out != NULL);
-    write(&run, out);
+    CHECK(write(&run, out));
     fclose(out);
     return text;
 }
 
-/* ---- a checker of JSON (RFC 8259): the place behind one value, or NULL ----------------------- */
-
-static const char *json_value(const char *at, int depth);
-
-static const char *
-json_blank(const char *at)
+static bool
+summary_write(struct giga_run *whole, FILE *out)
 {
-    return at + strspn(at, " \t\r\n");
-}
-
-static const char *
-json_string(const char *at)
-{
-    if (*at++ != '"')
-        return NULL;
-    while (*at != '"') {
-        if ((unsigned char)*at < 0x20)
-            return NULL;
-        if (*at == '\\') {
-            at++;
-            if (*at == 'u')
-                at += strspn(at + 1, "0123456789abcdefABCDEF") >= 4 ? 4 : 0;
-            else if (*at == 0 || strchr("\"\\/bfnrt", *at) == NULL)
-                return NULL;
-        }
-        at++;
-    }
-    return at + 1;
-}
-
-static const char *
-json_number(const char *at)
-{
-    const char *start = at;
-
-    at += *at == '-';
-    if (!isdigit((unsigned char)*at) || (*at == '0' && isdigit((unsigned char)at[1])))
-        return NULL;
-    at += strspn(at, "0123456789");
-    if (*at == '.') {
-        if (!isdigit((unsigned char)at[1]))
-            return NULL;
-        at += 1 + strspn(at + 1, "0123456789");
-    }
-    if (*at == 'e' || *at == 'E') {
-        at += 1 + (at[1] == '+' || at[1] == '-');
-        if (!isdigit((unsigned char)*at))
-            return NULL;
-        at += strspn(at, "0123456789");
-    }
-    return at > start ? at : NULL;
-}
-
-static const char *
-json_group(const char *at, int depth)
-{
-    char closing = *at == '{' ? '}' : ']';
-    bool pairs = *at == '{';
-
-    at = json_blank(at + 1);
-    if (*at == closing)
-        return at + 1;
-    for (;;) {
-        if (pairs) {
-            at = json_string(json_blank(at));
-            at = at == NULL ? NULL : json_blank(at);
-            if (at == NULL || *at++ != ':')
-                return NULL;
-        }
-        at = json_value(json_blank(at), depth + 1);
-        if (at == NULL)
-            return NULL;
-        at = json_blank(at);
-        if (*at == closing)
-            return at + 1;
-        if (*at++ != ',')
-            return NULL;
-    }
-}
-
-static const char *
-json_value(const char *at, int depth)
-{
-    static const char *const words[] = {"true", "false", "null"};
-
-    if (depth > 50)
-        return NULL;
-    if (*at == '{' || *at == '[')
-        return json_group(at, depth);
-    if (*at == '"')
-        return json_string(at);
-    for (int i = 0; i < 3; i++) {
-        if (strncmp(at, words[i], strlen(words[i])) == 0)
-            return at + strlen(words[i]);
-    }
-    return json_number(at);
+    giga_report_text(whole, out);
+    return true;
 }
 
 static bool
 json_valid(const char *text)
 {
-    const char *end = json_value(json_blank(text), 0);
+    json_t *value = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
 
-    return end != NULL && *json_blank(end) == 0;
-}
-
-/* ---- cases ---------------------------------------------------------------------------------- */
-
-static void
-the_checker_can_say_no(void)
-{
-    CHECK(json_valid("{\"a\": [1, -2.5e3, \"x\\n\", null, true]}\n"));
-    CHECK(!json_valid("{\"a\": 1,}"));
-    CHECK(!json_valid("{\"a\" 1}"));
-    CHECK(!json_valid("[1 2]"));
-    CHECK(!json_valid("[nan]"));
-    CHECK(!json_valid("[01]"));
-    CHECK(!json_valid("{} {}"));
-    CHECK(!json_valid("\"\n\""));
-}
-
-static void
-json_writer_escapes_and_nests(void)
-{
-    char *text = NULL;
-    size_t size = 0;
-    struct giga_json json = {.out = open_memstream(&text, &size)};
-
-    REQUIRE(json.out != NULL);
-    giga_json_begin(&json, NULL, '{');
-    giga_json_text(&json, "quote \" and \\", "line\nend\x01");
-    giga_json_real(&json, "nan", NAN);
-    giga_json_real(&json, "inf", INFINITY);
-    giga_json_real(&json, "half", 0.5);
-    giga_json_begin(&json, "list", '[');
-    giga_json_count(&json, NULL, UINT64_MAX);
-    giga_json_bool(&json, NULL, false);
-    giga_json_end(&json, ']');
-    giga_json_begin(&json, "empty", '{');
-    giga_json_end(&json, '}');
-    giga_json_end(&json, '}');
-    fclose(json.out);
-    CHECK(json_valid(text));
-    CHECK_HAS(text, "\"quote \\\" and \\\\\": \"line\\u000aend\\u0001\"");
-    CHECK_HAS(text, "\"nan\": null");
-    CHECK_HAS(text, "[18446744073709551615,false]");
-    free(text);
+    json_decref(value);
+    return value != NULL;
 }
 
 static void
@@ -298,7 +165,7 @@ reports_of_any_path_are_utf8(void)
 
     run_invent("caf\xe9");
     text = written(giga_report_json_write);
-    CHECK_HAS(text, "\"db\": \"caf\\ufffd\"");
+    CHECK_HAS(text, "\"db\": \"caf\xef\xbf\xbd\"");
     free(text);
     text = written(giga_report_html_write);
     CHECK_HAS(text, "caf&#xfffd;<");
@@ -324,8 +191,8 @@ json_report_of_nothing_is_valid(void)
 static void
 every_report_names_the_machine(void)
 {
-    static void (*const reports[])(struct giga_run *, FILE *) = {
-        giga_report_text,
+    static bool (*const reports[])(struct giga_run *, FILE *) = {
+        summary_write,
         giga_report_json_write,
         giga_report_html_write,
     };
@@ -429,14 +296,14 @@ summary_tells_speed_and_size(void)
 
     run_invent("d");
     run.results.verify_ran = run.results.verified = true;
-    text = written(giga_report_text);
+    text = written(summary_write);
     CHECK_HAS(text, "1,000,000 objects in 2.0 s: 500,000 objects/s");
     CHECK_HAS(text, "35.0 bytes/object");
     CHECK_HAS(text, "verified");
     free(text);
     run.results.verified = false;
     run.results.findings = 3;
-    text = written(giga_report_text);
+    text = written(summary_write);
     CHECK_HAS(text, "NOT GOOD    3 findings");
     free(text);
     giga_run_release(&run);
@@ -448,7 +315,7 @@ every_report_says_what_was_waited_for(void)
     char *text;
 
     run_invent("d");
-    text = written(giga_report_text);
+    text = written(summary_write);
     CHECK_HAS(text, "cache hits  75.00 %");
     CHECK_HAS(text, "0.25 pages an object; missed 200,000; read ahead 50,000, 98 % used");
     CHECK_HAS(text, kiln_stall_text(KILN_STALL_READ));
@@ -460,7 +327,7 @@ every_report_says_what_was_waited_for(void)
     CHECK_HAS(text, "50,000, 98 % used");
     free(text);
     memset(run.results.stat.stalls, 0, sizeof(run.results.stat.stalls));
-    text = written(giga_report_text);
+    text = written(summary_write);
     CHECK_HAS(text, "stalls      none");
     free(text);
     giga_run_release(&run);
@@ -553,10 +420,10 @@ a_view_of_nothing_is_well(void)
     giga_run_release(&run);
 }
 
-TEST_MAIN("gigatest_reports", TEST(the_checker_can_say_no), TEST(json_writer_escapes_and_nests),
-          TEST(json_report_is_valid_and_complete), TEST(reports_of_any_path_are_utf8),
-          TEST(json_report_of_nothing_is_valid), TEST(every_report_names_the_machine),
-          TEST(html_report_stands_alone), TEST(plots_fit_narrow_screens_and_have_axes),
-          TEST(the_highest_latency_lies_on_top), TEST(summary_tells_speed_and_size),
-          TEST(every_report_says_what_was_waited_for), TEST(a_view_shows_the_moment),
-          TEST(a_stage_that_is_over_says_how_far_it_came), TEST(a_view_of_nothing_is_well))
+TEST_MAIN("gigatest_reports", TEST(json_report_is_valid_and_complete),
+          TEST(reports_of_any_path_are_utf8), TEST(json_report_of_nothing_is_valid),
+          TEST(every_report_names_the_machine), TEST(html_report_stands_alone),
+          TEST(plots_fit_narrow_screens_and_have_axes), TEST(the_highest_latency_lies_on_top),
+          TEST(summary_tells_speed_and_size), TEST(every_report_says_what_was_waited_for),
+          TEST(a_view_shows_the_moment), TEST(a_stage_that_is_over_says_how_far_it_came),
+          TEST(a_view_of_nothing_is_well))
