@@ -567,9 +567,9 @@ DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev \
               libjansson-dev libedit-dev
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
-DEPS_TEST  := python3 nodejs iproute2 redis-tools python3-redis
+DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 nodejs iproute2 redis-tools python3-redis
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
-              libsqlite3-dev fio python3
+              libsqlite3-dev lmdb-utils fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.
 DEPS_FUZZ   = $(shell apt-cache depends clang 2>/dev/null | \
                 sed -n 's/.*Depends: clang-\([0-9][0-9]*\)$$/libclang-rt-\1-dev/p' | head -n 1)
