@@ -24,7 +24,14 @@ typedef struct kiln_container_info {
     kiln_container container;
     kiln_coll coll; /* where its records are, for kiln_coll_stat_get */
     char name[KILN_NAME_MAX + 1];
+    uint32_t flags;        /* KILN_CONTAINER_* */
+    uint32_t reserved;     /* zero */
+    uint64_t version_gone; /* the highest version that a deleted record had */
 } kiln_container_info;
+enum {
+    KILN_CONTAINER_VERSIONS = 1, /* it keeps versions: kiln_container_keep_versions */
+    KILN_CONTAINER_DEFAULTS = 2  /* it has defaults: kiln_container_defaults */
+};
 
 typedef struct kiln_field_info {
     size_t size;

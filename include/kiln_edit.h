@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_edit.h -- changes of single fields, in memory and in the database.
+ * kiln_edit.h -- changes of single fields, in memory and in the database; versions of records,
+ * upserts and defaults.
  * A part of kiln.h, which is the header to include and has the conventions.
  */
 #ifndef KILN_EDIT_H
@@ -99,6 +100,100 @@ KILN_API kiln_status kiln_record_at(const kiln_record *record, const kiln_step *
  * group of a record, which may be the same one. */
 KILN_API kiln_status kiln_record_copy_field(kiln_record *to, const kiln_record *from,
                                             const kiln_step *path, uint32_t path_count);
+
+/* ---- versions -------------------------------------------------------------------------------- */
+
+/*
+ * A container may keep a version with each record, for those who read in one transaction and write
+ * in a later one.  It costs two bytes a record, three from version 128 on.  A new record has
+ * version 1, and each update, upsert and patch raises it by one, also when it changes no value.
+ * No id has a version twice in what is committed: a record that is added with an id not above
+ * kiln_container_id_last begins above all versions that deleted records of the container had.  So
+ * the version of a deleted record never passes for that of its successor.  Versions of changes
+ * that were rolled back or aborted are given again.
+ *
+ * The calls below take the version that the record must have, or 0 for any.
+ * errors: KILN_CONFLICT (it has another one, which the words tell; nothing has changed),
+ * KILN_NOTFOUND (there is no such record), KILN_STATE (the container keeps no versions).
+ */
+
+/* Keep versions from now on, for good.  The records that are there have version 1; none is
+ * rewritten.  version_gone is 0, but in a copy of a container: there it is what
+ * kiln_container_describe tells of the original. */
+KILN_API kiln_status kiln_container_keep_versions(kiln_txn *txn, kiln_container container,
+                                                  uint64_t version_gone);
+/* The version that the record had when it was read into this one, whatever was edited since; 0
+ * after kiln_record_clear, and when its container keeps none. */
+KILN_API uint64_t kiln_record_version(const kiln_record *record);
+/* As kiln_record_update.  version_inout may be NULL; on success it is the new version. */
+KILN_API kiln_status kiln_record_update_if(kiln_txn *txn, kiln_container container, uint64_t id,
+                                           const kiln_record *record, uint64_t *version_inout);
+/* As kiln_record_delete. */
+KILN_API kiln_status kiln_record_delete_if(kiln_txn *txn, kiln_container container, uint64_t id,
+                                           uint64_t version);
+
+/* ---- changes in the database ----------------------------------------------------------------- */
+
+/*
+ * Make edits in a stored record, all or none, as kiln_record_edit would between a get and an
+ * update.  version_inout is as for kiln_record_update_if; no edits leave the version as it is.
+ *
+ * A record of more than 32 KiB and four pages is stored in parts of about a page, which are cut
+ * between its top-level fields, and a patch reads and writes only the parts that it changes: a
+ * small field costs a page however large its siblings are.  It also reads the record's directory,
+ * about ten bytes for each part and up to two for each field number in it, and writes that when
+ * fields come or go, or the container keeps versions.  A top-level field is never cut, so an edit
+ * inside of a group costs the whole top-level group.  Where an edit changes a field of an index,
+ * the parts with the fields of that index are read too.
+ * errors: those of kiln_record_edit and of kiln_record_update_if.
+ */
+KILN_API kiln_status kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id,
+                                       const kiln_edit *edits, size_t count,
+                                       uint64_t *version_inout);
+/* Update the record with this id, or add it when there is none.  added_out may be NULL. */
+KILN_API kiln_status kiln_record_upsert(kiln_txn *txn, kiln_container container, uint64_t id,
+                                        const kiln_record *record, bool *added_out);
+/* Update the record that has the same values in a unique index, or add it, with an id that kiln
+ * chooses, when there is none.  It reads the index, so what is gathered is applied first.  id_out
+ * and added_out may be NULL.
+ * errors: KILN_INVALID (the index is not unique, or not of this container), KILN_CONSTRAINT (the
+ * record as it is given has not exactly one value for each part), KILN_EXISTS (a record of another
+ * container has the values, or two records have them at present). */
+KILN_API kiln_status kiln_record_upsert_by(kiln_txn *txn, kiln_container container,
+                                           kiln_index index, const kiln_record *record,
+                                           uint64_t *id_out, bool *added_out);
+/* As count calls of kiln_record_add, with ids_inout[i] for records[i]; with NULL kiln chooses all
+ * ids.  It stops at the first that fails: *done_out (may be NULL) counts those before it, which
+ * stay; to undo them go back to a savepoint. */
+KILN_API kiln_status kiln_record_add_many(kiln_txn *txn, kiln_container container,
+                                          const kiln_record *const *records, size_t count,
+                                          uint64_t *ids_inout, size_t *done_out);
+/* Add a record to a copy of its container: with this id, without defaults, and with this version,
+ * or with 0 the one that kiln_record_add would give.  That the id never had the version is the
+ * caller's affair.
+ * errors: those of kiln_record_add; KILN_STATE (a version, and the container keeps none). */
+KILN_API kiln_status kiln_record_restore(kiln_txn *txn, kiln_container container, uint64_t id,
+                                         const kiln_record *record, uint64_t version);
+
+/* ---- defaults -------------------------------------------------------------------------------- */
+
+/*
+ * The defaults of a container are a record in the dictionary.  When a record is added
+ * (kiln_record_add, kiln_record_add_many, an upsert that adds), each top-level field of the
+ * defaults that it lacks is appended to what is stored, with all its occurrences, a group with all
+ * in it; indexes and KILN_REQUIRED see them.  They apply at no other time: not to updates, patches
+ * and reads, nor to the records that are there when they are set.
+ */
+#define KILN_DEFAULTS_BYTES_MAX 2048
+
+/* Replace all defaults of the container; an empty record removes them.
+ * errors: KILN_CONSTRAINT (a field that the dictionary does not know, or another type),
+ * KILN_TOOBIG (stored, they take more than KILN_DEFAULTS_BYTES_MAX bytes). */
+KILN_API kiln_status kiln_container_set_defaults(kiln_txn *txn, kiln_container container,
+                                                 const kiln_record *defaults);
+/* Read them into a record, which is empty when there are none. */
+KILN_API kiln_status kiln_container_defaults(kiln_txn *txn, kiln_container container,
+                                             kiln_record *record);
 
 #ifdef __cplusplus
 }

@@ -38,6 +38,12 @@ extension_fetch_max(const kiln_txn *txn)
     return tree_fetch_max(txn);
 }
 
+size_t
+extension_page_bytes(const kiln_txn *txn)
+{
+    return txn->db->page_bytes;
+}
+
 uint64_t
 extension_misses(const kiln_txn *txn)
 {

@@ -106,6 +106,7 @@ struct extension_peek {
 ftk_status extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key,
                           struct extension_peek *peek_out);
 void extension_peek_end(kiln_txn *txn, const struct extension_peek *peek);
+size_t extension_page_bytes(const kiln_txn *txn);
 /* Grows when a read of a key waits for a page that comes alone. */
 uint64_t extension_misses(const kiln_txn *txn);
 /* For keys that are going to be read or changed: as tree_fetch_max, tree_fetch_with_values. */

@@ -285,7 +285,7 @@ container_put(struct dict *dict, const struct dict_container *model, struct inde
     ftk_status rc;
 
     FTK_ASSERT(model->number != 0 && model->coll != 0);
-    rc = FTK_NEW(&container);
+    rc = ftk_zalloc(sizeof(*container) + model->defaults.size, (void **)&container);
     if (rc != FTK_OK) {
         if (plan != NULL)
             dict_entry_release(&plan->entry);
@@ -295,6 +295,10 @@ container_put(struct dict *dict, const struct dict_container *model, struct inde
     container->position = model->position;
     container->coll = model->coll;
     container->named = model->named;
+    container->versions = model->versions;
+    container->defaults = (kiln_slice){container + 1, model->defaults.size};
+    if (model->defaults.size > 0)
+        memcpy(container + 1, model->defaults.data, model->defaults.size);
     atomic_init(&container->entry.references, 1);
     container->entry.end = container_end;
     dict_entry_retain(&container->named->entry);
@@ -320,6 +324,22 @@ dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll, const cha
     dict->container_positions++;
 out:
     return rc;
+}
+
+ftk_status
+dict_set_settings(struct dict *dict, uint32_t number, const struct dict_settings *settings)
+{
+    const struct dict_container *old = dict_container_of(dict, number);
+    const struct dict_container model = {.number = number,
+                                         .position = old->position,
+                                         .named = old->named,
+                                         .coll = old->coll,
+                                         .versions = settings->versions,
+                                         .defaults = settings->defaults};
+
+    if (old->plan != NULL)
+        dict_entry_retain(&old->plan->entry);
+    return container_put(dict, &model, old->plan);
 }
 
 ftk_status
@@ -473,8 +493,9 @@ dict_coll_open(kiln_txn *txn, char letter, uint32_t number, uint32_t flags, kiln
     char name[16];
     int name_bytes = snprintf(name, sizeof(name), RECORDS_NAME_BYTE "%c%u", letter, number);
 
-    FTK_ASSERT((letter == 'c' || letter == 'i') && number != 0);
+    FTK_ASSERT((letter == 'c' || letter == 'p' || letter == 'i') && number != 0);
     FTK_ASSERT(name_bytes > 0 && (size_t)name_bytes < sizeof(name));
-    return coll_open_internal(txn, name, (size_t)name_bytes,
-                              flags | (letter == 'c' ? COLL_U64_KEYS : COLL_KEYS_ONLY), coll_out);
+    if (letter != 'p')
+        flags |= letter == 'c' ? COLL_U64_KEYS : COLL_KEYS_ONLY;
+    return coll_open_internal(txn, name, (size_t)name_bytes, flags, coll_out);
 }

@@ -64,6 +64,13 @@ struct dict_container {
     struct dict_name *named;
     kiln_coll coll;
     struct index_plan *plan; /* NULL: it has no index of its own (dict_plan_of) */
+    bool versions;           /* its records have them */
+    kiln_slice defaults;     /* a record body, behind this struct */
+};
+
+struct dict_settings {
+    bool versions;
+    kiln_slice defaults;
 };
 
 struct dict {
@@ -119,6 +126,9 @@ ftk_status dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll
                               size_t name_bytes);
 /* model's number, coll and what describes the index; model->name and paths are copied. */
 ftk_status dict_add_index(struct dict *dict, const struct dict_index *model);
+/* Of a container that is there; the defaults are copied. */
+ftk_status dict_set_settings(struct dict *dict, uint32_t number,
+                             const struct dict_settings *settings);
 /* Take one out that is there.  After an error the dictionary is of no use. */
 ftk_status dict_remove_container(struct dict *dict, uint32_t number);
 ftk_status dict_remove_index(struct dict *dict, uint32_t number);
@@ -128,7 +138,8 @@ ftk_status dict_plan(struct dict *dict, uint32_t container);
 /* Expensive: the rules of dict.c hold, and the plans are those of its indexes. */
 void dict_check(const struct dict *dict);
 
-/* Open the collection of a container or index ('c' or 'i').  flags: KILN_COLL_CREATE, COLL_*. */
+/* Open the collection of a container, its parts or an index ('c', 'p' or 'i').
+ * flags: KILN_COLL_CREATE, COLL_*. */
 ftk_status dict_coll_open(kiln_txn *txn, char letter, uint32_t number, uint32_t flags,
                           kiln_coll *coll_out);
 
@@ -143,5 +154,7 @@ ftk_status dict_header_write(kiln_txn *txn, kiln_coll coll, struct dict *dict);
 void dict_key_put(uint8_t key[5], int kind, uint32_t number);
 /* The row of an index; room for DICT_ROW_BYTES_MAX.  Returns its size. */
 size_t dict_index_row_put(uint8_t *row, const struct dict_index *index);
+/* Likewise the settings of a container. */
+size_t dict_settings_row_put(uint8_t *row, const struct dict_settings *settings);
 
 #endif

@@ -377,6 +377,7 @@ container_drop(kiln_txn *txn, void *context)
         FTK_TRY(row_drop(state, DICT_KIND_INDEX, index->number, index->coll));
         FTK_TRY(dict_remove_index(state->dict, index->number));
     }
+    FTK_TRY(records_settings_drop(state, container));
     rc = row_drop(state, DICT_KIND_CONTAINER, number, container->coll);
     if (rc == FTK_OK)
         rc = dict_remove_container(state->dict, number);

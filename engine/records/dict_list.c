@@ -48,6 +48,9 @@ kiln_container_describe(kiln_txn *txn, kiln_container container, kiln_container_
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     info.coll = found->coll;
+    info.flags = (found->versions ? KILN_CONTAINER_VERSIONS : 0) |
+                 (found->defaults.size > 0 ? KILN_CONTAINER_DEFAULTS : 0);
+    FTK_TRY(records_version_gone(state, found, &info.version_gone));
     FTK_TRY(dict_name_give(found->name, info.name, sizeof(info.name)));
     FTK_TRY(info_give(&info, END_OF(kiln_container_info, name), info_inout));
 out:

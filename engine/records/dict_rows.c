@@ -24,7 +24,7 @@ struct row_reader {
 void
 dict_key_put(uint8_t key[5], int kind, uint32_t number)
 {
-    FTK_ASSERT(kind >= DICT_KIND_HEADER && kind <= DICT_KIND_INDEX);
+    FTK_ASSERT(kind >= DICT_KIND_HEADER && kind <= DICT_KIND_SETTINGS);
     key[0] = (uint8_t)kind;
     ftk_put_be32(key + 1, number);
 }
@@ -299,6 +299,43 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
     return (size_t)(to - row_bytes);
 }
 
+static ftk_status
+settings_row(struct row_reader *reader)
+{
+    const struct dict_settings_row *row = (const void *)reader->at;
+    size_t row_bytes = (size_t)(reader->end - reader->at);
+    struct dict_settings settings;
+    struct kiln_record defaults;
+    ftk_status rc;
+
+    if (row_bytes < sizeof(*row) || row_bytes > sizeof(*row) + KILN_DEFAULTS_BYTES_MAX ||
+        row->form != DICT_ROW_FORM || (row->flags & ~DICT_SETTINGS_VERSIONS) != 0 ||
+        dict_container_of(reader->dict, reader->number) == NULL)
+        return row_fail(reader, "settings of container", "malformed row or number");
+    settings = (struct dict_settings){row->flags != 0, {row + 1, row_bytes - sizeof(*row)}};
+    record_init(&defaults);
+    rc = record_decode(&defaults, &reader->dict->types, row + 1, settings.defaults.size);
+    if (rc == FTK_OK)
+        rc = record_check_texts(&defaults);
+    record_release(&defaults);
+    if (rc == FTK_CORRUPT)
+        return row_fail(reader, "settings of container", "malformed defaults");
+    return rc != FTK_OK ? rc : dict_set_settings(reader->dict, reader->number, &settings);
+}
+
+size_t
+dict_settings_row_put(uint8_t *row_bytes, const struct dict_settings *settings)
+{
+    struct dict_settings_row *row = (void *)row_bytes;
+
+    FTK_ASSERT(settings->defaults.size <= KILN_DEFAULTS_BYTES_MAX);
+    row->form = DICT_ROW_FORM;
+    row->flags = settings->versions ? DICT_SETTINGS_VERSIONS : 0;
+    if (settings->defaults.size > 0)
+        memcpy(row + 1, settings->defaults.data, settings->defaults.size);
+    return sizeof(*row) + settings->defaults.size;
+}
+
 uint16_t
 dict_text_limit(const struct dict_index *index)
 {
@@ -353,11 +390,13 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     case DICT_KIND_CONTAINER: return container_row(reader);
     case DICT_KIND_FIELD: return field_row(reader);
     case DICT_KIND_INDEX: return index_row(reader);
+    case DICT_KIND_SETTINGS: return settings_row(reader);
     default: return FTK_FAIL(FTK_CORRUPT, "dictionary: row of kind %u", key[0]);
     }
 }
 
-/* Rows come in the order of their kinds: containers, fields, indexes (which look at the others). */
+/* Rows come in the order of their kinds: containers and fields, then indexes and settings, which
+ * look at those. */
 ftk_status
 dict_load(kiln_txn *txn, kiln_coll coll, struct dict **dict_out)
 {

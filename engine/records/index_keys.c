@@ -70,26 +70,21 @@ type_fail(const struct record_types *types, const struct record_item *item)
                     names[types->types[item->field] & 7], names[item->type & 7]);
 }
 
-static ftk_status
-required_check(const struct index_scan *scan, const struct index_plan *plan)
+ftk_status
+index_required_check(const struct index_scan *scan, const struct index_plan_use *use)
 {
-    const struct index_plan_use *use;
-    const struct dict_part *part;
-
-    for (use = plan->uses; use < plan->uses + plan->use_count; use++) {
-        for (uint32_t p = 0; p < use->index->part_count; p++) {
-            part = &use->index->parts[p];
-            if ((part->flags & KILN_REQUIRED) != 0 && scan->slots[use->slots[p]].count == 0)
-                return FTK_FAIL(FTK_CONSTRAINT, "index '%s' requires field %u, the record lacks it",
-                                use->index->name, part->field);
-        }
+    for (uint32_t p = 0; p < use->index->part_count; p++) {
+        const struct dict_part *part = &use->index->parts[p];
+        if ((part->flags & KILN_REQUIRED) != 0 && scan->slots[use->slots[p]].count == 0)
+            return FTK_FAIL(FTK_CONSTRAINT, "index '%s' requires field %u, the record lacks it",
+                            use->index->name, part->field);
     }
     return FTK_OK;
 }
 
 ftk_status
-index_scan(struct index_scan *scan, const struct record_types *types, const struct index_plan *plan,
-           const struct kiln_record *record)
+index_scan_values(struct index_scan *scan, const struct record_types *types,
+                  const struct index_plan *plan, const struct kiln_record *record)
 {
     const struct record_item *item = record->items;
     uint16_t
@@ -134,7 +129,18 @@ index_scan(struct index_scan *scan, const struct record_types *types, const stru
         if (rc != FTK_OK)
             return rc;
     }
-    return required_check(scan, plan);
+    return FTK_OK;
+}
+
+ftk_status
+index_scan(struct index_scan *scan, const struct record_types *types, const struct index_plan *plan,
+           const struct kiln_record *record)
+{
+    ftk_status rc = index_scan_values(scan, types, plan, record);
+
+    for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++)
+        rc = index_required_check(scan, &plan->uses[u]);
+    return rc;
 }
 
 /* ---- combinations ---------------------------------------------------------------------------- */

@@ -37,6 +37,12 @@ void index_scan_release(struct index_scan *scan);
 ftk_status index_scan(struct index_scan *scan, const struct record_types *types,
                       const struct index_plan *plan, const struct kiln_record *record);
 
+/* Its two halves, for a record that is not all there: without required fields, and these for one
+ * index. */
+ftk_status index_scan_values(struct index_scan *scan, const struct record_types *types,
+                             const struct index_plan *plan, const struct kiln_record *record);
+ftk_status index_required_check(const struct index_scan *scan, const struct index_plan_use *use);
+
 /* ---- combinations ---------------------------------------------------------------------------- */
 
 #define INDEX_NO_ITEM UINT32_MAX

@@ -57,7 +57,7 @@ kiln_record_clear(kiln_record *record)
         record->body_bytes = 0;
         record->item_count = 0;
         record->depth = 0;
-        record->stored = (struct record_stored){0, false};
+        record->stored = (struct record_stored){0};
     }
 }
 
@@ -409,7 +409,7 @@ number_get(const uint8_t *from, const uint8_t *end, uint32_t least, uint32_t *nu
 }
 
 /* The header of the item at `from`: field, payload size, group or not. */
-static const uint8_t *
+static inline const uint8_t *
 head_get(const uint8_t *from, const uint8_t *end, struct record_item *item, bool *group_out)
 {
     unsigned field_code = *from >> 4;
@@ -428,6 +428,12 @@ head_get(const uint8_t *from, const uint8_t *end, struct record_item *item, bool
     if (from == NULL || item->bytes > (size_t)(end - from))
         return NULL;
     return from;
+}
+
+const uint8_t *
+record_head_get(const uint8_t *from, const uint8_t *end, struct record_item *item, bool *group_out)
+{
+    return head_get(from, end, item, group_out);
 }
 
 /* Does the payload fit the type? */
@@ -526,8 +532,8 @@ record_decode(struct kiln_record *record, const struct record_types *types, cons
     rc = record_body_room(record, body_bytes);
     if (rc != FTK_OK)
         return rc;
-    if (body_bytes > 0)
-        memcpy(record->body, body, body_bytes);
+    if (body_bytes > 0 && body != record->body)
+        memmove(record->body, body, body_bytes);
     return record_decode_in_place(record, types, body_bytes);
 }
 

@@ -32,6 +32,7 @@ static_assert(sizeof(struct record_item) == 16, "small: four in a cache line");
 struct record_stored {
     uint64_t version; /* 0: its container keeps none */
     bool in_parts;
+    uint32_t directory_bytes; /* not 0: the record is empty, and its body has the directory */
 };
 
 struct kiln_record {
@@ -57,7 +58,7 @@ struct record_types {
 /*
  * Read a body.  types NULL: by structure alone, the types stay 0.
  *
- * owner:  body is copied.
+ * owner:  body is copied; it may lie in the record.
  * errors: FTK_CORRUPT (malformed, or a field that the dictionary does not know), FTK_NOMEM; the
  *         record is empty after both.
  */
@@ -70,6 +71,10 @@ ftk_status record_decode_in_place(struct kiln_record *record, const struct recor
 ftk_status record_body_room(struct kiln_record *record, size_t body_bytes);
 /* Room for so many items in all.  errors: FTK_NOMEM, FTK_TOOBIG. */
 ftk_status record_items_room(struct kiln_record *record, size_t count);
+/* The header of the item at `from`, which is before `end`: its field and bytes, and whether it is a
+ * group.  Returns its payload; NULL: it is malformed. */
+const uint8_t *record_head_get(const uint8_t *from, const uint8_t *end, struct record_item *item,
+                               bool *group_out);
 /* What record_decode leaves out for speed: texts are UTF-8.  errors: FTK_CORRUPT. */
 ftk_status record_check_texts(const struct kiln_record *record);
 

@@ -53,6 +53,15 @@ record_item_start(const struct kiln_record *record, uint32_t number)
     return item->offset - head_bytes;
 }
 
+kiln_slice
+record_range_bytes(const struct kiln_record *record, uint32_t first, uint32_t end)
+{
+    size_t start = record_item_start(record, first);
+
+    FTK_ASSERT(first < end && end <= record->item_count);
+    return (kiln_slice){record->body + start, record_item_start(record, end) - start};
+}
+
 uint32_t
 record_occurrences(const struct kiln_record *record, kiln_field field)
 {

@@ -17,6 +17,8 @@ ftk_status record_edit_apply(struct kiln_record *record, const kiln_edit *edit);
 uint32_t record_item_after(const struct kiln_record *record, uint32_t item);
 /* Where the item's header begins in the body; of item_count, the end of the body. */
 size_t record_item_start(const struct kiln_record *record, uint32_t item);
+/* The bytes of items [first, end), which are whole neighbours in one group. */
+kiln_slice record_range_bytes(const struct kiln_record *record, uint32_t first, uint32_t end);
 /* How often the field occurs at the top level. */
 uint32_t record_occurrences(const struct kiln_record *record, kiln_field field);
 /* Append items [first, end) of `from`, which are whole neighbours in one group, to the innermost

@@ -8,6 +8,7 @@
  */
 #include <string.h>
 
+#include "engine/records/record_edit.h"
 #include "engine/records/records_internal.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
@@ -96,12 +97,6 @@ out:
     return rc;
 }
 
-static void
-key_put(uint8_t key[8], uint64_t id)
-{
-    ftk_put_be64(key, id);
-}
-
 /* ---- gather ---------------------------------------------------------------------------------- */
 
 static ftk_status
@@ -137,22 +132,27 @@ out:
 
 static ftk_status
 gather_add(struct records_txn *state, struct record_gather *gather, uint64_t id,
-           const struct kiln_record *record)
+           const struct kiln_record *record, uint64_t version)
 {
+    size_t bytes_max = RECORD_MARKS_BYTES_MAX + record->body_bytes;
+    uint32_t start = gather->bodies_bytes;
     ftk_status rc = FTK_OK;
 
     if (FTK_UNLIKELY(gather->count == gather->capacity ||
-                     gather->bodies_capacity - gather->bodies_bytes < record->body_bytes))
-        rc = gather_grow(gather, record->body_bytes);
+                     gather->bodies_capacity - gather->bodies_bytes < bytes_max))
+        rc = gather_grow(gather, bytes_max);
     if (rc != FTK_OK)
         return rc;
     FTK_ASSERT(gather->known && id > gather->high); /* so keys ascend */
+    if (FTK_UNLIKELY(version != 0))
+        gather->bodies_bytes =
+            (uint32_t)(record_marks_put(gather->bodies + start, version, false) - gather->bodies);
     if (record->body_bytes > 0)
         memcpy(gather->bodies + gather->bodies_bytes, record->body, record->body_bytes);
     gather->bodies_bytes += (uint32_t)record->body_bytes;
     ftk_put_be64(&gather->keys[gather->count], id);
     gather->ends[gather->count++] = gather->bodies_bytes;
-    state->pending_bytes += record->body_bytes + RECORDS_GATHERED_BYTES;
+    state->pending_bytes += gather->bodies_bytes - start + RECORDS_GATHERED_BYTES;
     return rc;
 }
 
@@ -267,15 +267,18 @@ out:
     return rc;
 }
 
-/* For every index, what changes from scan_old to scan. */
-static ftk_status
-batches_difference(struct records_txn *state, const struct dict_container *container, uint64_t id)
+ftk_status
+records_indexes_begin(struct records_txn *state, const struct dict_container *container,
+                      uint64_t id, const struct records_edits *edits)
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     const struct index_plan_use *use;
     ftk_status rc = FTK_OK;
 
+    batches_mark(state, plan);
     for (use = plan->uses; use < plan->uses + plan->use_count; use++) {
+        if (edits != NULL && !records_edits_touch(edits, use->index))
+            continue;
         index_batch_clear(&state->keys_old);
         index_batch_clear(&state->keys_new);
         FTK_TRY(index_keys_push(&state->keys_old, &state->scan_old, use, container->number, id, 0));
@@ -286,51 +289,38 @@ out:
     return rc;
 }
 
-/* ---- add ------------------------------------------------------------------------------------- */
-
-static ftk_status
-record_check(const struct kiln_record *record)
+ftk_status
+records_indexes_end(struct records_txn *state, const struct dict_container *container,
+                    ftk_status rc)
 {
-    if (record == NULL)
-        return FTK_FAIL(FTK_INVALID, "record is NULL");
-    if (record->depth != 0)
-        return FTK_FAIL(FTK_STATE, "%u groups of the record are still open", record->depth);
-    return FTK_OK;
-}
+    const struct index_plan *plan = dict_plan_of(state->dict, container);
 
-static ftk_status
-record_put(struct records_txn *state, const struct dict_container *container, uint64_t id,
-           const struct kiln_record *record, uint32_t flags)
-{
-    uint8_t key[8];
-    ftk_status rc;
-
-    FTK_ASSERT(id != 0 && record->depth == 0); /* key 0 is the row of the highest id */
-    key_put(key, id);
-    rc = extension_put(state->txn, container->coll, (kiln_slice){key, sizeof(key)},
-                       (kiln_slice){record->body, record->body_bytes}, flags);
-    if (rc == FTK_EXISTS)
-        rc = FTK_FAIL(FTK_EXISTS, "container '%s' has a record %llu", container->name,
-                      (unsigned long long)id);
-    if (rc == FTK_NOTFOUND)
-        rc = FTK_FAIL(FTK_NOTFOUND, "container '%s' has no record %llu", container->name,
-                      (unsigned long long)id);
+    if (rc != FTK_OK) {
+        batches_cut(state, plan);
+        return rc;
+    }
+    state->pending_bytes += 16; /* index changes are gathered, be they of no bytes */
+    batches_count(state, plan);
     return rc;
 }
+
+/* ---- add ------------------------------------------------------------------------------------- */
 
 /* The record itself: gathered when it goes to the end. */
 static ftk_status
 add_body(struct records_txn *state, const struct dict_container *container,
-         struct record_gather *gather, uint64_t id, const struct kiln_record *record)
+         struct record_gather *gather, uint64_t id, const struct kiln_record *record,
+         uint64_t version)
 {
     ftk_status rc;
 
-    if (id > gather->high && record->body_bytes <= RECORDS_GATHER_BODY_MAX) {
-        rc = gather_add(state, gather, id, record);
+    if (id > gather->high && record->body_bytes <= RECORDS_GATHER_BODY_MAX &&
+        !records_go_in_parts(state, container, record)) {
+        rc = gather_add(state, gather, id, record, version);
     } else {
         rc = records_flush_container(state, container);
         if (rc == FTK_OK)
-            rc = record_put(state, container, id, record, KILN_PUT_INSERT);
+            rc = records_write(state, container, id, record, NULL, version);
         state->pending_bytes += 16; /* index changes are gathered, be they of no bytes */
     }
     if (rc == FTK_OK && id > gather->high)
@@ -339,9 +329,9 @@ add_body(struct records_txn *state, const struct dict_container *container,
     return rc;
 }
 
-static ftk_status
-add(struct records_txn *state, const struct dict_container *container,
-    const struct kiln_record *record, uint64_t *id_inout)
+ftk_status
+records_add(struct records_txn *state, const struct dict_container *container,
+            const struct kiln_record *record, uint64_t version, uint64_t *id_inout)
 {
     struct record_gather *gather = &state->gathers[container->position];
     const struct index_plan *plan = dict_plan_of(state->dict, container);
@@ -362,10 +352,15 @@ add(struct records_txn *state, const struct dict_container *container,
         FTK_ASSERT(id > gather->high && id > gather->floor);
         gather->given = gather->floor = id; /* for good, whatever becomes of this call */
     }
+    if (FTK_UNLIKELY(container->versions) && version == 0) {
+        if (id <= gather->high) /* a record with this id may have been deleted */
+            FTK_TRY(records_version_gone(state, container, &version));
+        FTK_TRY(records_version_next(container, version, &version));
+    }
     batches_mark(state, plan);
     rc = batches_push(state, &state->scan, container, id, 0);
     if (rc == FTK_OK)
-        rc = add_body(state, container, gather, id, record);
+        rc = add_body(state, container, gather, id, record, version);
     if (rc != FTK_OK) {
         batches_cut(state, plan);
         goto out;
@@ -385,76 +380,99 @@ kiln_record_add(kiln_txn *txn, kiln_container container, const kiln_record *reco
     uint64_t id = 0;
     ftk_status rc;
 
-    FTK_TRY(record_check(record));
+    FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(add(state, found, record, id_inout != NULL ? id_inout : &id));
+    FTK_TRY(records_defaults_add(state, found, &record));
+    FTK_TRY(records_add(state, found, record, 0, id_inout != NULL ? id_inout : &id));
 out:
     return extension_answer(txn, rc);
 }
 
 /* ---- update, delete -------------------------------------------------------------------------- */
 
-/* The record that is there into record_old, and its values into scan_old. */
-static ftk_status
-old_read(struct records_txn *state, const struct dict_container *container, uint64_t id)
+ftk_status
+records_old_read(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                 uint64_t version)
 {
-    const struct record_gather *gather = records_gathered(state, container);
-    ftk_status rc = FTK_OK;
+    const struct record_gather *gather;
+    ftk_status rc;
 
+    FTK_TRY(records_version_allowed(container, version));
+    FTK_TRY(gather_begin(state, container));
+    gather = records_gathered(state, container);
+    if (id == 0 || (gather != NULL && id > gather->high))
+        FTK_TRY(records_absent_fail(container, id));
     if (gather != NULL && id >= ftk_get_be64(&gather->keys[0])) /* it changes in the collection */
         FTK_TRY(records_flush_container(state, container));
-    rc = id == 0 ? FTK_ANSWER(FTK_NOTFOUND, "no record has id 0")
-                 : records_read(state, container, id, &state->record_old);
-    if (rc == FTK_NOTFOUND) {
-        rc = FTK_FAIL(FTK_NOTFOUND, "container '%s' has no record %llu", container->name,
-                      (unsigned long long)id);
-        goto out;
-    }
-    if (rc == FTK_OK)
-        rc = index_scan(&state->scan_old, &state->dict->types, dict_plan_of(state->dict, container),
-                        &state->record_old);
+    rc = records_read_head(state, container, id, &state->record_old);
+    if (rc == FTK_NOTFOUND)
+        rc = records_absent_fail(container, id);
+    if (rc == FTK_OK && version != 0 && version != state->record_old.stored.version)
+        rc = FTK_FAIL(FTK_CONFLICT, "container '%s': record %llu has version %llu, not %llu",
+                      container->name, (unsigned long long)id,
+                      (unsigned long long)state->record_old.stored.version,
+                      (unsigned long long)version);
 out:
     return rc;
 }
 
+/* The values of record_old into scan_old.  Its parts are read only if there is an index. */
 static ftk_status
-update(struct records_txn *state, const struct dict_container *container, uint64_t id,
-       const struct kiln_record *record)
+old_scan(struct records_txn *state, const struct dict_container *container, uint64_t id)
+{
+    const struct index_plan *plan = dict_plan_of(state->dict, container);
+    ftk_status rc = FTK_OK;
+
+    if (FTK_UNLIKELY(state->record_old.stored.in_parts) && plan->use_count > 0)
+        FTK_TRY(records_parts_read(state, container, id, &state->record_old));
+    rc = index_scan(&state->scan_old, &state->dict->types, plan, &state->record_old);
+out:
+    return rc;
+}
+
+ftk_status
+records_replace(struct records_txn *state, const struct dict_container *container, uint64_t id,
+                const struct kiln_record *record, uint64_t version)
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     ftk_status rc;
 
-    FTK_TRY(gather_begin(state, container));
     FTK_TRY(index_scan(&state->scan, &state->dict->types, plan, record));
-    FTK_TRY(old_read(state, container, id));
-    batches_mark(state, plan);
-    rc = batches_difference(state, container, id);
+    FTK_TRY(old_scan(state, container, id));
+    rc = records_indexes_begin(state, container, id, NULL);
     if (rc == FTK_OK)
-        rc = record_put(state, container, id, record, KILN_PUT_UPDATE);
-    if (rc != FTK_OK) {
-        batches_cut(state, plan);
-        goto out;
-    }
-    state->pending_bytes += 16;
-    batches_count(state, plan);
+        rc = records_write(state, container, id, record, &state->record_old.stored, version);
+    rc = records_indexes_end(state, container, rc);
 out:
     return rc;
 }
 
 kiln_status
-kiln_record_update(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *record)
+kiln_record_update_if(kiln_txn *txn, kiln_container container, uint64_t id,
+                      const kiln_record *record, uint64_t *version_inout)
 {
+    uint64_t version = version_inout != NULL ? *version_inout : 0;
     const struct dict_container *found;
     struct records_txn *state;
     ftk_status rc;
 
-    FTK_TRY(record_check(record));
+    FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(update(state, found, id, record));
+    FTK_TRY(records_old_read(state, found, id, version));
+    FTK_TRY(records_version_next(found, state->record_old.stored.version, &version));
+    FTK_TRY(records_replace(state, found, id, record, version));
+    if (version_inout != NULL)
+        *version_inout = version;
 out:
     return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_record_update(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_record *record)
+{
+    return kiln_record_update_if(txn, container, id, record, NULL);
 }
 
 /* The record with the highest id goes: remember the id. */
@@ -477,15 +495,16 @@ keep_high(struct records_txn *state, const struct dict_container *container,
 }
 
 static ftk_status
-remove_record(struct records_txn *state, const struct dict_container *container, uint64_t id)
+remove_record(struct records_txn *state, const struct dict_container *container, uint64_t id,
+              uint64_t version)
 {
     struct record_gather *gather = &state->gathers[container->position];
     const struct index_plan *plan = dict_plan_of(state->dict, container);
-    uint8_t key[8];
+    const struct record_stored *old = &state->record_old.stored;
     ftk_status rc;
 
-    FTK_TRY(gather_begin(state, container));
-    FTK_TRY(old_read(state, container, id));
+    FTK_TRY(records_old_read(state, container, id, version));
+    FTK_TRY(old_scan(state, container, id));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
     if (id > gather->high) { /* the record was read */
@@ -495,23 +514,19 @@ remove_record(struct records_txn *state, const struct dict_container *container,
     }
     if (id == gather->high && gather->kept != id)
         FTK_TRY(keep_high(state, container, gather));
-    key_put(key, id);
+    if (container->versions)
+        FTK_TRY(records_version_retire(state, container, old->version));
     batches_mark(state, plan);
     rc = batches_push(state, &state->scan_old, container, id, INDEX_CHANGE_DELETE);
     if (rc == FTK_OK)
-        rc = extension_delete(state->txn, container->coll, (kiln_slice){key, sizeof(key)});
-    if (rc != FTK_OK) {
-        batches_cut(state, plan);
-        goto out;
-    }
-    state->pending_bytes += 16;
-    batches_count(state, plan);
+        rc = records_write(state, container, id, NULL, old, 0);
+    rc = records_indexes_end(state, container, rc);
 out:
     return rc;
 }
 
 kiln_status
-kiln_record_delete(kiln_txn *txn, kiln_container container, uint64_t id)
+kiln_record_delete_if(kiln_txn *txn, kiln_container container, uint64_t id, uint64_t version)
 {
     const struct dict_container *found;
     struct records_txn *state;
@@ -519,9 +534,15 @@ kiln_record_delete(kiln_txn *txn, kiln_container container, uint64_t id)
 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(remove_record(state, found, id));
+    FTK_TRY(remove_record(state, found, id, version));
 out:
     return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_record_delete(kiln_txn *txn, kiln_container container, uint64_t id)
+{
+    return kiln_record_delete_if(txn, container, id, 0);
 }
 
 /* ---- get, count ------------------------------------------------------------------------------ */
@@ -541,8 +562,7 @@ kiln_record_get(kiln_txn *txn, kiln_container container, uint64_t id, kiln_recor
     rc = id == 0 ? FTK_ANSWER(FTK_NOTFOUND, "no record has id 0")
                  : records_read(state, found, id, record);
     if (rc == FTK_NOTFOUND)
-        rc = FTK_FAIL(FTK_NOTFOUND, "container '%s' has no record %llu", found->name,
-                      (unsigned long long)id);
+        rc = records_absent_fail(found, id);
 out:
     return extension_answer(txn, rc);
 }

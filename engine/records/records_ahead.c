@@ -37,7 +37,8 @@ ids_fetch(struct records_txn *state, const struct dict_container *container, uin
         ftk_put_be64(&ids[i], ids[i]);
         keys[i] = (kiln_slice){&ids[i], sizeof(ids[i])};
     }
-    rc = extension_fetch(state->txn, container->coll, keys, count, fetched_out);
+    FTK_TRY(extension_fetch(state->txn, container->coll, keys, count, fetched_out));
+    *fetched_out += records_parts_fetch(state, container, keys, count);
 out:
     ftk_free(keys);
     return rc;

@@ -316,6 +316,24 @@ out:
     return rc;
 }
 
+static void
+fault_report(void *context)
+{
+    report(context, "%s", ftk_error_last()->text);
+}
+
+static ftk_status
+parts_check(struct check *check)
+{
+    struct dict_walk walk = dict_walk_begin(&check->state->dict->containers);
+    const struct dict_container *container;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && (container = dict_walk_next(&walk)) != NULL)
+        rc = records_parts_check(check->state, container, check->calls, fault_report, check);
+    return rc;
+}
+
 static ftk_status
 all_check(struct check *check)
 {
@@ -378,6 +396,8 @@ records_check(kiln_txn *read_txn, const struct extension_check_calls *calls)
         rc = records_flush(check.state);
     if (rc == FTK_OK)
         rc = all_check(&check);
+    if (rc == FTK_OK)
+        rc = parts_check(&check);
     if (rc == FTK_OK && check.found)
         rc = FTK_FAIL(FTK_CORRUPT, "records and indexes do not agree with each other");
     return rc;

@@ -10,6 +10,7 @@
  *      NAME                HOLDS
  *      01 "dict"           the dictionary (2)
  *      01 "c" <decimal>    the records of container <number> (3)
+ *      01 "p" <decimal>    the parts of its large records (3); made when it is first needed
  *      01 "i" <decimal>    the entries of index <number> (5); values are empty
  *
  * 2. Dictionary rows.  Key: one byte of kind, then the number (BE 32).  Numbers start at 1, are
@@ -20,6 +21,7 @@
  *      'C'   5         container
  *      'F'   5         field
  *      'I'   5         index
+ *      'S'   5         settings of the container with this number; none: no versions, no defaults
  *
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
@@ -64,7 +66,16 @@
  *                  path        path_count varints, fields of the groups from the top level down
  *                  field       varint
  *
- * 3. Container.  Key: the record id, BE 64, 1 or more.  Value: the record body (below).
+ *    Settings row:
+ *      0      1    form             DICT_ROW_FORM
+ *      1      1    flags            1 the container keeps versions
+ *      2      n    defaults         a record body (3) of up to KILN_DEFAULTS_BYTES_MAX bytes
+ *
+ * 3. Container.  Key: the record id, BE 64, 1 or more.  Value:
+ *
+ *      [01 version]  a varint, 1 or more; only where versions are kept, and there 1 when absent
+ *      body, or 02 and a directory (below)
+ *
  *    Key 0 is no record: its value is a varint, the highest id ever given out; it is written when
  *    the record with that very id is deleted, so that ids are never given out twice.  The next id
  *    is
@@ -79,7 +90,7 @@
  *      payload
  *
  *      FIELD CODE    MEANING
- *      0             reserved for later forms of a body or an item; corrupt today
+ *      0             the marks 01 and 02 at the beginning of a value; corrupt in a body
  *      1..14         the field's number
  *      15            the number follows
  *      LENGTH CODE
@@ -98,6 +109,21 @@
  *      f0 group         items
  *
  *    A field's type is in the dictionary and never changes, so an item does not repeat it.
+ *
+ *    Parts.  A large body is cut between top-level items.  Key of a part: the record id and the
+ *    part's number, BE 64 each, 1 or more; value: its items.  The body is the parts one after the
+ *    other, in the order of the directory, which has an entry for each, and one at least:
+ *
+ *      number    varint
+ *      units     varint: the part's bytes in units of RECORD_PART_UNIT, rounded up
+ *      items     varint: its items at all depths
+ *      size      varint: bytes of the runs
+ *      runs      its top-level fields, ascending.  A varint: twice the distance from the last field
+ *                of the run before (from 0), plus 1 when two varints follow: so many fields in a
+ *                row, each of which occurs so often.  Without them it is one field, once.
+ *
+ *    Where versions are kept, the key of 16 zero bytes has 8 bytes: the highest version that a
+ *    deleted record had.
  *
  * 4. Key parts.  Each encoding is free of prefixes (no encoding is the beginning of another) and
  *    compares as its value does, bytewise.  A descending part has every byte inverted.  A missing
@@ -164,7 +190,8 @@ enum {
     DICT_KIND_HEADER = 0,
     DICT_KIND_CONTAINER = 'C',
     DICT_KIND_FIELD = 'F',
-    DICT_KIND_INDEX = 'I'
+    DICT_KIND_INDEX = 'I',
+    DICT_KIND_SETTINGS = 'S'
 };
 enum { DICT_INDEX_READY = 0, DICT_INDEX_BUILDING = 1, DICT_INDEX_SUSPENDED = 2 };
 
@@ -215,6 +242,14 @@ static_assert(sizeof(struct dict_index_row) == 25, "frozen");
 static_assert(offsetof(struct dict_index_row, container) == 8, "frozen");
 static_assert(offsetof(struct dict_index_row, position) == 16, "frozen");
 
+#define DICT_SETTINGS_VERSIONS 1u
+
+struct dict_settings_row {
+    uint8_t form;
+    uint8_t flags; /* the defaults follow */
+};
+static_assert(sizeof(struct dict_settings_row) == 2, "frozen");
+
 static_assert(KILN_TEXT == 1 && KILN_INT == 2 && KILN_DOUBLE == 3 && KILN_BOOL == 4 &&
                   KILN_BYTES == 5 && KILN_DATETIME == 6 && KILN_GROUP == 7,
               "frozen");
@@ -222,8 +257,14 @@ static_assert(KILN_DESCENDING == 1 && KILN_REQUIRED == 2 && KILN_UNIQUE == 1, "f
 
 /* An index row at its largest: header, name, parts of 3 bytes and 32 numbers of 5 bytes. */
 #define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 32 * 5))
+static_assert(sizeof(struct dict_settings_row) + KILN_DEFAULTS_BYTES_MAX <= DICT_ROW_BYTES_MAX,
+              "no row is larger");
 
 /* 3. */
+#define RECORD_MARK_VERSION 1u
+#define RECORD_MARK_PARTS 2u
+#define RECORD_PART_KEY_BYTES 16u
+#define RECORD_PART_UNIT 4096u
 #define RECORD_FIELD_DIRECT_MAX 14u
 #define RECORD_FIELD_FOLLOWS 15u
 #define RECORD_LENGTH_DIRECT_MAX 13u

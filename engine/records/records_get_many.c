@@ -3,7 +3,7 @@
  * engine/records/records_get_many.c -- the records of many ids, whose searches overlap.
  *
  * kiln_get_many finds the bodies.  What it cannot give, gathered records and bodies too large to be
- * lent, records_read reads one by one.
+ * lent, records_read reads one by one; the parts of a large record are read after its head.
  */
 #include <string.h>
 
@@ -35,7 +35,7 @@ body_take(void *context, size_t key, kiln_slice value)
     group->outcomes[i] = value.data == NULL ? ABSENT : FOUND;
     if (value.data == NULL)
         return 0;
-    group->rc = records_body_decode(group->state, group->container, group->ids[i], value,
+    group->rc = records_head_decode(group->state, group->container, group->ids[i], value,
                                     group->records[i]);
     if (group->rc != FTK_OK)
         ftk_error_copy(&group->error, group->rc);
@@ -71,6 +71,9 @@ group_read(struct group *group, size_t count)
     if (rc == FTK_TOOBIG)
         rc = FTK_OK;
     for (size_t i = 0; i < count && rc == FTK_OK; i++) {
+        if (group->outcomes[i] == FOUND && group->records[i]->stored.directory_bytes > 0)
+            rc = records_parts_read(group->state, group->container, group->ids[i],
+                                    group->records[i]);
         if (group->outcomes[i] != UNREAD)
             continue;
         rc = records_read(group->state, group->container, group->ids[i], group->records[i]);

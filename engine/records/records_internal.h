@@ -26,6 +26,7 @@
 #include "engine/records/dict.h"
 #include "engine/records/index_keys.h"
 #include "engine/records/record.h"
+#include "engine/records/record_parts.h"
 #include "ftk/status.h"
 #include "ftk/thread.h"
 #include "kiln.h"
@@ -112,7 +113,10 @@ struct records_txn {
     struct index_suspects *suspects;
     uint32_t suspect_count, suspect_capacity;
     struct index_scan scan, scan_old;
-    struct kiln_record record_old;
+    struct kiln_record record_old, record_new;
+    struct ftk_buffer value;               /* of a record that is written with marks */
+    kiln_container parts_of;               /* whose collection of parts is known; 0: nobody's */
+    kiln_coll parts_coll;                  /* 0: it has none */
     struct index_batch keys_old, keys_new; /* of one record, for updates */
     struct index_sorter sorter;
     kiln_slice *slices; /* 2 * slice_capacity: keys, values */
@@ -171,14 +175,112 @@ ftk_status records_index(const struct records_txn *state, kiln_index number,
 ftk_status records_read(struct records_txn *state, const struct dict_container *container,
                         uint64_t id, struct kiln_record *record);
 
-/* The same for many, together (records_get_many.c): as kiln_record_get_many, but that an error
+/* The same, but of a record in parts only the head: it is empty then, and has its directory
+ * (record_directory) until records_parts_read puts it together. */
+ftk_status records_read_head(struct records_txn *state, const struct dict_container *container,
+                             uint64_t id, struct kiln_record *record);
+/* Every body that is read becomes a record here; the words of an error name it. */
+ftk_status records_body_decode(struct records_txn *state, const struct dict_container *container,
+                               uint64_t id, kiln_slice body, struct kiln_record *record);
+/* Every value of a container becomes a record here, or a head (record->stored.in_parts).  It reads
+ * nothing of the transaction.  The value may lie in the record.  errors: FTK_CORRUPT, FTK_NOMEM. */
+ftk_status records_head_decode(struct records_txn *state, const struct dict_container *container,
+                               uint64_t id, kiln_slice value, struct kiln_record *record);
+/* Copy a value of any size into record->body, from *bytes_inout on, which grows by its size. */
+ftk_status records_value_read(struct records_txn *state, kiln_coll coll, kiln_slice key,
+                              struct kiln_record *record, size_t *bytes_inout);
+ftk_status records_absent_fail(const struct dict_container *container, uint64_t id);
+
+/* records_write.c */
+/*
+ * Every record that is not gathered is written here, all of it or nothing; record NULL erases it.
+ * Indexes are not touched.  The container's gathered records must all have higher ids.
+ * old: how the record that is there is stored (`stored` of the record that it was read into); NULL:
+ *   there must be none (FTK_EXISTS).  version: 0 where the container keeps none, and only there.
+ */
+ftk_status records_write(struct records_txn *state, const struct dict_container *container,
+                         uint64_t id, const struct kiln_record *record,
+                         const struct record_stored *old, uint64_t version);
+bool records_go_in_parts(const struct records_txn *state, const struct dict_container *container,
+                         const struct kiln_record *record);
+/* For a patch: put the value of a record; put a part, or with no bytes delete it; make several of
+ * these all or none. */
+ftk_status records_value_write(struct records_txn *state, const struct dict_container *container,
+                               uint64_t id, kiln_slice value, uint32_t flags);
+ftk_status records_part_write(struct records_txn *state, const struct dict_container *container,
+                              uint64_t id, uint64_t number, kiln_slice bytes);
+ftk_status records_statement(struct records_txn *state,
+                             ftk_status (*change)(kiln_txn *txn, void *context), void *context);
+/* The collection of the container's parts; 0: it has none, and create is false. */
+ftk_status records_parts_coll(struct records_txn *state, const struct dict_container *container,
+                              bool create, kiln_coll *coll_out);
+
+/* records_parts.c.  errors: FTK_CORRUPT where the parts are not those of the directory. */
+ftk_status records_part_next(const struct dict_container *container, uint64_t id,
+                             struct ftk_span *directory_inout, struct record_part *part_out);
+/* As records_value_read. */
+ftk_status records_part_read(struct records_txn *state, const struct dict_container *container,
+                             uint64_t id, const struct record_part *part,
+                             struct kiln_record *record, size_t *bytes_inout);
+/* The record has a head, and becomes the whole; after an error it is empty. */
+ftk_status records_parts_read(struct records_txn *state, const struct dict_container *container,
+                              uint64_t id, struct kiln_record *record);
+/* Read together what is missing of the parts of the records with these keys, as far as
+ * extension_fetch_max allows; so many pages were. */
+size_t records_parts_fetch(struct records_txn *state, const struct dict_container *container,
+                           const kiln_slice *keys, size_t count);
+/* Does every stored part belong to a record?  fault finds its words in ftk_error_last. */
+ftk_status records_parts_check(struct records_txn *state, const struct dict_container *container,
+                               const struct extension_check_calls *calls,
+                               void (*fault)(void *context), void *context);
+
+/* records.c: the steps of a change, for records_patch.c and records_upsert.c. */
+struct records_edits {
+    const kiln_edit *edits;
+    size_t count;
+};
+/* version 0: the next one.  Defaults are the caller's business (records_defaults_add). */
+ftk_status records_add(struct records_txn *state, const struct dict_container *container,
+                       const struct kiln_record *record, uint64_t version, uint64_t *id_inout);
+/* Before a record changes: its head into state->record_old.  version: the one that it must have, or
+ * 0.  errors: FTK_NOTFOUND, FTK_CONFLICT, FTK_STATE ... */
+ftk_status records_old_read(struct records_txn *state, const struct dict_container *container,
+                            uint64_t id, uint64_t version);
+/* After that: this record takes its place, in the indexes too. */
+ftk_status records_replace(struct records_txn *state, const struct dict_container *container,
+                           uint64_t id, const struct kiln_record *record, uint64_t version);
+/* Gather what changes from state->scan_old to state->scan, in the indexes that the edits touch, or
+ * with NULL in all.  records_indexes_end follows in any case, with the status of this call and of
+ * the write: it drops the changes after an error, which it returns. */
+ftk_status records_indexes_begin(struct records_txn *state, const struct dict_container *container,
+                                 uint64_t id, const struct records_edits *edits);
+ftk_status records_indexes_end(struct records_txn *state, const struct dict_container *container,
+                               ftk_status rc);
+/* records_patch.c: false when they cannot change the index's entries. */
+bool records_edits_touch(const struct records_edits *edits, const struct dict_index *index);
+
+/* records_versions.c */
+/* errors: FTK_STATE (the version is not 0, and the container keeps none). */
+ftk_status records_version_allowed(const struct dict_container *container, uint64_t version);
+/* The one behind this; 0 where none are kept.  errors: FTK_NOSPACE. */
+ftk_status records_version_next(const struct dict_container *container, uint64_t version,
+                                uint64_t *next_out);
+/* The highest version of a deleted record; before a record with this version is deleted. */
+ftk_status records_version_gone(struct records_txn *state, const struct dict_container *container,
+                                uint64_t *version_out);
+ftk_status records_version_retire(struct records_txn *state, const struct dict_container *container,
+                                  uint64_t version);
+/* *record_inout becomes state->record_new when it lacks one of the container's defaults. */
+ftk_status records_defaults_add(struct records_txn *state, const struct dict_container *container,
+                                const struct kiln_record **record_inout);
+/* In the drop of a container: its settings and its parts go. */
+ftk_status records_settings_drop(struct records_txn *state, const struct dict_container *container);
+
+/* records_read for many, together (records_get_many.c): as kiln_record_get_many, but that an error
  * leaves anything in the records. */
 ftk_status records_read_many(struct records_txn *state, const struct dict_container *container,
                              const uint64_t *ids, size_t count, kiln_record *const *records,
                              bool *found_out);
-/* The record whose value in its container is this.  errors: FTK_CORRUPT, FTK_NOMEM. */
-ftk_status records_body_decode(struct records_txn *state, const struct dict_container *container,
-                               uint64_t id, kiln_slice value, struct kiln_record *record);
 
 /* The container's gathered records, whose ids are above all in its collection; NULL: none. */
 const struct record_gather *records_gathered(const struct records_txn *state,

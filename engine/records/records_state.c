@@ -102,6 +102,8 @@ records_memory_release(struct records_txn *state)
     index_scan_release(&state->scan);
     index_scan_release(&state->scan_old);
     record_release(&state->record_old);
+    record_release(&state->record_new);
+    ftk_buffer_release(&state->value);
     index_batch_release(&state->keys_old);
     index_batch_release(&state->keys_new);
     index_sorter_release(&state->sorter);
@@ -158,14 +160,19 @@ scan_memory(const struct index_scan *scan)
     return scan->slot_capacity * sizeof(*scan->slots) + scan->next_capacity * sizeof(*scan->next);
 }
 
+static size_t
+record_memory(const struct kiln_record *record)
+{
+    return record->body_capacity + record->item_capacity * sizeof(*record->items);
+}
+
 size_t
 records_memory(const struct records_txn *state)
 {
-    const struct kiln_record *record = &state->record_old;
     size_t bytes = state->idle_bytes + batch_memory(&state->keys_old) +
                    batch_memory(&state->keys_new) + scan_memory(&state->scan) +
-                   scan_memory(&state->scan_old) + record->body_capacity +
-                   record->item_capacity * sizeof(*record->items) +
+                   scan_memory(&state->scan_old) + record_memory(&state->record_old) +
+                   record_memory(&state->record_new) + state->value.capacity +
                    state->slice_capacity * 2 * sizeof(kiln_slice) +
                    (size_t)state->sorter.capacity * 2 * sizeof(*state->sorter.entries);
 
@@ -315,6 +322,7 @@ records_forget(struct records_txn *state)
     state->dict = NULL;
     state->dict_own = false;
     state->container_last = NULL;
+    state->parts_of = 0;
 }
 
 /* ---- highest ids ----------------------------------------------------------------------------- */
