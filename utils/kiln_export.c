@@ -201,6 +201,20 @@ items_write(struct export *export)
 }
 
 static ftk_status
+settings_write(struct export *export, const kiln_container_info *info)
+{
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_defaults(export->txn, info->container, export->record));
+    entry_begin(export, EXPORT_CONTAINER_WITH_SETTINGS, info->name);
+    number_write(export, info->flags & KILN_CONTAINER_VERSIONS ? EXPORT_CONTAINER_VERSIONS : 0);
+    number_write(export, info->version_gone);
+    rc = items_write(export);
+out:
+    return rc;
+}
+
+static ftk_status
 container_write(struct export *export, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
@@ -211,12 +225,17 @@ container_write(struct export *export, kiln_container container)
     FTK_TRY(kiln_container_describe(export->txn, container, &info));
     FTK_TRY(kiln_container_id_last(export->txn, container, &id));
     FTK_TRY(kiln_record_cursor_open(export->txn, container, 0, &cursor));
-    entry_begin(export, EXPORT_CONTAINER, info.name);
+    if (info.flags & (KILN_CONTAINER_VERSIONS | KILN_CONTAINER_DEFAULTS))
+        FTK_TRY(settings_write(export, &info));
+    else
+        entry_begin(export, EXPORT_CONTAINER, info.name);
     number_write(export, id);
     FTK_TRY(export->frames.status);
     for (; (rc = kiln_record_cursor_next(cursor, &id, export->record)) == FTK_OK; before = id) {
         FTK_ASSERT(id > before);
         number_write(export, id - before);
+        if (info.flags & KILN_CONTAINER_VERSIONS)
+            number_write(export, kiln_record_version(export->record));
         FTK_TRY(items_write(export));
         FTK_TRY(step(export));
     }

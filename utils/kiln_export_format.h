@@ -34,6 +34,10 @@
  *      4 index        string name, varint container (0: all), varint flags (1 unique), varint number
  *                     of parts; for each: varint flags (1 descending, 2 required), varint length of
  *                     the path, so many varint fields, varint field
+ *      5 container    one that keeps versions or has defaults: string name, varint flags (1
+ *                     versions), varint the highest version of a deleted record, items (the
+ *                     defaults); then as 3 from the highest id on, and with flag 1 each record has
+ *                     a varint, its version, before its items
  *
  * 3. Items: for each a varint field and its value; then a varint 0.
  *
@@ -76,7 +80,9 @@ enum { /* frozen */
        EXPORT_FIELD = 1,
        EXPORT_COLLECTION = 2,
        EXPORT_CONTAINER = 3,
-       EXPORT_INDEX = 4
+       EXPORT_INDEX = 4,
+       EXPORT_CONTAINER_WITH_SETTINGS = 5
 };
+#define EXPORT_CONTAINER_VERSIONS 1u
 
 #endif

@@ -172,25 +172,63 @@ out:
 }
 
 static ftk_status
-container_read(struct import *import, const char *name)
+container_make(struct import *import, const char *name, kiln_container *container_out)
 {
-    uint64_t id_last, id = 0, distance;
-    kiln_container container;
-    ftk_status rc = kiln_container_find(import->txn, name, &container);
+    ftk_status rc = kiln_container_find(import->txn, name, container_out);
 
     if (rc != FTK_NOTFOUND)
         return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' is there already", name);
-    FTK_TRY(kiln_container_define(import->txn, name, &container));
-    FTK_TRY(known_add(&import->containers, container, 0));
-    id_last = number_read(import, UINT64_MAX);
+    FTK_TRY(kiln_container_define(import->txn, name, container_out));
+    FTK_TRY(known_add(&import->containers, *container_out, 0));
+out:
+    return rc;
+}
+
+static ftk_status
+contents_read(struct import *import, kiln_container container, bool versions)
+{
+    uint64_t id_last = number_read(import, UINT64_MAX), id = 0, distance;
+    ftk_status rc;
+
     while ((distance = number_read(import, id_last - id)) != 0) {
+        uint64_t version = versions ? number_read(import, UINT64_MAX) : 0;
+
         id += distance;
+        if (versions && version == 0)
+            FTK_TRY(utils_frames_malformed(&import->frames, "a record has version 0"));
         FTK_TRY(items_read(import));
-        FTK_TRY(kiln_record_add(import->txn, container, import->record, &id));
+        FTK_TRY(kiln_record_restore(import->txn, container, id, import->record, version));
         step(import);
     }
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_container_id_reserve(import->txn, container, id_last));
+out:
+    return rc;
+}
+
+static ftk_status
+container_read(struct import *import, const char *name)
+{
+    kiln_container container;
+    ftk_status rc = container_make(import, name, &container);
+
+    return rc != FTK_OK ? rc : contents_read(import, container, false);
+}
+
+static ftk_status
+container_with_settings_read(struct import *import, const char *name)
+{
+    bool versions = number_read(import, EXPORT_CONTAINER_VERSIONS) != 0;
+    uint64_t version_gone = number_read(import, versions ? UINT64_MAX : 0);
+    kiln_container container;
+    ftk_status rc;
+
+    FTK_TRY(items_read(import));
+    FTK_TRY(container_make(import, name, &container));
+    FTK_TRY(kiln_container_set_defaults(import->txn, container, import->record));
+    if (versions)
+        FTK_TRY(kiln_container_keep_versions(import->txn, container, version_gone));
+    rc = contents_read(import, container, versions);
 out:
     return rc;
 }
@@ -246,6 +284,7 @@ static ftk_status (*const entry_readers[])(struct import *import, const char *na
     [EXPORT_COLLECTION] = collection_read,
     [EXPORT_CONTAINER] = container_read,
     [EXPORT_INDEX] = index_read,
+    [EXPORT_CONTAINER_WITH_SETTINGS] = container_with_settings_read,
 };
 
 static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "one buffer holds either name");

@@ -271,6 +271,7 @@ exported_begin(struct exported *exported, uint64_t count, size_t large_size)
     OK(kiln_container_drop(model->txn, container));
     OK(kiln_container_define(model->txn, "empty", &container));
     OK(kiln_container_define(model->txn, "full", &container));
+    OK(kiln_container_keep_versions(model->txn, container, 5));
     OK(kiln_coll_open(model->txn, "none", KILN_COLL_CREATE, &coll));
     OK(kiln_coll_open(model->txn, "\xff", KILN_COLL_CREATE, &coll));
     OK(kiln_put(model->txn, coll, "large", 5, large, large_size, 0));
@@ -282,8 +283,12 @@ exported_begin(struct exported *exported, uint64_t count, size_t large_size)
         id = 1 + (ftk_random_next(&model->random) >> 8);
         record_draw(model, false);
         OK(kiln_record_add(model->txn, container, model->record, &id));
+        if (i % 3 == 0)
+            OK(kiln_record_update(model->txn, container, id, model->record));
         OK(kiln_put(model->txn, coll, &id, sizeof(id), large, below(model, 40), 0));
     }
+    value_add(model, 2); /* so that the defaults are not empty */
+    OK(kiln_container_set_defaults(model->txn, container, model->record));
     OK(kiln_container_id_reserve(model->txn, container, UINT64_C(1) << 60));
     OK(kiln_txn_commit(model->txn));
     model->txn = records_begin(model->db, KILN_READ);
@@ -300,10 +305,12 @@ exported_end(struct exported *exported)
     model_end(&exported->model);
 }
 
-/* A sum over the ids and records of "full", its last id, and the entries of the indexes. */
+/* A sum over the ids, versions and records of "full", its last id, its settings, and the entries of
+ * the indexes. */
 static uint64_t
 records_sum(kiln_txn *txn, kiln_record *record)
 {
+    kiln_container_info info = {.size = sizeof(info)};
     kiln_record_cursor *cursor;
     kiln_container container;
     kiln_index index;
@@ -311,9 +318,12 @@ records_sum(kiln_txn *txn, kiln_record *record)
 
     OK(kiln_container_find(txn, "full", &container));
     OK(kiln_container_id_last(txn, container, &sum));
+    OK(kiln_container_describe(txn, container, &info));
+    OK(kiln_container_defaults(txn, container, record));
+    sum += info.flags + info.version_gone * 4 + transfer_record_sum(txn, record);
     OK(kiln_record_cursor_open(txn, container, 0, &cursor));
     while (kiln_record_cursor_next(cursor, &id, record) == KILN_OK)
-        sum = sum * 31 + id + transfer_record_sum(txn, record);
+        sum = sum * 31 + id + kiln_record_version(record) + transfer_record_sum(txn, record);
     kiln_record_cursor_close(cursor);
     for (int i = 0; i < 2; i++) {
         OK(kiln_index_find(txn, i == 0 ? "deep" : "own", &index));
