@@ -149,6 +149,7 @@ enum { /* kiln_options.flags */
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
     KILN_NO_COMPACT = 1024, /* kiln_close does not compact a file that is half empty */
+    KILN_MANUAL_TASKS = 1 << 20, /* no thread builds indexes: the program calls kiln_tasks_step */
     KILN_SECONDARY = 1 << 16, /* read-only, beside the open that writes: see kiln_refresh */
     KILN_REPLAY_FIRST = 2048 /* kiln_open returns when the log is replayed, however long it is */
 };
@@ -650,6 +651,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 #include "kiln_keys.h" /* keys that sort as their values do */
 
 #include "kiln_dictionary.h" /* what the dictionary holds, described */
+
+#include "kiln_schema.h" /* index builds in the background, renames, the drop of a field */
 
 #include "kiln_monitor.h" /* check and statistics */
 

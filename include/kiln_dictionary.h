@@ -40,6 +40,13 @@ typedef struct kiln_field_info {
     char name[KILN_NAME_MAX + 1];
 } kiln_field_info;
 
+typedef enum kiln_index_state { /* of its build: kiln_schema.h */
+    KILN_INDEX_READY = 0,
+    KILN_INDEX_BUILDING = 1,
+    KILN_INDEX_SUSPENDED = 2, /* the build rests; writers keep the entries right all the same */
+    KILN_INDEX_FAILED = 3     /* writers ignore it, and its entries are freed */
+} kiln_index_state;
+
 /* container, flags, parts and part_count are as kiln_index_define takes them.  parts[i].path points
  * to paths[i] of this very struct, so the parts of a copy are good only while the original is. */
 typedef struct kiln_index_info {
@@ -50,9 +57,15 @@ typedef struct kiln_index_info {
     kiln_container container; /* 0: all containers */
     uint32_t flags;
     uint32_t part_count;
-    uint32_t reserved;        /* zero */
+    kiln_index_state state;
     kiln_index_part parts[KILN_INDEX_PARTS_MAX];
     kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
+    uint64_t records_done;    /* of a build: an estimate, at most records_total */
+    uint64_t records_total;   /* when the build began; both are 0 of a ready index */
+    kiln_status failure;      /* of a failed one: KILN_EXISTS (not unique), KILN_CONSTRAINT (a
+                                 required field is missing), KILN_TOOBIG, KILN_CORRUPT; else 0 */
+    uint32_t reserved;        /* zero */
+    char reason[256];         /* the words of the failure, which name the records; else empty */
 } kiln_index_info;
 
 /* errors: KILN_NOTFOUND, KILN_INVALID (size is not set); *info_inout is unchanged then. */

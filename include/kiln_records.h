@@ -104,8 +104,9 @@ enum { /* flags of an index part */
     KILN_REQUIRED = 2 /* a record without this field is KILN_CONSTRAINT */
 };
 enum { /* flags of an index */
-    KILN_UNIQUE = 1 /* KILN_EXISTS when two records have the same values in all parts; as in SQL, an
-                       entry with a missing value conflicts with none */
+    KILN_UNIQUE = 1, /* KILN_EXISTS when two records have the same values in all parts; as in SQL,
+                        an entry with a missing value conflicts with none */
+    KILN_BACKGROUND = 2 /* of the definition alone: it is built behind the commit (kiln_schema.h) */
 };
 typedef struct kiln_index_part {
     kiln_field field;        /* a top-level field, or a path below */

@@ -26,6 +26,8 @@ struct extension_check_calls {
     void *context;
 };
 
+struct extension_step; /* of a task: engine/db/worker.h */
+
 /* The calls of a transaction are made only for one that has state, db_end only for a database that
  * has. */
 struct db_extension {
@@ -41,6 +43,13 @@ struct db_extension {
     ftk_status (*check)(kiln_txn *read_txn, const struct extension_check_calls *calls);
     /* How many steps a check takes. */
     ftk_status (*count)(kiln_txn *read_txn, uint64_t *count_out);
+    /* false: there is no task.  It costs one look into the catalog. */
+    bool (*may_have_tasks)(kiln_txn *read_txn);
+    /* Do a step of a task, over about `work` items; *more_out false: there is none.  *job is what
+     * it keeps from step to step: NULL at first, and set only inside the writer's turn. */
+    ftk_status (*step)(kiln_db *db, struct extension_step *step, uint32_t work, void **job,
+                       bool *more_out);
+    void (*job_end)(void *job);
 };
 extern const struct db_extension db_extension_records;
 
@@ -80,6 +89,24 @@ void extension_enter(kiln_txn *txn);
 /* Every call on a transaction returns through this: kiln_txn_error tells the words of one that
  * fails.  txn may be NULL. */
 ftk_status extension_answer(kiln_txn *txn, ftk_status status);
+
+/* This transaction makes a task: it is taken up behind its end.  errors: FTK_NOMEM (no thread). */
+ftk_status extension_tasks_wake(kiln_txn *txn);
+bool extension_log_is_external(const kiln_txn *txn);
+/* As kiln_tasks_step. */
+ftk_status extension_tasks_step(kiln_db *db, uint32_t work, bool *more_out);
+/* As kiln_tasks_wait, until `look` says that it is done, or fails. */
+ftk_status extension_tasks_await(kiln_db *db, uint32_t timeout_ms,
+                                 ftk_status (*look)(kiln_db *db, void *context, bool *done_out),
+                                 void *context);
+/* The one write transaction of a step: lazy, or as durable as the database's are.
+ * errors: FTK_CANCELED too. */
+ftk_status extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_out);
+/* How many items the step may do next in its turn, `piece` at most; 0: it is to commit.  The first
+ * answer is not 0.  The thread goes by the clock, a caller's step by its work. */
+uint32_t extension_step_more(struct extension_step *step, uint32_t piece);
+/* The job of the steps, for any holder of the writer's turn. */
+void **extension_job(kiln_txn *txn);
 
 /* Options of a program, of an earlier or a later header: as struct_options_read. */
 ftk_status extension_options_read(const void *options, const char *name, void *known,

@@ -14,6 +14,7 @@
 #include "engine/db/secondary.h"
 #include "engine/db/txn.h"
 #include "engine/db/warm.h"
+#include "engine/db/worker.h"
 #include "engine/page/node.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
@@ -113,10 +114,11 @@ options_check(const kiln_options *o)
                         PAGE_BYTES_MIN, PAGE_BYTES_MAX);
     if (o->durability > KILN_LAZY)
         return FTK_FAIL(FTK_INVALID, "durability %d", (int)o->durability);
-    if (o->flags & ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY |
-                               KILN_NO_DIRECT_IO | KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE |
-                               KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS | KILN_NO_WARM |
-                               KILN_NO_COMPACT | KILN_REPLAY_FIRST | KILN_SECONDARY))
+    if (o->flags &
+        ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
+                    KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
+                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS |
+                    KILN_REPLAY_FIRST | KILN_SECONDARY))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
@@ -591,6 +593,7 @@ db_open_end(kiln_db *db)
     if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
         space_grow_ahead(db->space);
     warm_begin(db);
+    worker_begin(db);
 }
 
 /* The log, and what it has beyond the header.  From here on the log may grow. */
@@ -720,6 +723,7 @@ db_free(kiln_db *db)
 
     if (db == NULL)
         return;
+    worker_stop(db);
     early_end(db);
     close_storage(db);
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
@@ -728,6 +732,7 @@ db_free(kiln_db *db)
     ftk_iobufs_close(db->bufs);
     ftk_file_close(db->lock_file);
     ftk_dir_close(db->dir);
+    worker_release(db);
     if (db->extension != NULL)
         db_extension_records.db_end(db->extension);
     ftk_mutex_release(&db->queue_mutex);
@@ -777,6 +782,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->early.mutex);
     ftk_cond_init(&db->early.changed);
     window_init(db, in_place_copy);
+    worker_init(db);
     db->forks = ftk_forks();
     db->disk = ftk_disk_native();
     if (environment != NULL) {
@@ -832,9 +838,13 @@ db_close(kiln_db *db)
     if (early_is_used(db))
         return FTK_FAIL(FTK_STATE, "transactions are under way");
     rc = early_wait(db); /* the replay's transactions count as open, too */
-    if (atomic_load(&db->open_txns) > 0)
+    worker_stop(db);     /* and so do those of tasks */
+    uint64_t open_txns = atomic_load(&db->open_txns);
+    if (open_txns > 0) {
+        worker_resume(db);
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are under way",
-                        (unsigned long long)atomic_load(&db->open_txns));
+                        (unsigned long long)open_txns);
+    }
     warm_end(db);
     if (!db->read_only && atomic_load(&db->failed) == FTK_OK) {
         rc = checkpointer_run(db->checkpointer, false);

@@ -387,6 +387,21 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
 }
 
 ftk_status
+txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
+{
+    ftk_status rc = db_check_failed(db);
+
+    if (rc == FTK_OK)
+        rc = db_writer_lock_worker(db);
+    if (rc != FTK_OK)
+        return rc;
+    rc = begin(db, true, durability, txn_out);
+    if (rc != FTK_OK)
+        db_writer_unlock(db);
+    return rc;
+}
+
+ftk_status
 txn_begin_replay(kiln_db *db, kiln_txn **txn_out)
 {
     ftk_status rc = begin_blank(db, true, txn_out);

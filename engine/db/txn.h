@@ -17,6 +17,8 @@ void txn_unpin(kiln_txn *txn);
  * pins is pinned. */
 ftk_status txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out);
 /* The error is noted (db_answer): when it returns the database may be closed. */
+/* A writer for the thread of engine/db/worker.h.  errors: FTK_CANCELED too. */
+ftk_status txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out);
 ftk_status txn_commit(kiln_txn *txn);
 void txn_abort(kiln_txn *txn);
 /* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,

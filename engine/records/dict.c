@@ -3,13 +3,13 @@
  * engine/records/dict.c -- a dictionary in memory (dict_rows.c has its rows).
  *
  * Invariants:
- *   1. Field numbers ascend from 1; fields are never dropped.  A number without a field (one that a
- *      transaction took and did not commit) has type 0 and no name.
+ *   1. Field numbers ascend from 1.  A number without a field (one that a transaction took and did
+ *      not commit) has type 0 and no name; so has a dropped field, which types.dropped lists.
  *   2. No two containers, and no two indexes, have the same position; indexes[position] is the
  *      index.  A container or an index keeps its position from version to version.
  *   3. Every name is in `names` once per kind.
  *   4. A container that has an index of its own has a plan of its own; all others share one.  Plans
- *      point to the dictionary's own indexes.
+ *      point to the dictionary's own indexes, and leave out those whose build has failed.
  */
 #include "engine/records/dict.h"
 
@@ -55,6 +55,7 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     memcpy(&copy->version, &dict->version, sizeof(*dict) - offsetof(struct dict, version));
     atomic_init(&copy->references, 1);
     copy->types_own = NULL;
+    copy->dropped_own = NULL;
     copy->indexes = NULL;
     dict_entry_retain(&copy->plan->entry);
     dict_map_copy(&copy->fields, &dict->fields);
@@ -68,6 +69,11 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     copy->types.types = copy->types_own;
     if (dict->types.count > 0)
         memcpy(copy->types_own, dict->types_own, dict->types.count);
+    if (dict->types.dropped_count > 0) {
+        FTK_TRY(FTK_NEW_ARRAY(&copy->dropped_own, dict->types.dropped_count));
+        memcpy(copy->dropped_own, dict->dropped_own, dict->types.dropped_count * sizeof(uint32_t));
+    }
+    copy->types.dropped = copy->dropped_own;
     if (dict->index_count > 0)
         memcpy(copy->indexes, dict->indexes, dict->index_count * sizeof(*dict->indexes));
     *dict_out = copy;
@@ -103,6 +109,7 @@ dict_release(struct dict *dict)
     if (dict->plan != NULL)
         dict_entry_release(&dict->plan->entry);
     ftk_free(dict->types_own);
+    ftk_free(dict->dropped_own);
     ftk_free(dict->indexes);
     ftk_free(dict);
 }
@@ -243,12 +250,11 @@ array_grow(void **array, uint32_t count, uint32_t *capacity, size_t size)
     return rc;
 }
 
-ftk_status
-dict_add_field(struct dict *dict, uint32_t number, kiln_type type, const char *text,
-               size_t text_bytes)
+/* Numbers up to this one have type 0. */
+static ftk_status
+types_grow(struct dict *dict, uint32_t number)
 {
-    struct dict_name *name;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     FTK_ASSERT(number >= dict->types.count &&
                number - dict->types.count <= DICT_FIELD_GAPS_MAX + 1);
@@ -256,7 +262,75 @@ dict_add_field(struct dict *dict, uint32_t number, kiln_type type, const char *t
         FTK_TRY(array_grow((void **)&dict->types_own, n, &dict->field_capacity, 1));
         dict->types_own[n] = 0;
     }
+out:
     dict->types.types = dict->types_own;
+    return rc;
+}
+
+static ftk_status
+dropped_insert(struct dict *dict, uint32_t number)
+{
+    uint32_t at = dict->types.dropped_count;
+    ftk_status rc = ftk_realloc((void **)&dict->dropped_own, ((size_t)at + 1) * sizeof(uint32_t));
+
+    if (rc != FTK_OK)
+        return rc;
+    for (; at > 0 && dict->dropped_own[at - 1] > number; at--)
+        dict->dropped_own[at] = dict->dropped_own[at - 1];
+    dict->dropped_own[at] = number;
+    dict->types.dropped = dict->dropped_own;
+    dict->types.dropped_count++;
+    return FTK_OK;
+}
+
+ftk_status
+dict_add_dropped(struct dict *dict, uint32_t number)
+{
+    ftk_status rc;
+
+    FTK_TRY(types_grow(dict, number));
+    FTK_TRY(dropped_insert(dict, number));
+    dict->types.count = number + 1;
+out:
+    return rc;
+}
+
+ftk_status
+dict_drop_field(struct dict *dict, uint32_t number)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(number < dict->types.count && dict->types_own[number] != 0);
+    FTK_TRY(name_remove(dict, dict_map_get(&dict->fields, number)));
+    FTK_TRY(dict_map_remove(&dict->fields, number));
+    FTK_TRY(dropped_insert(dict, number));
+    dict->types_own[number] = 0;
+out:
+    return rc;
+}
+
+ftk_status
+dict_rename_field(struct dict *dict, uint32_t number, const char *text)
+{
+    struct dict_name *name;
+    ftk_status rc;
+
+    FTK_TRY(name_remove(dict, dict_map_get(&dict->fields, number)));
+    FTK_TRY(name_add(dict, DICT_KIND_FIELD, text, strlen(text), number, &name));
+    FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
+    dict_entry_retain(&name->entry);
+out:
+    return rc;
+}
+
+ftk_status
+dict_add_field(struct dict *dict, uint32_t number, kiln_type type, const char *text,
+               size_t text_bytes)
+{
+    struct dict_name *name;
+    ftk_status rc;
+
+    FTK_TRY(types_grow(dict, number));
     FTK_TRY(name_add(dict, DICT_KIND_FIELD, text, text_bytes, number, &name));
     FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
     dict_entry_retain(&name->entry);
@@ -355,6 +429,26 @@ out:
     return rc;
 }
 
+ftk_status
+dict_rename_container(struct dict *dict, uint32_t number, const char *name)
+{
+    const struct dict_container *old = dict_container_of(dict, number);
+    struct dict_container model = {.number = number,
+                                   .position = old->position,
+                                   .coll = old->coll,
+                                   .versions = old->versions,
+                                   .defaults = old->defaults};
+    ftk_status rc;
+
+    FTK_TRY(name_remove(dict, old->named));
+    FTK_TRY(name_add(dict, DICT_KIND_CONTAINER, name, strlen(name), number, &model.named));
+    if (old->plan != NULL)
+        dict_entry_retain(&old->plan->entry);
+    rc = container_put(dict, &model, old->plan);
+out:
+    return rc;
+}
+
 static void
 index_end(struct dict_entry *entry)
 {
@@ -392,20 +486,22 @@ out:
     return rc;
 }
 
-ftk_status
-dict_add_index(struct dict *dict, const struct dict_index *model)
+void
+dict_index_model(const struct dict_index *index, struct dict_index *model)
+{
+    memset(model, 0, sizeof(*model));
+    memcpy(&model->number, &index->number, sizeof(*index) - offsetof(struct dict_index, number));
+}
+
+/* In place of the one that has its number, if there is one. */
+static ftk_status
+index_put(struct dict *dict, const struct dict_index *model, uint32_t position)
 {
     struct dict_index *index;
     struct dict_name *named;
-    uint32_t position = 0;
     ftk_status rc;
 
     FTK_ASSERT(model->part_count >= 1 && model->part_count <= KILN_INDEX_PARTS_MAX);
-    FTK_ASSERT(dict_index_of(dict, model->number) == NULL);
-    while (position < dict->index_count && dict->indexes[position] != NULL)
-        position++;
-    FTK_TRY(array_grow((void **)&dict->indexes, position, &dict->index_capacity,
-                       sizeof(struct dict_index *)));
     FTK_TRY(
         name_add(dict, DICT_KIND_INDEX, model->name, strlen(model->name), model->number, &named));
     FTK_TRY(index_new(model, named, &index));
@@ -418,6 +514,35 @@ dict_add_index(struct dict *dict, const struct dict_index *model)
     dict->indexes[position] = index;
     if (position == dict->index_count)
         dict->index_count++;
+out:
+    return rc;
+}
+
+ftk_status
+dict_add_index(struct dict *dict, const struct dict_index *model)
+{
+    uint32_t position = 0;
+    ftk_status rc;
+
+    FTK_ASSERT(dict_index_of(dict, model->number) == NULL);
+    while (position < dict->index_count && dict->indexes[position] != NULL)
+        position++;
+    FTK_TRY(array_grow((void **)&dict->indexes, position, &dict->index_capacity,
+                       sizeof(struct dict_index *)));
+    rc = index_put(dict, model, position);
+out:
+    return rc;
+}
+
+ftk_status
+dict_replace_index(struct dict *dict, const struct dict_index *model)
+{
+    const struct dict_index *old = dict_index_of(dict, model->number);
+    ftk_status rc;
+
+    FTK_ASSERT(old != NULL && old->container == model->container);
+    FTK_TRY(name_remove(dict, old->named)); /* the index holds its name until it is replaced */
+    rc = index_put(dict, model, old->position);
 out:
     return rc;
 }

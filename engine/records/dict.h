@@ -51,6 +51,7 @@ struct dict_index {
     kiln_coll coll;
     uint32_t container; /* 0: all */
     uint8_t flags;      /* KILN_UNIQUE */
+    uint8_t state;      /* DICT_INDEX_* */
     uint8_t part_count;
     uint16_t text_limit; /* of the key bytes of one text part */
     struct dict_part parts[KILN_INDEX_PARTS_MAX];
@@ -80,6 +81,7 @@ struct dict {
     uint32_t field_gaps;       /* numbers below field_next that no field has */
     struct record_types types; /* by field number */
     uint8_t *types_own;        /* what types.types points to */
+    uint32_t *dropped_own;     /* ... and types.dropped */
     uint32_t field_capacity;
     struct dict_map fields;       /* by number: struct dict_name */
     struct dict_map containers;   /* by number */
@@ -132,6 +134,23 @@ ftk_status dict_set_settings(struct dict *dict, uint32_t number,
 /* Take one out that is there.  After an error the dictionary is of no use. */
 ftk_status dict_remove_container(struct dict *dict, uint32_t number);
 ftk_status dict_remove_index(struct dict *dict, uint32_t number);
+/* The next field is one that was dropped. */
+ftk_status dict_add_dropped(struct dict *dict, uint32_t number);
+/* Change one that is there, as those that take one out; no other one has the new name. */
+ftk_status dict_drop_field(struct dict *dict, uint32_t number);
+ftk_status dict_rename_field(struct dict *dict, uint32_t number, const char *name);
+ftk_status dict_rename_container(struct dict *dict, uint32_t number, const char *name);
+/* It keeps its position.  The model may borrow from it.  Plans are to be made anew. */
+ftk_status dict_replace_index(struct dict *dict, const struct dict_index *model);
+/* A copy that borrows name and paths, and leaves out the references, which other threads count. */
+void dict_index_model(const struct dict_index *index, struct dict_index *model_out);
+/* Do the records of the container give it entries?  0: of one without an index of its own. */
+static inline bool
+dict_index_concerns(const struct dict_index *index, uint32_t container)
+{
+    return index != NULL && index->state != DICT_INDEX_FAILED &&
+           (index->container == 0 || index->container == container);
+}
 /* Make the plan of a container anew, 0: of all (after an index of it was added or removed). */
 ftk_status dict_plan(struct dict *dict, uint32_t container);
 

@@ -2,7 +2,7 @@
 /* engine/records/dict_define.c -- fields and containers: define, find, drop. */
 #include <string.h>
 
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 #include "ftk/bytes.h"
 
 ftk_status
@@ -35,9 +35,9 @@ dict_name_give(const char *name, char *buffer, size_t buffer_bytes)
     return FTK_OK;
 }
 
-/* Put a row of the dictionary. */
-static ftk_status
-row_put(struct records_txn *state, int kind, uint32_t number, const void *row, size_t row_bytes)
+ftk_status
+dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *row,
+             size_t row_bytes)
 {
     uint8_t key[5];
 
@@ -45,6 +45,36 @@ row_put(struct records_txn *state, int kind, uint32_t number, const void *row, s
     dict_key_put(key, kind, number);
     return extension_put(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)},
                          (kiln_slice){row, row_bytes}, KILN_PUT_REPLACE);
+}
+
+ftk_status
+dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type, const char *name)
+{
+    uint8_t bytes[sizeof(struct dict_field_row) + KILN_NAME_MAX];
+    struct dict_field_row *row = (void *)bytes;
+    size_t name_bytes = name == NULL ? 0 : strlen(name);
+
+    row->form = DICT_ROW_FORM;
+    row->flags = name == NULL ? DICT_FIELD_DROPPED : 0;
+    row->type = type;
+    row->name_bytes = (uint8_t)name_bytes;
+    if (name != NULL)
+        memcpy(row + 1, name, name_bytes);
+    return dict_row_put(state, DICT_KIND_FIELD, number, bytes, sizeof(*row) + name_bytes);
+}
+
+ftk_status
+dict_container_row_write(struct records_txn *state, uint32_t number, const char *name)
+{
+    uint8_t bytes[sizeof(struct dict_container_row) + KILN_NAME_MAX];
+    struct dict_container_row *row = (void *)bytes;
+    size_t name_bytes = strlen(name);
+
+    row->form = DICT_ROW_FORM;
+    row->flags = 0;
+    row->name_bytes = (uint8_t)name_bytes;
+    memcpy(row + 1, name, name_bytes);
+    return dict_row_put(state, DICT_KIND_CONTAINER, number, bytes, sizeof(*row) + name_bytes);
 }
 
 /* A number for something new of this kind.  It is taken for good, whatever becomes of the
@@ -85,8 +115,6 @@ field_define(kiln_txn *txn, void *context)
 {
     struct definition *wanted = context;
     struct records_txn *state = wanted->state;
-    uint8_t bytes[sizeof(struct dict_field_row) + KILN_NAME_MAX];
-    struct dict_field_row *row = (void *)bytes;
     size_t name_bytes = strlen(wanted->name);
     uint32_t number;
     ftk_status rc;
@@ -94,12 +122,7 @@ field_define(kiln_txn *txn, void *context)
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     FTK_TRY(number_take(state, DICT_KIND_FIELD, "field", &number));
-    row->form = DICT_ROW_FORM;
-    row->flags = 0;
-    row->type = (uint8_t)wanted->type;
-    row->name_bytes = (uint8_t)name_bytes;
-    memcpy(row + 1, wanted->name, name_bytes);
-    rc = row_put(state, DICT_KIND_FIELD, number, bytes, sizeof(*row) + name_bytes);
+    rc = dict_field_row_write(state, number, (uint8_t)wanted->type, wanted->name);
     if (rc == FTK_OK)
         rc = dict_add_field(state->dict, number, wanted->type, wanted->name, name_bytes);
     if (rc == FTK_OK) {
@@ -193,8 +216,6 @@ container_define(kiln_txn *txn, void *context)
 {
     struct definition *wanted = context;
     struct records_txn *state = wanted->state;
-    uint8_t bytes[sizeof(struct dict_container_row) + KILN_NAME_MAX];
-    struct dict_container_row *row = (void *)bytes;
     size_t name_bytes = strlen(wanted->name);
     kiln_coll coll;
     uint32_t number;
@@ -203,13 +224,9 @@ container_define(kiln_txn *txn, void *context)
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     FTK_TRY(number_take(state, DICT_KIND_CONTAINER, "container", &number));
-    row->form = DICT_ROW_FORM;
-    row->flags = 0;
-    row->name_bytes = (uint8_t)name_bytes;
-    memcpy(row + 1, wanted->name, name_bytes);
     rc = dict_coll_open(state->txn, 'c', number, KILN_COLL_CREATE, &coll);
     if (rc == FTK_OK)
-        rc = row_put(state, DICT_KIND_CONTAINER, number, bytes, sizeof(*row) + name_bytes);
+        rc = dict_container_row_write(state, number, wanted->name);
     if (rc == FTK_OK)
         rc = dict_add_container(state->dict, number, coll, wanted->name, name_bytes);
     FTK_ASSERT(rc != FTK_OK || number >= state->dict->container_next);
@@ -279,7 +296,7 @@ dict_index_define(struct records_txn *state, struct dict_index *model)
     row_bytes = dict_index_row_put(row, model);
     rc = dict_coll_open(state->txn, 'i', model->number, KILN_COLL_CREATE, &model->coll);
     if (rc == FTK_OK)
-        rc = row_put(state, DICT_KIND_INDEX, model->number, row, row_bytes);
+        rc = dict_row_put(state, DICT_KIND_INDEX, model->number, row, row_bytes);
     if (rc == FTK_OK)
         rc = dict_add_index(state->dict, model);
     if (rc == FTK_OK)
@@ -303,7 +320,22 @@ row_drop(struct records_txn *state, int kind, uint32_t number, kiln_coll coll)
     dict_key_put(key, kind, number);
     rc = extension_delete(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)});
     if (rc == FTK_OK)
-        rc = extension_coll_drop(state->txn, coll);
+        rc = task_drop_collection(
+            state, kind == DICT_KIND_INDEX ? TASK_KIND_INDEX : TASK_KIND_CONTAINER, number, coll);
+    return rc;
+}
+
+/* A build that is under way ends with it. */
+static ftk_status
+index_remove(struct records_txn *state, const struct dict_index *index)
+{
+    ftk_status rc;
+
+    FTK_TRY(row_drop(state, DICT_KIND_INDEX, index->number, index->coll));
+    if (index->state != DICT_INDEX_READY)
+        FTK_TRY(task_remove(state->txn, TASK_KIND_BUILD, index->number));
+    rc = dict_remove_index(state->dict, index->number);
+out:
     return rc;
 }
 
@@ -332,11 +364,9 @@ index_drop(kiln_txn *txn, void *context)
 
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
-    FTK_TRY(records_index(state, number, &index));
+    FTK_TRY(records_index_any(state, number, &index));
     container = index->container;
-    rc = row_drop(state, DICT_KIND_INDEX, number, index->coll);
-    if (rc == FTK_OK)
-        rc = dict_remove_index(state->dict, number);
+    rc = index_remove(state, index);
     if (rc == FTK_OK)
         rc = dict_plan(state->dict, container);
     rc = records_dict_changed(state, rc);
@@ -349,7 +379,7 @@ dict_index_drop(struct records_txn *state, kiln_index number)
 {
     struct definition old = {.state = state, .number = number, .drop = index_drop};
     const struct dict_index *index;
-    ftk_status rc = records_index(state, number, &index);
+    ftk_status rc = records_index_any(state, number, &index);
 
     return rc != FTK_OK ? rc : records_define(state, removal, &old);
 }
@@ -374,8 +404,7 @@ container_drop(kiln_txn *txn, void *context)
         index = state->dict->indexes[i];
         if (index == NULL || index->container != number)
             continue;
-        FTK_TRY(row_drop(state, DICT_KIND_INDEX, index->number, index->coll));
-        FTK_TRY(dict_remove_index(state->dict, index->number));
+        FTK_TRY(index_remove(state, index));
     }
     FTK_TRY(records_settings_drop(state, container));
     rc = row_drop(state, DICT_KIND_CONTAINER, number, container->coll);

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 #include "ftk/mem.h"
 
 /* ---- one ------------------------------------------------------------------------------------- */
@@ -72,6 +72,23 @@ out:
     return extension_answer(txn, rc);
 }
 
+static ftk_status
+build_describe(struct records_txn *state, const struct dict_index *index, kiln_index_info *info)
+{
+    struct task task;
+    ftk_status rc = task_of_index(state, index, &task);
+
+    static_assert(sizeof(info->reason) == sizeof(task.reason), "all of it");
+    if (rc != FTK_OK)
+        return rc;
+    info->state = (kiln_index_state)index->state;
+    info->records_done = task.shown < task.total ? task.shown : task.total;
+    info->records_total = task.total;
+    info->failure = task.failure;
+    memcpy(info->reason, task.reason, sizeof(info->reason));
+    return FTK_OK;
+}
+
 kiln_status
 kiln_index_describe(kiln_txn *txn, kiln_index index, kiln_index_info *info_inout)
 {
@@ -81,11 +98,13 @@ kiln_index_describe(kiln_txn *txn, kiln_index index, kiln_index_info *info_inout
     ftk_status rc;
 
     FTK_TRY(records_enter(txn, &state));
-    FTK_TRY(records_index(state, index, &found));
+    FTK_TRY(records_index_any(state, index, &found));
     FTK_TRY(dict_name_give(found->name, info.name, sizeof(info.name)));
     info.coll = found->coll;
     info.container = found->container;
     info.flags = found->flags;
+    if (found->state != DICT_INDEX_READY)
+        FTK_TRY(build_describe(state, found, &info));
     info.part_count = found->part_count;
     for (uint32_t i = 0; i < found->part_count; i++) {
         const struct dict_part *part = &found->parts[i];
@@ -125,7 +144,7 @@ kiln_index_name(kiln_txn *txn, kiln_index index, char *buffer, size_t buffer_siz
     ftk_status rc;
 
     FTK_TRY(records_enter(txn, &state));
-    FTK_TRY(records_index(state, index, &found));
+    FTK_TRY(records_index_any(state, index, &found));
     FTK_TRY(dict_name_give(found->name, buffer, buffer_size));
 out:
     return extension_answer(txn, rc);

@@ -169,17 +169,23 @@ field_row(struct row_reader *reader)
     ftk_status rc;
 
     if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) || row->form != DICT_ROW_FORM ||
-        row->flags != 0 || row->type < KILN_TEXT || row->type > KILN_GROUP)
+        (row->flags != 0 && (row->flags != DICT_FIELD_DROPPED || row->name_bytes != 0)) ||
+        row->type < KILN_TEXT || row->type > KILN_GROUP)
         return row_fail(reader, "field", "malformed row");
     reader->at += sizeof(*row);
-    FTK_TRY(name_take(reader, "field", row->name_bytes, &name));
+    if (row->flags != DICT_FIELD_DROPPED)
+        FTK_TRY(name_take(reader, "field", row->name_bytes, &name));
     if (reader->at != reader->end || reader->number < least ||
         reader->number - least > reader->gaps || reader->number >= reader->dict->field_next) {
         rc = row_fail(reader, "field", "malformed row or number");
         goto out;
     }
     reader->gaps -= reader->number - least;
-    rc = dict_add_field(reader->dict, reader->number, (kiln_type)row->type, name, row->name_bytes);
+    if (row->flags == DICT_FIELD_DROPPED)
+        rc = dict_add_dropped(reader->dict, reader->number);
+    else
+        rc = dict_add_field(reader->dict, reader->number, (kiln_type)row->type, name,
+                            row->name_bytes);
 out:
     return rc;
 }
@@ -234,7 +240,7 @@ index_row(struct row_reader *reader)
     ftk_status rc = FTK_OK;
 
     if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) || row->form != DICT_ROW_FORM ||
-        row->state != DICT_INDEX_READY || (row->flags & ~KILN_UNIQUE) != 0 ||
+        row->state > DICT_INDEX_FAILED || (row->flags & ~KILN_UNIQUE) != 0 ||
         row->part_count == 0 || row->part_count > KILN_INDEX_PARTS_MAX ||
         ftk_get_le16(row->reserved_6) != 0 || ftk_get_le32(row->reserved_12) != 0 ||
         ftk_get_le64(row->position) != 0 || reader->dict->index_map.count == INDEX_COUNT_MAX)
@@ -246,6 +252,7 @@ index_row(struct row_reader *reader)
     name_text[row->name_bytes] = '\0';
     index.name = name_text;
     index.flags = row->flags;
+    index.state = row->state;
     index.container = ftk_get_le32(row->container);
     index.text_limit = ftk_get_le16(row->text_limit);
     index.part_count = row->part_count;
@@ -278,7 +285,7 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
     FTK_ASSERT(name_bytes >= 1 && name_bytes <= KILN_NAME_MAX);
     memset(row, 0, sizeof(*row));
     row->form = DICT_ROW_FORM;
-    row->state = DICT_INDEX_READY;
+    row->state = index->state;
     row->flags = index->flags;
     row->part_count = index->part_count;
     ftk_put_le16(row->text_limit, index->text_limit);

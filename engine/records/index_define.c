@@ -2,7 +2,7 @@
 /* engine/records/index_define.c -- indexes: define, find, drop, count. */
 #include <string.h>
 
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 
 /* ---- define ---------------------------------------------------------------------------------- */
 
@@ -44,7 +44,7 @@ options_read(const struct dict *dict, const kiln_index_options *options, struct 
     ftk_status rc;
 
     memset(index, 0, sizeof(*index));
-    if ((options->flags & ~(uint32_t)KILN_UNIQUE) != 0) {
+    if ((options->flags & ~(uint32_t)(KILN_UNIQUE | KILN_BACKGROUND)) != 0) {
         rc = FTK_FAIL(FTK_INVALID, "index '%s': unknown flags 0x%x", options->name, options->flags);
         goto out;
     }
@@ -61,7 +61,8 @@ options_read(const struct dict *dict, const kiln_index_options *options, struct 
     }
     index->name = options->name;
     index->container = options->container;
-    index->flags = (uint8_t)options->flags;
+    index->flags = (uint8_t)(options->flags & KILN_UNIQUE);
+    index->state = (options->flags & KILN_BACKGROUND) != 0 ? DICT_INDEX_BUILDING : DICT_INDEX_READY;
     index->part_count = (uint8_t)options->part_count;
     for (uint32_t i = 0; i < options->part_count; i++)
         FTK_TRY(part_check(dict, &options->parts[i], i, &index->parts[i]));
@@ -111,6 +112,26 @@ out:
     return rc;
 }
 
+/* Define, and leave the records to a task, if there are some. */
+static ftk_status
+define_for_later(kiln_txn *txn, void *context)
+{
+    const struct definition *wanted = context;
+    struct task task;
+    ftk_status rc;
+
+    FTK_ASSERT(wanted->state->txn == txn);
+    FTK_TRY(task_plan(wanted->state, TASK_KIND_BUILD, 0, wanted->model->container, &task));
+    if (task.total == 0)
+        wanted->model->state = DICT_INDEX_READY;
+    FTK_TRY(dict_index_define(wanted->state, wanted->model));
+    task.number = wanted->model->number;
+    if (task.total > 0)
+        rc = task_add(wanted->state, &task);
+out:
+    return rc;
+}
+
 static ftk_status
 index_new(struct records_txn *state, struct dict_index *model, kiln_index *index_out)
 {
@@ -119,7 +140,8 @@ index_new(struct records_txn *state, struct dict_index *model, kiln_index *index
 
     if (state->dict->index_map.count == INDEX_COUNT_MAX)
         return FTK_FAIL(FTK_NOSPACE, "there are %d indexes already", INDEX_COUNT_MAX);
-    rc = records_define(state, define, &wanted);
+    rc = records_define(state, model->state == DICT_INDEX_READY ? define : define_for_later,
+                        &wanted);
     if (rc == FTK_OK)
         *index_out = model->number;
     return rc;
@@ -131,6 +153,7 @@ kiln_index_define(kiln_txn *txn, const kiln_index_options *options, kiln_index *
     kiln_index_options known = KILN_INDEX_OPTIONS_INIT;
     char own[KILN_NAME_MAX + 1];
     struct records_txn *state;
+    const struct dict_index *found;
     struct dict_index model;
     uint32_t number;
     ftk_status rc;
@@ -149,7 +172,8 @@ kiln_index_define(kiln_txn *txn, const kiln_index_options *options, kiln_index *
         rc = index_new(state, &model, index_out);
     else if (!same_meaning(dict_index_of(state->dict, number), &model))
         rc = FTK_FAIL(FTK_EXISTS, "index '%s' is there with another meaning", model.name);
-    else
+    else if (model.state != DICT_INDEX_READY ||
+             (rc = records_index(state, number, &found)) == FTK_OK)
         *index_out = number;
 out:
     return extension_answer(txn, rc);

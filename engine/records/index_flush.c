@@ -4,7 +4,7 @@
  * puts.
  */
 #include "engine/records/keycode.h"
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 
 /* ---- what a key says ------------------------------------------------------------------------- */
 
@@ -58,6 +58,8 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
     FTK_TRY(records_slices(state, count, &keys, &values));
     part = keys_collect(batch, order, count, INDEX_CHANGE_DELETE, keys);
     FTK_ASSERT(part <= count);
+    if (FTK_UNLIKELY(index->state != DICT_INDEX_READY))
+        build_note(state, index, keys, part);
     if (part > 0)
         FTK_TRY(extension_delete_many(state->txn, index->coll, keys, part));
     deleted = part;

@@ -143,6 +143,18 @@ index_scan(struct index_scan *scan, const struct record_types *types, const stru
     return rc;
 }
 
+ftk_status
+index_scan_stored(struct index_scan *scan, const struct record_types *types,
+                  const struct index_plan *plan, const struct kiln_record *record)
+{
+    ftk_status rc = index_scan_values(scan, types, plan, record);
+
+    for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++)
+        if (plan->uses[u].index->state == DICT_INDEX_READY)
+            rc = index_required_check(scan, &plan->uses[u]);
+    return rc;
+}
+
 /* ---- combinations ---------------------------------------------------------------------------- */
 
 bool

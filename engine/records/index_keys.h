@@ -36,6 +36,9 @@ void index_scan_release(struct index_scan *scan);
  */
 ftk_status index_scan(struct index_scan *scan, const struct record_types *types,
                       const struct index_plan *plan, const struct kiln_record *record);
+/* The same of a record that is stored: it may lack what an index requires that is not ready. */
+ftk_status index_scan_stored(struct index_scan *scan, const struct record_types *types,
+                             const struct index_plan *plan, const struct kiln_record *record);
 
 /* Its two halves, for a record that is not all there: without required fields, and these for one
  * index. */

@@ -69,13 +69,6 @@ out:
     return rc;
 }
 
-/* Is the index one of the container's?  0: of one that has none of its own. */
-static bool
-concerns(const struct dict_index *index, uint32_t container)
-{
-    return index != NULL && (index->container == 0 || index->container == container);
-}
-
 /* The plan, empty, with room for what its indexes may need. */
 static ftk_status
 plan_new(const struct dict *dict, uint32_t container, struct index_plan **plan_out)
@@ -87,7 +80,7 @@ plan_new(const struct dict *dict, uint32_t container, struct index_plan **plan_o
 
     for (uint32_t i = 0; i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
-        if (!concerns(index, container))
+        if (!dict_index_concerns(index, container))
             continue;
         uses++;
         for (uint32_t p = 0; p < index->part_count; p++) {
@@ -124,7 +117,7 @@ index_plan_make(const struct dict *dict, uint32_t container, struct index_plan *
     for (uint32_t i = 0; i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
         struct index_plan_use *use = &plan->uses[plan->use_count];
-        if (!concerns(index, container))
+        if (!dict_index_concerns(index, container))
             continue;
         use->index = index;
         for (uint32_t p = 0; p < index->part_count; p++)

@@ -459,9 +459,52 @@ decode_fail(struct kiln_record *record, size_t offset, const char *what, uint32_
     return FTK_FAIL(FTK_CORRUPT, "record body, byte %zu: %s (field %u)", offset, what, field);
 }
 
-ftk_status
-record_decode_in_place(struct kiln_record *record, const struct record_types *types,
-                       size_t body_bytes)
+bool
+record_field_is_dropped(const struct record_types *types, uint32_t field)
+{
+    uint32_t low = 0, high = types->dropped_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (types->dropped[middle] < field)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < types->dropped_count && types->dropped[low] == field;
+}
+
+/* Take the items of dropped fields out of well-formed items, in place.  Returns what is left. */
+static size_t
+items_prune(uint8_t *items, size_t bytes, const struct record_types *types)
+{
+    uint8_t *to = items, *payload;
+    struct record_item item;
+    bool group;
+
+    for (uint8_t *from = items; from < items + bytes; from = payload + item.bytes) {
+        const uint8_t *behind = head_get(from, items + bytes, &item, &group);
+        size_t head_bytes, left;
+
+        FTK_ASSERT(behind != NULL && to <= from);
+        head_bytes = (size_t)(behind - from);
+        payload = from + head_bytes;
+        if (record_field_is_dropped(types, item.field))
+            continue;
+        left = group ? items_prune(payload, item.bytes, types) : item.bytes;
+        memmove(to, from, head_bytes);
+        to += head_bytes;
+        if (group) /* its length ends the head, and has not grown */
+            to = ftk_varint_put(to - ftk_varint_size(item.bytes), left);
+        memmove(to, payload, left);
+        to += left;
+    }
+    return (size_t)(to - items);
+}
+
+/* The answer "not found" says that it has an item of a dropped field. */
+static ftk_status
+items_decode(struct kiln_record *record, const struct record_types *types, size_t body_bytes)
 {
     const uint8_t *body = record->body;
     const uint8_t *from = body;
@@ -500,7 +543,10 @@ record_decode_in_place(struct kiln_record *record, const struct record_types *ty
         if (types != NULL) {
             item->type = item->field < types->count ? types->types[item->field] : 0;
             if (item->type == 0)
-                return decode_fail(record, item->offset, "not in the dictionary", item->field);
+                return record_field_is_dropped(types, item->field)
+                           ? FTK_ANSWER(FTK_NOTFOUND, "a dropped field")
+                           : decode_fail(record, item->offset, "not in the dictionary",
+                                         item->field);
             if (!payload_is_good(from, item->bytes, item->type, group))
                 return decode_fail(record, item->offset, "payload does not fit the type",
                                    item->field);
@@ -520,6 +566,22 @@ record_decode_in_place(struct kiln_record *record, const struct record_types *ty
     FTK_ASSERT(from == body + body_bytes && depth == 0);
     record->body_bytes = body_bytes;
     return FTK_OK;
+}
+
+ftk_status
+record_decode_in_place(struct kiln_record *record, const struct record_types *types,
+                       size_t body_bytes)
+{
+    ftk_status rc = items_decode(record, types, body_bytes);
+
+    if (FTK_LIKELY(rc != FTK_NOTFOUND))
+        return rc;
+    FTK_TRY(items_decode(record, NULL, body_bytes)); /* well-formed, and not nested too deep */
+    FTK_TRY(items_decode(record, types, items_prune(record->body, body_bytes, types)));
+    record->stored.pruned = true;
+out:
+    FTK_ASSERT(rc != FTK_NOTFOUND);
+    return rc;
 }
 
 ftk_status

@@ -12,6 +12,7 @@
 #ifndef ENGINE_RECORD_H
 #define ENGINE_RECORD_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -32,6 +33,7 @@ static_assert(sizeof(struct record_item) == 16, "small: four in a cache line");
 struct record_stored {
     uint64_t version; /* 0: its container keeps none */
     bool in_parts;
+    bool pruned;              /* it has items of dropped fields, which were left out */
     uint32_t directory_bytes; /* not 0: the record is empty, and its body has the directory */
 };
 
@@ -53,10 +55,14 @@ void record_release(struct kiln_record *record);
 struct record_types {
     const uint8_t *types;
     uint32_t count;
+    const uint32_t *dropped; /* fields of type 0 that records may have all the same; ascending */
+    uint32_t dropped_count;
 };
+bool record_field_is_dropped(const struct record_types *types, uint32_t field);
 
 /*
- * Read a body.  types NULL: by structure alone, the types stay 0.
+ * Read a body.  types NULL: by structure alone, the types stay 0.  Items of dropped fields are
+ * left out, of the body too.
  *
  * owner:  body is copied; it may lie in the record.
  * errors: FTK_CORRUPT (malformed, or a field that the dictionary does not know), FTK_NOMEM; the

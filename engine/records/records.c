@@ -426,7 +426,7 @@ old_scan(struct records_txn *state, const struct dict_container *container, uint
 
     if (FTK_UNLIKELY(state->record_old.stored.in_parts) && plan->use_count > 0)
         FTK_TRY(records_parts_read(state, container, id, &state->record_old));
-    rc = index_scan(&state->scan_old, &state->dict->types, plan, &state->record_old);
+    rc = index_scan_stored(&state->scan_old, &state->dict->types, plan, &state->record_old);
 out:
     return rc;
 }

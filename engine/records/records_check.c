@@ -7,13 +7,16 @@
  * record gives its keys, and each key must be in its index (batched gets).  When the number of keys
  * and of entries agree, there is no entry without a record, for entries are distinct; else the
  * index is walked and every entry is looked up in its record.
+ *
+ * An index that is being built is held to rule 13 in that slower way.  Of one that has failed only
+ * the task is looked at.
  */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "engine/records/keycode.h"
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 
@@ -31,6 +34,7 @@ struct check {
     uint64_t *expected;          /* by index position: entries that must be there */
     const struct dict_index *index;
     const struct index_sort_entry *order;
+    struct task task; /* of the index that is being built */
 };
 
 static void __attribute__((format(printf, 2, 3)))
@@ -108,7 +112,7 @@ record_check(struct check *check, uint64_t id, const struct kiln_record *record)
 
     rc = record_check_texts(record);
     if (rc == FTK_OK)
-        rc = index_scan(&state->scan, &state->dict->types, plan, record);
+        rc = index_scan_stored(&state->scan, &state->dict->types, plan, record);
     if (rc == FTK_CORRUPT || rc == FTK_CONSTRAINT) {
         report(check, "container '%s', record %llu: %s", container->name, (unsigned long long)id,
                ftk_error_last()->text);
@@ -116,6 +120,8 @@ record_check(struct check *check, uint64_t id, const struct kiln_record *record)
         goto out;
     }
     for (uint32_t i = 0; i < plan->use_count && rc == FTK_OK; i++) {
+        if (plan->uses[i].index->state != DICT_INDEX_READY)
+            continue;
         batch = &check->batches[plan->uses[i].index->position];
         check->gathered -= index_batch_bytes(batch);
         rc = index_keys_push(batch, &state->scan, &plan->uses[i], container->number, id, 0);
@@ -273,6 +279,83 @@ out:
     return rc;
 }
 
+/* ---- tasks ----------------------------------------------------------------------------------- */
+
+/* A record that the build has passed has its entries.  The first other one ends the walk. */
+static ftk_status
+built_each(void *context, uint64_t id, const struct kiln_record *record)
+{
+    struct check *check = context;
+    struct records_txn *state = check->state;
+    const struct index_plan *plan = dict_plan_of(state->dict, check->container);
+    const struct index_plan_use *use = index_plan_use_of(plan, check->index);
+    struct index_batch *batch = &check->batches[check->index->position];
+    ftk_status rc;
+
+    if (check->container->number == check->task.container && id > check->task.id)
+        return FTK_ANSWER(FTK_NOTFOUND, "the build has not come so far");
+    FTK_TRY(check->calls->step(check->calls->context, 0));
+    FTK_TRY(index_scan_stored(&state->scan, &state->dict->types, plan, record));
+    FTK_TRY(index_required_check(&state->scan, use));
+    check->gathered -= index_batch_bytes(batch);
+    rc = index_keys_push(batch, &state->scan, use, check->container->number, id, 0);
+    check->gathered += index_batch_bytes(batch);
+    if (rc == FTK_OK && check->gathered >= CHECK_BYTES)
+        rc = batch_check(check, check->index);
+out:
+    return rc;
+}
+
+static ftk_status
+build_check(struct check *check, const struct dict_index *index)
+{
+    struct dict_walk walk = dict_walk_begin(&check->state->dict->containers);
+    ftk_status rc;
+
+    check->index = index;
+    FTK_TRY(task_of_index(check->state, index, &check->task));
+    if (index->state == DICT_INDEX_FAILED)
+        goto out;
+    while ((check->container = dict_walk_next(&walk)) != NULL) {
+        if (check->container->number > check->task.container ||
+            !dict_index_concerns(index, check->container->number))
+            continue;
+        rc = records_each(check->state, check->container, built_each, check);
+        if (rc != FTK_OK && rc != FTK_NOTFOUND)
+            goto out;
+    }
+    FTK_TRY(batch_check(check, index));
+    FTK_TRY(index_walk(check));
+    rc = unique_check(check, index);
+out:
+    return rc;
+}
+
+/* What is wrong with data is a finding, and the check goes on. */
+static ftk_status
+finding_of(struct check *check, ftk_status rc)
+{
+    if (rc != FTK_CORRUPT && rc != FTK_CONSTRAINT && rc != FTK_TOOBIG)
+        return rc;
+    report(check, "%s", ftk_error_last()->text);
+    return FTK_OK;
+}
+
+static ftk_status
+tasks_check(struct check *check)
+{
+    const struct dict *dict = check->state->dict;
+    uint64_t count;
+    ftk_status rc;
+
+    FTK_TRY(finding_of(check, kiln_tasks_count(check->state->txn, &count)));
+    for (uint32_t i = 0; i < dict->index_count; i++)
+        if (dict->indexes[i] != NULL && dict->indexes[i]->state != DICT_INDEX_READY)
+            FTK_TRY(finding_of(check, build_check(check, dict->indexes[i])));
+out:
+    return rc;
+}
+
 /* ---- all ------------------------------------------------------------------------------------- */
 
 /* What is wrong? */
@@ -284,18 +367,12 @@ all_look(struct check *check)
     const struct dict_container *container;
     ftk_status rc = FTK_OK;
 
-    FTK_TRY(FTK_NEW_ARRAY(&check->batches, dict->index_count + 1));
-    FTK_TRY(FTK_NEW_ARRAY(&check->expected, dict->index_count + 1));
     while ((container = dict_walk_next(&walk)) != NULL)
         FTK_TRY(container_check(check, container));
     for (uint32_t i = 0; i < dict->index_count; i++)
-        if (dict->indexes[i] != NULL)
+        if (dict->indexes[i] != NULL && dict->indexes[i]->state == DICT_INDEX_READY)
             FTK_TRY(index_check(check, dict->indexes[i]));
 out:
-    for (uint32_t i = 0; i < dict->index_count && check->batches != NULL; i++)
-        index_batch_release(&check->batches[i]);
-    ftk_free(check->batches);
-    ftk_free(check->expected);
     return rc;
 }
 
@@ -344,6 +421,9 @@ all_check(struct check *check)
     ftk_status rc;
 
     FTK_TRY(FTK_NEW_ARRAY(&shared, dict->index_count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&check->batches, dict->index_count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&check->expected, dict->index_count + 1));
+    FTK_TRY(tasks_check(check));
     FTK_TRY(records_sums_agree(state, check->calls, shared, &agree));
     if (!agree) {
         FTK_TRY(containers_count(state, &count));
@@ -355,6 +435,10 @@ all_check(struct check *check)
         if (shared[i])
             FTK_TRY(unique_check(check, dict->indexes[i]));
 out:
+    for (uint32_t i = 0; i < dict->index_count && check->batches != NULL; i++)
+        index_batch_release(&check->batches[i]);
+    ftk_free(check->batches);
+    ftk_free(check->expected);
     ftk_free(shared);
     return rc;
 }
@@ -372,7 +456,7 @@ records_count(kiln_txn *read_txn, uint64_t *count_out)
     FTK_TRY(containers_count(state, count_out));
     dict = state->dict;
     for (uint32_t i = 0; i < dict->index_count; i++) {
-        if (dict->indexes[i] == NULL)
+        if (dict->indexes[i] == NULL || dict->indexes[i]->state == DICT_INDEX_FAILED)
             continue;
         FTK_TRY(kiln_coll_count(state->txn, dict->indexes[i]->coll, &count));
         *count_out += count;

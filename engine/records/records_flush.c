@@ -2,7 +2,7 @@
 /* engine/records/records_flush.c -- what was gathered is applied; the hooks of the transaction. */
 #include <string.h>
 
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 #include "ftk/mem.h"
 
 /* The first `count` are in the container. */
@@ -302,4 +302,7 @@ const struct db_extension db_extension_records = {.before_commit = records_befor
                                                   .txn_end = records_txn_end,
                                                   .db_end = records_db_end,
                                                   .check = records_check,
-                                                  .count = records_count};
+                                                  .count = records_count,
+                                                  .may_have_tasks = tasks_may_be_there,
+                                                  .step = job_step,
+                                                  .job_end = job_end};

@@ -9,6 +9,7 @@
  *
  *      NAME                HOLDS
  *      01 "dict"           the dictionary (2)
+ *      01 "tasks"          work that is left for later (7); there only while it has a row
  *      01 "c" <decimal>    the records of container <number> (3)
  *      01 "p" <decimal>    the parts of its large records (3); made when it is first needed
  *      01 "i" <decimal>    the entries of index <number> (5); values are empty
@@ -41,7 +42,7 @@
  *
  *    Field row:
  *      0      1    form             DICT_ROW_FORM
- *      1      1    flags            zero
+ *      1      1    flags            1 dropped: it has no name, and readers skip its items
  *      2      1    type             kiln_type (frozen: 1 text, 2 int, 3 double, 4 bool, 5 bytes,
  *                                   6 date-time, 7 group)
  *      3      1    name_bytes
@@ -49,14 +50,14 @@
  *
  *    Index row:
  *      0      1    form             DICT_ROW_FORM
- *      1      1    state            0 ready, 1 building, 2 suspended (only 0 is written today)
+ *      1      1    state            0 ready, 1 building, 2 suspended, 3 failed (7)
  *      2      1    flags            1 unique
  *      3      1    part_count       1..16
  *      4      2    text_limit       bytes of key that one text or bytes part may take (4)
  *      6      2    reserved         zero
  *      8      4    container        0: all containers
  *      12     4    reserved         zero
- *      16     8    position         building: container id up to which entries exist; else zero
+ *      16     8    position         zero: how far a build has come is in its task (7)
  *      24     1    name_bytes
  *      25     n    name
  *      25+n        part_count parts, each:
@@ -168,6 +169,31 @@
  *      5      1    side             0 no place (and no key), 1 before the key, 2 at it, 3 behind it
  *      6      4    index            its number
  *      10     n    key              up to 1024 bytes, compared with the keys of the index (5)
+ *
+ * 7. Tasks.  Key: one byte of kind, then a number (BE 32).
+ *
+ *      KIND  NUMBER     TASK
+ *      'B'   index      build it; or, when that has failed, say why and free its entries
+ *      'C'   container  it is dropped: free its collection
+ *      'I'   index      it is dropped: free its collection
+ *      'P'   container  it is dropped: free the collection of its parts
+ *      'S'   zero       sweep the items of dropped fields out of the records
+ *
+ *      OFFSET SIZE FIELD            MEANING
+ *      0      1    form             TASK_ROW_FORM
+ *      1      1    failure          kiln_status of a failed build (frozen: 2, 7, 13, 19); else zero
+ *      2      1    reason_bytes     zero without a failure
+ *      3      1    reserved         zero
+ *      4      4    container        done are the records of lower containers ...
+ *      8      4    container_last   higher ones had no record when the task began
+ *      12     4    reserved         zero
+ *      16     8    id               ... and those of `container` up to this id
+ *      24     8    id_last          records above it are younger than the task; zero: not known yet
+ *      32     8    round            the version of the dictionary when the task began
+ *      40     8    done             records up to `container` and `id`
+ *      48     8    shown            `done`, and a share of the run that is under way
+ *      56     8    total            records when the task began; 'C', 'I', 'P': keys
+ *      64     n    reason           UTF-8
  */
 #ifndef ENGINE_RECORDS_FORMAT_H
 #define ENGINE_RECORDS_FORMAT_H
@@ -193,7 +219,16 @@ enum {
     DICT_KIND_INDEX = 'I',
     DICT_KIND_SETTINGS = 'S'
 };
-enum { DICT_INDEX_READY = 0, DICT_INDEX_BUILDING = 1, DICT_INDEX_SUSPENDED = 2 };
+enum {
+    DICT_INDEX_READY = 0,
+    DICT_INDEX_BUILDING = 1,
+    DICT_INDEX_SUSPENDED = 2,
+    DICT_INDEX_FAILED = 3
+};
+static_assert(KILN_INDEX_READY == 0 && KILN_INDEX_BUILDING == 1 && KILN_INDEX_SUSPENDED == 2 &&
+                  KILN_INDEX_FAILED == 3,
+              "frozen");
+enum { DICT_FIELD_DROPPED = 1 };
 
 /* More numbers than these are not left out: they are given again then. */
 #define DICT_FIELD_GAPS_MAX 65536u
@@ -317,5 +352,41 @@ struct index_position_head {
     uint8_t index[4]; /* the key follows */
 };
 static_assert(sizeof(struct index_position_head) == 10, "frozen");
+
+/* 7. */
+#define TASK_COLLECTION RECORDS_NAME_BYTE "tasks"
+#define TASK_COLLECTION_BYTES 6
+#define TASK_ROW_FORM 1u
+#define TASK_REASON_MAX 255
+
+enum {
+    TASK_KIND_BUILD = 'B',
+    TASK_KIND_CONTAINER = 'C',
+    TASK_KIND_INDEX = 'I',
+    TASK_KIND_PARTS = 'P',
+    TASK_KIND_SWEEP = 'S'
+};
+
+struct task_row {
+    uint8_t form;
+    uint8_t failure;
+    uint8_t reason_bytes;
+    uint8_t reserved_3;
+    uint8_t container[4];
+    uint8_t container_last[4];
+    uint8_t reserved_12[4];
+    uint8_t id[8];
+    uint8_t id_last[8];
+    uint8_t round[8];
+    uint8_t done[8];
+    uint8_t shown[8];
+    uint8_t total[8]; /* the reason follows */
+};
+static_assert(sizeof(struct task_row) == 64, "frozen");
+static_assert(offsetof(struct task_row, container) == 4, "frozen");
+static_assert(offsetof(struct task_row, id) == 16, "frozen");
+static_assert(offsetof(struct task_row, done) == 40, "frozen");
+static_assert(KILN_EXISTS == 2 && KILN_CORRUPT == 7 && KILN_TOOBIG == 13 && KILN_CONSTRAINT == 19,
+              "frozen");
 
 #endif

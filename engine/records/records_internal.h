@@ -168,6 +168,10 @@ ftk_status records_slices(struct records_txn *state, size_t count, kiln_slice **
 /* errors: FTK_NOTFOUND. */
 ftk_status records_container(struct records_txn *state, kiln_container number,
                              const struct dict_container **container_out);
+/* In whatever state of its build. */
+ftk_status records_index_any(const struct records_txn *state, kiln_index number,
+                             const struct dict_index **index_out);
+/* One that is to be read.  errors: FTK_STATE too (it is not ready). */
 ftk_status records_index(const struct records_txn *state, kiln_index number,
                          const struct dict_index **index_out);
 
@@ -357,9 +361,19 @@ void index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
 ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);
 /* Into the buffer of a kiln_*_name call.  errors: FTK_INVALID, FTK_TRUNCATED. */
 ftk_status dict_name_give(const char *name, char *buffer, size_t buffer_bytes);
+/* Rows, inside of a definition.  A field without a name (NULL) is a dropped one. */
+ftk_status dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *row,
+                        size_t row_bytes);
+ftk_status dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type,
+                                const char *name);
+ftk_status dict_container_row_write(struct records_txn *state, uint32_t number, const char *name);
 /* Write the row of a new index and make its collection; model gets its number and coll. */
 ftk_status dict_index_define(struct records_txn *state, struct dict_index *model);
 ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
+
+/* dict_alter.c: inside of a definition, which it ends; and a definition of its own. */
+ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);
+ftk_status dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state);
 
 /* index_build.c: entries of all records that are there (one index), or of a container that goes
  * (all indexes over all containers). */

@@ -162,7 +162,8 @@ records_parts_read(struct records_txn *state, const struct dict_container *conta
         FTK_TRY(records_part_read(state, container, id, &part, record, &bytes));
     }
     FTK_TRY(records_body_decode(state, container, id, (kiln_slice){record->body, bytes}, record));
-    record->stored = (struct record_stored){.version = stored.version, .in_parts = true};
+    record->stored = (struct record_stored){
+        .version = stored.version, .in_parts = true, .pruned = record->stored.pruned};
 out:
     ftk_buffer_release(&copy);
     return rc;

@@ -81,6 +81,7 @@ marked_decode(struct records_txn *state, const struct dict_container *container,
     }
     if (stored.version == 0 && container->versions) /* it is older than the setting */
         stored.version = 1;
+    stored.pruned = record->stored.pruned;
     record->stored = stored;
 out:
     return rc;

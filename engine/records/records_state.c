@@ -634,13 +634,28 @@ records_container(struct records_txn *state, kiln_container number,
 }
 
 ftk_status
-records_index(const struct records_txn *state, kiln_index number,
-              const struct dict_index **index_out)
+records_index_any(const struct records_txn *state, kiln_index number,
+                  const struct dict_index **index_out)
 {
     *index_out = dict_index_of(state->dict, number);
     if (*index_out == NULL)
         return FTK_FAIL(FTK_NOTFOUND, "there is no index %u", number);
     return FTK_OK;
+}
+
+ftk_status
+records_index(const struct records_txn *state, kiln_index number,
+              const struct dict_index **index_out)
+{
+    static const char *const why[] = {[DICT_INDEX_BUILDING] = "it is being built",
+                                      [DICT_INDEX_SUSPENDED] = "its build is suspended",
+                                      [DICT_INDEX_FAILED] = "its build has failed"};
+    ftk_status rc = records_index_any(state, number, index_out);
+
+    if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->state != DICT_INDEX_READY))
+        rc = FTK_FAIL(FTK_STATE, "index '%s' is not ready: %s", (*index_out)->name,
+                      why[(*index_out)->state]);
+    return rc;
 }
 
 /* ---- flush ----------------------------------------------------------------------------------- */

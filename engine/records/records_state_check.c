@@ -27,6 +27,10 @@ fields_check(const struct dict *dict)
         FTK_ASSERT(dict_find(dict, DICT_KIND_FIELD, name->name, name->name_bytes) == n);
         named++;
     }
+    for (uint32_t i = 0; i < dict->types.dropped_count; i++) {
+        FTK_ASSERT(i == 0 || dict->types.dropped[i - 1] < dict->types.dropped[i]);
+        FTK_ASSERT(dict->types.types[dict->types.dropped[i]] == 0);
+    }
     return named;
 }
 
@@ -39,10 +43,10 @@ plan_check(const struct dict *dict, const struct index_plan *plan, uint32_t cont
 
     for (uint32_t i = 0; i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
-        bool used = index != NULL && (index->container == 0 || index->container == container);
+        bool used = dict_index_concerns(index, container);
         FTK_ASSERT(index == NULL || (index_plan_use_of(plan, index) != NULL) == used);
         wanted += used;
-        own += used && index->container != 0;
+        own += index != NULL && container != 0 && index->container == container;
     }
     FTK_ASSERT(plan->use_count == wanted && plan->edge_count <= INDEX_EDGES_MAX);
     for (uint32_t u = 0; u < plan->use_count; u++)

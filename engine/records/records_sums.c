@@ -133,9 +133,10 @@ record_add(struct summer *summer, const struct dict_container *container, uint64
     ftk_status rc;
 
     FTK_TRY(record_check_texts(&summer->record));
-    FTK_TRY(index_scan(&state->scan, &state->dict->types, plan, &summer->record));
+    FTK_TRY(index_scan_stored(&state->scan, &state->dict->types, plan, &summer->record));
     for (uint32_t i = 0; i < plan->use_count; i++)
-        FTK_TRY(keys_add(summer, &plan->uses[i], container->number, id));
+        if (plan->uses[i].index->state == DICT_INDEX_READY)
+            FTK_TRY(keys_add(summer, &plan->uses[i], container->number, id));
 out:
     return rc;
 }
@@ -388,7 +389,7 @@ parts_make(struct sums *sums, struct records_txn *state, uint64_t *steps_out)
 
     *steps_out = 0;
     for (uint32_t i = 0; i < dict->index_count; i++) {
-        if (dict->indexes[i] == NULL)
+        if (dict->indexes[i] == NULL || dict->indexes[i]->state != DICT_INDEX_READY)
             continue;
         FTK_TRY(kiln_coll_count(state->txn, dict->indexes[i]->coll, &count));
         FTK_TRY(part_add(sums, (struct part){.index = dict->indexes[i]}));

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/records/record_edit.h"
-#include "engine/records/records_internal.h"
+#include "engine/records/task.h"
 
 /* ---- versions -------------------------------------------------------------------------------- */
 
@@ -146,7 +146,7 @@ records_settings_drop(struct records_txn *state, const struct dict_container *co
     FTK_TRY(records_parts_coll(state, container, false, &coll));
     state->parts_of = 0;
     if (coll != 0)
-        FTK_TRY(extension_coll_drop(state->txn, coll));
+        FTK_TRY(task_drop_collection(state, TASK_KIND_PARTS, container->number, coll));
     dict_key_put(key, DICT_KIND_SETTINGS, container->number);
     if (container->versions || container->defaults.size > 0)
         rc = extension_delete(state->txn, state->dict_coll, (kiln_slice){key, sizeof(key)});

@@ -41,6 +41,21 @@ struct writer_wait {
     struct writer_wait *next;
     struct ftk_cond cond;
     bool granted;
+    bool worker; /* the thread for tasks */
+};
+
+/* Who does the steps of tasks: engine/db/worker.h. */
+struct db_worker {
+    struct ftk_mutex mutex;
+    struct ftk_cond changed;
+    struct ftk_thread thread;
+    _Atomic bool ending; /* changed under the mutex */
+    bool running;        /* the thread has not decided to end */
+    bool wanted;         /* there may be a task that it has not seen */
+    bool busy;           /* a caller does a step */
+    uint64_t errors;     /* of the thread's steps; the last one is `error` */
+    struct ftk_error error;
+    void *job; /* the extension's, from step to step; set inside the writer's turn */
 };
 
 /* What was in the cache is read again behind an open: engine/db/warm.h. */
@@ -121,6 +136,8 @@ struct kiln_db {
     struct ftk_mutex queue_mutex;
     struct writer_wait *queue_first, *queue_last;
     bool queue_busy;
+    bool queue_worker;    /* the thread for tasks has the turn */
+    uint64_t queue_asked; /* so often others have asked for it */
 
     /* under the writer lock */
     struct db_snapshot newest;
@@ -163,6 +180,7 @@ struct kiln_db {
 
     struct db_early early;
     struct db_warm warm;
+    struct db_worker worker;
     struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/db/secondary.h */
     _Atomic bool compacting;        /* one at a time: engine/db/compact.c */
 
@@ -231,8 +249,13 @@ db_birth_take(kiln_db *db)
     return birth;
 }
 
-/* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT. */
+/* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT, but not for one who has
+ * nothing before him but a slice of the thread for tasks. */
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
+/* For that thread.  errors: FTK_CANCELED, when worker.ending is set and then it is woken. */
+ftk_status db_writer_lock_worker(kiln_db *db);
+void db_writer_wake_worker(kiln_db *db);
+uint64_t db_writer_asked(kiln_db *db); /* grows with each db_writer_lock */
 void db_writer_unlock(kiln_db *db);
 /* Somebody waits for the turn that the caller has. */
 bool db_writer_is_awaited(kiln_db *db);

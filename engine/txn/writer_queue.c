@@ -19,6 +19,23 @@ queue_remove(kiln_db *db, struct writer_wait *wait)
         db->queue_last = last;
 }
 
+static void
+queue_append(kiln_db *db, struct writer_wait *wait)
+{
+    ftk_cond_init(&wait->cond);
+    if (db->queue_last != NULL)
+        db->queue_last->next = wait;
+    else
+        db->queue_first = wait;
+    db->queue_last = wait;
+}
+
+static bool
+is_next_to_worker(const kiln_db *db, const struct writer_wait *wait)
+{
+    return db->queue_worker && db->queue_first == wait;
+}
+
 ftk_status
 db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 {
@@ -27,11 +44,14 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
     ftk_status rc = FTK_OK;
 
     ftk_mutex_lock(&db->queue_mutex);
+    db->queue_asked++;
     if (!db->queue_busy) {
         db->queue_busy = true;
         ftk_mutex_unlock(&db->queue_mutex);
         return FTK_OK;
     }
+    if (db->queue_worker && db->queue_first == NULL)
+        timeout_ms = UINT32_MAX;
     if (timeout_ms == 0) {
         ftk_mutex_unlock(&db->queue_mutex);
         return FTK_FAIL(FTK_TIMEOUT, "another write transaction is active");
@@ -39,16 +59,12 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
     since_ns = ftk_clock_ns();
     if (timeout_ms != UINT32_MAX)
         deadline = since_ns + (uint64_t)timeout_ms * 1000000;
-    ftk_cond_init(&wait.cond);
-    if (db->queue_last != NULL)
-        db->queue_last->next = &wait;
-    else
-        db->queue_first = &wait;
-    db->queue_last = &wait;
+    queue_append(db, &wait);
     while (!wait.granted) {
-        if (timeout_ms == UINT32_MAX) {
+        if (timeout_ms == UINT32_MAX || is_next_to_worker(db, &wait)) {
             ftk_cond_wait(&wait.cond, &db->queue_mutex);
-        } else if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, deadline) && !wait.granted) {
+        } else if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, deadline) && !wait.granted &&
+                   !is_next_to_worker(db, &wait)) {
             queue_remove(db, &wait);
             rc = FTK_FAIL(FTK_TIMEOUT, "no write transaction within %u ms", timeout_ms);
             break;
@@ -60,12 +76,55 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
     return rc;
 }
 
+ftk_status
+db_writer_lock_worker(kiln_db *db)
+{
+    struct writer_wait wait = {.worker = true};
+
+    ftk_mutex_lock(&db->queue_mutex);
+    if (!db->queue_busy) {
+        db->queue_busy = db->queue_worker = true;
+        ftk_mutex_unlock(&db->queue_mutex);
+        return FTK_OK;
+    }
+    queue_append(db, &wait);
+    while (!wait.granted && !atomic_load(&db->worker.ending))
+        ftk_cond_wait(&wait.cond, &db->queue_mutex);
+    if (!wait.granted)
+        queue_remove(db, &wait);
+    ftk_mutex_unlock(&db->queue_mutex);
+    ftk_cond_release(&wait.cond);
+    return wait.granted ? FTK_OK : FTK_ANSWER(FTK_CANCELED, "the database is being closed");
+}
+
+void
+db_writer_wake_worker(kiln_db *db)
+{
+    ftk_mutex_lock(&db->queue_mutex);
+    for (struct writer_wait *wait = db->queue_first; wait != NULL; wait = wait->next)
+        if (wait->worker)
+            ftk_cond_signal(&wait->cond);
+    ftk_mutex_unlock(&db->queue_mutex);
+}
+
+uint64_t
+db_writer_asked(kiln_db *db)
+{
+    uint64_t asked;
+
+    ftk_mutex_lock(&db->queue_mutex);
+    asked = db->queue_asked;
+    ftk_mutex_unlock(&db->queue_mutex);
+    return asked;
+}
+
 void
 db_writer_unlock(kiln_db *db)
 {
     ftk_mutex_lock(&db->queue_mutex);
     struct writer_wait *first = db->queue_first;
     FTK_ASSERT(db->queue_busy && (first == NULL) == (db->queue_last == NULL));
+    db->queue_worker = first != NULL && first->worker;
     if (first != NULL) { /* handed over: nobody can overtake */
         db->queue_first = first->next;
         if (db->queue_first == NULL)
