@@ -61,9 +61,10 @@ KILN_API kiln_status kiln_cursor_prev_many(kiln_cursor *cursor, kiln_entries *en
  * Remove every key of a range: all of them, or after an error none.  *deleted_out (may be NULL) is
  * their exact number; a range without keys is no error.  The log gets one operation.  Only the
  * pages at the two ends are changed; those between are given up whole, and are used again once no
- * reader and no checkpoint needs them.  Each of them is looked at once, for its count and its large
- * values, so what is not in the cache is read; the large values themselves are not.  It works on a
- * full disk, as kiln_delete does.  For a few keys kiln_delete is cheaper.
+ * reader and no checkpoint needs them.  Each of them is looked at once, so what is not in the cache
+ * is read, but for the bytes of large values.  Of a leaf the header is enough, unless the
+ * collection has ever had a large value.  It works on a full disk, as kiln_delete does, which is
+ * cheaper for a few keys.
  * errors: KILN_INVALID (a bound is too long, or low is above high), KILN_NOTFOUND (no such
  * collection), KILN_READONLY, KILN_STATE, KILN_NOMEM, KILN_NOSPACE, KILN_IO, KILN_CORRUPT.
  */

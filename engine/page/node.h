@@ -188,7 +188,7 @@ bool node_replace(struct node node, uint32_t pos, const struct node_value *value
 bool node_overwrite(struct node node, uint32_t pos, const void *head, uint32_t size);
 void node_set_child(struct node node, uint32_t pos, struct page_ref child);
 void node_remove(struct node node, uint32_t pos);
-/* Entries [from, to).  An inner page keeps one at least, and the first that stays is its entry 0. */
+/* Entries [from, to).  An inner page keeps at least one; the first that stays is its entry 0. */
 void node_remove_span(struct node node, uint32_t from, uint32_t to);
 
 /*

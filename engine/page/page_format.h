@@ -264,8 +264,8 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_CHUNK        varint size, bytes: the next piece of it
  *   OP_DELETE_RANGE varint collection, varint low size, varint high size, low, high: the keys in
  *                   [low, high), of which there is at least one; an empty high is an open end
- *   OP_SPLICE       varint collection, varint key size, varint size, varint offset, key, bytes: they
- *                   go over the key's value from there on, and may make it longer
+ *   OP_SPLICE       varint collection, varint key size, varint size, varint offset, key, bytes:
+ *                   they go over the key's value from there on, and may make it longer
  *   OP_COLL_RENAME  varint collection, varint name size, name
  */
 enum log_op {

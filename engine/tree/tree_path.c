@@ -345,7 +345,10 @@ leaves_ask(kiln_txn *txn, struct page_ref ref)
                 ids[n] = page_ref_id(node_child(page, n));
     }
     cache_leave(txn->slot);
-    cache_scan_begin(txn->cache, ids, n);
+    if (txn->write) /* its own pages may fill the cache: it waits for no room */
+        cache_prefetch(txn->cache, ids, n, CACHE_SCAN);
+    else
+        cache_scan_begin(txn->cache, ids, n);
 }
 
 /* What a scan has read is soon evicted, so the pages above the leaves are read just in time: twice
@@ -375,6 +378,9 @@ tree_children_ahead(kiln_txn *txn, uint32_t level, const struct page_ref *childr
         parents_ahead(txn, children, count, at);
     else if (level <= 2)
         pages_ahead(txn, children, count, at);
+    if (level == 2 && txn->write) /* so that the device has work while these leaves are looked at */
+        for (uint32_t i = at; i <= at + 2 && i < count; i++)
+            leaves_ask(txn, children[i]);
 }
 
 ftk_status

@@ -217,6 +217,52 @@ points_part_a_range_evenly(void)
     end();
 }
 
+/* The writer has taken a key out of the leaf where it is. */
+static void
+points_are_those_of_the_readers_snapshot(void)
+{
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+    uint8_t bytes[9 * 8];
+    size_t offsets[2 * 9 + 1];
+    kiln_entries points = {sizeof(points), 0, bytes, sizeof(bytes), offsets, 9, 0, 0};
+    kiln_txn *reader;
+
+    begin(10, 8);
+    kiln_txn_abort(txn);
+    options.kind = KILN_WRITE;
+    options.durability = KILN_OS;
+    OK(kiln_txn_begin_with(db, &options, &txn));
+    engine_key(5, bytes);
+    OK(kiln_delete(txn, coll, bytes, 8));
+    reader = engine_begin(db, KILN_READ);
+    CHECK(txn_is_beside(reader));
+    OK(kiln_range_split(reader, coll, NULL, NULL, &points));
+    CHECK_EQ(points.count, 9);
+    kiln_txn_abort(reader);
+    end();
+}
+
+static void
+puts_that_are_gathered_come_first(void)
+{
+    struct tree *tree;
+    int64_t sum;
+
+    begin(100, 8);
+    OK(txn_tree(txn, coll, &tree));
+    for (int round = 0; round < 2; round++) {
+        OK(tree_gather_put(txn, tree, *TEXT("k"), *TEXT("\7\0\0\0\0\0\0\0")));
+        if (round == 0)
+            OK(kiln_counter_add(txn, coll, "k", 1, 1, &sum));
+        else
+            OK(kiln_delete_range(txn, coll, TEXT("a"), NULL, NULL));
+    }
+    CHECK_EQ(sum, 8);
+    crash_and_begin();
+    CHECK_VALUE(txn, coll, "k", NULL);
+    end();
+}
+
 /* ---- many entries ---------------------------------------------------------------------------- */
 
 /* A reader's cursor keeps no key, and has to return all the same. */
@@ -408,6 +454,7 @@ a_renamed_collection_keeps_its_number_and_its_changes(void)
 TEST_MAIN("engine_collections", TEST(a_range_costs_two_paths_and_one_operation),
           TEST(ranges_leave_a_high_tree_sound), TEST(wrong_bounds_are_refused),
           TEST(a_tree_knows_that_it_has_had_a_large_value), TEST(points_part_a_range_evenly),
+          TEST(points_are_those_of_the_readers_snapshot), TEST(puts_that_are_gathered_come_first),
           TEST(a_reader_gets_each_entry_once), TEST(the_log_gets_the_splice_alone),
           TEST(absent_and_empty_are_told_apart), TEST(a_merge_may_read_and_may_give_up),
           TEST(a_counter_takes_one_descent_and_does_not_wrap),

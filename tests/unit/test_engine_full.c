@@ -107,6 +107,29 @@ fill_empty_and_fill_again(uint64_t capacity)
 }
 
 static void
+a_range_goes_on_a_full_disk_and_makes_room(void)
+{
+    uint8_t high[8];
+    kiln_status why;
+    uint64_t full;
+    kiln_txn *txn;
+
+    disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .capacity = 24u << 20});
+    db = engine_open(disk, KILN_CREATE);
+    full = load_until_full(0, &why);
+    CHECK_EQ(why, KILN_NOSPACE);
+    engine_key(full / 2, high);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_delete_range(txn, engine_coll(txn, "c"), NULL, &(kiln_slice){high, 8}, NULL));
+    OK(kiln_txn_commit(txn));
+    db_abandon(db);
+    db = engine_open(disk, 0);
+    expect_keys(full / 2, full);
+    CHECK(load_until_full(full, &why) >= full + full / 4);
+    engine_end(disk, db);
+}
+
+static void
 deletes_work_on_a_full_disk_and_make_room(void)
 {
     for (uint64_t mib = 8; mib <= 64; mib = mib * 3 / 2 + 1)
@@ -465,6 +488,7 @@ log_that_was_never_synced_keeps_its_reserve(void)
 }
 
 TEST_MAIN("engine_full", TEST(deletes_work_on_a_full_disk_and_make_room),
+          TEST(a_range_goes_on_a_full_disk_and_makes_room),
           TEST(one_transaction_deletes_from_many_leaves_of_a_full_disk),
           TEST(puts_behind_a_delete_leave_the_reserve),
           TEST(records_and_their_containers_go_on_a_full_disk),

@@ -5,8 +5,8 @@
  *     usable_delete_range [--small] [--large-value] [VALUE_BYTES]
  *
  * Keys have 8 bytes and values 32 if not said.  The call is timed with all pages in the cache
- * (in turns with a cursor that deletes a hundredth of them one by one; both are aborted), and behind
- * an open with none there.  Then it is committed, and as many keys are put again.  With
+ * (in turns with a cursor that deletes a hundredth of them one by one; both are aborted), and
+ * behind an open with none there.  Then it is committed, and as many keys are put again.  With
  * --large-value the collection has had a large value, so that every entry is looked at.
  */
 #include <stdio.h>
