@@ -4,6 +4,7 @@
 
 #include "utils/kiln_command.h"
 #include "utils/kiln_names.h"
+#include "utils/kiln_record_json.h"
 #include "utils/kiln_value.h"
 
 /* Make a change in a transaction of its own.  words: the arguments behind the directory. */
@@ -28,10 +29,24 @@ change_run(const struct utils_call *call,
 static ftk_status
 container_define(const struct utils_call *call, kiln_txn *txn, char **words)
 {
+    const char *defaults = call->values[UTILS_DEFAULTS];
+    struct utils_reader reader = {.txn = txn, .learn = utils_given(call, UTILS_CREATE)};
     kiln_container container;
+    ftk_status rc;
 
-    (void)call;
-    return kiln_container_define(txn, words[0], &container);
+    FTK_TRY(kiln_container_define(txn, words[0], &container));
+    if (utils_given(call, UTILS_VERSIONS))
+        FTK_TRY(kiln_container_keep_versions(txn, container, 0));
+    if (defaults != NULL) {
+        FTK_TRY(kiln_record_new(&reader.record));
+        FTK_TRY(utils_error_at(utils_group_from_json(&reader, defaults, strlen(defaults)),
+                               "--defaults"));
+        FTK_TRY(kiln_container_set_defaults(txn, container, reader.record));
+    }
+out:
+    kiln_record_free(reader.record);
+    utils_reader_release(&reader);
+    return rc;
 }
 
 int

@@ -201,40 +201,29 @@ items_write(struct export *export)
 }
 
 static ftk_status
-settings_write(struct export *export, const kiln_container_info *info)
-{
-    ftk_status rc;
-
-    FTK_TRY(kiln_container_defaults(export->txn, info->container, export->record));
-    entry_begin(export, EXPORT_CONTAINER_WITH_SETTINGS, info->name);
-    number_write(export, info->flags & KILN_CONTAINER_VERSIONS ? EXPORT_CONTAINER_VERSIONS : 0);
-    number_write(export, info->version_gone);
-    rc = items_write(export);
-out:
-    return rc;
-}
-
-static ftk_status
 container_write(struct export *export, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
     kiln_record_cursor *cursor = NULL;
     uint64_t id, before = 0;
+    bool versions;
     ftk_status rc;
 
     FTK_TRY(kiln_container_describe(export->txn, container, &info));
     FTK_TRY(kiln_container_id_last(export->txn, container, &id));
+    FTK_TRY(kiln_container_defaults(export->txn, container, export->record));
     FTK_TRY(kiln_record_cursor_open(export->txn, container, 0, &cursor));
-    if (info.flags & (KILN_CONTAINER_VERSIONS | KILN_CONTAINER_DEFAULTS))
-        FTK_TRY(settings_write(export, &info));
-    else
-        entry_begin(export, EXPORT_CONTAINER, info.name);
+    entry_begin(export, EXPORT_CONTAINER, info.name);
     number_write(export, id);
-    FTK_TRY(export->frames.status);
+    versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
+    number_write(export, versions);
+    if (versions)
+        number_write(export, info.version_gone);
+    FTK_TRY(items_write(export));
     for (; (rc = kiln_record_cursor_next(cursor, &id, export->record)) == FTK_OK; before = id) {
         FTK_ASSERT(id > before);
         number_write(export, id - before);
-        if (info.flags & KILN_CONTAINER_VERSIONS)
+        if (versions)
             number_write(export, kiln_record_version(export->record));
         FTK_TRY(items_write(export));
         FTK_TRY(step(export));
@@ -277,6 +266,7 @@ index_write(struct export *export, kiln_index index)
     else
         number_write(export, 0);
     number_write(export, info.flags);
+    number_write(export, EXPORT_READY);
     number_write(export, info.part_count);
     for (const kiln_index_part *part = info.parts; part < info.parts + info.part_count; part++) {
         number_write(export, part->flags);

@@ -29,15 +29,14 @@
  *      1 field        string name, varint type (kiln_type)
  *      2 collection   string name; for each pair in ascending order: string key, string value;
  *                     varint 0
- *      3 container    string name, varint the highest id ever; for each record: varint its id
- *                     minus that of the record before (or minus 0), items; varint 0
- *      4 index        string name, varint container (0: all), varint flags (1 unique), varint number
+ *      3 container    string name, varint the highest id ever, varint 1 if it keeps versions and
+ *                     else 0, then if so varint the highest version of a deleted record; items, its
+ *                     defaults; for each record: varint its id minus that of the record before (or
+ *                     minus 0), varint its version if they are kept, items; varint 0
+ *      4 index        string name, varint container (0: all), varint flags (1 unique), varint state
+ *                     (0 ready, 1 to be built in the background, 2 so, and suspended), varint number
  *                     of parts; for each: varint flags (1 descending, 2 required), varint length of
  *                     the path, so many varint fields, varint field
- *      5 container    one that keeps versions or has defaults: string name, varint flags (1
- *                     versions), varint the highest version of a deleted record, items (the
- *                     defaults); then as 3 from the highest id on, and with flag 1 each record has
- *                     a varint, its version, before its items
  *
  * 3. Items: for each a varint field and its value; then a varint 0.
  *
@@ -80,9 +79,8 @@ enum { /* frozen */
        EXPORT_FIELD = 1,
        EXPORT_COLLECTION = 2,
        EXPORT_CONTAINER = 3,
-       EXPORT_INDEX = 4,
-       EXPORT_CONTAINER_WITH_SETTINGS = 5
+       EXPORT_INDEX = 4
 };
-#define EXPORT_CONTAINER_VERSIONS 1u
+enum { EXPORT_READY = 0, EXPORT_BUILDING = 1, EXPORT_SUSPENDED = 2 }; /* frozen */
 
 #endif

@@ -172,36 +172,17 @@ out:
 }
 
 static ftk_status
-container_make(struct import *import, const char *name, kiln_container *container_out)
+settings_read(struct import *import, kiln_container container, bool *versions_out)
 {
-    ftk_status rc = kiln_container_find(import->txn, name, container_out);
-
-    if (rc != FTK_NOTFOUND)
-        return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' is there already", name);
-    FTK_TRY(kiln_container_define(import->txn, name, container_out));
-    FTK_TRY(known_add(&import->containers, *container_out, 0));
-out:
-    return rc;
-}
-
-static ftk_status
-contents_read(struct import *import, kiln_container container, bool versions)
-{
-    uint64_t id_last = number_read(import, UINT64_MAX), id = 0, distance;
+    bool versions = number_read(import, 1) != 0;
+    uint64_t version_gone = versions ? number_read(import, UINT64_MAX) : 0;
     ftk_status rc;
 
-    while ((distance = number_read(import, id_last - id)) != 0) {
-        uint64_t version = versions ? number_read(import, UINT64_MAX) : 0;
-
-        id += distance;
-        if (versions && version == 0)
-            FTK_TRY(utils_frames_malformed(&import->frames, "a record has version 0"));
-        FTK_TRY(items_read(import));
-        FTK_TRY(kiln_record_restore(import->txn, container, id, import->record, version));
-        step(import);
-    }
-    FTK_TRY(import->frames.status);
-    FTK_TRY(kiln_container_id_reserve(import->txn, container, id_last));
+    *versions_out = versions;
+    FTK_TRY(items_read(import));
+    FTK_TRY(kiln_container_set_defaults(import->txn, container, import->record));
+    if (versions)
+        FTK_TRY(kiln_container_keep_versions(import->txn, container, version_gone));
 out:
     return rc;
 }
@@ -209,26 +190,27 @@ out:
 static ftk_status
 container_read(struct import *import, const char *name)
 {
+    uint64_t id_last, id = 0, distance;
+    bool versions;
     kiln_container container;
-    ftk_status rc = container_make(import, name, &container);
+    ftk_status rc = kiln_container_find(import->txn, name, &container);
 
-    return rc != FTK_OK ? rc : contents_read(import, container, false);
-}
+    if (rc != FTK_NOTFOUND)
+        return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' is there already", name);
+    FTK_TRY(kiln_container_define(import->txn, name, &container));
+    FTK_TRY(known_add(&import->containers, container, 0));
+    id_last = number_read(import, UINT64_MAX);
+    FTK_TRY(settings_read(import, container, &versions));
+    while ((distance = number_read(import, id_last - id)) != 0) {
+        uint64_t version = versions ? number_read(import, UINT64_MAX) : 0;
 
-static ftk_status
-container_with_settings_read(struct import *import, const char *name)
-{
-    bool versions = number_read(import, EXPORT_CONTAINER_VERSIONS) != 0;
-    uint64_t version_gone = number_read(import, versions ? UINT64_MAX : 0);
-    kiln_container container;
-    ftk_status rc;
-
-    FTK_TRY(items_read(import));
-    FTK_TRY(container_make(import, name, &container));
-    FTK_TRY(kiln_container_set_defaults(import->txn, container, import->record));
-    if (versions)
-        FTK_TRY(kiln_container_keep_versions(import->txn, container, version_gone));
-    rc = contents_read(import, container, versions);
+        id += distance;
+        FTK_TRY(items_read(import));
+        FTK_TRY(kiln_record_restore(import->txn, container, id, import->record, version));
+        step(import);
+    }
+    FTK_TRY(import->frames.status);
+    FTK_TRY(kiln_container_id_reserve(import->txn, container, id_last));
 out:
     return rc;
 }
@@ -260,6 +242,7 @@ index_read(struct import *import, const char *name)
 
     options.container = known_read(import, &import->containers).number;
     options.flags = (uint32_t)number_read(import, KILN_UNIQUE);
+    number_read(import, EXPORT_READY);
     options.part_count = (uint32_t)number_read(import, KILN_INDEX_PARTS_MAX);
     for (uint32_t i = 0; i < options.part_count; i++) {
         parts[i] = (kiln_index_part){.path = paths[i]};
@@ -284,7 +267,6 @@ static ftk_status (*const entry_readers[])(struct import *import, const char *na
     [EXPORT_COLLECTION] = collection_read,
     [EXPORT_CONTAINER] = container_read,
     [EXPORT_INDEX] = index_read,
-    [EXPORT_CONTAINER_WITH_SETTINGS] = container_with_settings_read,
 };
 
 static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "one buffer holds either name");

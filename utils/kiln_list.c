@@ -100,57 +100,38 @@ out:
     return rc;
 }
 
-/* What a container has only when it was asked for: added to its object and to the words. */
-static ftk_status
-settings_list(struct list *list, const kiln_container_info *info, json_t *object)
-{
-    kiln_record *record = NULL;
-    json_t *defaults = NULL;
-    int refused = 0;
-    ftk_status rc = FTK_OK;
-
-    if (info->flags & KILN_CONTAINER_VERSIONS) {
-        ftk_buffer_printf(&list->about, ", versions");
-        refused |= json_object_set_new(object, "versions", json_true());
-    }
-    if (info->flags & KILN_CONTAINER_DEFAULTS) {
-        FTK_TRY(kiln_record_new(&record));
-        FTK_TRY(kiln_container_defaults(list->txn, info->container, record));
-        FTK_TRY(utils_record_to_json(list->txn, record, 0, &defaults));
-        ftk_buffer_printf(&list->about, ", defaults ");
-        FTK_TRY(utils_json_write(&list->about, defaults, JSON_COMPACT));
-        refused |= json_object_set(object, "defaults", defaults);
-    }
-    if (refused != 0)
-        rc = FTK_FAIL(FTK_NOMEM, "no memory for the settings of container '%s'", info->name);
-out:
-    json_decref(defaults);
-    kiln_record_free(record);
-    return rc;
-}
-
 static ftk_status
 container_list(struct list *list, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
     struct row row = {.kind = "container", .name = info.name};
+    kiln_record *record = NULL;
+    json_t *defaults = NULL;
     uint64_t id_last;
+    bool versions;
     ftk_status rc;
 
     FTK_TRY(kiln_container_describe(list->txn, container, &info));
     FTK_TRY(kiln_container_count(list->txn, container, &row.count));
     FTK_TRY(kiln_container_id_last(list->txn, container, &id_last));
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_container_defaults(list->txn, container, record));
+    FTK_TRY(utils_record_to_json(list->txn, record, 0, &defaults));
+    versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
+    ftk_buffer_printf(&list->about, "last id %" PRIu64 "%s", id_last, versions ? ", versions" : "");
+    if ((info.flags & KILN_CONTAINER_DEFAULTS) != 0) {
+        ftk_buffer_printf(&list->about, ", defaults ");
+        FTK_TRY(utils_json_write(&list->about, defaults, JSON_COMPACT));
+    }
     row.coll = info.coll;
     row.object =
-        json_pack("{ss so so so}", "name", info.name, "number", ftk_json_count(container),
-                  "records", ftk_json_count(row.count), "id_last", utils_id_to_json(id_last));
-    ftk_buffer_printf(&list->about, "last id %" PRIu64, id_last);
-    rc = settings_list(list, &info, row.object);
-    if (rc == FTK_OK)
-        rc = row_add(list, &row);
-    else
-        json_decref(row.object);
+        json_pack("{ss so so so sb sO}", "name", info.name, "number", ftk_json_count(container),
+                  "records", ftk_json_count(row.count), "id_last", utils_id_to_json(id_last),
+                  "versions", versions, "defaults", defaults);
+    rc = row_add(list, &row);
 out:
+    json_decref(defaults);
+    kiln_record_free(record);
     return rc;
 }
 

@@ -11,6 +11,7 @@ UTILS_OPTION(CACHE, "cache", "SIZE", "memory for pages, at least 4M (a quarter o
 UTILS_OPTION(CREATE, "create", NULL,
              "make what is missing: database, collection, container, fields")
 UTILS_OPTION(CSV, "csv", NULL, "CSV with a header line, instead of JSON lines")
+UTILS_OPTION(DEFAULTS, "defaults", "JSON", "the fields that a new record gets when it lacks them")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "from a few pages, without a look at the leaves between")
 UTILS_OPTION(FIELDS, "fields", "LIST", "the columns, NAME[:TYPE],...; a load then reads no header")
 UTILS_OPTION(FILE, "file", "FILE", "where the value comes from (-: standard input)")
@@ -35,4 +36,5 @@ UTILS_OPTION(TIMEOUT, "timeout", "TIME",
 UTILS_OPTION(TO, "to", "KEY", "keys below this one")
 UTILS_OPTION(TYPES, "types", NULL, "the header line says NAME:TYPE")
 UTILS_OPTION(UNIQUE, "unique", NULL, "no two records may have the same values")
+UTILS_OPTION(VERSIONS, "versions", NULL, "the container keeps a version with each record")
 UTILS_OPTION(WITHOUT_LOG, "without-log", NULL, "go on without the log, which is missing")

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* utils/kiln_record_commands.c -- kiln record show, get, put, delete, dump and load. */
-#include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "utils/kiln_command.h"
+#include "utils/kiln_json_lines.h"
 #include "utils/kiln_progress.h"
 #include "utils/kiln_record_csv.h"
 #include "utils/kiln_text.h"
@@ -107,7 +107,10 @@ tree_print(struct work *work, uint64_t id)
     kiln_item item;
     ftk_status rc;
 
-    printf("%s %" PRIu64 "\n", work->call->arguments[1], id);
+    printf("%s %" PRIu64, work->call->arguments[1], id);
+    if (kiln_record_version(work->reader.record) != 0)
+        printf(", version %" PRIu64, kiln_record_version(work->reader.record));
+    putchar('\n');
     kiln_walk_begin(&walk, work->reader.record);
     while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
         FTK_TRY(kiln_field_describe(work->session.txn, item.field, &info));
@@ -192,11 +195,10 @@ static ftk_status
 record_store(struct work *work)
 {
     struct utils_reader *reader = &work->reader;
-    ftk_status rc = kiln_record_add(reader->txn, work->container, reader->record, &reader->id);
 
-    if (rc == FTK_EXISTS && reader->id != 0 && !utils_given(work->call, UTILS_INSERT))
-        rc = kiln_record_update(reader->txn, work->container, reader->id, reader->record);
-    return rc;
+    if (reader->id == 0 || utils_given(work->call, UTILS_INSERT))
+        return kiln_record_add(reader->txn, work->container, reader->record, &reader->id);
+    return kiln_record_upsert(reader->txn, work->container, reader->id, reader->record, NULL);
 }
 
 static ftk_status
@@ -206,14 +208,23 @@ place_tell(const struct work *work, ftk_status status)
                           work->reader.column);
 }
 
+/* A record that says its version replaces only that one. */
 static ftk_status
 record_put(struct work *work)
 {
+    kiln_container_info info = {.size = sizeof(info)};
+    struct utils_reader *reader = &work->reader;
     const char *text = work->call->arguments[2];
     ftk_status rc;
 
     FTK_TRY(place_tell(work, utils_record_from_json(&work->reader, text, strlen(text))));
-    FTK_TRY(record_store(work));
+    FTK_TRY(kiln_container_describe(reader->txn, work->container, &info));
+    if (reader->id != 0 && reader->version != 0 && (info.flags & KILN_CONTAINER_VERSIONS) != 0 &&
+        !utils_given(work->call, UTILS_INSERT))
+        FTK_TRY(kiln_record_update_if(reader->txn, work->container, reader->id, reader->record,
+                                      &reader->version));
+    else
+        FTK_TRY(record_store(work));
     ftk_buffer_printf(&work->out, "%" PRIu64 "\n", work->reader.id);
     FTK_TRY(ftk_buffer_status(&work->out));
 out:
@@ -302,39 +313,15 @@ utils_record_dump(const struct utils_call *call)
 
 /* ---- load ------------------------------------------------------------------------------------ */
 
-/* The lines of standard input. */
-struct lines {
-    char *text;
-    size_t capacity;
-    uint64_t number; /* where the record in hand begins, from 1 */
-};
-
-/* The next line that is not blank, into the reader's record. */
-static ftk_status
-json_read(struct work *work, struct lines *lines, bool *end_out)
+/* The commit of a batch must not wait for the lines behind it, which a pipe may be slow to give. */
+static size_t
+chunk_count(const struct utils_call *call)
 {
-    const char *text;
-    ssize_t size;
-    ftk_status rc;
+    long processors = sysconf(_SC_NPROCESSORS_ONLN);
 
-    do {
-        size = getline(&lines->text, &lines->capacity, stdin);
-        work->reader.line = ++lines->number;
-        work->reader.column = 1;
-        *end_out = size < 0;
-        if (ferror(stdin) || (size < 0 && !feof(stdin)))
-            return FTK_FAIL(ftk_status_of_errno(errno), "%s", strerror(errno));
-        if (size < 0)
-            return FTK_OK;
-        text = lines->text;
-        if (lines->number == 1 && strncmp(text, "\xef\xbb\xbf", 3) == 0) {
-            text += 3;
-            size -= 3;
-        }
-    } while (strspn(text, " \t\r\n") == (size_t)size);
-    rc = utils_record_from_json(&work->reader, text, (size_t)size - (text[size - 1] == '\n'));
-    work->reader.line = lines->number;
-    return rc;
+    if (processors < 2 || (utils_given(call, UTILS_BATCH) && ftello(stdin) < 0))
+        return 1;
+    return processors < UTILS_CHUNKS_MAX ? (size_t)processors + 1 : UTILS_CHUNKS_MAX;
 }
 
 /* End the transaction and begin the next. */
@@ -377,20 +364,22 @@ records_load(struct work *work)
     enum { PROGRESS_RECORDS = 4096 };
     const struct utils_call *call = work->call;
     bool csv = utils_given(call, UTILS_CSV), end = false;
-    struct lines lines = {NULL, 0, 0};
+    struct utils_json_lines lines = {0};
     ftk_status rc = FTK_OK;
 
     if (utils_given(call, UTILS_FIELDS))
         FTK_TRY(columns_take(work));
     else if (csv)
         FTK_TRY(place_tell(work, utils_csv_header_read(&work->csv, &work->reader, stdin)));
+    else
+        utils_json_lines_begin(&lines, stdin, chunk_count(call));
     while (!end) {
         rc = csv ? utils_csv_record_read(&work->csv, &work->reader, stdin, &end)
-                 : json_read(work, &lines, &end);
+                 : utils_json_lines_read(&lines, &work->reader, &end);
         FTK_TRY(place_tell(work, rc));
         if (!end)
             FTK_TRY(utils_error_at(record_store(work), "line %" PRIu64,
-                                   csv ? work->csv.row_line : lines.number));
+                                   csv ? work->csv.row_line : work->reader.line));
         work->done += !end;
         if (end || (utils_given(call, UTILS_BATCH) && work->done % call->batch == 0))
             FTK_TRY(load_commit(work));
@@ -400,7 +389,7 @@ records_load(struct work *work)
     ftk_buffer_printf(&work->out, "%" PRIu64 "\n", work->committed);
     rc = ftk_buffer_status(&work->out);
 out:
-    free(lines.text);
+    utils_json_lines_release(&lines);
     return utils_error_at(rc, "%" PRIu64 " records are committed", work->committed);
 }
 

@@ -138,12 +138,14 @@ utils_id_to_json(uint64_t id)
 }
 
 static json_t *
-object_begin(uint64_t id)
+object_begin(const kiln_walk *walk, uint64_t id)
 {
     json_t *object = json_object();
 
     if (id != 0)
         ftk_json_set(&object, UTILS_KEY_ID, utils_id_to_json(id));
+    if (id != 0 && kiln_record_version(walk->record) != 0)
+        ftk_json_set(&object, KEY_VERSION, utils_id_to_json(kiln_record_version(walk->record)));
     return object;
 }
 
@@ -151,7 +153,7 @@ object_begin(uint64_t id)
 static ftk_status
 members_write(kiln_txn *txn, kiln_walk *walk, uint32_t depth, uint64_t id, json_t **object_out)
 {
-    struct members members = {.run = object_begin(id)};
+    struct members members = {.run = object_begin(walk, id)};
     char key[KILN_NAME_MAX + 2];
     kiln_walk ahead = *walk;
     json_t *value;
@@ -173,8 +175,9 @@ members_write(kiln_txn *txn, kiln_walk *walk, uint32_t depth, uint64_t id, json_
         goto out;
     if (members.runs != NULL) {
         json_object_del(json_array_get(members.runs, 0), UTILS_KEY_ID);
+        json_object_del(json_array_get(members.runs, 0), KEY_VERSION);
         ftk_json_append(&members.runs, members.run);
-        members.run = object_begin(id);
+        members.run = object_begin(walk, id);
         ftk_json_set(&members.run, KEY_ITEMS, json_incref(members.runs));
     }
     FTK_TRY(made(members.run));
@@ -411,18 +414,18 @@ out:
     return rc;
 }
 
+/* An id or a version. */
 static ftk_status
-id_read(const json_t *value, uint64_t *id_out)
+id_read(const char *key, const json_t *value, uint64_t *id_out)
 {
     if (json_is_string(value))
         return utils_id_read(json_string_value(value), json_string_length(value), id_out);
     if (json_integer_value(value) < 1)
-        return FTK_FAIL(FTK_INVALID, UTILS_KEY_ID " is a whole number from 1 on");
+        return FTK_FAIL(FTK_INVALID, "%s is a whole number from 1 on", key);
     *id_out = (uint64_t)json_integer_value(value);
     return FTK_OK;
 }
 
-/* The version is the database's to give, so that of a record which was written is passed over. */
 static ftk_status
 record_members_read(struct parse *parse, json_t *object)
 {
@@ -433,8 +436,10 @@ record_members_read(struct parse *parse, json_t *object)
     json_object_foreach (object, key, value) {
         parse->keys++;
         if (strcmp(key, UTILS_KEY_ID) == 0)
-            FTK_TRY(id_read(value, &parse->reader->id));
-        else if (strcmp(key, KEY_VERSION) != 0 || !json_is_integer(value))
+            FTK_TRY(id_read(key, value, &parse->reader->id));
+        else if (strcmp(key, KEY_VERSION) == 0)
+            FTK_TRY(id_read(key, value, &parse->reader->version));
+        else
             FTK_TRY(member_read(parse, key, value, false));
     }
 out:
@@ -464,13 +469,19 @@ key_locate(struct utils_reader *reader, const char *text, size_t size, uint64_t 
     }
 }
 
+json_t *
+utils_json_parse(const char *text, size_t size, json_error_t *error)
+{
+    return json_loadb(size > 0 ? text : "", size,
+                      JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL | JSON_DECODE_ANY, error);
+}
+
 static ftk_status
-text_read(struct utils_reader *reader, const char *text, size_t size, bool whole)
+text_read(struct utils_reader *reader, json_t *parsed, const char *text, size_t size, bool whole)
 {
     struct parse parse = {reader, 0};
     json_error_t error = {.line = 0};
-    json_t *object = json_loadb(size > 0 ? text : "", size,
-                                JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL | JSON_DECODE_ANY, &error);
+    json_t *object = parsed != NULL ? json_incref(parsed) : utils_json_parse(text, size, &error);
     ftk_status rc;
 
     reader->line = object == NULL && error.line > 0 ? (uint64_t)error.line : 1;
@@ -492,15 +503,21 @@ text_read(struct utils_reader *reader, const char *text, size_t size, bool whole
 }
 
 ftk_status
-utils_record_from_json(struct utils_reader *reader, const char *text, size_t size)
+utils_record_from_parsed(struct utils_reader *reader, json_t *parsed, const char *text, size_t size)
 {
     kiln_record_clear(reader->record);
-    reader->id = 0;
-    return text_read(reader, text, size, true);
+    reader->id = reader->version = 0;
+    return text_read(reader, parsed, text, size, true);
+}
+
+ftk_status
+utils_record_from_json(struct utils_reader *reader, const char *text, size_t size)
+{
+    return utils_record_from_parsed(reader, NULL, text, size);
 }
 
 ftk_status
 utils_group_from_json(struct utils_reader *reader, const char *text, size_t size)
 {
-    return text_read(reader, text, size, false);
+    return text_read(reader, NULL, text, size, false);
 }

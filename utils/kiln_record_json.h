@@ -18,7 +18,7 @@
 json_t *utils_item_to_json(const kiln_item *item);
 /* A number, or from 2^53 on a string. */
 json_t *utils_id_to_json(uint64_t id);
-/* The object of a record, with "$id" unless id is 0.  owner: the caller's.  errors: FTK_NOMEM,
+/* The object of a record, with "$id" and its "$version" unless id is 0.  owner: the caller's.  errors: FTK_NOMEM,
  * FTK_NOTFOUND (a field that the dictionary does not know). */
 ftk_status utils_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id,
                                 json_t **object_out);
@@ -38,6 +38,7 @@ struct utils_reader {
     kiln_record *record; /* borrowed; what is read goes here */
     bool learn;          /* fields that the dictionary lacks are defined; else they are errors */
     uint64_t id;         /* of the record that was read last; 0: it has none */
+    uint64_t version;    /* the same */
     uint64_t line;       /* of an error in the text that was read last, from 1 */
     uint64_t column;     /* in characters, from 1 */
     struct ftk_buffer scratch;
@@ -55,6 +56,12 @@ ftk_status utils_reader_field(struct utils_reader *reader, const char *name, kil
  */
 ftk_status utils_record_from_json(struct utils_reader *reader, const char *text, size_t size);
 ftk_status utils_group_from_json(struct utils_reader *reader, const char *text, size_t size);
+/* The first half of utils_record_from_json, for any thread; error may be NULL.  NULL: the text is
+ * not JSON, or memory was refused.  owner: the caller's. */
+json_t *utils_json_parse(const char *text, size_t size, json_error_t *error);
+/* The second half; of NULL, both. */
+ftk_status utils_record_from_parsed(struct utils_reader *reader, json_t *parsed, const char *text,
+                                    size_t size);
 
 /* Names such as "$id" have a meaning of their own; a field that is called so, or so with more dollar
  * signs, is written with one more.  key: room for KILN_NAME_MAX + 2 bytes. */

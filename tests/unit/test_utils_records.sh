@@ -103,6 +103,18 @@ refused "line 1, column 3: field 'n' is of type int, not text" 'a,n:text\n' csv.
 refused 'UTF-8' 'a\n\xff\n' csv.db c --csv
 refused 'names the columns is missing' '' csv.db c --csv
 
+# ---- versions and defaults
+run 0 container define db notes --create --versions --defaults '{"state":"new"}'
+run 0 record put db notes '{}'
+run 0 record put db notes '{"$id":1,"$version":1,"born":1}'
+run 1 record put db notes '{"$id":1,"$version":1,"born":2}'
+says err.txt CONFLICT
+run 0 record put db notes '{}'
+notes='{"$id":1,"$version":2,"born":1}
+{"$id":2,"$version":1,"state":"new"}'
+run 0 list db
+says out.txt 'last id 2, versions, defaults {"state":"new"}'
+
 # ---- export and import; a value that is too large to be borrowed
 head -c 3000000 /dev/urandom >large.bin
 run 0 put db plain large --file large.bin
@@ -116,7 +128,9 @@ run 0 list copy
 [ -s out.txt ] && fault "an import that failed has left something"
 cp whole.bin in.txt
 run 0 import copy --cache 4M
-prints out.txt 8
+prints out.txt 10
+run 0 record dump copy notes
+prints out.txt "$notes"
 run 1 import copy
 says err.txt EXISTS
 run 0 export copy

@@ -5,6 +5,7 @@
 #include "tests/support/record_testing.h"
 #include "tests/support/transfer_testing.h"
 #include "utils/kiln_export_format.h"
+#include "utils/kiln_json_lines.h"
 #include "utils/kiln_value.h"
 
 /* Two of each type, in the order of the types, with names that the formats must take care of. */
@@ -213,6 +214,42 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
     model_end(&model);
 }
 
+/* Each record's id is the number of its line; the last line is wrong. */
+static void
+lines_that_are_parsed_ahead_come_in_order_also_without_threads(void)
+{
+    enum { LINES = 12000 };
+    kiln_db *db = database_make("db");
+    struct utils_reader reader = learner_begin(db);
+    struct ftk_buffer text = {0};
+    struct utils_json_lines lines;
+
+    for (int line = 1; line < LINES; line += 2)
+        ftk_buffer_printf(&text, "{\"$id\":%d,\"pad\":\"%300s\"}\n\n", line, "");
+    ftk_buffer_printf(&text, "{]");
+    for (size_t round = 0; round < 2 * UTILS_CHUNKS_MAX; round++) {
+        FILE *in = transfer_input(text.bytes, text.size);
+        bool end;
+
+        if (round % 2 == 1)
+            ftk_fault_arm_chance(FTK_FAULT_THREAD, 2, test_seed() + round);
+        utils_json_lines_begin(&lines, in, 1 + round / 2);
+        for (uint64_t line = 1; line < LINES; line += 2) {
+            OK(utils_json_lines_read(&lines, &reader, &end));
+            REQUIRE(!end && reader.id == line && reader.line == line);
+        }
+        STATUS(utils_json_lines_read(&lines, &reader, &end), FTK_INVALID);
+        CHECK(reader.line == LINES + 1 && reader.column == 2);
+        OK(utils_json_lines_read(&lines, &reader, &end));
+        CHECK(end);
+        ftk_fault_disarm();
+        utils_json_lines_release(&lines);
+        fclose(in);
+    }
+    ftk_buffer_release(&text);
+    learner_end(&reader, db);
+}
+
 static void
 date_times_are_read_as_rfc_3339_says(void)
 {
@@ -271,7 +308,9 @@ exported_begin(struct exported *exported, uint64_t count, size_t large_size)
     OK(kiln_container_drop(model->txn, container));
     OK(kiln_container_define(model->txn, "empty", &container));
     OK(kiln_container_define(model->txn, "full", &container));
-    OK(kiln_container_keep_versions(model->txn, container, 5));
+    OK(kiln_container_keep_versions(model->txn, container, 77));
+    value_add(model, 3);
+    OK(kiln_container_set_defaults(model->txn, container, model->record));
     OK(kiln_coll_open(model->txn, "none", KILN_COLL_CREATE, &coll));
     OK(kiln_coll_open(model->txn, "\xff", KILN_COLL_CREATE, &coll));
     OK(kiln_put(model->txn, coll, "large", 5, large, large_size, 0));
@@ -287,8 +326,6 @@ exported_begin(struct exported *exported, uint64_t count, size_t large_size)
             OK(kiln_record_update(model->txn, container, id, model->record));
         OK(kiln_put(model->txn, coll, &id, sizeof(id), large, below(model, 40), 0));
     }
-    value_add(model, 2); /* so that the defaults are not empty */
-    OK(kiln_container_set_defaults(model->txn, container, model->record));
     OK(kiln_container_id_reserve(model->txn, container, UINT64_C(1) << 60));
     OK(kiln_txn_commit(model->txn));
     model->txn = records_begin(model->db, KILN_READ);
@@ -305,8 +342,7 @@ exported_end(struct exported *exported)
     model_end(&exported->model);
 }
 
-/* A sum over the ids, versions and records of "full", its last id, its settings, and the entries of
- * the indexes. */
+/* A sum over the ids and records of "full", its settings, and the entries of the indexes. */
 static uint64_t
 records_sum(kiln_txn *txn, kiln_record *record)
 {
@@ -318,9 +354,9 @@ records_sum(kiln_txn *txn, kiln_record *record)
 
     OK(kiln_container_find(txn, "full", &container));
     OK(kiln_container_id_last(txn, container, &sum));
-    OK(kiln_container_describe(txn, container, &info));
     OK(kiln_container_defaults(txn, container, record));
-    sum += info.flags + info.version_gone * 4 + transfer_record_sum(txn, record);
+    OK(kiln_container_describe(txn, container, &info));
+    sum += transfer_record_sum(txn, record) + info.version_gone;
     OK(kiln_record_cursor_open(txn, container, 0, &cursor));
     while (kiln_record_cursor_next(cursor, &id, record) == KILN_OK)
         sum = sum * 31 + id + kiln_record_version(record) + transfer_record_sum(txn, record);
@@ -481,6 +517,7 @@ line_is_whole_or_an_error_when_memory_is_refused(void)
 
 TEST_MAIN("utils_transfer", TEST(json_lines_lose_nothing),
           TEST(csv_loses_nothing_of_records_in_the_order_of_its_columns),
+          TEST(lines_that_are_parsed_ahead_come_in_order_also_without_threads),
           TEST(date_times_are_read_as_rfc_3339_says), TEST(import_gives_the_database_again),
           TEST(every_cut_and_every_changed_byte_is_refused),
           TEST(frames_out_of_their_place_are_refused),
