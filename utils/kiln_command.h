@@ -120,10 +120,10 @@ int utils_record_delete(const struct utils_call *call);
 int utils_record_dump(const struct utils_call *call);
 int utils_record_load(const struct utils_call *call);
 int utils_container_define(const struct utils_call *call);
-int utils_container_drop(const struct utils_call *call);
 int utils_field_define(const struct utils_call *call);
 int utils_index_define(const struct utils_call *call);
-int utils_index_drop(const struct utils_call *call);
+int utils_index_wait(const struct utils_call *call);
+int utils_alter(const struct utils_call *call); /* drop, rename, suspend, resume */
 int utils_compact(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 int utils_cluster_status(const struct utils_call *call);

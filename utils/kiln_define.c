@@ -4,6 +4,7 @@
 
 #include "utils/kiln_command.h"
 #include "utils/kiln_names.h"
+#include "utils/kiln_progress.h"
 #include "utils/kiln_record_json.h"
 #include "utils/kiln_value.h"
 
@@ -53,22 +54,6 @@ int
 utils_container_define(const struct utils_call *call)
 {
     return change_run(call, container_define);
-}
-
-static ftk_status
-container_drop(const struct utils_call *call, kiln_txn *txn, char **words)
-{
-    kiln_container container;
-    kiln_status status = kiln_container_find(txn, words[0], &container);
-
-    (void)call;
-    return status != KILN_OK ? status : kiln_container_drop(txn, container);
-}
-
-int
-utils_container_drop(const struct utils_call *call)
-{
-    return change_run(call, container_drop);
 }
 
 /* ---- fields ---------------------------------------------------------------------------------- */
@@ -125,6 +110,7 @@ index_define(const struct utils_call *call, kiln_txn *txn, char **words)
     ftk_status rc;
 
     options.flags = utils_given(call, UTILS_UNIQUE) ? KILN_UNIQUE : 0;
+    options.flags |= utils_given(call, UTILS_BACKGROUND) ? KILN_BACKGROUND : 0;
     options.part_count = (uint32_t)call->argument_count - 3;
     FTK_ASSERT(options.part_count >= 1 && options.part_count <= KILN_INDEX_PARTS_MAX);
     if (words[1][0] != 0)
@@ -142,18 +128,78 @@ utils_index_define(const struct utils_call *call)
     return change_run(call, index_define);
 }
 
-static ftk_status
-index_drop(const struct utils_call *call, kiln_txn *txn, char **words)
+int
+utils_index_wait(const struct utils_call *call)
 {
+    struct utils_progress progress = utils_progress_begin("records");
+    struct utils_session session;
     kiln_index index;
-    kiln_status status = kiln_index_find(txn, words[0], &index);
+    kiln_status status;
+    int result = utils_begin_database(call, KILN_WRITE, &session);
 
-    (void)call;
-    return status != KILN_OK ? status : kiln_index_drop(txn, index);
+    if (result != UTILS_OK)
+        return result;
+    status = kiln_index_find(session.txn, call->arguments[1], &index);
+    if (status == KILN_OK) {
+        kiln_txn_abort(session.txn); /* the build needs the writer's turn */
+        session.txn = NULL;
+        status = kiln_index_wait(session.db, index, UINT32_MAX,
+                                 utils_given(call, UTILS_PROGRESS) ? utils_progress_show : NULL,
+                                 &progress);
+    }
+    utils_progress_end(&progress);
+    if (status != KILN_OK)
+        result = utils_fail(call, status, call->arguments[0]);
+    return utils_end(call, &session, result);
+}
+
+/* ---- changes of one that is there ------------------------------------------------------------ */
+
+static kiln_status
+field_find(kiln_txn *txn, const char *name, kiln_field *field_out)
+{
+    return kiln_field_find(txn, name, field_out, NULL);
+}
+
+/* A command has `change` or `rename`. */
+static const struct {
+    const char *command;
+    kiln_status (*find)(kiln_txn *txn, const char *name, uint32_t *number_out);
+    kiln_status (*change)(kiln_txn *txn, uint32_t number);
+    kiln_status (*rename)(kiln_txn *txn, uint32_t number, const char *name);
+} alterations[] = {
+    {"container drop", kiln_container_find, kiln_container_drop, NULL},
+    {"container rename", kiln_container_find, NULL, kiln_container_rename},
+    {"field drop", field_find, kiln_field_drop, NULL},
+    {"field rename", field_find, NULL, kiln_field_rename},
+    {"index drop", kiln_index_find, kiln_index_drop, NULL},
+    {"index rename", kiln_index_find, NULL, kiln_index_rename},
+    {"index suspend", kiln_index_find, kiln_index_suspend, NULL},
+    {"index resume", kiln_index_find, kiln_index_resume, NULL},
+};
+
+static ftk_status
+alter(const struct utils_call *call, kiln_txn *txn, char **words)
+{
+    size_t which = 0;
+    uint32_t number;
+    ftk_status rc;
+
+    while (strcmp(alterations[which].command, call->command->name) != 0) {
+        which++;
+        FTK_ASSERT(which < sizeof(alterations) / sizeof(alterations[0]));
+    }
+    FTK_TRY(alterations[which].find(txn, words[0], &number));
+    if (alterations[which].change != NULL)
+        FTK_TRY(alterations[which].change(txn, number));
+    else
+        FTK_TRY(alterations[which].rename(txn, number, words[1]));
+out:
+    return rc;
 }
 
 int
-utils_index_drop(const struct utils_call *call)
+utils_alter(const struct utils_call *call)
 {
-    return change_run(call, index_drop);
+    return change_run(call, alter);
 }

@@ -266,7 +266,9 @@ index_write(struct export *export, kiln_index index)
     else
         number_write(export, 0);
     number_write(export, info.flags);
-    number_write(export, EXPORT_READY);
+    number_write(export, info.state == KILN_INDEX_READY       ? EXPORT_READY
+                         : info.state == KILN_INDEX_SUSPENDED ? EXPORT_SUSPENDED
+                                                              : EXPORT_BUILDING);
     number_write(export, info.part_count);
     for (const kiln_index_part *part = info.parts; part < info.parts + info.part_count; part++) {
         number_write(export, part->flags);

@@ -237,12 +237,15 @@ index_read(struct import *import, const char *name)
     kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
     kiln_index_part parts[KILN_INDEX_PARTS_MAX];
     kiln_index_options options = {.size = sizeof(options), .name = name, .parts = parts};
+    kiln_index_info info = {.size = sizeof(info)};
     kiln_index index;
+    uint64_t state;
     ftk_status rc;
 
     options.container = known_read(import, &import->containers).number;
     options.flags = (uint32_t)number_read(import, KILN_UNIQUE);
-    number_read(import, EXPORT_READY);
+    state = number_read(import, EXPORT_SUSPENDED);
+    options.flags |= state != EXPORT_READY ? KILN_BACKGROUND : 0;
     options.part_count = (uint32_t)number_read(import, KILN_INDEX_PARTS_MAX);
     for (uint32_t i = 0; i < options.part_count; i++) {
         parts[i] = (kiln_index_part){.path = paths[i]};
@@ -254,6 +257,9 @@ index_read(struct import *import, const char *name)
     }
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_index_define(import->txn, &options, &index));
+    FTK_TRY(kiln_index_describe(import->txn, index, &info));
+    if (state == EXPORT_SUSPENDED && info.state == KILN_INDEX_BUILDING) /* else it had no work */
+        FTK_TRY(kiln_index_suspend(import->txn, index));
     import->indexes++;
     step(import);
 out:

@@ -152,6 +152,28 @@ part_object(kiln_txn *txn, const kiln_index_part *part)
                      "required", (part->flags & KILN_REQUIRED) != 0);
 }
 
+/* Of an index that is not ready: how far it is, or why it has failed. */
+static void
+build_tell(struct list *list, const kiln_index_info *info, json_t **object_inout)
+{
+    static const char *const states[] = {[KILN_INDEX_READY] = "ready",
+                                         [KILN_INDEX_BUILDING] = "building",
+                                         [KILN_INDEX_SUSPENDED] = "suspended",
+                                         [KILN_INDEX_FAILED] = "failed"};
+
+    FTK_ASSERT(info->state <= KILN_INDEX_FAILED);
+    ftk_json_set(object_inout, "state", json_string(states[info->state]));
+    if (info->state == KILN_INDEX_FAILED) {
+        ftk_buffer_printf(&list->about, "; failed: %s", info->reason);
+        ftk_json_set(object_inout, "reason", ftk_json_text(info->reason));
+    } else if (info->state != KILN_INDEX_READY) {
+        ftk_buffer_printf(&list->about, "; %s at %" PRIu64 " of %" PRIu64 " records",
+                          states[info->state], info->records_done, info->records_total);
+        ftk_json_set(object_inout, "records_done", ftk_json_count(info->records_done));
+        ftk_json_set(object_inout, "records_total", ftk_json_count(info->records_total));
+    }
+}
+
 static ftk_status
 index_list(struct list *list, kiln_index index)
 {
@@ -163,7 +185,10 @@ index_list(struct list *list, kiln_index index)
     ftk_status rc;
 
     FTK_TRY(kiln_index_describe(list->txn, index, &info));
-    FTK_TRY(kiln_index_count(list->txn, index, &row.count));
+    if (info.state == KILN_INDEX_READY) {
+        FTK_TRY(kiln_index_count(list->txn, index, &row.count));
+        row.coll = info.coll;
+    }
     if (info.container != 0)
         FTK_TRY(kiln_container_name(list->txn, info.container, container, sizeof(container)));
     unique = (info.flags & KILN_UNIQUE) != 0;
@@ -173,11 +198,11 @@ index_list(struct list *list, kiln_index index)
         FTK_TRY(utils_part_write(&list->about, list->txn, &info.parts[i]));
         ftk_json_append(&parts, part_object(list->txn, &info.parts[i]));
     }
-    row.coll = info.coll;
     row.object =
         json_pack("{ss so so ss? sb sO}", "name", info.name, "number", ftk_json_count(index),
-                  "entries", ftk_json_count(row.count), "container",
+                  "entries", row.coll != 0 ? ftk_json_count(row.count) : json_null(), "container",
                   info.container != 0 ? container : NULL, "unique", unique, "parts", parts);
+    build_tell(list, &info, &row.object);
     rc = row_add(list, &row);
 out:
     json_decref(parts);

@@ -6,6 +6,7 @@
  * defines the macro first.  A command names the options that it takes.
  */
 UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "do so although commits may be lost")
+UTILS_OPTION(BACKGROUND, "background", NULL, "leave the build to whoever has the database open")
 UTILS_OPTION(BATCH, "batch", "N", "lines in a transaction (10000; a dump, records: all)")
 UTILS_OPTION(CACHE, "cache", "SIZE", "memory for pages, at least 4M (a quarter of the machine's)")
 UTILS_OPTION(CREATE, "create", NULL,

@@ -89,7 +89,7 @@ transfer_fuzz_begin(void)
     if (transfer_db == NULL) {
         snprintf(transfer_path, sizeof(transfer_path), "%s/kiln-fuzz-XXXXXX",
                  getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
-        options.flags = KILN_CREATE | KILN_NO_DIRECT_IO;
+        options.flags = KILN_CREATE | KILN_NO_DIRECT_IO | KILN_MANUAL_TASKS;
         FTK_ASSERT(mkdtemp(transfer_path) != NULL);
         FTK_ASSERT(kiln_open(transfer_path, &options, &transfer_db) == KILN_OK);
         atexit(transfer_db_remove);

@@ -143,6 +143,29 @@ says err.txt NOSPACE
 "$kiln" export db >/dev/full 2>err.txt && fault "an export to a full disk succeeds"
 says err.txt 'cannot be written'
 
+# ---- builds in the background, renames, drops
+run 0 index define db late people born:required --background
+run 1 index wait db late
+says err.txt CONSTRAINT
+run 0 list db
+says out.txt 'by born:required; failed: '
+run 1 index suspend db late
+run 0 record put db people '{"$id":7,"name":"Eve","born":1}'
+run 0 index resume db late
+run 0 index wait db late --progress
+run 0 index rename db late early
+run 1 field drop db born
+run 0 field drop db seen
+run 0 field rename db born year
+run 0 container rename db notes memos
+run 0 record get db memos 1
+prints out.txt '{"$id":1,"$version":2,"year":1}'
+run 0 list db
+says out.txt "$(printf '2\tearly\tindex\tof people by year:required')"
+"$kiln" export db >in.txt
+run 0 import later --create
+run 0 record get later people 1
+prints out.txt "$(sed 's/,"seen".*/}/; s/born/year/' <<<"$ada")"
 run 0 index drop db all
 run 0 container drop db people
 run 0 list db

@@ -34,7 +34,7 @@ database_make(const char *name)
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_db *db;
 
-    options.flags = KILN_CREATE | KILN_NO_DIRECT_IO;
+    options.flags = KILN_CREATE | KILN_NO_DIRECT_IO | KILN_MANUAL_TASKS;
     options.durability = KILN_LAZY;
     OK(kiln_open(test_path(name), &options, &db));
     return db;
@@ -396,6 +396,45 @@ import_gives_the_database_again(void)
     exported_end(&exported);
 }
 
+/* The records do not allow these indexes, and that does not keep them from being imported. */
+static void
+indexes_that_are_not_ready_are_built_in_the_background_again(void)
+{
+    static const char *const states[] = {"failed", "suspended", "building"};
+    kiln_index_part part = {.flags = KILN_REQUIRED};
+    kiln_index_options options = {sizeof(options), NULL, 0, &part, 1, KILN_BACKGROUND};
+    kiln_index_info info = {.size = sizeof(info)};
+    struct exported exported;
+    struct model *model = &exported.model;
+    kiln_index index;
+    kiln_txn *txn;
+
+    exported_begin(&exported, 200, 40);
+    part.field = model->fields[8];
+    for (int i = 0; i < 3; i++) {
+        txn = records_begin(model->db, KILN_WRITE);
+        options.name = states[i];
+        OK(kiln_index_define(txn, &options, &index));
+        if (i == 1)
+            OK(kiln_index_suspend(txn, index));
+        OK(kiln_txn_commit(txn));
+        if (i == 0)
+            STATUS(kiln_index_wait(model->db, index, UINT32_MAX, NULL, NULL), KILN_CONSTRAINT);
+    }
+    free(exported.bytes);
+    OK(kiln_txn_renew(model->txn));
+    OK(transfer_export(model->txn, &exported.bytes, &exported.size));
+    txn = records_begin(exported.copy, KILN_WRITE);
+    OK(transfer_import(txn, exported.bytes, exported.size));
+    for (int i = 0; i < 3; i++) {
+        OK(kiln_index_find(txn, states[i], &index));
+        OK(kiln_index_describe(txn, index, &info));
+        CHECK_EQ(info.state, i == 1 ? KILN_INDEX_SUSPENDED : KILN_INDEX_BUILDING);
+    }
+    OK(kiln_txn_commit(txn));
+    exported_end(&exported);
+}
+
 static ftk_status
 import_try(struct exported *exported, const void *bytes, size_t size)
 {
@@ -519,6 +558,7 @@ TEST_MAIN("utils_transfer", TEST(json_lines_lose_nothing),
           TEST(csv_loses_nothing_of_records_in_the_order_of_its_columns),
           TEST(lines_that_are_parsed_ahead_come_in_order_also_without_threads),
           TEST(date_times_are_read_as_rfc_3339_says), TEST(import_gives_the_database_again),
+          TEST(indexes_that_are_not_ready_are_built_in_the_background_again),
           TEST(every_cut_and_every_changed_byte_is_refused),
           TEST(frames_out_of_their_place_are_refused),
           TEST(refused_memory_is_an_error_of_export_and_import),
