@@ -19,7 +19,8 @@ struct rfl_reader; /* opaque: rfl_reader_open to rfl_reader_close */
 
 #define RFL_BODY_MAX (1u << 20) /* largest body of one record; owners split larger ones */
 #define RFL_SEGMENT_BYTES_DEFAULT (64u << 20)
-#define RFL_SEGMENT_BYTES_MIN (2u << 20) /* holds a record of RFL_BODY_MAX with headers */
+#define RFL_SEGMENT_BYTES_MIN (2u << 20)    /* holds a record of RFL_BODY_MAX with headers */
+#define RFL_SEGMENT_BYTES_SHORT (64u << 10) /* the least that rfl_shrink leaves */
 
 enum rfl_durability {
     RFL_LAZY, /* flushed in the background within lazy_ms */
@@ -133,6 +134,13 @@ ftk_status rfl_is_in(struct ftk_dir *dir, bool *there_out);
 uint64_t rfl_fence(const struct rfl_log *log);
 ftk_status rfl_fence_set(struct rfl_log *log, uint64_t token);
 
+/*
+ * Before the close of a log that is released to its end: it is to keep segments of about `bytes`,
+ * or up to twice that (README.md, invariant 15).  *lsn_out not 0: it goes on in a new segment, and
+ * the old one leaves if the owner releases this LSN before the close.  No more is appended.
+ * A shortage of space or memory leaves the log as it was, and is no error.  errors: FTK_IO.
+ */
+ftk_status rfl_shrink(struct rfl_log *log, uint64_t bytes, uint64_t *lsn_out);
 /* Flush all (as RFL_FULL unless the log has failed), stop the thread, free.  NULL is fine. */
 ftk_status rfl_close(struct rfl_log *log);
 /* The same for an owner that has failed elsewhere: the log does not say that it was closed. */

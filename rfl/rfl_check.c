@@ -13,7 +13,7 @@ static void
 check_segment(const struct rfl__segment *s)
 {
     FTK_ASSERT(s->path != NULL && s->number != 0);
-    FTK_ASSERT(s->bytes >= RFL_SEGMENT_BYTES_MIN && s->bytes % RFL_BLOCK == 0);
+    FTK_ASSERT(s->bytes >= RFL_SEGMENT_BYTES_SHORT && s->bytes % RFL_BLOCK == 0);
     FTK_ASSERT(s->lsn_begin % RFL_BLOCK == 0);
     FTK_ASSERT(s->lsn_end == s->lsn_begin + s->bytes - RFL_BLOCK);
     FTK_ASSERT(s->lsn_records >= s->lsn_begin && s->lsn_records - s->lsn_begin < RFL_BLOCK);

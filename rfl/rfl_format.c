@@ -14,7 +14,7 @@ segment_sane(const struct rfl__segment_header *header)
 {
     uint64_t payload = header->segment_bytes - RFL_BLOCK;
 
-    return header->number != 0 && header->segment_bytes >= RFL_SEGMENT_BYTES_MIN &&
+    return header->number != 0 && header->segment_bytes >= RFL_SEGMENT_BYTES_SHORT &&
            header->segment_bytes <= UINT32_MAX && header->segment_bytes % RFL_BLOCK == 0 &&
            header->lsn_begin % RFL_BLOCK == 0 && header->lsn_begin <= INT64_MAX - payload &&
            header->lsn_records % 8 == 0 && header->lsn_records >= header->lsn_begin &&

@@ -30,6 +30,8 @@
 /* A new log begins with a segment of this size, each next one doubles it up to segment_bytes: a
  * small database has a small log and opens at once. */
 #define RFL_SEGMENT_BYTES_FIRST (4u << 20)
+/* On a disk with less free a close gives nothing back that the next open may need. */
+#define RFL_SHRINK_FREE_BYTES (64u << 20)
 /* Segments ready beyond the open one that, on a full disk, only rfl_append_reserved may use. */
 #define RFL_RESERVE_SEGMENTS 1u
 /* A sync over pre-written blocks saves 70 to 140 us, and pre-writing takes up to 2 us for each KiB.
@@ -138,6 +140,7 @@ struct rfl_log {
     uint32_t spare_count;
     uint32_t segments_begun;   /* since the open */
     uint64_t file_number_next; /* for names of spares; above every number seen */
+    uint64_t kept_bytes;       /* of rfl_shrink; 0: the close keeps segments as they are */
     bool preparing;            /* slot: one thread makes segments and raw spares */
     bool recycling;            /* slot: one thread retires segments */
     struct ftk_cond prepared;  /* broadcast when the slot `preparing` is free again */
@@ -274,6 +277,8 @@ ftk_status rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment
 /* At close: raw spares are of no use to the next open, and of the others no more are likely to be
  * than this one has used. */
 void rfl__spares_trim(struct rfl_log *log);
+/* No other thread is there: a new file of so many bytes becomes the last segment. */
+ftk_status rfl__segment_add(struct rfl_log *log, uint64_t bytes);
 
 /* ---- rfl_scan.c ---- */
 
@@ -347,6 +352,8 @@ bool rfl__check(const struct rfl_log *log);
 
 /* The record that says that the log was closed; flushed by the caller. */
 ftk_status rfl__append_close(struct rfl_log *log);
+/* The same at the beginning of the next segment, which is there. */
+ftk_status rfl__append_close_in_next(struct rfl_log *log);
 
 /* ---- rfl_flush.c ---- */
 

@@ -219,7 +219,7 @@ out:
 static uint64_t
 number_first(uint64_t lsn_start)
 {
-    return 1 + lsn_start / (RFL_SEGMENT_BYTES_MIN - RFL_BLOCK);
+    return 1 + lsn_start / (RFL_SEGMENT_BYTES_SHORT - RFL_BLOCK);
 }
 
 /* Is there a segment of this number?  Who cannot tell says yes.  Takes no descriptor, of which
@@ -640,6 +640,43 @@ out:
         rfl__log_free(log);
     }
     return rc;
+}
+
+/* It is too long; or short, and so full that deletes on a full disk would find no room. */
+static bool
+tail_is_unfit(const struct rfl_log *log, const struct rfl__segment *tail, uint64_t bytes)
+{
+    return tail->bytes > 2 * bytes ||
+           (bytes < RFL_SEGMENT_BYTES_MIN && tail->lsn_end - log->lsn_end < bytes / 2);
+}
+
+ftk_status
+rfl_shrink(struct rfl_log *log, uint64_t bytes, uint64_t *lsn_out)
+{
+    struct rfl__segment *tail;
+    uint64_t free_bytes = 0, total_bytes;
+    ftk_status rc = FTK_OK;
+
+    *lsn_out = 0;
+    FTK_ASSERT(!log->read_only);
+    bytes = RFL_ALIGN_DOWN(bytes < RFL_SEGMENT_BYTES_SHORT ? RFL_SEGMENT_BYTES_SHORT : bytes,
+                           RFL_BLOCK);
+    (void)ftk_dir_space(log->home, &free_bytes, &total_bytes);
+    if (log->archiving || bytes >= log->segment_bytes || free_bytes < RFL_SHRINK_FREE_BYTES)
+        return FTK_OK;
+    rfl__threads_stop(log);
+    log->background = false;
+    log->kept_bytes = bytes;
+    tail = log->buffers[log->active].segment;
+    if (!tail_is_unfit(log, tail, bytes))
+        return FTK_OK;
+    FTK_TRY(rfl__segments_cut(log, tail));
+    FTK_TRY(rfl__segment_add(log, bytes));
+    FTK_TRY(rfl__append_close_in_next(log));
+    FTK_TRY(rfl__sync(log, log->lsn_end, false));
+    *lsn_out = log->lsn_end;
+out:
+    return rfl_has_failed(log) ? rc : FTK_OK;
 }
 
 static ftk_status

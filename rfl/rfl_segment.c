@@ -491,7 +491,7 @@ segment_activate(struct rfl_log *log, const struct rfl__spare *spare, uint64_t n
     struct rfl__segment *segment = NULL;
     ftk_status rc;
 
-    FTK_ASSERT(spare->bytes >= RFL_SEGMENT_BYTES_MIN && lsn_records % 8 == 0 && number != 0);
+    FTK_ASSERT(spare->bytes >= RFL_SEGMENT_BYTES_SHORT && lsn_records % 8 == 0 && number != 0);
     FTK_TRY(FTK_NEW(&segment));
     segment->number = number;
     segment->bytes = spare->bytes;
@@ -606,6 +606,8 @@ bytes_wanted(const struct rfl_log *log)
 {
     uint64_t bytes = active_segment(log)->bytes * 2;
 
+    if (bytes < RFL_SEGMENT_BYTES_FIRST) /* behind a short one */
+        bytes = RFL_SEGMENT_BYTES_FIRST;
     return bytes < log->segment_bytes ? bytes : log->segment_bytes;
 }
 
@@ -716,6 +718,27 @@ rfl__reserve_make(struct rfl_log *log)
     return rc;
 }
 
+ftk_status
+rfl__segment_add(struct rfl_log *log, uint64_t bytes)
+{
+    struct rfl__spare *spare = NULL;
+    struct ftk_error why;
+    ftk_status rc = spare_create(log, log->file_number_next++, bytes, &spare);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = segment_activate(log, spare, log->last->number + 1, log->last->lsn_end, &log->last->next);
+    if (rc == FTK_OK) {
+        log->last = log->last->next;
+    } else {
+        why = *ftk_error_last();
+        (void)rfl__file_remove(log, spare->path, &spare->identity); /* or the next open does */
+        ftk_error_set(&why);
+    }
+    rfl__spare_free(spare);
+    return rc;
+}
+
 /* ---- leave ---- */
 
 /* The file goes, or has gone: an archive function may have moved it. */
@@ -797,6 +820,18 @@ out:
     return rc;
 }
 
+/* What a spare has means nothing, so a cut need not be durable, nor succeed. */
+static void
+spare_cut(struct rfl_log *log, const struct rfl__spare *spare, uint64_t bytes)
+{
+    struct ftk_file *file;
+
+    if (rfl__file_open(log, spare->path, 0, &spare->identity, &file) != FTK_OK)
+        return;
+    (void)ftk_file_truncate(file, bytes);
+    ftk_file_close(file);
+}
+
 void
 rfl__spares_trim(struct rfl_log *log)
 {
@@ -807,11 +842,16 @@ rfl__spares_trim(struct rfl_log *log)
 
     if (keep > log->spare_segments)
         keep = log->spare_segments;
+    if (log->kept_bytes != 0)
+        keep = log->kept_bytes < RFL_SEGMENT_BYTES_MIN ? 0 : RFL_RESERVE_SEGMENTS;
     while ((spare = spare_take(log, false)) != NULL ||
            (spares_prewritten(log) > keep && (spare = spare_take(log, true)) != NULL)) {
         (void)rfl__file_remove(log, spare->path, &spare->identity); /* the next close tries again */
         rfl__spare_free(spare);
     }
+    for (spare = log->spares; spare != NULL && log->kept_bytes != 0; spare = spare->next)
+        if (spare->bytes > 2 * log->kept_bytes)
+            spare_cut(log, spare, log->kept_bytes);
     ftk_error_set(&first);
 }
 

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "engine/db/early.h"
+#include "engine/db/txn.h"
 #include "ftk/mem.h"
 
 #define LOG_DIR "rfl"
@@ -465,4 +466,30 @@ log_open(kiln_db *db, const struct header *header)
                       db->rfl_path);
     }
     return rc;
+}
+
+/*
+ * What stays serves deletes on a disk that is full at the next open.  A small database has room to
+ * delete all that it holds; from 2 MiB on there are two segments, which take turns.
+ */
+ftk_status
+log_shrink(kiln_db *db)
+{
+    enum { LOG_PART = 16 };
+    struct space_stats space;
+    uint64_t live, bytes, lsn;
+    ftk_status rc;
+
+    if (db->log == NULL || db->checkpointer == NULL) /* a compaction has failed */
+        return FTK_OK;
+    space_stats(db->space, &space);
+    live = space.pages_live * db->page_bytes;
+    live -= live > HEADER_REGION_BYTES ? HEADER_REGION_BYTES : live;
+    bytes = 2 * live < RFL_SEGMENT_BYTES_MIN ? 2 * live : RFL_SEGMENT_BYTES_MIN;
+    rc = rfl_shrink(db->log, live / LOG_PART > bytes ? live / LOG_PART : bytes, &lsn);
+    if (rc != FTK_OK || lsn == 0)
+        return rc;
+    txn_log_pass(db, lsn);
+    (void)checkpointer_run(db->checkpointer, false); /* after a shortage the old segment stays */
+    return db_check_failed(db);
 }

@@ -52,6 +52,9 @@ ftk_status log_make(kiln_db *db);
  * a new one (read-only: with none), if it was closed cleanly or KILN_ACCEPT_LOSS is given.
  */
 ftk_status log_open(kiln_db *db, const struct header *header);
+/* Behind the last checkpoint of a close: the log keeps files in proportion to the pages in use.
+ * errors: those of a write or sync. */
+ftk_status log_shrink(kiln_db *db);
 
 /* ---- engine/db/log_fence.c ---- */
 

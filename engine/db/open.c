@@ -851,6 +851,8 @@ db_close(kiln_db *db)
         if (rc == FTK_OK)
             rc = compact_at_close(db);
         if (rc == FTK_OK)
+            rc = log_shrink(db);
+        if (rc == FTK_OK)
             warm_file_write(db);
         if (rc == FTK_OK && db->log != NULL) {
             rc = rfl_close(db->log);

@@ -649,6 +649,18 @@ space_close(struct space *space)
     ftk_free(space);
 }
 
+/* A delete copies a page once between two checkpoints, so a small file needs few. */
+static uint64_t
+reserve_kept(const struct space *space)
+{
+    enum { RESERVE_PAGES_MIN = 16 }; /* for what one operation is promised beyond its need */
+    uint64_t pages = RESERVE_PAGES_MIN;
+
+    if (space->pages_live > space__first_page(space) + 2)
+        pages += 2 * (space->pages_live - space__first_page(space) - 2);
+    return pages < RESERVE_PAGES ? pages : RESERVE_PAGES;
+}
+
 ftk_status
 space_trim(struct space *space)
 {
@@ -668,7 +680,7 @@ space_trim(struct space *space)
         last = space__map_page(space, space->durable_group_count - 1, 1) + 1;
     /* The header's pages_end stays: ids above `last` are free and read as nothing.  The reserve
      * stays too: the next open may find the disk full. */
-    pages = last + RESERVE_PAGES;
+    pages = last + reserve_kept(space);
     if (pages >= space->pages_file)
         return FTK_OK;
     return ftk_file_truncate(space->file, pages << space->page_shift);
