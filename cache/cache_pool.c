@@ -30,11 +30,11 @@
  * 8. The child of a fork has a pool of its own, empty and with its parent's limit.  Its parent's
  *    caches are not in it: no thread there ever leaves their slots or lets go the mutex.
  */
-#include <unistd.h>
 
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
+#include "ftk/mem.h"
 #include "ftk/spin.h"
 
 #define STUCK_NS 3000000000u
@@ -67,8 +67,7 @@ machine_bytes(void)
 
     if (FTK_LIKELY(known != 0))
         return known;
-    long pages = sysconf(_SC_PHYS_PAGES), bytes = sysconf(_SC_PAGESIZE);
-    found = pages > 0 && bytes > 0 ? (uint64_t)pages * (uint64_t)bytes : 0;
+    found = ftk_machine_bytes();
     if (found < MACHINE_BYTES_MIN)
         found = MACHINE_BYTES_MIN;
     return atomic_compare_exchange_strong(&pool.machine_bytes, &known, found) ? found : known;

@@ -432,6 +432,14 @@ ftk_region_discard(void *address, size_t size)
 /* ---- statistics --------------------------------------------------------------------------- */
 
 uint64_t
+ftk_machine_bytes(void)
+{
+    long pages = sysconf(_SC_PHYS_PAGES), bytes = sysconf(_SC_PAGESIZE);
+
+    return pages > 0 && bytes > 0 ? (uint64_t)pages * (uint64_t)bytes : 0;
+}
+
+uint64_t
 ftk_mem_bytes(void)
 {
     uint64_t bytes = 0;

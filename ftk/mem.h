@@ -56,6 +56,9 @@ void ftk_region_plain(void *address, size_t size);
  * parts of it that are discarded until its memory runs short. */
 void ftk_region_split(void *address);
 
+/* The memory that the machine has; 0: it does not say. */
+uint64_t ftk_machine_bytes(void);
+
 /* Bytes in live allocations, as they were asked for; regions do not count. */
 uint64_t ftk_mem_bytes(void);
 /* Number of allocations since the process began. */

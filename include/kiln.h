@@ -150,6 +150,7 @@ enum { /* kiln_options.flags */
                                program that is done soon */
     KILN_NO_COMPACT = 1024, /* kiln_close does not compact a file that is half empty */
     KILN_MANUAL_TASKS = 1 << 20, /* no thread builds indexes: the program calls kiln_tasks_step */
+    KILN_MEMORY = 1 << 17,  /* a new database in this process's memory: see kiln_open */
     KILN_SECONDARY = 1 << 16, /* read-only, beside the open that writes: see kiln_refresh */
     KILN_REPLAY_FIRST = 2048 /* kiln_open returns when the log is replayed, however long it is */
 };
@@ -170,8 +171,7 @@ typedef struct kiln_options {
                                    names the same log: KILN_INUSE while the other one is open, and
                                    KILN_FOREIGN when the other one has been open for writing since
                                    this one was (KILN_LOG_MOVED, KILN_WITHOUT_LOG) */
-    uint32_t rfl_segment_bytes; /* default 64 MiB; a clean close leaves two segments, at times more
-                                   after a session that has used them: at least 2 MiB */
+    uint32_t rfl_segment_bytes; /* default 64 MiB, at least 2 MiB; a log begins with smaller ones */
     uint64_t rfl_bytes_max;     /* a checkpoint starts when the log since the last one is this long;
                                    default 1 GiB */
     uint64_t dirty_bytes_max;   /* ... or this much of the cache is dirty; default half the limit,
@@ -212,6 +212,8 @@ typedef struct kiln_options {
      * UINT64_MAX: no aim.
      */
     uint64_t recovery_ms;
+    uint64_t memory_bytes_max; /* KILN_MEMORY: of its pages; 4 MiB at least, of which 512 pages are
+                                  kept for deletes; default: half of the machine's memory */
 } kiln_options;
 
 #define KILN_OPTIONS_INIT {.size = sizeof(kiln_options)}
@@ -239,6 +241,12 @@ KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and
  * KILN_OPEN_READONLY or options.progress; where the disk has less free than four times the log; and
  * where the log has more operations than 1 in 256 bytes of the cache limit (1 to 16 million).
  *
+ * With KILN_MEMORY each open makes a database of its own that touches no file and is gone with its
+ * close; `path` is its name in messages and may be NULL.  It has no log, so commits wait for
+ * nothing, whatever their durability.  Its pages are in the cache like any others; those that the
+ * cache cleans or evicts go to memory beside it.  Beyond options.memory_bytes_max changes are
+ * KILN_NOSPACE, as on a full disk.  All else works as with any database.
+ *
  * A missing log is KILN_CORRUPT, never a new one in silence: see KILN_WITHOUT_LOG.
  * errors: KILN_NOTFOUND (missing and no KILN_CREATE), KILN_INUSE, KILN_FOREIGN, KILN_VERSION,
  * KILN_CORRUPT, KILN_IO, KILN_NOSPACE, KILN_NOMEM, KILN_CANCELED, KILN_INVALID, KILN_EXISTS
@@ -252,6 +260,9 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * other call may be under way.  The handle is gone after any other status; an error means that the
  * last checkpoint was not written: what was committed is in the log and is recovered by the next
  * open.
+ * The files are left in proportion to what is in use: below 256 KiB together for an empty database;
+ * a log of up to 8 MiB or a quarter of the data, and two or three segments at most, unless it is
+ * archived.  (An open one takes 20 MiB from its first change on.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
  * kiln_compact, but no leaf is filled, unless KILN_NO_COMPACT: about 128 MiB are moved at most, the last of the file
  * first, and 1 GiB is looked through for them; a later close goes on.  Of what can fail in that,

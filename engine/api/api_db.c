@@ -100,7 +100,7 @@ kiln_checkpoint(kiln_db *db)
 const char *
 kiln_rfl_dir(const kiln_db *db)
 {
-    return db->options.flags & (KILN_EXTERNAL_LOG | KILN_SECONDARY) ? NULL : db->rfl_path;
+    return db_has_log(db) && db->secondary == NULL ? db->rfl_path : NULL;
 }
 
 kiln_status

@@ -105,7 +105,7 @@ kiln_txn_set_applied(kiln_txn *txn, uint64_t index)
 {
     ftk_status rc = txn_check_write(txn);
 
-    if (rc == FTK_OK && txn->db->log != NULL)
+    if (rc == FTK_OK && (txn->db->options.flags & KILN_EXTERNAL_LOG) == 0)
         rc = FTK_FAIL(FTK_STATE, "the database keeps its own log");
     if (rc == FTK_OK && index < txn->snapshot.applied)
         rc = FTK_FAIL(FTK_INVALID, "applied index would go down");

@@ -82,7 +82,7 @@ out:
 void
 log_place_put(const kiln_db *db, struct header *header)
 {
-    if (db->options.flags & KILN_EXTERNAL_LOG)
+    if (!db_has_log(db))
         return;
     header->flags |= HEADER_LOG_PLACE;
     memcpy(header->log_dir, db->log_place, sizeof(header->log_dir));
@@ -96,7 +96,7 @@ log_place_is_free(kiln_db *db)
     bool there = false;
     ftk_status rc;
 
-    if (db->options.flags & KILN_EXTERNAL_LOG)
+    if (!db_has_log(db))
         return FTK_OK;
     rc = path != NULL ? ftk_dir_open(db->disk, db->rfl_path, &dir)
                       : ftk_dir_open_in(db->dir, LOG_DIR, &dir);
@@ -119,7 +119,7 @@ log_place_make(kiln_db *db, struct header *header)
     ftk_status rc = FTK_OK;
 
     db->log_place[0] = 0;
-    if (path != NULL && !(db->options.flags & KILN_EXTERNAL_LOG)) {
+    if (path != NULL && db_has_log(db)) {
         rc = db->disk->ops->mkdir(db->disk, NULL, db->rfl_path);
         if (rc == FTK_OK || rc == FTK_EXISTS)
             rc = place_take(db, db->rfl_path);
@@ -154,7 +154,7 @@ log_place_find(kiln_db *db, const struct header *header)
     bool same = true;
     ftk_status rc = FTK_OK;
 
-    if (db->options.flags & KILN_EXTERNAL_LOG)
+    if (!db_has_log(db))
         return FTK_OK;
     memcpy(db->log_place, header->log_dir, sizeof(db->log_place));
     if (asked && (!known || (db->options.flags & KILN_LOG_MOVED) != 0)) {
@@ -320,7 +320,7 @@ log_unmake(kiln_db *db, const struct header *left)
     ftk_status rc;
 
     if ((left->flags & HEADER_EXTERNAL_LOG) != 0 ||
-        (strcmp(left->log_dir, db->log_place) == 0 && !(db->options.flags & KILN_EXTERNAL_LOG)))
+        (strcmp(left->log_dir, db->log_place) == 0 && db_has_log(db)))
         return FTK_OK;
     memcpy(now, db->log_place, sizeof(now));
     memcpy(db->log_place, left->log_dir, sizeof(now));

@@ -18,6 +18,7 @@
 #include "engine/page/node.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
+#include "ftk/disk_memory.h"
 #include "ftk/fork.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
@@ -28,7 +29,8 @@ enum {
     LAZY_MS_DEFAULT = 100,
     IO_DEPTH_DEFAULT = 64,
     EARLY_BYTES_MIN = 8 << 20,
-    CACHE_PAGES_MIN = 96, /* a transaction prepares some, holds some, cleans some */
+    MEMORY_BYTES_MIN = 4 << 20, /* half of it is the reserve for deletes, with pages of 4 KiB */
+    CACHE_PAGES_MIN = 96,       /* a transaction prepares some, holds some, cleans some */
 };
 static const uint64_t REGION_BYTES_MIN = UINT64_C(64) << 30;
 
@@ -93,6 +95,11 @@ options_resolve(kiln_db *db, const kiln_options *options)
         o->lazy_ms = LAZY_MS_DEFAULT;
     if (o->rfl_segment_bytes == 0)
         o->rfl_segment_bytes = RFL_SEGMENT_BYTES_DEFAULT;
+    if (o->flags & KILN_MEMORY) { /* nothing is recovered: pages are written to make room alone */
+        o->flags |= KILN_CREATE | KILN_NO_WARM;
+        o->checkpoint_ms = UINT32_MAX;
+        o->recovery_ms = UINT64_MAX;
+    }
     if (o->checkpoint_ms == 0)
         o->checkpoint_ms = o->flags & KILN_SECONDARY ? FOLLOW_MS_DEFAULT : CHECKPOINT_MS_DEFAULT;
     if (o->io_depth == 0)
@@ -118,8 +125,15 @@ options_check(const kiln_options *o)
         ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
                     KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
                     KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS |
-                    KILN_REPLAY_FIRST | KILN_SECONDARY))
+                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
+    if ((o->flags & KILN_MEMORY) &&
+        ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY | KILN_WITHOUT_LOG)) != 0 ||
+         o->rfl_dir != NULL || o->archive != NULL))
+        return FTK_FAIL(FTK_INVALID, "a database in memory is new, and has no log");
+    if (o->memory_bytes_max != 0 && o->memory_bytes_max < MEMORY_BYTES_MIN)
+        return FTK_FAIL(FTK_INVALID, "memory_bytes_max is %llu: at least %d",
+                        (unsigned long long)o->memory_bytes_max, MEMORY_BYTES_MIN);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
     if ((o->flags & KILN_ACCEPT_LOSS) && !(o->flags & KILN_WITHOUT_LOG))
@@ -332,8 +346,7 @@ archiving_resolve(kiln_db *db, uint32_t header_flags)
     if (db->options.flags & (KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE))
         before = false;
     db->archived_before = before;
-    db->archiving =
-        before || (db->options.archive != NULL && !(db->options.flags & KILN_EXTERNAL_LOG));
+    db->archiving = before || (db->options.archive != NULL && db_has_log(db));
     if (before && db->options.archive == NULL && !db->read_only)
         ftk_log(&db->log_to, FTK_LOG_WARNING,
                 "%s: log segments are to be archived, and this open has no function for it: they "
@@ -471,7 +484,7 @@ create(kiln_db *db)
     /* The log carries the identity: it must not outlive the file that has it, nor, where it lies
      * elsewhere, the directory that has the file. */
     FTK_TRY(names_sync(db));
-    if (!(db->options.flags & KILN_EXTERNAL_LOG))
+    if (db_has_log(db))
         FTK_TRY(log_make(db));
     FTK_TRY(creation_end(db));
     db->made = true;
@@ -604,7 +617,7 @@ open_log(kiln_db *db, struct header *header)
     ftk_status rc;
 
     FTK_TRY(log_place_find(db, header));
-    if (!(db->options.flags & KILN_EXTERNAL_LOG))
+    if (db_has_log(db))
         FTK_TRY(log_open(db, header));
     if (db->checkpoint == checkpoint)
         FTK_TRY(header_update(db, header));
@@ -710,6 +723,10 @@ open_all(kiln_db *db)
 
     if (db->options.cache_bytes != 0)
         FTK_TRY(cache_limit_set(db->options.cache_bytes));
+    if (db->options.flags & KILN_MEMORY) {
+        FTK_TRY(ftk_disk_memory_open(db->options.memory_bytes_max, &db->memory_disk));
+        db->disk = db->memory_disk;
+    }
     FTK_TRY(open_dir(db));
     rc = db->options.flags & KILN_SECONDARY ? open_secondary(db) : open_primary(db);
 out:
@@ -733,6 +750,7 @@ db_free(kiln_db *db)
     ftk_file_close(db->lock_file);
     ftk_dir_close(db->dir);
     worker_release(db);
+    ftk_disk_memory_close(db->memory_disk);
     if (db->extension != NULL)
         db_extension_records.db_end(db->extension);
     ftk_mutex_release(&db->queue_mutex);
@@ -772,6 +790,8 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_status rc;
 
     *db_out = NULL;
+    if (options != NULL && (options->flags & KILN_MEMORY) && (path == NULL || *path == 0))
+        path = "memory";
     if (path == NULL || *path == 0)
         return FTK_FAIL(FTK_INVALID, "no path");
     FTK_TRY(FTK_NEW(&db));
@@ -846,7 +866,7 @@ db_close(kiln_db *db)
                         (unsigned long long)open_txns);
     }
     warm_end(db);
-    if (!db->read_only && atomic_load(&db->failed) == FTK_OK) {
+    if (!db->read_only && db->memory_disk == NULL && atomic_load(&db->failed) == FTK_OK) {
         rc = checkpointer_run(db->checkpointer, false);
         if (rc == FTK_OK)
             rc = compact_at_close(db);

@@ -102,6 +102,7 @@ struct kiln_db {
     char *path;
     char *rfl_path; /* how the log's directory was named: for messages */
     struct ftk_disk *disk;
+    struct ftk_disk *memory_disk;           /* with KILN_MEMORY: the same, and the database's own */
     char log_place[HEADER_LOG_DIR_MAX + 1]; /* as in the header: see engine/db/log_place.h */
     struct ftk_dir *dir; /* all names of files are looked up in it: the path is used once */
     struct ftk_log log_to;
@@ -190,6 +191,13 @@ struct kiln_db {
     _Atomic uint64_t commits, aborts;
     _Atomic uint64_t recovered_txns, recovered_ops, recovery_ns;
 };
+
+/* It has a roll-forward log of its own, whether that is open yet or not. */
+static inline bool
+db_has_log(const kiln_db *db)
+{
+    return (db->options.flags & (KILN_EXTERNAL_LOG | KILN_MEMORY)) == 0;
+}
 
 /* A device failed a write or sync, or what became of a commit is not known: remembered, and every
  * later write is refused. */
