@@ -13,9 +13,9 @@
 
 enum { KEYS = 400, LARGE = 30000, PAGE = 4096, UNLOGGED = 0, LOGGED = 40 };
 
-static struct simdisk *whole;        /* the undamaged files */
-enum { RESERVE_BYTES = 512 * PAGE }; /* free pages that a close leaves at the end of the file */
-static uint64_t data_bytes;          /* without these */
+static struct simdisk *whole;                  /* the undamaged files */
+#define SEGMENT "/db/rfl/0000000000000002.rfl" /* the first close has begun it */
+static uint64_t data_bytes; /* of a closed one: without the free pages at its end */
 
 /* Keys [0, KEYS) in two collections, a large value; `logged` commits more that only the log has. */
 static void
@@ -44,13 +44,13 @@ make(unsigned logged)
         OK(engine_series(txn, engine_coll(txn, "logged"), i, i + 1, 60));
         OK(kiln_txn_commit(txn));
     }
+    REQUIRE(simdisk_size(whole, "/db/data.kdb", &data_bytes));
+    while (logged == 0 && !space_is_live(db->space, data_bytes / PAGE - 1))
+        data_bytes -= PAGE;
     if (logged > 0)
         db_abandon(db);
     else
         OK(kiln_close(db));
-    REQUIRE(simdisk_size(whole, "/db/data.kdb", &data_bytes));
-    if (logged == 0)
-        data_bytes -= RESERVE_BYTES;
 }
 
 /* ---- what is found --------------------------------------------------------------------------- */
@@ -226,13 +226,13 @@ flips_of_the_log_are_noticed_or_cut_one_commit(void)
     unsigned noticed = 0;
 
     make(LOGGED);
-    REQUIRE(simdisk_size(whole, "/db/rfl/0000000000000001.rfl", &size));
+    REQUIRE(simdisk_size(whole, SEGMENT, &size));
     for (unsigned i = 0; i < 2500; i++) {
         uint64_t at = i < 300    ? i
                       : i < 2000 ? 4096 + ftk_random_below(&random, 24000)
                                  : ftk_random_below(&random, size);
         if (at < size)
-            noticed += flip("/db/rfl/0000000000000001.rfl", at, LOGGED) == NOTICED;
+            noticed += flip(SEGMENT, at, LOGGED) == NOTICED;
     }
     printf("    %u noticed\n", noticed);
     CHECK(noticed > 100);
@@ -263,7 +263,7 @@ cut_files_are_noticed(void)
     simdisk_free(whole);
     make(LOGGED);
     for (uint64_t size = 0; size < 40000; size += 777) /* all that is behind the cut is lost, but */
-        (void)judge(resized("/db/rfl/0000000000000001.rfl", size), 1, "log cut"); /* not more */
+        (void)judge(resized(SEGMENT, size), 1, "log cut"); /* not more */
     simdisk_free(whole);
 }
 
@@ -323,15 +323,15 @@ foreign_files_are_refused_and_left_alone(void)
 static void
 log_of_another_database_is_refused(void)
 {
-    static uint8_t log[2 << 20];
+    static uint8_t log[RFL_SEGMENT_BYTES_SHORT];
     struct simdisk *disk;
 
     make(LOGGED);
-    REQUIRE(simdisk_peek(whole, "/db/rfl/0000000000000001.rfl", 0, log, sizeof log));
+    REQUIRE(simdisk_peek(whole, SEGMENT, 0, log, sizeof log));
     simdisk_free(whole);
     make(LOGGED);
     disk = simdisk_clone(whole, 1);
-    REQUIRE(simdisk_poke(disk, "/db/rfl/0000000000000001.rfl", 0, log, sizeof log));
+    REQUIRE(simdisk_poke(disk, SEGMENT, 0, log, sizeof log));
     CHECK_EQ(judge(disk, LOGGED, "foreign log"), NOTICED);
     simdisk_free(whole);
 }
@@ -343,8 +343,7 @@ missing_log_is_noticed(void)
 
     make(LOGGED);
     disk = simdisk_clone(whole, 1);
-    REQUIRE_OK(
-        simdisk_disk(disk)->ops->remove(simdisk_disk(disk), NULL, "/db/rfl/0000000000000001.rfl"));
+    REQUIRE_OK(simdisk_disk(disk)->ops->remove(simdisk_disk(disk), NULL, SEGMENT));
     CHECK_EQ(judge(disk, LOGGED, "log removed"), NOTICED);
     simdisk_free(whole);
 }

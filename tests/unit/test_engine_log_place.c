@@ -414,7 +414,7 @@ new_log_is_known_after_a_failed_sync_and_a_power_cut(void)
     struct ftk_disk *base = simdisk_disk(disk);
     uint64_t nth = 1, seed = test_seed();
 
-    REQUIRE_OK(base->ops->remove(base, NULL, "/db/rfl/0000000000000001.rfl")); /* rfl.lock stays */
+    REQUIRE_OK(base->ops->remove(base, NULL, "/db/rfl/0000000000000002.rfl")); /* rfl.lock stays */
     REQUIRE_OK(test_dir_sync(base, "/db/rfl"));
     while (new_log_is_known(disk, nth, seed)) /* a sync that fails loses some writes, or none */
         if (++seed % 8 == 0)
@@ -759,7 +759,10 @@ disk_with_copy(bool closed, bool released)
         OK(kiln_txn_commit(txn));
         OK(kiln_checkpoint(db));
     }
-    OK(kiln_close(db));
+    if (released)
+        OK(kiln_close(db));
+    else
+        db_abandon(db); /* a close would let the log go */
     return disk;
 }
 
