@@ -162,7 +162,7 @@ open_database(const struct utils_call *call, uint32_t kind, kiln_db **db_out)
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_status status;
 
-    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST;
+    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | KILN_MANUAL_TASKS;
     if (kind == KILN_READ)
         options.flags |= KILN_OPEN_READONLY;
     else if (utils_given(call, UTILS_CREATE))

@@ -20,7 +20,7 @@ enum utils_exit {
     UTILS_OK = 0,
     UTILS_FAILED = 1,     /* findings, or an error */
     UTILS_USAGE = 2,      /* the command line is wrong; nothing was done */
-    UTILS_UNFINISHED = 3, /* a change of a cluster is not through in time */
+    UTILS_UNFINISHED = 3, /* a change of a cluster, or a build, is not through in time */
     UTILS_DEGRADED = 4,   /* a cluster has a leader, but not every member works */
     UTILS_LEADERLESS = 5, /* a cluster has no leader */
 };
@@ -122,8 +122,10 @@ int utils_record_load(const struct utils_call *call);
 int utils_container_define(const struct utils_call *call);
 int utils_field_define(const struct utils_call *call);
 int utils_index_define(const struct utils_call *call);
+int utils_index_status(const struct utils_call *call);
 int utils_index_wait(const struct utils_call *call);
-int utils_alter(const struct utils_call *call); /* drop, rename, suspend, resume */
+int utils_alter(const struct utils_call *call); /* rename, suspend, resume */
+int utils_drop(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 int utils_cluster_status(const struct utils_call *call);

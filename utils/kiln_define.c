@@ -4,7 +4,6 @@
 
 #include "utils/kiln_command.h"
 #include "utils/kiln_names.h"
-#include "utils/kiln_progress.h"
 #include "utils/kiln_record_json.h"
 #include "utils/kiln_value.h"
 
@@ -128,31 +127,6 @@ utils_index_define(const struct utils_call *call)
     return change_run(call, index_define);
 }
 
-int
-utils_index_wait(const struct utils_call *call)
-{
-    struct utils_progress progress = utils_progress_begin("records");
-    struct utils_session session;
-    kiln_index index;
-    kiln_status status;
-    int result = utils_begin_database(call, KILN_WRITE, &session);
-
-    if (result != UTILS_OK)
-        return result;
-    status = kiln_index_find(session.txn, call->arguments[1], &index);
-    if (status == KILN_OK) {
-        kiln_txn_abort(session.txn); /* the build needs the writer's turn */
-        session.txn = NULL;
-        status = kiln_index_wait(session.db, index, UINT32_MAX,
-                                 utils_given(call, UTILS_PROGRESS) ? utils_progress_show : NULL,
-                                 &progress);
-    }
-    utils_progress_end(&progress);
-    if (status != KILN_OK)
-        result = utils_fail(call, status, call->arguments[0]);
-    return utils_end(call, &session, result);
-}
-
 /* ---- changes of one that is there ------------------------------------------------------------ */
 
 static kiln_status
@@ -202,4 +176,25 @@ int
 utils_alter(const struct utils_call *call)
 {
     return change_run(call, alter);
+}
+
+int
+utils_drop(const struct utils_call *call)
+{
+    struct utils_session session;
+    const char *what = call->arguments[0];
+    ftk_status rc;
+    int result = utils_begin_database(call, KILN_WRITE, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    FTK_TRY(alter(call, session.txn, call->arguments + 1));
+    rc = kiln_txn_commit(session.txn);
+    session.txn = NULL;
+    if (rc == FTK_OK && !utils_given(call, UTILS_BACKGROUND)) {
+        what = "it is dropped, and tasks are left";
+        rc = kiln_tasks_wait(session.db, UINT32_MAX);
+    }
+out:
+    return utils_end(call, &session, rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, what));
 }

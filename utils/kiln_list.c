@@ -156,19 +156,15 @@ part_object(kiln_txn *txn, const kiln_index_part *part)
 static void
 build_tell(struct list *list, const kiln_index_info *info, json_t **object_inout)
 {
-    static const char *const states[] = {[KILN_INDEX_READY] = "ready",
-                                         [KILN_INDEX_BUILDING] = "building",
-                                         [KILN_INDEX_SUSPENDED] = "suspended",
-                                         [KILN_INDEX_FAILED] = "failed"};
+    const char *state = utils_index_state_name(info->state);
 
-    FTK_ASSERT(info->state <= KILN_INDEX_FAILED);
-    ftk_json_set(object_inout, "state", json_string(states[info->state]));
+    ftk_json_set(object_inout, "state", json_string(state));
     if (info->state == KILN_INDEX_FAILED) {
         ftk_buffer_printf(&list->about, "; failed: %s", info->reason);
         ftk_json_set(object_inout, "reason", ftk_json_text(info->reason));
     } else if (info->state != KILN_INDEX_READY) {
-        ftk_buffer_printf(&list->about, "; %s at %" PRIu64 " of %" PRIu64 " records",
-                          states[info->state], info->records_done, info->records_total);
+        ftk_buffer_printf(&list->about, "; %s at %" PRIu64 " of %" PRIu64 " records", state,
+                          info->records_done, info->records_total);
         ftk_json_set(object_inout, "records_done", ftk_json_count(info->records_done));
         ftk_json_set(object_inout, "records_total", ftk_json_count(info->records_total));
     }

@@ -130,3 +130,15 @@ utils_part_read(kiln_txn *txn, const char *text, kiln_field path[KILN_RECORD_DEP
 out:
     return rc;
 }
+
+const char *
+utils_index_state_name(kiln_index_state state)
+{
+    static const char *const names[] = {[KILN_INDEX_READY] = "ready",
+                                        [KILN_INDEX_BUILDING] = "building",
+                                        [KILN_INDEX_SUSPENDED] = "suspended",
+                                        [KILN_INDEX_FAILED] = "failed"};
+
+    FTK_ASSERT((size_t)state < sizeof(names) / sizeof(names[0]));
+    return names[state];
+}

@@ -14,6 +14,8 @@ struct utils_numbers {
 ftk_status utils_numbers_take(kiln_txn *txn, struct utils_numbers *numbers);
 void utils_numbers_release(struct utils_numbers *numbers);
 
+const char *utils_index_state_name(kiln_index_state state); /* static, such as "building" */
+
 /*
  * A part of an index as text: the groups of its path and its field with dots between, then ":desc"
  * and ":required" where they hold.  A dot, a colon or a backslash of a name has a backslash before

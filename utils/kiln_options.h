@@ -6,7 +6,7 @@
  * defines the macro first.  A command names the options that it takes.
  */
 UTILS_OPTION(ACCEPT_LOSS, "accept-loss", NULL, "do so although commits may be lost")
-UTILS_OPTION(BACKGROUND, "background", NULL, "leave the build to whoever has the database open")
+UTILS_OPTION(BACKGROUND, "background", NULL, "leave the work to kiln index wait, or to a program")
 UTILS_OPTION(BATCH, "batch", "N", "lines in a transaction (10000; a dump, records: all)")
 UTILS_OPTION(CACHE, "cache", "SIZE", "memory for pages, at least 4M (a quarter of the machine's)")
 UTILS_OPTION(CREATE, "create", NULL,
@@ -33,7 +33,7 @@ UTILS_OPTION(REVERSE, "reverse", NULL, "from the last to the first")
 UTILS_OPTION(RFL_DIR, "rfl-dir", "DIR", "the roll-forward log (a new database: inside it)")
 UTILS_OPTION(SEPARATOR, "separator", "CHAR", "what stands between cells, or \"tab\" (a comma)")
 UTILS_OPTION(TIMEOUT, "timeout", "TIME",
-             "how long to wait for a change (5m; status: for a node, 2s)")
+             "how long to wait for a change (5m; status: for a node, 2s; an index: forever)")
 UTILS_OPTION(TO, "to", "KEY", "keys below this one")
 UTILS_OPTION(TYPES, "types", NULL, "the header line says NAME:TYPE")
 UTILS_OPTION(UNIQUE, "unique", NULL, "no two records may have the same values")

@@ -16,7 +16,11 @@ static const uint8_t type_table[] = {
     0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP,
     0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP,
     0, KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL, KILN_BYTES, KILN_DATETIME, KILN_GROUP};
-static const struct record_types types = {type_table, sizeof type_table};
+static const struct record_types types = {.types = type_table, .count = sizeof type_table};
+/* The same with fields that were dropped, whose items are left out. */
+static const uint8_t fewer_table[] = {0, KILN_TEXT, 0, 0, KILN_BOOL, 0, KILN_DATETIME, KILN_GROUP};
+static const uint32_t dropped[] = {2, 3, 5, 9, 15, 23};
+static const struct record_types fewer = {fewer_table, sizeof fewer_table, dropped, 6};
 
 static void
 require(bool held)
@@ -71,10 +75,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     record_init(&record);
     rc = record_decode(&record, NULL, data, size);
     require(rc == FTK_OK || rc == FTK_CORRUPT);
-    rc = record_decode(&record, &types, data, size);
-    require(rc == FTK_OK || rc == FTK_CORRUPT);
-    if (rc == FTK_OK && record_check_texts(&record) == FTK_OK)
-        append_again(&record);
+    for (int i = 0; i < 2; i++) {
+        rc = record_decode(&record, i == 0 ? &types : &fewer, data, size);
+        require(rc == FTK_OK || rc == FTK_CORRUPT);
+        require(rc != FTK_OK || record.stored.pruned == (record.body_bytes < size));
+        if (rc == FTK_OK && record_check_texts(&record) == FTK_OK)
+            append_again(&record);
+    }
     record_release(&record);
     return 0;
 }

@@ -13,7 +13,7 @@ static const uint8_t type_table[] = {
     0,          KILN_TEXT, KILN_INT, KILN_DOUBLE, KILN_BOOL,  KILN_BYTES, KILN_DATETIME,
     KILN_GROUP, 0,         0,        0,           0,          0,          0,
     KILN_TEXT,  KILN_TEXT, 0,        0,           KILN_GROUP, KILN_INT,   KILN_BYTES};
-static const struct record_types types = {type_table, sizeof type_table};
+static const struct record_types types = {.types = type_table, .count = sizeof type_table};
 
 static kiln_record *
 record_make(void)
