@@ -141,6 +141,23 @@ ranges_leave_a_high_tree_sound(void)
     end();
 }
 
+/* The count is compared last, when both paths are cut. */
+static void
+a_range_that_fails_at_its_end_is_taken_back(void)
+{
+    struct tree *tree;
+
+    begin(5000, 100);
+    OK(engine_series(txn, coll, 0, 200, 99));
+    OK(txn_tree(txn, coll, &tree));
+    tree->keys = 10;
+    STATUS(kiln_delete_range(txn, coll, TEXT("\0\0\0\0\0\0\0\7"), TEXT("\0\0\0\0\0\0\20"), NULL),
+           KILN_CORRUPT);
+    tree->keys = 5000;
+    CHECK(txn_pages_check(txn) == NULL);
+    end();
+}
+
 static void
 wrong_bounds_are_refused(void)
 {
@@ -387,7 +404,9 @@ a_merge_may_read_and_may_give_up(void)
     options.durability = KILN_OS;
     OK(kiln_txn_begin_with(db, &options, &txn));
     OK(engine_put(txn, coll, "b", "neighbour"));
+    CHECK_EQ(window_state(&db->window), WINDOW_OPEN);
     OK(kiln_merge(txn, coll, "a", 1, take_neighbour, NULL));
+    CHECK_VALUE(txn, coll, "b", "neighbour");
     STATUS(kiln_merge(txn, coll, "c", 1, take_neighbour, &coll), KILN_CANCELED);
     STATUS(kiln_merge(txn, coll, "c", 1, NULL, NULL), KILN_INVALID);
     OK(kiln_get(txn, coll, "a", 1, &lent));
@@ -452,10 +471,11 @@ a_renamed_collection_keeps_its_number_and_its_changes(void)
 }
 
 TEST_MAIN("engine_collections", TEST(a_range_costs_two_paths_and_one_operation),
-          TEST(ranges_leave_a_high_tree_sound), TEST(wrong_bounds_are_refused),
-          TEST(a_tree_knows_that_it_has_had_a_large_value), TEST(points_part_a_range_evenly),
-          TEST(points_are_those_of_the_readers_snapshot), TEST(puts_that_are_gathered_come_first),
-          TEST(a_reader_gets_each_entry_once), TEST(the_log_gets_the_splice_alone),
-          TEST(absent_and_empty_are_told_apart), TEST(a_merge_may_read_and_may_give_up),
+          TEST(ranges_leave_a_high_tree_sound), TEST(a_range_that_fails_at_its_end_is_taken_back),
+          TEST(wrong_bounds_are_refused), TEST(a_tree_knows_that_it_has_had_a_large_value),
+          TEST(points_part_a_range_evenly), TEST(points_are_those_of_the_readers_snapshot),
+          TEST(puts_that_are_gathered_come_first), TEST(a_reader_gets_each_entry_once),
+          TEST(the_log_gets_the_splice_alone), TEST(absent_and_empty_are_told_apart),
+          TEST(a_merge_may_read_and_may_give_up),
           TEST(a_counter_takes_one_descent_and_does_not_wrap),
           TEST(a_renamed_collection_keeps_its_number_and_its_changes))

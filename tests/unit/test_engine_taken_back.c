@@ -383,11 +383,12 @@ a_value_whose_pieces_are_not_known_is_not_deleted(void)
     engine_end(disk, db);
 }
 
-/* Clear or drop a cold tree of many pages, in part the transaction's own, in a scope or not;
- * from the n-th on every allocation or read fails.  False: none did. */
+/* Clear or drop a cold tree of many pages, or a range of it, in part the transaction's own, in a
+ * scope or not; from the n-th on every allocation or read fails.  False: none did. */
 static bool
-clear_fails(kiln_db *db, enum ftk_fault kind, uint64_t n, uint64_t *count)
+clear_fails(kiln_db *db, enum ftk_fault kind, uint64_t n, bool range, uint64_t *count)
 {
+    static const kiln_slice low = {"\0\0\0\0\0\0\1", 7}, high = {"\0\0\0\0\0\0\40", 7};
     kiln_txn *txn = engine_begin(db, KILN_WRITE);
     kiln_coll coll = engine_coll(txn, "c");
     uint64_t now;
@@ -398,7 +399,9 @@ clear_fails(kiln_db *db, enum ftk_fault kind, uint64_t n, uint64_t *count)
     OK(engine_series(txn, coll, 500, 700, 99));
     OK(kiln_coll_count(txn, coll, count));
     ftk_fault_arm(kind, n, UINT32_MAX);
-    kiln_status rc = n % 2 ? kiln_coll_clear(txn, coll) : kiln_coll_drop(txn, coll);
+    kiln_status rc = range   ? kiln_delete_range(txn, coll, &low, &high, NULL)
+                     : n % 2 ? kiln_coll_clear(txn, coll)
+                             : kiln_coll_drop(txn, coll);
     hit = ftk_fault_hits(kind) > 0;
     ftk_fault_disarm();
     if (rc == KILN_OK) {
@@ -420,7 +423,7 @@ a_tree_that_is_cleared_in_part_is_whole(void)
     enum { KEYS = 20000, FEW = 12 };
     static const enum ftk_fault kinds[] = {FTK_FAULT_ALLOC, FTK_FAULT_READ};
 
-    for (unsigned k = 0; k < 2; k++) {
+    for (unsigned k = 0; k < 4; k++) {
         struct simdisk *disk = simdisk_new(NULL);
         kiln_db *db = engine_open(disk, KILN_CREATE);
         kiln_txn *txn = engine_begin(db, KILN_WRITE);
@@ -437,7 +440,7 @@ a_tree_that_is_cleared_in_part_is_whole(void)
         OK(kiln_txn_commit(txn));
         db = engine_reopen(disk, db);
         for (uint64_t n = 1; hit || n <= FEW; n += n < FEW ? 1 : 17) {
-            hit = clear_fails(db, kinds[k], n, &count);
+            hit = clear_fails(db, kinds[k % 2], n, k >= 2, &count);
             hits += hit;
             db = engine_reopen(disk, db);
             txn = engine_begin(db, KILN_READ);
