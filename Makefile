@@ -430,6 +430,8 @@ $(BUILD)/bin/kiln_microbench: $(MICRO_OBJ) $(INTERNAL) $(INTERNAL_AUX)
 	$(Q)$(CXX) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
 	    $(LDFLAGS_ALL) -lbenchmark_main -lbenchmark $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
+$(BUILD)/tests/bench/usable/usable_ranges: TEST_LDFLAGS += -lsqlite3
+
 .PHONY: bench bench-peers
 BENCH_ARGS ?=
 bench:

@@ -38,7 +38,7 @@ kiln_key_clear(kiln_key *key)
 
 /* The ascending part [part, end). */
 static ftk_status
-append(kiln_key *key, uint8_t *part, const uint8_t *end, uint32_t flags)
+append(kiln_key *key, const uint8_t *part, const uint8_t *end, uint32_t flags)
 {
     size_t bytes = (size_t)(end - part);
     ftk_status rc;
@@ -50,9 +50,9 @@ append(kiln_key *key, uint8_t *part, const uint8_t *end, uint32_t flags)
                       KILN_KEY_MAX);
         goto out;
     }
-    if (flags == KILN_DESCENDING)
-        keycode_invert(part, end);
     memcpy(key->data + key->size, part, bytes);
+    if (flags == KILN_DESCENDING)
+        keycode_invert(key->data + key->size, key->data + key->size + bytes);
     key->size += bytes;
 out:
     return rc;
