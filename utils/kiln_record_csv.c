@@ -315,7 +315,7 @@ static ftk_status
 row_read(struct utils_csv *csv, struct utils_reader *reader, FILE *in)
 {
     struct cell cell;
-    int next;
+    int next = EOF;
     ftk_status rc;
 
     ftk_buffer_clear(&csv->text);

@@ -208,12 +208,25 @@ out:
     return rc;
 }
 
+/* The key has just been put together from pieces, and the wide loads of memcmp would wait until
+ * these are stored.  Loads of single bytes do not, and the first few mostly decide. */
+static inline bool
+key_is_below(kiln_slice key, const kiln_key *bound)
+{
+    const uint8_t *bytes = key.data;
+    size_t both = key.size < bound->size ? key.size : bound->size;
+
+    for (size_t i = 0; i < both && i < 8; i++) {
+        if (bytes[i] != bound->data[i])
+            return bytes[i] < bound->data[i];
+    }
+    return ftk_bytes_compare(key.data, key.size, bound->data, bound->size) < 0;
+}
+
 static inline bool
 key_is_beyond(const struct index_span *span, kiln_slice key, bool backward)
 {
-    if (backward)
-        return ftk_bytes_compare(key.data, key.size, span->start.data, span->start.size) < 0;
-    return ftk_bytes_compare(key.data, key.size, span->end.data, span->end.size) >= 0;
+    return backward ? key_is_below(key, &span->start) : !key_is_below(key, &span->end);
 }
 
 /* ---- entries --------------------------------------------------------------------------------- */

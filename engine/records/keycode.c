@@ -83,6 +83,10 @@ keycode_number_get(const uint8_t *from, const uint8_t *end, uint64_t *number_out
 
     if (from >= end || *from == 0xff)
         return NULL;
+    if (*from >= 0x20 && *from < 0xc0 && end - from >= 3) { /* the usual ones, without a loop */
+        *number_out = KEYCODE_BASE_2 + be_get(from, 3, 0) - (UINT64_C(0x20) << 16);
+        return from + 3;
+    }
     for (class = number_classes; *from < class->first; class ++)
         ;
     if (end - from < 1 + class->more)
@@ -207,13 +211,13 @@ keycode_bool_put(uint8_t *to, bool value)
 
 /* ---- texts ----------------------------------------------------------------------------------- */
 
-/* Is one of the 8 bytes below 3? */
-static inline bool
-word_has_special(uint64_t word)
+/* Not 0 when one of the 8 bytes is below 3; the lowest bit that is set is in the lowest of them. */
+static inline uint64_t
+word_specials(uint64_t word)
 {
     const uint64_t ones = UINT64_C(0x0101010101010101);
 
-    return ((word - 3 * ones) & ~word & (0x80 * ones)) != 0;
+    return (word - 3 * ones) & ~word & (0x80 * ones);
 }
 
 uint8_t *
@@ -229,7 +233,7 @@ keycode_text_put(uint8_t *to, const void *text, size_t text_bytes, size_t limit,
     FTK_ASSERT(text != NULL || text_bytes == 0);
     while (from_end - from >= 8 && to_last - to >= 8) {
         memcpy(&word, from, 8);
-        if (word_has_special(word))
+        if (word_specials(word) != 0)
             break;
         memcpy(to, &word, 8);
         from += 8;
@@ -267,6 +271,16 @@ keycode_text_get(const uint8_t *from, const uint8_t *end, uint8_t flip, uint8_t 
     uint8_t byte;
 
     *truncated_out = false;
+    for (; end - from >= 8; from += 8, to += 8) {
+        uint64_t word = ftk_get_le64(from) ^ (flip != 0 ? UINT64_MAX : 0);
+        uint64_t specials = word_specials(word);
+        ftk_put_le64(to, word);
+        if (specials != 0) {
+            from += __builtin_ctzll(specials) / 8;
+            to += __builtin_ctzll(specials) / 8;
+            break;
+        }
+    }
     while (from < end) {
         byte = (uint8_t)(*from++ ^ flip);
         if (byte > KEYCODE_ESCAPE) {

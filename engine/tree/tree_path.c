@@ -120,6 +120,18 @@ child_ahead(const kiln_txn *txn, uint64_t page_id, const uint8_t *page, uint32_t
     return ref;
 }
 
+/* A leaf of an index has hundreds of slots, and its search would wait for one line after the other:
+ * for several of heads, for an offset, for a body.  All of them together take little longer than
+ * one.  Writers come with sorted batches, which look ahead by themselves. */
+static inline void
+leaf_ahead(const kiln_txn *txn, const struct tree *tree, const uint8_t *leaf)
+{
+    if (txn->write || (tree->flags & CATALOG_KEYS_ONLY) == 0)
+        return;
+    for (uint32_t at = 0; at < PAGE_BYTES_MIN; at += 64)
+        FTK_PREFETCH(leaf + at);
+}
+
 static inline ftk_status
 descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size, enum edge edge,
         unsigned fetch_flags, struct tree_path *path)
@@ -158,6 +170,8 @@ restart:
             goto restart;
         }
         struct node node = {cache_address(txn->fast, id), page_bytes};
+        if (level == 0)
+            leaf_ahead(txn, tree, node.page);
         if (FTK_UNLIKELY(!tree_page_fits(node.page, ref, level))) {
             rc = tree_misfit(txn, ref, level);
             goto fail;

@@ -88,7 +88,7 @@ seconds_now(void)
 {
     struct timespec now;
 
-    clock_gettime(CLOCK_MONOTONIC, &now);
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
@@ -416,7 +416,8 @@ bench_end(void)
     kiln(kiln_close(bench.db));
     sql(sqlite3_close(bench.sql));
     kiln(kiln_remove("kiln", NULL));
-    must(unlink("sqlite") == 0, "the file of SQLite cannot be removed");
+    must(rmdir("kiln/rfl") == 0 && rmdir("kiln") == 0 && unlink("sqlite") == 0,
+         "the databases cannot be removed");
 }
 
 int
@@ -442,7 +443,7 @@ main(int argc, char **argv)
         kiln(kiln_record_new(&bench.records[i]));
     sql_load("sqlite");
     kiln_load("kiln");
-    printf("searches of an index of %lld records, SQLite %s; a question, median of %d turns\n",
+    printf("searches of an index of %lld records, SQLite %s; CPU time, median of %d turns\n",
            (long long)bench.count, sqlite3_libversion(), TURNS);
     for (const struct row *row = rows; row < rows + sizeof(rows) / sizeof(*rows); row++) {
         if (strstr(row->name, only) == NULL)
