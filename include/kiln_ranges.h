@@ -58,7 +58,7 @@ KILN_API void kiln_index_range_init(kiln_index_range *range);
  * cursor has no place then.  Close it with kiln_index_cursor_close.
  * errors: KILN_INVALID (more values than parts, a value of another type than its part, a prefix of
  * a part that is no text or bytes, a bound over parts of both directions), KILN_NOTFOUND (no such
- * index), KILN_NOMEM.
+ * index), KILN_STATE (it is not ready), KILN_NOMEM.
  */
 KILN_API kiln_status kiln_index_cursor_open_range(kiln_txn *txn, kiln_index index,
                                                   const kiln_index_range *range,

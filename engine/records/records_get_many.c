@@ -107,8 +107,7 @@ records_read_many(struct records_txn *state, const struct dict_container *contai
             if (found_out != NULL)
                 found_out[first + i] = group.outcomes[i] == FOUND;
             else if (group.outcomes[i] == ABSENT)
-                FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "container '%s' has no record %llu", container->name,
-                                 (unsigned long long)group.ids[i]));
+                FTK_TRY(records_absent_fail(container, group.ids[i]));
         }
     }
 out:
