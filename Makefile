@@ -127,6 +127,8 @@ PROGRAMS  := $(if $(UTILS_SRC),$(BUILD)/bin/kiln) $(if $(GIGA_SRC),$(BUILD)/bin/
 TESTS     := $(patsubst %.c,$(BUILD)/%,$(TEST_SRC) $(FUZZ_SRC))
 WORLDS    := $(patsubst %.c,$(BUILD)/%,$(WORLD_SRC))
 EXAMPLES  := $(patsubst %.c,$(BUILD)/%,$(EXAMPLE_SRC))
+# These take arguments, and tests/unit/test_examples_applications.sh runs them.
+APPLICATIONS := $(addprefix $(BUILD)/examples/,address_book event_log job_queue inverted_index time_series)
 
 # Where libraft cannot be had, everything but kilnd is built, and that is no error.
 .PHONY: all
@@ -313,7 +315,8 @@ test:
 	@$(MAKE) --no-print-directory deps
 	@sh tests/tidy/deps.sh $(DEPS_TEST)
 	@rc=0; $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
-	KILN_BUILD_RC=$$rc $(RUN_ENV) tests/tidy/run_tests.sh $(TESTS) $(EXAMPLES) $(SHELL_TESTS)
+	KILN_BUILD_RC=$$rc $(RUN_ENV) tests/tidy/run_tests.sh $(TESTS) \
+	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS)
 
 .PHONY: asan tsan
 asan:

@@ -23,6 +23,10 @@ for source in "$KILN_SRC"/examples/*.c "$KILN_SRC"/examples/*.cc; do
     # shellcheck disable=SC2086 # words on purpose
     $compile -Wall -Wextra -pedantic -Werror $sanitize -I"$KILN_SRC/include" -o "$name" "$source" \
         -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" -lkiln -pthread || { fault "$name: build"; continue; }
+    if grep -q -- '-- an application:' "$source"; then # test_examples_applications.sh runs these
+        "./$name" 2>&1 | grep -q "^usage: $name" || fault "$name does not say how it is used"
+        continue
+    fi
     for time in first second; do
         "./$name" >"$name.out" 2>&1 || { fault "$name: its $time run fails"; cat "$name.out"; }
     done
