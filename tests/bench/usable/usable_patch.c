@@ -148,6 +148,17 @@ pages_count(enum shape shape, enum way way, struct cost *cost)
     cost->read = after.cache_misses + after.cache_ahead - before.cache_misses - before.cache_ahead;
 }
 
+static void
+records_warm(enum shape shape)
+{
+    kiln_txn *txn;
+
+    kiln(kiln_txn_begin(db, KILN_READ, &txn));
+    for (uint64_t id = 1; id <= RECORDS; id++)
+        kiln(kiln_record_get(txn, containers[shape], id, record));
+    kiln_txn_abort(txn);
+}
+
 /* The time is that of the best turn. */
 static void
 turn(enum shape shape, enum way way, int count, struct cost *cost)
@@ -170,6 +181,7 @@ measure(enum shape shape, int count)
 
     for (enum way way = 0; way < WAYS; way++)
         pages_count(shape, way, &costs[way]);
+    records_warm(shape);
     for (int t = 0; t < TURNS; t++)
         for (enum way way = 0; way < WAYS; way++)
             turn(shape, way, way == WHOLE ? count / 50 : count, &costs[way]);
