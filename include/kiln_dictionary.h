@@ -25,7 +25,7 @@ typedef struct kiln_container_info {
     kiln_coll coll; /* where its records are, for kiln_coll_stat_get */
     char name[KILN_NAME_MAX + 1];
     uint32_t flags;        /* KILN_CONTAINER_* */
-    uint32_t reserved;     /* zero */
+    kiln_coll parts_coll;  /* likewise the parts of its large records; may be 0 */
     uint64_t version_gone; /* the highest version that a deleted record had */
 } kiln_container_info;
 enum {

@@ -155,6 +155,7 @@ KILN_API kiln_status kiln_index_drop(kiln_txn *txn, kiln_index index);
  *   taken.  Ids start at 1; one that was chosen by kiln is not chosen again, also when its record
  *   is deleted or rolled back (see Dictionary).  kiln chooses the one above the highest that a
  *   record ever had, whoever chose that: behind 2^64-1 it is KILN_NOSPACE, for good.
+ *   Fields that the record lacks get the container's defaults (kiln_edit.h).
  * errors of add and update: KILN_CONSTRAINT (a field that the dictionary does not know, another
  *   type than its own, a required field missing), KILN_STATE (a group of the record is open).
  */

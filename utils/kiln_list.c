@@ -22,7 +22,8 @@ struct list {
 
 struct row {
     const char *kind, *name;
-    kiln_coll coll; /* 0: it has neither a count nor a size */
+    kiln_coll coll;       /* 0: it has neither a count nor a size */
+    kiln_coll parts_coll; /* of a container; may be 0 */
     uint64_t count;
     json_t *object; /* moved */
 };
@@ -31,14 +32,19 @@ static ftk_status
 row_print_human(const struct list *list, const struct row *row)
 {
     char count[FTK_NUMBER_TEXT_MAX] = "", size[FTK_NUMBER_TEXT_MAX] = "";
-    kiln_coll_stat stat = {.size = sizeof(stat)};
+    const kiln_coll colls[] = {row->coll, row->parts_coll, 0};
+    uint64_t pages = 0;
     ftk_status rc = FTK_OK;
 
+    for (const kiln_coll *coll = colls; *coll != 0; coll++) {
+        kiln_coll_stat stat = {.size = sizeof(stat)};
+
+        FTK_TRY(kiln_coll_stat_get(list->txn, *coll, &stat));
+        pages += stat.leaf_pages + stat.inner_pages + stat.large_pages;
+    }
     if (row->coll != 0) {
-        FTK_TRY(kiln_coll_stat_get(list->txn, row->coll, &stat));
         ftk_count_text(count, row->count);
-        ftk_bytes_text(size,
-                       (stat.leaf_pages + stat.inner_pages + stat.large_pages) * list->page_bytes);
+        ftk_bytes_text(size, pages * list->page_bytes);
     }
     printf(HUMAN_COLUMNS, row->kind, count, size);
     utils_write_escaped(stdout, row->name, strlen(row->name));
@@ -124,6 +130,7 @@ container_list(struct list *list, kiln_container container)
         FTK_TRY(utils_json_write(&list->about, defaults, JSON_COMPACT));
     }
     row.coll = info.coll;
+    row.parts_coll = info.parts_coll;
     row.object =
         json_pack("{ss so so so sb sO}", "name", info.name, "number", ftk_json_count(container),
                   "records", ftk_json_count(row.count), "id_last", utils_id_to_json(id_last),

@@ -233,6 +233,12 @@ extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct extension_p
     return tree_peek(txn, tree, key, &peek->value, &peek->page);
 }
 
+bool
+extension_lends(const kiln_txn *txn, const void *data)
+{
+    return api_is_lent(txn, data);
+}
+
 void
 extension_peek_end(kiln_txn *txn, const struct extension_peek *peek)
 {

@@ -133,6 +133,8 @@ struct extension_peek {
 ftk_status extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key,
                           struct extension_peek *peek_out);
 void extension_peek_end(kiln_txn *txn, const struct extension_peek *peek);
+/* May the transaction have lent these bytes?  Then its next calls may take them away. */
+bool extension_lends(const kiln_txn *txn, const void *data);
 size_t extension_page_bytes(const kiln_txn *txn);
 /* Grows when a read of a key waits for a page that comes alone. */
 uint64_t extension_misses(const kiln_txn *txn);

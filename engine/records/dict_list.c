@@ -50,6 +50,7 @@ kiln_container_describe(kiln_txn *txn, kiln_container container, kiln_container_
     info.coll = found->coll;
     info.flags = (found->versions ? KILN_CONTAINER_VERSIONS : 0) |
                  (found->defaults.size > 0 ? KILN_CONTAINER_DEFAULTS : 0);
+    FTK_TRY(records_parts_coll(state, found, false, &info.parts_coll));
     FTK_TRY(records_version_gone(state, found, &info.version_gone));
     FTK_TRY(dict_name_give(found->name, info.name, sizeof(info.name)));
     FTK_TRY(info_give(&info, END_OF(kiln_container_info, name), info_inout));

@@ -16,16 +16,6 @@ enum { LENGTH_GROWTH_MAX = 4 }; /* the length of a group has 1 to 5 bytes */
 
 /* ---- items and their bytes ------------------------------------------------------------------- */
 
-ftk_status
-record_closed_check(const struct kiln_record *record)
-{
-    if (record == NULL)
-        return FTK_FAIL(FTK_INVALID, "record is NULL");
-    if (record->depth != 0)
-        return FTK_FAIL(FTK_STATE, "%u groups of the record are still open", record->depth);
-    return FTK_OK;
-}
-
 uint32_t
 record_item_after(const struct kiln_record *record, uint32_t item)
 {

@@ -6,7 +6,16 @@
 #include "engine/records/record.h"
 
 /* errors: FTK_INVALID (it is NULL), FTK_STATE (a group is open). */
-ftk_status record_closed_check(const struct kiln_record *record);
+static inline ftk_status
+record_closed_check(const struct kiln_record *record)
+{
+    if (record == NULL)
+        return FTK_FAIL(FTK_INVALID, "record is NULL");
+    if (record->depth != 0)
+        return FTK_FAIL(FTK_STATE, "%u groups of the record are still open", record->depth);
+    return FTK_OK;
+}
+
 /* Are the edits well-formed, as far as no record is needed to tell?  errors: FTK_INVALID,
  * FTK_STATE. */
 ftk_status record_edits_check(const kiln_edit *edits, size_t count);

@@ -16,6 +16,10 @@ number_take(struct ftk_span *from, uint64_t most)
 
     if (from->size == 0)
         return 0;
+    if (FTK_LIKELY(from->bytes[0] < 0x80)) { /* below every `most` */
+        from->size--;
+        return *from->bytes++;
+    }
     after = ftk_varint_get(from->bytes, from->bytes + from->size, &number);
     if (after == NULL || after[-1] == 0 || number > most)
         return 0;

@@ -314,8 +314,9 @@ add_body(struct records_txn *state, const struct dict_container *container,
 {
     ftk_status rc;
 
-    if (id > gather->high && record->body_bytes <= RECORDS_GATHER_BODY_MAX &&
-        !records_go_in_parts(state, container, record)) {
+    if (id > gather->high && (FTK_LIKELY(record->body_bytes <= RECORDS_WHOLE_BYTES_MAX) ||
+                              (record->body_bytes <= RECORDS_GATHER_BODY_MAX &&
+                               !records_go_in_parts(state, container, record)))) {
         rc = gather_add(state, gather, id, record, version);
     } else {
         rc = records_flush_container(state, container);

@@ -38,6 +38,9 @@
 enum { RECORDS_GATHERED_BYTES = 12 + 2 * sizeof(kiln_slice) };
 /* Memory that an ended transaction leaves to the next one, at most. */
 #define RECORDS_SPARE_BYTES_MAX (4u << 20)
+/* A body of up to so many bytes is stored whole.  Parts cost a statement when they are written and
+ * a lookup each when they are read, which a small record would notice. */
+#define RECORDS_WHOLE_BYTES_MAX 32768u
 /* A body larger than this is put at once. */
 #define RECORDS_GATHER_BODY_MAX 65536u
 
@@ -275,8 +278,17 @@ ftk_status records_version_gone(struct records_txn *state, const struct dict_con
 ftk_status records_version_retire(struct records_txn *state, const struct dict_container *container,
                                   uint64_t version);
 /* *record_inout becomes state->record_new when it lacks one of the container's defaults. */
-ftk_status records_defaults_add(struct records_txn *state, const struct dict_container *container,
-                                const struct kiln_record **record_inout);
+ftk_status records_defaults_append(struct records_txn *state,
+                                   const struct dict_container *container,
+                                   const struct kiln_record **record_inout);
+static inline ftk_status
+records_defaults_add(struct records_txn *state, const struct dict_container *container,
+                     const struct kiln_record **record_inout)
+{
+    return FTK_LIKELY(container->defaults.size == 0)
+               ? FTK_OK
+               : records_defaults_append(state, container, record_inout);
+}
 /* In the drop of a container: its settings and its parts go. */
 ftk_status records_settings_drop(struct records_txn *state, const struct dict_container *container);
 

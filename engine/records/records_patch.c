@@ -64,6 +64,8 @@ records_edits_touch(const struct records_edits *edits, const struct dict_index *
 
 /* ---- pieces ---------------------------------------------------------------------------------- */
 
+enum { ENTRY_BYTES_MIN = 5 }; /* of a directory: four numbers and one run */
+
 struct piece {
     struct record_part part;    /* number 0: the patch has made it */
     struct kiln_record *record; /* NULL: not read */
@@ -104,16 +106,19 @@ piece_at(const struct patch *patch, size_t at)
 static ftk_status
 pieces_list(struct patch *patch, struct ftk_span directory)
 {
-    ftk_status rc = FTK_OK;
+    size_t count_max = directory.size / ENTRY_BYTES_MIN + 1;
+    struct piece *piece = (void *)ftk_buffer_reserve(&patch->pieces, count_max * sizeof(*piece));
+    ftk_status rc;
 
-    while (directory.size > 0) {
-        struct piece piece = {.record = NULL};
-        FTK_TRY(records_part_next(patch->container, patch->id, &directory, &piece.part));
-        if (patch->number_last < piece.part.number)
-            patch->number_last = piece.part.number;
-        ftk_buffer_add(&patch->pieces, &piece, sizeof(piece));
+    FTK_TRY(ftk_buffer_status(&patch->pieces));
+    for (; directory.size > 0; piece++) {
+        FTK_TRY(records_part_next(patch->container, patch->id, &directory, &piece->part));
+        if (patch->number_last < piece->part.number)
+            patch->number_last = piece->part.number;
+        piece->record = NULL;
+        piece->changed = false;
+        patch->pieces.size += sizeof(*piece);
     }
-    rc = ftk_buffer_status(&patch->pieces);
 out:
     return rc;
 }
@@ -361,6 +366,7 @@ static ftk_status
 head_build(struct patch *patch, struct ftk_span directory, uint64_t version)
 {
     struct ftk_buffer *head = &patch->state->value;
+    struct ftk_span kept = {directory.bytes, 0}; /* entries in a row that stay as they are */
     size_t count = pieces_count(patch), marks_bytes;
     ftk_status rc;
 
@@ -369,11 +375,16 @@ head_build(struct patch *patch, struct ftk_span directory, uint64_t version)
     marks_bytes = head->size;
     for (size_t at = 0; at < count; at++) {
         const struct piece *piece = piece_at(patch, at);
-        if (piece->changed)
-            FTK_TRY(piece_cut(patch, piece, at == count - 1));
-        else
-            ftk_buffer_add(head, piece->part.entry.bytes, piece->part.entry.size);
+        if (!piece->changed) {
+            kept.size += piece->part.entry.size;
+            continue;
+        }
+        ftk_buffer_add(head, kept.bytes, kept.size);
+        kept = (struct ftk_span){kept.bytes + kept.size + piece->part.entry.size, 0};
+        FTK_TRY(piece_cut(patch, piece, at == count - 1));
     }
+    ftk_buffer_add(head, kept.bytes, kept.size);
+    FTK_ASSERT(kept.bytes + kept.size == directory.bytes + directory.size);
     FTK_TRY(ftk_buffer_status(head));
     FTK_TRY(ftk_buffer_status(&patch->writes));
     patch->head_changed = version != 0 || head->size - marks_bytes != directory.size ||
@@ -468,6 +479,56 @@ out:
     return rc;
 }
 
+/* ---- the call -------------------------------------------------------------------------------- */
+
+static size_t
+data_bytes(const kiln_item *item)
+{
+    return (item->type == KILN_TEXT || item->type == KILN_BYTES) && item->data.data != NULL
+               ? item->data.size
+               : 0;
+}
+
+/* Values that the transaction has lent are copied, with their items and edits, before it is asked
+ * for anything.  owner: *memory_out is the caller's. */
+static ftk_status
+lent_copy(const kiln_txn *txn, struct records_edits *edits, void **memory_out)
+{
+    size_t item_count = 0, bytes = 0;
+    kiln_edit *edit;
+    kiln_item *item;
+    uint8_t *data;
+    ftk_status rc;
+
+    for (size_t e = 0; e < edits->count; e++) {
+        const kiln_edit *given = &edits->edits[e];
+        item_count += given->item_count;
+        for (size_t i = 0; i < given->item_count; i++)
+            if (data_bytes(&given->items[i]) > 0 && extension_lends(txn, given->items[i].data.data))
+                bytes += given->items[i].data.size;
+    }
+    if (bytes == 0)
+        return FTK_OK;
+    FTK_TRY(
+        ftk_alloc(edits->count * sizeof(*edit) + item_count * sizeof(*item) + bytes, memory_out));
+    edit = memcpy(*memory_out, edits->edits, edits->count * sizeof(*edit));
+    item = (kiln_item *)(void *)(edit + edits->count);
+    data = (uint8_t *)(item + item_count);
+    for (edits->edits = edit; edit < edits->edits + edits->count; edit++) {
+        const kiln_item *given = edit->items;
+        edit->items = item;
+        for (size_t i = 0; i < edit->item_count; i++, item++) {
+            *item = given[i];
+            if (data_bytes(item) == 0 || !extension_lends(txn, item->data.data))
+                continue;
+            item->data.data = memcpy(data, item->data.data, item->data.size);
+            data += item->data.size;
+        }
+    }
+out:
+    return rc;
+}
+
 kiln_status
 kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_edit *edits,
                   size_t count, uint64_t *version_inout)
@@ -475,9 +536,12 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
     struct patch patch = {.id = id, .edits = {edits, count}};
     const struct record_stored *old;
     uint64_t version = version_inout != NULL ? *version_inout : 0;
+    void *copies = NULL;
     ftk_status rc;
 
     FTK_TRY(record_edits_check(edits, count));
+    if (txn != NULL)
+        FTK_TRY(lent_copy(txn, &patch.edits, &copies));
     FTK_TRY(records_enter_write(txn, &patch.state));
     FTK_TRY(records_container(patch.state, container, &patch.container));
     FTK_TRY(records_old_read(patch.state, patch.container, id, version));
@@ -490,5 +554,6 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
     if (version_inout != NULL)
         *version_inout = version;
 out:
+    ftk_free(copies);
     return extension_answer(txn, rc);
 }

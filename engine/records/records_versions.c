@@ -219,16 +219,14 @@ out:
 }
 
 ftk_status
-records_defaults_add(struct records_txn *state, const struct dict_container *container,
-                     const struct kiln_record **record_inout)
+records_defaults_append(struct records_txn *state, const struct dict_container *container,
+                        const struct kiln_record **record_inout)
 {
     const struct kiln_record *given = *record_inout;
     struct kiln_record *defaults = &state->record_old, *full = &state->record_new;
     bool copied = false;
     ftk_status rc;
 
-    if (FTK_LIKELY(container->defaults.size == 0))
-        return FTK_OK;
     FTK_ASSERT(given != defaults && given != full);
     FTK_TRY(record_decode(defaults, &state->dict->types, container->defaults.data,
                           container->defaults.size));

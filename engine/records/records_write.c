@@ -6,9 +6,7 @@
 #include "engine/records/record_edit.h"
 #include "engine/records/records_internal.h"
 
-/* A body of up to so many pages, and bytes, is stored whole.  Parts cost a statement when they are
- * written and a lookup each when they are read, which a small record would notice. */
-enum { WHOLE_PAGES_MAX = 4, WHOLE_BYTES_MAX = 32768 };
+enum { WHOLE_PAGES_MAX = 4 }; /* with large pages, more than RECORDS_WHOLE_BYTES_MAX stays whole */
 
 /* ---- the collection of parts ----------------------------------------------------------------- */
 
@@ -83,7 +81,7 @@ bool
 records_go_in_parts(const struct records_txn *state, const struct dict_container *container,
                     const struct kiln_record *record)
 {
-    if (FTK_LIKELY(record->body_bytes <= WHOLE_BYTES_MAX) ||
+    if (FTK_LIKELY(record->body_bytes <= RECORDS_WHOLE_BYTES_MAX) ||
         record->body_bytes <= WHOLE_PAGES_MAX * extension_page_bytes(state->txn))
         return false;
     /* One item gains nothing from a directory, but that it need not be copied behind a version. */

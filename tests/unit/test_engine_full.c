@@ -226,6 +226,36 @@ fill_to_the_last_page(void)
     }
 }
 
+/* Its head and its parts go in a statement, and its version is noted. */
+static void
+a_record_in_parts_goes_on_a_full_disk(void)
+{
+    static const char text[1000];
+    kiln_options options = engine_options(KILN_CREATE);
+    kiln_container things;
+    kiln_record *record;
+    kiln_field field;
+    kiln_txn *txn;
+
+    disk = simdisk_new(&(struct simdisk_options){.seed = test_seed(), .capacity = 20u << 20});
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    OK(kiln_record_new(&record));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_field_define(txn, "text", KILN_TEXT, &field));
+    OK(kiln_container_define(txn, "things", &things));
+    OK(kiln_container_keep_versions(txn, things, 0));
+    for (unsigned n = 0; n < 1000; n++)
+        OK(kiln_record_text(record, field, text, sizeof text));
+    OK(kiln_record_add(txn, things, record, NULL));
+    OK(kiln_txn_commit(txn));
+    fill_to_the_last_page();
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_record_delete(txn, things, 1));
+    OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+    engine_end(disk, db);
+}
+
 /* What removes something and has to note it is a delete, too: the highest id that was given, and
  * what is left of the dictionary. */
 static void
@@ -490,7 +520,7 @@ log_that_was_never_synced_keeps_its_reserve(void)
 TEST_MAIN("engine_full", TEST(deletes_work_on_a_full_disk_and_make_room),
           TEST(a_range_goes_on_a_full_disk_and_makes_room),
           TEST(one_transaction_deletes_from_many_leaves_of_a_full_disk),
-          TEST(puts_behind_a_delete_leave_the_reserve),
+          TEST(puts_behind_a_delete_leave_the_reserve), TEST(a_record_in_parts_goes_on_a_full_disk),
           TEST(records_and_their_containers_go_on_a_full_disk),
           TEST(crash_on_a_full_disk_loses_nothing),
           TEST(deletes_work_on_a_disk_that_was_full_before_the_open),

@@ -389,10 +389,10 @@ one_field_costs_pages_not_the_record(void)
 static kiln_coll
 parts_coll(struct world *world)
 {
-    kiln_coll coll;
+    kiln_container_info info = {.size = sizeof info};
 
-    OK(dict_coll_open(world->txn, 'p', world->container, 0, &coll));
-    return coll;
+    OK(kiln_container_describe(world->txn, world->container, &info));
+    return info.parts_coll;
 }
 
 static uint64_t
@@ -502,6 +502,67 @@ a_patch_keeps_the_rules_of_the_dictionary(void)
 }
 
 static void
+a_value_that_was_lent_is_patched_in(void)
+{
+    struct world *world = world_new(4096, false, false);
+    kiln_coll coll = engine_coll(world->txn, "lent");
+    kiln_item item = {.type = KILN_BYTES};
+    uint64_t id = large_add(world, 1000);
+
+    OK(kiln_put(world->txn, coll, "key", 3, model_pool(), 20000, 0));
+    OK(kiln_get(world->txn, coll, "key", 3, &item.data));
+    OK(patch_one(world, id, KILN_EDIT_SET, (kiln_step){BYTES, 0}, &item));
+    OK(kiln_record_get(world->txn, world->container, id, world->record));
+    OK(kiln_record_find(world->record, BYTES, 0, &item));
+    REQUIRE_EQ(item.data.size, 20000);
+    CHECK_MEM(item.data.data, model_pool(), 20000);
+    world_free(world);
+}
+
+static void
+a_reader_that_does_not_wait_reads_no_part(void)
+{
+    struct world *world = world_new(4096, false, false);
+    uint64_t id = large_add(world, 1000), reads;
+    kiln_txn *txn;
+
+    world_reopen(world);
+    OK(patch_one(world, id, KILN_EDIT_SET, (kiln_step){5, 0}, &(kiln_item){.type = KILN_INT}));
+    world_commit(world);
+    txn = engine_begin(world->db, KILN_READ_NOWAIT);
+    reads = simdisk_count(world->disk, SIMDISK_READ);
+    STATUS(kiln_record_get(txn, world->container, id, world->record), KILN_WOULDBLOCK);
+    CHECK(simdisk_count(world->disk, SIMDISK_READ) == reads && world->record->item_count == 0);
+    kiln_txn_abort(txn);
+    world_free(world);
+}
+
+static void
+a_patch_makes_no_record_that_cannot_be_read(void)
+{
+    struct world *world = world_new(4096, false, false);
+    kiln_container_info info = {.size = sizeof info};
+    struct ftk_buffer head = {0};
+    kiln_item item = int_item(NUMBER, 1);
+    uint64_t id = large_add(world, 1);
+
+    OK(kiln_container_describe(world->txn, world->container, &info));
+    for (int many = 0; many < 2; many++) { /* a part that is not read claims all that is allowed */
+        record_marks_begin(&head, 0, true);
+        ftk_buffer_varint(&head, 2);
+        ftk_buffer_varint(&head, many ? 300 : RECORD_BYTES_MAX / RECORD_PART_UNIT);
+        ftk_buffer_varint(&head, many ? RECORD_ITEMS_MAX : 1);
+        ftk_buffer_add(&head, "\1\4", 2);
+        OK(extension_put(world->txn, info.coll, (kiln_slice){"\0\0\0\0\0\0\0\1", 8},
+                         (kiln_slice){head.bytes, head.size}, 0));
+        STATUS(patch_one(world, id, KILN_EDIT_APPEND, (kiln_step){0, 0}, &item), KILN_TOOBIG);
+    }
+    ftk_buffer_release(&head);
+    OK(kiln_container_drop(world->txn, world->container));
+    world_free(world);
+}
+
+static void
 words_keep(void *context, const char *text)
 {
     size_t used = strlen(context);
@@ -554,4 +615,7 @@ TEST_MAIN("record_patch", TEST(stored_records_follow_the_model),
           TEST(parts_stay_full_and_go_with_their_record),
           TEST(a_large_record_that_is_stored_whole_is_read_and_patched),
           TEST(cursors_builds_and_prefetch_know_the_parts),
-          TEST(a_patch_keeps_the_rules_of_the_dictionary), TEST(damaged_parts_are_named))
+          TEST(a_patch_keeps_the_rules_of_the_dictionary),
+          TEST(a_value_that_was_lent_is_patched_in),
+          TEST(a_reader_that_does_not_wait_reads_no_part),
+          TEST(a_patch_makes_no_record_that_cannot_be_read), TEST(damaged_parts_are_named))

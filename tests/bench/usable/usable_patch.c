@@ -7,7 +7,8 @@
  * The record is a number beside one large field, ten thousand occurrences of a field, or ten
  * thousand different fields.  Each change is a transaction, handed to the operating system.  A
  * patch takes turns with a get and an update of the whole record, and with a put of a page.
- * Pages are counted for the first change behind an open, with nothing of the record in the cache.
+ * Pages are counted for the first change behind an open, with nothing of the record in the cache;
+ * those that a cache with room reads around a missing one count if they are used.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -145,7 +146,8 @@ pages_count(enum shape shape, enum way way, struct cost *cost)
     change(shape, way);
     after = stat_now();
     cost->dirtied = (after.cache_dirty_bytes - before.cache_dirty_bytes) / PAGE;
-    cost->read = after.cache_misses + after.cache_ahead - before.cache_misses - before.cache_ahead;
+    cost->read =
+        after.cache_misses - before.cache_misses + after.cache_ahead_used - before.cache_ahead_used;
 }
 
 static void
