@@ -69,6 +69,7 @@ enum { ENTRY_BYTES_MIN = 5 }; /* of a directory: four numbers and one run */
 struct piece {
     struct record_part part;    /* number 0: the patch has made it */
     struct kiln_record *record; /* NULL: not read */
+    uint32_t bytes;             /* as it is stored, once it is read */
     bool changed;
 };
 
@@ -86,7 +87,6 @@ struct patch {
     struct ftk_buffer pieces; /* of struct piece */
     struct ftk_buffer writes; /* of struct part_write */
     uint64_t number_last;     /* the highest of a part */
-    size_t bytes_read;        /* of all pieces */
     bool head_changed;
 };
 
@@ -136,7 +136,7 @@ piece_read(struct patch *patch, struct piece *piece)
                               piece->record, &bytes));
     FTK_TRY(records_body_decode(patch->state, patch->container, patch->id,
                                 (kiln_slice){piece->record->body, bytes}, piece->record));
-    patch->bytes_read += bytes;
+    piece->bytes = (uint32_t)bytes;
 out:
     return rc;
 }
@@ -339,23 +339,26 @@ out:
     return rc;
 }
 
-/* The record must stay one that can be read.  Of parts that were not read only the units are
+/* The record must stay one that can be read.  Of parts that do not change only the units are
  * known, so a record near the limit may be refused what would just fit. */
 static ftk_status
 limits_check(const struct patch *patch)
 {
-    uint64_t bytes_read = 0, bytes_other = 0, items = 0;
+    uint64_t bytes = 0, items = 0;
+    int64_t growth = 0;
 
     for (size_t at = 0; at < pieces_count(patch); at++) {
         const struct piece *piece = piece_at(patch, at);
-        if (piece->record != NULL)
-            bytes_read += piece->record->body_bytes;
-        else
-            bytes_other += (uint64_t)piece->part.units * RECORD_PART_UNIT;
-        items += piece->changed ? piece->record->item_count : piece->part.items;
+        if (piece->changed) {
+            growth += (int64_t)piece->record->body_bytes - piece->bytes;
+            bytes += piece->record->body_bytes;
+            items += piece->record->item_count;
+        } else {
+            bytes += (uint64_t)piece->part.units * RECORD_PART_UNIT;
+            items += piece->part.items;
+        }
     }
-    if (items > RECORD_ITEMS_MAX ||
-        (bytes_read > patch->bytes_read && bytes_read + bytes_other > RECORD_BYTES_MAX))
+    if (items > RECORD_ITEMS_MAX || (growth > 0 && bytes > RECORD_BYTES_MAX))
         return FTK_FAIL(FTK_TOOBIG, "record %llu would have more than %u bytes or %u fields",
                         (unsigned long long)patch->id, RECORD_BYTES_MAX, RECORD_ITEMS_MAX);
     return FTK_OK;
