@@ -75,7 +75,10 @@ enum {
 enum { CACHE_PINS_MOST = 1 << 18 };
 #define CACHE_LENT_BYTES_MAX (UINT64_C(4096) << 19)
 
-/* What one user of the cache (a transaction) announces to others; a cache line of its own. */
+enum { CACHE_SLOT_LABEL_WORDS = 4 };
+
+/* What one user of the cache (a transaction) announces to others, in cache lines of its own.  The
+ * second one is touched only for a label. */
 struct cache_slot {
     _Alignas(64) _Atomic uint64_t epoch; /* 0: outside; else the epoch it entered in */
     _Atomic uint64_t snapshot;           /* the engine's: the pinned snapshot's id, 0 when none */
@@ -83,6 +86,9 @@ struct cache_slot {
     struct cache *cache;
     struct cache__board *board; /* where it hangs: see cache_slots.c */
     uint32_t number;            /* on the board */
+    _Atomic uint32_t thread;    /* the engine's, as what follows: who pins, and since when */
+    _Atomic uint64_t since_ns;
+    _Atomic uint64_t label[CACHE_SLOT_LABEL_WORDS];
 };
 
 struct cache_options {

@@ -29,7 +29,7 @@ static_assert(CACHE_PIN_ONE > CACHE_FREE && (CACHE_PIN_ONE & (CACHE_PIN_ONE - 1)
               "pins begin above all flags");
 static_assert(CACHE_FRESH <= CACHE_STATE_MASK && CACHE_DIRTY == CACHE_STATE_MASK + 1,
               "flags begin above all kinds of state");
-static_assert(sizeof(struct cache_slot) == 64, "slots share no cache line");
+static_assert(sizeof(struct cache_slot) == 128, "slots share no cache line");
 static_assert((int)CACHE_RUN_SHORT_BYTES == (int)CACHE__RUN_BYTES, "a short run is one I/O");
 static_assert(CACHE__RUN_BYTES / 4096 <= CACHE__BATCH_PAGES, "a run is no more than a batch");
 static_assert(CACHE__BLOCK_BYTES % CACHE__RUN_BYTES == 0 && CACHE__RUN_BYTES % 65536 == 0,

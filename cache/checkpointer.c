@@ -217,6 +217,8 @@ checkpoint(struct checkpointer *self)
         struct ftk_error error = *ftk_error_last();
         if (hooks->end != NULL)
             hooks->end(hooks->context, rc);
+        if (hooks->ended != NULL)
+            hooks->ended(hooks->context, rc, written.bytes, ftk_clock_ns() - start_ns);
         if (rc != FTK_OK)
             ftk_error_set(&error);
     } else if (rc == FTK_OK) {

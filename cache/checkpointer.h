@@ -32,6 +32,8 @@ struct checkpointer_hooks {
     ftk_status (*header)(void *context); /* header and its sync */
     /* Unpin; ok: what became free is free now.  Always called after a begin that was due. */
     void (*end)(void *context, ftk_status status);
+    /* Behind `end`; may be NULL.  It wrote so many bytes of pages, and took so long in all. */
+    void (*ended)(void *context, ftk_status status, uint64_t bytes, uint64_t ns);
     void *context;
 };
 

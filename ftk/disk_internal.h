@@ -101,6 +101,8 @@ bool ftk__native_is_marked(struct ftk_file *file, uint64_t low, uint64_t high);
 /* Open it with FTK_OPEN_LOCKABLE: file->fd, or -1 and errno. */
 void ftk__lockable_open(struct native_file *file, const struct ftk_dir *dir, const char *path,
                         int flags);
+/* The same for any descriptor that a forked child must not keep; `make` returns it, or -1. */
+void ftk__lockable_make(struct native_file *file, int (*make)(void *context), void *context);
 /* Before its descriptor is closed, of any file: a lock is given back. */
 void ftk__lockable_end(struct native_file *file);
 

@@ -217,13 +217,33 @@ ftk__native_is_marked(struct ftk_file *base, uint64_t low, uint64_t high)
     return err == 0 ? range.l_type != F_UNLCK : !has_no_ranges(err);
 }
 
+struct opening {
+    const struct ftk_dir *dir;
+    const char *path;
+    int flags;
+};
+
+static int
+opened_make(void *context)
+{
+    const struct opening *opening = context;
+
+    return ftk__open_at(opening->dir, opening->path, opening->flags);
+}
+
 void
 ftk__lockable_open(struct native_file *file, const struct ftk_dir *dir, const char *path, int flags)
+{
+    ftk__lockable_make(file, opened_make, &(struct opening){dir, path, flags});
+}
+
+void
+ftk__lockable_make(struct native_file *file, int (*make)(void *context), void *context)
 {
     int err;
 
     (void)pthread_mutex_lock(&lockable_mutex);
-    file->fd = ftk__open_at(dir, path, flags);
+    file->fd = ftk__fd_above(make(context));
     err = errno;
     if (file->fd >= 0) {
         file->lockable = true;

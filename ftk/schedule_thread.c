@@ -6,6 +6,7 @@
  * mutex that is let go belongs to nobody: who comes first has it, as with POSIX threads.  A signal
  * wakes one waiter, by chance which; now and then a wait ends for no reason, as POSIX allows.
  */
+#include "ftk/process.h"
 #include "ftk/schedule_internal.h"
 
 #include "ftk/clock.h"
@@ -192,4 +193,12 @@ ftk_thread_yield(void)
 {
     if (ftk__schedule_self() != NULL)
         ftk__schedule_yield();
+}
+
+uint32_t
+ftk_thread_id(void)
+{
+    const struct ftk_schedule_thread *self = ftk__schedule_self();
+
+    return self != NULL ? self->number + 1 : 1;
 }

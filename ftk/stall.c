@@ -4,10 +4,12 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <string.h>
 
 #include "ftk/status.h"
 
 static _Thread_local bool thread_is_own;
+static _Thread_local uint64_t thread_waited_ns[FTK_STALL_COUNT];
 
 const char *
 ftk_stall_text(unsigned cause)
@@ -48,6 +50,7 @@ ftk_stall_add(struct ftk_stalls *stalls, enum ftk_stall cause, uint64_t ns)
     FTK_ASSERT((unsigned)cause < FTK_STALL_COUNT);
     if (stalls == NULL || thread_is_own)
         return;
+    thread_waited_ns[cause] += ns;
     counts = &stalls->causes[cause];
     add(&counts->waits, 1);
     add(&counts->wait_ns, ns);
@@ -73,6 +76,12 @@ ftk_stall_end_coarse(struct ftk_stalls *stalls, enum ftk_stall cause, uint64_t s
     if (FTK_UNLIKELY(now_ns != since_ns) &&
         now_ns - since_ns >= 2 * ftk_clock_coarse_step_ns()) /* at least one of them is whole */
         ftk_stall_add(stalls, cause, now_ns - since_ns);
+}
+
+void
+ftk_stall_of_thread(uint64_t waited_ns_out[FTK_STALL_COUNT])
+{
+    memcpy(waited_ns_out, thread_waited_ns, sizeof(thread_waited_ns));
 }
 
 void

@@ -72,6 +72,9 @@ ftk_stall_end(struct ftk_stalls *stalls, enum ftk_stall cause, uint64_t since_ns
  */
 void ftk_stall_end_coarse(struct ftk_stalls *stalls, enum ftk_stall cause, uint64_t since_ns);
 
+/* How long the calling thread has waited for each cause since it began, in all databases. */
+void ftk_stall_of_thread(uint64_t waited_ns_out[FTK_STALL_COUNT]);
+
 /* The calling thread is one of kiln's own from now on: rule 3. */
 void ftk_stall_thread_is_own(void);
 

@@ -152,8 +152,11 @@ enum { /* kiln_options.flags */
     KILN_MANUAL_TASKS = 1 << 20, /* no thread builds indexes: the program calls kiln_tasks_step */
     KILN_MEMORY = 1 << 17,  /* a new database in this process's memory: see kiln_open */
     KILN_SECONDARY = 1 << 16, /* read-only, beside the open that writes: see kiln_refresh */
+    KILN_NO_MONITOR = 1 << 14, /* no status page and no socket: see kiln_report */
     KILN_REPLAY_FIRST = 2048 /* kiln_open returns when the log is replayed, however long it is */
 };
+
+struct kiln_event; /* kiln_monitor.h */
 
 typedef struct kiln_options {
     size_t size;                /* sizeof(kiln_options): set by the initialiser.  Of each options
@@ -214,6 +217,16 @@ typedef struct kiln_options {
     uint64_t recovery_ms;
     uint64_t memory_bytes_max; /* KILN_MEMORY: of its pages; 4 MiB at least, of which 512 pages are
                                   kept for deletes; default: half of the machine's memory */
+    /* While others have the database open, kiln_open tries again for so long before it answers
+     * KILN_INUSE; 0xffffffff: forever.  Those who wait are served in no particular order. */
+    uint32_t wait_ms;
+    /* Events, and the thresholds of three of them (0: never told): see kiln_event_kind.  `event`
+     * may be NULL; it is bound by the same rules as `log`. */
+    uint32_t slow_txn_ms;
+    uint64_t reader_age_ms;
+    uint64_t space_low_bytes;
+    void (*event)(void *context, const struct kiln_event *event);
+    void *event_context;
 } kiln_options;
 
 #define KILN_OPTIONS_INIT {.size = sizeof(kiln_options)}

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_monitor.h -- how a database is: its check and its statistics.
+ * kiln_monitor.h -- how a database is: its check, statistics and events, and what other processes
+ * can see of it and ask of it while it is open.
  * A part of kiln.h, which is the header to include and has the conventions.
  */
 #ifndef KILN_MONITOR_H
@@ -135,6 +136,139 @@ typedef struct kiln_coll_stat {
 KILN_API void kiln_coll_stat_init(kiln_coll_stat *stat);
 /* Shape of one tree; walks the whole tree. */
 KILN_API kiln_status kiln_coll_stat_get(kiln_txn *txn, kiln_coll coll, kiln_coll_stat *stat_inout);
+
+/* ---- events ---------------------------------------------------------------------------------- */
+
+/*
+ * What kiln_options.event is told; kiln_options.log gets the same in words, at the level named.
+ * Calls may come from several threads at once, from kiln_open until kiln_close returns.  The
+ * function must not call kiln nor wait for anybody who does; the thread named waits for it.
+ *
+ * "checkpoint" is the thread kiln-checkpoint.  "monitor" is kiln-monitor, which looks once a second
+ * (at least four times in reader_age_ms, at most every 10 ms) and holds no lock; a database that is
+ * open read-only has neither.
+ */
+typedef enum kiln_event_kind {
+    /* txn_id; bytes: dirty now.  By checkpoint, without a lock.  KILN_LOG_DEBUG. */
+    KILN_EVENT_CHECKPOINT_BEGIN = 1,
+    /* One for each begin: status, txn_id; bytes: of pages written; ns.  Likewise; KILN_LOG_INFO. */
+    KILN_EVENT_CHECKPOINT_END = 2,
+    /* Writers were slowed since the last look; bytes: dirty now.  By monitor.  KILN_LOG_WARNING. */
+    KILN_EVENT_THROTTLE_BEGIN = 3,
+    /* Not for a second now, or the database is closed; ns: how long they slept since the begin.
+     * By monitor.  KILN_LOG_INFO. */
+    KILN_EVENT_THROTTLE_END = 4,
+    /* The oldest reader has had its snapshot for reader_age_ms, and there is a newer one: txn_id,
+     * thread, name (its label); ns: its age; bytes: of dead pages that are not free yet.  Once for
+     * each snapshot.  By monitor.  KILN_LOG_WARNING. */
+    KILN_EVENT_READER_OLD = 5,
+    /* The archive function has taken a segment: name (its path); bytes: of log in it.  By the
+     * thread that called that function, with the same locks.  KILN_LOG_INFO. */
+    KILN_EVENT_ARCHIVED = 6,
+    /* The file system of data.kdb or of the log has less than space_low_bytes free: name (the
+     * directory), bytes (free).  Again only after it had an eighth more than that.  By monitor.
+     * KILN_LOG_WARNING. */
+    KILN_EVENT_SPACE_LOW = 7,
+    /* The database refuses writes from now on: status.  Once, by any thread, with any lock of kiln
+     * held.  KILN_LOG_ERROR. */
+    KILN_EVENT_FAILED = 8,
+    /* A write transaction took slow_txn_ms or more, from the call that began it to the end of its
+     * commit or abort (status: KILN_CANCELED): txn_id, thread, name (its label), ns, wait_ns.  Ten
+     * a second at most.  By the thread that ends it, when the next writer may go on, without a
+     * lock.  KILN_LOG_WARNING. */
+    KILN_EVENT_SLOW_TXN = 9
+} kiln_event_kind;
+
+/* Borrowed during the call, with its texts.  What a kind does not name is 0 or empty. */
+typedef struct kiln_event {
+    size_t size;   /* of the library's struct: later versions add fields, and kinds */
+    uint32_t kind; /* kiln_event_kind */
+    kiln_status status;
+    const char *text; /* the words that the log gets */
+    const char *name;
+    uint64_t txn_id, bytes, ns;
+    uint64_t thread; /* as ps(1) shows it */
+    uint64_t untold; /* events of this kind that were left out since the last one */
+    /* By kiln_stall: what the thread waited for meanwhile, also in other transactions.  All 0 when
+     * the transaction ends in another thread than it began in. */
+    uint64_t wait_ns[KILN_STALLS_MAX];
+} kiln_event;
+
+#define KILN_LABEL_MAX 31 /* bytes */
+/* A name for the transaction, until its end, by which reports and events call it.  It is copied.
+ * errors: KILN_INVALID (NULL, or too long). */
+KILN_API kiln_status kiln_txn_label(kiln_txn *txn, const char *label);
+
+/* ---- reports --------------------------------------------------------------------------------- */
+
+/*
+ * The process that has a database open for writing is its *owner*.  Unless KILN_NO_MONITOR it keeps
+ * a status page in the directory, at most about a second old, and answers on a socket there.  Who
+ * may read data.kdb may read the page; who may also write it may use the socket.  Nothing depends
+ * on either: where they cannot be made the log is warned and the open succeeds.
+ */
+
+/* What kiln_stat does not tell.  Times are nanoseconds since 1970; texts end with a zero byte. */
+typedef struct kiln_report {
+    size_t size;      /* set by the caller: sizeof(kiln_report) */
+    uint64_t time_ns; /* of this report.  A page is written only when something has changed */
+    uint32_t alive;   /* 0: the page is of an owner that ended without closing the database */
+    uint32_t pid;
+    char program[16], version[16]; /* the name of the process; kiln_version of its library */
+    uint64_t opened_ns;            /* 0: not known */
+    uint64_t checkpoint_txn_id;    /* the state that data.kdb has */
+    /* The reader of kiln_stat.oldest_reader_txn_id: when it began or was renewed last, up to a
+     * second too early (0: not known), and in which thread.  All empty: there is none. */
+    uint64_t reader_since_ns;
+    uint32_t reader_thread;
+    kiln_status failure; /* not KILN_OK: the database refuses writes, for failure_text */
+    char reader_thread_name[16], reader_label[KILN_LABEL_MAX + 1];
+    char failure_text[256];
+    char rfl_dir[1024]; /* kiln_rfl_dir, cut if it is longer */
+} kiln_report;
+KILN_API void kiln_report_init(kiln_report *report);
+
+/* Of a database that this process has open.  In this and the next calls either of report_inout and
+ * stat_inout may be NULL.  errors: KILN_INVALID. */
+KILN_API kiln_status kiln_report_get(kiln_db *db, kiln_report *report_inout, kiln_stat *stat_inout);
+/*
+ * From the status page in directory `path`.  The owner does nothing for it, and may hang or be
+ * dead.  Numbers that an earlier version does not publish are 0.
+ * errors: KILN_NOTFOUND (there is no page), KILN_FOREIGN, KILN_VERSION, KILN_CORRUPT, KILN_IO,
+ * KILN_NOMEM, KILN_INVALID.
+ */
+KILN_API kiln_status kiln_report_read(const char *path, kiln_report *report_inout,
+                                      kiln_stat *stat_inout);
+
+/* ---- requests to the owner ------------------------------------------------------------------- */
+
+/*
+ * The way to whoever owns the database in a directory when a call is made; it keeps no connection.
+ * For one thread at a time.  Each call waits timeout_ms at most (0xffffffff: forever).
+ * errors of all: KILN_NOTFOUND (no owner listens, or it went away before it answered), KILN_TIMEOUT
+ * (the owner may still do it), KILN_IO (with os_errno EACCES: this user may not), KILN_VERSION,
+ * KILN_FOREIGN, KILN_CORRUPT, KILN_NOMEM, KILN_INVALID; and those of the call in the owner, with
+ * its words.
+ */
+typedef struct kiln_owner kiln_owner;
+KILN_API kiln_status kiln_owner_open(const char *path, uint32_t timeout_ms, kiln_owner **owner_out);
+KILN_API void kiln_owner_close(kiln_owner *owner); /* NULL is fine */
+
+/* kiln_report_get, as of now. */
+KILN_API kiln_status kiln_owner_report(kiln_owner *owner, kiln_report *report_inout,
+                                       kiln_stat *stat_inout);
+/* kiln_checkpoint: data.kdb then has all that was committed before the call. */
+KILN_API kiln_status kiln_owner_checkpoint(kiln_owner *owner);
+/* kiln_compact.  It stops when the caller gives up or dies, and when the owner calls kiln_close
+ * (KILN_CANCELED), even if that is refused. */
+KILN_API kiln_status kiln_owner_compact(kiln_owner *owner);
+
+#define KILN_OWNER_VALUE_MAX 4194304 /* bytes */
+/* The value of a key at the newest commit; borrowed until the next call with `owner`.  When there
+ * is no such key the call succeeds with value_out->data NULL.
+ * errors: KILN_NOTFOUND also when there is no such collection; KILN_TOOBIG. */
+KILN_API kiln_status kiln_owner_get(kiln_owner *owner, const char *collection, const void *key,
+                                    size_t key_size, kiln_slice *value_out);
 
 #ifdef __cplusplus
 }

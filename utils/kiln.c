@@ -12,7 +12,7 @@
 
 #include "utils/kiln_command.h"
 
-#define LOCAL "cache rfl-dir "
+#define LOCAL "cache rfl-dir stale timeout wait "
 #define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"
 #define REMOTE "password-file timeout "
 
@@ -22,6 +22,11 @@ static const struct utils_command commands[] = {
      LOCAL "progress", utils_check},
     {"stat", "DIR [COLLECTION] [--json]", "Write the numbers of a database, or of a collection.", 1,
      2, LOCAL "json", utils_stat},
+    {"top", "DIR [--interval TIME] [--samples N] [--json]",
+     "Watch the process that has a database open for writing.", 1, 1,
+     "interval samples json stale timeout wait", utils_top},
+    {"checkpoint", "DIR", "Have all that is committed written to data.kdb, by whoever has it open.",
+     1, 1, LOCAL, utils_checkpoint},
     {"list", "DIR [--json | --human]", "List the collections, containers, indexes and fields.", 1,
      1, LOCAL "json human", utils_list},
     {"get", "DIR COLLECTION KEY [--raw | --hex]", "Write the value of a key, and a line feed.", 3,
@@ -133,7 +138,8 @@ usage(FILE *out)
                 commands[i].synopsis);
     fputs("  kiln version\n"
           "  kiln help [COMMAND]\n\n"
-          "Commands with a DIR take --cache SIZE and --rfl-dir DIR; all take --help.\n"
+          "Commands with a DIR take --cache SIZE, --rfl-dir DIR and --wait TIME, and for the\n"
+          "process that has it open --stale and --timeout TIME; all take --help.\n"
           "Manuals: kiln(1), kiln-cluster(1).\n",
           out);
 }

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "utils/kiln_command.h"
+#include "utils/kiln_beside.h"
 #include "utils/kiln_text.h"
 
 enum { PIECE_BYTES = 1 << 20 };
@@ -72,8 +72,9 @@ utils_get(const struct utils_call *call)
     kiln_slice key;
     int result = argument_bytes(call, 2, &key);
 
-    if (result == UTILS_OK)
-        result = utils_begin(call, KILN_READ, &session);
+    if (result != UTILS_OK || utils_get_by_owner(call, key, &result))
+        return result;
+    result = utils_begin(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
     return utils_end(call, &session, get_pieces(call, &session, key));

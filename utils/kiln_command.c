@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "utils/kiln_beside.h"
+
 static const struct {
     const char *name, *argument, *about;
 } all_options[UTILS_OPTION_COUNT] = {
@@ -110,9 +112,11 @@ numbers_take(struct utils_call *call)
     static const struct ftk_number_rule batch = {FTK_NUMBER_COUNT, 1, INT64_MAX};
     static const struct ftk_number_rule cache = {FTK_NUMBER_SIZE, 4u << 20, 1ull << 50};
     static const struct ftk_number_rule timeout = {FTK_NUMBER_TIME, 1, 1000ull * 3600 * 1000};
+    static const struct ftk_number_rule wait = {FTK_NUMBER_TIME, 0, 1000ull * 3600 * 1000};
 
     return utils_number(call, UTILS_BATCH, batch, &call->batch) &&
            utils_number(call, UTILS_CACHE, cache, &call->cache_bytes) &&
+           utils_number(call, UTILS_WAIT, wait, &call->wait_ms) &&
            utils_number(call, UTILS_TIMEOUT, timeout, &call->timeout_ms);
 }
 
@@ -159,17 +163,12 @@ utils_call_parse(const struct utils_command *command, int argc, char **argv,
 static int
 open_database(const struct utils_call *call, uint32_t kind, kiln_db **db_out)
 {
-    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_options options =
+        utils_open_options(call, utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0);
     kiln_status status;
 
-    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | KILN_MANUAL_TASKS;
     if (kind == KILN_READ)
-        options.flags |= KILN_OPEN_READONLY;
-    else if (utils_given(call, UTILS_CREATE))
-        options.flags |= KILN_CREATE;
-    options.cache_bytes = call->cache_bytes;
-    options.rfl_dir = call->values[UTILS_RFL_DIR];
-    options.checkpoint_ms = UINT32_MAX; /* the close makes one */
+        return utils_open_reading(call, db_out);
     status = kiln_open(call->arguments[0], &options, db_out);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
 }

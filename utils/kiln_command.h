@@ -49,7 +49,7 @@ struct utils_call {
     const char *values[UTILS_OPTION_COUNT]; /* NULL: not given; "": one that takes no value */
     uint64_t batch;                         /* default 10000 */
     uint64_t cache_bytes;
-    uint64_t timeout_ms;
+    uint64_t timeout_ms, wait_ms;
     char **arguments;
     int argument_count;
 };
@@ -88,7 +88,7 @@ struct utils_session {
     kiln_coll coll;
 };
 
-/* kind: KILN_READ (the database is opened read-only) or KILN_WRITE.  Reports errors. */
+/* kind: KILN_READ (as utils_open_reading opens it) or KILN_WRITE.  Reports errors. */
 int utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session_out);
 /* The same for a command whose second argument is no collection. */
 int utils_begin_database(const struct utils_call *call, uint32_t kind,
@@ -99,6 +99,8 @@ int utils_end(const struct utils_call *call, struct utils_session *session, int 
 /* The commands. */
 int utils_check(const struct utils_call *call);
 int utils_stat(const struct utils_call *call);
+int utils_top(const struct utils_call *call);
+int utils_checkpoint(const struct utils_call *call);
 int utils_list(const struct utils_call *call);
 int utils_get(const struct utils_call *call);
 int utils_put(const struct utils_call *call);

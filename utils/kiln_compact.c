@@ -2,7 +2,7 @@
 /* utils/kiln_compact.c -- kiln compact: free pages go back to the file system. */
 #include <stdio.h>
 
-#include "utils/kiln_command.h"
+#include "utils/kiln_beside.h"
 
 int
 utils_compact(const struct utils_call *call)
@@ -10,8 +10,11 @@ utils_compact(const struct utils_call *call)
     kiln_stat before = {.size = sizeof(before)}, after = {.size = sizeof(after)};
     struct utils_session session;
     kiln_status status;
-    int result = utils_begin(call, KILN_WRITE, &session);
+    int result;
 
+    if (utils_compact_by_owner(call, &result))
+        return result;
+    result = utils_begin(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
     kiln_txn_abort(session.txn); /* the steps need the writer's turn */

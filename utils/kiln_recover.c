@@ -2,18 +2,14 @@
 /* utils/kiln_recover.c -- kiln recover: open what needs words to be opened. */
 #include <stdio.h>
 
-#include "utils/kiln_command.h"
+#include "utils/kiln_beside.h"
 
 static kiln_status
 recover_open(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
-    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_options options =
+        utils_open_options(call, flags | (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0));
 
-    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | flags |
-                    (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0);
-    options.cache_bytes = call->cache_bytes;
-    options.rfl_dir = call->values[UTILS_RFL_DIR];
-    options.checkpoint_ms = UINT32_MAX; /* the close makes one */
     return kiln_open(call->arguments[0], &options, db_out);
 }
 

@@ -2,7 +2,9 @@
 /* engine/api/api_db.c -- kiln.h: databases. */
 #include "engine/db/early.h"
 #include "engine/db/log_place.h"
+#include "engine/db/monitor_door.h"
 #include "engine/db/open.h"
+#include "ftk/clock.h"
 #include "kiln.h"
 
 void
@@ -41,6 +43,27 @@ kiln_coll_stat_init(kiln_coll_stat *stat)
     *stat = (kiln_coll_stat){.size = sizeof(*stat)};
 }
 
+/* A lock of a file cannot be waited for with a time limit, so it is tried at growing intervals. */
+static ftk_status
+open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    enum { PAUSE_NS_FIRST = 1000000, PAUSE_NS_MAX = 32000000 };
+    uint64_t pause_ns = PAUSE_NS_FIRST, deadline_ns = UINT64_MAX;
+
+    if (options->wait_ms != UINT32_MAX)
+        deadline_ns = ftk_clock_ns() + options->wait_ms * UINT64_C(1000000);
+    for (;;) {
+        ftk_status rc = db_open(path, options, NULL, db_out);
+        uint64_t now_ns = ftk_clock_ns();
+
+        if (rc != FTK_INUSE || now_ns >= deadline_ns)
+            return rc;
+        ftk_clock_sleep_ns(pause_ns < deadline_ns - now_ns ? pause_ns : deadline_ns - now_ns);
+        if (pause_ns < PAUSE_NS_MAX)
+            pause_ns *= 2;
+    }
+}
+
 kiln_status
 kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
 {
@@ -51,7 +74,9 @@ kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
     if (options != NULL)
         rc = struct_options_read(options, "kiln_options", &known, sizeof(known));
     if (rc == FTK_OK)
-        rc = db_open(path, &known, NULL, db_out);
+        rc = open_waiting(path, &known, db_out);
+    if (rc == FTK_OK)
+        db_monitor.begin(*db_out);
     FTK_ASSERT((rc == FTK_OK) == (*db_out != NULL));
     return rc;
 }
@@ -74,7 +99,13 @@ kiln_close(kiln_db *db)
 
     if (db == NULL)
         return KILN_OK;
+    rc = db_check_caller(db);
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    db_monitor.pause(db);
     rc = db_close(db);
+    if (rc == FTK_STATE)
+        db_monitor.resume(db);
     return rc == FTK_STATE ? db_answer(db, rc) : rc; /* only then it is still there */
 }
 

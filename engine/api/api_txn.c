@@ -58,6 +58,16 @@ kiln_txn_renew(kiln_txn *txn)
     return txn_answer(txn, txn_renew(txn));
 }
 
+kiln_status
+kiln_txn_label(kiln_txn *txn, const char *label)
+{
+    if (label == NULL || strnlen(label, KILN_LABEL_MAX + 1) > KILN_LABEL_MAX)
+        return txn_answer(
+            txn, FTK_FAIL(FTK_INVALID, "a label is a text of at most %d bytes", KILN_LABEL_MAX));
+    holder_label_set(txn->slot, label);
+    return KILN_OK;
+}
+
 uint64_t
 kiln_txn_id(const kiln_txn *txn)
 {

@@ -13,7 +13,9 @@
 #include "engine/db/recovery_time.h"
 #include "engine/db/warm.h"
 #include "engine/txn/db_state.h"
+#include "engine/txn/events.h"
 #include "ftk/clock.h"
+#include "ftk/number.h"
 
 static uint64_t
 pin_newest(void *context)
@@ -25,6 +27,36 @@ pin_newest(void *context)
     recovery_time_restart(db);
     atomic_store(&db->checkpoint_pin, db->newest.id);
     return db->newest.id;
+}
+
+static void
+begun(kiln_db *db)
+{
+    kiln_event event = {.kind = KILN_EVENT_CHECKPOINT_BEGIN,
+                        .txn_id = db->checkpoint_of.id,
+                        .bytes = cache_dirty_bytes(db->cache)};
+    char bytes[FTK_NUMBER_TEXT_MAX];
+
+    event_tell(db, &event, FTK_LOG_DEBUG, "%s: checkpoint of transaction %llu begins, %s dirty",
+               db->path, (unsigned long long)event.txn_id, ftk_bytes_text(bytes, event.bytes));
+}
+
+static void
+ended(void *context, ftk_status status, uint64_t written_bytes, uint64_t ns)
+{
+    kiln_db *db = context;
+    kiln_event event = {.kind = KILN_EVENT_CHECKPOINT_END,
+                        .status = (kiln_status)status,
+                        .txn_id = db->checkpoint_of.id,
+                        .bytes = written_bytes,
+                        .ns = ns};
+    char bytes[FTK_NUMBER_TEXT_MAX], time[FTK_NUMBER_TEXT_MAX];
+
+    if (status == FTK_OK)
+        atomic_store(&db->events.checkpoint_id, event.txn_id);
+    event_tell(db, &event, FTK_LOG_INFO, "%s: checkpoint of transaction %llu: %s in %s, %s",
+               db->path, (unsigned long long)event.txn_id, ftk_bytes_text(bytes, event.bytes),
+               ftk_latency_text(time, ns), ftk_status_text(status));
 }
 
 static ftk_status
@@ -58,6 +90,7 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
         rfl_defer_hold(db->log, true);
     *limit_out = db->checkpoint_of.id;
     *due_out = true;
+    begun(db);
     return FTK_OK;
 }
 
@@ -143,5 +176,6 @@ checkpoint_hooks_init(kiln_db *db)
                                             .sync = sync_all,
                                             .header = write_header,
                                             .end = end,
+                                            .ended = ended,
                                             .context = db};
 }

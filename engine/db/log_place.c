@@ -18,6 +18,7 @@
 
 #include "engine/db/early.h"
 #include "engine/db/txn.h"
+#include "engine/txn/events.h"
 #include "ftk/mem.h"
 
 #define LOG_DIR "rfl"
@@ -187,14 +188,15 @@ archive_segment(void *context, const char *path, uint64_t lsn_begin, uint64_t ls
 {
     kiln_db *db = context;
     const kiln_db *outer = archives; /* whose archive function closes this one */
+    kiln_event event = {.kind = KILN_EVENT_ARCHIVED, .name = path, .bytes = lsn_end - lsn_begin};
     ftk_status rc;
 
-    (void)lsn_begin;
-    (void)lsn_end;
     archives = db;
     rc = (ftk_status)db->options.archive(db->options.archive_context, path);
     FTK_ASSERT(archives == db);
     archives = outer;
+    if (rc == FTK_OK)
+        event_tell(db, &event, FTK_LOG_INFO, "%s: log segment %s is archived", db->path, path);
     return rc;
 }
 
@@ -251,6 +253,12 @@ ftk_status
 log_place_identify(kiln_db *db, struct ftk_identity *identity_out)
 {
     return db->disk->ops->identify(db->disk, place_base(db), place_name(db), identity_out);
+}
+
+ftk_status
+log_place_open(kiln_db *db, struct ftk_dir **dir_out)
+{
+    return db->disk->ops->dir_open(db->disk, place_base(db), place_name(db), dir_out);
 }
 
 ftk_status

@@ -28,6 +28,8 @@ ftk_status log_place_find(kiln_db *db, const struct header *header);
  * is not there. */
 ftk_status log_place_identify(kiln_db *db, struct ftk_identity *identity_out);
 ftk_status log_place_next(kiln_db *db, struct ftk_identity *identity_out);
+/* The remembered one, opened. */
+ftk_status log_place_open(kiln_db *db, struct ftk_dir **dir_out);
 
 /*
  * The log of a database that is being removed, whose header says where it is; of a damaged one the

@@ -10,6 +10,7 @@
 #include "engine/db/durable_pin.h"
 #include "engine/db/early.h"
 #include "engine/db/extension.h"
+#include "engine/db/monitor_door.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/secondary.h"
 #include "engine/db/txn.h"
@@ -125,7 +126,7 @@ options_check(const kiln_options *o)
         ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
                     KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
                     KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS |
-                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY))
+                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY | KILN_NO_MONITOR))
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
     if ((o->flags & KILN_MEMORY) &&
         ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY | KILN_WITHOUT_LOG)) != 0 ||
@@ -286,6 +287,7 @@ adopt_header(kiln_db *db, const struct header *header)
     atomic_store(&db->checkpoint_pin, header->snapshot.id);
     db->birth_next = header->snapshot.id + 1;
     atomic_store(&db->durable_lsn, header->snapshot.lsn);
+    atomic_store(&db->events.checkpoint_id, header->snapshot.id);
     db_publish(db, &header->snapshot);
 }
 
@@ -740,6 +742,7 @@ db_free(kiln_db *db)
 
     if (db == NULL)
         return;
+    db_monitor.end(db);
     worker_stop(db);
     early_end(db);
     close_storage(db);
@@ -865,6 +868,7 @@ db_close(kiln_db *db)
         return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are under way",
                         (unsigned long long)open_txns);
     }
+    db_monitor.end(db);
     warm_end(db);
     if (!db->read_only && db->memory_disk == NULL && atomic_load(&db->failed) == FTK_OK) {
         rc = checkpointer_run(db->checkpointer, false);

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "engine/db/log_place.h"
+#include "engine/db/monitor_door.h"
 #include "engine/db/open.h"
 #include "engine/db/warm.h"
 #include "ftk/mem.h"
@@ -50,6 +51,20 @@ is_nothing(ftk_status rc)
     return rc == FTK_NOTFOUND || rc == FTK_FOREIGN || rc == FTK_INVALID;
 }
 
+/* The files that nothing depends on. */
+static ftk_status
+hints_remove(const kiln_db *db)
+{
+    static const char *const names[] = {WARM_FILE, STATUS_FILE, CONTROL_FILE};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        ftk_status rc = ftk_dir_remove(db->dir, names[i]);
+        if (rc != FTK_OK && rc != FTK_NOTFOUND)
+            return rc;
+    }
+    return FTK_OK;
+}
+
 /* The log, then what else there is, and the file that says where the log is. */
 static ftk_status
 rest_remove(kiln_db *db, const struct header *header, const char *name, struct rfl_removal *removal)
@@ -63,8 +78,8 @@ rest_remove(kiln_db *db, const struct header *header, const char *name, struct r
     }
     if (rc != FTK_OK)
         return rc;
-    rc = ftk_dir_remove(db->dir, WARM_FILE);
-    return rc == FTK_OK || rc == FTK_NOTFOUND ? ftk_dir_remove(db->dir, name) : rc;
+    rc = hints_remove(db);
+    return rc == FTK_OK ? ftk_dir_remove(db->dir, name) : rc;
 }
 
 ftk_status

@@ -76,6 +76,7 @@ txn_object(kiln_db *db, bool write, kiln_txn **txn_out)
         txn = atomic_exchange(&db->idle[i], NULL);
         if (txn != NULL) {
             FTK_ASSERT(txn->db == db && atomic_load(&txn->slot->snapshot) == 0);
+            holder_begin(db, txn->slot);
             *txn_out = txn;
             return FTK_OK;
         }
@@ -86,6 +87,7 @@ txn_object(kiln_db *db, bool write, kiln_txn **txn_out)
     txn->cache = db->cache;
     txn->fast = db->fast;
     FTK_TRY(cache_slot_take(db->cache, &txn->slot));
+    holder_begin(db, txn->slot);
     *txn_out = txn;
     txn = NULL;
 out:
@@ -357,6 +359,26 @@ begin_nowait(kiln_db *db, kiln_txn **txn_out)
     return FTK_OK;
 }
 
+static ftk_status
+begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_txn **txn_out)
+{
+    const bool timed = db->options.slow_txn_ms != 0;
+    struct txn_timing timing;
+    ftk_status rc;
+
+    if (FTK_UNLIKELY(timed))
+        txn_timing_begin(&timing);
+    rc = db_writer_lock(db, timeout_ms == UINT32_MAX ? db->options.txn_timeout_ms : timeout_ms);
+    if (rc != FTK_OK)
+        return rc;
+    rc = begin(db, true, durability, txn_out);
+    if (rc != FTK_OK)
+        db_writer_unlock(db);
+    else if (FTK_UNLIKELY(timed))
+        (*txn_out)->timing = timing;
+    return rc;
+}
+
 ftk_status
 txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
           kiln_txn **txn_out)
@@ -375,15 +397,7 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
     if (db->read_only)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only");
     rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
-    if (rc != FTK_OK)
-        return rc;
-    rc = db_writer_lock(db, timeout_ms == UINT32_MAX ? db->options.txn_timeout_ms : timeout_ms);
-    if (rc != FTK_OK)
-        return rc;
-    rc = begin(db, true, durability, txn_out);
-    if (rc != FTK_OK)
-        db_writer_unlock(db);
-    return rc;
+    return rc != FTK_OK ? rc : begin_write(db, durability, timeout_ms, txn_out);
 }
 
 ftk_status
@@ -428,6 +442,7 @@ txn_renew(kiln_txn *txn)
     if (txn->reader.nowait)
         return FTK_FAIL(FTK_STATE, "a transaction that does not wait cannot be renewed");
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
+    holder_note(txn->db, txn->slot);
     for (kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next) {
         cursor_unposition(cursor);
         cursor->renewed = true;
@@ -539,14 +554,31 @@ txn_drop(kiln_txn *txn)
     txn_idle(txn);
 }
 
+/* The object may be another transaction's before this one has ended.  False: it is not timed. */
+static inline bool
+timing_take(kiln_txn *txn, struct txn_timing *timing_out)
+{
+    if (FTK_LIKELY(!txn->write || txn->timing.begin_ns == 0))
+        return false;
+    *timing_out = txn->timing;
+    timing_out->id = txn_is_early(txn) ? 0 : txn->writer.birth;
+    holder_label_get(txn->slot, timing_out->label);
+    txn->timing.begin_ns = 0;
+    return true;
+}
+
 void
 txn_abort(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
+    struct txn_timing timing;
 
     if (db_check_process(db) != FTK_OK || txn_answer(txn, txn_check_idle(txn)) != FTK_OK)
         return;
+    bool timed = timing_take(txn, &timing);
     txn_drop(txn);
+    if (FTK_UNLIKELY(timed))
+        txn_timing_end(db, &timing, FTK_CANCELED);
     txn_gone(db);
 }
 
@@ -806,14 +838,18 @@ ftk_status
 txn_commit(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
+    struct txn_timing timing;
     ftk_status rc = db_check_process(db);
 
     if (rc != FTK_OK)
         return rc; /* nothing of the parent's, or of its memory, is touched */
     rc = txn_check_idle(txn);
     if (rc != FTK_OK)
-        return txn_answer(txn, rc);  /* it is still there */
+        return txn_answer(txn, rc); /* it is still there */
+    bool timed = timing_take(txn, &timing);
     rc = db_answer(db, commit(txn)); /* before the database may be closed */
+    if (FTK_UNLIKELY(timed))
+        txn_timing_end(db, &timing, rc);
     txn_gone(db);
     return rc;
 }

@@ -40,6 +40,7 @@ struct db_promise {
 struct writer_wait {
     struct writer_wait *next;
     struct ftk_cond cond;
+    uint32_t thread;
     bool granted;
     bool worker; /* the thread for tasks */
 };
@@ -56,6 +57,13 @@ struct db_worker {
     uint64_t errors;     /* of the thread's steps; the last one is `error` */
     struct ftk_error error;
     void *job; /* the extension's, from step to step; set inside the writer's turn */
+};
+
+/* What events and reports are made of: engine/txn/events.h. */
+struct db_events {
+    _Atomic uint64_t clock_ns; /* monotonic, as the monitor's thread noted it last; 0: none runs */
+    _Atomic uint64_t checkpoint_id; /* the snapshot that data.kdb has */
+    _Atomic uint64_t slow_told, slow_untold;
 };
 
 /* What was in the cache is read again behind an open: engine/db/warm.h. */
@@ -118,6 +126,9 @@ struct kiln_db {
     enum ftk_aio_kind aio_kind;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
 
+    struct db_events events;
+    struct monitor *monitor; /* engine/db/monitor_door.h; NULL: it has none */
+
     struct ftk_file *lock_file;
     struct ftk_file *data;
     struct ftk_iobufs *bufs;
@@ -137,8 +148,9 @@ struct kiln_db {
     struct ftk_mutex queue_mutex;
     struct writer_wait *queue_first, *queue_last;
     bool queue_busy;
-    bool queue_worker;    /* the thread for tasks has the turn */
-    uint64_t queue_asked; /* so often others have asked for it */
+    bool queue_worker;        /* the thread for tasks has the turn */
+    uint64_t queue_asked;     /* so often others have asked for it */
+    uint32_t queue_dismissed; /* this thread does not wait for the turn; 0: none */
 
     /* under the writer lock */
     struct db_snapshot newest;
@@ -258,7 +270,7 @@ db_birth_take(kiln_db *db)
 }
 
 /* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT, but not for one who has
- * nothing before him but a slice of the thread for tasks. */
+ * nothing before him but a slice of the thread for tasks; FTK_CANCELED (dismissed). */
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
 /* For that thread.  errors: FTK_CANCELED, when worker.ending is set and then it is woken. */
 ftk_status db_writer_lock_worker(kiln_db *db);
@@ -267,5 +279,8 @@ uint64_t db_writer_asked(kiln_db *db); /* grows with each db_writer_lock */
 void db_writer_unlock(kiln_db *db);
 /* Somebody waits for the turn that the caller has. */
 bool db_writer_is_awaited(kiln_db *db);
+/* This thread (ftk_thread_id) gives up waiting for the turn, now and until the next call; 0: nobody
+ * does.  A close that waits for it may be made by who has the turn. */
+void db_writer_dismiss(kiln_db *db, uint32_t thread);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/txn/failure.c -- the first final error, after which the database refuses writes. */
 #include "engine/txn/db_state.h"
+#include "engine/txn/events.h"
 #include "ftk/fork.h"
 
 ftk_status
@@ -12,8 +13,8 @@ db_fail(kiln_db *db, ftk_status status)
         db->error = *ftk_error_last();
         db->error.status = status;
         atomic_store(&db->failed, (int)status);
-        ftk_log(&db->log_to, FTK_LOG_ERROR, "%s refuses writes from now on: %s", db->path,
-                db->error.text);
+        event_tell(db, &(kiln_event){.kind = KILN_EVENT_FAILED, .status = (kiln_status)status},
+                   FTK_LOG_ERROR, "%s refuses writes from now on: %s", db->path, db->error.text);
     }
     ftk_mutex_unlock(&db->error_mutex);
     return status;

@@ -13,6 +13,7 @@
 
 #include "engine/page/node.h"
 #include "engine/txn/db_state.h"
+#include "engine/txn/events.h"
 #include "engine/txn/lent.h"
 #include "engine/txn/log_ops.h"
 #include "engine/txn/txn_born.h"
@@ -191,6 +192,7 @@ struct kiln_txn {
     bool values_missed;     /* large ones, lately; a hint */
     void *extension;        /* state of engine/db/extension.h */
     struct ftk_error error; /* of the last call that failed: for kiln_txn_error */
+    struct txn_timing timing;
 };
 
 /* What a call of the public interface returns: an error's words are kept for kiln_txn_error. */

@@ -2,6 +2,7 @@
 /* engine/txn/writer_queue.c -- one writer at a time, first come, first served. */
 #include "engine/txn/db_state.h"
 #include "ftk/clock.h"
+#include "ftk/process.h"
 
 static void
 queue_remove(kiln_db *db, struct writer_wait *wait)
@@ -59,8 +60,14 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
     since_ns = ftk_clock_ns();
     if (timeout_ms != UINT32_MAX)
         deadline = since_ns + (uint64_t)timeout_ms * 1000000;
+    wait.thread = ftk_thread_id();
     queue_append(db, &wait);
     while (!wait.granted) {
+        if (wait.thread == db->queue_dismissed) {
+            queue_remove(db, &wait);
+            rc = FTK_FAIL(FTK_CANCELED, "the database is being closed");
+            break;
+        }
         if (timeout_ms == UINT32_MAX || is_next_to_worker(db, &wait)) {
             ftk_cond_wait(&wait.cond, &db->queue_mutex);
         } else if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, deadline) && !wait.granted &&
@@ -147,4 +154,15 @@ db_writer_is_awaited(kiln_db *db)
     awaited = db->queue_first != NULL;
     ftk_mutex_unlock(&db->queue_mutex);
     return awaited;
+}
+
+void
+db_writer_dismiss(kiln_db *db, uint32_t thread)
+{
+    ftk_mutex_lock(&db->queue_mutex);
+    db->queue_dismissed = thread;
+    for (struct writer_wait *wait = db->queue_first; wait != NULL; wait = wait->next)
+        if (wait->thread == thread)
+            ftk_cond_signal(&wait->cond);
+    ftk_mutex_unlock(&db->queue_mutex);
 }

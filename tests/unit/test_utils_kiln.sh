@@ -362,7 +362,7 @@ for _ in $(seq 300); do
     sleep 0.1
 done
 [ $found -eq 1 ] || fault "three lines are not committed in 30 seconds"
-run 1 get kdb c one
+run 1 put kdb c one 1
 says err.txt INUSE
 kill -9 $pid
 wait $pid 2>/dev/null

@@ -599,7 +599,7 @@ options_make(const struct workload *w, const char *rfl_dir)
 {
     kiln_options options = KILN_OPTIONS_INIT;
 
-    options.flags = KILN_CREATE | w->flags;
+    options.flags = KILN_CREATE | KILN_NO_MONITOR | w->flags; /* the model has no sockets */
     options.page_bytes = w->page_bytes;
     options.cache_bytes = w->cache_bytes != 0 ? w->cache_bytes : 16 << 20;
     options.lazy_ms = 2;

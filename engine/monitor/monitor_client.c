@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/monitor/monitor_client.c -- other processes read the page and ask the owner. */
+#include <string.h>
+
+#include "engine/monitor/monitor_internal.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum { PAGE_TRIES = 50, PAUSE_NS = 2000000 };
+
+static ftk_status
+dir_open(const char *path, struct ftk_dir **dir_out)
+{
+    *dir_out = NULL;
+    if (path == NULL || *path == 0)
+        return FTK_FAIL(FTK_INVALID, "no path");
+    return ftk_dir_open(ftk_disk_native(), path, dir_out);
+}
+
+/* ---- the status page ------------------------------------------------------------------------- */
+
+static ftk_status
+page_read(struct ftk_file *file, struct monitor_page *page)
+{
+    uint8_t bytes[STATUS_BYTES + 1]; /* a longer file is noticed */
+    uint64_t size;
+    ftk_status rc = ftk_file_size(file, &size);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (size == 0)
+        return FTK_FAIL(FTK_NOTFOUND, "%s has not been written", file->path);
+    if (size > sizeof(bytes))
+        size = sizeof(bytes);
+    rc = ftk_file_read(file, bytes, (size_t)size, 0);
+    return rc != FTK_OK ? rc : monitor__page_decode(bytes, (size_t)size, page);
+}
+
+/* Rule 2.  An owner that closes takes the name away before it lets go of the lock. */
+static ftk_status
+owner_probe(struct ftk_dir *dir, struct ftk_file *file, uint32_t *alive_out)
+{
+    struct ftk_identity named;
+    ftk_status rc = ftk_file_lock(file, false);
+
+    *alive_out = rc == FTK_INUSE;
+    if (rc != FTK_OK)
+        return rc == FTK_INUSE ? FTK_OK : rc;
+    rc = ftk_dir_identify(dir, STATUS_FILE, &named);
+    if (rc == FTK_OK && !ftk_identity_same(&named, &file->identity))
+        rc = FTK_FAIL(FTK_NOTFOUND, "the owner of %s has just changed", dir->path);
+    return rc;
+}
+
+kiln_status
+kiln_report_read(const char *path, kiln_report *report_inout, kiln_stat *stat_inout)
+{
+    struct ftk_dir *dir = NULL;
+    struct ftk_file *file = NULL;
+    struct monitor_page page;
+    ftk_status rc;
+
+    FTK_TRY(monitor__page_give(NULL, report_inout, stat_inout));
+    FTK_TRY(dir_open(path, &dir));
+    FTK_TRY(ftk_file_open_in(dir, STATUS_FILE, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file));
+    /* A read beside a write may get parts of two pages. */
+    for (unsigned i = 0; (rc = page_read(file, &page)) == FTK_CORRUPT && i < PAGE_TRIES; i++)
+        ftk_clock_sleep_ns(PAUSE_NS);
+    if (rc != FTK_OK)
+        goto out;
+    FTK_TRY(owner_probe(dir, file, &page.report.alive));
+    rc = monitor__page_give(&page, report_inout, stat_inout);
+out:
+    ftk_file_close(file);
+    ftk_dir_close(dir);
+    return rc;
+}
+
+/* ---- one request ----------------------------------------------------------------------------- */
+
+struct kiln_owner {
+    struct ftk_dir *dir;
+    uint32_t timeout_ms;
+    uint64_t deadline_ns;   /* of the call under way */
+    struct ftk_buffer body; /* of the last answer */
+};
+
+static ftk_status
+time_left(const kiln_owner *owner, uint64_t *left_ns_out)
+{
+    uint64_t now_ns = ftk_clock_ns();
+
+    *left_ns_out = now_ns < owner->deadline_ns ? owner->deadline_ns - now_ns : 0;
+    if (*left_ns_out > 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_TIMEOUT, "the owner of %s has not answered within %u ms", owner->dir->path,
+                    owner->timeout_ms);
+}
+
+/* All of the bytes, in the direction of FTK_SOCKET_READ or FTK_SOCKET_WRITE. */
+static ftk_status
+transfer(kiln_owner *owner, struct ftk_socket *socket, unsigned way, uint8_t *bytes, size_t size)
+{
+    struct ftk_socket_watch watch = {socket, way, 0};
+    ftk_status rc = FTK_OK;
+    uint64_t left_ns;
+    size_t count;
+
+    for (size_t done = 0; done < size; done += count) {
+        if (way == FTK_SOCKET_READ)
+            FTK_TRY(ftk_socket_receive(socket, bytes + done, size - done, &count));
+        else
+            FTK_TRY(ftk_socket_send(socket, bytes + done, size - done, &count));
+        if (count > 0)
+            continue;
+        FTK_TRY(time_left(owner, &left_ns));
+        ftk_socket_wait(&watch, 1, left_ns);
+    }
+out:
+    if (rc == FTK_NOTFOUND) /* it closes, or has made room for others: the next try tells */
+        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner has hung up");
+    return rc;
+}
+
+/* The error that the owner has answered with, as one of this thread. */
+static ftk_status
+answer_status(const kiln_owner *owner, uint32_t code)
+{
+    const struct ftk_buffer *body = &owner->body;
+    int size = body->size < FTK_ERROR_TEXT_MAX ? (int)body->size : FTK_ERROR_TEXT_MAX;
+
+    if (code == FTK_OK)
+        return FTK_OK;
+    return FTK_FAIL(code <= FTK_WOULDBLOCK ? (ftk_status)code : FTK_IO, "%.*s", size,
+                    (const char *)body->bytes);
+}
+
+static ftk_status
+ask_once(kiln_owner *owner, uint8_t *request, size_t request_size)
+{
+    struct ftk_socket *socket = NULL;
+    uint8_t head[CONTROL_BODY], *body;
+    uint32_t code;
+    size_t size;
+    ftk_status rc;
+
+    ftk_buffer_clear(&owner->body);
+    FTK_TRY(ftk_socket_connect(owner->dir, CONTROL_FILE, &socket));
+    FTK_TRY(transfer(owner, socket, FTK_SOCKET_WRITE, request, request_size));
+    FTK_TRY(transfer(owner, socket, FTK_SOCKET_READ, head, sizeof(head)));
+    FTK_TRY(monitor__head_decode(head, CONTROL_ANSWER_MAX, &code, &size));
+    body = ftk_buffer_reserve(&owner->body, size);
+    FTK_TRY(ftk_buffer_status(&owner->body));
+    FTK_TRY(transfer(owner, socket, FTK_SOCKET_READ, body, size - CONTROL_BODY));
+    owner->body.size = size - CONTROL_BODY;
+    rc = answer_status(owner, code);
+out:
+    ftk_socket_close(socket);
+    return rc;
+}
+
+/* `request` has room for the head in front of its body.  Every request may be made twice. */
+static ftk_status
+ask(kiln_owner *owner, uint32_t code, uint8_t *request, size_t body_size)
+{
+    uint64_t left_ns;
+    ftk_status rc;
+
+    owner->deadline_ns = UINT64_MAX;
+    if (owner->timeout_ms != UINT32_MAX)
+        owner->deadline_ns = ftk_clock_ns() + owner->timeout_ms * UINT64_C(1000000);
+    monitor__head_encode(request, code, body_size);
+    while ((rc = ask_once(owner, request, CONTROL_BODY + body_size)) == FTK_WOULDBLOCK &&
+           (rc = time_left(owner, &left_ns)) == FTK_OK)
+        ftk_clock_sleep_ns(left_ns < PAUSE_NS ? left_ns : PAUSE_NS);
+    return rc;
+}
+
+/* ---- kiln_monitor.h -------------------------------------------------------------------------- */
+
+kiln_status
+kiln_owner_open(const char *path, uint32_t timeout_ms, kiln_owner **owner_out)
+{
+    kiln_owner *owner = NULL;
+    ftk_status rc;
+
+    *owner_out = NULL;
+    FTK_TRY(FTK_NEW(&owner));
+    FTK_TRY(dir_open(path, &owner->dir));
+    owner->timeout_ms = timeout_ms;
+    *owner_out = owner;
+    owner = NULL;
+out:
+    kiln_owner_close(owner);
+    return rc;
+}
+
+void
+kiln_owner_close(kiln_owner *owner)
+{
+    if (owner == NULL)
+        return;
+    ftk_dir_close(owner->dir);
+    ftk_buffer_release(&owner->body);
+    ftk_free(owner);
+}
+
+kiln_status
+kiln_owner_report(kiln_owner *owner, kiln_report *report_inout, kiln_stat *stat_inout)
+{
+    uint8_t request[CONTROL_BODY];
+    struct monitor_page page;
+    ftk_status rc;
+
+    FTK_TRY(monitor__page_give(NULL, report_inout, stat_inout));
+    FTK_TRY(ask(owner, CONTROL_REPORT, request, 0));
+    FTK_TRY(monitor__page_decode(owner->body.bytes, owner->body.size, &page));
+    rc = monitor__page_give(&page, report_inout, stat_inout);
+out:
+    return rc;
+}
+
+kiln_status
+kiln_owner_checkpoint(kiln_owner *owner)
+{
+    uint8_t request[CONTROL_BODY];
+
+    return ask(owner, CONTROL_CHECKPOINT, request, 0);
+}
+
+kiln_status
+kiln_owner_compact(kiln_owner *owner)
+{
+    uint8_t request[CONTROL_BODY];
+
+    return ask(owner, CONTROL_COMPACT, request, 0);
+}
+
+kiln_status
+kiln_owner_get(kiln_owner *owner, const char *collection, const void *key, size_t key_size,
+               kiln_slice *value_out)
+{
+    uint8_t request[CONTROL_REQUEST_MAX];
+    size_t name_size = collection == NULL ? 0 : strnlen(collection, KILN_COLLECTION_NAME_MAX + 1);
+    ftk_status rc;
+
+    *value_out = (kiln_slice){NULL, 0};
+    if (name_size == 0 || name_size > KILN_COLLECTION_NAME_MAX)
+        return FTK_FAIL(FTK_INVALID, "the name of a collection has 1 to %d bytes",
+                        KILN_COLLECTION_NAME_MAX);
+    if (key == NULL && key_size > 0)
+        return FTK_FAIL(FTK_INVALID, "the key is NULL");
+    if (key_size > KILN_KEY_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a key of %zu bytes: at most %d", key_size, KILN_KEY_MAX);
+    memcpy(request + CONTROL_BODY, collection, name_size + 1);
+    if (key_size > 0)
+        memcpy(request + CONTROL_BODY + name_size + 1, key, key_size);
+    rc = ask(owner, CONTROL_GET, request, name_size + 1 + key_size);
+    if (rc != FTK_OK || owner->body.size == 0)
+        return rc;
+    if (owner->body.bytes[0] != 1)
+        return FTK_FAIL(FTK_CORRUPT, "the owner's answer to a get is not one");
+    *value_out = (kiln_slice){owner->body.bytes + 1, owner->body.size - 1};
+    return KILN_OK;
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/monitor/monitor_format.h -- the bytes of the status page and of the control socket.
+ *
+ * Numbers are little-endian.  A text is filled up with zero bytes, of which it has at least one.
+ * docs/format.md, section 5, has the same as tables.
+ */
+#ifndef ENGINE_MONITOR_FORMAT_H
+#define ENGINE_MONITOR_FORMAT_H
+
+#include <assert.h>
+
+#define STATUS_MAGIC "kilnstat"
+#define CONTROL_MAGIC "kiln"
+
+enum {
+    STATUS_FORMAT = 1,
+    STATUS_BYTES = 4096,
+};
+
+/* Offsets in the status page. */
+enum {
+    STATUS_MAGIC_AT = 0,
+    STATUS_VERSION = 8,     /* 4: STATUS_FORMAT */
+    STATUS_STAT_COUNT = 12, /* 4: numbers at STATUS_STAT */
+    STATUS_CHECKSUM = 16,   /* 8: XXH3 of all from STATUS_TIME on; the seed is the count */
+    STATUS_TIME = 24,       /* 8 each, as in kiln_report */
+    STATUS_OPENED = 32,
+    STATUS_CHECKPOINT_TXN = 40,
+    STATUS_READER_SINCE = 48,
+    STATUS_PID = 56, /* 4 each */
+    STATUS_READER_THREAD = 60,
+    STATUS_FAILURE = 64,
+    STATUS_RESERVED = 68,
+    STATUS_PROGRAM = 72, /* texts, each up to the next */
+    STATUS_LIBRARY = 88,
+    STATUS_READER_NAME = 104,
+    STATUS_READER_LABEL = 120,
+    STATUS_FAILURE_TEXT = 152,
+    STATUS_RFL_DIR = 408,
+    STATUS_STAT = 1432, /* 8 each: the numbers of kiln_stat in their order; then zeros */
+};
+static_assert(STATUS_STAT % 8 == 0 && STATUS_BYTES - STATUS_STAT > 0, "numbers fill the rest");
+
+/* Offsets in a request and in an answer, which have the same head. */
+enum {
+    CONTROL_MAGIC_AT = 0,
+    CONTROL_VERSION = 4,    /* 2: CONTROL_FORMAT */
+    CONTROL_CODE = 6,       /* 2: of a request what is asked, of an answer a kiln_status */
+    CONTROL_BODY_BYTES = 8, /* 4 */
+    CONTROL_BODY = 12,
+};
+
+enum { CONTROL_FORMAT = 1 };
+
+/* What is asked.  Frozen.  The body of an answer that is an error is its words. */
+enum {
+    CONTROL_REPORT = 1,     /* the answer is a status page */
+    CONTROL_CHECKPOINT = 2, /* the answer is empty */
+    CONTROL_COMPACT = 3,    /* likewise */
+    CONTROL_GET = 4, /* the collection's name, a zero byte, the key; the answer is a byte 1 and the
+                        value, or empty when there is no such key */
+};
+
+#endif

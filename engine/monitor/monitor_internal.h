@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/monitor/monitor_internal.h -- what the files of this room share.  Rules: README.md. */
+#ifndef ENGINE_MONITOR_INTERNAL_H
+#define ENGINE_MONITOR_INTERNAL_H
+
+#include "engine/db/monitor_door.h"
+#include "engine/monitor/monitor_format.h"
+#include "ftk/buffer.h"
+#include "ftk/socket.h"
+
+enum {
+    CONTROL_REQUEST_MAX = CONTROL_BODY + KILN_COLLECTION_NAME_MAX + 1 + KILN_KEY_MAX,
+    CONTROL_ANSWER_MAX = CONTROL_BODY + 1 + KILN_OWNER_VALUE_MAX,
+    /* Rule 4.  Jobs leave room for clients that need none: 2 x 12 + 1 < 32.  Answers that are not
+     * fetched take 32 x 4 MiB at most. */
+    MONITOR_CLIENTS = 32,
+    MONITOR_JOBS_OF_A_KIND = 12,
+};
+
+/* ---- monitor_codec.c: bytes ---- */
+
+/* All that a status page says. */
+struct monitor_page {
+    kiln_report report;
+    kiln_stat stat;
+};
+
+void monitor__page_encode(const struct monitor_page *page, uint8_t bytes_out[STATUS_BYTES]);
+/* report.alive is 1.  errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT. */
+ftk_status monitor__page_decode(const uint8_t *bytes, size_t size, struct monitor_page *page_out);
+/* Into the structs of a program, which may be NULL; with page NULL they are only checked.
+ * errors: FTK_INVALID (a size is not set). */
+ftk_status monitor__page_give(const struct monitor_page *page, kiln_report *report_inout,
+                              kiln_stat *stat_inout);
+
+void monitor__head_encode(uint8_t head_out[CONTROL_BODY], uint32_t code, size_t body_size);
+/* *size_out: of the whole message.  errors: FTK_FOREIGN, FTK_VERSION, FTK_TOOBIG. */
+ftk_status monitor__head_decode(const uint8_t head[CONTROL_BODY], size_t size_max,
+                                uint32_t *code_out, size_t *size_out);
+
+struct monitor_request {
+    uint32_t code;          /* 0: more bytes must come */
+    const char *collection; /* of CONTROL_GET; both are borrowed from the bytes */
+    kiln_slice key;
+};
+/* From the bytes that have come so far.  errors: those of a head, FTK_UNSUPPORTED, FTK_INVALID. */
+ftk_status monitor__request_decode(const uint8_t *bytes, size_t size,
+                                   struct monitor_request *request_out);
+/* `answer` has room for a head and then the body of a success.  It gets its head; after an error
+ * the thread's last words become its body.  Where memory was refused it has failed. */
+void monitor__answer_end(struct ftk_buffer *answer, ftk_status status);
+/* Empty, with room for the head. */
+void monitor__answer_begin(struct ftk_buffer *answer);
+
+/* ---- monitor_jobs.c: requests that may wait, each in a thread of its own ---- */
+
+struct monitor_jobs {
+    kiln_db *db;
+    struct ftk_socket *bell; /* is rung when a job is done; may be NULL */
+    struct ftk_mutex mutex;  /* guards what follows */
+    struct ftk_cond fewer;
+    uint32_t running[CONTROL_GET + 1]; /* by request */
+    uint32_t compacting_thread;        /* 0: none, or it has not begun */
+    _Atomic uint32_t pauses;           /* read without the mutex, too */
+};
+
+struct monitor_job {
+    struct monitor_jobs *jobs;
+    struct monitor_request request;
+    struct ftk_buffer answer; /* the job's until it is done */
+    struct ftk_thread thread; /* to be joined by who has started it */
+    _Atomic bool canceled, done;
+};
+
+void monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_socket *bell);
+void monitor__jobs_release(struct monitor_jobs *jobs);
+/* As db_monitor.pause and .resume; they nest. */
+void monitor__jobs_pause(struct monitor_jobs *jobs);
+void monitor__jobs_resume(struct monitor_jobs *jobs);
+/* job->request is set.  errors: FTK_WOULDBLOCK (not now), FTK_STATE, FTK_NOMEM. */
+ftk_status monitor__job_start(struct monitor_jobs *jobs, struct monitor_job *job);
+
+/* ---- monitor_watch.c: reports, and events that come of looking ---- */
+
+/* What was seen at earlier looks. */
+struct monitor_watch {
+    uint64_t period_ns;
+    uint64_t throttle_ns;        /* kiln_stat's, at the last look */
+    uint64_t throttle_before_ns; /* ... and before the throttling began */
+    uint64_t throttled_at_ns;    /* the last look that found more; 0: it has ended */
+    uint64_t reader_told_id;     /* the snapshot that was too old */
+    bool data_space_low, log_space_low;
+};
+
+/* Of any database, from any thread.  *reader_since_out: on the monotonic clock; 0: not known. */
+void monitor__page_make(kiln_db *db, struct monitor_page *page_out, uint64_t *reader_since_out);
+void monitor__watch_init(struct monitor_watch *watch, const kiln_db *db);
+void monitor__watch_look(struct monitor_watch *watch, kiln_db *db, const struct monitor_page *page,
+                         uint64_t reader_since_ns);
+void monitor__watch_end(struct monitor_watch *watch, kiln_db *db);
+
+/* ---- monitor_serve.c: clients ---- */
+
+struct monitor_client;
+
+struct monitor {
+    kiln_db *db;
+    uint64_t opened_wall_ns;
+    char program[16];
+    struct ftk_thread thread;
+    struct ftk_socket *bell;
+    _Atomic bool ending;
+    struct monitor_jobs jobs;
+    _Atomic uint64_t wall_offset_ns; /* the wall clock minus the monotonic one */
+
+    /* The thread's own, while it runs. */
+    struct monitor_watch watch;
+    struct ftk_file *page_file; /* NULL: none */
+    bool page_written;          /* the file has `page_bytes` */
+    uint8_t page_bytes[STATUS_BYTES];
+    struct ftk_socket *listener; /* NULL: none */
+    struct ftk_identity listener_identity;
+    uint64_t accept_ns; /* not before: it has failed */
+    struct monitor_client *clients[MONITOR_CLIENTS];
+};
+
+/* Wait for the bell or a socket, so long at most, and do what can be done for clients. */
+void monitor__serve(struct monitor *monitor, uint64_t wait_ns);
+/* No job runs.  Answers go out as far as they can without waiting; all clients are closed. */
+void monitor__serve_end(struct monitor *monitor);
+
+#endif

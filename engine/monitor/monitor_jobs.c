@@ -1,0 +1,211 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/monitor/monitor_jobs.c -- requests that may wait, each in a thread of its own.
+ *
+ * 1. A job uses the database only while it is counted in `running`, and none is counted in while
+ *    somebody pauses.  Both change under the mutex, so who pauses and finds none has the database
+ *    to the program alone.
+ * 2. A pause ends in bounded time whatever the program holds.  A get and a checkpoint wait for
+ *    nothing that it can hold.  A compaction looks at the pauses between its steps; it may also
+ *    wait for the writer's turn, which who pauses may have, and is dismissed from there.  It says
+ *    who it is under the mutex, and does not begin during a pause.
+ *
+ * Attacked by tests/schedules/world_monitor.c.
+ */
+#include "engine/db/compact.h"
+#include "engine/db/early.h"
+#include "engine/db/txn.h"
+#include "engine/monitor/monitor_internal.h"
+#include "ftk/process.h"
+
+/* ---- the work -------------------------------------------------------------------------------- */
+
+/* The value is copied whole, so no snapshot waits for a client that reads slowly. */
+static ftk_status
+value_add(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct ftk_buffer *answer)
+{
+    uint64_t size;
+    size_t count = 0;
+    uint8_t *room;
+    ftk_status rc = kiln_value_size(txn, coll, key.data, key.size, &size);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    if (size > KILN_OWNER_VALUE_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the value has %llu bytes, and the owner hands out %d at most",
+                        (unsigned long long)size, KILN_OWNER_VALUE_MAX);
+    room = ftk_buffer_reserve(answer, 1 + (size_t)size);
+    if (room == NULL)
+        return ftk_buffer_status(answer);
+    room[0] = 1;
+    if (size > 0)
+        rc = kiln_value_read(txn, coll, key.data, key.size, 0, room + 1, (size_t)size, &count);
+    FTK_ASSERT(rc != FTK_OK || count == size);
+    answer->size += 1 + count;
+    return rc;
+}
+
+static ftk_status
+get_run(struct monitor_job *job)
+{
+    kiln_txn *txn = NULL;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(job->jobs->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(kiln_coll_open(txn, job->request.collection, 0, &coll));
+    rc = value_add(txn, coll, job->request.key, &job->answer);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+checkpoint_run(kiln_db *db)
+{
+    ftk_status rc = early_wait(db);
+
+    if (rc == FTK_OK)
+        rc = db_check_failed(db);
+    return rc != FTK_OK ? rc : checkpointer_run(db->checkpointer, false);
+}
+
+static int
+is_canceled(void *context, uint64_t done, uint64_t total)
+{
+    struct monitor_job *job = context;
+
+    (void)done;
+    (void)total;
+    return atomic_load(&job->canceled) || atomic_load(&job->jobs->pauses) > 0;
+}
+
+static ftk_status
+compaction_run(struct monitor_job *job)
+{
+    struct monitor_jobs *jobs = job->jobs;
+    const struct compact_options options = {.moved_bytes_max = UINT64_MAX,
+                                            .seen_bytes_max = UINT64_MAX,
+                                            .progress = is_canceled,
+                                            .context = job,
+                                            .fills = true};
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&jobs->mutex);
+    jobs->compacting_thread = ftk_thread_id();
+    if (atomic_load(&jobs->pauses) > 0)
+        rc = FTK_FAIL(FTK_CANCELED, "the database is being closed");
+    ftk_mutex_unlock(&jobs->mutex);
+    if (rc == FTK_OK)
+        rc = early_wait(jobs->db);
+    return rc != FTK_OK ? rc : compact_run(jobs->db, &options);
+}
+
+/* ---- jobs against the close ------------------------------------------------------------------ */
+
+static void
+count_out(struct monitor_jobs *jobs, uint32_t code)
+{
+    ftk_mutex_lock(&jobs->mutex);
+    FTK_ASSERT(jobs->running[code] > 0);
+    jobs->running[code]--;
+    if (code == CONTROL_COMPACT) { /* the system may give its number to another thread */
+        jobs->compacting_thread = 0;
+        db_writer_dismiss(jobs->db, 0);
+    }
+    ftk_cond_broadcast(&jobs->fewer);
+    ftk_mutex_unlock(&jobs->mutex);
+}
+
+static void
+job_run(void *context)
+{
+    struct monitor_job *job = context;
+    struct monitor_jobs *jobs = job->jobs;
+    uint32_t code = job->request.code;
+    ftk_status rc;
+
+    monitor__answer_begin(&job->answer);
+    if (code == CONTROL_GET)
+        rc = get_run(job);
+    else
+        rc = code == CONTROL_COMPACT ? compaction_run(job) : checkpoint_run(jobs->db);
+    monitor__answer_end(&job->answer, rc);
+    count_out(jobs, code);
+    atomic_store(&job->done, true);
+    if (jobs->bell != NULL)
+        ftk_bell_ring(jobs->bell);
+}
+
+ftk_status
+monitor__job_start(struct monitor_jobs *jobs, struct monitor_job *job)
+{
+    uint32_t code = job->request.code;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(code == CONTROL_CHECKPOINT || code == CONTROL_COMPACT || code == CONTROL_GET);
+    ftk_mutex_lock(&jobs->mutex);
+    if (atomic_load(&jobs->pauses) > 0)
+        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is closing the database");
+    else if (code == CONTROL_COMPACT && jobs->running[code] > 0)
+        rc = FTK_FAIL(FTK_STATE, "%s is being compacted already", jobs->db->path);
+    else if (jobs->running[code] == MONITOR_JOBS_OF_A_KIND)
+        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is at work on many such requests");
+    else
+        jobs->running[code]++;
+    ftk_mutex_unlock(&jobs->mutex);
+    if (rc != FTK_OK)
+        return rc;
+    job->jobs = jobs;
+    rc = ftk_thread_start(&job->thread, "kiln-request", job_run, job);
+    if (rc != FTK_OK)
+        count_out(jobs, code);
+    return rc;
+}
+
+static bool
+some_job_runs(const struct monitor_jobs *jobs)
+{
+    for (size_t i = 0; i < sizeof(jobs->running) / sizeof(jobs->running[0]); i++)
+        if (jobs->running[i] > 0)
+            return true;
+    return false;
+}
+
+void
+monitor__jobs_pause(struct monitor_jobs *jobs)
+{
+    ftk_mutex_lock(&jobs->mutex);
+    atomic_fetch_add(&jobs->pauses, 1);
+    if (jobs->compacting_thread != 0)
+        db_writer_dismiss(jobs->db, jobs->compacting_thread);
+    while (some_job_runs(jobs))
+        ftk_cond_wait(&jobs->fewer, &jobs->mutex);
+    ftk_mutex_unlock(&jobs->mutex);
+}
+
+void
+monitor__jobs_resume(struct monitor_jobs *jobs)
+{
+    ftk_mutex_lock(&jobs->mutex);
+    FTK_ASSERT(atomic_load(&jobs->pauses) > 0 && !some_job_runs(jobs));
+    atomic_fetch_sub(&jobs->pauses, 1);
+    ftk_mutex_unlock(&jobs->mutex);
+}
+
+void
+monitor__jobs_init(struct monitor_jobs *jobs, kiln_db *db, struct ftk_socket *bell)
+{
+    *jobs = (struct monitor_jobs){.db = db, .bell = bell};
+    ftk_mutex_init(&jobs->mutex);
+    ftk_cond_init(&jobs->fewer);
+}
+
+void
+monitor__jobs_release(struct monitor_jobs *jobs)
+{
+    FTK_ASSERT(!some_job_runs(jobs));
+    ftk_cond_release(&jobs->fewer);
+    ftk_mutex_release(&jobs->mutex);
+}

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/monitor/monitor_owner.c -- the owner's side: its two files and its thread. */
+#include <string.h>
+
+#include "engine/monitor/monitor_internal.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+#include "ftk/process.h"
+
+static void
+warn(kiln_db *db, const char *what)
+{
+    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s goes without %s: %s", db->path, what,
+            ftk_error_last()->text);
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+/* The database is locked, so what has the name is of an owner that has died. */
+static ftk_status
+name_free(kiln_db *db, const char *name)
+{
+    ftk_status rc = ftk_dir_remove(db->dir, name);
+
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Only if it still stands for what this open has made. */
+static void
+name_remove(kiln_db *db, const char *name, const struct ftk_identity *own)
+{
+    struct ftk_identity named;
+
+    if (ftk_dir_identify(db->dir, name, &named) == FTK_OK && ftk_identity_same(&named, own))
+        (void)ftk_dir_remove(db->dir, name);
+}
+
+/* Rule 2: it is locked while it is empty, and readers try the lock only of one that is not. */
+static ftk_status
+page_open(struct monitor *monitor)
+{
+    kiln_db *db = monitor->db;
+    struct ftk_file *file = NULL;
+    ftk_status rc;
+
+    FTK_TRY(name_free(db, STATUS_FILE));
+    FTK_TRY(ftk_file_make_like(db->dir, STATUS_FILE, db->data));
+    FTK_TRY(ftk_file_open_in(db->dir, STATUS_FILE, FTK_OPEN_LOCKABLE, &file));
+    FTK_TRY(ftk_file_lock(file, true));
+    monitor->page_file = file;
+    file = NULL;
+out:
+    ftk_file_close(file);
+    return rc;
+}
+
+static ftk_status
+listener_open(struct monitor *monitor)
+{
+    kiln_db *db = monitor->db;
+    ftk_status rc;
+
+    FTK_TRY(name_free(db, CONTROL_FILE));
+    FTK_TRY(ftk_socket_listen(db->dir, CONTROL_FILE, db->data, &monitor->listener));
+    rc = ftk_dir_identify(db->dir, CONTROL_FILE, &monitor->listener_identity);
+out:
+    return rc;
+}
+
+static void
+files_open(struct monitor *monitor)
+{
+    kiln_db *db = monitor->db;
+
+    if (page_open(monitor) != FTK_OK) {
+        warn(db, "a status page");
+        (void)name_free(db, STATUS_FILE);
+    }
+    if (listener_open(monitor) != FTK_OK) {
+        warn(db, "a socket");
+        ftk_socket_close(monitor->listener);
+        monitor->listener = NULL;
+        (void)name_free(db, CONTROL_FILE);
+    }
+}
+
+/* The names go first: a page that can be found and is not locked says that its owner has died. */
+static void
+files_close(struct monitor *monitor)
+{
+    if (monitor->listener != NULL)
+        name_remove(monitor->db, CONTROL_FILE, &monitor->listener_identity);
+    if (monitor->page_file != NULL)
+        name_remove(monitor->db, STATUS_FILE, &monitor->page_file->identity);
+    ftk_socket_close(monitor->listener);
+    ftk_file_close(monitor->page_file);
+}
+
+/* Only when it says something new.  A write that fails is made again at the next look. */
+static void
+page_write(struct monitor *monitor, const struct monitor_page *page)
+{
+    const size_t from = STATUS_OPENED; /* behind the checksum and the time */
+    uint8_t bytes[STATUS_BYTES];
+
+    if (monitor->page_file == NULL)
+        return;
+    monitor__page_encode(page, bytes);
+    if (monitor->page_written &&
+        memcmp(bytes + from, monitor->page_bytes + from, STATUS_BYTES - from) == 0)
+        return;
+    memcpy(monitor->page_bytes, bytes, STATUS_BYTES);
+    monitor->page_written = ftk_file_write(monitor->page_file, bytes, STATUS_BYTES, 0) == FTK_OK;
+}
+
+/* ---- the thread ------------------------------------------------------------------------------ */
+
+static void
+thread_run(void *context)
+{
+    struct monitor *monitor = context;
+    kiln_db *db = monitor->db;
+    uint64_t look_ns = atomic_load(&db->events.clock_ns) + monitor->watch.period_ns;
+
+    while (!atomic_load(&monitor->ending)) {
+        uint64_t now_ns = ftk_clock_ns(), since_ns;
+        struct monitor_page page;
+
+        if (now_ns < look_ns) {
+            monitor__serve(monitor, look_ns - now_ns);
+            continue;
+        }
+        atomic_store_explicit(&db->events.clock_ns, now_ns, memory_order_relaxed);
+        monitor__page_make(db, &page, &since_ns);
+        page_write(monitor, &page);
+        monitor__watch_look(&monitor->watch, db, &page, since_ns);
+        look_ns = now_ns + monitor->watch.period_ns;
+        monitor__serve(monitor, 0); /* also when a look takes longer than its period */
+    }
+    monitor__watch_end(&monitor->watch, db);
+}
+
+/* ---- the door -------------------------------------------------------------------------------- */
+
+static void
+monitor_pause(kiln_db *db)
+{
+    if (db->monitor != NULL)
+        monitor__jobs_pause(&db->monitor->jobs);
+}
+
+static void
+monitor_resume(kiln_db *db)
+{
+    if (db->monitor != NULL)
+        monitor__jobs_resume(&db->monitor->jobs);
+}
+
+static void
+monitor_end(kiln_db *db)
+{
+    struct monitor *monitor = db->monitor;
+
+    if (monitor == NULL)
+        return;
+    struct ftk_error before = *ftk_error_last(); /* the close may be about to return it */
+    monitor__jobs_pause(&monitor->jobs);
+    atomic_store(&monitor->ending, true);
+    ftk_bell_ring(monitor->bell);
+    ftk_thread_join(&monitor->thread);
+    files_close(monitor);
+    monitor__serve_end(monitor);
+    monitor__jobs_release(&monitor->jobs);
+    ftk_socket_close(monitor->bell);
+    atomic_store(&db->events.clock_ns, 0);
+    db->monitor = NULL;
+    ftk_free(monitor);
+    ftk_error_set(&before);
+}
+
+static ftk_status
+monitor_new(kiln_db *db)
+{
+    struct monitor *monitor = NULL;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&monitor));
+    FTK_TRY(ftk_bell_open(&monitor->bell));
+    monitor->db = db;
+    monitor->opened_wall_ns = ftk_clock_wall_ns();
+    ftk_thread_name(ftk_process_id(), monitor->program);
+    monitor__jobs_init(&monitor->jobs, db, monitor->bell);
+    monitor__watch_init(&monitor->watch, db);
+    atomic_store(&db->events.clock_ns, ftk_clock_ns());
+    db->monitor = monitor;
+    monitor = NULL;
+out:
+    ftk_free(monitor);
+    return rc;
+}
+
+static void
+monitor_begin(kiln_db *db)
+{
+    const kiln_options *options = &db->options;
+    bool publishes = !(options->flags & KILN_NO_MONITOR) && db->disk == ftk_disk_native();
+    bool watches =
+        options->event != NULL || options->reader_age_ms != 0 || options->space_low_bytes != 0;
+    struct monitor_page page;
+    uint64_t since_ns;
+    ftk_status rc;
+
+    FTK_ASSERT(db->monitor == NULL);
+    if (db->read_only || !(publishes || watches))
+        return;
+    FTK_TRY(monitor_new(db));
+    if (publishes)
+        files_open(db->monitor);
+    monitor__page_make(db, &page, &since_ns);
+    page_write(db->monitor, &page);
+    rc = ftk_thread_start(&db->monitor->thread, "kiln-monitor", thread_run, db->monitor);
+out:
+    if (rc != FTK_OK) {
+        warn(db, "its monitor");
+        monitor_end(db);
+    }
+}
+
+const struct db_monitor_ops db_monitor = {
+    .begin = monitor_begin, .pause = monitor_pause, .resume = monitor_resume, .end = monitor_end};

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ftk/socket.h -- stream sockets that have a name in a directory of the native disk.
+ *
+ * 1. No call blocks but ftk_socket_wait.  What cannot be done now is FTK_WOULDBLOCK.
+ * 2. A name is looked up in the directory that was opened, however long its path is and wherever it
+ *    has been moved.  (Where /proc is not mounted the path is used, which must be short then.)
+ * 3. No signal is raised, no program that is executed inherits a socket, and a forked child has its
+ *    copies closed: the other end sees this process die, whatever children live on.
+ */
+#ifndef FTK_SOCKET_H
+#define FTK_SOCKET_H
+
+#include "ftk/disk.h"
+
+struct ftk_socket;
+
+/*
+ * Listen under a name that is free.  Those may connect who may read and write the file `model`, by
+ * its owner, group and mode.  The name stays when the socket is closed.
+ * errors: FTK_EXISTS, FTK_NOMEM (also descriptors), FTK_NOSPACE, FTK_IO.
+ */
+ftk_status ftk_socket_listen(const struct ftk_dir *dir, const char *name, struct ftk_file *model,
+                             struct ftk_socket **socket_out);
+/* errors: FTK_WOULDBLOCK (nobody is waiting), FTK_NOMEM, FTK_IO. */
+ftk_status ftk_socket_accept(struct ftk_socket *listener, struct ftk_socket **socket_out);
+/* errors: FTK_NOTFOUND (nobody listens), FTK_WOULDBLOCK (too many are waiting), FTK_NOMEM, FTK_IO
+ * (with EACCES: this user may not). */
+ftk_status ftk_socket_connect(const struct ftk_dir *dir, const char *name,
+                              struct ftk_socket **socket_out);
+void ftk_socket_close(struct ftk_socket *socket); /* NULL is fine */
+
+/* As many of `size` > 0 bytes as can go or have come, which may be none.
+ * errors: FTK_NOTFOUND (the other end has closed), FTK_NOMEM, FTK_IO. */
+ftk_status ftk_socket_send(struct ftk_socket *socket, const void *bytes, size_t size,
+                           size_t *sent_out);
+ftk_status ftk_socket_receive(struct ftk_socket *socket, void *bytes, size_t size,
+                              size_t *received_out);
+
+/* A bell is waited for like a socket: it is readable from a ring, by any thread, until it is
+ * silenced.  Closed by ftk_socket_close.  errors: FTK_NOMEM, FTK_IO. */
+ftk_status ftk_bell_open(struct ftk_socket **bell_out);
+void ftk_bell_ring(struct ftk_socket *bell);
+void ftk_bell_silence(struct ftk_socket *bell);
+
+enum { FTK_SOCKET_READ = 1, FTK_SOCKET_WRITE = 2, FTK_SOCKET_CLOSED = 4 };
+enum { FTK_SOCKET_WATCHES_MAX = 64 };
+
+struct ftk_socket_watch {
+    struct ftk_socket *socket; /* NULL: this entry is passed over */
+    unsigned wanted;           /* FTK_SOCKET_READ, FTK_SOCKET_WRITE, or nothing */
+    unsigned ready;            /* of those, and FTK_SOCKET_CLOSED, which is always told */
+};
+/* Until one is ready or the time is over; it may return earlier. */
+void ftk_socket_wait(struct ftk_socket_watch *watches, size_t count, uint64_t wait_ns);
+
+/* Make an empty file under a name that is free, which this process may write and those may read who
+ * may read `model`.  errors: as of ftk_socket_listen. */
+ftk_status ftk_file_make_like(const struct ftk_dir *dir, const char *name, struct ftk_file *model);
+
+#endif
