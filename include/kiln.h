@@ -678,6 +678,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 #include "kiln_schema.h" /* index builds in the background, renames, the drop of a field */
 
+#include "kiln_backup.h" /* backup, archive and restore */
+
 #include "kiln_monitor.h" /* check and statistics */
 
 #endif

@@ -201,6 +201,14 @@ void rfl_defer_hold(struct rfl_log *log, bool hold);
  */
 ftk_status rfl_release(struct rfl_log *log, uint64_t lsn);
 
+/* Behind an append of this open: the open segment is filled up, and the log goes on in the next
+ * one, at *lsn_end_out.  errors: as rfl_append. */
+ftk_status rfl_segment_end(struct rfl_log *log, uint64_t *lsn_end_out);
+/* Behind rfl_release(lsn): return when the archive has the segments below lsn, which are offered on
+ * this thread unless the keeper has taken them.  errors: FTK_IO (one was refused), and those
+ * of rfl_commit. */
+ftk_status rfl_archive_wait(struct rfl_log *log, uint64_t lsn);
+
 uint64_t rfl_lsn_end(struct rfl_log *log); /* of the last append */
 bool rfl_has_failed(struct rfl_log *log);  /* a write or sync has: only rfl_close is legal */
 void rfl_stats(struct rfl_log *log, struct rfl_stats *stats_out);

@@ -201,6 +201,21 @@ rfl_append_reserved(struct rfl_log *log, uint32_t stream, uint8_t kind,
 }
 
 ftk_status
+rfl_segment_end(struct rfl_log *log, uint64_t *lsn_end_out)
+{
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&log->mutex);
+    FTK_ASSERT(log->epoch_begun); /* a filler has the salt of this open */
+    *lsn_end_out = log->buffers[log->active].segment->lsn_end;
+    while (rc == FTK_OK && log->buffers[log->active].segment->lsn_end == *lsn_end_out)
+        rc = log->failed ? rfl__failed(log) : segment_switch(log, false);
+    FTK_DEBUG_ASSERT(rfl__check(log));
+    ftk_mutex_unlock(&log->mutex);
+    return rc;
+}
+
+ftk_status
 rfl__append_close(struct rfl_log *log)
 {
     struct rfl__record_header header = {.flags = RFL_FLAG_CLOSE};

@@ -245,6 +245,7 @@ recycle(struct rfl_log *log)
     }
     FTK_ASSERT(log->recycling);
     log->recycling = false;
+    ftk_cond_broadcast(&log->recycled);
     FTK_DEBUG_ASSERT(rfl__check(log));
 }
 
@@ -254,6 +255,33 @@ rfl__recycle(struct rfl_log *log)
     ftk_mutex_lock(&log->mutex);
     recycle(log);
     ftk_mutex_unlock(&log->mutex);
+}
+
+ftk_status
+rfl_archive_wait(struct rfl_log *log, uint64_t lsn)
+{
+    ftk_status rc = rfl_commit(log, lsn, RFL_FULL);
+
+    if (rc != FTK_OK)
+        return rc;
+    ftk_mutex_lock(&log->mutex);
+    FTK_ASSERT(log->archive != NULL);
+    for (bool used = true; used;) {
+        while (log->recycling)
+            ftk_cond_wait(&log->recycled, &log->mutex);
+        recycle(log);
+        used = log->oldest->lsn_end <= lsn && log->oldest->users > 0;
+        if (used) { /* by a write-back or a sync that is about to end */
+            ftk_mutex_unlock(&log->mutex);
+            ftk_thread_yield();
+            ftk_mutex_lock(&log->mutex);
+        }
+    }
+    for (const struct rfl__segment *s = log->oldest; s->lsn_end <= lsn && rc == FTK_OK; s = s->next)
+        if (!s->archived)
+            rc = FTK_FAIL(FTK_IO, "%s was not archived, and is kept", s->path);
+    ftk_mutex_unlock(&log->mutex);
+    return rc;
 }
 
 /* ---- keeper ---- */

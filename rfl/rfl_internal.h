@@ -72,6 +72,7 @@ struct rfl__segment {
     uint32_t users;               /* threads that use `file` without the mutex: it is not closed */
     uint32_t readers;
     char *path; /* the directory's and its name: for messages; the name is rfl__file_name */
+    const struct ftk_dir *dir; /* of a view (rfl_view.c): where it lies; NULL: in the log's own */
 };
 
 /* A file without a place in the log. */
@@ -144,6 +145,7 @@ struct rfl_log {
     bool preparing;            /* slot: one thread makes segments and raw spares */
     bool recycling;            /* slot: one thread retires segments */
     struct ftk_cond prepared;  /* broadcast when the slot `preparing` is free again */
+    struct ftk_cond recycled;  /* the same for `recycling` */
     uint64_t lsn_release;      /* the owner needs nothing below */
     uint64_t lsn_anchor;       /* of the last rfl_anchor that synced one segment alone */
     bool released;             /* rfl_release was called since open */

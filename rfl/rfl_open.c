@@ -492,6 +492,7 @@ rfl__log_free(struct rfl_log *log)
     ftk_file_close(log->lock_file); /* the last that is done to the directory */
     ftk_dir_close(log->home);
     ftk_cond_release(&log->prepared);
+    ftk_cond_release(&log->recycled);
     ftk_cond_release(&log->turn);
     ftk_cond_release(&log->flusher_wake);
     ftk_cond_release(&log->keeper_wake);
@@ -509,6 +510,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
         return rc;
     ftk_mutex_init(&log->mutex);
     ftk_cond_init(&log->prepared);
+    ftk_cond_init(&log->recycled);
     ftk_cond_init(&log->turn);
     ftk_cond_init(&log->flusher_wake);
     ftk_cond_init(&log->keeper_wake);

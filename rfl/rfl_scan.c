@@ -56,7 +56,12 @@ rfl__scan_enter(struct rfl__scan *scan, struct rfl__segment *segment, uint64_t l
     ftk_status rc;
 
     FTK_ASSERT(lsn >= segment->lsn_begin && lsn <= segment->lsn_end);
-    rc = rfl__file_open(scan->log, segment->path, FTK_OPEN_READ_ONLY, &segment->identity, &file);
+    if (segment->dir != NULL)
+        rc = ftk_file_open_in(segment->dir, rfl__file_name(segment->path), FTK_OPEN_READ_ONLY,
+                              &file);
+    else
+        rc =
+            rfl__file_open(scan->log, segment->path, FTK_OPEN_READ_ONLY, &segment->identity, &file);
     if (rc == FTK_NOTFOUND) /* which would pass for the end of the log */
         return FTK_FAIL(FTK_CORRUPT, "%s: this log segment is gone", segment->path);
     if (rc != FTK_OK)

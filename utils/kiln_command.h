@@ -129,6 +129,10 @@ int utils_index_wait(const struct utils_call *call);
 int utils_alter(const struct utils_call *call); /* rename, suspend, resume */
 int utils_drop(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
+int utils_backup(const struct utils_call *call);
+int utils_backup_info(const struct utils_call *call);
+int utils_backup_verify(const struct utils_call *call);
+int utils_restore(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 int utils_cluster_status(const struct utils_call *call);
 int utils_cluster_join(const struct utils_call *call);

@@ -189,6 +189,8 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
         if (op->op == OP_ROLLBACK)
             pop_to(index, savepoint - 1);
         break;
+    case OP_TIME:
+    case OP_NUMBER:
     case OP_CHUNK: break;
     }
     return true;

@@ -448,10 +448,18 @@ creation_begin(kiln_db *db, struct header *header)
     FTK_TRY(ftk_file_truncate(db->data, 0));
     FTK_TRY(ftk_file_sync(db->data)); /* an old header is gone before a page is another one */
     FTK_TRY(ftk_file_allocate(db->data, 0, HEADER_REGION_BYTES + 2u * header->page_bytes));
+    if (db->filling != NULL) {
+        db->filling->begun = true;
+        FTK_TRY(db->filling->pages(db->filling->context, db, header));
+    }
     adopt_header(db, header);
     FTK_TRY(open_storage(db, header));
+    if (db->filling != NULL)
+        FTK_TRY(db->filling->replay(db->filling->context, db));
     FTK_TRY(checkpointer_run(db->checkpointer, true));
     close_storage(db);
+    if (db->filling != NULL)
+        rc = db->filling->end(db->filling->context, db);
 out:
     return rc;
 }
@@ -506,6 +514,22 @@ create_undo(kiln_db *db)
     if (ftk_dir_identify(db->dir, DATA_FILE, &named) == FTK_OK &&
         ftk_identity_same(&named, &db->data->identity) && creation_note_write(db) == FTK_OK)
         (void)ftk_dir_rename(db->dir, DATA_FILE, DATA_FILE_NEW);
+    ftk_error_set(&why);
+}
+
+/* What a restore leaves is large, so it goes at once.  The words of what failed stay. */
+static void
+filling_undo(kiln_db *db)
+{
+    struct ftk_error why = *ftk_error_last();
+
+    close_storage(db);
+    (void)rfl_abandon(db->log);
+    db->log = NULL;
+    ftk_file_close(db->data);
+    db->data = NULL;
+    db->replay_short = false; /* its backups cannot be read again */
+    (void)db_remove_unmade(db);
     ftk_error_set(&why);
 }
 
@@ -715,6 +739,8 @@ open_primary(kiln_db *db)
 out:
     if (rc != FTK_OK && db->made) /* the next open makes it, from what is there */
         create_undo(db);
+    if (rc != FTK_OK && db->filling != NULL && db->filling->begun)
+        filling_undo(db);
     return rc;
 }
 
@@ -812,6 +838,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->disk = environment->disk != NULL ? environment->disk : db->disk;
         db->manual = environment->manual;
         db->aio_kind = environment->aio_kind;
+        db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;
     }
     if (db->early_bytes_min == 0)

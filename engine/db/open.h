@@ -9,12 +9,23 @@
 #define DATA_FILE_NEW "data.kdb.new"
 #define DATA_FILE_REMOVED "data.kdb.removed"
 
+/* A restore is a creation that does not begin empty: its steps in data.kdb.new, in order. */
+struct db_filling {
+    /* The file has nothing yet.  Writes checkpoint 1, and completes its header. */
+    ftk_status (*pages)(void *context, kiln_db *db, struct header *header_inout);
+    ftk_status (*replay)(void *context, kiln_db *db); /* it is open, without a log */
+    ftk_status (*end)(void *context, kiln_db *db);    /* it is closed, behind a checkpoint */
+    void *context;
+    bool begun; /* out: `pages` was called, and after an error the file was removed */
+};
+
 /* How tests open a database: on a disk of theirs, without threads. */
 struct db_environment {
     struct ftk_disk *disk; /* NULL: the operating system's */
     bool manual;           /* no threads; checkpoints run in the writer */
     enum ftk_aio_kind aio_kind;
-    uint64_t early_bytes_min; /* of a log that is replayed behind the open; 0: the default */
+    uint64_t early_bytes_min;   /* of a log that is replayed behind the open; 0: the default */
+    struct db_filling *filling; /* NULL: a new database is empty */
 };
 ftk_status db_open(const char *path, const kiln_options *options,
                    const struct db_environment *environment, kiln_db **db_out);
@@ -33,6 +44,8 @@ void db_abandon(kiln_db *db);
 /* engine/db/remove.c: kiln_remove; and, in a directory that is locked and has no database, has none
  * been interrupted there?  FTK_EXISTS. */
 ftk_status db_removal_check(const kiln_db *db);
+/* What a creation that holds the lock has made, and has closed again, is removed. */
+ftk_status db_remove_unmade(kiln_db *db);
 ftk_status db_remove(const char *path, const kiln_options *options,
                      const struct db_environment *environment);
 

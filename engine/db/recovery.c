@@ -308,6 +308,8 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     case OP_ROLLBACK: return op_savepoint(replay, op->op, lsn);
     case OP_LARGE: return op_large(replay, op, lsn);
     case OP_CHUNK: return op_chunk(replay, op, lsn);
+    case OP_TIME: return FTK_OK;
+    case OP_NUMBER: return FTK_OK;
     case OP_DELETE_RANGE: return op_delete_range(replay, op, lsn);
     case OP_SPLICE: return op_splice(replay, op, lsn);
     case OP_COLL_RENAME: return op_rename(replay, op, lsn);
@@ -470,7 +472,7 @@ misfit(ftk_status rc, uint64_t lsn)
 ftk_status
 recovery_run(kiln_db *db)
 {
-    uint64_t start = db->newest.lsn, end = rfl_lsn_end(db->log), shown = start;
+    uint64_t start = db->newest.lsn, end = rfl_lsn_end(db_replayed_log(db)), shown = start;
     uint64_t begin_ns = ftk_clock_ns();
     struct rfl_reader *reader = NULL;
     struct replay *replay = NULL;
@@ -490,7 +492,7 @@ recovery_run(kiln_db *db)
     if (db->replay_spares)
         FTK_TRY(recovery_kept_find(db, start, &replay->kept));
     recovery_warm(db, end - start);
-    FTK_TRY(rfl_reader_open(db->log, start, &reader));
+    FTK_TRY(rfl_reader_open(db_replayed_log(db), start, &reader));
     while ((rc = rfl_reader_next(reader, &record)) == FTK_OK) {
         if (record.stream == 0)
             FTK_TRY(misfit(replay_record(replay, &record), record.lsn));

@@ -82,7 +82,7 @@ recovery_kept_find(kiln_db *db, uint64_t start, struct recovery_kept *kept)
     struct rfl_record record;
     ftk_status rc;
 
-    FTK_TRY(rfl_reader_open(db->log, start, &reader));
+    FTK_TRY(rfl_reader_open(db_replayed_log(db), start, &reader));
     while ((rc = rfl_reader_next(reader, &record)) == FTK_OK) {
         const uint8_t *end = record.body + record.body_size;
         uint64_t id = 0;

@@ -229,6 +229,29 @@ find(kiln_db *db, const char **name_out)
     return rc;
 }
 
+/* "lock" remembers whose log it was: it goes after the rest. */
+static ftk_status
+lock_remove(kiln_db *db)
+{
+    ftk_status rc;
+
+    FTK_TRY(ftk_dir_sync(db->dir));
+    FTK_TRY(ftk_dir_remove(db->dir, "lock"));
+    rc = ftk_dir_sync(db->dir);
+out:
+    return rc;
+}
+
+ftk_status
+db_remove_unmade(kiln_db *db)
+{
+    ftk_status rc;
+
+    db->options.flags &= ~(uint32_t)KILN_CREATE;
+    rc = data_remove(db, DATA_FILE_NEW);
+    return rc != FTK_OK ? rc : lock_remove(db);
+}
+
 static ftk_status
 remove_all(kiln_db *db)
 {
@@ -240,11 +263,8 @@ remove_all(kiln_db *db)
     FTK_TRY(db_lock(db));
     FTK_TRY(find(db, &name)); /* nobody changes it from here on */
     FTK_TRY(data_remove(db, name));
-    if (db->read_only)
-        goto out;
-    FTK_TRY(ftk_dir_sync(db->dir)); /* "lock" remembers whose log it was: it goes after the rest */
-    FTK_TRY(ftk_dir_remove(db->dir, "lock"));
-    rc = ftk_dir_sync(db->dir);
+    if (!db->read_only)
+        rc = lock_remove(db);
 out:
     return rc;
 }

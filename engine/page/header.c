@@ -141,6 +141,20 @@ decode(const uint8_t *block, struct header *header)
     return FTK_OK;
 }
 
+void
+header_block_encode(const struct header *header, uint8_t *block_out)
+{
+    encode(header, block_out);
+}
+
+ftk_status
+header_block_decode(const uint8_t *block, struct header *header_out)
+{
+    if (!magic_ok(block) || !checksum_ok(block))
+        return FTK_FAIL(FTK_CORRUPT, "header: it fails its checksum");
+    return decode(block, header_out);
+}
+
 ftk_status
 header_write(struct ftk_file *file, const struct header *header)
 {

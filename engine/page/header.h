@@ -27,6 +27,9 @@ struct header {
     uint32_t flags;
     char log_dir[HEADER_LOG_DIR_MAX + 1]; /* with HEADER_LOG_PLACE; "": the usual one */
 };
+/* One block of HEADER_BLOCK_BYTES.  errors: FTK_CORRUPT, FTK_VERSION. */
+void header_block_encode(const struct header *header, uint8_t *block_out);
+ftk_status header_block_decode(const uint8_t *block, struct header *header_out);
 /*
  * Both copies, each synced before the next.  Of a new file; or of one whose header was settled, or
  * written by this process, and no write has failed since.

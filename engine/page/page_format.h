@@ -267,6 +267,9 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_SPLICE       varint collection, varint key size, varint size, varint offset, key, bytes:
  *                   they go over the key's value from there on, and may make it longer
  *   OP_COLL_RENAME  varint collection, varint name size, name
+ * The last operations of a commit, while the database archives its log; they change nothing:
+ *   OP_NUMBER       varint number of its snapshot, where that is above the one in front of the body
+ *   OP_TIME         varint nanoseconds since 1970-01-01 UTC
  */
 enum log_op {
     OP_PUT = 1,
@@ -282,6 +285,8 @@ enum log_op {
     OP_DELETE_RANGE = 11,
     OP_SPLICE = 12,
     OP_COLL_RENAME = 13,
+    OP_TIME = 20,
+    OP_NUMBER = 21,
 };
 
 static_assert(PAGE_HEADER_BYTES == PAGE_HEADS_AT + 2, "page header");

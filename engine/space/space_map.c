@@ -181,6 +181,37 @@ out:
     return rc;
 }
 
+/* ---- a new file ------------------------------------------------------------------------------ */
+
+ftk_status
+space_map_make(const struct space_options *options, const uint64_t *live, uint64_t *map_hash_out)
+{
+    const struct space shape = {.page_bytes = options->page_bytes,
+                                .group_shift = (uint32_t)__builtin_ctz(options->page_bytes) + 2,
+                                .salt = options->salt};
+    const uint64_t words = map_words(&shape), words_end = (options->pages_end + 63) / 64;
+    uint8_t *page = NULL;
+    ftk_status rc;
+
+    *map_hash_out = 0;
+    FTK_TRY(ftk_alloc_aligned(4096, shape.page_bytes, (void **)&page));
+    for (uint64_t group = 0; group * words < words_end; group++) {
+        uint64_t page_id = space__map_page(&shape, group, 0);
+        memset(page, 0, shape.page_bytes);
+        page[PAGE_TYPE] = PAGE_MAP;
+        ftk_put_le64(page + MAP_CHECKPOINT, options->checkpoint);
+        ftk_put_le64(page + MAP_GROUP, group);
+        for (uint64_t i = 0; i < words && group * words + i < words_end; i++)
+            ftk_put_le64(page + MAP_BITS + i * sizeof(*live), live[group * words + i]);
+        ftk_put_le64(page + PAGE_CHECKSUM, page_checksum(&shape, page, page_id));
+        FTK_TRY(ftk_file_write(options->file, page, shape.page_bytes, page_id * shape.page_bytes));
+        *map_hash_out += space__group_hash(group, options->checkpoint);
+    }
+out:
+    ftk_free(page);
+    return rc;
+}
+
 /* ---- checkpoint ------------------------------------------------------------------------------ */
 
 static void

@@ -136,6 +136,8 @@ struct kiln_db {
     const struct cache_fast *fast;
     struct space *space;
     struct rfl_log *log;
+    struct rfl_log *restored_log; /* another database's, while a restore replays it; borrowed */
+    struct db_filling *filling;   /* of a restore: engine/db/open.h */
     struct checkpointer *checkpointer;
     struct checkpointer_hooks hooks;
 
@@ -209,6 +211,12 @@ static inline bool
 db_has_log(const kiln_db *db)
 {
     return (db->options.flags & (KILN_EXTERNAL_LOG | KILN_MEMORY)) == 0;
+}
+
+static inline struct rfl_log *
+db_replayed_log(const kiln_db *db)
+{
+    return db->restored_log != NULL ? db->restored_log : db->log;
 }
 
 /* A device failed a write or sync, or what became of a commit is not known: remembered, and every

@@ -44,6 +44,8 @@ log_op_parts(enum log_op op)
     case OP_SPLICE:
         return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE | LOG_PART_VALUE | LOG_PART_OFFSET;
     case OP_COLL_RENAME: return LOG_PART_COLL | LOG_PART_KEY;
+    case OP_TIME: return LOG_PART_SIZE;
+    case OP_NUMBER: return LOG_PART_SIZE;
     }
     return 0; /* unknown */
 }

@@ -17,13 +17,15 @@
 #include <string.h>
 
 #include "engine/txn/txn_state.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum {
     OPS_STREAM_BYTES = 512 << 10, /* append a fragment when so much has gathered */
     OPS_CAPACITY_MIN = 4096,
-    OPS_BYTES_MAX = RFL_BODY_MAX - FTK_VARINT_MAX, /* beside the birth: ops_append */
-    MARK_BYTES = 2,                                /* its beginning and its end */
+    STAMP_BYTES = 2 * (1 + FTK_VARINT_MAX),
+    OPS_BYTES_MAX = RFL_BODY_MAX - FTK_VARINT_MAX - STAMP_BYTES, /* beside the birth: ops_append */
+    MARK_BYTES = 2,                                              /* its beginning and its end */
 };
 
 /* On a full disk a checkpoint gives log segments back; what only deletes may use the last one. */
@@ -45,15 +47,33 @@ append_somehow(kiln_txn *txn, enum log_kind kind, const struct rfl_part *parts, 
     return rc;
 }
 
+/* What a restore needs to stop at a commit.  Only a log that is archived pays for it. */
+static size_t
+stamp_put(const struct txn_writer *writer, uint8_t stamp[STAMP_BYTES])
+{
+    uint8_t *to = stamp;
+
+    if (writer->birth != writer->birth_first)
+        to = log_op_encode(to,
+                           &(struct log_operation){.op = OP_NUMBER, .value_size = writer->birth});
+    to = log_op_encode(to,
+                       &(struct log_operation){.op = OP_TIME, .value_size = ftk_clock_wall_ns()});
+    return (size_t)(to - stamp);
+}
+
 static ftk_status
 ops_append(kiln_txn *txn, enum log_kind kind, uint64_t *lsn_end_out)
 {
     struct txn_writer *writer = &txn->writer;
-    uint8_t head[FTK_VARINT_MAX];
+    uint8_t head[FTK_VARINT_MAX], stamp[STAMP_BYTES];
     size_t head_size = (size_t)(ftk_varint_put(head, writer->birth_first) - head);
-    struct rfl_part parts[2] = {{head, head_size}, {writer->ops, writer->ops_size}};
-    ftk_status rc = append_somehow(txn, kind, parts, writer->ops_size > 0 ? 2 : 1, lsn_end_out);
+    struct rfl_part parts[3] = {{head, head_size}, {writer->ops, writer->ops_size}};
+    size_t count = writer->ops_size > 0 ? 2 : 1;
+    ftk_status rc;
 
+    if (txn->db->archiving && kind == LOG_COMMIT)
+        parts[count++] = (struct rfl_part){stamp, stamp_put(writer, stamp)};
+    rc = append_somehow(txn, kind, parts, count, lsn_end_out);
     if (rc == FTK_OK)
         writer->ops_size = 0;
     else if (rfl_has_failed(txn->db->log))
@@ -213,6 +233,12 @@ txn_log_chunk(kiln_txn *txn, const void *data, size_t size)
 {
     op_add(&txn->writer,
            &(struct log_operation){.op = OP_CHUNK, .value = data, .value_size = size});
+}
+
+void
+txn_log_time(kiln_txn *txn)
+{
+    op_add(&txn->writer, &(struct log_operation){.op = OP_TIME, .value_size = ftk_clock_wall_ns()});
 }
 
 ftk_status

@@ -445,6 +445,7 @@ void txn_log_large(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_si
                    uint64_t value_size);
 /* value_size: of the whole result, which a replay has to write. */
 void txn_log_splice(kiln_txn *txn, const struct log_operation *splice, uint64_t value_size);
+void txn_log_time(kiln_txn *txn); /* for a commit that changes nothing, and is to be logged */
 void txn_log_chunk(kiln_txn *txn, const void *data, size_t size);
 ftk_status txn_log_commit(kiln_txn *txn, uint64_t *lsn_end_out);
 /*

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/backup/backup_archive.c -- segments of the log go to a directory, and go there now. */
+#include <string.h>
+
+#include "engine/backup/backup_internal.h"
+#include "engine/db/early.h"
+#include "engine/db/log_place.h"
+#include "engine/db/txn.h"
+#include "ftk/mem.h"
+
+enum { PART_BYTES = 1 << 20 };
+
+static size_t
+part_at(uint64_t at, uint64_t size)
+{
+    return size - at < PART_BYTES ? (size_t)(size - at) : PART_BYTES;
+}
+
+/* Zeros become holes: a segment that was ended early takes little room. */
+static ftk_status
+segment_copy(struct ftk_file *segment, uint64_t size, const char *path, uint8_t *memory)
+{
+    struct backup_file copy;
+    ftk_status rc;
+
+    FTK_TRY(backup__file_begin(segment->disk, path, 0, &copy));
+    for (uint64_t at = 0; at < size; at += PART_BYTES) {
+        size_t part = part_at(at, size);
+        FTK_TRY(ftk_file_read(segment, memory, part, at));
+        copy.bytes = at;
+        if (memory[0] != 0 || memcmp(memory, memory + 1, part - 1) != 0)
+            FTK_TRY(backup__file_write(&copy, memory, part));
+    }
+    FTK_TRY(ftk_file_truncate(copy.file, size));
+    rc = backup__file_end(&copy);
+out:
+    backup__file_release(&copy);
+    return rc;
+}
+
+/* It was taken before, and is offered again behind a crash. */
+static ftk_status
+segment_compare(struct ftk_file *segment, uint64_t size, const char *path, uint8_t *memory)
+{
+    struct ftk_file *copy = NULL;
+    uint64_t copy_size;
+    bool same;
+    ftk_status rc;
+
+    FTK_TRY(ftk_file_open(segment->disk, path, FTK_OPEN_READ_ONLY, &copy));
+    FTK_TRY(ftk_file_size(copy, &copy_size));
+    same = copy_size == size;
+    for (uint64_t at = 0; at < size && same; at += PART_BYTES) {
+        FTK_TRY(ftk_file_read(segment, memory, part_at(at, size), at));
+        FTK_TRY(ftk_file_read(copy, memory + PART_BYTES, part_at(at, size), at));
+        same = memcmp(memory, memory + PART_BYTES, part_at(at, size)) == 0;
+    }
+    if (!same)
+        rc = FTK_FAIL(FTK_EXISTS,
+                      "%.170s has other bytes: does a copy of the database archive there?", path);
+out:
+    ftk_file_close(copy);
+    return rc;
+}
+
+ftk_status
+backup_archive(struct ftk_disk *disk, const char *dir, const char *path)
+{
+    char name[RFL_ARCHIVE_NAME_BYTES], *copy = NULL;
+    struct ftk_file *segment = NULL;
+    struct ftk_dir *archive = NULL;
+    uint8_t *memory = NULL;
+    uint64_t size;
+    ftk_status rc;
+
+    if (dir == NULL || *dir == 0 || path == NULL)
+        return FTK_FAIL(FTK_INVALID, "an archive needs a directory and a segment");
+    rc = disk->ops->mkdir(disk, NULL, dir);
+    if (rc != FTK_OK && rc != FTK_EXISTS)
+        return rc;
+    FTK_TRY(ftk_dir_open(disk, dir, &archive));
+    FTK_TRY(ftk_dir_sync_name(archive));
+    FTK_TRY(ftk_file_open(disk, path, FTK_OPEN_READ_ONLY, &segment));
+    FTK_TRY(ftk_file_size(segment, &size));
+    FTK_TRY(rfl_archive_name(segment, name));
+    FTK_TRY(ftk_path_join(dir, name, &copy));
+    FTK_TRY(ftk_alloc((size_t)2 * PART_BYTES, (void **)&memory));
+    rc = segment_copy(segment, size, copy, memory);
+    if (rc == FTK_EXISTS) { /* its bytes were durable before it had the name, which may not be */
+        FTK_TRY(segment_compare(segment, size, copy, memory));
+        rc = ftk_dir_sync(archive);
+    }
+out:
+    ftk_free(memory);
+    ftk_free(copy);
+    ftk_file_close(segment);
+    ftk_dir_close(archive);
+    return rc;
+}
+
+kiln_status
+kiln_archive_to_dir(void *dir, const char *path)
+{
+    return backup_archive(ftk_disk_native(), dir, path);
+}
+
+/* A commit without changes, whose number and time show how far the log is complete. */
+static ftk_status
+mark_commit(kiln_db *db)
+{
+    kiln_txn *txn;
+    ftk_status rc = txn_begin(db, KILN_WRITE, KILN_LAZY, UINT32_MAX, &txn);
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = txn_log_reserve(txn, log_op_bytes(OP_TIME, 0, 0));
+    if (rc != FTK_OK) {
+        txn_abort(txn);
+        return rc;
+    }
+    txn_log_time(txn);
+    return txn_commit(txn);
+}
+
+static ftk_status
+archive_now(kiln_db *db)
+{
+    uint64_t lsn;
+    ftk_status rc;
+
+    FTK_TRY(early_wait(db));
+    FTK_TRY(mark_commit(db));
+    FTK_TRY(db_writer_lock(db, db->options.txn_timeout_ms));
+    rc = rfl_segment_end(db->log, &lsn);
+    if (rc == FTK_OK)
+        txn_log_pass(db, lsn);
+    else if (rfl_has_failed(db->log))
+        (void)db_fail(db, rc);
+    db_writer_unlock(db);
+    if (rc != FTK_OK)
+        goto out;
+    FTK_TRY(checkpointer_run(db->checkpointer, false));
+    rc = rfl_archive_wait(db->log, lsn);
+out:
+    return rc;
+}
+
+kiln_status
+kiln_archive_now(kiln_db *db)
+{
+    ftk_status rc = db_check_caller(db);
+
+    if (rc == FTK_OK && db->read_only)
+        rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    if (rc == FTK_OK && (db->options.archive == NULL || db->log == NULL))
+        rc = FTK_FAIL(FTK_STATE, "%s was opened without a log or an archive function", db->path);
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    rc = db_answer(db, archive_now(db));
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}

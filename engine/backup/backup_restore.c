@@ -1,0 +1,351 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/backup/backup_restore.c -- kiln_restore and kiln_backup_verify.  A restore is the creation
+ * of a database whose file is filled before it gets its name (README.md, rule 6).
+ */
+#include <string.h>
+
+#include "engine/backup/backup_internal.h"
+#include "ftk/mem.h"
+
+enum { ROOM_BYTES_MIN = 8 << 20 }; /* beside the pages: for the new log, and the file's reserve */
+
+struct restore {
+    const char *path;
+    kiln_restore_options options;
+    struct db_environment environment;
+    kiln_restore_report *report;
+    struct backup_chain chain;
+    struct rfl_view *view;
+    uint64_t lsn_end; /* of the replay */
+};
+
+void
+kiln_restore_options_init(kiln_restore_options *options)
+{
+    *options = (kiln_restore_options)KILN_RESTORE_OPTIONS_INIT;
+}
+
+void
+kiln_restore_report_init(kiln_restore_report *report)
+{
+    *report = (kiln_restore_report){.size = sizeof(*report)};
+}
+
+/* ---- before anything is made ----------------------------------------------------------------- */
+
+static ftk_status
+options_take(kiln_restore_options *options, const kiln_restore_options *given)
+{
+    ftk_status rc = FTK_OK;
+    size_t streams = 0;
+
+    kiln_restore_options_init(options);
+    if (given != NULL)
+        rc = struct_options_read(given, "kiln_restore_options", options, sizeof(*options));
+    if (rc != FTK_OK)
+        return rc;
+    if (options->paths == NULL || options->count == 0)
+        return FTK_FAIL(FTK_INVALID, "no backup is named");
+    if ((options->flags & ~(uint32_t)KILN_RESTORE_DRY_RUN) != 0 ||
+        options->target > KILN_RESTORE_TXN)
+        return FTK_FAIL(FTK_INVALID, "unknown flags %#x or target %u", options->flags,
+                        options->target);
+    if (options->target == KILN_RESTORE_LATEST && options->target_value != 0)
+        return FTK_FAIL(FTK_INVALID, "target_value goes with a target that says what it is");
+    for (size_t i = 0; i < options->count; i++)
+        streams += options->paths[i] == NULL;
+    if (options->read == NULL && streams > (options->descriptor >= 0 ? 1u : 0u))
+        return FTK_FAIL(FTK_INVALID, "a backup has no path, function or descriptor of its own");
+    return FTK_OK;
+}
+
+/* The directory, or the one where it is going to be made. */
+static ftk_status
+place_open(const struct restore *restore, struct ftk_dir **dir_out, bool *there_out)
+{
+    struct ftk_disk *disk = restore->environment.disk;
+    ftk_status rc = ftk_dir_open(disk, restore->path, dir_out);
+    size_t size = strlen(restore->path);
+    char *parent = NULL;
+
+    *there_out = rc == FTK_OK;
+    if (rc != FTK_NOTFOUND)
+        return rc;
+    while (size > 1 && restore->path[size - 1] == '/')
+        size--;
+    while (size > 0 && restore->path[size - 1] != '/')
+        size--;
+    FTK_TRY(ftk_strdup(size > 0 ? restore->path : ".", &parent));
+    parent[size > 1 ? size - 1 : 1] = 0;
+    rc = ftk_dir_open(disk, parent, dir_out);
+out:
+    ftk_free(parent);
+    return rc;
+}
+
+static ftk_status
+log_place_check(const struct restore *restore, const struct ftk_dir *dir)
+{
+    const char *named = restore->options.rfl_dir;
+    struct ftk_dir *log = NULL;
+    bool there = false;
+    ftk_status rc;
+
+    if (named == NULL && dir == NULL)
+        return FTK_OK;
+    rc = named != NULL ? ftk_dir_open(restore->environment.disk, named, &log)
+                       : ftk_dir_open_in(dir, "rfl", &log);
+    if (rc == FTK_OK)
+        rc = rfl_is_in(log, &there);
+    if (rc == FTK_OK && there)
+        rc = FTK_FAIL(FTK_FOREIGN,
+                      "%.120s has a log, and a restored database begins its own: move that one "
+                      "away, or name another place",
+                      log->path);
+    ftk_dir_close(log);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* What an interrupted restore has left is taken over, with its space and its log. */
+static ftk_status
+place_check(const struct restore *restore)
+{
+    const uint64_t need = restore->report->database_bytes + ROOM_BYTES_MIN;
+    uint64_t free_bytes, total_bytes, left_bytes = 0;
+    struct ftk_file *left = NULL;
+    struct ftk_dir *dir = NULL;
+    struct ftk_identity data;
+    bool there;
+    ftk_status rc;
+
+    FTK_TRY(place_open(restore, &dir, &there));
+    rc = there ? ftk_dir_identify(dir, DATA_FILE, &data) : FTK_ANSWER(FTK_NOTFOUND, "it is new");
+    if (rc == FTK_OK)
+        rc = FTK_FAIL(FTK_EXISTS, "there is a database in %.200s", restore->path);
+    if (rc == FTK_NOTFOUND && there)
+        rc = ftk_file_open_in(dir, DATA_FILE_NEW, FTK_OPEN_READ_ONLY, &left);
+    if (rc == FTK_OK)
+        FTK_TRY(ftk_file_size(left, &left_bytes));
+    else if (rc == FTK_NOTFOUND)
+        FTK_TRY(log_place_check(restore, there ? dir : NULL));
+    else
+        goto out;
+    FTK_TRY(ftk_dir_space(dir, &free_bytes, &total_bytes));
+    if (need > left_bytes && need - left_bytes > free_bytes)
+        rc = FTK_FAIL(FTK_NOSPACE, "%.150s needs at least %llu bytes, and %llu are free",
+                      restore->path, (unsigned long long)need, (unsigned long long)free_bytes);
+out:
+    ftk_file_close(left);
+    ftk_dir_close(dir);
+    return rc;
+}
+
+static ftk_status
+view_open(struct restore *restore)
+{
+    const struct header *header = backup__chain_header(&restore->chain);
+    struct rfl_view_options view = {.disk = restore->environment.disk,
+                                    .archive_dir = restore->options.archive_dir,
+                                    .log_dir = restore->options.lost_rfl_dir,
+                                    .lsn_start = header->snapshot.lsn};
+
+    if (view.archive_dir == NULL && view.log_dir == NULL)
+        return FTK_OK;
+    if (header->flags & HEADER_EXTERNAL_LOG)
+        return FTK_FAIL(FTK_INVALID, "the backup is of a database that has no log of its own");
+    memcpy(view.identity, header->identity, sizeof(view.identity));
+    return rfl_view_open(&view, &restore->view);
+}
+
+static ftk_status
+plan(struct restore *restore, bool writes)
+{
+    kiln_restore_report *report = restore->report;
+    struct backup_chain *chain = &restore->chain;
+    const struct header *header;
+    ftk_status rc;
+
+    FTK_TRY(backup__chain_init(chain, restore->environment.disk, &restore->options));
+    header = backup__chain_header(chain);
+    report->first_txn_id = report->last_txn_id = report->txn_id = header->snapshot.id;
+    report->first_ns = report->last_ns = report->txn_ns = header->wall_ns;
+    report->database_bytes = header->pages_end * header->page_bytes;
+    if (restore->path != NULL && (chain->ins[0].manifest.flags & BACKUP_INCREMENTAL))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s is incremental: a full backup must come first",
+                         chain->ins[0].name));
+    if (restore->path != NULL)
+        FTK_TRY(place_check(restore));
+    FTK_TRY(view_open(restore));
+    FTK_TRY(backup__survey(chain, restore->view, !writes, report, &restore->lsn_end));
+    chain->total += writes ? report->log_bytes : 0;
+out:
+    return rc;
+}
+
+/* ---- the filling ----------------------------------------------------------------------------- */
+
+static ftk_status
+walked(void *context, const struct backup_batch *batch, uint64_t read_bytes)
+{
+    const struct backup_chain *chain = context;
+
+    (void)batch;
+    (void)read_bytes;
+    return backup__chain_progress(chain, chain->done);
+}
+
+static ftk_status
+fill_pages(void *context, kiln_db *db, struct header *header)
+{
+    struct restore *restore = context;
+    struct backup_chain *chain = &restore->chain;
+    const struct header *old = backup__chain_header(chain);
+    struct space_options map = {.file = db->data,
+                                .page_bytes = old->page_bytes,
+                                .salt = db->salt,
+                                .pages_end = old->pages_end,
+                                .checkpoint = 1};
+    struct backup_walk_options walk = {.file = db->data,
+                                       .aio_kind = db->aio_kind,
+                                       .header = header,
+                                       .found = walked,
+                                       .context = chain};
+    ftk_status rc;
+
+    FTK_ASSERT(header->page_bytes == old->page_bytes);
+    header->checkpoint = map.checkpoint;
+    header->snapshot = old->snapshot;
+    header->pages_end = old->pages_end;
+    header->wall_ns = old->wall_ns;
+    header->flags |= db_header_flags(db);
+    FTK_TRY(ftk_file_allocate(db->data, 0, restore->report->database_bytes));
+    FTK_TRY(backup__chain_read(chain, db));
+    walk.live = chain->live;
+    if (restore->options.count > 1) /* do the pages of several backups fit each other? */
+        FTK_TRY(backup__walk(&walk));
+    FTK_TRY(space_map_make(&map, chain->live, &header->map_hash));
+    rc = header_write(db->data, header);
+out:
+    return rc;
+}
+
+static int
+replay_progress(void *context, uint64_t done, uint64_t total)
+{
+    const struct backup_chain *chain = context;
+
+    (void)total;
+    return backup__chain_progress(chain, chain->done + done) != FTK_OK;
+}
+
+static ftk_status
+fill_replay(void *context, kiln_db *db)
+{
+    struct restore *restore = context;
+    ftk_status rc;
+
+    if (restore->report->commits == 0)
+        return FTK_OK;
+    db->restored_log = rfl_view_log(restore->view, restore->lsn_end);
+    rc = recovery_run(db);
+    db->restored_log = NULL;
+    FTK_ASSERT(rc != FTK_OK || db->newest.lsn == restore->lsn_end);
+    return rc;
+}
+
+/* Positions were those of the old log until now; the new one begins at 0. */
+static ftk_status
+fill_end(void *context, kiln_db *db)
+{
+    struct header header;
+    bool whole;
+    ftk_status rc = header_read(db->data, &header, &whole);
+
+    (void)context;
+    if (rc != FTK_OK)
+        return rc;
+    header.snapshot.lsn = 0;
+    return header_write(db->data, &header);
+}
+
+static ftk_status
+database_make(struct restore *restore)
+{
+    const struct header *old = backup__chain_header(&restore->chain);
+    struct db_filling filling = {
+        .pages = fill_pages, .replay = fill_replay, .end = fill_end, .context = restore};
+    struct db_environment environment = restore->environment;
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_db *db;
+    ftk_status rc;
+
+    environment.filling = &filling;
+    options.flags = KILN_CREATE | KILN_EXCLUSIVE | KILN_NO_WARM | KILN_NO_COMPACT |
+                    (old->flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0u);
+    options.page_bytes = old->page_bytes;
+    options.rfl_dir = restore->options.rfl_dir;
+    options.checkpoint_ms = UINT32_MAX;
+    options.progress = replay_progress;
+    options.progress_context = &restore->chain;
+    rc = db_open(restore->path, &options, &environment, &db);
+    if (rc == FTK_OK) /* it is whole and durable, however the close ends */
+        (void)db_close(db);
+    return rc;
+}
+
+/* ---- the calls ------------------------------------------------------------------------------- */
+
+ftk_status
+backup_restore(const char *path, const kiln_restore_options *options,
+               const struct db_environment *environment, kiln_restore_report *report_out)
+{
+    struct restore restore = {.path = path, .report = report_out};
+    bool writes;
+    ftk_status rc;
+
+    kiln_restore_report_init(report_out);
+    if (environment != NULL)
+        restore.environment = *environment;
+    if (restore.environment.disk == NULL)
+        restore.environment.disk = ftk_disk_native();
+    FTK_TRY(options_take(&restore.options, options));
+    writes = path != NULL && !(restore.options.flags & KILN_RESTORE_DRY_RUN);
+    FTK_TRY(plan(&restore, writes));
+    FTK_TRY(writes ? database_make(&restore) : backup__chain_read(&restore.chain, NULL));
+    (void)backup__chain_progress(&restore.chain, restore.chain.total);
+out:
+    report_out->saved_bytes = restore.chain.saved_bytes;
+    rfl_view_close(restore.view);
+    backup__chain_release(&restore.chain);
+    return rc;
+}
+
+static ftk_status
+restore_reported(const char *path, const kiln_restore_options *options,
+                 kiln_restore_report *report_inout)
+{
+    kiln_restore_report report;
+    ftk_status rc = backup__struct_check(report_inout, "kiln_restore_report");
+
+    if (rc != FTK_OK)
+        return rc;
+    rc = backup_restore(path, options, NULL, &report);
+    backup__struct_give(report_inout, &report, sizeof(report));
+    return rc;
+}
+
+kiln_status
+kiln_restore(const char *path, const kiln_restore_options *options,
+             kiln_restore_report *report_inout)
+{
+    if (path == NULL || *path == 0)
+        return FTK_FAIL(FTK_INVALID, "no path");
+    return restore_reported(path, options, report_inout);
+}
+
+kiln_status
+kiln_backup_verify(const kiln_restore_options *options, kiln_restore_report *report_inout)
+{
+    return restore_reported(NULL, options, report_inout);
+}

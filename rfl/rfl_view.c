@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * rfl/rfl_view.c -- see rfl/rfl_view.h.
+ *
+ * 1. The view has the segments that follow each other without a gap from lsn_start on.  Of one that
+ *    both directories have it takes the archive's, whose bytes are final.
+ * 2. A segment of the archive was full, so a chain that breaks inside one is damage.  In the log's
+ *    own directory the end is told from damage as an open does it (README.md, invariant 2).
+ */
+#include "rfl/rfl_view.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "ftk/buffer.h"
+#include "ftk/mem.h"
+#include "rfl/rfl_internal.h"
+
+struct rfl_view {
+    struct rfl_log *log;
+    struct ftk_dir *archive, *own;
+    uint64_t lsn_start;
+    uint64_t number_behind; /* of the first segment behind a gap; 0: there is no gap */
+};
+
+struct listing {
+    struct rfl_view *view;
+    const struct ftk_dir *dir;
+    struct ftk_buffer found; /* of struct found */
+    uint64_t ours, others;   /* segments in the directory */
+};
+
+struct found {
+    struct rfl__segment *segment;
+    bool archived;
+};
+
+static ftk_status
+header_of(struct ftk_file *file, struct rfl__segment_header *header_out)
+{
+    uint8_t bytes[RFL_SEGMENT_HEADER_USED];
+    uint64_t size;
+    ftk_status rc;
+
+    FTK_TRY(ftk_file_size(file, &size));
+    if (size > sizeof(bytes))
+        size = sizeof(bytes);
+    if (size > 0)
+        FTK_TRY(ftk_file_read(file, bytes, (size_t)size, 0));
+    rc = rfl__segment_decode(bytes, (size_t)size, NULL, file->path, header_out);
+out:
+    return rc;
+}
+
+ftk_status
+rfl_archive_name(struct ftk_file *segment, char name_out[RFL_ARCHIVE_NAME_BYTES])
+{
+    struct rfl__segment_header header;
+    ftk_status rc = header_of(segment, &header);
+
+    if (rc != FTK_OK)
+        return rc;
+    for (size_t i = 0; i < sizeof(header.identity); i++)
+        snprintf(name_out + 2 * i, 3, "%02x", header.identity[i]);
+    snprintf(name_out + 32, RFL_ARCHIVE_NAME_BYTES - 32, "-%016" PRIx64 RFL_SEGMENT_SUFFIX,
+             header.number);
+    return FTK_OK;
+}
+
+static ftk_status
+segment_note(struct listing *listing, struct ftk_file *file,
+             const struct rfl__segment_header *header)
+{
+    struct found found = {.archived = listing->dir == listing->view->archive};
+    struct rfl__segment *segment = NULL;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&segment));
+    segment->dir = listing->dir;
+    segment->number = header->number;
+    segment->lsn_begin = header->lsn_begin;
+    segment->lsn_records = header->lsn_records;
+    segment->lsn_end = header->lsn_begin + header->segment_bytes - RFL_BLOCK;
+    FTK_TRY(ftk_file_size(file, &segment->bytes));
+    FTK_TRY(ftk_strdup(file->path, &segment->path));
+    found.segment = segment;
+    ftk_buffer_add(&listing->found, &found, sizeof(found));
+    FTK_TRY(ftk_buffer_status(&listing->found));
+    segment = NULL;
+out:
+    rfl__segment_free(segment);
+    return rc;
+}
+
+static ftk_status
+name_look(void *context, const char *name)
+{
+    const size_t size = strlen(name), suffix_size = strlen(RFL_SEGMENT_SUFFIX);
+    struct listing *listing = context;
+    struct rfl__segment_header header;
+    struct ftk_file *file = NULL;
+    ftk_status rc;
+
+    if (size <= suffix_size || strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) != 0)
+        return FTK_OK;
+    FTK_TRY(ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY, &file));
+    FTK_TRY(header_of(file, &header));
+    if (memcmp(header.identity, listing->view->log->identity, sizeof(header.identity)) != 0) {
+        listing->others++;
+        goto out;
+    }
+    listing->ours++;
+    if (header.lsn_begin + header.segment_bytes - RFL_BLOCK > listing->view->lsn_start)
+        rc = segment_note(listing, file, &header);
+out:
+    ftk_file_close(file);
+    return rc;
+}
+
+static ftk_status
+dir_look(struct listing *listing, const char *path, struct ftk_dir **dir_out)
+{
+    ftk_status rc;
+
+    if (path == NULL)
+        return FTK_OK;
+    FTK_TRY(ftk_dir_open(listing->view->log->disk, path, dir_out));
+    listing->dir = *dir_out;
+    listing->ours = listing->others = 0;
+    FTK_TRY(ftk_dir_list(*dir_out, name_look, listing));
+    if (listing->ours == 0 && listing->others > 0)
+        rc = FTK_FAIL(FTK_FOREIGN, "%s has log segments of other databases only", path);
+out:
+    return rc;
+}
+
+static int
+found_compare(const void *left, const void *right)
+{
+    const struct found *a = left, *b = right;
+
+    if (a->segment->lsn_begin != b->segment->lsn_begin)
+        return a->segment->lsn_begin < b->segment->lsn_begin ? -1 : 1;
+    return (int)b->archived - (int)a->archived;
+}
+
+/* Rule 1.  Each segment is moved into the log or freed. */
+static void
+segments_join(struct rfl_view *view, struct found *found, size_t count)
+{
+    struct rfl_log *log = view->log;
+
+    if (count > 0)
+        qsort(found, count, sizeof(*found), found_compare);
+    for (size_t i = 0; i < count; i++) {
+        struct rfl__segment *segment = found[i].segment;
+        bool again = log->last != NULL && segment->lsn_begin == log->last->lsn_begin;
+        bool follows = log->last != NULL ? segment->lsn_records == log->last->lsn_end
+                                         : segment->lsn_records <= view->lsn_start;
+        if (!again && !follows && view->number_behind == 0)
+            view->number_behind = segment->number;
+        if (again || view->number_behind != 0) {
+            rfl__segment_free(segment);
+            continue;
+        }
+        *(log->last != NULL ? &log->last->next : &log->oldest) = segment;
+        log->last = segment;
+    }
+}
+
+ftk_status
+rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out)
+{
+    struct rfl_options log = {.disk = options->disk, .read_only = true};
+    struct listing listing = {0};
+    struct rfl_view *view = NULL;
+    ftk_status rc;
+
+    *view_out = NULL;
+    FTK_ASSERT(options->archive_dir != NULL || options->log_dir != NULL);
+    log.dir = options->archive_dir != NULL ? options->archive_dir : options->log_dir;
+    memcpy(log.identity, options->identity, sizeof(log.identity));
+    FTK_TRY(FTK_NEW(&view));
+    FTK_TRY(rfl__log_new(&log, &view->log));
+    view->lsn_start = options->lsn_start;
+    listing.view = view;
+    rc = dir_look(&listing, options->archive_dir, &view->archive);
+    if (rc == FTK_OK)
+        rc = dir_look(&listing, options->log_dir, &view->own);
+    segments_join(view, (struct found *)(void *)listing.found.bytes,
+                  listing.found.size / sizeof(struct found));
+    if (rc != FTK_OK)
+        goto out;
+    *view_out = view;
+    view = NULL;
+out:
+    ftk_buffer_release(&listing.found);
+    rfl_view_close(view);
+    return rc;
+}
+
+void
+rfl_view_close(struct rfl_view *view)
+{
+    if (view == NULL)
+        return;
+    rfl__log_free(view->log);
+    ftk_dir_close(view->archive);
+    ftk_dir_close(view->own);
+    ftk_free(view);
+}
+
+static ftk_status
+enter(struct rfl__scan *scan, struct rfl__segment *segment, uint64_t lsn)
+{
+    if (segment->bytes < rfl__offset(segment, segment->lsn_end))
+        return FTK_FAIL(FTK_CORRUPT, "%s is cut: it has %" PRIu64 " bytes", segment->path,
+                        segment->bytes);
+    return rfl__scan_enter(scan, segment, lsn);
+}
+
+/* Rule 2: no record of the chain is where the scan is. */
+static ftk_status
+break_judge(const struct rfl_view *view, struct rfl__scan *scan)
+{
+    struct rfl__segment *broken = scan->segment;
+    uint64_t lsn = scan->lsn;
+    bool damaged = broken->dir == view->archive || view->number_behind != 0;
+    ftk_status rc = FTK_OK;
+
+    for (struct rfl__segment *s = broken; s != NULL && !damaged; s = s->next) {
+        if (s != broken)
+            FTK_TRY(enter(scan, s, s->lsn_begin));
+        FTK_TRY(rfl__scan_claims(scan, lsn, UINT64_MAX, &damaged));
+    }
+    if (damaged)
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: damaged log record at offset %" PRIu64, broken->path,
+                      rfl__offset(broken, lsn));
+out:
+    return rc;
+}
+
+/* The last segment was read to its end, or there is none. */
+static ftk_status
+end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
+{
+    const struct rfl__segment *last = view->log->last;
+
+    if (last == NULL && view->number_behind != 0)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "the log has a gap: the segment with LSN %" PRIu64
+                        " is missing, and the next one that is there has number %016" PRIx64,
+                        view->lsn_start, view->number_behind);
+    if (last != NULL && (view->number_behind != 0 || (last->dir == view->own && scan->filled)))
+        return FTK_FAIL(FTK_CORRUPT, "the log has a gap: segment %016" PRIx64 " is missing",
+                        last->number + 1);
+    return FTK_OK;
+}
+
+ftk_status
+rfl_view_follow(struct rfl_view *view,
+                ftk_status (*each)(void *context, const struct rfl_record *record), void *context)
+{
+    struct rfl__segment *segment = view->log->oldest;
+    struct rfl__scan scan;
+    ftk_status rc;
+
+    FTK_TRY(rfl__scan_init(&scan, view->log));
+    if (segment != NULL)
+        FTK_TRY(enter(&scan, segment, view->lsn_start));
+    while (segment != NULL) {
+        struct rfl__record_header header;
+        enum rfl__verdict verdict;
+        const uint8_t *body;
+        FTK_TRY(rfl__scan_next(&scan, &verdict, &header, &body));
+        if (verdict == RFL__BAD) {
+            rc = break_judge(view, &scan);
+            goto out;
+        }
+        if (verdict == RFL__GOOD && header.kind != 0) {
+            struct rfl_record record = rfl__scan_record(&scan, &header, body);
+            FTK_TRY(each(context, &record));
+        }
+        if (verdict == RFL__MORE && (segment = segment->next) != NULL)
+            FTK_TRY(enter(&scan, segment, segment->lsn_records));
+    }
+    rc = end_judge(view, &scan);
+out:
+    rfl__scan_release(&scan);
+    return rc;
+}
+
+struct rfl_log *
+rfl_view_log(struct rfl_view *view, uint64_t lsn_end)
+{
+    struct rfl_log *log = view->log;
+
+    FTK_ASSERT(lsn_end > view->lsn_start && lsn_end <= log->last->lsn_end);
+    log->lsn_end = lsn_end;
+    log->lsn_written = lsn_end;
+    log->lsn_durable = lsn_end;
+    return log;
+}

@@ -1,0 +1,52 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The kiln command: backup, backup info, backup verify and restore.
+set -u
+. "$KILN_SRC/tests/unit/utils_testing.sh"
+
+# same DIR -- it has what db has
+same() {
+    cmp -s <("$kiln" dump db c) <("$kiln" dump "$1" c) || fault "$1 is not what db is"
+    run 0 check "$1"
+}
+
+seq 1 20000 | sed 's/.*/key&\tvalue &/' | "$kiln" load db c --create >/dev/null
+run 0 backup db full --compress --threads 2 --rate 1g --progress
+says out.txt "full backup of database"
+run 1 backup db full
+says err.txt EXISTS
+run 2 backup db x --level 10
+run 0 put db c late comer
+head -c 4160 full >manifest
+"$kiln" backup db - --since manifest >more || fault "a backup to standard output"
+[ "$(wc -c <more)" -lt 40000 ] || fault "the incremental backup is large"
+run 0 backup info more --json
+says out.txt '"compressed": false'
+txn=$(python3 -c 'import json; print(json.load(open("out.txt"))["txn_id"])')
+time=$(python3 -c 'import json; print(json.load(open("out.txt"))["time"])')
+
+run 0 backup verify full more
+says out.txt "verified: transaction $txn"
+run 1 backup verify manifest
+says err.txt "is cut"
+run 1 backup verify more full
+run 1 backup info db/data.kdb
+says err.txt FOREIGN
+
+run 0 restore new full more --dry-run
+[ -e new ] && fault "a dry run has made something"
+run 1 restore db full
+says err.txt "there is a database in db"
+run 2 restore new full --to-time yesterday
+run 2 restore new full --to-time "$time" --to-txn 1
+run 2 restore new - -
+run 1 restore new full more --to-time 2001-01-01
+says err.txt "take an earlier one"
+says out.txt "backups:  transaction $txn at $time"
+run 0 restore new full more --to-txn "$txn" --json
+says out.txt '"ok": true'
+same new
+"$kiln" restore piped <(cat full) - <more >/dev/null || fault "a restore from pipes"
+same piped
+
+[ "$faults" -eq 0 ]
