@@ -247,7 +247,7 @@ character_read(struct utils_csv *csv, FILE *in)
     if (c == '\n') {
         csv->line++;
         csv->column = 0;
-    } else if ((c & 0xc0) != 0x80) {
+    } else if (c != EOF && (c & 0xc0) != 0x80) {
         csv->column++;
     }
     return c;

@@ -143,6 +143,17 @@ says err.txt NOSPACE
 "$kiln" export db >/dev/full 2>err.txt && fault "an export to a full disk succeeds"
 says err.txt 'cannot be written'
 
+"$kiln" import copy <. 2>err.txt && fault "an import that cannot be read succeeds"
+says err.txt 'cannot be read'
+"$kiln" record load db empty <. 2>err.txt && fault "a load that cannot be read succeeds"
+
+# ---- a stream of version 1, which every later version must read
+cp "$KILN_SRC/tests/fuzz/corpus/export/whole" in.txt
+run 0 import golden --create
+run 0 record get golden c 301
+says out.txt '"y":{"$bytes":"00ff"}},{"t":[{"$datetime":"1970-01-01T00:00:00Z"},'
+says out.txt '"d":{"$double":"NaN:7ff0000000000001"},"s":"new"}]}'
+
 # ---- builds in the background, renames, drops
 run 0 index define db late people born:required --background
 run 1 index wait db late
