@@ -257,9 +257,9 @@ pair_find(const char *first, const char *second)
 }
 
 /*
- * Make one argument of the two words of a command such as "cluster status".  Where the first word is
- * a command by itself, a second one that makes no pair is its argument.  Where it is not and stands
- * alone, help is all that is asked for.  Returns the number of arguments that are left.
+ * Make one argument of the two words of a command such as "cluster status".  Where the first word
+ * is a command by itself, a second one that makes no pair is its argument.  Where it is not and
+ * stands alone, help is all that is asked for.  Returns the number of arguments that are left.
  */
 static int
 pair_join(int argc, char **argv)

@@ -221,7 +221,8 @@ container_write(struct export *export, kiln_container container)
         number_write(export, info.version_gone);
     FTK_TRY(items_write(export));
     for (; (rc = kiln_record_cursor_next(cursor, &id, export->record)) == FTK_OK; before = id) {
-        FTK_ASSERT(id > before);
+        if (id <= before)
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "container '%s': its ids do not ascend", info.name));
         number_write(export, id - before);
         if (versions)
             number_write(export, kiln_record_version(export->record));

@@ -18,8 +18,8 @@
 /* All that the transaction sees.  After an error the stream has no end mark. */
 ftk_status utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress);
 /*
- * Add what the stream holds.  FTK_OK only when all of it was read and found whole; after an error the
- * caller aborts the transaction.  *count_out: pairs and records.
+ * Add what the stream holds.  FTK_OK only when all of it was read and found whole; after an error
+ * the caller aborts the transaction.  *count_out: pairs and records.
  * errors: FTK_EXISTS (a collection or container of the stream is there, or a field or an index with
  * another meaning), those of kiln_frames.h, and those of a change.
  */

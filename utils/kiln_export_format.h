@@ -34,7 +34,7 @@
  *                     defaults; for each record: varint its id minus that of the record before (or
  *                     minus 0), varint its version if they are kept, items; varint 0
  *      4 index        string name, varint container (0: all), varint flags (1 unique), varint state
- *                     (0 ready, 1 to be built in the background, 2 so, and suspended), varint number
+ *                     (0 ready, 1 to be built in the background, 2 suspended), varint number
  *                     of parts; for each: varint flags (1 descending, 2 required), varint length of
  *                     the path, so many varint fields, varint field
  *

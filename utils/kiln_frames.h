@@ -2,9 +2,9 @@
 /*
  * utils/kiln_frames.h -- bytes written and read through the frames of kiln_export_format.h.
  *
- * A reader gives out no byte before the checksum of its frame has been found right, and takes memory
- * only for bytes that have come.  Both sides remember their first error in `status` and do nothing
- * after it (numbers that are read are 0), so a caller makes a row of calls and asks once.
+ * A reader gives out no byte before the checksum of its frame has been found right, and takes
+ * memory only for bytes that have come.  Both sides remember their first error in `status` and do
+ * nothing after it (numbers that are read are 0), so a caller makes a row of calls and asks once.
  */
 #ifndef UTILS_KILN_FRAMES_H
 #define UTILS_KILN_FRAMES_H
@@ -40,7 +40,8 @@ void utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size
 uint64_t utils_frames_read_number(struct utils_frames *frames, uint64_t max);
 /* So many bytes in one piece, borrowed until the next call; after an error none. */
 kiln_slice utils_frames_read_slice(struct utils_frames *frames, size_t size);
-/* What was read is not as the format says, unless there was an error before.  Returns the status. */
+/* What was read is not as the format says, unless there was an error before.  Returns the
+ * status. */
 ftk_status utils_frames_malformed(struct utils_frames *frames, const char *what);
 /* The end mark comes next, and nothing behind it.  Returns the status. */
 ftk_status utils_frames_read_end(struct utils_frames *frames);

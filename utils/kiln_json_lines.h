@@ -3,9 +3,9 @@
  * utils/kiln_json_lines.h -- the lines of a file of JSON, parsed ahead on other threads.
  *
  * Parsing is two thirds of the work of a load, and needs no database.  The caller's thread reads
- * the lines in chunks; each chunk is parsed by a thread that is started for it and joined before its
- * lines are given out, in their order.  So a chunk belongs to one thread at a time, and there is
- * neither a lock nor a word that two threads share.  Where no thread can be started, nothing is
+ * the lines in chunks; each chunk is parsed by a thread that is started for it and joined before
+ * its lines are given out, in their order.  So a chunk belongs to one thread at a time, and there
+ * is neither a lock nor a word that two threads share.  Where no thread can be started, nothing is
  * parsed ahead.
  */
 #ifndef UTILS_KILN_JSON_LINES_H

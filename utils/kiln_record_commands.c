@@ -129,7 +129,8 @@ out:
     return rc;
 }
 
-/* The records that the arguments name: each is read and given to `write`, or deleted without one. */
+/* The records that the arguments name: each is read and given to `write`, or deleted without
+ * one. */
 static ftk_status
 ids_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t id))
 {

@@ -284,8 +284,7 @@ cell_read(struct utils_csv *csv, FILE *in, struct cell *cell, int *next_out)
     *cell = (struct cell){csv->text.size, 0, false, csv->line + 1, csv->column + 1};
     for (c = character_read(csv, in); c != EOF && c != '\n' && c != (uint8_t)csv->separator;) {
         if (c == '\r' && (c = character_read(csv, in)) != '\n')
-            FTK_TRY(
-                FTK_FAIL(FTK_INVALID, "a carriage return that ends no line needs quotation marks"));
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "a CR in a cell needs quotation marks"));
         if (c == '\n')
             break;
         if (cell->given)

@@ -18,8 +18,8 @@
 json_t *utils_item_to_json(const kiln_item *item);
 /* A number, or from 2^53 on a string. */
 json_t *utils_id_to_json(uint64_t id);
-/* The object of a record, with "$id" and its "$version" unless id is 0.  owner: the caller's.  errors: FTK_NOMEM,
- * FTK_NOTFOUND (a field that the dictionary does not know). */
+/* The object of a record, with "$id" and its "$version" unless id is 0.  owner: the caller's.
+ * errors: FTK_NOMEM, FTK_NOTFOUND (a field that the dictionary does not know). */
 ftk_status utils_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id,
                                 json_t **object_out);
 /* The same of the group that the walk has just given; the walk goes on behind it. */
@@ -63,8 +63,8 @@ json_t *utils_json_parse(const char *text, size_t size, json_error_t *error);
 ftk_status utils_record_from_parsed(struct utils_reader *reader, json_t *parsed, const char *text,
                                     size_t size);
 
-/* Names such as "$id" have a meaning of their own; a field that is called so, or so with more dollar
- * signs, is written with one more.  key: room for KILN_NAME_MAX + 2 bytes. */
+/* Names such as "$id" have a meaning of their own; a field that is called so, or so with more
+ * dollar signs, is written with one more.  key: room for KILN_NAME_MAX + 2 bytes. */
 #define UTILS_KEY_ID "$id"
 ftk_status utils_field_key(kiln_txn *txn, kiln_field field, char *key);
 /* The field's name in a key; NULL: the key has a meaning of its own. */

@@ -14,8 +14,8 @@
 
 void utils_write_escaped(FILE *out, const void *data, size_t size);
 void utils_write_hex(FILE *out, const void *data, size_t size);
-/* The same into memory, with room for UTILS_ESCAPED_MAX or 2 characters a byte; they return how many
- * characters it has become.  No zero byte follows. */
+/* The same into memory, with room for UTILS_ESCAPED_MAX or 2 characters a byte; they return how
+ * many characters it has become.  No zero byte follows. */
 enum { UTILS_ESCAPED_MAX = 4 };
 size_t utils_put_escaped(char *text, const void *data, size_t size);
 size_t utils_put_hex(char *text, const void *data, size_t size);

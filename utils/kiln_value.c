@@ -130,7 +130,7 @@ utils_value_write(struct ftk_buffer *out, const kiln_item *item)
     }
 }
 
-/* ---- read: texts are terminated here, and hold no other zero byte ----------------------------- */
+/* ---- read: texts are terminated here, and hold no other zero byte ---------------------------- */
 
 #define DIGITS "0123456789"
 
@@ -175,7 +175,8 @@ bool_read(const char *text, int64_t *truth_out)
     return *truth_out || strcasecmp(text, "false") == 0 || strcmp(text, "0") == 0;
 }
 
-/* One of the characters `before`, unless that is NULL, then so many digits that are at most `max`. */
+/* One of the characters `before`, unless that is NULL, then so many digits that are at most
+ * `max`. */
 static bool
 part_read(const char **at, const char *before, size_t digits, int max, int *number_out)
 {

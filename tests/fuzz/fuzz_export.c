@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/fuzz/fuzz_export.c -- the stream of kiln import: any bytes are refused, or become a database
- * whose export comes back as it was.  The input is tried as it is, and as the payload of frames with
- * right checksums.
+ * tests/fuzz/fuzz_export.c -- the stream of kiln import: any bytes are refused, or become a
+ * database whose export comes back as it was.  The input is tried as it is, and as the payload of
+ * frames with right checksums.
  */
 #include "tests/support/transfer_testing.h"
 #include "utils/kiln_frames.h"

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/support/transfer_testing.h -- what tests and fuzz targets of JSON, CSV and exports share. */
+/* tests/support/transfer_testing.h -- what the tests of JSON, CSV and exports share. */
 #ifndef TESTS_SUPPORT_TRANSFER_TESTING_H
 #define TESTS_SUPPORT_TRANSFER_TESTING_H
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "ftk/checksum.h"
 #include "utils/kiln_export.h"
@@ -70,13 +69,11 @@ transfer_import(kiln_txn *txn, const void *bytes, size_t size)
 /* ---- for fuzz targets ------------------------------------------------------------------------ */
 
 static kiln_db *transfer_db;
-static char transfer_path[4096];
 
 static inline void
-transfer_db_remove(void)
+transfer_db_close(void)
 {
-    FTK_ASSERT(kiln_close(transfer_db) == KILN_OK && kiln_remove(transfer_path, NULL) == KILN_OK);
-    rmdir(transfer_path);
+    FTK_ASSERT(kiln_close(transfer_db) == KILN_OK);
 }
 
 /* A write transaction of an empty database, to be aborted. */
@@ -87,12 +84,9 @@ transfer_fuzz_begin(void)
     kiln_txn *txn;
 
     if (transfer_db == NULL) {
-        snprintf(transfer_path, sizeof(transfer_path), "%s/kiln-fuzz-XXXXXX",
-                 getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
-        options.flags = KILN_CREATE | KILN_NO_DIRECT_IO | KILN_MANUAL_TASKS;
-        FTK_ASSERT(mkdtemp(transfer_path) != NULL);
-        FTK_ASSERT(kiln_open(transfer_path, &options, &transfer_db) == KILN_OK);
-        atexit(transfer_db_remove);
+        options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+        FTK_ASSERT(kiln_open("fuzz", &options, &transfer_db) == KILN_OK);
+        atexit(transfer_db_close);
     }
     FTK_ASSERT(kiln_txn_begin(transfer_db, KILN_WRITE, &txn) == KILN_OK);
     return txn;

@@ -98,7 +98,7 @@ refused 'line 3, column 4: cell 2: "z" is not a whole number' 'a,n\n"\né",z\n' 
 refused 'line 2, column 3: the quotation mark that begins here' 'n,a\n1,"x\n\n' csv.db c --csv
 refused 'line 2, column 5: the row has 3 cells' 'n,a\n1,x,y\n' csv.db c --csv
 refused 'goes on behind its closing' 'a\n"x"y\n' csv.db c --csv
-refused 'carriage return' 'a\nx\ry\n' csv.db c --csv
+refused 'a CR in a cell' 'a\nx\ry\n' csv.db c --csv
 refused "line 1, column 3: field 'n' is of type int, not text" 'a,n:text\n' csv.db c --csv
 refused 'UTF-8' 'a\n\xff\n' csv.db c --csv
 refused 'names the columns is missing' '' csv.db c --csv

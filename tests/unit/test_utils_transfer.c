@@ -511,7 +511,7 @@ refused_memory_is_an_error_of_export_and_import(void)
     exported_end(&exported);
 }
 
-/* ---- JSON without memory ---------------------------------------------------------------------- */
+/* ---- JSON without memory --------------------------------------------------------------------- */
 
 static void *
 json_alloc(size_t size)
