@@ -3,7 +3,6 @@
 #include "ftk/text.h"
 
 #include <stdint.h>
-#include <string.h>
 
 size_t
 ftk_utf8_bytes(const char *text)
@@ -23,31 +22,5 @@ ftk_utf8_bytes(const char *text)
     if ((bytes == 3 && (code < 0x800 || (code >= 0xd800 && code < 0xe000))) ||
         (bytes == 4 && (code < 0x10000 || code > 0x10ffff)))
         return 0;
-    return bytes;
-}
-
-size_t
-ftk_json_character(const char *text, char piece[FTK_JSON_CHARACTER_BYTES], size_t *bytes_out)
-{
-    static const char digits[] = "0123456789abcdef";
-    size_t bytes = ftk_utf8_bytes(text);
-    uint8_t byte = (uint8_t)*text;
-
-    if (bytes == 0) {
-        memcpy(piece, "\\ufffd", *bytes_out = 6);
-        return 1;
-    }
-    if (byte < 0x20 || byte == 0x7f) {
-        memcpy(piece, "\\u00", 4);
-        piece[4] = digits[byte >> 4];
-        piece[5] = digits[byte & 15];
-        *bytes_out = 6;
-        return 1;
-    }
-    *bytes_out = 0;
-    if (byte == '"' || byte == '\\')
-        piece[(*bytes_out)++] = '\\';
-    memcpy(piece + *bytes_out, text, bytes);
-    *bytes_out += bytes;
     return bytes;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/json.h"
 #include "ftk/text.h"
 #include "tests/support/test.h"
 
@@ -44,9 +45,9 @@ json_has_no_byte_that_is_not_utf8(void)
     FILE *out = open_memstream(&text, &size);
 
     REQUIRE(out != NULL);
-    ftk_json_write(out, "caf\xe9 caf\xc3\xa9 \"\\\n\x7f \xe2\x82");
+    CHECK(ftk_json_print(out, ftk_json_text("caf\xe9 caf\xc3\xa9 \"\n \xe2\x82"), JSON_ENCODE_ANY));
     fclose(out);
-    CHECK_STR(text, "\"caf\\ufffd caf\xc3\xa9 \\\"\\\\\\u000a\\u007f \\ufffd\\ufffd\"");
+    CHECK_STR(text, "\"caf\xef\xbf\xbd caf\xc3\xa9 \\\"\\n \xef\xbf\xbd\xef\xbf\xbd\"\n");
     free(text);
 }
 
