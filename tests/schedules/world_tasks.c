@@ -8,11 +8,11 @@
  * with nobody's help, or the database is closed under them and they end behind the next open.
  */
 #include "engine/db/open.h"
-#include "ftk/clock.h"
+#include "engine/txn/db_state.h"
 #include "tests/schedules/schedule_world.h"
 #include "tests/support/schema_model.h"
 
-enum { SEED = 5, IDS = 6, CHANGES = 4, STAND_STEPS = 600, LOOKS_MAX = 20000 };
+enum { SEED = 5, IDS = 6, CHANGES = 4, STAND_STEPS = 600 };
 
 /* Databases behind so many commits: before the definitions, in the builds, before the drops. */
 static const struct {
@@ -58,10 +58,11 @@ prepare(struct simdisk *disk)
 static void
 tasks_end_by_themselves(kiln_db *db)
 {
-    for (int looks = 0; kiln_tasks_wait(db, 0) == KILN_TIMEOUT; looks++) {
-        MUST(looks < LOOKS_MAX, "a task is forgotten");
-        ftk_clock_sleep_ns(100000);
-    }
+    ftk_mutex_lock(&db->worker.mutex);
+    while (db->worker.running)
+        ftk_cond_wait(&db->worker.changed, &db->worker.mutex);
+    ftk_mutex_unlock(&db->worker.mutex);
+    MUST(kiln_tasks_wait(db, 0) == KILN_OK, "a task is forgotten");
 }
 
 static void

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "ftk/clock.h"
@@ -114,14 +115,24 @@ drop(kiln_index index)
 
 struct rate {
     double per_second, seconds, longest_ms;
+    double cpu_us; /* of the writer's thread, for a change: other programs disturb it little */
 };
+
+static double
+cpu_us(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
+}
 
 /* For rate_seconds, or until the build has ended. */
 static struct rate
 write_on(bool moves, bool beside_build)
 {
     uint64_t start_ns = ftk_clock_ns(), commits = 0;
-    struct rate rate = {0};
+    struct rate rate = {.cpu_us = cpu_us()};
 
     while (beside_build ? commits % 64 != 0 || kiln_tasks_wait(db, 0) == KILN_TIMEOUT
                         : rate.seconds < rate_seconds) {
@@ -142,6 +153,7 @@ write_on(bool moves, bool beside_build)
             rate.longest_ms = (rate.seconds - before) * 1000;
     }
     rate.per_second = (double)(commits * TXN_CHANGES) / rate.seconds;
+    rate.cpu_us = (cpu_us() - rate.cpu_us) / (double)(commits * TXN_CHANGES);
     return rate;
 }
 
@@ -163,6 +175,8 @@ beside_writer(bool moves)
            before.per_second, during.per_second, behind.per_second);
     printf("  longest transaction: %.1f, %.1f, %.1f ms\n", before.longest_ms, during.longest_ms,
            behind.longest_ms);
+    printf("  its CPU time a change: %.2f, %.2f, %.2f us\n", before.cpu_us, during.cpu_us,
+           behind.cpu_us);
     printf("  it keeps %.0f %% of its rate with the index (asked: %d), %.0f %% of that without\n",
            100 * during.per_second / behind.per_second, ASKED_PERCENT,
            100 * during.per_second / before.per_second);
