@@ -200,11 +200,11 @@ giga_report_html(struct giga_run *run, struct giga_output *output)
 
 /* ---- where they go --------------------------------------------------------------------------- */
 
-/* data.kdb, a segment of a log, or the file "lock". */
+/* data.kdb, a segment of a log, the file "lock", or the status page. */
 static bool
 is_database_file(const char *path)
 {
-    static const char *const begins[] = {"kiln.kdb", "KILNRFL\n", "kilnnote"};
+    static const char *const begins[] = {"kiln.kdb", "KILNRFL\n", "kilnnote", "kilnstat"};
     char found[8] = "";
     FILE *in = fopen(path, "re");
     bool is = false;

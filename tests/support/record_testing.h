@@ -20,7 +20,7 @@ records_open(void)
     kiln_options options = KILN_OPTIONS_INIT;
     kiln_db *db = NULL;
 
-    options.flags = KILN_CREATE | KILN_NO_DIRECT_IO;
+    options.flags = KILN_CREATE | KILN_NO_DIRECT_IO | KILN_NO_MONITOR; /* the heap is counted */
     options.durability = KILN_LAZY;
     OK(kiln_open(test_path("db"), &options, &db));
     return db;

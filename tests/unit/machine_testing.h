@@ -48,7 +48,7 @@ rig_open(struct rig *rig, const char *path)
     kiln_options options = KILN_OPTIONS_INIT;
 
     *rig = (struct rig){.term = 1, .now_ms = RIG_START_MS};
-    options.flags = KILN_CREATE | KILN_EXTERNAL_LOG;
+    options.flags = KILN_CREATE | KILN_EXTERNAL_LOG | KILN_NO_MONITOR; /* the heap is counted */
     options.cache_bytes = 32 << 20;
     if (path != NULL) {
         MUST(kiln_open(path, &options, &rig->db));

@@ -74,7 +74,7 @@ files_look(const char *directory, uint8_t junk)
 
     REQUIRE(dir != NULL);
     while ((entry = readdir(dir)) != NULL) {
-        if (entry->d_name[0] == '.')
+        if (entry->d_name[0] == '.' || entry->d_type == DT_SOCK)
             continue;
         snprintf(path, sizeof path, "%s/%s", directory, entry->d_name);
         if (entry->d_type == DT_DIR)

@@ -88,7 +88,7 @@ db_open(struct world *world)
 {
     kiln_options options = KILN_OPTIONS_INIT;
 
-    options.flags = KILN_CREATE | KILN_EXTERNAL_LOG;
+    options.flags = KILN_CREATE | KILN_EXTERNAL_LOG | KILN_NO_MONITOR; /* the heap is counted */
     options.cache_bytes = 32 << 20;
     REQUIRE_OK(kiln_open(test_path("db"), &options, &world->db));
     REQUIRE_OK(store_kiln_open(world->db, &world->stores[ON_KILN]));

@@ -71,6 +71,8 @@ lacks err.txt .
 commit two 2
 run 0 list db
 says out.txt '^3'
+run 0 backup db beside.backup
+run 0 backup verify beside.backup
 run 0 check db
 says out.txt '^ok$'
 run 0 stat db c
