@@ -243,14 +243,16 @@ ftk_status
 task_drop_collection(struct records_txn *state, int kind, uint32_t number, kiln_coll coll)
 {
     struct task task = {.kind = (uint8_t)kind, .number = number};
+    bool later;
     ftk_status rc;
 
     FTK_ASSERT(task_freed_letter(kind) != 0);
     FTK_TRY(kiln_coll_count(state->txn, coll, &task.total));
-    if (task.total <= TASK_DROP_KEYS || extension_log_is_external(state->txn))
-        rc = extension_coll_drop(state->txn, coll);
-    else
+    later = task.total > TASK_DROP_KEYS && !extension_log_is_external(state->txn);
+    if (later)
         rc = task_add(state, &task);
+    if (!later || rc == FTK_NOSPACE) /* a drop needs no room, which is what it is to give */
+        rc = extension_coll_drop(state->txn, coll);
 out:
     return rc;
 }

@@ -119,6 +119,59 @@ each_allocation_and_read_is_refused_in_turn(void)
     simdisk_free(disk);
 }
 
+/* So many records are added, unless that fails. */
+static ftk_status
+rows_add(kiln_db *db, uint32_t count)
+{
+    kiln_record *record = NULL;
+    kiln_container container;
+    kiln_txn *txn = NULL;
+    kiln_field field;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &txn));
+    FTK_TRY(kiln_container_define(txn, "rows", &container));
+    FTK_TRY(kiln_field_define(txn, "text", KILN_TEXT, &field));
+    FTK_TRY(kiln_record_text(record, field, "some forty bytes that fill the disk, soon", 40));
+    while (count-- > 0)
+        FTK_TRY(kiln_record_add(txn, container, record, NULL));
+    rc = kiln_txn_commit(txn);
+    txn = NULL;
+out:
+    kiln_txn_abort(txn);
+    kiln_record_free(record);
+    return rc;
+}
+
+static void
+a_large_drop_makes_room_on_a_full_disk(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = sim_open(disk);
+    kiln_container container;
+    kiln_txn *txn;
+
+    REQUIRE_OK(rows_add(db, 70000));
+    simdisk_capacity(disk, simdisk_used(disk) + (1 << 20));
+    for (uint32_t count = 4096; count > 0; count /= 8) {
+        ftk_status rc;
+        while ((rc = rows_add(db, count)) == FTK_OK)
+            ;
+        REQUIRE_STATUS(rc, FTK_NOSPACE);
+    }
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_find(txn, "rows", &container));
+    REQUIRE_OK(kiln_container_drop(txn, container));
+    REQUIRE_OK(kiln_txn_commit(txn));
+    REQUIRE_OK(kiln_tasks_wait(db, UINT32_MAX));
+    REQUIRE_OK(kiln_checkpoint(db));
+    CHECK_OK(rows_add(db, 10000));
+    CHECK_OK(kiln_check(db, NULL));
+    REQUIRE_OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
 /* ---- power cuts ------------------------------------------------------------------------------ */
 
 struct cuts {
@@ -241,4 +294,5 @@ tasks_end_rightly_after_kills(void)
 
 TEST_MAIN("schema_crash", TEST(steps_and_commits_in_any_order_give_the_model),
           TEST(each_allocation_and_read_is_refused_in_turn),
-          TEST(tasks_end_rightly_after_a_power_cut), TEST(tasks_end_rightly_after_kills))
+          TEST(a_large_drop_makes_room_on_a_full_disk), TEST(tasks_end_rightly_after_a_power_cut),
+          TEST(tasks_end_rightly_after_kills))

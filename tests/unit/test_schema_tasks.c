@@ -383,6 +383,30 @@ a_writer_that_does_not_wait_is_not_refused_for_a_slice(void)
     records_close(scene.db);
 }
 
+static void
+the_thread_tries_again_after_a_shortage(void)
+{
+    struct scene scene = scene_new(0, 10 * PEOPLE);
+    struct db_worker *worker = &scene.db->worker;
+    kiln_status rc;
+    kiln_txn *txn;
+
+    build_begin(&scene, 0, 0);
+    txn = records_begin(scene.db, KILN_WRITE); /* the thread gets no further meanwhile */
+    ftk_fault_arm(FTK_FAULT_ALLOC, 1, UINT32_MAX);
+    kiln_txn_abort(txn);
+    ftk_mutex_lock(&worker->mutex);
+    while (worker->running && worker->errors < 2)
+        ftk_cond_wait(&worker->changed, &worker->mutex);
+    ftk_fault_disarm();
+    CHECK(!worker->running || worker->error.status == FTK_NOMEM);
+    ftk_mutex_unlock(&worker->mutex);
+    while ((rc = kiln_index_wait(scene.db, scene.index, WAIT_MS, NULL, NULL)) == KILN_NOMEM)
+        ; /* of a step that was under way */
+    OK(rc);
+    records_close(scene.db);
+}
+
 /* ---- drops ----------------------------------------------------------------------------------- */
 
 static void
@@ -562,6 +586,7 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(a_build_goes_on_by_itself_unless_the_open_is_read_only),
           TEST(a_close_that_is_refused_leaves_the_thread_at_work),
           TEST(a_writer_that_does_not_wait_is_not_refused_for_a_slice),
+          TEST(the_thread_tries_again_after_a_shortage),
           TEST(large_drops_are_gone_at_once_and_freed_in_slices),
           TEST(with_an_external_log_nothing_happens_behind_the_owner),
           TEST(renames_keep_numbers_and_free_the_old_names),

@@ -127,6 +127,12 @@ cpu_us(void)
     return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
 }
 
+static bool
+is_building(uint64_t commits)
+{
+    return commits % 64 != 0 || kiln_tasks_wait(db, 0) == KILN_TIMEOUT;
+}
+
 /* For rate_seconds, or until the build has ended. */
 static struct rate
 write_on(bool moves, bool beside_build)
@@ -134,8 +140,7 @@ write_on(bool moves, bool beside_build)
     uint64_t start_ns = ftk_clock_ns(), commits = 0;
     struct rate rate = {.cpu_us = cpu_us()};
 
-    while (beside_build ? commits % 64 != 0 || kiln_tasks_wait(db, 0) == KILN_TIMEOUT
-                        : rate.seconds < rate_seconds) {
+    while (beside_build ? is_building(commits) : rate.seconds < rate_seconds) {
         kiln_txn *txn = begin(KILN_WRITE);
         double before = rate.seconds;
 
