@@ -312,11 +312,11 @@ add_body(struct records_txn *state, const struct dict_container *container,
          struct record_gather *gather, uint64_t id, const struct kiln_record *record,
          uint64_t version)
 {
+    size_t bytes = record->body_bytes;
+    bool whole = bytes <= RECORDS_WHOLE_BYTES_MAX || !records_go_in_parts(state, container, record);
     ftk_status rc;
 
-    if (id > gather->high && (FTK_LIKELY(record->body_bytes <= RECORDS_WHOLE_BYTES_MAX) ||
-                              (record->body_bytes <= RECORDS_GATHER_BODY_MAX &&
-                               !records_go_in_parts(state, container, record)))) {
+    if (id > gather->high && whole && bytes <= RECORDS_GATHER_BODY_MAX) {
         rc = gather_add(state, gather, id, record, version);
     } else {
         rc = records_flush_container(state, container);
