@@ -187,6 +187,10 @@ records_write(struct records_txn *state, const struct dict_container *container,
 
     FTK_ASSERT(record == NULL ? old != NULL
                               : record->depth == 0 && (version != 0) == container->versions);
+    if (FTK_LIKELY(record != NULL && old != NULL && !old->in_parts && version == 0 &&
+                   record->body_bytes <= RECORDS_WHOLE_BYTES_MAX)) /* the usual update */
+        return records_value_write(state, container, id,
+                                   (kiln_slice){record->body, record->body_bytes}, KILN_PUT_UPDATE);
     if ((old != NULL && old->in_parts) ||
         (record != NULL && records_go_in_parts(state, container, record)))
         return records_statement(state, change, &writing);
