@@ -147,7 +147,9 @@ an_id_that_comes_again_has_a_new_version(void)
     begin();
     OK(kiln_container_keep_versions(the.txn, the.container, 0));
     id = person_add(the.txn, &the.people, "Ada", "King", 36);
-    OK(kiln_record_update(the.txn, the.container, id, person("Ada", "King", 37)));
+    OK(kiln_record_delete(the.txn, the.container, id));
+    OK(kiln_record_upsert(the.txn, the.container, id, person("Ada", "King", 37), NULL));
+    CHECK_EQ(version_of(id), 2);
     OK(kiln_record_delete(the.txn, the.container, id));
     reopen();
     CHECK_EQ(described().version_gone, 2);
