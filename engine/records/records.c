@@ -332,14 +332,16 @@ add_body(struct records_txn *state, const struct dict_container *container,
 
 ftk_status
 records_add(struct records_txn *state, const struct dict_container *container,
-            const struct kiln_record *record, uint64_t version, uint64_t *id_inout)
+            const struct kiln_record *record, const uint64_t *restored, uint64_t *id_inout)
 {
     struct record_gather *gather = &state->gathers[container->position];
     const struct index_plan *plan = dict_plan_of(state->dict, container);
-    uint64_t id = *id_inout;
+    uint64_t id = *id_inout, version = restored != NULL ? *restored : 0;
     ftk_status rc;
 
-    FTK_TRY(gather_begin(state, container));
+    FTK_TRY(gather_begin(state, container)); /* first: it may release state->record_new */
+    if (FTK_UNLIKELY(container->defaults.size > 0) && restored == NULL)
+        FTK_TRY(records_defaults_add(state, container, &record));
     FTK_TRY(index_scan(&state->scan, &state->dict->types, plan, record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
@@ -384,8 +386,7 @@ kiln_record_add(kiln_txn *txn, kiln_container container, const kiln_record *reco
     FTK_TRY(record_closed_check(record));
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(records_defaults_add(state, found, &record));
-    FTK_TRY(records_add(state, found, record, 0, id_inout != NULL ? id_inout : &id));
+    FTK_TRY(records_add(state, found, record, NULL, id_inout != NULL ? id_inout : &id));
 out:
     return extension_answer(txn, rc);
 }

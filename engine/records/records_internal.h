@@ -246,9 +246,11 @@ struct records_edits {
     const kiln_edit *edits;
     size_t count;
 };
-/* version 0: the next one.  Defaults are the caller's business (records_defaults_add). */
+/* restored NULL: it gets the defaults and the next version.  Else it gets no defaults, and this
+ * version unless that is 0. */
 ftk_status records_add(struct records_txn *state, const struct dict_container *container,
-                       const struct kiln_record *record, uint64_t version, uint64_t *id_inout);
+                       const struct kiln_record *record, const uint64_t *restored,
+                       uint64_t *id_inout);
 /* Before a record changes: its head into state->record_old.  version: the one that it must have, or
  * 0.  errors: FTK_NOTFOUND, FTK_CONFLICT, FTK_STATE ... */
 ftk_status records_old_read(struct records_txn *state, const struct dict_container *container,
@@ -278,17 +280,8 @@ ftk_status records_version_gone(struct records_txn *state, const struct dict_con
 ftk_status records_version_retire(struct records_txn *state, const struct dict_container *container,
                                   uint64_t version);
 /* *record_inout becomes state->record_new when it lacks one of the container's defaults. */
-ftk_status records_defaults_append(struct records_txn *state,
-                                   const struct dict_container *container,
-                                   const struct kiln_record **record_inout);
-static inline ftk_status
-records_defaults_add(struct records_txn *state, const struct dict_container *container,
-                     const struct kiln_record **record_inout)
-{
-    return FTK_LIKELY(container->defaults.size == 0)
-               ? FTK_OK
-               : records_defaults_append(state, container, record_inout);
-}
+ftk_status records_defaults_add(struct records_txn *state, const struct dict_container *container,
+                                const struct kiln_record **record_inout);
 /* In the drop of a container: its settings and its parts go. */
 ftk_status records_settings_drop(struct records_txn *state, const struct dict_container *container);
 

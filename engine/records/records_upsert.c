@@ -14,8 +14,7 @@ upsert(struct records_txn *state, const struct dict_container *container,
     uint64_t version;
 
     if (absent) {
-        FTK_TRY(records_defaults_add(state, container, &record));
-        FTK_TRY(records_add(state, container, record, 0, id_inout));
+        FTK_TRY(records_add(state, container, record, NULL, id_inout));
     } else {
         FTK_TRY(rc);
         FTK_TRY(records_version_next(container, state->record_old.stored.version, &version));
@@ -151,8 +150,8 @@ kiln_record_add_many(kiln_txn *txn, kiln_container container, const kiln_record 
         const struct kiln_record *record = records[done];
         uint64_t id = 0;
         FTK_TRY(record_closed_check(record));
-        FTK_TRY(records_defaults_add(state, found, &record));
-        FTK_TRY(records_add(state, found, record, 0, ids_inout != NULL ? &ids_inout[done] : &id));
+        FTK_TRY(
+            records_add(state, found, record, NULL, ids_inout != NULL ? &ids_inout[done] : &id));
     }
 out:
     if (done_out != NULL)
@@ -173,7 +172,7 @@ kiln_record_restore(kiln_txn *txn, kiln_container container, uint64_t id, const 
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     FTK_TRY(records_version_allowed(found, version));
-    rc = records_add(state, found, record, version, &id);
+    rc = records_add(state, found, record, &version, &id);
 out:
     return extension_answer(txn, rc);
 }

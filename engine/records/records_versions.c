@@ -219,8 +219,8 @@ out:
 }
 
 ftk_status
-records_defaults_append(struct records_txn *state, const struct dict_container *container,
-                        const struct kiln_record **record_inout)
+records_defaults_add(struct records_txn *state, const struct dict_container *container,
+                     const struct kiln_record **record_inout)
 {
     const struct kiln_record *given = *record_inout;
     struct kiln_record *defaults = &state->record_old, *full = &state->record_new;

@@ -251,6 +251,26 @@ defaults_apply_when_a_record_is_added(void)
     end();
 }
 
+/* An add that finds much gathered applies it, and gives back the transaction's buffers. */
+static void
+defaults_outlast_the_flush_that_an_add_begins_with(void)
+{
+    enum { BYTES = 30000, RECORDS = RECORDS_PENDING_BYTES_MAX / BYTES + 20 };
+
+    begin();
+    for (int c = 0; c < 2; c++) { /* the buffers of two containers are more than is kept */
+        OK(kiln_container_define(the.txn, c == 0 ? "one" : "two", &the.container));
+        OK(kiln_container_set_defaults(the.txn, the.container, person(NULL, NULL, 18)));
+        kiln_record_clear(the.record);
+        OK(kiln_record_text(the.record, the.people.last, model_pool(), BYTES));
+        for (int i = 0; i < RECORDS; i++)
+            OK(kiln_record_add(the.txn, the.container, the.record, NULL));
+        for (uint64_t id = 1; id <= RECORDS; id++)
+            REQUIRE_EQ(age_of(id), 18);
+    }
+    end();
+}
+
 static void
 wrong_defaults_are_refused(void)
 {
@@ -296,5 +316,6 @@ TEST_MAIN("record_versions", TEST(versions_cost_nothing_until_they_are_asked_for
           TEST(a_stale_version_changes_nothing), TEST(an_id_that_comes_again_has_a_new_version),
           TEST(an_upsert_finds_its_record_by_a_unique_index),
           TEST(many_are_added_up_to_the_first_that_fails),
-          TEST(defaults_apply_when_a_record_is_added), TEST(wrong_defaults_are_refused),
-          TEST(settings_without_memory_change_nothing))
+          TEST(defaults_apply_when_a_record_is_added),
+          TEST(defaults_outlast_the_flush_that_an_add_begins_with),
+          TEST(wrong_defaults_are_refused), TEST(settings_without_memory_change_nothing))
