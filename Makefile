@@ -393,6 +393,15 @@ shortages:
 	@KILN_SHORTAGE_SECONDS=$(SHORTAGE_SECONDS) $(RUN_ENV) KILN_TEST_TIMEOUT=86400 \
 	    tests/tidy/run_tests.sh $(BUILD)/tests/sim/test_engine_shortage_threads
 
+# So many seeded damages, shared among JOBS processes with seeds of their own.
+DAMAGES ?= 100000
+.PHONY: damages
+damages:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/tests/sim/test_damages
+	@seq $(JOBS) | KILN_DAMAGES=$$((($(DAMAGES) + $(JOBS) - 1) / $(JOBS))) KILN_TEST_TIMEOUT=86400 \
+	    xargs -P $(JOBS) -I {} $(BUILD)/tests/sim/test_damages
+
 # Every world under schedules drawn from seeds, for so many seconds in all; then each fault put back.
 SCHEDULE_SECONDS ?= 600
 SCHEDULE_FIRST   ?= $(shell date +%s)000
@@ -599,6 +608,7 @@ help:
 	@echo 'make test         every test; NAME.run for one, e.g. tests/unit/test_x.run'
 	@echo 'make asan tsan    every test under the address and undefined, or the thread sanitizer'
 	@echo 'make schedules    threads in orders drawn from seeds, for SCHEDULE_SECONDS ($(SCHEDULE_SECONDS))'
+	@echo 'make damages      DAMAGES (100000) seeded damages: each is found or harmless, and rescued'
 	@echo 'make shortages    threads while memory and descriptors are refused, for SHORTAGE_SECONDS'
 	@echo 'make soak         simulated clusters for SOAK_SECONDS ($(SOAK_SECONDS)), SOAK_KILLS ($(SOAK_KILLS)) real kills, SOAK_FRAMES bad frames'
 	@echo 'make fuzz         libFuzzer on each decoder for FUZZ_SECONDS ($(FUZZ_SECONDS))'

@@ -352,6 +352,10 @@ ftk_file_written_end(struct ftk_file *file)
     return file->disk->ops->written_end != NULL ? file->disk->ops->written_end(file) : UINT64_MAX;
 }
 
+/* Of a file without direct I/O, as much as can be read: sectors that cannot, and what lies behind
+ * the end, are zeros.  False: there were such. */
+bool ftk_file_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t offset);
+
 /* "dir/name" into owned text. */
 ftk_status ftk_path_join(const char *dir, const char *name, char **path_out);
 

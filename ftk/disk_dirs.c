@@ -435,3 +435,26 @@ ftk_path_join(const char *dir, const char *name, char **path_out)
     snprintf(path, size, "%s%s%s", dir, between, name);
     return FTK_OK;
 }
+
+bool
+ftk_file_read_around(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
+{
+    enum { BLOCK = 4096, SECTOR = 512 };
+    size_t part = size > BLOCK ? BLOCK : SECTOR;
+    uint64_t end = UINT64_MAX;
+    bool whole = true;
+
+    if (ftk_file_read(file, memory, size, offset) == FTK_OK)
+        return true;
+    memset(memory, 0, size);
+    if (size <= SECTOR)
+        return false;
+    if (ftk_file_size(file, &end) != FTK_OK)
+        end = UINT64_MAX;
+    for (size_t at = 0; at < size && offset + at < end; at += part) {
+        uint64_t left = size - at < end - offset - at ? size - at : end - offset - at;
+        whole &= ftk_file_read_around(file, (uint8_t *)memory + at,
+                                      left < part ? (size_t)left : part, offset + at);
+    }
+    return whole && offset + size <= end;
+}

@@ -277,9 +277,9 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * a log of up to 8 MiB or a quarter of the data, and two or three segments at most, unless it is
  * archived.  (An open one takes 20 MiB from its first change on.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
- * kiln_compact, but no leaf is filled, unless KILN_NO_COMPACT: about 128 MiB are moved at most, the last of the file
- * first, and 1 GiB is looked through for them; a later close goes on.  Of what can fail in that,
- * only a write or a sync is an error of the close.
+ * kiln_compact, unless KILN_NO_COMPACT; but no leaf is filled, about 128 MiB are moved at most, the
+ * last of the file first, and 1 GiB is looked through for them; a later close goes on.  Of what can
+ * fail in that, only a write or a sync is an error of the close.
  */
 KILN_API kiln_status kiln_close(kiln_db *db);
 
@@ -679,6 +679,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 #include "kiln_schema.h" /* index builds in the background, renames, the drop of a field */
 
 #include "kiln_backup.h" /* backup, archive and restore */
+
+#include "kiln_rescue.h" /* a compact copy; what can be saved of a damaged database */
 
 #include "kiln_monitor.h" /* check and statistics */
 

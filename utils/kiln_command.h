@@ -23,6 +23,7 @@ enum utils_exit {
     UTILS_UNFINISHED = 3, /* a change of a cluster, or a build, is not through in time */
     UTILS_DEGRADED = 4,   /* a cluster has a leader, but not every member works */
     UTILS_LEADERLESS = 5, /* a cluster has no leader */
+    UTILS_LOSSES = 6,     /* a rescue has made its database, and something is lost */
 };
 
 enum utils_option {
@@ -133,6 +134,8 @@ int utils_backup(const struct utils_call *call);
 int utils_backup_info(const struct utils_call *call);
 int utils_backup_verify(const struct utils_call *call);
 int utils_restore(const struct utils_call *call);
+int utils_copy(const struct utils_call *call);
+int utils_rescue(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 int utils_cluster_status(const struct utils_call *call);
 int utils_cluster_join(const struct utils_call *call);

@@ -139,3 +139,31 @@ extension_removes(kiln_txn *txn, bool removes)
     FTK_ASSERT(txn->write && txn->writer.removes != removes);
     txn->writer.removes = removes;
 }
+
+struct colls_walk {
+    ftk_status (*each)(void *context, kiln_coll coll, const char *name);
+    void *context;
+};
+
+static ftk_status
+coll_offer(void *context, kiln_coll coll, const struct tree *tree, const uint8_t *name,
+           size_t name_size)
+{
+    const struct colls_walk *walk = context;
+    char copy[KILN_COLLECTION_NAME_MAX + 1] = "";
+
+    if (!tree->reserved || name_size > KILN_COLLECTION_NAME_MAX)
+        return FTK_OK;
+    memcpy(copy, name, name_size);
+    return walk->each(walk->context, coll, copy);
+}
+
+ftk_status
+extension_colls_each(kiln_txn *txn,
+                     ftk_status (*each)(void *context, kiln_coll coll, const char *name),
+                     void *context)
+{
+    struct colls_walk walk = {each, context};
+
+    return coll_each(txn, coll_offer, &walk);
+}

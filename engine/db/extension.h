@@ -28,6 +28,13 @@ struct extension_check_calls {
 
 struct extension_step; /* of a task: engine/db/worker.h */
 
+struct extension_mend_calls {
+    void (*loss)(void *context, const kiln_loss *loss); /* its size need not be set */
+    ftk_status (*step)(void *context, uint64_t bytes);  /* so much is read; an error ends it */
+    void *context;
+    bool lost; /* something may be missing; false: the indexes alone are */
+};
+
 /* The calls of a transaction are made only for one that has state, db_end only for a database that
  * has. */
 struct db_extension {
@@ -50,6 +57,11 @@ struct db_extension {
     ftk_status (*step)(kiln_db *db, struct extension_step *step, uint32_t work, void **job,
                        bool *more_out);
     void (*job_end)(void *job);
+    /* A rescue has put into its collections what could be read, and nothing into those with
+     * COLL_KEYS_ONLY: make them pass the check, and tell what that costs. */
+    ftk_status (*mend)(kiln_txn *txn, const struct extension_mend_calls *calls);
+    /* A loss in one of its collections: say what it means to a program. */
+    void (*loss_explain)(kiln_loss *loss);
 };
 extern const struct db_extension db_extension_records;
 
@@ -121,6 +133,10 @@ enum { COLL_KEYS_ONLY = 1 << 8, COLL_U64_KEYS = 1 << 9 }; /* beside KILN_COLL_CR
 /* As kiln_coll_open, for any name. */
 ftk_status coll_open_internal(kiln_txn *txn, const void *name, size_t name_size, uint32_t flags,
                               kiln_coll *coll_out);
+/* Calls each for its own collections, by their numbers; each may make and drop some. */
+ftk_status extension_colls_each(kiln_txn *txn,
+                                ftk_status (*each)(void *context, kiln_coll coll, const char *name),
+                                void *context);
 /*
  * A small value where it stands, until extension_peek_end, which follows before the next call; what
  * the program has been lent stays lent, as it would not with kiln_get.  FTK_TOOBIG: the value is

@@ -41,6 +41,12 @@ page_sum(const kiln_db *db, uint64_t page_id, const void *page)
     return ftk_checksum((const uint8_t *)page + 8, db->page_bytes - 8u, page_id ^ db->salt);
 }
 
+bool
+db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page)
+{
+    return ftk_get_le64((const uint8_t *)page + PAGE_CHECKSUM) == page_sum(db, page_id, page);
+}
+
 static ftk_status
 verify_page(void *context, uint64_t page_id, const void *memory)
 {
@@ -496,7 +502,8 @@ create(kiln_db *db)
     FTK_TRY(names_sync(db));
     if (db_has_log(db))
         FTK_TRY(log_make(db));
-    FTK_TRY(creation_end(db));
+    if (!db->unnamed)
+        FTK_TRY(creation_end(db));
     db->made = true;
     ftk_log(&db->log_to, FTK_LOG_INFO, "%s: created, pages of %u bytes", db->path,
             db->options.page_bytes);
@@ -647,7 +654,7 @@ open_log(kiln_db *db, struct header *header)
         FTK_TRY(log_open(db, header));
     if (db->checkpoint == checkpoint)
         FTK_TRY(header_update(db, header));
-    if (!db->read_only)
+    if (!db->read_only && !db->unnamed)
         FTK_TRY(db->log != NULL ? log_fence(db, false) : creation_note_end(db));
     if (db->log != NULL && early_begin(db))
         goto out;
@@ -837,6 +844,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     if (environment != NULL) {
         db->disk = environment->disk != NULL ? environment->disk : db->disk;
         db->manual = environment->manual;
+        db->unnamed = environment->unnamed;
         db->aio_kind = environment->aio_kind;
         db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;
@@ -921,5 +929,29 @@ db_close(kiln_db *db)
 void
 db_abandon(kiln_db *db)
 {
+    db_free(db);
+}
+
+/* Nothing has been logged, so the note of the creation may stay: the next open strikes it out. */
+ftk_status
+db_name(kiln_db *db)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
+    FTK_TRY(creation_end(db));
+    FTK_TRY(ftk_dir_sync(db->dir));
+    db->unnamed = false;
+out:
+    if (rc != FTK_OK)
+        create_undo(db);
+    return rc;
+}
+
+void
+db_unmake(kiln_db *db)
+{
+    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
+    filling_undo(db);
     db_free(db);
 }

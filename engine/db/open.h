@@ -26,6 +26,7 @@ struct db_environment {
     enum ftk_aio_kind aio_kind;
     uint64_t early_bytes_min;   /* of a log that is replayed behind the open; 0: the default */
     struct db_filling *filling; /* NULL: a new database is empty */
+    bool unnamed; /* one that is made stays a creation that was interrupted, until db_name */
 };
 ftk_status db_open(const char *path, const kiln_options *options,
                    const struct db_environment *environment, kiln_db **db_out);
@@ -40,6 +41,13 @@ void db_open_end(kiln_db *db);
 ftk_status db_close(kiln_db *db);
 /* Give up as a crash would: nothing is written. */
 void db_abandon(kiln_db *db);
+/* Of an unnamed one without a transaction: its last checkpoint becomes the database of its
+ * directory, durably; after an error it is unnamed still.  Or it is freed, and its files are
+ * removed. */
+ftk_status db_name(kiln_db *db);
+void db_unmake(kiln_db *db);
+/* Has a page that was read from this place the right checksum? */
+bool db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page);
 
 /* engine/db/remove.c: kiln_remove; and, in a directory that is locked and has no database, has none
  * been interrupted there?  FTK_EXISTS. */

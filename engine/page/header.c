@@ -365,3 +365,9 @@ out:
     ftk_free(block);
     return rc;
 }
+
+uint64_t
+header_block_offset(unsigned slot, unsigned copy)
+{
+    return block_offset(slot, copy);
+}

@@ -48,5 +48,6 @@ ftk_status header_read(struct ftk_file *file, struct header *header_out, bool *w
  */
 ftk_status header_settle(struct ftk_file *file, const struct ftk_log *log,
                          const struct header *header);
+uint64_t header_block_offset(unsigned slot, unsigned copy); /* in the file */
 
 #endif

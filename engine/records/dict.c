@@ -624,3 +624,18 @@ dict_coll_open(kiln_txn *txn, char letter, uint32_t number, uint32_t flags, kiln
         flags |= letter == 'c' ? COLL_U64_KEYS : COLL_KEYS_ONLY;
     return coll_open_internal(txn, name, (size_t)name_bytes, flags, coll_out);
 }
+
+bool
+dict_coll_parse(const char *name, char *letter_out, uint32_t *number_out)
+{
+    uint64_t number = 0;
+
+    FTK_ASSERT(name[0] == RECORDS_NAME_BYTE[0]);
+    if (name[1] == '\0' || name[2] == '0')
+        return false;
+    *letter_out = name[1];
+    for (name += 2; *name >= '0' && *name <= '9' && number < UINT32_MAX; name++)
+        number = number * 10 + (uint64_t)(*name - '0');
+    *number_out = (uint32_t)number;
+    return *name == '\0' && number > 0 && number < UINT32_MAX;
+}

@@ -104,6 +104,9 @@ void dict_release(struct dict *dict); /* NULL is fine */
 
 /* Read the dictionary that txn sees in collection coll.  errors: FTK_CORRUPT, FTK_VERSION, ... */
 ftk_status dict_load(kiln_txn *txn, kiln_coll coll, struct dict **dict_out);
+/* The same; key_out: of the last row that was read, which after FTK_CORRUPT may be to blame. */
+ftk_status dict_load_or_blame(kiln_txn *txn, kiln_coll coll, uint8_t key_out[5],
+                              struct dict **dict_out);
 /* Its version alone: one get. */
 ftk_status dict_version_read(kiln_txn *txn, kiln_coll coll, uint64_t *version_out);
 
@@ -161,6 +164,9 @@ void dict_check(const struct dict *dict);
  * flags: KILN_COLL_CREATE, COLL_*. */
 ftk_status dict_coll_open(kiln_txn *txn, char letter, uint32_t number, uint32_t flags,
                           kiln_coll *coll_out);
+
+/* The letter and number in the name of such a collection.  False: it is another one. */
+bool dict_coll_parse(const char *name, char *letter_out, uint32_t *number_out);
 
 /* Well-formed UTF-8 of 1..KILN_NAME_MAX bytes without control characters. */
 bool dict_name_is_good(const char *name, size_t name_bytes);

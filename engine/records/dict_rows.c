@@ -402,10 +402,18 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     }
 }
 
+ftk_status
+dict_load(kiln_txn *txn, kiln_coll coll, struct dict **dict_out)
+{
+    uint8_t key[5];
+
+    return dict_load_or_blame(txn, coll, key, dict_out);
+}
+
 /* Rows come in the order of their kinds: containers and fields, then indexes and settings, which
  * look at those. */
 ftk_status
-dict_load(kiln_txn *txn, kiln_coll coll, struct dict **dict_out)
+dict_load_or_blame(kiln_txn *txn, kiln_coll coll, uint8_t key_out[5], struct dict **dict_out)
 {
     struct row_reader reader = {.txn = txn, .coll = coll};
     uint8_t copy[DICT_ROW_BYTES_MAX];
@@ -449,6 +457,7 @@ dict_load(kiln_txn *txn, kiln_coll coll, struct dict **dict_out)
     *dict_out = reader.dict;
     reader.dict = NULL;
 out:
+    memcpy(key_out, key_copy, sizeof(key_copy));
     kiln_cursor_close(cursor);
     dict_release(reader.dict);
     return rc;

@@ -305,4 +305,6 @@ const struct db_extension db_extension_records = {.before_commit = records_befor
                                                   .count = records_count,
                                                   .may_have_tasks = tasks_may_be_there,
                                                   .step = job_step,
-                                                  .job_end = job_end};
+                                                  .job_end = job_end,
+                                                  .mend = records_mend,
+                                                  .loss_explain = records_loss_explain};

@@ -277,6 +277,8 @@ ftk_status records_version_next(const struct dict_container *container, uint64_t
 /* The highest version of a deleted record; before a record with this version is deleted. */
 ftk_status records_version_gone(struct records_txn *state, const struct dict_container *container,
                                 uint64_t *version_out);
+ftk_status records_version_gone_set(struct records_txn *state,
+                                    const struct dict_container *container, uint64_t version);
 ftk_status records_version_retire(struct records_txn *state, const struct dict_container *container,
                                   uint64_t version);
 /* *record_inout becomes state->record_new when it lacks one of the container's defaults. */
@@ -466,6 +468,12 @@ void records_db_end(void *state);
 /* Every record against the dictionary, every index entry against its record and the other way
  * round. */
 ftk_status records_check(kiln_txn *read_txn, const struct extension_check_calls *calls);
+/* records_mend.c: behind a rescue. */
+ftk_status records_mend(kiln_txn *txn, const struct extension_mend_calls *calls);
+void records_loss_explain(kiln_loss *loss);
+/* dict_mend.c: the dictionary in this collection can be loaded again, every collection of records
+ * has its container, and every field of their records its row. */
+ftk_status dict_mend(kiln_txn *txn, const struct extension_mend_calls *calls);
 /* Records of all containers. */
 ftk_status records_count(kiln_txn *read_txn, uint64_t *count_out);
 

@@ -62,6 +62,14 @@ out:
 }
 
 ftk_status
+records_version_gone_set(struct records_txn *state, const struct dict_container *container,
+                         uint64_t version)
+{
+    FTK_ASSERT(container->versions);
+    return gone_write(state, container, version);
+}
+
+ftk_status
 records_version_retire(struct records_txn *state, const struct dict_container *container,
                        uint64_t version)
 {

@@ -161,6 +161,9 @@ const char *space_check(struct space *space);
 /* Neither live nor free: the writer has made these pages, or they wait for reuse. */
 bool space_is_given_out(struct space *space, uint64_t page, uint32_t count);
 
+/* What the map of a group that this checkpoint wrote adds to the hash in a header. */
+uint64_t space_group_hash(uint64_t group, uint64_t checkpoint);
+
 /* ---- the end is given back (README.md, rules 6 to 8); by one thread at a time ---- */
 
 /* Between two transactions: from now on the first free pages of the file are given out. */

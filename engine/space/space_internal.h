@@ -170,7 +170,6 @@ void space__grower_end(struct space *space); /* the thread; it may be called aga
 void space__grower_release(struct space *space);
 /* Begin groups up to the one holding page id `end` - 1; there is memory for them. */
 void space__groups_extend(struct space *space, uint64_t end);
-uint64_t space__group_hash(uint64_t group, uint64_t checkpoint);
 ftk_status space__maps_load(struct space *space, uint64_t checkpoint, uint64_t map_hash);
 /* Under the mutex: marks_seen is as marks.  False: no memory. */
 bool space__marks_see(struct space *space);

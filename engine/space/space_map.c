@@ -15,7 +15,7 @@
 #include "ftk/mem.h"
 
 uint64_t
-space__group_hash(uint64_t group, uint64_t checkpoint)
+space_group_hash(uint64_t group, uint64_t checkpoint)
 {
     uint8_t bytes[16];
 
@@ -94,7 +94,7 @@ group_load(struct space *space, uint64_t group, uint64_t checkpoint, uint8_t *pa
                         (unsigned long long)first + 1);
     g->dirty = stale;
     group_adopt(space, group, best);
-    space->map_hash += space__group_hash(group, best_number);
+    space->map_hash += space_group_hash(group, best_number);
     return FTK_OK;
 }
 
@@ -205,7 +205,7 @@ space_map_make(const struct space_options *options, const uint64_t *live, uint64
             ftk_put_le64(page + MAP_BITS + i * sizeof(*live), live[group * words + i]);
         ftk_put_le64(page + PAGE_CHECKSUM, page_checksum(&shape, page, page_id));
         FTK_TRY(ftk_file_write(options->file, page, shape.page_bytes, page_id * shape.page_bytes));
-        *map_hash_out += space__group_hash(group, options->checkpoint);
+        *map_hash_out += space_group_hash(group, options->checkpoint);
     }
 out:
     ftk_free(page);
@@ -240,7 +240,7 @@ group_freeze(struct space *space, uint64_t group, uint8_t *page)
     for (uint32_t i = 0; i < map_words(space); i++)
         ftk_put_le64(page + MAP_BITS + i * sizeof(*live), live[i]);
     ftk_put_le64(page + PAGE_BIRTH, page_id); /* where it goes; sealed when it is written */
-    space->frozen_hash += space__group_hash(group, space->checkpoint);
+    space->frozen_hash += space_group_hash(group, space->checkpoint);
     g->dirty = false;
 }
 
@@ -265,7 +265,7 @@ space_checkpoint_begin(struct space *space, uint64_t checkpoint, uint64_t (*pin)
     for (size_t i = 0; i < space->group_count; i++) {
         const uint64_t *copies = space->groups[i].copy_checkpoint;
         if (!space->groups[i].dirty) {
-            space->frozen_hash += space__group_hash(i, copies[copies[1] > copies[0]]);
+            space->frozen_hash += space_group_hash(i, copies[copies[1] > copies[0]]);
             continue;
         }
         group_freeze(space, i, space->frozen_maps + space->frozen_count * space->page_bytes);

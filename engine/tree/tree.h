@@ -432,6 +432,11 @@ struct value_run {
     uint64_t seed;  /* of the checksums, but for the page id */
     uint32_t data_pages, tail_at, pages;
 };
+/* For who reads a run past the cache, all of it into `memory`: its shape, of 1 to LARGE_PIECE_BYTES
+ * bytes; and whether a page of its data has its checksum. */
+struct value_run value_run_make(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth);
+bool value_page_is_sealed(const kiln_db *db, const struct value_run *run, const uint8_t *memory,
+                          uint32_t page);
 
 /*
  * Write a value into runs, in parts: begin, then next and filled until done == size, then end (*ref

@@ -77,6 +77,24 @@ run_sum(const kiln_txn *txn, const struct value_run *run, uint32_t page)
     return ftk_checksum(run_memory(txn, run) + at, size, (run->first + page) ^ run->seed);
 }
 
+struct value_run
+value_run_make(const kiln_db *db, uint64_t first, uint64_t bytes, uint64_t birth)
+{
+    return run_of(db, first, bytes, birth);
+}
+
+bool
+value_page_is_sealed(const kiln_db *db, const struct value_run *run, const uint8_t *memory,
+                     uint32_t page)
+{
+    uint64_t at = (uint64_t)page * db->page_bytes, left = run->bytes - at;
+
+    FTK_ASSERT(page < run->data_pages);
+    return ftk_get_le64(memory + sums_offset(run->bytes) + UINT64_C(8) * page) ==
+           ftk_checksum(memory + at, left < db->page_bytes ? (size_t)left : db->page_bytes,
+                        (run->first + page) ^ run->seed);
+}
+
 /* ---- write ----------------------------------------------------------------------------------- */
 
 ftk_status

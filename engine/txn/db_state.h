@@ -120,6 +120,7 @@ struct kiln_db {
     bool archiving; /* log segments leave through an archive function alone: HEADER_ARCHIVING */
     bool archived_before; /* the header said so at the open */
     bool manual;          /* no threads: simulation */
+    bool unnamed;         /* it is none yet for anybody else: engine/db/open.h */
     bool made;            /* by this open: it is a database when that succeeds */
     bool replay_spares;   /* with room, not with time: engine/db/recovery.c */
     bool replay_short;    /* one that did not has found the disk full */

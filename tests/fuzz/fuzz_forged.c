@@ -15,6 +15,7 @@
 
 #include "engine/db/open.h"
 #include "engine/db/txn.h"
+#include "engine/rescue/rescue.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"
 #include "kiln.h"
@@ -689,6 +690,22 @@ use(struct simdisk *disk, uint32_t step)
         (void)said(kiln_close(db));
 }
 
+/* Without its headers the rescue scans the file, and believes more of what was forged. */
+static void
+rescue(struct simdisk *forged, bool headless)
+{
+    static const uint8_t zeros[HEADER_REGION_BYTES];
+    struct simdisk *disk = simdisk_clone(forged, 1);
+    struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
+    kiln_rescue_result result;
+
+    if (headless)
+        (void)simdisk_poke(disk, PATH, 0, zeros, sizeof(zeros));
+    (void)said(rescue_run("/db", "/new", &options, &environment, &result));
+    simdisk_free(disk);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -703,6 +720,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                 .value = ftk_get_le16(data + at + 5) | data[at + 7] << 16};
         change_do(&forge, &change);
     }
+    if (step % 7 == 2)
+        rescue(disk, step % 2 == 1);
     use(disk, step);
     use(disk, step + 1); /* what the first made durable */
     simdisk_free(disk);

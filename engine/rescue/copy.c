@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/rescue/copy.c -- kiln_copy: a snapshot is put into a draft, in the order of its keys. */
+#include "engine/rescue/draft.h"
+#include "engine/tree/cursor.h"
+
+enum { TELL_BYTES = 1 << 20 };
+
+struct copy {
+    kiln_copy_options options;
+    kiln_txn *txn; /* of the original */
+    struct draft draft;
+    uint64_t done, total; /* keys */
+    uint64_t untold;      /* bytes */
+
+    const uint8_t *ref;     /* of the large value at hand, */
+    uint64_t offset;        /* how far it is read, */
+    struct ftk_error error; /* and why not further */
+};
+
+static ftk_status
+tell(struct copy *copy)
+{
+    copy->untold = 0;
+    if (copy->options.progress == NULL ||
+        copy->options.progress(copy->options.context, copy->done, copy->total) == 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_CANCELED, "the copy was canceled");
+}
+
+static int
+large_read(void *context, void *buffer, size_t size)
+{
+    struct copy *copy = context;
+    ftk_status rc = value_read(copy->txn, copy->ref, copy->offset, buffer, size);
+
+    copy->offset += size;
+    if (rc != FTK_OK)
+        ftk_error_copy(&copy->error, rc);
+    return rc != FTK_OK;
+}
+
+static ftk_status
+item_copy(struct copy *copy, kiln_coll coll, kiln_cursor *cursor)
+{
+    struct value_source source = {.read = large_read, .context = copy};
+    struct node_entry entry;
+    kiln_slice key;
+    ftk_status rc;
+
+    FTK_TRY(cursor_item(cursor, &key, NULL));
+    node_entry(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], &entry);
+    copy->done++;
+    copy->untold += key.size + (entry.large ? value_ref_size(entry.value) : entry.value_size);
+    if (!entry.large) {
+        rc = draft_put(&copy->draft, coll, key, (kiln_slice){entry.value, entry.value_size});
+        goto out;
+    }
+    copy->ref = entry.value;
+    copy->offset = 0;
+    rc = draft_put_read(&copy->draft, coll, key, value_ref_size(entry.value), &source);
+    if (rc == FTK_CANCELED) {
+        ftk_error_set(&copy->error);
+        rc = copy->error.status;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+coll_copy(void *context, kiln_coll coll, const struct tree *listed, const uint8_t *name,
+          size_t name_size)
+{
+    struct copy *copy = context;
+    struct tree tree = *listed;
+    kiln_cursor *cursor = NULL;
+    ftk_status rc;
+
+    if (coll == 0 || name_size > KILN_COLLECTION_NAME_MAX)
+        return FTK_FAIL(FTK_CORRUPT, "catalog entry of collection %u is malformed", coll);
+    FTK_TRY(coll_create_numbered(copy->draft.txn, coll, tree.flags, name, name_size));
+    FTK_TRY(cursor_open_tree(copy->txn, &tree, KILN_CURSOR_SCAN, &cursor));
+    for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
+        FTK_TRY(item_copy(copy, coll, cursor));
+        if (copy->untold < TELL_BYTES)
+            continue;
+        FTK_TRY(draft_commit_if_due(&copy->draft));
+        FTK_TRY(tell(copy));
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+coll_count(void *context, kiln_coll coll, const struct tree *tree, const uint8_t *name,
+           size_t name_size)
+{
+    struct copy *copy = context;
+
+    (void)coll, (void)name, (void)name_size;
+    copy->total += tree->keys;
+    return FTK_OK;
+}
+
+static ftk_status
+copy_run(struct copy *copy, const char *path)
+{
+    kiln_db *db = copy->txn->db;
+    struct draft_model model = {.db = db,
+                                .page_bytes = copy->options.page_bytes,
+                                .external_log = (db->options.flags & KILN_EXTERNAL_LOG) != 0};
+    ftk_status rc;
+
+    FTK_TRY(coll_each(copy->txn, coll_count, copy)); /* behind it the reader has its snapshot */
+    if (model.page_bytes == 0)
+        model.page_bytes = db->page_bytes;
+    model.applied = copy->txn->snapshot.applied;
+    model.coll_next = copy->txn->snapshot.coll_next;
+    FTK_TRY(draft_begin(&copy->draft, path, &model));
+    FTK_TRY(coll_each(copy->txn, coll_copy, copy));
+    if (copy->done != copy->total)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s has %llu keys, and its catalog counts %llu", db->path,
+                         (unsigned long long)copy->done, (unsigned long long)copy->total));
+    FTK_TRY(tell(copy));
+    rc = draft_finish(&copy->draft);
+out:
+    draft_release(&copy->draft);
+    return rc;
+}
+
+void
+kiln_copy_options_init(kiln_copy_options *options)
+{
+    *options = (kiln_copy_options)KILN_COPY_OPTIONS_INIT;
+}
+
+kiln_status
+kiln_copy(kiln_db *db, const char *path, const kiln_copy_options *options)
+{
+    struct copy copy = {.options = KILN_COPY_OPTIONS_INIT};
+    ftk_status rc = FTK_OK;
+
+    if (options != NULL)
+        rc = struct_options_read(options, "kiln_copy_options", &copy.options, sizeof(copy.options));
+    if (rc == FTK_OK)
+        rc = txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &copy.txn);
+    if (rc == FTK_OK)
+        rc = copy_run(&copy, path);
+    rc = db_answer(db, rc); /* while the reader keeps the database from being closed */
+    if (copy.txn != NULL)
+        txn_abort(copy.txn);
+    return rc;
+}

@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/rescue/draft.c -- see engine/rescue/draft.h. */
+#include "engine/rescue/draft.h"
+
+enum {
+    TXN_BYTES = 32 << 20,
+    SMALL_BYTES_MAX = PAGE_BYTES_MAX / 4, /* of a value that stands in a leaf */
+};
+
+static ftk_status
+txn_next(struct draft *draft)
+{
+    ftk_status rc = txn_begin(draft->db, KILN_WRITE, KILN_LAZY, UINT32_MAX, &draft->txn);
+
+    draft->bytes = 0;
+    if (rc != FTK_OK)
+        return rc;
+    draft->txn->writer.logs = false;
+    return FTK_OK;
+}
+
+/* Asked before the open, which would make a file "lock" in the directory of a database. */
+static ftk_status
+place_check(struct ftk_disk *disk, const char *path)
+{
+    struct ftk_identity identity;
+    struct ftk_dir *dir = NULL;
+    ftk_status rc = ftk_dir_open(disk, path, &dir);
+
+    if (rc == FTK_OK)
+        rc = ftk_dir_identify(dir, DATA_FILE, &identity);
+    ftk_dir_close(dir);
+    if (rc == FTK_OK)
+        return FTK_FAIL(FTK_EXISTS, "there is a database in %s", path);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+ftk_status
+draft_begin(struct draft *draft, const char *path, const struct draft_model *model)
+{
+    struct db_environment environment = {.disk = model->db->disk,
+                                         .manual = model->db->manual,
+                                         .aio_kind = model->db->aio_kind,
+                                         .unnamed = true};
+    kiln_options options = KILN_OPTIONS_INIT;
+    ftk_status rc;
+
+    *draft = (struct draft){0};
+    if (path == NULL || *path == 0)
+        return FTK_FAIL(FTK_INVALID, "no path for the new database");
+    if (model->db->memory_disk != NULL) /* a copy of it is one to be kept */
+        environment.disk = ftk_disk_native();
+    options.flags = KILN_CREATE | KILN_EXCLUSIVE | KILN_NO_WARM | KILN_NO_COMPACT |
+                    KILN_MANUAL_TASKS | KILN_NO_MONITOR |
+                    (model->db->options.flags & KILN_NO_DIRECT_IO) |
+                    (model->external_log ? KILN_EXTERNAL_LOG : 0u);
+    options.page_bytes = model->page_bytes;
+    options.rfl_segment_bytes = RFL_SEGMENT_BYTES_MIN; /* nothing is logged */
+    FTK_TRY(place_check(environment.disk, path));
+    FTK_TRY(db_open(path, &options, &environment, &draft->db));
+    FTK_TRY(txn_next(draft));
+    if (model->coll_next > draft->db->coll_next)
+        draft->db->coll_next = model->coll_next;
+    draft->txn->snapshot.applied = model->applied;
+    rc = draft_commit(draft);
+out:
+    return rc;
+}
+
+ftk_status
+draft_put(struct draft *draft, kiln_coll coll, kiln_slice key, kiln_slice value)
+{
+    struct tree *tree;
+    ftk_status rc = txn_tree(draft->txn, coll, &tree);
+
+    draft->bytes += key.size + value.size;
+    return rc != FTK_OK ? rc : logged_put(draft->txn, tree, key, value, KILN_PUT_REPLACE);
+}
+
+ftk_status
+draft_put_read(struct draft *draft, kiln_coll coll, kiln_slice key, uint64_t size,
+               const struct value_source *source)
+{
+    uint8_t small[SMALL_BYTES_MAX];
+    struct tree *tree;
+    ftk_status rc;
+
+    if (value_is_large(draft->db, key.size, size)) {
+        draft->bytes += size;
+        FTK_TRY(txn_tree(draft->txn, coll, &tree));
+        rc = logged_put_large(draft->txn, tree, key, size, source, KILN_PUT_REPLACE);
+    } else {
+        FTK_ASSERT(size <= sizeof(small));
+        FTK_TRY(value_source_read(draft->txn, source, small, size));
+        rc = draft_put(draft, coll, key, (kiln_slice){small, size});
+    }
+out:
+    return rc;
+}
+
+ftk_status
+draft_commit(struct draft *draft)
+{
+    ftk_status rc = txn_commit(draft->txn);
+
+    draft->txn = NULL;
+    return rc != FTK_OK ? rc : txn_next(draft);
+}
+
+ftk_status
+draft_abort(struct draft *draft)
+{
+    txn_abort(draft->txn);
+    draft->txn = NULL;
+    return txn_next(draft);
+}
+
+ftk_status
+draft_commit_if_due(struct draft *draft)
+{
+    return draft->bytes < TXN_BYTES ? FTK_OK : draft_commit(draft);
+}
+
+ftk_status
+draft_finish(struct draft *draft)
+{
+    ftk_status rc = txn_commit(draft->txn);
+
+    draft->txn = NULL;
+    if (rc != FTK_OK)
+        return rc;
+    FTK_TRY(checkpointer_run(draft->db->checkpointer, false));
+    FTK_TRY(db_name(draft->db));
+    /* All is durable under its name: what fails from here on costs a recovery, and no content. */
+    (void)db_close(draft->db);
+    draft->db = NULL;
+out:
+    return rc;
+}
+
+void
+draft_release(struct draft *draft)
+{
+    struct ftk_error why = *ftk_error_last();
+
+    if (draft->txn != NULL)
+        txn_abort(draft->txn);
+    if (draft->db != NULL)
+        db_unmake(draft->db);
+    *draft = (struct draft){0};
+    ftk_error_set(&why);
+}

@@ -1,0 +1,449 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/rescue/rescue_walk.c -- from a page down: pairs go into the draft, and what cannot be read
+ * becomes a hole.  Rule 4 of engine/rescue/README.md.
+ */
+#include <stdio.h>
+
+#include "engine/rescue/rescue_internal.h"
+#include "ftk/mem.h"
+
+/* ---- holes ----------------------------------------------------------------------------------- */
+
+static kiln_slice
+key_keep(uint8_t *memory, kiln_slice key)
+{
+    if (key.data == NULL)
+        return key;
+    memcpy(memory, key.data, key.size);
+    return (kiln_slice){memory, key.size};
+}
+
+static bool
+key_is(kiln_slice a, kiln_slice b)
+{
+    return a.data != NULL && b.data != NULL &&
+           ftk_bytes_compare(a.data, a.size, b.data, b.size) == 0;
+}
+
+/* The number of the first collection whose entry does not lie in front of a key of the catalog. */
+static uint64_t
+number_from(kiln_slice key)
+{
+    uint8_t padded[5] = {0};
+
+    memcpy(padded, key.data, key.size < sizeof(padded) ? key.size : sizeof(padded));
+    if (padded[0] != 'c')
+        return padded[0] < 'c' ? 0 : UINT32_MAX;
+    return ftk_get_be32(padded + 1);
+}
+
+static void
+catalog_hole_tell(struct rescue *rescue, const struct rescue_hole *hole, bool ended)
+{
+    uint64_t end = rescue->headed ? rescue->header.snapshot.coll_next : UINT32_MAX;
+    kiln_loss loss = {.kind = KILN_LOSS_COLLECTIONS};
+
+    if (hole->range.low.data != NULL)
+        loss.first = number_from(hole->range.low);
+    if (hole->range.high.data != NULL && number_from(hole->range.high) < end)
+        end = number_from(hole->range.high);
+    loss.first += loss.first == 0;
+    loss.last = end - 1;
+    if (loss.first >= end || (ended && rescue__catalog_is_whole(rescue)))
+        loss = (kiln_loss){.kind = KILN_LOSS_NONE};
+    rescue__loss(rescue, loss, "the catalog: %s", hole->text);
+}
+
+/* ended: no more keys of its tree will be found. */
+static void
+hole_tell(struct rescue *rescue, const struct rescue_tree *tree, const struct rescue_hole *hole,
+          bool ended)
+{
+    kiln_loss loss = {.kind = KILN_LOSS_KEYS,
+                      .coll = tree->coll,
+                      .name = tree->name,
+                      .low = hole->range.low,
+                      .high = hole->range.high};
+    char more[64] = "";
+
+    if (tree == &rescue->catalog) {
+        catalog_hole_tell(rescue, hole, ended);
+        return;
+    }
+    if (ended && tree->counted && tree->keys_seen == tree->keys_listed)
+        loss.kind = KILN_LOSS_NONE;
+    if (ended && tree->counted && tree->keys_seen < tree->keys_listed && tree->hole_count == 1)
+        loss.count = tree->keys_listed - tree->keys_seen;
+    if (hole->pages > 1)
+        snprintf(more, sizeof(more), ", and the next %llu leaves are lost, too",
+                 (unsigned long long)(hole->pages - 1));
+    rescue__loss(rescue, loss, "%s%s", hole->text, more);
+}
+
+/* A hole of leaves is kept only until the next one is found: no scan will find anything in it. */
+ftk_status
+rescue__hole_add(struct rescue *rescue, struct rescue_tree *tree, uint32_t level,
+                 struct rescue_range range)
+{
+    struct ftk_error why = *ftk_error_last();
+    struct rescue_hole *hole = tree->holes;
+    bool reusable = hole != NULL && hole->level == 0;
+
+    if (tree->unplaced) /* the hole above it has been told */
+        return FTK_OK;
+    if (reusable && level == 0 && key_is(hole->range.high, range.low)) {
+        hole->range.high = key_keep(hole->keys[1], range.high);
+        hole->pages++;
+        return FTK_OK;
+    }
+    tree->hole_count++;
+    if (reusable) {
+        hole_tell(rescue, tree, hole, false);
+    } else {
+        ftk_status rc = FTK_NEW(&hole);
+        if (rc != FTK_OK)
+            return rc;
+        hole->next = tree->holes;
+        tree->holes = hole;
+    }
+    hole->level = level;
+    hole->pages = 1;
+    hole->range.low = key_keep(hole->keys[0], range.low);
+    hole->range.high = key_keep(hole->keys[1], range.high);
+    memcpy(hole->text, why.text, sizeof(hole->text));
+    return FTK_OK;
+}
+
+static void
+tree_holes_end(struct rescue *rescue, struct rescue_tree *tree, bool tell)
+{
+    while (tree->holes != NULL) {
+        struct rescue_hole *hole = tree->holes;
+        if (tell)
+            hole_tell(rescue, tree, hole, true);
+        tree->holes = hole->next;
+        ftk_free(hole);
+    }
+}
+
+void
+rescue__holes_end(struct rescue *rescue, bool tell)
+{
+    tree_holes_end(rescue, &rescue->catalog, tell);
+    while (rescue->holed != NULL) {
+        struct rescue_tree *tree = rescue->holed;
+        tree_holes_end(rescue, tree, tell);
+        rescue->holed = tree->next;
+        ftk_free(tree);
+    }
+}
+
+/* ---- large values ---------------------------------------------------------------------------- */
+
+/* A value is read a piece at a time, and each is verified before any of it is given out. */
+struct large {
+    struct rescue *rescue;
+    const struct rescue_tree *tree;
+    uint64_t size, birth, offset;
+    uint8_t list[VALUE_LIST_MAX * LARGE_ID_BYTES + LARGE_ID_BYTES]; /* first pages of the pieces */
+    uint8_t *piece;
+    struct ftk_error error; /* why it could not be read */
+};
+
+static ftk_status
+run_load(struct large *large, uint64_t first, uint64_t bytes)
+{
+    struct rescue *rescue = large->rescue;
+    struct value_run run = value_run_make(rescue->source, first, bytes, large->birth);
+    ftk_status rc;
+
+    FTK_TRY(rescue__read(rescue, first, run.pages, large->piece));
+    for (uint32_t i = 0; i < run.pages && !large->tree->stale; i++)
+        rescue->marks[first + i] |= MARK_REACHED;
+    for (uint32_t i = 0; i < run.data_pages; i++)
+        if (!value_page_is_sealed(rescue->source, &run, large->piece, i))
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "page %llu of a large value fails its checksum",
+                             (unsigned long long)(first + i)));
+    rc = rescue__step(rescue, bytes);
+out:
+    return rc;
+}
+
+static int
+large_read(void *context, void *buffer, size_t size)
+{
+    struct large *large = context;
+
+    for (uint8_t *to = buffer; size > 0;) {
+        uint64_t at = large->offset % LARGE_PIECE_BYTES, piece = large->offset / LARGE_PIECE_BYTES;
+        uint64_t left = large->size - large->offset;
+        ftk_status rc = FTK_OK;
+        if (left > LARGE_PIECE_BYTES - at)
+            left = LARGE_PIECE_BYTES - at;
+        if (at == 0)
+            rc = run_load(large, page_get_le48(large->list + piece * LARGE_ID_BYTES), left);
+        if (rc != FTK_OK) {
+            ftk_error_copy(&large->error, rc);
+            return 1;
+        }
+        size_t part = size < left ? size : (size_t)left;
+        memcpy(to, large->piece + at, part);
+        to += part;
+        size -= part;
+        large->offset += part;
+    }
+    return 0;
+}
+
+static ftk_status
+large_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key, const uint8_t *ref)
+{
+    struct large large = {.rescue = rescue,
+                          .tree = tree,
+                          .size = value_ref_size(ref),
+                          .birth = ftk_get_le64(ref + LARGE_REF_BIRTH)};
+    struct value_source source = {.read = large_read, .context = &large};
+    uint64_t pieces = (large.size + LARGE_PIECE_BYTES - 1) / LARGE_PIECE_BYTES;
+    struct value_run longest;
+    ftk_status rc;
+
+    if (large.size == 0 || large.size > KILN_VALUE_MAX)
+        return FTK_FAIL(FTK_CORRUPT, "large value of %llu bytes", (unsigned long long)large.size);
+    longest = value_run_make(rescue->source, 0, pieces > 1 ? LARGE_PIECE_BYTES : large.size, 0);
+    FTK_TRY(ftk_alloc((size_t)longest.pages * rescue->source->page_bytes, (void **)&large.piece));
+    memcpy(large.list, ref + LARGE_REF_PAGE, LARGE_ID_BYTES);
+    if (pieces > 1) {
+        FTK_TRY(run_load(&large, page_get_le48(large.list), pieces * LARGE_ID_BYTES));
+        memcpy(large.list, large.piece, pieces * LARGE_ID_BYTES);
+    }
+    rc = draft_put_read(&rescue->draft, tree->coll, key, large.size, &source);
+    if (rc == FTK_CANCELED) {
+        ftk_error_set(&large.error);
+        rc = large.error.status;
+    }
+out:
+    ftk_free(large.piece);
+    return rc;
+}
+
+/* ---- the catalog ----------------------------------------------------------------------------- */
+
+bool
+rescue__entry_get(struct node leaf, uint32_t pos, struct rescue_entry *entry_out)
+{
+    uint8_t key[NODE_KEY_BUFFER];
+    struct node_entry item;
+
+    node_entry(leaf, pos, &item);
+    if (node_key(leaf, pos, key) != 5 || key[0] != 'c' || item.large ||
+        item.value_size <= CATALOG_NAME ||
+        item.value_size > CATALOG_NAME + KILN_COLLECTION_NAME_MAX)
+        return false;
+    *entry_out =
+        (struct rescue_entry){.tree = {.coll = ftk_get_be32(key + 1),
+                                       .flags = item.value[CATALOG_FLAGS],
+                                       .counted = true,
+                                       .keys_listed = ftk_get_le64(item.value + CATALOG_KEYS)},
+                              .root = page_ref_get(item.value + CATALOG_ROOT),
+                              .height = item.value[CATALOG_HEIGHT]};
+    memcpy(entry_out->tree.name, item.value + CATALOG_NAME, item.value_size - CATALOG_NAME);
+    return entry_out->tree.coll != 0 && entry_out->tree.coll != UINT32_MAX &&
+           (entry_out->tree.flags & ~CATALOG_FLAGS_KNOWN) == 0 &&
+           entry_out->height <= TREE_HEIGHT_MAX &&
+           (entry_out->height == 0) == page_ref_is_none(entry_out->root) &&
+           (entry_out->height == 0) == (entry_out->tree.keys_listed == 0) &&
+           strlen(entry_out->tree.name) == item.value_size - CATALOG_NAME;
+}
+
+ftk_status
+rescue__entry_take(struct rescue *rescue, const struct rescue_entry *entry)
+{
+    const char *name = entry->tree.name;
+    struct rescue_tree *tree = NULL;
+    ftk_status rc;
+
+    FTK_TRY(rescue__coll_make(rescue, entry->tree.coll, entry->tree.flags,
+                              (kiln_slice){name, strlen(name)}));
+    if (entry->height == 0 || (entry->tree.flags & CATALOG_KEYS_ONLY)) /* rule 8 */
+        goto out;
+    FTK_TRY(FTK_NEW(&tree));
+    *tree = entry->tree;
+    rc = rescue__walk(rescue, tree, entry->root, entry->height - 1, (struct rescue_range){0});
+    if (tree->holes != NULL) {
+        tree->next = rescue->holed;
+        rescue->holed = tree;
+        tree = NULL;
+    }
+out:
+    ftk_free(tree);
+    return rc;
+}
+
+bool
+rescue__catalog_is_whole(const struct rescue *rescue)
+{
+    if (rescue->headed)
+        return rescue->entries * 2 == rescue->header.snapshot.catalog_keys;
+    return rescue->entries > 0 && rescue->entries == rescue->names &&
+           rescue->catalog.hole_count <= 1;
+}
+
+/* The entries have the names, too: the keys that lead from a name to a number are only counted. */
+static ftk_status
+catalog_item_take(struct rescue *rescue, struct node leaf, uint32_t pos, kiln_slice key)
+{
+    struct rescue_entry entry;
+    bool formed;
+    ftk_status rc;
+
+    if (*(const uint8_t *)key.data == 'n') {
+        rescue->names++;
+        return FTK_OK;
+    }
+    formed = rescue__entry_get(leaf, pos, &entry);
+    rc = formed ? rescue__entry_take(rescue, &entry) : FTK_OK;
+    rescue->entries += formed && rc == FTK_OK;
+    if (formed && rc != FTK_EXISTS)
+        return rc;
+    rescue__loss(rescue,
+                 (kiln_loss){.kind = KILN_LOSS_COLLECTIONS,
+                             .first = number_from(key),
+                             .last = number_from(key)},
+                 "the catalog: an entry is malformed, or has the name of another");
+    return FTK_OK;
+}
+
+/* ---- pages ----------------------------------------------------------------------------------- */
+
+static ftk_status
+pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
+          const struct node_entry *item)
+{
+    ftk_status rc;
+
+    tree->keys_seen++;
+    if (item->large)
+        rc = large_put(rescue, tree, key, item->value);
+    else
+        rc =
+            draft_put(&rescue->draft, tree->coll, key, (kiln_slice){item->value, item->value_size});
+    if (rc == FTK_OK)
+        *(tree->unplaced ? &rescue->result.keys_unplaced : &rescue->result.keys) += 1;
+    if (rc != FTK_CORRUPT || !item->large)
+        return rc;
+    if (!tree->stale)
+        rescue__loss(rescue,
+                     (kiln_loss){.kind = KILN_LOSS_VALUE,
+                                 .coll = tree->coll,
+                                 .name = tree->name,
+                                 .low = key,
+                                 .count = 1},
+                     "%s", ftk_error_last()->text);
+    return FTK_OK;
+}
+
+static ftk_status
+leaf_walk(struct rescue *rescue, struct rescue_tree *tree, struct node leaf)
+{
+    uint8_t bytes[NODE_KEY_BUFFER];
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t pos = 0; pos < node_count(leaf.page); pos++) {
+        kiln_slice key = {bytes, node_key(leaf, pos, bytes)};
+        struct node_entry item;
+        node_entry(leaf, pos, &item);
+        if (tree == &rescue->catalog)
+            FTK_TRY(catalog_item_take(rescue, leaf, pos, key));
+        else
+            FTK_TRY(pair_take(rescue, tree, key, &item));
+        FTK_TRY(draft_commit_if_due(&rescue->draft));
+    }
+out:
+    return rc;
+}
+
+/* The system reads them while the first ones are looked at. */
+static void
+children_hint(struct rescue *rescue, struct node inner)
+{
+    uint32_t count = node_count(inner.page);
+
+    for (uint32_t from = 0, to; from < count; from = to) {
+        uint64_t first = page_ref_id(node_child(inner.page, from));
+        for (to = from + 1; to < count; to++)
+            if (page_ref_id(node_child(inner.page, to)) != first + (to - from))
+                break;
+        if (first < rescue->pages)
+            ftk_file_hint(rescue->source->data, FTK_HINT_WILLNEED, first * inner.bytes,
+                          (uint64_t)(to - from) * inner.bytes);
+    }
+}
+
+static ftk_status
+inner_walk(struct rescue *rescue, struct rescue_tree *tree, struct node inner,
+           struct rescue_range range)
+{
+    uint8_t keys[2][NODE_KEY_BUFFER];
+    uint32_t count = node_count(inner.page);
+    struct rescue_range part = {.high = range.low};
+    ftk_status rc = FTK_OK;
+
+    children_hint(rescue, inner);
+    for (uint32_t pos = 0; pos < count && rc == FTK_OK; pos++) {
+        part = (struct rescue_range){part.high, range.high};
+        if (pos + 1 < count)
+            part.high = (kiln_slice){keys[pos % 2], node_key(inner, pos + 1, keys[pos % 2])};
+        rc = rescue__walk(rescue, tree, node_child(inner.page, pos), node_level(inner.page) - 1,
+                          part);
+    }
+    return rc;
+}
+
+static ftk_status
+leaf_check(struct node leaf, uint64_t page, struct rescue_range range)
+{
+    uint32_t last = node_count(leaf.page) - 1;
+
+    if (node_compare(leaf, 0, "", 0) > 0 && !(leaf.page[PAGE_FLAGS] & PAGE_KEYS_ONLY) &&
+        (range.low.data == NULL ||
+         node_compare(leaf, 0, range.low.data, (uint32_t)range.low.size) >= 0) &&
+        (range.high.data == NULL ||
+         node_compare(leaf, last, range.high.data, (uint32_t)range.high.size) < 0))
+        return FTK_OK;
+    return FTK_FAIL(FTK_CORRUPT, "page %llu has keys that do not belong there",
+                    (unsigned long long)page);
+}
+
+ftk_status
+rescue__walk(struct rescue *rescue, struct rescue_tree *tree, struct page_ref ref, uint32_t level,
+             struct rescue_range range)
+{
+    uint64_t page = page_ref_id(ref);
+    uint8_t *mark = &rescue->marks[page < rescue->pages ? page : rescue->pages];
+    struct node node = {NULL, rescue->source->page_bytes};
+    ftk_status rc;
+
+    if (tree->stale && !(*mark & MARK_UNSURE))
+        return FTK_OK;
+    FTK_TRY(rescue__step(rescue, node.bytes));
+    FTK_TRY(ftk_alloc(node.bytes, (void **)&node.page));
+    rc = rescue__page_get(rescue, ref, level, node.page);
+    if (rc == FTK_OK && (*mark & MARK_REACHED))
+        rc = FTK_FAIL(FTK_CORRUPT, "page %llu is reached twice", (unsigned long long)page);
+    if (rc == FTK_OK && level == 0)
+        rc = leaf_check(node, page, range);
+    /* What stands in the place of a page that is meant is old, and no scan is to find it. */
+    if (rc == FTK_OK || (rescue->headed && !tree->stale) || (*mark & MARK_LIVE))
+        *mark |= MARK_REACHED;
+    if (rc != FTK_OK) {
+        rc = rc == FTK_CORRUPT ? rescue__hole_add(rescue, tree, level, range) : rc;
+        goto out;
+    }
+    if (!tree->unplaced && node_birth(node.page) > rescue->birth_max)
+        rescue->birth_max = node_birth(node.page);
+    rc = level == 0 ? leaf_walk(rescue, tree, node) : inner_walk(rescue, tree, node, range);
+out:
+    ftk_free(node.page);
+    return rc;
+}
