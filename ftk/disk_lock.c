@@ -200,12 +200,13 @@ ftk__native_mark(struct ftk_file *base, uint64_t number, bool set)
     err = range_ask(file->fd, F_OFD_SETLK, number, number, &range);
     if (err == 0)
         return FTK_OK;
-    rc = has_no_ranges(err)               ? FTK_UNSUPPORTED
-         : err == EAGAIN || err == EACCES ? FTK_INUSE
-         : err == ENOLCK                  ? FTK_NOMEM
-                                          : FTK_IO;
-    return FTK_FAIL_OS(rc, err, "a byte-range lock of %s failed: %s", base->path,
-                       ftk__errno_text(err));
+    if (err == EAGAIN || err == EACCES)
+        return FTK_FAIL(FTK_INUSE, "%s: somebody has all of it locked", base->path);
+    if (has_no_ranges(err))
+        return FTK_FAIL_OS(FTK_UNSUPPORTED, err, "%s: its file system has no byte-range locks",
+                           base->path);
+    return FTK_FAIL_OS(err == ENOLCK ? FTK_NOMEM : FTK_IO, err,
+                       "a byte-range lock of %s failed: %s", base->path, ftk__errno_text(err));
 }
 
 bool

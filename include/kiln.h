@@ -149,11 +149,11 @@ enum { /* kiln_options.flags */
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
     KILN_NO_COMPACT = 1024, /* kiln_close does not compact a file that is half empty */
-    KILN_MANUAL_TASKS = 1 << 20, /* no thread builds indexes: the program calls kiln_tasks_step */
-    KILN_MEMORY = 1 << 17,  /* a new database in this process's memory: see kiln_open */
-    KILN_SECONDARY = 1 << 16, /* read-only, beside the open that writes: see kiln_refresh */
-    KILN_NO_MONITOR = 1 << 14, /* no status page and no socket: see kiln_report */
-    KILN_REPLAY_FIRST = 2048 /* kiln_open returns when the log is replayed, however long it is */
+    KILN_REPLAY_FIRST = 2048, /* kiln_open returns when the log is replayed, however long it is */
+    KILN_SECONDARY = 4096,    /* read-only, beside the open that writes: see kiln_refresh */
+    KILN_MEMORY = 8192,       /* a new database in this process's memory: see kiln_open */
+    KILN_NO_MONITOR = 16384,  /* no status page and no socket: see kiln_report */
+    KILN_MANUAL_TASKS = 32768 /* no thread builds indexes: the program calls kiln_tasks_step */
 };
 
 struct kiln_event; /* kiln_monitor.h */

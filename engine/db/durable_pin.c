@@ -15,10 +15,10 @@ enum {
 ftk_status
 durable_header_read(struct ftk_file *file, struct header *header_out)
 {
-    ftk_status rc = FTK_CORRUPT;
     bool whole;
+    ftk_status rc = header_read(file, header_out, &whole);
 
-    for (unsigned i = 0; i < TORN_TRIES && rc == FTK_CORRUPT; i++)
+    for (unsigned i = 1; i < TORN_TRIES && rc == FTK_CORRUPT; i++)
         rc = header_read(file, header_out, &whole);
     return rc;
 }

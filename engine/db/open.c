@@ -625,9 +625,10 @@ header_update(kiln_db *db, struct header *header)
     ftk_status rc;
 
     header->flags = db_header_flags(db);
+    header->versions_behind = 0; /* before the log has an operation that an older build lacks */
     log_place_put(db, header);
-    if (db->read_only ||
-        (header->flags == before.flags && strcmp(header->log_dir, before.log_dir) == 0))
+    if (db->read_only || (header->flags == before.flags && before.versions_behind == 0 &&
+                          strcmp(header->log_dir, before.log_dir) == 0))
         return FTK_OK;
     rc = close_note_weaken(db);
     return rc != FTK_OK ? rc : header_write(db->data, header);

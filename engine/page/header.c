@@ -40,7 +40,7 @@ encode(const struct header *header, uint8_t *block)
                page_ref_is_none(header->snapshot.catalog_root));
     memset(block, 0, HEADER_BLOCK_BYTES);
     memcpy(block + HEADER_MAGIC_AT, HEADER_MAGIC, sizeof(HEADER_MAGIC) - 1);
-    ftk_put_le32(block + HEADER_VERSION, FILE_VERSION);
+    ftk_put_le32(block + HEADER_VERSION, FILE_VERSION - header->versions_behind);
     ftk_put_le32(block + HEADER_PAGE_BYTES, header->page_bytes);
     memcpy(block + HEADER_IDENTITY, header->identity, 16);
     ftk_put_le64(block + HEADER_CHECKPOINT, header->checkpoint);
@@ -99,16 +99,16 @@ decode(const uint8_t *block, struct header *header)
     uint32_t version = ftk_get_le32(block + HEADER_VERSION);
     uint32_t page_bytes = ftk_get_le32(block + HEADER_PAGE_BYTES);
 
-    if (version != FILE_VERSION)
-        return FTK_FAIL(
-            FTK_VERSION,
-            "data.kdb has format version %u, this build reads and writes version %u: dump "
-            "it with the build that wrote it, and load it here",
-            version, FILE_VERSION);
+    if (version < FILE_VERSION_OLDEST || version > FILE_VERSION)
+        return FTK_FAIL(FTK_VERSION,
+                        "data.kdb has format version %u, this build reads versions %u to %u: dump "
+                        "it with the build that wrote it, and load it here",
+                        version, FILE_VERSION_OLDEST, FILE_VERSION);
     if (page_bytes < PAGE_BYTES_MIN || page_bytes > PAGE_BYTES_MAX ||
         (page_bytes & (page_bytes - 1)) != 0)
         return FTK_FAIL(FTK_CORRUPT, "header: page size %u", page_bytes);
     memset(header, 0, sizeof(*header));
+    header->versions_behind = FILE_VERSION - version;
     header->page_bytes = page_bytes;
     memcpy(header->identity, block + HEADER_IDENTITY, 16);
     header->checkpoint = ftk_get_le64(block + HEADER_CHECKPOINT);

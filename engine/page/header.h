@@ -19,6 +19,7 @@ struct db_snapshot {
 
 /* engine/page/header.c */
 struct header {
+    uint32_t versions_behind; /* FILE_VERSION, less that of the header */
     uint32_t page_bytes;
     uint8_t identity[16];
     uint64_t checkpoint;

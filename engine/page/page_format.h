@@ -153,7 +153,8 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  */
 #define HEADER_MAGIC "kiln.kdb"
 enum {
-    FILE_VERSION = 3,
+    FILE_VERSION = 4,
+    FILE_VERSION_OLDEST = 3, /* that is read: version 4 only adds to it */
     HEADER_MAGIC_AT = 0,
     HEADER_VERSION = 8,
     HEADER_PAGE_BYTES = 12,

@@ -5,7 +5,7 @@
  *
  * "closed" was closed properly; "crashed" has transactions that only its log holds.  A new format
  * version adds a directory; those of released versions are never made anew.  Making them:
- *     KILN_GOLDEN_MAKE=v3 build/tests/unit/test_engine_golden
+ *     KILN_GOLDEN_MAKE=v4 build/tests/unit/test_engine_golden
  */
 #include <glob.h>
 #include <stdlib.h>
@@ -111,6 +111,47 @@ make_later(kiln_db *db)
     }
 }
 
+/* What version 4 has added: operations on ranges, values and names; a record in parts, with a
+ * version and a default; a dropped field; an index whose build has not begun. */
+static void
+make_added(kiln_db *db)
+{
+    static uint8_t bytes[100000];
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "to be renamed");
+    kiln_index_part part = {0};
+    kiln_index_options options = {sizeof options, "later", 0, &part, 1, KILN_BACKGROUND};
+    kiln_field blob, gone;
+    kiln_record *record;
+    kiln_index index;
+    uint64_t id = 0;
+
+    fill(bytes, sizeof bytes);
+    OK(kiln_put(txn, coll, "a", 1, bytes, sizeof bytes, 0));
+    OK(kiln_value_append(txn, coll, "a", 1, &(kiln_slice){"end", 3}, NULL));
+    OK(engine_put(txn, coll, "b", ""));
+    OK(kiln_delete_range(txn, coll, &(kiln_slice){"b", 1}, NULL, NULL));
+    OK(kiln_coll_rename(txn, coll, "renamed"));
+    OK(kiln_field_define(txn, "blob", KILN_BYTES, &blob));
+    OK(kiln_field_define(txn, "gone", KILN_INT, &gone));
+    OK(kiln_field_define(txn, "age", KILN_INT, &part.field));
+    OK(kiln_container_define(txn, "files", &options.container));
+    OK(kiln_container_keep_versions(txn, options.container, 0));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_int(record, part.field, 7));
+    OK(kiln_container_set_defaults(txn, options.container, record));
+    kiln_record_clear(record);
+    OK(kiln_record_bytes(record, blob, bytes, sizeof bytes));
+    OK(kiln_record_int(record, gone, 1));
+    OK(kiln_record_add(txn, options.container, record, &id));
+    OK(kiln_record_update(txn, options.container, id, record));
+    OK(kiln_record_add(txn, options.container, record, &(uint64_t){0}));
+    OK(kiln_field_drop(txn, gone));
+    OK(kiln_index_define(txn, &options, &index));
+    kiln_record_free(record);
+    OK(kiln_txn_commit(txn));
+}
+
 static uint8_t file_bytes[FILE_MAX];
 
 static const char *
@@ -169,6 +210,7 @@ make(const char *to_dir, bool closed)
     OK(kiln_txn_commit(txn));
     OK(kiln_checkpoint(db));
     make_later(db);
+    make_added(db);
     if (closed)
         OK(kiln_close(db));
     else
@@ -255,6 +297,38 @@ check_people(kiln_txn *txn)
     kiln_index_cursor_close(cursor);
 }
 
+static void
+check_added(kiln_db *db)
+{
+    kiln_container files;
+    kiln_record *record;
+    kiln_item items[3];
+    kiln_index index;
+    uint64_t number;
+    kiln_coll coll;
+    kiln_txn *txn;
+    size_t count;
+
+    OK(kiln_tasks_wait(db, 100000));
+    txn = engine_begin(db, KILN_READ);
+    OK(kiln_coll_open(txn, "renamed", 0, &coll));
+    CHECK_VALUE(txn, coll, "b", NULL);
+    OK(kiln_value_size(txn, coll, "a", 1, &number));
+    CHECK_EQ(number, 100003);
+    OK(kiln_container_find(txn, "files", &files));
+    OK(kiln_record_new(&record));
+    for (uint64_t id = 1; id <= 2; id++) { /* an update takes no defaults */
+        OK(kiln_record_get(txn, files, id, record));
+        OK(kiln_record_items(record, items, 3, &count));
+        CHECK(count == id && items[0].data.size == 100000 && kiln_record_version(record) == 3 - id);
+    }
+    OK(kiln_index_find(txn, "later", &index));
+    OK(kiln_index_count(txn, index, &number));
+    CHECK_EQ(number, 1);
+    kiln_record_free(record);
+    kiln_txn_abort(txn);
+}
+
 /* from (.gz) -> to_dir/<its name> */
 static void
 fetch_file(const char *from, const char *to_dir)
@@ -302,10 +376,17 @@ check(const char *version, const char *kind)
     kiln_db *db = NULL;
 
     snprintf(dir, sizeof dir, "%s", test_path(kind));
+    strcat(dir, version);
     fetch(version, kind, dir);
     for (unsigned round = 0; round < 2; round++) { /* as it was written, and by this build */
+        struct header header;
         kiln_txn *txn;
+        bool whole;
         OK(kiln_open(dir, &options, &db));
+        OK(header_read(db->data, &header, &whole));
+        CHECK_EQ(header.versions_behind, 0);
+        if (strcmp(version, "v4") >= 0)
+            check_added(db);
         txn = engine_begin(db, KILN_READ);
         check_texts(txn);
         check_large(txn);
@@ -341,6 +422,8 @@ databases_of_every_format_version_can_be_read(void)
     }
     check("v3", "closed");
     check("v3", "crashed");
+    check("v4", "closed");
+    check("v4", "crashed");
 }
 
 TEST_MAIN("engine_golden", TEST(databases_of_every_format_version_can_be_read))

@@ -72,7 +72,8 @@ load(uint64_t bytes)
     kiln_txn *txn;
 
     ftk_random_seed(&random, 1);
-    while (stat.file_bytes - (stat.file_pages_free + stat.pages_pending) * stat.page_bytes < bytes) {
+    while (stat.file_bytes - (stat.file_pages_free + stat.pages_pending) * stat.page_bytes <
+           bytes) {
         kiln(kiln_txn_begin(db, KILN_WRITE, &txn));
         kiln(kiln_coll_open(txn, "c", KILN_COLL_CREATE, &coll));
         for (unsigned i = 0; i < TXN_KEYS; i++)
