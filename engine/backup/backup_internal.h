@@ -115,9 +115,10 @@ ftk_status backup__walk(const struct backup_walk_options *options);
 
 struct backup_out;
 struct backup_out_options {
-    uint32_t level;    /* of zlib; 0: none */
-    uint32_t threads;  /* 0: the caller's compresses */
-    uint64_t checksum; /* of the manifest */
+    uint32_t frame_bytes; /* up to FRAME_PLAIN_MAX */
+    uint32_t level;       /* of zlib; 0: none */
+    uint32_t threads;     /* 0: the caller's compresses */
+    uint64_t checksum;    /* of the manifest */
     ftk_status (*write)(void *context, const void *bytes, size_t size); /* on the caller's thread */
     void *context;
 };

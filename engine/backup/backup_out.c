@@ -101,6 +101,7 @@ backup__out_open(const struct backup_out_options *options, struct backup_out **o
 
     *out_out = NULL;
     FTK_ASSERT(options->level <= 9 && (options->level > 0 || options->threads == 0));
+    FTK_ASSERT(options->frame_bytes > 0 && options->frame_bytes <= FRAME_PLAIN_MAX);
     FTK_TRY(FTK_NEW(&out));
     ftk_mutex_init(&out->mutex);
     ftk_cond_init(&out->has_work);
@@ -110,9 +111,9 @@ backup__out_open(const struct backup_out_options *options, struct backup_out **o
     FTK_TRY(FTK_NEW_ARRAY(&out->slots, slots));
     out->slot_count = slots;
     for (uint32_t i = 0; i < slots; i++) {
-        FTK_TRY(ftk_alloc((size_t)FRAME_PLAIN_MAX * (workers > 0 ? 2 : 1),
+        FTK_TRY(ftk_alloc((size_t)options->frame_bytes * (workers > 0 ? 2 : 1),
                           (void **)&out->slots[i].plain));
-        out->slots[i].stored = out->slots[i].plain + FRAME_PLAIN_MAX;
+        out->slots[i].stored = out->slots[i].plain + options->frame_bytes;
     }
     if (workers > 0)
         FTK_TRY(FTK_NEW_ARRAY(&out->workers, workers));
@@ -204,22 +205,23 @@ slot_end(struct backup_out *out)
 ftk_status
 backup__out_put(struct backup_out *out, const void *bytes, size_t size)
 {
+    const uint32_t most = out->options.frame_bytes;
     const uint8_t *at = bytes;
     ftk_status rc = FTK_OK;
 
     for (uint32_t part; size > 0; at += part, size -= part) {
         struct slot *slot = &out->slots[out->filled % out->slot_count];
-        part = size < FRAME_PLAIN_MAX ? (uint32_t)size : FRAME_PLAIN_MAX;
+        part = size < most ? (uint32_t)size : most;
         if (out->options.level == 0 && part >= DIRECT_BYTES_MIN) {
             FTK_TRY(slot_end(out));
             FTK_TRY(frame_write(out, at, part, part));
             continue;
         }
-        if (part > FRAME_PLAIN_MAX - slot->plain_bytes)
-            part = FRAME_PLAIN_MAX - slot->plain_bytes;
+        if (part > most - slot->plain_bytes)
+            part = most - slot->plain_bytes;
         memcpy(slot->plain + slot->plain_bytes, at, part);
         slot->plain_bytes += part;
-        if (slot->plain_bytes == FRAME_PLAIN_MAX)
+        if (slot->plain_bytes == most)
             FTK_TRY(slot_end(out));
     }
 out:

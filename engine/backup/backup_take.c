@@ -210,8 +210,10 @@ stream_begin(struct take *take)
 {
     const kiln_backup_options *options = &take->options;
     struct ftk_disk *disk = take->db->memory_disk != NULL ? ftk_disk_native() : take->db->disk;
-    struct backup_out_options frames = {
-        .level = options->compression, .write = stream_write, .context = take};
+    struct backup_out_options frames = {.frame_bytes = FRAME_PLAIN_MAX,
+                                        .level = options->compression,
+                                        .write = stream_write,
+                                        .context = take};
     uint8_t bytes[MANIFEST_BYTES], kind = BACKUP_RECORD_MAP;
     ftk_status rc;
 

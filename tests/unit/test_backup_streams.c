@@ -301,7 +301,41 @@ database_in_memory_becomes_one_on_disk(void)
     CHECK_EQ(shop_digest_at(NULL, test_path("new")), shop_digest(&shop));
 }
 
-TEST_MAIN("backup_streams", TEST(database_in_memory_becomes_one_on_disk),
+static void
+archive_often(void *context)
+{
+    struct tape *tape = context;
+
+    for (int i = 0; i < 4 && tape->calls == KILN_OK; i++)
+        tape->calls = kiln_archive_now(shop.db);
+}
+
+static void
+threads_archive_now_beside_a_writer(void)
+{
+    kiln_restore_options chain = shop_chain((const char *[]){test_path("backup")}, 1);
+    struct ftk_thread threads[2];
+    struct tape tapes[2] = {0};
+
+    shop_begin(&shop, NULL, test_path("db"), test_path("archive"), 0);
+    shop_backup(&shop, chain.paths[0], NULL, 0);
+    for (int i = 0; i < 2; i++)
+        REQUIRE_OK(ftk_thread_start(&threads[i], "archive", archive_often, &tapes[i]));
+    for (int i = 0; i < 300; i++)
+        shop_commit(&shop, 30);
+    for (int i = 0; i < 2; i++) {
+        ftk_thread_join(&threads[i]);
+        CHECK_EQ(tapes[i].calls, KILN_OK);
+    }
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    chain.archive_dir = shop.archive;
+    REQUIRE_OK(kiln_restore(test_path("new"), &chain, NULL));
+    CHECK_EQ(shop_digest_at(NULL, test_path("new")), shop_digest(&shop));
+    REQUIRE_OK(kiln_close(shop.db));
+}
+
+TEST_MAIN("backup_streams", TEST(threads_archive_now_beside_a_writer),
+          TEST(database_in_memory_becomes_one_on_disk),
           TEST(writes_and_compactions_meanwhile_do_not_show),
           TEST(values_of_several_runs_come_back), TEST(pipe_carries_it_and_may_break),
           TEST(cancel_leaves_no_file_and_a_limit_slows),

@@ -49,4 +49,23 @@ same new
 "$kiln" restore piped <(cat full) - <more >/dev/null || fault "a restore from pipes"
 same piped
 
+# Records and their indexes, beside a process that has the database open.
+seq 1 3000 | sed 's/.*/{"n":&,"text":"record &"}/' | "$kiln" record load db things --create >/dev/null
+run 0 index define db by_n things n
+mkfifo lines
+"$kiln" load db c --batch 1 <lines >/dev/null &
+loader=$!
+exec 3>lines
+printf 'beside\tthe owner\n' >&3
+for _ in $(seq 1 600); do
+    "$kiln" get db c beside >/dev/null 2>&1 && break
+    sleep 0.1
+done
+run 0 backup db hot --since more
+exec 3>&-
+wait "$loader" || fault "the load has failed"
+run 0 restore records full more hot
+same records
+cmp -s <("$kiln" record dump db things) <("$kiln" record dump records things) || fault "records differ"
+
 [ "$faults" -eq 0 ]
