@@ -442,7 +442,22 @@ $(BUILD)/bin/kiln_microbench: $(MICRO_OBJ) $(INTERNAL) $(INTERNAL_AUX)
 	$(Q)$(CXX) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
 	    $(LDFLAGS_ALL) -lbenchmark_main -lbenchmark $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
 
+# Ranges, patches, backups and the like, each beside its baseline: tests/bench/usable/README.md.
+USABLE ?= $(sort $(basename $(notdir $(wildcard tests/bench/usable/usable_*))))
+USABLE_PROGRAMS = $(patsubst %.c,$(BUILD)/%,$(wildcard $(USABLE:%=tests/bench/usable/%.c)))
 $(BUILD)/tests/bench/usable/usable_ranges: TEST_LDFLAGS += -lsqlite3
+.PHONY: bench-usable
+bench-usable:
+	@$(MAKE) --no-print-directory deps
+	@sh tests/tidy/deps.sh $(DEPS_TEST) libsqlite3-dev lmdb-utils
+	@$(MAKE) --no-print-directory $(PAR) $(LIBRARIES) $(PROGRAMS) $(USABLE_PROGRAMS)
+	@mkdir -p '$(BUILD)/tmp'
+	@export KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp'; rc=0; \
+	for name in $(USABLE); do \
+	    echo "== $$name"; \
+	    if [ -f tests/bench/usable/$$name.py ]; then python3 -B tests/bench/usable/$$name.py $(BENCH_ARGS); \
+	    else '$(BUILD)'/tests/bench/usable/$$name $(BENCH_ARGS); fi || rc=1; \
+	done; exit $$rc
 
 .PHONY: bench bench-peers
 BENCH_ARGS ?=
@@ -620,6 +635,7 @@ help:
 	@echo 'make compile_commands    $(BUILD)/compile_commands.json, for editors'
 	@echo 'make bench        micro benchmarks (BENCH_ARGS)'
 	@echo 'make bench-peers  kiln beside LMDB, RocksDB, LevelDB, WiredTiger, Berkeley DB, SQLite'
+	@echo 'make bench-usable ranges, patches, backups, compaction (USABLE: some; BENCH_ARGS=--small)'
 	@echo 'make bench-cluster a cluster of kiln beside etcd and Redis (BENCH_ARGS=--help)'
 	@echo 'make big          a load of COUNT ($(COUNT)) objects with its report'
 	@echo 'make install uninstall   PREFIX ($(PREFIX)), DESTDIR'
