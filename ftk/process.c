@@ -16,20 +16,27 @@ ftk_process_id(void)
     return (uint32_t)getpid();
 }
 
-#ifndef FTK_SCHEDULE /* the scheduler numbers its threads itself */
-uint32_t
-ftk_thread_id(void)
-{
-    static _Thread_local struct {
-        uint32_t id;
-        unsigned forks; /* the thread that forks has another number in the child */
-    } known;
+#ifndef FTK_SCHEDULE
+_Thread_local uint32_t ftk__thread_id;
 
-    if (FTK_UNLIKELY(known.id == 0 || known.forks != ftk_forks())) {
-        known.id = (uint32_t)gettid();
-        known.forks = ftk_forks();
-    }
-    return known.id;
+uint32_t
+ftk__thread_id_ask(void)
+{
+    ftk__thread_id = (uint32_t)gettid();
+    return ftk__thread_id;
+}
+
+/* The thread that forks has another number in the child. */
+static void
+thread_id_forget(void)
+{
+    ftk__thread_id = 0;
+}
+
+FTK_AT_LOAD
+thread_id_watch(void)
+{
+    ftk_fork_in_child(thread_id_forget);
 }
 #endif
 

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "ftk/process.h"
 #include "tests/unit/monitor_testing.h"
 
 static kiln_report report;
@@ -180,7 +181,7 @@ owner_die(const char *path, const int hold[2])
         return;
     }
     close(hold[1]);
-    if (kiln_open(path, &options, &db) != KILN_OK)
+    if (kiln_open(path, &options, &db) != KILN_OK || ftk_thread_id() != (uint32_t)gettid())
         _exit(1);
     if (fork() == 0)
         _exit((int)read(hold[0], &byte, 1));
