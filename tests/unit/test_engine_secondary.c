@@ -182,7 +182,7 @@ it_sees_the_last_checkpoint_and_changes_nothing(void)
     CHECK_EQ(stat_of(secondary).checkpoint_has_all, 1);
     CHECK_EQ(round_now(secondary), 3);
     STATUS(db_remove(path, &(kiln_options)KILN_OPTIONS_INIT,
-                     &(struct db_environment){simdisk_disk(disk), true, 0, 0}),
+                     &(struct db_environment){.disk = simdisk_disk(disk), .manual = true}),
            KILN_INUSE);
     OK(kiln_close(secondary));
     simulation_end();
