@@ -214,7 +214,7 @@ main(int argc, char **argv)
 {
     const char *parent = getenv("TMPDIR");
     kiln_options options = KILN_OPTIONS_INIT;
-    char dir[4096];
+    char dir[4096], log_dir[sizeof(dir) + 4];
 
     if (argc > 1) {
         records = strcmp(argv[1], "--small") == 0 ? 300000 : strtoull(argv[1], NULL, 10);
@@ -238,6 +238,8 @@ main(int argc, char **argv)
     kiln_record_free(record);
     kiln(kiln_close(db));
     kiln(kiln_remove(dir, NULL));
+    snprintf(log_dir, sizeof(log_dir), "%s/rfl", dir);
+    (void)rmdir(log_dir);
     (void)rmdir(dir);
     return 0;
 }
