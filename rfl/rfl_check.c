@@ -57,7 +57,7 @@ check_spares(const struct rfl_log *log)
     uint32_t count = 0;
 
     for (const struct rfl__spare *spare = log->spares; spare != NULL; spare = spare->next) {
-        FTK_ASSERT(spare->path != NULL && spare->bytes >= RFL_SEGMENT_BYTES_MIN);
+        FTK_ASSERT(spare->path != NULL && spare->bytes >= RFL_SEGMENT_BYTES_SHORT);
         FTK_ASSERT(spare->bytes % RFL_BLOCK == 0);
         count++;
     }
