@@ -199,6 +199,7 @@ typedef struct kiln_options {
      * segment; it is offered again after a later checkpoint, and so may one be that was taken just
      * before a crash.  The database remembers that it was asked to: opened without this function
      * it keeps all segments, until it is opened with one, or with KILN_NO_ARCHIVE.
+     * kiln_archive_to_dir is such a function.
      * Called from any thread, in kiln_close too: there transactions, checkpoint, check and close of
      * this database are KILN_STATE.
      */

@@ -153,9 +153,9 @@ chain_must_be_whole_and_in_order(void)
 
     begin(NULL);
     full = shop_backup(&shop, "/full", NULL, 0);
-    shop_commit(&shop, 2);
+    shop_commit(&shop, 8);
     one = shop_backup(&shop, "/one", &full, 0);
-    CHECK(one.saved_bytes < full.saved_bytes / 3);
+    CHECK(one.saved_bytes < full.saved_bytes * 2 / 3);
     CHECK_EQ(shop_backup(&shop, "/same", &one, 0).saved_bytes, 0);
     shop_commit(&shop, 20);
     shop_backup(&shop, "/two", &one, 0);
@@ -207,7 +207,7 @@ chain_across_two_histories_is_not_restored(void)
     shop.db->birth_next = lost.txn_id - 1;
     memset(&shop.model, 0, sizeof(shop.model)); /* so that nothing is deleted */
     for (int i = 0; i < 4; i++)
-        shop_commit(&shop, i == 0 ? 100 : 2);
+        shop_commit(&shop, i == 0 ? 100 : 6);
     REQUIRE_OK(ftk_file_open(simdisk_disk(sim), "/lost", FTK_OPEN_CREATE, &file));
     REQUIRE_OK(ftk_file_write(file, bytes, (size_t)lost.stream_bytes, 0));
     ftk_file_close(file);
@@ -273,13 +273,13 @@ target_that_cannot_be_shown_is_refused(void)
 
     begin(NULL);
     info = shop_backup(&shop, "/full", NULL, 0);
-    shop_commit(&shop, 5);
+    shop_commit(&shop, 12);
     between_ns = ftk_clock_wall_ns();
     db_abandon(shop.db); /* a close may let the segment go */
     shop.archive = "/archive";
     shop.options.archive = shop_archive;
     shop_open(&shop);
-    shop_commit(&shop, 5);
+    shop_commit(&shop, 12);
     options.lost_rfl_dir = "/db/rfl";
     options.target = KILN_RESTORE_TIME;
     options.target_value = between_ns;

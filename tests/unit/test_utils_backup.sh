@@ -49,6 +49,12 @@ same new
 "$kiln" restore piped <(cat full) - <more >/dev/null || fault "a restore from pipes"
 same piped
 
+# Every later build reads version 1 of the stream.
+run 0 restore golden "$KILN_SRC"/tests/golden/backup1/{full,more}.backup
+run 0 check golden
+"$kiln" dump golden c | grep -a -e ^key -e ^large | cmp -s - <(seq 1000 1300 | sed 's/.*/key&\tvalue &/'; printf 'large\t%05000d\n' 7) ||
+    fault "the golden backups give other contents"
+
 # Records and their indexes, beside a process that has the database open.
 seq 1 3000 | sed 's/.*/{"n":&,"text":"record &"}/' | "$kiln" record load db things --create >/dev/null
 run 0 index define db by_n things n
