@@ -252,12 +252,14 @@ file_cut(kiln_db *db)
     ftk_status rc = checkpointer_run(db->checkpointer, true); /* engine/space/README.md, rule 8 */
     bool done = false;
 
-    while (rc == FTK_OK && !done) {
-        FTK_TRY(turn_take(db));
+    if (rc == FTK_OK)
+        rc = turn_take(db);
+    if (rc != FTK_OK)
+        return rc;
+    space_cut_begin(db->space);
+    db_writer_unlock(db);
+    while (rc == FTK_OK && !done)
         rc = space_cut(db->space, &done);
-        db_writer_unlock(db);
-    }
-out:
     return rc;
 }
 

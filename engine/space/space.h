@@ -182,8 +182,11 @@ uint64_t space_live_next(struct space *space, uint64_t first, uint64_t end);
 bool space_fits_before(struct space *space, uint32_t runs, uint32_t count, uint64_t end);
 /* Between two transactions: the free pages at the end, and their groups, leave the map. */
 void space_retreat(struct space *space);
-/* Between two transactions, behind a checkpoint that began after the last retreat: the file loses a
- * piece of what it has beyond its pages and the reserve.  errors: FTK_IO, which does no harm. */
+/* Between two transactions, behind a checkpoint that began after the last retreat: what the file
+ * has beyond its pages and the reserve is given up. */
+void space_cut_begin(struct space *space);
+/* Behind that, without the writer's turn: the file loses a piece of it, unless it has grown into
+ * that again.  errors: FTK_IO, which does no harm. */
 ftk_status space_cut(struct space *space, bool *done_out);
 
 /* ---- checkpoints that others read (engine/db/durable_pin.h) ---- */

@@ -12,6 +12,9 @@
  *    the moment at which he would have grown the file himself.
  * 3. A growth ahead that fails is no shortage, and is not tried again before the writer has grown
  *    the file.
+ * 4. A compaction cuts the file beside the writer.  Each growth first *claims* the length that it
+ *    wants, and waits for a cut to less than that which is under way; no later cut takes what is
+ *    claimed.  Both happen under the mutex, so one of the two sees the other.
  */
 #include "engine/space/space_internal.h"
 
@@ -48,6 +51,21 @@ step_choose(struct space_grower *grower, uint64_t bytes)
     grower->asked_ns = now_ns;
 }
 
+/* Rule 4. */
+static ftk_status
+file_extend(struct space *space, uint64_t bytes, uint64_t step)
+{
+    struct space_grower *grower = &space->grower;
+
+    ftk_mutex_lock(&grower->mutex);
+    if (grower->claimed < bytes + step)
+        grower->claimed = bytes + step;
+    while (grower->cut_to != 0 && grower->cut_to < bytes + step)
+        ftk_cond_wait(&grower->changed, &grower->mutex);
+    ftk_mutex_unlock(&grower->mutex);
+    return ftk_file_allocate(space->file, bytes, step);
+}
+
 static void
 grower_run(void *context)
 {
@@ -62,7 +80,7 @@ grower_run(void *context)
             continue;
         }
         ftk_mutex_unlock(&grower->mutex);
-        ftk_status rc = ftk_file_allocate(space->file, bytes, step);
+        ftk_status rc = file_extend(space, bytes, step);
         ftk_mutex_lock(&grower->mutex);
         grower->added = rc == FTK_OK ? step : 0;
         grower->asked = false;
@@ -125,7 +143,7 @@ allocate(struct space *space, uint64_t *bytes_out)
     ftk_status rc = FTK_OK;
 
     while (!space->read_only) { /* else a replay in memory: nothing is written */
-        rc = ftk_file_allocate(space->file, bytes, step);
+        rc = file_extend(space, bytes, step);
         if (rc != FTK_NOSPACE || step <= GROW_BYTES_LAST)
             break;
         step = step / 2 < GROW_BYTES_LAST ? GROW_BYTES_LAST : step / 2;

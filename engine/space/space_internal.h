@@ -47,6 +47,8 @@ struct space_grower { /* space_grow.c */
     uint64_t bytes;               /* length of the file that is to grow */
     uint64_t step, asked_ns;      /* by so much; and when that was asked for */
     uint64_t added;               /* by the thread; not taken over yet */
+    uint64_t claimed;             /* no cut makes the file shorter than this */
+    uint64_t cut_to;              /* the length that a cut under way leaves; 0: there is none */
 };
 
 struct space {

@@ -14,7 +14,7 @@ enum {
      * many free pages are left for that, and this part of those that are moved. */
     SLACK_PAGES = 16,
     SLACK_PART = 32,
-    CUT_BYTES = 16 << 20, /* at a time: writers wait while the file system frees them */
+    CUT_BYTES = 16 << 20, /* at a time: writes to the file wait while they are freed */
 };
 
 void
@@ -126,27 +126,45 @@ space_retreat(struct space *space)
     FTK_DEBUG_ASSERT_SOUND(space_check(space));
 }
 
-ftk_status
-space_cut(struct space *space, bool *done_out)
+void
+space_cut_begin(struct space *space)
 {
     uint64_t pages = space->pages_end + SPACE__RESERVE_PAGES + 2; /* two may be map pages */
-    uint64_t bytes = 0;
-    ftk_status rc;
 
-    *done_out = true;
     space__grower_wait(space);
-    rc = ftk_file_size(space->file, &bytes); /* more than pages_file behind a cut that failed */
-    if (rc != FTK_OK || bytes <= pages << space->page_shift)
-        return rc;
-    if (bytes - (pages << space->page_shift) > CUT_BYTES) {
-        pages = (bytes - CUT_BYTES) >> space->page_shift;
-        *done_out = false;
-    }
-    if (space->pages_file > pages) /* first: a cut that fails may have happened */
+    if (space->pages_file > pages) {
         space->pages_file = pages;
-    space->grow_failed = false;
+        space->grow_failed = false;
+    }
+    ftk_mutex_lock(&space->grower.mutex);
+    space->grower.claimed = pages << space->page_shift;
+    ftk_mutex_unlock(&space->grower.mutex);
     ftk_mutex_lock(&space->mutex);
     space__stats_show(space);
     ftk_mutex_unlock(&space->mutex);
-    return ftk_file_truncate(space->file, pages << space->page_shift);
+}
+
+/* Rule 4 of space_grow.c.  A file that has grown since its size was asked for is claimed in whole. */
+ftk_status
+space_cut(struct space *space, bool *done_out)
+{
+    struct space_grower *grower = &space->grower;
+    uint64_t bytes = 0, left;
+    ftk_status rc = ftk_file_size(space->file, &bytes);
+
+    *done_out = true;
+    if (rc != FTK_OK)
+        return rc;
+    ftk_mutex_lock(&grower->mutex);
+    FTK_ASSERT(grower->cut_to == 0 && grower->claimed > 0);
+    *done_out = bytes <= grower->claimed + CUT_BYTES;
+    left = grower->cut_to = *done_out ? grower->claimed : bytes - CUT_BYTES;
+    ftk_mutex_unlock(&grower->mutex);
+    if (left < bytes)
+        rc = ftk_file_truncate(space->file, left);
+    ftk_mutex_lock(&grower->mutex);
+    grower->cut_to = 0;
+    ftk_cond_broadcast(&grower->changed);
+    ftk_mutex_unlock(&grower->mutex);
+    return rc;
 }

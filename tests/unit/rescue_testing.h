@@ -226,9 +226,9 @@ sample_change_records(struct sample *sample, kiln_txn *txn, uint32_t count)
         kiln_record_clear(record);
         OK(kiln_record_int(record, part.field, (int64_t)(ftk_random_next(&sample->random) >> 1)));
         OK(kiln_record_group_begin(record, home));
-        OK(kiln_record_text(record, name, text, 150));
+        OK(kiln_record_text(record, name, text, 260));
         OK(kiln_record_group_end(record));
-        for (uint32_t n = 0; id == 99 && n < 4; n++) /* it is stored in parts */
+        for (uint32_t n = 0; id == 99 && n < 6; n++) /* it is stored in parts */
             OK(kiln_record_text(record, name, text, sizeof(text)));
         if (i % 7 != 6)
             OK(kiln_record_add(txn, index.container, record, &id));

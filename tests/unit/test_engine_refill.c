@@ -160,6 +160,45 @@ a_shortage_at_any_moment_changes_no_content(void)
     simdisk_free(disk);
 }
 
+struct intruder {
+    kiln_db *db;
+    uint64_t bytes;
+    bool came;
+};
+
+/* Behind the first piece that is cut off, a transaction makes the file grow. */
+static void
+intruder_try(void *context, struct simdisk *disk, uint64_t step)
+{
+    struct intruder *intruder = context;
+    kiln_txn *txn;
+
+    (void)step;
+    if (intruder->came || data_bytes(disk) >= intruder->bytes)
+        return;
+    intruder->came = true;
+    txn = engine_begin(intruder->db, KILN_WRITE);
+    OK(engine_series(txn, engine_coll(txn, "late"), 0, 8000, 990));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(intruder->db));
+}
+
+static void
+a_writer_goes_on_while_the_file_is_cut_and_keeps_what_it_grows_into(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    struct space_extents ballast = ballast_take(db, 2 * GROUP_PAGES);
+    struct intruder intruder = {db, data_bytes(disk), false};
+
+    ballast_give(db, &ballast);
+    simdisk_hook(disk, intruder_try, &intruder);
+    OK(kiln_compact(db, NULL, NULL));
+    simdisk_hook(disk, NULL, NULL);
+    CHECK(intruder.came && data_bytes(disk) > 8 * MIB && data_bytes(disk) < 24 * MIB);
+    engine_end(disk, engine_reopen(disk, db));
+}
+
 /* A waiter that is no thread: it is in the queue, and leaves before it could be given the turn. */
 static void
 a_step_ends_when_a_writer_waits(void)
@@ -191,4 +230,6 @@ a_step_ends_when_a_writer_waits(void)
 
 TEST_MAIN("engine_refill", TEST(sparse_trees_become_as_small_as_a_fresh_load),
           TEST(a_crash_at_any_moment_loses_nothing),
-          TEST(a_shortage_at_any_moment_changes_no_content), TEST(a_step_ends_when_a_writer_waits))
+          TEST(a_shortage_at_any_moment_changes_no_content),
+          TEST(a_writer_goes_on_while_the_file_is_cut_and_keeps_what_it_grows_into),
+          TEST(a_step_ends_when_a_writer_waits))

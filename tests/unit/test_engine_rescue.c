@@ -166,10 +166,8 @@ a_lost_leaf_is_told_with_its_range_and_its_number_of_keys(void)
     const struct pair *first, *end;
 
     sample_make(&sample, test_seed());
-    for (first = state->pairs; first->kind != 'c' || ftk_get_be64(first->key) < 40;)
-        first++;
-    while (first[-1].leaf == first->leaf)
-        first--;
+    for (first = state->pairs + 1; first[-1].kind != 'c' || first[-1].leaf == first->leaf;)
+        first++; /* to the second leaf of the records */
     for (end = first; end->leaf == first->leaf;)
         end++;
     page_wipe(sample.disk, first->leaf);
