@@ -2,8 +2,8 @@
 /*
  * tests/schedules/world_backup.c -- frames of a backup are compressed on several threads.
  *
- * The stream must be, byte for byte, the one that no thread has helped with.  At times it is refused
- * half way, and closed while its threads are at work.
+ * The stream must be, byte for byte, the one that no thread has helped with.  At times it is
+ * refused half way, and closed while its threads are at work.
  */
 #include <string.h>
 
