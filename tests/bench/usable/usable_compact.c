@@ -7,6 +7,7 @@
  *     usable_compact [--small] [--size SIZE] [--os] [--scattered | --contiguous]
  *
  * SIZE (10G) is that of keys and values before the deletes.  Commits are KILN_FULL; --os: KILN_OS.
+ * The disk needs room for one and a half times as much.
  */
 #include <stdatomic.h>
 #include <stdio.h>
