@@ -144,7 +144,7 @@ space_cut_begin(struct space *space)
     ftk_mutex_unlock(&space->mutex);
 }
 
-/* Rule 4 of space_grow.c.  A file that has grown since its size was asked for is claimed in whole. */
+/* Rule 4 of space_grow.c.  A file that has grown since its size was read is claimed in whole. */
 ftk_status
 space_cut(struct space *space, bool *done_out)
 {

@@ -244,7 +244,8 @@ main(int argc, char **argv)
         else if (strcmp(argv[i], "--size") != 0 || ++i == argc ||
                  !ftk_number_parse(&sizes, argv[i], &bytes, error)) {
             fputs(
-                "usage: usable_compact [--small] [--size SIZE] [--os] [--scattered | --contiguous]\n",
+                "usage: usable_compact [--small] [--size SIZE] [--os] "
+                  "[--scattered | --contiguous]\n",
                 stderr);
             return 2;
         }
