@@ -59,7 +59,7 @@
  * Epoch body:
  *
  *   OFFSET SIZE FIELD          MEANING
- *        0    4 salt_before    salt of the record before; 0 when there is none
+ *        0    4 salt_before    salt of the record before; 0 when the log has none
  *        4    4 reserved       zero, checked
  *        8    8 opened_ns      wall clock, for people
  */

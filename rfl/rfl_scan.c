@@ -177,8 +177,11 @@ salt_follows(struct rfl__scan *scan, const struct rfl__record_header *header)
 {
     uint32_t before = header->salt;
 
-    if (header->flags == RFL_FLAG_EPOCH)
+    if (header->flags == RFL_FLAG_EPOCH) {
         before = ftk_get_le32(at(scan) + RFL_RECORD_HEADER + RFL_EPOCH_SALT_BEFORE);
+        if (before == 0 && scan->lsn == scan->segment->lsn_records)
+            before = scan->salt; /* the segment before had left; an archive still has it */
+    }
     if (scan->salt_known && before != scan->salt)
         return false;
     scan->salt = header->salt;

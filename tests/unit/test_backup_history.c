@@ -189,4 +189,28 @@ random_points_in_time_are_what_the_model_was(void)
     ftk_clock_use(NULL, NULL);
 }
 
-TEST_MAIN("backup_history", TEST(random_points_in_time_are_what_the_model_was))
+/* The open behind the crash finds a blank segment, and the one before in the archive alone. */
+static void
+a_crash_at_the_end_of_the_archive_is_no_break(void)
+{
+    static struct shop shop;
+    kiln_restore_options options = shop_chain((const char *[]){"/backup"}, 1);
+    kiln_restore_report report;
+
+    shop_begin(&shop, simdisk_new(NULL), "/db", "/archive", 0);
+    shop_backup(&shop, "/backup", NULL, 0);
+    shop_commit(&shop, 10);
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    db_abandon(shop.db);
+    shop_open(&shop);
+    shop_commit(&shop, 10);
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    options.archive_dir = "/archive";
+    REQUIRE_OK(backup_restore("/new", &options, &shop.environment, &report));
+    CHECK_EQ(shop_digest_at(&shop.environment, "/new"), shop_digest(&shop));
+    REQUIRE_OK(kiln_close(shop.db));
+    simdisk_free(shop.sim);
+}
+
+TEST_MAIN("backup_history", TEST(random_points_in_time_are_what_the_model_was),
+          TEST(a_crash_at_the_end_of_the_archive_is_no_break))
