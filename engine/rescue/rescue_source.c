@@ -69,6 +69,7 @@ rescue__page_get(struct rescue *rescue, struct page_ref ref, uint32_t level, uin
 
 struct clues {
     uint32_t whole[HEADER_SLOTS]; /* copies of each slot */
+    uint32_t blank[HEADER_SLOTS]; /* those that are all zeros */
     uint8_t identities[IDENTITIES_MAX][16];
     uint32_t identity_count;
 };
@@ -83,8 +84,10 @@ blocks_read(struct rescue *rescue, struct clues *clues)
 
     for (unsigned i = 0; i < BLOCKS && rc != FTK_VERSION; i++) {
         unsigned slot = i % HEADER_SLOTS;
-        (void)ftk_file_read_around(rescue->source->data, block, sizeof(block),
-                                   header_block_offset(slot, i / HEADER_SLOTS));
+        bool read = ftk_file_read_around(rescue->source->data, block, sizeof(block),
+                                         header_block_offset(slot, i / HEADER_SLOTS));
+        clues->blank[slot] +=
+            read && block[0] == 0 && memcmp(block, block + 1, sizeof(block) - 1) == 0;
         memcpy(clues->identities[clues->identity_count++], block + HEADER_IDENTITY, 16);
         rc = header_block_decode(block, &header);
         if (rc != FTK_OK || header.checkpoint == 0 || header.checkpoint % HEADER_SLOTS != slot)
@@ -281,8 +284,10 @@ checkpoint_find(struct rescue *rescue, const struct clues *clues)
     if (header->checkpoint > 0) {
         FTK_TRY(maps_read(rescue, &maps, header->pages_end));
         rescue->closed = was_closed(rescue, header->checkpoint);
-        rescue->headed = clues->whole[(header->checkpoint + 1) % HEADER_SLOTS] > 0 ||
-                         rescue->closed || (maps.newest <= header->checkpoint && maps.doubted == 0);
+        unsigned other = (header->checkpoint + 1) % HEADER_SLOTS;
+        bool young = header->checkpoint == 1 && clues->blank[other] == HEADER_COPIES;
+        rescue->headed = clues->whole[other] > 0 || rescue->closed ||
+                         (maps.newest <= header->checkpoint && (maps.doubted == 0 || young));
     }
     if (!rescue->headed) {
         maps.limit = UINT64_MAX;

@@ -215,6 +215,22 @@ without_any_header_everything_comes_back(void)
 }
 
 static void
+a_database_without_a_second_checkpoint_has_lost_no_header(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll;
+
+    OK(kiln_coll_open(txn, "young", KILN_COLL_CREATE, &coll));
+    OK(kiln_txn_commit(txn));
+    db_abandon(db);
+    CHECK_OK(rescued_try(disk, &rescued));
+    CHECK(rescued.result.losses == 0 && rescued.result.collections == 1);
+    simdisk_free(disk);
+}
+
+static void
 an_older_catalog_gives_the_names(void)
 {
     struct sample sample = {.page_bytes = 4096, .closed = true};
@@ -426,6 +442,7 @@ TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(a_lost_leaf_is_told_with_its_range_and_its_number_of_keys),
           TEST(leaves_under_a_lost_root_come_back_and_no_old_ones),
           TEST(without_any_header_everything_comes_back), TEST(an_older_catalog_gives_the_names),
+          TEST(a_database_without_a_second_checkpoint_has_lost_no_header),
           TEST(records_outlive_their_dictionary),
           TEST(a_break_of_the_log_is_told_with_the_commits_behind_it),
           TEST(a_build_that_was_under_way_begins_anew), TEST(bad_input_is_refused),
