@@ -269,6 +269,7 @@ main(int argc, char **argv)
         else
             mib = strcmp(argv[i], "--small") == 0 ? 64 : strtoull(argv[i], NULL, 10);
     }
+    setvbuf(stdout, NULL, _IOLBF, 0);
     must(mib > 0, "usage: usable_backup [--small | MIB] [--full]");
     snprintf(dir, sizeof(dir), "%s/usable_backup.XXXXXX",
              getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
