@@ -227,11 +227,13 @@ bank_prepare(struct simdisk *disk)
 void
 bank_open(struct bank *bank, struct simdisk *disk)
 {
+    kiln_coll coll; /* readers of a secondary use the bank's meanwhile */
     kiln_txn *txn;
 
     bank->db = open_shape(disk, &bank->shape);
     MUST_OK(kiln_txn_begin(bank->db, KILN_READ, &txn));
-    MUST_OK(kiln_coll_open(txn, "bank", 0, &bank->coll));
+    MUST_OK(kiln_coll_open(txn, "bank", 0, &coll));
+    bank->coll = coll;
     kiln_txn_abort(txn);
 }
 
