@@ -99,6 +99,7 @@ compaction_run(struct monitor_job *job)
     ftk_mutex_unlock(&jobs->mutex);
     if (rc == FTK_OK)
         rc = early_wait(jobs->db);
+    db_writer_guest(jobs->db, ftk_thread_id());
     return rc != FTK_OK ? rc : compact_run(jobs->db, &options);
 }
 
@@ -113,6 +114,7 @@ count_out(struct monitor_jobs *jobs, uint32_t code)
     if (code == CONTROL_COMPACT) { /* the system may give its number to another thread */
         jobs->compacting_thread = 0;
         db_writer_dismiss(jobs->db, 0);
+        db_writer_guest(jobs->db, 0);
     }
     ftk_cond_broadcast(&jobs->fewer);
     ftk_mutex_unlock(&jobs->mutex);

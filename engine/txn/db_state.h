@@ -43,6 +43,7 @@ struct writer_wait {
     uint32_t thread;
     bool granted;
     bool worker; /* the thread for tasks */
+    bool guest;  /* see db_writer_guest */
 };
 
 /* Who does the steps of tasks: engine/db/worker.h. */
@@ -151,7 +152,8 @@ struct kiln_db {
     struct ftk_mutex queue_mutex;
     struct writer_wait *queue_first, *queue_last;
     bool queue_busy;
-    bool queue_worker;        /* the thread for tasks has the turn */
+    bool queue_unbidden;      /* the thread for tasks has the turn, or the guest */
+    uint32_t queue_guest;     /* a thread; 0: none */
     uint64_t queue_asked;     /* so often others have asked for it */
     uint32_t queue_dismissed; /* this thread does not wait for the turn; 0: none */
 
@@ -279,7 +281,7 @@ db_birth_take(kiln_db *db)
 }
 
 /* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT, but not for one who has
- * nothing before him but a slice of the thread for tasks; FTK_CANCELED (dismissed). */
+ * nothing before him but the thread for tasks and the guest; FTK_CANCELED (dismissed). */
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
 /* For that thread.  errors: FTK_CANCELED, when worker.ending is set and then it is woken. */
 ftk_status db_writer_lock_worker(kiln_db *db);
@@ -288,6 +290,9 @@ uint64_t db_writer_asked(kiln_db *db); /* grows with each db_writer_lock */
 void db_writer_unlock(kiln_db *db);
 /* Somebody waits for the turn that the caller has. */
 bool db_writer_is_awaited(kiln_db *db);
+/* This thread (ftk_thread_id; 0: none) works for another process, of which the program knows
+ * nothing: neither times out because of the other. */
+void db_writer_guest(kiln_db *db, uint32_t thread);
 /* This thread (ftk_thread_id) gives up waiting for the turn, now and until the next call; 0: nobody
  * does.  A close that waits for it may be made by who has the turn. */
 void db_writer_dismiss(kiln_db *db, uint32_t thread);

@@ -31,10 +31,15 @@ queue_append(kiln_db *db, struct writer_wait *wait)
     db->queue_last = wait;
 }
 
+/* Nobody of the program has the turn, or waits for it in front of this one (NULL: at all). */
 static bool
-is_next_to_worker(const kiln_db *db, const struct writer_wait *wait)
+is_first_of_program(const kiln_db *db, const struct writer_wait *wait)
 {
-    return db->queue_worker && db->queue_first == wait;
+    const struct writer_wait *other = db->queue_first;
+
+    while (other != wait && (other->worker || other->guest))
+        other = other->next;
+    return db->queue_unbidden && other == wait;
 }
 
 ftk_status
@@ -46,12 +51,14 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 
     ftk_mutex_lock(&db->queue_mutex);
     db->queue_asked++;
+    wait.guest = db->queue_guest != 0 && db->queue_guest == ftk_thread_id();
     if (!db->queue_busy) {
         db->queue_busy = true;
+        db->queue_unbidden = wait.guest;
         ftk_mutex_unlock(&db->queue_mutex);
         return FTK_OK;
     }
-    if (db->queue_worker && db->queue_first == NULL)
+    if (wait.guest || is_first_of_program(db, NULL))
         timeout_ms = UINT32_MAX;
     if (timeout_ms == 0) {
         ftk_mutex_unlock(&db->queue_mutex);
@@ -68,10 +75,10 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
             rc = FTK_FAIL(FTK_CANCELED, "the database is being closed");
             break;
         }
-        if (timeout_ms == UINT32_MAX || is_next_to_worker(db, &wait)) {
+        if (timeout_ms == UINT32_MAX || is_first_of_program(db, &wait)) {
             ftk_cond_wait(&wait.cond, &db->queue_mutex);
         } else if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, deadline) && !wait.granted &&
-                   !is_next_to_worker(db, &wait)) {
+                   !is_first_of_program(db, &wait)) {
             queue_remove(db, &wait);
             rc = FTK_FAIL(FTK_TIMEOUT, "no write transaction within %u ms", timeout_ms);
             break;
@@ -90,7 +97,7 @@ db_writer_lock_worker(kiln_db *db)
 
     ftk_mutex_lock(&db->queue_mutex);
     if (!db->queue_busy) {
-        db->queue_busy = db->queue_worker = true;
+        db->queue_busy = db->queue_unbidden = true;
         ftk_mutex_unlock(&db->queue_mutex);
         return FTK_OK;
     }
@@ -131,7 +138,7 @@ db_writer_unlock(kiln_db *db)
     ftk_mutex_lock(&db->queue_mutex);
     struct writer_wait *first = db->queue_first;
     FTK_ASSERT(db->queue_busy && (first == NULL) == (db->queue_last == NULL));
-    db->queue_worker = first != NULL && first->worker;
+    db->queue_unbidden = first != NULL && (first->worker || first->guest);
     if (first != NULL) { /* handed over: nobody can overtake */
         db->queue_first = first->next;
         if (db->queue_first == NULL)
@@ -154,6 +161,14 @@ db_writer_is_awaited(kiln_db *db)
     awaited = db->queue_first != NULL;
     ftk_mutex_unlock(&db->queue_mutex);
     return awaited;
+}
+
+void
+db_writer_guest(kiln_db *db, uint32_t thread)
+{
+    ftk_mutex_lock(&db->queue_mutex);
+    db->queue_guest = thread;
+    ftk_mutex_unlock(&db->queue_mutex);
 }
 
 void

@@ -223,6 +223,33 @@ a_compaction_that_waits_holds_up_neither_clients_nor_a_close(void)
     scene_end();
 }
 
+/* The program has one writer, so it has no reason to expect KILN_TIMEOUT; and its timeout is not
+ * that of who asks. */
+static void
+a_compaction_and_a_hasty_program_do_not_time_each_other_out(void)
+{
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+    struct ftk_socket *asking;
+    kiln_txn *writer, *second;
+
+    scene_begin();
+    db->options.txn_timeout_ms = 1;
+    options.kind = KILN_WRITE;
+    options.timeout_ms = 0;
+    writer = engine_begin(db, KILN_WRITE);
+    asking = raw_ask(CONTROL_COMPACT, "", 0);
+    AWAIT(db_writer_is_awaited(db));
+    monitor_looks_pass(db, 2);
+    for (unsigned i = 0; i < 20; i++) {
+        STATUS(kiln_txn_begin_with(db, &options, &second), KILN_TIMEOUT);
+        kiln_txn_abort(writer);
+        OK(kiln_txn_begin_with(db, &options, &writer));
+    }
+    kiln_txn_abort(writer);
+    STATUS(raw_status(asking), FTK_OK);
+    scene_end();
+}
+
 static void
 an_owner_that_does_not_answer_is_a_timeout(void)
 {
@@ -326,6 +353,7 @@ TEST_MAIN("monitor_socket", TEST(gets_see_the_newest_commit), TEST(a_get_has_its
           TEST(the_owner_checkpoints_and_compacts), TEST(garbage_is_answered_with_an_error),
           TEST(clients_that_hang_hold_up_nobody),
           TEST(a_compaction_that_waits_holds_up_neither_clients_nor_a_close),
+          TEST(a_compaction_and_a_hasty_program_do_not_time_each_other_out),
           TEST(an_owner_that_does_not_answer_is_a_timeout),
           TEST(closes_succeed_beside_busy_clients),
           TEST(a_request_that_is_refused_something_may_be_made_again))
