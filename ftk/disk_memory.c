@@ -5,6 +5,8 @@
  * 1. The disk's mutex guards names, sizes and marks.  Bytes are copied without it: a file's region
  *    never moves, and stays until the file has neither a name nor an open.
  * 2. Behind a file's size its region is zero.
+ * 3. As with a device, bytes may change while they are copied, and then arrive mixed: a dead page
+ *    begins its next life under a write, a backup reads the holes between its pages.
  */
 #include "ftk/disk_memory.h"
 
@@ -385,6 +387,24 @@ memory_allocate(struct ftk_file *file, uint64_t offset, uint64_t size)
     return resize(file, size > UINT64_MAX - offset ? UINT64_MAX : offset + size, false);
 }
 
+#ifdef __SANITIZE_THREAD__
+void AnnotateIgnoreReadsBegin(const char *file, int line); /* of writes, too */
+void AnnotateIgnoreReadsEnd(const char *file, int line);
+#endif
+
+/* Rule 3.  The thread sanitizer does not see what a device does, and is not shown this. */
+static void
+device_copy(void *to, const void *from, size_t size)
+{
+#ifdef __SANITIZE_THREAD__
+    AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
+#endif
+    memcpy(to, from, size);
+#ifdef __SANITIZE_THREAD__
+    AnnotateIgnoreReadsEnd(__FILE__, __LINE__);
+#endif
+}
+
 static ftk_status
 memory_read(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
 {
@@ -394,7 +414,7 @@ memory_read(struct ftk_file *file, void *memory, size_t size, uint64_t offset)
     if (offset > end || size > end - offset)
         return FTK_FAIL(FTK_IO, "read of %s at %llu: short read", file->path,
                         (unsigned long long)offset);
-    memcpy(memory, node_of(file)->bytes + offset, size);
+    device_copy(memory, node_of(file)->bytes + offset, size);
     return FTK_OK;
 }
 
@@ -404,7 +424,7 @@ memory_write(struct ftk_file *file, const void *memory, size_t size, uint64_t of
     ftk_status rc = memory_allocate(file, offset, size);
 
     if (rc == FTK_OK)
-        memcpy(node_of(file)->bytes + offset, memory, size);
+        device_copy(node_of(file)->bytes + offset, memory, size);
     return rc;
 }
 
