@@ -8,7 +8,8 @@
  * Records are those of tests/support/schema_model.h.  Pairs are in groups, and the *seal* of a
  * group, in another collection, says which it has: so every snapshot can be judged by itself.
  *
- * Environment: KILN_TORTURE_LIVES (default 3), KILN_TORTURE_COMMITS in each (default 30).
+ * Environment: KILN_TORTURE_LIVES (default 3), KILN_TORTURE_COMMITS in each (default 30),
+ * KILN_TORTURE_PAIRS of a group at most (default 3000).
  */
 #include <stdlib.h>
 
@@ -18,7 +19,7 @@
 #include "tests/support/schema_model.h"
 #include "tests/unit/engine_testing.h"
 
-enum { GROUPS = 8, PAIRS_MAX = 3000, SMALL_BYTES = 200, LARGE_BYTES = 9000, LARGE_EVERY = 256 };
+enum { GROUPS = 8, SMALL_BYTES = 200, LARGE_BYTES = 9000, LARGE_EVERY = 256 };
 enum { RECORD_IDS = 600, RECORD_CHANGES = 20, CHAIN_MAX = 4, PATH_BYTES = 1024 };
 
 /* A group has the multiples of `stride` below `end`; the first `touched` of them have the next
@@ -41,6 +42,7 @@ static struct {
     char path[PATH_BYTES], archive[PATH_BYTES], restored[PATH_BYTES];
     char chain[CHAIN_MAX][PATH_BYTES];
     size_t chain_count;
+    uint32_t pairs_max;
     kiln_backup_info chain_last;
     kiln_db *db, *following, *stepping;
     kiln_owner *owner;
@@ -145,7 +147,7 @@ group_change(struct actor *actor, kiln_txn *txn, uint32_t group)
         MUST_OK(kiln_delete_range(txn, pairs, &low, &high, NULL));
     }
     if (choice == 0) {
-        seal = (struct seal){seal.version + 2, below(actor, PAIRS_MAX), 1, 0};
+        seal = (struct seal){seal.version + 2, below(actor, scene.pairs_max), 1, 0};
         for (uint32_t i = 0; i < seal.end; i++)
             pair_write(txn, pairs, group, &seal, i);
     } else if (choice == 3 && seal.stride == 1) {
@@ -180,6 +182,30 @@ group_look(kiln_txn *txn, uint32_t group)
     }
     MUST(rc == KILN_NOTFOUND && i >= seal.end);
     kiln_cursor_close(cursor);
+}
+
+/* Counts and points come from the upper pages and the headers of leaves. */
+static void
+group_count(kiln_txn *txn, uint32_t group)
+{
+    struct seal seal = seal_get(txn, group);
+    uint8_t keys[2][8], bytes[64];
+    kiln_slice low = key_of(group, 0, keys[0]), high = key_of(group + 1, 0, keys[1]);
+    kiln_entries points = KILN_ENTRIES_INIT;
+    size_t offsets[2 * 4 + 1];
+    uint64_t count;
+
+    MUST_OK(kiln_range_count(txn, coll_of(txn, "pairs"), &low, &high, &count));
+    MUST(count == (seal.end + seal.stride - 1) / seal.stride);
+    points.bytes = bytes;
+    points.bytes_capacity = sizeof(bytes);
+    points.offsets = offsets;
+    points.capacity = 4;
+    MUST_OK(kiln_range_split(txn, coll_of(txn, "pairs"), &low, &high, &points));
+    for (size_t i = 0; i < points.count; i++) {
+        uint32_t at = ftk_get_be32(bytes + 8 * i + 4);
+        MUST(ftk_get_be32(bytes + 8 * i) == group && at < seal.end && at % seal.stride == 0);
+    }
 }
 
 static void
@@ -227,7 +253,7 @@ pairs_read(struct actor *actor)
     MUST_OK(kiln_txn_label(txn, "pairs"));
     for (uint32_t left = 1 + below(actor, 4); left > 0; left--) {
         ftk_clock_sleep_ns(below(actor, 8) == 0 ? below(actor, 100000000) : 0);
-        group_look(txn, below(actor, GROUPS));
+        (below(actor, 2) ? group_look : group_count)(txn, below(actor, GROUPS));
         if (below(actor, 3) == 0)
             MUST_OK(kiln_txn_renew(txn));
     }
@@ -235,6 +261,10 @@ pairs_read(struct actor *actor)
     MUST_OK(kiln_report_get(*actor->db, NULL, NULL));
     if (below(actor, 32) == 0)
         MUST_OK(kiln_check(*actor->db, NULL));
+    if (below(actor, 32) == 0)
+        MUST_OK(kiln_warm(*actor->db, 0, NULL, NULL));
+    if (below(actor, 32) == 0)
+        MUST_OK(kiln_cache_limit((UINT64_C(4) << 20) << below(actor, 5)));
 }
 
 static int
@@ -273,12 +303,25 @@ step_and_look(struct actor *actor)
     all_look(scene.stepping, &scene.stepped);
 }
 
+/* Of a restore or a copy. */
+static void
+made_look(void)
+{
+    kiln_db *db;
+
+    MUST_OK(kiln_open(scene.restored, NULL, &db));
+    schema_model_init(&scene.saved, test_seed(), RECORD_IDS, RECORD_CHANGES);
+    MUST_OK(kiln_tasks_wait(db, UINT32_MAX));
+    all_look(db, &scene.saved);
+    MUST_OK(kiln_close(db));
+    MUST_OK(kiln_remove(scene.restored, NULL));
+}
+
 static void
 chain_restore(bool with_log)
 {
     kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
     const char *paths[CHAIN_MAX];
-    kiln_db *db;
 
     for (size_t i = 0; i < scene.chain_count; i++)
         paths[i] = scene.chain[i];
@@ -286,13 +329,7 @@ chain_restore(bool with_log)
     options.count = scene.chain_count;
     options.archive_dir = with_log ? scene.archive : NULL;
     MUST_OK(kiln_restore(scene.restored, &options, NULL));
-    MUST_OK(kiln_open(scene.restored, NULL, &db));
-    schema_model_init(&scene.saved, test_seed(), RECORD_IDS, RECORD_CHANGES);
-    MUST_OK(schema_model_follow(&scene.saved, db));
-    MUST_OK(kiln_tasks_wait(db, UINT32_MAX));
-    all_look(db, &scene.saved);
-    MUST_OK(kiln_close(db));
-    MUST_OK(kiln_remove(scene.restored, NULL));
+    made_look();
 }
 
 /* The next link of the chain, by the writer's open or by a secondary. */
@@ -315,6 +352,10 @@ back_up(struct actor *actor)
     kiln_backup_info_init(&scene.chain_last);
     MUST_OK(kiln_backup(below(actor, 2) ? scene.db : scene.following, &options, &scene.chain_last));
     scene.chain_count++;
+    if (below(actor, 6) > 0)
+        return;
+    MUST_OK(kiln_copy(below(actor, 2) ? scene.db : scene.following, scene.restored, NULL));
+    made_look();
 }
 
 /* The owner comes and goes. */
@@ -472,6 +513,7 @@ everything_at_once(void)
     };
     struct ftk_random random = test_random();
 
+    scene.pairs_max = (uint32_t)setting("KILN_TORTURE_PAIRS", 3000);
     scene_begin();
     actors_start(outside, OUTSIDE, &random);
     for (uint64_t lives = setting("KILN_TORTURE_LIVES", 3); lives > 0; lives--) {
