@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "utils/kiln_beside.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 
 enum { PIECE_BYTES = 1 << 20 };
@@ -48,7 +49,7 @@ get_pieces(const struct utils_call *call, const struct utils_session *session, k
 
     if (piece != NULL)
         status = kiln_value_size(session->txn, session->coll, key.data, key.size, &size);
-    while (status == KILN_OK && offset < size) {
+    while (status == KILN_OK && offset < size && !ferror(stdout) && !utils_interrupted()) {
         status = kiln_value_read(session->txn, session->coll, key.data, key.size, offset, piece,
                                  PIECE_BYTES, &count);
         if (status != KILN_OK)
@@ -60,6 +61,8 @@ get_pieces(const struct utils_call *call, const struct utils_session *session, k
         offset += count;
     }
     free(piece);
+    if (status == KILN_OK)
+        status = utils_interrupt_status();
     if (status == KILN_OK && !utils_given(call, UTILS_RAW))
         putchar('\n');
     return status == KILN_OK ? UTILS_OK : access_fail(call, status);
@@ -138,7 +141,9 @@ source_read(void *context, void *buffer, size_t buffer_size)
 
     memcpy(buffer, source->head + source->head_done, count);
     source->head_done += count;
-    return fread((char *)buffer + count, 1, buffer_size - count, source->in) != buffer_size - count;
+    return fread((char *)buffer + count, 1, buffer_size - count, source->in) !=
+               buffer_size - count ||
+           utils_interrupted();
 }
 
 static int
@@ -160,6 +165,8 @@ put_source(const struct utils_call *call, const struct utils_session *session, k
         size = source->head_size;
     status = kiln_value_write(session->txn, session->coll, key.data, key.size, size, source_read,
                               source);
+    if (utils_interrupted())
+        return access_fail(call, utils_interrupt_status());
     if (status == KILN_CANCELED)
         return utils_complain(call, "%s: %s", call->values[UTILS_FILE],
                               ferror(source->in) ? strerror(errno) : "it became shorter meanwhile");

@@ -13,6 +13,8 @@
 #include "ftk/mem.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_progress.h"
+#include "utils/kiln_terminal.h"
+#include "utils/kiln_text.h"
 #include "utils/kiln_value.h"
 
 enum { TIME_TEXT_MAX = 48 };
@@ -25,25 +27,15 @@ struct run {
     size_t count;
 };
 
-static volatile sig_atomic_t interrupted;
-
-static void
-interrupt(int number)
-{
-    interrupted = number;
-}
-
 /* The first signal cancels, so that nothing is left behind; a second one ends the program. */
 static struct run
 run_begin(const struct utils_call *call)
 {
-    static const int numbers[] = {SIGINT, SIGTERM};
-    struct sigaction action = {.sa_handler = interrupt, .sa_flags = (int)SA_RESETHAND}, before;
-
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
-        if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
-            sigaction(numbers[i], &action, NULL);
-    return (struct run){.call = call, .progress = utils_progress_begin("bytes")};
+    if (call->shell == NULL) {
+        utils_interrupt_catch(SIGINT, true);
+        utils_interrupt_catch(SIGTERM, true);
+    }
+    return (struct run){.call = call, .progress = utils_progress_begin(call, "bytes")};
 }
 
 static int
@@ -51,9 +43,7 @@ run_progress(void *context, uint64_t done, uint64_t total)
 {
     struct run *run = context;
 
-    if (utils_given(run->call, UTILS_PROGRESS) && total > 0)
-        utils_progress_show(&run->progress, done, total);
-    return interrupted != 0;
+    return total > 0 ? utils_progress_show(&run->progress, done, total) : utils_interrupted();
 }
 
 static const char *
@@ -79,20 +69,6 @@ time_json(uint64_t ns)
     return ftk_json_text(ns == 0 ? NULL : time_text(text, ns));
 }
 
-static int
-json_show(const struct utils_call *call, json_t *object)
-{
-    return ftk_json_print(stdout, object, 0) ? UTILS_OK : utils_complain(call, "out of memory");
-}
-
-static int
-usage_fault(const struct utils_call *call, const char *words)
-{
-    utils_complain(call, "%s; usage: kiln %s %s", words, call->command->name,
-                   call->command->synopsis);
-    return UTILS_USAGE;
-}
-
 /* ---- backup, backup info --------------------------------------------------------------------- */
 
 static int
@@ -102,10 +78,9 @@ info_show(const struct utils_call *call, const char *name, const kiln_backup_inf
     char one[FTK_NUMBER_TEXT_MAX], other[FTK_NUMBER_TEXT_MAX];
     bool incremental = info->flags & KILN_BACKUP_INCREMENTAL, whole = info->stream_bytes > 0;
 
-    for (size_t i = 0; i < sizeof(info->identity); i++)
-        snprintf(identity + 2 * i, 3, "%02x", info->identity[i]);
+    identity[utils_put_hex(identity, info->identity, sizeof(info->identity))] = 0;
     if (utils_given(call, UTILS_JSON))
-        return json_show(
+        return utils_json_print(
             call, json_pack("{ss so so so so sb so so so so so}", "identity", identity, "txn_id",
                             ftk_json_count(info->txn_id), "since_txn_id",
                             incremental ? ftk_json_count(info->since_txn_id) : json_null(), "time",
@@ -158,7 +133,8 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
     if (strcmp(call->arguments[1], "-") != 0)
         options->path = call->arguments[1];
     else if (isatty(STDOUT_FILENO) || utils_given(call, UTILS_JSON))
-        return usage_fault(call, "a backup on standard output is not for a terminal, nor for JSON");
+        return utils_usage_fault(call,
+                                 "a backup on standard output is not for a terminal, nor for JSON");
     else
         options->descriptor = STDOUT_FILENO;
     if (!utils_given(call, UTILS_SINCE))
@@ -182,8 +158,7 @@ utils_backup(const struct utils_call *call)
         result = utils_begin_database(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    kiln_txn_abort(session.txn); /* the backup has a pin of its own */
-    session.txn = NULL;
+    utils_txn_abort(&session); /* the backup has a pin of its own */
     run = run_begin(call);
     options.progress = run_progress;
     options.context = &run;
@@ -224,7 +199,7 @@ sources_open(struct run *run, char *const *names, size_t count)
             continue;
         }
         if (input && input_taken)
-            return usage_fault(run->call, "standard input is one backup");
+            return utils_usage_fault(run->call, "standard input is one backup");
         input_taken |= input;
         run->descriptors[run->count] = input ? dup(STDIN_FILENO) : open(name, O_RDONLY | O_CLOEXEC);
         if (run->descriptors[run->count] < 0)
@@ -253,7 +228,7 @@ target_take(const struct utils_call *call, kiln_restore_options *options)
     ftk_status rc;
 
     if (time != NULL && utils_given(call, UTILS_TO_TXN))
-        return usage_fault(call, "there is one target");
+        return utils_usage_fault(call, "there is one target");
     if (utils_given(call, UTILS_TO_TXN))
         options->target = KILN_RESTORE_TXN;
     if (!utils_number(call, UTILS_TO_TXN, (struct ftk_number_rule){FTK_NUMBER_COUNT, 0, INT64_MAX},
@@ -264,7 +239,7 @@ target_take(const struct utils_call *call, kiln_restore_options *options)
     rc = utils_value_read(KILN_DATETIME, time, strlen(time), &scratch, &item);
     ftk_buffer_release(&scratch);
     if (rc != FTK_OK || item.integer < 0 || item.integer > INT64_MAX / 1000)
-        return usage_fault(call, "--to-time takes a time such as 2027-01-31T12:30:00+01:00");
+        return utils_usage_fault(call, "--to-time takes a time such as 2027-01-31T12:30:00+01:00");
     options->target = KILN_RESTORE_TIME;
     options->target_value = (uint64_t)item.integer * 1000 + 999;
     return UTILS_OK;
@@ -277,17 +252,17 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
     char time[TIME_TEXT_MAX], bytes[FTK_NUMBER_TEXT_MAX];
 
     if (utils_given(call, UTILS_JSON))
-        return json_show(call, json_pack("{sb so so so so so so so so so so}", "ok", result != NULL,
-                                         "first_txn_id", ftk_json_count(report->first_txn_id),
-                                         "first_time", time_json(report->first_ns), "last_txn_id",
-                                         ftk_json_count(report->last_txn_id), "last_time",
-                                         time_json(report->last_ns), "txn_id",
-                                         ftk_json_count(report->txn_id), "time",
-                                         time_json(report->txn_ns), "commits",
-                                         ftk_json_count(report->commits), "log_bytes",
-                                         ftk_json_count(report->log_bytes), "database_bytes",
-                                         ftk_json_count(report->database_bytes), "saved_bytes",
-                                         ftk_json_count(report->saved_bytes)));
+        return utils_json_print(
+            call,
+            json_pack("{sb so so so so so so so so so so}", "ok", result != NULL, "first_txn_id",
+                      ftk_json_count(report->first_txn_id), "first_time",
+                      time_json(report->first_ns), "last_txn_id",
+                      ftk_json_count(report->last_txn_id), "last_time", time_json(report->last_ns),
+                      "txn_id", ftk_json_count(report->txn_id), "time", time_json(report->txn_ns),
+                      "commits", ftk_json_count(report->commits), "log_bytes",
+                      ftk_json_count(report->log_bytes), "database_bytes",
+                      ftk_json_count(report->database_bytes), "saved_bytes",
+                      ftk_json_count(report->saved_bytes)));
     printf("backups:  transaction %" PRIu64 " at %s, a file of %s\n", report->first_txn_id,
            time_text(time, report->first_ns), ftk_bytes_text(bytes, report->database_bytes));
     if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))

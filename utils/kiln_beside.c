@@ -166,13 +166,21 @@ utils_open_reading(const struct utils_call *call, kiln_db **db_out)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
+/* A shell that has the database open, or a transaction in it, asks nobody. */
+static bool
+is_at_hand(const struct utils_call *call)
+{
+    return call->shell != NULL && call->shell->db != NULL;
+}
+
 bool
 utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_out)
 {
     kiln_owner *owner = NULL;
     kiln_slice value;
     bool answered =
-        !utils_given(call, UTILS_STALE) && owner_open(call, ANSWER_MS, &owner) == KILN_OK &&
+        !is_at_hand(call) && !utils_given(call, UTILS_STALE) &&
+        owner_open(call, ANSWER_MS, &owner) == KILN_OK &&
         kiln_owner_get(owner, call->arguments[1], key.data, key.size, &value) == KILN_OK;
 
     *result_out = UTILS_OK;
@@ -190,32 +198,27 @@ utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_ou
     return answered;
 }
 
-bool
-utils_compact_by_owner(const struct utils_call *call, int *result_out)
+kiln_status
+utils_compact_by_owner(const struct utils_call *call, kiln_stat *before_out, kiln_stat *after_out)
 {
-    struct utils_sample before, after;
-    kiln_status status = owner_sample(call, &before);
+    struct utils_sample sample;
+    kiln_status status = is_at_hand(call) ? KILN_NOTFOUND : owner_sample(call, &sample);
 
-    *result_out = UTILS_OK;
-    if (status == KILN_NOTFOUND)
-        return false;
+    if (status != KILN_OK)
+        return status;
+    *before_out = sample.stat;
+    status = owner_ask(call, UINT32_MAX, kiln_owner_compact);
     if (status == KILN_OK)
-        status = owner_ask(call, UINT32_MAX, kiln_owner_compact);
-    if (status == KILN_OK)
-        status = owner_sample(call, &after);
-    if (status == KILN_OK)
-        printf("%s: from %llu to %llu bytes\n", call->arguments[0],
-               (unsigned long long)before.stat.file_bytes,
-               (unsigned long long)after.stat.file_bytes);
-    else
-        *result_out = utils_fail(call, status, call->arguments[0]);
-    return true;
+        status = owner_sample(call, &sample);
+    *after_out = sample.stat;
+    return status;
 }
 
 int
 utils_checkpoint(const struct utils_call *call)
 {
-    kiln_status status = owner_ask(call, UINT32_MAX, kiln_owner_checkpoint);
+    kiln_status status = is_at_hand(call) ? kiln_checkpoint(call->shell->db)
+                                          : owner_ask(call, UINT32_MAX, kiln_owner_checkpoint);
     struct utils_session session;
     int result;
 

@@ -24,9 +24,11 @@ struct utils_sample {
 /* errors, not reported: those of kiln_report_read. */
 kiln_status utils_sample_take(const struct utils_call *call, struct utils_sample *sample_out);
 
-/* These ask the owner and write its answer.  False: none has answered, and nothing was written. */
+/* Ask the owner and write its answer.  False: none has answered, and nothing was written. */
 bool utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_out);
-bool utils_compact_by_owner(const struct utils_call *call, int *result_out);
+/* errors, not reported: KILN_NOTFOUND (there is none to ask), and those of the owner. */
+kiln_status utils_compact_by_owner(const struct utils_call *call, kiln_stat *before_out,
+                                   kiln_stat *after_out);
 
 /* utils/kiln_stat.c: a sample as one line of JSON.  Reports errors. */
 int utils_sample_write_json(const struct utils_call *call, const struct utils_sample *sample);

@@ -8,6 +8,7 @@
 #ifndef UTILS_KILN_COMMAND_H
 #define UTILS_KILN_COMMAND_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -33,20 +34,51 @@ enum utils_option {
     UTILS_OPTION_COUNT
 };
 
+struct utils_option_row {
+    const char *name;
+    const char *argument; /* what its value is called; NULL: it takes none */
+    const char *about;
+};
+extern const struct utils_option_row utils_options[UTILS_OPTION_COUNT];
+
 struct utils_call;
+
+enum { /* utils_command.flags */
+       UTILS_NOT_IN_SHELL = 1,
+       UTILS_ONLY_IN_SHELL = 2,
+       UTILS_NOT_IN_TXN = 4, /* of the shell: it begins transactions of its own */
+       UTILS_ONLY_IN_TXN = 8,
+       UTILS_READS_INPUT = 16,
+       UTILS_OWNS_TERMINAL = 32, /* its output goes through no guard (kiln_terminal.h) */
+};
 
 struct utils_command {
     const char *name;
-    const char *synopsis;
-    const char *about; /* a sentence */
+    const char *synopsis; /* completion knows an argument by its word here, such as INDEX */
+    const char *about;    /* a sentence */
     int arguments_min, arguments_max;
     const char *options; /* their names, with blanks between; every command takes "help" */
     int (*run)(const struct utils_call *call);
+    uint32_t flags;
+};
+
+/* What a shell keeps between its commands. */
+struct utils_shell {
+    const struct utils_call *call; /* the command line that has begun it */
+    char *dir;
+    bool owns;     /* it has the database open for writing, from its first line to its last */
+    kiln_db *db;   /* else there is one only while there is a transaction */
+    kiln_txn *txn; /* between begin and commit or abort */
+    bool txn_writes;
+    uint32_t savepoints; /* those that the user has set */
+    uint64_t line;       /* of a script, from 1; 0 at a terminal */
+    bool ended;
 };
 
 /* A command line, understood. */
 struct utils_call {
     const struct utils_command *command;
+    struct utils_shell *shell;              /* NULL: it is in none; else DIR is the shell's */
     const char *values[UTILS_OPTION_COUNT]; /* NULL: not given; "": one that takes no value */
     uint64_t batch;                         /* default 10000 */
     uint64_t cache_bytes;
@@ -66,13 +98,18 @@ utils_given(const struct utils_call *call, enum utils_option option)
 bool utils_number(const struct utils_call *call, enum utils_option option,
                   struct ftk_number_rule rule, uint64_t *number_inout);
 
-/* argv[0] is the command's name.  Reports what is wrong; UTILS_OK or UTILS_USAGE.  With UTILS_HELP
- * among the options given nothing else of the call is there. */
-int utils_call_parse(const struct utils_command *command, int argc, char **argv,
-                     struct utils_call *call_out);
+/* The call has its command and shell; argv[0] is the last word of the command's name.  Reports what
+ * is wrong; UTILS_OK or UTILS_USAGE.  With UTILS_HELP among the options nothing else is there. */
+int utils_call_parse(struct utils_call *call_inout, int argc, char **argv);
+bool utils_command_takes(const struct utils_command *command, int option, bool in_shell);
 
+/* In a shell it is without DIR. */
+const char *utils_synopsis(const struct utils_command *command, bool in_shell);
+void utils_synopsis_write(FILE *out, const struct utils_command *command, bool in_shell);
+/* command NULL: all. */
+void utils_options_write(FILE *out, const struct utils_command *command, bool in_shell);
 /* What a command does, and its options. */
-void utils_help(FILE *out, const struct utils_command *command);
+void utils_help_write(FILE *out, const struct utils_command *command, bool in_shell);
 
 /* "kiln COMMAND: words"; returns UTILS_FAILED. */
 int utils_complain(const struct utils_call *call, const char *format, ...)
@@ -81,12 +118,23 @@ int utils_complain(const struct utils_call *call, const char *format, ...)
  * one, else those of the status alone. */
 int utils_fail(const struct utils_call *call, kiln_status status, const char *what);
 
+/* Words, which may be NULL, and the synopsis; returns UTILS_USAGE. */
+int utils_usage_fault(const struct utils_call *call, const char *words);
+
+/* The answer of a command as a line of JSON; it is moved, and NULL when memory was refused. */
+int utils_json_print(const struct utils_call *call, json_t *value);
+/* An answer that is one number: its digits, or with --json an object with this member. */
+int utils_number_print(const struct utils_call *call, const char *name, uint64_t number);
+
 /* An open database (first argument), a transaction, and a collection (second argument, when there
  * is one). */
 struct utils_session {
     kiln_db *db;
     kiln_txn *txn;
     kiln_coll coll;
+    uint32_t kind;
+    bool db_lent;   /* by the shell */
+    kiln_txn *lent; /* the shell's, or NULL; in it a savepoint stands for a write transaction */
 };
 
 /* kind: KILN_READ (as utils_open_reading opens it) or KILN_WRITE.  Reports errors. */
@@ -96,8 +144,30 @@ int utils_begin_database(const struct utils_call *call, uint32_t kind,
                          struct utils_session *session_out);
 /* Commit when `result` is UTILS_OK, else abort; close.  Reports errors; the first counts. */
 int utils_end(const struct utils_call *call, struct utils_session *session, int result);
+/* The same behind the last call of a command, whose error is reported. */
+int utils_end_with(const struct utils_call *call, struct utils_session *session,
+                   kiln_status status);
+/* For commands with several transactions, or none.  Behind commit and abort session->txn is NULL.
+ * A commit behind Ctrl-C is an abort, and KILN_CANCELED.  Errors are not reported. */
+kiln_status utils_txn_begin(struct utils_session *session);
+kiln_status utils_txn_commit(struct utils_session *session);
+void utils_txn_abort(struct utils_session *session);
+
+/* As kiln_tasks_wait; Ctrl-C in a shell ends it with KILN_CANCELED. */
+kiln_status utils_tasks_wait(kiln_db *db, uint32_t timeout_ms);
 
 /* The commands. */
+int utils_help(const struct utils_call *call);
+int utils_version(const struct utils_call *call);
+int utils_complete(const struct utils_call *call);
+int utils_shell(const struct utils_call *call);
+int utils_shell_begin(const struct utils_call *call);
+int utils_shell_commit(const struct utils_call *call);
+int utils_shell_abort(const struct utils_call *call);
+int utils_shell_savepoint(const struct utils_call *call);
+int utils_shell_release(const struct utils_call *call);
+int utils_shell_rollback(const struct utils_call *call);
+int utils_shell_quit(const struct utils_call *call);
 int utils_check(const struct utils_call *call);
 int utils_stat(const struct utils_call *call);
 int utils_top(const struct utils_call *call);
@@ -119,12 +189,15 @@ int utils_import(const struct utils_call *call);
 int utils_record_show(const struct utils_call *call);
 int utils_record_get(const struct utils_call *call);
 int utils_record_put(const struct utils_call *call);
+int utils_record_patch(const struct utils_call *call);
 int utils_record_delete(const struct utils_call *call);
 int utils_record_dump(const struct utils_call *call);
 int utils_record_load(const struct utils_call *call);
 int utils_container_define(const struct utils_call *call);
 int utils_field_define(const struct utils_call *call);
 int utils_index_define(const struct utils_call *call);
+int utils_index_search(const struct utils_call *call);
+int utils_index_count(const struct utils_call *call);
 int utils_index_status(const struct utils_call *call);
 int utils_index_wait(const struct utils_call *call);
 int utils_alter(const struct utils_call *call); /* rename, suspend, resume */

@@ -19,9 +19,7 @@ change_run(const struct utils_call *call,
     if (result != UTILS_OK)
         return result;
     status = change(call, session.txn, call->arguments + 1);
-    if (status != FTK_OK)
-        result = utils_fail(call, status, call->arguments[0]);
-    return utils_end(call, &session, result);
+    return utils_end_with(call, &session, status);
 }
 
 /* ---- containers ------------------------------------------------------------------------------ */
@@ -189,11 +187,10 @@ utils_drop(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     FTK_TRY(alter(call, session.txn, call->arguments + 1));
-    rc = kiln_txn_commit(session.txn);
-    session.txn = NULL;
-    if (rc == FTK_OK && !utils_given(call, UTILS_BACKGROUND)) {
+    rc = utils_txn_commit(&session);
+    if (rc == FTK_OK && session.lent == NULL && !utils_given(call, UTILS_BACKGROUND)) {
         what = "it is dropped, and tasks are left";
-        rc = kiln_tasks_wait(session.db, UINT32_MAX);
+        rc = utils_tasks_wait(session.db, UINT32_MAX);
     }
 out:
     return utils_end(call, &session, rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, what));

@@ -6,6 +6,7 @@
  * else: the export of a database that was imported is the same again, byte for byte.
  */
 #include "utils/kiln_export.h"
+#include "utils/kiln_terminal.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -47,7 +48,7 @@ step(struct export *export)
     export->done++;
     if (export->progress != NULL)
         utils_progress_show(export->progress, export->done, export->total);
-    return export->frames.status;
+    return export->frames.status != FTK_OK ? export->frames.status : utils_interrupt_status();
 }
 
 /* The place of a field or container in the stream, which is its number unless there are gaps. */
@@ -339,7 +340,7 @@ out:
 int
 utils_export(const struct utils_call *call)
 {
-    struct utils_progress progress = utils_progress_begin(UTILS_EXPORT_UNIT);
+    struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
     struct utils_session session;
     ftk_status status;
     int result;
@@ -351,10 +352,7 @@ utils_export(const struct utils_call *call)
     result = utils_begin_database(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    status = utils_export_write(session.txn, stdout,
-                                utils_given(call, UTILS_PROGRESS) ? &progress : NULL);
+    status = utils_export_write(session.txn, stdout, &progress);
     utils_progress_end(&progress);
-    if (status != FTK_OK)
-        result = utils_fail(call, status, call->arguments[0]);
-    return utils_end(call, &session, result);
+    return utils_end_with(call, &session, status);
 }

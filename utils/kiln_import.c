@@ -13,6 +13,7 @@
 #include "utils/kiln_export.h"
 #include "utils/kiln_export_format.h"
 #include "utils/kiln_frames.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_value.h"
 
 /* A field or a container of the stream, as the database knows it. */
@@ -44,6 +45,8 @@ step(struct import *import)
     import->done++;
     if (import->progress != NULL)
         utils_progress_show(import->progress, import->done, import->total);
+    if (import->frames.status == FTK_OK)
+        import->frames.status = utils_interrupt_status();
 }
 
 static ftk_status
@@ -325,7 +328,7 @@ out:
 int
 utils_import(const struct utils_call *call)
 {
-    struct utils_progress progress = utils_progress_begin(UTILS_EXPORT_UNIT);
+    struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
     struct utils_session session;
     uint64_t count;
     ftk_status status;
@@ -338,13 +341,10 @@ utils_import(const struct utils_call *call)
     result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
-    status = utils_export_read(session.txn, stdin,
-                               utils_given(call, UTILS_PROGRESS) ? &progress : NULL, &count);
+    status = utils_export_read(session.txn, stdin, &progress, &count);
     utils_progress_end(&progress);
     if (status != FTK_OK)
         result = utils_fail(call, status, "nothing is imported");
     result = utils_end(call, &session, result);
-    if (result == UTILS_OK)
-        printf("%llu\n", (unsigned long long)count);
-    return result;
+    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
 }

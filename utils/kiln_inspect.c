@@ -2,44 +2,57 @@
 /* utils/kiln_inspect.c -- kiln check. */
 #include <stdio.h>
 
+#include "ftk/json.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_progress.h"
 
-static void
-check_finding(void *context, const char *text)
-{
-    uint64_t *findings = context;
+struct findings {
+    uint64_t count;
+    bool json;
+    json_t *texts;
+};
 
-    (*findings)++;
-    puts(text);
+static void
+finding_take(void *context, const char *text)
+{
+    struct findings *findings = context;
+
+    findings->count++;
+    if (findings->json)
+        ftk_json_append(&findings->texts, ftk_json_text(text));
+    else
+        puts(text);
 }
 
 int
 utils_check(const struct utils_call *call)
 {
-    struct utils_session session;
-    uint64_t findings = 0;
-    struct utils_progress shown;
+    struct findings findings = {.json = utils_given(call, UTILS_JSON)};
+    struct utils_progress progress = utils_progress_begin(call, "pages and records");
     kiln_check_options options = KILN_CHECK_OPTIONS_INIT;
+    struct utils_session session;
     kiln_status status;
     int result = utils_begin(call, KILN_READ, &session);
 
     if (result != UTILS_OK)
         return result;
-    options.finding = check_finding;
+    findings.texts = json_array();
+    options.finding = finding_take;
     options.context = &findings;
-    if (utils_given(call, UTILS_PROGRESS))
-        options.progress = utils_progress_show;
-    options.progress_context = &shown;
-    shown = utils_progress_begin("pages and records");
+    options.progress = utils_progress_show;
+    options.progress_context = &progress;
     status = kiln_check(session.db, &options);
-    utils_progress_end(&shown);
-    if (findings > 0)
-        result = utils_complain(call, "%s: %llu findings", call->arguments[0],
-                                (unsigned long long)findings);
-    else if (status != KILN_OK)
+    utils_progress_end(&progress);
+    if (status != KILN_OK && findings.count == 0)
         result = utils_fail(call, status, call->arguments[0]);
-    else
+    else if (findings.json)
+        result = utils_json_print(
+            call, json_pack("{sb sO}", "ok", findings.count == 0, "findings", findings.texts));
+    else if (findings.count == 0)
         puts("ok");
+    if (result == UTILS_OK && findings.count > 0)
+        result = utils_complain(call, "%s: %" PRIu64 " finding%s", call->arguments[0],
+                                findings.count, findings.count == 1 ? "" : "s");
+    json_decref(findings.texts);
     return utils_end(call, &session, result);
 }

@@ -2,6 +2,7 @@
 /* utils/kiln_list.c -- kiln list: collections, containers, indexes and fields. */
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "ftk/json.h"
 #include "utils/kiln_command.h"
@@ -274,7 +275,8 @@ int
 utils_list(const struct utils_call *call)
 {
     struct list list = {.json = utils_given(call, UTILS_JSON),
-                        .human = utils_given(call, UTILS_HUMAN)};
+                        .human = utils_given(call, UTILS_HUMAN) ||
+                                 (!utils_given(call, UTILS_JSON) && isatty(STDOUT_FILENO))};
     kiln_stat stat = {.size = sizeof(stat)};
     struct utils_session session;
     ftk_status status;
@@ -294,7 +296,5 @@ utils_list(const struct utils_call *call)
         printf(HUMAN_COLUMNS "%s\n", "KIND", "COUNT", "SIZE", "NAME");
     if (status == FTK_OK)
         status = list_all(&list);
-    if (status != FTK_OK)
-        result = utils_fail(call, status, call->arguments[0]);
-    return utils_end(call, &session, result);
+    return utils_end_with(call, &session, status);
 }

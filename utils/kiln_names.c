@@ -85,15 +85,24 @@ out:
     return rc;
 }
 
-/* The field that is named up to the next dot or colon; *at_inout stays at that. */
-static ftk_status
-step_read(kiln_txn *txn, const char **at_inout, kiln_field *field_out)
+static bool
+name_ends(const char *at, const char *const *ends, const char *last)
+{
+    for (; *ends != NULL; ends++)
+        if (strncmp(at, *ends, strlen(*ends)) == 0)
+            return true;
+    return *at == 0 || strcmp(at, last) == 0;
+}
+
+ftk_status
+utils_field_read(kiln_txn *txn, const char **at_inout, const char *const *ends, const char *last,
+                 kiln_field *field_out)
 {
     char name[KILN_NAME_MAX + 2]; /* one that is too long is refused by the dictionary */
     const char *at = *at_inout;
     size_t size = 0;
 
-    for (; *at != 0 && *at != '.' && *at != ':' && size <= KILN_NAME_MAX; at++) {
+    for (; !name_ends(at, ends, last) && size <= KILN_NAME_MAX; at++) {
         at += at[0] == '\\' && at[1] != 0;
         name[size++] = *at;
     }
@@ -106,14 +115,15 @@ ftk_status
 utils_part_read(kiln_txn *txn, const char *text, kiln_field path[KILN_RECORD_DEPTH_MAX],
                 kiln_index_part *part_out)
 {
+    static const char *const ends[] = {".", ":", NULL};
     ftk_status rc;
 
     *part_out = (kiln_index_part){.path = path};
-    FTK_TRY(step_read(txn, &text, &part_out->field));
+    FTK_TRY(utils_field_read(txn, &text, ends, "", &part_out->field));
     while (*text == '.' && part_out->path_count < KILN_RECORD_DEPTH_MAX) {
         path[part_out->path_count++] = part_out->field;
         text++;
-        FTK_TRY(step_read(txn, &text, &part_out->field));
+        FTK_TRY(utils_field_read(txn, &text, ends, "", &part_out->field));
     }
     for (size_t i = 0; i < 2 * PART_FLAG_COUNT; i++) { /* twice, so that their order is free */
         const char *word = part_flags[i % PART_FLAG_COUNT].word;

@@ -17,6 +17,13 @@ void utils_numbers_release(struct utils_numbers *numbers);
 const char *utils_index_state_name(kiln_index_state state); /* static, such as "building" */
 
 /*
+ * The field that is named at *at_inout, which moves behind the name.  That ends before one of
+ * `ends` (NULL behind them), or where `last` is all that is left; a backslash hides a character.
+ */
+ftk_status utils_field_read(kiln_txn *txn, const char **at_inout, const char *const *ends,
+                            const char *last, kiln_field *field_out);
+
+/*
  * A part of an index as text: the groups of its path and its field with dots between, then ":desc"
  * and ":required" where they hold.  A dot, a colon or a backslash of a name has a backslash before
  * it.  part_out->path points to `path`.

@@ -2,13 +2,13 @@
 /* utils/kiln_record_commands.c -- kiln record show, get, put, delete, dump and load. */
 #include <inttypes.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "utils/kiln_command.h"
 #include "utils/kiln_json_lines.h"
 #include "utils/kiln_progress.h"
 #include "utils/kiln_record_csv.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 #include "utils/kiln_value.h"
 
@@ -23,6 +23,8 @@ struct work {
     struct utils_progress progress;
     uint64_t done, total; /* records */
     uint64_t committed;
+    const char *answer_name; /* NULL: the command answers with no number */
+    uint64_t answer;
 };
 
 /* false: the options do not go together, which is reported. */
@@ -47,11 +49,11 @@ csv_options_take(const struct utils_call *call, struct utils_csv *csv)
     return false;
 }
 
-/* What `run` leaves in work->out is printed when the transaction is committed. */
+/* What `run` leaves in work->out, and its answer, are printed when the transaction is committed. */
 static int
 work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct work *work))
 {
-    struct work work = {.call = call, .progress = utils_progress_begin("records")};
+    struct work work = {.call = call, .progress = utils_progress_begin(call, "records")};
     ftk_status status;
     int result;
 
@@ -74,6 +76,8 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
     result = utils_end(call, &work.session, result);
     if (result == UTILS_OK && work.out.size > 0)
         fwrite(work.out.bytes, 1, work.out.size, stdout);
+    if (result == UTILS_OK && work.answer_name != NULL)
+        result = utils_number_print(call, work.answer_name, work.answer);
     kiln_record_free(work.reader.record);
     utils_reader_release(&work.reader);
     utils_csv_release(&work.csv);
@@ -226,8 +230,8 @@ record_put(struct work *work)
                                       &reader->version));
     else
         FTK_TRY(record_store(work));
-    ftk_buffer_printf(&work->out, "%" PRIu64 "\n", work->reader.id);
-    FTK_TRY(ftk_buffer_status(&work->out));
+    work->answer_name = "id";
+    work->answer = reader->id;
 out:
     return rc;
 }
@@ -252,6 +256,7 @@ records_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t
            (rc = kiln_record_cursor_next(cursor, &id, work->reader.record)) == FTK_OK) {
         FTK_TRY(write(work, id));
         out_print(work);
+        FTK_TRY(utils_interrupt_status());
         if (work->total > 0)
             utils_progress_show(&work->progress, ++work->done, work->total);
     }
@@ -329,40 +334,22 @@ chunk_count(const struct utils_call *call)
 static ftk_status
 load_commit(struct work *work)
 {
-    ftk_status rc = kiln_txn_commit(work->session.txn);
+    ftk_status rc = utils_txn_commit(&work->session);
 
-    work->session.txn = NULL;
     if (rc == FTK_FAILED)
         return utils_error_at(rc, "the next %" PRIu64 " are all there or none of them",
                               work->done - work->committed);
     if (rc != FTK_OK)
         return rc;
     work->committed = work->done;
-    rc = kiln_txn_begin(work->session.db, KILN_WRITE, &work->session.txn);
+    rc = utils_txn_begin(&work->session);
     work->reader.txn = work->session.txn;
     return rc;
-}
-
-/* How far a load is can be told only of a file. */
-static void
-load_progress(struct work *work)
-{
-    struct stat info;
-    off_t at = ftello(stdin);
-
-    work->progress.unit = "bytes";
-    if (at >= 0 && fstat(fileno(stdin), &info) == 0 && S_ISREG(info.st_mode)) {
-        utils_progress_show(&work->progress, (uint64_t)at, (uint64_t)info.st_size);
-        return;
-    }
-    work->progress.percent = 0;
-    fprintf(stderr, "\r%" PRIu64 " records", work->done);
 }
 
 static ftk_status
 records_load(struct work *work)
 {
-    enum { PROGRESS_RECORDS = 4096 };
     const struct utils_call *call = work->call;
     bool csv = utils_given(call, UTILS_CSV), end = false;
     struct utils_json_lines lines = {0};
@@ -384,11 +371,12 @@ records_load(struct work *work)
         work->done += !end;
         if (end || (utils_given(call, UTILS_BATCH) && work->done % call->batch == 0))
             FTK_TRY(load_commit(work));
-        if (utils_given(call, UTILS_PROGRESS) && (end || work->done % PROGRESS_RECORDS == 0))
-            load_progress(work);
+        utils_progress_of_input(&work->progress, work->done, end);
+        if (!end)
+            FTK_TRY(utils_interrupt_status());
     }
-    ftk_buffer_printf(&work->out, "%" PRIu64 "\n", work->committed);
-    rc = ftk_buffer_status(&work->out);
+    work->answer_name = "count";
+    work->answer = work->committed;
 out:
     utils_json_lines_release(&lines);
     return utils_error_at(rc, "%" PRIu64 " records are committed", work->committed);

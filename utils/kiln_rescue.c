@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/json.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_progress.h"
 #include "utils/kiln_record_json.h"
@@ -13,7 +14,7 @@ int
 utils_copy(const struct utils_call *call)
 {
     const struct ftk_number_rule sizes = {FTK_NUMBER_SIZE, 4096, 65536};
-    struct utils_progress progress = utils_progress_begin("keys");
+    struct utils_progress progress = utils_progress_begin(call, "keys");
     kiln_copy_options options = KILN_COPY_OPTIONS_INIT;
     struct utils_call source = *call;
     struct utils_session session;
@@ -24,7 +25,7 @@ utils_copy(const struct utils_call *call)
     if (!utils_number(call, UTILS_PAGE_SIZE, sizes, &page_bytes))
         return UTILS_USAGE;
     options.page_bytes = (uint32_t)page_bytes;
-    options.progress = utils_given(call, UTILS_PROGRESS) ? utils_progress_show : NULL;
+    options.progress = utils_progress_show;
     options.context = &progress;
     source.argument_count = 1; /* the second is no collection */
     result = utils_begin(&source, KILN_READ, &session);
@@ -105,8 +106,7 @@ key_to_json(kiln_slice key)
 
     if (key.data == NULL)
         return json_null();
-    for (size_t i = 0; i < key.size && i < KILN_KEY_MAX; i++)
-        snprintf(text + 2 * i, 3, "%02x", ((const uint8_t *)key.data)[i]);
+    utils_put_hex(text, key.data, key.size < KILN_KEY_MAX ? key.size : KILN_KEY_MAX);
     return json_string(text);
 }
 
@@ -123,9 +123,7 @@ text_to_json(const char *text)
 static void
 line_write(struct report *report, json_t *object)
 {
-    report->failed |= object == NULL || json_dumpf(object, stdout, 0) != 0;
-    putchar('\n');
-    json_decref(object);
+    report->failed |= !ftk_json_print(stdout, object, 0);
 }
 
 static void
@@ -167,14 +165,14 @@ result_write(const struct utils_call *call, struct report *report, const kiln_re
 int
 utils_rescue(const struct utils_call *call)
 {
-    struct report report = {utils_progress_begin("bytes"), false};
+    struct report report = {utils_progress_begin(call, "bytes"), false};
     kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
     kiln_rescue_result result = KILN_RESCUE_RESULT_INIT;
     kiln_status status = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
 
     options.rfl_dir = call->values[UTILS_RFL_DIR];
     options.loss = utils_given(call, UTILS_JSON) ? loss_write_json : loss_write;
-    options.progress = utils_given(call, UTILS_PROGRESS) ? report_progress : NULL;
+    options.progress = report_progress;
     options.context = &report;
     if (status == KILN_OK)
         status = kiln_rescue(call->arguments[0], call->arguments[1], &options, &result);

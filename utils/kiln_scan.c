@@ -5,6 +5,7 @@
 
 #include "utils/kiln_command.h"
 #include "utils/kiln_record_json.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 #include "utils/kiln_value.h"
 
@@ -155,6 +156,7 @@ scan_run(struct scan *scan, kiln_cursor *cursor, bool reverse)
         entries->bytes = ftk_buffer_reserve(&scan->bytes, entries->bytes_capacity);
         entries->capacity = scan->left < BATCH_ENTRIES ? (size_t)scan->left : BATCH_ENTRIES;
         FTK_TRY(ftk_buffer_status(&scan->bytes));
+        FTK_TRY(utils_interrupt_status());
         rc = (reverse ? kiln_cursor_prev_many : kiln_cursor_next_many)(cursor, entries);
         if (rc == KILN_TRUNCATED) {
             entries->bytes_capacity = entries->bytes_needed;
@@ -203,14 +205,6 @@ utils_scan(const struct utils_call *call)
 
 /* ---- count, delete --------------------------------------------------------------------------- */
 
-/* The end of a command whose one call has returned this. */
-static int
-end_with(const struct utils_call *call, struct utils_session *session, kiln_status status)
-{
-    return utils_end(call, session,
-                     status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]));
-}
-
 int
 utils_count(const struct utils_call *call)
 {
@@ -221,14 +215,12 @@ utils_count(const struct utils_call *call)
 
     if (result != UTILS_OK)
         return result;
-    result = end_with(
+    result = utils_end_with(
         call, &session,
         utils_given(call, UTILS_ESTIMATE)
             ? kiln_range_estimate(session.txn, session.coll, range.low, range.high, &count)
             : kiln_range_count(session.txn, session.coll, &range.low, &range.high, &count));
-    if (result == UTILS_OK)
-        printf("%" PRIu64 "\n", count);
-    return result;
+    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
 }
 
 int
@@ -248,12 +240,10 @@ utils_delete_range(const struct utils_call *call)
     result = utils_begin(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
-    result =
-        end_with(call, &session,
-                 kiln_delete_range(session.txn, session.coll, &range.low, &range.high, &count));
-    if (result == UTILS_OK)
-        printf("%" PRIu64 "\n", count);
-    return result;
+    result = utils_end_with(
+        call, &session,
+        kiln_delete_range(session.txn, session.coll, &range.low, &range.high, &count));
+    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
 }
 
 /* ---- whole collections ----------------------------------------------------------------------- */
@@ -265,7 +255,7 @@ collection_change(const struct utils_call *call, kiln_status (*change)(kiln_txn 
     int result = utils_begin(call, KILN_WRITE, &session);
 
     return result != UTILS_OK ? result
-                              : end_with(call, &session, change(session.txn, session.coll));
+                              : utils_end_with(call, &session, change(session.txn, session.coll));
 }
 
 int
@@ -288,6 +278,6 @@ utils_collection_rename(const struct utils_call *call)
 
     if (result != UTILS_OK)
         return result;
-    return end_with(call, &session,
-                    kiln_coll_rename(session.txn, session.coll, call->arguments[2]));
+    return utils_end_with(call, &session,
+                          kiln_coll_rename(session.txn, session.coll, call->arguments[2]));
 }

@@ -219,13 +219,15 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
     kiln_status status;
     kiln_db *db;
 
+    kiln_report_init(&sample->report);
+    kiln_stat_init(&sample->stat);
+    if (call->shell != NULL && call->shell->owns)
+        return kiln_report_get(call->shell->db, &sample->report, &sample->stat);
     if (flags & KILN_OPEN_READONLY) /* who has it open is asked instead */
         options.wait_ms = 0;
     status = kiln_open(call->arguments[0], &options, &db);
     if (status != KILN_OK)
         return status;
-    kiln_report_init(&sample->report);
-    kiln_stat_init(&sample->stat);
     status = kiln_report_get(db, &sample->report, &sample->stat);
     (void)kiln_close(db); /* it has written nothing */
     return status;

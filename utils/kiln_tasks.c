@@ -2,15 +2,17 @@
 /*
  * utils/kiln_tasks.c -- kiln index status, kiln index wait: builds in the background.
  *
- * No command has a thread for tasks, which its close would stop at once.  They go on in `kiln index
- * wait`, behind a drop, and in the next program that opens the database.
+ * No single command has a thread for tasks, which its close would stop at once.  They go on in `kiln
+ * index wait`, behind a drop, in a shell, and in the next program that opens the database.
  */
 #include <string.h>
 
+#include "ftk/clock.h"
 #include "ftk/json.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_names.h"
 #include "utils/kiln_progress.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
@@ -94,10 +96,26 @@ utils_index_status(const struct utils_call *call)
 
 /* ---- wait ------------------------------------------------------------------------------------ */
 
+kiln_status
+utils_tasks_wait(kiln_db *db, uint32_t timeout_ms)
+{
+    enum { SLICE_MS = 200 };
+    uint64_t start_ns = ftk_clock_ns();
+    kiln_status status;
+
+    do {
+        status = kiln_tasks_wait(db, timeout_ms < SLICE_MS ? timeout_ms : SLICE_MS);
+        if (status == KILN_TIMEOUT && utils_interrupted())
+            status = utils_interrupt_status();
+    } while (status == KILN_TIMEOUT &&
+             (timeout_ms == UINT32_MAX || (ftk_clock_ns() - start_ns) / 1000000 < timeout_ms));
+    return status;
+}
+
 int
 utils_index_wait(const struct utils_call *call)
 {
-    struct utils_progress progress = utils_progress_begin("records");
+    struct utils_progress progress = utils_progress_begin(call, "records");
     uint32_t timeout_ms = UINT32_MAX;
     struct utils_session session;
     kiln_status status = KILN_OK;
@@ -110,14 +128,11 @@ utils_index_wait(const struct utils_call *call)
         timeout_ms = (uint32_t)call->timeout_ms;
     if (call->argument_count > 1)
         status = kiln_index_find(session.txn, call->arguments[1], &index);
-    kiln_txn_abort(session.txn); /* the steps need the writer's turn */
-    session.txn = NULL;
+    utils_txn_abort(&session); /* the steps need the writer's turn */
     if (status == KILN_OK && index == 0)
-        status = kiln_tasks_wait(session.db, timeout_ms);
+        status = utils_tasks_wait(session.db, timeout_ms);
     else if (status == KILN_OK)
-        status = kiln_index_wait(session.db, index, timeout_ms,
-                                 utils_given(call, UTILS_PROGRESS) ? utils_progress_show : NULL,
-                                 &progress);
+        status = kiln_index_wait(session.db, index, timeout_ms, utils_progress_show, &progress);
     utils_progress_end(&progress);
     if (status != KILN_OK)
         result = utils_fail(call, status, call->arguments[0]);

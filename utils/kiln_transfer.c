@@ -21,6 +21,8 @@
 
 #include "ftk/checksum.h"
 #include "utils/kiln_command.h"
+#include "utils/kiln_progress.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 
 #define MARK_BEGIN "#kiln dump "
@@ -119,6 +121,8 @@ dump_all(struct dump *dump)
         return status;
     while ((status = kiln_cursor_next(cursor)) == KILN_OK) {
         status = dump_item(dump, cursor);
+        if (status == KILN_OK)
+            status = utils_interrupt_status();
         if (status != KILN_OK || ferror(stdout))
             break;
     }
@@ -276,13 +280,12 @@ load_line(struct load *load, char *line, size_t size)
 static int
 load_commit(struct load *load)
 {
-    kiln_status status = kiln_txn_commit(load->session->txn);
+    kiln_status status = utils_txn_commit(load->session);
 
-    load->session->txn = NULL;
     load->in_doubt = status == KILN_FAILED ? load->contents.count - load->committed : 0;
     if (status == KILN_OK) {
         load->committed = load->contents.count;
-        status = kiln_txn_begin(load->session->db, KILN_WRITE, &load->session->txn);
+        status = utils_txn_begin(load->session);
     }
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
@@ -298,6 +301,7 @@ batch_is_full(const struct load *load)
 static int
 load_all(struct load *load)
 {
+    struct utils_progress progress = utils_progress_begin(load->call, "lines");
     char *line = NULL;
     size_t room = 0;
     ssize_t size;
@@ -307,12 +311,17 @@ load_all(struct load *load)
         load->line++;
         if (ferror(stdin)) /* this is what there was of a line when reading failed */
             break;
-        result = load_line(load, line, (size_t)size);
+        result = utils_interrupted() ? load_fail(load, "interrupted")
+                                     : load_line(load, line, (size_t)size);
+        utils_progress_of_input(&progress, load->line, false);
         if (result == UTILS_OK && batch_is_full(load))
             result = load_commit(load);
     }
     if (result == UTILS_OK && !feof(stdin))
         result = load_fail(load, strerror(errno));
+    if (result == UTILS_OK)
+        utils_progress_of_input(&progress, load->line, true);
+    utils_progress_end(&progress);
     if (result == UTILS_OK && load->marked && !load->ended)
         result = load_fail(load, "the dump is cut: its end mark is missing");
     free(line);
@@ -325,13 +334,12 @@ load_close(struct load *load)
 {
     kiln_status status;
 
-    kiln_txn_abort(load->session->txn);
-    status = kiln_close(load->session->db);
+    utils_txn_abort(load->session);
+    status = load->session->db_lent ? KILN_OK : kiln_close(load->session->db);
     if (status != KILN_OK)
         return utils_complain(load->call, "close: %s; %llu lines are committed",
                               kiln_error_last()->text, (unsigned long long)load->committed);
-    printf("%llu\n", (unsigned long long)load->committed);
-    return UTILS_OK;
+    return utils_number_print(load->call, "count", load->committed);
 }
 
 int

@@ -13,7 +13,8 @@ make_quietly() {
 }
 
 make_quietly install
-for file in include/kiln.h lib/libkiln.a lib/libkiln.so lib/pkgconfig/kiln.pc; do
+for file in include/kiln.h lib/libkiln.a lib/libkiln.so lib/pkgconfig/kiln.pc \
+    share/bash-completion/completions/kiln share/zsh/site-functions/_kiln; do
     [ -e "$stage/usr/$file" ] || { echo "$file was not installed"; faults=1; }
 done
 if [ -x "$KILN_BUILD/bin/kilnd" ]; then

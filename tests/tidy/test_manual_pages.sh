@@ -42,7 +42,7 @@ awk '/^\.Sh RETURN VALUES/ { on = 1 } /^\.El/ { on = 0 } on && /^\.It Dv/ { prin
     diff statuses.txt - || fault "statuses of kiln.h (<) and of kiln.3 (>) differ"
 
 if [ -x "$KILN_BUILD/bin/kiln" ]; then
-    "$KILN_BUILD/bin/kiln" help | grep -o -e '--[a-z-]*' | sort -u >options.txt
+    "$KILN_BUILD/bin/kiln" help all | sed -n 's/^  \(--[a-z-]*\).*/\1/p' | sort -u >options.txt
     sed -n 's/^\.It Fl -\([a-z-]*\).*/--\1/p' "$man/kiln.1" | sort -u | diff options.txt - ||
         fault "options of kiln help (<) and of kiln.1 (>) differ"
 fi

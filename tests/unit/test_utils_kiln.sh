@@ -13,7 +13,7 @@ run 2 put db c k
 run 2 put db c k v --file f
 run 2 load db c --batch 0
 run 2 get db c --hex 0g
-run 0 help
+run 0 help all
 says out.txt "kiln check"
 
 # ---- help of each command: what it does and every option it takes, on standard output

@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/kiln_dispatch.c -- from words to a row of the table and its run; kiln help and version. */
+#include <errno.h>
+#include <string.h>
+
+#include "utils/kiln_table.h"
+#include "utils/kiln_terminal.h"
+
+bool
+utils_command_offered(const struct utils_command *command, bool in_shell)
+{
+    return command->run != NULL &&
+           (command->flags & (in_shell ? UTILS_NOT_IN_SHELL : UTILS_ONLY_IN_SHELL)) == 0;
+}
+
+const char *
+utils_second_word(const struct utils_command *command, const char *first)
+{
+    size_t size = strlen(first);
+
+    if (command->run == NULL || strncmp(command->name, first, size) != 0 ||
+        command->name[size] != ' ')
+        return NULL;
+    return command->name + size + 1;
+}
+
+/* Where the first word is a command by itself, a second one that makes no pair is its argument. */
+const struct utils_command *
+utils_command_find(int count, char *const *words, int *used_out)
+{
+    const struct utils_command *single = NULL;
+
+    for (const struct utils_command *row = utils_commands; count > 0 && row->name != NULL; row++) {
+        const char *second = utils_second_word(row, words[0]);
+
+        *used_out = 2;
+        if (second != NULL && count > 1 && strcmp(second, words[1]) == 0)
+            return row;
+        if (row->run != NULL && strcmp(row->name, words[0]) == 0)
+            single = row;
+    }
+    *used_out = 1;
+    return single;
+}
+
+/* ---- help ------------------------------------------------------------------------------------ */
+
+/* The commands behind a heading; those with the same first word share it: "field define|drop". */
+static void
+subject_write(FILE *out, const struct utils_command *heading, bool in_shell)
+{
+    const char *before = NULL;
+
+    for (const struct utils_command *row = heading + 1; row->run != NULL; row++) {
+        size_t first = strcspn(row->name, " ");
+        bool pair = row->name[first] == ' ';
+
+        if (!utils_command_offered(row, in_shell))
+            continue;
+        if (before == NULL)
+            fprintf(out, "  %-13s%s", heading->name, row->name);
+        else if (pair && strncmp(before, row->name, first + 1) == 0)
+            fprintf(out, "|%s", row->name + first + 1);
+        else if (pair || strchr(before, ' ') != NULL)
+            fprintf(out, "\n  %-13s%s", "", row->name);
+        else
+            fprintf(out, ", %s", row->name);
+        before = row->name;
+    }
+    if (before != NULL)
+        fputc('\n', out);
+}
+
+void
+utils_overview(FILE *out, bool in_shell)
+{
+    fputs(in_shell ? "usage: COMMAND [ARGUMENT ...] [OPTION ...] [< FILE] [> FILE]\n\n"
+                   : "usage: kiln COMMAND [DIR] [ARGUMENT ...] [OPTION ...]\n\n",
+          out);
+    for (const struct utils_command *row = utils_commands; row->name != NULL; row++)
+        if (row->run == NULL)
+            subject_write(out, row, in_shell);
+    fprintf(out,
+            "\n\"%shelp COMMAND\" tells of one with its options, \"%shelp all\" of all.\n"
+            "Manuals: kiln(1), kiln-cluster(1).\n",
+            in_shell ? "" : "kiln ", in_shell ? "" : "kiln ");
+}
+
+/* The commands with this first word, or with NULL all; returns their number. */
+static int
+family_write(FILE *out, const char *first, bool in_shell)
+{
+    int count = 0;
+
+    for (const struct utils_command *row = utils_commands; row->name != NULL; row++) {
+        if (!utils_command_offered(row, in_shell) ||
+            (first != NULL && utils_second_word(row, first) == NULL))
+            continue;
+        fputs(count++ == 0 ? "usage: " : "       ", out);
+        utils_synopsis_write(out, row, in_shell);
+        fprintf(out, "\n           %s\n", row->about);
+    }
+    return count;
+}
+
+static int
+unknown_fault(const struct utils_call *call, int count, char *const *words)
+{
+    bool family = false;
+
+    for (const struct utils_command *row = utils_commands; row->name != NULL; row++)
+        family |= utils_second_word(row, words[0]) != NULL;
+    if (family && count == 1 && family_write(stderr, words[0], call->shell != NULL) > 0)
+        return UTILS_USAGE;
+    utils_complain(call, "there is no command \"%s%s%s\"; see %shelp%s%s", words[0],
+                   family && count > 1 ? " " : "", family && count > 1 ? words[1] : "",
+                   call->shell != NULL ? "" : "kiln ", family ? " " : "", family ? words[0] : "");
+    return UTILS_USAGE;
+}
+
+int
+utils_help(const struct utils_call *call)
+{
+    int count = call->argument_count, used;
+    const struct utils_command *command = utils_command_find(count, call->arguments, &used);
+    bool in_shell = call->shell != NULL;
+
+    if (count == 0) {
+        utils_overview(stdout, in_shell);
+    } else if (command != NULL && used == count) {
+        utils_help_write(stdout, command, in_shell);
+    } else if (command != NULL) {
+        return utils_usage_fault(call, "one command at a time");
+    } else if (count == 1 && strcmp(call->arguments[0], "all") == 0) {
+        family_write(stdout, NULL, in_shell);
+        utils_options_write(stdout, NULL, in_shell);
+    } else if (count > 1 || family_write(stdout, call->arguments[0], in_shell) == 0) {
+        return unknown_fault(call, count, call->arguments);
+    }
+    return UTILS_OK;
+}
+
+int
+utils_version(const struct utils_call *call)
+{
+    (void)call;
+    printf("kiln %s\n", kiln_version());
+    return UTILS_OK;
+}
+
+/* ---- running --------------------------------------------------------------------------------- */
+
+static bool
+asks_help(const char *word)
+{
+    return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
+}
+
+int
+utils_words_parse(struct utils_shell *shell, int count, char **words, struct utils_call *call)
+{
+    static char help[] = "help", version[] = "version";
+    const struct utils_command *command;
+    int used;
+
+    FTK_ASSERT(count > 0);
+    if (asks_help(words[0]) || strcmp(words[0], "--version") == 0)
+        words[0] = asks_help(words[0]) ? help : version;
+    if (count == 2 && asks_help(words[1]) && utils_command_find(1, words, &used) == NULL) {
+        words[1] = words[0];
+        words[0] = help;
+    }
+    command = utils_command_find(count, words, &used);
+    *call = (struct utils_call){.command = command, .shell = shell};
+    if (command == NULL)
+        return unknown_fault(call, count, words);
+    if (utils_command_offered(command, shell != NULL))
+        return utils_call_parse(call, count - used + 1, words + used - 1);
+    utils_complain(call, shell != NULL ? "it is for the command line, not for the shell"
+                                       : "it is a command of kiln shell");
+    return UTILS_USAGE;
+}
+
+/* Standard output is whole, or that is an error; the first one counts. */
+static int
+output_finish(const struct utils_call *call, int result)
+{
+    bool failed;
+
+    errno = 0;
+    failed = fflush(stdout) != 0 || ferror(stdout);
+    if (failed && errno == 0 && !utils_interrupted()) {
+        clearerr(stdout); /* it was an earlier write: one more tells why, as a rule */
+        (void)(putchar('\n') == EOF || fflush(stdout));
+    }
+    clearerr(stdout);
+    if (!failed || result != UTILS_OK)
+        return result;
+    if (utils_interrupted())
+        return utils_complain(call, "interrupted");
+    return utils_complain(call, "standard output: %s",
+                          errno != 0 ? strerror(errno) : "a write failed");
+}
+
+int
+utils_call_run(const struct utils_call *call)
+{
+    struct utils_guard guards[2] = {{0}, {0}};
+    int result = UTILS_OK;
+
+    if ((call->command->flags & UTILS_OWNS_TERMINAL) == 0) {
+        utils_guard_begin(&guards[0], &stdout);
+        utils_guard_begin(&guards[1], &stderr);
+    }
+    if (utils_given(call, UTILS_HELP))
+        utils_help_write(stdout, call->command, call->shell != NULL);
+    else
+        result = call->command->run(call);
+    result = output_finish(call, result);
+    utils_guard_end(&guards[0]);
+    utils_guard_end(&guards[1]);
+    return result;
+}

@@ -1,0 +1,329 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/kiln_shell.c -- kiln shell, and the commands for its transactions.  Rules: README.md. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "utils/kiln_beside.h"
+#include "utils/kiln_editor.h"
+#include "utils/kiln_table.h"
+#include "utils/kiln_terminal.h"
+#include "utils/kiln_words.h"
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+/* The transaction is gone. */
+static void
+txn_forget(struct utils_shell *shell)
+{
+    shell->txn = NULL;
+    shell->savepoints = 0;
+    if (shell->owns || shell->db == NULL)
+        return;
+    (void)kiln_close(shell->db); /* it has written nothing */
+    shell->db = NULL;
+}
+
+static int
+txn_result(const struct utils_call *call, kiln_status status)
+{
+    return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->shell->dir);
+}
+
+int
+utils_shell_begin(const struct utils_call *call)
+{
+    struct utils_shell *shell = call->shell;
+    struct utils_call opening = *call;
+    int result = UTILS_OK;
+
+    shell->txn_writes = shell->owns && !utils_given(call, UTILS_READ_ONLY);
+    opening.arguments = &shell->dir;
+    if (!shell->owns)
+        result = utils_open_reading(&opening, &shell->db);
+    if (result == UTILS_OK)
+        result =
+            txn_result(call, kiln_txn_begin(shell->db, shell->txn_writes ? KILN_WRITE : KILN_READ,
+                                            &shell->txn));
+    if (result != UTILS_OK)
+        txn_forget(shell);
+    return result;
+}
+
+int
+utils_shell_commit(const struct utils_call *call)
+{
+    kiln_status status = kiln_txn_commit(call->shell->txn);
+    int result = status == KILN_OK ? UTILS_OK : utils_fail(call, status, "the transaction is over");
+
+    txn_forget(call->shell);
+    return result;
+}
+
+int
+utils_shell_abort(const struct utils_call *call)
+{
+    kiln_txn_abort(call->shell->txn);
+    txn_forget(call->shell);
+    return UTILS_OK;
+}
+
+int
+utils_shell_savepoint(const struct utils_call *call)
+{
+    kiln_status status = kiln_savepoint(call->shell->txn);
+
+    call->shell->savepoints += status == KILN_OK;
+    return txn_result(call, status);
+}
+
+static int
+savepoint_end(const struct utils_call *call, kiln_status (*end)(kiln_txn *txn))
+{
+    kiln_status status;
+
+    if (call->shell->savepoints == 0)
+        return utils_complain(call, "there is no savepoint; commit and abort end the transaction");
+    status = end(call->shell->txn);
+    call->shell->savepoints -= status == KILN_OK;
+    return txn_result(call, status);
+}
+
+int
+utils_shell_release(const struct utils_call *call)
+{
+    return savepoint_end(call, kiln_savepoint_release);
+}
+
+int
+utils_shell_rollback(const struct utils_call *call)
+{
+    return savepoint_end(call, kiln_savepoint_rollback);
+}
+
+int
+utils_shell_quit(const struct utils_call *call)
+{
+    call->shell->ended = true;
+    return UTILS_OK;
+}
+
+/* ---- a line ---------------------------------------------------------------------------------- */
+
+/* A file in the place of standard input or output, as a stream and as a descriptor. */
+struct diversion {
+    FILE **stream;
+    int descriptor;
+    const char *path; /* NULL: it stays what it is */
+    FILE *before;     /* NULL: it is not diverted */
+    int descriptor_before;
+};
+
+static int
+diversion_begin(const struct utils_call *call, struct diversion *diversion, const char *mode)
+{
+    FILE *file;
+    int result;
+
+    if (diversion->path == NULL)
+        return UTILS_OK;
+    file = fopen(diversion->path, mode);
+    diversion->descriptor_before =
+        file != NULL ? fcntl(diversion->descriptor, F_DUPFD_CLOEXEC, 3) : -1;
+    if (diversion->descriptor_before >= 0 && dup2(fileno(file), diversion->descriptor) >= 0) {
+        diversion->before = *diversion->stream;
+        *diversion->stream = file;
+        return UTILS_OK;
+    }
+    result = utils_complain(call, "%s: %s", diversion->path, strerror(errno));
+    if (diversion->descriptor_before >= 0)
+        close(diversion->descriptor_before);
+    if (file != NULL)
+        fclose(file);
+    return result;
+}
+
+static int
+diversion_end(const struct utils_call *call, struct diversion *diversion, int result)
+{
+    int reason;
+
+    if (diversion->before == NULL)
+        return result;
+    reason = fclose(*diversion->stream) != 0 ? errno : 0;
+    *diversion->stream = diversion->before;
+    dup2(diversion->descriptor_before, diversion->descriptor);
+    close(diversion->descriptor_before);
+    if (reason != 0 && result == UTILS_OK)
+        return utils_complain(call, "%s: %s", diversion->path, strerror(reason));
+    return result;
+}
+
+/* Why the command cannot run now; NULL: it can. */
+static const char *
+obstacle(const struct utils_call *call, const struct utils_words *words)
+{
+    const char *file = call->values[UTILS_FILE];
+    uint32_t flags = call->command->flags;
+
+    if (utils_given(call, UTILS_HELP))
+        return NULL;
+    if ((flags & UTILS_NOT_IN_TXN) != 0 && call->shell->txn != NULL)
+        return "a transaction is open; commit or abort it first";
+    if ((flags & UTILS_ONLY_IN_TXN) != 0 && call->shell->txn == NULL)
+        return "no transaction is open; see begin";
+    if (words->input == NULL &&
+        ((flags & UTILS_READS_INPUT) != 0 || (file != NULL && strcmp(file, "-") == 0)))
+        return "say with < FILE what it is to read";
+    return NULL;
+}
+
+/* No command reads the lines that are meant for the shell. */
+static int
+words_run(struct utils_shell *shell, const struct utils_words *words)
+{
+    struct diversion in = {.stream = &stdin, .descriptor = STDIN_FILENO, .path = words->input};
+    struct diversion out = {.stream = &stdout, .descriptor = STDOUT_FILENO, .path = words->output};
+    struct utils_call call;
+    int result = utils_words_parse(shell, words->count, words->words, &call);
+
+    if (result != UTILS_OK)
+        return result;
+    if (obstacle(&call, words) != NULL)
+        return utils_complain(&call, "%s", obstacle(&call, words));
+    if (in.path == NULL)
+        in.path = "/dev/null";
+    fflush(stdout);
+    result = diversion_begin(&call, &in, "re");
+    if (result == UTILS_OK)
+        result = diversion_begin(&call, &out, words->appends ? "ae" : "we");
+    if (result == UTILS_OK)
+        result = utils_call_run(&call);
+    return diversion_end(&call, &in, diversion_end(&call, &out, result));
+}
+
+static int
+line_run(struct utils_shell *shell, const char *line, size_t size)
+{
+    const struct utils_call none = {.shell = shell};
+    struct utils_guard guard; /* for messages that repeat a word */
+    struct utils_words words;
+    int result = UTILS_USAGE;
+
+    utils_guard_begin(&guard, &stderr);
+    if (utils_words_split(line, size, false, &words) != FTK_OK)
+        utils_complain(&none, "%s", kiln_error_last()->text);
+    else if (words.count == 0 && (words.input != NULL || words.output != NULL))
+        utils_complain(&none, "a file goes with a command");
+    else
+        result = words.count > 0 ? words_run(shell, &words) : UTILS_OK;
+    utils_words_release(&words);
+    utils_guard_end(&guard);
+    return result;
+}
+
+/* ---- the shell ------------------------------------------------------------------------------- */
+
+static int
+terminal_run(struct utils_shell *shell)
+{
+    struct utils_editor editor;
+    ftk_status status = utils_editor_open(&editor, shell);
+    const char *line;
+
+    if (status == FTK_OK)
+        printf("kiln %s; \"help\" lists the commands, Tab completes, Ctrl-D ends.\n",
+               kiln_version());
+    while (status == FTK_OK && !shell->ended && (line = utils_editor_read(&editor)) != NULL)
+        (void)line_run(shell, line, strlen(line)); /* the user has seen what became of it */
+    utils_editor_close(&editor);
+    return status == FTK_OK ? UTILS_OK : utils_fail(shell->call, status, "terminal");
+}
+
+/* The exit status is that of the first command that fails. */
+static int
+script_run(struct utils_shell *shell)
+{
+    bool goes_on = utils_given(shell->call, UTILS_KEEP_GOING);
+    int result = UTILS_OK, own;
+    char *line = NULL;
+    size_t room = 0;
+    ssize_t size;
+
+    while (!shell->ended && (result == UTILS_OK || goes_on)) {
+        size = utils_interrupted() ? -1 : getline(&line, &room, stdin);
+        if (size < 0 && feof(stdin) && !utils_interrupted())
+            break;
+        if (size < 0 || ferror(stdin) || utils_interrupted()) {
+            result = utils_complain(shell->call, "standard input: %s", strerror(errno));
+            break;
+        }
+        shell->line++;
+        own = line_run(shell, line, (size_t)size);
+        if (result == UTILS_OK)
+            result = own;
+    }
+    free(line);
+    return result;
+}
+
+/* Unlike a single command it lives long, so checkpoints and tasks go on as in any program. */
+static int
+database_open(struct utils_shell *shell)
+{
+    const struct utils_call *call = shell->call;
+    uint32_t flags = utils_given(call, UTILS_MEMORY) ? KILN_MEMORY : 0;
+    kiln_options options =
+        utils_open_options(call, flags | (utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0));
+    kiln_status status = KILN_INUSE;
+    kiln_db *db;
+
+    options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
+    options.checkpoint_ms = 0;
+    if (!utils_given(call, UTILS_READ_ONLY))
+        status = kiln_open(shell->dir, &options, &shell->db);
+    shell->owns = status == KILN_OK;
+    if (status != KILN_INUSE)
+        return shell->owns ? UTILS_OK : utils_fail(call, status, shell->dir);
+    if (utils_open_reading(call, &db) != UTILS_OK)
+        return UTILS_FAILED;
+    (void)kiln_close(db); /* it has written nothing */
+    if (!utils_given(call, UTILS_READ_ONLY))
+        utils_complain(call, "%s: another process has it open, so this shell only reads",
+                       shell->dir);
+    return UTILS_OK;
+}
+
+int
+utils_shell(const struct utils_call *call)
+{
+    static char memory[] = "memory";
+    struct utils_shell shell = {.call = call};
+    bool at_terminal = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+    kiln_status status;
+    int result;
+
+    if (utils_given(call, UTILS_MEMORY) == (call->argument_count == 1))
+        return utils_usage_fault(call, "either DIR or --memory");
+    if (utils_given(call, UTILS_READ_ONLY) &&
+        (utils_given(call, UTILS_MEMORY) || utils_given(call, UTILS_CREATE)))
+        return utils_usage_fault(call, "--read-only is for a database that is there");
+    shell.dir = call->argument_count == 1 ? call->arguments[0] : memory;
+    result = database_open(&shell);
+    if (result != UTILS_OK)
+        return result;
+    utils_interrupt_catch(SIGINT, false);
+    result = at_terminal ? terminal_run(&shell) : script_run(&shell);
+    utils_interrupt_forget();
+    if (shell.txn != NULL && shell.txn_writes) {
+        utils_complain(call, "the transaction was not committed; its changes are dropped");
+        result = result != UTILS_OK ? result : UTILS_FAILED;
+    }
+    kiln_txn_abort(shell.txn);
+    txn_forget(&shell);
+    status = shell.owns ? kiln_close(shell.db) : KILN_OK;
+    return status != KILN_OK && result == UTILS_OK ? utils_fail(call, status, "close") : result;
+}
