@@ -2,8 +2,8 @@
 /*
  * utils/kiln_tasks.c -- kiln index status, kiln index wait: builds in the background.
  *
- * No single command has a thread for tasks, which its close would stop at once.  They go on in `kiln
- * index wait`, behind a drop, in a shell, and in the next program that opens the database.
+ * No single command has a thread for tasks, which its close would stop at once.  They go on in
+ * `kiln index wait`, behind a drop, in a shell, and in the next program that opens the database.
  */
 #include <string.h>
 

@@ -290,12 +290,14 @@ load_commit(struct load *load)
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
 
-/* A dump is one transaction, unless --batch says otherwise: all of it or nothing. */
+/* A dump, and whatever is loaded in the shell's transaction, is all or nothing without --batch. */
 static bool
 batch_is_full(const struct load *load)
 {
     return load->contents.count > 0 && load->contents.count % load->call->batch == 0 &&
-           (!load->marked || utils_given(load->call, UTILS_BATCH)) && !load->ended;
+           ((!load->marked && load->session->lent == NULL) ||
+            utils_given(load->call, UTILS_BATCH)) &&
+           !load->ended;
 }
 
 static int

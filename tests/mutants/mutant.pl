@@ -31,7 +31,7 @@ my $count = () = $source =~ /^\Q$text{old}\E/mg;
 refuse("the old text is $count times in $said{file}, and not once: refit it") if $count != 1;
 refuse('a mutant that changes nothing') if $text{old} eq $text{new} && $mutant !~ /canary/;
 for my $test (split ' ', $said{tests}) {
-    refuse("there is no test $test") unless -f "$tree/$test.c";
+    refuse("there is no test $test") unless -f ($test =~ /\.sh$/ ? "$tree/$test" : "$tree/$test.c");
 }
 if ($what eq 'apply') {
     $source =~ s/^\Q$text{old}\E/$text{new}/m;

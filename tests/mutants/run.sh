@@ -40,10 +40,12 @@ make_in_copy() {
 
 # run_tests TEST... -- 1: one failed, and $catcher says which and how
 run_tests() {
-    local test status
+    local test program status
     for test in "$@"; do
         rm -rf "$work/run" && mkdir -p "$work/run" || exit 2
-        { (cd "$work/run" && TMPDIR=$work/run timeout -k 5 "$limit" "$copy/build/$test") \
+        case $test in *.sh) program=$copy/$test ;; *) program=$copy/build/$test ;; esac
+        { (cd "$work/run" && TMPDIR=$work/run KILN_SRC=$copy KILN_BUILD=$copy/build \
+            timeout -k 5 "$limit" "$program") \
             >"$work/log" 2>&1 </dev/null; } 2>/dev/null # the shell's word of a crash
         status=$?
         [ "$status" -eq 0 ] && continue
@@ -69,7 +71,7 @@ try() {
     perl "$KILN_SRC/tests/mutants/mutant.pl" apply "$copy" "$mutant" >/dev/null || return 2
     status=0
     # shellcheck disable=SC2086 # words on purpose
-    if ! make_in_copy ${tests//tests\//build/tests/}; then
+    if ! make_in_copy $(printf 'build/%s\n' $tests | sed 's|.*\.sh$|build/bin/kiln|'); then
         echo "$(basename "$mutant"): does not build"
         tail -n 20 "$work/log"
         status=2
