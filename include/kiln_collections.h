@@ -55,6 +55,26 @@ KILN_API void kiln_entries_init(kiln_entries *entries);
 KILN_API kiln_status kiln_cursor_next_many(kiln_cursor *cursor, kiln_entries *entries_inout);
 KILN_API kiln_status kiln_cursor_prev_many(kiln_cursor *cursor, kiln_entries *entries_inout);
 
+/* Values, copied into memory of the caller in an order that kiln chooses.  That of key i is the
+ * bytes from offsets[2 * i] up to offsets[2 * i + 1]; of an absent key both are KILN_ABSENT. */
+typedef struct kiln_values {
+    size_t size;
+    void *bytes;           /* the caller's: bytes_capacity bytes */
+    size_t bytes_capacity;
+    size_t *offsets;       /* the caller's: two numbers for each key */
+    size_t bytes_needed;   /* out, also with KILN_TRUNCATED: of all values together */
+} kiln_values;
+#define KILN_ABSENT ((size_t)-1)
+#define KILN_VALUES_INIT {.size = sizeof(kiln_values)}
+/* The same as KILN_VALUES_INIT, for C++ and bindings. */
+KILN_API void kiln_values_init(kiln_values *values);
+
+/* kiln_get_many for languages in which a callback is dear.  The keys must not lie in the buffer.
+ * errors: KILN_TRUNCATED, KILN_INVALID, and those of kiln_get_many; what the arrays hold means
+ * nothing then. */
+KILN_API kiln_status kiln_get_many_into(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
+                                        size_t count, kiln_values *values_inout);
+
 /* ---- ranges ---------------------------------------------------------------------------------- */
 
 /*

@@ -199,6 +199,27 @@ typedef struct kiln_event {
  * errors: KILN_INVALID (NULL, or too long). */
 KILN_API kiln_status kiln_txn_label(kiln_txn *txn, const char *label);
 
+/*
+ * An inbox keeps messages and events until a thread of the program takes them, which is then bound
+ * by no rule of `log` and `event`: for languages whose code must not run on kiln's threads, or
+ * under its locks.  It keeps KILN_INBOX_MAX of them, with texts cut to 511 bytes; further ones are
+ * lost, and added to `untold` of the next that finds room, whatever its kind.
+ */
+#define KILN_INBOX_MAX 256
+typedef struct kiln_inbox kiln_inbox;
+/* Make one, and set `log`, `event` and their contexts in the options so that they fill it.
+ * errors: KILN_INVALID (the size of the options), KILN_NOMEM. */
+KILN_API kiln_status kiln_inbox_new(kiln_options *options_inout, kiln_inbox **inbox_out);
+/* The oldest, borrowed until the next take; for one thread at a time.  A message of `log` is an
+ * event of kind 0 with its text and its level; any other has KILN_LOG_INFO.
+ * errors: KILN_TIMEOUT (0xffffffff: never), KILN_NOTFOUND (the inbox is ended and empty). */
+KILN_API kiln_status kiln_inbox_take(kiln_inbox *inbox, uint32_t timeout_ms,
+                                     const kiln_event **event_out, kiln_log_level *level_out);
+/* From any thread: no take waits any more. */
+KILN_API void kiln_inbox_end(kiln_inbox *inbox);
+/* When its databases are closed and no call with it is under way.  NULL is fine. */
+KILN_API void kiln_inbox_free(kiln_inbox *inbox);
+
 /* ---- reports --------------------------------------------------------------------------------- */
 
 /*
