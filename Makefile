@@ -31,6 +31,9 @@ DOCDIR     ?= $(PREFIX)/share/doc/kiln
 BASHDIR    ?= $(PREFIX)/share/bash-completion/completions
 ZSHDIR     ?= $(PREFIX)/share/zsh/site-functions
 UNITDIR    ?= $(PREFIX)/lib/systemd/system
+# Where Debian's Python looks: below /usr for all of its versions, elsewhere for each.
+PYTHON_MINOR = $(shell /usr/bin/python3 -c 'import sys; print(".%d" % sys.version_info[1])' 2>/dev/null)
+PYTHONDIR  ?= $(PREFIX)/lib/python3$(if $(filter /usr,$(PREFIX)),,$(PYTHON_MINOR))/dist-packages
 
 # The public header is the one place that knows the version.
 VERSION := $(shell awk '/^.define KILN_VERSION_(MAJOR|MINOR|PATCH) / { v = v dot $$3; dot = "." } END { print v }' \
@@ -550,6 +553,7 @@ format:
 
 HEADERS   := $(wildcard include/*.h include/*.hpp)
 MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
+PYTHON_FILES := $(wildcard bindings/python/kiln/*.py) bindings/python/kiln/py.typed
 
 .PHONY: install uninstall
 install: all
@@ -574,6 +578,9 @@ install: all
 	    sed 's|@BINDIR@|$(BINDIR)|' replication/kilnd/kilnd.service.in \
 	        >'$(DESTDIR)$(UNITDIR)/kilnd.service'; \
 	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
+	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'
+	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
+	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
 	set -e; for page in $(MAN_PAGES); do \
 	    install -d "$(DESTDIR)$(MANDIR)/man$${page##*.}"; \
 	    install -m 644 $$page "$(DESTDIR)$(MANDIR)/man$${page##*.}/"; done
@@ -586,6 +593,9 @@ uninstall:
 	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd' \
 	    '$(DESTDIR)$(BASHDIR)/kiln' '$(DESTDIR)$(ZSHDIR)/_kiln' \
 	    '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
+	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
+	    '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so' '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
+	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true
 	for page in $(MAN_PAGES); do \
 	    rm -f "$(DESTDIR)$(MANDIR)/man$${page##*.}/$${page##*/}"; done
 
@@ -603,7 +613,7 @@ DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-
               libjansson-dev libedit-dev
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 nodejs iproute2 redis-tools python3-redis \
-              zsh
+              zsh mypy
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev lmdb-utils fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.
@@ -645,7 +655,7 @@ help:
 	@echo 'make bench-usable ranges, patches, backups, compaction (USABLE: some; BENCH_ARGS=--small)'
 	@echo 'make bench-cluster a cluster of kiln beside etcd and Redis (BENCH_ARGS=--help)'
 	@echo 'make big          a load of COUNT ($(COUNT)) objects with its report'
-	@echo 'make install uninstall   PREFIX ($(PREFIX)), DESTDIR'
+	@echo 'make install uninstall   PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
 	@echo 'make deps dist clean     packages the build needs; a tar file; remove $(BUILD)'
 
 -include $(shell find $(BUILD)/obj $(BUILD)/examples -name '*.d' 2>/dev/null)

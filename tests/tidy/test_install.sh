@@ -28,6 +28,8 @@ fi
 grep -n '@[A-Z]*@' "$stage/usr/lib/pkgconfig/kiln.pc" && faults=1
 
 if [ -z "${KILN_SANITIZE:-}${CFLAGS:-}" ]; then
+    PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c 'import kiln; kiln.open()' ||
+        { echo "the Python package cannot be used"; faults=1; }
     cat >user.c <<'END'
 #include <kiln.h>
 int

@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: Apache-2.0
+"""kiln, a transactional embedded database: ordered collections, records and indexes.
+
+>>> import kiln
+>>> with kiln.open() as db, db.write() as txn:
+...     colours = txn.collection("colours", create=True)
+...     colours[b"sky"] = b"blue"
+...     dict(colours)
+{b'sky': b'blue'}
+
+README.md is a tutorial; kiln(3) has the contracts of the library below.
+"""
+from . import _library
+from ._backup import BackupInfo, RestoreReport, backup_info, restore, verify_backup
+from ._collections import Collection, Cursor
+from ._database import Database, Durability, Transaction, cache_limit, open, remove
+from ._dictionary import Group, Record, Type
+from ._events import Event, EventKind
+from ._indexes import Entry, Index, IndexInfo, IndexState, Page, Part, Range
+from ._keys import Descending, KeyFormat, Unsigned
+from ._library import (CanceledError, ConflictError, ConstraintError, CorruptError, DiskError,
+                       Error, ExistsError, FailedError, ForeignError, InUseError, InvalidError,
+                       NoMemoryError, NoSpaceError, NotFoundError, ReadOnlyError, StateError,
+                       TimedOutError, TooBigError, UnsupportedError, VersionError)
+from ._records import Container, Patch
+
+__all__ = [
+    "BackupInfo", "CanceledError", "Collection", "ConflictError", "ConstraintError", "Container",
+    "CorruptError", "Cursor", "Database", "Descending", "DiskError", "Durability", "Entry", "Error",
+    "Event", "EventKind", "ExistsError", "FailedError", "ForeignError", "Group", "InUseError",
+    "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "NoMemoryError",
+    "NoSpaceError", "NotFoundError", "Page", "Part", "Patch", "Range", "ReadOnlyError", "Record",
+    "RestoreReport", "StateError", "TimedOutError", "TooBigError", "Transaction", "Type",
+    "Unsigned", "UnsupportedError", "VersionError", "backup_info", "cache_limit", "open", "remove",
+    "restore", "verify_backup",
+]
+__version__ = _library.decode(_library.lib.kiln_version())

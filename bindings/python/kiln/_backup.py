@@ -1,0 +1,128 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Backups and their restore."""
+import ctypes as ct
+import io
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import BinaryIO
+
+from . import _native as c
+from ._library import (EPOCH, Callbacks, InvalidError, Path, Progress, as_bytes, as_path, check,
+                       lib, microseconds, sized, unsigned)
+
+Source = Path | BinaryIO
+
+_PATHS = (str, bytes, os.PathLike)
+
+
+@dataclass(frozen=True)
+class BackupInfo:
+    """The manifest of a backup.  `stream_bytes` is known only to who has written it, else 0."""
+    txn_id: int
+    incremental: bool
+    compressed: bool
+    begun: datetime
+    database_bytes: int
+    stream_bytes: int
+
+
+@dataclass(frozen=True)
+class RestoreReport:
+    """The last commit of the result, the earliest and latest within reach, and those replayed."""
+    txn_id: int
+    first_txn_id: int
+    last_txn_id: int
+    commits: int
+
+
+def _manifest(path: Path) -> c.kiln_backup_info:
+    info = sized(c.kiln_backup_info)
+    check(lib.kiln_backup_info_read(as_path(path) or b"", ct.byref(info)))
+    return info
+
+
+def _described(info: c.kiln_backup_info) -> BackupInfo:
+    return BackupInfo(info.txn_id, bool(info.flags & c.KILN_BACKUP_INCREMENTAL),
+                      bool(info.flags & c.KILN_BACKUP_COMPRESSED),
+                      EPOCH + timedelta(microseconds=info.begun_ns // 1000), info.database_bytes,
+                      info.stream_bytes)
+
+
+def backup_info(path: Path) -> BackupInfo:
+    """The manifest of the backup in a file."""
+    return _described(_manifest(path))
+
+
+def write_backup(db: ct.c_void_p, options: c.kiln_backup_options, callbacks: Callbacks,
+                 target: Source, since: Path | None) -> BackupInfo:
+    if isinstance(target, _PATHS):
+        options.path = as_path(target)
+    else:
+        file = target
+
+        def write(data: int, size: int) -> None:
+            rest = ct.string_at(data, size)
+            while rest:
+                count = file.write(rest)  # a raw file may take a part, or None at all
+                rest = rest[count or 0:] if isinstance(file, io.RawIOBase) else b""
+
+        options.write = callbacks.wrap(c.kiln_backup_options_write, write)
+    earlier, info = None if since is None else _manifest(since), sized(c.kiln_backup_info)
+    options.since = None if earlier is None else ct.addressof(earlier)
+    callbacks.check(lib.kiln_backup(db, ct.byref(options), ct.byref(info)))
+    return _described(info)
+
+
+def _restore(path: bytes | None, backups: Source | Sequence[Source],
+             options: c.kiln_restore_options, progress: Progress | None) -> RestoreReport:
+    sources = list(backups) if isinstance(backups, (list, tuple)) else [backups]
+
+    def read(index: int, target: int, wanted: int, count_out: int) -> None:
+        piece = as_bytes(sources[index].read(wanted))
+        if len(piece) > wanted:
+            raise InvalidError("the file gives more bytes than it is asked for")
+        ct.memmove(target, piece, len(piece))
+        ct.c_size_t.from_address(count_out).value = len(piece)
+
+    callbacks, report = Callbacks(), sized(c.kiln_restore_report)
+    paths = (ct.c_char_p * len(sources))(*(as_path(source) if isinstance(source, _PATHS) else None
+                                           for source in sources))
+    options.paths, options.count, options.descriptor = ct.addressof(paths), len(paths), -1
+    options.read = callbacks.wrap(c.kiln_restore_options_read, read)
+    options.progress = callbacks.wrap(c.kiln_restore_options_progress,
+                                      progress or (lambda done, total: None))
+    if path is None:
+        callbacks.check(lib.kiln_backup_verify(ct.byref(options), ct.byref(report)))
+    else:
+        callbacks.check(lib.kiln_restore(path, ct.byref(options), ct.byref(report)))
+    return RestoreReport(report.txn_id, report.first_txn_id, report.last_txn_id, report.commits)
+
+
+def restore(path: Path, backups: Source | Sequence[Source], *, archive_dir: Path | None = None,
+            lost_rfl_dir: Path | None = None, rfl_dir: Path | None = None,
+            until: datetime | int | None = None, dry_run: bool = False,
+            progress: Progress | None = None) -> RestoreReport:
+    """Make a new database from a backup, or from a list: a full one, then incremental ones.
+
+    archive_dir, lost_rfl_dir: the archived and the last log, which are replayed behind them.
+    until: a time, or the id of a transaction; without it, all that there is.
+    rfl_dir: where the new log lives.  dry_run: read and verify everything, and make nothing.
+    """
+    options = sized(c.kiln_restore_options, flags=c.KILN_RESTORE_DRY_RUN if dry_run else 0,
+                    archive_dir=as_path(archive_dir), lost_rfl_dir=as_path(lost_rfl_dir),
+                    rfl_dir=as_path(rfl_dir))
+    if isinstance(until, datetime):
+        options.target = c.KILN_RESTORE_TIME
+        options.target_value = unsigned(microseconds(until) * 1000)
+    elif until is not None:
+        options.target, options.target_value = c.KILN_RESTORE_TXN, unsigned(until)
+    return _restore(as_path(path) or b"", backups, options, progress)
+
+
+def verify_backup(backups: Source | Sequence[Source], *, archive_dir: Path | None = None,
+                  progress: Progress | None = None) -> RestoreReport:
+    """Verify every checksum and page of backups, and the archived log if it is named."""
+    options = sized(c.kiln_restore_options, archive_dir=as_path(archive_dir))
+    return _restore(None, backups, options, progress)

@@ -1,0 +1,543 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Collections: ordered mappings of bytes to bytes."""
+import ctypes as ct
+import io
+from array import array
+from collections.abc import (Callable, ItemsView, Iterable, Iterator, Mapping, MutableMapping,
+                             Sequence, ValuesView)
+from itertools import accumulate, chain, islice, pairwise
+from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar, overload
+
+from . import _native as c
+from ._handles import Child, reading, writing
+from ._library import (Bytes, Callbacks, InvalidError, Slice, StateError, address, as_bytes,
+                       as_name, check, found, lib, number, signed, sized, unsigned)
+
+if TYPE_CHECKING:
+    from ._database import Transaction
+
+T = TypeVar("T")
+Pair = tuple[bytes, bytes]
+Bounds = tuple[bytes | None, bytes | None]
+
+_BATCH = 4096  # entries in one call of the library
+_BATCH_BYTES = 1 << 18
+_ABSENT = ct.c_size_t(-1).value  # KILN_ABSENT
+_SIZE_T = "L"  # the code of array for size_t and for pointers
+
+
+def batches(things: Iterable[T], size: int) -> Iterator[list[T]]:
+    iterator = iter(things)
+    while batch := list(islice(iterator, size)):
+        yield batch
+
+
+def members(struct: ct.Structure) -> dict[str, Any]:
+    """The members of a struct of statistics as plain values."""
+    def plain(value: Any) -> Any:
+        if isinstance(value, ct.Array):
+            return [plain(element) for element in value]
+        return members(value) if isinstance(value, ct.Structure) else value
+    return {name: plain(getattr(struct, name)) for name, *_ in struct._fields_ if name != "size"}
+
+
+class _Slices:
+    """An array of kiln_slice over a copy of the strings, made without a loop in Python."""
+
+    def __init__(self, strings: Sequence[Bytes]) -> None:
+        if set(map(type, strings)) != {bytes}:
+            strings = list(map(as_bytes, strings))
+        sizes = list(map(len, strings))
+        self._data = b"".join(strings)
+        words = sizes * 2
+        words[0::2] = accumulate(sizes[:-1], initial=address(self._data))
+        words[1::2] = sizes
+        self._words = array(_SIZE_T, words)
+        self._as_parameter_ = ct.c_void_p(self._words.buffer_info()[0])
+
+
+class _Entries:
+    """A kiln_entries with its memory."""
+
+    def __init__(self, capacity: int, flags: int = 0) -> None:
+        self._offsets = array(_SIZE_T, [0]) * (2 * capacity + 1)
+        self._bytes = ct.create_string_buffer(min(256 * capacity, _BATCH_BYTES))
+        self._entries = sized(c.kiln_entries, flags=flags, capacity=capacity,
+                              offsets=self._offsets.buffer_info()[0])
+
+    def fill(self, function: Any, *arguments: object) -> list[bytes]:
+        """Keys and values in turns; none at the end."""
+        entries = self._entries
+        while True:
+            entries.bytes, entries.bytes_capacity = ct.addressof(self._bytes), len(self._bytes)
+            status = function(*arguments, ct.byref(entries))
+            if status != c.KILN_TRUNCATED:
+                break
+            self._bytes = ct.create_string_buffer(entries.bytes_needed)
+        if not found(status) or entries.count == 0:
+            return []
+        offsets = self._offsets[:2 * entries.count + 1].tolist()
+        data = bytes(memoryview(self._bytes)[:offsets[-1]])
+        return [data[begin:end] for begin, end in pairwise(offsets)]
+
+
+def _bounds(start: Bytes | None, stop: Bytes | None, prefix: Bytes | None) -> Bounds:
+    low, high = (None if bound is None else as_bytes(bound) for bound in (start, stop))
+    if prefix is not None:
+        prefix = as_bytes(prefix)
+        low = max(low or b"", prefix)
+        if stem := prefix.rstrip(b"\xff"):
+            end = stem[:-1] + bytes([stem[-1] + 1])
+            high = end if high is None else min(high, end)
+    if low is not None and high is not None:
+        low = min(low, high)
+    return low, high
+
+
+class Collection(MutableMapping[bytes, bytes]):
+    """A collection as one transaction sees it: a mapping in the order of its keys.
+
+    Keys and values may be given as any bytes-like object, and come back as bytes.  A range is the
+    keys from `start` up to but without `stop` that begin with `prefix`; each may be left out.
+    Iterators see what the transaction changes while they run.
+    """
+
+    def __init__(self, transaction: "Transaction", coll: int, name: str) -> None:
+        self._transaction, self._handle = transaction, transaction._handle
+        self._txn, self._coll, self.name = self._handle.pointer, coll, name
+
+    def __repr__(self) -> str:
+        return f"<kiln.Collection {self.name!r}>"
+
+    def _count(self) -> int:
+        return number(lib.kiln_coll_count, self._txn, self._coll)
+
+    def _has(self, status: int) -> bool:
+        # A collection that is gone answers as an absent key does.  The count tells them apart.
+        if status == c.KILN_NOTFOUND and self._transaction._may_have_lost:
+            self._count()
+        return found(status)
+
+    def _get(self, key: Bytes) -> bytes | None:
+        key, value = as_bytes(key), c.kiln_slice()
+        status = lib.kiln_get(self._txn, self._coll, key, len(key), ct.byref(value))
+        if status == c.KILN_OK:
+            return ct.string_at(value.data, value.size)
+        if status == c.KILN_TOOBIG:
+            size = self._size(key)
+            buffer = bytearray(size)
+            self._read(key, 0, buffer)
+            return bytes(buffer)
+        self._has(status)
+        return None
+
+    def _size(self, key: bytes) -> int:
+        return number(lib.kiln_value_size, self._txn, self._coll, key, len(key))
+
+    def _read(self, key: bytes, offset: int, buffer: Any) -> int:
+        target = (ct.c_char * memoryview(buffer).nbytes).from_buffer(buffer)
+        return number(lib.kiln_value_read, self._txn, self._coll, key, len(key), unsigned(offset),
+                      target, len(target), kind=ct.c_size_t)
+
+    @overload
+    def get(self, key: Bytes) -> bytes | None: ...
+    @overload
+    def get(self, key: Bytes, default: bytes | T) -> bytes | T: ...
+
+    @reading
+    def get(self, key: Bytes, default: object = None) -> object:
+        """The value of a key, or `default`."""
+        value = self._get(key)
+        return default if value is None else value
+
+    @reading
+    def __getitem__(self, key: Bytes) -> bytes:
+        value = self._get(key)
+        if value is None:
+            raise KeyError(key)
+        return value
+
+    @reading
+    def __contains__(self, key: Any) -> bool:
+        key, size = as_bytes(key), ct.c_uint64()
+        return self._has(lib.kiln_value_size(self._txn, self._coll, key, len(key), ct.byref(size)))
+
+    @reading
+    def __len__(self) -> int:
+        return self._count()
+
+    def _put(self, key: Bytes, value: Bytes, flags: int = c.KILN_PUT_REPLACE) -> None:
+        key, value = as_bytes(key), as_bytes(value)
+        check(lib.kiln_put(self._txn, self._coll, key, len(key), value, len(value), flags))
+
+    @writing
+    def __setitem__(self, key: Bytes, value: Bytes) -> None:
+        self._put(key, value)
+
+    @writing
+    def insert(self, key: Bytes, value: Bytes) -> None:
+        """Put a key that is new: ExistsError if it is not."""
+        self._put(key, value, c.KILN_PUT_INSERT)
+
+    @writing
+    def replace(self, key: Bytes, value: Bytes) -> None:
+        """Put a key that is there: NotFoundError if it is not."""
+        self._put(key, value, c.KILN_PUT_UPDATE)
+
+    @writing
+    def discard(self, key: Bytes) -> bool:
+        """Remove a key, and tell whether it was there."""
+        key = as_bytes(key)
+        return self._has(lib.kiln_delete(self._txn, self._coll, key, len(key)))
+
+    def __delitem__(self, key: Bytes) -> None:
+        if not self.discard(key):
+            raise KeyError(key)
+
+    @writing
+    def clear(self) -> None:
+        """Remove every key."""
+        check(lib.kiln_coll_clear(self._txn, self._coll))
+
+    @writing
+    def drop(self) -> None:
+        """Remove the collection itself."""
+        check(lib.kiln_coll_drop(self._txn, self._coll))
+        self._transaction._may_have_lost = True
+
+    @writing
+    def rename(self, name: str) -> None:
+        """Give the collection another name."""
+        check(lib.kiln_coll_rename(self._txn, self._coll, as_name(name)))
+        self.name = name
+
+    @reading
+    def stat(self) -> dict[str, int]:
+        """The shape of the tree, as in kiln_coll_stat; this walks all of it."""
+        stat = sized(c.kiln_coll_stat)
+        check(lib.kiln_coll_stat_get(self._txn, self._coll, ct.byref(stat)))
+        return members(stat)
+
+    # ---- batches ----
+
+    def put_many(self, pairs: Mapping[bytes, bytes] | Iterable[tuple[Bytes, Bytes]]) -> None:
+        """Put pairs, several times faster than one by one; of equal keys the last wins.
+
+        After an error some of them may stay: a savepoint undoes them.
+        """
+        for batch in batches(pairs.items() if isinstance(pairs, Mapping) else pairs, _BATCH):
+            self._put_many([key for key, _ in batch], [value for _, value in batch])
+
+    @writing
+    def _put_many(self, keys: list[Bytes], values: list[Bytes]) -> None:
+        check(lib.kiln_put_many(self._txn, self._coll, _Slices(keys), _Slices(values), len(keys),
+                                c.KILN_PUT_REPLACE, None))
+
+    def get_many(self, keys: Iterable[Bytes]) -> list[bytes | None]:
+        """The values of keys in their order, with None for those that are absent."""
+        values: list[bytes | None] = []
+        for batch in batches(keys, _BATCH):
+            values += self._get_many(batch)
+        return values
+
+    @reading
+    def _get_many(self, keys: list[Bytes]) -> list[bytes | None]:
+        slices, offsets = _Slices(keys), array(_SIZE_T, [0]) * (2 * len(keys))
+        values = sized(c.kiln_values, offsets=offsets.buffer_info()[0])
+        status, values.bytes_needed = c.KILN_TRUNCATED, 256 * len(keys)
+        while status == c.KILN_TRUNCATED:
+            buffer = ct.create_string_buffer(values.bytes_needed)
+            values.bytes, values.bytes_capacity = ct.addressof(buffer), len(buffer)
+            status = lib.kiln_get_many_into(self._txn, self._coll, slices, len(keys),
+                                            ct.byref(values))
+        if status == c.KILN_TOOBIG:  # a value is too large to be lent
+            return [self._get(key) for key in keys]
+        check(status)
+        data, ends = bytes(memoryview(buffer)[:values.bytes_needed]), iter(offsets.tolist())
+        return [None if begin == _ABSENT else data[begin:end] for begin, end in zip(ends, ends)]
+
+    def delete_many(self, keys: Iterable[Bytes]) -> int:
+        """Remove keys, and tell how many were there."""
+        return sum(map(self._delete_many, batches(keys, _BATCH)))
+
+    @writing
+    def _delete_many(self, keys: list[Bytes]) -> int:
+        return number(lib.kiln_delete_many, self._txn, self._coll, _Slices(keys), len(keys))
+
+    # ---- ranges ----
+
+    def scan(self, start: Bytes | None = None, stop: Bytes | None = None, *,
+             prefix: Bytes | None = None, reverse: bool = False) -> Iterator[Pair]:
+        """The (key, value) pairs of a range."""
+        cursor = Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)
+        return chain.from_iterable(cursor._batches(reverse, 0))
+
+    def scan_keys(self, start: Bytes | None = None, stop: Bytes | None = None, *,
+                  prefix: Bytes | None = None, reverse: bool = False) -> Iterator[bytes]:
+        """The keys of a range; no value is read."""
+        cursor = Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)
+        pairs = chain.from_iterable(cursor._batches(reverse, c.KILN_ENTRIES_KEYS))
+        return (key for key, _ in pairs)
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self.scan_keys()
+
+    def __reversed__(self) -> Iterator[bytes]:
+        return self.scan_keys(reverse=True)
+
+    def items(self) -> ItemsView[bytes, bytes]:
+        """A view of all pairs, which iterates as scan() does."""
+        return _Items(self)
+
+    def values(self) -> ValuesView[bytes]:
+        """A view of all values, in the order of their keys."""
+        return _Values(self)
+
+    def cursor(self, start: Bytes | None = None, stop: Bytes | None = None, *,
+               prefix: Bytes | None = None) -> "Cursor":
+        """A cursor that moves inside of a range."""
+        return Cursor(self, _bounds(start, stop, prefix), 0)
+
+    @reading
+    def count(self, start: Bytes | None = None, stop: Bytes | None = None, *,
+              prefix: Bytes | None = None, exact: bool = True) -> int:
+        """The number of keys in a range; an estimate costs only two searches."""
+        low, high = map(Slice, _bounds(start, stop, prefix))
+        if not exact:
+            return number(lib.kiln_range_estimate, self._txn, self._coll, low, high)
+        return number(lib.kiln_range_count, self._txn, self._coll, ct.byref(low), ct.byref(high))
+
+    @writing
+    def delete_range(self, start: Bytes | None = None, stop: Bytes | None = None, *,
+                     prefix: Bytes | None = None) -> int:
+        """Remove a range, whole pages at a time, and tell how many keys it had."""
+        low, high = map(Slice, _bounds(start, stop, prefix))
+        return number(lib.kiln_delete_range, self._txn, self._coll, ct.byref(low), ct.byref(high))
+
+    @reading
+    def split(self, pieces: int, start: Bytes | None = None, stop: Bytes | None = None, *,
+              prefix: Bytes | None = None) -> list[Bounds]:
+        """Up to so many (start, stop) of about equal size that make up a range, for workers."""
+        if not 1 <= pieces <= c.KILN_POINTS_MAX + 1:
+            raise InvalidError(f"a range cannot be split into {pieces} pieces")
+        low, high = _bounds(start, stop, prefix)
+        points = [] if pieces == 1 else _Entries(pieces - 1).fill(
+            lib.kiln_range_split, self._txn, self._coll, ct.byref(Slice(low)),
+            ct.byref(Slice(high)))
+        return list(pairwise([low, *points[::2], high]))
+
+    # ---- a new value of the old one ----
+
+    @writing
+    def append(self, key: Bytes, data: Bytes) -> int:
+        """Put bytes behind a value, which is made if it is absent; returns its new size."""
+        key = as_bytes(key)
+        return number(lib.kiln_value_append, self._txn, self._coll, key, len(key),
+                      ct.byref(Slice(data)))
+
+    @writing
+    def overwrite(self, key: Bytes, offset: int, data: Bytes) -> None:
+        """Put bytes over a value from `offset` on, which is at most its size."""
+        key = as_bytes(key)
+        check(lib.kiln_value_overwrite(self._txn, self._coll, key, len(key), unsigned(offset),
+                                       ct.byref(Slice(data))))
+
+    @writing
+    def compare_swap(self, key: Bytes, expected: Bytes | None, desired: Bytes | None) -> None:
+        """Set `desired` if the value is `expected`, else ConflictError; None is an absent key."""
+        key = as_bytes(key)
+        check(lib.kiln_compare_swap(self._txn, self._coll, key, len(key),
+                                    ct.byref(Slice(expected)), ct.byref(Slice(desired))))
+
+    def merge(self, key: Bytes, function: Callable[[bytes | None], Bytes | None]) -> None:
+        """Replace a value by function(value); None is an absent key."""
+        with self._handle.lock:
+            value = function(self.get(key))
+            if value is None:
+                self.discard(key)
+            else:
+                self[key] = value
+
+    @writing
+    def increment(self, key: Bytes, delta: int = 1) -> int:
+        """Add to a counter (8 bytes, signed, lowest first; 0 if absent), and return the sum."""
+        key = as_bytes(key)
+        return number(lib.kiln_counter_add, self._txn, self._coll, key, len(key), signed(delta),
+                      kind=ct.c_int64)
+
+    # ---- large values ----
+
+    def open_value(self, key: Bytes) -> io.BufferedReader:
+        """A value as a binary file that can be read and sought until the transaction ends."""
+        return io.BufferedReader(_ValueFile(self, as_bytes(key)))
+
+    @writing
+    def put_file(self, key: Bytes, file: BinaryIO, size: int) -> None:
+        """Put the next `size` bytes of a file, which are never in memory all at once."""
+        def read(target: int, wanted: int) -> None:
+            while wanted > 0:
+                piece = as_bytes(file.read(wanted))
+                if not 0 < len(piece) <= wanted:
+                    raise InvalidError(f"the file does not give the {size} bytes of the value")
+                ct.memmove(target, piece, len(piece))
+                target, wanted = target + len(piece), wanted - len(piece)
+
+        key, callbacks = as_bytes(key), Callbacks()
+        callbacks.check(lib.kiln_value_write(self._txn, self._coll, key, len(key), unsigned(size),
+                                             callbacks.wrap(c.kiln_value_write_read, read), None))
+
+
+class _Items(ItemsView[bytes, bytes]):
+    _mapping: Collection
+
+    def __iter__(self) -> Iterator[Pair]:
+        return self._mapping.scan()
+
+
+class _Values(ValuesView[bytes]):
+    _mapping: Collection
+
+    def __iter__(self) -> Iterator[bytes]:
+        return (value for _, value in self._mapping.scan())
+
+
+class _ValueFile(io.RawIOBase):
+    def __init__(self, collection: Collection, key: bytes) -> None:
+        self._collection, self._handle = collection, collection._handle
+        self._key, self._offset = key, 0
+        self._size()
+
+    @reading
+    def _size(self) -> int:
+        return self._collection._size(self._key)
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        origins = {io.SEEK_SET: 0, io.SEEK_CUR: self._offset, io.SEEK_END: self._size()}
+        if whence not in origins or origins[whence] + offset < 0:
+            raise InvalidError(f"a value has no position {offset} from {whence}")
+        self._offset = unsigned(origins[whence] + offset)
+        return self._offset
+
+    @reading
+    def readinto(self, buffer: Any) -> int:
+        count = self._collection._read(self._key, self._offset, buffer)
+        self._offset += count
+        return count
+
+
+class Cursor:
+    """A place in a range of a collection.  Each move returns (key, value), or None at an end.
+
+    From there next() gives the first pair and prev() the last.  The cursor is closed by close(),
+    by `with`, with its transaction, or when it is collected.
+    """
+    _child: Child | None = None
+
+    def __init__(self, collection: Collection, bounds: Bounds, flags: int) -> None:
+        self._collection, self._handle, self._bounds = collection, collection._handle, bounds
+        self._open(flags)
+
+    @reading
+    def _open(self, flags: int) -> None:
+        self._child = Child(self._handle, lib.kiln_cursor_close)
+        self._pointer = self._child.pointer
+        check(lib.kiln_cursor_open(self._handle.pointer, self._collection._coll, flags,
+                                   ct.byref(self._pointer)))
+        check(lib.kiln_cursor_bounds(self._pointer, *map(Slice, self._bounds)))
+
+    def close(self) -> None:
+        """Let the cursor go; that may be done more than once."""
+        child, self._child = self._child, None
+        if child is not None:
+            self._handle.dropped.append(child)
+
+    __del__ = close
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def _alive(self) -> ct.c_void_p:
+        if self._child is None or not self._pointer:
+            raise StateError("the cursor is closed")
+        return self._pointer
+
+    @reading
+    def _move(self, function: Any, *arguments: object) -> Pair | None:
+        if not self._collection._has(function(self._alive(), *arguments)):
+            return None
+        key, value = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many, self._pointer)
+        return key, value
+
+    def first(self) -> Pair | None:
+        """To the first pair of the range."""
+        return self._move(lib.kiln_cursor_first)
+
+    def last(self) -> Pair | None:
+        """To the last pair of the range."""
+        return self._move(lib.kiln_cursor_last)
+
+    def next(self) -> Pair | None:
+        """To the following pair."""
+        return self._move(lib.kiln_cursor_next)
+
+    def prev(self) -> Pair | None:
+        """To the preceding pair."""
+        return self._move(lib.kiln_cursor_prev)
+
+    def seek(self, key: Bytes) -> Pair | None:
+        """To the first pair whose key is not below this one."""
+        key = as_bytes(key)
+        return self._move(lib.kiln_cursor_seek, key, len(key))
+
+    def seek_before(self, key: Bytes) -> Pair | None:
+        """To the last pair whose key is not above this one."""
+        key = as_bytes(key)
+        return self._move(lib.kiln_cursor_seek_before, key, len(key))
+
+    @writing
+    def delete(self) -> None:
+        """Remove the present pair; next() then gives the following one."""
+        check(lib.kiln_cursor_delete(self._alive()))
+
+    @reading
+    def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[bytes]:
+        """The next batch; with `last`, the one behind that key, wherever the cursor is."""
+        step = lib.kiln_cursor_prev_many if reverse else lib.kiln_cursor_next_many
+        self._changes = self._handle.changes
+        if last is None:
+            return entries.fill(step, self._pointer)
+        low, high = self._bounds
+        check(lib.kiln_cursor_bounds(self._pointer, Slice(low if reverse else last),
+                                     Slice(last if reverse else high)))
+        strings = entries.fill(step, self._pointer)
+        if strings and strings[0] == last:
+            return strings[2:] or entries.fill(step, self._pointer)
+        return strings
+
+    def _batches(self, reverse: bool, flags: int) -> Iterator[Iterable[Pair]]:
+        """Batches grow while they are used, and what was read ahead of a change is read again."""
+        handle, capacity, last, stale = self._handle, 16, b"", False
+
+        def while_unchanged(pairs: Iterable[Pair]) -> Iterator[Pair]:
+            nonlocal last
+            for pair in pairs:
+                last = pair[0]
+                yield pair
+                if handle.changes != self._changes:
+                    return
+
+        while strings := self._fill(_Entries(capacity, flags), reverse, last if stale else None):
+            turns, last = iter(strings), strings[-2]
+            yield while_unchanged(zip(turns, turns)) if handle.write else zip(turns, turns)
+            stale = handle.changes != self._changes
+            capacity = 2 if stale else min(4 * capacity, _BATCH)
+        self.close()

@@ -1,0 +1,472 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Databases and transactions."""
+import contextlib
+import ctypes as ct
+import enum
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, BinaryIO, Self
+
+from . import _native as c
+from ._backup import BackupInfo, write_backup
+from ._collections import Collection, members
+from ._dictionary import Dictionary, Type, by_name, type_of
+from ._events import Event, Inbox
+from ._handles import DbHandle, TxnHandle, databases, reading, writing
+from ._indexes import Index, Part
+from ._library import (FOREVER, Callbacks, CanceledError, CorruptError, Path, Progress, address,
+                       as_name, as_path, check, decode, found, lib, milliseconds, number, sized,
+                       unsigned)
+from ._records import Container
+
+_SLICE_MS = 200  # a wait looks so often for signals and for the close
+
+
+class Durability(enum.IntEnum):
+    """What a commit has promised when it returns."""
+    FULL = c.KILN_FULL  # it is on stable storage
+    OS = c.KILN_OS  # it survives the process, but not the machine
+    LAZY = c.KILN_LAZY  # it is flushed in the background within `lazy_ms`
+
+
+_TUNING = frozenset((
+    "page_bytes", "cache_bytes", "lazy_ms", "rfl_segment_bytes", "rfl_bytes_max", "dirty_bytes_max",
+    "checkpoint_ms", "io_depth", "recovery_ms", "memory_bytes_max", "slow_txn_ms", "reader_age_ms",
+    "space_low_bytes"))
+
+
+def _wait(timeout: float | None, attempt: Callable[[int], int]) -> int:
+    """The first status of attempt(milliseconds) that is no timeout, or the last one."""
+    deadline = time.monotonic() + milliseconds(timeout) / 1000
+    while True:
+        left = FOREVER if timeout is None else milliseconds(max(deadline - time.monotonic(), 0))
+        status = attempt(min(left, _SLICE_MS))
+        if status not in (c.KILN_TIMEOUT, c.KILN_INUSE) or left <= _SLICE_MS:
+            return status
+
+
+def open(path: Path | None = None, *, create: bool = True, exclusive: bool = False,
+         readonly: bool = False, secondary: bool = False, durability: Durability = Durability.FULL,
+         wait: float | None = 0, rfl_dir: Path | None = None, archive_dir: Path | None = None,
+         logger: logging.Logger | None = None, on_event: Callable[[Event], object] | None = None,
+         flags: int = 0, **tuning: int) -> "Database":
+    """Open the database in a directory, or without a path a new one in memory.
+
+    create, exclusive: make it if it is missing; ExistsError if it is not.
+    readonly: write nothing.  secondary: read the last checkpoint beside a process that writes.
+    wait: seconds to try while others have it open (None: forever), before InUseError.
+    rfl_dir: where the log of a new database lives.  archive_dir: where full segments are copied.
+    logger: gets the library's messages, at the level that it has now; the default is "kiln".
+    on_event: gets each Event.  Both are called by a thread of their own and may use the database.
+    flags: further bits of kiln_options.flags.
+    tuning: page_bytes, cache_bytes, lazy_ms, rfl_segment_bytes, rfl_bytes_max, dirty_bytes_max,
+        checkpoint_ms, io_depth, recovery_ms, memory_bytes_max, slow_txn_ms, reader_age_ms and
+        space_low_bytes, as in kiln(3).
+    """
+    options = sized(c.kiln_options, durability=Durability(durability), rfl_dir=as_path(rfl_dir))
+    for name, value in tuning.items():
+        if name not in _TUNING:
+            raise TypeError(f"open() got an unexpected keyword argument {name!r}")
+        setattr(options, name, unsigned(value, 8 * getattr(c.kiln_options, name).size))
+    options.flags = unsigned(flags, 32) | sum(flag for flag, is_set in (
+        (c.KILN_MEMORY, path is None), (c.KILN_EXCLUSIVE, exclusive),
+        (c.KILN_CREATE, create and not (readonly or secondary)),
+        (c.KILN_OPEN_READONLY, readonly), (c.KILN_SECONDARY, secondary)) if is_set)
+    handle = DbHandle()
+    if archive_dir is not None:
+        handle.archive_dir = os.path.abspath(as_path(archive_dir) or b"")
+        options.archive = ct.cast(lib.kiln_archive_to_dir, c.kiln_options_archive)
+        options.archive_context = address(handle.archive_dir)
+
+    def attempt(wait_ms: int) -> int:
+        options.wait_ms = wait_ms
+        return int(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
+
+    database = Database(handle, path, Inbox(options, logger or logging.getLogger("kiln"), on_event))
+    try:
+        check(_wait(wait, attempt))
+    except BaseException:
+        database.close()
+        raise
+    return database
+
+
+def remove(path: Path, *, rfl_dir: Path | None = None) -> None:
+    """Remove a database that is not open, also a damaged one; a log elsewhere only if named."""
+    options = sized(c.kiln_options, rfl_dir=as_path(rfl_dir))
+    check(lib.kiln_remove(as_path(path) or b"", ct.byref(options)))
+
+
+def cache_limit(size: int) -> None:
+    """Set the bytes that the caches of all databases of this process may take together."""
+    check(lib.kiln_cache_limit(unsigned(size)))
+
+
+class Database:
+    """An open database, made by open().  Any number of threads may use it.
+
+    Where a method takes `progress`, that is called with (done, total) on the caller's thread.  An
+    exception in it, or a KeyboardInterrupt, cancels the work and is raised by the method.
+    """
+
+    def __init__(self, handle: DbHandle, path: Path | None, inbox: Inbox) -> None:
+        self._handle, self.path, self._inbox = handle, path, inbox
+        handle.after_close = inbox.end
+        databases.add(handle)
+
+    def __repr__(self) -> str:
+        return f"<kiln.Database {self.path or 'in memory'!r}{', closed' if self.closed else ''}>"
+
+    @property
+    def closed(self) -> bool:
+        """Whether it is closed, as it is in the child of a fork."""
+        return not self._handle.pointer
+
+    def close(self) -> None:
+        """Abort the open transactions, write a checkpoint and close; a second call does nothing.
+
+        Calls of other threads are waited for, and long ones are canceled.
+        """
+        self._handle.close()
+        self._inbox.drain()
+
+    def __del__(self) -> None:
+        if self._handle in databases:
+            self._handle.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __reduce__(self) -> Any:
+        raise TypeError("a database cannot be copied or pickled")
+
+    def read(self, *, label: str | None = None) -> "Transaction":
+        """Begin a transaction that keeps seeing the newest commit, and blocks nobody.
+
+        `label` is its name in events and in `kiln stat`.
+        """
+        return self._begin(sized(c.kiln_txn_options, kind=c.KILN_READ), 0, label)
+
+    def write(self, *, timeout: float | None = None, durability: Durability | None = None,
+              label: str | None = None) -> "Transaction":
+        """Begin the one transaction that writes, waiting `timeout` seconds at most for the turn.
+
+        Without a timeout it is a StateError if this thread has begun the one that is open.
+        """
+        if timeout is None:
+            self._handle.refuse_own_writer()
+        options = sized(c.kiln_txn_options, kind=c.KILN_WRITE,
+                        durability=Durability(durability) if durability else 0)
+        return self._begin(options, timeout, label)
+
+    def _begin(self, options: c.kiln_txn_options, timeout: float | None,
+               label: str | None) -> "Transaction":
+        handle = TxnHandle(self._handle, options.kind == c.KILN_WRITE)
+        transaction = Transaction(self, handle)
+
+        def attempt(db: ct.c_void_p, timeout_ms: int) -> int:
+            options.timeout_ms = timeout_ms
+            try:
+                return int(lib.kiln_txn_begin_with(db, ct.byref(options), ct.byref(handle.pointer)))
+            finally:
+                if handle.pointer:
+                    self._handle.transactions.add(handle)
+
+        try:
+            # Only the main thread gets signals.  Others keep their place in the writers' queue.
+            if handle.write and handle.thread is threading.main_thread():
+                check(_wait(timeout, lambda ms: self._handle.call(attempt, ms)))
+            else:
+                check(self._handle.call(attempt, milliseconds(timeout)))
+            if label is not None:
+                transaction._label(label)
+        except BaseException:
+            handle.end()
+            raise
+        return transaction
+
+    def _progress(self, callbacks: Callbacks, progress: Progress | None, prototype: Any) -> Any:
+        def tell(done: int, total: int) -> None:
+            if self._handle.closing:
+                raise CanceledError("the database is being closed")
+            if progress is not None:
+                progress(done, total)
+        return callbacks.wrap(prototype, tell)
+
+    def checkpoint(self) -> None:
+        """Write what is committed to the data file now, where secondaries see it."""
+        check(self._handle.call(lib.kiln_checkpoint))
+
+    def refresh(self) -> None:
+        """Move a secondary to the writer's last checkpoint now, not a moment later."""
+        check(self._handle.call(lib.kiln_refresh))
+
+    def archive_now(self) -> None:
+        """Copy all that is committed into `archive_dir`, so that a restore can reach it."""
+        self._handle.refuse_own_writer()
+        check(self._handle.call(lib.kiln_archive_now))
+
+    def stat(self) -> dict[str, Any]:
+        """The counters of kiln_stat by their names; see kiln_monitor(3)."""
+        stat = sized(c.kiln_stat)
+        check(self._handle.call(lib.kiln_stat_get, ct.byref(stat)))
+        return members(stat)
+
+    def check(self, *, pages_only: bool = False, progress: Progress | None = None) -> None:
+        """Verify everything; the notes of a CorruptError have the findings.
+
+        `pages_only` leaves out the comparison of records and indexes, which takes longest.
+        """
+        callbacks, findings = Callbacks(), list[bytes]()
+        options = sized(
+            c.kiln_check_options, flags=c.KILN_CHECK_PAGES if pages_only else 0,
+            finding=callbacks.wrap(c.kiln_check_options_finding, findings.append),
+            progress=self._progress(callbacks, progress, c.kiln_check_options_progress))
+        try:
+            callbacks.check(self._handle.call(lib.kiln_check, ct.byref(options)))
+        except CorruptError as error:
+            for finding in findings:
+                error.add_note(decode(finding))
+            raise
+
+    def compact(self, *, progress: Progress | None = None) -> None:
+        """Give free space back to the file system, while others read and write."""
+        self._handle.refuse_own_writer()
+        callbacks = Callbacks()
+        callbacks.check(self._handle.call(
+            lib.kiln_compact, self._progress(callbacks, progress, c.kiln_compact_progress), None))
+
+    def warm(self, size: int = 0, *, progress: Progress | None = None) -> None:
+        """Read up to `size` bytes into the cache; with 0 as much as there is room for."""
+        callbacks = Callbacks()
+        callbacks.check(self._handle.call(
+            lib.kiln_warm, unsigned(size),
+            self._progress(callbacks, progress, c.kiln_warm_progress), None))
+
+    def backup(self, target: Path | BinaryIO, *, since: Path | None = None, compression: int = 0,
+               bytes_per_second: int = 0, progress: Progress | None = None) -> BackupInfo:
+        """Write a backup to a new file or an open one, while others read and write.
+
+        since: an earlier backup; this one then has only the pages which that lacks.
+        compression: a level of zlib, 1 to 9.  bytes_per_second: how fast the database is read.
+        """
+        callbacks = Callbacks()
+        options = sized(c.kiln_backup_options, descriptor=-1, compression=unsigned(compression, 32),
+                        bytes_per_second=unsigned(bytes_per_second),
+                        progress=self._progress(callbacks, progress,
+                                                c.kiln_backup_options_progress))
+        return self._handle.call(lambda db: write_backup(db, options, callbacks, target, since))
+
+    def wait_for_index(self, name: str, *, timeout: float | None = None,
+                       progress: Progress | None = None) -> None:
+        """Wait until an index that is built in the background is ready, or raise its failure."""
+        self._handle.refuse_own_writer()
+        with self.read() as transaction:
+            index = transaction.index(name)._number
+        callbacks = Callbacks()
+        callbacks.check(self._handle.call(
+            lib.kiln_index_wait, index, milliseconds(timeout),
+            self._progress(callbacks, progress, c.kiln_index_wait_progress), None))
+
+    def wait_for_tasks(self, *, timeout: float | None = None) -> None:
+        """Wait until no build, drop or sweep is left in the background."""
+        self._handle.refuse_own_writer()
+        check(_wait(timeout, lambda ms: int(self._handle.call(lib.kiln_tasks_wait, ms))))
+
+
+class Transaction:
+    """A transaction, made by Database.read() or write().
+
+    `with` commits it, or aborts it after an exception; one that is collected is aborted.  What it
+    has given out (collections, containers, indexes, cursors, iterators) raises StateError after
+    its end.  Threads that share it take turns, call by call.
+    """
+
+    def __init__(self, database: Database, handle: TxnHandle) -> None:
+        self._handle, self._txn, self.database = handle, handle.pointer, database
+        self._dictionary = Dictionary(handle)
+        self._may_have_lost = False  # a collection, container or index that it has given out
+
+    def __del__(self) -> None:
+        if self._txn:
+            self._handle.end()
+
+    @reading
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, *exception: object) -> None:
+        # An end by the program is fine; one by the database's close must not pass for a commit.
+        self._handle.end(commit=kind is None and self._handle.write
+                         and (bool(self._txn) or self._handle.is_taken))
+
+    def __reduce__(self) -> Any:
+        raise TypeError("a transaction cannot be copied or pickled")
+
+    def commit(self) -> None:
+        """Commit.  The transaction has ended then, also after an error."""
+        self._handle.end(commit=True)
+
+    def abort(self) -> None:
+        """Drop all changes; after the end this does nothing."""
+        self._handle.end()
+
+    @property
+    def id(self) -> int:
+        """The number of the snapshot that it reads, which grows with every commit."""
+        return self._id()
+
+    @reading
+    def _id(self) -> int:
+        return int(lib.kiln_txn_id(self._txn))
+
+    @reading
+    def _label(self, label: str) -> None:
+        check(lib.kiln_txn_label(self._txn, as_name(label)))
+
+    @writing
+    def _jump(self, function: Any) -> None:
+        self._dictionary.forget()
+        self._may_have_lost = True
+        check(function(self._txn))
+
+    @reading
+    def _call(self, function: Any) -> None:
+        check(function(self._txn))
+
+    def renew(self) -> None:
+        """Move a read transaction to the newest commit.
+
+        Its iterators go on there, behind what they have read ahead.
+        """
+        self._jump(lib.kiln_txn_renew)
+
+    def flush(self) -> None:
+        """Judge the unique indexes now, not at the commit; after ExistsError it goes on."""
+        self._call(lib.kiln_records_flush)
+
+    @contextlib.contextmanager
+    def savepoint(self) -> Iterator[None]:
+        """For `with`: an exception undoes what the block has changed, and is raised further."""
+        self._call(lib.kiln_savepoint)
+        try:
+            yield
+        except BaseException:
+            if self._txn:
+                self._jump(lib.kiln_savepoint_rollback)
+            raise
+        if self._txn:
+            self._call(lib.kiln_savepoint_release)
+
+    @reading
+    def collection(self, name: str, *, create: bool = False) -> Collection:
+        """The collection of this name: NotFoundError, unless it is there or is to be made."""
+        flags = c.KILN_COLL_CREATE if create else 0
+        return Collection(self, by_name(lib.kiln_coll_open, self._txn, name, flags), name)
+
+    @reading
+    def container(self, name: str, *, create: bool = False) -> Container:
+        """The container of this name: NotFoundError, unless it is there or is to be made."""
+        function = lib.kiln_container_define if create else lib.kiln_container_find
+        return Container(self, by_name(function, self._txn, name), name)
+
+    @reading
+    def index(self, name: str) -> Index:
+        """The index of this name."""
+        return Index(self, by_name(lib.kiln_index_find, self._txn, name), name)
+
+    @writing
+    def define_index(self, name: str, container: str | None, parts: Sequence[str | Part], *,
+                     unique: bool = False, background: bool = False) -> Index:
+        """Define an index of a container (None: of all); to do the same again is no error.
+
+        It is built at once, or with `background` behind the commit: Database.wait_for_index().
+        """
+        if isinstance(parts, str):
+            raise TypeError("parts is a sequence of names, not one name")
+        paths: list[object] = []
+        made = [self._part(Part(part) if isinstance(part, str) else part, paths) for part in parts]
+        array = (c.kiln_index_part * len(made))(*made)
+        options = sized(
+            c.kiln_index_options, name=as_name(name), parts=ct.addressof(array),
+            part_count=len(array),
+            container=0 if container is None else by_name(lib.kiln_container_find, self._txn,
+                                                          container),
+            flags=(c.KILN_UNIQUE if unique else 0) | (c.KILN_BACKGROUND if background else 0))
+        index = number(lib.kiln_index_define, self._txn, ct.byref(options), kind=ct.c_uint32)
+        return Index(self, index, name)
+
+    def _part(self, part: Part, paths: list[object]) -> c.kiln_index_part:
+        *groups, name = (part.path,) if isinstance(part.path, str) else part.path
+        if part.type is not None:
+            self._define(name, part.type)
+        path = (ct.c_uint32 * len(groups))(*(self._dictionary.find(each, {})[0] for each in groups))
+        paths.append(path)
+        return c.kiln_index_part(field=self._dictionary.find(name)[0], path=ct.addressof(path),
+                                 path_count=len(path),
+                                 flags=(c.KILN_DESCENDING if part.descending else 0)
+                                 | (c.KILN_REQUIRED if part.required else 0))
+
+    def _define(self, name: str, kind: Type | type) -> None:
+        by_name(lib.kiln_field_define, self._txn, name,
+                type_of(kind) if isinstance(kind, type) else Type(kind))
+
+    @writing
+    def define_field(self, name: str, kind: Type | type) -> None:
+        """Define a field ahead of its first value.  A name has one type in the whole database."""
+        self._define(name, kind)
+
+    @writing
+    def rename_field(self, name: str, new_name: str) -> None:
+        """Give a field another name; no record is touched."""
+        field, _ = self._dictionary.find(name)
+        self._dictionary.forget()
+        check(lib.kiln_field_rename(self._txn, field, as_name(new_name)))
+
+    @writing
+    def drop_field(self, name: str) -> None:
+        """Remove a field from all records; their space is freed in the background."""
+        field, _ = self._dictionary.find(name)
+        self._dictionary.forget()
+        check(lib.kiln_field_drop(self._txn, field))
+
+    @reading
+    def collections(self) -> list[str]:
+        """The names of all collections."""
+        names, coll = [], ct.c_uint32()
+        buffer = ct.create_string_buffer(c.KILN_COLLECTION_NAME_MAX + 1)
+        while found(lib.kiln_coll_next(self._txn, coll.value, buffer, len(buffer), ct.byref(coll))):
+            names.append(decode(buffer.value))
+        return names
+
+    @reading
+    def _each(self, function: Any, prototype: Any, kind: Any) -> list[Any]:
+        callbacks, infos = Callbacks(), []
+
+        def each(info: int) -> None:
+            infos.append(kind.from_buffer_copy(kind.from_address(info)))
+
+        callbacks.check(function(self._txn, callbacks.wrap(prototype, each), None))
+        return infos
+
+    def containers(self) -> list[str]:
+        """The names of all containers."""
+        infos = self._each(lib.kiln_container_each, c.kiln_container_each_each,
+                           c.kiln_container_info)
+        return [decode(info.name) for info in infos]
+
+    def indexes(self) -> list[str]:
+        """The names of all indexes."""
+        infos = self._each(lib.kiln_index_each, c.kiln_index_each_each, c.kiln_index_info)
+        return [decode(info.name) for info in infos]
+
+    def fields(self) -> dict[str, Type]:
+        """The names and types of all fields."""
+        infos = self._each(lib.kiln_field_each, c.kiln_field_each_each, c.kiln_field_info)
+        return {decode(info.name): Type(info.type) for info in infos}

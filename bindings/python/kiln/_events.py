@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The library's messages and events, delivered by a thread of Python's."""
+import ctypes as ct
+import enum
+import logging
+import os
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from . import _native as c
+from ._library import FOREVER, check, decode, lib
+
+_LEVELS = {c.KILN_LOG_DEBUG: logging.DEBUG, c.KILN_LOG_INFO: logging.INFO,
+           c.KILN_LOG_WARNING: logging.WARNING, c.KILN_LOG_ERROR: logging.ERROR}
+_PATIENCE = 5.0  # seconds that a close waits for the last messages to be handled
+
+
+class EventKind(enum.IntEnum):
+    """What has happened; kiln_monitor(3) tells which members of Event each kind sets."""
+    CHECKPOINT_BEGIN = c.KILN_EVENT_CHECKPOINT_BEGIN
+    CHECKPOINT_END = c.KILN_EVENT_CHECKPOINT_END
+    THROTTLE_BEGIN = c.KILN_EVENT_THROTTLE_BEGIN
+    THROTTLE_END = c.KILN_EVENT_THROTTLE_END
+    READER_OLD = c.KILN_EVENT_READER_OLD
+    ARCHIVED = c.KILN_EVENT_ARCHIVED
+    SPACE_LOW = c.KILN_EVENT_SPACE_LOW
+    FAILED = c.KILN_EVENT_FAILED
+    SLOW_TXN = c.KILN_EVENT_SLOW_TXN
+
+
+@dataclass(frozen=True)
+class Event:
+    """What `on_event` of open() is told.  `kind` compares equal to an EventKind."""
+    kind: int
+    text: str
+    name: str
+    status: int
+    txn_id: int
+    bytes: int
+    seconds: float
+
+
+class Inbox:
+    """A kiln_inbox and the thread that empties it.  It holds no reference to the database."""
+
+    def __init__(self, options: c.kiln_options, logger: logging.Logger,
+                 on_event: Callable[[Event], object] | None) -> None:
+        self._pointer, self._process = ct.c_void_p(), os.getpid()
+        self._logger, self._on_event = logger, on_event
+        self._users = [True, False]  # the thread and the database; who leaves last frees it
+        check(lib.kiln_inbox_new(ct.byref(options), ct.byref(self._pointer)))
+        options.log_level = next((ours for ours, level in _LEVELS.items()
+                                  if logger.isEnabledFor(level)), c.KILN_LOG_ERROR)
+        self._thread = threading.Thread(target=self._run, name="kiln-inbox", daemon=True)
+        self._thread.start()
+
+    def _run(self) -> None:
+        event, level = ct.POINTER(c.kiln_event)(), ct.c_int()
+        while self._process == os.getpid():  # a handler may fork
+            if lib.kiln_inbox_take(self._pointer, FOREVER, ct.byref(event), ct.byref(level)):
+                return self._leave()
+            try:
+                self._deliver(event.contents, _LEVELS[level.value])
+            except Exception:
+                self._logger.exception("a handler of kiln's events has failed")
+
+    def _deliver(self, event: c.kiln_event, level: int) -> None:
+        if event.kind == 0:
+            if event.untold:
+                self._logger.warning("%d messages and events were lost", event.untold)
+            self._logger.log(level, "%s", decode(event.text))
+        elif self._on_event is not None:
+            self._on_event(Event(event.kind, decode(event.text), decode(event.name), event.status,
+                                 event.txn_id, event.bytes, event.ns / 1e9))
+
+    def _leave(self) -> None:
+        if self._users.pop():
+            lib.kiln_inbox_free(self._pointer)
+
+    def end(self) -> None:
+        """Once, when the database is closed."""
+        lib.kiln_inbox_end(self._pointer)
+        self._leave()
+
+    def drain(self) -> None:
+        if self._thread is not threading.current_thread():
+            self._thread.join(_PATIENCE)

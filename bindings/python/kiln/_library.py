@@ -1,0 +1,301 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The shared library, its errors, and the conversion of arguments."""
+import ctypes as ct
+import math
+import operator
+import os
+from collections.abc import Callable, Generator
+from datetime import datetime, timedelta, timezone
+from typing import Any, ClassVar, TypeVar
+
+from . import _native as c
+
+Bytes = bytes | bytearray | memoryview
+Path = str | bytes | os.PathLike[str] | os.PathLike[bytes]
+Progress = Callable[[int, int], object]
+Struct = TypeVar("Struct", bound=ct.Structure)
+
+FOREVER = 0xFFFFFFFF  # milliseconds
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+
+def _load() -> ct.CDLL:
+    beside = os.path.join(os.path.dirname(__file__), "libkiln.so")  # a link by `make install`
+    name = beside if os.path.exists(beside) else f"libkiln.so.{c.KILN_VERSION_MAJOR}"
+    name = os.environ.get("KILN_LIBRARY") or name
+    try:
+        library = ct.CDLL(name)
+        for function, (result, parameters) in c.PROTOTYPES.items():
+            getattr(library, function).restype = result
+            getattr(library, function).argtypes = parameters
+    except (OSError, AttributeError) as error:
+        raise ImportError(f"kiln cannot use {name}: {error}; "
+                          "KILN_LIBRARY may name the path of libkiln.so") from error
+    return library
+
+
+lib = _load()
+
+
+class Error(Exception):
+    """The base of kiln's errors; the message has the library's own words.
+
+    `status` is the number of the kiln_status, `os_errno` the operating system's error or 0.
+    """
+    status: ClassVar[int] = -1
+    os_errno = 0
+    __module__ = "kiln"
+
+    def __init_subclass__(cls) -> None:
+        if cls.__module__ == __name__:
+            cls.__module__ = "kiln"  # as tracebacks show it
+
+
+class NotFoundError(Error, KeyError):
+    """There is no such database, collection, key, record or definition."""
+    status = c.KILN_NOTFOUND
+    __str__ = Exception.__str__  # that of KeyError puts the message in quotes
+
+
+class ExistsError(Error):
+    """What was to be new is there, or a unique index is violated."""
+    status = c.KILN_EXISTS
+
+
+class InvalidError(Error, ValueError):
+    """An argument is wrong."""
+    status = c.KILN_INVALID
+
+
+class NoMemoryError(Error, MemoryError):
+    """Memory, address space or file descriptors are used up."""
+    status = c.KILN_NOMEM
+
+
+class DiskError(Error):
+    """The operating system reported an error."""
+    status = c.KILN_IO
+
+
+class NoSpaceError(Error):
+    """The disk is full, or a limit of the database is reached."""
+    status = c.KILN_NOSPACE
+
+
+class CorruptError(Error):
+    """Bytes on disk are not what was written."""
+    status = c.KILN_CORRUPT
+
+
+class InUseError(Error):
+    """Somebody else has the database open."""
+    status = c.KILN_INUSE
+
+
+class ForeignError(Error):
+    """A file is not kiln's, or is of another database."""
+    status = c.KILN_FOREIGN
+
+
+class VersionError(Error):
+    """A file was written by a version that this one cannot read."""
+    status = c.KILN_VERSION
+
+
+class ReadOnlyError(Error):
+    """The database or the transaction is read-only."""
+    status = c.KILN_READONLY
+
+
+class TimedOutError(Error):
+    """A wait, such as that for the writer's turn, took too long."""
+    status = c.KILN_TIMEOUT
+
+
+class TooBigError(Error, ValueError):
+    """A key, value or record is beyond its limit."""
+    status = c.KILN_TOOBIG
+
+
+class StateError(Error):
+    """The call is not legal now: its transaction has ended, for example."""
+    status = c.KILN_STATE
+
+
+class FailedError(Error):
+    """A write error was final: close the database and open it again."""
+    status = c.KILN_FAILED
+
+
+class CanceledError(Error):
+    """The call was stopped, because the database is being closed."""
+    status = c.KILN_CANCELED
+
+
+class UnsupportedError(Error):
+    """This system does not support it."""
+    status = c.KILN_UNSUPPORTED
+
+
+class ConstraintError(Error):
+    """A record lacks a required field, or a value has the wrong type."""
+    status = c.KILN_CONSTRAINT
+
+
+class ConflictError(Error):
+    """What was to be replaced is not what the caller expected."""
+    status = c.KILN_CONFLICT
+
+
+_ERRORS = {kind.status: kind for kind in Error.__subclasses__()}
+
+
+def decode(text: bytes | None) -> str:
+    return (text or b"").decode(errors="surrogateescape")
+
+
+def check(status: int) -> None:
+    """Raise the error of the call that has just returned `status` in this thread, if any."""
+    if status == c.KILN_OK:
+        return
+    last = c.kiln_error.from_address(lib.kiln_error_last())
+    kind = _ERRORS.get(status, Error)
+    if last.status != status:  # a finalizer or a signal handler has called kiln since
+        raise kind(decode(lib.kiln_status_text(status)))
+    error = kind((last.text or b"").decode(errors="replace"))
+    error.os_errno = last.os_errno
+    raise error
+
+
+def found(status: int) -> bool:
+    if status == c.KILN_NOTFOUND:
+        return False
+    check(status)
+    return True
+
+
+def number(function: Any, *arguments: object, kind: Any = ct.c_uint64) -> int:
+    """Call a function whose last parameter receives a number, and return that."""
+    out = kind()
+    check(function(*arguments, ct.byref(out)))
+    return int(out.value)
+
+
+def sized(kind: type[Struct], /, **members: object) -> Struct:
+    return kind(size=ct.sizeof(kind), **members)
+
+
+def as_bytes(data: Bytes) -> bytes:
+    """Bytes that no other thread can change or move while the library looks at them."""
+    if type(data) is bytes:
+        return data
+    try:
+        return memoryview(data).tobytes()
+    except TypeError:
+        raise TypeError(f"bytes are needed, not {type(data).__name__}") from None
+
+
+def address(data: bytes) -> int:
+    return ct.c_void_p.from_buffer(ct.c_char_p(data)).value or 0
+
+
+class Slice(c.kiln_slice):
+    """A kiln_slice that keeps its bytes alive; None is NULL."""
+
+    def __init__(self, data: Bytes | None) -> None:
+        self.kept = b"" if data is None else as_bytes(data)
+        super().__init__(None if data is None else address(self.kept), len(self.kept))
+
+
+def as_name(name: str) -> bytes:
+    encoded = str.encode(name, errors="surrogateescape")
+    if b"\0" in encoded:
+        raise InvalidError(f"the name {name!r} has a zero byte")
+    return encoded
+
+
+def as_path(path: Path | None) -> bytes | None:
+    return None if path is None else as_name(decode(os.fsencode(path)))
+
+
+def unsigned(value: int, bits: int = 64) -> int:
+    """ctypes cuts numbers that do not fit without a word, so each passes here or in signed()."""
+    value = operator.index(value)
+    if not 0 <= value < 1 << bits:
+        raise OverflowError(f"{value} is no unsigned number of {bits} bits")
+    return value
+
+
+def signed(value: int) -> int:
+    value = operator.index(value)
+    if not -1 << 63 <= value < 1 << 63:
+        raise OverflowError(f"{value} is no signed number of 64 bits")
+    return value
+
+
+def milliseconds(seconds: float | None) -> int:
+    if seconds is None:
+        return FOREVER
+    if not seconds >= 0:
+        raise InvalidError(f"{seconds} is no number of seconds")
+    return math.ceil(min(seconds * 1000, FOREVER))
+
+
+def microseconds(moment: datetime | int) -> int:
+    if not isinstance(moment, datetime):
+        return signed(moment)
+    if moment.utcoffset() is None:
+        raise InvalidError(f"{moment} has no time zone")
+    return (moment - EPOCH) // timedelta(microseconds=1)
+
+
+def as_datetime(count: int) -> datetime | int:
+    """Outside of the years 1 to 9999, which datetime cannot hold, it stays microseconds."""
+    try:
+        return EPOCH + timedelta(microseconds=count)
+    except OverflowError:
+        return count
+
+
+class Callbacks:
+    """The callbacks of one call.  The first exception in any cancels it, and check() raises that.
+
+    No exception may reach ctypes, which would print it and hand the library an undefined answer.
+    A plain function cannot promise that: a signal that came while the library worked raises its
+    KeyboardInterrupt on entry, before any `try`.  A generator can, for it is resumed inside of its
+    `try`.  So the callback is a class that is made without running Python code and only keeps the
+    arguments, and the generator runs when ctypes converts that object to the integer answer.
+    """
+
+    def __init__(self) -> None:
+        self.error: BaseException | None = None
+
+    def wrap(self, prototype: Any, function: Callable[..., object]) -> Any:
+        """A C function of this type that passes all arguments but the context to `function`."""
+        server = self._serve(function)
+        next(server)
+        arguments = type("Arguments", (BaseException,), {"__index__": property(server.send)})
+        return ct.cast(ct.CFUNCTYPE(ct.c_int, *prototype._argtypes_)(arguments), prototype)
+
+    def _serve(self, function: Callable[..., object]) -> Generator[Callable[[], int], Any, None]:
+        go_on, cancel = c.KILN_OK.__int__, c.KILN_CANCELED.__int__
+        try:
+            while True:
+                arguments = yield go_on
+                if self.error is not None:
+                    break
+                function(*arguments.args[1:])
+        except GeneratorExit:
+            return
+        except BaseException as error:
+            self.error = error
+        while True:
+            yield cancel
+
+    def check(self, status: int) -> None:
+        try:
+            if self.error is not None:
+                raise self.error
+        finally:
+            self.error = None
+        check(status)

@@ -1,0 +1,707 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The C interface in terms of ctypes.  Written by generate.py from the headers: do not edit."""
+import ctypes as ct
+from typing import Any
+
+KILN_BACKGROUND = 2
+KILN_BACKUP_COMPRESSED = 2
+KILN_BACKUP_INCREMENTAL = 1
+KILN_BOOL = 4
+KILN_BYTES = 5
+KILN_CANCELED = 16
+KILN_CHECK_PAGES = 1
+KILN_COLLECTION_NAME_MAX = 255
+KILN_COLL_CREATE = 1
+KILN_CONFLICT = 21
+KILN_CONSTRAINT = 19
+KILN_CONTAINER_VERSIONS = 1
+KILN_CORRUPT = 7
+KILN_CREATE = 1
+KILN_CURSOR_SCAN = 1
+KILN_DATETIME = 6
+KILN_DESCENDING = 1
+KILN_DOUBLE = 3
+KILN_EDIT_APPEND = 4
+KILN_EDIT_INCREMENT = 5
+KILN_EDIT_INSERT = 3
+KILN_EDIT_REMOVE = 2
+KILN_EDIT_SET = 1
+KILN_ENTRIES_HERE = 2
+KILN_ENTRIES_KEYS = 1
+KILN_EVENT_ARCHIVED = 6
+KILN_EVENT_CHECKPOINT_BEGIN = 1
+KILN_EVENT_CHECKPOINT_END = 2
+KILN_EVENT_FAILED = 8
+KILN_EVENT_READER_OLD = 5
+KILN_EVENT_SLOW_TXN = 9
+KILN_EVENT_SPACE_LOW = 7
+KILN_EVENT_THROTTLE_BEGIN = 3
+KILN_EVENT_THROTTLE_END = 4
+KILN_EVERY = 0xfffffffe
+KILN_EXCLUSIVE = 2
+KILN_EXISTS = 2
+KILN_FAILED = 15
+KILN_FOREIGN = 9
+KILN_FULL = 1
+KILN_GROUP = 7
+KILN_HIGH_EXCLUSIVE = 2
+KILN_INDEX_BUILDING = 1
+KILN_INDEX_FAILED = 3
+KILN_INDEX_POSITION_MAX = 1040
+KILN_INDEX_READY = 0
+KILN_INDEX_SUSPENDED = 2
+KILN_INT = 2
+KILN_INUSE = 8
+KILN_INVALID = 3
+KILN_IO = 5
+KILN_LAST = 0xffffffff
+KILN_LAZY = 3
+KILN_LOG_DEBUG = 3
+KILN_LOG_ERROR = 0
+KILN_LOG_INFO = 2
+KILN_LOG_WARNING = 1
+KILN_LOW_EXCLUSIVE = 1
+KILN_MEMORY = 8192
+KILN_NAME_MAX = 255
+KILN_NOMEM = 4
+KILN_NOSPACE = 6
+KILN_NOTFOUND = 1
+KILN_OK = 0
+KILN_OPEN_READONLY = 4
+KILN_OS = 2
+KILN_POINTS_MAX = 65535
+KILN_PUT_INSERT = 1
+KILN_PUT_REPLACE = 0
+KILN_PUT_UPDATE = 2
+KILN_READ = 0
+KILN_READONLY = 11
+KILN_RECORD_DEPTH_MAX = 32
+KILN_REQUIRED = 2
+KILN_RESTORE_DRY_RUN = 1
+KILN_RESTORE_TIME = 1
+KILN_RESTORE_TXN = 2
+KILN_SECONDARY = 4096
+KILN_SEEK_BEFORE = 0
+KILN_STATE = 14
+KILN_TEXT = 1
+KILN_TIMEOUT = 12
+KILN_TOOBIG = 13
+KILN_TRUNCATED = 18
+KILN_UNIQUE = 1
+KILN_UNSUPPORTED = 17
+KILN_VERSION = 10
+KILN_VERSION_MAJOR = 0
+KILN_WRITE = 1
+
+
+class kiln_backup_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("page_bytes", ct.c_uint32),
+        ("identity", ct.c_uint8 * 16),
+        ("file_number", ct.c_uint64),
+        ("txn_id", ct.c_uint64),
+        ("since_txn_id", ct.c_uint64),
+        ("checkpoint_ns", ct.c_uint64),
+        ("begun_ns", ct.c_uint64),
+        ("database_bytes", ct.c_uint64),
+        ("used_bytes", ct.c_uint64),
+        ("saved_bytes", ct.c_uint64),
+        ("stream_bytes", ct.c_uint64),
+    ]
+
+
+kiln_backup_options_write = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p, ct.c_size_t)
+
+
+kiln_backup_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+class kiln_backup_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("descriptor", ct.c_int),
+        ("path", ct.c_char_p),
+        ("write", kiln_backup_options_write),
+        ("progress", kiln_backup_options_progress),
+        ("context", ct.c_void_p),
+        ("since", ct.c_void_p),
+        ("compression", ct.c_uint32),
+        ("threads", ct.c_uint32),
+        ("bytes_per_second", ct.c_uint64),
+    ]
+
+
+kiln_check_options_finding = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_char_p)
+
+
+kiln_check_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+class kiln_check_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("finding", kiln_check_options_finding),
+        ("context", ct.c_void_p),
+        ("progress", kiln_check_options_progress),
+        ("progress_context", ct.c_void_p),
+        ("flags", ct.c_uint32),
+    ]
+
+
+class kiln_coll_stat(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("keys", ct.c_uint64),
+        ("height", ct.c_uint32),
+        ("leaf_pages", ct.c_uint64),
+        ("inner_pages", ct.c_uint64),
+        ("large_pages", ct.c_uint64),
+        ("key_bytes", ct.c_uint64),
+        ("value_bytes", ct.c_uint64),
+        ("used_bytes", ct.c_uint64),
+    ]
+
+
+class kiln_container_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("container", ct.c_uint32),
+        ("coll", ct.c_uint32),
+        ("name", ct.c_char * 256),
+        ("flags", ct.c_uint32),
+        ("parts_coll", ct.c_uint32),
+        ("version_gone", ct.c_uint64),
+    ]
+
+
+class kiln_edit(ct.Structure):
+    _fields_ = [
+        ("kind", ct.c_uint32),
+        ("path_count", ct.c_uint32),
+        ("path", ct.c_void_p),
+        ("items", ct.c_void_p),
+        ("item_count", ct.c_size_t),
+        ("record", ct.c_void_p),
+        ("reserved", ct.c_uint64 * 2),
+    ]
+
+
+class kiln_entries(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("bytes", ct.c_void_p),
+        ("bytes_capacity", ct.c_size_t),
+        ("offsets", ct.c_void_p),
+        ("capacity", ct.c_size_t),
+        ("count", ct.c_size_t),
+        ("bytes_needed", ct.c_size_t),
+    ]
+
+
+class kiln_error(ct.Structure):
+    _fields_ = [
+        ("status", ct.c_int),
+        ("os_errno", ct.c_int),
+        ("file", ct.c_char_p),
+        ("line", ct.c_int),
+        ("text", ct.c_char_p),
+    ]
+
+
+class kiln_event(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("kind", ct.c_uint32),
+        ("status", ct.c_int),
+        ("text", ct.c_char_p),
+        ("name", ct.c_char_p),
+        ("txn_id", ct.c_uint64),
+        ("bytes", ct.c_uint64),
+        ("ns", ct.c_uint64),
+        ("thread", ct.c_uint64),
+        ("untold", ct.c_uint64),
+        ("wait_ns", ct.c_uint64 * 16),
+    ]
+
+
+class kiln_field_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("field", ct.c_uint32),
+        ("type", ct.c_int),
+        ("name", ct.c_char * 256),
+    ]
+
+
+class kiln_index_entries(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("capacity", ct.c_size_t),
+        ("ids", ct.c_void_p),
+        ("containers", ct.c_void_p),
+        ("records", ct.c_void_p),
+        ("values", ct.c_void_p),
+        ("value_count", ct.c_uint32),
+        ("reserved", ct.c_uint32),
+    ]
+
+
+class kiln_index_part(ct.Structure):
+    _fields_ = [
+        ("field", ct.c_uint32),
+        ("path", ct.c_void_p),
+        ("path_count", ct.c_uint32),
+        ("flags", ct.c_uint32),
+        ("reserved", ct.c_uint64 * 3),
+    ]
+
+
+class kiln_index_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("index", ct.c_uint32),
+        ("coll", ct.c_uint32),
+        ("name", ct.c_char * 256),
+        ("container", ct.c_uint32),
+        ("flags", ct.c_uint32),
+        ("part_count", ct.c_uint32),
+        ("state", ct.c_int),
+        ("parts", kiln_index_part * 16),
+        ("paths", ct.c_uint32 * 32 * 16),
+        ("records_done", ct.c_uint64),
+        ("records_total", ct.c_uint64),
+        ("failure", ct.c_int),
+        ("reserved", ct.c_uint32),
+        ("reason", ct.c_char * 256),
+    ]
+
+
+class kiln_index_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("name", ct.c_char_p),
+        ("container", ct.c_uint32),
+        ("parts", ct.c_void_p),
+        ("part_count", ct.c_uint32),
+        ("flags", ct.c_uint32),
+    ]
+
+
+class kiln_slice(ct.Structure):
+    _fields_ = [
+        ("data", ct.c_void_p),
+        ("size", ct.c_size_t),
+    ]
+
+
+class kiln_index_range(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("equal", ct.c_void_p),
+        ("low", ct.c_void_p),
+        ("high", ct.c_void_p),
+        ("equal_count", ct.c_uint32),
+        ("low_count", ct.c_uint32),
+        ("high_count", ct.c_uint32),
+        ("flags", ct.c_uint32),
+        ("prefix", kiln_slice),
+    ]
+
+
+class kiln_item(ct.Structure):
+    _fields_ = [
+        ("field", ct.c_uint32),
+        ("type", ct.c_int),
+        ("depth", ct.c_uint32),
+        ("integer", ct.c_int64),
+        ("real", ct.c_double),
+        ("data", kiln_slice),
+        ("reserved", ct.c_uint64 * 2),
+    ]
+
+
+class kiln_key(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("data", ct.c_uint8 * 1024),
+    ]
+
+
+kiln_options_log = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_int, ct.c_char_p)
+
+
+kiln_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+kiln_options_archive = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_char_p)
+
+
+kiln_options_event = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_void_p)
+
+
+class kiln_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("page_bytes", ct.c_uint32),
+        ("cache_bytes", ct.c_uint64),
+        ("durability", ct.c_int),
+        ("lazy_ms", ct.c_uint32),
+        ("rfl_dir", ct.c_char_p),
+        ("rfl_segment_bytes", ct.c_uint32),
+        ("rfl_bytes_max", ct.c_uint64),
+        ("dirty_bytes_max", ct.c_uint64),
+        ("checkpoint_ms", ct.c_uint32),
+        ("io_depth", ct.c_uint32),
+        ("txn_timeout_ms", ct.c_uint32),
+        ("log", kiln_options_log),
+        ("log_context", ct.c_void_p),
+        ("log_level", ct.c_int),
+        ("progress", kiln_options_progress),
+        ("progress_context", ct.c_void_p),
+        ("archive", kiln_options_archive),
+        ("archive_context", ct.c_void_p),
+        ("recovery_ms", ct.c_uint64),
+        ("memory_bytes_max", ct.c_uint64),
+        ("wait_ms", ct.c_uint32),
+        ("slow_txn_ms", ct.c_uint32),
+        ("reader_age_ms", ct.c_uint64),
+        ("space_low_bytes", ct.c_uint64),
+        ("event", kiln_options_event),
+        ("event_context", ct.c_void_p),
+    ]
+
+
+kiln_restore_options_read = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_size_t, ct.c_void_p,
+    ct.c_size_t, ct.c_void_p)
+
+
+kiln_restore_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+class kiln_restore_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("target", ct.c_uint32),
+        ("target_value", ct.c_uint64),
+        ("paths", ct.c_void_p),
+        ("count", ct.c_size_t),
+        ("read", kiln_restore_options_read),
+        ("progress", kiln_restore_options_progress),
+        ("context", ct.c_void_p),
+        ("descriptor", ct.c_int),
+        ("archive_dir", ct.c_char_p),
+        ("lost_rfl_dir", ct.c_char_p),
+        ("rfl_dir", ct.c_char_p),
+    ]
+
+
+class kiln_restore_report(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("first_txn_id", ct.c_uint64),
+        ("first_ns", ct.c_uint64),
+        ("last_txn_id", ct.c_uint64),
+        ("last_ns", ct.c_uint64),
+        ("txn_id", ct.c_uint64),
+        ("txn_ns", ct.c_uint64),
+        ("commits", ct.c_uint64),
+        ("log_bytes", ct.c_uint64),
+        ("database_bytes", ct.c_uint64),
+        ("saved_bytes", ct.c_uint64),
+    ]
+
+
+class kiln_stall_stat(ct.Structure):
+    _fields_ = [
+        ("waits", ct.c_uint64),
+        ("wait_ns", ct.c_uint64),
+        ("stalls", ct.c_uint64),
+        ("stall_ns", ct.c_uint64),
+        ("stall_max_ns", ct.c_uint64),
+    ]
+
+
+class kiln_stat(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("page_bytes", ct.c_uint32),
+        ("file_bytes", ct.c_uint64),
+        ("file_pages_free", ct.c_uint64),
+        ("cache_limit_bytes", ct.c_uint64),
+        ("cache_used_bytes", ct.c_uint64),
+        ("cache_process_bytes", ct.c_uint64),
+        ("cache_dirty_bytes", ct.c_uint64),
+        ("cache_misses", ct.c_uint64),
+        ("cache_evictions", ct.c_uint64),
+        ("checkpoints", ct.c_uint64),
+        ("checkpoint_bytes", ct.c_uint64),
+        ("checkpoint_ns", ct.c_uint64),
+        ("checkpoint_last_bytes", ct.c_uint64),
+        ("checkpoint_last_ns", ct.c_uint64),
+        ("checkpoint_last_total_ns", ct.c_uint64),
+        ("checkpoint_state", ct.c_uint32),
+        ("checkpoint_left_bytes", ct.c_uint64),
+        ("throttle_ns", ct.c_uint64),
+        ("io_reads", ct.c_uint64),
+        ("io_read_bytes", ct.c_uint64),
+        ("io_writes", ct.c_uint64),
+        ("io_write_bytes", ct.c_uint64),
+        ("io_busy_ns", ct.c_uint64),
+        ("io_out_of_order", ct.c_uint64),
+        ("io_waits", ct.c_uint64),
+        ("io_wait_ns", ct.c_uint64),
+        ("io_wait_max_ns", ct.c_uint64),
+        ("io_pending", ct.c_uint32),
+        ("io_pending_max", ct.c_uint32),
+        ("io_depth", ct.c_uint64 * 16),
+        ("rfl_appends", ct.c_uint64),
+        ("rfl_bytes", ct.c_uint64),
+        ("rfl_flushes", ct.c_uint64),
+        ("rfl_flush_bytes", ct.c_uint64),
+        ("rfl_syncs", ct.c_uint64),
+        ("rfl_sync_ns", ct.c_uint64),
+        ("rfl_disk_bytes", ct.c_uint64),
+        ("rfl_since_checkpoint_bytes", ct.c_uint64),
+        ("commits", ct.c_uint64),
+        ("aborts", ct.c_uint64),
+        ("txn_id", ct.c_uint64),
+        ("readers", ct.c_uint64),
+        ("oldest_reader_txn_id", ct.c_uint64),
+        ("pages_pending", ct.c_uint64),
+        ("in_place_changes", ct.c_uint64),
+        ("in_place_returns", ct.c_uint64),
+        ("recovered_txns", ct.c_uint64),
+        ("recovered_ops", ct.c_uint64),
+        ("recovery_ns", ct.c_uint64),
+        ("heap_bytes", ct.c_uint64),
+        ("cache_ahead", ct.c_uint64),
+        ("cache_ahead_used", ct.c_uint64),
+        ("stalls", kiln_stall_stat * 16),
+        ("recovery_estimate_ns", ct.c_uint64),
+        ("cache_hits", ct.c_uint64),
+        ("checkpoint_wall_ns", ct.c_uint64),
+        ("checkpoints_held", ct.c_uint64),
+        ("checkpoint_held_txn_id", ct.c_uint64),
+        ("checkpoint_has_all", ct.c_uint64),
+    ]
+
+
+class kiln_step(ct.Structure):
+    _fields_ = [
+        ("field", ct.c_uint32),
+        ("nth", ct.c_uint32),
+    ]
+
+
+class kiln_txn_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("kind", ct.c_uint32),
+        ("durability", ct.c_int),
+        ("timeout_ms", ct.c_uint32),
+    ]
+
+
+class kiln_values(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("bytes", ct.c_void_p),
+        ("bytes_capacity", ct.c_size_t),
+        ("offsets", ct.c_void_p),
+        ("bytes_needed", ct.c_size_t),
+    ]
+
+
+kiln_compact_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+kiln_container_each_each = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
+
+
+kiln_field_each_each = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
+
+
+kiln_index_each_each = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
+
+
+kiln_index_wait_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+kiln_value_write_read = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p, ct.c_size_t)
+
+
+kiln_warm_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
+    "kiln_archive_now": (ct.c_int, [ct.c_void_p]),
+    "kiln_archive_to_dir": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
+    "kiln_backup": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_backup_info_read": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_backup_verify": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_cache_limit": (ct.c_int, [ct.c_uint64]),
+    "kiln_check": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_checkpoint": (ct.c_int, [ct.c_void_p]),
+    "kiln_close": (ct.c_int, [ct.c_void_p]),
+    "kiln_coll_clear": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_coll_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_coll_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_coll_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
+    "kiln_coll_open": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_coll_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
+    "kiln_coll_stat_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_compact": (ct.c_int, [ct.c_void_p, kiln_compact_progress, ct.c_void_p]),
+    "kiln_compare_swap": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p, ct.c_void_p]),
+    "kiln_container_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_container_defaults": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_container_define": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
+    "kiln_container_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_container_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_container_each": (ct.c_int, [ct.c_void_p, kiln_container_each_each, ct.c_void_p]),
+    "kiln_container_find": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
+    "kiln_container_keep_versions": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64]),
+    "kiln_container_name": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
+    "kiln_container_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
+    "kiln_container_set_defaults": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_counter_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_int64,
+        ct.c_void_p]),
+    "kiln_cursor_bounds": (ct.c_int, [ct.c_void_p, kiln_slice, kiln_slice]),
+    "kiln_cursor_close": (None, [ct.c_void_p]),
+    "kiln_cursor_delete": (ct.c_int, [ct.c_void_p]),
+    "kiln_cursor_first": (ct.c_int, [ct.c_void_p]),
+    "kiln_cursor_last": (ct.c_int, [ct.c_void_p]),
+    "kiln_cursor_next": (ct.c_int, [ct.c_void_p]),
+    "kiln_cursor_next_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p]),
+    "kiln_cursor_prev": (ct.c_int, [ct.c_void_p]),
+    "kiln_cursor_prev_many": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_cursor_seek": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
+    "kiln_cursor_seek_before": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
+    "kiln_delete": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
+    "kiln_delete_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
+    "kiln_delete_range": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_error_last": (ct.c_void_p, []),
+    "kiln_field_define": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_int, ct.c_void_p]),
+    "kiln_field_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_field_each": (ct.c_int, [ct.c_void_p, kiln_field_each_each, ct.c_void_p]),
+    "kiln_field_find": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_field_name": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
+    "kiln_field_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
+    "kiln_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
+    "kiln_get_many_into": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
+    "kiln_inbox_end": (None, [ct.c_void_p]),
+    "kiln_inbox_free": (None, [ct.c_void_p]),
+    "kiln_inbox_new": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_inbox_take": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
+    "kiln_index_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_index_cursor_close": (None, [ct.c_void_p]),
+    "kiln_index_cursor_next_many": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_index_cursor_open_range": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_index_cursor_position": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
+    "kiln_index_cursor_prev_many": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_index_cursor_resume": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
+    "kiln_index_define": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_index_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_index_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_index_each": (ct.c_int, [ct.c_void_p, kiln_index_each_each, ct.c_void_p]),
+    "kiln_index_find": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
+    "kiln_index_range_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
+    "kiln_index_range_estimate": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
+    "kiln_index_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
+    "kiln_index_resume": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_index_suspend": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_index_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, kiln_index_wait_progress,
+        ct.c_void_p]),
+    "kiln_key_bool": (ct.c_int, [ct.c_void_p, ct.c_bool, ct.c_uint32]),
+    "kiln_key_bytes": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_uint32]),
+    "kiln_key_datetime": (ct.c_int, [ct.c_void_p, ct.c_int64, ct.c_uint32]),
+    "kiln_key_double": (ct.c_int, [ct.c_void_p, ct.c_double, ct.c_uint32]),
+    "kiln_key_int": (ct.c_int, [ct.c_void_p, ct.c_int64, ct.c_uint32]),
+    "kiln_key_read_bool": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_key_read_bytes": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
+    "kiln_key_read_datetime": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_key_read_double": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_key_read_int": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_key_read_text": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
+    "kiln_key_read_uint": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_key_text": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_size_t, ct.c_uint32]),
+    "kiln_key_uint": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32]),
+    "kiln_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_put": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p,
+        ct.c_size_t, ct.c_uint32]),
+    "kiln_put_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p, ct.c_size_t,
+        ct.c_uint32, ct.c_void_p]),
+    "kiln_range_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_range_estimate": (ct.c_int, [ct.c_void_p, ct.c_uint32, kiln_slice, kiln_slice,
+        ct.c_void_p]),
+    "kiln_range_split": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_record_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
+    "kiln_record_add_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p, ct.c_void_p]),
+    "kiln_record_append": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
+    "kiln_record_clear": (None, [ct.c_void_p]),
+    "kiln_record_cursor_close": (None, [ct.c_void_p]),
+    "kiln_record_cursor_next": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_record_cursor_open": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p]),
+    "kiln_record_cursor_prev": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_record_cursor_seek": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32]),
+    "kiln_record_delete_if": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_uint64]),
+    "kiln_record_free": (None, [ct.c_void_p]),
+    "kiln_record_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p]),
+    "kiln_record_get_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p, ct.c_void_p]),
+    "kiln_record_items": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_void_p]),
+    "kiln_record_new": (ct.c_int, [ct.c_void_p]),
+    "kiln_record_patch": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
+        ct.c_size_t, ct.c_void_p]),
+    "kiln_record_update_if": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_record_upsert": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_record_upsert_by": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, ct.c_void_p,
+        ct.c_void_p, ct.c_void_p]),
+    "kiln_record_version": (ct.c_uint64, [ct.c_void_p]),
+    "kiln_records_flush": (ct.c_int, [ct.c_void_p]),
+    "kiln_refresh": (ct.c_int, [ct.c_void_p]),
+    "kiln_remove": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_restore": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_savepoint": (ct.c_int, [ct.c_void_p]),
+    "kiln_savepoint_release": (ct.c_int, [ct.c_void_p]),
+    "kiln_savepoint_rollback": (ct.c_int, [ct.c_void_p]),
+    "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_status_text": (ct.c_char_p, [ct.c_int]),
+    "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_txn_abort": (None, [ct.c_void_p]),
+    "kiln_txn_begin_with": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_txn_commit": (ct.c_int, [ct.c_void_p]),
+    "kiln_txn_id": (ct.c_uint64, [ct.c_void_p]),
+    "kiln_txn_label": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
+    "kiln_txn_renew": (ct.c_int, [ct.c_void_p]),
+    "kiln_value_append": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p, ct.c_void_p]),
+    "kiln_value_overwrite": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_uint64, ct.c_void_p]),
+    "kiln_value_read": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_uint64,
+        ct.c_void_p, ct.c_size_t, ct.c_void_p]),
+    "kiln_value_size": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p]),
+    "kiln_value_write": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_uint64,
+        kiln_value_write_read, ct.c_void_p]),
+    "kiln_version": (ct.c_char_p, []),
+    "kiln_warm": (ct.c_int, [ct.c_void_p, ct.c_uint64, kiln_warm_progress, ct.c_void_p]),
+}

@@ -1,0 +1,320 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Containers of records, and patches."""
+import ctypes as ct
+import operator
+from collections.abc import ItemsView, Iterable, Iterator, MutableMapping, Sequence, ValuesView
+from typing import TYPE_CHECKING, Any, Self
+
+from . import _native as c
+from ._collections import batches
+from ._dictionary import Items, Record, Values
+from ._handles import Child, reading, writing
+from ._library import InvalidError, as_name, check, found, lib, number, sized, unsigned
+
+if TYPE_CHECKING:
+    from ._database import Transaction
+    from ._indexes import Index
+
+FieldPath = str | Sequence[str | int]
+Steps = list[tuple[str, int | None]]
+
+BATCH = 256  # records in one call of the library
+
+
+def pointers(records: Sequence[ct.c_void_p]) -> "ct.Array[ct.c_void_p]":
+    return (ct.c_void_p * len(records))(*records)
+
+
+def _steps(path: FieldPath) -> Steps:
+    steps: Steps = []
+    for step in [path] if isinstance(path, str) else path:
+        if isinstance(step, str):
+            steps.append((step, None))
+        elif steps and steps[-1][1] is None and -1 <= step < c.KILN_EVERY:
+            steps[-1] = steps[-1][0], c.KILN_LAST if step == -1 else step
+        else:
+            raise InvalidError(f"{path!r} is no path of a field")
+    if not steps:
+        raise InvalidError("a path names at least one field")
+    return steps
+
+
+class Patch:
+    """Edits for Container.patch(), which are made in their order.  Each method returns the patch.
+
+    A path is the name of a field, or a sequence of names that leads through groups.  A number
+    behind a name tells which occurrence is meant: 0 is the first and -1 the last.  Without one it
+    is the first, but set() and remove() take all occurrences of the last name:
+    ("order", 2, "price") is the price in the third order.  A value may be a list, for several.
+    """
+
+    def __init__(self) -> None:
+        self._edits: list[tuple[int, Steps, Any]] = []
+
+    def _add(self, kind: int, path: FieldPath, value: Any = None) -> Self:
+        self._edits.append((kind, _steps(path), value))
+        return self
+
+    def set(self, path: FieldPath, value: Any) -> Self:
+        """Replace a field, or add it with the groups on its way.  None or [] removes it."""
+        if value is None or (isinstance(value, (list, tuple)) and not value):
+            return self.remove(path)
+        return self._add(c.KILN_EDIT_SET, path, value)
+
+    def remove(self, path: FieldPath) -> Self:
+        """Remove a field, a group with all in it."""
+        return self._add(c.KILN_EDIT_REMOVE, path)
+
+    def append(self, path: FieldPath, value: Any) -> Self:
+        """Add an occurrence behind all others."""
+        return self._add(c.KILN_EDIT_APPEND, path, value)
+
+    def insert(self, path: FieldPath, value: Any) -> Self:
+        """Add an occurrence before the one that the path names."""
+        return self._add(c.KILN_EDIT_INSERT, path, value)
+
+    def increment(self, path: FieldPath, delta: int = 1) -> Self:
+        """Add to an integer, which counts as 0 if it is missing."""
+        return self._add(c.KILN_EDIT_INCREMENT, path, delta)
+
+
+class Container(MutableMapping[int, Record]):
+    """A container as one transaction sees it: a mapping of ids to records, in the order of ids.
+
+    A record is given as a mapping of names to str, int, float, bool, bytes, datetime with a time
+    zone, a further mapping (a group), or a list of these (a repeated field); None is no value.
+    A name that the database does not know becomes a field with the type of its value, also if the
+    record is then refused.  Iterators see what the transaction changes while they run.
+    """
+
+    def __init__(self, transaction: "Transaction", container: int, name: str) -> None:
+        self._transaction, self._handle = transaction, transaction._handle
+        self._txn, self._dictionary = self._handle.pointer, transaction._dictionary
+        self._number, self.name = container, name
+
+    def __repr__(self) -> str:
+        return f"<kiln.Container {self.name!r}>"
+
+    def _has(self, status: int) -> bool:
+        # A container that is gone answers as an absent record does.  The count tells them apart.
+        if status == c.KILN_NOTFOUND and self._transaction._may_have_lost:
+            number(lib.kiln_container_count, self._txn, self._number)
+        return found(status)
+
+    @reading
+    def __len__(self) -> int:
+        return number(lib.kiln_container_count, self._txn, self._number)
+
+    @reading
+    def __getitem__(self, record_id: int) -> Record:
+        (record,), record_id = self._dictionary.records(1), operator.index(record_id)
+        if not 0 < record_id < 1 << 64 or not self._has(
+                lib.kiln_record_get(self._txn, self._number, record_id, record)):
+            raise KeyError(record_id)
+        return self._dictionary.decode(record, record_id)
+
+    @writing
+    def __setitem__(self, record_id: int, values: Values) -> None:
+        check(lib.kiln_record_upsert(self._txn, self._number, unsigned(record_id),
+                                     self._dictionary.encode(values), None))
+
+    def __delitem__(self, record_id: int) -> None:
+        self.delete(record_id)
+
+    @writing
+    def add(self, values: Values, *, id: int | None = None) -> int:
+        """Add a record and return its id, which kiln chooses unless it is given."""
+        chosen = ct.c_uint64(unsigned(id or 0))
+        check(lib.kiln_record_add(self._txn, self._number, self._dictionary.encode(values),
+                                  ct.byref(chosen)))
+        return chosen.value
+
+    def add_many(self, records: Iterable[Values]) -> list[int]:
+        """Add records and return their ids.  After an error some may stay: see savepoint()."""
+        return [each for batch in batches(records, BATCH) for each in self._add_many(batch)]
+
+    @writing
+    def _add_many(self, batch: list[Values]) -> list[int]:
+        records = list(map(self._dictionary.encode, batch, self._dictionary.records(len(batch))))
+        ids = (ct.c_uint64 * len(batch))()
+        check(lib.kiln_record_add_many(self._txn, self._number, pointers(records), len(batch), ids,
+                                       None))
+        return list(ids)
+
+    def get_many(self, ids: Iterable[int]) -> list[Record | None]:
+        """The records of ids in their order, with None for those that are absent."""
+        return [each for batch in batches(ids, BATCH) for each in self._get_many(batch)]
+
+    @reading
+    def _get_many(self, ids: list[int]) -> list[Record | None]:
+        records, there = self._dictionary.records(len(ids)), (ct.c_bool * len(ids))()
+        check(lib.kiln_record_get_many(self._txn, self._number,
+                                       (ct.c_uint64 * len(ids))(*map(unsigned, ids)), len(ids),
+                                       pointers(records), there))
+        return [self._dictionary.decode(record, record_id) if is_there else None
+                for record, record_id, is_there in zip(records, ids, there)]
+
+    @writing
+    def replace(self, record_id: int, values: Values, *, version: int = 0) -> int:
+        """Replace a record that is there, and return its new version.
+
+        With `version` it must still have that one, else ConflictError.
+        """
+        inout = ct.c_uint64(unsigned(version))
+        check(lib.kiln_record_update_if(self._txn, self._number, unsigned(record_id),
+                                        self._dictionary.encode(values), ct.byref(inout)))
+        return inout.value
+
+    @writing
+    def delete(self, record_id: int, *, version: int = 0) -> None:
+        """Remove a record that is there; `version` is as for replace()."""
+        check(lib.kiln_record_delete_if(self._txn, self._number, unsigned(record_id),
+                                        unsigned(version)))
+
+    @writing
+    def upsert(self, index: "Index", values: Values) -> int:
+        """Replace the record with the same values in a unique index, or add it; returns its id."""
+        if index._handle.db is not self._handle.db:
+            raise InvalidError("the index is of another database")
+        record_id = ct.c_uint64()
+        check(lib.kiln_record_upsert_by(self._txn, self._number, index._number,
+                                        self._dictionary.encode(values), ct.byref(record_id), None))
+        return record_id.value
+
+    @writing
+    def patch(self, record_id: int, patch: Patch | Values, *, version: int = 0) -> int:
+        """Change single fields, all or none, without rewriting large siblings.
+
+        A mapping sets each of its fields.  `version` and the result are as for replace().
+        """
+        if not isinstance(patch, Patch):
+            values, patch = patch, Patch()
+            for name, value in values.items():
+                patch.set(name, value)
+        kept: list[object] = []
+        edits = [edit for step in patch._edits if (edit := self._edit(*step, kept)) is not None]
+        inout = ct.c_uint64(unsigned(version))
+        check(lib.kiln_record_patch(self._txn, self._number, unsigned(record_id),
+                                    (c.kiln_edit * len(edits))(*edits), len(edits),
+                                    ct.byref(inout)))
+        return inout.value
+
+    def _edit(self, kind: int, steps: Steps, value: Any, kept: list[object]) -> c.kiln_edit | None:
+        dictionary, (name, nth), makes = self._dictionary, steps[-1], kind != c.KILN_EDIT_REMOVE
+        if not makes and nth is None and not dictionary.knows(name):
+            return None
+        items = dictionary.flatten([(name, value)], Items())
+        path = [(dictionary.find(group, {} if makes else None)[0], at or 0)
+                for group, at in steps[:-1]]
+        if nth is None and kind in (c.KILN_EDIT_SET, c.KILN_EDIT_REMOVE):
+            nth = c.KILN_EVERY
+        if kind != c.KILN_EDIT_APPEND:
+            path.append((dictionary.find(name)[0], nth or 0))
+        array = (c.kiln_step * len(path))(*(c.kiln_step(*step) for step in path))
+        kept += array, items
+        return c.kiln_edit(kind=kind, path_count=len(path), path=ct.addressof(array),
+                           items=items.pack() if makes else None, item_count=len(items))
+
+    def scan(self, start: int | None = None, stop: int | None = None, *,
+             reverse: bool = False) -> Iterator[Record]:
+        """The records with ids from `start` up to but without `stop`."""
+        return self._scan(start, stop, reverse, True)
+
+    def _scan(self, start: int | None, stop: int | None, reverse: bool,
+              whole: bool) -> Iterator[Record]:
+        step = lib.kiln_record_cursor_prev if reverse else lib.kiln_record_cursor_next
+        cursor = self._open(stop if reverse else start)
+        try:
+            while (record := self._step(step, cursor, whole)) is not None:
+                if record.id < (start or 0) or (stop is not None and record.id >= stop):
+                    return
+                yield record
+        finally:
+            self._handle.dropped.append(cursor)
+
+    @reading
+    def _open(self, before: int | None) -> Child:
+        cursor = Child(self._handle, lib.kiln_record_cursor_close)
+        check(lib.kiln_record_cursor_open(self._txn, self._number, 0, ct.byref(cursor.pointer)))
+        if before is not None:
+            check(lib.kiln_record_cursor_seek(cursor.pointer, unsigned(before), c.KILN_SEEK_BEFORE))
+        return cursor
+
+    @reading
+    def _step(self, step: Any, cursor: Child, whole: bool) -> Record | None:
+        (record,), record_id = self._dictionary.records(1), ct.c_uint64()
+        if not self._has(step(cursor.pointer, ct.byref(record_id), record)):
+            return None
+        if not whole:
+            lib.kiln_record_clear(record)
+        return self._dictionary.decode(record, record_id.value)
+
+    def __iter__(self) -> Iterator[int]:
+        return (record.id for record in self._scan(None, None, False, False))
+
+    def __reversed__(self) -> Iterator[int]:
+        return (record.id for record in self._scan(None, None, True, False))
+
+    def items(self) -> ItemsView[int, Record]:
+        """A view of all (id, record)."""
+        return _Items(self)
+
+    def values(self) -> ValuesView[Record]:
+        """A view of all records, which iterates as scan() does."""
+        return _Values(self)
+
+    def clear(self) -> None:
+        """Remove every record."""
+        for record_id in self:
+            self.delete(record_id)
+
+    @writing
+    def keep_versions(self) -> None:
+        """Give each record a version that every change raises, from now on and for good."""
+        check(lib.kiln_container_keep_versions(self._txn, self._number, 0))
+
+    @reading
+    def keeps_versions(self) -> bool:
+        """Whether keep_versions() was ever called."""
+        info = sized(c.kiln_container_info)
+        check(lib.kiln_container_describe(self._txn, self._number, ct.byref(info)))
+        return bool(info.flags & c.KILN_CONTAINER_VERSIONS)
+
+    @writing
+    def set_defaults(self, values: Values) -> None:
+        """The fields that records get which are added without them."""
+        check(lib.kiln_container_set_defaults(self._txn, self._number,
+                                              self._dictionary.encode(values)))
+
+    @reading
+    def defaults(self) -> Record:
+        """What set_defaults() has set."""
+        record, = self._dictionary.records(1)
+        check(lib.kiln_container_defaults(self._txn, self._number, record))
+        return self._dictionary.decode(record, 0)
+
+    @writing
+    def rename(self, name: str) -> None:
+        """Give the container another name."""
+        check(lib.kiln_container_rename(self._txn, self._number, as_name(name)))
+        self.name = name
+
+    @writing
+    def drop(self) -> None:
+        """Remove the container with its records and indexes."""
+        check(lib.kiln_container_drop(self._txn, self._number))
+        self._transaction._may_have_lost = True
+
+
+class _Items(ItemsView[int, Record]):
+    _mapping: Container
+
+    def __iter__(self) -> Iterator[tuple[int, Record]]:
+        return ((record.id, record) for record in self._mapping.scan())
+
+
+class _Values(ValuesView[Record]):
+    _mapping: Container
+
+    def __iter__(self) -> Iterator[Record]:
+        return self._mapping.scan()

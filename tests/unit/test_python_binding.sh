@@ -1,0 +1,26 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The package in bindings/python: its own tests with the system's Python, and its types.
+set -u
+package=$KILN_SRC/bindings/python
+python=/usr/bin/python3
+[ -x "$python" ] || python=python3
+export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
+[ -f "$KILN_LIBRARY" ] || { echo "libkiln.so has not been built"; exit 1; }
+
+case ${KILN_SANITIZE:-} in
+'')
+    mypy --strict --cache-dir "$KILN_BUILD/mypy" "$package/kiln" || exit 1
+    ;;
+*address*)
+    # The runtime must be loaded first.  Python frees little at its exit, so leaks say nothing.
+    LD_PRELOAD=$(ldd "$KILN_LIBRARY" | awk '/libasan/ { print $3 }')
+    [ -n "$LD_PRELOAD" ] || { echo "the sanitizer has no shared runtime: nothing to test"; exit 0; }
+    export LD_PRELOAD PYTHONMALLOC=malloc ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0
+    ;;
+*thread*)
+    echo "the interpreter's own locks are not built for this sanitizer: nothing to test"
+    exit 0
+    ;;
+esac
+exec "$python" -X faulthandler -m unittest discover -s "$package/tests"
