@@ -25,7 +25,7 @@ static bool
 is_of_opening(int option)
 {
     return option == UTILS_CACHE || option == UTILS_RFL_DIR || option == UTILS_STALE ||
-           option == UTILS_WAIT;
+           option == UTILS_WAIT || option == UTILS_DURABILITY;
 }
 
 bool
@@ -203,6 +203,23 @@ numbers_take(struct utils_call *call)
            utils_number(call, UTILS_TIMEOUT, timeout, &call->timeout_ms);
 }
 
+/* false: reported. */
+static bool
+durability_take(struct utils_call *call)
+{
+    static const char *const names[] = {
+        [KILN_FULL] = "full", [KILN_OS] = "os", [KILN_LAZY] = "lazy"};
+    const char *name = call->values[UTILS_DURABILITY];
+
+    for (int i = KILN_FULL; name != NULL && i <= KILN_LAZY; i++)
+        if (strcmp(name, names[i]) == 0)
+            call->durability = (kiln_durability)i;
+    if (name == NULL || call->durability != KILN_DURABILITY_DEFAULT)
+        return true;
+    utils_complain(call, "--durability: \"%s\" is none of full, os, lazy", name);
+    return false;
+}
+
 int
 utils_call_parse(struct utils_call *call, int argc, char **argv)
 {
@@ -232,7 +249,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
         if (option == UTILS_HELP)
             return UTILS_OK;
     }
-    if (!numbers_take(call))
+    if (!numbers_take(call) || !durability_take(call))
         return UTILS_USAGE;
     if (call->shell != NULL && takes_dir(command))
         argv[--optind] = call->shell->dir; /* in the place of a word that has been understood */

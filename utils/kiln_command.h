@@ -82,6 +82,7 @@ struct utils_call {
     const char *values[UTILS_OPTION_COUNT]; /* NULL: not given; "": one that takes no value */
     uint64_t batch;                         /* default 10000 */
     uint64_t cache_bytes;
+    kiln_durability durability;
     uint64_t timeout_ms, wait_ms;
     char **arguments;
     int argument_count;

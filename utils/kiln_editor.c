@@ -172,7 +172,8 @@ utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell)
     el_set(editor->line, EL_EDITOR, "emacs");
     el_set(editor->line, EL_SIGNAL, 1);
     el_set(editor->line, EL_HIST, history, editor->history);
-    el_set(editor->line, EL_ADDFN, "kiln-complete", "Complete a word", tab_take);
+    /* The call for narrow characters would copy these two texts and never free them. */
+    el_wset(editor->line, EL_ADDFN, L"kiln-complete", L"Complete a word", tab_take);
     el_set(editor->line, EL_BIND, "^I", "kiln-complete", NULL);
     el_set(editor->line, EL_BIND, "^R", "em-inc-search-prev", NULL);
     el_set(editor->line, EL_BIND, "^W", "ed-delete-prev-word", NULL);

@@ -36,7 +36,7 @@ for command in check stat list get put delete scan count dump load compact recov
     done
 done
 run 0 -h
-says out.txt "kiln check"
+says out.txt "top, check"
 run 2 help bake
 run 2 get --frobnicate --help
 [ ! -e db ] || fault "a question for help made a database"

@@ -131,7 +131,8 @@ copy all.copy
 help
 version
 END
-script 0 people --create <all.txt
+run 2 shell people --create --durability some
+script 0 people --create --durability lazy <all.txt
 script 0 --memory <<<$'begin\nimport < all.export\nindex drop names\nabort\nimport < all.export\nindex count by'
 says out.txt 4
 script 0 people <<<'help all'
