@@ -555,6 +555,13 @@ HEADERS   := $(wildcard include/*.h include/*.hpp)
 MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
 PYTHON_FILES := $(wildcard bindings/python/kiln/*.py) bindings/python/kiln/py.typed
 
+# Fills in the templates for pkg-config and CMake.
+CMAKE_FILES := kilnConfig.cmake kilnConfigVersion.cmake
+CONFIGURE    = sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@INCLUDEDIR@|$(INCLUDEDIR)|' \
+    -e 's|@VERSION@|$(VERSION)|' -e 's|@LIBS@|$(LIBS)|' -e 's|@SONAME@|$(LIB_SONAME)|' \
+    -e "s|@LIBDIR_TO_INCLUDEDIR@|$$(realpath -ms --relative-to='$(LIBDIR)' '$(INCLUDEDIR)')|" \
+    -e "s|@POINTER_BYTES@|$$(echo __SIZEOF_POINTER__ | $(CC) $(CFLAGS) -E -P -)|"
+
 .PHONY: install uninstall
 install: all
 	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig' '$(DESTDIR)$(INCLUDEDIR)' '$(DESTDIR)$(BINDIR)'
@@ -563,10 +570,12 @@ install: all
 	install -m 755 $(LIB_SHARED) '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))'
 	ln -sf $(notdir $(LIB_SHARED)) '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)'
 	ln -sf $(LIB_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln.so'
-	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@INCLUDEDIR@|$(INCLUDEDIR)|' \
-	    -e 's|@VERSION@|$(VERSION)|' -e 's|@LIBS@|$(LIBS)|' kiln.pc.in \
-	    >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
+	$(CONFIGURE) kiln.pc.in >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
 	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
+	install -d '$(DESTDIR)$(LIBDIR)/cmake/kiln'
+	set -e; for file in $(CMAKE_FILES); do \
+	    $(CONFIGURE) bindings/cmake/$$file.in >'$(DESTDIR)$(LIBDIR)/cmake/kiln/'$$file; \
+	    chmod 644 '$(DESTDIR)$(LIBDIR)/cmake/kiln/'$$file; done
 	set -e; for program in $(PROGRAMS); do install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
 	install -d '$(DESTDIR)$(BASHDIR)' '$(DESTDIR)$(ZSHDIR)'
 	install -m 644 utils/kiln.bash '$(DESTDIR)$(BASHDIR)/kiln'
@@ -581,9 +590,7 @@ install: all
 	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'
 	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
 	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
-	set -e; for page in $(MAN_PAGES); do \
-	    install -d "$(DESTDIR)$(MANDIR)/man$${page##*.}"; \
-	    install -m 644 $$page "$(DESTDIR)$(MANDIR)/man$${page##*.}/"; done
+	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
 	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then ldconfig || true; fi
 
 uninstall:
@@ -596,8 +603,9 @@ uninstall:
 	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
 	    '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so' '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
 	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true
-	for page in $(MAN_PAGES); do \
-	    rm -f "$(DESTDIR)$(MANDIR)/man$${page##*.}/$${page##*/}"; done
+	rm -f $(CMAKE_FILES:%='$(DESTDIR)$(LIBDIR)/cmake/kiln/%')
+	rmdir '$(DESTDIR)$(LIBDIR)/cmake/kiln' 2>/dev/null || true
+	sh docs/man/install_pages.sh uninstall '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
 
 # The last commit, as a tar file.
 .PHONY: dist
@@ -614,6 +622,8 @@ DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 nodejs iproute2 redis-tools python3-redis \
               zsh mypy
+DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 nodejs iproute2 redis-tools python3-redis
+DEPS_TEST  += cmake man-db
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev lmdb-utils fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.

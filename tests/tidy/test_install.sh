@@ -27,6 +27,45 @@ fi
 [ -z "$(find "$stage" -xtype l)" ] || { echo "a link leads nowhere"; faults=1; }
 grep -n '@[A-Z]*@' "$stage/usr/lib/pkgconfig/kiln.pc" && faults=1
 
+# Every function of the library has a page that describes it, and whose NAME section names it.
+man3=$stage/usr/share/man/man3
+nm -D --defined-only "$KILN_BUILD/lib/libkiln.so" | sed -n 's/.* T \(kiln_[a-z0-9_]*\).*/\1/p' >functions.txt
+grep -qx kiln_put functions.txt || { echo "the functions of the library were not found"; faults=1; }
+find "$man3" -type f -exec lexgrog {} + >names.txt || { echo "a NAME section cannot be read"; faults=1; }
+while read -r name; do
+    grep -qsx ".Fo $name" "$man3/$name.3" || { echo "man $name does not describe it"; faults=1; }
+    grep -q ": \"$name - " names.txt || { echo "apropos does not know $name"; faults=1; }
+done <functions.txt
+man -M "$stage/usr/share/man" -w 3 kiln_put | grep -q 'man3/kiln.*\.3$' ||
+    { echo "man does not find kiln_put"; faults=1; }
+
+# with_cmake PREFIX -- a project that asks for versions, and links a program with each library
+with_cmake() {
+    mkdir -p project
+    cat >project/CMakeLists.txt <<'END'
+cmake_minimum_required(VERSION 3.19)
+project(user C)
+find_package(kiln REQUIRED)
+set(version ${kiln_VERSION})
+set(found ${kiln_DIR})
+find_package(kiln ${version} EXACT REQUIRED)
+find_package(kiln 0...${version} REQUIRED)
+foreach(asked ${version}.1 99 0...<${version})
+    find_package(kiln ${asked} QUIET PATHS ${found} NO_DEFAULT_PATH)
+    if(kiln_FOUND)
+        message(FATAL_ERROR "${version} is taken for ${asked}")
+    endif()
+endforeach()
+foreach(library kiln kiln_static)
+    add_executable(with_${library} ${SOURCE})
+    target_link_libraries(with_${library} PRIVATE kiln::${library})
+endforeach()
+END
+    env -u MAKEFLAGS CC="${KILN_CC:-gcc}" cmake -S project -B made -DCMAKE_PREFIX_PATH="$1" \
+        -DSOURCE="$KILN_SRC/examples/first.c" && env -u MAKEFLAGS cmake --build made &&
+        made/with_kiln && made/with_kiln_static && ! readelf -d made/with_kiln_static | grep libkiln
+}
+
 if [ -z "${KILN_SANITIZE:-}${CFLAGS:-}" ]; then
     PYTHONPATH=$stage/usr/lib/python3/dist-packages /usr/bin/python3 -c 'import kiln; kiln.open()' ||
         { echo "the Python package cannot be used"; faults=1; }
@@ -56,6 +95,17 @@ END
 fi
 
 make_quietly uninstall
+
+# The CMake package, in the directory of the architecture, and moved elsewhere.
+if [ -z "${KILN_SANITIZE:-}${CFLAGS:-}" ]; then
+    libdir=/usr/lib/$("${KILN_CC:-gcc}" -print-multiarch)
+    make_quietly install LIBDIR="$libdir"
+    grep -rn '@[A-Z_]*@' "$stage$libdir/cmake" && faults=1
+    mv "$stage/usr" moved
+    with_cmake "$PWD/moved" >cmake.txt 2>&1 || { cat cmake.txt; echo "CMake cannot use it"; faults=1; }
+    mv moved "$stage/usr"
+    make_quietly uninstall LIBDIR="$libdir"
+fi
 left=$(find "$stage" ! -type d)
 [ -z "$left" ] || { echo "uninstall leaves $left"; faults=1; }
 exit $faults
