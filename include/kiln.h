@@ -470,7 +470,7 @@ KILN_API kiln_status kiln_txn_applied(kiln_txn *txn, uint64_t *index_out);
 
 /* ---- collections: named ordered trees of byte strings ---------------------------------------- */
 
-#define KILN_KEY_MAX 1024            /* bytes; also for the smallest page */
+#define KILN_KEY_MAX 1024            /* bytes, at least one; also for the smallest page */
 #define KILN_VALUE_MAX 4294967295u   /* bytes */
 #define KILN_COLLECTION_NAME_MAX 255 /* bytes, any but 0, at least one; the first is not 01 */
 

@@ -61,8 +61,8 @@ typedef struct kiln_step {
  * KILN_EDIT_INSERT puts the values, of any fields, before the occurrence.
  * KILN_EDIT_APPEND puts them at the end of the group that the path names, which is made as by a
  *   set; with no path, at the end of the record.
- * KILN_EDIT_INCREMENT adds one value of type KILN_INT to the occurrence, or sets one that is
- *   missing to it.  A sum beyond 64 bits is KILN_TOOBIG.
+ * KILN_EDIT_INCREMENT adds one item of type KILN_INT to the occurrence, or sets one that is
+ *   missing to it; it takes no record.  A sum beyond 64 bits is KILN_TOOBIG.
  */
 enum {
     KILN_EDIT_SET = 1,
