@@ -1,84 +1,59 @@
 // SPDX-License-Identifier: Apache-2.0
-// examples/from_cplusplus.cc -- kiln.h from C++17: smart pointers to handles, exceptions.
-#include <kiln.h>
+// examples/from_cplusplus.cc -- kiln.hpp: keys of several parts, records, a range of an index.
+#include <kiln.hpp>
 
-#include <cstdio>
-#include <memory>
-#include <stdexcept>
-#include <string>
-#include <string_view>
+#include <iostream>
 
+// Readings of gauges, the latest of each first.
 static void
-check(kiln_status status)
+levels(kiln::Database &db)
 {
-    if (status != KILN_OK)
-        throw std::runtime_error(kiln_error_last()->text);
-}
+    kiln::Transaction txn = db.begin_write();
+    kiln::Collection levels = txn.collection("levels", KILN_COLL_CREATE);
+    txn.put(levels, kiln::make_key("Glomma", kiln::Descending{2023}), "9.1 m");
+    txn.put(levels, kiln::make_key("Glomma", kiln::Descending{2024}), "6.4 m");
+    txn.put(levels, kiln::make_key("Tana", kiln::Descending{2024}), "4.0 m");
 
-struct Abort {
-    void operator()(kiln_txn *txn) const
-    {
-        kiln_txn_abort(txn);
+    for (auto [key, level] : txn.scan(levels, kiln::Range::prefix(kiln::make_key("Glomma")))) {
+        auto [river, year] = kiln::read_key<std::string, kiln::Descending<int64_t>>(key);
+        std::cout << river << ' ' << year << ": " << level << '\n';
     }
-};
-using Transaction = std::unique_ptr<kiln_txn, Abort>;
-
-struct Close {
-    void operator()(kiln_db *db) const
-    {
-        kiln_close(db);
-    }
-};
-using Database = std::unique_ptr<kiln_db, Close>;
-
-static Transaction
-begin(const Database &db, uint32_t kind)
-{
-    kiln_txn *txn;
-    check(kiln_txn_begin(db.get(), kind, &txn));
-    return Transaction(txn);
-}
-
-static std::string
-get(const Transaction &txn, kiln_coll coll, std::string_view key)
-{
-    kiln_slice value;
-    check(kiln_get(txn.get(), coll, key.data(), key.size(), &value));
-    return std::string(static_cast<const char *>(value.data), value.size);
+    txn.commit(); // without it, the transaction is aborted
 }
 
 static void
-run()
+rivers(kiln::Database &db)
 {
-    kiln_options options;
-    kiln_options_init(&options);
-    options.flags = KILN_CREATE;
-    kiln_db *handle;
-    check(kiln_open("from_cplusplus.db", &options, &handle));
-    Database db(handle);
+    db.write([](kiln::Transaction &txn) {
+        kiln::Container rivers = txn.define_container("rivers");
+        kiln::Field name = txn.define_field("name", KILN_TEXT);
+        kiln::Field km = txn.define_field("km", KILN_INT);
+        txn.define_index("by_length", rivers, {km});
+        txn.upsert(rivers, 1, {{name, "Glomma"}, {km, 600}});
+        txn.upsert(rivers, 2, {{name, "Tana"}, {km, 361}});
+        txn.upsert(rivers, 3, {{name, "Otra"}, {km, 245}});
+        txn.patch(rivers, 1, kiln::Patch().increment(km, 21));
+    });
 
-    kiln_coll coll;
-    Transaction writer = begin(db, KILN_WRITE);
-    check(kiln_coll_open(writer.get(), "rivers", KILN_COLL_CREATE, &coll));
-    std::string_view key = "Glomma", value = "621 km";
-    check(kiln_put(writer.get(), coll, key.data(), key.size(), value.data(), value.size(),
-                   KILN_PUT_REPLACE));
-    check(kiln_txn_commit(writer.release()));
-
-    Transaction reader = begin(db, KILN_READ);
-    if (get(reader, coll, key) != value)
-        throw std::runtime_error("another value came back");
-    std::puts(get(reader, coll, key).c_str());
+    kiln::Transaction txn = db.begin_read();
+    kiln::Field name = txn.field("name");
+    for (const auto &entry : txn.scan(txn.index("by_length"), kiln::IndexRange().above(300))) {
+        std::optional<kiln::Record> river = txn.get(entry.container, entry.id);
+        std::cout << river->at(name).text() << ": " << entry.values[0].integer() << " km\n";
+    }
 }
 
 int
 main()
 {
     try {
-        run();
+        kiln::Database db("from_cplusplus.db", KILN_CREATE);
+        levels(db);
+        rivers(db);
+        db.close();
         return 0;
-    } catch (const std::exception &error) {
-        std::fprintf(stderr, "from_cplusplus: %s\n", error.what());
+    } catch (const kiln::Error &error) {
+        std::cerr << kiln_status_name(error.status()) << ": " << error.what() << '\n';
         return 1;
     }
 }
