@@ -323,6 +323,14 @@ test:
 	KILN_BUILD_RC=$$rc $(RUN_ENV) tests/tidy/run_tests.sh $(TESTS) \
 	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS)
 
+# The Node binding needs a package of npm, which `make test` does not install.
+.PHONY: test-node
+test-node:
+	@$(MAKE) --no-print-directory deps
+	@command -v npm >/dev/null || sh tests/tidy/deps.sh nodejs npm
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so
+	@bash tests/bindings/run_node.sh '$(BUILD)'
+
 .PHONY: asan tsan
 asan:
 	@$(MAKE) --no-print-directory test BUILD='$(BUILD)/asan' SANITIZE=address,undefined
@@ -648,6 +656,7 @@ help:
 	@echo 'make demo         load $(DEMO_COUNT) objects and verify them (DEMO_COUNT, DEMO_ARGS)'
 	@echo 'make demo-cluster three nodes under load, the leader killed, nothing lost'
 	@echo 'make test         every test; NAME.run for one, e.g. tests/unit/test_x.run'
+	@echo 'make test-node    the Node binding, with packages of npm below $(BUILD)/node'
 	@echo 'make asan tsan    every test under the address and undefined, or the thread sanitizer'
 	@echo 'make schedules    threads in orders drawn from seeds, for SCHEDULE_SECONDS ($(SCHEDULE_SECONDS))'
 	@echo 'make damages      DAMAGES (100000) seeded damages: each is found or harmless, and rescued'

@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+// kiln for Node.  Each method is the call of kiln.h with the like name, and has its contract.
+/// <reference types="node" />
+
+/** A string stands for its UTF-8. */
+export type Bytes = string | Uint8Array;
+/** A safe integer or a BigInt.  Ids, versions and counts come as numbers wherever that is exact. */
+export type Integer = number | bigint;
+export type Durability = 'full' | 'os' | 'lazy';
+export type FieldType = 'text' | 'int' | 'double' | 'bool' | 'bytes' | 'datetime' | 'group';
+
+export type Scalar = string | bigint | number | boolean | Uint8Array | Date;
+export type Value = Scalar | Fields;
+/** A record or a group.  An array is a field that occurs several times, null one that does not. */
+export interface Fields {
+    [name: string]: Value | readonly Value[] | null | undefined;
+}
+
+/** Of the shared library, such as "0.1.0". */
+export const version: string;
+
+/** What the library refuses.  Arguments of the wrong kind are a TypeError or a RangeError. */
+export class KilnError extends Error {
+    private constructor();
+    /** Such as "KILN_NOSPACE". */
+    readonly code: string;
+    readonly status: number;
+    /** 0 when the operating system was not involved. */
+    readonly errno: number;
+}
+
+/** As kiln_options. */
+export interface OpenOptions {
+    create?: boolean;
+    exclusive?: boolean;
+    readOnly?: boolean;
+    /** Read-only, beside the process that writes; it sees that one's last checkpoint. */
+    secondary?: boolean;
+    memory?: boolean;
+    durability?: Durability;
+    rflDir?: string;
+    pageBytes?: number;
+    cacheBytes?: Integer;
+    memoryBytesMax?: Integer;
+    lazyMs?: number;
+    checkpointMs?: number;
+    recoveryMs?: Integer;
+    /** How long the open waits, and holds up the event loop, while another process has it. */
+    waitMs?: number;
+}
+
+export function open(path: string, options?: OpenOptions): Database;
+/** A new database that touches no file and is gone with its close. */
+export function openMemory(options?: OpenOptions): Database;
+
+export interface WriteOptions {
+    durability?: Durability;
+}
+
+export interface BackupOptions {
+    /** The path of an earlier backup: this one has only what that lacks. */
+    since?: string;
+    /** The level of zlib, 1 to 9. */
+    compression?: number;
+    threads?: number;
+    bytesPerSecond?: Integer;
+}
+
+/** The numbers of a struct of kiln.h, with their names in camel case. */
+export type Figures = {readonly [name: string]: Integer};
+
+export interface Database {
+    /** Calls the function with a snapshot, which ends when it returns.  It must not be async. */
+    read<T>(work: (txn: Transaction) => T): T;
+    readAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>): Promise<T>;
+    /**
+     * Calls the function and commits, unless it throws or has ended the transaction.  It must not
+     * be async.  KILN_STATE while another write transaction is open or waits for its turn.
+     */
+    write<T>(work: (txn: Transaction) => T, options?: WriteOptions): T;
+    /** Waits for its turn, calls the function, and commits off the event loop. */
+    writeAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: WriteOptions):
+        Promise<T>;
+    /** Transactions that the program ends itself. */
+    beginRead(): Transaction;
+    beginWrite(options?: WriteOptions): Transaction;
+
+    /** These four run off the event loop.  Do not await them inside a write transaction. */
+    checkpoint(): Promise<void>;
+    compact(): Promise<void>;
+    /** To a new file; gives the kiln_backup_info. */
+    backup(path: string, options?: BackupOptions): Promise<Figures>;
+    /** Waits for the build of an index that was defined with `background`. */
+    indexReady(name: string): Promise<void>;
+
+    /** Moves a secondary to the writer's last checkpoint now. */
+    refresh(): void;
+    /** The kiln_stat, without its arrays. */
+    stat(): Figures;
+    /** Aborts open transactions and closes.  KILN_STATE while asynchronous work is under way. */
+    close(): void;
+    /** Waits until no asynchronous work is under way, then closes. */
+    closeAsync(): Promise<void>;
+}
+
+/** How records are turned into objects. */
+export interface Shape {
+    /** Fields that come as an array also where they occur once. */
+    arrays?: Iterable<string>;
+    /** Times come as a BigInt of microseconds, since a Date holds only milliseconds. */
+    microseconds?: boolean;
+}
+
+/** What comes from a transaction (collections, loops ...) is KILN_STATE once that has ended. */
+export interface Transaction {
+    readonly isOpen: boolean;
+    readonly id: Integer;
+    /** The transaction has ended, also when these fail. */
+    commit(): void;
+    commitAsync(): Promise<void>;
+    /** Does nothing to one that has ended. */
+    abort(): void;
+    /** Calls the function, and rolls its changes back if it throws.  It must not be async. */
+    savepoint<T>(work: (txn: Transaction) => T): T;
+
+    /** These three are KILN_NOTFOUND for what is not there and not to be made. */
+    collection(name: string, options?: {create?: boolean}): Collection;
+    container<R extends object = Fields>(name: string, options?: Shape & {create?: boolean}):
+        Container<R>;
+    index<R extends object = Fields>(name: string, options?: Shape): Index<R>;
+    collections(): string[];
+    /** Gives fields their types before a first value does. */
+    defineFields(types: {readonly [name: string]: FieldType}): void;
+    /** Judges unique indexes now, not only at the commit. */
+    flushRecords(): void;
+}
+
+/** The keys that meet all conditions: start <= key < end, and they begin with prefix. */
+export interface Range {
+    start?: Bytes;
+    end?: Bytes;
+    prefix?: Bytes;
+}
+
+export interface Walk {
+    reverse?: boolean;
+    limit?: Integer;
+}
+
+/** Keys and values come as copies.  Those of a loop share their memory with their neighbours. */
+export interface Collection extends Iterable<[Buffer, Buffer]> {
+    get(key: Bytes): Buffer | undefined;
+    has(key: Bytes): boolean;
+    put(key: Bytes, value: Bytes): void;
+    /** False when the key is there already. */
+    insert(key: Bytes, value: Bytes): boolean;
+    delete(key: Bytes): boolean;
+    /** undefined stands for an absent key.  False when the key has another value. */
+    compareSwap(key: Bytes, expected: Bytes | undefined, desired: Bytes | undefined): boolean;
+    counterAdd(key: Bytes, delta?: Integer): bigint;
+    getMany(keys: Iterable<Bytes>): (Buffer | undefined)[];
+    /** After an error of the library some of them may have been put. */
+    putMany(entries: Iterable<readonly [Bytes, Bytes]>): void;
+    /** These two tell how many keys they have removed. */
+    deleteMany(keys: Iterable<Bytes>): number;
+    deleteRange(range: Range): number;
+    count(range?: Range): number;
+    entries(range?: Range & Walk): IterableIterator<[Buffer, Buffer]>;
+    keys(range?: Range & Walk): IterableIterator<Buffer>;
+    clear(): void;
+    drop(): void;
+}
+
+/** Names of fields, each followed by its occurrence if one is meant (-1: the last). */
+export type Path = string | readonly (string | number)[];
+
+/** Where a path ends without an occurrence, set and remove mean all, the others the first. */
+export type Edit =
+    | {set: Path; value: Value | readonly Value[] | null}
+    | {remove: Path}
+    | {increment: Path; value: Integer}
+    | {insert: Path; value: Fields}
+    | {append: Path; value: Fields};
+
+/** A field, or the names of the groups that lead to it and its own. */
+export type IndexPart =
+    string | {field: string | readonly string[]; descending?: boolean; required?: boolean};
+
+/** A `version` is the one that the record must have, else KILN_CONFLICT: see keepVersions. */
+export interface Container<R extends object = Fields> extends Iterable<[Integer, R]> {
+    /** Returns the id, which kiln chooses unless it is given. */
+    add(record: R, id?: Integer): Integer;
+    /** Those before one that fails stay. */
+    addMany(records: Iterable<R>): Integer[];
+    get(id: Integer): R | undefined;
+    getVersioned(id: Integer): {record: R; version: Integer} | undefined;
+    getMany(ids: Iterable<Integer>): (R | undefined)[];
+    /** These two return the new version. */
+    update(id: Integer, record: R, version?: Integer): Integer;
+    patch(id: Integer, edits: Iterable<Edit>, version?: Integer): Integer;
+    /** True when it was added. */
+    upsert(id: Integer, record: R): boolean;
+    delete(id: Integer, version?: Integer): boolean;
+    count(): number;
+    /** Ids with their records, from the id `from` on. */
+    entries(options?: Walk & {from?: Integer}): IterableIterator<[Integer, R]>;
+    /** The fields must be defined. */
+    defineIndex(name: string, parts: Iterable<IndexPart>,
+        options?: {unique?: boolean; background?: boolean}): Index<R>;
+    keepVersions(): void;
+    drop(): void;
+}
+
+/** One value, or those of several parts; null is "no value", which is below all values. */
+export type Bound = Scalar | null | readonly (Scalar | null)[];
+
+/** As kiln_index_range: the other conditions concern the parts behind the equal ones. */
+export interface IndexRange {
+    equal?: Bound;
+    gt?: Bound;
+    gte?: Bound;
+    lt?: Bound;
+    lte?: Bound;
+    prefix?: Bytes;
+}
+
+export interface IndexWalk extends IndexRange, Walk {
+    /** Entries come with their records. */
+    records?: boolean;
+    /** What `page` gave: go on from there, also in another transaction. */
+    after?: Uint8Array;
+}
+
+export interface IndexEntry<R> {
+    id: Integer;
+    values: (Scalar | null)[];
+    record?: R;
+}
+
+export interface Index<R extends object = Fields> extends Iterable<IndexEntry<R>> {
+    count(range?: IndexRange): number;
+    entries(range?: IndexWalk): IterableIterator<IndexEntry<R>>;
+    /** `after` is undefined on the last page. */
+    page(range: IndexWalk & {limit: Integer}): {entries: IndexEntry<R>[]; after?: Buffer};
+    drop(): void;
+}
+
+export type PartType = Exclude<FieldType, 'group'> | 'uint';
+
+/** Keys that sort as tuples of these types (kiln_keys.h); "-int" is a descending part. */
+export class KeyFormat {
+    constructor(...types: (PartType | `-${PartType}`)[]);
+    /** With fewer values it is the prefix of all keys that begin with them. */
+    encode(...values: Scalar[]): Buffer;
+    decode(key: Uint8Array): Scalar[];
+}

@@ -1,0 +1,529 @@
+// SPDX-License-Identifier: Apache-2.0
+// kiln for Node: databases and transactions.  The guide and the numbered rules are in README.md,
+// the contracts in kiln.d.ts.
+'use strict';
+
+const {isPromise} = require('node:util').types;
+const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known} =
+    require('./kiln_native.js');
+const {Collection} = require('./kiln_collections.js');
+const {Fields, Container, Index} = require('./kiln_records.js');
+const {KeyFormat, typeNamed} = require('./kiln_values.js');
+
+const OPEN_FLAGS = {
+    create: K.CREATE, exclusive: K.EXCLUSIVE, readOnly: K.OPEN_READONLY, secondary: K.SECONDARY,
+    memory: K.MEMORY,
+};
+const OPEN_NUMBERS = {
+    pageBytes: 'page_bytes', cacheBytes: 'cache_bytes', lazyMs: 'lazy_ms', waitMs: 'wait_ms',
+    checkpointMs: 'checkpoint_ms', recoveryMs: 'recovery_ms', memoryBytesMax: 'memory_bytes_max',
+};
+const DURABILITIES = new Map([[undefined, 0], ['full', K.FULL], ['os', K.OS], ['lazy', K.LAZY]]);
+const SHAPE = ['arrays', 'microseconds'];
+const FOREVER = 0xffffffff;
+const WAIT_MS = 100; // for an index; then other long calls get their turn
+
+function durabilityOf(name) {
+    if (!DURABILITIES.has(name))
+        throw new TypeError(`unknown durability ${name}; there are: full, os, lazy`);
+    return DURABILITIES.get(name);
+}
+
+// So many may hold it at once; the others get it in the order in which they asked.
+class Turn {
+    #waiting = [];
+
+    constructor(free) {
+        this.free = free;
+    }
+
+    take() {
+        if (this.free === 0)
+            return new Promise((resolve) => this.#waiting.push(resolve));
+        this.free--;
+        return undefined;
+    }
+
+    give() {
+        if (this.#waiting.length !== 0)
+            this.#waiting.shift()();
+        else
+            this.free++;
+    }
+}
+
+// Rule 4: half of libuv's threads at most do long work.
+const longWork = new Turn(Math.max(1, (Number(process.env.UV_THREADPOOL_SIZE) || 4) >> 1));
+
+// The native side of a database (rule 1).
+class Connection {
+    static open = new Set();
+    static #jobs = new Set(); // keeps the memory of calls in the pool from the garbage collector
+    #address;
+    sessions = new Set();
+    pending = new Set(); // promises of asynchronous work
+    inPool = 0; // calls that other threads are making
+    writer = new Turn(1);
+
+    constructor(address) {
+        this.#address = address;
+        Connection.open.add(this);
+    }
+
+    handle() {
+        if (this.#address === 0)
+            throw new KilnError(K.STATE, 'the database is closed');
+        return this.#address;
+    }
+
+    // The database does not close before this promise is settled.
+    track(promise) {
+        const tracked = promise.finally(() => this.pending.delete(tracked));
+        this.pending.add(tracked);
+        return tracked;
+    }
+
+    // Makes a call on a thread of the pool.  `memory` holds what its parameters point to.
+    async offload(memory, call, ...parameters) {
+        const job = {memory};
+        Connection.#jobs.add(job);
+        this.inPool++;
+        try {
+            const status = await new Promise((resolve, reject) => call.async(...parameters,
+                (error, result) => error ? reject(error) : resolve(result)));
+            if (status !== K.OK)
+                throw errorOf(status, c.db_error(this.handle()));
+        } finally {
+            this.inPool--;
+            Connection.#jobs.delete(job);
+        }
+    }
+
+    offloadLong(memory, call, ...parameters) {
+        const run = async () => {
+            await longWork.take();
+            try {
+                await this.offload(memory, call, this.handle(), ...parameters);
+            } finally {
+                longWork.give();
+            }
+        };
+        return this.track(run());
+    }
+
+    abortAll() {
+        for (const session of this.sessions)
+            session.abort();
+    }
+
+    close() {
+        if (this.pending.size !== 0)
+            throw new KilnError(K.STATE, 'asynchronous work is under way: use closeAsync');
+        if (this.#address === 0)
+            return;
+        this.abortAll();
+        const status = c.close(this.#address);
+        if (status !== K.STATE) {
+            this.#address = 0;
+            Connection.open.delete(this);
+        }
+        check(status);
+    }
+
+    // For the garbage collector and the exit, where nobody is there to take an exception.
+    closeUnasked() {
+        try {
+            this.close();
+        } catch (error) {
+            process.emitWarning(error);
+        }
+    }
+}
+
+// The native side of a transaction, with the cursors and the record that end with it (rule 1).
+class Session {
+    #address;
+    #owned = new Set();
+
+    constructor(connection, address, writes) {
+        this.#address = address;
+        this.connection = connection;
+        this.writes = writes;
+        connection.sessions.add(this);
+    }
+
+    get isOpen() {
+        return this.#address !== 0;
+    }
+
+    handle() {
+        if (this.#address === 0)
+            throw new KilnError(K.STATE, 'the transaction has ended');
+        return this.#address;
+    }
+
+    own(address, free) {
+        const owned = {
+            handle: () => this.handle() && address,
+            close: () => this.#owned.delete(owned) && free(address),
+        };
+        this.#owned.add(owned);
+        return owned;
+    }
+
+    // Ends it here, and hands the kiln_txn to a function that ends it in the library.
+    end(finish) {
+        const address = this.handle();
+        for (const owned of this.#owned)
+            owned.close();
+        this.#address = 0;
+        this.connection.sessions.delete(this);
+        try {
+            return finish(address);
+        } finally {
+            if (this.writes)
+                this.connection.writer.give();
+        }
+    }
+
+    abort() {
+        if (this.isOpen)
+            this.end(c.txn_abort);
+    }
+}
+
+// What the program's objects hold of a transaction: while one of them lives, it is not collected.
+class Access {
+    constructor(database, session) {
+        this.database = database;
+        this.session = session;
+        this.writes = session.writes;
+        this.fields = new Fields(this);
+    }
+
+    handle() {
+        return this.session.handle();
+    }
+
+    own(address, free) {
+        return this.session.own(address, free);
+    }
+
+    // Makes a call that takes a name and answers a number.
+    named(call, name, ...parameters) {
+        return scope((memory) => {
+            const text = memory.name(name), number = memory.word();
+            check(call(this.handle(), text, ...parameters, number.address));
+            return number.read('u32');
+        });
+    }
+}
+
+const forgottenTransactions = new FinalizationRegistry((session) => session.abort());
+const forgottenDatabases = new FinalizationRegistry(async (connection) => {
+    connection.abortAll();
+    await Promise.allSettled(connection.pending);
+    connection.closeUnasked();
+});
+process.on('exit', () => {
+    for (const connection of Connection.open) {
+        connection.abortAll(); // The exit waits for the pool, where a call may wait for a writer.
+        if (connection.inPool === 0) {
+            connection.pending.clear();
+            connection.closeUnasked();
+        }
+    }
+});
+
+// The result of a function that must be done when it returns.
+function synchronous(result, instead) {
+    if (isPromise(result)) {
+        result.catch(() => {}); // It will find its transaction ended, which is told here.
+        throw new TypeError(`the function is asynchronous: ${instead}`);
+    }
+    return result;
+}
+
+class Transaction {
+    #access;
+    #session;
+
+    constructor(access) {
+        this.#access = access;
+        this.#session = access.session;
+    }
+
+    get isOpen() {
+        return this.#session.isOpen;
+    }
+
+    get id() {
+        return c.txn_id(this.#session.handle());
+    }
+
+    commit() {
+        this.#session.end((address) => check(c.txn_commit(address)));
+    }
+
+    async commitAsync() {
+        const {connection} = this.#session;
+        return this.#session.end(
+            (address) => connection.track(connection.offload(null, c.txn_commit, address)));
+    }
+
+    abort() {
+        this.#session.abort();
+    }
+
+    savepoint(work) {
+        check(c.savepoint(this.#session.handle()));
+        let result;
+        try {
+            result = synchronous(work(this), 'a savepoint cannot wait for it');
+        } catch (error) {
+            if (this.isOpen)
+                check(c.savepoint_rollback(this.#session.handle()));
+            this.#access.fields.forget();
+            throw error;
+        }
+        if (this.isOpen)
+            check(c.savepoint_release(this.#session.handle()));
+        return result;
+    }
+
+    collection(name, options = {}) {
+        const flags = known(options, ['create']).create ? K.COLL_CREATE : 0;
+        return new Collection(this.#access, this.#access.named(c.coll_open, name, flags));
+    }
+
+    collections() {
+        return scope((memory) => {
+            const name = memory.block(K.COLLECTION_NAME_MAX + 1), last = memory.word(), names = [];
+            while (found(c.coll_next(this.#session.handle(), last.read('u32'), name.address,
+                name.size, last.address)))
+                names.push(textAt(name.address));
+            return names;
+        });
+    }
+
+    defineFields(types) {
+        for (const [name, type] of Object.entries(types))
+            this.#access.fields.define(name, typeNamed(type));
+    }
+
+    container(name, options = {}) {
+        const {create} = known(options, ['create', ...SHAPE]);
+        const number = this.#access.named(create ? c.container_define : c.container_find, name);
+        return new Container(this.#access, number, options);
+    }
+
+    index(name, options = {}) {
+        const number = this.#access.named(c.index_find, name);
+        return new Index(this.#access, number, known(options, SHAPE));
+    }
+
+    flushRecords() {
+        check(c.records_flush(this.#session.handle()));
+    }
+}
+
+function openNative(memory, path, options) {
+    known(options,
+        [...Object.keys(OPEN_FLAGS), ...Object.keys(OPEN_NUMBERS), 'durability', 'rflDir']);
+    const values = {flags: 0, durability: durabilityOf(options.durability)};
+    for (const [name, flag] of Object.entries(OPEN_FLAGS))
+        values.flags |= options[name] ? flag : 0;
+    for (const [name, member] of Object.entries(OPEN_NUMBERS))
+        values[member] = integer(options[name] ?? 0, name);
+    if (options.rflDir !== undefined)
+        values.rfl_dir = memory.name(options.rflDir, 'a path');
+    const db = memory.word();
+    check(c.open(memory.name(path, 'a path'), memory.sized('kiln_options', values).address,
+        db.address));
+    return db.read('ptr');
+}
+
+class Database {
+    #connection;
+
+    constructor(path, options = {}) {
+        this.#connection = new Connection(scope((memory) => openNative(memory, path, options)));
+        forgottenDatabases.register(this, this.#connection);
+    }
+
+    close() {
+        this.#connection.close();
+    }
+
+    async closeAsync() {
+        const connection = this.#connection;
+        while (connection.pending.size !== 0)
+            await Promise.allSettled(connection.pending);
+        connection.close();
+    }
+
+    // A transaction that no scope ends is left to the garbage collector at the latest.
+    #adopt(address, writes, scoped) {
+        const access = new Access(this, new Session(this.#connection, address, writes));
+        if (!scoped)
+            forgottenTransactions.register(access, access.session);
+        return new Transaction(access);
+    }
+
+    #begin(kind, durability, scoped) {
+        const {writer} = this.#connection, writes = kind === K.WRITE;
+        const address = scope((memory) => {
+            const db = this.#connection.handle(), txn = memory.word();
+            if (writes && writer.free === 0)
+                throw new KilnError(K.STATE, 'another write transaction is open: use writeAsync');
+            const options =
+                memory.sized('kiln_txn_options', {kind, durability, timeout_ms: FOREVER});
+            check(c.txn_begin_with(db, options.address, txn.address));
+            return txn.read('ptr');
+        });
+        if (writes)
+            writer.take();
+        return this.#adopt(address, writes, scoped);
+    }
+
+    // Rule 3.  The lock is tried here first, which spares most writers the way through the pool.
+    async #beginWriteAsync(durability) {
+        const connection = this.#connection, memory = new Memory(64), txn = memory.word();
+        const options = memory.sized('kiln_txn_options', {kind: K.WRITE, durability});
+        await connection.writer.take();
+        try {
+            const parameters = [connection.handle(), options.address, txn.address];
+            const status = c.txn_begin_with(...parameters);
+            options.set({timeout_ms: FOREVER});
+            if (status === K.TIMEOUT)
+                await connection.offload(memory, c.txn_begin_with, ...parameters);
+            else
+                check(status);
+        } catch (error) {
+            connection.writer.give();
+            throw error;
+        }
+        return this.#adopt(txn.read('ptr'), true, true);
+    }
+
+    static #durability(options) {
+        return durabilityOf(known(options, ['durability']).durability);
+    }
+
+    beginRead() {
+        return this.#begin(K.READ, 0, false);
+    }
+
+    beginWrite(options = {}) {
+        return this.#begin(K.WRITE, Database.#durability(options), false);
+    }
+
+    read(work) {
+        const txn = this.#begin(K.READ, 0, true);
+        try {
+            return synchronous(work(txn), 'use readAsync');
+        } finally {
+            txn.abort();
+        }
+    }
+
+    async readAsync(work) {
+        const txn = this.#begin(K.READ, 0, true);
+        try {
+            return await work(txn);
+        } finally {
+            txn.abort();
+        }
+    }
+
+    write(work, options = {}) {
+        const txn = this.#begin(K.WRITE, Database.#durability(options), true);
+        try {
+            const result = synchronous(work(txn), 'use writeAsync');
+            if (txn.isOpen)
+                txn.commit();
+            else
+                this.#connection.handle(); // A close has aborted it, which must not pass for done.
+            return result;
+        } finally {
+            txn.abort();
+        }
+    }
+
+    writeAsync(work, options = {}) {
+        const run = async () => {
+            const txn = await this.#beginWriteAsync(Database.#durability(options));
+            try {
+                const result = await work(txn);
+                if (txn.isOpen)
+                    await txn.commitAsync();
+                return result;
+            } finally {
+                txn.abort();
+            }
+        };
+        return this.#connection.track(run());
+    }
+
+    checkpoint() {
+        return this.#connection.offloadLong(null, c.checkpoint);
+    }
+
+    compact() {
+        return this.#connection.offloadLong(null, c.compact, 0, 0);
+    }
+
+    async indexReady(name) {
+        const number = this.read((txn) => Index.numberOf(txn.index(name)));
+        const connection = this.#connection;
+        for (;;) {
+            try {
+                return await connection.offloadLong(null, c.index_wait, number, WAIT_MS, 0, 0);
+            } catch (error) {
+                if (error.status !== K.TIMEOUT)
+                    throw error;
+            }
+        }
+    }
+
+    async backup(path, options = {}) {
+        const {since, compression = 0, threads = 0, bytesPerSecond = 0} =
+            known(options, ['since', 'compression', 'threads', 'bytesPerSecond']);
+        const memory = new Memory(), info = memory.sized('kiln_backup_info');
+        const native = memory.sized('kiln_backup_options', {
+            descriptor: -1, path: memory.name(path, 'a path'),
+            compression: integer(compression, 'compression'), threads: integer(threads, 'threads'),
+            bytes_per_second: integer(bytesPerSecond, 'bytesPerSecond'),
+        });
+        if (since !== undefined) {
+            const earlier = memory.sized('kiln_backup_info');
+            check(c.backup_info_read(memory.name(since, 'a path'), earlier.address));
+            native.set({since: earlier.address});
+        }
+        await this.#connection.offloadLong(memory, c.backup, native.address, info.address);
+        return info.numbers();
+    }
+
+    refresh() {
+        check(c.refresh(this.#connection.handle()));
+    }
+
+    stat() {
+        return scope((memory) => {
+            const stat = memory.sized('kiln_stat');
+            check(c.stat_get(this.#connection.handle(), stat.address));
+            return stat.numbers();
+        });
+    }
+}
+
+if (Symbol.dispose) {
+    Transaction.prototype[Symbol.dispose] = Transaction.prototype.abort;
+    Database.prototype[Symbol.dispose] = Database.prototype.close;
+}
+
+const open = (path, options) => new Database(path, options);
+const openMemory = (options = {}) => new Database('memory', {...options, memory: true});
+const version = c.version();
+
+module.exports = {open, openMemory, version, KeyFormat, KilnError};

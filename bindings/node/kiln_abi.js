@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the binding knows of kiln.h, as plain data.  tests/bindings/test_node_abi.sh has a compiler
+// compare every line of it with the headers.
+//
+// Types: u32, i32, u64 (also size_t), i64, f64, ptr (an address), str (a C string), fn (a
+// callback), slice (a kiln_slice by value), void.  Pointers have 64 bits, little-endian.
+'use strict';
+
+const words = (text) => text.trim().split(/\s+/);
+
+const SONAME = 'libkiln.so.0';
+
+// Without their KILN_ prefix.
+const constants = {
+    OK: 0, NOTFOUND: 1, EXISTS: 2, INVALID: 3, TIMEOUT: 12, TOOBIG: 13, STATE: 14, TRUNCATED: 18,
+    CONSTRAINT: 19, CONFLICT: 21,
+    FULL: 1, OS: 2, LAZY: 3,
+    CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192,
+    READ: 0, WRITE: 1, COLL_CREATE: 1, PUT_REPLACE: 0, PUT_INSERT: 1, ENTRIES_KEYS: 1,
+    TEXT: 1, INT: 2, DOUBLE: 3, BOOL: 4, BYTES: 5, DATETIME: 6, GROUP: 7,
+    DESCENDING: 1, REQUIRED: 2, UNIQUE: 1, BACKGROUND: 2, LOW_EXCLUSIVE: 1, HIGH_EXCLUSIVE: 2,
+    SEEK_BEFORE: 0, SEEK_BEHIND: 1, LAST: 0xffffffff, EVERY: 0xfffffffe,
+    EDIT_SET: 1, EDIT_REMOVE: 2, EDIT_INSERT: 3, EDIT_APPEND: 4, EDIT_INCREMENT: 5,
+    KEY_MAX: 1024, NAME_MAX: 255, COLLECTION_NAME_MAX: 255, RECORD_DEPTH_MAX: 32,
+    INDEX_POSITION_MAX: 1040,
+};
+
+// A type holds for the members that follow it.  A struct that begins with `size` may be longer in
+// the header: kiln takes the shorter one for that of an earlier version.
+const declarations = {
+    kiln_error: 'i32 status os_errno ptr file i32 line ptr text',
+    kiln_slice: 'ptr data u64 size',
+    kiln_options: `u64 size u32 flags page_bytes u64 cache_bytes u32 durability lazy_ms ptr rfl_dir
+        u32 rfl_segment_bytes u64 rfl_bytes_max dirty_bytes_max u32 checkpoint_ms io_depth
+        txn_timeout_ms ptr log log_context u32 log_level ptr progress progress_context archive
+        archive_context u64 recovery_ms memory_bytes_max u32 wait_ms slow_txn_ms
+        u64 reader_age_ms space_low_bytes ptr event event_context`,
+    kiln_txn_options: 'u64 size u32 kind durability timeout_ms',
+    kiln_entries: `u64 size u32 flags ptr bytes u64 bytes_capacity ptr offsets
+        u64 capacity count bytes_needed`,
+    kiln_key: 'u64 size u8 data[1024]',
+    kiln_item: `u32 field type depth i64 integer f64 real ptr data.data u64 data.size reserved[2]`,
+    kiln_step: 'u32 field nth',
+    kiln_edit: 'u32 kind path_count ptr path items u64 item_count ptr record u64 reserved[2]',
+    kiln_index_part: 'u32 field ptr path u32 path_count flags u64 reserved[3]',
+    kiln_index_options: 'u64 size ptr name u32 container ptr parts u32 part_count flags',
+    kiln_index_range: `u64 size ptr equal low high u32 equal_count low_count high_count flags
+        ptr prefix.data u64 prefix.size`,
+    kiln_field_info: 'u64 size u32 field type u8 name[256]',
+    kiln_index_info: `u64 size u32 index coll u8 name[256] u32 container flags part_count state
+        u8 parts[768] paths[2048] u64 records_done records_total u32 failure reserved
+        u8 reason[256]`,
+    kiln_backup_options: `u64 size u32 flags i32 descriptor ptr path write progress context since
+        u32 compression threads u64 bytes_per_second`,
+    kiln_backup_info: `u64 size u32 flags page_bytes u8 identity[16] u64 file_number txn_id
+        since_txn_id checkpoint_ns begun_ns database_bytes used_bytes saved_bytes stream_bytes`,
+    kiln_stat: `u64 size u32 page_bytes u64 file_bytes file_pages_free cache_limit_bytes
+        cache_used_bytes cache_process_bytes cache_dirty_bytes cache_misses cache_evictions
+        checkpoints checkpoint_bytes checkpoint_ns checkpoint_last_bytes checkpoint_last_ns
+        checkpoint_last_total_ns u32 checkpoint_state u64 checkpoint_left_bytes throttle_ns
+        io_reads io_read_bytes io_writes io_write_bytes io_busy_ns io_out_of_order io_waits
+        io_wait_ns io_wait_max_ns u32 io_pending io_pending_max u64 io_depth[16] rfl_appends
+        rfl_bytes rfl_flushes rfl_flush_bytes rfl_syncs rfl_sync_ns rfl_disk_bytes
+        rfl_since_checkpoint_bytes commits aborts txn_id readers oldest_reader_txn_id
+        pages_pending in_place_changes in_place_returns recovered_txns recovered_ops recovery_ns
+        heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
+        checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all`,
+};
+
+// The result, then the parameters; names are without their kiln_ prefix.
+const prototypes = {
+    version: 'str', status_name: 'str u32', status_text: 'str u32', error_last: 'ptr',
+    db_error: 'ptr ptr',
+    open: 'u32 ptr ptr ptr', close: 'u32 ptr', checkpoint: 'u32 ptr', refresh: 'u32 ptr',
+    compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',
+    backup_info_read: 'u32 ptr ptr', index_wait: 'u32 ptr u32 u32 ptr ptr',
+    txn_begin_with: 'u32 ptr ptr ptr', txn_commit: 'u32 ptr', txn_abort: 'void ptr',
+    txn_id: 'u64 ptr',
+    savepoint: 'u32 ptr', savepoint_release: 'u32 ptr', savepoint_rollback: 'u32 ptr',
+    coll_open: 'u32 ptr ptr u32 ptr', coll_drop: 'u32 ptr u32', coll_clear: 'u32 ptr u32',
+    coll_next: 'u32 ptr u32 ptr u64 ptr', coll_count: 'u32 ptr u32 ptr',
+    get: 'u32 ptr u32 ptr u64 ptr', put: 'u32 ptr u32 ptr u64 ptr u64 u32',
+    delete: 'u32 ptr u32 ptr u64', put_many: 'u32 ptr u32 ptr ptr u64 u32 ptr',
+    get_many: 'u32 ptr u32 ptr u64 fn ptr', delete_many: 'u32 ptr u32 ptr u64 ptr',
+    value_size: 'u32 ptr u32 ptr u64 ptr', value_read: 'u32 ptr u32 ptr u64 u64 ptr u64 ptr',
+    compare_swap: 'u32 ptr u32 ptr u64 ptr ptr', counter_add: 'u32 ptr u32 ptr u64 i64 ptr',
+    delete_range: 'u32 ptr u32 ptr ptr ptr', range_count: 'u32 ptr u32 ptr ptr ptr',
+    cursor_open: 'u32 ptr u32 u32 ptr', cursor_close: 'void ptr',
+    cursor_bounds: 'u32 ptr slice slice',
+    cursor_next_many: 'u32 ptr ptr', cursor_prev_many: 'u32 ptr ptr',
+    key_int: 'u32 ptr i64 u32', key_uint: 'u32 ptr u64 u32', key_double: 'u32 ptr f64 u32',
+    key_bool: 'u32 ptr u8 u32', key_datetime: 'u32 ptr i64 u32',
+    key_text: 'u32 ptr ptr u64 u32', key_bytes: 'u32 ptr ptr u64 u32',
+    key_read_int: 'u32 ptr u32 ptr', key_read_uint: 'u32 ptr u32 ptr',
+    key_read_double: 'u32 ptr u32 ptr', key_read_bool: 'u32 ptr u32 ptr',
+    key_read_datetime: 'u32 ptr u32 ptr',
+    key_read_text: 'u32 ptr u32 ptr u64 ptr', key_read_bytes: 'u32 ptr u32 ptr u64 ptr',
+    field_define: 'u32 ptr ptr u32 ptr', field_find: 'u32 ptr ptr ptr ptr',
+    field_describe: 'u32 ptr u32 ptr',
+    container_define: 'u32 ptr ptr ptr', container_find: 'u32 ptr ptr ptr',
+    container_drop: 'u32 ptr u32', container_count: 'u32 ptr u32 ptr',
+    container_keep_versions: 'u32 ptr u32 u64',
+    record_new: 'u32 ptr', record_free: 'void ptr', record_clear: 'void ptr',
+    record_append: 'u32 ptr ptr u64', record_items: 'u32 ptr ptr u64 ptr',
+    record_version: 'u64 ptr', record_add: 'u32 ptr u32 ptr ptr',
+    record_get: 'u32 ptr u32 u64 ptr', record_update_if: 'u32 ptr u32 u64 ptr ptr',
+    record_upsert: 'u32 ptr u32 u64 ptr ptr', record_delete_if: 'u32 ptr u32 u64 u64',
+    record_patch: 'u32 ptr u32 u64 ptr u64 ptr', record_prefetch: 'u32 ptr u32 ptr u64',
+    records_flush: 'u32 ptr',
+    record_cursor_open: 'u32 ptr u32 u64 ptr', record_cursor_seek: 'u32 ptr u64 u32',
+    record_cursor_next: 'u32 ptr ptr ptr', record_cursor_prev: 'u32 ptr ptr ptr',
+    record_cursor_close: 'void ptr',
+    index_define: 'u32 ptr ptr ptr', index_find: 'u32 ptr ptr ptr', index_drop: 'u32 ptr u32',
+    index_describe: 'u32 ptr u32 ptr', index_range_count: 'u32 ptr u32 ptr ptr',
+    index_cursor_open_range: 'u32 ptr u32 ptr ptr', index_cursor_close: 'void ptr',
+    index_cursor_next: 'u32 ptr ptr ptr ptr u32', index_cursor_prev: 'u32 ptr ptr ptr ptr u32',
+    index_cursor_position: 'u32 ptr ptr u64 ptr', index_cursor_resume: 'u32 ptr ptr u64',
+};
+
+const WIDTHS = {u8: 1, u32: 4, i32: 4, u64: 8, i64: 8, f64: 8, ptr: 8};
+
+// Places the members as a C compiler does: {bytes, members: {name: {type, offset, bytes, array}}}.
+function layOut(declaration) {
+    const members = {};
+    let type, offset = 0, alignment = 1;
+    for (const word of words(declaration)) {
+        if (word in WIDTHS) {
+            type = word;
+            continue;
+        }
+        const [name, count] = word.split(/[[\]]/);
+        const width = WIDTHS[type];
+        offset = Math.ceil(offset / width) * width;
+        members[name] = {type, offset, bytes: width * (count ?? 1), array: count !== undefined};
+        offset += members[name].bytes;
+        alignment = Math.max(alignment, width);
+    }
+    return {bytes: Math.ceil(offset / alignment) * alignment, members};
+}
+
+const mapValues = (object, map) =>
+    Object.fromEntries(Object.entries(object).map(([name, value]) => [name, map(value, name)]));
+
+module.exports = {
+    SONAME, constants, mapValues,
+    structs: mapValues(declarations, layOut), functions: mapValues(prototypes, words),
+};

@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: Apache-2.0
+// Collections: ordered maps of byte strings.
+'use strict';
+
+const {c, K, scope, copyOf, check, unless, found, integer, known} = require('./kiln_native.js');
+
+const BOUNDS = ['start', 'end', 'prefix'];
+const BATCH_FIRST = 16, BATCH_MAX = 1024, BATCH_BYTES = 1 << 17;
+
+// The least byte string above all that begin with a prefix, if there is one.
+function prefixEnd(prefix) {
+    const last = prefix.findLastIndex((byte) => byte !== 0xff);
+    if (last < 0)
+        return undefined;
+    const end = Buffer.from(prefix.subarray(0, last + 1));
+    end[last]++;
+    return end;
+}
+
+// The two slices of the keys that meet all conditions of a range.
+function boundsOf(memory, {start, end, prefix}) {
+    const bytes = (value) => {
+        const block = value == null ? undefined : memory.bytes(value, 'a bound');
+        return block?.copy(0, block.size);
+    };
+    let low = bytes(start), high = bytes(end);
+    if (prefix != null) {
+        const first = bytes(prefix), behind = prefixEnd(first);
+        if (!low || low.compare(first) < 0)
+            low = first;
+        if (!high || (behind && high.compare(behind) > 0))
+            high = behind;
+    }
+    if (low && high && low.compare(high) > 0)
+        high = low;
+    return [memory.sliceIf(low), memory.sliceIf(high)];
+}
+
+// A string would be taken for the list of its characters, a Buffer for that of its bytes.
+function listOf(values, what) {
+    if (typeof values === 'string' || ArrayBuffer.isView(values))
+        throw new TypeError(`${what} must be an array or another iterable`);
+    return [...values];
+}
+
+class Collection {
+    #session;
+    #number;
+
+    constructor(session, number) {
+        this.#session = session;
+        this.#number = number;
+    }
+
+    // Arguments are evaluated first, so the transaction is looked at after the program's getters.
+    #call(call, ...parameters) {
+        return call(this.#session.handle(), this.#number, ...parameters);
+    }
+
+    #ask(memory, call, ...parameters) {
+        const answer = memory.word();
+        check(this.#call(call, ...parameters, answer.address));
+        return answer;
+    }
+
+    get(key) {
+        return scope((memory) => {
+            const {address, size} = memory.bytes(key, 'a key');
+            const lent = memory.block(16);
+            const status = this.#call(c.get, address, size, lent.address);
+            if (status !== K.TOOBIG)
+                return found(status) ? copyOf(lent.read('ptr'), lent.read('u64', 8)) : undefined;
+            const value = memory.block(this.#ask(memory, c.value_size, address, size).read('u64'));
+            this.#ask(memory, c.value_read, address, size, 0, value.address, value.size);
+            return value.copy(0, value.size);
+        });
+    }
+
+    has(key) {
+        return scope((memory) => {
+            const {address, size} = memory.bytes(key, 'a key');
+            return found(this.#call(c.value_size, address, size, memory.word().address));
+        });
+    }
+
+    #put(key, value, flags) {
+        return scope((memory) => {
+            const k = memory.bytes(key, 'a key'), v = memory.bytes(value, 'a value');
+            return unless(K.EXISTS, this.#call(c.put, k.address, k.size, v.address, v.size, flags));
+        });
+    }
+
+    put(key, value) {
+        this.#put(key, value, K.PUT_REPLACE);
+    }
+
+    insert(key, value) {
+        return this.#put(key, value, K.PUT_INSERT);
+    }
+
+    delete(key) {
+        return scope((memory) => {
+            const {address, size} = memory.bytes(key, 'a key');
+            return found(this.#call(c.delete, address, size));
+        });
+    }
+
+    compareSwap(key, expected, desired) {
+        return scope((memory) => {
+            const {address, size} = memory.bytes(key, 'a key');
+            const from = memory.sliceIf(expected, 'a value').address;
+            const to = memory.sliceIf(desired, 'a value').address;
+            return unless(K.CONFLICT, this.#call(c.compare_swap, address, size, from, to));
+        });
+    }
+
+    counterAdd(key, delta = 1) {
+        return scope((memory) => {
+            const {address, size} = memory.bytes(key, 'a key');
+            integer(delta, 'the delta', true);
+            return this.#ask(memory, c.counter_add, address, size, delta).read('i64');
+        });
+    }
+
+    putMany(entries) {
+        const list = listOf(entries, 'the entries');
+        if (!list.every(Array.isArray))
+            throw new TypeError('an entry must be an array of key and value');
+        scope((memory) => {
+            const keys = memory.slices(list.map((entry) => entry[0]), 'a key');
+            const values = memory.slices(list.map((entry) => entry[1]), 'a value');
+            this.#ask(memory, c.put_many, keys.address, values.address, list.length, K.PUT_REPLACE);
+        });
+    }
+
+    getMany(keys) {
+        const list = listOf(keys, 'the keys');
+        const values = list.map(() => undefined);
+        const each = (_, index, {data, size}) => {
+            if (data !== 0)
+                values[index] = copyOf(data, size);
+            return 0;
+        };
+        const lent = scope((memory) => unless(K.TOOBIG,
+            this.#call(c.get_many, memory.slices(list, 'a key').address, list.length, each, 0)));
+        return lent ? values : list.map((key) => this.get(key));
+    }
+
+    deleteMany(keys) {
+        const list = listOf(keys, 'the keys');
+        return scope((memory) => {
+            const {address} = memory.slices(list, 'a key');
+            return this.#ask(memory, c.delete_many, address, list.length).read('u64');
+        });
+    }
+
+    #overRange(call, range) {
+        return scope((memory) => {
+            const [low, high] = boundsOf(memory, known(range, BOUNDS));
+            return this.#ask(memory, call, low.address, high.address).read('u64');
+        });
+    }
+
+    deleteRange(range) {
+        return this.#overRange(c.delete_range, range);
+    }
+
+    count(range) {
+        return range === undefined ? scope((memory) => this.#ask(memory, c.coll_count).read('u64'))
+            : this.#overRange(c.range_count, range);
+    }
+
+    clear() {
+        check(this.#call(c.coll_clear));
+    }
+
+    drop() {
+        check(this.#call(c.coll_drop));
+    }
+
+    // Up to `wanted` entries, which share one Buffer; none at the end.
+    #batch(cursor, move, wanted, keysOnly) {
+        return scope((memory) => {
+            const offsets = memory.block(8 * (2 * wanted + 1));
+            const entries = memory.sized('kiln_entries', {
+                flags: keysOnly ? K.ENTRIES_KEYS : 0, offsets: offsets.address, capacity: wanted,
+            });
+            let bytes, status = K.TRUNCATED;
+            for (let size = BATCH_BYTES; status === K.TRUNCATED;) {
+                bytes = memory.block(size);
+                entries.set({bytes: bytes.address, bytes_capacity: size});
+                status = move(cursor, entries.address);
+                size = entries.get('bytes_needed');
+            }
+            if (!found(status))
+                return [];
+            const count = entries.get('count'), at = (i) => offsets.read('u64', 8 * i);
+            const all = bytes.copy(0, at(2 * count)), batch = [];
+            for (let i = 0; i < 2 * count; i += 2) {
+                const key = all.subarray(at(i), at(i + 1));
+                batch.push(keysOnly ? key : [key, all.subarray(at(i + 1), at(i + 2))]);
+            }
+            return batch;
+        });
+    }
+
+    // A writer takes one entry at a time, so that its loop sees its own changes.
+    *#walk(range, keysOnly) {
+        const session = this.#session;
+        const move = range.reverse ? c.cursor_prev_many : c.cursor_next_many;
+        let left = range.limit === undefined ? Infinity : Number(integer(range.limit, 'the limit'));
+        const cursor = session.own(
+            scope((memory) => this.#ask(memory, c.cursor_open, 0).read('ptr')), c.cursor_close);
+        try {
+            scope((memory) => {
+                const [low, high] = boundsOf(memory, range).map(
+                    (bound) => ({data: bound.get('data'), size: bound.get('size')}));
+                check(c.cursor_bounds(cursor.handle(), low, high));
+            });
+            for (let most = BATCH_FIRST; left > 0; most = Math.min(4 * most, BATCH_MAX)) {
+                const wanted = session.writes ? 1 : Math.min(most, left);
+                const batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
+                if (batch.length === 0)
+                    return;
+                left -= batch.length;
+                for (const entry of batch) {
+                    session.handle();
+                    yield entry;
+                }
+            }
+        } finally {
+            cursor.close();
+        }
+    }
+
+    entries(range = {}) {
+        return this.#walk(known(range, [...BOUNDS, 'reverse', 'limit']), false);
+    }
+
+    keys(range = {}) {
+        return this.#walk(known(range, [...BOUNDS, 'reverse', 'limit']), true);
+    }
+
+    [Symbol.iterator]() {
+        return this.entries();
+    }
+}
+
+module.exports = {Collection, listOf};

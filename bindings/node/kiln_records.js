@@ -1,0 +1,497 @@
+// SPDX-License-Identifier: Apache-2.0
+// Records as objects, their containers, patches and indexes.
+'use strict';
+
+const {structs} = require('./kiln_abi.js');
+const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, integer, known} =
+    require('./kiln_native.js');
+const {listOf} = require('./kiln_collections.js');
+const {typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
+
+const ITEMS_FIRST = 32;
+const EDITS = new Map([
+    ['set', K.EDIT_SET], ['remove', K.EDIT_REMOVE], ['insert', K.EDIT_INSERT],
+    ['append', K.EDIT_APPEND], ['increment', K.EDIT_INCREMENT],
+]);
+const CONDITIONS = ['equal', 'gt', 'gte', 'lt', 'lte', 'prefix'];
+
+const arrayOf = (value) => Array.isArray(value) ? value : [value];
+const limitOf = (limit) => limit === undefined ? Infinity : Number(integer(limit, 'the limit'));
+
+// The dictionary as one transaction sees it, and the conversions that need it.
+class Fields {
+    #session;
+    #byName = new Map();
+    #byNumber = new Map();
+    #record;
+
+    constructor(session) {
+        this.#session = session;
+    }
+
+    // After a rollback, which may have taken definitions back.
+    forget() {
+        this.#byName.clear();
+        this.#byNumber.clear();
+    }
+
+    #remember(field) {
+        this.#byName.set(field.name, field);
+        this.#byNumber.set(field.number, field);
+        return field;
+    }
+
+    find(name) {
+        return this.#byName.get(name) ?? scope((memory) => {
+            const text = memory.name(name), number = memory.word(), type = memory.word();
+            return found(c.field_find(this.#session.handle(), text, number.address, type.address))
+                ? this.#remember({name, number: number.read('u32'), type: type.read('u32')})
+                : undefined;
+        });
+    }
+
+    define(name, type) {
+        const number = this.#session.named(c.field_define, name, type);
+        return this.#remember({name, type, number});
+    }
+
+    // The field of this name; one that is not there is defined, if a type is given.
+    need(name, type) {
+        const field = this.find(name) ?? (type && this.define(name, type));
+        if (!field)
+            throw new KilnError(K.NOTFOUND, `there is no field ${name}`);
+        return field;
+    }
+
+    numbered(number) {
+        return this.#byNumber.get(number) ?? scope((memory) => {
+            const info = memory.sized('kiln_field_info');
+            check(c.field_describe(this.#session.handle(), number, info.address));
+            const name = textAt(info.addressOf('name'));
+            return this.#remember({name, number, type: info.get('type')});
+        });
+    }
+
+    // The transaction's one kiln_record.  No code of the program runs while it is in use.
+    record() {
+        this.#session.handle();
+        this.#record ??= scope((memory) => {
+            const made = memory.word();
+            check(c.record_new(made.address));
+            return this.#session.own(made.read('ptr'), c.record_free);
+        });
+        return this.#record.handle();
+    }
+
+    // Appends the items of one property to a list.
+    flattenField(memory, name, values, depth, items) {
+        for (const value of values == null ? [] : arrayOf(values)) {
+            const what = `field ${name}`, field = this.need(name, typeOf(value, what));
+            const item = itemOf(memory, field.type, value, what);
+            item.field = field.number;
+            item.depth = depth;
+            items.push(item);
+            if (field.type === K.GROUP)
+                this.flatten(memory, value, depth + 1, items);
+        }
+        return items;
+    }
+
+    flatten(memory, object, depth = 0, items = []) {
+        if (typeOf(object, 'a record') !== K.GROUP)
+            throw new TypeError('a record must be an object');
+        if (depth > K.RECORD_DEPTH_MAX)
+            throw new KilnError(K.TOOBIG, `groups nest more than ${K.RECORD_DEPTH_MAX} deep`);
+        for (const [name, values] of Object.entries(object))
+            this.flattenField(memory, name, values, depth, items);
+        return items;
+    }
+
+    // Fills the record, and returns it.
+    encode(memory, object) {
+        const items = this.flatten(memory, object), record = this.record();
+        c.record_clear(record);
+        check(c.record_append(record, itemArray(memory, items), items.length));
+        return record;
+    }
+
+    // What the record holds, as an object.
+    decode(memory, {arrays, microseconds}) {
+        const record = this.record(), count = memory.word(ITEMS_FIRST);
+        let items, capacity;
+        do {
+            capacity = count.read('u64');
+            items = memory.block(capacity * structs.kiln_item.bytes, structs.kiln_item);
+        } while (!unless(K.TRUNCATED,
+            c.record_items(record, items.address, capacity, count.address)));
+
+        const groups = [{}];
+        for (let i = 0, end = count.read('u64'); i < end; i++) {
+            const {name, type} = this.numbered(items.get('field', i));
+            const depth = items.get('depth', i), group = groups[depth];
+            const value = valueOf(items, i, microseconds);
+            if (type === K.GROUP)
+                groups[depth + 1] = value;
+            if (!Object.hasOwn(group, name))
+                addProperty(group, name, arrays.has(name) ? [value] : value);
+            else if (Array.isArray(group[name]))
+                group[name].push(value);
+            else
+                group[name] = [group[name], value];
+        }
+        return groups[0];
+    }
+}
+
+// An assignment to __proto__ would change the prototype.
+function addProperty(object, name, value) {
+    if (name in object)
+        Object.defineProperty(object, name,
+            {value, writable: true, enumerable: true, configurable: true});
+    else
+        object[name] = value;
+}
+
+// ['order', 2, 'price'] as [{name: 'order', nth: 2}, {name: 'price'}].
+function stepsOf(path) {
+    const steps = [];
+    for (const part of arrayOf(path)) {
+        const last = steps.at(-1);
+        if (typeof part === 'string')
+            steps.push({name: part});
+        else if (last && !('nth' in last) && Number.isInteger(part) && part >= -1 && part < K.EVERY)
+            last.nth = part === -1 ? K.LAST : part;
+        else
+            throw new TypeError('a path has names, each followed by at most one occurrence');
+    }
+    return steps;
+}
+
+// The members of a kiln_edit; nothing for the removal of what no record can have.
+function editOf(memory, fields, edit) {
+    const [verb, ...more] = Object.keys(known(edit, [...EDITS.keys(), 'value']))
+        .filter((name) => EDITS.has(name));
+    if (!verb || more.length !== 0)
+        throw new TypeError(`an edit has one of ${[...EDITS.keys()].join(', ')}`);
+    const steps = stepsOf(edit[verb]), last = steps.at(-1), {value} = edit;
+    if (!last && verb !== 'append')
+        throw new TypeError('the path is empty');
+    if (value === undefined && verb !== 'remove')
+        throw new TypeError(`${verb} needs a value`);
+
+    let kind = EDITS.get(verb), items = [];
+    if (verb === 'set')
+        fields.flattenField(memory, last.name, value, 0, items);
+    else if (verb === 'increment')
+        items = [itemOf(memory, fields.need(last.name, K.INT).type, value, `field ${last.name}`)];
+    else if (verb !== 'remove')
+        items = fields.flatten(memory, value);
+    if (verb === 'set' && items.length === 0)
+        kind = K.EDIT_REMOVE;
+    if (kind === K.EDIT_SET || kind === K.EDIT_REMOVE)
+        last.nth ??= K.EVERY;
+    if (kind === K.EDIT_REMOVE && last.nth === K.EVERY && !fields.find(last.name))
+        return undefined;
+
+    const makesGroups = kind !== K.EDIT_REMOVE && kind !== K.EDIT_INSERT;
+    const path = memory.array('kiln_step', steps.length);
+    steps.forEach(({name, nth = 0}, i) =>
+        path.set({field: fields.need(name, makesGroups && K.GROUP).number, nth}, i));
+    return {
+        kind, path: path.address, path_count: steps.length,
+        items: items.length === 0 ? 0 : itemArray(memory, items), item_count: items.length,
+    };
+}
+
+// How records are turned into objects.
+const shapeOf = ({arrays = [], microseconds = false}) =>
+    ({arrays: new Set(listOf(arrays, 'arrays')), microseconds});
+
+class Container {
+    #session;
+    #fields;
+    #number;
+    #shape;
+
+    constructor(session, number, options) {
+        this.#session = session;
+        this.#fields = session.fields;
+        this.#number = number;
+        this.#shape = shapeOf(options);
+    }
+
+    #call(call, ...parameters) {
+        return call(this.#session.handle(), this.#number, ...parameters);
+    }
+
+    // The last parameter of these calls is a number that goes in and comes out.
+    #ask(memory, initial, call, ...parameters) {
+        const word = memory.word(initial);
+        check(this.#call(call, ...parameters, word.address));
+        return word.read('u64');
+    }
+
+    add(object, id = 0) {
+        integer(id, 'an id');
+        return scope((memory) =>
+            this.#ask(memory, id, c.record_add, this.#fields.encode(memory, object)));
+    }
+
+    addMany(objects) {
+        return listOf(objects, 'the records').map((object) => this.add(object));
+    }
+
+    get(id) {
+        return found(this.#call(c.record_get, integer(id, 'an id'), this.#fields.record()))
+            ? scope((memory) => this.#fields.decode(memory, this.#shape)) : undefined;
+    }
+
+    getVersioned(id) {
+        const record = this.get(id);
+        return record && {record, version: c.record_version(this.#fields.record())};
+    }
+
+    getMany(ids) {
+        const list = listOf(ids, 'the ids');
+        scope((memory) => {
+            const array = memory.block(8 * list.length);
+            list.forEach((id, i) => array.write('u64', integer(id, 'an id'), 8 * i));
+            check(this.#call(c.record_prefetch, array.address, list.length));
+        });
+        return list.map((id) => this.get(id));
+    }
+
+    update(id, object, version = 0) {
+        return scope((memory) => this.#ask(memory, integer(version, 'a version'),
+            c.record_update_if, integer(id, 'an id'), this.#fields.encode(memory, object)));
+    }
+
+    upsert(id, object) {
+        return scope((memory) => this.#ask(memory, 0, c.record_upsert, integer(id, 'an id'),
+            this.#fields.encode(memory, object)) !== 0);
+    }
+
+    patch(id, edits, version = 0) {
+        return scope((memory) => {
+            const list = listOf(edits, 'the edits')
+                .map((edit) => editOf(memory, this.#fields, edit)).filter(Boolean);
+            const array = memory.array('kiln_edit', list.length);
+            list.forEach((edit, i) => array.set(edit, i));
+            return this.#ask(memory, integer(version, 'a version'), c.record_patch,
+                integer(id, 'an id'), array.address, list.length);
+        });
+    }
+
+    delete(id, version = 0) {
+        return found(
+            this.#call(c.record_delete_if, integer(id, 'an id'), integer(version, 'a version')));
+    }
+
+    count() {
+        return scope((memory) => this.#ask(memory, 0, c.container_count));
+    }
+
+    keepVersions() {
+        check(this.#call(c.container_keep_versions, 0));
+    }
+
+    drop() {
+        check(this.#call(c.container_drop));
+    }
+
+    *entries(options = {}) {
+        const {from, reverse, limit} = known(options, ['from', 'reverse', 'limit']);
+        const move = reverse ? c.record_cursor_prev : c.record_cursor_next;
+        const cursor = this.#session.own(
+            scope((memory) => this.#ask(memory, 0, c.record_cursor_open, 0)),
+            c.record_cursor_close);
+        const step = (memory) => {
+            const id = memory.word();
+            return found(move(cursor.handle(), id.address, this.#fields.record())) &&
+                [id.read('u64'), this.#fields.decode(memory, this.#shape)];
+        };
+        try {
+            if (from !== undefined) {
+                check(c.record_cursor_seek(cursor.handle(), integer(from, 'an id'),
+                    reverse ? K.SEEK_BEHIND : K.SEEK_BEFORE));
+            }
+            for (let left = limitOf(limit), entry; left > 0 && (entry = scope(step)); left--)
+                yield entry;
+        } finally {
+            cursor.close();
+        }
+    }
+
+    [Symbol.iterator]() {
+        return this.entries();
+    }
+
+    #partOf(memory, given) {
+        const {field, descending, required} = typeof given === 'string' ? {field: given}
+            : known(given, ['field', 'descending', 'required']);
+        const numbers = arrayOf(field).map((name) => this.#fields.need(name).number);
+        if (numbers.length === 0)
+            throw new TypeError('the path is empty');
+        const path = memory.block(4 * numbers.length);
+        numbers.forEach((number, i) => path.write('u32', number, 4 * i));
+        return {
+            field: numbers.at(-1), path: path.address, path_count: numbers.length - 1,
+            flags: (descending ? K.DESCENDING : 0) | (required ? K.REQUIRED : 0),
+        };
+    }
+
+    defineIndex(name, parts, options = {}) {
+        const {unique, background} = known(options, ['unique', 'background']);
+        return scope((memory) => {
+            const list = listOf(parts, 'the parts'), number = memory.word();
+            const array = memory.array('kiln_index_part', list.length);
+            list.forEach((part, i) => array.set(this.#partOf(memory, part), i));
+            const {address} = memory.sized('kiln_index_options', {
+                name: memory.name(name), container: this.#number, parts: array.address,
+                part_count: list.length,
+                flags: (unique ? K.UNIQUE : 0) | (background ? K.BACKGROUND : 0),
+            });
+            check(c.index_define(this.#session.handle(), address, number.address));
+            return new Index(this.#session, number.read('u32'), this.#shape);
+        });
+    }
+}
+
+class Index {
+    #session;
+    #number;
+    #shape;
+    #parts = [];
+
+    constructor(session, number, options) {
+        this.#session = session;
+        this.#number = number;
+        this.#shape = shapeOf(options);
+        scope((memory) => {
+            const info = memory.sized('kiln_index_info');
+            check(c.index_describe(session.handle(), number, info.address));
+            const parts =
+                new Block(info, info.offset + info.layout.members.parts.offset, 0,
+                    structs.kiln_index_part);
+            for (let i = 0; i < info.get('part_count'); i++)
+                this.#parts.push(session.fields.numbered(parts.get('field', i)));
+        });
+    }
+
+    static numberOf(index) {
+        return index.#number;
+    }
+
+    // Items for the parts from number `first` on.
+    #itemsOf(memory, values, first) {
+        return (values === undefined ? [] : arrayOf(values)).map((value, i) => {
+            const part = this.#parts[first + i];
+            if (!part)
+                throw new KilnError(K.INVALID, `the index has only ${this.#parts.length} parts`);
+            return value === null ? {} : itemOf(memory, part.type, value, `field ${part.name}`);
+        });
+    }
+
+    // Makes a call that takes the range and answers a number.
+    #ask(call, {equal, gt, gte, lt, lte, prefix}) {
+        if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
+            throw new TypeError('a range has at most one bound on each side');
+        return scope((memory) => {
+            const same = this.#itemsOf(memory, equal, 0);
+            const low = this.#itemsOf(memory, gt === undefined ? gte : gt, same.length);
+            const high = this.#itemsOf(memory, lt === undefined ? lte : lt, same.length);
+            const begins = memory.sliceIf(prefix, 'a prefix'), answer = memory.word();
+            const range = memory.sized('kiln_index_range', {
+                equal: itemArray(memory, same), equal_count: same.length,
+                low: itemArray(memory, low), low_count: low.length,
+                high: itemArray(memory, high), high_count: high.length,
+                flags: (gt === undefined ? 0 : K.LOW_EXCLUSIVE) |
+                    (lt === undefined ? 0 : K.HIGH_EXCLUSIVE),
+                'prefix.data': begins.get('data'), 'prefix.size': begins.get('size'),
+            });
+            check(call(this.#session.handle(), this.#number, range.address, answer.address));
+            return answer.read('u64');
+        });
+    }
+
+    count(range = {}) {
+        return this.#ask(c.index_range_count, known(range, CONDITIONS));
+    }
+
+    // Opens a cursor, and returns it with a function that gives its next entry.
+    #open(range) {
+        const {after, reverse, records} =
+            known(range, [...CONDITIONS, 'after', 'reverse', 'limit', 'records']);
+        const session = this.#session, count = this.#parts.length;
+        const move = reverse ? c.index_cursor_prev : c.index_cursor_next;
+        const cursor =
+            session.own(this.#ask(c.index_cursor_open_range, range), c.index_cursor_close);
+        const step = (memory) => {
+            const id = memory.word(), container = memory.word();
+            const items = memory.array('kiln_item', count);
+            if (!found(move(cursor.handle(), id.address, container.address, items.address, count)))
+                return undefined;
+            const values = this.#parts.map((_, i) => valueOf(items, i, this.#shape.microseconds));
+            const entry = {id: id.read('u64'), values};
+            if (records) {
+                check(c.record_get(session.handle(), container.read('u32'), entry.id,
+                    session.fields.record()));
+                entry.record = session.fields.decode(memory, this.#shape);
+            }
+            return entry;
+        };
+        try {
+            if (after != null) {
+                scope((memory) => {
+                    const {address, size} = memory.bytes(after, 'a position');
+                    check(c.index_cursor_resume(cursor.handle(), address, size));
+                });
+            }
+        } catch (error) {
+            cursor.close();
+            throw error;
+        }
+        return {cursor, next: () => scope(step)};
+    }
+
+    *entries(range = {}) {
+        let left = limitOf(range.limit);
+        const {cursor, next} = this.#open(range);
+        try {
+            for (let entry; left > 0 && (entry = next()); left--)
+                yield entry;
+        } finally {
+            cursor.close();
+        }
+    }
+
+    [Symbol.iterator]() {
+        return this.entries();
+    }
+
+    page(range) {
+        const limit = limitOf(range.limit), entries = [];
+        const {cursor, next} = this.#open(range);
+        try {
+            for (let entry; entries.length < limit; entries.push(entry)) {
+                if (!(entry = next()))
+                    return {entries, after: undefined};
+            }
+            const after = scope((memory) => {
+                const position = memory.block(K.INDEX_POSITION_MAX), size = memory.word();
+                check(c.index_cursor_position(cursor.handle(), position.address, position.size,
+                    size.address));
+                return copyOf(position.address, size.read('u64'));
+            });
+            return {entries, after: next() ? after : undefined};
+        } finally {
+            cursor.close();
+        }
+    }
+
+    drop() {
+        check(c.index_drop(this.#session.handle(), this.#number));
+    }
+}
+
+module.exports = {Fields, Container, Index};
