@@ -23,15 +23,16 @@ from ._library import (CanceledError, ConflictError, ConstraintError, CorruptErr
                        NoMemoryError, NoSpaceError, NotFoundError, ReadOnlyError, StateError,
                        TimedOutError, TooBigError, UnsupportedError, VersionError)
 from ._records import Container, Patch
+from ._rescue import Loss, LossKind, rescue
 
 __all__ = [
     "BackupInfo", "CanceledError", "Collection", "ConflictError", "ConstraintError", "Container",
     "CorruptError", "Cursor", "Database", "Descending", "DiskError", "Durability", "Entry", "Error",
     "Event", "EventKind", "ExistsError", "FailedError", "ForeignError", "Group", "InUseError",
-    "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "NoMemoryError",
-    "NoSpaceError", "NotFoundError", "Page", "Part", "Patch", "Range", "ReadOnlyError", "Record",
-    "RestoreReport", "StateError", "TimedOutError", "TooBigError", "Transaction", "Type",
-    "Unsigned", "UnsupportedError", "VersionError", "backup_info", "cache_limit", "open", "remove",
-    "restore", "verify_backup",
+    "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "Loss", "LossKind",
+    "NoMemoryError", "NoSpaceError", "NotFoundError", "Page", "Part", "Patch", "Range",
+    "ReadOnlyError", "Record", "RestoreReport", "StateError", "TimedOutError", "TooBigError",
+    "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError", "backup_info",
+    "cache_limit", "open", "remove", "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())

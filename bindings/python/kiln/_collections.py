@@ -97,9 +97,9 @@ def _bounds(start: Bytes | None, stop: Bytes | None, prefix: Bytes | None) -> Bo
 class Collection(MutableMapping[bytes, bytes]):
     """A collection as one transaction sees it: a mapping in the order of its keys.
 
-    Keys and values may be given as any bytes-like object, and come back as bytes.  A range is the
-    keys from `start` up to but without `stop` that begin with `prefix`; each may be left out.
-    Iterators see what the transaction changes while they run.
+    Keys (1 to 1,024 bytes) and values may be any bytes-like object, and come back as bytes.
+    A range is the keys from `start` up to but without `stop` that begin with `prefix`; each may be
+    left out.  Iterators see what the transaction changes while they run.
     """
 
     def __init__(self, transaction: "Transaction", coll: int, name: str) -> None:

@@ -263,6 +263,13 @@ class Database:
                                                 c.kiln_backup_options_progress))
         return self._handle.call(lambda db: write_backup(db, options, callbacks, target, since))
 
+    def copy(self, path: Path, *, page_bytes: int = 0, progress: Progress | None = None) -> None:
+        """Write the newest commit into a new database, in full pages; also of one in memory."""
+        callbacks = Callbacks()
+        options = sized(c.kiln_copy_options, page_bytes=unsigned(page_bytes, 32),
+                        progress=self._progress(callbacks, progress, c.kiln_copy_options_progress))
+        callbacks.check(self._handle.call(lib.kiln_copy, as_path(path) or b"", ct.byref(options)))
+
     def wait_for_index(self, name: str, *, timeout: float | None = None,
                        progress: Progress | None = None) -> None:
         """Wait until an index that is built in the background is ready, or raise its failure."""
@@ -373,6 +380,8 @@ class Transaction:
     @reading
     def container(self, name: str, *, create: bool = False) -> Container:
         """The container of this name: NotFoundError, unless it is there or is to be made."""
+        # As with a collection, a reader that would create one is content when it is there.
+        create = create and self._handle.write
         function = lib.kiln_container_define if create else lib.kiln_container_find
         return Container(self, by_name(function, self._txn, name), name)
 

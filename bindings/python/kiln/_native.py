@@ -60,6 +60,15 @@ KILN_LOG_DEBUG = 3
 KILN_LOG_ERROR = 0
 KILN_LOG_INFO = 2
 KILN_LOG_WARNING = 1
+KILN_LOSS_COLLECTIONS = 3
+KILN_LOSS_COMMITS = 5
+KILN_LOSS_DEFINITION = 8
+KILN_LOSS_HEADER = 6
+KILN_LOSS_KEYS = 1
+KILN_LOSS_NONE = 0
+KILN_LOSS_RECORDS = 7
+KILN_LOSS_UNPLACED = 4
+KILN_LOSS_VALUE = 2
 KILN_LOW_EXCLUSIVE = 1
 KILN_MEMORY = 8192
 KILN_NAME_MAX = 255
@@ -174,6 +183,18 @@ class kiln_container_info(ct.Structure):
         ("flags", ct.c_uint32),
         ("parts_coll", ct.c_uint32),
         ("version_gone", ct.c_uint64),
+    ]
+
+
+kiln_copy_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+class kiln_copy_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("page_bytes", ct.c_uint32),
+        ("progress", kiln_copy_options_progress),
+        ("context", ct.c_void_p),
     ]
 
 
@@ -331,6 +352,22 @@ class kiln_key(ct.Structure):
     ]
 
 
+class kiln_loss(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("kind", ct.c_int),
+        ("coll", ct.c_uint32),
+        ("name", ct.c_char_p),
+        ("low", kiln_slice),
+        ("high", kiln_slice),
+        ("container", ct.c_uint32),
+        ("first", ct.c_uint64),
+        ("last", ct.c_uint64),
+        ("count", ct.c_uint64),
+        ("text", ct.c_char_p),
+    ]
+
+
 kiln_options_log = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_int, ct.c_char_p)
 
 
@@ -373,6 +410,22 @@ class kiln_options(ct.Structure):
         ("space_low_bytes", ct.c_uint64),
         ("event", kiln_options_event),
         ("event_context", ct.c_void_p),
+    ]
+
+
+kiln_rescue_options_loss = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_void_p)
+
+
+kiln_rescue_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+class kiln_rescue_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("rfl_dir", ct.c_char_p),
+        ("loss", kiln_rescue_options_loss),
+        ("progress", kiln_rescue_options_progress),
+        ("context", ct.c_void_p),
     ]
 
 
@@ -570,6 +623,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_container_name": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_container_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
     "kiln_container_set_defaults": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_copy": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_counter_add": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_int64,
         ct.c_void_p]),
     "kiln_cursor_bounds": (ct.c_int, [ct.c_void_p, kiln_slice, kiln_slice]),
@@ -679,6 +733,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_records_flush": (ct.c_int, [ct.c_void_p]),
     "kiln_refresh": (ct.c_int, [ct.c_void_p]),
     "kiln_remove": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_rescue": (ct.c_int, [ct.c_char_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_restore": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_savepoint": (ct.c_int, [ct.c_void_p]),
     "kiln_savepoint_release": (ct.c_int, [ct.c_void_p]),

@@ -266,11 +266,16 @@ class Care(Case):
         end = next(event for event in events if event.kind == kiln.EventKind.CHECKPOINT_END)
         self.assertIn(f"INFO:kiln:{end.text}", logs.output)
 
-    def test_a_check_tells_its_findings(self):
-        with kiln.open("db") as db:
-            self.filled(db, 5000)
+    def test_damage_is_found_and_the_rest_rescued(self):
+        model = self.filled(self.db, 5000)
+        self.db.copy("db")
         data = Path("db/data.kdb")
         data.write_bytes(data.read_bytes().replace(b"v2500", b"w2500"))
         with kiln.open("db", readonly=True) as db, self.assertRaises(kiln.CorruptError) as caught:
             db.check()
         self.assertTrue(caught.exception.__notes__)
+        loss, = kiln.rescue("db", "new")
+        self.assertEqual((loss.kind, loss.name), (kiln.LossKind.KEYS, "c"))
+        with kiln.open("new") as db, db.read() as txn:
+            self.assertEqual(txn.collection("c"), {key: value for key, value in model.items()
+                                                   if not loss.low <= key < loss.high})

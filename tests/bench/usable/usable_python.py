@@ -4,7 +4,8 @@
 
 usage: usable_python.py [--small] [BUILD]
 
-Keys have 16 bytes and values 32.  Puts and scans are in key order, gets in a random one.
+Keys have 16 bytes and values 32.  Puts and scans are in key order, gets in both that and a
+random one.
 """
 import collections
 import os
@@ -57,11 +58,12 @@ def turn(db, sql, pairs, keys, timed):
         ends = [timed("scan", "batch", len(pairs), lambda: last(coll.scan())),
                 timed("scan", "sqlite3", len(pairs), lambda: last(sql.execute("select * from c")))]
         timed("scan", "single", few, lambda: last(cursor.next() for _ in range(few)))
-        values = timed("get_many", "batch", len(keys), lambda: coll.get_many(keys))
-        timed("get_many", "single", few, lambda: last(map(coll.get, keys[:few])))
-        timed("get_many", "sqlite3", few,
-              lambda: last(sql.execute(select, (key,)).fetchone() for key in keys[:few]))
-        assert ends == [pairs[-1]] * 2 and values == [value] * len(keys)
+        assert ends == [pairs[-1]] * 2
+        for call, order in ("get_many", [key for key, _ in pairs]), ("get_many, random", keys):
+            assert timed(call, "batch", len(order), lambda: coll.get_many(order))[-1] == value
+            timed(call, "single", few, lambda: last(map(coll.get, order[:few])))
+            timed(call, "sqlite3", few,
+                  lambda: last(sql.execute(select, (key,)).fetchone() for key in order[:few]))
 
 
 def main():
@@ -84,10 +86,10 @@ def main():
         sql.close()
     print(f"{count:,} entries from Python, entries/s, median of {TURNS} turns;"
           f" asked of batches: more than {ASKED:,}")
-    for call in "put_many", "get_many", "scan":
+    for call in "put_many", "get_many", "get_many, random", "scan":
         batch, single, peer = (statistics.median(rates[call, way])
                                for way in ("batch", "single", "sqlite3"))
-        print(f"{call:9}{batch:11,.0f}   one by one {single:9,.0f}   sqlite3 {peer:10,.0f}"
+        print(f"{call:17}{batch:11,.0f}   one by one {single:9,.0f}   sqlite3 {peer:10,.0f}"
               f"   {batch / peer:.1f} times sqlite3")
 
 
