@@ -73,7 +73,8 @@ END
 prints out.txt $'2\n2\tc\na\t1\nb\t2'
 [ "$(grep -o 'line [0-9]*: [a-z]*:' err.txt | tr -d '\n')" = \
     'line 9: rollback:line 10: load:line 11: compact:line 18: put:' ] || fault "$(cat err.txt)"
-script 1 db <<<$'begin\nput c never 1'
+script 1 db <<<$'begin\nput c never 1\nget c never'
+prints out.txt 1
 says err.txt "not committed"
 run 1 get db c never
 script 1 db --read-only <<<'put c never 1'
