@@ -6,6 +6,8 @@
  *    both directories have it takes the archive's, whose bytes are final.
  * 2. A segment of the archive was full, so a chain that breaks inside one is damage.  In the log's
  *    own directory the end is told from damage as an open does it (README.md, invariant 2).
+ * 3. A file whose header is damaged may be any segment.  It is an error only where the chain comes to
+ *    the end of a segment and finds no next one.
  */
 #include "rfl/rfl_view.h"
 
@@ -21,7 +23,8 @@ struct rfl_view {
     struct rfl_log *log;
     struct ftk_dir *archive, *own;
     uint64_t lsn_start;
-    uint64_t number_behind; /* of the first segment behind a gap; 0: there is no gap */
+    uint64_t number_behind;    /* of the first segment behind a gap; 0: there is no gap */
+    struct ftk_error nameless; /* rule 3: of the last such file; FTK_OK: there is none */
 };
 
 struct listing {
@@ -105,7 +108,15 @@ name_look(void *context, const char *name)
     if (size <= suffix_size || strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) != 0)
         return FTK_OK;
     FTK_TRY(ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY, &file));
-    FTK_TRY(header_of(file, &header));
+    rc = header_of(file, &header);
+    if (rc == FTK_CORRUPT || rc == FTK_FOREIGN) {
+        ftk_error_copy(&listing->view->nameless, rc);
+        listing->view->nameless.status = FTK_CORRUPT;
+        rc = FTK_OK;
+        goto out;
+    }
+    if (rc != FTK_OK)
+        goto out;
     if (memcmp(header.identity, listing->view->log->identity, sizeof(header.identity)) != 0) {
         listing->others++;
         goto out;
@@ -121,6 +132,7 @@ out:
 static ftk_status
 dir_look(struct listing *listing, const char *path, struct ftk_dir **dir_out)
 {
+    const bool shared = listing->ours > 0; /* an archive of others may have nothing of ours yet */
     ftk_status rc;
 
     if (path == NULL)
@@ -129,7 +141,7 @@ dir_look(struct listing *listing, const char *path, struct ftk_dir **dir_out)
     listing->dir = *dir_out;
     listing->ours = listing->others = 0;
     FTK_TRY(ftk_dir_list(*dir_out, name_look, listing));
-    if (listing->ours == 0 && listing->others > 0)
+    if (listing->ours == 0 && listing->others > 0 && !shared)
         rc = FTK_FAIL(FTK_FOREIGN, "%s has log segments of other databases only", path);
 out:
     return rc;
@@ -185,9 +197,9 @@ rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out
     FTK_TRY(rfl__log_new(&log, &view->log));
     view->lsn_start = options->lsn_start;
     listing.view = view;
-    rc = dir_look(&listing, options->archive_dir, &view->archive);
+    rc = dir_look(&listing, options->log_dir, &view->own);
     if (rc == FTK_OK)
-        rc = dir_look(&listing, options->log_dir, &view->own);
+        rc = dir_look(&listing, options->archive_dir, &view->archive);
     segments_join(view, (struct found *)(void *)listing.found.bytes,
                   listing.found.size / sizeof(struct found));
     if (rc != FTK_OK)
@@ -247,6 +259,10 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
 {
     const struct rfl__segment *last = view->log->last;
 
+    if (view->nameless.status != FTK_OK) {
+        ftk_error_set(&view->nameless);
+        return FTK_CORRUPT;
+    }
     if (last == NULL && view->number_behind != 0)
         return FTK_FAIL(FTK_CORRUPT,
                         "the log has a gap: the segment with LSN %" PRIu64

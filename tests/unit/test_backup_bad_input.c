@@ -248,6 +248,14 @@ gap_or_damage_in_the_archive_is_told(void)
     refused(&options, FTK_CORRUPT, "damaged log record");
     file_cut(path, 100000);
     refused(&options, FTK_CORRUPT, "is cut");
+    REQUIRE(simdisk_flip(sim, path, 40, 1)); /* now nothing tells where it belongs */
+    refused(&options, FTK_CORRUPT, "header fails its checksum");
+    options.target = KILN_RESTORE_TXN;
+    options.target_value = ids[1];
+    CHECK_EQ(restored(&options), digests[1]);
+    options.target = KILN_RESTORE_LATEST;
+    options.target_value = 0;
+    REQUIRE(simdisk_flip(sim, path, 40, 1));
     segment_path(path, 2);
     REQUIRE_OK(simdisk_disk(sim)->ops->remove(simdisk_disk(sim), NULL, path));
     refused(&options, FTK_CORRUPT, "segment 0000000000000002 is missing");
@@ -295,6 +303,11 @@ target_that_cannot_be_shown_is_refused(void)
     CHECK(report.commits == 2 && !shop_has_file(simdisk_disk(sim), "/dry"));
     shop_begin(&other, sim, "/other", NULL, 0);
     REQUIRE_OK(kiln_close(other.db));
+    options.archive_dir = "/other/rfl"; /* one that is shared, and has nothing of ours yet */
+    CHECK_OK(backup_restore("/dry", &options, &shop.environment, &report));
+    options.lost_rfl_dir = NULL;
+    refused(&options, FTK_FOREIGN, "other databases only");
+    options.archive_dir = NULL;
     options.lost_rfl_dir = "/other/rfl";
     refused(&options, FTK_FOREIGN, "other databases only");
     end();
