@@ -198,6 +198,10 @@ rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out
     view->lsn_start = options->lsn_start;
     listing.view = view;
     rc = dir_look(&listing, options->log_dir, &view->own);
+    if (rc == FTK_OK && options->log_dir != NULL && listing.ours == 0 &&
+        view->nameless.status == FTK_OK) /* a log always has a segment */
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s has no segment of a log: name the directory with the *%s",
+                      options->log_dir, RFL_SEGMENT_SUFFIX);
     if (rc == FTK_OK)
         rc = dir_look(&listing, options->archive_dir, &view->archive);
     segments_join(view, (struct found *)(void *)listing.found.bytes,

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,7 +18,7 @@
 #include "utils/kiln_text.h"
 #include "utils/kiln_value.h"
 
-enum { TIME_TEXT_MAX = 48 };
+enum { TIME_TEXT_MAX = 48, STALL_LOOK_MS = 200 };
 
 struct run {
     const struct utils_call *call;
@@ -34,6 +35,7 @@ run_begin(const struct utils_call *call)
     if (call->shell == NULL) {
         utils_interrupt_catch(SIGINT, true);
         utils_interrupt_catch(SIGTERM, true);
+        utils_interrupt_catch(SIGHUP, true);
     }
     return (struct run){.call = call, .progress = utils_progress_begin(call, "bytes")};
 }
@@ -173,11 +175,19 @@ utils_backup(const struct utils_call *call)
 
 /* ---- backup verify, restore ------------------------------------------------------------------ */
 
+/* A stream that stalls does not keep a signal from canceling. */
 static kiln_status
 stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_t *read_out)
 {
     const struct run *run = context;
+    struct pollfd wanted = {.fd = run->descriptors[index], .events = POLLIN};
+    int ready;
 
+    do {
+        if (utils_interrupted())
+            return utils_interrupt_status();
+        ready = poll(&wanted, 1, STALL_LOOK_MS);
+    } while (ready == 0 || (ready < 0 && errno == EINTR));
     return ftk_descriptor_read(run->descriptors[index], buffer, buffer_size, read_out);
 }
 

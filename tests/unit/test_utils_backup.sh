@@ -49,6 +49,26 @@ same new
 "$kiln" restore piped <(cat full) - <more >/dev/null || fault "a restore from pipes"
 same piped
 
+# The directory of the database in the place of that of its log: its commits would be left out.
+run 1 restore nolog full --lost-log db
+says err.txt "has no segment"
+
+# A signal cancels a restore whose stream stalls, and nothing is left.
+mkfifo stalled
+"$kiln" restore canceled stalled >/dev/null 2>err.txt &
+restorer=$!
+exec 3>stalled
+head -c 9000 full >&3
+for _ in $(seq 1 600); do
+    [ -e canceled/data.kdb.new ] && break
+    sleep 0.1
+done
+kill -TERM "$restorer"
+timeout 60 tail -s 0.1 --pid "$restorer" -f /dev/null || fault "the restore goes on behind a signal"
+exec 3>&-
+wait "$restorer"
+[ -z "$(find canceled -type f)" ] || fault "a canceled restore has left files"
+
 # Every later build reads version 1 of the stream.
 run 0 restore golden "$KILN_SRC"/tests/golden/backup1/{full,more}.backup
 run 0 check golden
