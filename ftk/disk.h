@@ -91,6 +91,12 @@ enum ftk_hint {
     FTK_HINT_WILLNEED,  /* they will be read soon */
 };
 
+/* What a new file takes from the file whose contents it gets. */
+enum ftk_rights {
+    FTK_RIGHTS_SAME,    /* its mode, and its group and owner as far as this process may give them */
+    FTK_RIGHTS_NO_MORE, /* group and others lose what they may not do with the model */
+};
+
 /*
  * Functions that take `dir` and `path`: a relative path is looked up in the directory, or, where
  * dir is NULL, in the working directory (of a simulated disk: the root).
@@ -169,6 +175,8 @@ struct ftk_disk_ops {
     /* From this offset on the file was never written, and reads as zeros.  UINT64_MAX, or NULL:
      * that is not known. */
     uint64_t (*written_end)(struct ftk_file *file);
+    /* As far as the file system allows, and never an error; NULL: files have no rights. */
+    void (*rights_take)(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how);
 };
 
 struct ftk_disk {
@@ -350,6 +358,15 @@ static inline uint64_t
 ftk_file_written_end(struct ftk_file *file)
 {
     return file->disk->ops->written_end != NULL ? file->disk->ops->written_end(file) : UINT64_MAX;
+}
+
+/* model NULL, or of another disk: nothing is taken.  FTK_RIGHTS_SAME is only for a file that was
+ * opened with FTK_OPEN_EXCLUSIVE, for another name may be a link to what must not be given away. */
+static inline void
+ftk_file_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how)
+{
+    if (model != NULL && model->disk == file->disk && file->disk->ops->rights_take != NULL)
+        file->disk->ops->rights_take(file, model, how);
 }
 
 /* Of a file without direct I/O, as much as can be read: sectors that cannot, and what lies behind

@@ -415,6 +415,28 @@ native_written_end(struct ftk_file *file)
 }
 
 /* Errors mean that the file system does not take advice. */
+/* A group that is not the model's counts as others. */
+static void
+native_rights_take(struct ftk_file *file, struct ftk_file *model, enum ftk_rights how)
+{
+    const int fd = ftk__native_file(file)->fd;
+    const bool same = how == FTK_RIGHTS_SAME;
+    struct stat wanted, now;
+    mode_t mode;
+
+    if (fstat(ftk__native_file(model)->fd, &wanted) != 0 || fstat(fd, &now) != 0)
+        return;
+    if (same && now.st_gid != wanted.st_gid && fchown(fd, (uid_t)-1, wanted.st_gid) == 0)
+        now.st_gid = wanted.st_gid;
+    mode = wanted.st_mode & (S_IROTH | S_IWOTH);
+    mode |= now.st_gid == wanted.st_gid ? wanted.st_mode & (S_IRGRP | S_IWGRP) : mode << 3;
+    mode = same ? mode | S_IRUSR | S_IWUSR : (mode | S_IRWXU) & now.st_mode;
+    if (mode != (now.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)))
+        (void)fchmod(fd, mode);
+    if (same && now.st_uid != wanted.st_uid)
+        (void)!fchown(fd, wanted.st_uid, (gid_t)-1);
+}
+
 static void
 native_hint(struct ftk_file *file, enum ftk_hint hint, uint64_t offset, uint64_t size)
 {
@@ -475,6 +497,7 @@ ftk_disk_native(void)
         .aio_poll = native_aio_poll,
         .hint = native_hint,
         .written_end = native_written_end,
+        .rights_take = native_rights_take,
     };
     static struct ftk_disk disk = {.ops = &ops};
     return &disk;

@@ -36,6 +36,7 @@ struct rfl_options {
     struct ftk_stalls *stalls;    /* may be NULL */
     const struct ftk_dir *parent; /* that `dir` is relative to; NULL: the working directory */
     const char *dir;              /* created when missing (one level); looked up at open alone */
+    struct ftk_file *model;       /* new segments get its rights; outlives the log; may be NULL */
     uint8_t identity[16];         /* of the owner; a segment of another identity is FTK_FOREIGN */
     uint32_t segment_bytes;       /* of new segments; multiple of 4096 */
     uint32_t buffer_bytes;        /* of each of the two buffers in flight; default 2 MiB */

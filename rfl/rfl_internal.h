@@ -114,6 +114,7 @@ struct rfl_log {
     const struct ftk_log *messages;
     struct ftk_stalls *stalls;
     struct ftk_dir *home;       /* all names of files are looked up in it */
+    struct ftk_file *model;     /* rfl_options.model */
     struct ftk_file *lock_file; /* keeps others out; NULL: none, on read-only media */
     uint64_t fence;             /* the token in that file, 0: none; changed at open alone */
     char *dir;                  /* how it was named: for messages */

@@ -517,6 +517,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     log->disk = options->disk;
     log->messages = options->log;
     log->stalls = options->stalls;
+    log->model = options->model;
     memcpy(log->identity, options->identity, sizeof(log->identity));
     log->seed = rfl__record_seed(log->identity);
     log->segment_bytes =

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ftk/clock.h"
 #include "ftk/json.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_progress.h"
@@ -162,6 +163,20 @@ result_write(const struct utils_call *call, struct report *report, const kiln_re
         printf("losses: %llu\n", (unsigned long long)result->losses);
 }
 
+static kiln_status
+rescue_when_free(const struct utils_call *call, const kiln_rescue_options *options,
+                 kiln_rescue_result *result)
+{
+    const uint64_t ms = 1000000, until = ftk_clock_ns() + call->wait_ms * ms;
+
+    for (;;) {
+        kiln_status status = kiln_rescue(call->arguments[0], call->arguments[1], options, result);
+        if (status != KILN_INUSE || ftk_clock_ns() >= until)
+            return status;
+        ftk_clock_sleep_ns(20 * ms);
+    }
+}
+
 int
 utils_rescue(const struct utils_call *call)
 {
@@ -175,7 +190,7 @@ utils_rescue(const struct utils_call *call)
     options.progress = report_progress;
     options.context = &report;
     if (status == KILN_OK)
-        status = kiln_rescue(call->arguments[0], call->arguments[1], &options, &result);
+        status = rescue_when_free(call, &options, &result);
     utils_progress_end(&report.progress);
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);

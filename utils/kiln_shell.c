@@ -279,6 +279,7 @@ database_open(struct utils_shell *shell)
     kiln_options options =
         utils_open_options(call, flags | (utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0));
     kiln_status status = KILN_INUSE;
+    bool forbidden;
     kiln_db *db;
 
     options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
@@ -286,14 +287,16 @@ database_open(struct utils_shell *shell)
     if (!utils_given(call, UTILS_READ_ONLY))
         status = kiln_open(shell->dir, &options, &shell->db);
     shell->owns = status == KILN_OK;
-    if (status != KILN_INUSE)
+    forbidden = status == KILN_IO && (options.flags & KILN_CREATE) == 0 &&
+                (kiln_error_last()->os_errno == EACCES || kiln_error_last()->os_errno == EROFS);
+    if (status != KILN_INUSE && !forbidden)
         return shell->owns ? UTILS_OK : utils_fail(call, status, shell->dir);
     if (utils_open_reading(call, &db) != UTILS_OK)
         return UTILS_FAILED;
     (void)kiln_close(db); /* it has written nothing */
     if (!utils_given(call, UTILS_READ_ONLY))
-        utils_complain(call, "%s: another process has it open, so this shell only reads",
-                       shell->dir);
+        utils_complain(call, "%s: %s, so this shell only reads", shell->dir,
+                       forbidden ? "this user may not write it" : "another process has it open");
     return UTILS_OK;
 }
 

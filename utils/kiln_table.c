@@ -150,7 +150,7 @@ const struct utils_command utils_commands[] = {
      LOCAL "json without-log accept-loss log-moved", utils_recover, UTILS_NOT_IN_SHELL},
     {"rescue", "DIR NEW_DIR [--json] [--progress]",
      "Bring all that can be read of a damaged database into a new one, and say what is lost.", 2, 2,
-     "cache rfl-dir json progress", utils_rescue, UTILS_NOT_IN_SHELL},
+     "cache rfl-dir wait json progress", utils_rescue, UTILS_NOT_IN_SHELL},
 
     {.name = "Clusters"},
     {"cluster status", "ADDRESS [--json]", "Ask every member of a cluster how it is.", 1, 1,

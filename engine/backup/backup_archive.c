@@ -24,6 +24,7 @@ segment_copy(struct ftk_file *segment, uint64_t size, const char *path, uint8_t 
     ftk_status rc;
 
     FTK_TRY(backup__file_begin(segment->disk, path, 0, &copy));
+    ftk_file_rights_take(copy.file, segment, FTK_RIGHTS_NO_MORE);
     for (uint64_t at = 0; at < size; at += PART_BYTES) {
         size_t part = part_at(at, size);
         FTK_TRY(ftk_file_read(segment, memory, part, at));

@@ -224,6 +224,8 @@ stream_begin(struct take *take)
     if (options->path != NULL)
         FTK_TRY(backup__file_begin(disk, options->path,
                                    take->manifest.flags == 0 ? used_bytes(take) : 0, &take->file));
+    if (options->path != NULL)
+        ftk_file_rights_take(take->file.file, take->db->data, FTK_RIGHTS_NO_MORE);
     FTK_TRY(backup__out_open(&frames, &take->out));
     FTK_TRY(stream_write(take, bytes, sizeof(bytes)));
     FTK_TRY(backup__out_put(take->out, &kind, 1));

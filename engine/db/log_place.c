@@ -218,6 +218,7 @@ log_options(kiln_db *db)
                                   .stalls = &db->stalls,
                                   .parent = place_base(db),
                                   .dir = place_name(db),
+                                  .model = db->data,
                                   .segment_bytes = db->options.rfl_segment_bytes,
                                   .lazy_ms = db->options.lazy_ms,
                                   .read_only = db->read_only,

@@ -496,6 +496,8 @@ create(kiln_db *db)
         return rc;
     FTK_TRY(creation_claim(db));
     FTK_TRY(creation_take_up(db));
+    db->claimed = true;
+    ftk_file_rights_take(db->data, db->model, FTK_RIGHTS_NO_MORE);
     FTK_TRY(creation_begin(db, &header));
     /* The log carries the identity: it must not outlive the file that has it, nor, where it lies
      * elsewhere, the directory that has the file. */
@@ -747,7 +749,7 @@ open_primary(kiln_db *db)
 out:
     if (rc != FTK_OK && db->made) /* the next open makes it, from what is there */
         create_undo(db);
-    if (rc != FTK_OK && db->filling != NULL && db->filling->begun)
+    if (rc != FTK_OK && (db->filling != NULL ? db->filling->begun : db->unnamed && db->claimed))
         filling_undo(db);
     return rc;
 }
@@ -846,6 +848,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->disk = environment->disk != NULL ? environment->disk : db->disk;
         db->manual = environment->manual;
         db->unnamed = environment->unnamed;
+        db->model = environment->model;
         db->aio_kind = environment->aio_kind;
         db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;

@@ -41,7 +41,8 @@ draft_begin(struct draft *draft, const char *path, const struct draft_model *mod
     struct db_environment environment = {.disk = model->db->disk,
                                          .manual = model->db->manual,
                                          .aio_kind = model->db->aio_kind,
-                                         .unnamed = true};
+                                         .unnamed = true,
+                                         .model = model->db->data};
     kiln_options options = KILN_OPTIONS_INIT;
     ftk_status rc;
 

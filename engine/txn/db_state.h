@@ -119,12 +119,14 @@ struct kiln_db {
     unsigned forks; /* ftk_forks() at the open */
     bool read_only;
     bool archiving; /* log segments leave through an archive function alone: HEADER_ARCHIVING */
-    bool archived_before; /* the header said so at the open */
-    bool manual;          /* no threads: simulation */
-    bool unnamed;         /* it is none yet for anybody else: engine/db/open.h */
-    bool made;            /* by this open: it is a database when that succeeds */
-    bool replay_spares;   /* with room, not with time: engine/db/recovery.c */
-    bool replay_short;    /* one that did not has found the disk full */
+    bool archived_before;   /* the header said so at the open */
+    bool manual;            /* no threads: simulation */
+    bool unnamed;           /* it is none yet for anybody else: engine/db/open.h */
+    bool claimed;           /* data.kdb.new is this creation's own */
+    struct ftk_file *model; /* db_environment.model; looked at by the creation alone */
+    bool made;              /* by this open: it is a database when that succeeds */
+    bool replay_spares;     /* with room, not with time: engine/db/recovery.c */
+    bool replay_short;      /* one that did not has found the disk full */
     enum ftk_aio_kind aio_kind;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
 
