@@ -53,7 +53,9 @@ class Turn {
 }
 
 // Rule 4: half of libuv's threads at most do long work.
-const longWork = new Turn(Math.max(1, (Number(process.env.UV_THREADPOOL_SIZE) || 4) >> 1));
+const {UV_THREADPOOL_SIZE = '4'} = process.env;
+const POOL_THREADS = Math.max(1, parseInt(UV_THREADPOOL_SIZE, 10) || 1);
+const longWork = new Turn(Math.max(1, POOL_THREADS >> 1));
 
 // The native side of a database (rule 1).
 class Connection {
@@ -267,6 +269,8 @@ class Transaction {
 
     async commitAsync() {
         const {connection} = this.#session;
+        if (POOL_THREADS === 1 && longWork.free === 0) // Rule 4: that thread may wait for us.
+            return this.commit();
         return this.#session.end(
             (address) => connection.track(connection.offload(null, c.txn_commit, address)));
     }

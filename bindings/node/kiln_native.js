@@ -77,6 +77,9 @@ function known(options, names) {
 // ---- memory ------------------------------------------------------------------------------------
 
 const TWO_32 = 2 ** 32;
+// An array's own `length` may be any property of the program's.
+const lengthOf =
+    Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), 'length').get;
 
 // A piece of a Buffer with its address; with a layout, an array of structs.
 class Block {
@@ -218,7 +221,7 @@ class Memory {
         }
         if (!isUint8Array(value))
             throw new TypeError(`${what} must be a string, a Buffer or a Uint8Array`);
-        const block = this.block(value.length);
+        const block = this.block(lengthOf.call(value));
         block.buffer.set(value, block.offset);
         return block;
     }

@@ -287,6 +287,25 @@ test('the end of a process or a worker closes the database', async () => {
     execFileSync(process.execPath, ['-e', put('hasty') + leave], {timeout: 60000});
 });
 
+test('a commit does not wait for the only thread of the pool', () => {
+    const program = script(`const db = kiln.openMemory();
+        db.writeAsync(async (txn) => {
+            txn.collection('things', {create: true}).put('a', 'b');
+            db.compact().then(() => console.log('compacted'));
+            await new Promise(setImmediate);
+        });`);
+    const env = {...process.env, UV_THREADPOOL_SIZE: '1'};
+    const options = {env, timeout: 60000, killSignal: 'SIGKILL'};
+    assert.match(execFileSync(process.execPath, ['-e', program], options).toString(), /compacted/);
+});
+
+test('an array is not asked for its length', scratch((txn) => {
+    for (const value of [-8, NaN, 2, 3e5]) {
+        things(txn).put('a', Object.defineProperty(Buffer.from('four'), 'length', {value}));
+        assert.equal(things(txn).get('a').toString(), 'four');
+    }
+}));
+
 test('the program of the README runs', () => {
     const readme = fs.readFileSync(join(require.resolve('kiln'), '../README.md'), 'utf8');
     const program = /```js\n(.*?)```/s.exec(readme)[1];
