@@ -72,6 +72,13 @@ struct Callback : Barrier {
     Function &function;
 };
 
+inline const char *c_name(const std::string &text)
+{
+    if (text.find('\0') != std::string::npos)
+        throw Error(KILN_INVALID, "a name has a zero byte");
+    return text.c_str();
+}
+
 struct NoProgress {
     void operator()(uint64_t, uint64_t) const noexcept {}
 };
@@ -612,12 +619,7 @@ private:
     };
     template <class Id>
     static uint32_t n(Id number) noexcept { return detail::number(number); }
-    static const char *c_name(const std::string &text)
-    {
-        if (text.find('\0') != std::string::npos)
-            throw Error(KILN_INVALID, "a name has a zero byte");
-        return text.c_str();
-    }
+    static const char *c_name(const std::string &text) { return detail::c_name(text); }
     static std::optional<std::string_view> view_if(kiln_slice value) noexcept
     {
         return value.data != nullptr ? std::optional(detail::view(value)) : std::nullopt;
@@ -680,7 +682,7 @@ public:
     explicit Database(const std::string &path, const Options &options = {})
     {
         kiln_db *db = nullptr;
-        check(kiln_open(path.c_str(), &options, &db));
+        check(kiln_open(detail::c_name(path), &options, &db));
         raw_.reset(db);
     }
     static Database in_memory() { return Database("memory", KILN_MEMORY); }
@@ -741,7 +743,7 @@ public:
         detail::Callback callback(progress);
         kiln_backup_info info;
         kiln_backup_info_init(&info);
-        options.path = path.c_str();
+        options.path = detail::c_name(path);
         options.progress = decltype(callback)::call;
         options.context = &callback;
         if (!callback.finish(kiln_backup(raw(), &options, &info)))

@@ -6,8 +6,8 @@
  *    both directories have it takes the archive's, whose bytes are final.
  * 2. A segment of the archive was full, so a chain that breaks inside one is damage.  In the log's
  *    own directory the end is told from damage as an open does it (README.md, invariant 2).
- * 3. A file whose header is damaged may be any segment.  It is an error only where the chain comes to
- *    the end of a segment and finds no next one.
+ * 3. A file whose header is damaged may be any segment.  It is an error only where the chain comes
+ *    to the end of a segment and finds no next one.
  */
 #include "rfl/rfl_view.h"
 
@@ -265,7 +265,7 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
 
     if (view->nameless.status != FTK_OK) {
         ftk_error_set(&view->nameless);
-        return FTK_CORRUPT;
+        return view->nameless.status;
     }
     if (last == NULL && view->number_behind != 0)
         return FTK_FAIL(FTK_CORRUPT,

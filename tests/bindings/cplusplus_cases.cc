@@ -71,6 +71,7 @@ absent_and_empty_differ(Transaction &txn, Collection coll)
     EXPECT(txn.get(coll, "large") == large);
     THROWS(KILN_TOOBIG, txn.view(coll, "large"));
     THROWS(KILN_INVALID, txn.collection(std::string("c\0d", 3)));
+    THROWS(KILN_INVALID, Database(std::string("c\0d", 3), KILN_CREATE));
     THROWS(KILN_NOTFOUND, txn.collection("missing"));
 }
 
