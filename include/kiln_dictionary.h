@@ -26,7 +26,8 @@ typedef struct kiln_container_info {
     char name[KILN_NAME_MAX + 1];
     uint32_t flags;        /* KILN_CONTAINER_* */
     kiln_coll parts_coll;  /* likewise the parts of its large records; may be 0 */
-    uint64_t version_gone; /* the highest version that a deleted record had */
+    uint64_t version_gone; /* no deleted record had a higher version; a delete that fails may
+                              raise it, too */
 } kiln_container_info;
 enum {
     KILN_CONTAINER_VERSIONS = 1, /* it keeps versions: kiln_container_keep_versions */

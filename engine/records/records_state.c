@@ -244,13 +244,13 @@ given_place(struct records_db *db, kiln_container container)
         else
             high = middle;
     }
-    return db->given + low;
+    return db->given != NULL ? db->given + low : NULL;
 }
 
 static bool
 given_is(const struct records_db *db, const struct records_given *given, kiln_container container)
 {
-    return given < db->given + db->given_count && given->container == container;
+    return given != NULL && given < db->given + db->given_count && given->container == container;
 }
 
 ftk_status

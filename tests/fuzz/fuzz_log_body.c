@@ -60,6 +60,8 @@ make_whole(void)
     must(kiln_checkpoint(db) == KILN_OK);
     log_options = (struct rfl_options){.dir = "/db/rfl", .segment_bytes = 2u << 20};
     memcpy(log_options.identity, db->identity, sizeof log_options.identity);
+    must(kiln_close(db) == KILN_OK);
+    must(open_on(whole, KILN_OPEN_READONLY, &db) == FTK_OK); /* the close has moved the log on */
     lsn_start = atomic_load(&db->durable_lsn);
     must(kiln_close(db) == KILN_OK);
 }

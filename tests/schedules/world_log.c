@@ -92,6 +92,7 @@ prepare(struct simdisk *disk)
     kiln_txn *txn;
     kiln_coll coll;
 
+    simdisk_capacity(disk, 60 << 20); /* on so small a disk a close leaves the log as it is */
     bank_prepare(disk);
     bank_init(&bank, disk);
     for (;;) {
@@ -105,6 +106,7 @@ prepare(struct simdisk *disk)
         MUST_OK(kiln_txn_commit(txn));
     }
     bank_close(&bank);
+    simdisk_capacity(disk, 0);
 }
 
 static void

@@ -8,7 +8,7 @@ tries=${KILN_GIGATEST_FLIPS:-12}
 
 run 0 $((30000 / slow)) --db whole --quiet --verify
 size=$(stat -c %s whole/data.kdb)
-page=$("$KILN_BUILD/bin/kiln" stat whole | awk '$1 == "page_bytes" { print $2 }')
+page=$("$KILN_BUILD/bin/kiln" stat whole --json | sed -n 's/.*"page_bytes": *\([0-9]*\).*/\1/p')
 map=$((65536 / page)) # the space map's first copy; its second is the page behind it
 
 # number FILE OFFSET -- 8 bytes, little-endian

@@ -139,8 +139,8 @@ def row_gaps(options, table):
 def files_forget(directory):
     """Whatever the system's page cache has of these files is dropped."""
     for parent, _, names in os.walk(directory):
-        for name in names:
-            with open(os.path.join(parent, name), "rb") as file:
+        for path in filter(os.path.isfile, (os.path.join(parent, name) for name in names)):
+            with open(path, "rb") as file:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 

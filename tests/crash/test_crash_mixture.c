@@ -1,0 +1,690 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/crash/test_crash_mixture.c -- all features together, under all kinds of failure.
+ *
+ * A database on the simulated disk is changed, compacted, backed up, copied, closed and crashed,
+ * while memory, reads, writes, syncs and room are refused.  A twin in memory gets the changes that
+ * succeeded, and tells what must be there: in the database, in a secondary, behind a power cut, in
+ * a rescue, a copy and a restore.  KILN_VERBOSE=1 names each action.
+ */
+#include <stdlib.h>
+
+#include "engine/backup/backup.h"
+#include "engine/rescue/rescue.h"
+#include "tests/support/mixture.h"
+#include "tests/support/simdisk.h"
+
+enum { ACTIONS = 150, CHAIN_MAX = 4, STATE_SHARE = 3 };
+
+#define SAY(...) (getenv("KILN_VERBOSE") != NULL ? (void)printf(__VA_ARGS__) : (void)0)
+#define LABEL(text) (getenv("KILN_VERBOSE") != NULL ? (text) : NULL)
+
+static struct world {
+    struct ftk_random random;
+    struct simdisk *sim, *state; /* state: of one moment of the present action */
+    struct db_environment environment;
+    kiln_options options;
+    kiln_db *db, *twin, *secondary;
+    kiln_txn *held; /* of the secondary */
+    uint64_t held_digest;
+    kiln_txn *doubt;        /* of the twin, while it is not known whether the commit holds */
+    uint64_t digest, later; /* without that and with it */
+    uint64_t steps;
+    bool archives, broken, armed, full, calm, copying;
+    struct point {
+        uint64_t id, digest;
+    } points[ACTIONS + 1];
+    size_t point_count, chain_count, backups;
+    char names[CHAIN_MAX][16];
+    const char *chain[CHAIN_MAX];
+    kiln_backup_info infos[CHAIN_MAX];
+} w;
+
+static uint32_t
+below(uint32_t bound)
+{
+    return (uint32_t)ftk_random_below(&w.random, bound);
+}
+
+static kiln_status
+archive(void *context, const char *path)
+{
+    return backup_archive(context, "/archive", path);
+}
+
+static void
+finding(void *context, const char *text)
+{
+    (void)context;
+    printf("check: %s\n", text);
+}
+
+static uint64_t
+digest_of(kiln_db *db, bool check)
+{
+    kiln_check_options options = {.size = sizeof(options), .finding = finding};
+    kiln_txn *txn;
+
+    if (check)
+        REQUIRE_OK(kiln_check(db, &options));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    uint64_t digest = mix_digest(txn, LABEL("found"));
+    kiln_txn_abort(txn);
+    return digest;
+}
+
+static struct db_environment
+environment_of(struct simdisk *sim)
+{
+    return (struct db_environment){.disk = simdisk_disk(sim), .manual = true};
+}
+
+/* Of the keys that change most, by gets: these do not wait for a replay behind the open. */
+static uint64_t
+gets_hash(kiln_db *db, uint32_t first)
+{
+    char name[16], bytes[256];
+    uint64_t hash = 0;
+    kiln_slice value;
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    for (uint32_t n = first; n < first + 36; n++) {
+        kiln_slice key = mix_key(bytes, n / 3 % 12 * (n % 5 ? 1 : 9));
+        kiln_status rc = kiln_coll_open(txn, mix_name(name, 'k', n % 3), 0, &coll);
+        if (rc == KILN_OK)
+            rc = kiln_get(txn, coll, key.data, key.size, &value);
+        REQUIRE(rc == KILN_OK || rc == KILN_NOTFOUND || rc == KILN_TOOBIG);
+        hash = rc == KILN_OK && value.size > 0 ? ftk_checksum(value.data, value.size, hash)
+                                               : hash + rc;
+    }
+    kiln_txn_abort(txn);
+    return hash;
+}
+
+/* Its tasks must end, and change nothing that can be seen. */
+static uint64_t
+digest_at(struct simdisk *sim, const char *path, bool read_only)
+{
+    kiln_options options = {.size = sizeof(options), .flags = read_only ? KILN_OPEN_READONLY : 0};
+    struct db_environment environment = environment_of(sim);
+    kiln_db *db;
+
+    options.flags |= KILN_NO_MONITOR;
+    environment.manual = below(2) == 0;
+    environment.early_bytes_min = 1;
+    REQUIRE_OK(db_open(path, &options, &environment, &db));
+    uint32_t first = below(36);
+    uint64_t early = gets_hash(db, first), digest = digest_of(db, true);
+    REQUIRE_EQ(gets_hash(db, first), early);
+    if (!read_only && below(3) == 0) {
+        REQUIRE_OK(kiln_tasks_wait(db, UINT32_MAX));
+        REQUIRE_EQ(digest_of(db, true), digest);
+    }
+    db_abandon(db);
+    return digest;
+}
+
+/* ---- faults ---------------------------------------------------------------------------------- */
+
+static void
+fault_arm(uint32_t one_in, uint32_t reach)
+{
+    static const unsigned ops[] = {SIMDISK_READ,     SIMDISK_READ,     SIMDISK_WRITE, SIMDISK_SYNC,
+                                   SIMDISK_ANY,      SIMDISK_ALLOCATE, SIMDISK_NAMES, SIMDISK_OPEN,
+                                   SIMDISK_SYNC_DIR, SIMDISK_TRUNCATE};
+    uint32_t kind = below(20), nth = below(1 + below(reach)), times = below(3) ? 1 : 1000000;
+
+    if (w.full || w.calm || below(one_in) != 0)
+        return;
+    w.armed = true;
+    SAY("  fault %u at %u x %u\n", kind, nth, times);
+    if (kind < 10)
+        simdisk_fail(w.sim, ops[kind], 1 + nth / (kind < 5 ? 1 : 8), times, 5);
+    else if (kind < 12)
+        simdisk_capacity(w.sim, simdisk_used(w.sim) + 1 + (uint64_t)nth * 50000);
+    else
+        ftk_fault_arm(FTK_FAULT_ALLOC, nth, times);
+}
+
+/* True: the call was refused. */
+static bool
+fault_end(kiln_status rc)
+{
+    bool refused = rc == KILN_NOMEM || rc == KILN_IO || rc == KILN_NOSPACE || rc == KILN_FAILED;
+
+    if (refused)
+        SAY("  refused: %s\n", kiln_error_last()->text);
+    REQUIRE_MSG(!refused || w.armed || (w.full && rc == KILN_NOSPACE), "%s",
+                kiln_error_last()->text);
+    w.armed = false;
+    ftk_fault_disarm();
+    simdisk_fail_clear(w.sim);
+    if (!w.full)
+        simdisk_capacity(w.sim, 0);
+    if (w.db != NULL && atomic_load(&w.db->failed) != FTK_OK)
+        w.broken = true;
+    return refused;
+}
+
+static bool
+done(kiln_status rc)
+{
+    if (fault_end(rc))
+        return false;
+    REQUIRE_OK(rc);
+    return true;
+}
+
+static void
+state_keep(void *context, struct simdisk *disk, uint64_t step)
+{
+    (void)context;
+    if (below((uint32_t)++w.steps) != 0)
+        return;
+    simdisk_free(w.state);
+    w.state = simdisk_clone(disk, step);
+}
+
+/* ---- actions --------------------------------------------------------------------------------- */
+
+static void
+doubt_end(uint64_t found)
+{
+    REQUIRE(found == w.digest || found == w.later);
+    if (w.doubt != NULL && found == w.later)
+        REQUIRE_OK(kiln_txn_commit(w.doubt));
+    else
+        kiln_txn_abort(w.doubt);
+    w.doubt = NULL;
+    w.digest = w.later = found;
+}
+
+static void
+database_open(void)
+{
+    kiln_status rc;
+
+    w.options.archive = w.archives ? archive : NULL;
+    w.options.archive_context = w.environment.disk;
+    fault_arm(3, 80);
+    rc = db_open("/db", &w.options, &w.environment, &w.db);
+    if (!done(rc))
+        REQUIRE_OK(db_open("/db", &w.options, &w.environment, &w.db));
+    w.broken = atomic_load(&w.db->failed) != FTK_OK;
+    if (w.doubt != NULL || below(3) == 0) /* else the cache stays cold */
+        doubt_end(digest_of(w.db, true));
+}
+
+static void
+secondary_end(void)
+{
+    if (w.secondary == NULL)
+        return;
+    REQUIRE_EQ(mix_digest(w.held, NULL), w.held_digest);
+    kiln_txn_abort(w.held);
+    REQUIRE_OK(kiln_close(w.secondary));
+    w.secondary = NULL;
+}
+
+/* It reads nothing until its end, so that all comes from the file then. */
+static void
+act_secondary(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_SECONDARY};
+    kiln_db *other;
+
+    secondary_end();
+    REQUIRE_OK(db_open("/db", &options, &w.environment, &other));
+    w.held_digest = digest_of(other, false);
+    REQUIRE_OK(kiln_close(other));
+    REQUIRE_OK(db_open("/db", &options, &w.environment, &w.secondary));
+    REQUIRE_OK(kiln_txn_begin(w.secondary, KILN_READ, &w.held));
+}
+
+static void
+act_crash(void)
+{
+    uint32_t kind = below(3);
+
+    SAY("  crash %u\n", kind);
+    if (kind > 0)
+        secondary_end();
+    if (kind == 1)
+        simdisk_kill(w.sim, below(1000000));
+    if (kind == 2)
+        simdisk_crash(w.sim, below(1000000));
+    db_abandon(w.db);
+    w.db = NULL;
+    database_open();
+}
+
+static void
+act_close(void)
+{
+    kiln_db *db = w.db;
+
+    w.db = NULL;
+    fault_arm(2, 40);
+    (void)done(kiln_close(db));
+    if (below(3) == 0) {
+        secondary_end();
+        simdisk_crash(w.sim, below(1000000));
+    }
+    w.archives |= below(6) == 0;
+    database_open();
+}
+
+/* A delete that fails may have raised this bound. */
+static int
+version_gone_follow(void *context, const kiln_container_info *info)
+{
+    kiln_container container;
+
+    (void)context;
+    REQUIRE_OK(kiln_container_find(w.doubt, info->name, &container));
+    if (info->flags & KILN_CONTAINER_VERSIONS)
+        REQUIRE_OK(kiln_container_keep_versions(w.doubt, container, info->version_gone));
+    return 0;
+}
+
+static void
+change_make(kiln_txn *txn, uint32_t *depth)
+{
+    uint64_t seed = ftk_random_next(&w.random);
+    uint32_t kind = below(40);
+    kiln_status rc;
+
+    if (kind < 2 && *depth > 0) {
+        kiln_status (*end)(kiln_txn *) = kind ? kiln_savepoint_release : kiln_savepoint_rollback;
+        SAY("  savepoint end %u\n", kind);
+        REQUIRE_OK(end(txn));
+        REQUIRE_OK(end(w.doubt));
+        --*depth;
+        return;
+    }
+    SAY("  change %u %llu\n", kind, (unsigned long long)seed);
+    fault_arm(4, 14);
+    rc = kind == 2 ? kiln_savepoint(txn) : mix_change(txn, seed);
+    if (fault_end(rc)) {
+        if (!w.broken)
+            REQUIRE_OK(kiln_container_each(txn, version_gone_follow, NULL));
+        return;
+    }
+    REQUIRE_STATUS(rc, kind == 2 ? kiln_savepoint(w.doubt) : mix_change(w.doubt, seed));
+    *depth += kind == 2;
+}
+
+static void
+act_write(void)
+{
+    uint32_t depth = 0;
+    kiln_status rc;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(w.db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_txn_begin(w.twin, KILN_WRITE, &w.doubt));
+    for (uint32_t n = 1 + below(below(3) ? 10 : 120); n > 0 && !w.broken; n--)
+        change_make(txn, &depth);
+    if (w.broken || below(10) == 0) {
+        kiln_txn_abort(txn);
+        kiln_txn_abort(w.doubt);
+        w.doubt = NULL;
+        return;
+    }
+    w.later = mix_digest(w.doubt, LABEL("wanted"));
+    fault_arm(6, 8);
+    rc = kiln_txn_commit(txn);
+    if (done(rc)) {
+        REQUIRE_OK(kiln_txn_commit(w.doubt));
+        w.doubt = NULL;
+    } else if (rc != KILN_FAILED) {
+        kiln_txn_abort(w.doubt);
+        w.doubt = NULL;
+        w.later = w.digest;
+    }
+}
+
+/* Records, in parts or not, or a range of keys. */
+static kiln_status
+some_delete(kiln_txn *txn, uint32_t n)
+{
+    char name[16];
+    kiln_container container;
+    kiln_coll coll;
+    kiln_status rc;
+
+    if (n % 4 == 0) {
+        rc = kiln_coll_open(txn, mix_name(name, 'k', n % 3), 0, &coll);
+        return rc != KILN_OK ? rc
+                             : kiln_delete_range(txn, coll, &(kiln_slice){"0005", 4}, NULL, NULL);
+    }
+    rc = kiln_container_find(txn, mix_name(name, 'c', n % 3), &container);
+    return rc != KILN_OK ? rc : kiln_record_delete(txn, container, 1 + n % 7);
+}
+
+/* The disk is filled until nothing more goes in; deletes go on. */
+static void
+act_full(void)
+{
+    kiln_status rc = KILN_OK;
+    kiln_txn *txn;
+
+    simdisk_hook(w.sim, NULL, NULL);
+    secondary_end();
+    if (below(2)) {
+        REQUIRE_OK(kiln_close(w.db));
+        REQUIRE_OK(db_open("/db", &w.options, &w.environment, &w.db));
+    }
+    w.full = true;
+    simdisk_capacity(w.sim, simdisk_used(w.sim) + below(2) * below(3000000));
+    for (uint32_t n = below(20); n > 0; n--) {
+        act_write();
+        w.digest = w.later;
+        REQUIRE(!w.broken);
+    }
+    if (below(2)) {
+        SAY("  reopen full\n");
+        below(2) ? (void)done(kiln_close(w.db)) : db_abandon(w.db);
+        REQUIRE_OK(db_open("/db", &w.options, &w.environment, &w.db));
+    }
+    for (uint32_t n = below(100), end = n + 8; n < end; n++) {
+        REQUIRE_OK(kiln_txn_begin(w.db, KILN_WRITE, &txn));
+        REQUIRE_OK(kiln_txn_begin(w.twin, KILN_WRITE, &w.doubt));
+        rc = some_delete(w.doubt, n);
+        SAY("  delete %u\n", n);
+        REQUIRE_STATUS(some_delete(txn, n), rc);
+        REQUIRE_OK(kiln_txn_commit(txn));
+        doubt_end(w.later = mix_digest(w.doubt, NULL));
+    }
+    w.full = false;
+    simdisk_capacity(w.sim, 0);
+}
+
+static void
+act_tasks(void)
+{
+    bool more = true;
+
+    for (uint32_t n = below(12); n > 0 && more && !w.broken; n--) {
+        fault_arm(2, 40);
+        more = !done(kiln_tasks_step(w.db, 1 + below(30), &more)) || more;
+    }
+}
+
+static void
+act_upkeep(void)
+{
+    uint32_t kind = below(3);
+
+    SAY("  upkeep %u\n", kind);
+    fault_arm(2, 60);
+    if (kind == 0)
+        (void)done(kiln_compact(w.db, NULL, NULL));
+    else
+        (void)done(kind == 1 && w.archives ? kiln_archive_now(w.db) : kiln_checkpoint(w.db));
+}
+
+/* In the middle of a backup or a copy the database goes on. */
+static int
+meanwhile(void *context, uint64_t done, uint64_t total)
+{
+    uint32_t *left = context;
+
+    (void)done, (void)total;
+    for (w.calm = true; *left > 0; --*left) {
+        (below(3) ? act_write : act_upkeep)();
+        w.digest = w.later;
+    }
+    w.calm = false;
+    return 0;
+}
+
+/* So many actions are to be made in the middle of the next call; or it is to meet a fault. */
+static uint32_t
+meanwhile_or_fault(uint32_t reach)
+{
+    if (below(2)) {
+        fault_arm(2, reach);
+        return 0;
+    }
+    simdisk_hook(w.sim, NULL, NULL);
+    return below(12);
+}
+
+static void
+act_backup(void)
+{
+    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+    kiln_backup_info info = {.size = sizeof(info)};
+    size_t place = w.chain_count < CHAIN_MAX && below(4) ? w.chain_count : below(CHAIN_MAX);
+    char name[16];
+
+    place = place < w.chain_count ? place : w.chain_count;
+    options.path = mix_name(name, 'b', (uint32_t)w.backups++);
+    options.since = place > 0 ? &w.infos[place - 1] : NULL;
+    uint64_t digest = w.digest;
+    uint32_t left = meanwhile_or_fault(60);
+    options.progress = meanwhile;
+    options.context = &left;
+    if (!done(kiln_backup(w.db, &options, &info)))
+        return;
+    w.chain[place] = strcpy(w.names[place], name);
+    w.infos[place] = info;
+    w.chain_count = place + 1;
+    struct simdisk *sim = simdisk_clone(w.sim, 1);
+    struct db_environment environment = environment_of(sim);
+    kiln_restore_options chain = {.size = sizeof(chain), .paths = w.chain, .count = w.chain_count};
+    kiln_restore_report report;
+    REQUIRE_OK(backup_restore("/new", &chain, &environment, &report));
+    REQUIRE_EQ(digest_at(sim, "/new", false), digest);
+    simdisk_free(sim);
+    if (!w.archives)
+        w.chain_count *= below(4) != 0;
+    w.points[0].id = w.archives ? 1 : 0; /* the log is whole behind the chain */
+}
+
+/* Life goes on in a restored, copied or rescued database. */
+static void
+act_heir(void)
+{
+    kiln_options none = KILN_OPTIONS_INIT;
+    kiln_restore_options chain = {.size = sizeof(chain), .paths = w.chain, .count = 1};
+    kiln_backup_options backup = KILN_BACKUP_OPTIONS_INIT;
+    kiln_rescue_options rescue = KILN_RESCUE_OPTIONS_INIT;
+    kiln_rescue_result result;
+    kiln_restore_report report;
+    uint32_t kind = below(3);
+
+    SAY("  heir %u\n", kind);
+    simdisk_hook(w.sim, NULL, NULL);
+    secondary_end();
+    backup.path = w.chain[0] = mix_name(w.names[0], 'b', (uint32_t)w.backups++);
+    REQUIRE_OK(kiln_backup(w.db, &backup, NULL));
+    REQUIRE_OK(kiln_copy(w.db, "/copy", NULL));
+    db_abandon(w.db);
+    w.db = NULL;
+    REQUIRE_OK(db_remove("/db", &none, &w.environment));
+    if (kind == 0) {
+        REQUIRE_OK(backup_restore("/db", &chain, &w.environment, &report));
+    } else if (kind == 1) {
+        REQUIRE_OK(rescue_run("/copy", "/db", &rescue, &w.environment, &result));
+    } else {
+        kiln_db *copy;
+        REQUIRE_OK(db_open("/copy", &none, &w.environment, &copy));
+        REQUIRE_OK(kiln_copy(copy, "/db", NULL));
+        REQUIRE_OK(kiln_close(copy));
+    }
+    REQUIRE_OK(db_remove("/copy", &none, &w.environment));
+    simdisk_crash(w.sim, below(1000000));
+    w.chain_count = 0;
+    w.point_count = 1;
+    database_open();
+}
+
+static void
+act_copy(void)
+{
+    kiln_copy_options options = {.size = sizeof(options), .page_bytes = 4096u << below(5)};
+
+    uint64_t digest = w.digest;
+    uint32_t left = meanwhile_or_fault(200);
+    options.progress = meanwhile;
+    options.context = &left;
+    if (!done(kiln_copy(w.db, "/copy", &options)))
+        REQUIRE_OK(kiln_copy(w.db, "/copy", &options));
+    simdisk_hook(w.sim, NULL, NULL);
+    REQUIRE_EQ(digest_at(w.sim, "/copy", false), digest);
+    REQUIRE_OK(db_remove("/copy", &(kiln_options)KILN_OPTIONS_INIT, &w.environment));
+}
+
+/* ---- judgements ------------------------------------------------------------------------------ */
+
+static void
+loss_tell(void *context, const kiln_loss *loss)
+{
+    *(bool *)context |= loss->kind != KILN_LOSS_NONE && loss->kind != KILN_LOSS_COMMITS;
+    SAY("  loss %d: %s\n", (int)loss->kind, loss->text);
+}
+
+static void
+restores_judge(struct simdisk *sim)
+{
+    struct db_environment environment = environment_of(sim);
+    kiln_restore_options options = {.size = sizeof(options), .paths = w.chain};
+    const struct point *point = &w.points[below((uint32_t)w.point_count)];
+    struct ftk_identity identity;
+    kiln_restore_report report;
+
+    options.count = w.chain_count;
+    options.lost_rfl_dir = "/db/rfl";
+    if (environment.disk->ops->identify(environment.disk, NULL, "/archive", &identity) == FTK_OK)
+        options.archive_dir = "/archive";
+    SAY("  restore latest\n");
+    REQUIRE_OK(backup_restore("/new", &options, &environment, &report));
+    uint64_t found = digest_at(sim, "/new", false);
+    REQUIRE(found == w.digest || found == w.later);
+    if (point->id < w.infos[w.chain_count - 1].txn_id || point->id > report.last_txn_id)
+        return;
+    options.target = KILN_RESTORE_TXN;
+    options.target_value = point->id;
+    SAY("  restore to %llu\n", (unsigned long long)point->id);
+    REQUIRE_OK(backup_restore("/then", &options, &environment, &report));
+    REQUIRE_EQ(digest_at(sim, "/then", false), point->digest);
+}
+
+static void
+state_judge(bool restorable, bool rescuable)
+{
+    struct db_environment environment = environment_of(w.state);
+    bool lost = false;
+    kiln_rescue_options options = {.size = sizeof(options), .loss = loss_tell, .context = &lost};
+    kiln_rescue_result result = KILN_RESCUE_RESULT_INIT;
+    uint64_t found;
+
+    simdisk_crash(w.state, below(1000000));
+    if (restorable)
+        restores_judge(w.state);
+    if (rescuable && below(2) == 0) {
+        SAY("  rescue\n");
+        REQUIRE_OK(rescue_run("/db", "/rescued", &options, &environment, &result));
+        found = digest_at(w.state, "/rescued", false);
+        REQUIRE(!lost && (found == w.digest || found == w.later));
+    }
+    if (w.copying &&
+        !simdisk_size(w.state, "/copy/data.kdb", &found)) { /* its place is taken over */
+        kiln_restore_options chain = {
+            .size = sizeof(chain), .paths = w.chain, .count = w.chain_count};
+        kiln_restore_report report;
+        if (w.chain_count > 0 && below(2))
+            REQUIRE_OK(backup_restore("/copy", &chain, &environment, &report));
+        else
+            REQUIRE_OK(rescue_run("/db", "/copy", &options, &environment, &result));
+        (void)digest_at(w.state, "/copy", false);
+    } else if (w.copying) {
+        REQUIRE_EQ(digest_at(w.state, "/copy", false), w.digest);
+    }
+    SAY("  recover\n");
+    found = digest_at(w.state, "/db", below(4) == 0);
+    REQUIRE(found == w.digest || found == w.later);
+}
+
+static void
+point_note(void)
+{
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(w.db, KILN_READ, &txn));
+    w.points[w.point_count++] = (struct point){kiln_txn_id(txn), w.digest};
+    kiln_txn_abort(txn);
+}
+
+static void
+action_make(void)
+{
+    static void (*const actions[])(void) = {
+        act_write,     act_write, act_write, act_write, act_write,  act_write,
+        act_write,     act_write, act_write, act_tasks, act_tasks,  act_upkeep,
+        act_upkeep,    act_close, act_close, act_crash, act_backup, act_copy,
+        act_secondary, act_full,  act_write, act_write, act_backup, act_heir};
+    uint32_t n = below(sizeof(actions) / sizeof(actions[0]) - (below(3) != 0));
+    bool restorable = w.chain_count > 0 && w.points[0].id != 0 && actions[n] != act_backup;
+    bool rescuable = w.db->checkpoint > 1; /* half a second one looks like a lost header */
+
+    SAY("action %u\n", n);
+    w.steps = 0;
+    w.copying = actions[n] == act_copy;
+    simdisk_hook(w.sim, below(STATE_SHARE) == 0 ? state_keep : NULL, NULL);
+    actions[n]();
+    simdisk_hook(w.sim, NULL, NULL);
+    if (w.state != NULL)
+        state_judge(restorable, rescuable);
+    simdisk_free(w.state);
+    w.state = NULL;
+    bool changed = w.doubt == NULL && w.digest != w.later;
+    if (w.doubt == NULL)
+        w.digest = w.later;
+    if (changed && !w.broken)
+        point_note();
+    while (w.broken)
+        act_crash();
+    if (below(8) == 0)
+        REQUIRE_EQ(digest_of(w.db, true), w.digest);
+}
+
+static void
+world_run(uint64_t seed)
+{
+    kiln_options twin = {.size = sizeof(twin), .flags = KILN_MEMORY | KILN_MANUAL_TASKS};
+
+    w = (struct world){.options = KILN_OPTIONS_INIT, .point_count = 1};
+    ftk_random_seed(&w.random, seed);
+    w.sim = simdisk_new(&(struct simdisk_options){.seed = seed});
+    w.environment = environment_of(w.sim);
+    w.options.flags = KILN_CREATE | KILN_NO_WARM;
+    w.options.page_bytes = below(2) ? 4096 : 4096u << below(4);
+    w.options.rfl_segment_bytes = below(2) ? 2 << 20 : 8 << 20;
+    w.options.checkpoint_ms = UINT32_MAX;
+    w.options.recovery_ms = UINT64_MAX;
+    w.options.cache_bytes = below(2) ? 256 << 20 : 8 << 20;
+    w.archives = below(3) == 0;
+    REQUIRE_OK(db_open(NULL, &twin, &(struct db_environment){.manual = true}, &w.twin));
+    database_open();
+    for (unsigned i = 0; i < ACTIONS; i++)
+        action_make();
+    secondary_end();
+    REQUIRE_EQ(digest_of(w.db, true), w.digest);
+    REQUIRE_OK(kiln_close(w.db));
+    REQUIRE_OK(kiln_close(w.twin));
+    simdisk_free(w.sim);
+}
+
+static void
+all_features_survive_all_failures(void)
+{
+    for (uint64_t round = 0; round < test_rounds(1); round++)
+        world_run(test_seed() + round);
+}
+
+TEST_MAIN("crash_mixture", TEST(all_features_survive_all_failures))
