@@ -26,7 +26,7 @@ extern "C" {
  *
  * A thread of the database does them, and exists only while there are some.  It reads and sorts in
  * snapshots and takes the writer's turn for slices of about 2 ms; while the program writes too, it
- * has the turn for an eighth of the time (in longer slices between long transactions, 100 ms at
+ * has the turn for a twelfth of the time (in longer slices between long transactions, 100 ms at
  * most).  No writer times out because of a slice: one that has nothing else before it waits for its
  * end, also with a timeout of 0.  kiln_close stops the thread between two slices.  After a shortage
  * or an I/O error it tells `log` and tries again later.  A build takes up to 100 MiB of memory.

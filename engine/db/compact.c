@@ -7,6 +7,7 @@
 #include "engine/db/txn.h"
 #include "engine/page/node_pack.h"
 #include "engine/tree/tree_move.h"
+#include "ftk/clock.h"
 #include "ftk/mem.h"
 
 enum {
@@ -16,7 +17,9 @@ enum {
     CLOSE_FREE_BYTES_MIN = 32 << 20,
     CLOSE_MOVED_BYTES = 128 << 20,
     CLOSE_SEEN_BYTES = 1 << 30,
-    CATALOG = 0, /* as the number of a collection */
+    REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
+    REST_NS_MAX = 100000000, /* and so long at a time */
+    CATALOG = 0,             /* as the number of a collection */
 };
 
 struct compaction {
@@ -27,6 +30,8 @@ struct compaction {
     uint64_t total;         /* pages that the first round was to move */
     uint64_t live;          /* pages at the beginning */
     bool filling;           /* this pass fills leaves; else it moves pages */
+    uint64_t commits;       /* of the database, at the beginning of the last rest */
+    uint64_t rested_ns;     /* when that ended */
     struct tree_move move;
 };
 
@@ -61,6 +66,20 @@ pages_live(kiln_db *db)
 
     space_stats(db->space, &space);
     return space.pages_live;
+}
+
+/* Behind a piece of work with so many commits of its own.  Others that have committed meanwhile
+ * get the turn, the device and the processor for most of the time. */
+static void
+rest(struct compaction *compaction, uint64_t commits_own)
+{
+    uint64_t commits = atomic_load(&compaction->db->commits);
+    uint64_t rest_ns = (ftk_clock_ns() - compaction->rested_ns) * REST_TIMES;
+
+    if (commits - compaction->commits > commits_own && !compaction->db->manual)
+        ftk_clock_sleep_ns(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX);
+    compaction->commits = commits;
+    compaction->rested_ns = ftk_clock_ns();
 }
 
 /* ---- steps ----------------------------------------------------------------------------------- */
@@ -110,6 +129,7 @@ step_apply(struct compaction *compaction, kiln_coll coll)
         FTK_TRY(tree_move_apply(txn, tree, &compaction->move));
     rc = txn_commit(txn);
     txn = NULL;
+    rest(compaction, 1);
 out:
     if (txn != NULL)
         txn_abort(txn);
@@ -247,8 +267,9 @@ out:
 }
 
 static ftk_status
-file_cut(kiln_db *db)
+file_cut(struct compaction *compaction)
 {
+    kiln_db *db = compaction->db;
     ftk_status rc = checkpointer_run(db->checkpointer, true); /* engine/space/README.md, rule 8 */
     bool done = false;
 
@@ -258,8 +279,10 @@ file_cut(kiln_db *db)
         return rc;
     space_cut_begin(db->space);
     db_writer_unlock(db);
-    while (rc == FTK_OK && !done)
+    while (rc == FTK_OK && !done) {
+        rest(compaction, 0);
         rc = space_cut(db->space, &done);
+    }
     return rc;
 }
 
@@ -274,6 +297,8 @@ compact_run(kiln_db *db, const struct compact_options *options)
     FTK_TRY(FTK_NEW(&compaction));
     compaction->db = db;
     compaction->options = options;
+    compaction->commits = atomic_load(&db->commits);
+    compaction->rested_ns = ftk_clock_ns();
     FTK_TRY(turn_take(db));
     space_pack_begin(db->space);
     db_writer_unlock(db);
@@ -281,7 +306,7 @@ compact_run(kiln_db *db, const struct compact_options *options)
     if (options->fills)
         FTK_TRY(leaves_fill(compaction));
     FTK_TRY(rounds_run(compaction));
-    FTK_TRY(file_cut(db));
+    FTK_TRY(file_cut(compaction));
     (void)tell(compaction, 1, 1); /* the whole, exactly */
 out:
     space_pack_end(db->space);

@@ -9,8 +9,8 @@
 #include "ftk/clock.h"
 
 #define MS UINT64_C(1000000)
-/* An eighth of the turn leaves a writer 87 %, less what the tasks cost in log and checkpoints. */
-enum { WORKER_SHARE = 8 };
+/* A twelfth of the turn leaves a writer 92 %, less what the tasks cost in log and checkpoints. */
+enum { WORKER_SHARE = 12 };
 enum { WORK_DEFAULT = 4096 };
 static const uint64_t SLICE_NS_MIN = 2 * MS, SLICE_NS_MAX = 100 * MS;
 static const uint64_t RETRY_NS_MIN = 50 * MS, RETRY_NS_MAX = 30000 * MS;
