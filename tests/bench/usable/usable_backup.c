@@ -8,8 +8,8 @@
  * chance in each commit, among a million keys that are in the cache; it commits with KILN_OS, or
  * with --full durably.  In turns: the device reads data.kdb directly, a MiB at a time and eight
  * under way; the writer runs alone; and it runs beside a backup to a function that discards.  The
- * backup's time is from its first bytes on, behind its checkpoint.  Then one backup goes to a file
- * and one is compressed, both beside the writer, and the first is restored.
+ * backup's time is from its first bytes on, behind its checkpoint.  Then one backup is limited in
+ * its rate, one is compressed and one goes to a file, all beside the writer; the last is restored.
  */
 #include <stdatomic.h>
 #include <stdio.h>
@@ -235,6 +235,11 @@ measure(uint64_t bytes)
            100 * median(backup) / median(device), median(cpu));
     printf("the writer beside it: %.0f commits/s, alone %.0f: %.0f %% (asked: 70 %%)\n",
            median(beside), median(alone), 100 * median(beside) / median(alone));
+    options.bytes_per_second = (uint64_t)(median(device) / 10);
+    pace = beside_writer(&options, 0, &info);
+    printf("limited to a tenth of the device: %.0f MB/s, the writer keeps %.0f %%\n",
+           pace.bytes_per_s / 1e6, 100 * pace.commits_per_s / median(alone));
+    options.bytes_per_second = 0;
     options.compression = 1;
     options.threads = sysconf(_SC_NPROCESSORS_ONLN) > 4 ? 4 : 2;
     pace = beside_writer(&options, 0, &info);
