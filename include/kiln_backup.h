@@ -73,6 +73,7 @@ KILN_API void kiln_backup_options_init(kiln_backup_options *options);
  * A database that is open for writing writes a checkpoint first, so the backup has every commit
  * that returned before the call.  One that is open beside its writer (KILN_SECONDARY) gives the
  * writer's last checkpoint.  info_inout may be NULL.
+ * Without bytes_per_second it takes all of the device, and commits with KILN_FULL nearly stand.
  * After an error there is no file at `path`, and what a descriptor or function got lacks the end
  * mark, so that it is refused when it is read.
  * errors: KILN_INVALID, KILN_EXISTS (path), KILN_INUSE (another backup is being written there),
