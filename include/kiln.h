@@ -276,7 +276,7 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * open.
  * The files are left in proportion to what is in use: below 256 KiB together for an empty database;
  * a log of up to 8 MiB or a quarter of the data, and two or three segments at most, unless it is
- * archived.  (An open one takes 20 MiB from its first change on.)
+ * archived.  (While it is open, a database of one key takes 36 MiB: its files grow ahead.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
  * kiln_compact, unless KILN_NO_COMPACT; but no leaf is filled, about 128 MiB are moved at most, the
  * last of the file first, and 1 GiB is looked through for them; a later close goes on.  Of what can
