@@ -43,7 +43,8 @@ typedef struct kiln_backup_info {
 KILN_API void kiln_backup_info_init(kiln_backup_info *info);
 
 enum { /* kiln_backup_options.flags */
-    KILN_BACKUP_NO_CHECKPOINT = 1 /* of the last checkpoint, whatever was committed since */
+    KILN_BACKUP_NO_CHECKPOINT = 1, /* of the last checkpoint, whatever was committed since */
+    KILN_BACKUP_URGENT = 2         /* it never rests for commits, and may take all of the device */
 };
 
 typedef struct kiln_backup_options {
@@ -73,7 +74,8 @@ KILN_API void kiln_backup_options_init(kiln_backup_options *options);
  * A database that is open for writing writes a checkpoint first, so the backup has every commit
  * that returned before the call.  One that is open beside its writer (KILN_SECONDARY) gives the
  * writer's last checkpoint.  info_inout may be NULL.
- * Without bytes_per_second it takes all of the device, and commits with KILN_FULL nearly stand.
+ * Where its reads delay the syncs of the log, in this process or in the writer's, it rests for up
+ * to five sixths of the time, so that commits with KILN_FULL keep most of their rate.
  * After an error there is no file at `path`, and what a descriptor or function got lacks the end
  * mark, so that it is refused when it is read.
  * errors: KILN_INVALID, KILN_EXISTS (path), KILN_INUSE (another backup is being written there),

@@ -113,6 +113,7 @@ typedef struct kiln_stat {
     /* With KILN_SECONDARY, 1: at the open nobody was writing and the database had been closed
      * cleanly, so the checkpoint had every commit.  0 once a later one is read. */
     uint64_t checkpoint_has_all;
+    uint64_t commits_full; /* those of `commits` that had KILN_FULL */
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {

@@ -132,6 +132,7 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
         return UTILS_USAGE;
     options->compression = (uint32_t)level;
     options->threads = (uint32_t)threads;
+    options->flags = utils_given(call, UTILS_URGENT) ? KILN_BACKUP_URGENT : 0;
     if (strcmp(call->arguments[1], "-") != 0)
         options->path = call->arguments[1];
     else if (isatty(STDOUT_FILENO) || utils_given(call, UTILS_JSON))

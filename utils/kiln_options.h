@@ -59,6 +59,7 @@ UTILS_OPTION(TO_TIME, "to-time", "TIME", "stop at this time, such as 2027-01-31T
 UTILS_OPTION(TO_TXN, "to-txn", "N", "stop at this transaction")
 UTILS_OPTION(TYPES, "types", NULL, "the header line says NAME:TYPE")
 UTILS_OPTION(UNIQUE, "unique", NULL, "no two records may have the same values")
+UTILS_OPTION(URGENT, "urgent", NULL, "do not rest for the durable commits of who writes")
 UTILS_OPTION(VERSIONS, "versions", NULL, "the container keeps a version with each record")
 UTILS_OPTION(WAIT, "wait", "TIME", "so long for a database that others have open (0)")
 UTILS_OPTION(WITHOUT_LOG, "without-log", NULL, "go on without the log, which is missing")

@@ -123,10 +123,11 @@ const struct utils_command utils_commands[] = {
 
     {.name = "Backups"},
     {"backup",
-     "DIR FILE [--since FILE] [--compress | --level N] [--threads N] [--rate SIZE] [--progress] "
-     "[--json]",
+     "DIR FILE [--since FILE] [--compress | --level N] [--threads N] [--rate SIZE] [--urgent] "
+     "[--progress] [--json]",
      "Write a backup, also of a database that is in use, to a new file (-: standard output).", 2, 2,
-     LOCAL "since compress level threads rate progress json", utils_backup, UTILS_NOT_IN_TXN},
+     LOCAL "since compress level threads rate urgent progress json", utils_backup,
+     UTILS_NOT_IN_TXN},
     {"backup info", "FILE [--json]", "Write what the manifest of a backup says.", 1, 1, "json",
      utils_backup_info, 0},
     {"backup verify", "FILE ... [--archive DIR] [--lost-log DIR] [--progress] [--json]",

@@ -64,6 +64,8 @@ export interface BackupOptions {
     compression?: number;
     threads?: number;
     bytesPerSecond?: Integer;
+    /** It does not rest for durable commits, and may take all of the device. */
+    urgent?: boolean;
 }
 
 /** The numbers of a struct of kiln.h, with their names in camel case. */

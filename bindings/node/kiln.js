@@ -491,13 +491,14 @@ class Database {
     }
 
     async backup(path, options = {}) {
-        const {since, compression = 0, threads = 0, bytesPerSecond = 0} =
-            known(options, ['since', 'compression', 'threads', 'bytesPerSecond']);
+        const {since, compression = 0, threads = 0, bytesPerSecond = 0, urgent = false} =
+            known(options, ['since', 'compression', 'threads', 'bytesPerSecond', 'urgent']);
         const memory = new Memory(), info = memory.sized('kiln_backup_info');
         const native = memory.sized('kiln_backup_options', {
             descriptor: -1, path: memory.name(path, 'a path'),
             compression: integer(compression, 'compression'), threads: integer(threads, 'threads'),
             bytes_per_second: integer(bytesPerSecond, 'bytesPerSecond'),
+            flags: urgent ? K.BACKUP_URGENT : 0,
         });
         if (since !== undefined) {
             const earlier = memory.sized('kiln_backup_info');

@@ -22,7 +22,7 @@ const constants = {
     SEEK_BEFORE: 0, SEEK_BEHIND: 1, LAST: 0xffffffff, EVERY: 0xfffffffe,
     EDIT_SET: 1, EDIT_REMOVE: 2, EDIT_INSERT: 3, EDIT_APPEND: 4, EDIT_INCREMENT: 5,
     KEY_MAX: 1024, NAME_MAX: 255, COLLECTION_NAME_MAX: 255, RECORD_DEPTH_MAX: 32,
-    INDEX_POSITION_MAX: 1040,
+    INDEX_POSITION_MAX: 1040, BACKUP_URGENT: 2,
 };
 
 // A type holds for the members that follow it.  A struct that begins with `size` may be longer in
@@ -64,7 +64,7 @@ const declarations = {
         rfl_since_checkpoint_bytes commits aborts txn_id readers oldest_reader_txn_id
         pages_pending in_place_changes in_place_returns recovered_txns recovered_ops recovery_ns
         heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
-        checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all`,
+        checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full`,
 };
 
 // The result, then the parameters; names are without their kiln_ prefix.

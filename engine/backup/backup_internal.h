@@ -70,6 +70,7 @@ void backup__piece_seal(const struct backup_piece *piece, uint8_t *memory,
 
 /* ---- backup_ring.c: pieces are read, many at a time, and arrive in the order of asking ---- */
 
+struct backup_ring;
 struct backup_batch {
     uint32_t count;
     struct backup_piece pieces[BACKUP_PIECES_MAX];
@@ -77,9 +78,9 @@ struct backup_batch {
     uint8_t *memory;
     size_t bytes; /* up to the end of the last */
     struct ftk_iogroup reads;
+    struct backup_ring *ring;
 };
 
-struct backup_ring;
 struct backup_ring_options {
     struct ftk_file *file;
     enum ftk_aio_kind aio_kind;
@@ -95,6 +96,8 @@ void backup__ring_close(
     struct backup_ring *ring); /* NULL is fine; all that is left after an error */
 ftk_status backup__ring_add(struct backup_ring *ring, const struct backup_piece *piece);
 ftk_status backup__ring_drain(struct backup_ring *ring);
+/* Wait until no read is under way.  Nothing arrives, so `arrived` may call this. */
+void backup__ring_settle(struct backup_ring *ring);
 
 /* ---- backup_walk.c: all that a checkpoint reaches is read and verified ---- */
 

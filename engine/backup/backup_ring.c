@@ -110,6 +110,7 @@ reads_submit(struct backup_ring *ring, struct backup_batch *batch)
 {
     const uint32_t page_bytes = ring->options.page_bytes;
 
+    batch->ring = ring;
     ftk_iogroup_init(&batch->reads, ring->bufs);
     for (uint32_t from = 0, to; from < batch->count; from = to) {
         uint64_t offset = batch->pieces[from].first * page_bytes;
@@ -180,4 +181,11 @@ backup__ring_drain(struct backup_ring *ring)
     while (rc == FTK_OK && ring->pending > 0)
         rc = oldest_retire(ring);
     return rc;
+}
+
+void
+backup__ring_settle(struct backup_ring *ring)
+{
+    for (uint32_t age = 0; age < ring->pending; age++)
+        ftk_iogroup_wait_below(&slot(ring, age)->reads, 0); /* an error waits for its turn */
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
+#include "engine/backup/backup_pace.h"
 #include "engine/db/durable_pin.h"
 #include "engine/db/log_place.h"
 #include "ftk/clock.h"
@@ -10,7 +11,7 @@
 #include "ftk/mem.h"
 
 enum { THREADS_DEFAULT = 4, THREADS_MAX = 64 };
-#define PAUSE_NS_MAX UINT64_C(100000000) /* of a rate limit, between two chances to cancel */
+#define PAUSE_NS_MAX UINT64_C(100000000) /* of a rest, between two chances to cancel */
 
 struct take {
     kiln_db *db;
@@ -22,7 +23,10 @@ struct take {
     struct backup_file file;
     struct backup_out *out;
     uint64_t saved_bytes, stream_bytes;
-    uint64_t due_ns; /* of the rate limit: what was read so far may take until then */
+    uint64_t due_ns;           /* of the rate limit: what was read so far may take until then */
+    struct backup_gauge gauge; /* db NULL: the backup does not rest for commits */
+    struct backup_pace pace;
+    uint64_t looked_ns; /* what it has worked before is accounted for */
 };
 
 void
@@ -53,7 +57,7 @@ options_take(struct take *take, const kiln_backup_options *given)
         return rc;
     if ((options->path != NULL) + (options->descriptor >= 0) + (options->write != NULL) != 1)
         return FTK_FAIL(FTK_INVALID, "a backup goes to one of a path, a descriptor and a function");
-    if ((options->flags & ~(uint32_t)KILN_BACKUP_NO_CHECKPOINT) != 0)
+    if ((options->flags & ~(uint32_t)(KILN_BACKUP_NO_CHECKPOINT | KILN_BACKUP_URGENT)) != 0)
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", options->flags);
     if (options->compression > 9 || options->threads > THREADS_MAX)
         return FTK_FAIL(FTK_INVALID, "compression has a level up to 9, and up to %d threads",
@@ -159,23 +163,65 @@ progress(const struct take *take, uint64_t done)
     return FTK_FAIL(FTK_CANCELED, "the backup was canceled");
 }
 
+static ftk_status
+rest_until(const struct take *take, uint64_t due_ns)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t now; rc == FTK_OK && (now = ftk_clock_ns()) < due_ns;) {
+        ftk_clock_sleep_ns(due_ns - now < PAUSE_NS_MAX ? due_ns - now : PAUSE_NS_MAX);
+        rc = progress(take, take->saved_bytes);
+    }
+    return rc;
+}
+
 /* Time that a slow reader of the stream has taken is not made up for later. */
 static ftk_status
-pace(struct take *take, uint64_t read_bytes)
+rest_for_rate(struct take *take, uint64_t read_bytes)
 {
-    ftk_status rc = progress(take, take->saved_bytes);
-    uint64_t now;
+    uint64_t now = ftk_clock_ns();
 
-    if (rc != FTK_OK || take->options.bytes_per_second == 0)
-        return rc;
-    now = ftk_clock_ns();
     take->due_ns += read_bytes * 1000000000u / take->options.bytes_per_second;
     if (take->due_ns < now)
         take->due_ns = now;
-    for (; rc == FTK_OK && now < take->due_ns; now = ftk_clock_ns()) {
-        ftk_clock_sleep_ns(take->due_ns - now < PAUSE_NS_MAX ? take->due_ns - now : PAUSE_NS_MAX);
-        rc = progress(take, take->saved_bytes);
-    }
+    return rest_until(take, take->due_ns);
+}
+
+static bool
+look(struct take *take)
+{
+    uint64_t before_ns = take->looked_ns;
+
+    take->looked_ns = ftk_clock_ns();
+    return backup__pace_worked(&take->pace, take->looked_ns - before_ns,
+                               backup__gauge_read(&take->gauge));
+}
+
+/* backup_pace.h.  The wait for the last reads counts as work. */
+static ftk_status
+rest_for_commits(struct take *take, struct backup_ring *ring)
+{
+    ftk_status rc;
+
+    if (ftk_clock_ns() - take->looked_ns < PACE_LOOK_NS || !look(take))
+        return FTK_OK;
+    backup__ring_settle(ring);
+    (void)look(take);
+    rc = rest_until(take, take->looked_ns + take->pace.owed_ns);
+    backup__pace_rested(&take->pace, backup__gauge_read(&take->gauge));
+    take->looked_ns = ftk_clock_ns();
+    return rc;
+}
+
+static ftk_status
+pace(struct take *take, const struct backup_batch *batch, uint64_t read_bytes)
+{
+    ftk_status rc = progress(take, take->saved_bytes);
+
+    if (rc == FTK_OK && take->options.bytes_per_second > 0)
+        rc = rest_for_rate(take, read_bytes);
+    if (rc == FTK_OK && take->gauge.db != NULL)
+        rc = rest_for_commits(take, batch->ring);
     return rc;
 }
 
@@ -187,7 +233,7 @@ pages_put(void *context, const struct backup_batch *batch, uint64_t read_bytes)
     ftk_status rc;
 
     if (batch->count == 0)
-        return pace(take, read_bytes);
+        return pace(take, batch, read_bytes);
     *to++ = BACKUP_RECORD_PAGES;
     to = ftk_varint_put(to, batch->count);
     for (uint32_t i = 0; i < batch->count; i++) {
@@ -200,7 +246,7 @@ pages_put(void *context, const struct backup_batch *batch, uint64_t read_bytes)
     FTK_TRY(backup__out_put(take->out, batch->memory, batch->bytes));
     take->saved_bytes += batch->bytes;
     FTK_ASSERT(take->saved_bytes <= used_bytes(take));
-    rc = pace(take, read_bytes);
+    rc = pace(take, batch, read_bytes);
 out:
     return rc;
 }
@@ -253,7 +299,9 @@ take_run(struct take *take)
     FTK_TRY(stream_begin(take));
     walk.file = take->pin.file;
     walk.live = take->live;
-    take->due_ns = ftk_clock_ns();
+    if (!(take->options.flags & KILN_BACKUP_URGENT) && !take->db->manual)
+        backup__gauge_init(&take->gauge, take->db);
+    take->due_ns = take->looked_ns = ftk_clock_ns();
     FTK_TRY(backup__walk(&walk));
     behind = ftk_varint_put(end + 1, take->saved_bytes / take->pin.header.page_bytes);
     FTK_TRY(backup__out_put(take->out, end, (size_t)(behind - end)));
@@ -286,6 +334,7 @@ kiln_backup(kiln_db *db, const kiln_backup_options *options, kiln_backup_info *i
         info.stream_bytes = take.stream_bytes;
         backup__struct_give(info_inout, &info, sizeof(info));
     }
+    backup__gauge_release(&take.gauge);
     backup__out_close(take.out);
     backup__file_release(&take.file);
     ftk_free(take.live);

@@ -88,6 +88,7 @@ stat_txns(kiln_db *db, kiln_stat *stat)
             stat->oldest_reader_txn_id = id;
     }
     stat->commits = atomic_load(&db->commits);
+    stat->commits_full = atomic_load(&db->commits_full);
     stat->aborts = atomic_load(&db->aborts);
     stat->in_place_changes = atomic_load(&db->window.changes);
     stat->in_place_returns = atomic_load(&db->window.returns);

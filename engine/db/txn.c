@@ -643,6 +643,8 @@ commit_pages(kiln_txn *txn, uint64_t id)
     txn_pages_give_back(txn, &txn->writer.retired_own, 0);
     cache_unreserve(txn->cache);
     atomic_fetch_add(&txn->db->commits, 1);
+    if (txn->writer.durability == KILN_FULL)
+        atomic_fetch_add(&txn->db->commits_full, 1);
 }
 
 /*

@@ -207,7 +207,7 @@ struct kiln_db {
     void *extension; /* what the extension shares among transactions; NULL at first */
 
     _Atomic uint64_t open_txns; /* and calls that wait beside them: nobody closes it meanwhile */
-    _Atomic uint64_t commits, aborts;
+    _Atomic uint64_t commits, commits_full, aborts;
     _Atomic uint64_t recovered_txns, recovered_ops, recovery_ns;
 };
 

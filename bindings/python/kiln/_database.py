@@ -250,15 +250,18 @@ class Database:
             self._progress(callbacks, progress, c.kiln_warm_progress), None))
 
     def backup(self, target: Path | BinaryIO, *, since: Path | None = None, compression: int = 0,
-               bytes_per_second: int = 0, progress: Progress | None = None) -> BackupInfo:
+               bytes_per_second: int = 0, urgent: bool = False,
+               progress: Progress | None = None) -> BackupInfo:
         """Write a backup to a new file or an open one, while others read and write.
 
         since: an earlier backup; this one then has only the pages which that lacks.
         compression: a level of zlib, 1 to 9.  bytes_per_second: how fast the database is read.
+        urgent: it does not rest for durable commits, and may take all of the device.
         """
         callbacks = Callbacks()
         options = sized(c.kiln_backup_options, descriptor=-1, compression=unsigned(compression, 32),
                         bytes_per_second=unsigned(bytes_per_second),
+                        flags=c.KILN_BACKUP_URGENT if urgent else 0,
                         progress=self._progress(callbacks, progress,
                                                 c.kiln_backup_options_progress))
         return self._handle.call(lambda db: write_backup(db, options, callbacks, target, since))

@@ -6,6 +6,7 @@ from typing import Any
 KILN_BACKGROUND = 2
 KILN_BACKUP_COMPRESSED = 2
 KILN_BACKUP_INCREMENTAL = 1
+KILN_BACKUP_URGENT = 2
 KILN_BOOL = 4
 KILN_BYTES = 5
 KILN_CANCELED = 16
@@ -542,6 +543,7 @@ class kiln_stat(ct.Structure):
         ("checkpoints_held", ct.c_uint64),
         ("checkpoint_held_txn_id", ct.c_uint64),
         ("checkpoint_has_all", ct.c_uint64),
+        ("commits_full", ct.c_uint64),
     ]
 
 

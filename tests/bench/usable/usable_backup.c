@@ -8,8 +8,9 @@
  * chance in each commit, among a million keys that are in the cache; it commits with KILN_OS, or
  * with --full durably.  In turns: the device reads data.kdb directly, a MiB at a time and eight
  * under way; the writer runs alone; and it runs beside a backup to a function that discards.  The
- * backup's time is from its first bytes on, behind its checkpoint.  Then one backup is limited in
- * its rate, one is compressed and one goes to a file, all beside the writer; the last is restored.
+ * backup's time is from its first bytes on, behind its checkpoint.  Then one backup is urgent, one
+ * is taken by a secondary, one is limited in its rate, one is compressed and one goes to a file,
+ * all beside the writer; the last is restored.
  */
 #include <stdatomic.h>
 #include <stdio.h>
@@ -27,7 +28,7 @@
 
 enum { TURNS = 5, VALUE_BYTES = 100, TXN_KEYS = 200000, HOT_KEYS = 1000000, MIB = 1 << 20 };
 
-static kiln_db *db;
+static kiln_db *db, *secondary;
 static kiln_coll coll;
 static uint64_t keys;
 static _Atomic uint64_t commits;
@@ -184,7 +185,7 @@ beside_writer(kiln_backup_options *options, uint64_t alone_ns, kiln_backup_info 
     if (options != NULL) {
         options->progress = pace_begin;
         options->context = &pace;
-        kiln(kiln_backup(db, options, info));
+        kiln(kiln_backup(secondary != NULL ? secondary : db, options, info));
     } else {
         kiln(kiln_checkpoint(db));
         pace_begin(&pace, 0, 0);
@@ -194,6 +195,20 @@ beside_writer(kiln_backup_options *options, uint64_t alone_ns, kiln_backup_info 
     stops = true;
     ftk_thread_join(&writer);
     kiln(kiln_checkpoint(db));
+    return pace;
+}
+
+/* As `kiln backup` does it beside another process. */
+static struct pace
+from_secondary(kiln_backup_options *options, kiln_backup_info *info)
+{
+    kiln_options open = {sizeof(open), .flags = KILN_SECONDARY | KILN_NO_WARM};
+    struct pace pace;
+
+    kiln(kiln_open("db", &open, &secondary));
+    pace = beside_writer(options, 0, info);
+    kiln(kiln_close(secondary));
+    secondary = NULL;
     return pace;
 }
 
@@ -235,6 +250,14 @@ measure(uint64_t bytes)
            100 * median(backup) / median(device), median(cpu));
     printf("the writer beside it: %.0f commits/s, alone %.0f: %.0f %% (asked: 70 %%)\n",
            median(beside), median(alone), 100 * median(beside) / median(alone));
+    options.flags = KILN_BACKUP_URGENT;
+    pace = beside_writer(&options, 0, &info);
+    printf("urgent: %.0f %% of the device, the writer keeps %.0f %%\n",
+           100 * pace.bytes_per_s / median(device), 100 * pace.commits_per_s / median(alone));
+    options.flags = 0;
+    pace = from_secondary(&options, &info);
+    printf("from a secondary: %.0f %% of the device, the writer keeps %.0f %%\n",
+           100 * pace.bytes_per_s / median(device), 100 * pace.commits_per_s / median(alone));
     options.bytes_per_second = (uint64_t)(median(device) / 10);
     pace = beside_writer(&options, 0, &info);
     printf("limited to a tenth of the device: %.0f MB/s, the writer keeps %.0f %%\n",
