@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/test_engine_compact.c -- the file is given back: by a call, and by the close. */
 #include <stdlib.h>
+#include <time.h>
 
 #include "tests/support/record_testing.h"
 
 #include "engine/db/compact.h"
+#include "ftk/clock.h"
+#include "ftk/spin.h"
 #include "tests/unit/compact_testing.h"
 
 /* Four keys fill a page. */
@@ -257,6 +260,112 @@ the_close_compacts_what_is_half_empty_and_no_other(void)
     engine_end(disk, engine_open(disk, KILN_EXTERNAL_LOG));
 }
 
+/* ---- rests ---- */
+
+/* The thread that compacts has a clock of its own, which goes on only with its progress and its
+ * sleep.  The commits of others are made from there, too. */
+struct pace {
+    kiln_db *db;
+    uint64_t work_ns;           /* between two calls of progress */
+    uint64_t commits;           /* that are left, one in each call and in each rest */
+    uint64_t now_ns, worked_ns; /* the latter since the last rest */
+    uint64_t rests, rests_capped, cuts_rested;
+};
+static _Thread_local struct pace *pace_own;
+enum { REST_NS_MAX = 100000000 };
+
+static uint64_t
+pace_now(void *context)
+{
+    struct timespec now;
+
+    (void)context;
+    if (pace_own != NULL)
+        return pace_own->now_ns;
+    REQUIRE(clock_gettime(CLOCK_MONOTONIC, &now) == 0);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+}
+
+static void
+pace_commit(struct pace *pace)
+{
+    kiln_txn_options options = {.size = sizeof(options), .kind = KILN_WRITE, .timeout_ms = 0};
+    kiln_txn *txn;
+
+    CHECK_EQ(engine_stat(pace->db).readers, 0);
+    if (pace->commits == 0)
+        return;
+    pace->commits--;
+    OK(kiln_txn_begin_with(pace->db, &options, &txn));
+    OK(engine_put(txn, engine_coll(txn, "other"), "key", "value"));
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+pace_sleep(void *context, uint64_t ns)
+{
+    struct pace *pace = pace_own;
+
+    (void)context;
+    if (pace == NULL || ns == FTK_SPIN_NAP_NS) {
+        ftk_thread_yield();
+        return;
+    }
+    CHECK_EQ(ns, 4 * pace->worked_ns < REST_NS_MAX ? 4 * pace->worked_ns : REST_NS_MAX);
+    pace->now_ns += ns;
+    pace->worked_ns = 0;
+    pace->rests++;
+    pace->rests_capped += ns == REST_NS_MAX;
+    pace->cuts_rested += engine_stat(pace->db).file_bytes < 9000 * PAGE_BYTES_DEFAULT;
+    pace_commit(pace);
+}
+
+static int
+pace_work(void *context, uint64_t done, uint64_t total)
+{
+    struct pace *pace = context;
+
+    (void)done;
+    (void)total;
+    pace->now_ns += pace->work_ns;
+    pace->worked_ns += pace->work_ns;
+    pace_commit(pace);
+    return 0;
+}
+
+static struct pace
+paced(uint64_t work_ns, uint64_t commits)
+{
+    static const struct ftk_clock_ops clock = {pace_now, pace_now, pace_sleep};
+    kiln_options options = engine_options(KILN_MEMORY);
+    struct pace pace = {.work_ns = work_ns, .commits = commits, .now_ns = ftk_clock_ns()};
+    struct space_extents ballast;
+
+    options.cache_bytes = 64 * MIB;
+    ftk_clock_use(&clock, NULL);
+    OK(kiln_open(NULL, &options, &pace.db));
+    ballast = ballast_take(pace.db, 9000);
+    fill(pace.db, "kept", 1000);
+    ballast_give(pace.db, &ballast);
+    pace_own = &pace;
+    OK(kiln_compact(pace.db, pace_work, &pace));
+    pace_own = NULL;
+    OK(kiln_close(pace.db));
+    ftk_clock_use(NULL, NULL);
+    return pace;
+}
+
+static void
+it_rests_four_times_its_work_while_others_commit_and_only_then(void)
+{
+    struct pace pace = paced(10000, UINT64_MAX);
+
+    CHECK(pace.rests - pace.cuts_rested >= 4 && pace.cuts_rested >= 2 && pace.rests_capped == 0);
+    CHECK(paced(REST_NS_MAX, UINT64_MAX).rests_capped >= 4);
+    CHECK_EQ(paced(10000, 0).rests, 0);
+    CHECK_EQ(paced(10000, 1).rests, 1);
+}
+
 /* ---- beside threads ---- */
 
 struct compactor {
@@ -329,4 +438,5 @@ TEST_MAIN("engine_compact", TEST(groups_are_given_back_in_steps_that_log_nothing
           TEST(what_an_old_reader_sees_stays), TEST(a_full_disk_gets_room_and_the_reserve_stays),
           TEST(bounded_work_takes_the_last_pages_and_the_next_goes_on),
           TEST(the_close_compacts_what_is_half_empty_and_no_other),
+          TEST(it_rests_four_times_its_work_while_others_commit_and_only_then),
           TEST(a_writer_and_readers_agree_with_the_model_meanwhile))
