@@ -56,8 +56,8 @@ build_each(void *context, uint64_t id, const struct kiln_record *record)
 
     FTK_TRY(index_scan_stored(&state->scan, &state->dict->types,
                               dict_plan_of(state->dict, build->container), record));
-    FTK_TRY(index_keys_push(&build->batch, &state->scan, build->use, build->container->number, id,
-                            build->flags));
+    FTK_TRY(index_keys_push_stored(&build->batch, &state->scan, build->use,
+                                   build->container->number, id, build->flags));
     if (index_batch_bytes(&build->batch) >= BUILD_BYTES)
         rc = index_flush(state, build->use->index, &build->batch);
 out:

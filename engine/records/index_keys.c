@@ -401,6 +401,22 @@ index_keys_push(struct index_batch *batch, const struct index_scan *scan,
 }
 
 ftk_status
+index_keys_push_stored(struct index_batch *batch, const struct index_scan *scan,
+                       const struct index_plan_use *use, uint32_t container, uint64_t id,
+                       uint32_t flags)
+{
+    uint64_t combinations = 1;
+
+    for (uint32_t p = 0; use->index->state != DICT_INDEX_READY && p < use->index->part_count; p++) {
+        uint32_t count = scan->slots[use->slots[p]].count;
+        combinations *= count > 0 ? count : 1;
+        if (combinations > INDEX_COMBINATIONS_MAX)
+            return FTK_OK;
+    }
+    return index_keys_push(batch, scan, use, container, id, flags);
+}
+
+ftk_status
 index_batch_copy(struct index_batch *batch, const struct index_batch *from,
                  const struct index_change *change, uint32_t flags)
 {

@@ -115,6 +115,11 @@ void index_batch_cut(struct index_batch *batch);
 ftk_status index_keys_push(struct index_batch *batch, const struct index_scan *scan,
                            const struct index_plan_use *use, uint32_t container, uint64_t id,
                            uint32_t flags);
+/* The same for the entries that a stored record may have.  One with too many combinations has none
+ * in an index that is not ready: it is older than the index, and fails the build that meets it. */
+ftk_status index_keys_push_stored(struct index_batch *batch, const struct index_scan *scan,
+                                  const struct index_plan_use *use, uint32_t container, uint64_t id,
+                                  uint32_t flags);
 /* Add one change, as it stands in another batch. */
 ftk_status index_batch_copy(struct index_batch *batch, const struct index_batch *from,
                             const struct index_change *change, uint32_t flags);

@@ -204,9 +204,13 @@ batches_push(struct records_txn *state, const struct index_scan *scan,
     const struct index_plan_use *use = plan->uses;
     ftk_status rc = FTK_OK;
 
-    for (; use < plan->uses + plan->use_count && rc == FTK_OK; use++)
-        rc = index_keys_push(&state->batches[use->index->position], scan, use, container->number,
-                             id, flags);
+    for (; use < plan->uses + plan->use_count && rc == FTK_OK; use++) {
+        struct index_batch *batch = &state->batches[use->index->position];
+        if (flags == INDEX_CHANGE_DELETE)
+            rc = index_keys_push_stored(batch, scan, use, container->number, id, flags);
+        else
+            rc = index_keys_push(batch, scan, use, container->number, id, flags);
+    }
     return rc;
 }
 
@@ -281,7 +285,8 @@ records_indexes_begin(struct records_txn *state, const struct dict_container *co
             continue;
         index_batch_clear(&state->keys_old);
         index_batch_clear(&state->keys_new);
-        FTK_TRY(index_keys_push(&state->keys_old, &state->scan_old, use, container->number, id, 0));
+        FTK_TRY(index_keys_push_stored(&state->keys_old, &state->scan_old, use, container->number,
+                                       id, 0));
         FTK_TRY(index_keys_push(&state->keys_new, &state->scan, use, container->number, id, 0));
         FTK_TRY(difference_push(state, &state->batches[use->index->position]));
     }

@@ -266,6 +266,42 @@ old_records_that_lack_a_required_field_can_be_mended(void)
     records_close(scene.db);
 }
 
+/* 400 first names and 400 ages are more entries than a record may have in an index of both. */
+static void
+old_records_with_too_many_combinations_can_be_mended(void)
+{
+    struct scene scene = scene_new(KILN_MANUAL_TASKS, 10);
+    const struct people *people = &scene.people;
+    const kiln_step ages = {people->age, KILN_EVERY};
+    const kiln_edit removal = {.kind = KILN_EDIT_REMOVE, .path = &ages, .path_count = 1};
+    kiln_txn *txn = records_begin(scene.db, KILN_WRITE);
+    kiln_container others;
+    kiln_record *record;
+
+    OK(kiln_record_new(&record));
+    person_fill(record, people, "a", "b", 0);
+    for (int i = 1; i < 400; i++) {
+        OK(kiln_record_text(record, people->first, "a", 1));
+        OK(kiln_record_int(record, people->age, i));
+    }
+    OK(kiln_container_define(txn, "others", &others));
+    OK(kiln_record_add(txn, others, record, NULL));
+    for (uint64_t id = 1; id <= 3; id++)
+        OK(kiln_record_update(txn, people->container, id, record));
+    scene.index =
+        index_on(txn, "both", 0, (kiln_field[]){people->first, people->age}, 2, KILN_BACKGROUND);
+    STATUS(kiln_record_update(txn, people->container, 1, record), KILN_TOOBIG);
+    OK(kiln_record_patch(txn, people->container, 3, &removal, 1, NULL));
+    OK(kiln_container_drop(txn, others));
+    OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+    OK(age_set(&scene, 1, 1));
+    OK(age_set(&scene, 2, -2));
+    OK(kiln_index_wait(scene.db, scene.index, WAIT_MS, NULL, NULL));
+    CHECK_EQ(count_of(&scene, kiln_index_count, scene.index), 9);
+    records_close(scene.db);
+}
+
 static void
 a_suspended_build_rests_over_a_restart(void)
 {
@@ -581,6 +617,7 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(keys_that_were_read_before_a_change_are_not_put),
           TEST(a_conflict_fails_the_build_durably_and_it_begins_anew),
           TEST(old_records_that_lack_a_required_field_can_be_mended),
+          TEST(old_records_with_too_many_combinations_can_be_mended),
           TEST(a_suspended_build_rests_over_a_restart),
           TEST(a_check_finds_what_a_build_lacks_or_has_too_much),
           TEST(a_build_goes_on_by_itself_unless_the_open_is_read_only),
