@@ -500,9 +500,9 @@ checkpointer_open(const struct checkpointer_options *options,
 }
 
 void
-checkpointer_close(struct checkpointer *self)
+checkpointer_stop(struct checkpointer *self)
 {
-    if (self == NULL)
+    if (self == NULL || self->closing)
         return;
     cache__pressure_hook(self->cache, NULL, NULL);
     ftk_mutex_lock(&self->mutex);
@@ -511,6 +511,20 @@ checkpointer_close(struct checkpointer *self)
     ftk_mutex_unlock(&self->mutex);
     ftk_thread_join(&self->thread);
     FTK_ASSERT(atomic_load(&self->state) == CHECKPOINTER_IDLE);
+}
+
+bool
+checkpointer_is_stopped(const struct checkpointer *self)
+{
+    return self->closing;
+}
+
+void
+checkpointer_close(struct checkpointer *self)
+{
+    if (self == NULL)
+        return;
+    checkpointer_stop(self);
     ftk_mutex_release(&self->turn);
     ftk_mutex_release(&self->mutex);
     ftk_cond_release(&self->wake);

@@ -58,7 +58,10 @@ struct checkpointer_stats {
 
 ftk_status checkpointer_open(const struct checkpointer_options *options,
                              struct checkpointer **checkpointer_out);
-/* Waits for one under way; NULL is fine. */
+/* Waits for one under way.  Behind it none may be asked for; statistics stay.  NULL is fine. */
+void checkpointer_stop(struct checkpointer *checkpointer);
+bool checkpointer_is_stopped(const struct checkpointer *checkpointer); /* for who stops it */
+/* Stops it first; NULL is fine. */
 void checkpointer_close(struct checkpointer *checkpointer);
 /* Ask for a checkpoint soon (the log is long, ...). */
 void checkpointer_kick(struct checkpointer *checkpointer);

@@ -338,8 +338,7 @@ compact_at_close(kiln_db *db)
             ftk_error_last()->text);
     /* Steps may be left that no header has.  So the file is not trimmed, and no checkpoint of them
      * may run beside the rest of the close. */
-    checkpointer_close(db->checkpointer);
-    db->checkpointer = NULL;
+    checkpointer_stop(db->checkpointer);
     return db_check_failed(db);
 }
 

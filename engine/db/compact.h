@@ -15,7 +15,7 @@ struct compact_options {
 /* As kiln_compact, of a database that is open for writing. */
 ftk_status compact_run(kiln_db *db, const struct compact_options *options);
 /* Behind the checkpoint of a close: the file is compacted if that is due, and cut behind its last
- * page.  The checkpointer may be closed then.  errors: of the cut; FTK_FAILED. */
+ * page.  The checkpointer may be stopped then.  errors: of the cut; FTK_FAILED. */
 ftk_status compact_at_close(kiln_db *db);
 
 #endif

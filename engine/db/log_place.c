@@ -489,7 +489,7 @@ log_shrink(kiln_db *db)
     uint64_t live, bytes, lsn;
     ftk_status rc;
 
-    if (db->log == NULL || db->checkpointer == NULL) /* a compaction has failed */
+    if (db->log == NULL || checkpointer_is_stopped(db->checkpointer)) /* a compaction has failed */
         return FTK_OK;
     space_stats(db->space, &space);
     live = space.pages_live * db->page_bytes;

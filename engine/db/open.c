@@ -781,8 +781,10 @@ db_free(kiln_db *db)
     db_monitor.end(db);
     worker_stop(db);
     early_end(db);
-    close_storage(db);
+    /* A checkpoint needs the log, and the log's archive function may ask for statistics of all. */
+    checkpointer_stop(db->checkpointer);
     (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
+    close_storage(db);
     ftk_error_set(&first);
     ftk_file_close(db->data);
     ftk_iobufs_close(db->bufs);

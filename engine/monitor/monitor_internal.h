@@ -105,13 +105,10 @@ struct monitor_client;
 
 struct monitor {
     kiln_db *db;
-    uint64_t opened_wall_ns;
-    char program[16];
     struct ftk_thread thread;
     struct ftk_socket *bell;
     _Atomic bool ending;
     struct monitor_jobs jobs;
-    _Atomic uint64_t wall_offset_ns; /* the wall clock minus the monotonic one */
 
     /* The thread's own, while it runs. */
     struct monitor_watch watch;

@@ -187,8 +187,8 @@ monitor_new(kiln_db *db)
     FTK_TRY(FTK_NEW(&monitor));
     FTK_TRY(ftk_bell_open(&monitor->bell));
     monitor->db = db;
-    monitor->opened_wall_ns = ftk_clock_wall_ns();
-    ftk_thread_name(ftk_process_id(), monitor->program);
+    db->events.opened_wall_ns = ftk_clock_wall_ns();
+    ftk_thread_name(ftk_process_id(), db->events.program);
     monitor__jobs_init(&monitor->jobs, db, monitor->bell);
     monitor__watch_init(&monitor->watch, db);
     atomic_store(&db->events.clock_ns, ftk_clock_ns());

@@ -37,13 +37,13 @@ oldest_find(kiln_db *db, uint64_t *id_out, uint64_t *since_out)
 /* The difference of the clocks is taken anew only when the wall clock has been set: else the same
  * moment would be told differently each time, and an idle database would write its page. */
 static uint64_t
-wall_of(struct monitor *monitor, uint64_t monotonic_ns)
+wall_of(struct db_events *events, uint64_t monotonic_ns)
 {
     uint64_t now = ftk_clock_wall_ns() - ftk_clock_ns();
-    uint64_t known = atomic_load(&monitor->wall_offset_ns);
+    uint64_t known = atomic_load(&events->wall_offset_ns);
 
     if (now - known + SECOND_NS > 2 * SECOND_NS) {
-        atomic_store(&monitor->wall_offset_ns, now);
+        atomic_store(&events->wall_offset_ns, now);
         known = now;
     }
     return monotonic_ns + known;
@@ -60,8 +60,8 @@ reader_describe(kiln_db *db, struct monitor_page *page, uint64_t *since_out)
     report->reader_thread = atomic_load_explicit(&slot->thread, memory_order_relaxed);
     holder_label_get(slot, report->reader_label);
     ftk_thread_name(report->reader_thread, report->reader_thread_name);
-    if (*since_out != 0 && db->monitor != NULL)
-        report->reader_since_ns = wall_of(db->monitor, *since_out);
+    if (*since_out != 0)
+        report->reader_since_ns = wall_of(&db->events, *since_out);
 }
 
 void
@@ -78,12 +78,11 @@ monitor__page_make(kiln_db *db, struct monitor_page *page, uint64_t *reader_sinc
     report->time_ns = ftk_clock_wall_ns();
     report->alive = 1;
     report->pid = ftk_process_id();
-    if (db->monitor != NULL) {
-        report->opened_ns = db->monitor->opened_wall_ns;
-        memcpy(report->program, db->monitor->program, sizeof(report->program));
-    } else {
+    report->opened_ns = db->events.opened_wall_ns;
+    if (report->opened_ns != 0)
+        memcpy(report->program, db->events.program, sizeof(report->program));
+    else
         ftk_thread_name(report->pid, report->program);
-    }
     snprintf(report->version, sizeof(report->version), "%s", kiln_version());
     snprintf(report->rfl_dir, sizeof(report->rfl_dir), "%s", rfl_dir != NULL ? rfl_dir : "");
     report->checkpoint_txn_id = atomic_load(&db->events.checkpoint_id);

@@ -65,6 +65,10 @@ struct db_events {
     _Atomic uint64_t clock_ns; /* monotonic, as the monitor's thread noted it last; 0: none runs */
     _Atomic uint64_t checkpoint_id; /* the snapshot that data.kdb has */
     _Atomic uint64_t slow_told, slow_untold;
+    /* The monitor's, kept here because an archive function may ask for a report while it ends. */
+    uint64_t opened_wall_ns;         /* 0: there was no monitor */
+    char program[16];                /* the name of the process then */
+    _Atomic uint64_t wall_offset_ns; /* the wall clock minus the monotonic one */
 };
 
 /* What was in the cache is read again behind an open: engine/db/warm.h. */

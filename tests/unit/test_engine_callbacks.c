@@ -3,10 +3,13 @@
  * tests/unit/test_engine_callbacks.c -- which calls a program's functions may make: those that a
  * call of a transaction, a check, an open or the archiving of a segment calls.
  */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "engine/space/space_internal.h"
-#include "tests/unit/engine_testing.h"
+#include "ftk/clock.h"
+#include "rfl/rfl_internal.h"
+#include "tests/unit/compact_testing.h"
 
 static struct simdisk *disk;
 static kiln_db *db;
@@ -567,10 +570,88 @@ an_archive_function_cannot_use_its_database(void)
     simdisk_free(disk);
 }
 
+static kiln_status
+report_and_refuse(void *context, const char *path)
+{
+    (void)context;
+    (void)path;
+    if (kiln_report_get(db, NULL, NULL) != KILN_OK)
+        atomic_fetch_add(&wrong, 1);
+    atomic_fetch_add(&archived, 1);
+    return KILN_IO;
+}
+
+/* It returns when the close waits for it. */
+static kiln_status
+report_until_the_end(void *context, const char *path)
+{
+    for (bool last = false; !last; ftk_clock_sleep_ns(100000)) {
+        ftk_mutex_lock(&db->log->mutex);
+        last = db->log->stop;
+        ftk_mutex_unlock(&db->log->mutex);
+        (void)report_and_refuse(context, path);
+    }
+    return KILN_IO;
+}
+
+static void
+a_segment_is_released(void)
+{
+    txn = engine_begin(db, KILN_WRITE);
+    OK(engine_series(txn, engine_coll(txn, "c"), 0, 3000, 990));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+}
+
+static void
+an_archive_function_gets_reports_while_a_failed_database_is_closed(void)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+
+    options.archive = report_until_the_end;
+    archived = 0;
+    OK(kiln_open(test_path("db"), &options, &db));
+    a_segment_is_released();
+    while (archived == 0)
+        ftk_clock_sleep_ns(100000);
+    (void)db_fail(db, FTK_FAIL(FTK_IO, "the device is gone"));
+    STATUS(kiln_close(db), KILN_FAILED);
+    CHECK_EQ(wrong, 0);
+}
+
+static void
+an_archive_function_gets_reports_behind_a_failed_compaction(void)
+{
+    kiln_options options = engine_options(KILN_CREATE | KILN_NO_COMPACT);
+    struct space_extents ballast;
+
+    options.archive = report_and_refuse;
+    disk = simdisk_new(NULL);
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    ballast = ballast_take(db, 9000);
+    a_segment_is_released();
+    ballast_give(db, &ballast);
+    OK(kiln_close(db));
+    options.flags = 0;
+    REQUIRE_OK(engine_try_open(disk, &options, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    (void)engine_coll(txn, "other");
+    OK(kiln_txn_commit(txn));
+    OK(kiln_checkpoint(db));
+    simdisk_fail(disk, SIMDISK_READ, 1, UINT64_MAX, EIO);
+    archived = 0;
+    OK(kiln_close(db));
+    CHECK(archived > 0 && simdisk_failed(disk) > 0);
+    CHECK_EQ(wrong, 0);
+    simdisk_free(disk);
+}
+
 TEST_MAIN("engine_callbacks", TEST(a_source_of_a_small_value_reads_and_no_more),
           TEST(a_source_of_a_large_value_reads_and_no_more), TEST(gathered_records_are_read_inside),
           TEST(gathered_changes_wait_for_the_end_of_the_call),
           TEST(functions_of_get_many_read_and_no_more),
           TEST(functions_of_a_check_may_use_the_database),
           TEST(progress_of_an_open_may_open_others),
-          TEST(an_archive_function_cannot_use_its_database))
+          TEST(an_archive_function_cannot_use_its_database),
+          TEST(an_archive_function_gets_reports_while_a_failed_database_is_closed),
+          TEST(an_archive_function_gets_reports_behind_a_failed_compaction))
