@@ -55,7 +55,8 @@ records_loss_explain(kiln_loss *loss)
 
 /* ---- records --------------------------------------------------------------------------------- */
 
-/* FTK_CORRUPT, FTK_CONSTRAINT: the record at the cursor would not pass a check. */
+/* FTK_CORRUPT, FTK_CONSTRAINT: the record at the cursor would not pass a check.  One that lacks
+ * what an index requires stays: the index gives way, or is not ready yet. */
 static ftk_status
 record_try(struct mend *mend, const struct dict_container *container, kiln_cursor *cursor,
            uint64_t *id_out)
@@ -73,8 +74,8 @@ record_try(struct mend *mend, const struct dict_container *container, kiln_curso
     if (mend->record.stored.version > mend->version_max)
         mend->version_max = mend->record.stored.version;
     FTK_TRY(record_check_texts(&mend->record));
-    rc = index_scan(&state->scan, &state->dict->types, dict_plan_of(state->dict, container),
-                    &mend->record);
+    rc = index_scan_values(&state->scan, &state->dict->types, dict_plan_of(state->dict, container),
+                           &mend->record);
 out:
     return rc;
 }

@@ -170,6 +170,8 @@ op_key(struct replay *replay, const struct log_operation *op)
         rc = draft_put(draft, op->coll, key, value);
     else
         rc = draft_put_read(draft, op->coll, key, op->value_size, &source);
+    if (rc == FTK_INVALID && op->op == OP_SPLICE && !replay->rescue->headed)
+        rc = FTK_OK; /* it is repeated, and the pages have a shorter value of a later commit */
     if (rc == FTK_CANCELED) {
         ftk_error_set(&replay->error);
         rc = replay->error.status;

@@ -330,6 +330,76 @@ a_build_that_was_under_way_begins_anew(void)
     sample_end(&sample);
 }
 
+static void
+records_need_not_have_what_an_unfinished_index_requires(void)
+{
+    kiln_index_part part = {.flags = KILN_REQUIRED};
+    kiln_index_options options = {sizeof(options), "later", 1, &part, 1, KILN_BACKGROUND};
+    struct sample sample = {.page_bytes = 4096, .closed = true};
+    uint64_t before, after;
+    kiln_index index;
+    kiln_txn *txn;
+    kiln_db *db;
+
+    sample_make(&sample, test_seed());
+    db = engine_open(sample.disk, KILN_MANUAL_TASKS);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_field_define(txn, "new", KILN_INT, &part.field));
+    OK(kiln_index_define(txn, &options, &index));
+    OK(kiln_container_count(txn, 1, &before));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_close(db));
+    page_wipe(sample.disk, root_of(sample.disk, "blobs")); /* behind a loss records are sifted */
+    rescue(sample.disk);
+    CHECK(rescued.kinds == 1u << KILN_LOSS_KEYS);
+    REQUIRE_OK(new_try_open(sample.disk, KILN_MANUAL_TASKS, &db));
+    txn = engine_begin(db, KILN_READ);
+    OK(kiln_container_count(txn, 1, &after));
+    CHECK_EQ(after, before);
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+    sample_end(&sample);
+}
+
+static void
+value_commit(kiln_db *db, const char *key, size_t size, bool appends)
+{
+    static const uint8_t zeros[20000];
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "c");
+
+    OK(appends ? kiln_value_append(txn, coll, key, 1, &(kiln_slice){zeros, size}, NULL)
+               : kiln_put(txn, coll, key, 1, zeros, size, 0));
+    OK(kiln_txn_commit(txn));
+}
+
+/* The pages that a recovery makes may be older by their births than commits that they have. */
+static void
+an_append_that_is_repeated_without_a_header_is_no_break(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    struct listing wanted;
+
+    value_commit(db, "a", 20000, false);
+    db_births_raise(db, UINT64_C(1) << 30); /* as the opens behind some crashes do */
+    value_commit(db, "a", 3, true);
+    value_commit(db, "a", 5, false);
+    db_abandon(db);
+    db = engine_open(disk, 0);
+    OK(kiln_checkpoint(db));
+    value_commit(db, "b", 7, false);
+    REQUIRE_OK(listing_read(db, &wanted));
+    db_abandon(db);
+    wipe(disk, 0, HEADER_REGION_BYTES);
+    rescue(disk);
+    CHECK((rescued.kinds & 1u << KILN_LOSS_COMMITS) == 0);
+    CHECK(listing_equals(&wanted, &rescued.listing));
+    listing_release(&wanted);
+    listing_release(&rescued.listing);
+    simdisk_free(disk);
+}
+
 /* ---- how it fails ---------------------------------------------------------------------------- */
 
 static void
@@ -445,6 +515,8 @@ TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(a_database_without_a_second_checkpoint_has_lost_no_header),
           TEST(records_outlive_their_dictionary),
           TEST(a_break_of_the_log_is_told_with_the_commits_behind_it),
-          TEST(a_build_that_was_under_way_begins_anew), TEST(bad_input_is_refused),
+          TEST(a_build_that_was_under_way_begins_anew),
+          TEST(records_need_not_have_what_an_unfinished_index_requires),
+          TEST(an_append_that_is_repeated_without_a_header_is_no_break), TEST(bad_input_is_refused),
           TEST(a_refusal_at_any_moment_leaves_all_or_nothing),
           TEST(a_crash_at_any_moment_leaves_all_or_nothing))
