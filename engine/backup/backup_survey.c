@@ -127,7 +127,8 @@ backup__survey(const struct backup_chain *chain, struct rfl_view *view, bool to_
     if (options->target != KILN_RESTORE_LATEST && options->target_value < first)
         return FTK_FAIL(FTK_NOTFOUND, "%s is of a later state than the target: take an earlier one",
                         chain->ins[options->count - 1].name);
-    survey.passed = options->target != KILN_RESTORE_LATEST && options->target_value == first;
+    /* Not so with a time: commits beside the checkpoint are earlier than its header. */
+    survey.passed = options->target == KILN_RESTORE_TXN && options->target_value == first;
     if (view != NULL)
         rc = rfl_view_follow(view, record_look, &survey);
     report_inout->log_bytes = survey.lsn - start;

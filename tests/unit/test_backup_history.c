@@ -41,6 +41,8 @@ clock_sleep(void *context, uint64_t ns)
     atomic_fetch_add(&clock_now, ns);
 }
 
+static const struct ftk_clock_ops ticking = {clock_tick, clock_tick, clock_sleep};
+
 static void
 backup_next(struct history *history)
 {
@@ -167,7 +169,6 @@ point_restore(struct history *history, const struct moment *moment, uint32_t tar
 static void
 random_points_in_time_are_what_the_model_was(void)
 {
-    static const struct ftk_clock_ops ticking = {clock_tick, clock_tick, clock_sleep};
     static struct history history;
     struct simdisk *sim = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
     struct shop *shop = &history.shop;
@@ -212,5 +213,33 @@ a_crash_at_the_end_of_the_archive_is_no_break(void)
     simdisk_free(shop.sim);
 }
 
+/* A checkpoint has its time from its end, and its state from its beginning. */
+static void
+the_time_of_a_backup_has_the_commits_beside_its_checkpoint(void)
+{
+    static struct shop shop;
+    kiln_restore_options options = shop_chain((const char *[]){"/backup"}, 1);
+    kiln_restore_report report;
+    uint64_t begun_ns;
+
+    ftk_clock_use(&ticking, NULL);
+    shop_begin(&shop, simdisk_new(NULL), "/db", "/archive", 0);
+    shop_commit(&shop, 10);
+    begun_ns = atomic_fetch_add(&clock_now, 1000000000);
+    options.target_value = shop_backup(&shop, "/backup", NULL, 0).checkpoint_ns;
+    clock_now = begun_ns; /* as another thread would have committed meanwhile */
+    shop_commit(&shop, 10);
+    clock_now = options.target_value + 1;
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    options.target = KILN_RESTORE_TIME;
+    options.archive_dir = "/archive";
+    REQUIRE_OK(backup_restore("/new", &options, &shop.environment, &report));
+    CHECK_EQ(shop_digest_at(&shop.environment, "/new"), shop_digest(&shop));
+    REQUIRE_OK(kiln_close(shop.db));
+    simdisk_free(shop.sim);
+    ftk_clock_use(NULL, NULL);
+}
+
 TEST_MAIN("backup_history", TEST(random_points_in_time_are_what_the_model_was),
-          TEST(a_crash_at_the_end_of_the_archive_is_no_break))
+          TEST(a_crash_at_the_end_of_the_archive_is_no_break),
+          TEST(the_time_of_a_backup_has_the_commits_beside_its_checkpoint))
