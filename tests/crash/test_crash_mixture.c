@@ -5,16 +5,19 @@
  * A database on the simulated disk is changed, compacted, backed up, copied, closed and crashed,
  * while memory, reads, writes, syncs and room are refused.  A twin in memory gets the changes that
  * succeeded, and tells what must be there: in the database, in a secondary, behind a power cut, in
- * a rescue, a copy and a restore.  KILN_VERBOSE=1 names each action.
+ * a rescue, a copy, an export and a restore.  Where a crash takes commits that were not promised
+ * to be durable, the twin is made anew by an import.  KILN_VERBOSE=1 names each action.
  */
 #include <stdlib.h>
 
 #include "engine/backup/backup.h"
 #include "engine/rescue/rescue.h"
+#include "ftk/clock.h"
 #include "tests/support/mixture.h"
 #include "tests/support/simdisk.h"
+#include "tests/support/transfer_testing.h"
 
-enum { ACTIONS = 150, CHAIN_MAX = 4, STATE_SHARE = 3 };
+enum { ACTIONS = 150, CHAIN_MAX = 4, STATE_SHARE = 3, PAST_MAX = 32 * ACTIONS };
 
 #define SAY(...) (getenv("KILN_VERBOSE") != NULL ? (void)printf(__VA_ARGS__) : (void)0)
 #define LABEL(text) (getenv("KILN_VERBOSE") != NULL ? (text) : NULL)
@@ -27,15 +30,19 @@ static struct world {
     kiln_db *db, *twin, *secondary;
     kiln_txn *held; /* of the secondary */
     uint64_t held_digest;
-    kiln_txn *doubt;        /* of the twin, while it is not known whether the commit holds */
-    uint64_t digest, later; /* without that and with it */
+    kiln_txn *doubt;         /* of the twin, while it is not known whether the commit holds */
+    uint64_t digest, later;  /* without that and with it */
+    uint64_t past[PAST_MAX]; /* the digest behind each commit */
+    size_t past_count;
+    size_t synced, handed; /* the oldest of them that a power cut may leave, and a kill */
     uint64_t steps;
+    bool hasty; /* commits have any durability */
     bool archives, broken, armed, full, calm, copying;
     struct point {
-        uint64_t id, digest;
+        uint64_t id, ns, digest;
     } points[ACTIONS + 1];
     size_t point_count, chain_count, backups;
-    char names[CHAIN_MAX][16];
+    char names[CHAIN_MAX][16], log_dir[24];
     const char *chain[CHAIN_MAX];
     kiln_backup_info infos[CHAIN_MAX];
 } w;
@@ -103,6 +110,28 @@ gets_hash(kiln_db *db, uint32_t first)
     return hash;
 }
 
+/* A build fails if, and only if, the records do not allow its index. */
+static void
+tasks_judge(kiln_db *db)
+{
+    kiln_index_info before[2], after;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    for (uint32_t n = 0; n < 2; n++)
+        (void)mix_strict_find(txn, n, &before[n]);
+    kiln_txn_abort(txn);
+    REQUIRE_OK(kiln_tasks_wait(db, UINT32_MAX));
+    for (uint32_t n = 0; n < 2; n++) {
+        REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+        if (mix_strict_find(txn, n, &after) &&
+            (before[n].state == KILN_INDEX_BUILDING || before[n].state == KILN_INDEX_READY))
+            REQUIRE_EQ(mix_index_imitate(txn, &after, "probe", true) == KILN_OK,
+                       after.state == KILN_INDEX_READY);
+        kiln_txn_abort(txn);
+    }
+}
+
 /* Its tasks must end, and change nothing that can be seen. */
 static uint64_t
 digest_at(struct simdisk *sim, const char *path, bool read_only)
@@ -119,7 +148,7 @@ digest_at(struct simdisk *sim, const char *path, bool read_only)
     uint64_t early = gets_hash(db, first), digest = digest_of(db, true);
     REQUIRE_EQ(gets_hash(db, first), early);
     if (!read_only && below(3) == 0) {
-        REQUIRE_OK(kiln_tasks_wait(db, UINT32_MAX));
+        tasks_judge(db);
         REQUIRE_EQ(digest_of(db, true), digest);
     }
     db_abandon(db);
@@ -163,7 +192,7 @@ fault_end(kiln_status rc)
     simdisk_fail_clear(w.sim);
     if (!w.full)
         simdisk_capacity(w.sim, 0);
-    if (w.db != NULL && atomic_load(&w.db->failed) != FTK_OK)
+    if (w.db != NULL && (atomic_load(&w.db->failed) != FTK_OK || rfl_has_failed(w.db->log)))
         w.broken = true;
     return refused;
 }
@@ -187,7 +216,89 @@ state_keep(void *context, struct simdisk *disk, uint64_t step)
     w.state = simdisk_clone(disk, step);
 }
 
+/* ---- what may be found ----------------------------------------------------------------------- */
+
+static void
+past_add(uint64_t digest, kiln_durability durability)
+{
+    REQUIRE(w.past_count < PAST_MAX);
+    if (durability == KILN_FULL)
+        w.synced = w.past_count;
+    if (durability != KILN_LAZY)
+        w.handed = w.past_count;
+    w.past[w.past_count++] = digest;
+}
+
+static bool
+past_has(size_t oldest, uint64_t digest)
+{
+    while (oldest < w.past_count && w.past[oldest] != digest)
+        oldest++;
+    return oldest < w.past_count || digest == w.later;
+}
+
+/* owner: *bytes_out is to be freed with free. */
+static size_t
+export_take(char **bytes_out)
+{
+    size_t size;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(w.db, KILN_READ, &txn));
+    fault_arm(2, 60);
+    if (!done(transfer_export(txn, bytes_out, &size))) {
+        free(*bytes_out);
+        REQUIRE_OK(transfer_export(txn, bytes_out, &size));
+    }
+    kiln_txn_abort(txn);
+    return size;
+}
+
+static void
+twin_open(void)
+{
+    kiln_options twin = {.size = sizeof(twin), .flags = KILN_MEMORY | KILN_MANUAL_TASKS};
+
+    REQUIRE_OK(db_open(NULL, &twin, &(struct db_environment){.manual = true}, &w.twin));
+}
+
+/* The transaction stays open, as w.doubt. */
+static void
+twin_import(void)
+{
+    kiln_index_info info;
+    char *bytes;
+    size_t size = export_take(&bytes);
+
+    SAY("  commits are lost\n");
+    kiln_txn_abort(w.doubt);
+    REQUIRE_OK(kiln_close(w.twin));
+    twin_open();
+    REQUIRE_OK(kiln_txn_begin(w.twin, KILN_WRITE, &w.doubt));
+    REQUIRE_OK(transfer_import(w.doubt, bytes, size));
+    free(bytes);
+    for (uint32_t n = 0; n < 2; n++) {
+        if (!mix_strict_find(w.doubt, n, &info))
+            continue;
+        REQUIRE_OK(kiln_index_drop(w.doubt, info.index));
+        REQUIRE_OK(mix_index_imitate(w.doubt, &info, info.name, false));
+    }
+    w.later = mix_digest(w.doubt, LABEL("imported"));
+    w.point_count = 1;
+}
+
 /* ---- actions --------------------------------------------------------------------------------- */
+
+static void
+secondary_end(void)
+{
+    if (w.secondary == NULL)
+        return;
+    REQUIRE_EQ(mix_digest(w.held, NULL), w.held_digest);
+    kiln_txn_abort(w.held);
+    REQUIRE_OK(kiln_close(w.secondary));
+    w.secondary = NULL;
+}
 
 static void
 doubt_end(uint64_t found)
@@ -199,6 +310,28 @@ doubt_end(uint64_t found)
         kiln_txn_abort(w.doubt);
     w.doubt = NULL;
     w.digest = w.later = found;
+    past_add(found, KILN_FULL);
+}
+
+/* Behind an open, which makes durable what it finds. */
+static void
+opened(void)
+{
+    if (w.doubt == NULL && w.synced + 1 == w.past_count && below(3) != 0)
+        return; /* the cache stays cold */
+    uint64_t found = digest_of(w.db, true);
+    REQUIRE(past_has(w.handed, found));
+    if (found != w.digest && found != w.later)
+        twin_import();
+    doubt_end(found);
+}
+
+static void
+power_cut(void)
+{
+    secondary_end();
+    simdisk_crash(w.sim, below(1000000));
+    w.handed = w.synced;
 }
 
 static void
@@ -212,20 +345,8 @@ database_open(void)
     rc = db_open("/db", &w.options, &w.environment, &w.db);
     if (!done(rc))
         REQUIRE_OK(db_open("/db", &w.options, &w.environment, &w.db));
-    w.broken = atomic_load(&w.db->failed) != FTK_OK;
-    if (w.doubt != NULL || below(3) == 0) /* else the cache stays cold */
-        doubt_end(digest_of(w.db, true));
-}
-
-static void
-secondary_end(void)
-{
-    if (w.secondary == NULL)
-        return;
-    REQUIRE_EQ(mix_digest(w.held, NULL), w.held_digest);
-    kiln_txn_abort(w.held);
-    REQUIRE_OK(kiln_close(w.secondary));
-    w.secondary = NULL;
+    w.broken = atomic_load(&w.db->failed) != FTK_OK || rfl_has_failed(w.db->log);
+    opened();
 }
 
 /* It reads nothing until its end, so that all comes from the file then. */
@@ -254,7 +375,7 @@ act_crash(void)
     if (kind == 1)
         simdisk_kill(w.sim, below(1000000));
     if (kind == 2)
-        simdisk_crash(w.sim, below(1000000));
+        power_cut();
     db_abandon(w.db);
     w.db = NULL;
     database_open();
@@ -267,12 +388,79 @@ act_close(void)
 
     w.db = NULL;
     fault_arm(2, 40);
-    (void)done(kiln_close(db));
-    if (below(3) == 0) {
-        secondary_end();
-        simdisk_crash(w.sim, below(1000000));
-    }
+    if (done(kiln_close(db)))
+        past_add(w.digest, KILN_FULL);
+    if (below(3) == 0)
+        power_cut();
     w.archives |= below(6) == 0;
+    database_open();
+}
+
+static ftk_status
+file_move(void *to_dir, const char *name)
+{
+    char from[64], to[64];
+
+    snprintf(from, sizeof(from), "%s/%s", w.log_dir, name);
+    snprintf(to, sizeof(to), "%s/%s", (const char *)to_dir, name);
+    return w.environment.disk->ops->rename(w.environment.disk, NULL, from, to);
+}
+
+static void
+log_move(char *to_dir)
+{
+    struct ftk_disk *disk = w.environment.disk;
+    struct ftk_dir *from, *to;
+
+    REQUIRE_OK(disk->ops->mkdir(disk, NULL, to_dir));
+    REQUIRE_OK(ftk_dir_open(disk, w.log_dir, &from));
+    REQUIRE_OK(ftk_dir_open(disk, to_dir, &to));
+    REQUIRE_OK(ftk_dir_sync(from));
+    REQUIRE_OK(ftk_dir_sync_name(to));
+    REQUIRE_OK(ftk_dir_list(from, file_move, to_dir));
+    REQUIRE_OK(ftk_dir_sync(to));
+    ftk_dir_close(from);
+    ftk_dir_close(to);
+}
+
+/* The log is moved; or it is lost behind a close. */
+static void
+act_log(void)
+{
+    bool lost = below(2), closes = lost || below(2);
+    kiln_options options = w.options;
+    char dir[sizeof(w.log_dir)];
+    kiln_status rc;
+    kiln_db *db;
+
+    SAY("  log lost %d, closes %d\n", lost, closes);
+    simdisk_hook(w.sim, NULL, NULL);
+    secondary_end();
+    if (closes) {
+        REQUIRE_OK(kiln_close(w.db));
+        past_add(w.digest, KILN_FULL);
+    } else {
+        simdisk_kill(w.sim, below(1000000));
+        db_abandon(w.db);
+    }
+    w.db = NULL;
+    snprintf(dir, sizeof(dir), "/db/log%zu", w.backups++);
+    log_move(dir);
+    if (lost)
+        w.points[0].id = 0;
+    else
+        options.rfl_dir = strcpy(w.log_dir, dir);
+    options.flags |= lost ? KILN_WITHOUT_LOG : KILN_LOG_MOVED;
+    fault_arm(1, 60);
+    if (!done(rc = db_open("/db", &options, &w.environment, &db))) {
+        if (below(2))
+            power_cut();
+        rc = db_open("/db", &options, &w.environment, &db);
+    }
+    REQUIRE_MSG(rc == KILN_OK || (lost && rc == KILN_EXISTS), "%s", kiln_error_last()->text);
+    if (below(2))
+        power_cut();
+    db_abandon(db);
     database_open();
 }
 
@@ -292,7 +480,7 @@ version_gone_follow(void *context, const kiln_container_info *info)
 static void
 change_make(kiln_txn *txn, uint32_t *depth)
 {
-    uint64_t seed = ftk_random_next(&w.random);
+    struct mix_turn turn = {.seed = ftk_random_next(&w.random)};
     uint32_t kind = below(40);
     kiln_status rc;
 
@@ -304,26 +492,45 @@ change_make(kiln_txn *txn, uint32_t *depth)
         --*depth;
         return;
     }
-    SAY("  change %u %llu\n", kind, (unsigned long long)seed);
+    SAY("  change %u %llu\n", kind, (unsigned long long)turn.seed);
     fault_arm(4, 14);
-    rc = kind == 2 ? kiln_savepoint(txn) : mix_change(txn, seed);
-    if (fault_end(rc)) {
+    rc = kind == 2 ? kiln_savepoint(txn) : mix_change(txn, &turn);
+    turn.twin = true;
+    if (fault_end(rc) || rc == KILN_EXISTS || rc == KILN_CONSTRAINT) {
         if (!w.broken)
             REQUIRE_OK(kiln_container_each(txn, version_gone_follow, NULL));
         return;
     }
-    REQUIRE_STATUS(rc, kind == 2 ? kiln_savepoint(w.doubt) : mix_change(w.doubt, seed));
+    REQUIRE_STATUS(rc, kind == 2 ? kiln_savepoint(w.doubt) : mix_change(w.doubt, &turn));
     *depth += kind == 2;
+}
+
+/* Has the twin two records with the same value, where the database has a unique index? */
+static bool
+twin_conflicts(void)
+{
+    kiln_index_info info;
+    char name[16];
+
+    for (uint32_t n = 0; n < 2; n++)
+        if (mix_strict_find(w.doubt, n, &info) &&
+            mix_index_imitate(w.doubt, &info, mix_name(name, 'p', n), true) == KILN_EXISTS)
+            return true;
+    return false;
 }
 
 static void
 act_write(void)
 {
+    kiln_txn_options options = {
+        .size = sizeof(options), .kind = KILN_WRITE, .timeout_ms = UINT32_MAX};
     uint32_t depth = 0;
     kiln_status rc;
     kiln_txn *txn;
 
-    REQUIRE_OK(kiln_txn_begin(w.db, KILN_WRITE, &txn));
+    options.durability = !w.hasty || below(8) == 0 ? KILN_FULL : below(2) ? KILN_OS : KILN_LAZY;
+    SAY("  durability %d\n", (int)options.durability);
+    REQUIRE_OK(kiln_txn_begin_with(w.db, &options, &txn));
     REQUIRE_OK(kiln_txn_begin(w.twin, KILN_WRITE, &w.doubt));
     for (uint32_t n = 1 + below(below(3) ? 10 : 120); n > 0 && !w.broken; n--)
         change_make(txn, &depth);
@@ -336,9 +543,15 @@ act_write(void)
     w.later = mix_digest(w.doubt, LABEL("wanted"));
     fault_arm(6, 8);
     rc = kiln_txn_commit(txn);
-    if (done(rc)) {
+    if (rc == KILN_EXISTS) {
+        (void)fault_end(rc);
+        REQUIRE(twin_conflicts());
+    }
+    if (rc != KILN_EXISTS && done(rc)) {
         REQUIRE_OK(kiln_txn_commit(w.doubt));
         w.doubt = NULL;
+        if (w.later != w.digest) /* else it may have had nothing to make durable */
+            past_add(w.later, options.durability);
     } else if (rc != KILN_FAILED) {
         kiln_txn_abort(w.doubt);
         w.doubt = NULL;
@@ -386,8 +599,11 @@ act_full(void)
     }
     if (below(2)) {
         SAY("  reopen full\n");
-        below(2) ? (void)done(kiln_close(w.db)) : db_abandon(w.db);
+        kiln_db *db = w.db;
+        w.db = NULL;
+        below(2) ? (void)done(kiln_close(db)) : db_abandon(db);
         REQUIRE_OK(db_open("/db", &w.options, &w.environment, &w.db));
+        opened();
     }
     for (uint32_t n = below(100), end = n + 8; n < end; n++) {
         REQUIRE_OK(kiln_txn_begin(w.db, KILN_WRITE, &txn));
@@ -396,7 +612,11 @@ act_full(void)
         SAY("  delete %u\n", n);
         REQUIRE_STATUS(some_delete(txn, n), rc);
         REQUIRE_OK(kiln_txn_commit(txn));
-        doubt_end(w.later = mix_digest(w.doubt, NULL));
+        REQUIRE_OK(kiln_txn_commit(w.doubt));
+        w.doubt = NULL;
+        w.later = digest_of(w.twin, false);
+        if (w.later != w.digest)
+            past_add(w.digest = w.later, KILN_FULL);
     }
     w.full = false;
     simdisk_capacity(w.sim, 0);
@@ -422,8 +642,8 @@ act_upkeep(void)
     fault_arm(2, 60);
     if (kind == 0)
         (void)done(kiln_compact(w.db, NULL, NULL));
-    else
-        (void)done(kind == 1 && w.archives ? kiln_archive_now(w.db) : kiln_checkpoint(w.db));
+    else if (done(kind == 1 && w.archives ? kiln_archive_now(w.db) : kiln_checkpoint(w.db)))
+        past_add(w.digest, KILN_FULL);
 }
 
 /* In the middle of a backup or a copy the database goes on. */
@@ -485,7 +705,32 @@ act_backup(void)
     w.points[0].id = w.archives ? 1 : 0; /* the log is whole behind the chain */
 }
 
-/* Life goes on in a restored, copied or rescued database. */
+/* An import that fails leaves nothing. */
+static void
+heir_import(const char *bytes, size_t size)
+{
+    kiln_status rc;
+    kiln_txn *txn;
+    kiln_db *db;
+
+    REQUIRE_OK(db_open("/db", &w.options, &w.environment, &db));
+    uint64_t empty = digest_of(db, false);
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    ftk_fault_arm(FTK_FAULT_ALLOC, below(400), 1);
+    rc = transfer_import(txn, bytes, size);
+    ftk_fault_disarm();
+    if (rc != KILN_OK) {
+        REQUIRE_STATUS(rc, KILN_NOMEM);
+        kiln_txn_abort(txn);
+        REQUIRE_EQ(digest_of(db, true), empty);
+        REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+        REQUIRE_OK(transfer_import(txn, bytes, size));
+    }
+    REQUIRE_OK(kiln_txn_commit(txn));
+    db_abandon(db);
+}
+
+/* Life goes on in a restored, rescued, imported or copied database. */
 static void
 act_heir(void)
 {
@@ -495,7 +740,9 @@ act_heir(void)
     kiln_rescue_options rescue = KILN_RESCUE_OPTIONS_INIT;
     kiln_rescue_result result;
     kiln_restore_report report;
-    uint32_t kind = below(3);
+    uint32_t kind = below(4);
+    char *bytes;
+    size_t size = export_take(&bytes);
 
     SAY("  heir %u\n", kind);
     simdisk_hook(w.sim, NULL, NULL);
@@ -510,6 +757,8 @@ act_heir(void)
         REQUIRE_OK(backup_restore("/db", &chain, &w.environment, &report));
     } else if (kind == 1) {
         REQUIRE_OK(rescue_run("/copy", "/db", &rescue, &w.environment, &result));
+    } else if (kind == 2) {
+        heir_import(bytes, size);
     } else {
         kiln_db *copy;
         REQUIRE_OK(db_open("/copy", &none, &w.environment, &copy));
@@ -517,7 +766,10 @@ act_heir(void)
         REQUIRE_OK(kiln_close(copy));
     }
     REQUIRE_OK(db_remove("/copy", &none, &w.environment));
-    simdisk_crash(w.sim, below(1000000));
+    free(bytes);
+    strcpy(w.log_dir, "/db/rfl");
+    past_add(w.digest, KILN_FULL);
+    power_cut();
     w.chain_count = 0;
     w.point_count = 1;
     database_open();
@@ -549,7 +801,7 @@ loss_tell(void *context, const kiln_loss *loss)
 }
 
 static void
-restores_judge(struct simdisk *sim)
+restores_judge(struct simdisk *sim, size_t oldest)
 {
     struct db_environment environment = environment_of(sim);
     kiln_restore_options options = {.size = sizeof(options), .paths = w.chain};
@@ -558,24 +810,27 @@ restores_judge(struct simdisk *sim)
     kiln_restore_report report;
 
     options.count = w.chain_count;
-    options.lost_rfl_dir = "/db/rfl";
+    options.lost_rfl_dir = w.log_dir;
     if (environment.disk->ops->identify(environment.disk, NULL, "/archive", &identity) == FTK_OK)
         options.archive_dir = "/archive";
     SAY("  restore latest\n");
     REQUIRE_OK(backup_restore("/new", &options, &environment, &report));
-    uint64_t found = digest_at(sim, "/new", false);
-    REQUIRE(found == w.digest || found == w.later);
+    REQUIRE(past_has(oldest, digest_at(sim, "/new", false)));
     if (point->id < w.infos[w.chain_count - 1].txn_id || point->id > report.last_txn_id)
         return;
     options.target = KILN_RESTORE_TXN;
     options.target_value = point->id;
+    if (point->ns >= report.first_ns && point->id < report.last_txn_id && below(2)) {
+        options.target = KILN_RESTORE_TIME;
+        options.target_value = point->ns;
+    }
     SAY("  restore to %llu\n", (unsigned long long)point->id);
     REQUIRE_OK(backup_restore("/then", &options, &environment, &report));
     REQUIRE_EQ(digest_at(sim, "/then", false), point->digest);
 }
 
 static void
-state_judge(bool restorable, bool rescuable)
+state_judge(bool restorable, bool rescuable, size_t oldest)
 {
     struct db_environment environment = environment_of(w.state);
     bool lost = false;
@@ -585,12 +840,12 @@ state_judge(bool restorable, bool rescuable)
 
     simdisk_crash(w.state, below(1000000));
     if (restorable)
-        restores_judge(w.state);
+        restores_judge(w.state, oldest);
     if (rescuable && below(2) == 0) {
         SAY("  rescue\n");
         REQUIRE_OK(rescue_run("/db", "/rescued", &options, &environment, &result));
         found = digest_at(w.state, "/rescued", false);
-        REQUIRE(!lost && (found == w.digest || found == w.later));
+        REQUIRE(!lost && past_has(oldest, found));
     }
     if (w.copying &&
         !simdisk_size(w.state, "/copy/data.kdb", &found)) { /* its place is taken over */
@@ -607,7 +862,7 @@ state_judge(bool restorable, bool rescuable)
     }
     SAY("  recover\n");
     found = digest_at(w.state, "/db", below(4) == 0);
-    REQUIRE(found == w.digest || found == w.later);
+    REQUIRE(past_has(oldest, found));
 }
 
 static void
@@ -616,7 +871,7 @@ point_note(void)
     kiln_txn *txn;
 
     REQUIRE_OK(kiln_txn_begin(w.db, KILN_READ, &txn));
-    w.points[w.point_count++] = (struct point){kiln_txn_id(txn), w.digest};
+    w.points[w.point_count++] = (struct point){kiln_txn_id(txn), ftk_clock_wall_ns(), w.digest};
     kiln_txn_abort(txn);
 }
 
@@ -624,13 +879,14 @@ static void
 action_make(void)
 {
     static void (*const actions[])(void) = {
-        act_write,     act_write, act_write, act_write, act_write,  act_write,
-        act_write,     act_write, act_write, act_tasks, act_tasks,  act_upkeep,
-        act_upkeep,    act_close, act_close, act_crash, act_backup, act_copy,
-        act_secondary, act_full,  act_write, act_write, act_backup, act_heir};
+        act_write, act_write,  act_write,  act_write, act_write,     act_write,  act_write,
+        act_write, act_write,  act_tasks,  act_tasks, act_upkeep,    act_upkeep, act_close,
+        act_close, act_crash,  act_backup, act_copy,  act_secondary, act_full,   act_write,
+        act_write, act_backup, act_log,    act_heir};
     uint32_t n = below(sizeof(actions) / sizeof(actions[0]) - (below(3) != 0));
     bool restorable = w.chain_count > 0 && w.points[0].id != 0 && actions[n] != act_backup;
     bool rescuable = w.db->checkpoint > 1; /* half a second one looks like a lost header */
+    size_t oldest = w.synced;
 
     SAY("action %u\n", n);
     w.steps = 0;
@@ -639,7 +895,7 @@ action_make(void)
     actions[n]();
     simdisk_hook(w.sim, NULL, NULL);
     if (w.state != NULL)
-        state_judge(restorable, rescuable);
+        state_judge(restorable, rescuable, oldest);
     simdisk_free(w.state);
     w.state = NULL;
     bool changed = w.doubt == NULL && w.digest != w.later;
@@ -656,9 +912,8 @@ action_make(void)
 static void
 world_run(uint64_t seed)
 {
-    kiln_options twin = {.size = sizeof(twin), .flags = KILN_MEMORY | KILN_MANUAL_TASKS};
-
-    w = (struct world){.options = KILN_OPTIONS_INIT, .point_count = 1};
+    SAY("world %llu\n", (unsigned long long)seed);
+    w = (struct world){.options = KILN_OPTIONS_INIT, .point_count = 1, .log_dir = "/db/rfl"};
     ftk_random_seed(&w.random, seed);
     w.sim = simdisk_new(&(struct simdisk_options){.seed = seed});
     w.environment = environment_of(w.sim);
@@ -669,7 +924,9 @@ world_run(uint64_t seed)
     w.options.recovery_ms = UINT64_MAX;
     w.options.cache_bytes = below(2) ? 256 << 20 : 8 << 20;
     w.archives = below(3) == 0;
-    REQUIRE_OK(db_open(NULL, &twin, &(struct db_environment){.manual = true}, &w.twin));
+    w.hasty = below(3) != 0;
+    twin_open();
+    past_add(0, KILN_FULL);
     database_open();
     for (unsigned i = 0; i < ACTIONS; i++)
         action_make();

@@ -3,6 +3,10 @@
  * tests/support/mixture.h -- changes of every kind, to collections, records and the dictionary.
  * Each is told by a seed and makes one call that changes something, so that two databases can be
  * given the same.  A digest tells what a program can see, by names and not by numbers.
+ *
+ * What a unique index or a required part refuses depends on how far its build has come.  So only
+ * the first database has such strict indexes, whose names begin with u; its twin has lax ones in
+ * their places, and is given what the first has taken.
  */
 #ifndef TESTS_SUPPORT_MIXTURE_H
 #define TESTS_SUPPORT_MIXTURE_H
@@ -16,8 +20,15 @@
 
 enum { MIX_IDS = 60, MIX_KEYS = 400, MIX_FIELDS = 8, MIX_BYTES = 400000 };
 
+struct mix_turn {
+    uint64_t seed;
+    bool twin;
+    uint64_t id; /* that an upsert by an index has found in the first database; 0: none */
+};
+
 struct mix {
     kiln_txn *txn;
+    struct mix_turn *turn;
     kiln_record *record;
     struct ftk_random random;
 };
@@ -96,7 +107,8 @@ mix_item(struct mix *mix, uint32_t size_max, kiln_item *item_out)
     char name[16];
     kiln_status rc;
 
-    *item_out = (kiln_item){.data = mix_slice(mix, size_max), .integer = mix_below(mix, 5000)};
+    *item_out = (kiln_item){.data = mix_slice(mix, size_max)};
+    item_out->integer = mix_below(mix, mix_below(mix, 4) ? 5000 : 40);
     rc = kiln_field_find(mix->txn, mix_name(name, 'f', mix_below(mix, MIX_FIELDS)),
                          &item_out->field, &item_out->type);
     if (item_out->type == KILN_TEXT)
@@ -150,6 +162,23 @@ mix_patch(struct mix *mix, kiln_container container, uint64_t id)
 }
 
 static inline kiln_status
+mix_upsert_by(struct mix *mix, kiln_container container)
+{
+    char name[16];
+    kiln_index index;
+    kiln_status rc = kiln_index_find(mix->txn, mix_name(name, 'u', mix_below(mix, 2)), &index);
+
+    if (rc != KILN_OK)
+        return rc;
+    if (mix->turn->twin)
+        return mix->turn->id == 0
+                   ? KILN_OK
+                   : kiln_record_upsert(mix->txn, container, mix->turn->id, mix->record, NULL);
+    rc = kiln_record_upsert_by(mix->txn, container, index, mix->record, &mix->turn->id, NULL);
+    return rc == KILN_STATE || rc == KILN_INVALID ? KILN_OK : rc;
+}
+
+static inline kiln_status
 mix_records(struct mix *mix)
 {
     char name[16];
@@ -179,6 +208,8 @@ mix_records(struct mix *mix)
         return kiln_container_set_defaults(txn, c, mix->record);
     if (kind < 230)
         return kiln_record_add(txn, c, mix->record, &id);
+    if (kind < 270)
+        return mix_upsert_by(mix, c);
     return kiln_record_upsert(txn, c, id, mix->record, NULL);
 }
 
@@ -202,6 +233,14 @@ mix_fields(struct mix *mix)
 }
 
 static inline kiln_status
+mix_build_steer(struct mix *mix, kiln_index index)
+{
+    kiln_status rc = (mix_below(mix, 3) ? kiln_index_resume : kiln_index_suspend)(mix->txn, index);
+
+    return rc == KILN_STATE ? KILN_OK : rc;
+}
+
+static inline kiln_status
 mix_indexes(struct mix *mix)
 {
     char name[16], other[16];
@@ -209,12 +248,16 @@ mix_indexes(struct mix *mix)
     kiln_index_options options = {.size = sizeof(options), .parts = &part, .part_count = 1};
     kiln_index index;
     kiln_item item;
-    kiln_status rc = kiln_index_find(mix->txn, mix_name(name, 'i', mix_below(mix, 3)), &index);
+    char kind = mix_below(mix, 2) ? 'i' : 'u';
+    bool required = mix_below(mix, 8) == 0;
+    kiln_status rc = kiln_index_find(mix->txn, mix_name(name, kind, mix_below(mix, 2)), &index);
 
+    if (rc == KILN_OK && mix_below(mix, 3) == 0)
+        return mix_build_steer(mix, index);
     if (rc == KILN_OK && mix_below(mix, 2))
         return kiln_index_drop(mix->txn, index);
     if (rc == KILN_OK)
-        return kiln_index_rename(mix->txn, index, mix_name(name, 'i', mix_below(mix, 3)));
+        return kiln_index_rename(mix->txn, index, mix_name(name, kind, mix_below(mix, 2)));
     if (rc == KILN_NOTFOUND)
         rc = mix_item(mix, 1, &item);
     if (rc == KILN_OK && mix_below(mix, 3))
@@ -225,27 +268,60 @@ mix_indexes(struct mix *mix)
     part.field = item.field;
     options.name = name;
     options.flags = mix_below(mix, 3) ? KILN_BACKGROUND : 0;
+    if (kind == 'u' && !mix->turn->twin) {
+        options.flags |= KILN_UNIQUE;
+        part.flags = required ? KILN_REQUIRED : 0;
+    }
     return kiln_index_define(mix->txn, &options, &index);
 }
 
 static inline kiln_status
-mix_change(kiln_txn *txn, uint64_t seed)
+mix_change(kiln_txn *txn, struct mix_turn *turn)
 {
-    struct mix mix = {.txn = txn};
+    struct mix mix = {.txn = txn, .turn = turn};
     kiln_status rc = kiln_record_new(&mix.record);
 
     if (rc != KILN_OK)
         return rc;
-    ftk_random_seed(&mix.random, seed);
+    ftk_random_seed(&mix.random, turn->seed);
     uint32_t kind = mix_below(&mix, 100);
     if (kind < 40)
         rc = mix_pairs(&mix);
     else if (kind < 90)
         rc = mix_records(&mix);
     else
-        rc = kind < 97 ? mix_fields(&mix) : mix_indexes(&mix);
+        rc = kind < 96 ? mix_fields(&mix) : mix_indexes(&mix);
     kiln_record_free(mix.record);
     return rc;
+}
+
+/* False: there is no strict index of this number, 0 or 1. */
+static inline bool
+mix_strict_find(kiln_txn *txn, uint32_t n, kiln_index_info *info_out)
+{
+    char name[16];
+    kiln_index index;
+    kiln_status rc = kiln_index_find(txn, mix_name(name, 'u', n), &index);
+
+    *info_out = (kiln_index_info){.size = sizeof(*info_out)};
+    if (rc != KILN_NOTFOUND)
+        REQUIRE_OK(rc != KILN_OK ? rc : kiln_index_describe(txn, index, info_out));
+    return rc == KILN_OK;
+}
+
+/* An index like that one is built at once, strict or lax. */
+static inline kiln_status
+mix_index_imitate(kiln_txn *txn, const kiln_index_info *info, const char *name, bool strict)
+{
+    kiln_index_part part = {.field = info->parts[0].field};
+    kiln_index_options options = {.size = sizeof(options), .parts = &part, .part_count = 1};
+    kiln_index index;
+
+    options.name = name;
+    options.container = info->container;
+    options.flags = strict ? KILN_UNIQUE : 0;
+    part.flags = strict ? info->parts[0].flags : 0;
+    return kiln_index_define(txn, &options, &index);
 }
 
 /* ---- the digest ------------------------------------------------------------------------------ */
@@ -299,7 +375,8 @@ mix_container_add(void *context, const kiln_container_info *info)
 
     REQUIRE_OK(kiln_record_new(&record));
     REQUIRE_OK(kiln_container_defaults(sum->txn, info->container, record));
-    mix_add(sum, info->name, info->version_gone, mix_record_hash(sum->txn, record, info->flags));
+    mix_add(sum, info->name, info->version_gone,
+            mix_record_hash(sum->txn, record, info->flags & KILN_CONTAINER_VERSIONS));
     REQUIRE_OK(kiln_record_cursor_open(sum->txn, info->container, 0, &cursor));
     while ((rc = kiln_record_cursor_next(cursor, &id, record)) == KILN_OK)
         mix_add(sum, info->name, id * 1000000 + kiln_record_version(record),
@@ -321,7 +398,7 @@ mix_field_add(void *context, const kiln_field_info *info)
 static inline int
 mix_index_add(void *context, const kiln_index_info *info)
 {
-    mix_add(context, info->name, 0, info->state == KILN_INDEX_FAILED);
+    mix_add(context, info->name, 0, info->state == KILN_INDEX_FAILED && info->name[0] != 'u');
     return 0;
 }
 
