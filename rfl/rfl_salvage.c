@@ -324,6 +324,23 @@ rfl_salvage_close(struct rfl_salvage *salvage)
 }
 
 ftk_status
+rfl_salvage_has(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn, bool *has_out)
+{
+    struct rfl_salvage *salvage = NULL;
+    struct rfl__segment_header header;
+    ftk_status rc;
+
+    *has_out = false;
+    FTK_TRY(rfl_salvage_open(dir, identity, lsn, &salvage));
+    while (!*has_out && (rc = file_next(salvage)) == FTK_OK)
+        *has_out = header_get(salvage, identity, &header) && header.lsn_records <= lsn &&
+                   lsn - header.lsn_begin < header.segment_bytes - RFL_BLOCK;
+out:
+    rfl_salvage_close(salvage);
+    return rc == FTK_NOMEM ? rc : FTK_OK;
+}
+
+ftk_status
 rfl_salvage_identity(struct ftk_dir *dir, uint8_t identity_out[16])
 {
     struct rfl_salvage *salvage = NULL;

@@ -32,6 +32,9 @@ ftk_status rfl_salvage_next(struct rfl_salvage *salvage, struct rfl_record *reco
 const struct rfl_break *rfl_salvage_break(const struct rfl_salvage *salvage);
 void rfl_salvage_close(struct rfl_salvage *salvage); /* NULL is fine */
 
+/* Does the header of a segment say that this LSN lies in it?  errors: FTK_NOMEM. */
+ftk_status rfl_salvage_has(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn,
+                           bool *has_out);
 /* The identity in the header of any segment.  errors: FTK_NOTFOUND, FTK_NOMEM, FTK_IO. */
 ftk_status rfl_salvage_identity(struct ftk_dir *dir, uint8_t identity_out[16]);
 

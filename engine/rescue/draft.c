@@ -131,6 +131,7 @@ draft_finish(struct draft *draft)
     if (rc != FTK_OK)
         return rc;
     FTK_TRY(checkpointer_run(draft->db->checkpointer, false));
+    FTK_TRY(checkpointer_run(draft->db->checkpointer, true)); /* README.md, "Drafts" */
     FTK_TRY(db_name(draft->db));
     /* All is durable under its name: what fails from here on costs a recovery, and no content. */
     (void)db_close(draft->db);

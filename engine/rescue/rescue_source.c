@@ -69,7 +69,7 @@ rescue__page_get(struct rescue *rescue, struct page_ref ref, uint32_t level, uin
 
 struct clues {
     uint32_t whole[HEADER_SLOTS]; /* copies of each slot */
-    uint32_t blank[HEADER_SLOTS]; /* those that are all zeros */
+    bool blank[HEADER_SLOTS];     /* its second copy is all zeros */
     uint8_t identities[IDENTITIES_MAX][16];
     uint32_t identity_count;
 };
@@ -86,7 +86,7 @@ blocks_read(struct rescue *rescue, struct clues *clues)
         unsigned slot = i % HEADER_SLOTS;
         bool read = ftk_file_read_around(rescue->source->data, block, sizeof(block),
                                          header_block_offset(slot, i / HEADER_SLOTS));
-        clues->blank[slot] +=
+        clues->blank[slot] =
             read && block[0] == 0 && memcmp(block, block + 1, sizeof(block) - 1) == 0;
         memcpy(clues->identities[clues->identity_count++], block + HEADER_IDENTITY, 16);
         rc = header_block_decode(block, &header);
@@ -272,6 +272,21 @@ was_closed(struct rescue *rescue, uint64_t checkpoint)
     return log_was_closed(rescue->source, &closed) == FTK_OK && closed;
 }
 
+/* Is checkpoint 1 the last, although no other header is there to show it? */
+static ftk_status
+first_is_last(struct rescue *rescue, const struct clues *clues, const struct maps *maps,
+              bool *is_out)
+{
+    const struct header *header = &rescue->header;
+    bool young = header->checkpoint == 1 && clues->blank[0];
+
+    *is_out = young && maps->newest <= 1;
+    if (!young || maps->newest != 2 || clues->whole[1] < HEADER_COPIES ||
+        header->snapshot.catalog_height > 0 || rescue->log_dir == NULL || was_closed(rescue, 2))
+        return FTK_OK;
+    return rfl_salvage_has(rescue->log_dir, header->identity, header->snapshot.lsn, is_out);
+}
+
 /* Rule 2. */
 static ftk_status
 checkpoint_find(struct rescue *rescue, const struct clues *clues)
@@ -283,11 +298,11 @@ checkpoint_find(struct rescue *rescue, const struct clues *clues)
     FTK_TRY(ftk_alloc((size_t)2 * rescue->source->page_bytes, (void **)&maps.copies));
     if (header->checkpoint > 0) {
         FTK_TRY(maps_read(rescue, &maps, header->pages_end));
+        FTK_TRY(first_is_last(rescue, clues, &maps, &rescue->headed));
         rescue->closed = was_closed(rescue, header->checkpoint);
-        unsigned other = (header->checkpoint + 1) % HEADER_SLOTS;
-        bool young = header->checkpoint == 1 && clues->blank[other] == HEADER_COPIES;
-        rescue->headed = clues->whole[other] > 0 || rescue->closed ||
-                         (maps.newest <= header->checkpoint && (maps.doubted == 0 || young));
+        rescue->headed |= clues->whole[(header->checkpoint + 1) % HEADER_SLOTS] > 0 ||
+                          rescue->closed ||
+                          (maps.newest <= header->checkpoint && maps.doubted == 0);
     }
     if (!rescue->headed) {
         maps.limit = UINT64_MAX;

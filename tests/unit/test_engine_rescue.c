@@ -506,6 +506,80 @@ a_crash_at_any_moment_leaves_all_or_nothing(void)
     sample_end(&sample);
 }
 
+/* Whatever the power cut leaves, a rescue has what an open has, and tells of no loss but a record
+ * that was cut short. */
+static void
+a_crash_in_the_first_checkpoints_has_lost_no_header(void)
+{
+    struct sample sample = {.page_bytes = 4096, .disk = simdisk_new(NULL), .random = test_random()};
+    kiln_db *db = engine_open(sample.disk, KILN_CREATE | KILN_NO_WARM);
+    struct crashes crashes = {.count = 0};
+    struct listing opened;
+
+    for (int round = 0; round < 2; round++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        sample_change_pairs(&sample, txn, 60);
+        OK(kiln_txn_commit(txn));
+        simdisk_hook(sample.disk, crash_note, &crashes);
+        OK(kiln_checkpoint(db));
+        simdisk_hook(sample.disk, NULL, NULL);
+    }
+    engine_end(sample.disk, db);
+    for (size_t i = 0; i < crashes.count; i++) {
+        for (unsigned policy = 0; policy < SIMDISK_POLICIES; policy++) {
+            struct simdisk *disk = simdisk_clone(crashes.states[i], policy);
+            simdisk_crash_as(disk, policy, test_seed() + i);
+            file_cut(disk, DATA_PATH, 1 << 20);
+            rescue(disk);
+            CHECK_MSG((rescued.kinds & ~(1u << KILN_LOSS_NONE | 1u << KILN_LOSS_COMMITS)) == 0,
+                      "step %zu, policy %u: %s", i, policy, rescued.told[0].text);
+            db = engine_open(disk, KILN_OPEN_READONLY);
+            REQUIRE_OK(listing_read(db, &opened));
+            CHECK_MSG(listing_equals(&opened, &rescued.listing), "step %zu, policy %u", i, policy);
+            listing_release(&opened);
+            OK(kiln_close(db));
+            simdisk_free(disk);
+        }
+        simdisk_free(crashes.states[i]);
+    }
+    listing_release(&rescued.listing);
+}
+
+static void
+named_note(void *context, struct simdisk *disk, uint64_t step)
+{
+    struct simdisk **named = context;
+    uint64_t size;
+
+    if (*named == NULL && simdisk_size(disk, DATA_PATH, &size))
+        *named = simdisk_clone(disk, step);
+}
+
+/* The log of a new copy is there from its beginning, too, and has nothing of what was copied. */
+static void
+a_copy_whose_first_slot_is_wiped_is_not_taken_for_empty(void)
+{
+    struct simdisk *disk = simdisk_new(NULL), *named = NULL;
+    struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    kiln_options options = engine_options(KILN_CREATE);
+    kiln_txn *txn;
+    kiln_db *db;
+
+    REQUIRE_OK(db_open("/original", &options, &environment, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    engine_put(txn, engine_coll(txn, "kept"), "key", "value");
+    OK(kiln_txn_commit(txn));
+    simdisk_hook(disk, named_note, &named);
+    OK(kiln_copy(db, "/db", NULL));
+    OK(kiln_close(db));
+    for (unsigned i = 0; i < HEADER_COPIES; i++)
+        wipe(named, header_block_offset(0, i), HEADER_BLOCK_BYTES);
+    CHECK_OK(rescued_try(named, &rescued));
+    CHECK_EQ(rescued.result.keys, 1);
+    simdisk_free(named);
+    simdisk_free(disk);
+}
+
 TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(a_huge_value_and_the_applied_index_are_copied_and_rescued),
           TEST(a_database_in_memory_is_copied_to_files),
@@ -513,6 +587,8 @@ TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(leaves_under_a_lost_root_come_back_and_no_old_ones),
           TEST(without_any_header_everything_comes_back), TEST(an_older_catalog_gives_the_names),
           TEST(a_database_without_a_second_checkpoint_has_lost_no_header),
+          TEST(a_crash_in_the_first_checkpoints_has_lost_no_header),
+          TEST(a_copy_whose_first_slot_is_wiped_is_not_taken_for_empty),
           TEST(records_outlive_their_dictionary),
           TEST(a_break_of_the_log_is_told_with_the_commits_behind_it),
           TEST(a_build_that_was_under_way_begins_anew),
