@@ -121,6 +121,9 @@ struct ftk_disk_ops {
     /* Does the directory `path` lie in this one, with no link and no mount on the way?  False also
      * where the system cannot tell; FTK_NOTFOUND: there is none. */
     ftk_status (*dir_holds)(struct ftk_dir *dir, const char *path, bool *holds_out);
+    /* May this process make names in the directory `path`?  Nothing is made.  errors: FTK_NOTFOUND,
+     * FTK_READONLY, FTK_IO.  NULL where it always may. */
+    ftk_status (*dir_writable)(struct ftk_disk *disk, const char *path);
     /* FTK_EXISTS when the new name is taken: no file loses its name by it. */
     ftk_status (*rename)(struct ftk_disk *disk, const struct ftk_dir *dir, const char *from,
                          const char *to);
@@ -247,6 +250,12 @@ static inline ftk_status
 ftk_dir_holds(struct ftk_dir *dir, const char *path, bool *holds_out)
 {
     return dir->disk->ops->dir_holds(dir, path, holds_out);
+}
+
+static inline ftk_status
+ftk_dir_writable(struct ftk_disk *disk, const char *path)
+{
+    return disk->ops->dir_writable != NULL ? disk->ops->dir_writable(disk, path) : FTK_OK;
 }
 
 static inline ftk_status

@@ -348,6 +348,17 @@ names_errno(const struct ftk_dir *dir)
     return fault_errno(FTK_FAULT_WRITE);
 }
 
+/* A kernel or a container that does not have the call says nothing about the directory. */
+ftk_status
+ftk__native_dir_writable(struct ftk_disk *disk, const char *path)
+{
+    (void)disk;
+    if (faccessat(AT_FDCWD, path, W_OK | X_OK, AT_EACCESS) == 0 || errno == ENOSYS ||
+        errno == EPERM)
+        return FTK_OK;
+    return path_failed("write check", NULL, path, errno);
+}
+
 /* An errno, or 0. */
 static int
 rename_errno(const struct ftk_dir *dir, const char *from, const char *to)

@@ -85,6 +85,7 @@ ftk_status ftk__native_dir_list(struct ftk_dir *dir,
 ftk_status ftk__native_dir_space(struct ftk_dir *dir, uint64_t *free_out, uint64_t *total_out);
 ftk_status ftk__native_dir_locate(struct ftk_dir *dir, char **path_out);
 ftk_status ftk__native_dir_holds(struct ftk_dir *dir, const char *path, bool *holds_out);
+ftk_status ftk__native_dir_writable(struct ftk_disk *disk, const char *path);
 ftk_status ftk__native_rename(struct ftk_disk *disk, const struct ftk_dir *dir, const char *from,
                               const char *to);
 ftk_status ftk__native_remove(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path);

@@ -487,6 +487,7 @@ ftk_disk_native(void)
         .dir_space = ftk__native_dir_space,
         .dir_locate = ftk__native_dir_locate,
         .dir_holds = ftk__native_dir_holds,
+        .dir_writable = ftk__native_dir_writable,
         .rename = ftk__native_rename,
         .remove = ftk__native_remove,
         .mkdir = ftk__native_mkdir,

@@ -8,6 +8,10 @@
  * of the old one with their names and numbers; KILN_EXTERNAL_LOG and the applied index are taken
  * over.  It becomes a database as the last step: an error leaves none, and takes the files away
  * again; a crash leaves none, and the next creation there takes the place of the files.
+ *
+ * The space is looked at before anything is made.  Where less is free than the old one takes, its
+ * pairs are counted first, which reads them once more: what cannot fit is refused (KILN_NOSPACE),
+ * and `warn` is told of what may not.  The log that a rescue replays is not counted.
  */
 #ifndef KILN_RESCUE_H
 #define KILN_RESCUE_H
@@ -29,6 +33,7 @@ typedef struct kiln_copy_options {
      * done == total.  It may do all that the functions of kiln_check may. */
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
+    void (*warn)(void *context, const char *text); /* it may not fit; may be NULL */
 } kiln_copy_options;
 #define KILN_COPY_OPTIONS_INIT {.size = sizeof(kiln_copy_options)}
 KILN_API void kiln_copy_options_init(kiln_copy_options *options);
@@ -77,9 +82,10 @@ typedef struct kiln_rescue_options {
     const char *rfl_dir; /* the log of the damaged database; NULL: where its header says */
     void (*loss)(void *context, const kiln_loss *loss); /* may be NULL */
     /* May be NULL.  done, total: bytes read, about; not 0: cancel (KILN_CANCELED).  The last call
-     * has done == total.  Both functions may use other databases. */
+     * has done == total.  All functions may use other databases. */
     int (*progress)(void *context, uint64_t done, uint64_t total);
     void *context;
+    void (*warn)(void *context, const char *text); /* it may not fit; may be NULL */
 } kiln_rescue_options;
 #define KILN_RESCUE_OPTIONS_INIT {.size = sizeof(kiln_rescue_options)}
 KILN_API void kiln_rescue_options_init(kiln_rescue_options *options);

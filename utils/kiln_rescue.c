@@ -9,16 +9,47 @@
 #include "utils/kiln_command.h"
 #include "utils/kiln_progress.h"
 #include "utils/kiln_record_json.h"
+#include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
+
+struct report {
+    const struct utils_call *call;
+    struct utils_progress progress;
+    bool failed; /* a line could not be made */
+};
+
+/* The first signal cancels, so that nothing is left behind; a second one ends the program. */
+static struct report
+report_begin(const struct utils_call *call, const char *unit)
+{
+    if (call->shell == NULL)
+        utils_endings_catch();
+    return (struct report){call, utils_progress_begin(call, unit), false};
+}
+
+static int
+report_progress(void *context, uint64_t done, uint64_t total)
+{
+    return utils_progress_show(&((struct report *)context)->progress, done, total);
+}
+
+static void
+report_warn(void *context, const char *text)
+{
+    const struct report *report = context;
+
+    utils_progress_end(&report->progress);
+    (void)utils_complain(report->call, "warning: %s", text);
+}
 
 int
 utils_copy(const struct utils_call *call)
 {
     const struct ftk_number_rule sizes = {FTK_NUMBER_SIZE, 4096, 65536};
-    struct utils_progress progress = utils_progress_begin(call, "keys");
     kiln_copy_options options = KILN_COPY_OPTIONS_INIT;
     struct utils_call source = *call;
     struct utils_session session;
+    struct report report;
     uint64_t page_bytes = 0;
     kiln_status status;
     int result;
@@ -26,14 +57,16 @@ utils_copy(const struct utils_call *call)
     if (!utils_number(call, UTILS_PAGE_SIZE, sizes, &page_bytes))
         return UTILS_USAGE;
     options.page_bytes = (uint32_t)page_bytes;
-    options.progress = utils_progress_show;
-    options.context = &progress;
+    options.progress = report_progress;
+    options.warn = report_warn;
+    options.context = &report;
     source.argument_count = 1; /* the second is no collection */
     result = utils_begin(&source, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
+    report = report_begin(call, "keys");
     status = kiln_copy(session.db, call->arguments[1], &options);
-    utils_progress_end(&progress);
+    utils_progress_end(&report.progress);
     if (status != KILN_OK)
         result = utils_fail(call, status, call->arguments[1]);
     return utils_end(call, &session, result);
@@ -41,23 +74,12 @@ utils_copy(const struct utils_call *call)
 
 /* ---- rescue ---------------------------------------------------------------------------------- */
 
-struct report {
-    struct utils_progress progress;
-    bool failed; /* a line could not be made */
-};
-
 static const char *const kind_names[] = {
     [KILN_LOSS_NONE] = "harmless",        [KILN_LOSS_KEYS] = "keys",
     [KILN_LOSS_VALUE] = "value",          [KILN_LOSS_COLLECTIONS] = "collections",
     [KILN_LOSS_UNPLACED] = "unplaced",    [KILN_LOSS_COMMITS] = "commits",
     [KILN_LOSS_HEADER] = "header",        [KILN_LOSS_RECORDS] = "records",
     [KILN_LOSS_DEFINITION] = "definition"};
-
-static int
-report_progress(void *context, uint64_t done, uint64_t total)
-{
-    return utils_progress_show(&((struct report *)context)->progress, done, total);
-}
 
 static void
 key_write(const char *before, kiln_slice key, const char *open_end)
@@ -171,7 +193,7 @@ rescue_when_free(const struct utils_call *call, const kiln_rescue_options *optio
 
     for (;;) {
         kiln_status status = kiln_rescue(call->arguments[0], call->arguments[1], options, result);
-        if (status != KILN_INUSE || ftk_clock_ns() >= until)
+        if (status != KILN_INUSE || ftk_clock_ns() >= until || utils_interrupted())
             return status;
         ftk_clock_sleep_ns(20 * ms);
     }
@@ -180,7 +202,7 @@ rescue_when_free(const struct utils_call *call, const kiln_rescue_options *optio
 int
 utils_rescue(const struct utils_call *call)
 {
-    struct report report = {utils_progress_begin(call, "bytes"), false};
+    struct report report = report_begin(call, "bytes");
     kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
     kiln_rescue_result result = KILN_RESCUE_RESULT_INIT;
     kiln_status status = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
@@ -188,6 +210,7 @@ utils_rescue(const struct utils_call *call)
     options.rfl_dir = call->values[UTILS_RFL_DIR];
     options.loss = utils_given(call, UTILS_JSON) ? loss_write_json : loss_write;
     options.progress = report_progress;
+    options.warn = report_warn;
     options.context = &report;
     if (status == KILN_OK)
         status = rescue_when_free(call, &options, &result);

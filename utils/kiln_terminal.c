@@ -137,3 +137,11 @@ utils_interrupt_forget(void)
 {
     interrupted = false;
 }
+
+void
+utils_endings_catch(void)
+{
+    utils_interrupt_catch(SIGINT, true);
+    utils_interrupt_catch(SIGTERM, true);
+    utils_interrupt_catch(SIGHUP, true);
+}

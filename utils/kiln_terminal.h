@@ -32,6 +32,7 @@ bool utils_is_printable(const char *text);
  * write that waits.  With `once` a second one ends the program.
  */
 void utils_interrupt_catch(int number, bool once);
+void utils_endings_catch(void); /* SIGINT, SIGTERM and SIGHUP, each once */
 bool utils_interrupted(void);
 /* For loops.  errors: FTK_CANCELED. */
 ftk_status utils_interrupt_status(void);

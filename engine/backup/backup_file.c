@@ -76,7 +76,7 @@ backup__file_begin(struct ftk_disk *disk, const char *path, uint64_t bytes_min,
     FTK_TRY(ftk_dir_sync(file->dir)); /* no crash gives the file the name that it may have had */
     FTK_TRY(ftk_file_truncate(file->file, 0));
     FTK_TRY(ftk_dir_space(file->dir, &free_bytes, &total_bytes));
-    if (free_bytes < bytes_min)
+    if (free_bytes < bytes_min && total_bytes > 0) /* some file systems keep no account */
         rc = FTK_FAIL(FTK_NOSPACE, "%.150s needs %llu bytes, and %llu are free", path,
                       (unsigned long long)bytes_min, (unsigned long long)free_bytes);
 out:

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
-#include "ftk/mem.h"
+#include "engine/db/new_place.h"
 
 enum { ROOM_BYTES_MIN = 8 << 20 }; /* beside the pages: for the new log, and the file's reserve */
 
@@ -60,85 +60,18 @@ options_take(kiln_restore_options *options, const kiln_restore_options *given)
     return FTK_OK;
 }
 
-/* The directory, or the one where it is going to be made. */
-static ftk_status
-place_open(const struct restore *restore, struct ftk_dir **dir_out, bool *there_out)
-{
-    struct ftk_disk *disk = restore->environment.disk;
-    ftk_status rc = ftk_dir_open(disk, restore->path, dir_out);
-    size_t size = strlen(restore->path);
-    char *parent = NULL;
-
-    *there_out = rc == FTK_OK;
-    if (rc != FTK_NOTFOUND)
-        return rc;
-    while (size > 1 && restore->path[size - 1] == '/')
-        size--;
-    while (size > 0 && restore->path[size - 1] != '/')
-        size--;
-    FTK_TRY(ftk_strdup(size > 0 ? restore->path : ".", &parent));
-    parent[size > 1 ? size - 1 : 1] = 0;
-    rc = ftk_dir_open(disk, parent, dir_out);
-out:
-    ftk_free(parent);
-    return rc;
-}
-
-static ftk_status
-log_place_check(const struct restore *restore, const struct ftk_dir *dir)
-{
-    const char *named = restore->options.rfl_dir;
-    struct ftk_dir *log = NULL;
-    bool there = false;
-    ftk_status rc;
-
-    if (named == NULL && dir == NULL)
-        return FTK_OK;
-    rc = named != NULL ? ftk_dir_open(restore->environment.disk, named, &log)
-                       : ftk_dir_open_in(dir, "rfl", &log);
-    if (rc == FTK_OK)
-        rc = rfl_is_in(log, &there);
-    if (rc == FTK_OK && there)
-        rc = FTK_FAIL(FTK_FOREIGN,
-                      "%.120s has a log, and a restored database begins its own: move that one "
-                      "away, or name another place",
-                      log->path);
-    ftk_dir_close(log);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-/* What an interrupted restore has left is taken over, with its space and its log. */
 static ftk_status
 place_check(const struct restore *restore)
 {
     const uint64_t need = restore->report->database_bytes + ROOM_BYTES_MIN;
-    uint64_t free_bytes, total_bytes, left_bytes = 0;
-    struct ftk_file *left = NULL;
-    struct ftk_dir *dir = NULL;
-    struct ftk_identity data;
-    bool there;
-    ftk_status rc;
+    uint64_t room;
+    ftk_status rc =
+        new_place_check(restore->environment.disk, restore->path, restore->options.rfl_dir, &room);
 
-    FTK_TRY(place_open(restore, &dir, &there));
-    rc = there ? ftk_dir_identify(dir, DATA_FILE, &data) : FTK_ANSWER(FTK_NOTFOUND, "it is new");
-    if (rc == FTK_OK)
-        rc = FTK_FAIL(FTK_EXISTS, "there is a database in %.200s", restore->path);
-    if (rc == FTK_NOTFOUND && there)
-        rc = ftk_file_open_in(dir, DATA_FILE_NEW, FTK_OPEN_READ_ONLY, &left);
-    if (rc == FTK_OK)
-        FTK_TRY(ftk_file_size(left, &left_bytes));
-    else if (rc == FTK_NOTFOUND)
-        FTK_TRY(log_place_check(restore, there ? dir : NULL));
-    else
-        goto out;
-    FTK_TRY(ftk_dir_space(dir, &free_bytes, &total_bytes));
-    if (need > left_bytes && need - left_bytes > free_bytes)
-        rc = FTK_FAIL(FTK_NOSPACE, "%.150s needs at least %llu bytes, and %llu are free",
-                      restore->path, (unsigned long long)need, (unsigned long long)free_bytes);
-out:
-    ftk_file_close(left);
-    ftk_dir_close(dir);
-    return rc;
+    if (rc != FTK_OK || need <= room)
+        return rc;
+    return FTK_FAIL(FTK_NOSPACE, "%.150s needs at least %llu bytes, and %llu are free",
+                    restore->path, (unsigned long long)need, (unsigned long long)room);
 }
 
 static ftk_status

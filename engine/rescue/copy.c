@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/rescue/copy.c -- kiln_copy: a snapshot is put into a draft, in the order of its keys. */
-#include "engine/rescue/draft.h"
+#include "engine/rescue/room.h"
 #include "engine/tree/cursor.h"
 
 enum { TELL_BYTES = 1 << 20 };
@@ -8,9 +8,11 @@ enum { TELL_BYTES = 1 << 20 };
 struct copy {
     kiln_copy_options options;
     kiln_txn *txn; /* of the original */
+    struct room room;
     struct draft draft;
     uint64_t done, total; /* keys */
-    uint64_t untold;      /* bytes */
+    uint64_t colls;
+    uint64_t untold; /* bytes */
 
     const uint8_t *ref;     /* of the large value at hand, */
     uint64_t offset;        /* how far it is read, */
@@ -101,7 +103,59 @@ coll_count(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
 
     (void)coll, (void)name, (void)name_size;
     copy->total += tree->keys;
+    copy->colls++;
     return FTK_OK;
+}
+
+/* Its leaves are read, and no large value. */
+static ftk_status
+coll_weigh(void *context, kiln_coll coll, const struct tree *listed, const uint8_t *name,
+           size_t name_size)
+{
+    struct copy *copy = context;
+    struct tree tree = *listed;
+    kiln_cursor *cursor = NULL;
+    struct node_entry entry;
+    kiln_slice key;
+    ftk_status rc;
+
+    (void)coll, (void)name, (void)name_size;
+    FTK_TRY(cursor_open_tree(copy->txn, &tree, KILN_CURSOR_SCAN, &cursor));
+    for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
+        FTK_TRY(cursor_item(cursor, &key, NULL));
+        node_entry(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], &entry);
+        FTK_TRY(room_count(&copy->room, key,
+                           entry.large ? value_ref_size(entry.value) : entry.value_size));
+        copy->untold += key.size + entry.value_size;
+        if (copy->untold >= TELL_BYTES)
+            FTK_TRY(tell(copy));
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    cursor_close(cursor);
+    return rc;
+}
+
+/* README.md, "Room".  Each collection has a page of its own, and may have a root above it. */
+static ftk_status
+copy_fits(struct copy *copy, const char *path, const struct draft_model *model)
+{
+    struct room *room = &copy->room;
+    uint64_t roots = 2 * copy->colls * model->page_bytes, most, likely;
+    ftk_status rc;
+
+    FTK_TRY(room_init(room, path, model));
+    FTK_TRY(ftk_file_size(model->db->data, &most));
+    if (model->page_bytes != model->db->page_bytes) /* a value of a quarter page may get a page */
+        most = 4 * most + roots;
+    if (room_has(room, most))
+        goto out;
+    FTK_TRY(coll_each(copy->txn, coll_weigh, copy));
+    likely = room_likely(room) + roots;
+    room_warn(room, likely < most ? likely : most, copy->options.warn, copy->options.context);
+out:
+    return rc;
 }
 
 static ftk_status
@@ -118,6 +172,7 @@ copy_run(struct copy *copy, const char *path)
         model.page_bytes = db->page_bytes;
     model.applied = copy->txn->snapshot.applied;
     model.coll_next = copy->txn->snapshot.coll_next;
+    FTK_TRY(copy_fits(copy, path, &model));
     FTK_TRY(draft_begin(&copy->draft, path, &model));
     FTK_TRY(coll_each(copy->txn, coll_copy, copy));
     if (copy->done != copy->total)

@@ -19,26 +19,17 @@ txn_next(struct draft *draft)
     return FTK_OK;
 }
 
-/* Asked before the open, which would make a file "lock" in the directory of a database. */
-static ftk_status
-place_check(struct ftk_disk *disk, const char *path)
+/* The copy of a database in memory is one to be kept. */
+struct ftk_disk *
+draft_disk(const struct draft_model *model)
 {
-    struct ftk_identity identity;
-    struct ftk_dir *dir = NULL;
-    ftk_status rc = ftk_dir_open(disk, path, &dir);
-
-    if (rc == FTK_OK)
-        rc = ftk_dir_identify(dir, DATA_FILE, &identity);
-    ftk_dir_close(dir);
-    if (rc == FTK_OK)
-        return FTK_FAIL(FTK_EXISTS, "there is a database in %s", path);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    return model->db->memory_disk != NULL ? ftk_disk_native() : model->db->disk;
 }
 
 ftk_status
 draft_begin(struct draft *draft, const char *path, const struct draft_model *model)
 {
-    struct db_environment environment = {.disk = model->db->disk,
+    struct db_environment environment = {.disk = draft_disk(model),
                                          .manual = model->db->manual,
                                          .aio_kind = model->db->aio_kind,
                                          .unnamed = true,
@@ -47,17 +38,12 @@ draft_begin(struct draft *draft, const char *path, const struct draft_model *mod
     ftk_status rc;
 
     *draft = (struct draft){0};
-    if (path == NULL || *path == 0)
-        return FTK_FAIL(FTK_INVALID, "no path for the new database");
-    if (model->db->memory_disk != NULL) /* a copy of it is one to be kept */
-        environment.disk = ftk_disk_native();
     options.flags = KILN_CREATE | KILN_EXCLUSIVE | KILN_NO_WARM | KILN_NO_COMPACT |
                     KILN_MANUAL_TASKS | KILN_NO_MONITOR |
                     (model->db->options.flags & KILN_NO_DIRECT_IO) |
                     (model->external_log ? KILN_EXTERNAL_LOG : 0u);
     options.page_bytes = model->page_bytes;
     options.rfl_segment_bytes = RFL_SEGMENT_BYTES_MIN; /* nothing is logged */
-    FTK_TRY(place_check(environment.disk, path));
     FTK_TRY(db_open(path, &options, &environment, &draft->db));
     FTK_TRY(txn_next(draft));
     if (model->coll_next > draft->db->coll_next)

@@ -24,7 +24,9 @@ struct draft_model {
     uint32_t coll_next;
 };
 
-/* errors: FTK_EXISTS, and those of kiln_open.  draft_release is due either way. */
+struct ftk_disk *draft_disk(const struct draft_model *model); /* where it is made */
+/* Behind room_init, for the open would make a file "lock" in the directory of a database.
+ * errors: those of kiln_open.  draft_release is due either way. */
 ftk_status draft_begin(struct draft *draft, const char *path, const struct draft_model *model);
 ftk_status draft_put(struct draft *draft, kiln_coll coll, kiln_slice key, kiln_slice value);
 /* A value that `source` reads in pieces.  FTK_CANCELED: it gave up, and the key is unchanged. */

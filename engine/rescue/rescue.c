@@ -103,6 +103,46 @@ rescue__coll_unplaced(struct rescue *rescue, kiln_coll coll, const char *what, u
 }
 
 static ftk_status
+header_walk(struct rescue *rescue)
+{
+    const struct db_snapshot *snapshot = &rescue->header.snapshot;
+
+    if (snapshot->catalog_height == 0)
+        return FTK_OK;
+    return rescue__walk(rescue, &rescue->catalog, snapshot->catalog_root,
+                        snapshot->catalog_height - 1, (struct rescue_range){0});
+}
+
+/* README.md, "Room".  The trial is a rescue of its own, which tells of no loss. */
+static ftk_status
+rescue_fits(struct rescue *rescue, const char *new_path, const struct draft_model *model)
+{
+    struct rescue trial = *rescue;
+    struct room room;
+    uint64_t most = 0;
+    ftk_status rc;
+
+    for (uint64_t page = 0; page < rescue->pages; page++)
+        most += rescue->marks[page] != 0 ? model->page_bytes : 0;
+    FTK_TRY(room_init(&room, new_path, model));
+    if (room_has(&room, most))
+        goto out;
+    trial.options.loss = NULL;
+    trial.total += most;
+    trial.trial = &room;
+    rc = header_walk(&trial);
+    rescue__holes_end(&trial, false);
+    for (uint64_t page = 0; page < rescue->pages; page++)
+        rescue->marks[page] &= (uint8_t)~MARK_REACHED;
+    rescue->done = rescue->told = trial.done;
+    rescue->total = trial.total;
+    if (rc == FTK_OK)
+        room_warn(&room, most, rescue->options.warn, rescue->options.context);
+out:
+    return rc;
+}
+
+static ftk_status
 stages_run(struct rescue *rescue, const char *new_path)
 {
     const struct db_snapshot *snapshot = &rescue->header.snapshot;
@@ -115,10 +155,9 @@ stages_run(struct rescue *rescue, const char *new_path)
     struct rescue_scan *scan = NULL;
     ftk_status rc;
 
+    FTK_TRY(rescue_fits(rescue, new_path, &model));
     FTK_TRY(draft_begin(&rescue->draft, new_path, &model));
-    if (snapshot->catalog_height > 0)
-        FTK_TRY(rescue__walk(rescue, &rescue->catalog, snapshot->catalog_root,
-                             snapshot->catalog_height - 1, (struct rescue_range){0}));
+    FTK_TRY(header_walk(rescue));
     FTK_TRY(rescue__scan(rescue, &scan));
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(rescue__replay(rescue));

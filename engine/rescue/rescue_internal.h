@@ -9,7 +9,7 @@
 #ifndef ENGINE_RESCUE_INTERNAL_H
 #define ENGINE_RESCUE_INTERNAL_H
 
-#include "engine/rescue/draft.h"
+#include "engine/rescue/room.h"
 
 #define RESCUE_UNPLACED "lost+found."
 
@@ -69,6 +69,7 @@ struct rescue {
     uint64_t entries, names;   /* keys of both kinds in its whole leaves */
     struct rescue_tree *holed; /* the other trees that have holes */
     struct draft draft;
+    struct room *trial; /* not NULL: there is no draft, and the pairs of a walk are counted here */
 };
 
 /* ---- engine/rescue/rescue.c ---- */

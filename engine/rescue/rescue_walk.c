@@ -170,19 +170,29 @@ out:
     return rc;
 }
 
+/* The one that begins at this offset of the value. */
+static ftk_status
+piece_load(struct large *large, uint64_t offset)
+{
+    uint64_t left = large->size - offset;
+
+    return run_load(large, page_get_le48(large->list + offset / LARGE_PIECE_BYTES * LARGE_ID_BYTES),
+                    left < LARGE_PIECE_BYTES ? left : LARGE_PIECE_BYTES);
+}
+
 static int
 large_read(void *context, void *buffer, size_t size)
 {
     struct large *large = context;
 
     for (uint8_t *to = buffer; size > 0;) {
-        uint64_t at = large->offset % LARGE_PIECE_BYTES, piece = large->offset / LARGE_PIECE_BYTES;
+        uint64_t at = large->offset % LARGE_PIECE_BYTES;
         uint64_t left = large->size - large->offset;
         ftk_status rc = FTK_OK;
         if (left > LARGE_PIECE_BYTES - at)
             left = LARGE_PIECE_BYTES - at;
         if (at == 0)
-            rc = run_load(large, page_get_le48(large->list + piece * LARGE_ID_BYTES), left);
+            rc = piece_load(large, large->offset);
         if (rc != FTK_OK) {
             ftk_error_copy(&large->error, rc);
             return 1;
@@ -194,6 +204,17 @@ large_read(void *context, void *buffer, size_t size)
         large->offset += part;
     }
     return 0;
+}
+
+/* Only a value that is whole will need room. */
+static ftk_status
+large_count(struct large *large, kiln_slice key)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t at = 0; at < large->size && rc == FTK_OK; at += LARGE_PIECE_BYTES)
+        rc = piece_load(large, at);
+    return rc != FTK_OK ? rc : room_count(large->rescue->trial, key, large->size);
 }
 
 static ftk_status
@@ -216,6 +237,10 @@ large_put(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key,
     if (pieces > 1) {
         FTK_TRY(run_load(&large, page_get_le48(large.list), pieces * LARGE_ID_BYTES));
         memcpy(large.list, large.piece, pieces * LARGE_ID_BYTES);
+    }
+    if (rescue->trial != NULL) {
+        rc = large_count(&large, key);
+        goto out;
     }
     rc = draft_put_read(&rescue->draft, tree->coll, key, large.size, &source);
     if (rc == FTK_CANCELED) {
@@ -261,10 +286,11 @@ rescue__entry_take(struct rescue *rescue, const struct rescue_entry *entry)
 {
     const char *name = entry->tree.name;
     struct rescue_tree *tree = NULL;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    FTK_TRY(rescue__coll_make(rescue, entry->tree.coll, entry->tree.flags,
-                              (kiln_slice){name, strlen(name)}));
+    if (rescue->trial == NULL)
+        FTK_TRY(rescue__coll_make(rescue, entry->tree.coll, entry->tree.flags,
+                                  (kiln_slice){name, strlen(name)}));
     if (entry->height == 0 || (entry->tree.flags & CATALOG_KEYS_ONLY)) /* rule 8 */
         goto out;
     FTK_TRY(FTK_NEW(&tree));
@@ -325,6 +351,8 @@ pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
     tree->keys_seen++;
     if (item->large)
         rc = large_put(rescue, tree, key, item->value);
+    else if (rescue->trial != NULL)
+        rc = room_count(rescue->trial, key, item->value_size);
     else
         rc =
             draft_put(&rescue->draft, tree->coll, key, (kiln_slice){item->value, item->value_size});
