@@ -36,9 +36,10 @@ typedef struct kiln_backup_info {
     uint64_t begun_ns;       /* when the backup began */
     uint64_t database_bytes; /* of data.kdb, when it is restored */
     uint64_t used_bytes;     /* of these, the pages that a full backup holds */
-    /* These are known at the end alone, so kiln_backup_info_read gives 0. */
+    /* These two are known at the end alone, so kiln_backup_info_read gives 0. */
     uint64_t saved_bytes;    /* of the pages that it holds */
     uint64_t stream_bytes;   /* of the backup itself */
+    uint64_t log_position;   /* a restore from it needs the log from here on */
 } kiln_backup_info;
 KILN_API void kiln_backup_info_init(kiln_backup_info *info);
 
@@ -94,6 +95,9 @@ KILN_API kiln_status kiln_backup(kiln_db *db, const kiln_backup_options *options
  */
 #define KILN_BACKUP_MANIFEST_BYTES 4160
 KILN_API kiln_status kiln_backup_info_read(const char *path, kiln_backup_info *info_inout);
+/* The same from the first bytes of a backup, wherever they have come from. */
+KILN_API kiln_status kiln_backup_info_decode(const void *bytes, size_t size,
+                                             kiln_backup_info *info_inout);
 
 /* ---- the archive of the log ------------------------------------------------------------------ */
 
@@ -116,6 +120,39 @@ KILN_API kiln_status kiln_archive_to_dir(void *dir, const char *path);
  * function refused a segment), KILN_TIMEOUT, KILN_NOSPACE, KILN_NOMEM, KILN_FAILED.
  */
 KILN_API kiln_status kiln_archive_now(kiln_db *db);
+
+enum { /* kiln_prune_options.flags */
+    KILN_PRUNE_DRY_RUN = 1 /* all is told and counted, and nothing is removed */
+};
+
+typedef struct kiln_prune_options {
+    size_t size;
+    uint32_t flags;
+    const kiln_backup_info *backup; /* the oldest one behind which log is still to be replayed */
+    /* Told of each file that is removed; not 0: cancel (KILN_CANCELED).  May be NULL. */
+    int (*removed)(void *context, const char *name);
+    void *context;
+} kiln_prune_options;
+#define KILN_PRUNE_OPTIONS_INIT {.size = sizeof(kiln_prune_options)}
+KILN_API void kiln_prune_options_init(kiln_prune_options *options);
+
+typedef struct kiln_prune_report {
+    size_t size;
+    uint64_t removed, kept; /* segments of that database; also after an error */
+} kiln_prune_report;
+KILN_API void kiln_prune_report_init(kiln_prune_report *report);
+
+/*
+ * Remove from the archive in directory `dir` the segments of the backup's database that no restore
+ * from that backup or a later one reads, the oldest first.  Its newest segment always stays, and so
+ * does each file whose header does not show it to be that database's.  The database may archive
+ * there meanwhile; after an error or a crash the call is simply made again.  Only the manifest is
+ * looked at, so verify the backup first.  report_inout may be NULL.
+ * errors: KILN_NOTFOUND, KILN_INVALID (also: dir is the directory of a log, or the database has
+ * KILN_EXTERNAL_LOG), KILN_CANCELED, KILN_READONLY, KILN_IO, KILN_NOMEM.
+ */
+KILN_API kiln_status kiln_archive_prune(const char *dir, const kiln_prune_options *options,
+                                        kiln_prune_report *report_inout);
 
 /* ---- verify and restore ---------------------------------------------------------------------- */
 
@@ -172,16 +209,18 @@ KILN_API void kiln_restore_report_init(kiln_restore_report *report);
  * Make a database in directory `path` from backups and log.  It is a new one: it has an identity
  * and a log of its own, does not archive until it is told to, and needs a full backup of its own.
  * Numbers of collections and records stay, and those of transactions go on above txn_id.
- * The log is read to the target, and the manifests and the space are checked, before anything is
+ * The log is read to the target, and manifests, space and rights are checked, before anything is
  * made.  There is a database only when it is whole: an error leaves no more than directories, and a
  * crash leaves what the next restore or creation there takes over and kiln_remove removes.
- * report_inout may be NULL.
+ * An archive never has the end of the log: only with lost_rfl_dir is the latest known to be the
+ * last commit that there was.  Else look at the report's txn_ns.  report_inout may be NULL.
  * errors: KILN_EXISTS (a database is there), KILN_NOTFOUND (a file or directory is missing; or the
  * target is before the last backup, or not known to be within the log), KILN_FOREIGN (no backup;
  * backups of different databases; a log of others alone; a log is where the new one is to be),
  * KILN_INVALID (also: the chain is out of order or lacks a link), KILN_CORRUPT (a backup is cut or
- * damaged; the log has a gap or damage before the target), KILN_VERSION, KILN_NOSPACE, KILN_INUSE,
- * KILN_IO, KILN_NOMEM, KILN_CANCELED.
+ * damaged; the log has a gap or damage before the target, or is known to go on behind what was
+ * given), KILN_VERSION, KILN_NOSPACE, KILN_INUSE, KILN_READONLY, KILN_IO, KILN_NOMEM,
+ * KILN_CANCELED.
  */
 KILN_API kiln_status kiln_restore(const char *path, const kiln_restore_options *options,
                                   kiln_restore_report *report_inout);

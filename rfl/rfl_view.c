@@ -8,6 +8,10 @@
  *    own directory the end is told from damage as an open does it (README.md, invariant 2).
  * 3. A file whose header is damaged may be any segment.  It is an error only where the chain comes
  *    to the end of a segment and finds no next one.
+ * 4. A segment is archived only when it has a successor, so an archive alone never has the end of a
+ *    log, and the log's own directory always has.  Beside that, a file that has the name of a later
+ *    segment and more letters (a copy that was interrupted, one that was compressed) shows that
+ *    there was more, unless it is still being written.
  */
 #include "rfl/rfl_view.h"
 
@@ -16,6 +20,7 @@
 #include <stdlib.h>
 
 #include "ftk/buffer.h"
+#include "ftk/bytes.h"
 #include "ftk/mem.h"
 #include "rfl/rfl_internal.h"
 
@@ -23,7 +28,11 @@ struct rfl_view {
     struct rfl_log *log;
     struct ftk_dir *archive, *own;
     uint64_t lsn_start;
-    uint64_t number_behind;    /* of the first segment behind a gap; 0: there is no gap */
+    uint64_t number_behind; /* of the first segment behind a gap; 0: there is no gap */
+    uint64_t own_end;       /* the LSN up to which the log's own directory has segments */
+    uint64_t number_last;   /* of the newest segment, wherever it lies */
+    uint64_t number_shown;  /* rule 4: of the newest that a name shows, */
+    char name_shown[RFL_ARCHIVE_NAME_BYTES + 32]; /* and that name */
     struct ftk_error nameless; /* rule 3: of the last such file; FTK_OK: there is none */
 };
 
@@ -56,19 +65,49 @@ out:
     return rc;
 }
 
+static uint64_t
+end_of(const struct rfl__segment_header *header)
+{
+    return header->lsn_begin + header->segment_bytes - RFL_BLOCK;
+}
+
+static bool
+is_segment_name(const char *name)
+{
+    const size_t size = strlen(name), suffix_size = strlen(RFL_SEGMENT_SUFFIX);
+
+    return size > suffix_size && strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) == 0;
+}
+
+static void
+name_make(const uint8_t identity[16], uint64_t number, char name_out[RFL_ARCHIVE_NAME_BYTES])
+{
+    for (size_t i = 0; i < 16; i++)
+        snprintf(name_out + 2 * i, 3, "%02x", identity[i]);
+    snprintf(name_out + 32, RFL_ARCHIVE_NAME_BYTES - 32, "-%016" PRIx64 RFL_SEGMENT_SUFFIX, number);
+}
+
+/* Does it begin with a name that rfl_archive_name gives? */
+static bool
+name_parse(const char *name, uint64_t *number_out)
+{
+    char number[RFL_ARCHIVE_NAME_BYTES - 33];
+
+    if (strspn(name, "0123456789abcdef") != 32 || name[32] != '-')
+        return false;
+    snprintf(number, sizeof(number), "%s", name + 33);
+    return rfl__name_parse(number, RFL_SEGMENT_SUFFIX, number_out);
+}
+
 ftk_status
 rfl_archive_name(struct ftk_file *segment, char name_out[RFL_ARCHIVE_NAME_BYTES])
 {
     struct rfl__segment_header header;
     ftk_status rc = header_of(segment, &header);
 
-    if (rc != FTK_OK)
-        return rc;
-    for (size_t i = 0; i < sizeof(header.identity); i++)
-        snprintf(name_out + 2 * i, 3, "%02x", header.identity[i]);
-    snprintf(name_out + 32, RFL_ARCHIVE_NAME_BYTES - 32, "-%016" PRIx64 RFL_SEGMENT_SUFFIX,
-             header.number);
-    return FTK_OK;
+    if (rc == FTK_OK)
+        name_make(header.identity, header.number, name_out);
+    return rc;
 }
 
 static ftk_status
@@ -84,7 +123,7 @@ segment_note(struct listing *listing, struct ftk_file *file,
     segment->number = header->number;
     segment->lsn_begin = header->lsn_begin;
     segment->lsn_records = header->lsn_records;
-    segment->lsn_end = header->lsn_begin + header->segment_bytes - RFL_BLOCK;
+    segment->lsn_end = end_of(header);
     FTK_TRY(ftk_file_size(file, &segment->bytes));
     FTK_TRY(ftk_strdup(file->path, &segment->path));
     found.segment = segment;
@@ -96,18 +135,62 @@ out:
     return rc;
 }
 
+/* Rule 4. */
+static void
+shown_note(struct rfl_view *view, const char *name, uint64_t number)
+{
+    char ours[RFL_ARCHIVE_NAME_BYTES];
+
+    name_make(view->log->identity, number, ours);
+    if (number <= view->number_shown || strncmp(name, ours, strlen(ours)) != 0)
+        return;
+    view->number_shown = number;
+    snprintf(view->name_shown, sizeof(view->name_shown), "%s", name);
+}
+
+/* Who copies a segment marks the file before it has bytes, and until it has lost this name. */
+static ftk_status
+aside_look(struct listing *listing, const char *name)
+{
+    struct rfl__segment_header header;
+    struct ftk_file *file = NULL;
+    struct ftk_identity named;
+    uint64_t number, size;
+    ftk_status rc;
+
+    if (!name_parse(name, &number))
+        return FTK_OK;
+    FTK_TRY(ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file));
+    FTK_TRY(ftk_file_size(file, &size));
+    if (size == 0 || ftk_file_is_marked(file, RFL_ARCHIVE_MARK, RFL_ARCHIVE_MARK) ||
+        (header_of(file, &header) == FTK_OK && end_of(&header) <= listing->view->lsn_start))
+        goto out;
+    FTK_TRY(ftk_dir_identify(listing->dir, name, &named));
+    shown_note(listing->view, name, number);
+out:
+    ftk_file_close(file);
+    return rc == FTK_NOMEM ? rc : FTK_OK;
+}
+
 static ftk_status
 name_look(void *context, const char *name)
 {
-    const size_t size = strlen(name), suffix_size = strlen(RFL_SEGMENT_SUFFIX);
     struct listing *listing = context;
+    struct rfl_view *view = listing->view;
     struct rfl__segment_header header;
     struct ftk_file *file = NULL;
+    uint64_t number;
     ftk_status rc;
 
-    if (size <= suffix_size || strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) != 0)
+    if (!is_segment_name(name))
+        return aside_look(listing, name);
+    rc = ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY, &file);
+    if (rc == FTK_NOTFOUND && name_parse(name, &number)) { /* just pruned, or a link to nothing */
+        shown_note(view, name, number);
         return FTK_OK;
-    FTK_TRY(ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY, &file));
+    }
+    if (rc != FTK_OK)
+        return rc;
     rc = header_of(file, &header);
     if (rc == FTK_CORRUPT || rc == FTK_FOREIGN) {
         ftk_error_copy(&listing->view->nameless, rc);
@@ -122,7 +205,11 @@ name_look(void *context, const char *name)
         goto out;
     }
     listing->ours++;
-    if (header.lsn_begin + header.segment_bytes - RFL_BLOCK > listing->view->lsn_start)
+    if (header.number > view->number_last)
+        view->number_last = header.number;
+    if (listing->dir == view->own && end_of(&header) > view->own_end)
+        view->own_end = end_of(&header);
+    if (end_of(&header) > view->lsn_start)
         rc = segment_note(listing, file, &header);
 out:
     ftk_file_close(file);
@@ -272,9 +359,20 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
                         "the log has a gap: the segment with LSN %" PRIu64
                         " is missing, and the next one that is there has number %016" PRIx64,
                         view->lsn_start, view->number_behind);
-    if (last != NULL && (view->number_behind != 0 || (last->dir == view->own && scan->filled)))
+    if (last == NULL && view->own != NULL && view->own_end < view->lsn_start)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "the log has a gap: %.120s ends before LSN %" PRIu64
+                        ", so its newest segments are missing",
+                        view->own->path, view->lsn_start);
+    if (last != NULL && (view->number_behind != 0 ||
+                         (view->own != NULL && (last->dir == view->archive || scan->filled))))
         return FTK_FAIL(FTK_CORRUPT, "the log has a gap: segment %016" PRIx64 " is missing",
                         last->number + 1);
+    if (view->number_shown > view->number_last)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "the log goes on, but segment %016" PRIx64
+                        " is missing: %s is not read, since it is not whole or has another form",
+                        view->number_last + 1, view->name_shown);
     return FTK_OK;
 }
 
@@ -321,4 +419,104 @@ rfl_view_log(struct rfl_view *view, uint64_t lsn_end)
     log->lsn_written = lsn_end;
     log->lsn_durable = lsn_end;
     return log;
+}
+
+/* ---- pruning --------------------------------------------------------------------------------- */
+
+struct pruning {
+    const struct rfl_prune_options *options;
+    struct ftk_dir *dir;
+    struct ftk_buffer owned; /* of struct owned */
+    uint64_t end_max;
+};
+
+struct owned {
+    char *name;
+    uint64_t lsn_end;
+};
+
+/* What cannot be told to be the owner's is not. */
+static ftk_status
+owned_note(void *context, const char *name)
+{
+    struct pruning *pruning = context;
+    struct rfl__segment_header header;
+    struct ftk_file *file = NULL;
+    struct owned owned = {0};
+    ftk_status rc;
+
+    if (strcmp(name, RFL_LOCK_NAME) == 0)
+        return FTK_FAIL(FTK_INVALID, "%.200s is the directory of a log, and no archive",
+                        pruning->dir->path);
+    if (!is_segment_name(name))
+        return FTK_OK;
+    FTK_TRY(ftk_file_open_in(pruning->dir, name, FTK_OPEN_READ_ONLY, &file));
+    FTK_TRY(header_of(file, &header));
+    if (memcmp(header.identity, pruning->options->identity, sizeof(header.identity)) != 0)
+        goto out;
+    owned.lsn_end = end_of(&header);
+    if (owned.lsn_end > pruning->end_max)
+        pruning->end_max = owned.lsn_end;
+    FTK_TRY(ftk_strdup(name, &owned.name));
+    ftk_buffer_add(&pruning->owned, &owned, sizeof(owned));
+    FTK_TRY(ftk_buffer_status(&pruning->owned));
+    owned.name = NULL;
+out:
+    ftk_free(owned.name);
+    ftk_file_close(file);
+    if (rc == FTK_NOTFOUND || rc == FTK_CORRUPT || rc == FTK_FOREIGN || rc == FTK_VERSION)
+        return FTK_OK;
+    return rc;
+}
+
+static int
+owned_compare(const void *left, const void *right)
+{
+    return ftk_u64_order(&((const struct owned *)left)->lsn_end,
+                         &((const struct owned *)right)->lsn_end);
+}
+
+static ftk_status
+owned_remove(const struct pruning *pruning, const struct owned *owned, size_t count,
+             struct rfl_pruned *pruned)
+{
+    const struct rfl_prune_options *options = pruning->options;
+
+    for (size_t i = 0; i < count; i++) {
+        if (owned[i].lsn_end > options->lsn_start || owned[i].lsn_end == pruning->end_max)
+            break;
+        ftk_status rc = options->dry_run ? FTK_OK : ftk_dir_remove(pruning->dir, owned[i].name);
+        if (rc != FTK_OK && rc != FTK_NOTFOUND) /* else somebody prunes beside us */
+            return rc;
+        pruned->kept--;
+        pruned->removed++;
+        if (options->removed != NULL && options->removed(options->context, owned[i].name) != 0)
+            return FTK_FAIL(FTK_CANCELED, "the pruning was canceled");
+    }
+    return pruned->removed > 0 && !options->dry_run ? ftk_dir_sync(pruning->dir) : FTK_OK;
+}
+
+ftk_status
+rfl_archive_prune(const struct rfl_prune_options *options, struct rfl_pruned *pruned_out)
+{
+    struct pruning pruning = {.options = options};
+    struct owned *owned;
+    size_t count;
+    ftk_status rc = ftk_dir_open(options->disk, options->dir, &pruning.dir);
+
+    *pruned_out = (struct rfl_pruned){0};
+    if (rc == FTK_OK)
+        rc = ftk_dir_list(pruning.dir, owned_note, &pruning);
+    owned = (struct owned *)(void *)pruning.owned.bytes;
+    count = pruning.owned.size / sizeof(*owned);
+    if (rc == FTK_OK && count > 0) {
+        pruned_out->kept = count;
+        qsort(owned, count, sizeof(*owned), owned_compare);
+        rc = owned_remove(&pruning, owned, count, pruned_out);
+    }
+    for (size_t i = 0; i < count; i++)
+        ftk_free(owned[i].name);
+    ftk_buffer_release(&pruning.owned);
+    ftk_dir_close(pruning.dir);
+    return rc;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * rfl/rfl_view.h -- segments that have left their log, or whose owner is lost, read as one log.
- * Nothing in their directories is locked, made or changed.
+ * A view locks, makes and changes nothing in their directories; only a pruning removes.
  */
 #ifndef RFL_RFL_VIEW_H
 #define RFL_RFL_VIEW_H
@@ -41,5 +41,29 @@ struct rfl_log *rfl_view_log(struct rfl_view *view, uint64_t lsn_end);
  * errors: FTK_FOREIGN, FTK_CORRUPT, FTK_VERSION, FTK_IO. */
 enum { RFL_ARCHIVE_NAME_BYTES = 32 + 1 + 16 + sizeof(".rfl") };
 ftk_status rfl_archive_name(struct ftk_file *segment, char name_out[RFL_ARCHIVE_NAME_BYTES]);
+/* Who copies a segment under that name and more letters sets this mark of the file meanwhile. */
+enum { RFL_ARCHIVE_MARK = 1 };
+
+struct rfl_prune_options {
+    struct ftk_disk *disk;
+    const char *dir;
+    uint8_t identity[16];
+    uint64_t lsn_start;
+    bool dry_run;
+    int (*removed)(void *context, const char *name); /* not 0: cancel; may be NULL */
+    void *context;
+};
+struct rfl_pruned {
+    uint64_t removed, kept; /* of the owner's segments */
+};
+/*
+ * Remove from an archive the owner's segments that a view from lsn_start on passes over, the oldest
+ * first.  His newest one stays: it shows a view that the archive is his, and one from further back
+ * that there is a gap; and it is the one that a log may offer again (README.md, invariant 11).
+ * errors: FTK_NOTFOUND, FTK_INVALID (the directory is a log's own), FTK_CANCELED, FTK_READONLY,
+ * FTK_IO, FTK_NOMEM.  *pruned_out counts what was done before.
+ */
+ftk_status rfl_archive_prune(const struct rfl_prune_options *options,
+                             struct rfl_pruned *pruned_out);
 
 #endif

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/kiln_backups.c -- kiln backup, backup info, backup verify and restore. */
+/* utils/kiln_backups.c -- kiln backup, backup info, backup prune, backup verify, restore. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -32,11 +31,8 @@ struct run {
 static struct run
 run_begin(const struct utils_call *call)
 {
-    if (call->shell == NULL) {
-        utils_interrupt_catch(SIGINT, true);
-        utils_interrupt_catch(SIGTERM, true);
-        utils_interrupt_catch(SIGHUP, true);
-    }
+    if (call->shell == NULL)
+        utils_endings_catch();
     return (struct run){.call = call, .progress = utils_progress_begin(call, "bytes")};
 }
 
@@ -69,6 +65,87 @@ time_json(uint64_t ns)
     char text[TIME_TEXT_MAX];
 
     return ftk_json_text(ns == 0 ? NULL : time_text(text, ns));
+}
+
+/* ---- where backups come from ----------------------------------------------------------------- */
+
+/* A stream that stalls does not keep a signal from canceling. */
+static kiln_status
+stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_t *read_out)
+{
+    const struct run *run = context;
+    struct pollfd wanted = {.fd = run->descriptors[index], .events = POLLIN};
+    int ready;
+
+    do {
+        if (utils_interrupted())
+            return utils_interrupt_status();
+        ready = poll(&wanted, 1, STALL_LOOK_MS);
+    } while (ready == 0 || (ready < 0 && errno == EINTR));
+    return ftk_descriptor_read(run->descriptors[index], buffer, buffer_size, read_out);
+}
+
+/* "-" and pipes are streams. */
+static int
+sources_open(struct run *run, const char *const *names, size_t count)
+{
+    bool input_taken = false;
+    struct stat kind;
+
+    if (FTK_NEW_ARRAY(&run->paths, count) != FTK_OK ||
+        FTK_NEW_ARRAY(&run->descriptors, count) != FTK_OK)
+        return utils_complain(run->call, "out of memory");
+    for (; run->count < count; run->count++) {
+        const char *name = names[run->count];
+        bool input = strcmp(name, "-") == 0;
+        if (!input && (stat(name, &kind) != 0 || !S_ISFIFO(kind.st_mode))) {
+            run->paths[run->count] = name;
+            continue;
+        }
+        if (input && run->call->shell != NULL)
+            return utils_usage_fault(run->call, "standard input is the shell's");
+        if (input && input_taken)
+            return utils_usage_fault(run->call, "standard input is one backup");
+        input_taken |= input;
+        run->descriptors[run->count] = input ? dup(STDIN_FILENO) : open(name, O_RDONLY | O_CLOEXEC);
+        if (run->descriptors[run->count] < 0)
+            return utils_complain(run->call, "%s: %s", name, strerror(errno));
+    }
+    return UTILS_OK;
+}
+
+static void
+sources_close(struct run *run)
+{
+    for (size_t i = 0; i < run->count; i++)
+        if (run->paths[i] == NULL)
+            close(run->descriptors[i]);
+    ftk_free(run->descriptors);
+    ftk_free(run->paths);
+}
+
+/* Of a stream no more is read than the manifest. */
+static int
+manifest_get(const struct utils_call *call, const char *name, kiln_backup_info *info)
+{
+    uint8_t bytes[KILN_BACKUP_MANIFEST_BYTES];
+    struct run run = {.call = call};
+    kiln_status status = KILN_OK;
+    size_t size = 0, part = 1;
+    int result = sources_open(&run, &name, 1);
+
+    if (result == UTILS_OK && run.paths[0] != NULL) {
+        status = kiln_backup_info_read(name, info);
+    } else if (result == UTILS_OK) {
+        for (; status == KILN_OK && part > 0 && size < sizeof(bytes); size += part)
+            status = stream_read(&run, 0, bytes + size, sizeof(bytes) - size, &part);
+        if (status == KILN_OK)
+            status = kiln_backup_info_decode(bytes, size, info);
+    }
+    if (status != KILN_OK)
+        result = utils_fail(call, status, name);
+    sources_close(&run);
+    return result;
 }
 
 /* ---- backup, backup info --------------------------------------------------------------------- */
@@ -110,18 +187,15 @@ int
 utils_backup_info(const struct utils_call *call)
 {
     kiln_backup_info info = {.size = sizeof(info)};
-    kiln_status status = kiln_backup_info_read(call->arguments[0], &info);
+    int result = manifest_get(call, call->arguments[0], &info);
 
-    if (status != KILN_OK)
-        return utils_fail(call, status, "manifest");
-    return info_show(call, call->arguments[0], &info);
+    return result != UTILS_OK ? result : info_show(call, call->arguments[0], &info);
 }
 
 static int
 backup_options(const struct utils_call *call, kiln_backup_options *options, kiln_backup_info *since)
 {
     uint64_t level = utils_given(call, UTILS_COMPRESS), threads = 0;
-    kiln_status status;
 
     if (!utils_number(call, UTILS_LEVEL, (struct ftk_number_rule){FTK_NUMBER_COUNT, 1, 9},
                       &level) ||
@@ -143,8 +217,7 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
     if (!utils_given(call, UTILS_SINCE))
         return UTILS_OK;
     options->since = since;
-    status = kiln_backup_info_read(call->values[UTILS_SINCE], since);
-    return status == KILN_OK ? UTILS_OK : utils_fail(call, status, "--since");
+    return manifest_get(call, call->values[UTILS_SINCE], since);
 }
 
 int
@@ -174,60 +247,54 @@ utils_backup(const struct utils_call *call)
     return utils_end(call, &session, result);
 }
 
-/* ---- backup verify, restore ------------------------------------------------------------------ */
+/* ---- backup prune ---------------------------------------------------------------------------- */
 
-/* A stream that stalls does not keep a signal from canceling. */
-static kiln_status
-stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_t *read_out)
+static int
+prune_tell(void *context, const char *name)
 {
     const struct run *run = context;
-    struct pollfd wanted = {.fd = run->descriptors[index], .events = POLLIN};
-    int ready;
 
-    do {
-        if (utils_interrupted())
-            return utils_interrupt_status();
-        ready = poll(&wanted, 1, STALL_LOOK_MS);
-    } while (ready == 0 || (ready < 0 && errno == EINTR));
-    return ftk_descriptor_read(run->descriptors[index], buffer, buffer_size, read_out);
+    if (!utils_given(run->call, UTILS_JSON)) {
+        utils_write_escaped(stdout, name, strlen(name));
+        putchar('\n');
+    }
+    return utils_interrupted();
 }
 
-/* "-" and pipes are streams. */
-static int
-sources_open(struct run *run, char *const *names, size_t count)
+int
+utils_backup_prune(const struct utils_call *call)
 {
-    bool input_taken = false;
-    struct stat kind;
+    kiln_backup_info backup = {.size = sizeof(backup)};
+    kiln_prune_report report = {.size = sizeof(report)};
+    kiln_prune_options options = KILN_PRUNE_OPTIONS_INIT;
+    const char *archive = call->values[UTILS_ARCHIVE];
+    bool dry = utils_given(call, UTILS_DRY_RUN);
+    struct run run = {.call = call};
+    kiln_status status;
+    int result;
 
-    if (FTK_NEW_ARRAY(&run->paths, count) != FTK_OK ||
-        FTK_NEW_ARRAY(&run->descriptors, count) != FTK_OK)
-        return utils_complain(run->call, "out of memory");
-    for (; run->count < count; run->count++) {
-        const char *name = names[run->count];
-        bool input = strcmp(name, "-") == 0;
-        if (!input && (stat(name, &kind) != 0 || !S_ISFIFO(kind.st_mode))) {
-            run->paths[run->count] = name;
-            continue;
-        }
-        if (input && input_taken)
-            return utils_usage_fault(run->call, "standard input is one backup");
-        input_taken |= input;
-        run->descriptors[run->count] = input ? dup(STDIN_FILENO) : open(name, O_RDONLY | O_CLOEXEC);
-        if (run->descriptors[run->count] < 0)
-            return utils_complain(run->call, "%s: %s", name, strerror(errno));
-    }
+    if (archive == NULL)
+        return utils_usage_fault(call, "--archive says what is pruned");
+    result = manifest_get(call, call->arguments[0], &backup);
+    if (result != UTILS_OK)
+        return result;
+    options.flags = dry ? KILN_PRUNE_DRY_RUN : 0;
+    options.backup = &backup;
+    options.removed = prune_tell;
+    options.context = &run;
+    status = kiln_archive_prune(archive, &options, &report);
+    if (status != KILN_OK)
+        return utils_fail(call, status, archive);
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call,
+                                json_pack("{so so sb}", "removed", ftk_json_count(report.removed),
+                                          "kept", ftk_json_count(report.kept), "dry_run", dry));
+    printf("%s: of the segments of that database %" PRIu64 " %s removed, and %" PRIu64 " kept\n",
+           archive, report.removed, dry ? "would be" : "are", report.kept);
     return UTILS_OK;
 }
 
-static void
-sources_close(struct run *run)
-{
-    for (size_t i = 0; i < run->count; i++)
-        if (run->paths[i] == NULL)
-            close(run->descriptors[i]);
-    ftk_free(run->descriptors);
-    ftk_free(run->paths);
-}
+/* ---- backup verify, restore ------------------------------------------------------------------ */
 
 /* A time is shown in microseconds, and stands for all of its microsecond. */
 static int
@@ -261,12 +328,16 @@ static int
 report_show(const struct utils_call *call, const kiln_restore_report *report, const char *result)
 {
     char time[TIME_TEXT_MAX], bytes[FTK_NUMBER_TEXT_MAX];
+    /* A target is shown to be reached, and the lost log has the end; an archive never has. */
+    bool complete =
+        result != NULL && (utils_given(call, UTILS_LOST_LOG) || utils_given(call, UTILS_TO_TIME) ||
+                           utils_given(call, UTILS_TO_TXN));
 
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(
             call,
-            json_pack("{sb so so so so so so so so so so}", "ok", result != NULL, "first_txn_id",
-                      ftk_json_count(report->first_txn_id), "first_time",
+            json_pack("{sb sb so so so so so so so so so so}", "ok", result != NULL, "complete",
+                      complete, "first_txn_id", ftk_json_count(report->first_txn_id), "first_time",
                       time_json(report->first_ns), "last_txn_id",
                       ftk_json_count(report->last_txn_id), "last_time", time_json(report->last_ns),
                       "txn_id", ftk_json_count(report->txn_id), "time", time_json(report->txn_ns),
@@ -283,6 +354,10 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
         printf("%-9s transaction %" PRIu64 " at %s, with %" PRIu64 " commits in %s of log\n",
                result, report->txn_id, time_text(time, report->txn_ns), report->commits,
                ftk_bytes_text(bytes, report->log_bytes));
+    if (result != NULL && !complete)
+        printf("note:     commits later than transaction %" PRIu64 " at %s are not in what was "
+               "given; whether there were any, only the database's own log shows (--lost-log)\n",
+               report->txn_id, time_text(time, report->txn_ns));
     return UTILS_OK;
 }
 
@@ -298,7 +373,7 @@ chain_run(const struct utils_call *call, const char *dir)
     int result = target_take(call, &options);
 
     if (result == UTILS_OK)
-        result = sources_open(&run, call->arguments + (dir != NULL),
+        result = sources_open(&run, (const char *const *)call->arguments + (dir != NULL),
                               (size_t)call->argument_count - (dir != NULL));
     if (result == UTILS_OK) {
         options.flags = writes ? 0 : KILN_RESTORE_DRY_RUN;

@@ -206,6 +206,7 @@ int utils_drop(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
 int utils_backup(const struct utils_call *call);
 int utils_backup_info(const struct utils_call *call);
+int utils_backup_prune(const struct utils_call *call);
 int utils_backup_verify(const struct utils_call *call);
 int utils_restore(const struct utils_call *call);
 int utils_copy(const struct utils_call *call);

@@ -17,7 +17,7 @@ UTILS_OPTION(CREATE, "create", NULL,
              "make what is missing: database, collection, container, fields")
 UTILS_OPTION(CSV, "csv", NULL, "CSV with a header line, instead of JSON lines")
 UTILS_OPTION(DEFAULTS, "defaults", "JSON", "the fields that a new record gets when it lacks them")
-UTILS_OPTION(DRY_RUN, "dry-run", NULL, "read and verify everything, make nothing")
+UTILS_OPTION(DRY_RUN, "dry-run", NULL, "read and verify everything, change nothing")
 UTILS_OPTION(DURABILITY, "durability", "LEVEL", "of each commit: full, os or lazy (full)")
 UTILS_OPTION(ESTIMATE, "estimate", NULL, "from a few pages, without a look at the leaves between")
 UTILS_OPTION(FIELDS, "fields", "LIST", "the columns, NAME[:TYPE],...; a load then reads no header")

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/backup/backup_archive.c -- segments of the log go to a directory, and go there now. */
+/* engine/backup/backup_archive.c -- segments of the log go to a directory, and leave it again. */
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
@@ -24,6 +24,7 @@ segment_copy(struct ftk_file *segment, uint64_t size, const char *path, uint8_t 
     ftk_status rc;
 
     FTK_TRY(backup__file_begin(segment->disk, path, 0, &copy));
+    (void)ftk_file_mark(copy.file, RFL_ARCHIVE_MARK, true); /* without it a restore errs safely */
     ftk_file_rights_take(copy.file, segment, FTK_RIGHTS_NO_MORE);
     for (uint64_t at = 0; at < size; at += PART_BYTES) {
         size_t part = part_at(at, size);
@@ -103,6 +104,72 @@ kiln_status
 kiln_archive_to_dir(void *dir, const char *path)
 {
     return backup_archive(ftk_disk_native(), dir, path);
+}
+
+void
+kiln_prune_options_init(kiln_prune_options *options)
+{
+    *options = (kiln_prune_options)KILN_PRUNE_OPTIONS_INIT;
+}
+
+void
+kiln_prune_report_init(kiln_prune_report *report)
+{
+    *report = (kiln_prune_report){.size = sizeof(*report)};
+}
+
+static ftk_status
+prune_options_take(kiln_prune_options *options, kiln_backup_info *backup,
+                   const kiln_prune_options *given)
+{
+    ftk_status rc = FTK_OK;
+
+    kiln_prune_options_init(options);
+    kiln_backup_info_init(backup);
+    if (given != NULL)
+        FTK_TRY(struct_options_read(given, "kiln_prune_options", options, sizeof(*options)));
+    if (options->backup == NULL || (options->flags & ~(uint32_t)KILN_PRUNE_DRY_RUN) != 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "no backup is named, or unknown flags %#x", options->flags));
+    FTK_TRY(struct_options_read(options->backup, "kiln_backup_info", backup, sizeof(*backup)));
+    if (backup->flags & KILN_BACKUP_EXTERNAL_LOG)
+        rc = FTK_FAIL(FTK_INVALID, "the backup is of a database that has no log of its own");
+out:
+    return rc;
+}
+
+ftk_status
+backup_prune(struct ftk_disk *disk, const char *dir, const kiln_prune_options *given,
+             kiln_prune_report *report_inout)
+{
+    struct rfl_prune_options prune = {.disk = disk, .dir = dir};
+    struct rfl_pruned pruned = {0};
+    kiln_prune_options options;
+    kiln_prune_report report;
+    kiln_backup_info backup;
+    ftk_status rc = backup__struct_check(report_inout, "kiln_prune_report");
+
+    if (rc != FTK_OK)
+        return rc;
+    if (dir == NULL || *dir == 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "no archive is named"));
+    FTK_TRY(prune_options_take(&options, &backup, given));
+    memcpy(prune.identity, backup.identity, sizeof(prune.identity));
+    prune.lsn_start = backup.log_position;
+    prune.dry_run = (options.flags & KILN_PRUNE_DRY_RUN) != 0;
+    prune.removed = options.removed;
+    prune.context = options.context;
+    rc = rfl_archive_prune(&prune, &pruned);
+out:
+    report = (kiln_prune_report){sizeof(report), pruned.removed, pruned.kept};
+    backup__struct_give(report_inout, &report, sizeof(report));
+    return rc;
+}
+
+kiln_status
+kiln_archive_prune(const char *dir, const kiln_prune_options *options,
+                   kiln_prune_report *report_inout)
+{
+    return backup_prune(ftk_disk_native(), dir, options, report_inout);
 }
 
 /* A commit without changes, whose number and time show how far the log is complete. */

@@ -209,3 +209,20 @@ out:
     backup__in_release(&in);
     return rc;
 }
+
+kiln_status
+kiln_backup_info_decode(const void *bytes, size_t size, kiln_backup_info *info_inout)
+{
+    struct backup_manifest manifest;
+    kiln_backup_info info;
+    ftk_status rc;
+
+    if (bytes == NULL && size > 0)
+        return FTK_FAIL(FTK_INVALID, "no bytes");
+    FTK_TRY(backup__struct_check(info_inout, "kiln_backup_info"));
+    FTK_TRY(backup__manifest_decode(bytes, size, "the stream", &manifest));
+    backup__manifest_show(&manifest, &info);
+    backup__struct_give(info_inout, &info, sizeof(info));
+out:
+    return rc;
+}

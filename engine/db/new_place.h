@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/db/new_place.h -- where a restore, a copy or a rescue is to make a database: will it do? */
+/* engine/db/new_place.h -- will a place do for a restore, a copy or a rescue? */
 #ifndef ENGINE_NEW_PLACE_H
 #define ENGINE_NEW_PLACE_H
 

@@ -3,6 +3,7 @@
 #include "engine/backup/backup_format.h"
 #include "engine/db/durable_pin.h"
 #include "ftk/clock.h"
+#include "rfl/rfl_view.h"
 #include "tests/support/backup_testing.h"
 
 static struct shop shop;
@@ -272,6 +273,91 @@ gap_or_damage_in_the_archive_is_told(void)
 }
 
 static void
+file_rename(const char *from, const char *to)
+{
+    REQUIRE_OK(simdisk_disk(sim)->ops->rename(simdisk_disk(sim), NULL, from, to));
+}
+
+static void
+log_that_is_known_to_go_on_is_refused(void)
+{
+    kiln_restore_options options = shop_chain((const char *[]){"/full"}, 1);
+    char path[100], aside[120];
+    struct ftk_file *file;
+    uint64_t digest;
+
+    begin("/archive");
+    shop_backup(&shop, "/full", NULL, 0);
+    shop_commit(&shop, 50);
+    digest = shop_digest(&shop);
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    shop_commit(&shop, 50);
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    shop_backup(&shop, "/late", NULL, 0);
+    options.archive_dir = "/archive";
+    segment_path(path, 2);
+    snprintf(aside, sizeof(aside), "%s.partial", path);
+    file_rename(path, aside);
+    refused(&options, FTK_CORRUPT, ".rfl.partial is not read");
+    options.target = KILN_RESTORE_TXN;
+    options.target_value = report.last_txn_id;
+    CHECK_EQ(restored(&options), digest);
+    options = shop_chain((const char *[]){"/late"}, 1); /* it has all of that segment */
+    options.archive_dir = "/archive";
+    CHECK_EQ(restored(&options), shop_digest(&shop));
+
+    options.paths = (const char *[]){"/full"}; /* the copy is under way */
+    REQUIRE_OK(ftk_file_open(simdisk_disk(sim), aside, FTK_OPEN_LOCKABLE, &file));
+    REQUIRE_OK(ftk_file_mark(file, RFL_ARCHIVE_MARK, true));
+    CHECK_EQ(restored(&options), digest);
+    ftk_file_close(file);
+    file_rename(aside, "/2");
+
+    REQUIRE_OK(simdisk_disk(sim)->ops->mkdir(simdisk_disk(sim), NULL, "/lost"));
+    segment_path(path, 1);
+    REQUIRE_OK(backup_archive(simdisk_disk(sim), "/lost", path)); /* all that is left of the log */
+    options.lost_rfl_dir = "/lost";
+    refused(&options, FTK_CORRUPT, "segment 0000000000000002 is missing");
+    options.paths = (const char *[]){"/late"};
+    refused(&options, FTK_CORRUPT, "newest segments are missing");
+    end();
+}
+
+static ftk_status
+archive_is_read_only(struct ftk_disk *disk, const char *path)
+{
+    (void)disk;
+    return strcmp(path, "/archive") != 0 ? FTK_OK : FTK_FAIL(FTK_READONLY, "it is read-only");
+}
+
+static void
+dry_run_knows_the_places_that_will_not_do(void)
+{
+    kiln_restore_options options = shop_chain((const char *[]){"/full"}, 1);
+    const struct ftk_disk_ops *honest;
+    struct ftk_disk_ops ops;
+
+    begin("/archive");
+    shop_backup(&shop, "/full", NULL, 0);
+    REQUIRE_OK(kiln_archive_now(shop.db));
+    ops = *(honest = simdisk_disk(sim)->ops);
+    ops.dir_writable = archive_is_read_only;
+    simdisk_disk(sim)->ops = &ops;
+    options.flags = KILN_RESTORE_DRY_RUN;
+    CHECK_STATUS(backup_restore("/archive", &options, &shop.environment, &report), FTK_READONLY);
+    CHECK_STATUS(backup_restore("/archive/a/", &options, &shop.environment, &report), FTK_READONLY);
+    options.rfl_dir = "/archive/log";
+    refused(&options, FTK_READONLY, "read-only");
+    options.rfl_dir = "/nowhere/log";
+    refused(&options, FTK_NOTFOUND, "no directory /nowhere");
+    options.rfl_dir = "/new/log";
+    options.flags = 0;
+    CHECK_EQ(restored(&options), shop_digest(&shop));
+    simdisk_disk(sim)->ops = honest;
+    end();
+}
+
+static void
 target_that_cannot_be_shown_is_refused(void)
 {
     kiln_restore_options options = shop_chain((const char *[]){"/full"}, 1);
@@ -334,4 +420,6 @@ TEST_MAIN("backup_bad_input", TEST(each_damaged_page_fails_the_backup),
           TEST(stale_page_fails_the_backup), TEST(flipped_cut_and_foreign_backups_are_refused),
           TEST(chain_must_be_whole_and_in_order), TEST(chain_across_two_histories_is_not_restored),
           TEST(gap_or_damage_in_the_archive_is_told), TEST(target_that_cannot_be_shown_is_refused),
+          TEST(log_that_is_known_to_go_on_is_refused),
+          TEST(dry_run_knows_the_places_that_will_not_do),
           TEST(segment_is_archived_once_and_never_replaced))

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# The kiln command: backup, backup info, backup verify and restore.
+# The kiln command: backup, backup info, backup prune, backup verify and restore.
 set -u
 . "$KILN_SRC/tests/unit/utils_testing.sh"
 
@@ -25,8 +25,19 @@ says out.txt '"compressed": false'
 txn=$(python3 -c 'import json; print(json.load(open("out.txt"))["txn_id"])')
 time=$(python3 -c 'import json; print(json.load(open("out.txt"))["time"])')
 
+# The manifest comes through a pipe, also in pieces.
+(head -c 100 more; sleep 0.05; tail -c +101 more) | "$kiln" backup info - --json | cmp -s - out.txt ||
+    fault "the manifest of standard input"
+"$kiln" backup db again --since <(cat full) | grep -q incremental || fault "--since a pipe"
+"$kiln" backup db again2 --since - <full | grep -q incremental || fault "--since standard input"
+run 1 backup info <(head -c 4000 full)
+says err.txt "is cut"
+run 1 backup info -
+says err.txt FOREIGN
+
 run 0 backup verify full more
 says out.txt "verified: transaction $txn"
+says out.txt "commits later than transaction $txn at $time are not in what was given"
 run 1 backup verify manifest
 says err.txt "is cut"
 run 1 backup verify more full
@@ -35,6 +46,16 @@ says err.txt FOREIGN
 
 run 0 restore new full more --dry-run
 [ -e new ] && fault "a dry run has made something"
+mkdir -m 555 shut
+unprivileged=()
+[ "$(id -u)" -ne 0 ] || unprivileged=(setpriv --bounding-set -dac_override)
+if "${unprivileged[@]}" sh -c '! mkdir shut/probe' 2>/dev/null; then
+    for place in shut shut/new "new --rfl-dir shut/log"; do
+        "${unprivileged[@]}" "$kiln" restore $place full --dry-run >out.txt 2>err.txt &&
+            fault "a dry run into $place"
+        says err.txt "Permission denied"
+    done
+fi
 run 1 restore db full
 says err.txt "there is a database in db"
 run 2 restore new full --to-time yesterday
@@ -44,7 +65,7 @@ run 1 restore new full more --to-time 2001-01-01
 says err.txt "take an earlier one"
 says out.txt "backups:  transaction $txn at $time"
 run 0 restore new full more --to-txn "$txn" --json
-says out.txt '"ok": true'
+says out.txt '"ok": true, "complete": true'
 same new
 "$kiln" restore piped <(cat full) - <more >/dev/null || fault "a restore from pipes"
 same piped
@@ -52,6 +73,26 @@ same piped
 # The directory of the database in the place of that of its log: its commits would be left out.
 run 1 restore nolog full --lost-log db
 says err.txt "has no segment"
+
+# A close ends the segment of a small database and lets it go, so each round leaves one to be kept.
+mkdir archive
+head -c 1500000 /dev/zero >value
+for round in 1 2 3; do
+    run 0 put busy c "key$round" --file value --create
+    cp busy/rfl/*.rfl archive
+done
+run 0 backup busy busy.backup
+count=$(ls archive | wc -l)
+run 2 backup prune busy.backup
+run 1 backup prune busy.backup --archive busy/rfl
+says err.txt "no archive"
+run 0 backup prune full --archive archive --json
+says out.txt '"removed": 0, "kept": 0'
+run 0 backup prune busy.backup --archive archive --dry-run
+says out.txt "$((count - 1)) would be removed, and 1 kept"
+[ "$count" -gt 1 ] && [ "$(ls archive | wc -l)" = "$count" ] || fault "a dry run of $count segments"
+run 0 backup prune <(cat busy.backup) --archive archive
+[ "$(ls archive)" = "$(cd busy/rfl && ls ./*.rfl | tail -n 1 | cut -c 3-)" ] || fault "what is pruned"
 
 # A signal cancels a restore whose stream stalls, and nothing is left.
 mkfifo stalled

@@ -127,6 +127,7 @@ checkpoint
 compact
 backup all.backup
 backup info all.backup
+backup prune all.backup --archive .
 backup verify all.backup
 copy all.copy
 help

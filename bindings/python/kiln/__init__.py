@@ -11,7 +11,7 @@
 README.md is a tutorial; kiln(3) has the contracts of the library below.
 """
 from . import _library
-from ._backup import BackupInfo, RestoreReport, backup_info, restore, verify_backup
+from ._backup import BackupInfo, RestoreReport, backup_info, prune_archive, restore, verify_backup
 from ._collections import Collection, Cursor
 from ._database import Database, Durability, Transaction, cache_limit, open, remove
 from ._dictionary import Group, Record, Type
@@ -33,6 +33,6 @@ __all__ = [
     "NoMemoryError", "NoSpaceError", "NotFoundError", "Page", "Part", "Patch", "Range",
     "ReadOnlyError", "Record", "RestoreReport", "StateError", "TimedOutError", "TooBigError",
     "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError", "backup_info",
-    "cache_limit", "open", "remove", "rescue", "restore", "verify_backup",
+    "cache_limit", "open", "prune_archive", "remove", "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())

@@ -55,6 +55,17 @@ def backup_info(path: Path) -> BackupInfo:
     return _described(_manifest(path))
 
 
+def prune_archive(archive_dir: Path, backup: Path, *, dry_run: bool = False) -> list[str]:
+    """Remove the archived segments that no restore from this backup needs; return their names."""
+    callbacks, manifest, names = Callbacks(), _manifest(backup), []
+    options = sized(c.kiln_prune_options, flags=c.KILN_PRUNE_DRY_RUN if dry_run else 0,
+                    backup=ct.addressof(manifest),
+                    removed=callbacks.wrap(c.kiln_prune_options_removed,
+                                           lambda name: names.append(os.fsdecode(name))))
+    callbacks.check(lib.kiln_archive_prune(as_path(archive_dir) or b"", ct.byref(options), None))
+    return names
+
+
 def write_backup(db: ct.c_void_p, options: c.kiln_backup_options, callbacks: Callbacks,
                  target: Source, since: Path | None) -> BackupInfo:
     if isinstance(target, _PATHS):

@@ -80,6 +80,7 @@ KILN_OK = 0
 KILN_OPEN_READONLY = 4
 KILN_OS = 2
 KILN_POINTS_MAX = 65535
+KILN_PRUNE_DRY_RUN = 1
 KILN_PUT_INSERT = 1
 KILN_PUT_REPLACE = 0
 KILN_PUT_UPDATE = 2
@@ -119,6 +120,7 @@ class kiln_backup_info(ct.Structure):
         ("used_bytes", ct.c_uint64),
         ("saved_bytes", ct.c_uint64),
         ("stream_bytes", ct.c_uint64),
+        ("log_position", ct.c_uint64),
     ]
 
 
@@ -190,12 +192,16 @@ class kiln_container_info(ct.Structure):
 kiln_copy_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
 
 
+kiln_copy_options_warn = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_char_p)
+
+
 class kiln_copy_options(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
         ("page_bytes", ct.c_uint32),
         ("progress", kiln_copy_options_progress),
         ("context", ct.c_void_p),
+        ("warn", kiln_copy_options_warn),
     ]
 
 
@@ -414,10 +420,26 @@ class kiln_options(ct.Structure):
     ]
 
 
+kiln_prune_options_removed = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_char_p)
+
+
+class kiln_prune_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("backup", ct.c_void_p),
+        ("removed", kiln_prune_options_removed),
+        ("context", ct.c_void_p),
+    ]
+
+
 kiln_rescue_options_loss = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_void_p)
 
 
 kiln_rescue_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+kiln_rescue_options_warn = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_char_p)
 
 
 class kiln_rescue_options(ct.Structure):
@@ -427,6 +449,7 @@ class kiln_rescue_options(ct.Structure):
         ("loss", kiln_rescue_options_loss),
         ("progress", kiln_rescue_options_progress),
         ("context", ct.c_void_p),
+        ("warn", kiln_rescue_options_warn),
     ]
 
 
@@ -596,6 +619,7 @@ kiln_warm_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint6
 
 PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_archive_now": (ct.c_int, [ct.c_void_p]),
+    "kiln_archive_prune": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_archive_to_dir": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
     "kiln_backup": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_backup_info_read": (ct.c_int, [ct.c_char_p, ct.c_void_p]),

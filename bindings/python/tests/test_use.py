@@ -244,6 +244,11 @@ class Care(Case):
                 until = txn.id
             self.filled(db, 40)
             db.archive_now()
+            db.archive_now()
+            db.backup("last")
+        self.assertEqual(kiln.prune_archive("archive", "full"), [])
+        self.assertEqual(kiln.prune_archive("archive", "last", dry_run=True),
+                         [min(file.name for file in Path("archive").iterdir())])
         self.assertFalse(kiln.backup_info("full").incremental)
         self.assertRaises(kiln.CorruptError, kiln.verify_backup,
                           ["full", io.BytesIO(more.getvalue()[:-9])])
