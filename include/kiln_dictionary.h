@@ -16,8 +16,9 @@ extern "C" {
 
 /*
  * Descriptions begin with their size and grow at the end.  For kiln_*_describe the program sets
- * `size` to the sizeof of the struct, and nothing else; the call fills what both sides know and
- * leaves in `size` how much that is.  Names are copies, with a zero byte.
+ * `size` to the sizeof of the struct, or calls its init function, and sets nothing else; the call
+ * fills what both sides know and leaves in `size` how much that is.  Names are copies, with a zero
+ * byte.
  */
 typedef struct kiln_container_info {
     size_t size;
@@ -29,6 +30,7 @@ typedef struct kiln_container_info {
     uint64_t version_gone; /* no deleted record had a higher version; a delete that fails may
                               raise it, too */
 } kiln_container_info;
+KILN_API void kiln_container_info_init(kiln_container_info *info);
 enum {
     KILN_CONTAINER_VERSIONS = 1, /* it keeps versions: kiln_container_keep_versions */
     KILN_CONTAINER_DEFAULTS = 2  /* it has defaults: kiln_container_defaults */
@@ -40,6 +42,7 @@ typedef struct kiln_field_info {
     kiln_type type;
     char name[KILN_NAME_MAX + 1];
 } kiln_field_info;
+KILN_API void kiln_field_info_init(kiln_field_info *info);
 
 typedef enum kiln_index_state { /* of its build: kiln_schema.h */
     KILN_INDEX_READY = 0,
@@ -68,6 +71,7 @@ typedef struct kiln_index_info {
     uint32_t reserved;        /* zero */
     char reason[256];         /* the words of the failure, which name the records; else empty */
 } kiln_index_info;
+KILN_API void kiln_index_info_init(kiln_index_info *info);
 
 /* errors: KILN_NOTFOUND, KILN_INVALID (size is not set); *info_inout is unchanged then. */
 KILN_API kiln_status kiln_container_describe(kiln_txn *txn, kiln_container container,

@@ -145,7 +145,7 @@ KILN_API kiln_status kiln_record_delete_if(kiln_txn *txn, kiln_container contain
  * fields come or go, or the container keeps versions.  A top-level field is never cut, so an edit
  * inside of a group costs the whole top-level group.  Where an edit changes a field of an index,
  * the parts with the fields of that index are read too.
- * errors: those of kiln_record_edit and of kiln_record_update_if.
+ * errors: those of kiln_record_edit and of kiln_record_update_if; their words name the fields.
  */
 KILN_API kiln_status kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id,
                                        const kiln_edit *edits, size_t count,

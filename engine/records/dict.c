@@ -223,6 +223,14 @@ out:
 
 /* ---- numbers --------------------------------------------------------------------------------- */
 
+const char *
+dict_field_name(const struct dict *dict, uint32_t number)
+{
+    if (number >= dict->types.count || dict->types.types[number] == 0)
+        return NULL;
+    return ((const struct dict_name *)dict_map_get(&dict->fields, number))->name;
+}
+
 const struct dict_container *
 dict_container_of(const struct dict *dict, uint32_t number)
 {

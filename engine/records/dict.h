@@ -113,6 +113,7 @@ ftk_status dict_version_read(kiln_txn *txn, kiln_coll coll, uint64_t *version_ou
 /* The number behind a name; 0: none.  kind: DICT_KIND_*. */
 uint32_t dict_find(const struct dict *dict, int kind, const char *name, size_t name_bytes);
 /* NULL: no such number. */
+const char *dict_field_name(const struct dict *dict, uint32_t number);
 const struct dict_container *dict_container_of(const struct dict *dict, uint32_t number);
 const struct dict_index *dict_index_of(const struct dict *dict, uint32_t number);
 

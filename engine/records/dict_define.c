@@ -197,14 +197,15 @@ kiln_status
 kiln_field_name(kiln_txn *txn, kiln_field field, char *buffer, size_t buffer_size)
 {
     struct records_txn *state;
+    const char *name;
     ftk_status rc;
 
     FTK_TRY(records_enter(txn, &state));
-    if (field == 0 || field >= state->dict->types.count || state->dict->types.types[field] == 0)
+    name = dict_field_name(state->dict, field);
+    if (name == NULL)
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no field %u", field);
     else
-        rc = dict_name_give(((struct dict_name *)dict_map_get(&state->dict->fields, field))->name,
-                            buffer, buffer_size);
+        rc = dict_name_give(name, buffer, buffer_size);
 out:
     return extension_answer(txn, rc);
 }

@@ -54,7 +54,7 @@ build_each(void *context, uint64_t id, const struct kiln_record *record)
     struct records_txn *state = build->state;
     ftk_status rc;
 
-    FTK_TRY(index_scan_stored(&state->scan, &state->dict->types,
+    FTK_TRY(index_scan_stored(&state->scan, state->dict,
                               dict_plan_of(state->dict, build->container), record));
     FTK_TRY(index_keys_push_stored(&build->batch, &state->scan, build->use,
                                    build->container->number, id, build->flags));

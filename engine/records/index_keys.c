@@ -59,33 +59,37 @@ slot_repeat(struct index_scan *scan, struct index_slot *slot, uint32_t item)
 }
 
 static ftk_status
-type_fail(const struct record_types *types, const struct record_item *item)
+type_fail(const struct dict *dict, const struct record_item *item)
 {
     static const char *const names[] = {"?",    "text",  "int",       "double",
                                         "bool", "bytes", "date-time", "group"};
+    const char *name = dict_field_name(dict, item->field);
 
-    if (item->field >= types->count || types->types[item->field] == 0)
+    if (name == NULL)
         return FTK_FAIL(FTK_CONSTRAINT, "field %u is not in the dictionary", item->field);
-    return FTK_FAIL(FTK_CONSTRAINT, "field %u is of type %s, the record has %s", item->field,
-                    names[types->types[item->field] & 7], names[item->type & 7]);
+    return FTK_FAIL(FTK_CONSTRAINT, "field '%.80s' is of type %s, the record has %s", name,
+                    names[dict->types.types[item->field] & 7], names[item->type & 7]);
 }
 
 ftk_status
-index_required_check(const struct index_scan *scan, const struct index_plan_use *use)
+index_required_check(const struct index_scan *scan, const struct dict *dict,
+                     const struct index_plan_use *use)
 {
     for (uint32_t p = 0; p < use->index->part_count; p++) {
         const struct dict_part *part = &use->index->parts[p];
         if ((part->flags & KILN_REQUIRED) != 0 && scan->slots[use->slots[p]].count == 0)
-            return FTK_FAIL(FTK_CONSTRAINT, "index '%s' requires field %u, the record lacks it",
-                            use->index->name, part->field);
+            return FTK_FAIL(FTK_CONSTRAINT,
+                            "index '%.80s' requires field '%.80s', the record lacks it",
+                            use->index->name, dict_field_name(dict, part->field));
     }
     return FTK_OK;
 }
 
 ftk_status
-index_scan_values(struct index_scan *scan, const struct record_types *types,
-                  const struct index_plan *plan, const struct kiln_record *record)
+index_scan_values(struct index_scan *scan, const struct dict *dict, const struct index_plan *plan,
+                  const struct kiln_record *record)
 {
+    const struct record_types *types = &dict->types;
     const struct record_item *item = record->items;
     uint16_t
         nodes[KILN_RECORD_DEPTH_MAX + 1]; /* of the groups around, by depth; 0: not looked into */
@@ -102,7 +106,7 @@ index_scan_values(struct index_scan *scan, const struct record_types *types,
     memset(scan->slots, 0, (plan->slot_count + 1) * sizeof(*scan->slots));
     for (uint32_t i = 0; i < record->item_count; i++, item++) {
         if (FTK_UNLIKELY(item->field >= types->count || types->types[item->field] != item->type))
-            return type_fail(types, item);
+            return type_fail(dict, item);
         if (item->depth == 0)
             found = item->field < plan->root_count ? plan->root[item->field] : 0;
         else
@@ -133,25 +137,25 @@ index_scan_values(struct index_scan *scan, const struct record_types *types,
 }
 
 ftk_status
-index_scan(struct index_scan *scan, const struct record_types *types, const struct index_plan *plan,
+index_scan(struct index_scan *scan, const struct dict *dict, const struct index_plan *plan,
            const struct kiln_record *record)
 {
-    ftk_status rc = index_scan_values(scan, types, plan, record);
+    ftk_status rc = index_scan_values(scan, dict, plan, record);
 
     for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++)
-        rc = index_required_check(scan, &plan->uses[u]);
+        rc = index_required_check(scan, dict, &plan->uses[u]);
     return rc;
 }
 
 ftk_status
-index_scan_stored(struct index_scan *scan, const struct record_types *types,
-                  const struct index_plan *plan, const struct kiln_record *record)
+index_scan_stored(struct index_scan *scan, const struct dict *dict, const struct index_plan *plan,
+                  const struct kiln_record *record)
 {
-    ftk_status rc = index_scan_values(scan, types, plan, record);
+    ftk_status rc = index_scan_values(scan, dict, plan, record);
 
     for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++)
         if (plan->uses[u].index->state == DICT_INDEX_READY)
-            rc = index_required_check(scan, &plan->uses[u]);
+            rc = index_required_check(scan, dict, &plan->uses[u]);
     return rc;
 }
 

@@ -34,17 +34,18 @@ void index_scan_release(struct index_scan *scan);
  * Compare the record's types with the dictionary and find the values that the plan asks for.
  * errors: FTK_CONSTRAINT (unknown field, another type, a required field is missing), FTK_NOMEM.
  */
-ftk_status index_scan(struct index_scan *scan, const struct record_types *types,
+ftk_status index_scan(struct index_scan *scan, const struct dict *dict,
                       const struct index_plan *plan, const struct kiln_record *record);
 /* The same of a record that is stored: it may lack what an index requires that is not ready. */
-ftk_status index_scan_stored(struct index_scan *scan, const struct record_types *types,
+ftk_status index_scan_stored(struct index_scan *scan, const struct dict *dict,
                              const struct index_plan *plan, const struct kiln_record *record);
 
 /* Its two halves, for a record that is not all there: without required fields, and these for one
  * index. */
-ftk_status index_scan_values(struct index_scan *scan, const struct record_types *types,
+ftk_status index_scan_values(struct index_scan *scan, const struct dict *dict,
                              const struct index_plan *plan, const struct kiln_record *record);
-ftk_status index_required_check(const struct index_scan *scan, const struct index_plan_use *use);
+ftk_status index_required_check(const struct index_scan *scan, const struct dict *dict,
+                                const struct index_plan_use *use);
 
 /* ---- combinations ---------------------------------------------------------------------------- */
 

@@ -92,7 +92,7 @@ index_whole_read(struct index_whole *whole, struct records_txn *state,
     FTK_TRY(records_container(state, number, &container));
     FTK_TRY(records_read(state, container, id, &whole->record));
     plan = dict_plan_of(state->dict, container);
-    FTK_TRY(index_scan_stored(&whole->scan, &state->dict->types, plan, &whole->record));
+    FTK_TRY(index_scan_stored(&whole->scan, state->dict, plan, &whole->record));
     use = index_plan_use_of(plan, index);
     if (use == NULL) {
         rc = FTK_FAIL(FTK_CORRUPT, "index '%s' has an entry of container '%s'", index->name,

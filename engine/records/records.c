@@ -347,7 +347,7 @@ records_add(struct records_txn *state, const struct dict_container *container,
     FTK_TRY(gather_begin(state, container)); /* first: it may release state->record_new */
     if (FTK_UNLIKELY(container->defaults.size > 0) && restored == NULL)
         FTK_TRY(records_defaults_add(state, container, &record));
-    FTK_TRY(index_scan(&state->scan, &state->dict->types, plan, record));
+    FTK_TRY(index_scan(&state->scan, state->dict, plan, record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
     if (id == 0) {
@@ -433,7 +433,7 @@ old_scan(struct records_txn *state, const struct dict_container *container, uint
 
     if (FTK_UNLIKELY(state->record_old.stored.in_parts) && plan->use_count > 0)
         FTK_TRY(records_parts_read(state, container, id, &state->record_old));
-    rc = index_scan_stored(&state->scan_old, &state->dict->types, plan, &state->record_old);
+    rc = index_scan_stored(&state->scan_old, state->dict, plan, &state->record_old);
 out:
     return rc;
 }
@@ -445,7 +445,7 @@ records_replace(struct records_txn *state, const struct dict_container *containe
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     ftk_status rc;
 
-    FTK_TRY(index_scan(&state->scan, &state->dict->types, plan, record));
+    FTK_TRY(index_scan(&state->scan, state->dict, plan, record));
     FTK_TRY(old_scan(state, container, id));
     rc = records_indexes_begin(state, container, id, NULL);
     if (rc == FTK_OK)

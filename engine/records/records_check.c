@@ -112,7 +112,7 @@ record_check(struct check *check, uint64_t id, const struct kiln_record *record)
 
     rc = record_check_texts(record);
     if (rc == FTK_OK)
-        rc = index_scan_stored(&state->scan, &state->dict->types, plan, record);
+        rc = index_scan_stored(&state->scan, state->dict, plan, record);
     if (rc == FTK_CORRUPT || rc == FTK_CONSTRAINT) {
         report(check, "container '%s', record %llu: %s", container->name, (unsigned long long)id,
                ftk_error_last()->text);
@@ -295,8 +295,8 @@ built_each(void *context, uint64_t id, const struct kiln_record *record)
     if (check->container->number == check->task.container && id > check->task.id)
         return FTK_ANSWER(FTK_NOTFOUND, "the build has not come so far");
     FTK_TRY(check->calls->step(check->calls->context, 0));
-    FTK_TRY(index_scan_stored(&state->scan, &state->dict->types, plan, record));
-    FTK_TRY(index_required_check(&state->scan, use));
+    FTK_TRY(index_scan_stored(&state->scan, state->dict, plan, record));
+    FTK_TRY(index_required_check(&state->scan, state->dict, use));
     check->gathered -= index_batch_bytes(batch);
     rc = index_keys_push(batch, &state->scan, use, check->container->number, id, 0);
     check->gathered += index_batch_bytes(batch);

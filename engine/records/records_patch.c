@@ -14,6 +14,8 @@
  *      head is written only if its version or its directory is another one now.
  * Nothing is written before step 4, which is one put or a statement.
  */
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/records/record_edit.h"
@@ -60,6 +62,35 @@ records_edits_touch(const struct records_edits *edits, const struct dict_index *
             if (edit_touches(&edits->edits[e], &index->parts[p]))
                 return true;
     return false;
+}
+
+/* ---- one edit -------------------------------------------------------------------------------- */
+
+/* A record in memory knows no dictionary, so the errors of its edits say "field 7" and have no
+ * names in them.  Here each such number becomes the field's name, if it has one. */
+static ftk_status
+edit_apply(const struct dict *dict, struct kiln_record *record, const kiln_edit *edit)
+{
+    ftk_status rc = record_edit_apply(record, edit);
+    struct ftk_error error;
+    size_t size = 0;
+
+    if (rc == FTK_OK)
+        return rc;
+    ftk_error_copy(&error, rc);
+    for (const char *at = ftk_error_last()->text; *at != 0 && size < sizeof(error.text);) {
+        char *to = error.text + size, *end = NULL;
+        const char *name = strncmp(at, "field ", 6) == 0
+                               ? dict_field_name(dict, (uint32_t)strtoul(at + 6, &end, 10))
+                               : NULL;
+
+        size +=
+            (size_t)(name != NULL ? snprintf(to, sizeof(error.text) - size, "field '%.80s'", name)
+                                  : snprintf(to, sizeof(error.text) - size, "%c", *at));
+        at = name != NULL ? end : at + 1;
+    }
+    ftk_error_set(&error);
+    return rc;
 }
 
 /* ---- pieces ---------------------------------------------------------------------------------- */
@@ -186,7 +217,7 @@ pieces_scan(const struct patch *patch, struct kiln_record *view, struct index_sc
         if (record != NULL)
             FTK_TRY(record_append_range(view, record, 0, record->item_count));
     }
-    rc = index_scan_values(scan, &dict->types, dict_plan_of(dict, patch->container), view);
+    rc = index_scan_values(scan, dict, dict_plan_of(dict, patch->container), view);
 out:
     return rc;
 }
@@ -222,7 +253,7 @@ piece_edit(struct patch *patch, size_t at, const kiln_edit *edit, uint32_t nth)
         path[0].nth = nth;
     }
     FTK_TRY(piece_read(patch, piece));
-    FTK_TRY(record_edit_apply(piece->record, &local));
+    FTK_TRY(edit_apply(patch->state->dict, piece->record, &local));
     piece->changed = true;
 out:
     return rc;
@@ -434,7 +465,7 @@ pieces_change(struct patch *patch, struct kiln_record *view_old)
     FTK_TRY(pieces_scan(patch, &state->record_new, &state->scan));
     for (uint32_t u = 0; u < plan->use_count; u++)
         if (records_edits_touch(&patch->edits, plan->uses[u].index))
-            FTK_TRY(index_required_check(&state->scan, &plan->uses[u]));
+            FTK_TRY(index_required_check(&state->scan, state->dict, &plan->uses[u]));
 out:
     return rc;
 }
@@ -476,7 +507,7 @@ whole_patch(const struct patch *patch, uint64_t version)
 
     FTK_TRY(kiln_record_copy(&state->record_new, &state->record_old));
     for (size_t e = 0; e < patch->edits.count; e++)
-        FTK_TRY(record_edit_apply(&state->record_new, &patch->edits.edits[e]));
+        FTK_TRY(edit_apply(state->dict, &state->record_new, &patch->edits.edits[e]));
     rc = records_replace(state, patch->container, patch->id, &state->record_new, version);
 out:
     return rc;

@@ -63,13 +63,15 @@ key_values(struct records_txn *state, const struct dict_container *container,
     if (use == NULL || (index->flags & KILN_UNIQUE) == 0)
         return FTK_FAIL(FTK_INVALID, "index '%s' is no unique index of container '%s'", index->name,
                         container->name);
-    FTK_TRY(index_scan_values(&state->scan, &state->dict->types, plan, record));
+    FTK_TRY(index_scan_values(&state->scan, state->dict, plan, record));
     for (uint32_t p = 0; p < index->part_count; p++) {
         const struct index_slot *slot = &state->scan.slots[use->slots[p]];
         if (slot->count != 1)
             FTK_TRY(FTK_FAIL(FTK_CONSTRAINT,
-                             "index '%s': the record has %u values of field %u, and one is needed",
-                             index->name, slot->count, index->parts[p].field));
+                             "index '%.80s': the record has %u values of field '%.80s', "
+                             "and one is needed",
+                             index->name, slot->count,
+                             dict_field_name(state->dict, index->parts[p].field)));
         record_item_value(record, &record->items[slot->first], &values_out[p]);
     }
 out:

@@ -196,8 +196,8 @@ kiln_container_set_defaults(kiln_txn *txn, kiln_container container, const kiln_
                          KILN_DEFAULTS_BYTES_MAX));
     FTK_TRY(records_enter_write(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    FTK_TRY(index_scan_values(&state->scan, &state->dict->types, dict_plan_of(state->dict, found),
-                              defaults));
+    FTK_TRY(
+        index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, found), defaults));
     change.state = state;
     change.settings =
         (struct dict_settings){found->versions, {defaults->body, defaults->body_bytes}};

@@ -66,8 +66,8 @@ build_take(struct job *job, struct records_txn *state, const struct dict_contain
     if (use == plan->uses + plan->use_count)
         return FTK_FAIL(FTK_CORRUPT, "tasks: index %u is not of container '%s'", job->task.number,
                         container->name);
-    FTK_TRY(index_scan_stored(&state->scan, &state->dict->types, plan, &job->record));
-    FTK_TRY(index_required_check(&state->scan, use));
+    FTK_TRY(index_scan_stored(&state->scan, state->dict, plan, &job->record));
+    FTK_TRY(index_required_check(&state->scan, state->dict, use));
     FTK_TRY(index_keys_push(&job->keys, &state->scan, use, container->number, id, 0));
     *full_out = job->keys.keys_bytes + (size_t)job->keys.count * RUN_KEY_BYTES >= RUN_BYTES;
 out:

@@ -168,6 +168,31 @@ reserved_ids_are_not_given_out(void)
     records_close(db);
 }
 
-TEST_MAIN("dict_list", TEST(containers_come_in_order_and_may_be_dropped_meanwhile),
+static void
+init_functions_make_descriptions_ready(void)
+{
+    kiln_db *db = records_open();
+    kiln_txn *txn = records_begin(db, KILN_WRITE);
+    kiln_container_info container;
+    kiln_field_info field;
+    kiln_index_info index;
+
+    (void)people_define(txn);
+    (void)index_on(txn, "one", 1, (kiln_field[]){1}, 1, 0);
+    kiln_container_info_init(memset(&container, 0xff, sizeof(container)));
+    kiln_field_info_init(memset(&field, 0xff, sizeof(field)));
+    kiln_index_info_init(memset(&index, 0xff, sizeof(index)));
+    CHECK(container.version_gone == 0 && field.name[0] == 0 && index.reason[0] == 0);
+    OK(kiln_container_describe(txn, 1, &container));
+    OK(kiln_field_describe(txn, 1, &field));
+    OK(kiln_index_describe(txn, 1, &index));
+    CHECK(container.size == sizeof(container) && field.size == sizeof(field));
+    CHECK_EQ(index.size, sizeof(index));
+    kiln_txn_abort(txn);
+    records_close(db);
+}
+
+TEST_MAIN("dict_list", TEST(init_functions_make_descriptions_ready),
+          TEST(containers_come_in_order_and_may_be_dropped_meanwhile),
           TEST(description_of_an_index_defines_it_again),
           TEST(refused_memory_is_an_error_of_the_listing), TEST(reserved_ids_are_not_given_out))

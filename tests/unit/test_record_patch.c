@@ -494,10 +494,41 @@ a_patch_keeps_the_rules_of_the_dictionary(void)
 
     OK(kiln_index_define(world->txn, &options, &index));
     STATUS(patch_one(world, id, KILN_EDIT_REMOVE, (kiln_step){5, 0}, NULL), KILN_CONSTRAINT);
+    CHECK_HAS(kiln_error_last()->text, "requires field 'f5'");
     STATUS(patch_one(world, id, KILN_EDIT_SET, (kiln_step){TEXT, 500}, &wrong), KILN_CONSTRAINT);
+    CHECK_HAS(kiln_error_last()->text, "field 'f2' is of type text");
     STATUS(patch_one(world, id, KILN_EDIT_APPEND, (kiln_step){0, 0}, &unknown), KILN_CONSTRAINT);
     STATUS(patch_one(world, id + 1, KILN_EDIT_APPEND, (kiln_step){0, 0}, &right), KILN_NOTFOUND);
     OK(patch_one(world, id, KILN_EDIT_APPEND, (kiln_step){0, 0}, &right));
+    world_free(world);
+}
+
+static void
+errors_name_their_fields(void)
+{
+    struct world *world = world_new(4096, false, false);
+    kiln_item most = int_item(17, INT64_MAX), other = int_item(13, 1);
+    kiln_item text = {.type = KILN_TEXT, .data = {"\xff", 1}};
+    uint64_t ids[] = {large_add(world, 1000), 0};
+    char name[KILN_NAME_MAX + 1] = "";
+
+    kiln_record_clear(world->record);
+    OK(kiln_record_add(world->txn, world->container, world->record, &ids[1]));
+    for (size_t i = 0; i < 2; i++) {
+        STATUS(patch_one(world, ids[i], KILN_EDIT_REMOVE, (kiln_step){17, 0}, NULL), KILN_NOTFOUND);
+        CHECK_STR(kiln_txn_error(world->txn)->text,
+                  "the record has no such occurrence of field 'f17'");
+        STATUS(patch_one(world, ids[i], KILN_EDIT_REMOVE, (kiln_step){99, 0}, NULL), KILN_NOTFOUND);
+        CHECK_HAS(kiln_error_last()->text, "of field 99");
+        STATUS(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){17, 0}, &other), KILN_INVALID);
+        CHECK_HAS(kiln_error_last()->text, "ends in field 'f17', a value is of field 'f13'");
+        STATUS(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){TEXT, 0}, &text), KILN_INVALID);
+        CHECK_HAS(kiln_error_last()->text, "field 'f2': no UTF-8");
+        OK(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){17, 0}, &most));
+    }
+    OK(kiln_field_rename(world->txn, 17, memset(name, 'n', KILN_NAME_MAX)));
+    STATUS(patch_one(world, ids[0], KILN_EDIT_INCREMENT, (kiln_step){17, 0}, &most), KILN_TOOBIG);
+    CHECK_HAS(kiln_error_last()->text, "nnn': the sum does not fit 64 bits");
     world_free(world);
 }
 
@@ -615,7 +646,7 @@ TEST_MAIN("record_patch", TEST(stored_records_follow_the_model),
           TEST(parts_stay_full_and_go_with_their_record),
           TEST(a_large_record_that_is_stored_whole_is_read_and_patched),
           TEST(cursors_builds_and_prefetch_know_the_parts),
-          TEST(a_patch_keeps_the_rules_of_the_dictionary),
+          TEST(a_patch_keeps_the_rules_of_the_dictionary), TEST(errors_name_their_fields),
           TEST(a_value_that_was_lent_is_patched_in),
           TEST(a_reader_that_does_not_wait_reads_no_part),
           TEST(a_patch_makes_no_record_that_cannot_be_read), TEST(damaged_parts_are_named))
