@@ -411,10 +411,13 @@ KILN_API kiln_status kiln_txn_begin_with(kiln_db *db, const kiln_txn_options *op
 
 /*
  * Commit; returns when the promise of its durability holds.  The transaction is gone whatever the
- * status (but see "functions of the program"); its cursors are only to be closed.  KILN_FAILED: the
- * log could not be written or synced, and the outcome is known only after reopening.  Any other
- * error means that nothing was committed, KILN_IO too (a page could not be read, say): the next
- * transaction may succeed.
+ * status; its cursors are only to be closed.  KILN_FAILED: the log could not be written or synced,
+ * and the outcome is known only after reopening.  Any other error means that nothing was committed,
+ * KILN_IO too (a page could not be read, say): the next transaction may succeed.
+ * It stays only where kiln_txn_abort would leave it too: inside a function that a call of this very
+ * transaction calls (see "functions of the program"), and in the child of a fork.  There the commit
+ * is KILN_STATE and does nothing.  So the place of the call tells, never the status: anywhere else
+ * KILN_STATE (a bulk builder is at work) has ended the transaction like every other error.
  * A write transaction begins with the newest commit, which may still be waiting for its promise;
  * one that changes nothing returns when the promises of what it has read hold.
  */
@@ -480,6 +483,10 @@ KILN_API kiln_status kiln_txn_applied(kiln_txn *txn, uint64_t *index_out);
  * collection, dropped, rolled back or aborted, no other one gets it, and calls with it are
  * KILN_NOTFOUND.  One exception: numbers that only aborted transactions took are forgotten when the
  * process is killed before the next checkpoint (kiln_close writes one).
+ * So KILN_NOTFOUND of a get, a delete or a cursor's move also comes of a collection that is gone.
+ * kiln_coll_count tells which it was, at the cost of a get or less: it is KILN_NOTFOUND only for
+ * one that is gone.  There is no need to ask about a collection that this transaction has opened or
+ * counted, unless it has dropped one, rolled back or been renewed since.
  * Records and indexes are kept in collections without a name for programs: whoever has the number
  * of one can read it, and every change by the calls below is KILN_INVALID.
  */

@@ -86,7 +86,10 @@ KILN_API kiln_status kiln_record_find(const kiln_record *record, kiln_field fiel
  * kiln chooses, are given once: no other one gets them, also when they were taken by a transaction
  * that was aborted or rolled back (which is forgotten when the database is closed).  Of fields, a
  * database leaves out 65,536 such numbers in its life, and gives further ones again: a program that
- * aborts definitions by the ten thousand keeps no numbers from them. */
+ * aborts definitions by the ten thousand keeps no numbers from them.
+ * Calls with the number of a container or index that is gone are KILN_NOTFOUND, as for an absent
+ * record or at a cursor's end; kiln_container_name and kiln_index_name are so only for one that is
+ * gone.  When to ask is as with collections (kiln_coll). */
 KILN_API kiln_status kiln_field_define(kiln_txn *txn, const char *name, kiln_type type,
                                        kiln_field *field_out);
 KILN_API kiln_status kiln_field_find(kiln_txn *txn, const char *name, kiln_field *field_out,

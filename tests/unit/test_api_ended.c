@@ -251,7 +251,85 @@ structs_begin_as_their_initialisers_say(void)
     CHECK(coll.size == sizeof coll && coll.keys == 0);
 }
 
-TEST_MAIN("api_ended", TEST(cursors_outlive_their_transaction),
+/* The calls that kiln.h names tell what is gone from what is empty. */
+static void
+gone_is_told(kiln_txn *txn, kiln_coll coll, kiln_container container, kiln_index index,
+             kiln_status wanted)
+{
+    char name[KILN_NAME_MAX + 1];
+    kiln_slice value;
+    uint64_t count;
+
+    STATUS(kiln_get(txn, coll, "k", 1, &value), KILN_NOTFOUND);
+    STATUS(kiln_coll_count(txn, coll, &count), wanted);
+    STATUS(kiln_container_name(txn, container, name, sizeof(name)), wanted);
+    STATUS(kiln_index_name(txn, index, name, sizeof(name)), wanted);
+}
+
+static void
+what_is_gone_is_told_from_what_is_empty(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE), *reader;
+    kiln_coll coll = engine_coll(txn, "c");
+    kiln_index_part part = {0};
+    kiln_index_options options = {sizeof(options), "i", 0, &part, 1, 0};
+    kiln_index index;
+
+    OK(kiln_field_define(txn, "f", KILN_INT, &part.field));
+    OK(kiln_container_define(txn, "r", &options.container));
+    OK(kiln_index_define(txn, &options, &index));
+    OK(kiln_txn_commit(txn));
+    reader = engine_begin(db, KILN_READ);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_coll_drop(txn, coll));
+    OK(kiln_container_drop(txn, options.container));
+    CHECK(engine_coll(txn, "c") != coll);
+    gone_is_told(txn, coll, options.container, index, KILN_NOTFOUND);
+    OK(kiln_txn_commit(txn));
+    gone_is_told(reader, coll, options.container, index, KILN_OK);
+    OK(kiln_txn_renew(reader));
+    gone_is_told(reader, coll, options.container, index, KILN_NOTFOUND);
+    kiln_txn_abort(reader);
+    OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
+static int
+commit_try(void *context, size_t index, kiln_slice value)
+{
+    (void)index;
+    (void)value;
+    STATUS(kiln_txn_commit(context), KILN_STATE);
+    return 0;
+}
+
+/* A writer that does not wait gets its turn only when the one before is gone. */
+static void
+the_place_of_a_commit_tells_whether_it_has_ended(void)
+{
+    const kiln_txn_options at_once = {.size = sizeof(at_once), .kind = KILN_WRITE};
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE), *next;
+    kiln_coll coll = engine_coll(txn, "c");
+    kiln_bulk *bulk;
+
+    OK(kiln_get_many(txn, coll, &(kiln_slice){"k", 1}, 1, commit_try, txn));
+    STATUS(kiln_txn_begin_with(db, &at_once, &next), KILN_TIMEOUT);
+    OK(kiln_bulk_begin(txn, coll, &bulk));
+    STATUS(kiln_txn_commit(txn), KILN_STATE);
+    OK(kiln_txn_begin_with(db, &at_once, &next));
+    OK(kiln_bulk_abort(bulk));
+    kiln_txn_abort(next);
+    OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
+TEST_MAIN("api_ended", TEST(what_is_gone_is_told_from_what_is_empty),
+          TEST(the_place_of_a_commit_tells_whether_it_has_ended),
+          TEST(cursors_outlive_their_transaction),
           TEST(cursors_of_records_outlive_their_transaction),
           TEST(a_builder_has_its_collection_for_itself),
           TEST(a_builder_at_work_keeps_a_transaction_from_committing),
