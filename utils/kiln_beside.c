@@ -86,8 +86,8 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
     return options;
 }
 
-static kiln_status
-open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
+kiln_status
+utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
     kiln_options options = utils_open_options(call, flags);
 
@@ -106,7 +106,7 @@ lock_give_up(const struct utils_call *call, kiln_db **db_inout)
     kiln_db *secondary = NULL, *spare;
 
     if (kiln_stat_get(*db_inout, &locked) != KILN_OK || locked.recovered_txns > 0 ||
-        open_at_once(call, KILN_SECONDARY, &secondary) != KILN_OK)
+        utils_open_at_once(call, KILN_SECONDARY, &secondary) != KILN_OK)
         return;
     spare = secondary;
     if (kiln_stat_get(secondary, &beside) == KILN_OK && beside.checkpoint_has_all) {
@@ -136,7 +136,7 @@ open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
     kiln_status status;
 
     snprintf(why, sizeof(why), "%s", kiln_error_last()->text);
-    status = open_at_once(call, KILN_SECONDARY, db_out);
+    status = utils_open_at_once(call, KILN_SECONDARY, db_out);
     if (status == KILN_INUSE || status == KILN_UNSUPPORTED) /* not on this file system */
         return kiln_open(call->arguments[0], &alone, db_out);
     if (status == KILN_OK && asked != KILN_OK && kiln_stat_get(*db_out, &stat) == KILN_OK)
@@ -154,7 +154,7 @@ utils_open_reading(const struct utils_call *call, kiln_db **db_out)
     uint64_t deadline_ns = ftk_clock_ns() + settle_ms * 1000000;
     kiln_status status, asked = KILN_OK;
 
-    while ((status = open_at_once(call, KILN_OPEN_READONLY, db_out)) == KILN_INUSE &&
+    while ((status = utils_open_at_once(call, KILN_OPEN_READONLY, db_out)) == KILN_INUSE &&
            !utils_given(call, UTILS_STALE) && (asked = checkpoint_ask(call)) == KILN_NOTFOUND &&
            ftk_clock_ns() < deadline_ns)
         ftk_clock_sleep_ns(SETTLE_PAUSE_NS);
@@ -163,6 +163,17 @@ utils_open_reading(const struct utils_call *call, kiln_db **db_out)
     else if (status == KILN_INUSE)
         status = open_beside(call, asked, db_out);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+}
+
+int
+utils_open_reading_again(const struct utils_call *call, kiln_db **db_out)
+{
+    struct utils_call stale = *call;
+
+    if (!utils_given(call, UTILS_STALE))
+        (void)checkpoint_ask(call); /* without an answer the last one is read */
+    stale.values[UTILS_STALE] = "";
+    return utils_open_reading(&stale, db_out);
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */

@@ -15,6 +15,11 @@ kiln_options utils_open_options(const struct utils_call *call, uint32_t flags);
  */
 int utils_open_reading(const struct utils_call *call, kiln_db **db_out);
 
+/* An open that does not wait, whatever --wait says.  errors, not reported: those of kiln_open. */
+kiln_status utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out);
+/* As utils_open_reading, for a command that has been told by it already when its state is old. */
+int utils_open_reading_again(const struct utils_call *call, kiln_db **db_out);
+
 /* What an owner says of itself. */
 struct utils_sample {
     kiln_report report;

@@ -358,6 +358,24 @@ utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *
 }
 
 int
+utils_begin_either(const struct utils_call *call, struct utils_session *session)
+{
+    const char *name = call->arguments[1];
+    kiln_status status;
+    int result = utils_begin_database(call, KILN_READ, session);
+
+    if (result != UTILS_OK)
+        return result;
+    status = kiln_coll_open(session->txn, name, 0, &session->coll);
+    if (status == KILN_NOTFOUND) {
+        status = kiln_container_find(session->txn, name, &session->container);
+        if (status == KILN_NOTFOUND || status == KILN_INVALID) /* no container can be called so */
+            status = FTK_FAIL(FTK_NOTFOUND, "there is no collection or container \"%s\"", name);
+    }
+    return status == KILN_OK ? UTILS_OK : utils_end_with(call, session, status);
+}
+
+int
 utils_end(const struct utils_call *call, struct utils_session *session, int result)
 {
     kiln_status status = KILN_OK;

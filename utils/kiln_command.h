@@ -133,6 +133,7 @@ struct utils_session {
     kiln_db *db;
     kiln_txn *txn;
     kiln_coll coll;
+    kiln_container container; /* in the place of coll: see utils_begin_either */
     uint32_t kind;
     bool db_lent;   /* by the shell */
     kiln_txn *lent; /* the shell's, or NULL; in it a savepoint stands for a write transaction */
@@ -140,7 +141,9 @@ struct utils_session {
 
 /* kind: KILN_READ (as utils_open_reading opens it) or KILN_WRITE.  Reports errors. */
 int utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session_out);
-/* The same for a command whose second argument is no collection. */
+/* For reading a collection or, where there is none of that name, a container. */
+int utils_begin_either(const struct utils_call *call, struct utils_session *session_out);
+/* As utils_begin, for a command whose second argument is no collection. */
 int utils_begin_database(const struct utils_call *call, uint32_t kind,
                          struct utils_session *session_out);
 /* Commit when `result` is UTILS_OK, else abort; close.  Reports errors; the first counts. */

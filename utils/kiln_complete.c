@@ -12,7 +12,7 @@
 #include "utils/kiln_table.h"
 #include "utils/kiln_terminal.h"
 
-enum { KIND_MAX = 16 };
+enum { KIND_MAX = 24 };
 
 void
 utils_choice_add(struct utils_choices *choices, const char *word, size_t size)
@@ -181,9 +181,14 @@ kind_add(const struct utils_shell *shell, const char *dir, const char *kind,
     static const struct {
         const char *kind;
         void (*add)(kiln_txn *txn, struct utils_choices *choices);
-    } named[] = {
-        {"COLLECTION", collections_add}, {"CONTAINER", containers_add}, {"INDEX", indexes_add},
-        {"FIELD", fields_add},           {"PART", fields_add},          {"EDIT", fields_add}};
+    } named[] = {{"COLLECTION", collections_add},
+                 {"CONTAINER", containers_add},
+                 {"INDEX", indexes_add},
+                 {"COLLECTION|CONTAINER", collections_add},
+                 {"COLLECTION|CONTAINER", containers_add},
+                 {"FIELD", fields_add},
+                 {"PART", fields_add},
+                 {"EDIT", fields_add}};
 
     if (strcmp(kind, "FILE") == 0)
         choices->kind = UTILS_CHOICE_FILES;

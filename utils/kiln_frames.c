@@ -220,6 +220,13 @@ utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size)
     memset((uint8_t *)bytes_out + done, 0, size - done);
 }
 
+void
+utils_frames_skip(struct utils_frames *frames, uint64_t size)
+{
+    while (size > 0 && frames->status == FTK_OK)
+        size -= part_take(frames, size < SIZE_MAX ? (size_t)size : SIZE_MAX).size;
+}
+
 uint64_t
 utils_frames_read_number(struct utils_frames *frames, uint64_t max)
 {

@@ -36,6 +36,7 @@ ftk_status utils_frames_write_end(struct utils_frames *frames);
 /* errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT (cut, damaged, malformed), FTK_IO, FTK_NOMEM. */
 void utils_frames_read_begin(struct utils_frames *frames_out, FILE *in);
 void utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size);
+void utils_frames_skip(struct utils_frames *frames, uint64_t size);
 /* One above max is malformed. */
 uint64_t utils_frames_read_number(struct utils_frames *frames, uint64_t max);
 /* So many bytes in one piece, borrowed until the next call; after an error none. */

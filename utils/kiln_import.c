@@ -13,6 +13,7 @@
 #include "utils/kiln_export.h"
 #include "utils/kiln_export_format.h"
 #include "utils/kiln_frames.h"
+#include "utils/kiln_room.h"
 #include "utils/kiln_terminal.h"
 #include "utils/kiln_value.h"
 
@@ -269,6 +270,95 @@ out:
     return rc;
 }
 
+/* ---- the least room that a stream takes ------------------------------------------------------ */
+
+/* Pass over a string; returns its size, or 0 unless all of it is there. */
+static uint64_t
+string_measure(struct import *import)
+{
+    uint64_t size = number_read(import, KILN_VALUE_MAX);
+
+    utils_frames_skip(&import->frames, size);
+    return import->frames.status == FTK_OK ? size : 0;
+}
+
+static uint64_t
+collection_measure(struct import *import)
+{
+    struct utils_key_before before = {.size = 0};
+    uint64_t bytes = 0;
+
+    for (size_t size; (size = (size_t)number_read(import, KILN_KEY_MAX)) != 0;) {
+        bytes += utils_key_bytes_new(&before, utils_frames_read_slice(&import->frames, size));
+        bytes += string_measure(import);
+    }
+    return bytes;
+}
+
+/* An item takes a byte at least, and all of its text or bytes. */
+static uint64_t
+items_measure(struct import *import)
+{
+    uint64_t bytes = 0;
+
+    for (uint64_t open = 1; open > 0 && import->frames.status == FTK_OK;) {
+        kiln_type type = known_read(import, &import->fields).type;
+
+        bytes += type != 0;
+        if (type == 0)
+            open--;
+        else if (type == KILN_GROUP)
+            open++;
+        else if (type == KILN_TEXT || type == KILN_BYTES)
+            bytes += string_measure(import);
+        else if (type == KILN_DOUBLE)
+            utils_frames_skip(&import->frames, sizeof(double));
+        else
+            number_read(import, UINT64_MAX);
+    }
+    return bytes;
+}
+
+static uint64_t
+container_measure(struct import *import)
+{
+    uint64_t bytes = 0;
+    bool versions;
+
+    number_read(import, UINT64_MAX); /* the highest id */
+    versions = number_read(import, 1) != 0;
+    do { /* first the defaults, which have the form of a record without its id */
+        if (versions)
+            number_read(import, UINT64_MAX);
+        bytes += items_measure(import);
+    } while (number_read(import, UINT64_MAX) != 0);
+    return bytes;
+}
+
+/* It ends with the first index, for those come last, and their entries are not in the stream. */
+static uint64_t
+stream_measure(FILE *in)
+{
+    struct import import = {.txn = NULL};
+    uint64_t bytes = 0, kind;
+
+    utils_frames_read_begin(&import.frames, in);
+    number_read(&import, UINT64_MAX);
+    while ((kind = number_read(&import, EXPORT_CONTAINER)) != EXPORT_END) {
+        string_measure(&import); /* the name */
+        if (kind == EXPORT_COLLECTION)
+            bytes += collection_measure(&import);
+        else if (kind == EXPORT_CONTAINER)
+            bytes += container_measure(&import);
+        else if (known_add(&import.fields, 0, (kiln_type)number_read(&import, KILN_GROUP)) !=
+                 FTK_OK)
+            break;
+    }
+    utils_frames_release(&import.frames);
+    ftk_buffer_release(&import.fields);
+    return bytes;
+}
+
 /* ---- all ------------------------------------------------------------------------------------- */
 
 static ftk_status (*const entry_readers[])(struct import *import, const char *name) = {
@@ -330,7 +420,7 @@ utils_import(const struct utils_call *call)
 {
     struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
     struct utils_session session;
-    uint64_t count;
+    uint64_t count = 0;
     ftk_status status;
     int result;
 
@@ -341,9 +431,13 @@ utils_import(const struct utils_call *call)
     result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
-    status = utils_export_read(session.txn, stdin, &progress, &count);
+    status = utils_room_check(call, session.db, (struct utils_need){.measure = stream_measure});
+    if (status == FTK_OK)
+        status = utils_export_read(session.txn, stdin, &progress, &count);
     utils_progress_end(&progress);
-    if (status != FTK_OK)
+    if (status == FTK_OK && (status = utils_txn_commit(&session)) == FTK_FAILED)
+        result = utils_fail(call, status, "all is imported or nothing, as the next open will show");
+    else if (status != FTK_OK)
         result = utils_fail(call, status, "nothing is imported");
     result = utils_end(call, &session, result);
     return result != UTILS_OK ? result : utils_number_print(call, "count", count);

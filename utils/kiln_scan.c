@@ -205,21 +205,32 @@ utils_scan(const struct utils_call *call)
 
 /* ---- count, delete --------------------------------------------------------------------------- */
 
+static ftk_status
+count_take(const struct utils_call *call, const struct utils_session *session,
+           const struct range *range, uint64_t *count_out)
+{
+    if (session->container != 0 && (range->low.data != NULL || range->high.data != NULL))
+        return FTK_FAIL(FTK_INVALID,
+                        "'%s' is a container, which has no keys; kiln index count takes a range",
+                        call->arguments[1]);
+    if (session->container != 0)
+        return kiln_container_count(session->txn, session->container, count_out);
+    if (utils_given(call, UTILS_ESTIMATE))
+        return kiln_range_estimate(session->txn, session->coll, range->low, range->high, count_out);
+    return kiln_range_count(session->txn, session->coll, &range->low, &range->high, count_out);
+}
+
 int
 utils_count(const struct utils_call *call)
 {
     struct utils_session session;
     struct range range;
-    uint64_t count;
-    int result = range_read(call, &range) ? utils_begin(call, KILN_READ, &session) : UTILS_USAGE;
+    uint64_t count = 0;
+    int result = range_read(call, &range) ? utils_begin_either(call, &session) : UTILS_USAGE;
 
     if (result != UTILS_OK)
         return result;
-    result = utils_end_with(
-        call, &session,
-        utils_given(call, UTILS_ESTIMATE)
-            ? kiln_range_estimate(session.txn, session.coll, range.low, range.high, &count)
-            : kiln_range_count(session.txn, session.coll, &range.low, &range.high, &count));
+    result = utils_end_with(call, &session, count_take(call, &session, &range, &count));
     return result != UTILS_OK ? result : utils_number_print(call, "count", count);
 }
 

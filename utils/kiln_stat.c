@@ -6,6 +6,7 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "ftk/status.h"
 #include "ftk/text.h"
 #include "utils/kiln_beside.h"
 #include "utils/kiln_text.h"
@@ -258,12 +259,35 @@ stat_database(const struct utils_call *call)
     return sheet_end(call, &sheet, JSON_INDENT(1));
 }
 
+/* Pages and bytes are also those of the tree that has the parts of its large records. */
+static ftk_status
+container_stat(kiln_txn *txn, kiln_container container, kiln_coll_stat *stat)
+{
+    kiln_container_info info = {.size = sizeof(info)};
+    kiln_coll_stat parts = {.size = sizeof(parts)};
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_describe(txn, container, &info));
+    FTK_TRY(kiln_coll_stat_get(txn, info.coll, stat));
+    FTK_TRY(kiln_container_count(txn, container, &stat->keys));
+    if (info.parts_coll != 0)
+        FTK_TRY(kiln_coll_stat_get(txn, info.parts_coll, &parts));
+    stat->leaf_pages += parts.leaf_pages;
+    stat->inner_pages += parts.inner_pages;
+    stat->large_pages += parts.large_pages;
+    stat->key_bytes += parts.key_bytes;
+    stat->value_bytes += parts.value_bytes;
+    stat->used_bytes += parts.used_bytes;
+out:
+    return rc;
+}
+
 static int
-collection_write(const struct utils_call *call, const kiln_coll_stat *stat)
+tree_write(const struct utils_call *call, const char *count_name, const kiln_coll_stat *stat)
 {
     struct sheet own = sheet_begin(call), *sheet = &own;
 
-    NUMBER_ADD(sheet->all, stat, keys);
+    number_add(sheet, sheet->all, count_name, stat->keys);
     NUMBER_ADD(sheet->all, stat, height);
     NUMBER_ADD(sheet->all, stat, leaf_pages);
     NUMBER_ADD(sheet->all, stat, inner_pages);
@@ -284,12 +308,15 @@ utils_stat(const struct utils_call *call)
 
     if (call->argument_count == 1)
         return stat_database(call);
-    result = utils_begin(call, KILN_READ, &session);
+    result = utils_begin_either(call, &session);
     if (result != UTILS_OK)
         return result;
-    status = kiln_coll_stat_get(session.txn, session.coll, &stat);
+    if (session.container != 0)
+        status = container_stat(session.txn, session.container, &stat);
+    else
+        status = kiln_coll_stat_get(session.txn, session.coll, &stat);
     if (status == KILN_OK)
-        result = collection_write(call, &stat);
+        result = tree_write(call, session.container != 0 ? "records" : "keys", &stat);
     else
         result = utils_fail(call, status, call->arguments[0]);
     return utils_end(call, &session, result);

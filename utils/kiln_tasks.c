@@ -4,12 +4,13 @@
  *
  * No single command has a thread for tasks, which its close would stop at once.  They go on in
  * `kiln index wait`, behind a drop, in a shell, and in the next program that opens the database.
+ * While another process has it, `kiln index wait` watches that one's checkpoints.
  */
 #include <string.h>
 
 #include "ftk/clock.h"
 #include "ftk/json.h"
-#include "utils/kiln_command.h"
+#include "utils/kiln_beside.h"
 #include "utils/kiln_names.h"
 #include "utils/kiln_progress.h"
 #include "utils/kiln_terminal.h"
@@ -112,29 +113,103 @@ utils_tasks_wait(kiln_db *db, uint32_t timeout_ms)
     return status;
 }
 
+struct wait {
+    const struct utils_call *call;
+    struct utils_progress progress;
+    kiln_index index; /* 0: all tasks, or it has not been looked up yet */
+    uint64_t start_ns;
+};
+
+/* UINT32_MAX: there is no limit. */
+static uint32_t
+left_ms(const struct wait *wait)
+{
+    uint64_t timeout_ms = wait->call->timeout_ms;
+    uint64_t passed_ms = (ftk_clock_ns() - wait->start_ns) / 1000000;
+
+    if (!utils_given(wait->call, UTILS_TIMEOUT) || timeout_ms >= UINT32_MAX)
+        return UINT32_MAX;
+    return passed_ms < timeout_ms ? (uint32_t)(timeout_ms - passed_ms) : 0;
+}
+
+/* errors: KILN_READONLY (there is work, which this open cannot do), and as kiln_index_wait. */
+static ftk_status
+wait_in(struct wait *wait, struct utils_session *session)
+{
+    ftk_status rc = FTK_OK;
+
+    if (wait->call->argument_count == 1)
+        return utils_tasks_wait(session->db, left_ms(wait));
+    if (wait->index == 0) {
+        rc = utils_txn_begin(session);
+        if (rc == FTK_OK)
+            rc = kiln_index_find(session->txn, wait->call->arguments[1], &wait->index);
+        utils_txn_abort(session);
+    }
+    if (rc != FTK_OK)
+        return rc;
+    return kiln_index_wait(session->db, wait->index, left_ms(wait), utils_progress_show,
+                           &wait->progress);
+}
+
+/* For writing if nobody has the database, else beside who has it.  Reports errors. */
+static int
+wait_open(const struct utils_call *call, bool again, struct utils_session *session)
+{
+    kiln_status status = KILN_INUSE; /* a shell that only reads leaves the work to others */
+
+    *session = (struct utils_session){.kind = KILN_READ};
+    if (call->shell != NULL && call->shell->owns) {
+        session->db = call->shell->db;
+        session->db_lent = true;
+        return UTILS_OK;
+    }
+    if (call->shell == NULL)
+        status = utils_open_at_once(call, 0, &session->db);
+    if (status == KILN_INUSE)
+        return (again ? utils_open_reading_again : utils_open_reading)(call, &session->db);
+    return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+}
+
+/* Each look costs the owner a checkpoint, so looks become rarer as the wait grows: a pause is a
+ * quarter of the time so far, within these bounds. */
+static ftk_status
+wait_pause(const struct wait *wait)
+{
+    enum { SLICE_MS = 50, PAUSE_MS_MAX = 30000 };
+    uint64_t pause_ms = (ftk_clock_ns() - wait->start_ns) / 1000000 / 4, slept_ms = 0;
+
+    if (left_ms(wait) == 0)
+        return FTK_FAIL(FTK_TIMEOUT, "the work is not done yet, and is left to who has it open");
+    do {
+        ftk_clock_sleep_ns(SLICE_MS * UINT64_C(1000000));
+        slept_ms += SLICE_MS;
+    } while (slept_ms < pause_ms && slept_ms < PAUSE_MS_MAX && left_ms(wait) > 0 &&
+             !utils_interrupted());
+    return utils_interrupt_status();
+}
+
 int
 utils_index_wait(const struct utils_call *call)
 {
-    struct utils_progress progress = utils_progress_begin(call, "records");
-    uint32_t timeout_ms = UINT32_MAX;
+    struct wait wait = {call, utils_progress_begin(call, "records"), 0, ftk_clock_ns()};
     struct utils_session session;
-    kiln_status status = KILN_OK;
-    kiln_index index = 0;
-    int result = utils_begin_database(call, KILN_WRITE, &session);
+    ftk_status status = FTK_OK;
+    int result = wait_open(call, false, &session);
 
+    while (result == UTILS_OK && (status = wait_in(&wait, &session)) == FTK_READONLY &&
+           !session.db_lent) {
+        result = utils_end(call, &session, UTILS_OK); /* so that it holds none of their pages */
+        if (result != UTILS_OK || (status = wait_pause(&wait)) != FTK_OK)
+            break;
+        result = wait_open(call, true, &session);
+    }
+    utils_progress_end(&wait.progress);
     if (result != UTILS_OK)
         return result;
-    if (utils_given(call, UTILS_TIMEOUT) && call->timeout_ms < UINT32_MAX)
-        timeout_ms = (uint32_t)call->timeout_ms;
-    if (call->argument_count > 1)
-        status = kiln_index_find(session.txn, call->arguments[1], &index);
-    utils_txn_abort(&session); /* the steps need the writer's turn */
-    if (status == KILN_OK && index == 0)
-        status = utils_tasks_wait(session.db, timeout_ms);
-    else if (status == KILN_OK)
-        status = kiln_index_wait(session.db, index, timeout_ms, utils_progress_show, &progress);
-    utils_progress_end(&progress);
-    if (status != KILN_OK)
+    if (status != FTK_OK)
         result = utils_fail(call, status, call->arguments[0]);
-    return utils_end(call, &session, status == KILN_TIMEOUT ? UTILS_UNFINISHED : result);
+    if (status == FTK_TIMEOUT)
+        result = UTILS_UNFINISHED;
+    return session.db != NULL ? utils_end(call, &session, result) : result;
 }

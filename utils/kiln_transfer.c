@@ -22,6 +22,7 @@
 #include "ftk/checksum.h"
 #include "utils/kiln_command.h"
 #include "utils/kiln_progress.h"
+#include "utils/kiln_room.h"
 #include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 
@@ -300,6 +301,42 @@ batch_is_full(const struct load *load)
            !load->ended;
 }
 
+/* Of a dump alone, whose keys ascend: other lines may put one key again and again. */
+static uint64_t
+dump_measure(FILE *in)
+{
+    struct utils_key_before before = {.size = 0};
+    size_t room = 0, key_size, value_size;
+    char *line = NULL, *tab;
+    ssize_t size = getline(&line, &room, in);
+    bool hex = size > 0 && is(line, (size_t)size, MARK_BEGIN MARK_VERSION "hex\n");
+    bool marked = hex || (size > 0 && is(line, (size_t)size, MARK_BEGIN MARK_VERSION "escaped\n"));
+    bool (*decode)(char *, size_t, size_t *) = hex ? utils_read_hex : utils_read_escaped;
+    uint64_t bytes = 0;
+
+    while (marked && (size = getline(&line, &room, in)) > 0 && line[size - 1] == '\n' &&
+           (tab = memchr(line, '\t', (size_t)size)) != NULL &&
+           decode(line, (size_t)(tab - line), &key_size) && key_size <= KILN_KEY_MAX &&
+           decode(tab + 1, (size_t)(line + size - tab) - 2, &value_size))
+        bytes += utils_key_bytes_new(&before, (kiln_slice){line, key_size}) + value_size;
+    free(line);
+    return bytes;
+}
+
+static int
+load_room_check(const struct load *load)
+{
+    struct utils_need need = {.measure = dump_measure,
+                              .batches = utils_given(load->call, UTILS_BATCH)};
+    uint64_t count;
+    kiln_status status = kiln_coll_count(load->session->txn, load->session->coll, &count);
+
+    need.replaces = count > 0;
+    if (status == KILN_OK)
+        status = utils_room_check(load->call, load->session->db, need);
+    return status == KILN_OK ? UTILS_OK : utils_fail(load->call, status, "0 lines are committed");
+}
+
 static int
 load_all(struct load *load)
 {
@@ -354,7 +391,9 @@ utils_load(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     load.hex = utils_given(call, UTILS_HEX);
-    result = load_all(&load);
+    result = load_room_check(&load);
+    if (result == UTILS_OK)
+        result = load_all(&load);
     if (result == UTILS_OK)
         result = load_commit(&load);
     return result == UTILS_OK ? load_close(&load) : utils_end(call, &session, result);
