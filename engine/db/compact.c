@@ -19,6 +19,8 @@ enum {
     CLOSE_SEEN_BYTES = 1 << 30,
     REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
     REST_NS_MAX = 100000000, /* and so long at a time */
+    NAP_NS = 10000000,       /* while it waits for who holds an older state, */
+    NAPS_MAX = 100,          /* which is four times as long as a secondary takes to follow */
     CATALOG = 0,             /* as the number of a collection */
 };
 
@@ -30,25 +32,34 @@ struct compaction {
     uint64_t total;         /* pages that the first round was to move */
     uint64_t live;          /* pages at the beginning */
     bool filling;           /* this pass fills leaves; else it moves pages */
+    uint64_t done;          /* pages, as they were told last */
+    bool patient;           /* it waits for who holds an older state, until that was in vain */
     uint64_t commits;       /* of the database, at the beginning of the last rest */
     uint64_t rested_ns;     /* when that ended */
     struct tree_move move;
 };
 
-/* So much of this part of the work is done.  The whole is as many pages as were live: one half
- * for filling, the other for moving. */
 static ftk_status
-tell(const struct compaction *compaction, uint64_t part, uint64_t parts)
+tell_again(const struct compaction *compaction)
 {
     const struct compact_options *options = compaction->options;
     uint64_t page_bytes = compaction->db->page_bytes, total = compaction->live;
-    double share = part < parts ? (double)part / (double)parts : 1;
-    uint64_t done = (uint64_t)((double)total * (share + !compaction->filling) / 2);
 
     if (options->progress == NULL ||
-        options->progress(options->context, done * page_bytes, total * page_bytes) == 0)
+        options->progress(options->context, compaction->done * page_bytes, total * page_bytes) == 0)
         return FTK_OK;
     return FTK_FAIL(FTK_CANCELED, "the compaction was canceled");
+}
+
+/* So much of this part of the work is done.  The whole is as many pages as were live: one half
+ * for filling, the other for moving. */
+static ftk_status
+tell(struct compaction *compaction, uint64_t part, uint64_t parts)
+{
+    double share = part < parts ? (double)part / (double)parts : 1;
+
+    compaction->done = (uint64_t)((double)compaction->live * (share + !compaction->filling) / 2);
+    return tell_again(compaction);
 }
 
 static ftk_status
@@ -191,17 +202,54 @@ out:
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
 
+static bool
+is_read_before(kiln_db *db, uint64_t snapshot)
+{
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;) {
+        uint64_t id = atomic_load(&slot->snapshot);
+        if (id != 0 && id < snapshot)
+            return true;
+    }
+    return false;
+}
+
+/* README.md, "Compaction", 5.  A checkpoint has this snapshot or a later one. */
+static ftk_status
+holders_await(struct compaction *compaction, uint64_t snapshot)
+{
+    kiln_db *db = compaction->db;
+    struct space_stats space;
+    ftk_status rc = FTK_OK;
+    bool marked;
+
+    space_stats(db->space, &space);
+    marked = space.marks > 0 && space.mark_oldest < snapshot;
+    for (unsigned naps = 0; compaction->patient; naps++) {
+        if (!is_read_before(db, snapshot) &&
+            !(marked && ftk_file_is_marked(db->data, 1, snapshot - 1)))
+            return marked ? checkpointer_run(db->checkpointer, false)
+                          : FTK_OK; /* it looks at marks */
+        compaction->patient = naps < NAPS_MAX;
+        ftk_clock_sleep_ns(NAP_NS);
+        rc = tell_again(compaction);
+        if (rc != FTK_OK)
+            break;
+    }
+    return rc;
+}
+
 /* What has died becomes free, the end retreats, and the next round has its plan. */
 static ftk_status
 settle(struct compaction *compaction)
 {
     kiln_db *db = compaction->db;
     uint64_t most = compaction->options->moved_bytes_max / db->page_bytes;
-    uint64_t moved = compaction->move.moved;
+    uint64_t moved = compaction->move.moved, snapshot = db_published_id(db);
     struct space_stats space;
     ftk_status rc;
 
     FTK_TRY(checkpointer_run(db->checkpointer, false));
+    FTK_TRY(holders_await(compaction, snapshot));
     space_stats(db->space, &space);
     for (uint64_t turns = space.pages_pending / RECLAIM_EXTENTS + 1; turns > 0; turns--) {
         FTK_TRY(turn_take(db));
@@ -297,6 +345,7 @@ compact_run(kiln_db *db, const struct compact_options *options)
     FTK_TRY(FTK_NEW(&compaction));
     compaction->db = db;
     compaction->options = options;
+    compaction->patient = options->fills && !db->manual; /* a close waits for nobody */
     compaction->commits = atomic_load(&db->commits);
     compaction->rested_ns = ftk_clock_ns();
     FTK_TRY(turn_take(db));

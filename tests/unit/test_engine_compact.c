@@ -366,6 +366,71 @@ it_rests_four_times_its_work_while_others_commit_and_only_then(void)
     CHECK_EQ(paced(10000, 1).rests, 1);
 }
 
+/* ---- beside those who are a little behind ---- */
+
+/* It goes on to the newest state when it sees that a checkpoint has been written, unless it stays. */
+struct follower {
+    kiln_db *db, *secondary; /* the latter, or */
+    kiln_txn *reader;
+    bool stays;
+    uint64_t checkpoints, done;
+};
+
+static int
+follow(void *context, uint64_t done, uint64_t total)
+{
+    struct follower *follower = context;
+    uint64_t checkpoints = engine_stat(follower->db).checkpoints;
+
+    CHECK(done >= follower->done && done <= total);
+    follower->done = done;
+    if (checkpoints != follower->checkpoints && !follower->stays)
+        OK(follower->reader != NULL ? kiln_txn_renew(follower->reader)
+                                    : kiln_refresh(follower->secondary));
+    follower->checkpoints = checkpoints;
+    return 0;
+}
+
+static void
+compact_beside(bool secondary, bool stays)
+{
+    kiln_options options = engine_options(KILN_CREATE | KILN_EXTERNAL_LOG);
+    struct follower follower = {.stays = stays};
+    struct space_extents ballast;
+
+    OK(kiln_open(test_path("db"), &options, &follower.db));
+    ballast = ballast_take(follower.db, 3000);
+    fill(follower.db, "kept", 100);
+    ballast_give(follower.db, &ballast);
+    OK(kiln_checkpoint(follower.db));
+    options.flags = KILN_SECONDARY;
+    options.checkpoint_ms = UINT32_MAX;
+    if (secondary)
+        OK(kiln_open(test_path("db"), &options, &follower.secondary));
+    else
+        follower.reader = engine_begin(follower.db, KILN_READ);
+    OK(kiln_compact(follower.db, follow, &follower));
+    if (!stays)
+        check_small(follower.db);
+    check_kept(secondary ? engine_begin(follower.secondary, KILN_READ) : follower.reader, 100);
+    OK(kiln_close(follower.secondary));
+    OK(kiln_close(follower.db));
+    OK(kiln_remove(test_path("db"), NULL));
+}
+
+static void
+a_secondary_that_follows_does_not_keep_the_file_long(void)
+{
+    compact_beside(true, false);
+    compact_beside(true, true); /* one that does not is waited for a second */
+}
+
+static void
+a_reader_that_goes_on_does_not_keep_the_file_long(void)
+{
+    compact_beside(false, false);
+}
+
 /* ---- beside threads ---- */
 
 struct compactor {
@@ -439,4 +504,6 @@ TEST_MAIN("engine_compact", TEST(groups_are_given_back_in_steps_that_log_nothing
           TEST(bounded_work_takes_the_last_pages_and_the_next_goes_on),
           TEST(the_close_compacts_what_is_half_empty_and_no_other),
           TEST(it_rests_four_times_its_work_while_others_commit_and_only_then),
+          TEST(a_secondary_that_follows_does_not_keep_the_file_long),
+          TEST(a_reader_that_goes_on_does_not_keep_the_file_long),
           TEST(a_writer_and_readers_agree_with_the_model_meanwhile))
