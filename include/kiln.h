@@ -365,9 +365,9 @@ KILN_API kiln_status kiln_warm(kiln_db *db, uint64_t bytes,
  * a megabyte at most, and of about sixteen pages while another writer waits, so the caller must
  * have none open; a large value is moved in one, whatever its size.
  * While others commit it works for about a fifth of the time.
- * Readers and secondaries get a second to go on to the newer state.  What they still see then stays,
- * and so does a large value for which no room is free in one piece: the file is cut behind them,
- * and the call returns KILN_OK.  The next write makes the file grow ahead of its pages again.
+ * Readers and secondaries get a second to go on to the newer state.  What they still see stays, and
+ * so does a large value for which no room is free in one piece: the file is cut behind them, and
+ * the call returns KILN_OK.  The next write makes the file grow ahead of its pages again.
  * progress may be NULL; done, total: bytes in use, about; not 0: cancel (KILN_CANCELED).  It may do
  * all that those of kiln_check may.  The last call has done == total.  After an error what was
  * moved stays so, and the next call goes on.

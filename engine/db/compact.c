@@ -21,7 +21,9 @@ enum {
     REST_NS_MAX = 100000000, /* and so long at a time */
     NAP_NS = 10000000,       /* while it waits for who holds an older state, */
     NAPS_MAX = 100,          /* which is four times as long as a secondary takes to follow */
-    CATALOG = 0,             /* as the number of a collection */
+    WALK_TIMES =
+        4,       /* a walk sees no more than so many times the pages that its tree can have had */
+    CATALOG = 0, /* as the number of a collection */
 };
 
 struct compaction {
@@ -37,6 +39,8 @@ struct compaction {
     uint64_t commits;       /* of the database, at the beginning of the last rest */
     uint64_t rested_ns;     /* when that ended */
     struct tree_move move;
+    struct tree_move_key last; /* the walk through a tree ends behind this key, */
+    uint64_t seen_max;         /* or with so many of move.seen */
 };
 
 static ftk_status
@@ -147,6 +151,39 @@ out:
     return rc;
 }
 
+/* README.md, "Compaction", 6.  A tree has no more leaves than keys. */
+static ftk_status
+walk_begin(struct compaction *compaction, kiln_coll coll)
+{
+    struct tree_move *move = &compaction->move;
+    uint64_t pages = pages_live(compaction->db);
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    move->next.size = 0;
+    move->ended = false;
+    FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(tree_of(txn, coll, &tree));
+    if (compaction->filling && tree->keys < pages)
+        pages = tree->keys;
+    compaction->seen_max = move->seen + WALK_TIMES * pages;
+    rc = tree_move_last(txn, tree, &compaction->last);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static bool
+walk_has_ended(const struct compaction *compaction)
+{
+    const struct tree_move_key *next = &compaction->move.next, *last = &compaction->last;
+
+    return compaction->move.ended || compaction->move.seen > compaction->seen_max ||
+           ftk_bytes_compare(next->bytes, next->size, last->bytes, last->size) > 0;
+}
+
 /* Something is live behind the cut, and may still be looked for. */
 static bool
 goes_on(struct compaction *compaction)
@@ -164,11 +201,10 @@ static ftk_status
 pass_tree(struct compaction *compaction, kiln_coll coll)
 {
     struct tree_move *move = &compaction->move;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    move->next.size = 0;
-    move->ended = false;
-    while (!move->ended && goes_on(compaction)) {
+    FTK_TRY(walk_begin(compaction, coll));
+    while (!walk_has_ended(compaction) && goes_on(compaction)) {
         bool due = false;
         FTK_TRY(step_find(compaction, coll, &due));
         for (; due; due = !compaction->filling && move->applied < move->count)

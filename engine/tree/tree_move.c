@@ -17,6 +17,25 @@ tree_move_descend(kiln_txn *txn, const struct tree *tree, const struct tree_move
     return tree_descend(txn, tree, key->bytes, key->size, CACHE_SCAN, path_out);
 }
 
+ftk_status
+tree_move_last(kiln_txn *txn, const struct tree *tree, struct tree_move_key *key_out)
+{
+    struct tree_path path;
+    ftk_status rc;
+
+    key_out->size = 0;
+    if (tree->height == 0)
+        return FTK_OK;
+    rc = tree_descend_edge(txn, tree, true, CACHE_SCAN, &path);
+    if (rc != FTK_OK)
+        return rc;
+    struct node leaf = tree_node(txn, path.page[path.depth - 1]);
+    if (node_count(leaf.page) > 0)
+        key_out->size = node_key(leaf, node_count(leaf.page) - 1, key_out->bytes);
+    txn_leave(txn);
+    return FTK_OK;
+}
+
 /* Where the runs of a large value lie. */
 struct spread {
     uint64_t pages;

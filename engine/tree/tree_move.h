@@ -35,6 +35,8 @@ struct tree_move {
 /* To the leaf of a key, as tree_descend. */
 ftk_status tree_move_descend(kiln_txn *txn, const struct tree *tree,
                              const struct tree_move_key *key, struct tree_path *path_out);
+/* The highest key of a tree; size 0: it has none.  errors: of reading. */
+ftk_status tree_move_last(kiln_txn *txn, const struct tree *tree, struct tree_move_key *key_out);
 
 /* By a reader: the keys of the next step, which may be none; their pages are read.  errors: of
  * reading. */

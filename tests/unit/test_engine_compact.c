@@ -368,7 +368,7 @@ it_rests_four_times_its_work_while_others_commit_and_only_then(void)
 
 /* ---- beside those who are a little behind ---- */
 
-/* It goes on to the newest state when it sees that a checkpoint has been written, unless it stays. */
+/* Unless it stays, it goes on to the newest state when it sees that a checkpoint was written. */
 struct follower {
     kiln_db *db, *secondary; /* the latter, or */
     kiln_txn *reader;
@@ -429,6 +429,59 @@ static void
 a_reader_that_goes_on_does_not_keep_the_file_long(void)
 {
     compact_beside(false, false);
+}
+
+/* ---- beside a writer who is faster ---- */
+
+struct runner {
+    kiln_db *db;
+    uint64_t keys, commits;
+};
+
+/* A hundred leaves that are half full, behind those before: more than a step fills. */
+static int
+run_ahead(void *context, uint64_t done, uint64_t total)
+{
+    struct runner *runner = context;
+    kiln_txn *txn = engine_begin(runner->db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "events");
+    uint8_t key[8];
+
+    (void)done;
+    (void)total;
+    OK(engine_series(txn, coll, runner->keys, runner->keys + 400, 990));
+    for (uint64_t end = runner->keys + 400; runner->keys < end; runner->keys += 2) {
+        engine_key(runner->keys, key);
+        OK(kiln_delete(txn, coll, key, sizeof(key)));
+    }
+    OK(kiln_txn_commit(txn));
+    return ++runner->commits == 60;
+}
+
+/* The commits of the writer until the compaction has ended. */
+static uint64_t
+chase(bool at_the_end)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    struct runner runner = {.db = engine_open(disk, KILN_CREATE | KILN_EXTERNAL_LOG)};
+    kiln_txn *txn = engine_begin(runner.db, KILN_WRITE);
+
+    if (!at_the_end)
+        OK(engine_put(txn, engine_coll(txn, "events"), "z", "the last key"));
+    OK(kiln_txn_commit(txn));
+    (void)run_ahead(&runner, 0, 0);
+    OK(kiln_compact(runner.db, run_ahead, &runner));
+    engine_end(disk, runner.db);
+    return runner.commits;
+}
+
+static void
+it_ends_although_a_writer_makes_leaves_faster_than_it_fills_them(void)
+{
+    uint64_t at_the_end = chase(true), in_the_middle = chase(false);
+
+    CHECK_MSG(at_the_end < in_the_middle, "%llu and %llu commits", (unsigned long long)at_the_end,
+              (unsigned long long)in_the_middle);
 }
 
 /* ---- beside threads ---- */
@@ -506,4 +559,5 @@ TEST_MAIN("engine_compact", TEST(groups_are_given_back_in_steps_that_log_nothing
           TEST(it_rests_four_times_its_work_while_others_commit_and_only_then),
           TEST(a_secondary_that_follows_does_not_keep_the_file_long),
           TEST(a_reader_that_goes_on_does_not_keep_the_file_long),
+          TEST(it_ends_although_a_writer_makes_leaves_faster_than_it_fills_them),
           TEST(a_writer_and_readers_agree_with_the_model_meanwhile))
