@@ -2,10 +2,11 @@
 """Collections: ordered mappings of bytes to bytes."""
 import ctypes as ct
 import io
+import operator
 from array import array
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, Mapping, MutableMapping,
-                             Sequence, ValuesView)
-from itertools import accumulate, chain, islice, pairwise
+                             ValuesView)
+from itertools import accumulate, islice, pairwise
 from typing import TYPE_CHECKING, Any, BinaryIO, Self, TypeVar, overload
 
 from . import _native as c
@@ -32,6 +33,11 @@ def batches(things: Iterable[T], size: int) -> Iterator[list[T]]:
         yield batch
 
 
+def _copies(keys: Iterable[Bytes]) -> Iterator[bytes]:
+    """Each is copied before the next is asked for, which may come in the same buffer."""
+    return (key if type(key) is bytes else as_bytes(key) for key in keys)
+
+
 def members(struct: ct.Structure) -> dict[str, Any]:
     """The members of a struct of statistics as plain values."""
     def plain(value: Any) -> Any:
@@ -44,9 +50,7 @@ def members(struct: ct.Structure) -> dict[str, Any]:
 class _Slices:
     """An array of kiln_slice over a copy of the strings, made without a loop in Python."""
 
-    def __init__(self, strings: Sequence[Bytes]) -> None:
-        if set(map(type, strings)) != {bytes}:
-            strings = list(map(as_bytes, strings))
+    def __init__(self, strings: list[bytes]) -> None:
         sizes = list(map(len, strings))
         self._data = b"".join(strings)
         words = sizes * 2
@@ -225,23 +229,30 @@ class Collection(MutableMapping[bytes, bytes]):
 
         After an error some of them may stay: a savepoint undoes them.
         """
-        for batch in batches(pairs.items() if isinstance(pairs, Mapping) else pairs, _BATCH):
-            self._put_many([key for key, _ in batch], [value for _, value in batch])
+        rest = iter(pairs.items() if isinstance(pairs, Mapping) else pairs)
+        while True:
+            keys, values = [], []
+            for key, value in islice(rest, _BATCH):  # copied at once, as in _copies()
+                keys.append(key if type(key) is bytes else as_bytes(key))
+                values.append(value if type(value) is bytes else as_bytes(value))
+            if not keys:
+                return
+            self._put_many(keys, values)
 
     @writing
-    def _put_many(self, keys: list[Bytes], values: list[Bytes]) -> None:
+    def _put_many(self, keys: list[bytes], values: list[bytes]) -> None:
         check(lib.kiln_put_many(self._txn, self._coll, _Slices(keys), _Slices(values), len(keys),
                                 c.KILN_PUT_REPLACE, None))
 
     def get_many(self, keys: Iterable[Bytes]) -> list[bytes | None]:
         """The values of keys in their order, with None for those that are absent."""
         values: list[bytes | None] = []
-        for batch in batches(keys, _BATCH):
+        for batch in batches(_copies(keys), _BATCH):
             values += self._get_many(batch)
         return values
 
     @reading
-    def _get_many(self, keys: list[Bytes]) -> list[bytes | None]:
+    def _get_many(self, keys: list[bytes]) -> list[bytes | None]:
         slices, offsets = _Slices(keys), array(_SIZE_T, [0]) * (2 * len(keys))
         values = sized(c.kiln_values, offsets=offsets.buffer_info()[0])
         status, values.bytes_needed = c.KILN_TRUNCATED, 256 * len(keys)
@@ -258,10 +269,10 @@ class Collection(MutableMapping[bytes, bytes]):
 
     def delete_many(self, keys: Iterable[Bytes]) -> int:
         """Remove keys, and tell how many were there."""
-        return sum(map(self._delete_many, batches(keys, _BATCH)))
+        return sum(self._delete_many(batch) for batch in batches(_copies(keys), _BATCH))
 
     @writing
-    def _delete_many(self, keys: list[Bytes]) -> int:
+    def _delete_many(self, keys: list[bytes]) -> int:
         return number(lib.kiln_delete_many, self._txn, self._coll, _Slices(keys), len(keys))
 
     # ---- ranges ----
@@ -269,15 +280,13 @@ class Collection(MutableMapping[bytes, bytes]):
     def scan(self, start: Bytes | None = None, stop: Bytes | None = None, *,
              prefix: Bytes | None = None, reverse: bool = False) -> Iterator[Pair]:
         """The (key, value) pairs of a range."""
-        cursor = Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)
-        return chain.from_iterable(cursor._batches(reverse, 0))
+        return Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)._pairs(reverse, 0)
 
     def scan_keys(self, start: Bytes | None = None, stop: Bytes | None = None, *,
                   prefix: Bytes | None = None, reverse: bool = False) -> Iterator[bytes]:
         """The keys of a range; no value is read."""
         cursor = Cursor(self, _bounds(start, stop, prefix), c.KILN_CURSOR_SCAN)
-        pairs = chain.from_iterable(cursor._batches(reverse, c.KILN_ENTRIES_KEYS))
-        return (key for key, _ in pairs)
+        return (key for key, _ in cursor._pairs(reverse, c.KILN_ENTRIES_KEYS))
 
     def __iter__(self) -> Iterator[bytes]:
         return self.scan_keys()
@@ -302,7 +311,7 @@ class Collection(MutableMapping[bytes, bytes]):
     def count(self, start: Bytes | None = None, stop: Bytes | None = None, *,
               prefix: Bytes | None = None, exact: bool = True) -> int:
         """The number of keys in a range; an estimate costs only two searches."""
-        low, high = map(Slice, _bounds(start, stop, prefix))
+        low, high = (Slice(bound) for bound in _bounds(start, stop, prefix))
         if not exact:
             return number(lib.kiln_range_estimate, self._txn, self._coll, low, high)
         return number(lib.kiln_range_count, self._txn, self._coll, ct.byref(low), ct.byref(high))
@@ -311,13 +320,14 @@ class Collection(MutableMapping[bytes, bytes]):
     def delete_range(self, start: Bytes | None = None, stop: Bytes | None = None, *,
                      prefix: Bytes | None = None) -> int:
         """Remove a range, whole pages at a time, and tell how many keys it had."""
-        low, high = map(Slice, _bounds(start, stop, prefix))
+        low, high = (Slice(bound) for bound in _bounds(start, stop, prefix))
         return number(lib.kiln_delete_range, self._txn, self._coll, ct.byref(low), ct.byref(high))
 
     @reading
     def split(self, pieces: int, start: Bytes | None = None, stop: Bytes | None = None, *,
               prefix: Bytes | None = None) -> list[Bounds]:
         """Up to so many (start, stop) of about equal size that make up a range, for workers."""
+        pieces = operator.index(pieces)
         if not 1 <= pieces <= c.KILN_POINTS_MAX + 1:
             raise InvalidError(f"a range cannot be split into {pieces} pieces")
         low, high = _bounds(start, stop, prefix)
@@ -434,8 +444,9 @@ class _ValueFile(io.RawIOBase):
 class Cursor:
     """A place in a range of a collection.  Each move returns (key, value), or None at an end.
 
-    From there next() gives the first pair and prev() the last.  The cursor is closed by close(),
-    by `with`, with its transaction, or when it is collected.
+    From there next() gives the first pair and prev() the last; so they do after the rollback of a
+    savepoint and after renew(), where scan() goes on.  The cursor is closed by close(), by `with`,
+    with its transaction, or when it is collected.
     """
     _child: Child | None = None
 
@@ -449,7 +460,7 @@ class Cursor:
         self._pointer = self._child.pointer
         check(lib.kiln_cursor_open(self._handle.pointer, self._collection._coll, flags,
                                    ct.byref(self._pointer)))
-        check(lib.kiln_cursor_bounds(self._pointer, *map(Slice, self._bounds)))
+        check(lib.kiln_cursor_bounds(self._pointer, *(Slice(bound) for bound in self._bounds)))
 
     def close(self) -> None:
         """Let the cursor go; that may be done more than once."""
@@ -523,21 +534,19 @@ class Cursor:
             return strings[2:] or entries.fill(step, self._pointer)
         return strings
 
-    def _batches(self, reverse: bool, flags: int) -> Iterator[Iterable[Pair]]:
+    def _pairs(self, reverse: bool, flags: int) -> Iterator[Pair]:
         """Batches grow while they are used, and what was read ahead of a change is read again."""
         handle, capacity, last, stale = self._handle, 16, b"", False
-
-        def while_unchanged(pairs: Iterable[Pair]) -> Iterator[Pair]:
-            nonlocal last
-            for pair in pairs:
-                last = pair[0]
-                yield pair
-                if handle.changes != self._changes:
-                    return
-
         while strings := self._fill(_Entries(capacity, flags), reverse, last if stale else None):
             turns, last = iter(strings), strings[-2]
-            yield while_unchanged(zip(turns, turns)) if handle.write else zip(turns, turns)
+            if handle.write:
+                for pair in zip(turns, turns):
+                    yield pair
+                    if handle.changes != self._changes:
+                        last = pair[0]
+                        break
+            else:
+                yield from zip(turns, turns)
             stale = handle.changes != self._changes
             capacity = 2 if stale else min(4 * capacity, _BATCH)
         self.close()

@@ -100,6 +100,8 @@ def fitting(name: str, wanted: int, value: Any) -> int:
     kind = type_of(type(value))
     if kind != wanted and not (kind == Type.INT and wanted in (Type.DOUBLE, Type.DATETIME)):
         raise ConstraintError(f"the field {name!r} is {Type(wanted).name}, not {kind.name}")
+    if kind == Type.INT and wanted == Type.DOUBLE and float(value) != value:
+        raise ConstraintError(f"the field {name!r} is DOUBLE, which cannot hold {value} exactly")
     return wanted
 
 

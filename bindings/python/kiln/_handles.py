@@ -4,15 +4,20 @@
 1. A pointer lives in one handle.  The library writes it there itself, and it is taken out in the
    statement before the call that frees it, so that no exception leaves one dangling or lost.
 2. Handles form a tree that holds no public object: open databases, their transactions, and the
-   cursors and records of those.  A handle ends its children first.  The finalizer of a public
-   object only ends its handle, so the collector may take them in any order.
-3. A transaction's pointers are used under its lock and with `busy` set.  Other threads wait; a
-   signal handler, finalizer or callback that comes in between on the same thread is refused.
+   cursors and records of those.  A database ends its transactions first.  A transaction ends
+   itself first, so that an exception never leaves it open without its cursors and records.  The
+   finalizer of a public object only ends its handle, so the collector may take them in any order.
+3. A transaction's pointers are looked at and used under its lock and with `busy` set.  Other
+   threads wait; a signal handler, finalizer or callback that comes in between on the same thread
+   is refused.  One may come behind any call, so what was seen before `busy` was set means nothing.
 4. A database's pointer is used by threads that are listed in `calls`.  The close sets `closing`,
    which refuses new calls and cancels long ones, aborts each transaction between two of its calls,
    and frees the pointer when both `calls` and the transactions are gone.
 5. No Python code runs on the library's threads or under its locks (kiln_inbox).
 6. The child of a fork forgets all pointers without touching them.
+7. Iterators that the program gets are generators, which refuse a second caller.  itertools.chain
+   would free the generator that the first caller is still running.  Python functions are not
+   given to map(), which takes a StopIteration in them for the end and leaves a list too short.
 """
 import atexit
 import contextlib
@@ -31,6 +36,7 @@ Method = TypeVar("Method", bound=Callable[..., Any])
 Result = TypeVar("Result")
 
 _EXIT_PATIENCE = 5.0  # seconds that the exit waits for the calls of daemon threads
+_BUSY = "the transaction is inside of another call"
 _FORKED = "the database stays with the process that opened it: open another after a fork"
 databases: "set[DbHandle]" = set()
 
@@ -63,39 +69,40 @@ class TxnHandle:
         self.dropped: list[Child] = []  # by finalizers, which may run inside of any call
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
 
-    def refusal(self) -> StateError:
-        return StateError("the transaction is inside of another call" if self.busy else self.ended)
-
     def end(self, commit: bool = False) -> None:
+        me = threading.get_ident()
         with self.lock:
-            if self.busy or (commit and not self.pointer):
-                raise self.refusal()
+            if self.busy:
+                raise StateError(_BUSY)
             try:
-                self.busy = threading.get_ident()
-                for child in list(self.children):
-                    child.close(self)
+                self.busy = me
                 self.changes += 1
                 pointer, self.pointer.value = self.pointer.value, None
-                if commit and not self.is_taken:
+                if commit and pointer and not self.is_taken:
                     return check(lib.kiln_txn_commit(pointer))
                 lib.kiln_txn_abort(pointer)
                 if commit:
                     raise StateError(self.ended)
             finally:
-                self.busy = 0
-                if not self.pointer:
+                try:
+                    for child in list(self.children):
+                        child.close(self)
                     self.db.transactions.discard(self)
+                finally:
+                    self.busy = 0
 
 
 def _guard(method: Method, changes: int) -> Method:
     @functools.wraps(method)
     def guarded(self: Any, /, *arguments: Any, **keywords: Any) -> Any:
-        txn = self._handle
+        txn, me = self._handle, threading.get_ident()
         with txn.lock:
-            if txn.busy or txn.is_taken or not txn.pointer:
-                raise txn.refusal()
+            if txn.busy:
+                raise StateError(_BUSY)
             try:
-                txn.busy = threading.get_ident()
+                txn.busy = me
+                if txn.is_taken or not txn.pointer:
+                    raise StateError(txn.ended)
                 txn.changes += changes
                 return method(self, *arguments, **keywords)
             finally:
@@ -187,7 +194,8 @@ def _forget_all() -> None:
 def _close_all() -> None:
     with contextlib.ExitStack() as stack:  # the error of one does not keep the others open
         for db in list(databases):
-            stack.callback(db.close, _EXIT_PATIENCE)
+            if db.pointer:  # else a daemon thread is still opening it, with its inbox
+                stack.callback(db.close, _EXIT_PATIENCE)
 
 
 os.register_at_fork(after_in_child=_forget_all)

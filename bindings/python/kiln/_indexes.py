@@ -2,9 +2,9 @@
 """Indexes, their ranges, and pages of those."""
 import ctypes as ct
 import enum
+import operator
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _native as c
@@ -88,7 +88,8 @@ class Index:
         info, parts = sized(c.kiln_index_info), []
         check(lib.kiln_index_describe(self._txn, self._number, ct.byref(info)))
         for part, path in zip(info.parts[:info.part_count], info.paths):
-            names = tuple(map(self._dictionary.name, [*path[:part.path_count], part.field]))
+            names = tuple(self._dictionary.name(field)
+                          for field in [*path[:part.path_count], part.field])
             parts.append(Part(names if part.path_count else names[0],
                               Type(self._dictionary.find(names[-1])[1]),
                               bool(part.flags & c.KILN_DESCENDING),
@@ -184,20 +185,19 @@ class Range:
         return number(function, self._handle.pointer, self._index._number, ct.byref(self._bounds))
 
     def __iter__(self) -> Iterator[Record]:
-        return chain.from_iterable(self._batches(self._records))
+        return self._each(self._records)
 
     def ids(self) -> Iterator[int]:
         """The ids alone, for which no record is read."""
-        return chain.from_iterable(self._batches(self._ids))
+        return self._each(self._ids)
 
     def entries(self) -> Iterator[Entry]:
         """The entries with their values."""
-        return chain.from_iterable(self._batches(self._entries))
+        return self._each(self._entries)
 
     def first(self) -> Record | None:
         """The first record, or None."""
-        records = next(self._batches(self._records))
-        return records[0] if records else None
+        return next(iter(self), None)
 
     def page(self, size: int, after: Bytes | None = None) -> Page:
         """Up to `size` records, behind those of the page that gave `after`.
@@ -205,6 +205,7 @@ class Range:
         Any page costs one search, also in another transaction or process.  `after` holds the
         values of an entry, not encrypted.
         """
+        size = operator.index(size)
         if size < 1:
             raise InvalidError("a page has at least one record")
         cursor, records = self._open(after), list[Record]()
@@ -219,12 +220,12 @@ class Range:
         finally:
             self._handle.dropped.append(cursor)
 
-    def _batches(self, fetch: Any) -> Iterator[list[Any]]:
+    def _each(self, fetch: Any) -> Iterator[Any]:
         cursor, capacity = self._open(None), 1
         try:
             while True:
                 batch = fetch(cursor, capacity)
-                yield batch
+                yield from batch
                 if len(batch) < capacity:
                     return
                 if not self._handle.write:  # a writer may change what was read ahead
@@ -266,7 +267,7 @@ class Range:
         records = self._dictionary.records(capacity)
         array = pointers(records)
         ids = self._fetch(cursor, capacity, records=ct.addressof(array))
-        return list(map(self._dictionary.decode, records, ids))
+        return [self._dictionary.decode(record, each) for record, each in zip(records, ids)]
 
     @reading
     def _entries(self, cursor: Child, capacity: int) -> list[Entry]:

@@ -131,11 +131,14 @@ class Container(MutableMapping[int, Record]):
 
     def add_many(self, records: Iterable[Values]) -> list[int]:
         """Add records and return their ids.  After an error some may stay: see savepoint()."""
+        if not isinstance(records, (list, tuple)):  # the next may come in the same dict
+            return [self.add(values) for values in records]
         return [each for batch in batches(records, BATCH) for each in self._add_many(batch)]
 
     @writing
     def _add_many(self, batch: list[Values]) -> list[int]:
-        records = list(map(self._dictionary.encode, batch, self._dictionary.records(len(batch))))
+        records = [self._dictionary.encode(values, record)
+                   for values, record in zip(batch, self._dictionary.records(len(batch)))]
         ids = (ct.c_uint64 * len(batch))()
         check(lib.kiln_record_add_many(self._txn, self._number, pointers(records), len(batch), ids,
                                        None))
@@ -143,13 +146,14 @@ class Container(MutableMapping[int, Record]):
 
     def get_many(self, ids: Iterable[int]) -> list[Record | None]:
         """The records of ids in their order, with None for those that are absent."""
-        return [each for batch in batches(ids, BATCH) for each in self._get_many(batch)]
+        numbers = (unsigned(each) for each in ids)
+        return [each for batch in batches(numbers, BATCH) for each in self._get_many(batch)]
 
     @reading
     def _get_many(self, ids: list[int]) -> list[Record | None]:
         records, there = self._dictionary.records(len(ids)), (ct.c_bool * len(ids))()
         check(lib.kiln_record_get_many(self._txn, self._number,
-                                       (ct.c_uint64 * len(ids))(*map(unsigned, ids)), len(ids),
+                                       (ct.c_uint64 * len(ids))(*ids), len(ids),
                                        pointers(records), there))
         return [self._dictionary.decode(record, record_id) if is_there else None
                 for record, record_id, is_there in zip(records, ids, there)]

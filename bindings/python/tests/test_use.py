@@ -60,6 +60,17 @@ class Collections(Case):
                     model = dict(model.items() - inside)
             self.assertEqual(coll, model)
 
+    def test_a_batch_may_come_in_one_buffer(self):
+        def refilled(count, buffer=bytearray(1)):
+            for buffer[0] in range(count):
+                yield buffer
+
+        with self.db.write() as txn:
+            coll = txn.collection("c", create=True)
+            coll.put_many((each, each) for each in refilled(3))
+            self.assertEqual(coll.get_many(refilled(4)), [b"\0", b"\1", b"\2", None])
+            self.assertEqual(coll.delete_many(refilled(2)), 2)
+
     def test_an_iterator_sees_changes(self):
         for reverse in False, True:
             model = self.filled(self.db, 300)
@@ -162,6 +173,19 @@ class Records(Case):
         record["group"] = record
         self.assertRaises(kiln.TooBigError, self.people.add, record)
         self.assertEqual(self.txn.fields()["time"], kiln.Type.DATETIME)
+
+    def test_a_batch_may_come_in_one_dict(self):
+        values = {}
+        with kiln.open() as db, db.write() as txn:
+            people = txn.container("people", create=True)
+            people.add_many(values for values["n"] in range(3))
+            self.assertEqual([each["n"] for each in people.values()], [0, 1, 2])
+
+    def test_an_int_is_not_rounded_to_a_double(self):
+        with kiln.open() as db, db.write() as txn:
+            people = txn.container("people", create=True)
+            people.add_many([{"x": 0.5}, {"x": 2**53}])
+            self.assertRaises(kiln.ConstraintError, people.add, {"x": 2**53 + 1})
 
     def test_patches_and_versions(self):
         people = self.people
