@@ -2,7 +2,8 @@
 // Collections: ordered maps of byte strings.
 'use strict';
 
-const {c, K, scope, copyOf, check, unless, found, integer, known} = require('./kiln_native.js');
+const {c, K, scope, copyOf, check, unless, found, integer, known, isUint8Array} =
+    require('./kiln_native.js');
 
 const BOUNDS = ['start', 'end', 'prefix'];
 const BATCH_FIRST = 16, BATCH_MAX = 1024, BATCH_BYTES = 1 << 17;
@@ -36,12 +37,27 @@ function boundsOf(memory, {start, end, prefix}) {
     return [memory.sliceIf(low), memory.sliceIf(high)];
 }
 
-// A string would be taken for the list of its characters, a Buffer for that of its bytes.
-function listOf(values, what) {
+function aim(cursor, range) {
+    scope((memory) => {
+        const [low, high] = boundsOf(memory, range).map(
+            (bound) => ({data: bound.get('data'), size: bound.get('size')}));
+        check(c.cursor_bounds(cursor.handle(), low, high));
+    });
+}
+
+// A string would be taken for the list of its characters, a Buffer for that of its bytes.  Each
+// value goes through `take` before the next is asked for, which may come in the same object.
+function listOf(values, what, take = (value) => value) {
     if (typeof values === 'string' || ArrayBuffer.isView(values))
         throw new TypeError(`${what} must be an array or another iterable`);
-    return [...values];
+    const list = [];
+    for (const value of values)
+        list.push(take(value));
+    return list;
 }
+
+const snapshot = (bytes) => isUint8Array(bytes) ? new Uint8Array(bytes) : bytes;
+const keysOf = (keys) => listOf(keys, 'the keys', Array.isArray(keys) ? undefined : snapshot);
 
 class Collection {
     #session;
@@ -123,9 +139,11 @@ class Collection {
     }
 
     putMany(entries) {
-        const list = listOf(entries, 'the entries');
-        if (!list.every(Array.isArray))
-            throw new TypeError('an entry must be an array of key and value');
+        const list = listOf(entries, 'the entries', (entry) => {
+            if (!Array.isArray(entry))
+                throw new TypeError('an entry must be an array of key and value');
+            return Array.isArray(entries) ? entry : entry.map(snapshot);
+        });
         scope((memory) => {
             const keys = memory.slices(list.map((entry) => entry[0]), 'a key');
             const values = memory.slices(list.map((entry) => entry[1]), 'a value');
@@ -134,7 +152,7 @@ class Collection {
     }
 
     getMany(keys) {
-        const list = listOf(keys, 'the keys');
+        const list = keysOf(keys);
         const values = list.map(() => undefined);
         const each = (_, index, {data, size}) => {
             if (data !== 0)
@@ -147,7 +165,7 @@ class Collection {
     }
 
     deleteMany(keys) {
-        const list = listOf(keys, 'the keys');
+        const list = keysOf(keys);
         return scope((memory) => {
             const {address} = memory.slices(list, 'a key');
             return this.#ask(memory, c.delete_many, address, list.length).read('u64');
@@ -204,24 +222,31 @@ class Collection {
         });
     }
 
-    // A writer takes one entry at a time, so that its loop sees its own changes.
+    // A writer takes one entry at a time, so that its loop sees its own changes.  A rollback takes
+    // the cursor's place away: then its bounds are drawn in behind the last key.
     *#walk(range, keysOnly) {
         const session = this.#session;
         const move = range.reverse ? c.cursor_prev_many : c.cursor_next_many;
+        const bounds = Object.fromEntries(BOUNDS.map((name) => [name, snapshot(range[name])]));
+        const keyOf = (entry) => keysOnly ? entry : entry[0];
         let left = range.limit === undefined ? Infinity : Number(integer(range.limit, 'the limit'));
         const cursor = session.own(
             scope((memory) => this.#ask(memory, c.cursor_open, 0).read('ptr')), c.cursor_close);
         try {
-            scope((memory) => {
-                const [low, high] = boundsOf(memory, range).map(
-                    (bound) => ({data: bound.get('data'), size: bound.get('size')}));
-                check(c.cursor_bounds(cursor.handle(), low, high));
-            });
+            let {rollbacks} = session, last;
+            aim(cursor, bounds);
             for (let most = BATCH_FIRST; left > 0; most = Math.min(4 * most, BATCH_MAX)) {
                 const wanted = session.writes ? 1 : Math.min(most, left);
-                const batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
+                const isLost = rollbacks !== session.rollbacks;
+                rollbacks = session.rollbacks;
+                if (isLost)
+                    aim(cursor, {...bounds, [range.reverse ? 'end' : 'start']: last});
+                let batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
+                if (isLost && batch.length !== 0 && keyOf(batch[0]).equals(last))
+                    batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
                 if (batch.length === 0)
                     return;
+                last = snapshot(keyOf(batch.at(-1)));
                 left -= batch.length;
                 for (const entry of batch) {
                     session.handle();

@@ -238,7 +238,7 @@ class Container {
     }
 
     addMany(objects) {
-        return listOf(objects, 'the records').map((object) => this.add(object));
+        return listOf(objects, 'the records', (object) => this.add(object));
     }
 
     get(id) {

@@ -28,6 +28,37 @@ const scratch = (work) => () => {
 const script = (text) =>
     `const kiln = require(${JSON.stringify(require.resolve('kiln'))}); ${text}`;
 
+test('a loop goes on behind the rollback of a savepoint', scratch((txn) => {
+    const coll = things(txn);
+    coll.putMany([['a', ''], ['b', ''], ['c', ''], ['d', ''], ['e', '']]);
+    for (const reverse of [false, true]) {
+        const seen = [];
+        for (const key of coll.keys({start: 'b', end: 'e', reverse, limit: 9})) {
+            seen.push(key.toString());
+            key.fill(0);
+            refused('INVALID', () => txn.savepoint(() => coll.putMany([['x', ''], ['', '']])));
+        }
+        assert.equal(texts(seen), reverse ? 'd c b' : 'b c d');
+    }
+}));
+
+test('a batch may come in one buffer or object', scratch((txn) => {
+    function* refilled(holder, count) {
+        for (holder[0] = 0; holder[0] < count; holder[0]++)
+            yield holder;
+    }
+    function* twice(values) {
+        for (const value of values)
+            yield [value, value];
+    }
+    const coll = things(txn), buffer = Buffer.alloc(1);
+    coll.putMany(twice(refilled(buffer, 3)));
+    assert.deepEqual(coll.getMany(refilled(buffer, 4)).map((v) => v?.[0]), [0, 1, 2, undefined]);
+    assert.equal(coll.deleteMany(refilled(buffer, 2)), 2);
+    const added = people(txn).addMany(refilled({}, 3));
+    assert.deepEqual(people(txn).getMany(added), [{0: 0}, {0: 1}, {0: 2}]);
+}));
+
 test('a collection answers as a model does', () => {
     let state = Number(process.env.KILN_SEED ?? 1 + Date.now() % 1e9);
     console.log(`KILN_SEED=${state}`);
