@@ -11,7 +11,7 @@ _kiln() {
         case $quote$c in
         "''" | '""') quote= kept=0 ;;
         \' | \") quote=$c begun=1 kept=${#word} ;;
-        \\ | \"\\) word+=${line:++i:1} begun=1 ;;
+        \\ | \"\\) word+=${line:(++i):1} begun=1 ;;
         [[:space:]]) [[ $begun ]] && words+=("$word"); word= begun= kept=0 ;;
         [:=]) word+=$c begun=1; [[ $COMP_WORDBREAKS == *"$c"* ]] && kept=${#word} ;;
         *) word+=$c begun=1 ;;

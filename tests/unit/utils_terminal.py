@@ -172,6 +172,7 @@ def a_second_shell_reads_beside_the_first():
 def completion_of(shell):
     shell.ask("kiln ge\tdb capi\tNorway", b"Oslo")
     shell.ask("kiln get ~/db od\tkey", b"found")
+    shell.ask("kiln get db odd\\ \tkey", b"found")
     shell.ask("kiln get db 'od\tkey", b"found")
     shell.ask('kiln get db "od\tkey', b"found")
     shell.ask("kiln index cou\t--wait 1 db by\t--js\t", b'{"count": 1}')
