@@ -83,11 +83,12 @@ struct NoProgress {
     void operator()(uint64_t, uint64_t) const noexcept {}
 };
 
-// The savepoints of a transaction, which it shares with their guards.
+// The savepoints of a transaction, which it shares with their guards and with its cursors.
 struct Savepoints {
     kiln_txn *txn = nullptr;    // null once it has ended
     std::vector<uint64_t> open; // their serial numbers, the outermost first
     uint64_t serial = 0;
+    uint64_t jumps = 0; // grows whenever cursors may have lost their places
 };
 
 } // namespace detail
@@ -102,10 +103,30 @@ struct Entry {
     std::string_view key, value;
 };
 
-// A loop begins with the item that the cursor is at, or at one end if it is at none.
+// A loop begins with the item that the cursor is at, or at one end if it is at none.  Where a
+// rollback or a renewal takes the cursor's place away, the loop goes on behind what it gave last.
 class Cursor : public detail::Handle<kiln_cursor, kiln_cursor_close> {
+    struct Loop {
+        bool step()
+        {
+            const detail::Savepoints *all = cursor->savepoints_.get();
+            if (all == nullptr || std::exchange(jumps, all->jumps) == all->jumps)
+                return cursor->step();
+            return cursor->step_behind(last);
+        }
+        Entry entry()
+        {
+            Entry given = cursor->entry();
+            last = given.key;
+            return given;
+        }
+        Cursor *cursor = nullptr;
+        uint64_t jumps = 0;
+        std::string last;
+    };
+
 public:
-    using iterator = detail::Iterator<Cursor, Entry>;
+    using iterator = detail::Iterator<Loop, Entry>;
     explicit Cursor(kiln_cursor *adopted, Order order = Order::ascending) noexcept
         : Handle(adopted), order_(order) {}
 
@@ -144,14 +165,25 @@ public:
     {
         kiln_slice its_key;
         kiln_status status = kiln_cursor_item(raw(), &its_key, nullptr);
+        loop_ = {this, savepoints_ ? savepoints_->jumps : 0, {}};
         if (status != KILN_NOTFOUND && detail::unless(KILN_STATE, status))
-            return iterator(this);
-        return ++iterator(this);
+            return iterator(&loop_);
+        return ++iterator(&loop_);
     }
     iterator end() noexcept { return {}; }
 
 private:
+    friend class Transaction;
+    bool step_behind(const std::string &last)
+    {
+        if (last.empty() || kiln_cursor_item(raw(), nullptr, nullptr) != KILN_STATE)
+            return step();
+        bool there = order_ == Order::ascending ? seek(last) : seek_before(last);
+        return there && (key() != last || step());
+    }
     Order order_;
+    Loop loop_;
+    std::shared_ptr<const detail::Savepoints> savepoints_;
 };
 
 // The record is used again by the next move.
@@ -267,7 +299,7 @@ private:
 // ---- savepoints ---------------------------------------------------------------------------------
 
 // Rolls back when it goes, unless it was released.  Its end is also that of the savepoints that
-// were set after it.
+// were set after it.  It must not go inside a callback of its transaction.
 class [[nodiscard]] Savepoint {
 public:
     Savepoint(Savepoint &&) noexcept = default;
@@ -298,6 +330,7 @@ private:
     kiln_status finish(kiln_status (*call)(kiln_txn *)) noexcept
     {
         kiln_status status = KILN_OK;
+        all_->jumps++;
         while (all_->open.size() > depth_ && (status = call(all_->txn)) == KILN_OK)
             all_->open.pop_back();
         return status;
@@ -339,16 +372,14 @@ public:
         check(kiln_txn_commit(take()));
     }
     void abort() { kiln_txn_abort(take()); }
-    void renew() { check(kiln_txn_renew(raw())); }
-    uint64_t id() const { return kiln_txn_id(raw()); }
-    Savepoint savepoint()
+    void renew()
     {
-        kiln_txn *txn = raw();
-        if (!savepoints_)
-            savepoints_ = std::make_shared<detail::Savepoints>();
-        savepoints_->txn = txn;
-        return Savepoint(savepoints_);
+        check(kiln_txn_renew(raw()));
+        if (savepoints_)
+            savepoints_->jumps++;
     }
+    uint64_t id() const { return kiln_txn_id(raw()); }
+    Savepoint savepoint() { return Savepoint(savepoints()); }
 
     // ---- collections
 
@@ -411,6 +442,7 @@ public:
                 uint32_t flags = 0)
     {
         Cursor cursor(ask<kiln_cursor *>(kiln_cursor_open, n(coll), flags), order);
+        cursor.savepoints_ = savepoints();
         if (range.low || range.high)
             check(kiln_cursor_bounds(cursor.raw(), detail::slice_if(range.low),
                                      detail::slice_if(range.high)));
@@ -652,6 +684,14 @@ private:
             throw Error(KILN_STATE, "a transaction cannot end inside one of its callbacks");
         forget_savepoints();
         return raw_.release();
+    }
+    const std::shared_ptr<detail::Savepoints> &savepoints()
+    {
+        kiln_txn *txn = raw();
+        if (!savepoints_)
+            savepoints_ = std::make_shared<detail::Savepoints>();
+        savepoints_->txn = txn;
+        return savepoints_;
     }
     void forget_savepoints() noexcept
     {

@@ -95,6 +95,30 @@ loops_go_through_ranges(Transaction &txn, Collection coll)
 }
 
 static void
+loops_go_on_behind_a_rollback(Transaction &txn, Collection coll)
+{
+    txn.put_many(coll, std::map<std::string, std::string>{{"a", ""}, {"c", ""}, {"e", ""}});
+    for (Order order : {Order::ascending, Order::descending}) {
+        std::string seen;
+        std::optional<Savepoint> savepoint;
+        for (Entry entry : txn.scan(coll, {}, order)) {
+            seen += entry.key;
+            savepoint.reset();
+            if (seen.size() == 1) { // the next key, which the rollback takes away again
+                savepoint.emplace(txn.savepoint());
+                txn.put(coll, order == Order::ascending ? "b" : "d", "");
+            } else {
+                Savepoint trial = txn.savepoint();
+                txn.put(coll, "x", "");
+            }
+            if (seen.size() > 9)
+                break;
+        }
+        EXPECT(seen == (order == Order::ascending ? "abce" : "edca"));
+    }
+}
+
+static void
 exceptions_do_not_pass_through_kiln(Transaction &txn, Collection coll)
 {
     const std::vector<std::string> keys = {"a", "b"};
@@ -224,6 +248,11 @@ a_database_keeps_what_was_committed()
     THROWS(KILN_IO, db.backup("b", {}, [](uint64_t, uint64_t) { throw Error(KILN_IO, "mine"); }));
     EXPECT(db.backup("c")->saved_bytes > 0 && db.compact() && db.stat().commits >= 2);
     Transaction reader = db.begin_read();
+    int rounds = 0;
+    for (Entry entry : reader.scan(coll))
+        if (entry.key == "kept" && ++rounds < 9)
+            reader.renew();
+    EXPECT(rounds == 1);
     THROWS(KILN_STATE, db.close());
     reader = Transaction();
     db.close();
@@ -235,8 +264,9 @@ int
 main()
 {
     for (auto *test :
-         {absent_and_empty_differ, loops_go_through_ranges, exceptions_do_not_pass_through_kiln,
-          savepoints_end_in_any_order, keys_sort_as_tuples, records_are_patched_and_found}) {
+         {absent_and_empty_differ, loops_go_through_ranges, loops_go_on_behind_a_rollback,
+          exceptions_do_not_pass_through_kiln, savepoints_end_in_any_order, keys_sort_as_tuples,
+          records_are_patched_and_found}) {
         Database db = Database::in_memory();
         Transaction txn = db.begin_write();
         test(txn, txn.collection("c", KILN_COLL_CREATE));
