@@ -829,6 +829,33 @@ restores_judge(struct simdisk *sim, size_t oldest)
     REQUIRE_EQ(digest_at(sim, "/then", false), point->digest);
 }
 
+/* Whatever is wiped, a rescue makes a sound database, and tells if that is not the whole. */
+static void
+damage_judge(size_t oldest)
+{
+    static const uint8_t zeros[HEADER_REGION_BYTES];
+    struct simdisk *sim = simdisk_clone(w.state, 1);
+    struct db_environment environment = environment_of(sim);
+    kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
+    kiln_rescue_result result;
+    struct space_stats space;
+    bool headless = below(3) == 0;
+
+    space_stats(w.db->space, &space);
+    if (headless)
+        REQUIRE(simdisk_poke(sim, "/db/data.kdb", 0, zeros, sizeof(zeros)));
+    for (uint32_t n = headless ? 0 : 1 + below((uint32_t)space.pages_end / 16 + 1); n > 0; n--) {
+        uint64_t at = (uint64_t)below((uint32_t)space.pages_end) * w.db->page_bytes;
+        (void)simdisk_poke(sim, "/db/data.kdb", HEADER_REGION_BYTES + at, zeros, 512);
+    }
+    SAY("  damage, headless %d\n", headless);
+    options.rfl_dir = w.log_dir;
+    REQUIRE_OK(rescue_run("/db", "/mended", &options, &environment, &result));
+    uint64_t found = digest_at(sim, "/mended", false);
+    REQUIRE(result.losses > 0 || past_has(oldest, found));
+    simdisk_free(sim);
+}
+
 static void
 state_judge(bool restorable, bool rescuable, size_t oldest)
 {
@@ -847,6 +874,8 @@ state_judge(bool restorable, bool rescuable, size_t oldest)
         found = digest_at(w.state, "/rescued", false);
         REQUIRE(!lost && past_has(oldest, found));
     }
+    if (rescuable)
+        damage_judge(oldest);
     if (w.copying &&
         !simdisk_size(w.state, "/copy/data.kdb", &found)) { /* its place is taken over */
         kiln_restore_options chain = {

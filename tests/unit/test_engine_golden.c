@@ -7,6 +7,7 @@
  * version adds a directory; those of released versions are never made anew.  Making them:
  *     KILN_GOLDEN_MAKE=v4 build/tests/unit/test_engine_golden
  */
+#include <errno.h>
 #include <glob.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -426,4 +427,112 @@ databases_of_every_format_version_can_be_read(void)
     check("v4", "crashed");
 }
 
-TEST_MAIN("engine_golden", TEST(databases_of_every_format_version_can_be_read))
+/* ---- from version 3 to 4 ---- */
+
+static struct simdisk *
+simulated(const char *kind)
+{
+    struct simdisk *sim = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    struct ftk_disk *disk = simdisk_disk(sim);
+    char dir[512], pattern[600];
+    glob_t found;
+
+    snprintf(dir, sizeof dir, "%s", test_path(kind));
+    fetch("v3", kind, dir);
+    snprintf(pattern, sizeof pattern, "%s/{data.kdb,rfl/*}", dir);
+    REQUIRE(glob(pattern, GLOB_BRACE, NULL, &found) == 0);
+    REQUIRE_OK(disk->ops->mkdir(disk, NULL, "/db"));
+    REQUIRE_OK(disk->ops->mkdir(disk, NULL, "/db/rfl"));
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        FILE *in = fopen(found.gl_pathv[i], "rb");
+        size_t size = fread(file_bytes, 1, sizeof file_bytes, in);
+        struct ftk_file *file;
+        fclose(in);
+        snprintf(pattern, sizeof pattern, "/db%s", found.gl_pathv[i] + strlen(dir));
+        REQUIRE_OK(ftk_file_open(disk, pattern, FTK_OPEN_CREATE, &file));
+        REQUIRE_OK(ftk_file_write(file, file_bytes, size, 0));
+        ftk_file_close(file);
+    }
+    globfree(&found);
+    simdisk_crash_as(sim, SIMDISK_ALL, 0);
+    return sim;
+}
+
+/* True: its commit, with an operation that version 3 lacks, has returned. */
+static bool
+upgrade(struct simdisk *disk)
+{
+    kiln_options options = engine_options(KILN_NO_WARM);
+    kiln_txn *txn = NULL;
+    kiln_coll coll;
+    kiln_status rc;
+    kiln_db *db;
+
+    if (engine_try_open(disk, &options, &db) != FTK_OK)
+        return false;
+    if ((rc = kiln_txn_begin(db, KILN_WRITE, &txn)) == KILN_OK &&
+        (rc = kiln_coll_open(txn, "later", 0, &coll)) == KILN_OK &&
+        (rc = kiln_delete_range(txn, coll, NULL, NULL, NULL)) == KILN_OK)
+        rc = kiln_txn_commit(txn);
+    else
+        kiln_txn_abort(txn);
+    (void)kiln_close(db);
+    return rc == KILN_OK;
+}
+
+/* What an older build would take for its own has nothing of the commit. */
+static void
+upgrade_judge(struct simdisk *disk, uint64_t seed, bool committed)
+{
+    struct header header;
+    uint64_t count;
+    kiln_coll coll;
+    kiln_txn *txn;
+    kiln_db *db;
+    bool whole;
+
+    simdisk_crash(disk, seed);
+    db = engine_open(disk, KILN_OPEN_READONLY);
+    OK(header_read(db->data, &header, &whole));
+    OK(kiln_close(db));
+    db = engine_open(disk, KILN_NO_WARM);
+    txn = engine_begin(db, KILN_READ);
+    check_texts(txn);
+    check_people(txn);
+    OK(kiln_coll_open(txn, "later", 0, &coll));
+    OK(kiln_coll_count(txn, coll, &count));
+    CHECK(count == 0 ? header.versions_behind == 0 : count == LATER && !committed);
+    kiln_txn_abort(txn);
+    db_abandon(db);
+    simdisk_free(disk);
+}
+
+static void
+crash_here(void *context, struct simdisk *disk, uint64_t step)
+{
+    upgrade_judge(simdisk_clone(disk, step), ftk_random_next(context), false);
+}
+
+static void
+the_upgrade_may_fail_or_lose_power_anywhere(void)
+{
+    struct ftk_random random = test_random();
+
+    for (unsigned i = 0; i < 2; i++) {
+        struct simdisk *old = simulated(i == 0 ? "closed" : "crashed");
+        for (uint64_t nth = 1, hits = 1; hits > 0; nth += 1 + ftk_random_below(&random, 3)) {
+            struct simdisk *disk = simdisk_clone(old, nth);
+            simdisk_fail(disk, SIMDISK_ANY, nth, 1, ftk_random_below(&random, 2) ? EIO : ENOSPC);
+            bool committed = upgrade(disk);
+            hits = simdisk_failed(disk);
+            simdisk_fail_clear(disk);
+            upgrade_judge(disk, ftk_random_next(&random), committed);
+        }
+        simdisk_hook(old, crash_here, &random);
+        CHECK(upgrade(old));
+        simdisk_free(old);
+    }
+}
+
+TEST_MAIN("engine_golden", TEST(databases_of_every_format_version_can_be_read),
+          TEST(the_upgrade_may_fail_or_lose_power_anywhere))
