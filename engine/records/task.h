@@ -12,6 +12,9 @@
  *
  * SCAN reads snapshots; the others have the writer's turn.  The job holds nothing that must not be
  * lost: after an error, or when the task's row is not the one it knows, it chooses anew.
+ *
+ * An error costs a pause, and may come again at each turn of its task.  So the next other task that
+ * is chosen keeps the turn until it ends or fails.
  */
 #ifndef ENGINE_TASK_H
 #define ENGINE_TASK_H
@@ -84,6 +87,8 @@ struct job {
     uint32_t run_records; /* a run reads so many at most */
     uint32_t count;       /* what the run has found: keys, or records to be swept */
     uint32_t applied;
+    bool failed; /* no task has been chosen since the last error */
+    bool stays;  /* this one keeps the turn */
     struct kiln_record record;
 
     struct index_batch keys; /* of a build: task_build.c */

@@ -174,6 +174,31 @@ task_choose(struct records_txn *state, struct task *task, bool *found_out)
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
+/* Whose turn is it?  See task.h. */
+static ftk_status
+job_turn(struct job *job, struct records_txn *state, bool *found_out)
+{
+    const uint8_t kind = job->task.kind;
+    const uint32_t number = job->task.number;
+    struct task stored;
+    ftk_status rc = job->stays ? task_get(state->txn, kind, number, &stored) : FTK_NOTFOUND;
+
+    *found_out = false;
+    if (rc == FTK_OK)
+        rc = task_is_due(state, &stored, found_out);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    if (*found_out) {
+        job->task = stored;
+        return FTK_OK;
+    }
+    rc = task_choose(state, &job->task, found_out);
+    job->stays =
+        job->failed && *found_out && (job->task.kind != kind || job->task.number != number);
+    job->failed = false;
+    return rc;
+}
+
 static ftk_status
 choose(const struct stride *stride, bool *more_out)
 {
@@ -183,7 +208,7 @@ choose(const struct stride *stride, bool *more_out)
     job->watched = 0;
     ftk_free(job->deleted);
     job->deleted = NULL;
-    FTK_TRY(task_choose(stride->state, &job->task, more_out));
+    FTK_TRY(job_turn(job, stride->state, more_out));
     if (!*more_out) {
         job->run_records = RUN_RECORDS_MIN;
     } else if (task_freed_letter(job->task.kind) != 0 || job->task.failure != FTK_OK) {
@@ -421,8 +446,11 @@ job_step(kiln_db *db, struct extension_step *step, uint32_t work, void **slot, b
         return rc;
     }
     rc = phase == JOB_SCAN ? scan_step(db, &stride) : write_step(txn, &stride, more_out);
-    if (rc != FTK_OK)
+    if (rc != FTK_OK) {
         stride.job->run_records = RUN_RECORDS_MIN; /* it may be the run that memory is short for */
+        stride.job->failed = true;
+        stride.job->stays = false;
+    }
     if (rc != FTK_OK || stride.job->phase == JOB_CHOOSE)
         job_clear(stride.job);
     return rc;

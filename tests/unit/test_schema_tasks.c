@@ -364,6 +364,36 @@ thread_ends(kiln_db *db)
     return !running;
 }
 
+/* Each error costs the thread a pause of up to half a minute. */
+static void
+a_task_that_cannot_get_on_does_not_hold_up_the_others(void)
+{
+    struct scene scene = scene_new(KILN_MANUAL_TASKS, 10 * PEOPLE);
+    kiln_container_info broken = {.size = sizeof(broken)};
+    kiln_txn *txn = records_begin(scene.db, KILN_WRITE);
+    static const uint8_t key[8] = {[7] = 1};
+    uint32_t errors = 0;
+    kiln_container container;
+    kiln_field field;
+    bool more = true;
+
+    OK(kiln_container_define(txn, "broken", &container));
+    OK(kiln_container_describe(txn, container, &broken));
+    OK(extension_put(txn, broken.coll, (kiln_slice){key, 8}, (kiln_slice){"\xff", 1}, 0));
+    OK(kiln_field_define(txn, "brief", KILN_INT, &field));
+    OK(kiln_field_drop(txn, field));
+    OK(kiln_txn_commit(txn));
+    for (uint32_t met = 0; met < 30; met += kiln_tasks_step(scene.db, 0, &more) != KILN_OK)
+        REQUIRE(more); /* the sweep comes to that record, and stays there */
+    build_begin(&scene, 0, 0);
+    while (info_of(&scene)->state == KILN_INDEX_BUILDING)
+        errors += kiln_tasks_step(scene.db, 0, &more) != KILN_OK;
+    CHECK_EQ(info_of(&scene)->state, KILN_INDEX_READY);
+    CHECK_EQ(errors, 0);
+    STATUS(kiln_tasks_wait(scene.db, WAIT_MS), KILN_CORRUPT);
+    OK(kiln_close(scene.db));
+}
+
 static void
 a_build_goes_on_by_itself_unless_the_open_is_read_only(void)
 {
@@ -620,6 +650,7 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(old_records_with_too_many_combinations_can_be_mended),
           TEST(a_suspended_build_rests_over_a_restart),
           TEST(a_check_finds_what_a_build_lacks_or_has_too_much),
+          TEST(a_task_that_cannot_get_on_does_not_hold_up_the_others),
           TEST(a_build_goes_on_by_itself_unless_the_open_is_read_only),
           TEST(a_close_that_is_refused_leaves_the_thread_at_work),
           TEST(a_writer_that_does_not_wait_is_not_refused_for_a_slice),
