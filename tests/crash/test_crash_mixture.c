@@ -559,21 +559,28 @@ act_write(void)
     }
 }
 
-/* Records, in parts or not, or a range of keys. */
+/* Records, in parts or not; a range of keys; seldom an index or a container. */
 static kiln_status
 some_delete(kiln_txn *txn, uint32_t n)
 {
     char name[16];
     kiln_container container;
+    kiln_index index;
     kiln_coll coll;
     kiln_status rc;
 
+    if (n % 16 == 1) {
+        rc = kiln_index_find(txn, mix_name(name, n % 3 ? 'i' : 'u', n / 16 % 2), &index);
+        return rc != KILN_OK ? rc : kiln_index_drop(txn, index);
+    }
     if (n % 4 == 0) {
         rc = kiln_coll_open(txn, mix_name(name, 'k', n % 3), 0, &coll);
         return rc != KILN_OK ? rc
                              : kiln_delete_range(txn, coll, &(kiln_slice){"0005", 4}, NULL, NULL);
     }
     rc = kiln_container_find(txn, mix_name(name, 'c', n % 3), &container);
+    if (rc == KILN_OK && n % 32 == 2)
+        return kiln_container_drop(txn, container);
     return rc != KILN_OK ? rc : kiln_record_delete(txn, container, 1 + n % 7);
 }
 
