@@ -448,8 +448,9 @@ KILN_API void kiln_txn_abort(kiln_txn *txn);
  * while there is no newer one); its cursors lose their position, those of records and indexes go on
  * from where they were.  Fails only for KILN_WRITE and KILN_READ_NOWAIT (KILN_STATE). */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
-/* A number that grows with every commit; of the snapshot the transaction reads.  A recovery gives
- * its result a number above those of all commits, which may be another one each time. */
+/* A number that grows with every commit; of the snapshot that a read transaction reads.  That of a
+ * write transaction is higher, and may grow until its commit.  A recovery gives its result a number
+ * above those of all commits, which may be another one each time. */
 KILN_API uint64_t kiln_txn_id(const kiln_txn *txn);
 
 /*

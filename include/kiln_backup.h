@@ -159,7 +159,7 @@ KILN_API kiln_status kiln_archive_prune(const char *dir, const kiln_prune_option
 enum { /* kiln_restore_options.target */
     KILN_RESTORE_LATEST = 0, /* all that backups and log have */
     KILN_RESTORE_TIME = 1,   /* up to the first commit that is later than target_value */
-    KILN_RESTORE_TXN = 2     /* what a transaction read whose kiln_txn_id was target_value */
+    KILN_RESTORE_TXN = 2     /* what a KILN_READ transaction with this kiln_txn_id saw */
 };
 enum { /* kiln_restore_options.flags */
     KILN_RESTORE_DRY_RUN = 1 /* everything is read and verified, and nothing is made */
