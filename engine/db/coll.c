@@ -195,7 +195,7 @@ create(kiln_txn *txn, void *context)
     name_key[0] = 'n';
     memcpy(name_key + 1, wanted->name, wanted->name_size);
     ftk_put_le32(number, wanted->coll);
-    txn->writer.grows = true;
+    txn->writer.grows |= !txn->writer.removes;
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_COLL_CREATE, wanted->name_size, 0)));
     FTK_TRY(trees_reserve(txn));
     FTK_TRY(catalog_put(txn, key, sizeof(key), entry, (uint32_t)entry_size));

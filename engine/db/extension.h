@@ -162,8 +162,8 @@ ftk_status extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys
 kiln_status extension_put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value,
                           uint32_t flags);
 kiln_status extension_delete(kiln_txn *txn, kiln_coll coll, kiln_slice key);
-/* Puts of small values between two calls of this serve a removal: as deletes they may use the last
- * pages of a full disk, and what it has left of the log. */
+/* Puts of small values and new collections between two calls of this serve a removal: as deletes
+ * they may use the last pages of a full disk, and what it has left of the log. */
 void extension_removes(kiln_txn *txn, bool removes);
 struct extension_batch {
     const kiln_slice *keys, *values;

@@ -144,6 +144,29 @@ out:
     return rc;
 }
 
+/* Its task is a row in a new collection, for which the last pages are good too. */
+static void
+a_large_drop_commits_on_a_disk_that_others_have_filled(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = sim_open(disk);
+    kiln_container container;
+    kiln_txn *txn;
+
+    REQUIRE_OK(rows_add(db, 70000));
+    REQUIRE_OK(kiln_close(db));
+    db = sim_open(disk);
+    simdisk_capacity(disk, simdisk_used(disk));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_container_find(txn, "rows", &container));
+    REQUIRE_OK(kiln_container_drop(txn, container));
+    CHECK_OK(kiln_txn_commit(txn));
+    CHECK_OK(kiln_tasks_wait(db, UINT32_MAX));
+    CHECK_OK(kiln_check(db, NULL));
+    REQUIRE_OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
 static void
 a_large_drop_makes_room_on_a_full_disk(void)
 {
@@ -294,5 +317,6 @@ tasks_end_rightly_after_kills(void)
 
 TEST_MAIN("schema_crash", TEST(steps_and_commits_in_any_order_give_the_model),
           TEST(each_allocation_and_read_is_refused_in_turn),
+          TEST(a_large_drop_commits_on_a_disk_that_others_have_filled),
           TEST(a_large_drop_makes_room_on_a_full_disk), TEST(tasks_end_rightly_after_a_power_cut),
           TEST(tasks_end_rightly_after_kills))
