@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "ftk/json.h"
 #include "utils/kiln_beside.h"
@@ -186,6 +187,18 @@ utils_number(const struct utils_call *call, enum utils_option option, struct ftk
         return true;
     utils_complain(call, "--%s: %s", utils_options[option].name, words);
     return false;
+}
+
+bool
+utils_threads_take(const struct utils_call *call, size_t *threads_out)
+{
+    static const struct ftk_number_rule rule = {FTK_NUMBER_COUNT, 1, 64};
+    long processors = sysconf(_SC_NPROCESSORS_ONLN);
+    uint64_t threads = processors > 1 ? (uint64_t)processors : 1;
+    bool good = utils_number(call, UTILS_THREADS, rule, &threads);
+
+    *threads_out = (size_t)threads;
+    return good;
 }
 
 /* Those that many commands share; false: reported. */

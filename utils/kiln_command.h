@@ -99,6 +99,9 @@ utils_given(const struct utils_call *call, enum utils_option option)
 bool utils_number(const struct utils_call *call, enum utils_option option,
                   struct ftk_number_rule rule, uint64_t *number_inout);
 
+/* --threads, or else the number of processors.  false: reported. */
+bool utils_threads_take(const struct utils_call *call, size_t *threads_out);
+
 /* The call has its command and shell; argv[0] is the last word of the command's name.  Reports what
  * is wrong; UTILS_OK or UTILS_USAGE.  With UTILS_HELP among the options nothing else is there. */
 int utils_call_parse(struct utils_call *call_inout, int argc, char **argv);

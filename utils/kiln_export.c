@@ -17,6 +17,7 @@
 #include "utils/kiln_export_format.h"
 #include "utils/kiln_frames.h"
 #include "utils/kiln_names.h"
+#include "utils/kiln_spans.h"
 
 struct export
 {
@@ -25,7 +26,8 @@ struct export
     struct utils_progress *progress;
     uint64_t done, total;
     struct utils_numbers numbers;
-    kiln_record *record;
+    struct utils_spans spans;
+    bool versions; /* of the container in hand */
 };
 
 static void
@@ -41,19 +43,19 @@ entry_begin(struct export *export, int kind, const char *name)
     utils_frames_write_string(&export->frames, name, strlen(name));
 }
 
-/* A pair, a record or an index is written. */
+/* So many pairs, records or indexes are written. */
 static ftk_status
-step(struct export *export)
+step(struct export *export, uint64_t count)
 {
-    export->done++;
+    export->done += count;
     if (export->progress != NULL)
         utils_progress_show(export->progress, export->done, export->total);
     return export->frames.status != FTK_OK ? export->frames.status : utils_interrupt_status();
 }
 
 /* The place of a field or container in the stream, which is its number unless there are gaps. */
-static void
-place_write(struct export *export, const struct ftk_buffer *numbers, uint64_t number)
+static uint64_t
+place_of(const struct ftk_buffer *numbers, uint64_t number)
 {
     const uint64_t *all = (const void *)numbers->bytes, *found;
     size_t count = numbers->size / sizeof(*all);
@@ -63,7 +65,7 @@ place_write(struct export *export, const struct ftk_buffer *numbers, uint64_t nu
                 ? &all[number - 1]
                 : bsearch(&number, all, count, sizeof(*all), ftk_u64_order);
     FTK_ASSERT(found != NULL); /* a record with a field that the dictionary lacks is not read */
-    number_write(export, (uint64_t)(found - all) + 1);
+    return (uint64_t)(found - all) + 1;
 }
 
 /* ---- collections ----------------------------------------------------------------------------- */
@@ -103,7 +105,7 @@ pair_write(struct export *export, kiln_coll coll, kiln_cursor *cursor)
         FTK_TRY(large_write(export, coll, key));
     else
         utils_frames_write_string(&export->frames, value.data, value.size);
-    rc = step(export);
+    rc = step(export, 1);
 out:
     return rc;
 }
@@ -158,84 +160,106 @@ out:
 /* ---- records --------------------------------------------------------------------------------- */
 
 static void
-item_write(struct export *export, const kiln_item *item)
+item_write(const struct export *export, const kiln_item *item, struct ftk_buffer *out)
 {
-    uint8_t bytes[8];
+    bool string = item->type == KILN_TEXT || item->type == KILN_BYTES;
+    uint8_t *to = ftk_buffer_reserve(out, 2 * FTK_VARINT_MAX + (string ? item->data.size : 0));
     uint64_t bits = (uint64_t)item->integer;
 
-    place_write(export, &export->numbers.fields, item->field);
+    if (to == NULL)
+        return;
+    to = ftk_varint_put(to, place_of(&export->numbers.fields, item->field));
     switch (item->type) {
     case KILN_TEXT:
     case KILN_BYTES:
-        utils_frames_write_string(&export->frames, item->data.data, item->data.size);
+        to = ftk_varint_put(to, item->data.size);
+        if (item->data.size > 0)
+            memcpy(to, item->data.data, item->data.size);
+        to += item->data.size;
         break;
     case KILN_INT:
-    case KILN_DATETIME: number_write(export, bits << 1 ^ (0 - (bits >> 63))); break;
-    case KILN_BOOL: number_write(export, bits); break;
+    case KILN_DATETIME: to = ftk_varint_put(to, bits << 1 ^ (0 - (bits >> 63))); break;
+    case KILN_BOOL: to = ftk_varint_put(to, bits); break;
     case KILN_DOUBLE:
         memcpy(&bits, &item->real, sizeof(bits));
-        ftk_put_le64(bytes, bits);
-        utils_frames_write(&export->frames, bytes, sizeof(bytes));
+        ftk_put_le64(to, bits);
+        to += sizeof(bits);
         break;
     default: FTK_ASSERT(item->type == KILN_GROUP);
     }
+    out->size = (size_t)(to - out->bytes);
 }
 
 static ftk_status
-items_write(struct export *export)
+items_write(const struct export *export, const kiln_record *record, struct ftk_buffer *out)
 {
     uint32_t open = 0; /* groups */
     kiln_walk walk;
     kiln_item item;
     ftk_status rc;
 
-    kiln_walk_begin(&walk, export->record);
+    kiln_walk_begin(&walk, record);
     while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
         for (; open > item.depth; open--)
-            number_write(export, 0);
-        item_write(export, &item);
+            ftk_buffer_u8(out, 0);
+        item_write(export, &item, out);
         open += item.type == KILN_GROUP;
     }
     for (uint32_t i = 0; i <= open; i++)
-        number_write(export, 0);
-    return rc == FTK_NOTFOUND ? export->frames.status : rc;
+        ftk_buffer_u8(out, 0);
+    return rc == FTK_NOTFOUND ? ftk_buffer_status(out) : rc;
+}
+
+static ftk_status
+record_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    const struct export *export = context;
+
+    if (met->id <= met->id_before)
+        return FTK_FAIL(FTK_CORRUPT, "the ids of a container do not ascend");
+    ftk_buffer_varint(out, met->id - met->id_before);
+    if (export->versions)
+        ftk_buffer_varint(out, kiln_record_version(met->record));
+    return items_write(export, met->record, out);
+}
+
+static ftk_status
+records_take(void *context, struct ftk_span bytes, uint64_t count)
+{
+    struct export *export = context;
+
+    utils_frames_write(&export->frames, bytes.bytes, bytes.size);
+    return step(export, count);
 }
 
 static ftk_status
 container_write(struct export *export, kiln_container container)
 {
     kiln_container_info info = {.size = sizeof(info)};
-    kiln_record_cursor *cursor = NULL;
-    uint64_t id, before = 0;
-    bool versions;
+    struct ftk_buffer items = {0};
+    kiln_record *defaults = NULL;
+    uint64_t id;
     ftk_status rc;
 
     FTK_TRY(kiln_container_describe(export->txn, container, &info));
     FTK_TRY(kiln_container_id_last(export->txn, container, &id));
-    FTK_TRY(kiln_container_defaults(export->txn, container, export->record));
-    FTK_TRY(kiln_record_cursor_open(export->txn, container, 0, &cursor));
+    FTK_TRY(kiln_record_new(&defaults));
+    FTK_TRY(kiln_container_defaults(export->txn, container, defaults));
+    FTK_TRY(items_write(export, defaults, &items));
     entry_begin(export, EXPORT_CONTAINER, info.name);
     number_write(export, id);
-    versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
-    number_write(export, versions);
-    if (versions)
+    export->versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
+    number_write(export, export->versions);
+    if (export->versions)
         number_write(export, info.version_gone);
-    FTK_TRY(items_write(export));
-    for (; (rc = kiln_record_cursor_next(cursor, &id, export->record)) == FTK_OK; before = id) {
-        if (id <= before)
-            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "container '%s': its ids do not ascend", info.name));
-        number_write(export, id - before);
-        if (versions)
-            number_write(export, kiln_record_version(export->record));
-        FTK_TRY(items_write(export));
-        FTK_TRY(step(export));
-    }
-    if (rc != FTK_NOTFOUND)
-        goto out;
+    utils_frames_write(&export->frames, items.bytes, items.size);
+    FTK_TRY(export->frames.status);
+    FTK_TRY(utils_spans_run(&export->spans, export->txn, container));
     number_write(export, 0);
     rc = export->frames.status;
 out:
-    kiln_record_cursor_close(cursor);
+    kiln_record_free(defaults);
+    ftk_buffer_release(&items);
     return rc;
 }
 
@@ -264,7 +288,7 @@ index_write(struct export *export, kiln_index index)
         return rc;
     entry_begin(export, EXPORT_INDEX, info.name);
     if (info.container != 0)
-        place_write(export, &export->numbers.containers, info.container);
+        number_write(export, place_of(&export->numbers.containers, info.container));
     else
         number_write(export, 0);
     number_write(export, info.flags);
@@ -276,10 +300,10 @@ index_write(struct export *export, kiln_index index)
         number_write(export, part->flags);
         number_write(export, part->path_count);
         for (uint32_t i = 0; i <= part->path_count; i++)
-            place_write(export, &export->numbers.fields,
-                        i < part->path_count ? part->path[i] : part->field);
+            number_write(export, place_of(&export->numbers.fields,
+                                          i < part->path_count ? part->path[i] : part->field));
     }
-    return step(export);
+    return step(export, 1);
 }
 
 static ftk_status
@@ -307,12 +331,13 @@ numbers_visit(struct export *export, const struct ftk_buffer *numbers,
 /* ---- all ------------------------------------------------------------------------------------- */
 
 ftk_status
-utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress)
+utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, kiln_db *db,
+                   size_t threads)
 {
     struct export export = {.txn = txn, .progress = progress};
     ftk_status rc;
 
-    FTK_TRY(kiln_record_new(&export.record));
+    export.spans = (struct utils_spans){db, threads, record_write, records_take, &export};
     FTK_TRY(utils_numbers_take(txn, &export.numbers));
     FTK_TRY(collections_visit(&export, collection_count));
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_count));
@@ -333,7 +358,6 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress)
 out:
     utils_frames_release(&export.frames);
     utils_numbers_release(&export.numbers);
-    kiln_record_free(export.record);
     return rc;
 }
 
@@ -343,8 +367,11 @@ utils_export(const struct utils_call *call)
     struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
     struct utils_session session;
     ftk_status status;
+    size_t threads;
     int result;
 
+    if (!utils_threads_take(call, &threads))
+        return UTILS_USAGE;
     if (isatty(STDOUT_FILENO)) {
         utils_complain(call, "an export is no text: send it to a file or into a pipe");
         return UTILS_USAGE;
@@ -352,7 +379,7 @@ utils_export(const struct utils_call *call)
     result = utils_begin_database(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    status = utils_export_write(session.txn, stdout, &progress);
+    status = utils_export_write(session.txn, stdout, &progress, session.db, threads);
     utils_progress_end(&progress);
     return utils_end_with(call, &session, status);
 }

@@ -15,8 +15,10 @@
 
 #define UTILS_EXPORT_UNIT "pairs, records and indexes"
 
-/* All that the transaction sees.  After an error the stream has no end mark. */
-ftk_status utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress);
+/* All that the transaction sees.  After an error the stream has no end mark.  db and threads are as
+ * in kiln_spans.h. */
+ftk_status utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress,
+                              kiln_db *db, size_t threads);
 /*
  * Add what the stream holds.  FTK_OK only when all of it was read and found whole; after an error
  * the caller aborts the transaction.  *count_out: pairs and records.

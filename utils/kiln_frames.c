@@ -234,6 +234,9 @@ utils_frames_read_number(struct utils_frames *frames, uint64_t max)
     uint64_t number = 0;
     size_t size = 0;
 
+    if (frames->position < frames->size && frames->payload[frames->position] < 0x80 &&
+        frames->payload[frames->position] <= max && frames->status == FTK_OK)
+        return frames->payload[frames->position++]; /* most numbers have one byte */
     do {
         if (frames->position < frames->size)
             bytes[size] = frames->payload[frames->position++];

@@ -50,7 +50,7 @@ UTILS_OPTION(SAMPLES, "samples", "N", "end after so many")
 UTILS_OPTION(SEPARATOR, "separator", "CHAR", "what stands between cells, or \"tab\" (a comma)")
 UTILS_OPTION(SINCE, "since", "FILE", "only the pages that this backup lacks")
 UTILS_OPTION(STALE, "stale", NULL, "ask nothing of who writes: read the last checkpoint")
-UTILS_OPTION(THREADS, "threads", "N", "that compress (4)")
+UTILS_OPTION(THREADS, "threads", "N", "that compress (4), or convert records (the processors)")
 UTILS_OPTION(THROUGH, "through", "KEY", "keys up to this one, and with it")
 UTILS_OPTION(TIMEOUT, "timeout", "TIME",
              "for the process that writes, an index, a cluster's change (5m) or a node (2s)")

@@ -21,9 +21,12 @@ utils_progress_show(void *context, uint64_t done, uint64_t total)
 {
     struct utils_progress *shown = context;
     char left[FTK_NUMBER_TEXT_MAX];
-    int percent = total == 0 || done >= total ? 100 : (int)(100.0 * (double)done / (double)total);
+    int percent;
 
-    if (!shown->wanted || percent <= shown->percent)
+    if (!shown->wanted)
+        return utils_interrupted();
+    percent = total == 0 || done >= total ? 100 : (int)(100.0 * (double)done / (double)total);
+    if (percent <= shown->percent)
         return utils_interrupted();
     shown->percent = percent;
     if (strcmp(shown->unit, "bytes") == 0)

@@ -2,12 +2,12 @@
 /* utils/kiln_record_commands.c -- kiln record show, get, put, delete, dump and load. */
 #include <inttypes.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "utils/kiln_command.h"
 #include "utils/kiln_json_lines.h"
 #include "utils/kiln_progress.h"
 #include "utils/kiln_record_csv.h"
+#include "utils/kiln_spans.h"
 #include "utils/kiln_terminal.h"
 #include "utils/kiln_text.h"
 #include "utils/kiln_value.h"
@@ -19,6 +19,7 @@ struct work {
     kiln_container container;
     struct utils_reader reader; /* its txn is the session's, its record the one in hand */
     struct utils_csv csv;
+    size_t threads;
     struct ftk_buffer out; /* what is to be printed next */
     struct utils_progress progress;
     uint64_t done, total; /* records */
@@ -57,7 +58,7 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
     ftk_status status;
     int result;
 
-    if (!csv_options_take(call, &work.csv))
+    if (!csv_options_take(call, &work.csv) || !utils_threads_take(call, &work.threads))
         return UTILS_USAGE;
     result = utils_begin_database(call, kind, &work.session);
     if (result != UTILS_OK)
@@ -244,41 +245,51 @@ utils_record_put(const struct utils_call *call)
 
 /* ---- dump ------------------------------------------------------------------------------------ */
 
-static ftk_status
-records_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t id))
-{
-    kiln_record_cursor *cursor = NULL;
-    uint64_t id;
-    ftk_status rc;
+struct dump {
+    struct work *work;
+    /* One for each thread, since writing a row changes it; apart in the processor's cache. */
+    struct {
+        _Alignas(128) struct utils_csv csv;
+    } of[1 + UTILS_SPAN_THREADS_MAX];
+};
 
-    FTK_TRY(kiln_record_cursor_open(work->session.txn, work->container, 0, &cursor));
-    while (!ferror(stdout) &&
-           (rc = kiln_record_cursor_next(cursor, &id, work->reader.record)) == FTK_OK) {
-        FTK_TRY(write(work, id));
-        out_print(work);
-        FTK_TRY(utils_interrupt_status());
-        if (work->total > 0)
-            utils_progress_show(&work->progress, ++work->done, work->total);
-    }
-    if (rc == FTK_NOTFOUND)
-        rc = FTK_OK;
-out:
-    kiln_record_cursor_close(cursor);
-    return rc;
+static ftk_status
+json_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    (void)context;
+    return utils_record_line(out, met->txn, met->record, met->id);
+}
+
+/* In the command's own thread alone. */
+static ftk_status
+row_measure(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    const struct dump *dump = context;
+    ftk_status rc = utils_csv_measure(&dump->work->csv, met->record);
+
+    (void)out;
+    return rc != FTK_OK ? rc : utils_interrupt_status();
 }
 
 static ftk_status
-row_measure(struct work *work, uint64_t id)
+row_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
 {
-    (void)id;
-    return utils_csv_measure(&work->csv, work->reader.record);
+    struct dump *dump = context;
+
+    return utils_csv_record_write(&dump->of[met->thread].csv, met->txn, met->record, met->id, out);
 }
 
+/* An error of standard output ends the dump, and is told when the command ends. */
 static ftk_status
-row_write(struct work *work, uint64_t id)
+lines_print(void *context, struct ftk_span bytes, uint64_t count)
 {
-    return utils_csv_record_write(&work->csv, work->session.txn, work->reader.record, id,
-                                  &work->out);
+    struct work *work = ((struct dump *)context)->work;
+
+    if (bytes.size > 0)
+        fwrite(bytes.bytes, 1, bytes.size, stdout);
+    if (work->total > 0)
+        utils_progress_show(&work->progress, work->done += count, work->total);
+    return ferror(stdout) ? FTK_ANSWER(FTK_IO, "the output has failed") : utils_interrupt_status();
 }
 
 static ftk_status
@@ -290,25 +301,46 @@ columns_take(struct work *work)
 }
 
 static ftk_status
-records_dump(struct work *work)
+csv_begin(struct dump *dump)
 {
-    bool csv = utils_given(work->call, UTILS_CSV);
+    const struct utils_spans measure = {NULL, 1, row_measure, lines_print, dump};
+    struct work *work = dump->work;
     ftk_status rc;
 
     if (utils_given(work->call, UTILS_FIELDS)) {
         FTK_TRY(columns_take(work));
-    } else if (csv) {
+    } else {
         FTK_TRY(utils_csv_measure(&work->csv, NULL));
-        FTK_TRY(records_visit(work, row_measure));
+        FTK_TRY(utils_spans_run(&measure, work->session.txn, work->container));
     }
-    if (csv)
-        FTK_TRY(utils_csv_header_write(&work->csv, work->session.txn,
-                                       utils_given(work->call, UTILS_TYPES), &work->out));
-    if (utils_given(work->call, UTILS_PROGRESS))
-        FTK_TRY(kiln_container_count(work->session.txn, work->container, &work->total));
-    FTK_TRY(records_visit(work, csv ? row_write : line_write));
+    FTK_TRY(utils_csv_header_write(&work->csv, work->session.txn,
+                                   utils_given(work->call, UTILS_TYPES), &work->out));
+    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
+        FTK_TRY(utils_csv_copy(&dump->of[i].csv, &work->csv));
+    out_print(work);
 out:
     return rc;
+}
+
+static ftk_status
+records_dump(struct work *work)
+{
+    bool csv = utils_given(work->call, UTILS_CSV);
+    struct dump dump = {.work = work};
+    const struct utils_spans spans = {work->session.db, work->threads, csv ? row_write : json_write,
+                                      lines_print, &dump};
+    ftk_status rc;
+
+    json_object_seed(0); /* before there are threads, as jansson asks */
+    if (csv)
+        FTK_TRY(csv_begin(&dump));
+    if (utils_given(work->call, UTILS_PROGRESS))
+        FTK_TRY(kiln_container_count(work->session.txn, work->container, &work->total));
+    FTK_TRY(utils_spans_run(&spans, work->session.txn, work->container));
+out:
+    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
+        utils_csv_release(&dump.of[i].csv);
+    return ferror(stdout) ? FTK_OK : rc;
 }
 
 int
@@ -321,13 +353,11 @@ utils_record_dump(const struct utils_call *call)
 
 /* The commit of a batch must not wait for the lines behind it, which a pipe may be slow to give. */
 static size_t
-chunk_count(const struct utils_call *call)
+chunk_count(const struct work *work)
 {
-    long processors = sysconf(_SC_NPROCESSORS_ONLN);
-
-    if (processors < 2 || (utils_given(call, UTILS_BATCH) && ftello(stdin) < 0))
+    if (work->threads < 2 || (utils_given(work->call, UTILS_BATCH) && ftello(stdin) < 0))
         return 1;
-    return processors < UTILS_CHUNKS_MAX ? (size_t)processors + 1 : UTILS_CHUNKS_MAX;
+    return work->threads < UTILS_CHUNKS_MAX ? work->threads + 1 : UTILS_CHUNKS_MAX;
 }
 
 /* End the transaction and begin the next. */
@@ -360,7 +390,7 @@ records_load(struct work *work)
     else if (csv)
         FTK_TRY(place_tell(work, utils_csv_header_read(&work->csv, &work->reader, stdin)));
     else
-        utils_json_lines_begin(&lines, stdin, chunk_count(call));
+        utils_json_lines_begin(&lines, stdin, chunk_count(work));
     while (!end) {
         rc = csv ? utils_csv_record_read(&work->csv, &work->reader, stdin, &end)
                  : utils_json_lines_read(&lines, &work->reader, &end);

@@ -41,6 +41,16 @@ utils_csv_release(struct utils_csv *csv)
     ftk_buffer_release(&csv->text);
 }
 
+ftk_status
+utils_csv_copy(struct utils_csv *to, const struct utils_csv *from)
+{
+    to->separator = from->separator;
+    to->rows = from->rows;
+    ftk_buffer_add(&to->columns, from->columns.bytes, from->columns.size);
+    ftk_buffer_add(&to->fields, from->fields.bytes, from->fields.size);
+    return ftk_buffer_status(to->columns.failed ? &to->columns : &to->fields);
+}
+
 /* ---- columns --------------------------------------------------------------------------------- */
 
 static ftk_status

@@ -24,6 +24,8 @@ struct utils_csv {
     uint64_t row_line;         /* where the row in hand begins, from 1 */
 };
 void utils_csv_release(struct utils_csv *csv);
+/* One that is all zero becomes able to write the same rows.  errors: FTK_NOMEM. */
+ftk_status utils_csv_copy(struct utils_csv *to, const struct utils_csv *from);
 
 /*
  * The columns: those that a header line in `in` names, NAME or NAME:TYPE; fields without a type are

@@ -204,22 +204,23 @@ utils_group_to_json(kiln_txn *txn, kiln_walk *walk, const kiln_item *group, json
     return members_write(txn, walk, group->depth + 1, 0, object_out);
 }
 
-/* jansson writes all reals of a value with one precision: those that do for all of them. */
-static unsigned
-precisions_of(const json_t *value)
+/* jansson writes all reals of a value with one precision: does this one do for all of them? */
+static bool
+reals_fit(const json_t *value, int digits)
 {
-    unsigned precisions = 7;
     const json_t *inner;
     const char *key;
     size_t index;
 
     if (json_is_real(value))
-        return utils_double_precisions(json_real_value(value));
+        return utils_double_fits(json_real_value(value), digits);
     json_array_foreach (value, index, inner)
-        precisions &= precisions_of(inner);
+        if (!reals_fit(inner, digits))
+            return false;
     json_object_foreach ((json_t *)(uintptr_t)value, key, inner)
-        precisions &= precisions_of(inner);
-    return precisions;
+        if (!reals_fit(inner, digits))
+            return false;
+    return true;
 }
 
 static int
@@ -232,10 +233,12 @@ text_add(const char *text, size_t size, void *context)
 ftk_status
 utils_json_write(struct ftk_buffer *out, const json_t *value, size_t flags)
 {
-    size_t digits = 15 + (size_t)__builtin_ctz(precisions_of(value));
+    int digits = 15;
 
+    while (!reals_fit(value, digits))
+        digits++;
     if (json_dump_callback(value, text_add, out,
-                           flags | JSON_ENCODE_ANY | JSON_REAL_PRECISION(digits)) != 0)
+                           flags | JSON_ENCODE_ANY | JSON_REAL_PRECISION((size_t)digits)) != 0)
         return made(NULL);
     return ftk_buffer_status(out);
 }

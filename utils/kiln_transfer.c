@@ -306,15 +306,15 @@ static uint64_t
 dump_measure(FILE *in)
 {
     struct utils_key_before before = {.size = 0};
-    size_t room = 0, key_size, value_size;
+    size_t capacity = 0, key_size, value_size;
     char *line = NULL, *tab;
-    ssize_t size = getline(&line, &room, in);
+    ssize_t size = getline(&line, &capacity, in);
     bool hex = size > 0 && is(line, (size_t)size, MARK_BEGIN MARK_VERSION "hex\n");
     bool marked = hex || (size > 0 && is(line, (size_t)size, MARK_BEGIN MARK_VERSION "escaped\n"));
     bool (*decode)(char *, size_t, size_t *) = hex ? utils_read_hex : utils_read_escaped;
     uint64_t bytes = 0;
 
-    while (marked && (size = getline(&line, &room, in)) > 0 && line[size - 1] == '\n' &&
+    while (marked && (size = getline(&line, &capacity, in)) > 0 && line[size - 1] == '\n' &&
            (tab = memchr(line, '\t', (size_t)size)) != NULL &&
            decode(line, (size_t)(tab - line), &key_size) && key_size <= KILN_KEY_MAX &&
            decode(tab + 1, (size_t)(line + size - tab) - 2, &value_size))

@@ -60,18 +60,30 @@ utils_error_at(ftk_status status, const char *format, ...)
 
 /* ---- write ----------------------------------------------------------------------------------- */
 
-unsigned
-utils_double_precisions(double number)
+bool
+utils_double_fits(double number, int digits)
 {
-    unsigned precisions = 4; /* 17 digits tell all doubles apart */
     char text[32];
 
-    for (int digits = 15; digits < 17; digits++) {
-        snprintf(text, sizeof(text), "%.*g", digits, number);
-        if (strtod(text, NULL) == number)
-            precisions |= 1u << (digits - 15);
-    }
-    return precisions;
+    /* 17 digits tell all doubles apart.  15 give back every decimal that has no more (DBL_DIG),
+     * such as whole millionths below a billion, whose double is what this division gives. */
+    if (digits >= 17 ||
+        (digits == 15 && fabs(number) < 1e9 && (double)llrint(number * 1e6) / 1e6 == number))
+        return true;
+    snprintf(text, sizeof(text), "%.*g", digits, number);
+    return strtod(text, NULL) == number;
+}
+
+/* ftk_buffer_printf would format it twice, for it asks for the size first. */
+static void
+finite_write(struct ftk_buffer *out, double number)
+{
+    char text[32];
+    int digits = 15;
+
+    while (!utils_double_fits(number, digits))
+        digits++;
+    ftk_buffer_add(out, text, (size_t)snprintf(text, sizeof(text), "%.*g", digits, number));
 }
 
 static void
@@ -87,7 +99,7 @@ double_write(struct ftk_buffer *out, double number)
     else if (isinf(number))
         ftk_buffer_printf(out, "%sInfinity", number < 0 ? "-" : "");
     else
-        ftk_buffer_printf(out, "%.*g", 15 + __builtin_ctz(utils_double_precisions(number)), number);
+        finite_write(out, number);
 }
 
 static void

@@ -32,8 +32,8 @@ ftk_status utils_value_append(kiln_record *record, kiln_field field, const kiln_
 /* Decimal digits of a record's id, 1 to 2^64-1.  errors: FTK_INVALID. */
 ftk_status utils_id_read(const char *text, size_t size, uint64_t *id_out);
 
-/* Of 15, 16 and 17 digits (bits 0, 1 and 2), those with which a finite number is read back. */
-unsigned utils_double_precisions(double number);
+/* Is a finite number read back as it was when it is written with 15, 16 or 17 digits? */
+bool utils_double_fits(double number, int digits);
 
 /* Put words before those of the error that has just happened; returns status. */
 ftk_status utils_error_at(ftk_status status, const char *format, ...)

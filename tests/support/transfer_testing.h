@@ -50,7 +50,7 @@ transfer_export(kiln_txn *txn, char **bytes_out, size_t *size_out)
     ftk_status rc;
 
     FTK_ASSERT(out != NULL);
-    rc = utils_export_write(txn, out, NULL);
+    rc = utils_export_write(txn, out, NULL, NULL, 1);
     FTK_ASSERT(fclose(out) == 0);
     return rc;
 }

@@ -519,6 +519,24 @@ json_alloc(size_t size)
     return ftk_fault_due(FTK_FAULT_ALLOC) ? NULL : malloc(size);
 }
 
+/* Decimals with few digits take a short cut, and so must not their neighbours. */
+static void
+doubles_fit_as_printing_and_reading_tell(void)
+{
+    struct ftk_random random = test_random();
+    char text[32];
+
+    for (uint64_t round = 0; round < test_rounds(30000); round++) {
+        double number = (double)((int64_t)ftk_random_next(&random) / (INT64_C(1) << round % 61)) /
+                        pow(10, (double)ftk_random_below(&random, 9));
+
+        if (round % 3 == 0)
+            number = nextafter(number, 0);
+        snprintf(text, sizeof(text), "%.15g", number);
+        REQUIRE_MSG(utils_double_fits(number, 15) == (strtod(text, NULL) == number), "%a", number);
+    }
+}
+
 struct lined {
     struct model model;
     struct ftk_buffer line;
@@ -555,6 +573,7 @@ line_is_whole_or_an_error_when_memory_is_refused(void)
 }
 
 TEST_MAIN("utils_transfer", TEST(json_lines_lose_nothing),
+          TEST(doubles_fit_as_printing_and_reading_tell),
           TEST(csv_loses_nothing_of_records_in_the_order_of_its_columns),
           TEST(lines_that_are_parsed_ahead_come_in_order_also_without_threads),
           TEST(date_times_are_read_as_rfc_3339_says), TEST(import_gives_the_database_again),
