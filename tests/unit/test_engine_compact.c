@@ -480,8 +480,8 @@ it_ends_although_a_writer_makes_leaves_faster_than_it_fills_them(void)
 {
     uint64_t at_the_end = chase(true), in_the_middle = chase(false);
 
-    CHECK_MSG(at_the_end < in_the_middle, "%llu and %llu commits", (unsigned long long)at_the_end,
-              (unsigned long long)in_the_middle);
+    CHECK_MSG(3 * at_the_end < 2 * in_the_middle, "%llu and %llu commits",
+              (unsigned long long)at_the_end, (unsigned long long)in_the_middle);
 }
 
 /* ---- beside threads ---- */
