@@ -221,9 +221,9 @@ segment_leave(struct rfl_log *log, struct rfl__segment *s)
     return rc == FTK_OK;
 }
 
-/* With the mutex, which is given up meanwhile. */
+/* The segments below lsn.  With the mutex, which is given up meanwhile. */
 static void
-recycle(struct rfl_log *log)
+recycle_below(struct rfl_log *log, uint64_t lsn)
 {
     struct rfl__segment *s;
     bool gone = true;
@@ -231,7 +231,7 @@ recycle(struct rfl_log *log)
     if (log->recycling)
         return;
     log->recycling = true;
-    while (gone && (s = leaving_begin(log)) != NULL) {
+    while (gone && log->oldest->lsn_end <= lsn && (s = leaving_begin(log)) != NULL) {
         ftk_mutex_unlock(&log->mutex);
         gone = segment_leave(log, s);
         ftk_mutex_lock(&log->mutex);
@@ -239,6 +239,7 @@ recycle(struct rfl_log *log)
         if (gone) {
             log->oldest = s->next;
             rfl__segment_free(s);
+            ftk_cond_broadcast(&log->recycled);
         } else {
             s->leaving = false;
         }
@@ -247,6 +248,12 @@ recycle(struct rfl_log *log)
     log->recycling = false;
     ftk_cond_broadcast(&log->recycled);
     FTK_DEBUG_ASSERT(rfl__check(log));
+}
+
+static void
+recycle(struct rfl_log *log)
+{
+    recycle_below(log, UINT64_MAX);
 }
 
 void
@@ -267,9 +274,9 @@ rfl_archive_wait(struct rfl_log *log, uint64_t lsn)
     ftk_mutex_lock(&log->mutex);
     FTK_ASSERT(log->archive != NULL);
     for (bool used = true; used;) {
-        while (log->recycling)
+        while (log->recycling && log->oldest->lsn_end <= lsn)
             ftk_cond_wait(&log->recycled, &log->mutex);
-        recycle(log);
+        recycle_below(log, log->background ? lsn : UINT64_MAX);
         used = log->oldest->lsn_end <= lsn && log->oldest->users > 0;
         if (used) { /* by a write-back or a sync that is about to end */
             ftk_mutex_unlock(&log->mutex);
@@ -277,6 +284,9 @@ rfl_archive_wait(struct rfl_log *log, uint64_t lsn)
             ftk_mutex_lock(&log->mutex);
         }
     }
+    if (log->oldest->lsn_end >
+        lsn) /* the keeper may have left later ones to this thread meanwhile */
+        rfl__keeper_wake(log);
     for (const struct rfl__segment *s = log->oldest; s->lsn_end <= lsn && rc == FTK_OK; s = s->next)
         if (!s->archived)
             rc = FTK_FAIL(FTK_IO, "%s was not archived, and is kept", s->path);

@@ -146,7 +146,7 @@ struct rfl_log {
     bool preparing;            /* slot: one thread makes segments and raw spares */
     bool recycling;            /* slot: one thread retires segments */
     struct ftk_cond prepared;  /* broadcast when the slot `preparing` is free again */
-    struct ftk_cond recycled;  /* the same for `recycling` */
+    struct ftk_cond recycled;  /* the same for `recycling`, and a segment has left */
     uint64_t lsn_release;      /* the owner needs nothing below */
     uint64_t lsn_anchor;       /* of the last rfl_anchor that synced one segment alone */
     bool released;             /* rfl_release was called since open */

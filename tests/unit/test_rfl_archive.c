@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "ftk/checksum.h"
+#include "ftk/clock.h"
 #include "tests/unit/rfl_testing.h"
 
 #define SEGMENTS_MAX 400
@@ -342,10 +343,52 @@ lives_with_crashes_leave_no_hole(void)
         a_life(ftk_random_next(&random));
 }
 
+/* An archive that is slow with all behind an LSN: it takes until the test lets it, or 20 s. */
+static struct {
+    _Atomic uint64_t from, end;
+    _Atomic bool let, waited_in_vain;
+} slow;
+
+static ftk_status
+archive_slowly(void *context, const char *path, uint64_t lsn_begin, uint64_t lsn_end)
+{
+    (void)context;
+    (void)path;
+    for (unsigned ms = 0; lsn_begin >= slow.from && !slow.let && !slow.waited_in_vain; ms++) {
+        slow.waited_in_vain = ms == 20000;
+        ftk_clock_sleep_ns(1000000);
+    }
+    slow.end = lsn_end;
+    return FTK_OK;
+}
+
+static void
+who_waits_for_the_archive_does_not_wait_for_later_segments(void)
+{
+    uint64_t lsn;
+
+    disk = simdisk_new(NULL);
+    options = testing_options(simdisk_disk(disk), "/log");
+    options.archive = archive_slowly;
+    options.background = true;
+    REQUIRE_OK(rfl_open(&options, true, 0, &log_));
+    append(1);
+    REQUIRE_OK(rfl_segment_end(log_, &lsn));
+    slow.from = lsn;
+    work(25);
+    REQUIRE_OK(rfl_archive_wait(log_, lsn));
+    CHECK(slow.end == lsn && !slow.waited_in_vain);
+    slow.let = true;
+    while (slow.end == lsn) /* the keeper takes them without another release */
+        ftk_clock_sleep_ns(1000000);
+    end();
+}
+
 TEST_MAIN("rfl_archive", TEST(a_segment_that_was_moved_away_is_archived),
           TEST(a_segment_that_was_moved_away_and_refused_is_archived),
           TEST(a_refused_segment_stops_the_row),
           TEST(an_open_without_the_function_keeps_all_segments),
           TEST(a_segment_that_was_linked_is_never_written_again),
           TEST(nor_one_that_the_archive_still_reads), TEST(nor_once_archiving_was_given_up),
-          TEST(segments_below_a_gap_are_left_alone), TEST(lives_with_crashes_leave_no_hole))
+          TEST(segments_below_a_gap_are_left_alone), TEST(lives_with_crashes_leave_no_hole),
+          TEST(who_waits_for_the_archive_does_not_wait_for_later_segments))
