@@ -364,7 +364,8 @@ KILN_API kiln_status kiln_warm(kiln_db *db, uint64_t bytes,
  * Returns when it is done; others read and write meanwhile.  It works in write transactions of
  * a megabyte at most, and of about sixteen pages while another writer waits, so the caller must
  * have none open; a large value is moved in one, whatever its size.
- * While others commit it works for about a fifth of the time.
+ * While others commit it works for about a fifth of the time.  It begins when the thread for tasks
+ * has freed what was dropped (kiln_schema.h); where there is none, call kiln_tasks_wait before.
  * Readers and secondaries get a second to go on to the newer state.  What they still see stays, and
  * so does a large value for which no room is free in one piece: the file is cut behind them, and
  * the call returns KILN_OK.  The next write makes the file grow ahead of its pages again.

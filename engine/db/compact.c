@@ -3,8 +3,10 @@
 #include "engine/db/compact.h"
 
 #include "engine/db/early.h"
+#include "engine/db/extension.h"
 #include "engine/db/log_place.h"
 #include "engine/db/txn.h"
+#include "engine/db/worker.h"
 #include "engine/page/node_pack.h"
 #include "engine/tree/tree_move.h"
 #include "ftk/clock.h"
@@ -35,6 +37,7 @@ struct compaction {
     uint64_t live;          /* pages at the beginning */
     bool filling;           /* this pass fills leaves; else it moves pages */
     uint64_t done;          /* pages, as they were told last */
+    uint64_t drops;         /* that were still to be freed at the last look */
     bool patient;           /* it waits for who holds an older state, until that was in vain */
     uint64_t commits;       /* of the database, at the beginning of the last rest */
     uint64_t rested_ns;     /* when that ended */
@@ -302,6 +305,34 @@ out:
     return rc;
 }
 
+static ftk_status
+drops_look(kiln_db *db, void *context, bool *done_out)
+{
+    struct compaction *compaction = context;
+    uint64_t before = compaction->drops;
+    kiln_txn *txn;
+    ftk_status rc = txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn);
+
+    if (rc != FTK_OK)
+        return rc;
+    compaction->drops = db_extension_records.drops_count(txn);
+    txn_abort(txn);
+    *done_out = compaction->drops == 0 || compaction->drops > before;
+    return *done_out ? FTK_OK : tell_again(compaction);
+}
+
+/* README.md, "Compaction", 7.  A task that is held up may need the room that this is to make. */
+static ftk_status
+drops_await(struct compaction *compaction)
+{
+    ftk_status rc;
+
+    compaction->drops = UINT64_MAX;
+    compaction->live = pages_live(compaction->db);
+    rc = extension_tasks_await(compaction->db, UINT32_MAX, drops_look, compaction);
+    return rc == FTK_CANCELED ? rc : FTK_OK;
+}
+
 /* On a full disk the leaves that were spared make room for the next pass, as long as there are
  * some; then moving is all that can be done. */
 static ftk_status
@@ -382,6 +413,8 @@ compact_run(kiln_db *db, const struct compact_options *options)
     compaction->db = db;
     compaction->options = options;
     compaction->patient = options->fills && !db->manual; /* a close waits for nobody */
+    if (compaction->patient && worker_has_thread(db))
+        FTK_TRY(drops_await(compaction));
     compaction->commits = atomic_load(&db->commits);
     compaction->rested_ns = ftk_clock_ns();
     FTK_TRY(turn_take(db));

@@ -26,8 +26,8 @@ struct extension_step {
     uint64_t turn_ns;     /* when it began; 0: this step had none */
 };
 
-static bool
-has_thread(const kiln_db *db)
+bool
+worker_has_thread(const kiln_db *db)
 {
     return !db->manual && !db->read_only &&
            (db->options.flags & (KILN_MANUAL_TASKS | KILN_EXTERNAL_LOG)) == 0;
@@ -155,7 +155,7 @@ wake(kiln_db *db)
     ftk_status rc;
 
     worker->wanted = true;
-    if (worker->running || !has_thread(db) || atomic_load(&worker->ending))
+    if (worker->running || !worker_has_thread(db) || atomic_load(&worker->ending))
         return FTK_OK;
     ftk_thread_join(&worker->thread); /* the one before has let the mutex go for the last time */
     rc = ftk_thread_start(&worker->thread, "kiln-tasks", run, db);
@@ -212,7 +212,7 @@ extension_tasks_step(kiln_db *db, uint32_t work, bool *more_out)
 {
     ftk_status rc = db_check_caller(db);
 
-    if (rc == FTK_OK && has_thread(db))
+    if (rc == FTK_OK && worker_has_thread(db))
         rc = FTK_FAIL(FTK_STATE, "a thread does the tasks: open with KILN_MANUAL_TASKS");
     if (rc != FTK_OK)
         return db_answer(db, rc);
@@ -260,9 +260,9 @@ advance(kiln_db *db, uint64_t deadline_ns, uint64_t errors)
     if (now_ns >= deadline_ns)
         return FTK_FAIL(FTK_TIMEOUT, "the task has not ended in time");
     left_ms = deadline_ns == UINT64_MAX ? UINT32_MAX : (deadline_ns - now_ns) / MS;
-    if (!has_thread(db))
+    if (!worker_has_thread(db))
         rc = caller_step(db, 16 * WORK_DEFAULT, (uint32_t)left_ms, &more);
-    if (has_thread(db) || rc == FTK_WOULDBLOCK)
+    if (worker_has_thread(db) || rc == FTK_WOULDBLOCK)
         rc = thread_await(db, until_ns < deadline_ns ? until_ns : deadline_ns, errors);
     return rc;
 }
@@ -304,7 +304,7 @@ worker_begin(kiln_db *db)
     kiln_txn *txn = NULL;
     bool some = true; /* what cannot be found out here, the thread finds out */
 
-    if (!has_thread(db))
+    if (!worker_has_thread(db))
         return;
     if (txn_begin_published(db, &txn) == FTK_OK) {
         some = db_extension_records.may_have_tasks(txn);
@@ -323,7 +323,7 @@ worker_stop(kiln_db *db)
 {
     struct db_worker *worker = &db->worker;
 
-    if (!has_thread(db))
+    if (!worker_has_thread(db))
         return;
     ftk_mutex_lock(&worker->mutex);
     atomic_store(&worker->ending, true);

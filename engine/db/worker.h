@@ -23,6 +23,8 @@
 #include "engine/txn/db_state.h"
 
 void worker_init(kiln_db *db);
+/* Tasks are done without the program. */
+bool worker_has_thread(const kiln_db *db);
 /* The database is open and its log replayed: tasks of an earlier open go on. */
 void worker_begin(kiln_db *db);
 /* Returns when there is no thread; none is started until worker_resume. */

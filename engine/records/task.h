@@ -70,6 +70,7 @@ ftk_status task_drop_collection(struct records_txn *state, int kind, uint32_t nu
 ftk_status task_of_index(struct records_txn *state, const struct dict_index *index,
                          struct task *task_out);
 bool tasks_may_be_there(kiln_txn *read_txn);
+uint64_t tasks_drops_count(kiln_txn *read_txn);
 
 /* ---- task_job.c ------------------------------------------------------------------------------ */
 

@@ -119,6 +119,17 @@ out:
     return rc;
 }
 
+uint64_t
+tasks_drops_count(kiln_txn *read_txn)
+{
+    struct task task = {0};
+    uint64_t count = 0;
+
+    while (task_next(read_txn, &task) == FTK_OK)
+        count += task_freed_letter(task.kind) != 0;
+    return count;
+}
+
 ftk_status
 task_of_index(struct records_txn *state, const struct dict_index *index, struct task *task)
 {

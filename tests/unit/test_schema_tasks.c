@@ -504,6 +504,28 @@ large_drops_are_gone_at_once_and_freed_in_slices(void)
     records_close(scene.db);
 }
 
+static int
+moves_behind_the_drop(void *context, uint64_t done, uint64_t total)
+{
+    (void)total;
+    CHECK(done == 0 || !has_task_rows(context));
+    return 0;
+}
+
+static void
+a_compaction_begins_when_what_was_dropped_is_free(void)
+{
+    struct scene scene = scene_new(0, 4 * TASK_DROP_KEYS);
+    kiln_stat stat = {.size = sizeof(stat)};
+
+    OK(kiln_checkpoint(scene.db));
+    OK(change(&scene, kiln_container_drop, scene.people.container));
+    OK(kiln_compact(scene.db, moves_behind_the_drop, &scene));
+    OK(kiln_stat_get(scene.db, &stat));
+    CHECK(stat.file_bytes < 3 << 20);
+    records_close(scene.db);
+}
+
 static void
 with_an_external_log_nothing_happens_behind_the_owner(void)
 {
@@ -656,6 +678,7 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(a_writer_that_does_not_wait_is_not_refused_for_a_slice),
           TEST(the_thread_tries_again_after_a_shortage),
           TEST(large_drops_are_gone_at_once_and_freed_in_slices),
+          TEST(a_compaction_begins_when_what_was_dropped_is_free),
           TEST(with_an_external_log_nothing_happens_behind_the_owner),
           TEST(renames_keep_numbers_and_free_the_old_names),
           TEST(a_dropped_field_is_gone_at_once_and_its_name_is_free),
