@@ -775,15 +775,24 @@ has_one_name(const struct rfl_log *log, const struct rfl__segment *segment)
            there.names == 1;
 }
 
+/* A small segment gives way to a larger one, unless the disk has no room for that. */
+static bool
+is_outgrown(const struct rfl_log *log, const struct rfl__segment *segment, uint64_t free_bytes)
+{
+    return segment->bytes < RFL_SEGMENT_BYTES_MIN ||
+           (segment->bytes < bytes_wanted(log) && free_bytes >= bytes_wanted(log));
+}
+
 ftk_status
 rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
 {
     struct rfl__spare *spare = NULL, *raw = NULL;
     struct ftk_file *file;
-    uint64_t file_number;
+    uint64_t file_number, free_bytes = 0, total_bytes;
     bool tight = rfl__disk_is_tight(log), wanted, keep;
     ftk_status rc = FTK_OK;
 
+    (void)ftk_dir_space(log->home, &free_bytes, &total_bytes);
     ftk_mutex_lock(&log->mutex);
     FTK_ASSERT(segment->leaving && segment->users == 0 && segment->readers == 0);
     file = segment->file; /* a sync beside looks at it under the mutex (files_finished) */
@@ -793,7 +802,7 @@ rfl__segment_retire(struct rfl_log *log, struct rfl__segment *segment)
      * reserve needs its space (README.md, invariant 9), somebody else might take that. */
     wanted = !segment->covered || (tight && rfl__segments_ready(log) <= RFL_RESERVE_SEGMENTS);
     keep = !log->archiving && wanted && spares_prewritten(log) < log->spare_segments &&
-           segment->bytes >= bytes_wanted(log) && segment->bytes <= log->segment_bytes;
+           !is_outgrown(log, segment, free_bytes) && segment->bytes <= log->segment_bytes;
     file_number = log->file_number_next++;
     ftk_mutex_unlock(&log->mutex);
     ftk_file_close(file);

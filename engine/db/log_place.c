@@ -479,7 +479,8 @@ log_open(kiln_db *db, const struct header *header)
 
 /*
  * What stays serves deletes on a disk that is full at the next open.  A small database has room to
- * delete all that it holds; from 2 MiB on there are two segments, which take turns.
+ * delete all that it holds, in batches; from 2 MiB on a spare stays too, if the log has one, and
+ * the two take turns.
  */
 ftk_status
 log_shrink(kiln_db *db)

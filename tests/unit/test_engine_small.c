@@ -123,6 +123,37 @@ all_can_be_deleted_on_a_disk_that_has_filled_up_since(void)
     }
 }
 
+/* Neither can be replaced by a larger one, as it would be on a disk with room. */
+static void
+the_two_segments_that_a_close_leaves_take_turns_on_a_full_disk(void)
+{
+    enum { LONG_KEYS = 10000, BATCH = 20 };
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = opened(disk);
+    uint32_t key[250] = {0};
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    for (unsigned deletes = 0; deletes < 2; deletes++) {
+        for (uint32_t i = 0; i < LONG_KEYS; i++) {
+            key[0] = __builtin_bswap32(i);
+            if (i % BATCH == 0)
+                OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+            OK(kiln_coll_open(txn, "c", KILN_COLL_CREATE, &coll));
+            OK(deletes ? kiln_delete(txn, coll, key, sizeof(key))
+                       : kiln_put(txn, coll, key, sizeof(key), "", 0, 0));
+            if (i % BATCH == BATCH - 1)
+                REQUIRE_OK(kiln_txn_commit(txn));
+        }
+        OK(kiln_close(db));
+        simdisk_capacity(disk, simdisk_used(disk));
+        db = opened(disk);
+    }
+    CHECK_EQ(keys_of(db), 0);
+    OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
 enum { KEYS = 30 };
 
 static void
@@ -186,4 +217,5 @@ TEST_MAIN("engine_small", TEST(a_small_database_stays_small_over_many_opens),
           TEST(the_log_of_64_mib_is_not_kept),
           TEST(a_record_that_is_longer_than_the_short_segment_is_replayed),
           TEST(all_can_be_deleted_on_a_disk_that_has_filled_up_since),
+          TEST(the_two_segments_that_a_close_leaves_take_turns_on_a_full_disk),
           TEST(the_power_may_fail_at_each_step_of_the_close), TEST(each_call_of_the_close_may_fail))
