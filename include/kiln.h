@@ -42,6 +42,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -54,6 +55,11 @@ extern "C" {
 #ifndef KILN_API
 #define KILN_API __attribute__((visibility("default")))
 #endif
+
+/* What the functions kiln_*_init do, which are the initialisers of C++ too.  They are compiled into
+ * the program, for only that knows how large its structs are; a binding sets the size itself. */
+#define KILN_SIZED(pointer) \
+    (memset((pointer), 0, sizeof(*(pointer))), (pointer)->size = sizeof(*(pointer)))
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
@@ -231,7 +237,7 @@ typedef struct kiln_options {
 } kiln_options;
 
 #define KILN_OPTIONS_INIT {.size = sizeof(kiln_options)}
-KILN_API void kiln_options_init(kiln_options *options); /* the same, for C++ and bindings */
+static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options); }
 
 /*
  * Open the database in directory `path`; recovery is part of opening.  options may be NULL.
@@ -399,7 +405,8 @@ typedef struct kiln_txn_options {
                                    0: do not wait */
 } kiln_txn_options;
 #define KILN_TXN_OPTIONS_INIT {.size = sizeof(kiln_txn_options), .timeout_ms = 0xffffffffu}
-KILN_API void kiln_txn_options_init(kiln_txn_options *options);
+static inline void kiln_txn_options_init(kiln_txn_options *options)
+{ KILN_SIZED(options); options->timeout_ms = 0xffffffffu; }
 
 /*
  * Begin a transaction.  Writers: one at a time, first come first served.  Readers: any number, they

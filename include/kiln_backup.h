@@ -41,7 +41,7 @@ typedef struct kiln_backup_info {
     uint64_t stream_bytes;   /* of the backup itself */
     uint64_t log_position;   /* a restore from it needs the log from here on */
 } kiln_backup_info;
-KILN_API void kiln_backup_info_init(kiln_backup_info *info);
+static inline void kiln_backup_info_init(kiln_backup_info *info) { KILN_SIZED(info); }
 
 enum { /* kiln_backup_options.flags */
     KILN_BACKUP_NO_CHECKPOINT = 1, /* of the last checkpoint, whatever was committed since */
@@ -67,7 +67,8 @@ typedef struct kiln_backup_options {
     uint64_t bytes_per_second;     /* read from data.kdb at most; 0: no limit */
 } kiln_backup_options;
 #define KILN_BACKUP_OPTIONS_INIT {.size = sizeof(kiln_backup_options), .descriptor = -1}
-KILN_API void kiln_backup_options_init(kiln_backup_options *options);
+static inline void kiln_backup_options_init(kiln_backup_options *options)
+{ KILN_SIZED(options); options->descriptor = -1; }
 
 /*
  * Write a backup while others read and write.  It is a checkpoint, read from data.kdb past the
@@ -134,13 +135,13 @@ typedef struct kiln_prune_options {
     void *context;
 } kiln_prune_options;
 #define KILN_PRUNE_OPTIONS_INIT {.size = sizeof(kiln_prune_options)}
-KILN_API void kiln_prune_options_init(kiln_prune_options *options);
+static inline void kiln_prune_options_init(kiln_prune_options *options) { KILN_SIZED(options); }
 
 typedef struct kiln_prune_report {
     size_t size;
     uint64_t removed, kept; /* segments of that database; also after an error */
 } kiln_prune_report;
-KILN_API void kiln_prune_report_init(kiln_prune_report *report);
+static inline void kiln_prune_report_init(kiln_prune_report *report) { KILN_SIZED(report); }
 
 /*
  * Remove from the archive in directory `dir` the segments of the backup's database that no restore
@@ -189,7 +190,8 @@ typedef struct kiln_restore_options {
     const char *rfl_dir;      /* the log of the new one, as in kiln_options; NULL: inside it */
 } kiln_restore_options;
 #define KILN_RESTORE_OPTIONS_INIT {.size = sizeof(kiln_restore_options), .descriptor = -1}
-KILN_API void kiln_restore_options_init(kiln_restore_options *options);
+static inline void kiln_restore_options_init(kiln_restore_options *options)
+{ KILN_SIZED(options); options->descriptor = -1; }
 
 /* It is filled in as far as it is known when the call ends, also after an error.  A time is 0 where
  * the log has none: commits have their time in it while the database archives. */
@@ -203,7 +205,7 @@ typedef struct kiln_restore_report {
     uint64_t database_bytes;         /* of data.kdb before that */
     uint64_t saved_bytes;            /* of the pages in the backups, which were verified */
 } kiln_restore_report;
-KILN_API void kiln_restore_report_init(kiln_restore_report *report);
+static inline void kiln_restore_report_init(kiln_restore_report *report) { KILN_SIZED(report); }
 
 /*
  * Make a database in directory `path` from backups and log.  It is a new one: it has an identity

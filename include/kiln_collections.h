@@ -40,8 +40,7 @@ typedef struct kiln_entries {
     size_t bytes_needed;   /* out, with KILN_TRUNCATED: a bytes_capacity that is enough */
 } kiln_entries;
 #define KILN_ENTRIES_INIT {.size = sizeof(kiln_entries)}
-/* The same as KILN_ENTRIES_INIT, for C++ and bindings. */
-KILN_API void kiln_entries_init(kiln_entries *entries);
+static inline void kiln_entries_init(kiln_entries *entries) { KILN_SIZED(entries); }
 
 /*
  * As kiln_cursor_next (or kiln_cursor_prev) and kiln_cursor_item, again and again, until the
@@ -66,8 +65,7 @@ typedef struct kiln_values {
 } kiln_values;
 #define KILN_ABSENT ((size_t)-1)
 #define KILN_VALUES_INIT {.size = sizeof(kiln_values)}
-/* The same as KILN_VALUES_INIT, for C++ and bindings. */
-KILN_API void kiln_values_init(kiln_values *values);
+static inline void kiln_values_init(kiln_values *values) { KILN_SIZED(values); }
 
 /* kiln_get_many for languages in which a callback is dear.  The keys must not lie in the buffer.
  * errors: KILN_TRUNCATED, KILN_INVALID, and those of kiln_get_many; what the arrays hold means

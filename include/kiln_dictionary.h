@@ -30,7 +30,7 @@ typedef struct kiln_container_info {
     uint64_t version_gone; /* no deleted record had a higher version; a delete that fails may
                               raise it, too */
 } kiln_container_info;
-KILN_API void kiln_container_info_init(kiln_container_info *info);
+static inline void kiln_container_info_init(kiln_container_info *info) { KILN_SIZED(info); }
 enum {
     KILN_CONTAINER_VERSIONS = 1, /* it keeps versions: kiln_container_keep_versions */
     KILN_CONTAINER_DEFAULTS = 2  /* it has defaults: kiln_container_defaults */
@@ -42,7 +42,7 @@ typedef struct kiln_field_info {
     kiln_type type;
     char name[KILN_NAME_MAX + 1];
 } kiln_field_info;
-KILN_API void kiln_field_info_init(kiln_field_info *info);
+static inline void kiln_field_info_init(kiln_field_info *info) { KILN_SIZED(info); }
 
 typedef enum kiln_index_state { /* of its build: kiln_schema.h */
     KILN_INDEX_READY = 0,
@@ -71,7 +71,7 @@ typedef struct kiln_index_info {
     uint32_t reserved;        /* zero */
     char reason[256];         /* the words of the failure, which name the records; else empty */
 } kiln_index_info;
-KILN_API void kiln_index_info_init(kiln_index_info *info);
+static inline void kiln_index_info_init(kiln_index_info *info) { KILN_SIZED(info); }
 
 /* errors: KILN_NOTFOUND, KILN_INVALID (size is not set); *info_inout is unchanged then. */
 KILN_API kiln_status kiln_container_describe(kiln_txn *txn, kiln_container container,

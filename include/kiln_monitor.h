@@ -34,7 +34,7 @@ typedef struct kiln_check_options {
     uint32_t flags; /* any other is KILN_INVALID */
 } kiln_check_options;
 #define KILN_CHECK_OPTIONS_INIT {.size = sizeof(kiln_check_options)}
-KILN_API void kiln_check_options_init(kiln_check_options *options);
+static inline void kiln_check_options_init(kiln_check_options *options) { KILN_SIZED(options); }
 KILN_API kiln_status kiln_check(kiln_db *db, const kiln_check_options *options);
 
 /* What a call waits for, or does beside its work, that may take long. */
@@ -123,7 +123,7 @@ typedef enum kiln_checkpoint_state {
     KILN_CHECKPOINT_HEADER = 3
 } kiln_checkpoint_state;
 
-KILN_API void kiln_stat_init(kiln_stat *stat);
+static inline void kiln_stat_init(kiln_stat *stat) { KILN_SIZED(stat); }
 KILN_API kiln_status kiln_stat_get(kiln_db *db, kiln_stat *stat_inout);
 
 typedef struct kiln_coll_stat {
@@ -134,7 +134,7 @@ typedef struct kiln_coll_stat {
     uint64_t key_bytes, value_bytes; /* as the user gave them, large values included */
     uint64_t used_bytes;             /* of leaf and inner pages */
 } kiln_coll_stat;
-KILN_API void kiln_coll_stat_init(kiln_coll_stat *stat);
+static inline void kiln_coll_stat_init(kiln_coll_stat *stat) { KILN_SIZED(stat); }
 /* Shape of one tree; walks the whole tree. */
 KILN_API kiln_status kiln_coll_stat_get(kiln_txn *txn, kiln_coll coll, kiln_coll_stat *stat_inout);
 
@@ -248,7 +248,7 @@ typedef struct kiln_report {
     char failure_text[256];
     char rfl_dir[1024]; /* kiln_rfl_dir, cut if it is longer */
 } kiln_report;
-KILN_API void kiln_report_init(kiln_report *report);
+static inline void kiln_report_init(kiln_report *report) { KILN_SIZED(report); }
 
 /* Of a database that this process has open.  In this and the next calls either of report_inout and
  * stat_inout may be NULL.  errors: KILN_INVALID. */

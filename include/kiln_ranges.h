@@ -50,7 +50,7 @@ typedef struct kiln_index_range {
     kiln_slice prefix;      /* a text or bytes part begins with these bytes; data NULL: with any */
 } kiln_index_range;
 #define KILN_INDEX_RANGE_INIT {.size = sizeof(kiln_index_range)}
-KILN_API void kiln_index_range_init(kiln_index_range *range);
+static inline void kiln_index_range_init(kiln_index_range *range) { KILN_SIZED(range); }
 
 /*
  * Open a cursor on a range, or aim an open one at another range of its index, which is cheaper.
@@ -121,7 +121,7 @@ typedef struct kiln_index_entries {
     uint32_t reserved;           /* zero */
 } kiln_index_entries;
 #define KILN_INDEX_ENTRIES_INIT {.size = sizeof(kiln_index_entries)}
-KILN_API void kiln_index_entries_init(kiln_index_entries *entries);
+static inline void kiln_index_entries_init(kiln_index_entries *entries) { KILN_SIZED(entries); }
 /*
  * As `capacity` calls of next, or of prev; *count_out is less only at the end of the range, and
  * KILN_NOTFOUND when it is 0.  Records are fetched as by kiln_record_get_many.  Texts among the

@@ -127,7 +127,7 @@ typedef struct kiln_index_options {
     uint32_t flags;
 } kiln_index_options;
 #define KILN_INDEX_OPTIONS_INIT {.size = sizeof(kiln_index_options)}
-KILN_API void kiln_index_options_init(kiln_index_options *options);
+static inline void kiln_index_options_init(kiln_index_options *options) { KILN_SIZED(options); }
 /* Define an index and, when the container has records, build it inside this transaction.  A record
  * gets an entry for each combination of its values, also of two that are in different groups of one
  * name (the article of one order line with the price of another); a record with no value for any

@@ -36,7 +36,7 @@ typedef struct kiln_copy_options {
     void (*warn)(void *context, const char *text); /* it may not fit; may be NULL */
 } kiln_copy_options;
 #define KILN_COPY_OPTIONS_INIT {.size = sizeof(kiln_copy_options)}
-KILN_API void kiln_copy_options_init(kiln_copy_options *options);
+static inline void kiln_copy_options_init(kiln_copy_options *options) { KILN_SIZED(options); }
 
 /*
  * Write the newest commit into a new database in directory `path`: all collections, records and
@@ -88,7 +88,7 @@ typedef struct kiln_rescue_options {
     void (*warn)(void *context, const char *text); /* it may not fit; may be NULL */
 } kiln_rescue_options;
 #define KILN_RESCUE_OPTIONS_INIT {.size = sizeof(kiln_rescue_options)}
-KILN_API void kiln_rescue_options_init(kiln_rescue_options *options);
+static inline void kiln_rescue_options_init(kiln_rescue_options *options) { KILN_SIZED(options); }
 
 typedef struct kiln_rescue_result {
     size_t size;
@@ -100,7 +100,7 @@ typedef struct kiln_rescue_result {
     uint64_t commits;      /* replayed from the log */
 } kiln_rescue_result;
 #define KILN_RESCUE_RESULT_INIT {.size = sizeof(kiln_rescue_result)}
-KILN_API void kiln_rescue_result_init(kiln_rescue_result *result);
+static inline void kiln_rescue_result_init(kiln_rescue_result *result) { KILN_SIZED(result); }
 
 /*
  * Bring all that can be read of the database in directory `path` into a new one in `new_path`, and

@@ -163,12 +163,6 @@ kiln_cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out
     return rc;
 }
 
-void
-kiln_entries_init(kiln_entries *entries)
-{
-    *entries = (kiln_entries)KILN_ENTRIES_INIT;
-}
-
 ftk_status
 api_entries_check(kiln_entries *entries)
 {

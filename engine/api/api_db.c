@@ -7,42 +7,6 @@
 #include "ftk/clock.h"
 #include "kiln.h"
 
-void
-kiln_options_init(kiln_options *options)
-{
-    *options = (kiln_options)KILN_OPTIONS_INIT;
-}
-
-void
-kiln_txn_options_init(kiln_txn_options *options)
-{
-    *options = (kiln_txn_options)KILN_TXN_OPTIONS_INIT;
-}
-
-void
-kiln_index_options_init(kiln_index_options *options)
-{
-    *options = (kiln_index_options)KILN_INDEX_OPTIONS_INIT;
-}
-
-void
-kiln_check_options_init(kiln_check_options *options)
-{
-    *options = (kiln_check_options)KILN_CHECK_OPTIONS_INIT;
-}
-
-void
-kiln_stat_init(kiln_stat *stat)
-{
-    *stat = (kiln_stat){.size = sizeof(*stat)};
-}
-
-void
-kiln_coll_stat_init(kiln_coll_stat *stat)
-{
-    *stat = (kiln_coll_stat){.size = sizeof(*stat)};
-}
-
 /* A lock of a file cannot be waited for with a time limit, so it is tried at growing intervals. */
 static ftk_status
 open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)

@@ -4,12 +4,6 @@
 
 #include "engine/api/api_internal.h"
 
-void
-kiln_values_init(kiln_values *values)
-{
-    *values = (kiln_values)KILN_VALUES_INIT;
-}
-
 /* What does not fit is counted all the same. */
 static int
 value_copy(void *context, size_t index, kiln_slice value)

@@ -106,18 +106,6 @@ kiln_archive_to_dir(void *dir, const char *path)
     return backup_archive(ftk_disk_native(), dir, path);
 }
 
-void
-kiln_prune_options_init(kiln_prune_options *options)
-{
-    *options = (kiln_prune_options)KILN_PRUNE_OPTIONS_INIT;
-}
-
-void
-kiln_prune_report_init(kiln_prune_report *report)
-{
-    *report = (kiln_prune_report){.size = sizeof(*report)};
-}
-
 static ftk_status
 prune_options_take(kiln_prune_options *options, kiln_backup_info *backup,
                    const kiln_prune_options *given)

@@ -20,18 +20,6 @@ struct restore {
     uint64_t lsn_end; /* of the replay */
 };
 
-void
-kiln_restore_options_init(kiln_restore_options *options)
-{
-    *options = (kiln_restore_options)KILN_RESTORE_OPTIONS_INIT;
-}
-
-void
-kiln_restore_report_init(kiln_restore_report *report)
-{
-    *report = (kiln_restore_report){.size = sizeof(*report)};
-}
-
 /* ---- before anything is made ----------------------------------------------------------------- */
 
 static ftk_status

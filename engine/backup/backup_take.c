@@ -29,18 +29,6 @@ struct take {
     uint64_t looked_ns; /* what it has worked before is accounted for */
 };
 
-void
-kiln_backup_options_init(kiln_backup_options *options)
-{
-    *options = (kiln_backup_options)KILN_BACKUP_OPTIONS_INIT;
-}
-
-void
-kiln_backup_info_init(kiln_backup_info *info)
-{
-    *info = (kiln_backup_info){.size = sizeof(*info)};
-}
-
 static ftk_status
 options_take(struct take *take, const kiln_backup_options *given)
 {

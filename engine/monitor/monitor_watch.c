@@ -94,12 +94,6 @@ monitor__page_make(kiln_db *db, struct monitor_page *page, uint64_t *reader_sinc
     reader_describe(db, page, reader_since_out);
 }
 
-void
-kiln_report_init(kiln_report *report)
-{
-    *report = (kiln_report){.size = sizeof(*report)};
-}
-
 kiln_status
 kiln_report_get(kiln_db *db, kiln_report *report_inout, kiln_stat *stat_inout)
 {

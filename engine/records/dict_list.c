@@ -13,24 +13,6 @@
 
 /* ---- one ------------------------------------------------------------------------------------- */
 
-void
-kiln_container_info_init(kiln_container_info *info)
-{
-    *info = (kiln_container_info){.size = sizeof(*info)};
-}
-
-void
-kiln_field_info_init(kiln_field_info *info)
-{
-    *info = (kiln_field_info){.size = sizeof(*info)};
-}
-
-void
-kiln_index_info_init(kiln_index_info *info)
-{
-    *info = (kiln_index_info){.size = sizeof(*info)};
-}
-
 /* The sizes of the descriptions as they were first published: no program has a smaller one. */
 #define END_OF(type, member) (offsetof(type, member) + sizeof(((type *)0)->member))
 enum { INFO_BYTES_MAX = 65536 };

@@ -15,12 +15,6 @@ struct index_texts {
     uint8_t bytes[];
 };
 
-void
-kiln_index_entries_init(kiln_index_entries *entries)
-{
-    *entries = (kiln_index_entries)KILN_INDEX_ENTRIES_INIT;
-}
-
 /* ---- texts ----------------------------------------------------------------------------------- */
 
 void

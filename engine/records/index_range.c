@@ -7,12 +7,6 @@
 
 enum { CHECKSUM_BYTES = KEYCODE_CUT_BYTES - 2 }; /* at the end of a truncated text */
 
-void
-kiln_index_range_init(kiln_index_range *range)
-{
-    *range = (kiln_index_range)KILN_INDEX_RANGE_INIT;
-}
-
 ftk_status
 index_enter(kiln_txn *txn, kiln_index number, struct records_txn **state_out,
             const struct dict_index **index_out)

@@ -185,12 +185,6 @@ out:
     return rc;
 }
 
-void
-kiln_copy_options_init(kiln_copy_options *options)
-{
-    *options = (kiln_copy_options)KILN_COPY_OPTIONS_INIT;
-}
-
 kiln_status
 kiln_copy(kiln_db *db, const char *path, const kiln_copy_options *options)
 {

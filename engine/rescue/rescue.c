@@ -205,18 +205,6 @@ out:
     return rc;
 }
 
-void
-kiln_rescue_options_init(kiln_rescue_options *options)
-{
-    *options = (kiln_rescue_options)KILN_RESCUE_OPTIONS_INIT;
-}
-
-void
-kiln_rescue_result_init(kiln_rescue_result *result)
-{
-    *result = (kiln_rescue_result)KILN_RESCUE_RESULT_INIT;
-}
-
 kiln_status
 kiln_rescue(const char *path, const char *new_path, const kiln_rescue_options *options,
             kiln_rescue_result *result_inout)

@@ -34,6 +34,10 @@ if [ -n "$sources" ]; then
         echo "libkiln.so shows $name"
         faults=1
     done
+    if nm -D --defined-only "$shared" | grep -E ' kiln_[a-z_]*_init(@|$)'; then
+        echo "these would write the library's size of a struct into the shorter one of an older program"
+        faults=1
+    fi
     # A sanitizer's own calls are not ours; KILN_SANITIZE builds check the names above only.
     if [ -z "${KILN_SANITIZE:-}" ]; then
         for name in $(nm --defined-only --extern-only "$KILN_BUILD/lib/libkiln.a" | awk 'NF == 3 { print $3 }'); do

@@ -13,6 +13,7 @@ man=$KILN_SRC/docs/man
 # of_header FILE -- "type name(arguments)", one a line, sorted
 of_header() {
     sed 's|/\*[^*]*\*/||g' "$1" | awk '
+        /^static inline/ { sub(/^static inline/, "KILN_API"); sub(/\).*/, ");") }
         /^KILN_API/ && /\(/ { on = 1; text = "" }
         on { sub(/^KILN_API /, ""); text = text " " $0; if (/;[ ]*(\/\*.*)?$/) { on = 0; print text } }' |
         sed -e 's/;.*//' -e 's/[[:space:]]\{1,\}/ /g' -e 's/^ //' -e 's/ \*\(kiln_[a-z_]*(\)/ * \1/' | sort

@@ -227,11 +227,17 @@ static void
 structs_begin_as_their_initialisers_say(void)
 {
     kiln_txn_options txn, txn_wanted = KILN_TXN_OPTIONS_INIT;
+    kiln_backup_options backup, backup_wanted = KILN_BACKUP_OPTIONS_INIT;
+    kiln_restore_options restore, restore_wanted = KILN_RESTORE_OPTIONS_INIT;
     kiln_index_options index;
     kiln_check_options check;
     kiln_coll_stat coll;
     kiln_stat stat;
 
+    kiln_backup_options_init(&backup);
+    CHECK_EQ(backup.descriptor, backup_wanted.descriptor);
+    kiln_restore_options_init(&restore);
+    CHECK_EQ(restore.descriptor, restore_wanted.descriptor);
     memset(&txn, 0xff, sizeof txn);
     kiln_txn_options_init(&txn);
     CHECK_EQ(txn.size, txn_wanted.size);

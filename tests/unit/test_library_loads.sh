@@ -103,8 +103,7 @@ lib = ctypes.CDLL(sys.argv[1])
 lib.kiln_status_name.restype = ctypes.c_char_p
 lib.kiln_version.restype = ctypes.c_char_p
 assert lib.kiln_version().count(b".") == 2
-options = (ctypes.c_char * 4096)()
-lib.kiln_options_init(options)
+options = (ctypes.c_size_t * 2)(2 * ctypes.sizeof(ctypes.c_size_t))  # the size and the flags alone
 ctypes.cast(ctypes.byref(options, ctypes.sizeof(ctypes.c_size_t)), ctypes.POINTER(ctypes.c_uint32))[0] = 1
 db = ctypes.c_void_p()
 assert lib.kiln_open(b"python-db", options, ctypes.byref(db)) == 0
