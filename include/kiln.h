@@ -406,7 +406,10 @@ typedef struct kiln_txn_options {
 } kiln_txn_options;
 #define KILN_TXN_OPTIONS_INIT {.size = sizeof(kiln_txn_options), .timeout_ms = 0xffffffffu}
 static inline void kiln_txn_options_init(kiln_txn_options *options)
-{ KILN_SIZED(options); options->timeout_ms = 0xffffffffu; }
+{
+    KILN_SIZED(options);
+    options->timeout_ms = 0xffffffffu;
+}
 
 /*
  * Begin a transaction.  Writers: one at a time, first come first served.  Readers: any number, they

@@ -68,7 +68,10 @@ typedef struct kiln_backup_options {
 } kiln_backup_options;
 #define KILN_BACKUP_OPTIONS_INIT {.size = sizeof(kiln_backup_options), .descriptor = -1}
 static inline void kiln_backup_options_init(kiln_backup_options *options)
-{ KILN_SIZED(options); options->descriptor = -1; }
+{
+    KILN_SIZED(options);
+    options->descriptor = -1;
+}
 
 /*
  * Write a backup while others read and write.  It is a checkpoint, read from data.kdb past the
@@ -191,7 +194,10 @@ typedef struct kiln_restore_options {
 } kiln_restore_options;
 #define KILN_RESTORE_OPTIONS_INIT {.size = sizeof(kiln_restore_options), .descriptor = -1}
 static inline void kiln_restore_options_init(kiln_restore_options *options)
-{ KILN_SIZED(options); options->descriptor = -1; }
+{
+    KILN_SIZED(options);
+    options->descriptor = -1;
+}
 
 /* It is filled in as far as it is known when the call ends, also after an error.  A time is 0 where
  * the log has none: commits have their time in it while the database archives. */
