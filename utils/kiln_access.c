@@ -71,16 +71,24 @@ get_pieces(const struct utils_call *call, const struct utils_session *session, k
 int
 utils_get(const struct utils_call *call)
 {
+    const bool json = utils_given(call, UTILS_JSON);
     struct utils_session session;
     kiln_slice key;
+    kiln_status status;
     int result = argument_bytes(call, 2, &key);
 
-    if (result != UTILS_OK || utils_get_by_owner(call, key, &result))
+    if (json && utils_given(call, UTILS_RAW))
+        return utils_usage_fault(call, "--raw and --json do not go together");
+    if (result != UTILS_OK || (!json && utils_get_by_owner(call, key, &result)))
         return result;
     result = utils_begin(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    return utils_end(call, &session, get_pieces(call, &session, key));
+    if (!json)
+        result = get_pieces(call, &session, key);
+    else if ((status = utils_scan_one(call, &session, key)) != KILN_OK)
+        result = access_fail(call, status);
+    return utils_end(call, &session, result);
 }
 
 /* ---- put ------------------------------------------------------------------------------------ */

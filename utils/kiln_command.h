@@ -185,6 +185,9 @@ int utils_put(const struct utils_call *call);
 int utils_delete(const struct utils_call *call);
 int utils_delete_range(const struct utils_call *call);
 int utils_scan(const struct utils_call *call);
+/* Write the line that a scan has for this key.  errors: KILN_NOTFOUND, and those of reading. */
+kiln_status utils_scan_one(const struct utils_call *call, const struct utils_session *session,
+                           kiln_slice key);
 int utils_count(const struct utils_call *call);
 int utils_collection_clear(const struct utils_call *call);
 int utils_collection_drop(const struct utils_call *call);

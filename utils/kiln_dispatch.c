@@ -143,7 +143,8 @@ utils_help(const struct utils_call *call)
 int
 utils_version(const struct utils_call *call)
 {
-    (void)call;
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call, json_pack("{ss}", "version", kiln_version()));
     printf("kiln %s\n", kiln_version());
     return UTILS_OK;
 }

@@ -170,37 +170,56 @@ out:
     return rc == KILN_NOTFOUND ? FTK_OK : rc;
 }
 
+static ftk_status
+range_write(const struct utils_call *call, const struct utils_session *session, kiln_slice low,
+            kiln_slice high, uint64_t limit)
+{
+    struct scan scan = {.hex = utils_given(call, UTILS_HEX),
+                        .json = utils_given(call, UTILS_JSON),
+                        .left = limit,
+                        .entries = KILN_ENTRIES_INIT};
+    kiln_cursor *cursor = NULL;
+    ftk_status rc;
+
+    scan.entries.flags = utils_given(call, UTILS_KEYS) ? KILN_ENTRIES_KEYS : 0;
+    FTK_TRY(kiln_cursor_open(session->txn, session->coll, KILN_CURSOR_SCAN, &cursor));
+    FTK_TRY(kiln_cursor_bounds(cursor, low, high));
+    rc = scan_run(&scan, cursor, utils_given(call, UTILS_REVERSE));
+out:
+    kiln_cursor_close(cursor);
+    ftk_buffer_release(&scan.bytes);
+    ftk_buffer_release(&scan.line);
+    return rc;
+}
+
 int
 utils_scan(const struct utils_call *call)
 {
-    static const struct ftk_number_rule limit = {FTK_NUMBER_COUNT, 0, INT64_MAX};
-    struct scan scan = {.hex = utils_given(call, UTILS_HEX),
-                        .json = utils_given(call, UTILS_JSON),
-                        .left = UINT64_MAX,
-                        .entries = KILN_ENTRIES_INIT};
+    static const struct ftk_number_rule counts = {FTK_NUMBER_COUNT, 0, INT64_MAX};
+    uint64_t limit = UINT64_MAX;
     struct utils_session session;
-    kiln_cursor *cursor = NULL;
     struct range range;
     ftk_status status;
     int result;
 
-    if (!range_read(call, &range) || !utils_number(call, UTILS_LIMIT, limit, &scan.left))
+    if (!range_read(call, &range) || !utils_number(call, UTILS_LIMIT, counts, &limit))
         return UTILS_USAGE;
-    scan.entries.flags = utils_given(call, UTILS_KEYS) ? KILN_ENTRIES_KEYS : 0;
     result = utils_begin(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
-    status = kiln_cursor_open(session.txn, session.coll, KILN_CURSOR_SCAN, &cursor);
-    if (status == KILN_OK)
-        status = kiln_cursor_bounds(cursor, range.low, range.high);
-    if (status == KILN_OK)
-        status = scan_run(&scan, cursor, utils_given(call, UTILS_REVERSE));
+    status = range_write(call, &session, range.low, range.high, limit);
     if (status != KILN_OK)
         result = utils_fail(call, status, call->arguments[0]);
-    kiln_cursor_close(cursor);
-    ftk_buffer_release(&scan.bytes);
-    ftk_buffer_release(&scan.line);
     return utils_end(call, &session, result);
+}
+
+kiln_status
+utils_scan_one(const struct utils_call *call, const struct utils_session *session, kiln_slice key)
+{
+    uint64_t size;
+    ftk_status status = kiln_value_size(session->txn, session->coll, key.data, key.size, &size);
+
+    return status != KILN_OK ? status : range_write(call, session, key, (kiln_slice){NULL, 0}, 1);
 }
 
 /* ---- count, delete --------------------------------------------------------------------------- */

@@ -162,6 +162,19 @@ diversion_end(const struct utils_call *call, struct diversion *diversion, int re
     return result;
 }
 
+/* The shell may have it open, and a slip of the completion would be the end of it. */
+static bool
+is_of_a_database(const char *path)
+{
+    char *real = path != NULL ? realpath(path, NULL) : NULL;
+    const char *suffix = real != NULL ? strrchr(real, '.') : NULL;
+    bool is = suffix != NULL &&
+              (strcmp(strrchr(real, '/'), "/data.kdb") == 0 || strcmp(suffix, ".rfl") == 0);
+
+    free(real);
+    return is;
+}
+
 /* Why the command cannot run now; NULL: it can. */
 static const char *
 obstacle(const struct utils_call *call, const struct utils_words *words)
@@ -194,6 +207,9 @@ words_run(struct utils_shell *shell, const struct utils_words *words)
         return result;
     if (obstacle(&call, words) != NULL)
         return utils_complain(&call, "%s", obstacle(&call, words));
+    if (is_of_a_database(out.path))
+        return utils_complain(&call, "%s is a file of a database, and is not written over",
+                              out.path);
     if (in.path == NULL)
         in.path = "/dev/null";
     fflush(stdout);

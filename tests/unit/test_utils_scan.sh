@@ -48,6 +48,13 @@ prints out.txt '{"key":"ac","value":"x\ty"}
 {"key":"c","value":{"$bytes":"ff"}}'
 run 0 scan db c --json --hex --keys --from 63
 prints out.txt '{"key":"63"}'
+run 0 get db c ac --json
+prints out.txt '{"key":"ac","value":"x\ty"}'
+run 1 get db c ad --json
+says err.txt "no such key"
+run 2 get db c ac --json --raw
+run 0 version --json
+says out.txt '"version"'
 run 0 scan db many
 cmp -s out.txt many.txt || fault "scan does not give what was loaded"
 run 0 scan db many --reverse --limit 2.5k

@@ -36,7 +36,8 @@ for line in "get c 'a" 'get c \q' 'get c \x00' 'get c \' 'get c {"' 'count c >' 
     script 2 db <<<$'count c\n'"$line"$'\nput c never 1'
     says err.txt "kiln shell: line 2: "
 done
-for line in 'get c none' 'load c' 'put c k --file -' 'load c < none' 'scan c > /dev/full' commit; do
+for line in 'get c none' 'load c' 'put c k --file -' 'load c < none' 'scan c > /dev/full' commit \
+    'scan c > db/data.kdb' "scan c >> $(ls db/rfl/*.rfl | head -n 1)"; do
     script 1 db <<<$'\n\n'"$line"$'\nput c never 1'
     says err.txt "kiln shell: line 3: "
 done
