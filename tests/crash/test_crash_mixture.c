@@ -584,11 +584,13 @@ some_delete(kiln_txn *txn, uint32_t n)
     return rc != KILN_OK ? rc : kiln_record_delete(txn, container, 1 + n % 7);
 }
 
-/* The disk is filled until nothing more goes in; deletes go on. */
+/* The disk is filled until nothing more goes in; deletes go on.  Of a log that has no second
+ * segment only the keeper's thread would have held a half back for them. */
 static void
 act_full(void)
 {
-    kiln_status rc = KILN_OK;
+    struct rfl_stats log;
+    kiln_status rc;
     kiln_txn *txn;
 
     simdisk_hook(w.sim, NULL, NULL);
@@ -597,6 +599,7 @@ act_full(void)
         REQUIRE_OK(kiln_close(w.db));
         REQUIRE_OK(db_open("/db", &w.options, &w.environment, &w.db));
     }
+    rfl_stats(w.db->log, &log);
     w.full = true;
     simdisk_capacity(w.sim, simdisk_used(w.sim) + below(2) * below(3000000));
     for (uint32_t n = below(20); n > 0; n--) {
@@ -618,8 +621,12 @@ act_full(void)
         rc = some_delete(w.doubt, n);
         SAY("  delete %u\n", n);
         REQUIRE_STATUS(some_delete(txn, n), rc);
-        REQUIRE_OK(kiln_txn_commit(txn));
-        REQUIRE_OK(kiln_txn_commit(w.doubt));
+        rc = kiln_txn_commit(txn);
+        if (rc == KILN_NOSPACE && log.segments + log.segments_spare == 1 &&
+            strstr(kiln_error_last()->text, ".new") != NULL)
+            kiln_txn_abort(w.doubt);
+        else
+            REQUIRE_OK(rc != KILN_OK ? rc : kiln_txn_commit(w.doubt));
         w.doubt = NULL;
         w.later = digest_of(w.twin, false);
         if (w.later != w.digest)
