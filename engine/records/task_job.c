@@ -181,10 +181,10 @@ job_turn(struct job *job, struct records_txn *state, bool *found_out)
     const uint8_t kind = job->task.kind;
     const uint32_t number = job->task.number;
     struct task stored;
-    ftk_status rc = job->stays ? task_get(state->txn, kind, number, &stored) : FTK_NOTFOUND;
+    ftk_status rc = job->stays ? task_get(state->txn, kind, number, &stored) : FTK_OK;
 
     *found_out = false;
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && job->stays)
         rc = task_is_due(state, &stored, found_out);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
