@@ -148,26 +148,36 @@ shown_note(struct rfl_view *view, const char *name, uint64_t number)
     snprintf(view->name_shown, sizeof(view->name_shown), "%s", name);
 }
 
+/* A copy that has just ended has the name of the segment alone. */
+static bool
+has_arrived(const struct listing *listing, const char *name)
+{
+    char own[RFL_ARCHIVE_NAME_BYTES] = {0};
+    struct ftk_identity named;
+
+    memcpy(own, name, sizeof(own) - 1);
+    return ftk_dir_identify(listing->dir, own, &named) == FTK_OK;
+}
+
 /* Who copies a segment marks the file before it has bytes, and until it has lost this name. */
 static ftk_status
 aside_look(struct listing *listing, const char *name)
 {
     struct rfl__segment_header header;
     struct ftk_file *file = NULL;
-    struct ftk_identity named;
     uint64_t number, size;
+    bool shows = true; /* also if it cannot be opened */
     ftk_status rc;
 
     if (!name_parse(name, &number))
         return FTK_OK;
     FTK_TRY(ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file));
     FTK_TRY(ftk_file_size(file, &size));
-    if (size == 0 || ftk_file_is_marked(file, RFL_ARCHIVE_MARK, RFL_ARCHIVE_MARK) ||
-        (header_of(file, &header) == FTK_OK && end_of(&header) <= listing->view->lsn_start))
-        goto out;
-    FTK_TRY(ftk_dir_identify(listing->dir, name, &named));
-    shown_note(listing->view, name, number);
+    shows = size > 0 && !ftk_file_is_marked(file, RFL_ARCHIVE_MARK, RFL_ARCHIVE_MARK) &&
+            (header_of(file, &header) != FTK_OK || end_of(&header) > listing->view->lsn_start);
 out:
+    if (shows && !has_arrived(listing, name))
+        shown_note(listing->view, name, number);
     ftk_file_close(file);
     return rc == FTK_NOMEM ? rc : FTK_OK;
 }

@@ -94,6 +94,17 @@ says out.txt "$((count - 1)) would be removed, and 1 kept"
 run 0 backup prune <(cat busy.backup) --archive archive
 [ "$(ls archive)" = "$(cd busy/rfl && ls ./*.rfl | tail -n 1 | cut -c 3-)" ] || fault "what is pruned"
 
+# The name of a later segment shows that there was more, also if nothing can be read under it.
+identity=$("$kiln" backup info busy.backup --json | grep -o '[0-9a-f]\{32\}')
+mkdir links
+for suffix in .rfl .rfl.gz; do
+    run 0 backup verify busy.backup --archive links
+    ln -s nowhere "links/$identity-00000000000000ff$suffix"
+    run 1 backup verify busy.backup --archive links
+    says err.txt "ff$suffix is not read"
+    rm links/*
+done
+
 # A signal cancels a restore whose stream stalls, and nothing is left.
 mkfifo stalled
 "$kiln" restore canceled stalled >/dev/null 2>err.txt &
