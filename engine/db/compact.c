@@ -309,7 +309,7 @@ static ftk_status
 drops_look(kiln_db *db, void *context, bool *done_out)
 {
     struct compaction *compaction = context;
-    uint64_t before = compaction->drops;
+    uint64_t before = compaction->drops, commits = atomic_load(&db->commits);
     kiln_txn *txn;
     ftk_status rc = txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn);
 
@@ -318,7 +318,16 @@ drops_look(kiln_db *db, void *context, bool *done_out)
     compaction->drops = db_extension_records.drops_count(txn);
     txn_abort(txn);
     *done_out = compaction->drops == 0 || compaction->drops > before;
-    return *done_out ? FTK_OK : tell_again(compaction);
+    if (*done_out)
+        return FTK_OK;
+    if (commits == compaction->commits) { /* the program may keep the turn from the task */
+        FTK_TRY(turn_take(db));
+        db_writer_unlock(db);
+    }
+    compaction->commits = commits;
+    rc = tell_again(compaction);
+out:
+    return rc;
 }
 
 /* README.md, "Compaction", 7.  A task that is held up may need the room that this is to make. */
@@ -330,7 +339,7 @@ drops_await(struct compaction *compaction)
     compaction->drops = UINT64_MAX;
     compaction->live = pages_live(compaction->db);
     rc = extension_tasks_await(compaction->db, UINT32_MAX, drops_look, compaction);
-    return rc == FTK_CANCELED ? rc : FTK_OK;
+    return rc == FTK_CANCELED || rc == FTK_TIMEOUT ? rc : FTK_OK;
 }
 
 /* On a full disk the leaves that were spared make room for the next pass, as long as there are

@@ -4,6 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/db/worker.h"
 #include "engine/records/task.h"
 #include "engine/txn/db_state.h"
 #include "ftk/clock.h"
@@ -526,6 +527,33 @@ a_compaction_begins_when_what_was_dropped_is_free(void)
     records_close(scene.db);
 }
 
+static int
+is_late(void *deadline_ns, uint64_t done, uint64_t total)
+{
+    (void)done, (void)total;
+    return ftk_clock_ns() > *(uint64_t *)deadline_ns;
+}
+
+/* The task cannot go on while the program has the turn, so the wait for it is one for the turn. */
+static void
+a_compaction_behind_a_drop_keeps_its_timeout(void)
+{
+    kiln_options options = {.size = sizeof(options), .txn_timeout_ms = 20};
+    struct scene scene = scene_new(KILN_MANUAL_TASKS, 4 * TASK_DROP_KEYS);
+    uint64_t deadline_ns = ftk_clock_ns() + UINT64_C(10000000000);
+    kiln_txn *txn;
+
+    records_close(scene.db);
+    OK(kiln_open(test_path("db"), &options, &scene.db));
+    worker_stop(scene.db);
+    OK(change(&scene, kiln_container_drop, scene.people.container));
+    txn = records_begin(scene.db, KILN_WRITE);
+    worker_resume(scene.db);
+    CHECK_STATUS(kiln_compact(scene.db, is_late, &deadline_ns), KILN_TIMEOUT);
+    kiln_txn_abort(txn);
+    records_close(scene.db);
+}
+
 static void
 with_an_external_log_nothing_happens_behind_the_owner(void)
 {
@@ -679,6 +707,7 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(the_thread_tries_again_after_a_shortage),
           TEST(large_drops_are_gone_at_once_and_freed_in_slices),
           TEST(a_compaction_begins_when_what_was_dropped_is_free),
+          TEST(a_compaction_behind_a_drop_keeps_its_timeout),
           TEST(with_an_external_log_nothing_happens_behind_the_owner),
           TEST(renames_keep_numbers_and_free_the_old_names),
           TEST(a_dropped_field_is_gone_at_once_and_its_name_is_free),
