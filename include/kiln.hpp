@@ -104,22 +104,19 @@ struct Entry {
 };
 
 // A loop begins with the item that the cursor is at, or at one end if it is at none.  Where a
-// rollback or a renewal takes the cursor's place away, the loop goes on behind what it gave last.
+// rollback or a renewal takes the cursor's place away, the loop goes on behind its last step.
 class Cursor : public detail::Handle<kiln_cursor, kiln_cursor_close> {
     struct Loop {
         bool step()
         {
             const detail::Savepoints *all = cursor->savepoints_.get();
-            if (all == nullptr || std::exchange(jumps, all->jumps) == all->jumps)
-                return cursor->step();
-            return cursor->step_behind(last);
+            bool jumped = all != nullptr && std::exchange(jumps, all->jumps) != all->jumps;
+            bool there = jumped ? cursor->step_behind(last) : cursor->step();
+            if (there)
+                last = cursor->key();
+            return there;
         }
-        Entry entry()
-        {
-            Entry given = cursor->entry();
-            last = given.key;
-            return given;
-        }
+        Entry entry() const { return cursor->entry(); }
         Cursor *cursor = nullptr;
         uint64_t jumps = 0;
         std::string last;
@@ -166,9 +163,10 @@ public:
         kiln_slice its_key;
         kiln_status status = kiln_cursor_item(raw(), &its_key, nullptr);
         loop_ = {this, savepoints_ ? savepoints_->jumps : 0, {}};
-        if (status != KILN_NOTFOUND && detail::unless(KILN_STATE, status))
-            return iterator(&loop_);
-        return ++iterator(&loop_);
+        if (status == KILN_NOTFOUND || !detail::unless(KILN_STATE, status))
+            return ++iterator(&loop_);
+        loop_.last = detail::view(its_key);
+        return iterator(&loop_);
     }
     iterator end() noexcept { return {}; }
 

@@ -116,6 +116,14 @@ loops_go_on_behind_a_rollback(Transaction &txn, Collection coll)
         }
         EXPECT(seen == (order == Order::ascending ? "abce" : "edca"));
     }
+    std::string seen; // by a loop that takes no entry from its iterator
+    Cursor cursor = txn.scan(coll);
+    for (auto at = cursor.begin(); at != cursor.end() && seen.size() < 9; ++at) {
+        seen += cursor.key();
+        Savepoint trial = txn.savepoint();
+        txn.put(coll, "x", "");
+    }
+    EXPECT(seen == "ace");
 }
 
 static void
