@@ -192,7 +192,7 @@ export type IndexPart =
 export interface Container<R extends object = Fields> extends Iterable<[Integer, R]> {
     /** Returns the id, which kiln chooses unless it is given. */
     add(record: R, id?: Integer): Integer;
-    /** Adds each as it comes.  Those before one that fails stay. */
+    /** Reads all before it adds the first.  Those before one that fails stay. */
     addMany(records: Iterable<R>): Integer[];
     get(id: Integer): R | undefined;
     getVersioned(id: Integer): {record: R; version: Integer} | undefined;

@@ -109,7 +109,11 @@ class Fields {
 
     // Fills the record, and returns it.
     encode(memory, object) {
-        const items = this.flatten(memory, object), record = this.record();
+        return this.fill(memory, this.flatten(memory, object));
+    }
+
+    fill(memory, items) {
+        const record = this.record();
         c.record_clear(record);
         check(c.record_append(record, itemArray(memory, items), items.length));
         return record;
@@ -237,8 +241,21 @@ class Container {
             this.#ask(memory, id, c.record_add, this.#fields.encode(memory, object)));
     }
 
+    // All are copied before one is added: a loop over this container would go on to the new ones.
     addMany(objects) {
-        return listOf(objects, 'the records', (object) => this.add(object));
+        if (Array.isArray(objects))
+            return listOf(objects, 'the records').map((object) => this.add(object));
+        return scope((memory) => {
+            const fields = this.#fields, copies = [], ids = [];
+            const add = (items) => this.#ask(memory, 0, c.record_add, fields.fill(memory, items));
+            try {
+                listOf(objects, 'the records', (each) => copies.push(fields.flatten(memory, each)));
+            } finally {
+                for (const items of copies)
+                    ids.push(scope(() => add(items)));
+            }
+            return ids;
+        });
     }
 
     get(id) {

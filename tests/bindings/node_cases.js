@@ -59,6 +59,18 @@ test('a batch may come in one buffer or object', scratch((txn) => {
     assert.deepEqual(people(txn).getMany(added), [{0: 0}, {0: 1}, {0: 2}]);
 }));
 
+test('a batch may come from a loop over its own container', scratch((txn) => {
+    function* recordsOf(container) {
+        for (const [, record] of container.entries({limit: 99}))
+            yield record;
+    }
+    const all = people(txn), records = [{n: 1, text: 'one'}, {n: 2, text: 'two'}];
+    all.addMany(records);
+    assert.deepEqual(all.getMany(all.addMany(recordsOf(all))), records);
+    refused('CONSTRAINT', () => all.addMany(new Set([{n: 3}, {n: 'four'}, {n: 5}])));
+    assert.equal(all.count(), 5);
+}));
+
 test('a collection answers as a model does', () => {
     let state = Number(process.env.KILN_SEED ?? 1 + Date.now() % 1e9);
     console.log(`KILN_SEED=${state}`);

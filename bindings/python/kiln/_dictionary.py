@@ -188,8 +188,10 @@ class Dictionary:
         return items
 
     def encode(self, values: Values, record: ct.c_void_p | None = None) -> ct.c_void_p:
+        return self.fill(self.flatten(values.items(), Items()), record)
+
+    def fill(self, items: Items, record: ct.c_void_p | None = None) -> ct.c_void_p:
         record = record or self.records(1)[0]
-        items = self.flatten(values.items(), Items())
         lib.kiln_record_clear(record)
         check(lib.kiln_record_append(record, items.pack(), len(items)))
         return record

@@ -67,6 +67,7 @@ class TxnHandle:
         self.thread = threading.current_thread()
         self.children: set[Child] = set()
         self.dropped: list[Child] = []  # by finalizers, which may run inside of any call
+        self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
 
     def end(self, commit: bool = False) -> None:

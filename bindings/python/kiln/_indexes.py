@@ -223,6 +223,7 @@ class Range:
     def _each(self, fetch: Any) -> Iterator[Any]:
         cursor, capacity = self._open(None), 1
         try:
+            self._handle.loops[cursor] = 0
             while True:
                 batch = fetch(cursor, capacity)
                 yield from batch
@@ -231,6 +232,7 @@ class Range:
                 if not self._handle.write:  # a writer may change what was read ahead
                     capacity = min(16 * capacity, BATCH)
         finally:
+            self._handle.loops.pop(cursor, None)
             self._handle.dropped.append(cursor)
 
     @reading

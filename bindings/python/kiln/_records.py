@@ -130,10 +130,28 @@ class Container(MutableMapping[int, Record]):
         return chosen.value
 
     def add_many(self, records: Iterable[Values]) -> list[int]:
-        """Add records and return their ids.  After an error some may stay: see savepoint()."""
-        if not isinstance(records, (list, tuple)):  # the next may come in the same dict
-            return [self.add(values) for values in records]
-        return [each for batch in batches(records, BATCH) for each in self._add_many(batch)]
+        """Add records and return their ids.  After an error some may stay: see savepoint().
+
+        A loop over this container or over an index would go on to the new records.  So while the
+        transaction has one under way, they are kept in memory until the last has come.
+        """
+        if isinstance(records, (list, tuple)):
+            return [each for batch in batches(records, BATCH) for each in self._add_many(batch)]
+        ids, kept = [], list[Items]()
+        for values in records:  # the next may come in the same dict
+            if kept or not {0, self._number}.isdisjoint(self._handle.loops.values()):
+                kept.append(self._flatten(values))
+            else:
+                ids.append(self.add(values))
+        return ids + [self._add_items(items) for items in kept]
+
+    @writing
+    def _flatten(self, values: Values) -> Items:
+        return self._dictionary.flatten(values.items(), Items())
+
+    @writing
+    def _add_items(self, items: Items) -> int:
+        return number(lib.kiln_record_add, self._txn, self._number, self._dictionary.fill(items))
 
     @writing
     def _add_many(self, batch: list[Values]) -> list[int]:
@@ -229,11 +247,13 @@ class Container(MutableMapping[int, Record]):
         step = lib.kiln_record_cursor_prev if reverse else lib.kiln_record_cursor_next
         cursor = self._open(stop if reverse else start)
         try:
+            self._handle.loops[cursor] = self._number
             while (record := self._step(step, cursor, whole)) is not None:
                 if record.id < (start or 0) or (stop is not None and record.id >= stop):
                     return
                 yield record
         finally:
+            self._handle.loops.pop(cursor, None)
             self._handle.dropped.append(cursor)
 
     @reading

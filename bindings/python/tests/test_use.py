@@ -7,6 +7,7 @@ import logging
 import math
 from array import array
 from datetime import datetime, timedelta, timezone
+from itertools import islice
 from pathlib import Path
 
 import kiln
@@ -180,6 +181,18 @@ class Records(Case):
             people = txn.container("people", create=True)
             people.add_many(values for values["n"] in range(3))
             self.assertEqual([each["n"] for each in people.values()], [0, 1, 2])
+
+    def test_a_batch_may_come_from_a_loop_over_its_own_container(self):
+        with kiln.open() as db, db.write() as txn:
+            people = txn.container("people", create=True)
+            people.add_many([{"n": 1}, {"n": 2}])
+            index = txn.define_index("by_n", "people", ["n"])
+            self.assertEqual(people.add_many(islice(people.scan(), 99)), [3, 4])
+            people.add_many({"n": each["n"] + 2} for each in islice(index.range(), 99))
+            self.assertEqual([each["n"] for each in people.values()], [1, 2, 1, 2, 3, 3, 4, 4])
+            other = txn.container("other", create=True)  # from elsewhere they are not held back
+            other.add_many({"n": len(other)} for _ in people.scan())
+            self.assertEqual([each["n"] for each in other.values()], list(range(8)))
 
     def test_an_int_is_not_rounded_to_a_double(self):
         with kiln.open() as db, db.write() as txn:
