@@ -28,7 +28,7 @@ cache__check_state(uint32_t state)
     case CACHE_FRESH:
         FTK_ASSERT((flags & (CACHE_DIRTY | CACHE_SEALING | CACHE_FREE | CACHE_WAITED)) == 0);
         break;
-    default: FTK_ASSERT(false && "no such kind of state");
+    default: FTK_ASSERT(false); /* there is no other kind of state */
     }
     /* A page that is free has nothing of a life; one is sealed before it is written, and only while
      * it is dirty, unless it was freed meanwhile. */

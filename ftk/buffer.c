@@ -81,15 +81,17 @@ ftk_buffer_u8(struct ftk_buffer *buffer, uint8_t number)
 void
 ftk_buffer_u32(struct ftk_buffer *buffer, uint32_t number)
 {
-    number = ftk_swap_le32(number);
-    ftk_buffer_add(buffer, &number, sizeof(number));
+    uint32_t stored = ftk_swap_le32(number);
+
+    ftk_buffer_add(buffer, &stored, sizeof(stored));
 }
 
 void
 ftk_buffer_u64(struct ftk_buffer *buffer, uint64_t number)
 {
-    number = ftk_swap_le64(number);
-    ftk_buffer_add(buffer, &number, sizeof(number));
+    uint64_t stored = ftk_swap_le64(number);
+
+    ftk_buffer_add(buffer, &stored, sizeof(stored));
 }
 
 void

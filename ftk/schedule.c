@@ -458,7 +458,7 @@ moving_find(const struct ready *ready, const struct ftk_schedule_thread *without
     moving->count = 0;
     for (unsigned i = 0; i < ready->count; i++) {
         struct ftk_schedule_thread *thread = ready->threads[i];
-        if (thread->still_until <= run.steps && thread != without)
+        if (thread != without && thread->still_until <= run.steps)
             moving->threads[moving->count++] = thread;
     }
 }
@@ -701,7 +701,8 @@ plan(void)
     run.met_bits = 4 + (uint32_t)ftk_random_below(&run.random, 8);
     run.met_one_in = UINT32_C(1) << ftk_random_below(&run.random, 3);
     run.delays_at_places = (draw >> 40) % 2 == 0;
-    run.delayed = ftk_random_next(&run.random) & ftk_random_next(&run.random);
+    run.delayed = ftk_random_next(&run.random);
+    run.delayed &= ftk_random_next(&run.random);
     if ((draw >> 48) % 2 == 0)
         run.delayed = UINT64_MAX;
     run.change_count = 1 + (unsigned)((draw >> 24) % CHANGES_MAX);

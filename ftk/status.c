@@ -66,7 +66,7 @@ ftk_error_copy(struct ftk_error *copy, ftk_status status)
     copy->os_errno = error_slot.os_errno;
     copy->file = error_slot.file;
     copy->line = error_slot.line;
-    strcpy(copy->text, error_slot.text);
+    memcpy(copy->text, error_slot.text, strlen(error_slot.text) + 1);
 }
 
 ftk_status

@@ -264,9 +264,8 @@ not_ours(struct giga_run *run, kiln_txn *txn)
     char names[300] = "";
     size_t used = 0;
     kiln_coll coll = 0;
-    kiln_status rc;
 
-    while ((rc = kiln_coll_next(txn, coll, name, sizeof(name), &coll)) == KILN_OK) {
+    while (kiln_coll_next(txn, coll, name, sizeof(name), &coll) == KILN_OK) {
         const char *comma = used > 0 ? ", " : "";
 
         if (used + strlen(comma) + strlen(name) + sizeof(", ...") > sizeof(names)) {

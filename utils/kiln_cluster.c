@@ -123,6 +123,7 @@ row_ask(const struct job *job, const struct utils_view *view, struct row *row)
 static const char *
 row_trouble(const struct utils_view *view, const struct row *row)
 {
+    FTK_ASSERT(row->member != NULL);
     if (row->own.lacks_bytes > 0)
         return "waits for room for a snapshot";
     if (row->own.stalled)

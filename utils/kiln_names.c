@@ -125,7 +125,8 @@ utils_part_read(kiln_txn *txn, const char *text, kiln_field path[KILN_RECORD_DEP
         text++;
         FTK_TRY(utils_field_read(txn, &text, ends, "", &part_out->field));
     }
-    for (size_t i = 0; i < 2 * PART_FLAG_COUNT; i++) { /* twice, so that their order is free */
+    for (size_t i = 0; i < (size_t)2 * PART_FLAG_COUNT;
+         i++) { /* twice, so that their order is free */
         const char *word = part_flags[i % PART_FLAG_COUNT].word;
 
         if (strncmp(text, word, strlen(word)) == 0) {

@@ -128,11 +128,12 @@ static void
 cell_write(const struct utils_csv *csv, const struct cell *cell, struct ftk_buffer *out)
 {
     const uint8_t *text = cell->size > 0 ? csv->text.bytes + cell->offset : NULL;
-    bool quoted = cell->size == 0 || text[0] == (uint8_t)BYTE_ORDER_MARK[0];
+    bool quoted = text == NULL || text[0] == (uint8_t)BYTE_ORDER_MARK[0];
 
     for (size_t i = 0; i < cell->size && !quoted; i++)
         quoted = text[i] == (uint8_t)csv->separator || text[i] == '"' || text[i] == '\r' ||
                  text[i] == '\n';
+    FTK_ASSERT(text != NULL || cell->size == 0);
     if (!quoted) {
         ftk_buffer_add(out, text, cell->size);
         return;

@@ -204,9 +204,9 @@ options_take(const struct utils_call *call, struct search *search)
 
     if (utils_given(call, UTILS_TO) && utils_given(call, UTILS_THROUGH))
         return utils_usage_fault(call, "either --to or --through");
-    if (after != NULL &&
-        (strlen(after) >= sizeof(search->after) ||
-         !utils_read_hex(strcpy(search->after, after), strlen(after), &search->after_size)))
+    if (after != NULL && (strlen(after) >= sizeof(search->after) ||
+                          !utils_read_hex(memcpy(search->after, after, strlen(after)),
+                                          strlen(after), &search->after_size)))
         return utils_usage_fault(call, "--after takes what a search with --limit has said");
     return utils_number(call, UTILS_LIMIT, limit, &search->left) ? UTILS_OK : UTILS_USAGE;
 }

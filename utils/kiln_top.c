@@ -288,7 +288,7 @@ lines_run(struct top *top, uint64_t samples, uint64_t interval_ns)
 int
 utils_top(const struct utils_call *call)
 {
-    static const struct ftk_number_rule interval = {FTK_NUMBER_TIME, 10, 3600 * 1000};
+    static const struct ftk_number_rule interval = {FTK_NUMBER_TIME, 10, 3600000};
     static const struct ftk_number_rule count = {FTK_NUMBER_COUNT, 1, INT64_MAX};
     uint64_t interval_ms = INTERVAL_MS, samples = UINT64_MAX;
     struct top top = {.call = call};

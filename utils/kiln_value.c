@@ -216,7 +216,7 @@ time_rest_read(const char *at, int64_t *microseconds_out)
         if (strspn(++at, DIGITS) == 0)
             return false;
         for (int unit = MICROSECONDS / 10; unit > 0 && *at >= '0' && *at <= '9'; unit /= 10)
-            *microseconds_out += (*at++ - '0') * unit;
+            *microseconds_out += (int64_t)(*at++ - '0') * unit;
         at += strspn(at, "0");
     }
     if (*at == 0 || strcasecmp(at, "z") == 0)

@@ -137,6 +137,7 @@ piece_read(struct reading *reading, struct backup_piece *piece_out, size_t *byte
     uint64_t value_bytes, pages;
     ftk_status rc;
 
+    FTK_ASSERT(reading->live != NULL && reading->seen != NULL);
     *piece_out = (struct backup_piece){0};
     FTK_TRY(backup__in_varint(in, &piece_out->first));
     FTK_TRY(backup__in_varint(in, &value_bytes));
@@ -257,6 +258,7 @@ cover_check(const struct reading *reading)
     const struct backup_chain *chain = reading->chain;
     const struct backup_in *in = reading->in;
 
+    FTK_ASSERT(reading->live != NULL && (chain->live != NULL || chain->pages_end == 0));
     if (in->index == 0 && (in->manifest.flags & BACKUP_INCREMENTAL))
         return FTK_OK;
     for (size_t word = 0; word < backup__words(in->manifest.header.pages_end); word++) {

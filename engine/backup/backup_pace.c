@@ -109,6 +109,7 @@ owners_read(struct backup_gauge *gauge)
 struct backup_syncs
 backup__gauge_read(struct backup_gauge *gauge)
 {
+    uint64_t commits_full = atomic_load(&gauge->db->commits_full);
     struct rfl_stats log;
 
     if (gauge->path != NULL)
@@ -116,6 +117,5 @@ backup__gauge_read(struct backup_gauge *gauge)
     if (gauge->db->log == NULL)
         return (struct backup_syncs){0};
     rfl_stats(gauge->db->log, &log);
-    return (struct backup_syncs){ftk_clock_ns(), log.syncs, log.sync_ns,
-                                 atomic_load(&gauge->db->commits_full), false};
+    return (struct backup_syncs){ftk_clock_ns(), log.syncs, log.sync_ns, commits_full, false};
 }

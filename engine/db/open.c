@@ -877,7 +877,7 @@ db_open(const char *path, const kiln_options *options, const struct db_environme
 
     if (rc == FTK_OK)
         rc = open_all(*db_out);
-    if (rc == FTK_NOSPACE && (*db_out)->replay_short) {
+    if (rc == FTK_NOSPACE && *db_out != NULL && (*db_out)->replay_short) {
         db_free(*db_out);
         rc = db_new(path, options, environment, db_out);
         if (rc == FTK_OK) {

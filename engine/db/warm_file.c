@@ -125,7 +125,7 @@ run_close(struct runs *runs)
 
     if (runs->count == 0)
         return FTK_OK;
-    if (runs->capacity - runs->size < 2 * FTK_VARINT_MAX) {
+    if (runs->capacity - runs->size < (size_t)2 * FTK_VARINT_MAX) {
         ftk_status rc = ftk_realloc((void **)&runs->bytes, runs->capacity * 2 + 4096);
         if (rc != FTK_OK)
             return rc;

@@ -101,8 +101,8 @@ entry_end(struct node_pack *pack, uint32_t key_size, const struct node_value *va
 static inline void
 copy(uint8_t *to, const uint8_t *from, size_t size, size_t room)
 {
-    if (size <= 2 * PIECE && room >= 2 * PIECE)
-        memcpy(to, from, 2 * PIECE);
+    if (size <= (size_t)2 * PIECE && room >= (size_t)2 * PIECE)
+        memcpy(to, from, (size_t)2 * PIECE);
     else
         memcpy(to, from, size);
 }
@@ -176,7 +176,7 @@ rank_of(const struct node_new *put, size_t prefix)
     struct rank rank = {node_head_of(suffix, size, 4), 0};
     uint32_t end = size < 12 ? size : 12;
 
-    if (size > 4)
+    if (end > 4)
         rank.next = ftk_get_be64(suffix + end - 8) << (8 * (12 - end));
     return rank;
 }
@@ -212,12 +212,12 @@ take_short(struct node_pack *pack, struct source *source)
     const uint8_t *offsets = node_offsets(source->leaf.page) + (size_t)count * 2;
     ptrdiff_t i = (ptrdiff_t)source->pos - count;
     uint32_t *at = pack->at + pack->count, base = (uint32_t)(uintptr_t)pack->bytes;
-    uint8_t *to = pack->bytes + *at, begin[2 * PIECE];
+    uint8_t *to = pack->bytes + *at, begin[(size_t)2 * PIECE];
 
     memcpy(begin, page + PAGE_HEADER_BYTES, sizeof(begin));
     for (;;) {
         const struct node_new *put = source->put < source->put_end ? source->put : NULL;
-        if (put != NULL && put->key_size - 8 > 2 * PIECE - 8)
+        if (put != NULL && put->key_size - 8 > (size_t)2 * PIECE - 8)
             break;
         const struct rank rank = put != NULL ? rank_of(put, prefix) : RANK_END;
         for (; i < 0; i++) {
@@ -295,7 +295,7 @@ static uint32_t
 take_all(struct node_pack *pack, struct node leaf, const struct node_new *puts, uint32_t count,
          bool replace)
 {
-    const bool is_short = is_index(pack) && node_prefix_bytes(leaf.page) <= 2 * PIECE;
+    const bool is_short = is_index(pack) && node_prefix_bytes(leaf.page) <= (size_t)2 * PIECE;
     const struct node_new *end = puts + count;
     struct source from = {leaf, 0, puts, end};
 

@@ -142,7 +142,7 @@ entries_fault(const uint8_t *page, uint32_t bytes, struct body_form form, bool o
     const uint32_t first = form.fixed != 0; /* the first entry with a key */
     const uint32_t heap = bytes - node_heap_bytes(page), head_bytes = form.head_bytes;
     const uint8_t *heads = page + node_heads_at(page);
-    const uint8_t *offsets = heads + node_capacity(page) * head_bytes;
+    const uint8_t *offsets = heads + (size_t)node_capacity(page) * head_bytes;
     uint32_t bodies = 0, low = 0, high = 0; /* bodies side by side, which are not yet taken */
     struct suffix key = {0}, before = {0};
 
@@ -198,7 +198,8 @@ keys_are_usual(const uint8_t *page, size_t bytes, bool up)
 {
     enum { REST = 16 };
     static const uint64_t ones[4] = {UINT64_MAX, UINT64_MAX, 0, 0};
-    const uint8_t *heads = page + node_heads_at(page), *offsets = heads + node_capacity(page) * 4;
+    const uint8_t *heads = page + node_heads_at(page),
+                  *offsets = heads + (size_t)node_capacity(page) * 4;
     const size_t count = node_count(page), heap = bytes - node_heap_bytes(page);
     uint8_t tail[2 * REST] = {0};         /* of the page, and room to read beyond it */
     uint64_t head = 0, high = 0, low = 0; /* the key before, filled with zeros */
@@ -233,7 +234,7 @@ keys_are_usual(const uint8_t *page, size_t bytes, bool up)
 FTK_NOINLINE bool
 is_usual(const uint8_t *page, uint32_t bytes)
 {
-    const uint8_t *offsets = page + node_heads_at(page) + node_capacity(page) * 4;
+    const uint8_t *offsets = page + node_heads_at(page) + (size_t)node_capacity(page) * 4;
 
     if (node_count(page) == 0 || node_garbage_bytes(page) != 0 ||
         node_prefix_bytes(page) + KEY_LENGTH_ESCAPE > NODE_KEY_MAX)

@@ -564,7 +564,7 @@ record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
     if (edit->kind == KILN_EDIT_INCREMENT && place.first < place.end)
         FTK_TRY(sum_build(record, &record->items[place.first], &values));
     old_bytes = record_item_start(record, place.end) - record_item_start(record, place.first);
-    new_bytes = values.body_bytes + place.depth * LENGTH_GROWTH_MAX;
+    new_bytes = values.body_bytes + (size_t)place.depth * LENGTH_GROWTH_MAX;
     if (values.item_count > 0)
         FTK_TRY(range_room(record, place.depth, &values, 0, values.item_count,
                            new_bytes > old_bytes ? new_bytes - old_bytes : 0));

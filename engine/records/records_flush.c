@@ -86,7 +86,7 @@ records_flush(struct records_txn *state)
     FTK_ASSERT(state->dict == dict); /* applying defines nothing */
     state->pending_bytes = 0;
     /* Each container and index keeps its buffers for the next time; together they are bounded. */
-    if (records_memory(state) > 2 * RECORDS_PENDING_BYTES_MAX)
+    if (records_memory(state) > (size_t)2 * RECORDS_PENDING_BYTES_MAX)
         records_memory_release(state);
     FTK_DEBUG_ASSERT((records_state_check(state), true));
 out:
@@ -291,6 +291,7 @@ records_enter_write(kiln_txn *txn, struct records_txn **state_out)
 {
     ftk_status rc = records_enter(txn, state_out);
 
+    FTK_ASSERT(rc != FTK_OK || *state_out != NULL);
     if (rc == FTK_OK && !(*state_out)->write)
         rc = FTK_FAIL(FTK_READONLY, "a read transaction cannot change records");
     return rc == FTK_OK ? extension_check_write(txn) : rc;

@@ -90,6 +90,7 @@ records_read_many(struct records_txn *state, const struct dict_container *contai
     struct group group;
     ftk_status rc = FTK_OK;
 
+    FTK_ASSERT(ids != NULL || count == 0);
     group.state = state;
     group.container = container;
     for (size_t i = 0; i < count; i++) {

@@ -358,7 +358,7 @@ witness_raise(struct rescue_scan *scan, const struct orphan *orphan, void *conte
 static ftk_status
 old_entry_try(struct rescue_scan *scan, struct rescue_entry *entry)
 {
-    struct orphan witness;
+    struct orphan witness = {0};
     ftk_status rc;
 
     scan->budget = SEARCH_PAGES;

@@ -207,7 +207,7 @@ group_read(struct rescue *rescue, struct maps *maps, uint64_t group)
     const uint8_t *best = NULL;
 
     for (uint32_t copy = 0; copy < 2; copy++) {
-        uint8_t *map = maps->copies + copy * page_bytes;
+        uint8_t *map = maps->copies + (size_t)copy * page_bytes;
         ftk_status rc = rescue__read(rescue, first + copy, 1, map);
         if (rc == FTK_NOMEM)
             return rc;

@@ -103,6 +103,7 @@ check_pending(const struct space *space)
 
     for (size_t i = 0; i < space->limbo.count; i++) {
         const struct space_batch *batch = &space->limbo.items[i];
+        FTK_ASSERT(batch != NULL);
         if (batch->deaths != NULL || (i > 0 && batch[-1].snapshot >= batch->snapshot))
             return "the dead in limbo are not in the order of their deaths";
         fault = check_batch(space, batch, &pages);

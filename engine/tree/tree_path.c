@@ -371,7 +371,7 @@ static void
 parents_ahead(kiln_txn *txn, const struct page_ref *parents, uint32_t count, uint32_t at)
 {
     uint64_t ids[2 * AHEAD_PARENTS + 2];
-    uint64_t room = cache_scan_pages(txn->cache) / (4 * AHEAD_PAGES);
+    uint64_t room = cache_scan_pages(txn->cache) / (UINT64_C(4) * AHEAD_PAGES);
     uint32_t ahead = room < 1 ? 1 : room < AHEAD_PARENTS ? (uint32_t)room : AHEAD_PARENTS, n = 0;
 
     for (; n < 2 * ahead + 2 && at + n < count; n++)

@@ -291,6 +291,7 @@ pages_replace(kiln_txn *txn, struct tree *tree, const struct plan *plan, uint64_
     struct tree_walk *walk = txn_walk(txn, tree);
     uint32_t passed = plan->pack.passed;
 
+    FTK_ASSERT(plan->parts > 0);
     for (uint32_t i = 0; i < plan->parts; i++) {
         const struct node_part *part = &plan->part[i];
         pages[i] = txn_page_new(txn, txn_lane(tree, 0));
