@@ -227,16 +227,23 @@ class Collection(MutableMapping[bytes, bytes]):
     def put_many(self, pairs: Mapping[bytes, bytes] | Iterable[tuple[Bytes, Bytes]]) -> None:
         """Put pairs, several times faster than one by one; of equal keys the last wins.
 
-        After an error some of them may stay: a savepoint undoes them.
+        After an error some of them may stay: a savepoint undoes them.  Once a scan that is under
+        way would go on to one of the keys, the pairs are kept in memory until the last has come.
         """
         rest = iter(pairs.items() if isinstance(pairs, Mapping) else pairs)
+        kept: list[tuple[list[bytes], list[bytes]]] = []
         while True:
             keys, values = [], []
             for key, value in islice(rest, _BATCH):  # copied at once, as in _copies()
                 keys.append(key if type(key) is bytes else as_bytes(key))
                 values.append(value if type(value) is bytes else as_bytes(value))
             if not keys:
-                return
+                break
+            if kept or any(meets(self._coll, keys) for meets in list(self._handle.scans.values())):
+                kept.append((keys, values))
+            else:
+                self._put_many(keys, values)
+        for keys, values in kept:
             self._put_many(keys, values)
 
     @writing
@@ -444,11 +451,13 @@ class _ValueFile(io.RawIOBase):
 class Cursor:
     """A place in a range of a collection.  Each move returns (key, value), or None at an end.
 
-    From there next() gives the first pair and prev() the last; so they do after the rollback of a
-    savepoint and after renew(), where scan() goes on.  The cursor is closed by close(), by `with`,
-    with its transaction, or when it is collected.
+    From there next() gives the first pair and prev() the last.  After the rollback of a savepoint
+    and after renew() they go on from the key that was given last.  The cursor is closed by close(),
+    by `with`, with its transaction, or when it is collected.
     """
     _child: Child | None = None
+    _key: bytes | None = None  # that it has given last
+    _jumps = _changes = 0  # those of the transaction when it moved last
 
     def __init__(self, collection: Collection, bounds: Bounds, flags: int) -> None:
         self._collection, self._handle, self._bounds = collection, collection._handle, bounds
@@ -481,12 +490,26 @@ class Cursor:
             raise StateError("the cursor is closed")
         return self._pointer
 
-    @reading
-    def _move(self, function: Any, *arguments: object) -> Pair | None:
-        if not self._collection._has(function(self._alive(), *arguments)):
+    def _arrive(self, status: int) -> Pair | None:
+        if not self._collection._has(status):
+            self._key = None
             return None
         key, value = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many, self._pointer)
+        self._key, self._jumps = key, self._handle.jumps
         return key, value
+
+    @reading
+    def _move(self, function: Any, *arguments: object) -> Pair | None:
+        self._key = None
+        return self._arrive(function(self._alive(), *arguments))
+
+    @reading
+    def _step(self, step: Any, seek: Any) -> Pair | None:
+        if (key := self._key) is not None and self._jumps != self._handle.jumps:
+            pair = self._arrive(seek(self._alive(), key, len(key)))
+            if pair is None or pair[0] != key:
+                return pair
+        return self._arrive(step(self._alive()))
 
     def first(self) -> Pair | None:
         """To the first pair of the range."""
@@ -498,11 +521,11 @@ class Cursor:
 
     def next(self) -> Pair | None:
         """To the following pair."""
-        return self._move(lib.kiln_cursor_next)
+        return self._step(lib.kiln_cursor_next, lib.kiln_cursor_seek)
 
     def prev(self) -> Pair | None:
         """To the preceding pair."""
-        return self._move(lib.kiln_cursor_prev)
+        return self._step(lib.kiln_cursor_prev, lib.kiln_cursor_seek_before)
 
     def seek(self, key: Bytes) -> Pair | None:
         """To the first pair whose key is not below this one."""
@@ -521,32 +544,46 @@ class Cursor:
 
     @reading
     def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[bytes]:
-        """The next batch; with `last`, the one behind that key, wherever the cursor is."""
+        """The batch behind the key `last`; after a change the cursor may be anywhere."""
         step = lib.kiln_cursor_prev_many if reverse else lib.kiln_cursor_next_many
+        if last is not None and self._changes != self._handle.changes:
+            low, high = self._bounds
+            check(lib.kiln_cursor_bounds(self._pointer, Slice(low if reverse else last),
+                                         Slice(last if reverse else high)))
         self._changes = self._handle.changes
-        if last is None:
-            return entries.fill(step, self._pointer)
-        low, high = self._bounds
-        check(lib.kiln_cursor_bounds(self._pointer, Slice(low if reverse else last),
-                                     Slice(last if reverse else high)))
         strings = entries.fill(step, self._pointer)
         if strings and strings[0] == last:
-            return strings[2:] or entries.fill(step, self._pointer)
+            strings = strings[2:] or entries.fill(step, self._pointer)
+        if not strings:
+            self._collection._has(c.KILN_NOTFOUND)
         return strings
 
     def _pairs(self, reverse: bool, flags: int) -> Iterator[Pair]:
         """Batches grow while they are used, and what was read ahead of a change is read again."""
-        handle, capacity, last, stale = self._handle, 16, b"", False
-        while strings := self._fill(_Entries(capacity, flags), reverse, last if stale else None):
-            turns, last = iter(strings), strings[-2]
-            if handle.write:
-                for pair in zip(turns, turns):
-                    yield pair
-                    if handle.changes != self._changes:
-                        last = pair[0]
-                        break
-            else:
-                yield from zip(turns, turns)
-            stale = handle.changes != self._changes
-            capacity = 2 if stale else min(4 * capacity, _BATCH)
-        self.close()
+        handle, child, own = self._handle, self._child, self._collection._coll
+        (low, high), capacity = self._bounds, 16
+        last: bytes | None = None
+
+        def meets(coll: int, keys: list[bytes]) -> bool:
+            if coll != own or last is None:
+                return False
+            if reverse:
+                return any((low or b"") <= key < last for key in keys)
+            return any(last < key and (high is None or key < high) for key in keys)
+
+        assert child is not None
+        try:
+            handle.scans[child] = meets
+            while strings := self._fill(_Entries(capacity, flags), reverse, last):
+                turns, last = iter(strings), strings[-2]
+                if handle.write:
+                    for last, value in zip(turns, turns):
+                        yield last, value
+                        if handle.changes != self._changes:
+                            break
+                else:
+                    yield from zip(turns, turns)
+                capacity = 2 if handle.changes != self._changes else min(4 * capacity, _BATCH)
+        finally:
+            handle.scans.pop(child, None)
+            self.close()

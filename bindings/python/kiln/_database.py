@@ -17,9 +17,9 @@ from ._dictionary import Dictionary, Type, by_name, type_of
 from ._events import Event, Inbox
 from ._handles import DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
-from ._library import (FOREVER, Callbacks, CanceledError, CorruptError, Path, Progress, address,
-                       as_name, as_path, check, decode, found, lib, milliseconds, number, sized,
-                       unsigned)
+from ._library import (FOREVER, Callbacks, CanceledError, CorruptError, Path, Progress,
+                       StateError, address, as_name, as_path, check, decode, found, lib,
+                       milliseconds, number, sized, unsigned)
 from ._records import Container
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
@@ -302,6 +302,7 @@ class Transaction:
         self._handle, self._txn, self.database = handle, handle.pointer, database
         self._dictionary = Dictionary(handle)
         self._may_have_lost = False  # a collection, container or index that it has given out
+        self._savepoints: tuple[object, ...] = ()  # those that are open, the outermost first
 
     def __del__(self) -> None:
         if self._txn:
@@ -340,39 +341,62 @@ class Transaction:
     def _label(self, label: str) -> None:
         check(lib.kiln_txn_label(self._txn, as_name(label)))
 
-    @writing
-    def _jump(self, function: Any) -> None:
+    def _jump(self) -> None:
         self._dictionary.forget()
         self._may_have_lost = True
-        check(function(self._txn))
+        self._handle.changes += 1
+        self._handle.jumps += 1
 
     @reading
-    def _call(self, function: Any) -> None:
-        check(function(self._txn))
-
     def renew(self) -> None:
         """Move a read transaction to the newest commit.
 
         Its iterators go on there, behind what they have read ahead.
         """
-        self._jump(lib.kiln_txn_renew)
+        self._jump()
+        check(lib.kiln_txn_renew(self._txn))
 
+    @reading
     def flush(self) -> None:
         """Judge the unique indexes now, not at the commit; after ExistsError it goes on."""
-        self._call(lib.kiln_records_flush)
+        check(lib.kiln_records_flush(self._txn))
 
     @contextlib.contextmanager
     def savepoint(self) -> Iterator[None]:
-        """For `with`: an exception undoes what the block has changed, and is raised further."""
-        self._call(lib.kiln_savepoint)
+        """For `with`: an exception undoes what the block has changed, and is raised further.
+
+        Its end is also that of savepoints that were set after it, by a generator or a task that
+        waits.  Their blocks raise StateError when they are left.
+        """
+        mark = object()
+        self._set_savepoint(mark)
         try:
             yield
-        except BaseException:
-            if self._txn:
-                self._jump(lib.kiln_savepoint_rollback)
+        except BaseException as error:
+            if self._txn and (mark in self._savepoints or not isinstance(error, GeneratorExit)):
+                self._end_savepoint(mark, False)
             raise
         if self._txn:
-            self._call(lib.kiln_savepoint_release)
+            self._end_savepoint(mark, True)
+
+    # In these two no call, behind which a signal could raise, parts the list from the library's.
+    @reading
+    def _set_savepoint(self, mark: object) -> None:
+        self._savepoints += (mark,)
+        if status := lib.kiln_savepoint(self._txn):
+            self._savepoints = self._savepoints[:-1]
+            check(status)
+
+    @reading
+    def _end_savepoint(self, mark: object, keep: bool) -> None:
+        if mark not in self._savepoints:
+            raise StateError("the savepoint has ended with one that was set before it")
+        if not keep:
+            self._jump()
+        end = lib.kiln_savepoint_release if keep else lib.kiln_savepoint_rollback
+        while mark in self._savepoints:
+            self._savepoints = self._savepoints[:-1]
+            check(end(self._txn))
 
     @reading
     def collection(self, name: str, *, create: bool = False) -> Collection:

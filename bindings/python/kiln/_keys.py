@@ -20,12 +20,25 @@ class Descending:
     type: type
 
 
+def _double(value: float) -> ct.c_double:
+    double = ct.c_double(value)
+    if double.value != value and value == value:
+        raise InvalidError(f"a float cannot hold {value} exactly")
+    return double
+
+
+def _bool(value: bool) -> bool:
+    if value not in (False, True):
+        raise TypeError(f"{value!r} is no bool")
+    return bool(value)
+
+
 # By type: how a part is appended and read, its C type, and the conversions to that and back.
 _NUMBERS: dict[type, tuple[Any, Any, Any, Any, Any]] = {
     int: (lib.kiln_key_int, lib.kiln_key_read_int, ct.c_int64, signed, int),
     Unsigned: (lib.kiln_key_uint, lib.kiln_key_read_uint, ct.c_uint64, unsigned, int),
-    float: (lib.kiln_key_double, lib.kiln_key_read_double, ct.c_double, ct.c_double, float),
-    bool: (lib.kiln_key_bool, lib.kiln_key_read_bool, ct.c_bool, bool, bool),
+    float: (lib.kiln_key_double, lib.kiln_key_read_double, ct.c_double, _double, float),
+    bool: (lib.kiln_key_bool, lib.kiln_key_read_bool, ct.c_bool, _bool, bool),
     datetime: (lib.kiln_key_datetime, lib.kiln_key_read_datetime, ct.c_int64, microseconds,
                as_datetime),
 }

@@ -2,19 +2,21 @@
 """Containers of records, and patches."""
 import ctypes as ct
 import operator
-from collections.abc import ItemsView, Iterable, Iterator, MutableMapping, Sequence, ValuesView
-from typing import TYPE_CHECKING, Any, Self
+from collections.abc import (ItemsView, Iterable, Iterator, Mapping, MutableMapping, Sequence,
+                             ValuesView)
+from typing import TYPE_CHECKING, Any, Self, TypeVar, overload
 
 from . import _native as c
 from ._collections import batches
 from ._dictionary import Items, Record, Values
 from ._handles import Child, reading, writing
-from ._library import InvalidError, as_name, check, found, lib, number, sized, unsigned
+from ._library import InvalidError, TooBigError, as_name, check, found, lib, number, sized, unsigned
 
 if TYPE_CHECKING:
     from ._database import Transaction
     from ._indexes import Index
 
+T = TypeVar("T")
 FieldPath = str | Sequence[str | int]
 Steps = list[tuple[str, int | None]]
 
@@ -39,6 +41,18 @@ def _steps(path: FieldPath) -> Steps:
     return steps
 
 
+def _copy(value: Any, depth: int = 0) -> Any:
+    if depth > 2 * (c.KILN_RECORD_DEPTH_MAX + 1):  # each group may be in a list
+        raise TooBigError(f"groups are nested more than {c.KILN_RECORD_DEPTH_MAX} deep")
+    if isinstance(value, (bytearray, memoryview)):
+        return bytes(value)
+    if isinstance(value, (list, tuple)):
+        return [_copy(each, depth + 1) for each in value]
+    if isinstance(value, Mapping):
+        return {name: _copy(each, depth + 1) for name, each in value.items()}
+    return value
+
+
 class Patch:
     """Edits for Container.patch(), which are made in their order.  Each method returns the patch.
 
@@ -46,13 +60,14 @@ class Patch:
     behind a name tells which occurrence is meant: 0 is the first and -1 the last.  Without one it
     is the first, but set() and remove() take all occurrences of the last name:
     ("order", 2, "price") is the price in the third order.  A value may be a list, for several.
+    Values are copied when they are given.
     """
 
     def __init__(self) -> None:
         self._edits: list[tuple[int, Steps, Any]] = []
 
     def _add(self, kind: int, path: FieldPath, value: Any = None) -> Self:
-        self._edits.append((kind, _steps(path), value))
+        self._edits.append((kind, _steps(path), _copy(value)))
         return self
 
     def set(self, path: FieldPath, value: Any) -> Self:
@@ -106,12 +121,31 @@ class Container(MutableMapping[int, Record]):
         return number(lib.kiln_container_count, self._txn, self._number)
 
     @reading
-    def __getitem__(self, record_id: int) -> Record:
+    def _get(self, record_id: int) -> Record | None:
         (record,), record_id = self._dictionary.records(1), operator.index(record_id)
         if not 0 < record_id < 1 << 64 or not self._has(
                 lib.kiln_record_get(self._txn, self._number, record_id, record)):
-            raise KeyError(record_id)
+            return None
         return self._dictionary.decode(record, record_id)
+
+    def __getitem__(self, record_id: int) -> Record:
+        if (record := self._get(record_id)) is None:
+            raise KeyError(record_id)
+        return record
+
+    # Those of Mapping would take the NotFoundError of a container that is gone for an answer.
+    def __contains__(self, record_id: Any) -> bool:
+        return self._get(record_id) is not None
+
+    @overload
+    def get(self, record_id: int, /) -> Record | None: ...
+    @overload
+    def get(self, record_id: int, /, default: Record | T) -> Record | T: ...
+
+    def get(self, record_id: int, /, default: object = None) -> object:
+        """The record of an id, or `default`."""
+        record = self._get(record_id)
+        return default if record is None else record
 
     @writing
     def __setitem__(self, record_id: int, values: Values) -> None:
