@@ -101,7 +101,10 @@ export interface Database {
     stat(): Figures;
     /** Aborts open transactions and closes.  KILN_STATE while asynchronous work is under way. */
     close(): void;
-    /** Waits until no asynchronous work is under way, then closes. */
+    /**
+     * Waits until no writeAsync, commit or long call is under way, then closes.  A transaction of
+     * beginWrite is aborted at once, and no other begins.
+     */
     closeAsync(): Promise<void>;
 }
 

@@ -3,8 +3,9 @@
 // the contracts in kiln.d.ts.
 'use strict';
 
+const {setTimeout: pause} = require('node:timers/promises');
 const {isPromise} = require('node:util').types;
-const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known} =
+const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known, handOver} =
     require('./kiln_native.js');
 const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
@@ -66,6 +67,7 @@ class Connection {
     pending = new Set(); // promises of asynchronous work
     inPool = 0; // calls that other threads are making
     writer = new Turn(1);
+    closers = 0; // calls of closeAsync that wait
 
     constructor(address) {
         this.#address = address;
@@ -87,12 +89,24 @@ class Connection {
 
     // Makes a call on a thread of the pool.  `memory` holds what its parameters point to.
     async offload(memory, call, ...parameters) {
+        let promise;
+        while (!(promise = handOver(call, parameters)))
+            await pause(1);
+        return this.#await(promise, memory);
+    }
+
+    // A commit cannot wait for room, since the next writer may hold up the event loop (rule 3).
+    commit(address) {
+        const promise = handOver(c.txn_commit, [address]);
+        return promise ? this.track(this.#await(promise, null)) : check(c.txn_commit(address));
+    }
+
+    async #await(promise, memory) {
         const job = {memory};
         Connection.#jobs.add(job);
         this.inPool++;
         try {
-            const status = await new Promise((resolve, reject) => call.async(...parameters,
-                (error, result) => error ? reject(error) : resolve(result)));
+            const status = await promise;
             if (status !== K.OK)
                 throw errorOf(status, c.db_error(this.handle()));
         } finally {
@@ -147,10 +161,11 @@ class Session {
     #address;
     #owned = new Set();
 
-    constructor(connection, address, writes) {
+    constructor(connection, address, writes, scoped) {
         this.#address = address;
         this.connection = connection;
         this.writes = writes;
+        this.scoped = scoped; // a function of the binding will end it
         connection.sessions.add(this);
     }
 
@@ -240,8 +255,9 @@ process.on('exit', () => {
 
 // The result of a function that must be done when it returns.
 function synchronous(result, instead) {
-    if (isPromise(result)) {
-        result.catch(() => {}); // It will find its transaction ended, which is told here.
+    if (typeof result?.then === 'function') {
+        if (isPromise(result))
+            result.catch(() => {}); // It will find its transaction ended, which is told here.
         throw new TypeError(`the function is asynchronous: ${instead}`);
     }
     return result;
@@ -272,8 +288,7 @@ class Transaction {
         const {connection} = this.#session;
         if (POOL_THREADS === 1 && longWork.free === 0) // Rule 4: that thread may wait for us.
             return this.commit();
-        return this.#session.end(
-            (address) => connection.track(connection.offload(null, c.txn_commit, address)));
+        return this.#session.end((address) => connection.commit(address));
     }
 
     abort() {
@@ -361,16 +376,23 @@ class Database {
         this.#connection.close();
     }
 
+    // The work may wait for a writer of beginWrite, which the close would abort in any case.
     async closeAsync() {
         const connection = this.#connection;
+        for (const session of connection.sessions) {
+            if (session.writes && !session.scoped)
+                session.abort();
+        }
+        connection.closers++;
         while (connection.pending.size !== 0)
             await Promise.allSettled(connection.pending);
+        connection.closers--;
         connection.close();
     }
 
     // A transaction that no scope ends is left to the garbage collector at the latest.
     #adopt(address, writes, scoped) {
-        const access = new Access(this, new Session(this.#connection, address, writes));
+        const access = new Access(this, new Session(this.#connection, address, writes, scoped));
         if (!scoped)
             forgottenTransactions.register(access, access.session);
         return new Transaction(access);
@@ -380,6 +402,8 @@ class Database {
         const {writer} = this.#connection, writes = kind === K.WRITE;
         const address = scope((memory) => {
             const db = this.#connection.handle(), txn = memory.word();
+            if (writes && !scoped && this.#connection.closers !== 0)
+                throw new KilnError(K.STATE, 'the database is being closed');
             if (writes && writer.free === 0)
                 throw new KilnError(K.STATE, 'another write transaction is open: use writeAsync');
             const options =

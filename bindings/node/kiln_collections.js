@@ -56,6 +56,13 @@ function listOf(values, what, take = (value) => value) {
     return list;
 }
 
+// A generator that has run up to a first, empty yield: before that it takes its arguments, which
+// the program may change once it has the loop.
+function begun(loop) {
+    loop.next();
+    return loop;
+}
+
 const snapshot = (bytes) => isUint8Array(bytes) ? new Uint8Array(bytes) : bytes;
 const keysOf = (keys) => listOf(keys, 'the keys', Array.isArray(keys) ? undefined : snapshot);
 
@@ -226,7 +233,7 @@ class Collection {
     // the cursor's place away: then its bounds are drawn in behind the last key.
     *#walk(range, keysOnly) {
         const session = this.#session;
-        const move = range.reverse ? c.cursor_prev_many : c.cursor_next_many;
+        const {reverse} = range, move = reverse ? c.cursor_prev_many : c.cursor_next_many;
         const bounds = Object.fromEntries(BOUNDS.map((name) => [name, snapshot(range[name])]));
         const keyOf = (entry) => keysOnly ? entry : entry[0];
         let left = range.limit === undefined ? Infinity : Number(integer(range.limit, 'the limit'));
@@ -235,12 +242,13 @@ class Collection {
         try {
             let {rollbacks} = session, last;
             aim(cursor, bounds);
+            yield;
             for (let most = BATCH_FIRST; left > 0; most = Math.min(4 * most, BATCH_MAX)) {
                 const wanted = session.writes ? 1 : Math.min(most, left);
-                const isLost = rollbacks !== session.rollbacks;
+                const isLost = last !== undefined && rollbacks !== session.rollbacks;
                 rollbacks = session.rollbacks;
                 if (isLost)
-                    aim(cursor, {...bounds, [range.reverse ? 'end' : 'start']: last});
+                    aim(cursor, {...bounds, [reverse ? 'end' : 'start']: last});
                 let batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
                 if (isLost && batch.length !== 0 && keyOf(batch[0]).equals(last))
                     batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
@@ -259,11 +267,11 @@ class Collection {
     }
 
     entries(range = {}) {
-        return this.#walk(known(range, [...BOUNDS, 'reverse', 'limit']), false);
+        return begun(this.#walk(known(range, [...BOUNDS, 'reverse', 'limit']), false));
     }
 
     keys(range = {}) {
-        return this.#walk(known(range, [...BOUNDS, 'reverse', 'limit']), true);
+        return begun(this.#walk(known(range, [...BOUNDS, 'reverse', 'limit']), true));
     }
 
     [Symbol.iterator]() {
@@ -271,4 +279,4 @@ class Collection {
     }
 }
 
-module.exports = {Collection, listOf};
+module.exports = {Collection, begun, listOf};

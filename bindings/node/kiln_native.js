@@ -65,7 +65,7 @@ function wellFormed(text) {
 
 // The options, if all their names are known: a misspelt bound must not widen a range.
 function known(options, names) {
-    if (typeof options !== 'object' || options === null || ArrayBuffer.isView(options))
+    if (Object.prototype.toString.call(options) !== '[object Object]')
         throw new TypeError('options must be an object');
     for (const name in options) {
         if (!names.includes(name))
@@ -286,7 +286,24 @@ function unless(no, status) {
 
 const found = (status) => unless(K.NOTFOUND, status);
 
+// Hands a call to a thread of the pool, and gives a promise of its status; or nothing, while koffi
+// has as many under way as it has room for.
+function handOver(call, parameters) {
+    let settle;
+    const status = new Promise((resolve, reject) => {
+        settle = (error, result) => error ? reject(error) : resolve(result);
+    });
+    try {
+        call.async(...parameters, settle);
+    } catch (error) {
+        if (/Too many asynchronous calls/.test(error.message))
+            return undefined;
+        throw error;
+    }
+    return status;
+}
+
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
-    known, isUint8Array,
+    known, isUint8Array, handOver,
 };

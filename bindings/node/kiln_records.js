@@ -5,7 +5,7 @@
 const {structs} = require('./kiln_abi.js');
 const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, integer, known} =
     require('./kiln_native.js');
-const {listOf} = require('./kiln_collections.js');
+const {begun, listOf} = require('./kiln_collections.js');
 const {typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
 
 const ITEMS_FIRST = 32;
@@ -290,8 +290,8 @@ class Container {
 
     patch(id, edits, version = 0) {
         return scope((memory) => {
-            const list = listOf(edits, 'the edits')
-                .map((edit) => editOf(memory, this.#fields, edit)).filter(Boolean);
+            const list = listOf(edits, 'the edits', (edit) => editOf(memory, this.#fields, edit))
+                .filter(Boolean);
             const array = memory.array('kiln_edit', list.length);
             list.forEach((edit, i) => array.set(edit, i));
             return this.#ask(memory, integer(version, 'a version'), c.record_patch,
@@ -316,7 +316,11 @@ class Container {
         check(this.#call(c.container_drop));
     }
 
-    *entries(options = {}) {
+    entries(options = {}) {
+        return begun(this.#walk(options));
+    }
+
+    *#walk(options) {
         const {from, reverse, limit} = known(options, ['from', 'reverse', 'limit']);
         const move = reverse ? c.record_cursor_prev : c.record_cursor_next;
         const cursor = this.#session.own(
@@ -332,7 +336,9 @@ class Container {
                 check(c.record_cursor_seek(cursor.handle(), integer(from, 'an id'),
                     reverse ? K.SEEK_BEHIND : K.SEEK_BEFORE));
             }
-            for (let left = limitOf(limit), entry; left > 0 && (entry = scope(step)); left--)
+            let left = limitOf(limit);
+            yield;
+            for (let entry; left > 0 && (entry = scope(step)); left--)
                 yield entry;
         } finally {
             cursor.close();
@@ -360,9 +366,9 @@ class Container {
     defineIndex(name, parts, options = {}) {
         const {unique, background} = known(options, ['unique', 'background']);
         return scope((memory) => {
-            const list = listOf(parts, 'the parts'), number = memory.word();
-            const array = memory.array('kiln_index_part', list.length);
-            list.forEach((part, i) => array.set(this.#partOf(memory, part), i));
+            const list = listOf(parts, 'the parts', (part) => this.#partOf(memory, part));
+            const array = memory.array('kiln_index_part', list.length), number = memory.word();
+            list.forEach((part, i) => array.set(part, i));
             const {address} = memory.sized('kiln_index_options', {
                 name: memory.name(name), container: this.#number, parts: array.address,
                 part_count: list.length,
@@ -471,10 +477,15 @@ class Index {
         return {cursor, next: () => scope(step)};
     }
 
-    *entries(range = {}) {
+    entries(range = {}) {
+        return begun(this.#walk(range));
+    }
+
+    *#walk(range) {
         let left = limitOf(range.limit);
         const {cursor, next} = this.#open(range);
         try {
+            yield;
             for (let entry; left > 0 && (entry = next()); left--)
                 yield entry;
         } finally {

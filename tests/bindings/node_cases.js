@@ -342,6 +342,74 @@ test('a commit does not wait for the only thread of the pool', () => {
     assert.match(execFileSync(process.execPath, ['-e', program], options).toString(), /compacted/);
 });
 
+test('a loop takes its range when it is made', scratch((txn) => {
+    const coll = things(txn), key = Buffer.from('a'), range = {prefix: key};
+    coll.putMany([['a', ''], ['b', '']]);
+    people(txn).addMany([{key: Buffer.from('a')}, {key: Buffer.from('b')}]);
+    const index = people(txn).defineIndex('by_key', ['key']), walk = {from: 2};
+    const loops = [coll.keys(range), index.entries(range), people(txn).entries(walk)];
+    const late = coll.keys({start: 'b'});
+    key.write('b');
+    walk.from = 1;
+    refused('INVALID', () => txn.savepoint(() => coll.put('', '')));
+    assert.deepEqual([texts(loops[0]), ids(loops[1]), [...loops[2]].length], ['a', [1], 1]);
+    assert.equal(texts(late), 'b');
+}));
+
+test('edits and parts may come in one object', scratch((txn) => {
+    function* named(holder, member) {
+        for (holder[member] of ['a', 'b'])
+            yield holder;
+    }
+    const id = people(txn).add({});
+    people(txn).patch(id, named({value: 1}, 'increment'));
+    assert.deepEqual(people(txn).get(id), {a: 1n, b: 1n});
+    people(txn).patch(id, [{set: 'b', value: 2}]);
+    const [entry] = people(txn).defineIndex('both', named({}, 'field'));
+    assert.deepEqual(entry.values, [1n, 2n]);
+}));
+
+test('what is no plain object does not pass for a range without bounds', scratch((txn) => {
+    things(txn).put('a', '');
+    for (const range of [Promise.resolve({prefix: 'b'}), new Map([['prefix', 'b']]), []])
+        assert.throws(() => things(txn).deleteRange(range), TypeError);
+    assert.equal(things(txn).count(), 1);
+}));
+
+test('a function that returns a promise of another make is not committed by halves', () => {
+    const db = kiln.openMemory();
+    assert.throws(() => db.write((txn) => things(txn) && {then() {}}), /writeAsync/);
+    assert.deepEqual(db.read((txn) => txn.collections()), []);
+    db.close();
+});
+
+test('closeAsync does not wait for a writer that nobody will end', async () => {
+    const db = fresh('left'), left = db.beginWrite();
+    things(left).put('left', '');
+    const work = [db.writeAsync((txn) => things(txn).put('queued', '')), db.compact()];
+    work.push(db.closeAsync());
+    refused('STATE', () => left.commit());
+    await work[0];
+    assert.throws(() => db.beginWrite(), /closed/);
+    await Promise.all(work);
+    const again = fresh('left');
+    assert.equal(again.read((txn) => texts(things(txn).keys())), 'queued');
+    again.close();
+});
+
+test('there may be more calls under way than koffi has room for', () => {
+    const program = script(`const db = kiln.openMemory(), work = [];
+        for (let i = 0; i < 300; i++) {
+            const txn = db.beginWrite();
+            txn.collection('things', {create: true}).counterAdd('n');
+            work.push(txn.commitAsync());
+        }
+        Promise.all([...work, db.checkpoint()]).then(() =>
+            console.log(db.write((txn) => txn.collection('things').counterAdd('n', 0))));`);
+    const options = {timeout: 60000, killSignal: 'SIGKILL'};
+    assert.match(execFileSync(process.execPath, ['-e', program], options).toString(), /300n/);
+});
+
 test('an array is not asked for its length', scratch((txn) => {
     for (const value of [-8, NaN, 2, 3e5]) {
         things(txn).put('a', Object.defineProperty(Buffer.from('four'), 'length', {value}));
