@@ -105,13 +105,15 @@ struct Entry {
 
 // A loop begins with the item that the cursor is at, or at one end if it is at none.  Where a
 // rollback or a renewal takes the cursor's place away, the loop goes on behind its last step.
+// A seek in the loop's direction that finds nothing, before the loop or in it, ends the loop.
 class Cursor : public detail::Handle<kiln_cursor, kiln_cursor_close> {
     struct Loop {
         bool step()
         {
             const detail::Savepoints *all = cursor->savepoints_.get();
             bool jumped = all != nullptr && std::exchange(jumps, all->jumps) != all->jumps;
-            bool there = jumped ? cursor->step_behind(last) : cursor->step();
+            bool there = !cursor->beyond_ && (jumped ? cursor->step_behind(last) : cursor->step());
+            cursor->beyond_ = false;
             if (there)
                 last = cursor->key();
             return there;
@@ -128,18 +130,19 @@ public:
         : Handle(adopted), order_(order) {}
 
     // Each is false when there is no such item.
-    bool first() { return detail::found(kiln_cursor_first(raw())); }
-    bool last() { return detail::found(kiln_cursor_last(raw())); }
-    bool next() { return detail::found(kiln_cursor_next(raw())); }
-    bool prev() { return detail::found(kiln_cursor_prev(raw())); }
+    bool first() { return moved(kiln_cursor_first(raw())); }
+    bool last() { return moved(kiln_cursor_last(raw())); }
+    bool next() { return moved(kiln_cursor_next(raw())); }
+    bool prev() { return moved(kiln_cursor_prev(raw())); }
     bool step() { return order_ == Order::ascending ? next() : prev(); }
     bool seek(std::string_view to)
     {
-        return detail::found(kiln_cursor_seek(raw(), to.data(), to.size()));
+        return moved(kiln_cursor_seek(raw(), to.data(), to.size()), order_ == Order::ascending);
     }
     bool seek_before(std::string_view to)
     {
-        return detail::found(kiln_cursor_seek_before(raw(), to.data(), to.size()));
+        return moved(kiln_cursor_seek_before(raw(), to.data(), to.size()),
+                     order_ == Order::descending);
     }
 
     Entry entry() const
@@ -165,6 +168,7 @@ public:
         loop_ = {this, savepoints_ ? savepoints_->jumps : 0, {}};
         if (status == KILN_NOTFOUND || !detail::unless(KILN_STATE, status))
             return ++iterator(&loop_);
+        beyond_ = false; // raw() may have moved it
         loop_.last = detail::view(its_key);
         return iterator(&loop_);
     }
@@ -172,6 +176,11 @@ public:
 
 private:
     friend class Transaction;
+    bool moved(kiln_status status, bool sought_ahead = false)
+    {
+        beyond_ = sought_ahead && status == KILN_NOTFOUND;
+        return detail::found(status);
+    }
     bool step_behind(const std::string &last)
     {
         if (last.empty() || kiln_cursor_item(raw(), nullptr, nullptr) != KILN_STATE)
@@ -180,6 +189,7 @@ private:
         return there && (key() != last || step());
     }
     Order order_;
+    bool beyond_ = false; // a seek has passed the end, where kiln's next step would begin anew
     Loop loop_;
     std::shared_ptr<const detail::Savepoints> savepoints_;
 };
@@ -403,6 +413,9 @@ public:
     // A copy of the value, whatever its size.
     std::optional<std::string> get(Collection coll, std::string_view key)
     {
+        char copy[KILN_KEY_MAX]; // a key that is borrowed lasts one call, and there may be three
+        if (key.size() <= sizeof(copy))
+            key = {copy, key.copy(copy, sizeof(copy))};
         kiln_slice value;
         kiln_status status = kiln_get(raw(), n(coll), key.data(), key.size(), &value);
         if (status == KILN_TOOBIG)
@@ -667,10 +680,8 @@ private:
     {
         return kiln_put(raw(), n(coll), key.data(), key.size(), value.data(), value.size(), flags);
     }
-    // The key is a copy, since one that is borrowed may not last two calls.
-    std::string get_large(Collection coll, std::string_view lent)
+    std::string get_large(Collection coll, std::string_view key)
     {
-        std::string key(lent);
         std::string value(ask<uint64_t>(kiln_value_size, n(coll), key.data(), key.size()), '\0');
         ask<size_t>(kiln_value_read, n(coll), key.data(), key.size(), uint64_t{0}, value.data(),
                     value.size());

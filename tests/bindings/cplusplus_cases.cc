@@ -127,6 +127,26 @@ loops_go_on_behind_a_rollback(Transaction &txn, Collection coll)
 }
 
 static void
+a_seek_beyond_the_end_ends_a_loop(Transaction &txn, Collection coll)
+{
+    txn.put_many(coll, std::map<std::string, std::string>{{"b1", ""}, {"b2", ""}, {"c1", ""}});
+    Cursor up = txn.scan(coll), down = txn.scan(coll, {}, Order::descending);
+    EXPECT(!up.seek("d") && up.begin() == up.end());
+    EXPECT(!down.seek_before("a") && keys_of(std::move(down)).empty());
+    EXPECT(!up.seek("d") && up.last() && up.begin() != up.end());
+    EXPECT(!up.seek_before("a") && keys_of(std::move(up)) == "b1b2c1");
+
+    std::string seen; // by a loop that skips what it does not want
+    Cursor cursor = txn.scan(coll);
+    for (auto at = cursor.begin(); at != cursor.end() && seen.size() < 20; ++at) {
+        seen += cursor.key();
+        if (cursor.key() == "b2")
+            cursor.seek("d");
+    }
+    EXPECT(seen == "b1b2");
+}
+
+static void
 exceptions_do_not_pass_through_kiln(Transaction &txn, Collection coll)
 {
     const std::vector<std::string> keys = {"a", "b"};
@@ -274,7 +294,7 @@ main()
     for (auto *test :
          {absent_and_empty_differ, loops_go_through_ranges, loops_go_on_behind_a_rollback,
           exceptions_do_not_pass_through_kiln, savepoints_end_in_any_order, keys_sort_as_tuples,
-          records_are_patched_and_found}) {
+          a_seek_beyond_the_end_ends_a_loop, records_are_patched_and_found}) {
         Database db = Database::in_memory();
         Transaction txn = db.begin_write();
         test(txn, txn.collection("c", KILN_COLL_CREATE));
