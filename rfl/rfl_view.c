@@ -378,6 +378,11 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
                          (view->own != NULL && (last->dir == view->archive || scan->filled))))
         return FTK_FAIL(FTK_CORRUPT, "the log has a gap: segment %016" PRIx64 " is missing",
                         last->number + 1);
+    if (last == NULL && view->number_shown > view->number_last) /* no header tells its number */
+        return FTK_FAIL(FTK_CORRUPT,
+                        "the log goes on, but the segment with LSN %" PRIu64
+                        " is missing: %s is not read, since it is not whole or has another form",
+                        view->lsn_start, view->name_shown);
     if (view->number_shown > view->number_last)
         return FTK_FAIL(FTK_CORRUPT,
                         "the log goes on, but segment %016" PRIx64

@@ -102,6 +102,7 @@ for suffix in .rfl .rfl.gz; do
     ln -s nowhere "links/$identity-00000000000000ff$suffix"
     run 1 backup verify busy.backup --archive links
     says err.txt "ff$suffix is not read"
+    says err.txt "the segment with LSN"
     rm links/*
 done
 
