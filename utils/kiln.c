@@ -4,6 +4,7 @@
  * look after clusters.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,6 +18,9 @@ main(int argc, char **argv)
     int result;
 
     signal(SIGXFSZ, SIG_IGN); /* a file size limit is an error like a full disk */
+    /* A closed input gets a descriptor that cannot be read; the library would give an empty one. */
+    if (fcntl(STDIN_FILENO, F_GETFD) < 0)
+        (void)open("/dev/null", O_WRONLY);
     if (argc < 2) {
         utils_overview(stderr, false);
         return UTILS_USAGE;

@@ -19,7 +19,8 @@ const struct utils_option_row utils_options[UTILS_OPTION_COUNT] = {
 #undef UTILS_OPTION
 };
 
-enum { GETOPT_FIRST = 256 }; /* what getopt_long returns for option 0: above all characters */
+/* What getopt_long returns for an argument; and for option 0, above all characters. */
+enum { GETOPT_ARGUMENT = 1, GETOPT_FIRST = 256 };
 
 /* They say how the database is opened, which a shell is told once for all its commands. */
 static bool
@@ -166,6 +167,17 @@ utils_number_print(const struct utils_call *call, const char *name, uint64_t num
 }
 
 int
+utils_change_answer(const struct utils_call *call, const char *name, uint64_t number)
+{
+    int result = utils_number_print(call, name, number);
+
+    if (result != UTILS_OK || (fflush(stdout) == 0 && !ferror(stdout)))
+        return result;
+    return utils_complain(call, "the change is made, but its answer is lost: standard output: %s",
+                          utils_interrupted() ? "interrupted" : strerror(errno));
+}
+
+int
 utils_fail(const struct utils_call *call, kiln_status status, const char *what)
 {
     const kiln_error *error = kiln_error_last();
@@ -238,7 +250,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
 {
     const struct utils_command *command = call->command;
     struct option long_options[UTILS_OPTION_COUNT + 1];
-    int option;
+    int option, end = 1; /* the arguments are gathered in argv, from 1 up to end */
 
     long_options_make(call, long_options);
     call->batch = 10000;
@@ -247,7 +259,13 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
             call->values[i] = call->shell->call->values[i];
     opterr = 0;
     optind = 0; /* not 1: getopt forgets what it knew of an earlier line */
-    while ((option = getopt_long(argc, argv, ":h", long_options, NULL)) != -1) {
+    /* With the hyphen getopt gives arguments in their turn; else POSIXLY_CORRECT would make it take
+     * all options behind the first argument for arguments. */
+    while ((option = getopt_long(argc, argv, "-:h", long_options, NULL)) != -1) {
+        if (option == GETOPT_ARGUMENT) {
+            argv[end++] = optarg;
+            continue;
+        }
         if (option == ':') {
             utils_complain(call, "%s needs a value", argv[optind - 1]);
             return UTILS_USAGE;
@@ -259,15 +277,18 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
                           : "it has no such option");
         option = option == 'h' ? UTILS_HELP : option - GETOPT_FIRST;
         call->values[option] = utils_options[option].argument != NULL ? optarg : "";
-        if (option == UTILS_HELP)
-            return UTILS_OK;
     }
+    if (utils_given(call, UTILS_HELP)) /* only now, for "-hello" begins with -h */
+        return UTILS_OK;
     if (!numbers_take(call) || !durability_take(call))
         return UTILS_USAGE;
+    while (optind < argc) /* those behind "--" */
+        argv[end++] = argv[optind++];
+    argv[end] = NULL;
+    call->arguments = argv + 1;
     if (call->shell != NULL && takes_dir(command))
-        argv[--optind] = call->shell->dir; /* in the place of a word that has been understood */
-    call->arguments = argv + optind;
-    call->argument_count = argc - optind;
+        *--call->arguments = call->shell->dir; /* in the place of the command's name */
+    call->argument_count = (int)(argv + end - call->arguments);
     if (call->argument_count < command->arguments_min ||
         call->argument_count > command->arguments_max)
         return utils_usage_fault(call, NULL);

@@ -129,6 +129,9 @@ int utils_usage_fault(const struct utils_call *call, const char *words);
 int utils_json_print(const struct utils_call *call, json_t *value);
 /* An answer that is one number: its digits, or with --json an object with this member. */
 int utils_number_print(const struct utils_call *call, const char *name, uint64_t number);
+/* The same behind a commit: where the answer cannot be written, the error says that the change is
+ * made, lest somebody make it again. */
+int utils_change_answer(const struct utils_call *call, const char *name, uint64_t number);
 
 /* An open database (first argument), a transaction, and a collection (second argument, when there
  * is one). */

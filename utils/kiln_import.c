@@ -440,5 +440,5 @@ utils_import(const struct utils_call *call)
     else if (status != FTK_OK)
         result = utils_fail(call, status, "nothing is imported");
     result = utils_end(call, &session, result);
-    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
+    return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
 }

@@ -78,7 +78,7 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
     if (result == UTILS_OK && work.out.size > 0)
         fwrite(work.out.bytes, 1, work.out.size, stdout);
     if (result == UTILS_OK && work.answer_name != NULL)
-        result = utils_number_print(call, work.answer_name, work.answer);
+        result = utils_change_answer(call, work.answer_name, work.answer);
     kiln_record_free(work.reader.record);
     utils_reader_release(&work.reader);
     utils_csv_release(&work.csv);

@@ -274,7 +274,7 @@ utils_delete_range(const struct utils_call *call)
     result = utils_end_with(
         call, &session,
         kiln_delete_range(session.txn, session.coll, &range.low, &range.high, &count));
-    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
+    return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
 }
 
 /* ---- whole collections ----------------------------------------------------------------------- */

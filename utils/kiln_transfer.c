@@ -106,7 +106,8 @@ dump_item(struct dump *dump, kiln_cursor *cursor)
         dump_bytes(dump, value.data, value.size);
     else if (status == KILN_TOOBIG && (status = kiln_cursor_item(cursor, &key, NULL)) == KILN_OK)
         status = dump_large(dump, key);
-    putchar('\n');
+    if (status == KILN_OK) /* else load would take what is there of the value for all of it */
+        putchar('\n');
     dump->contents.count++;
     return status;
 }
@@ -268,6 +269,8 @@ load_line(struct load *load, char *line, size_t size)
     if (load->ended)
         return load_fail(load, "there is more behind the end of the dump");
     tab = memchr(line, '\t', size);
+    if (tab != NULL && load->marked && !whole)
+        return load_fail(load, "the dump is cut: it ends inside this line");
     if (tab != NULL)
         return load_item(load, line, size, tab);
     if (load->line == 1 && begins_with(line, size, MARK_BEGIN))
@@ -378,7 +381,7 @@ load_close(struct load *load)
     if (status != KILN_OK)
         return utils_complain(load->call, "close: %s; %llu lines are committed",
                               kiln_error_last()->text, (unsigned long long)load->committed);
-    return utils_number_print(load->call, "count", load->committed);
+    return utils_change_answer(load->call, "count", load->committed);
 }
 
 int
