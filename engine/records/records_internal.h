@@ -265,7 +265,7 @@ ftk_status records_indexes_begin(struct records_txn *state, const struct dict_co
                                  uint64_t id, const struct records_edits *edits);
 ftk_status records_indexes_end(struct records_txn *state, const struct dict_container *container,
                                ftk_status rc);
-/* records_patch.c: false when they cannot change the index's entries. */
+/* records_patch.c: false when they cannot change the index's entries, nor offend it. */
 bool records_edits_touch(const struct records_edits *edits, const struct dict_index *index);
 
 /* records_versions.c */

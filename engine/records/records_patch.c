@@ -54,13 +54,17 @@ edit_touches(const kiln_edit *edit, const struct dict_part *part)
     return values_have(edit, part_step(part, step));
 }
 
+/* A record may lack what an index requires until that is ready, and must not once it changes. */
 bool
 records_edits_touch(const struct records_edits *edits, const struct dict_index *index)
 {
-    for (size_t e = 0; e < edits->count; e++)
-        for (uint32_t p = 0; p < index->part_count; p++)
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        if (index->state != DICT_INDEX_READY && (index->parts[p].flags & KILN_REQUIRED) != 0)
+            return true;
+        for (size_t e = 0; e < edits->count; e++)
             if (edit_touches(&edits->edits[e], &index->parts[p]))
                 return true;
+    }
     return false;
 }
 
@@ -325,6 +329,8 @@ pieces_edit(struct patch *patch, const kiln_edit *edit)
     nth = edit->path[0].nth;
     if (nth == KILN_EVERY)
         return every_edit(patch, edit);
+    if (record_field_is_dropped(&patch->state->dict->types, edit->path[0].field))
+        return tail_edit(patch, edit, nth == 0 || nth == KILN_LAST); /* the directory may list it */
     for (size_t at = 0; at < pieces_count(patch) && met <= nth; at++) {
         uint32_t count = piece_occurrences(piece_at(patch, at), edit->path[0].field);
         if (count > 0) {

@@ -504,6 +504,44 @@ a_patch_keeps_the_rules_of_the_dictionary(void)
 }
 
 static void
+a_patch_finds_no_dropped_field_in_the_directory(void)
+{
+    struct world *world = world_new(4096, false, false);
+    kiln_item item = int_item(NUMBER, 1);
+    uint64_t id = large_add(world, 2);
+
+    OK(kiln_field_drop(world->txn, TEXT));
+    STATUS(patch_one(world, id, KILN_EDIT_INSERT, (kiln_step){TEXT, 0}, &item), KILN_NOTFOUND);
+    STATUS(patch_one(world, id, KILN_EDIT_REMOVE, (kiln_step){TEXT, 1}, NULL), KILN_NOTFOUND);
+    OK(patch_one(world, id, KILN_EDIT_REMOVE, (kiln_step){TEXT, KILN_EVERY}, NULL));
+    OK(kiln_record_get(world->txn, world->container, id, world->record));
+    CHECK_EQ(world->record->item_count, 1);
+    world_free(world);
+}
+
+static void
+a_patched_record_must_have_what_an_unfinished_index_requires(void)
+{
+    struct world *world = world_new(4096, false, false);
+    kiln_index_part part = {.field = 9, .flags = KILN_REQUIRED};
+    kiln_index_options options = {sizeof options, "later", 0, &part, 1, KILN_BACKGROUND};
+    kiln_item other = int_item(NUMBER, 1), required = int_item(9, 1);
+    uint64_t ids[] = {large_add(world, 1000), 0};
+    kiln_index index;
+
+    kiln_record_clear(world->record);
+    OK(kiln_record_add(world->txn, world->container, world->record, &ids[1]));
+    OK(kiln_index_define(world->txn, &options, &index));
+    for (size_t i = 0; i < 2; i++) {
+        STATUS(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){NUMBER, 0}, &other),
+               KILN_CONSTRAINT);
+        OK(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){9, 0}, &required));
+        OK(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){NUMBER, 0}, &other));
+    }
+    world_free(world);
+}
+
+static void
 errors_name_their_fields(void)
 {
     struct world *world = world_new(4096, false, false);
@@ -647,6 +685,8 @@ TEST_MAIN("record_patch", TEST(stored_records_follow_the_model),
           TEST(a_large_record_that_is_stored_whole_is_read_and_patched),
           TEST(cursors_builds_and_prefetch_know_the_parts),
           TEST(a_patch_keeps_the_rules_of_the_dictionary), TEST(errors_name_their_fields),
+          TEST(a_patch_finds_no_dropped_field_in_the_directory),
+          TEST(a_patched_record_must_have_what_an_unfinished_index_requires),
           TEST(a_value_that_was_lent_is_patched_in),
           TEST(a_reader_that_does_not_wait_reads_no_part),
           TEST(a_patch_makes_no_record_that_cannot_be_read), TEST(damaged_parts_are_named))
