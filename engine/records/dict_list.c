@@ -37,6 +37,22 @@ info_give(const void *known, size_t least_size, void *info)
     return FTK_OK;
 }
 
+/* Those of dropped fields stay in the dictionary, and are none. */
+static ftk_status
+defaults_flag(const struct dict *dict, const struct dict_container *container,
+              uint32_t *flags_inout)
+{
+    struct kiln_record defaults;
+    ftk_status rc;
+
+    record_init(&defaults);
+    rc = record_decode(&defaults, &dict->types, container->defaults.data, container->defaults.size);
+    if (defaults.item_count > 0)
+        *flags_inout |= KILN_CONTAINER_DEFAULTS;
+    record_release(&defaults);
+    return rc;
+}
+
 kiln_status
 kiln_container_describe(kiln_txn *txn, kiln_container container, kiln_container_info *info_inout)
 {
@@ -48,8 +64,8 @@ kiln_container_describe(kiln_txn *txn, kiln_container container, kiln_container_
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
     info.coll = found->coll;
-    info.flags = (found->versions ? KILN_CONTAINER_VERSIONS : 0) |
-                 (found->defaults.size > 0 ? KILN_CONTAINER_DEFAULTS : 0);
+    info.flags = found->versions ? KILN_CONTAINER_VERSIONS : 0;
+    FTK_TRY(defaults_flag(state->dict, found, &info.flags));
     FTK_TRY(records_parts_coll(state, found, false, &info.parts_coll));
     FTK_TRY(records_version_gone(state, found, &info.version_gone));
     FTK_TRY(dict_name_give(found->name, info.name, sizeof(info.name)));

@@ -692,6 +692,33 @@ settings_versions_and_parts_outlast_a_rename_and_a_sweep(void)
     records_close(scene.db);
 }
 
+static void
+defaults_go_with_their_last_field(void)
+{
+    struct scene scene = scene_new(KILN_MANUAL_TASKS, 1);
+    kiln_txn *txn = records_begin(scene.db, KILN_WRITE);
+    kiln_container_info info = {.size = sizeof(info)};
+    kiln_record *record;
+    kiln_field field;
+
+    OK(kiln_record_new(&record));
+    for (int i = 0; i < 2; i++) {
+        OK(kiln_field_define(txn, i == 0 ? "height" : "weight", KILN_INT, &field));
+        OK(kiln_record_int(record, field, 1));
+    }
+    OK(kiln_container_set_defaults(txn, scene.people.container, record));
+    for (uint32_t left = 2; left-- > 0;) {
+        OK(kiln_field_drop(txn, record->items[0].field));
+        OK(kiln_container_defaults(txn, scene.people.container, record));
+        OK(kiln_container_describe(txn, scene.people.container, &info));
+        CHECK_EQ(record->item_count, left);
+        CHECK_EQ(info.flags, left > 0 ? KILN_CONTAINER_DEFAULTS : 0);
+    }
+    OK(kiln_txn_commit(txn));
+    kiln_record_free(record);
+    records_close(scene.db);
+}
+
 TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(an_index_without_records_is_ready_at_once),
           TEST(keys_that_were_read_before_a_change_are_not_put),
@@ -711,4 +738,5 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(with_an_external_log_nothing_happens_behind_the_owner),
           TEST(renames_keep_numbers_and_free_the_old_names),
           TEST(a_dropped_field_is_gone_at_once_and_its_name_is_free),
+          TEST(defaults_go_with_their_last_field),
           TEST(settings_versions_and_parts_outlast_a_rename_and_a_sweep))
