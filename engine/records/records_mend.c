@@ -14,6 +14,7 @@ struct mend {
     const struct extension_mend_calls *calls;
     struct kiln_record record;
     uint64_t version_max; /* of the records of the container at hand */
+    uint64_t id_lost;     /* the highest of those of which something is taken out; 0: none */
     uint32_t kept_of;     /* the last container of which a part was kept */
     uint32_t index;       /* that is being built */
 };
@@ -93,6 +94,20 @@ item_delete(struct mend *mend, kiln_coll coll, kiln_cursor *cursor)
     return extension_delete(mend->state->txn, coll, (kiln_slice){copy, key.size});
 }
 
+/* The record at the cursor goes.  Its head may still tell its version. */
+static ftk_status
+record_give_up(struct mend *mend, const struct dict_container *container, kiln_cursor *cursor,
+               uint64_t id)
+{
+    ftk_status rc = id == 0 ? FTK_OK : records_read_head(mend->state, container, id, &mend->record);
+
+    if (id != 0 && rc == FTK_OK && mend->record.stored.version > mend->version_max)
+        mend->version_max = mend->record.stored.version;
+    if (id > mend->id_lost)
+        mend->id_lost = id;
+    return rc == FTK_OK || rc == FTK_CORRUPT ? item_delete(mend, container->coll, cursor) : rc;
+}
+
 static ftk_status
 container_sift(struct mend *mend, const struct dict_container *container)
 {
@@ -109,7 +124,7 @@ container_sift(struct mend *mend, const struct dict_container *container)
             loss.last = loss.first;
             loss.text = why.text;
             mend->calls->loss(mend->calls->context, &loss);
-            rc = item_delete(mend, container->coll, cursor);
+            rc = record_give_up(mend, container, cursor, loss.first);
         }
         if (rc != FTK_OK)
             goto out;
@@ -144,6 +159,8 @@ part_keep(struct mend *mend, const struct dict_container *container, kiln_coll c
     if (mend->kept_of != container->number)
         mend->calls->loss(mend->calls->context, &loss);
     mend->kept_of = container->number;
+    if (id_of(key) > mend->id_lost)
+        mend->id_lost = id_of(key);
 out:
     return rc;
 }
@@ -179,18 +196,21 @@ out:
     return rc;
 }
 
-/* Where the highest version of a deleted record is lost, that of the others stands for it. */
+/* What is taken out counts as deleted, so that its id is not chosen again, nor its version given.
+ * Where the highest version of a deleted record is lost, that of the others stands for it. */
 static ftk_status
 container_mend(struct mend *mend, const struct dict_container *container)
 {
     uint64_t gone;
     ftk_status rc;
 
-    mend->version_max = 0;
+    mend->version_max = mend->id_lost = 0;
     FTK_TRY(container_sift(mend, container));
     FTK_TRY(parts_sift(mend, container));
+    if (mend->id_lost != 0)
+        FTK_TRY(kiln_container_id_reserve(mend->state->txn, container->number, mend->id_lost));
     rc = records_version_gone(mend->state, container, &gone);
-    if (rc == FTK_CORRUPT)
+    if (rc == FTK_CORRUPT || (rc == FTK_OK && mend->id_lost != 0 && gone < mend->version_max))
         rc = records_version_gone_set(mend->state, container, mend->version_max);
 out:
     return rc;

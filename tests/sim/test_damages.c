@@ -335,12 +335,13 @@ was_there(const struct sample *sample, const struct pair *pair)
     return false;
 }
 
-/* Rows of the dictionary and of deleted versions are made up where they are lost. */
+/* Rows of the dictionary, of the highest id and of deleted versions are made up behind a loss. */
 static bool
 is_made_up(const struct pair *pair)
 {
     return rescued.result.losses > 0 &&
-           (pair->kind == 'd' || (pair->kind == 'p' && ftk_get_be64(pair->key) == 0));
+           (pair->kind == 'd' ||
+            ((pair->kind == 'c' || pair->kind == 'p') && ftk_get_be64(pair->key) == 0));
 }
 
 static void

@@ -279,6 +279,51 @@ records_outlive_their_dictionary(void)
     sample_end(&sample);
 }
 
+/* The last record is stored in parts, and loses one of them, or its head. */
+static void
+what_a_lost_record_is_known_to_have_had_is_not_given_again(void)
+{
+    for (int head = 0; head < 2; head++) {
+        struct sample sample = {.page_bytes = 4096, .closed = true};
+        kiln_container_info info = {.size = sizeof(info)};
+        uint64_t id = 0, page = 0;
+        kiln_record *record;
+        kiln_txn *txn;
+        kiln_db *db;
+
+        sample_make(&sample, test_seed());
+        db = engine_open(sample.disk, 0);
+        txn = engine_begin(db, KILN_WRITE);
+        OK(kiln_record_new(&record));
+        OK(kiln_record_get(txn, 1, 99, record));
+        OK(kiln_record_delete(txn, 1, 99));
+        OK(kiln_record_restore(txn, 1, 100, record, 5000));
+        OK(kiln_txn_commit(txn));
+        listing_release(&rescued.listing);
+        REQUIRE_OK(listing_read(db, &rescued.listing));
+        OK(kiln_close(db));
+        for (size_t i = 0; i < rescued.listing.count; i++) {
+            const struct pair *pair = &rescued.listing.pairs[i];
+            if (pair->kind == (head ? 'c' : 'p') && ftk_get_be64(pair->key) == 100)
+                page = head ? pair->leaf : pair->run;
+        }
+        REQUIRE(page != 0);
+        page_wipe(sample.disk, page);
+        rescue(sample.disk);
+        REQUIRE_OK(new_try_open(sample.disk, 0, &db));
+        txn = engine_begin(db, KILN_WRITE);
+        STATUS(kiln_record_get(txn, 1, 100, record), KILN_NOTFOUND);
+        OK(kiln_record_add(txn, 1, record, &id));
+        CHECK_EQ(id, 101);
+        OK(kiln_container_describe(txn, 1, &info));
+        CHECK(head || info.version_gone == 5000);
+        kiln_record_free(record);
+        kiln_txn_abort(txn);
+        OK(kiln_close(db));
+        sample_end(&sample);
+    }
+}
+
 static void
 a_break_of_the_log_is_told_with_the_commits_behind_it(void)
 {
@@ -590,6 +635,7 @@ TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(a_crash_in_the_first_checkpoints_has_lost_no_header),
           TEST(a_copy_whose_first_slot_is_wiped_is_not_taken_for_empty),
           TEST(records_outlive_their_dictionary),
+          TEST(what_a_lost_record_is_known_to_have_had_is_not_given_again),
           TEST(a_break_of_the_log_is_told_with_the_commits_behind_it),
           TEST(a_build_that_was_under_way_begins_anew),
           TEST(records_need_not_have_what_an_unfinished_index_requires),
