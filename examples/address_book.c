@@ -50,10 +50,13 @@ index_on(const char *index_name, kiln_field field)
 static void
 add(void)
 {
-    char text[256], place[256];
+    char text[256], place[256], end = '\n'; /* the last line may lack it */
     int64_t year;
+    int got;
 
-    while (scanf(" %255[^\t]\t%" SCNd64 "\t%255[^\n]", text, &year, place) == 3) {
+    while ((got = scanf(" %255[^\t\n]%*1[\t]%" SCNd64 "%*1[\t]%255[^\n]%c", text, &year, place,
+                        &end)) >= 3 &&
+           end == '\n') {
         uint64_t id = 0;
         kiln_record_clear(person);
         must(kiln_record_text(person, name, text, strlen(text)));
@@ -61,7 +64,7 @@ add(void)
         must(kiln_record_text(person, city, place, strlen(place)));
         must(kiln_record_add(txn, people, person, &id));
     }
-    if (!feof(stdin)) {
+    if (got != EOF || ferror(stdin)) {
         fputs("address_book: a line is not as it should be; nothing is added\n", stderr);
         exit(1);
     }

@@ -44,17 +44,19 @@ second(kiln_key *key, int64_t seconds)
 static void
 append(void)
 {
-    char text[4096];
+    char text[4096], end = '\n'; /* the last line may lack it */
     int64_t seconds, serial;
     kiln_key key;
+    int got;
 
-    while (scanf("%" SCNd64 "\t%4095[^\n]", &seconds, text) == 2) {
+    while ((got = scanf("%" SCNd64 "%*1[\t]%4095[^\n]%c", &seconds, text, &end)) >= 2 &&
+           end == '\n') {
         must(kiln_counter_add(txn, counters, "serial", 6, 1, &serial));
         (void)second(&key, seconds);
         must(kiln_key_int(&key, serial, 0));
         must(kiln_put(txn, events, key.data, key.size, text, strlen(text), KILN_PUT_INSERT));
     }
-    if (!feof(stdin)) {
+    if (got != EOF || ferror(stdin)) {
         fputs("event_log: a line is not as it should be; nothing is added\n", stderr);
         exit(1);
     }

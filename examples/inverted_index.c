@@ -48,6 +48,10 @@ add(char *line)
     int64_t document;
     kiln_key key;
 
+    if (strchr(line, '\n') == NULL && !feof(stdin)) {
+        fputs("inverted_index: a line is too long, or no text; nothing is added\n", stderr);
+        exit(1);
+    }
     must(kiln_counter_add(txn, counters, "documents", 9, 1, &document));
     kiln_key_clear(&key);
     must(kiln_key_uint(&key, (uint64_t)document, 0));
@@ -133,6 +137,9 @@ main(int argc, char **argv)
     if (!adds && !(argc >= 4 && strcmp(argv[2], "search") == 0) &&
         !(argc == 4 && strcmp(argv[2], "count") == 0))
         return fputs(usage, stderr), 2;
+    for (int i = 3; i < argc; i++) /* as the postings have them */
+        for (char *letter = argv[i]; *letter != 0; letter++)
+            *letter = (char)tolower((unsigned char)*letter);
     /* A secondary searches what was there before, while another process adds. */
     options.flags = adds ? KILN_CREATE : KILN_SECONDARY;
     must(kiln_open(argv[1], &options, &db));

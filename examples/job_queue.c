@@ -116,6 +116,16 @@ show(uint64_t id)
            count.integer, (int)what.data.size, (const char *)what.data.data);
 }
 
+/* To kiln version 0 is any version, and a lease until 0 is none; two of these have a sum. */
+static bool
+is_count(const char *argument)
+{
+    char *end;
+    long long number = strtoll(argument, &end, 10);
+
+    return *end == 0 && number > 0 && number <= INT64_MAX / 2;
+}
+
 int
 main(int argc, char **argv)
 {
@@ -131,9 +141,11 @@ main(int argc, char **argv)
     define_schema();
     if (strcmp(argv[2], "push") == 0 && argc == 5) {
         push(atoll(argv[3]), argv[4]);
-    } else if (strcmp(argv[2], "take") == 0 && argc == 5) {
+    } else if (strcmp(argv[2], "take") == 0 && argc == 5 && is_count(argv[3]) &&
+               is_count(argv[4])) {
         taken = take(atoll(argv[3]), atoll(argv[4]));
-    } else if (strcmp(argv[2], "done") == 0 && argc == 5) {
+    } else if (strcmp(argv[2], "done") == 0 && argc == 5 && is_count(argv[3]) &&
+               is_count(argv[4])) {
         must(kiln_record_delete_if(txn, jobs, strtoull(argv[3], NULL, 10),
                                    strtoull(argv[4], NULL, 10)));
     } else if (strcmp(argv[2], "count") == 0 && argc == 3) {

@@ -41,6 +41,10 @@ must(kiln_status status)
 static kiln_slice
 key_of(kiln_key *key, const char *series, int64_t seconds)
 {
+    if (seconds > INT64_MAX / 1000000 || seconds < INT64_MIN / 1000000) {
+        fprintf(stderr, "time_series: second %" PRId64 " is beyond all dates\n", seconds);
+        exit(1);
+    }
     kiln_key_clear(key);
     must(kiln_key_text(key, series, strlen(series), 0));
     must(kiln_key_datetime(key, seconds * 1000000, 0));
@@ -146,9 +150,10 @@ main(int argc, char **argv)
     must(kiln_coll_open(txn, "samples", KILN_COLL_CREATE, &samples));
     must(kiln_coll_open(txn, "hours", KILN_COLL_CREATE, &hours));
     if (strcmp(argv[2], "add") == 0 && argc == 3) {
-        while (scanf("%255s %" SCNd64 " %lf", series, &seconds, &value) == 3)
+        int got;
+        while ((got = scanf("%255s %" SCNd64 " %lf", series, &seconds, &value)) == 3)
             add(series, seconds, value);
-        if (!feof(stdin))
+        if (got != EOF || ferror(stdin))
             return fputs("time_series: a line is not as it should be; nothing is added\n", stderr),
                    1;
     } else if (argc == 6 && (strcmp(argv[2], "read") == 0 || strcmp(argv[2], "hours") == 0)) {

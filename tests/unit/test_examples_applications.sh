@@ -97,4 +97,26 @@ same "the summary of an hour"
 series latest >got.txt
 tac sorted.txt | awk '!seen[$1]++' >wanted.txt
 same "the latest samples"
+
+# refused INPUT COMMAND... -- it fails when it reads what printf makes of INPUT
+refused() {
+    printf "$1" | "${@:2}" >/dev/null 2>&1 || return 0
+    echo "FAULT: ${*:2} took '${1:0:40}'"
+    faults=1
+}
+refused 'Ann\t1990\nBob\t1991\tOslo\n' book add
+refused 'Ann\t1990' book add
+refused '5\n6\tsix\n' events append
+refused "5\t$(printf '%04096d' 7)\tseven\n" events append
+refused 'cpu 5' series add
+refused 'cpu 9300000000000 1\n' series add
+refused "$(printf '%070000d' 0)\n" words add
+refused '' queue done 1 0
+refused '' queue take 200 -300
+printf '2000\tno end of line' | events append && events tail 1 >got.txt
+printf '2000\tno end of line\n' >wanted.txt
+same "a last line without its end"
+words search W1 W12 >got.txt
+grep -nw W1 lines.txt | grep -w W12 >wanted.txt
+same "words as they are written"
 exit $faults
