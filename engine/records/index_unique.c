@@ -266,7 +266,8 @@ out:
 ftk_status
 index_conflict_fail(const struct dict_index *index, const uint64_t ids[2])
 {
-    return FTK_FAIL(FTK_EXISTS, "index '%s' is unique: records %llu and %llu have the same values",
+    return FTK_FAIL(FTK_EXISTS,
+                    "index '%.150s' is unique: records %llu and %llu have the same values",
                     index->name, (unsigned long long)ids[0], (unsigned long long)ids[1]);
 }
 

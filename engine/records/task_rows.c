@@ -168,6 +168,20 @@ task_is_due(struct records_txn *state, const struct task *task, bool *due_out)
 
 /* ---- write ----------------------------------------------------------------------------------- */
 
+/* Words, and names in them, may have been cut inside of a character, which is left out. */
+static size_t
+characters_copy(uint8_t *to, const char *from, size_t bytes)
+{
+    size_t copied = 0;
+
+    for (size_t at = 0, good; at < bytes; at += good + 1) {
+        good = record_utf8_check(from + at, bytes - at);
+        memcpy(to + copied, from + at, good);
+        copied += good;
+    }
+    return copied;
+}
+
 ftk_status
 task_put(kiln_txn *txn, const struct task *task)
 {
@@ -180,8 +194,7 @@ task_put(kiln_txn *txn, const struct task *task)
     FTK_ASSERT(is_good(task, reason_bytes) && reason_bytes <= TASK_REASON_MAX);
     row->form = TASK_ROW_FORM;
     row->failure = (uint8_t)task->failure;
-    /* Words that were cut short may end inside of a character. */
-    row->reason_bytes = (uint8_t)record_utf8_check(task->reason, reason_bytes);
+    row->reason_bytes = (uint8_t)characters_copy(bytes + sizeof(*row), task->reason, reason_bytes);
     ftk_put_le32(row->container, task->container);
     ftk_put_le32(row->container_last, task->container_last);
     ftk_put_le64(row->id, task->id);
@@ -190,7 +203,6 @@ task_put(kiln_txn *txn, const struct task *task)
     ftk_put_le64(row->done, task->done);
     ftk_put_le64(row->shown, task->shown);
     ftk_put_le64(row->total, task->total);
-    memcpy(row + 1, task->reason, row->reason_bytes);
     FTK_TRY(tasks_open(txn, KILN_COLL_CREATE, &coll));
     rc = extension_put(txn, coll, key_put(key, task->kind, task->number),
                        (kiln_slice){bytes, sizeof(*row) + row->reason_bytes}, KILN_PUT_REPLACE);

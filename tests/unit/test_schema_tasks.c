@@ -267,6 +267,34 @@ old_records_that_lack_a_required_field_can_be_mended(void)
     records_close(scene.db);
 }
 
+/* Both names are longer than their room in the words, which ends inside of a character. */
+static void
+the_reason_of_a_failure_names_the_records_behind_long_names(void)
+{
+    struct scene scene = scene_new(KILN_MANUAL_TASKS, 2);
+    char name[KILN_NAME_MAX + 1] = "x";
+
+    while (strlen(name) + 2 <= KILN_NAME_MAX)
+        strcat(name, "\xc3\xa4");
+    for (int unique = 0; unique < 2; unique++) {
+        kiln_txn *txn;
+
+        for (uint64_t id = 1; id <= 2; id++)
+            OK(age_set(&scene, id, unique ? 7 : -1));
+        build_begin(&scene, unique ? KILN_UNIQUE : 0, KILN_REQUIRED);
+        txn = records_begin(scene.db, KILN_WRITE);
+        OK(kiln_container_rename(txn, scene.people.container, name));
+        OK(kiln_index_rename(txn, scene.index, name));
+        OK(kiln_txn_commit(txn));
+        STATUS(kiln_index_wait(scene.db, scene.index, WAIT_MS, NULL, NULL),
+               unique ? KILN_EXISTS : KILN_CONSTRAINT);
+        CHECK_HAS(info_of(&scene)->reason, unique ? "records 1 and 2" : "record 1: ");
+        CHECK_HAS(info_of(&scene)->reason, unique ? "the same values" : "requires field 'age'");
+        OK(change(&scene, kiln_index_drop, scene.index));
+    }
+    records_close(scene.db);
+}
+
 /* 400 first names and 400 ages are more entries than a record may have in an index of both. */
 static void
 old_records_with_too_many_combinations_can_be_mended(void)
@@ -724,6 +752,7 @@ TEST_MAIN("schema_tasks", TEST(an_index_refuses_reads_until_it_is_ready),
           TEST(keys_that_were_read_before_a_change_are_not_put),
           TEST(a_conflict_fails_the_build_durably_and_it_begins_anew),
           TEST(old_records_that_lack_a_required_field_can_be_mended),
+          TEST(the_reason_of_a_failure_names_the_records_behind_long_names),
           TEST(old_records_with_too_many_combinations_can_be_mended),
           TEST(a_suspended_build_rests_over_a_restart),
           TEST(a_check_finds_what_a_build_lacks_or_has_too_much),
