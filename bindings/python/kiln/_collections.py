@@ -98,6 +98,14 @@ def _bounds(start: Bytes | None, stop: Bytes | None, prefix: Bytes | None) -> Bo
     return low, high
 
 
+def _lies_ahead(keys: list[bytes], bounds: Bounds, last: bytes, reverse: bool) -> bool:
+    """Whether a walk through a range that has come to the key `last` would meet one of the keys."""
+    low, high = bounds
+    if reverse:
+        return any((low or b"") <= key < last for key in keys)
+    return any(last < key and (high is None or key < high) for key in keys)
+
+
 class Collection(MutableMapping[bytes, bytes]):
     """A collection as one transaction sees it: a mapping in the order of its keys.
 
@@ -227,8 +235,8 @@ class Collection(MutableMapping[bytes, bytes]):
     def put_many(self, pairs: Mapping[bytes, bytes] | Iterable[tuple[Bytes, Bytes]]) -> None:
         """Put pairs, several times faster than one by one; of equal keys the last wins.
 
-        After an error some of them may stay: a savepoint undoes them.  Once a scan that is under
-        way would go on to one of the keys, the pairs are kept in memory until the last has come.
+        After an error some of them may stay: a savepoint undoes them.  Once a scan or a cursor
+        would go on to one of the keys, the pairs are kept in memory until the last has come.
         """
         rest = iter(pairs.items() if isinstance(pairs, Mapping) else pairs)
         kept: list[tuple[list[bytes], list[bytes]]] = []
@@ -475,6 +483,7 @@ class Cursor:
         """Let the cursor go; that may be done more than once."""
         child, self._child = self._child, None
         if child is not None:
+            self._handle.scans.pop(child, None)
             self._handle.dropped.append(child)
 
     __del__ = close
@@ -490,57 +499,69 @@ class Cursor:
             raise StateError("the cursor is closed")
         return self._pointer
 
-    def _arrive(self, status: int) -> Pair | None:
+    def _arrive(self, status: int, reverse: bool) -> Pair | None:
+        child, own, bounds = self._child, self._collection._coll, self._bounds
+        if child is None:  # close() does not wait for a call of another thread
+            raise StateError("the cursor is closed")
         if not self._collection._has(status):
             self._key = None
+            self._handle.scans.pop(child, None)
             return None
         key, value = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many, self._pointer)
         self._key, self._jumps = key, self._handle.jumps
+        self._handle.scans[child] = lambda coll, keys: (
+            coll == own and _lies_ahead(keys, bounds, key, reverse))
         return key, value
 
     @reading
-    def _move(self, function: Any, *arguments: object) -> Pair | None:
+    def _move(self, reverse: bool, function: Any, *arguments: object) -> Pair | None:
         self._key = None
-        return self._arrive(function(self._alive(), *arguments))
+        return self._arrive(function(self._alive(), *arguments), reverse)
 
     @reading
-    def _step(self, step: Any, seek: Any) -> Pair | None:
+    def _step(self, reverse: bool) -> Pair | None:
+        step = lib.kiln_cursor_prev if reverse else lib.kiln_cursor_next
+        seek = lib.kiln_cursor_seek_before if reverse else lib.kiln_cursor_seek
         if (key := self._key) is not None and self._jumps != self._handle.jumps:
-            pair = self._arrive(seek(self._alive(), key, len(key)))
+            pair = self._arrive(seek(self._alive(), key, len(key)), reverse)
             if pair is None or pair[0] != key:
                 return pair
-        return self._arrive(step(self._alive()))
+        return self._arrive(step(self._alive()), reverse)
 
     def first(self) -> Pair | None:
         """To the first pair of the range."""
-        return self._move(lib.kiln_cursor_first)
+        return self._move(False, lib.kiln_cursor_first)
 
     def last(self) -> Pair | None:
         """To the last pair of the range."""
-        return self._move(lib.kiln_cursor_last)
+        return self._move(True, lib.kiln_cursor_last)
 
     def next(self) -> Pair | None:
         """To the following pair."""
-        return self._step(lib.kiln_cursor_next, lib.kiln_cursor_seek)
+        return self._step(False)
 
     def prev(self) -> Pair | None:
         """To the preceding pair."""
-        return self._step(lib.kiln_cursor_prev, lib.kiln_cursor_seek_before)
+        return self._step(True)
 
     def seek(self, key: Bytes) -> Pair | None:
         """To the first pair whose key is not below this one."""
         key = as_bytes(key)
-        return self._move(lib.kiln_cursor_seek, key, len(key))
+        return self._move(False, lib.kiln_cursor_seek, key, len(key))
 
     def seek_before(self, key: Bytes) -> Pair | None:
         """To the last pair whose key is not above this one."""
         key = as_bytes(key)
-        return self._move(lib.kiln_cursor_seek_before, key, len(key))
+        return self._move(True, lib.kiln_cursor_seek_before, key, len(key))
 
     @writing
     def delete(self) -> None:
         """Remove the present pair; next() then gives the following one."""
-        check(lib.kiln_cursor_delete(self._alive()))
+        pointer = self._alive()
+        if (key := self._key) is not None and self._jumps != self._handle.jumps:
+            check(lib.kiln_delete(self._handle.pointer, self._collection._coll, key, len(key)))
+        else:
+            check(lib.kiln_cursor_delete(pointer))
 
     @reading
     def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[bytes]:
@@ -561,15 +582,11 @@ class Cursor:
     def _pairs(self, reverse: bool, flags: int) -> Iterator[Pair]:
         """Batches grow while they are used, and what was read ahead of a change is read again."""
         handle, child, own = self._handle, self._child, self._collection._coll
-        (low, high), capacity = self._bounds, 16
+        bounds, capacity = self._bounds, 16
         last: bytes | None = None
 
         def meets(coll: int, keys: list[bytes]) -> bool:
-            if coll != own or last is None:
-                return False
-            if reverse:
-                return any((low or b"") <= key < last for key in keys)
-            return any(last < key and (high is None or key < high) for key in keys)
+            return coll == own and last is not None and _lies_ahead(keys, bounds, last, reverse)
 
         assert child is not None
         try:
@@ -585,5 +602,4 @@ class Cursor:
                     yield from zip(turns, turns)
                 capacity = 2 if handle.changes != self._changes else min(4 * capacity, _BATCH)
         finally:
-            handle.scans.pop(child, None)
             self.close()

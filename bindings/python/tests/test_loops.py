@@ -56,6 +56,20 @@ class Loops(Case):
             self.assertEqual(self.coll, before | {mark + key: before[key] for key in before})
 
     @mock.patch.object(_collections, "_BATCH", 8)
+    def test_a_batch_may_come_from_a_cursor_of_its_collection(self):
+        pairs = itertools.islice(iter(self.coll.cursor().next, None), 100)
+        self.coll.put_many((b"z" + key, value) for key, value in pairs)
+        self.assertEqual(list(self.coll), self.keys + [b"z" + key for key in self.keys])
+        self.assertEqual(self.txn._handle.scans, {})
+
+    def test_a_cursor_deletes_its_pair_behind_a_rollback(self):
+        cursor = self.coll.cursor(self.keys[3])
+        while cursor.next():
+            self.roll_back()
+            cursor.delete()
+        self.assertEqual(list(self.coll), self.keys[:3])
+
+    @mock.patch.object(_collections, "_BATCH", 8)
     def test_a_batch_behind_its_scan_is_not_kept_in_memory(self):
         first = self.keys[0]
         self.coll.put_many((key, self.coll[first] + b"+") for key in self.coll)
