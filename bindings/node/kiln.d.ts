@@ -168,6 +168,7 @@ export interface Collection extends Iterable<[Buffer, Buffer]> {
     putMany(entries: Iterable<readonly [Bytes, Bytes]>): void;
     /** These two tell how many keys they have removed. */
     deleteMany(keys: Iterable<Bytes>): number;
+    /** A bound that is named but undefined or null is a TypeError; `{}` is all keys. */
     deleteRange(range: Range): number;
     count(range?: Range): number;
     entries(range?: Range & Walk): IterableIterator<[Buffer, Buffer]>;

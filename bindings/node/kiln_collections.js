@@ -186,8 +186,15 @@ class Collection {
         });
     }
 
+    // A variable that was never set must not widen what is deleted.
     deleteRange(range) {
-        return this.#overRange(c.delete_range, range);
+        known(range, BOUNDS);
+        const bounds = BOUNDS.filter((name) => name in range).map((name) => [name, range[name]]);
+        for (const [name, bound] of bounds) {
+            if (bound == null)
+                throw new TypeError(`${name} is ${bound}: leave a bound out where none is meant`);
+        }
+        return this.#overRange(c.delete_range, Object.fromEntries(bounds));
     }
 
     count(range) {

@@ -103,7 +103,8 @@ test('a collection answers as a model does', () => {
             assert.equal(coll.delete(key), model.delete(hex(key)));
             if (draw(8) === 0) {
                 const gone = within(range).map((doomed) => model.delete(doomed));
-                assert.equal(coll.deleteRange(range), gone.length);
+                const given = Object.entries(range).filter(([, bound]) => bound);
+                assert.equal(coll.deleteRange(Object.fromEntries(given)), gone.length);
             }
             compare(txn);
         });
@@ -374,6 +375,13 @@ test('what is no plain object does not pass for a range without bounds', scratch
     for (const range of [Promise.resolve({prefix: 'b'}), new Map([['prefix', 'b']]), []])
         assert.throws(() => things(txn).deleteRange(range), TypeError);
     assert.equal(things(txn).count(), 1);
+}));
+
+test('a bound that was never set deletes nothing', scratch((txn) => {
+    things(txn).put('a', '');
+    for (const range of [{prefix: undefined}, {start: null}, {start: 'a', end: undefined}])
+        assert.throws(() => things(txn).deleteRange(range), TypeError);
+    assert.equal(things(txn).deleteRange({}), 1);
 }));
 
 test('a function that returns a promise of another make is not committed by halves', () => {

@@ -15,8 +15,9 @@ rm -rf node_modules/kiln
 mkdir node_modules/kiln
 tar -xzf "$(cat packed.txt)" -C node_modules/kiln --strip-components=1
 
-NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln.so \
-    node --expose-gc "$source/tests/bindings/node_cases.js"
+export NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln.so
+node --expose-gc "$source/tests/bindings/node_cases.js"
+node "$source/tests/bindings/node_model.js"
 
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
     sed 's/^const kiln = require/import kiln = require/' >readme.ts
