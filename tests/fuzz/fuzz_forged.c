@@ -175,7 +175,7 @@ static void
 colls_make(kiln_txn *txn)
 {
     kiln_coll coll;
-    char name[32];
+    char name[40];
 
     must(kiln_coll_open(txn, "series", KILN_COLL_CREATE, &coll) == KILN_OK);
     series_put(txn, coll, 0, 8000, 40);

@@ -123,7 +123,7 @@ table_clear(struct sim_host *host, enum table table)
 {
     struct store_txn *txn;
     uint32_t coll;
-    char name[16];
+    char name[32];
 
     REQUIRE_OK(host->store.ops.begin(&host->store.base, true, &txn));
     for (int generation = 0; generation < 2; generation++) {

@@ -47,7 +47,7 @@ static void
 begin(void)
 {
     kiln_options options = engine_options(KILN_CREATE);
-    char text[NAME_BYTES + 1], key[16];
+    char text[NAME_BYTES + 1], key[24];
     kiln_txn *txn;
 
     OK(kiln_record_new(&record));
