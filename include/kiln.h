@@ -456,8 +456,8 @@ KILN_API const kiln_error *kiln_db_error(kiln_db *db);
 /* Drop all changes.  Never fails; NULL is fine. */
 KILN_API void kiln_txn_abort(kiln_txn *txn);
 /* Move a read transaction to the newest commit (cheaper than begin and abort, and next to nothing
- * while there is no newer one); its cursors lose their position, those of records and indexes go on
- * from where they were.  Fails only for KILN_WRITE and KILN_READ_NOWAIT (KILN_STATE). */
+ * while there is no newer one); its cursors go on from where they were, and what they have lent is
+ * gone.  Fails only for KILN_WRITE and KILN_READ_NOWAIT (KILN_STATE). */
 KILN_API kiln_status kiln_txn_renew(kiln_txn *txn);
 /* A number that grows with every commit; of the snapshot that a read transaction reads.  That of a
  * write transaction is higher, and may grow until its commit.  A recovery gives its result a number
@@ -467,7 +467,7 @@ KILN_API uint64_t kiln_txn_id(const kiln_txn *txn);
 /*
  * Savepoints: nested transactions inside a write transaction, up to 524,288 deep (KILN_TOOBIG), as
  * many as one likes one after the other.  release keeps, rollback drops what was done since the
- * matching savepoint.  Cursors lose their position on rollback.  A
+ * matching savepoint.  Cursors go on from their keys behind a rollback, as behind any change.  A
  * savepoint that fails is not set, and nothing has changed; release and rollback need no memory and
  * no I/O, and fail only with KILN_STATE and KILN_READONLY.  While one is open it costs the pages
  * that are changed under it, copied: 12 KiB for a put with pages of 4 KiB, until the transaction
@@ -649,9 +649,9 @@ enum { KILN_CURSOR_SCAN = 1 }; /* read ahead, far in a long scan, and do not flu
                                   from the cache */
 
 /* A cursor belongs to its transaction: when that ends every call but close is KILN_STATE, and close
- * is still to be called, then or later.  It sees the transaction's own changes; after a change it
- * finds its place again by its key.  One that is at an item keeps a page in the cache: as
- * many as that has pages leave no room for others (KILN_NOMEM). */
+ * is still to be called, then or later.  It sees the transaction's own changes; after a change, a
+ * rollback or a renewal it finds its place again by its key.  One that is at an item keeps a page
+ * in the cache: as many as that has pages leave no room for others (KILN_NOMEM). */
 KILN_API kiln_status kiln_cursor_open(kiln_txn *txn, kiln_coll coll, uint32_t flags,
                                       kiln_cursor **cursor_out);
 KILN_API void kiln_cursor_close(kiln_cursor *cursor); /* NULL is fine */

@@ -83,12 +83,11 @@ struct NoProgress {
     void operator()(uint64_t, uint64_t) const noexcept {}
 };
 
-// The savepoints of a transaction, which it shares with their guards and with its cursors.
+// The savepoints of a transaction, which it shares with their guards.
 struct Savepoints {
     kiln_txn *txn = nullptr;    // null once it has ended
     std::vector<uint64_t> open; // their serial numbers, the outermost first
     uint64_t serial = 0;
-    uint64_t jumps = 0; // grows whenever cursors may have lost their places
 };
 
 } // namespace detail
@@ -103,25 +102,13 @@ struct Entry {
     std::string_view key, value;
 };
 
-// A loop begins with the item that the cursor is at, or at one end if it is at none.  Where a
-// rollback or a renewal takes the cursor's place away, the loop goes on behind its last step.
+// A loop begins with the item that the cursor is at, or at one end if it is at none.
 // A seek in the loop's direction that finds nothing, before the loop or in it, ends the loop.
 class Cursor : public detail::Handle<kiln_cursor, kiln_cursor_close> {
     struct Loop {
-        bool step()
-        {
-            const detail::Savepoints *all = cursor->savepoints_.get();
-            bool jumped = all != nullptr && std::exchange(jumps, all->jumps) != all->jumps;
-            bool there = !cursor->beyond_ && (jumped ? cursor->step_behind(last) : cursor->step());
-            cursor->beyond_ = false;
-            if (there)
-                last = cursor->key();
-            return there;
-        }
+        bool step() { return !std::exchange(cursor->beyond_, false) && cursor->step(); }
         Entry entry() const { return cursor->entry(); }
         Cursor *cursor = nullptr;
-        uint64_t jumps = 0;
-        std::string last;
     };
 
 public:
@@ -165,33 +152,23 @@ public:
     {
         kiln_slice its_key;
         kiln_status status = kiln_cursor_item(raw(), &its_key, nullptr);
-        loop_ = {this, savepoints_ ? savepoints_->jumps : 0, {}};
+        loop_ = {this};
         if (status == KILN_NOTFOUND || !detail::unless(KILN_STATE, status))
             return ++iterator(&loop_);
         beyond_ = false; // raw() may have moved it
-        loop_.last = detail::view(its_key);
         return iterator(&loop_);
     }
     iterator end() noexcept { return {}; }
 
 private:
-    friend class Transaction;
     bool moved(kiln_status status, bool sought_ahead = false)
     {
         beyond_ = sought_ahead && status == KILN_NOTFOUND;
         return detail::found(status);
     }
-    bool step_behind(const std::string &last)
-    {
-        if (last.empty() || kiln_cursor_item(raw(), nullptr, nullptr) != KILN_STATE)
-            return step();
-        bool there = order_ == Order::ascending ? seek(last) : seek_before(last);
-        return there && (key() != last || step());
-    }
     Order order_;
     bool beyond_ = false; // a seek has passed the end, where kiln's next step would begin anew
     Loop loop_;
-    std::shared_ptr<const detail::Savepoints> savepoints_;
 };
 
 // The record is used again by the next move.
@@ -338,7 +315,6 @@ private:
     kiln_status finish(kiln_status (*call)(kiln_txn *)) noexcept
     {
         kiln_status status = KILN_OK;
-        all_->jumps++;
         while (all_->open.size() > depth_ && (status = call(all_->txn)) == KILN_OK)
             all_->open.pop_back();
         return status;
@@ -380,12 +356,7 @@ public:
         check(kiln_txn_commit(take()));
     }
     void abort() { kiln_txn_abort(take()); }
-    void renew()
-    {
-        check(kiln_txn_renew(raw()));
-        if (savepoints_)
-            savepoints_->jumps++;
-    }
+    void renew() { check(kiln_txn_renew(raw())); }
     uint64_t id() const { return kiln_txn_id(raw()); }
     Savepoint savepoint() { return Savepoint(savepoints()); }
 
@@ -453,7 +424,6 @@ public:
                 uint32_t flags = 0)
     {
         Cursor cursor(ask<kiln_cursor *>(kiln_cursor_open, n(coll), flags), order);
-        cursor.savepoints_ = savepoints();
         if (range.low || range.high)
             check(kiln_cursor_bounds(cursor.raw(), detail::slice_if(range.low),
                                      detail::slice_if(range.high)));

@@ -215,7 +215,6 @@ class Access {
         this.database = database;
         this.session = session;
         this.writes = session.writes;
-        this.rollbacks = 0;
         this.fields = new Fields(this);
     }
 
@@ -303,7 +302,6 @@ class Transaction {
         } catch (error) {
             if (this.isOpen)
                 check(c.savepoint_rollback(this.#session.handle()));
-            this.#access.rollbacks++;
             this.#access.fields.forget();
             throw error;
         }

@@ -236,32 +236,22 @@ class Collection {
         });
     }
 
-    // A writer takes one entry at a time, so that its loop sees its own changes.  A rollback takes
-    // the cursor's place away: then its bounds are drawn in behind the last key.
+    // A writer takes one entry at a time, so that its loop sees its own changes.
     *#walk(range, keysOnly) {
         const session = this.#session;
         const {reverse} = range, move = reverse ? c.cursor_prev_many : c.cursor_next_many;
         const bounds = Object.fromEntries(BOUNDS.map((name) => [name, snapshot(range[name])]));
-        const keyOf = (entry) => keysOnly ? entry : entry[0];
         let left = range.limit === undefined ? Infinity : Number(integer(range.limit, 'the limit'));
         const cursor = session.own(
             scope((memory) => this.#ask(memory, c.cursor_open, 0).read('ptr')), c.cursor_close);
         try {
-            let {rollbacks} = session, last;
             aim(cursor, bounds);
             yield;
             for (let most = BATCH_FIRST; left > 0; most = Math.min(4 * most, BATCH_MAX)) {
                 const wanted = session.writes ? 1 : Math.min(most, left);
-                const isLost = last !== undefined && rollbacks !== session.rollbacks;
-                rollbacks = session.rollbacks;
-                if (isLost)
-                    aim(cursor, {...bounds, [reverse ? 'end' : 'start']: last});
-                let batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
-                if (isLost && batch.length !== 0 && keyOf(batch[0]).equals(last))
-                    batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
+                const batch = this.#batch(cursor.handle(), move, wanted, keysOnly);
                 if (batch.length === 0)
                     return;
-                last = snapshot(keyOf(batch.at(-1)));
                 left -= batch.length;
                 for (const entry of batch) {
                     session.handle();

@@ -152,7 +152,7 @@ kiln_cursor_prefix(kiln_cursor *cursor, const void *prefix, size_t prefix_size)
 kiln_status
 kiln_cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 {
-    ftk_status rc = alive(cursor);
+    ftk_status rc = ready(cursor);
 
     if (FTK_LIKELY(rc == FTK_OK))
         return answer(cursor, cursor_item(cursor, key_out, value_out));
@@ -160,7 +160,7 @@ kiln_cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out
         *key_out = (kiln_slice){NULL, 0};
     if (value_out != NULL)
         *value_out = (kiln_slice){NULL, 0};
-    return rc;
+    return answer(cursor, rc);
 }
 
 ftk_status

@@ -149,7 +149,7 @@ coll_cursor_ready(kiln_cursor *cursor)
 
     if (cursor->txn == NULL)
         return FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
-    FTK_ASSERT(!cursor->positioned);
+    FTK_ASSERT(cursor->pinned == 0);
     if (cursor->tree->renewal != cursor->txn->reader.renewals)
         rc = tree_renew(cursor->txn, cursor->tree);
     cursor->renewed = rc != FTK_OK;

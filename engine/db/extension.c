@@ -108,7 +108,7 @@ extension_cursor_ended(const kiln_cursor *cursor)
 bool
 extension_cursor_placed(const kiln_cursor *cursor)
 {
-    return cursor->positioned;
+    return cursor->positioned && cursor->pinned != 0;
 }
 
 ftk_status

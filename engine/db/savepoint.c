@@ -149,7 +149,7 @@ txn_savepoint_rollback(kiln_txn *txn)
     FTK_ASSERT(txn->writer.mark == NULL); /* invariant 4 */
     txn_unhold(txn);
     for (kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next)
-        cursor_unposition(cursor);
+        cursor_let_go(cursor);
     if (txn->extension != NULL)
         db_extension_records.rollback(txn);
     scope_take_back(txn);

@@ -444,7 +444,7 @@ txn_renew(kiln_txn *txn)
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
     holder_note(txn->db, txn->slot);
     for (kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next) {
-        cursor_unposition(cursor);
+        cursor_let_go(cursor);
         cursor->renewed = true;
     }
     if (txn->extension != NULL)

@@ -40,7 +40,8 @@ is_sound(const kiln_cursor *cursor)
     if (!cursor->positioned)
         return !cursor->plain && !cursor->sought;
     if (cursor->pinned == 0) /* known by its key alone */
-        return !cursor->plain && !cursor->sought && cursor->changes != cursor->tree->changes;
+        return cursor->keyed && !cursor->plain && !cursor->sought &&
+               cursor->changes != cursor->tree->changes;
     return cursor->path.depth > 0 && cursor->pinned == cursor->path.page[cursor->path.depth - 1] &&
            (cursor->deleted || cursor->path.pos[cursor->path.depth - 1] < cursor->leaf_count ||
             cursor->txn->write);
@@ -57,16 +58,27 @@ cursor_unposition(kiln_cursor *cursor)
     FTK_DEBUG_ASSERT(is_sound(cursor));
 }
 
-/* A step from an item has failed, memory or a read: the cursor stays there, known by its key
- * (invariant 2).  A snapshot's item keeps no key; it is the last or the first of its leaf, where
- * the step began. */
+/* From here on it is known by cursor->key alone (invariant 2). */
+static void
+keep_key_alone(kiln_cursor *cursor)
+{
+    unpin(cursor);
+    cursor->keyed = true;
+    cursor->plain = false;
+    cursor->sought = false;
+    cursor->changes = cursor->tree->changes - 1;
+    FTK_DEBUG_ASSERT(is_sound(cursor));
+}
+
+/* A step from an item has failed, memory or a read: the cursor stays there.  An item whose key was
+ * not kept is the last or the first of its leaf, where the step began. */
 static void
 stay(kiln_cursor *cursor, bool forward)
 {
     struct node leaf;
 
     FTK_ASSERT(cursor->positioned);
-    if (!cursor->txn->write && cursor->pinned != 0) {
+    if (!cursor->keyed) {
         leaf = tree_node(cursor->txn, cursor->pinned);
         if (node_count(leaf.page) == 0) { /* no sound tree: nothing to stay at */
             cursor_unposition(cursor);
@@ -74,11 +86,19 @@ stay(kiln_cursor *cursor, bool forward)
         }
         cursor->key_size = node_key(leaf, forward ? node_count(leaf.page) - 1 : 0, cursor->key);
     }
-    unpin(cursor);
-    cursor->plain = false;
-    cursor->sought = false;
-    cursor->changes = cursor->tree->changes - 1;
-    FTK_DEBUG_ASSERT(is_sound(cursor));
+    keep_key_alone(cursor);
+}
+
+void
+cursor_let_go(kiln_cursor *cursor)
+{
+    if (!cursor->positioned)
+        return;
+    if (!cursor->keyed)
+        cursor->key_size =
+            node_key(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], cursor->key);
+    cursor->deleted = false; /* the item may be there again */
+    keep_key_alone(cursor);
 }
 
 static unsigned
@@ -135,7 +155,8 @@ arrived(kiln_cursor *cursor)
     cursor->deleted = false;
     cursor->sought = false;
     cursor->plain = !cursor->txn->write && !cursor->has_low && !cursor->has_high;
-    if (cursor->txn->write)
+    cursor->keyed = cursor->txn->write;
+    if (cursor->keyed)
         cursor->key_size = node_key(leaf_node(cursor), *leaf_pos(cursor), cursor->key);
     FTK_DEBUG_ASSERT(is_sound(cursor));
     return FTK_OK;
@@ -706,13 +727,11 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 static void
 return_to(kiln_cursor *cursor, const uint8_t *key, size_t key_size, bool deleted)
 {
-    cursor_unposition(cursor);
     memcpy(cursor->key, key, key_size);
     cursor->key_size = (uint32_t)key_size;
     cursor->positioned = true;
     cursor->deleted = deleted;
-    cursor->changes = cursor->tree->changes - 1;
-    FTK_DEBUG_ASSERT(is_sound(cursor));
+    keep_key_alone(cursor);
 }
 
 /* The present item becomes the next entry.  FTK_TRUNCATED: it does not fit. */
@@ -763,7 +782,7 @@ cursor_many(kiln_cursor *cursor, bool forward, kiln_entries *entries)
     uint32_t start_size = cursor->key_size;
     ftk_status rc = FTK_OK;
 
-    if (positioned && !cursor->txn->write && cursor->pinned != 0) /* it keeps no key */
+    if (positioned && !cursor->keyed)
         start_size = node_key(cursor->leaf, *leaf_pos(cursor), start);
     else if (positioned)
         memcpy(start, cursor->key, start_size);

@@ -4,10 +4,11 @@
  *
  * Invariants
  * 1. A positioned cursor pins its leaf; key and value of its item stay readable until it moves.
- *    After a step that failed it is known by its key alone, and pins nothing.
+ *    After a step that failed, a rollback or a renewal it is known by its key alone, and pins
+ *    nothing.
  * 2. path[] is valid while the tree's `changes` is what it was; then the cursor finds its place
- *    again by its key (cursor->key, kept for cursors of write transactions, and of every one after
- *    a step that failed).
+ *    again by its key.  That is in cursor->key while `keyed`, which a cursor of a write transaction
+ *    always is; a snapshot's cursor reads it from its leaf when it is about to need it.
  * 3. An unpositioned cursor pins nothing.
  * 4. A cursor outlives its transaction until it is closed: then txn is NULL, and nothing else of it
  *    may be used.
@@ -33,6 +34,7 @@ struct kiln_cursor {
     kiln_cursor *next, *prev; /* of the transaction's cursors; the newest is first */
     uint32_t flags;
     bool positioned;
+    bool keyed;    /* invariant 2 */
     bool plain;    /* positioned, in a read transaction, no bounds: the short ways are open */
     bool sought;   /* by a seek, and not moved since */
     bool deleted;  /* the item was deleted: key is its key, next gives the following one */
@@ -65,6 +67,8 @@ ftk_status cursor_open_tree(kiln_txn *txn, struct tree *tree, uint32_t flags,
 void cursor_close(kiln_cursor *cursor);
 void cursor_detach(kiln_cursor *cursor); /* its transaction ends */
 void cursor_unposition(kiln_cursor *cursor);
+/* Its pages are about to go, by a rollback or a renewal: it keeps its place by its key. */
+void cursor_let_go(kiln_cursor *cursor);
 ftk_status cursor_first(kiln_cursor *cursor);
 ftk_status cursor_last(kiln_cursor *cursor);
 ftk_status cursor_next(kiln_cursor *cursor);

@@ -2,6 +2,7 @@
 /* tests/unit/test_engine_cursor.c -- cursors: ends, bounds, prefixes, changes under them. */
 #include <time.h>
 
+#include "engine/tree/cursor.h"
 #include "tests/unit/engine_testing.h"
 
 static struct simdisk *disk;
@@ -234,13 +235,125 @@ cursors_closed_among_others_leave_the_others_in_place(void)
     kiln_cursor_close(few[4]);
     kiln_cursor_close(few[0]);
     OK(kiln_savepoint(txn));
-    OK(kiln_savepoint_rollback(txn)); /* unpositions every one that is open */
-    STATUS(kiln_cursor_item(few[1], NULL, NULL), KILN_STATE);
-    STATUS(kiln_cursor_item(few[3], NULL, NULL), KILN_STATE);
+    OK(kiln_savepoint_rollback(txn)); /* every one that is open lets its page go */
+    CHECK(few[1]->pinned == 0 && few[3]->pinned == 0);
     OK(kiln_cursor_next(few[1]));
     kiln_cursor_close(few[3]);
     kiln_cursor_close(few[1]);
     AT(kiln_cursor_seek(cursor, "e", 1), "e");
+    end();
+}
+
+/* Else a loop that tries each item behind a savepoint would never end. */
+static void
+place_outlives_a_rollback(void)
+{
+    begin("ace");
+    AT(kiln_cursor_seek(cursor, "c", 1), "c");
+    OK(kiln_savepoint(txn));
+    OK(kiln_cursor_delete(cursor));
+    AT(kiln_savepoint_rollback(txn), "c");
+    AT(kiln_cursor_next(cursor), "ct");
+    for (int forward = 0; forward < 2; forward++) {
+        OK(kiln_savepoint(txn));
+        OK(kiln_put(txn, coll, "d", 1, "3", 1, 0));
+        AT(kiln_cursor_seek(cursor, "d", 1), "d");
+        OK(kiln_savepoint_rollback(txn));
+        STATUS(kiln_cursor_item(cursor, NULL, NULL), KILN_STATE);
+        AT(forward ? kiln_cursor_next(cursor) : kiln_cursor_prev(cursor), forward ? "e" : "ct");
+    }
+    end();
+}
+
+enum { NUMBERS = 3000 };
+static bool has[NUMBERS];
+
+static void
+numbers_change(kiln_txn *writer, struct ftk_random *random, unsigned count, bool noted)
+{
+    static const uint8_t value[200];
+    unsigned from = (unsigned)ftk_random_below(random, NUMBERS);
+    bool put = ftk_random_below(random, 2);
+    uint8_t key[8];
+
+    for (unsigned n = from; n < from + count && n < NUMBERS; n++) {
+        ftk_put_be64(key, n);
+        if (put)
+            OK(kiln_put(writer, coll, key, sizeof(key), value, sizeof(value), 0));
+        else
+            (void)kiln_delete(writer, coll, key, sizeof(key));
+        has[n] = noted ? put : has[n];
+    }
+}
+
+/* One call of the cursor, which is at the number `at` (-1: at none); returns where it is then. */
+static int
+numbers_look(struct ftk_random *random, int at)
+{
+    uint64_t kind = ftk_random_below(random, 8);
+    int way = kind % 2 ? 1 : -1, to = at >= 0 ? at + way : way > 0 ? 0 : NUMBERS - 1;
+    size_t offsets[3];
+    uint8_t key[8];
+    kiln_entries one = {sizeof(one),   .flags = KILN_ENTRIES_KEYS,
+                        .capacity = 1, .offsets = offsets,
+                        .bytes = key,  .bytes_capacity = kind < 6 ? sizeof(key) : 1};
+    kiln_slice got = {key, sizeof(key)};
+    kiln_status status;
+
+    if (kind < 2) {
+        STATUS(kiln_cursor_item(cursor, &got, NULL), at >= 0 && has[at] ? KILN_OK : KILN_STATE);
+        CHECK(got.data == NULL || ftk_get_be64(got.data) == (uint64_t)at);
+        return at;
+    }
+    while (to >= 0 && to < NUMBERS && !has[to])
+        to += way;
+    if (kind < 4)
+        status = way > 0 ? kiln_cursor_next(cursor) : kiln_cursor_prev(cursor);
+    else
+        status = (way > 0 ? kiln_cursor_next_many : kiln_cursor_prev_many)(cursor, &one);
+    if (to < 0 || to == NUMBERS) {
+        STATUS(status, KILN_NOTFOUND);
+        return -1;
+    }
+    STATUS(status, kind < 6 ? KILN_OK : KILN_TRUNCATED);
+    if (kind >= 6)
+        return at;
+    if (kind < 4 && ftk_random_below(random, 2)) /* a snapshot's cursor has not seen its key yet */
+        return to;
+    if (kind < 4)
+        OK(kiln_cursor_item(cursor, &got, NULL));
+    REQUIRE(ftk_get_be64(got.data) == (uint64_t)to);
+    return to;
+}
+
+static void
+places_follow_a_model_through_rollbacks_and_renewals(void)
+{
+    struct ftk_random random = test_random();
+    int at = -1;
+
+    begin("");
+    for (int round = 0; round < 3000; round++) {
+        bool undone = ftk_random_below(&random, 2), writes = round < 1500;
+        kiln_txn *writer = writes ? txn : NULL;
+        if (round == 1500) {
+            kiln_cursor_close(cursor);
+            OK(kiln_txn_commit(txn));
+            txn = engine_begin(db, KILN_READ);
+            OK(kiln_cursor_open(txn, coll, 0, &cursor));
+            at = -1;
+        }
+        writer = writes ? writer : engine_begin(db, KILN_WRITE);
+        OK(kiln_savepoint(writer));
+        numbers_change(writer, &random, (unsigned)ftk_random_below(&random, 400), !undone);
+        OK(undone ? kiln_savepoint_rollback(writer) : kiln_savepoint_release(writer));
+        if (!writes) {
+            OK(kiln_txn_commit(writer));
+            OK(kiln_txn_renew(txn));
+        }
+        for (uint64_t looks = ftk_random_below(&random, 6); looks > 0; looks--)
+            at = numbers_look(&random, at);
+    }
     end();
 }
 
@@ -474,6 +587,8 @@ TEST_MAIN("engine_cursor", TEST(moves_past_an_end_unposition_and_come_back_from_
           TEST(item_and_large_value_stay_while_others_are_read),
           TEST(many_cursors_close_in_any_order_each_at_once),
           TEST(cursors_closed_among_others_leave_the_others_in_place),
+          TEST(place_outlives_a_rollback),
+          TEST(places_follow_a_model_through_rollbacks_and_renewals),
           TEST(steps_back_see_what_has_changed_before_the_item),
           TEST(new_bounds_leave_the_cursor_on_no_item),
           TEST(an_item_of_a_collection_that_was_emptied_is_gone_and_its_place_is_kept),

@@ -419,7 +419,7 @@ renewing_with_many_collections_open_costs_what_is_used(void)
     CHECK_EQ(value.size == 1 && *(const char *)value.data == 'k', true);
     OK(kiln_get(txn, first + 9, "k", 1, &value));
     OK(kiln_txn_renew(txn));
-    OK(kiln_cursor_next(cursor));
+    OK(kiln_cursor_prev(cursor));
     OK(kiln_cursor_item(cursor, &value, NULL));
     CHECK_EQ(value.size == 1 && *(const char *)value.data == 'a', true);
     STATUS(kiln_get(txn, first + 9, "k", 1, &value), KILN_NOTFOUND);

@@ -237,7 +237,8 @@ renewal_without_a_commit_keeps_the_snapshot(void)
     for (unsigned i = 0; i < 4; i++) {
         OK(kiln_cursor_first(cursor));
         OK(kiln_txn_renew(reader));
-        CHECK_STATUS((ftk_status)kiln_cursor_item(cursor, &key, &value), FTK_STATE);
+        OK(kiln_cursor_item(cursor, &key, &value));
+        CHECK(value.size == 1 && *(const char *)value.data == '1');
         CHECK_VALUE(reader, coll, "k", "1");
         txn = engine_begin(db, KILN_WRITE);
         OK(engine_put(txn, coll, "k", "2"));

@@ -464,8 +464,7 @@ class Cursor:
     by `with`, with its transaction, or when it is collected.
     """
     _child: Child | None = None
-    _key: bytes | None = None  # that it has given last
-    _jumps = _changes = 0  # those of the transaction when it moved last
+    _changes = 0  # those of the transaction when it moved last
 
     def __init__(self, collection: Collection, bounds: Bounds, flags: int) -> None:
         self._collection, self._handle, self._bounds = collection, collection._handle, bounds
@@ -504,29 +503,16 @@ class Cursor:
         if child is None:  # close() does not wait for a call of another thread
             raise StateError("the cursor is closed")
         if not self._collection._has(status):
-            self._key = None
             self._handle.scans.pop(child, None)
             return None
         key, value = _Entries(1, c.KILN_ENTRIES_HERE).fill(lib.kiln_cursor_next_many, self._pointer)
-        self._key, self._jumps = key, self._handle.jumps
         self._handle.scans[child] = lambda coll, keys: (
             coll == own and _lies_ahead(keys, bounds, key, reverse))
         return key, value
 
     @reading
     def _move(self, reverse: bool, function: Any, *arguments: object) -> Pair | None:
-        self._key = None
         return self._arrive(function(self._alive(), *arguments), reverse)
-
-    @reading
-    def _step(self, reverse: bool) -> Pair | None:
-        step = lib.kiln_cursor_prev if reverse else lib.kiln_cursor_next
-        seek = lib.kiln_cursor_seek_before if reverse else lib.kiln_cursor_seek
-        if (key := self._key) is not None and self._jumps != self._handle.jumps:
-            pair = self._arrive(seek(self._alive(), key, len(key)), reverse)
-            if pair is None or pair[0] != key:
-                return pair
-        return self._arrive(step(self._alive()), reverse)
 
     def first(self) -> Pair | None:
         """To the first pair of the range."""
@@ -538,11 +524,11 @@ class Cursor:
 
     def next(self) -> Pair | None:
         """To the following pair."""
-        return self._step(False)
+        return self._move(False, lib.kiln_cursor_next)
 
     def prev(self) -> Pair | None:
         """To the preceding pair."""
-        return self._step(True)
+        return self._move(True, lib.kiln_cursor_prev)
 
     def seek(self, key: Bytes) -> Pair | None:
         """To the first pair whose key is not below this one."""
@@ -557,11 +543,7 @@ class Cursor:
     @writing
     def delete(self) -> None:
         """Remove the present pair; next() then gives the following one."""
-        pointer = self._alive()
-        if (key := self._key) is not None and self._jumps != self._handle.jumps:
-            check(lib.kiln_delete(self._handle.pointer, self._collection._coll, key, len(key)))
-        else:
-            check(lib.kiln_cursor_delete(pointer))
+        check(lib.kiln_cursor_delete(self._alive()))
 
     @reading
     def _fill(self, entries: _Entries, reverse: bool, last: bytes | None) -> list[bytes]:

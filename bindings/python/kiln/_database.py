@@ -345,7 +345,6 @@ class Transaction:
         self._dictionary.forget()
         self._may_have_lost = True
         self._handle.changes += 1
-        self._handle.jumps += 1
 
     @reading
     def renew(self) -> None:

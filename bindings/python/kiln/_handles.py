@@ -69,7 +69,6 @@ class TxnHandle:
         self.dropped: list[Child] = []  # by finalizers, which may run inside of any call
         self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
         self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
-        self.jumps = 0  # grows whenever cursors of collections have lost their places
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
 
     def end(self, commit: bool = False) -> None:
