@@ -673,7 +673,8 @@ KILN_API kiln_status kiln_cursor_prefix(kiln_cursor *cursor, const void *prefix,
                                         size_t prefix_size);
 
 /* Key and value of the present item; borrowed until the cursor's next call, unless that asks for
- * the same item again, or a write to the collection.  Either out may be NULL. */
+ * the same item again, or a write to the collection, a rollback or a renewal.  Either out may be
+ * NULL.  KILN_STATE: it is on no item, or its item is gone. */
 KILN_API kiln_status kiln_cursor_item(kiln_cursor *cursor, kiln_slice *key_out,
                                       kiln_slice *value_out);
 /* next then gives the following one */

@@ -97,7 +97,7 @@ struct Savepoints {
 // The direction in which a loop goes through a cursor.
 enum class Order { ascending, descending };
 
-// Borrowed until the cursor moves or the collection is changed.
+// Borrowed until the cursor moves, the collection is changed, a rollback or a renewal.
 struct Entry {
     std::string_view key, value;
 };

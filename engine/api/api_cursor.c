@@ -41,6 +41,17 @@ ready(kiln_cursor *cursor)
     return FTK_UNLIKELY(cursor->renewed) ? coll_cursor_ready(cursor) : FTK_OK;
 }
 
+/* The same before first, last and the seeks: one that fails leaves the cursor on no item. */
+static inline ftk_status
+ready_to_seek(kiln_cursor *cursor)
+{
+    ftk_status rc = ready(cursor);
+
+    if (FTK_UNLIKELY(rc != FTK_OK) && cursor->txn != NULL)
+        cursor_unposition(cursor);
+    return rc;
+}
+
 static inline kiln_status
 answer(kiln_cursor *cursor, ftk_status status)
 {
@@ -59,7 +70,7 @@ alive(const kiln_cursor *cursor)
 kiln_status
 kiln_cursor_first(kiln_cursor *cursor)
 {
-    ftk_status rc = ready(cursor);
+    ftk_status rc = ready_to_seek(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_first(cursor) : rc);
 }
@@ -67,7 +78,7 @@ kiln_cursor_first(kiln_cursor *cursor)
 kiln_status
 kiln_cursor_last(kiln_cursor *cursor)
 {
-    ftk_status rc = ready(cursor);
+    ftk_status rc = ready_to_seek(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_last(cursor) : rc);
 }
@@ -93,7 +104,7 @@ check_seek(kiln_cursor *cursor, const void *key, size_t size)
 {
     if ((key == NULL && size > 0) || size > KILN_KEY_MAX)
         return FTK_FAIL(FTK_INVALID, "seek: a key of %zu bytes", size);
-    return ready(cursor);
+    return ready_to_seek(cursor);
 }
 
 kiln_status

@@ -91,7 +91,7 @@ uint64_t extension_txn_birth(const kiln_txn *txn);
 void **extension_db(kiln_txn *txn);
 /* Has the cursor's transaction ended? */
 bool extension_cursor_ended(const kiln_cursor *cursor);
-/* Is it at a leaf?  A rollback, a renewal and the end of the collection take that away. */
+/* Is it at a leaf?  Not behind a rollback, a renewal, a failed move or the collection's end. */
 bool extension_cursor_placed(const kiln_cursor *cursor);
 /* Of one that has: kiln_cursor_next or kiln_cursor_prev, and the key of the item, in one call. */
 ftk_status extension_cursor_step(kiln_cursor *cursor, bool backward, kiln_slice *key_out);

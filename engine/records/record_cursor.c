@@ -17,7 +17,7 @@ struct kiln_record_cursor {
     kiln_cursor *below;
     enum place_side side;
     uint64_t id;
-    bool in_step; /* below is at the record with that id, unless it has lost its position */
+    bool in_step; /* below is at the record with that id, unless it has left its leaf */
 };
 
 /* A move: to the nearest record from the id `from` on, that one included. */

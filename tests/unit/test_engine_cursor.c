@@ -578,6 +578,48 @@ a_seek_that_fails_leaves_the_cursor_on_no_item(void)
     }
 }
 
+/* The cursor is at 1000 and renewed, and the catalog's new entry has left the cache. */
+static void
+begin_renewed_and_cold(void)
+{
+    kiln_txn *other;
+    uint64_t catalog;
+    uint8_t key[8];
+
+    begin_cold(KILN_READ, 0);
+    engine_key(1000, key);
+    OK(kiln_cursor_seek(cursor, key, 8));
+    other = engine_begin(db, KILN_WRITE);
+    OK(engine_series(other, coll, KEYS, KEYS + 1, 300));
+    OK(kiln_txn_commit(other));
+    OK(kiln_checkpoint(db));
+    OK(kiln_txn_renew(txn));
+    catalog = page_ref_id(txn->catalog.root);
+    OK(cache_forget(txn->cache, &catalog, 1));
+}
+
+static void
+behind_a_renewal_a_failed_step_keeps_the_place_and_a_failed_seek_does_not(void)
+{
+    for (unsigned move = 0; move < 4; move++) {
+        begin_renewed_and_cold();
+        simdisk_fail(disk, SIMDISK_READ, 1, UINT64_MAX, EIO);
+        STATUS(kiln_cursor_next(cursor), KILN_IO);
+        STATUS(kiln_cursor_item(cursor, NULL, NULL), KILN_IO);
+        CHECK(cursor->renewed && cursor->positioned); /* it is the catalog that cannot be read */
+        STATUS(move == 0   ? kiln_cursor_first(cursor)
+               : move == 1 ? kiln_cursor_last(cursor)
+               : move == 2 ? kiln_cursor_seek(cursor, "", 0)
+                           : kiln_cursor_seek_before(cursor, "\xff", 1),
+               KILN_IO);
+        simdisk_fail_clear(disk);
+        STATUS(kiln_cursor_item(cursor, NULL, NULL), KILN_STATE);
+        OK(kiln_cursor_next(cursor));
+        CHECK_EQ(number(), 0);
+        end();
+    }
+}
+
 TEST_MAIN("engine_cursor", TEST(moves_past_an_end_unposition_and_come_back_from_the_other),
           TEST(seeks_find_the_nearest_key_on_their_side), TEST(bounds_hold_for_every_move),
           TEST(a_bound_without_data_is_open_whatever_its_size),
@@ -594,4 +636,5 @@ TEST_MAIN("engine_cursor", TEST(moves_past_an_end_unposition_and_come_back_from_
           TEST(an_item_of_a_collection_that_was_emptied_is_gone_and_its_place_is_kept),
           TEST(a_step_that_fails_leaves_the_cursor_where_it_was),
           TEST(a_look_for_the_place_that_fails_keeps_it),
-          TEST(a_seek_that_fails_leaves_the_cursor_on_no_item))
+          TEST(a_seek_that_fails_leaves_the_cursor_on_no_item),
+          TEST(behind_a_renewal_a_failed_step_keeps_the_place_and_a_failed_seek_does_not))
