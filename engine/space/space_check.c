@@ -103,13 +103,13 @@ check_pending(const struct space *space)
 
     for (size_t i = 0; i < space->limbo.count; i++) {
         const struct space_batch *batch = &space->limbo.items[i];
-        FTK_ASSERT(batch != NULL);
         if (batch->deaths != NULL || (i > 0 && batch[-1].snapshot >= batch->snapshot))
             return "the dead in limbo are not in the order of their deaths";
         fault = check_batch(space, batch, &pages);
         if (fault != NULL)
             return fault;
     }
+    FTK_ASSERT(space->held.items != NULL || space->held.count == 0);
     for (size_t i = 0; i < space->held.count; i++) {
         for (size_t k = 0; k < i; k++)
             if (space->held.items[k].snapshot == space->held.items[i].snapshot)
