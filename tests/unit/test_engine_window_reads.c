@@ -7,6 +7,7 @@
  * is not there and cannot be read is shown with a page of another collection, which nobody has read
  * since the open, in the parent's place: the read is a real one, and fails on the disk.
  */
+#include "ftk/clock.h"
 #include "tests/unit/window_testing.h"
 
 static struct {
@@ -478,13 +479,31 @@ a_checkpoint_that_cannot_begin_is_tried_again(void)
     }
 }
 
+static uint64_t
+time_stands(void *context)
+{
+    return *(const uint64_t *)context;
+}
+
+static void
+no_sleep(void *context, uint64_t ns)
+{
+    (void)context, (void)ns;
+}
+
 /* A window that opens behind it sees the pin that was put back, not one of a checkpoint to come. */
 static void
 a_window_opens_behind_a_checkpoint_that_could_not_begin(void)
 {
-    struct place place = place_with_an_absent_parent();
-    kiln_txn *txn = windowed(&place, KEYS / 8);
+    /* Else, on a slow machine, the checkpoint is tried again by itself and ends the window. */
+    static const struct ftk_clock_ops standing = {time_stands, time_stands, no_sleep};
+    static uint64_t now_ns = 1;
+    struct place place;
+    kiln_txn *txn;
 
+    ftk_clock_use(&standing, &now_ns);
+    place = place_with_an_absent_parent();
+    txn = windowed(&place, KEYS / 8);
     reads_fail(&place);
     expect_read_error(&place, NULL, kiln_checkpoint(place.db));
     kiln_txn_abort(txn);
@@ -496,6 +515,7 @@ a_window_opens_behind_a_checkpoint_that_could_not_begin(void)
     kiln_txn_abort(txn);
     expect_values(&place, OLD);
     place_free(&place);
+    ftk_clock_use(NULL, NULL);
 }
 
 TEST_MAIN("engine_window_reads", TEST(a_reader_has_the_error_of_a_read_and_tries_again),
