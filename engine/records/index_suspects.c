@@ -117,9 +117,9 @@ scope_of(struct index_suspects *suspects, uint32_t depth, struct suspects_scope 
     ftk_status rc = FTK_OK;
 
     scopes_settle(suspects, depth);
-    last = suspects->scopes + suspects->scope_count;
-    if (suspects->scope_count > 0 && last[-1].depth == depth) {
-        *scope_out = last - 1;
+    last = suspects->scope_count > 0 ? &suspects->scopes[suspects->scope_count - 1] : NULL;
+    if (last != NULL && last->depth == depth) {
+        *scope_out = last;
         goto out;
     }
     if (suspects->scope_count == suspects->scope_capacity) {
