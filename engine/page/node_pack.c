@@ -296,7 +296,7 @@ take_all(struct node_pack *pack, struct node leaf, const struct node_new *puts, 
          bool replace)
 {
     const bool is_short = is_index(pack) && node_prefix_bytes(leaf.page) <= (size_t)2 * PIECE;
-    const struct node_new *end = puts + count;
+    const struct node_new *end = count > 0 ? puts + count : puts; /* which may be NULL then */
     struct source from = {leaf, 0, puts, end};
 
     while (from.put < end && node_compare(leaf, 0, from.put->key, from.put->key_size) > 0)

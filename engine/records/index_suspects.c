@@ -224,7 +224,7 @@ scope_values(const struct index_suspects *suspects, uint32_t scope)
     return (struct index_batch){.keys = suspects->values.keys,
                                 .keys_bytes = key_offset(&suspects->values, end) -
                                               key_offset(&suspects->values, first),
-                                .changes = suspects->values.changes + first,
+                                .changes = end > first ? suspects->values.changes + first : NULL,
                                 .count = end - first};
 }
 
