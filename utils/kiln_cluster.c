@@ -143,6 +143,7 @@ row_print(const struct utils_view *view, const struct row *row, int width)
     const char *trouble = row_trouble(view, row);
     char number[FTK_NUMBER_TEXT_MAX];
 
+    FTK_ASSERT(member != NULL);
     printf("%4" PRIu64 "  %-*s  ", member->id, width, member->client);
     if (row->error[0] != 0) {
         printf("%-9s  %6s  %11s  %11s  %13s  %s", "down", "-", "-", "-", "-", row->error);

@@ -163,7 +163,8 @@ static void
 item_write(const struct export *export, const kiln_item *item, struct ftk_buffer *out)
 {
     bool string = item->type == KILN_TEXT || item->type == KILN_BYTES;
-    uint8_t *to = ftk_buffer_reserve(out, 2 * FTK_VARINT_MAX + (string ? item->data.size : 0));
+    uint8_t *to =
+        ftk_buffer_reserve(out, (size_t)2 * FTK_VARINT_MAX + (string ? item->data.size : 0));
     uint64_t bits = (uint64_t)item->integer;
 
     if (to == NULL)

@@ -133,13 +133,12 @@ cell_write(const struct utils_csv *csv, const struct cell *cell, struct ftk_buff
     for (size_t i = 0; i < cell->size && !quoted; i++)
         quoted = text[i] == (uint8_t)csv->separator || text[i] == '"' || text[i] == '\r' ||
                  text[i] == '\n';
-    FTK_ASSERT(text != NULL || cell->size == 0);
     if (!quoted) {
         ftk_buffer_add(out, text, cell->size);
         return;
     }
     ftk_buffer_u8(out, '"');
-    for (size_t i = 0; i < cell->size; i++) {
+    for (size_t i = 0; text != NULL && i < cell->size; i++) {
         if (text[i] == '"')
             ftk_buffer_u8(out, '"');
         ftk_buffer_u8(out, text[i]);

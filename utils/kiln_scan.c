@@ -59,7 +59,7 @@ range_read(const struct utils_call *call, struct range *range)
 {
     kiln_slice prefix;
 
-    range->low = range->high = (kiln_slice){NULL, 0};
+    kiln_key_clear(&range->prefix_end);
     if (!bound_read(call, UTILS_FROM, &range->from, &range->low) ||
         !bound_read(call, UTILS_TO, &range->to, &range->high) ||
         !bound_read(call, UTILS_PREFIX, &range->prefix, &prefix))

@@ -156,7 +156,7 @@ span_end(struct hand *hand, struct hand *own, uint64_t *width_out)
     *width_out = hand->width;
     if (!hand_is_through(hand))
         *width_out = hand->count / 4 + 1;
-    else if (hand->out.size > 2 * SPAN_BYTES)
+    else if (hand->out.size > (size_t)2 * SPAN_BYTES)
         *width_out = hand->width / 2 + 1;
     else if (hand->out.size < SPAN_BYTES / 2 && hand->width <= UINT64_MAX / 2)
         *width_out = hand->width * 2;
