@@ -79,6 +79,7 @@ class Run:
     def begin(self):
         self.txn, self.state = self.db.write(), copied(self.commits[-1])
         self.handles, self.loops = {}, []
+        self.deleters = set()  # cursors that have not moved since they deleted their pair
         self.cursors = [(cursor, walk, reads) for cursor, walk, reads in self.cursors if reads]
         self.guards, self.saved = [], {}  # savepoints not yet left; the states of those still set
 
@@ -302,6 +303,7 @@ class Run:
         self.trace.append(f"({how})")
         if how == "delete":
             return None if reads else self.delete_at(cursor, walk)
+        self.deleters.discard(cursor)
         if how != "step":
             walk.place = self.key() if how == "seek" else None
             arguments = (walk.place,) if how == "seek" else ()
@@ -309,13 +311,19 @@ class Run:
                 "seek": ("seek", "seek_before")}[how][reverse]
         walk.place, wanted = walk.following(state, reverse, how == "seek")
         same(outcome(getattr(cursor, name), *arguments) or END, wanted)
-        if wanted == GONE and how != "step":
+        if wanted == GONE:  # as any move that finds nothing
             walk.place = None
 
     def delete_at(self, cursor, walk):
         rows = self.state.get(walk.thing, {})
-        if rows.pop(walk.place, None) is not None:
+        if walk.place in rows and cursor in self.deleters:
+            # The key was put again, and the cursor is at it only if a rollback came since.
+            with contextlib.suppress(kiln.StateError):
+                cursor.delete()
+                del rows[walk.place]
+        elif rows.pop(walk.place, None) is not None:
             cursor.delete()
+            self.deleters.add(cursor)
         else:
             with contextlib.suppress(kiln.NotFoundError, kiln.StateError):
                 same(cursor.delete(), "an error")
