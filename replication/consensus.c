@@ -3,7 +3,7 @@
  * replication/consensus.c -- libraft 0.22's core behind consensus.h.
  *
  * The core asserts on what it receives, and has habits that cost safety or progress.  Each is met
- * here, marked "Core:", and has a case in tests/unit/test_consensus.c.
+ * here, marked "Core:", and has a case in tests/unit/replication/test_consensus.c.
  */
 #include "replication/consensus.h"
 

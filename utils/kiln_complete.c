@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "utils/kiln_table.h"
-#include "utils/kiln_terminal.h"
+#include "utils/base/kiln_terminal.h"
 
 enum { KIND_MAX = 24 };
 

@@ -4,7 +4,7 @@
 #define UTILS_KILN_COMPLETE_H
 
 #include "ftk/buffer.h"
-#include "utils/kiln_command.h"
+#include "utils/base/kiln_command.h"
 
 enum utils_choice { UTILS_CHOICE_WORDS, UTILS_CHOICE_FILES, UTILS_CHOICE_DIRECTORIES };
 

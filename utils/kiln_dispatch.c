@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "utils/kiln_table.h"
-#include "utils/kiln_terminal.h"
+#include "utils/base/kiln_terminal.h"
 
 bool
 utils_command_offered(const struct utils_command *command, bool in_shell)

@@ -7,7 +7,7 @@
 #include <limits.h>
 
 #include "ftk/status.h"
-#include "utils/kiln_command.h"
+#include "utils/base/kiln_command.h"
 
 struct utils_editor {
     const struct utils_shell *shell;

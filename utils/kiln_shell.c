@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "utils/kiln_beside.h"
+#include "utils/base/kiln_beside.h"
 #include "utils/kiln_editor.h"
 #include "utils/kiln_table.h"
-#include "utils/kiln_terminal.h"
+#include "utils/base/kiln_terminal.h"
 #include "utils/kiln_words.h"
 
 /* ---- transactions ---------------------------------------------------------------------------- */

@@ -6,7 +6,7 @@
 #ifndef UTILS_KILN_TABLE_H
 #define UTILS_KILN_TABLE_H
 
-#include "utils/kiln_command.h"
+#include "utils/base/kiln_command.h"
 
 /* A row without `run` is the heading of those behind it; one without a name is the end. */
 extern const struct utils_command utils_commands[];

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "utils/kiln_text.h"
+#include "utils/base/kiln_text.h"
 
 static const char blanks[] = " \t\r\n", signs[] = "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~ ";
 

@@ -5,7 +5,7 @@
 #include "engine/api/api_internal.h"
 #include "engine/api/api_lent.h"
 #include "engine/db/coll.h"
-#include "engine/db/early.h"
+#include "engine/recovery/early.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "ftk/mem.h"

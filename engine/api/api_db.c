@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_db.c -- kiln.h: databases. */
-#include "engine/db/early.h"
-#include "engine/db/log_place.h"
-#include "engine/db/monitor_door.h"
-#include "engine/db/open.h"
+#include "engine/recovery/early.h"
+#include "engine/open/log_place.h"
+#include "engine/open/monitor_door.h"
+#include "engine/open/open.h"
 #include "ftk/clock.h"
 #include "kiln.h"
 

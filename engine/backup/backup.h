@@ -3,7 +3,7 @@
 #ifndef ENGINE_BACKUP_H
 #define ENGINE_BACKUP_H
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 
 /* environment may be NULL.  path NULL: kiln_backup_verify. */
 ftk_status backup_restore(const char *path, const kiln_restore_options *options,

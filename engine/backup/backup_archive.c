@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
-#include "engine/db/early.h"
-#include "engine/db/log_place.h"
+#include "engine/recovery/early.h"
+#include "engine/open/log_place.h"
 #include "engine/db/txn.h"
 #include "ftk/mem.h"
 

@@ -4,8 +4,8 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/backup/backup_pace.h"
-#include "engine/db/durable_pin.h"
-#include "engine/db/log_place.h"
+#include "engine/open/durable_pin.h"
+#include "engine/open/log_place.h"
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
 #include "ftk/mem.h"

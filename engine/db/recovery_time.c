@@ -2,8 +2,8 @@
 /* engine/db/recovery_time.c -- see engine/db/recovery_time.h. */
 #include "engine/db/recovery_time.h"
 
-#include "engine/db/early.h"
-#include "engine/db/log_index.h"
+#include "engine/recovery/early.h"
+#include "engine/recovery/log_index.h"
 
 /* What a replay costs the processor; docs/design-notes.md has estimates beside real times.  Pages
  * are read as fast as the checkpointer has found that they are written. */
@@ -14,7 +14,7 @@ enum {
     /* Unless a program has named a time, no checkpoint is begun for its sake that would write more
      * than so many times the bytes of the log that it saves. */
     AMPLIFICATION_MAX = 4,
-    /* What an open costs that leaves the replay to a thread (engine/db/early.h). */
+    /* What an open costs that leaves the replay to a thread (engine/recovery/early.h). */
     INDEX_OP_NS = 30,
     INDEX_KIB_NS = 1024,
     FIRST_GET_MS_DEFAULT = 1000,

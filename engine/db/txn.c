@@ -18,8 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/early.h"
-#include "engine/db/log_place.h"
+#include "engine/recovery/early.h"
+#include "engine/open/log_place.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/tree/cursor.h"

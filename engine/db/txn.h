@@ -9,7 +9,7 @@
 
 ftk_status txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
                      kiln_txn **txn_out);
-/* A reader that is never early: for the replay itself (engine/db/early.h). */
+/* A reader that is never early: for the replay itself (engine/recovery/early.h). */
 ftk_status txn_begin_published(kiln_db *db, kiln_txn **txn_out);
 /* A reader that has read nothing sees the empty snapshot until it is renewed. */
 void txn_unpin(kiln_txn *txn);
@@ -17,7 +17,7 @@ void txn_unpin(kiln_txn *txn);
  * pins is pinned. */
 ftk_status txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out);
 /* The error is noted (db_answer): when it returns the database may be closed. */
-/* A writer for the thread of engine/db/worker.h.  errors: FTK_CANCELED too. */
+/* A writer for the thread of engine/maintain/worker.h.  errors: FTK_CANCELED too. */
 ftk_status txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out);
 ftk_status txn_commit(kiln_txn *txn);
 void txn_abort(kiln_txn *txn);

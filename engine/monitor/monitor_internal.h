@@ -3,7 +3,7 @@
 #ifndef ENGINE_MONITOR_INTERNAL_H
 #define ENGINE_MONITOR_INTERNAL_H
 
-#include "engine/db/monitor_door.h"
+#include "engine/open/monitor_door.h"
 #include "engine/monitor/monitor_format.h"
 #include "ftk/buffer.h"
 #include "ftk/socket.h"

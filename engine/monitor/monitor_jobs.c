@@ -12,8 +12,8 @@
  *
  * Attacked by tests/schedules/world_monitor.c.
  */
-#include "engine/db/compact.h"
-#include "engine/db/early.h"
+#include "engine/maintain/compact.h"
+#include "engine/recovery/early.h"
 #include "engine/db/txn.h"
 #include "engine/monitor/monitor_internal.h"
 #include "ftk/process.h"

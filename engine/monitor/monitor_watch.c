@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/db/log_place.h"
+#include "engine/open/log_place.h"
 #include "engine/monitor/monitor_internal.h"
 #include "engine/txn/events.h"
 #include "ftk/number.h"

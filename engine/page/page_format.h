@@ -207,7 +207,7 @@ enum {
 };
 
 /*
- * Behind it in the file "lock": fencing tokens of the log (db/log_fence.c)
+ * Behind it in the file "lock": fencing tokens of the log (open/log_fence.c)
  * OFFSET SIZE FIELD     MEANING
  *      0    8 before    the log had this one, or 0,
  *      8    8 next      and then got this one, or was about to

@@ -6,7 +6,7 @@
 #ifndef ENGINE_DRAFT_H
 #define ENGINE_DRAFT_H
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "engine/db/txn.h"
 
 struct draft {

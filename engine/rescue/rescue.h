@@ -3,7 +3,7 @@
 #ifndef ENGINE_RESCUE_H
 #define ENGINE_RESCUE_H
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 
 /* As kiln_rescue; options and result are of this version.  environment may be NULL. */
 ftk_status rescue_run(const char *path, const char *new_path, const kiln_rescue_options *options,

@@ -3,7 +3,7 @@
  * engine/rescue/rescue_source.c -- the damaged database: who it is, which checkpoint it has, which
  * pages that reaches, and its pages.  Rules 1 to 3 of engine/rescue/README.md.
  */
-#include "engine/db/log_place.h"
+#include "engine/open/log_place.h"
 #include "engine/rescue/rescue_internal.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "engine/db/new_place.h"
+#include "engine/open/new_place.h"
 
 enum {
     /* Of an entry of a leaf (page_format.h): its offset, and a byte of lengths. */

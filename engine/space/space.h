@@ -189,7 +189,7 @@ void space_cut_begin(struct space *space);
  * that again.  errors: FTK_IO, which does no harm. */
 ftk_status space_cut(struct space *space, bool *done_out);
 
-/* ---- checkpoints that others read (engine/db/durable_pin.h) ---- */
+/* ---- checkpoints that others read (engine/open/durable_pin.h) ---- */
 
 /* Some snapshots from `low` to `high` are read by others; what `high` reaches is kept for them. */
 struct space_mark {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/space/space_marks.c -- checkpoints that are read beside the writer, by other processes and
- * by backups: engine/space/README.md, rule 9.  The protocol: engine/db/durable_pin.h.
+ * by backups: engine/space/README.md, rule 9.  The protocol: engine/open/durable_pin.h.
  */
 #include <string.h>
 

@@ -46,7 +46,7 @@ struct writer_wait {
     bool guest;  /* see db_writer_guest */
 };
 
-/* Who does the steps of tasks: engine/db/worker.h. */
+/* Who does the steps of tasks: engine/maintain/worker.h. */
 struct db_worker {
     struct ftk_mutex mutex;
     struct ftk_cond changed;
@@ -71,7 +71,7 @@ struct db_events {
     _Atomic uint64_t wall_offset_ns; /* the wall clock minus the monotonic one */
 };
 
-/* What was in the cache is read again behind an open: engine/db/warm.h. */
+/* What was in the cache is read again behind an open: engine/maintain/warm.h. */
 struct db_warm {
     struct ftk_thread thread;
     _Atomic bool ending;
@@ -95,7 +95,7 @@ struct db_replay {
 
 enum early_state { EARLY_DONE, EARLY_SERVING, EARLY_ENDING, EARLY_FAILED };
 
-/* A replay behind the open: engine/db/early.h. */
+/* A replay behind the open: engine/recovery/early.h. */
 struct db_early {
     _Atomic enum early_state state;
     _Atomic bool canceled;
@@ -116,7 +116,7 @@ struct kiln_db {
     char *rfl_path; /* how the log's directory was named: for messages */
     struct ftk_disk *disk;
     struct ftk_disk *memory_disk;           /* with KILN_MEMORY: the same, and the database's own */
-    char log_place[HEADER_LOG_DIR_MAX + 1]; /* as in the header: see engine/db/log_place.h */
+    char log_place[HEADER_LOG_DIR_MAX + 1]; /* as in the header: see engine/open/log_place.h */
     struct ftk_dir *dir; /* all names of files are looked up in it: the path is used once */
     struct ftk_log log_to;
     struct ftk_stalls stalls;
@@ -125,17 +125,17 @@ struct kiln_db {
     bool archiving; /* log segments leave through an archive function alone: HEADER_ARCHIVING */
     bool archived_before;   /* the header said so at the open */
     bool manual;            /* no threads: simulation */
-    bool unnamed;           /* it is none yet for anybody else: engine/db/open.h */
+    bool unnamed;           /* it is none yet for anybody else: engine/open/open.h */
     bool claimed;           /* data.kdb.new is this creation's own */
     struct ftk_file *model; /* db_environment.model; looked at by the creation alone */
     bool made;              /* by this open: it is a database when that succeeds */
-    bool replay_spares;     /* with room, not with time: engine/db/recovery.c */
+    bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */
     enum ftk_aio_kind aio_kind;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
 
     struct db_events events;
-    struct monitor *monitor; /* engine/db/monitor_door.h; NULL: it has none */
+    struct monitor *monitor; /* engine/open/monitor_door.h; NULL: it has none */
 
     struct ftk_file *lock_file;
     struct ftk_file *data;
@@ -145,7 +145,7 @@ struct kiln_db {
     struct space *space;
     struct rfl_log *log;
     struct rfl_log *restored_log; /* another database's, while a restore replays it; borrowed */
-    struct db_filling *filling;   /* of a restore: engine/db/open.h */
+    struct db_filling *filling;   /* of a restore: engine/open/open.h */
     struct checkpointer *checkpointer;
     struct checkpointer_hooks hooks;
 
@@ -205,8 +205,8 @@ struct kiln_db {
     struct db_early early;
     struct db_warm warm;
     struct db_worker worker;
-    struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/db/secondary.h */
-    _Atomic bool compacting;        /* one at a time: engine/db/compact.c */
+    struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/open/secondary.h */
+    _Atomic bool compacting;        /* one at a time: engine/maintain/compact.c */
 
     void *extension; /* what the extension shares among transactions; NULL at first */
 

@@ -155,7 +155,7 @@ struct txn_writer {
     size_t batch_bytes;
 };
 
-/* Of a transaction that began while a replay ran behind the open: engine/db/early.h. */
+/* Of a transaction that began while a replay ran behind the open: engine/recovery/early.h. */
 struct txn_early {
     ftk_status (*catch_up)(kiln_txn *txn); /* gives it its snapshot; NULL: it has that */
     struct early_value *values;            /* that it has lent, newest first */

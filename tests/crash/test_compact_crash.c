@@ -6,8 +6,8 @@
  */
 #include <errno.h>
 
-#include "engine/db/compact.h"
-#include "tests/unit/compact_testing.h"
+#include "engine/maintain/compact.h"
+#include "tests/unit/engine/maintain/compact_testing.h"
 
 static void
 hollow_begin(struct world *world, uint64_t seed, bool external_log)

@@ -5,7 +5,7 @@
  */
 #include <errno.h>
 
-#include "tests/unit/compact_testing.h"
+#include "tests/unit/engine/maintain/compact_testing.h"
 
 enum stop { CANCEL, TURN, ALLOC, READ, WRITE, SYNC, TRUNCATE, STOPS };
 enum sequel { NOTHING, ABORT, COMMIT, REGROW, REGROW_EMPTY, CHECKPOINT, COMPACT, SEQUELS };

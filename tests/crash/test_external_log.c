@@ -13,7 +13,7 @@
 
 #include "ftk/checksum.h"
 #include "ftk/thread.h"
-#include "tests/unit/engine_testing.h"
+#include "tests/unit/engine/engine_testing.h"
 
 enum { COLLS = 3, KEYS = 6000, KEYS_HOT = 80, OPS_MAX = 6, ENTRIES = 250 };
 enum { VALUE_MAX = 300000, SHIFTS = 1021, COPIES_MAX = 48, PINNED_MAX = 2 };

@@ -14,7 +14,7 @@
 
 #include "tests/support/record_testing.h"
 
-#include "tests/unit/engine_testing.h"
+#include "tests/unit/engine/engine_testing.h"
 
 enum {
     IDS = 48, /* records 2 to IDS + 1 come and go */

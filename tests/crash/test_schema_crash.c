@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "ftk/clock.h"
 #include "tests/support/schema_model.h"
 #include "tests/support/simdisk.h"

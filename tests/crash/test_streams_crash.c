@@ -11,7 +11,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "tests/unit/streams_testing.h"
+#include "tests/unit/rfl/streams_testing.h"
 
 enum { STREAMS = 4, ENTRIES_MAX = 48, BATCH_MAX = 6, WRITES = 120, DEPTH_MAX = 2 };
 

@@ -5,7 +5,7 @@
  * frames with right checksums.
  */
 #include "tests/support/transfer_testing.h"
-#include "utils/kiln_frames.h"
+#include "utils/formats/kiln_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "engine/db/txn.h"
 #include "engine/rescue/rescue.h"
 #include "ftk/checksum.h"

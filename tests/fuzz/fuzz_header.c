@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "engine/db/txn.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"
 #include "tests/support/simdisk.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/keycode.h"
+#include "engine/records/codec/keycode.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "engine/db/txn.h"
 #include "engine/page/page_format.h"
 #include "tests/support/simdisk.h"

@@ -5,7 +5,7 @@
  * what has come.
  */
 #include "ftk/checksum.h"
-#include "tests/unit/machine_testing.h"
+#include "tests/unit/replication/machine_testing.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

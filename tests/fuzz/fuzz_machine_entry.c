@@ -4,7 +4,7 @@
  * call and listens to the replies; another does so in two calls, with a snapshot between them.  No
  * call may fail, and both must end with the same state.  The requests are also given as reads.
  */
-#include "tests/unit/machine_testing.h"
+#include "tests/unit/replication/machine_testing.h"
 
 enum { HEARD = 8, PARTS_MAX = 4 /* of a reply, which may have gigabytes */ };
 

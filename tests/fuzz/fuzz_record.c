@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/record.h"
-#include "engine/records/record_utf8.h"
-#include "engine/records/records_internal.h"
+#include "engine/records/codec/record.h"
+#include "engine/records/codec/record_utf8.h"
+#include "engine/records/store/records_state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/record_edit.h"
-#include "engine/records/record_parts.h"
+#include "engine/records/codec/record_edit.h"
+#include "engine/records/codec/record_parts.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/records/task.h"
+#include "engine/records/store/task.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -25,7 +25,7 @@ trap 'rm -rf "$copy" "$work/run"' EXIT
 # What is built is taken along: only what a mutant changes is compiled again.
 copy_tree() {
     rm -rf "$copy" && mkdir -p "$copy/build" "$copy/tests" || return
-    (cd "$KILN_SRC" && cp -a Makefile kiln.map kiln.pc.in include ftk cache rfl engine replication utils gigatest "$copy/" &&
+    (cd "$KILN_SRC" && cp -a Makefile mk packaging include ftk cache rfl engine replication utils gigatest "$copy/" &&
         cp -a tests/support tests/unit tests/crash tests/sim tests/cluster tests/mutants "$copy/tests/") || return
     for part in obj internal libraft flags sources; do
         [ ! -e "$KILN_BUILD/$part" ] || cp -a "$KILN_BUILD/$part" "$copy/build/" || return
@@ -49,7 +49,7 @@ run_tests() {
             >"$work/log" 2>&1 </dev/null; } 2>/dev/null # the shell's word of a crash
         status=$?
         [ "$status" -eq 0 ] && continue
-        catcher=${test#tests/*/}
+        catcher=${test##*/}
         case $status in
         124 | 137) catcher="$catcher (no end within $limit s)" ;;
         1) ;;

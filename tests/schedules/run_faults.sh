@@ -23,7 +23,7 @@ said() { sed -n "s/^$2: //p" "$1" | head -n 1; }
 # The copy is built already: only what a patch changes is compiled again.
 copy_tree() {
     mkdir -p "$copy/build/sched" || return
-    (cd "$KILN_SRC" && cp -a Makefile kiln.map include ftk cache rfl engine "$copy/") || return
+    (cd "$KILN_SRC" && cp -a Makefile mk packaging include ftk cache rfl engine "$copy/") || return
     mkdir -p "$copy/tests" && cp -a "$KILN_SRC/tests/support" "$KILN_SRC/tests/schedules" "$copy/tests/" || return
     cp -a "$KILN_BUILD/obj" "$KILN_BUILD/flags" "$copy/build/sched/" || return
     find "$copy/build/sched/obj" -name '*.d' -exec sed -i 's|^[^ ]*/obj/|build/sched/obj/|' {} +

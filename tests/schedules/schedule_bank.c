@@ -2,7 +2,7 @@
 /* tests/schedules/schedule_bank.c -- a database whose every state is known, and its crashes. */
 #include <string.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "ftk/bytes.h"
 #include "tests/schedules/schedule_world.h"
 

@@ -9,7 +9,7 @@
  */
 #include <string.h>
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "tests/schedules/schedule_world.h"
 
 enum { READERS = 2, ROUNDS = 5, STAND_STEPS = 1500 };

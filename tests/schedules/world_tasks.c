@@ -7,7 +7,7 @@
  * close is refused while the thread may wait for the closer's own turn.  Then either the tasks end
  * with nobody's help, or the database is closed under them and they end behind the next open.
  */
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "engine/txn/db_state.h"
 #include "tests/schedules/schedule_world.h"
 #include "tests/support/schema_model.h"

@@ -16,7 +16,7 @@
 #include <errno.h>
 
 #include "rfl/rfl_format.h"
-#include "tests/unit/rescue_testing.h"
+#include "tests/unit/engine/rescue/rescue_testing.h"
 
 enum { DAMAGES = 600, DAMAGES_OF_A_SAMPLE = 150, SECTOR = SIMDISK_SECTOR, SPAN_MAX = 128 << 10 };
 enum way { FLIP, ZEROS, RUBBISH, TORN, LOST, MISDIRECTED, UNREADABLE, WIPED, CUT, WAYS };

@@ -33,7 +33,7 @@
 #include "engine/tree/tree.h"
 #include "ftk/clock.h"
 #include "ftk/thread.h"
-#include "tests/unit/engine_testing.h"
+#include "tests/unit/engine/engine_testing.h"
 
 enum {
     DATABASES = 2,

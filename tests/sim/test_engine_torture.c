@@ -13,11 +13,11 @@
  */
 #include <stdlib.h>
 
-#include "engine/db/monitor_door.h"
+#include "engine/open/monitor_door.h"
 #include "ftk/bytes.h"
 #include "ftk/clock.h"
 #include "tests/support/schema_model.h"
-#include "tests/unit/engine_testing.h"
+#include "tests/unit/engine/engine_testing.h"
 
 enum { GROUPS = 8, SMALL_BYTES = 200, LARGE_BYTES = 9000, LARGE_EVERY = 256 };
 enum { RECORD_IDS = 600, RECORD_CHANGES = 20, CHAIN_MAX = 4, PATH_BYTES = 1024 };

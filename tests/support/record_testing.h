@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "engine/records/records_internal.h"
+#include "engine/records/store/records_state.h"
 #include "kiln.h"
 #include "tests/support/test.h"
 

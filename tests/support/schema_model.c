@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/records/record.h"
+#include "engine/records/codec/record.h"
 #include "ftk/random.h"
 
 /* The plan: what the commits of a round do to the dictionary.  The others are left to the tasks. */

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "ftk/checksum.h"
-#include "utils/kiln_export.h"
-#include "utils/kiln_record_csv.h"
+#include "utils/commands/kiln_export.h"
+#include "utils/formats/kiln_record_csv.h"
 
 /* A sum over names, types, depths and the bits of values, in their order; of any dictionary. */
 static inline uint64_t

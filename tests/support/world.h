@@ -18,7 +18,7 @@
 #ifndef TESTS_SUPPORT_WORLD_H
 #define TESTS_SUPPORT_WORLD_H
 
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "engine/db/txn.h"
 #include "kiln.h"
 #include "tests/support/simdisk.h"

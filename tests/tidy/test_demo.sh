@@ -13,7 +13,7 @@ build=$(cd "$KILN_BUILD" && pwd)
 export KILN_DEMO_DIR="$PWD/a place"
 
 demo() {
-    bash "$KILN_SRC/tests/tidy/demo.sh" "$build" demo 2000 "$@" >out.txt 2>err.txt </dev/null
+    bash "$KILN_SRC/mk/demo.sh" "$build" demo 2000 "$@" >out.txt 2>err.txt </dev/null
 }
 
 demo || { fault "the demo fails"; cat out.txt err.txt; }

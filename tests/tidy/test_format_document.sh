@@ -5,7 +5,7 @@
 # leave no gap; each constant of the headers that is an offset or a value on disk is in the document.
 set -u
 faults=0
-headers="engine/page/page_format.h engine/records/records_format.h rfl/rfl_format.h"
+headers="engine/page/page_format.h engine/records/codec/records_format.h rfl/rfl_format.h"
 headers="$headers engine/monitor/monitor_format.h rfl/streams_format.h"
 headers="$headers engine/backup/backup_format.h"
 

@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# Canary of tests/tidy/run_tests.sh: it must notice failing, crashing, hanging and missing tests.
+# Canary of mk/run_tests.sh: it must notice failing, crashing, hanging and missing tests.
 set -u
-runner=$KILN_SRC/tests/tidy/run_tests.sh
+runner=$KILN_SRC/mk/run_tests.sh
 faults=0
 
 # expect LAST_LINE SCRIPT... -- what the runner must say of these tests

@@ -19,7 +19,7 @@
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
-#include "utils/kiln_remote.h"
+#include "utils/cluster/kiln_remote.h"
 
 enum { VALUE_BYTES = 128, KEYS_OF_A_TAG = 1024, EVENTS_MAX = 256, REPORT_MS = 50 };
 

@@ -65,7 +65,7 @@ class Node:
         self.dir = f"{parent}/node{number}"
         self.number = number
         self.process = None
-        self.keepers = [socket.socket(), socket.socket()]  # as port_keep of utils/kiln_local.c
+        self.keepers = [socket.socket(), socket.socket()]  # as port_keep of utils/cluster/kiln_local.c
         for keeper in self.keepers:
             keeper.bind(("127.0.0.1", 0))
             keeper.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -11,7 +11,7 @@
 
 #include "ftk/clock.h"
 #include "tests/support/test.h"
-#include "utils/kiln_local.h"
+#include "utils/cluster/kiln_local.h"
 
 #define RIG_NODES 5
 #define RIG_PATIENCE_MS 60000 /* of every wait; on an idle machine none takes two seconds */

@@ -4,7 +4,7 @@
  * be full, or a kiln database.  A job may rest around the calls that other threads can notice, and
  * between the changes of a transaction.
  */
-#include "engine/db/open.h"
+#include "engine/open/open.h"
 #include "tests/sim/cluster/simulator.h"
 
 static void

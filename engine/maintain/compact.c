@@ -1,0 +1,488 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/maintain/compact.c -- the file is given back: engine/db/README.md, "Compaction". */
+#include "engine/maintain/compact.h"
+
+#include "engine/recovery/early.h"
+#include "engine/db/extension.h"
+#include "engine/open/log_place.h"
+#include "engine/db/txn.h"
+#include "engine/maintain/worker.h"
+#include "engine/page/node_pack.h"
+#include "engine/tree/tree_move.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum {
+    ROUNDS_MAX = 4,
+    ROUND_PART = 64,        /* of the file: for less no further round is begun */
+    RECLAIM_EXTENTS = 8192, /* of dead pages, in one turn */
+    CLOSE_FREE_BYTES_MIN = 32 << 20,
+    CLOSE_MOVED_BYTES = 128 << 20,
+    CLOSE_SEEN_BYTES = 1 << 30,
+    REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
+    REST_NS_MAX = 100000000, /* and so long at a time */
+    NAP_NS = 10000000,       /* while it waits for who holds an older state, */
+    NAPS_MAX = 100,          /* which is four times as long as a secondary takes to follow */
+    WALK_TIMES =
+        4,       /* a walk sees no more than so many times the pages that its tree can have had */
+    CATALOG = 0, /* as the number of a collection */
+};
+
+struct compaction {
+    kiln_db *db;
+    const struct compact_options *options;
+    struct space_plan plan; /* of this round */
+    uint64_t left;          /* from the cut up to this page nothing is live any more */
+    uint64_t total;         /* pages that the first round was to move */
+    uint64_t live;          /* pages at the beginning */
+    bool filling;           /* this pass fills leaves; else it moves pages */
+    uint64_t done;          /* pages, as they were told last */
+    uint64_t drops;         /* that were still to be freed at the last look */
+    bool patient;           /* it waits for who holds an older state, until that was in vain */
+    uint64_t commits;       /* of the database, at the beginning of the last rest */
+    uint64_t rested_ns;     /* when that ended */
+    struct tree_move move;
+    struct tree_move_key last; /* the walk through a tree ends behind this key, */
+    uint64_t seen_max;         /* or with so many of move.seen */
+};
+
+static ftk_status
+tell_again(const struct compaction *compaction)
+{
+    const struct compact_options *options = compaction->options;
+    uint64_t page_bytes = compaction->db->page_bytes, total = compaction->live;
+
+    if (options->progress == NULL ||
+        options->progress(options->context, compaction->done * page_bytes, total * page_bytes) == 0)
+        return FTK_OK;
+    return FTK_FAIL(FTK_CANCELED, "the compaction was canceled");
+}
+
+/* So much of this part of the work is done.  The whole is as many pages as were live: one half
+ * for filling, the other for moving. */
+static ftk_status
+tell(struct compaction *compaction, uint64_t part, uint64_t parts)
+{
+    double share = part < parts ? (double)part / (double)parts : 1;
+
+    compaction->done = (uint64_t)((double)compaction->live * (share + !compaction->filling) / 2);
+    return tell_again(compaction);
+}
+
+static ftk_status
+turn_take(kiln_db *db)
+{
+    ftk_status rc = db_check_failed(db);
+
+    return rc != FTK_OK ? rc : db_writer_lock(db, db->options.txn_timeout_ms);
+}
+
+static uint64_t
+pages_live(kiln_db *db)
+{
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    return space.pages_live;
+}
+
+/* Behind a piece of work with so many commits of its own.  Others that have committed meanwhile
+ * get the turn, the device and the processor for most of the time. */
+static void
+rest(struct compaction *compaction, uint64_t commits_own)
+{
+    uint64_t commits = atomic_load(&compaction->db->commits);
+    uint64_t rest_ns = (ftk_clock_ns() - compaction->rested_ns) * REST_TIMES;
+
+    if (commits - compaction->commits > commits_own && !compaction->db->manual)
+        ftk_clock_sleep_ns(rest_ns < REST_NS_MAX ? rest_ns : REST_NS_MAX);
+    compaction->commits = commits;
+    compaction->rested_ns = ftk_clock_ns();
+}
+
+/* ---- steps ----------------------------------------------------------------------------------- */
+
+static ftk_status
+tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
+{
+    *tree_out = &txn->catalog;
+    return coll == CATALOG ? FTK_OK : txn_tree(txn, coll, tree_out);
+}
+
+static ftk_status
+step_find(struct compaction *compaction, kiln_coll coll, bool *due_out)
+{
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(tree_of(txn, coll, &tree));
+    if (compaction->filling) {
+        rc = tree_refill_find(txn, tree, &compaction->move, due_out);
+    } else {
+        rc = tree_move_find(txn, tree, &compaction->move);
+        *due_out = compaction->move.count > 0;
+    }
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static ftk_status
+step_apply(struct compaction *compaction, kiln_coll coll)
+{
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(txn_begin(compaction->db, KILN_WRITE, KILN_LAZY, UINT32_MAX, &txn));
+    txn->writer.logs = false;
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(tree_of(txn, coll, &tree));
+    if (compaction->filling)
+        FTK_TRY(tree_refill_apply(txn, tree, &compaction->move));
+    else
+        FTK_TRY(tree_move_apply(txn, tree, &compaction->move));
+    rc = txn_commit(txn);
+    txn = NULL;
+    rest(compaction, 1);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+/* README.md, "Compaction", 6.  A tree has no more leaves than keys. */
+static ftk_status
+walk_begin(struct compaction *compaction, kiln_coll coll)
+{
+    struct tree_move *move = &compaction->move;
+    uint64_t pages = pages_live(compaction->db);
+    kiln_txn *txn = NULL;
+    struct tree *tree;
+    ftk_status rc;
+
+    move->next.size = 0;
+    move->ended = false;
+    FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+    FTK_TRY(tree_of(txn, coll, &tree));
+    if (compaction->filling && tree->keys < pages)
+        pages = tree->keys;
+    compaction->seen_max = move->seen + WALK_TIMES * pages;
+    rc = tree_move_last(txn, tree, &compaction->last);
+out:
+    if (txn != NULL)
+        txn_abort(txn);
+    return rc;
+}
+
+static bool
+walk_has_ended(const struct compaction *compaction)
+{
+    const struct tree_move_key *next = &compaction->move.next, *last = &compaction->last;
+
+    return compaction->move.ended || compaction->move.seen > compaction->seen_max ||
+           ftk_bytes_compare(next->bytes, next->size, last->bytes, last->size) > 0;
+}
+
+/* Something is live behind the cut, and may still be looked for. */
+static bool
+goes_on(struct compaction *compaction)
+{
+    kiln_db *db = compaction->db;
+
+    if (compaction->filling)
+        return true;
+    compaction->left = space_live_next(db->space, compaction->left, compaction->plan.end);
+    return compaction->left < compaction->plan.end &&
+           compaction->move.seen < compaction->options->seen_bytes_max / db->page_bytes;
+}
+
+static ftk_status
+pass_tree(struct compaction *compaction, kiln_coll coll)
+{
+    struct tree_move *move = &compaction->move;
+    ftk_status rc;
+
+    FTK_TRY(walk_begin(compaction, coll));
+    while (!walk_has_ended(compaction) && goes_on(compaction)) {
+        bool due = false;
+        FTK_TRY(step_find(compaction, coll, &due));
+        for (; due; due = !compaction->filling && move->applied < move->count)
+            FTK_TRY(step_apply(compaction, coll));
+        FTK_TRY(compaction->filling ? tell(compaction, move->seen, compaction->live)
+                                    : tell(compaction, move->moved, compaction->total));
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped meanwhile */
+}
+
+/* Collections are taken from the newest down, which is likely to lie last; then the catalog. */
+static ftk_status
+pass(struct compaction *compaction, bool all_leaves)
+{
+    kiln_coll coll = UINT32_MAX;
+    ftk_status rc = FTK_OK;
+
+    compaction->move.all_leaves = all_leaves;
+    while (rc == FTK_OK && coll != CATALOG && goes_on(compaction)) {
+        kiln_txn *txn;
+        FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
+        rc = coll_before(txn, coll, &coll);
+        txn_abort(txn);
+        if (rc == FTK_OK)
+            rc = pass_tree(compaction, coll);
+    }
+out:
+    return rc;
+}
+
+/* ---- rounds ---------------------------------------------------------------------------------- */
+
+static bool
+is_read_before(kiln_db *db, uint64_t snapshot)
+{
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;) {
+        uint64_t id = atomic_load(&slot->snapshot);
+        if (id != 0 && id < snapshot)
+            return true;
+    }
+    return false;
+}
+
+/* README.md, "Compaction", 5.  A checkpoint has this snapshot or a later one. */
+static ftk_status
+holders_await(struct compaction *compaction, uint64_t snapshot)
+{
+    kiln_db *db = compaction->db;
+    struct space_stats space;
+    ftk_status rc = FTK_OK;
+    bool marked;
+
+    space_stats(db->space, &space);
+    marked = space.marks > 0 && space.mark_oldest < snapshot;
+    for (unsigned naps = 0; compaction->patient; naps++) {
+        if (!is_read_before(db, snapshot) &&
+            !(marked && ftk_file_is_marked(db->data, 1, snapshot - 1)))
+            return marked ? checkpointer_run(db->checkpointer, false)
+                          : FTK_OK; /* it looks at marks */
+        compaction->patient = naps < NAPS_MAX;
+        ftk_clock_sleep_ns(NAP_NS);
+        rc = tell_again(compaction);
+        if (rc != FTK_OK)
+            break;
+    }
+    return rc;
+}
+
+/* What has died becomes free, the end retreats, and the next round has its plan. */
+static ftk_status
+settle(struct compaction *compaction)
+{
+    kiln_db *db = compaction->db;
+    uint64_t most = compaction->options->moved_bytes_max / db->page_bytes;
+    uint64_t moved = compaction->move.moved, snapshot = db_published_id(db);
+    struct space_stats space;
+    ftk_status rc;
+
+    FTK_TRY(checkpointer_run(db->checkpointer, false));
+    FTK_TRY(holders_await(compaction, snapshot));
+    space_stats(db->space, &space);
+    for (uint64_t turns = space.pages_pending / RECLAIM_EXTENTS + 1; turns > 0; turns--) {
+        FTK_TRY(turn_take(db));
+        snapshots_reclaim(db, RECLAIM_EXTENTS);
+        db_writer_unlock(db);
+    }
+    FTK_TRY(turn_take(db));
+    space_retreat(db->space);
+    compaction->plan = space_plan(db->space, most > moved ? most - moved : 0);
+    db_writer_unlock(db);
+    compaction->left = compaction->move.cut = compaction->plan.cut;
+    compaction->move.moved_max = most + most / 4; /* a value may begin in front of the cut */
+out:
+    return rc;
+}
+
+static ftk_status
+drops_look(kiln_db *db, void *context, bool *done_out)
+{
+    struct compaction *compaction = context;
+    uint64_t before = compaction->drops, commits = atomic_load(&db->commits);
+    kiln_txn *txn;
+    ftk_status rc = txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn);
+
+    if (rc != FTK_OK)
+        return rc;
+    compaction->drops = db_extension_records.drops_count(txn);
+    txn_abort(txn);
+    *done_out = compaction->drops == 0 || compaction->drops > before;
+    if (*done_out)
+        return FTK_OK;
+    if (commits == compaction->commits) { /* the program may keep the turn from the task */
+        FTK_TRY(turn_take(db));
+        db_writer_unlock(db);
+    }
+    compaction->commits = commits;
+    rc = tell_again(compaction);
+out:
+    return rc;
+}
+
+/* README.md, "Compaction", 7.  A task that is held up may need the room that this is to make. */
+static ftk_status
+drops_await(struct compaction *compaction)
+{
+    ftk_status rc;
+
+    compaction->drops = UINT64_MAX;
+    compaction->live = pages_live(compaction->db);
+    rc = extension_tasks_await(compaction->db, UINT32_MAX, drops_look, compaction);
+    return rc == FTK_CANCELED || rc == FTK_TIMEOUT ? rc : FTK_OK;
+}
+
+/* On a full disk the leaves that were spared make room for the next pass, as long as there are
+ * some; then moving is all that can be done. */
+static ftk_status
+leaves_fill(struct compaction *compaction)
+{
+    struct tree_move *move = &compaction->move;
+    uint64_t before;
+    ftk_status rc;
+
+    FTK_TRY(ftk_alloc(node_pack_memory(compaction->db->page_bytes), &move->pack_memory));
+    compaction->filling = true;
+    do {
+        before = pages_live(compaction->db);
+        FTK_TRY(settle(compaction));
+        rc = pass(compaction, false);
+    } while (rc == FTK_NOSPACE && pages_live(compaction->db) < before);
+    if (rc == FTK_NOSPACE)
+        rc = FTK_OK;
+out:
+    compaction->filling = false;
+    move->seen = 0;
+    ftk_free(move->pack_memory);
+    return rc;
+}
+
+static ftk_status
+rounds_run(struct compaction *compaction)
+{
+    const struct space_plan *plan = &compaction->plan;
+    ftk_status rc;
+
+    FTK_TRY(settle(compaction));
+    compaction->total = plan->pages;
+    for (unsigned round = 0; round < ROUNDS_MAX && plan->pages > 0; round++) {
+        uint64_t moved = compaction->move.moved;
+        rc = pass(compaction, false);
+        if (rc == FTK_OK)
+            rc = pass(compaction, true);
+        if (rc != FTK_OK && rc != FTK_NOSPACE) /* then what has been moved makes room */
+            goto out;
+        FTK_TRY(settle(compaction));
+        if (compaction->move.moved == moved || plan->cut + plan->end / ROUND_PART > plan->end)
+            break;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+file_cut(struct compaction *compaction)
+{
+    kiln_db *db = compaction->db;
+    ftk_status rc = checkpointer_run(db->checkpointer, true); /* engine/space/README.md, rule 8 */
+    bool done = false;
+
+    if (rc == FTK_OK)
+        rc = turn_take(db);
+    if (rc != FTK_OK)
+        return rc;
+    space_cut_begin(db->space);
+    db_writer_unlock(db);
+    while (rc == FTK_OK && !done) {
+        rest(compaction, 0);
+        rc = space_cut(db->space, &done);
+    }
+    return rc;
+}
+
+ftk_status
+compact_run(kiln_db *db, const struct compact_options *options)
+{
+    struct compaction *compaction = NULL;
+    ftk_status rc;
+
+    if (atomic_exchange(&db->compacting, true))
+        return FTK_FAIL(FTK_STATE, "%s is being compacted already", db->path);
+    FTK_TRY(FTK_NEW(&compaction));
+    compaction->db = db;
+    compaction->options = options;
+    compaction->patient = options->fills && !db->manual; /* a close waits for nobody */
+    if (compaction->patient && worker_has_thread(db))
+        FTK_TRY(drops_await(compaction));
+    compaction->commits = atomic_load(&db->commits);
+    compaction->rested_ns = ftk_clock_ns();
+    FTK_TRY(turn_take(db));
+    space_pack_begin(db->space);
+    db_writer_unlock(db);
+    compaction->live = pages_live(db);
+    if (options->fills)
+        FTK_TRY(leaves_fill(compaction));
+    FTK_TRY(rounds_run(compaction));
+    FTK_TRY(file_cut(compaction));
+    (void)tell(compaction, 1, 1); /* the whole, exactly */
+out:
+    space_pack_end(db->space);
+    ftk_free(compaction);
+    atomic_store(&db->compacting, false);
+    return rc;
+}
+
+static bool
+is_half_empty(kiln_db *db)
+{
+    struct space_stats space;
+
+    space_stats(db->space, &space);
+    return space.pages_live <= space.pages_end / 2 &&
+           (space.pages_end - space.pages_live) * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
+}
+
+ftk_status
+compact_at_close(kiln_db *db)
+{
+    struct compact_options options = {.moved_bytes_max = CLOSE_MOVED_BYTES,
+                                      .seen_bytes_max = CLOSE_SEEN_BYTES};
+
+    if ((db->options.flags & KILN_NO_COMPACT) || !is_half_empty(db) ||
+        compact_run(db, &options) == FTK_OK)
+        return space_trim(db->space);
+    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,
+            ftk_error_last()->text);
+    /* Steps may be left that no header has.  So the file is not trimmed, and no checkpoint of them
+     * may run beside the rest of the close. */
+    checkpointer_stop(db->checkpointer);
+    return db_check_failed(db);
+}
+
+kiln_status
+kiln_compact(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
+             void *context)
+{
+    struct compact_options options = {UINT64_MAX, UINT64_MAX, progress, context, true};
+    ftk_status rc = db_check_caller(db);
+
+    if (rc == FTK_OK && db->read_only)
+        rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    rc = early_wait(db);
+    rc = db_answer(db, rc != FTK_OK ? rc : compact_run(db, &options));
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/maintain/compact.h -- the file is given back: engine/db/README.md, "Compaction". */
+#ifndef ENGINE_COMPACT_H
+#define ENGINE_COMPACT_H
+
+#include "engine/txn/db_state.h"
+
+struct compact_options {
+    uint64_t moved_bytes_max; /* about; the last of the file first */
+    uint64_t seen_bytes_max;  /* of pages that are looked through for what is to be moved */
+    int (*progress)(void *context, uint64_t done, uint64_t total); /* may be NULL */
+    void *context;
+    bool fills; /* first all leaves are read, and sparse ones are filled */
+};
+/* As kiln_compact, of a database that is open for writing. */
+ftk_status compact_run(kiln_db *db, const struct compact_options *options);
+/* Behind the checkpoint of a close: the file is compacted if that is due, and cut behind its last
+ * page.  The checkpointer may be stopped then.  errors: of the cut; FTK_FAILED. */
+ftk_status compact_at_close(kiln_db *db);
+
+#endif

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/maintain/worker.c -- the thread for tasks, its pace, and who waits for it.  Rules: worker.h. */
+#include "engine/maintain/worker.h"
+
+#include "engine/recovery/early.h"
+#include "engine/db/extension.h"
+#include "engine/open/log_place.h"
+#include "engine/db/txn.h"
+#include "ftk/clock.h"
+
+#define MS UINT64_C(1000000)
+/* A twelfth of the turn leaves a writer 92 %, less what the tasks cost in log and checkpoints. */
+enum { WORKER_SHARE = 12 };
+enum { WORK_DEFAULT = 4096 };
+static const uint64_t SLICE_NS_MIN = 2 * MS, SLICE_NS_MAX = 100 * MS;
+static const uint64_t RETRY_NS_MIN = 50 * MS, RETRY_NS_MAX = 30000 * MS;
+static const uint64_t LOOK_NS = 50 * MS; /* who waits looks at the tasks so often */
+
+struct extension_step {
+    kiln_db *db;
+    bool paced;           /* of the thread */
+    uint32_t timeout_ms;  /* for the turn, of a caller */
+    uint32_t work, given; /* items that a caller asks for, and those given out (more) */
+    uint64_t asked;       /* db_writer_asked at the end of the turn before */
+    uint64_t waited_ns;   /* for the last turn */
+    uint64_t turn_ns;     /* when it began; 0: this step had none */
+};
+
+bool
+worker_has_thread(const kiln_db *db)
+{
+    return !db->manual && !db->read_only &&
+           (db->options.flags & (KILN_MANUAL_TASKS | KILN_EXTERNAL_LOG)) == 0;
+}
+
+/* ---- inside of a step ------------------------------------------------------------------------ */
+
+ftk_status
+extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_out)
+{
+    kiln_durability durability = durable ? KILN_DURABILITY_DEFAULT : KILN_LAZY;
+    uint64_t since_ns;
+    ftk_status rc;
+
+    *txn_out = NULL;
+    if (!step->paced)
+        return txn_begin(step->db, KILN_WRITE, durability, step->timeout_ms, txn_out);
+    since_ns = ftk_clock_ns();
+    rc = txn_begin_worker(step->db, durability, txn_out);
+    if (rc == FTK_OK) {
+        step->turn_ns = ftk_clock_ns();
+        step->waited_ns = step->turn_ns - since_ns;
+    }
+    return rc;
+}
+
+uint32_t
+extension_step_more(struct extension_step *step, uint32_t piece)
+{
+    uint64_t slice_ns = step->waited_ns / (WORKER_SHARE - 1);
+    bool first = step->given == 0;
+
+    FTK_ASSERT(piece > 0 && step->paced == (step->turn_ns != 0));
+    if (!step->paced) {
+        piece = piece < step->work - step->given ? piece : step->work - step->given;
+        step->given += piece;
+        return piece;
+    }
+    step->given = 1;
+    slice_ns = slice_ns < SLICE_NS_MIN ? SLICE_NS_MIN : slice_ns;
+    slice_ns = slice_ns < SLICE_NS_MAX ? slice_ns : SLICE_NS_MAX;
+    if (!first &&
+        (atomic_load(&step->db->worker.ending) || ftk_clock_ns() - step->turn_ns >= slice_ns))
+        return 0;
+    return piece;
+}
+
+void **
+extension_job(kiln_txn *txn)
+{
+    FTK_ASSERT(txn->write);
+    return &txn->db->worker.job;
+}
+
+/* ---- the thread ------------------------------------------------------------------------------ */
+
+/* Invariant 4: how long to stay away behind a step. */
+static uint64_t
+pause_after(struct extension_step *step)
+{
+    uint64_t before = step->asked, owed_ns;
+
+    if (step->turn_ns == 0)
+        return 0;
+    step->asked = db_writer_asked(step->db);
+    owed_ns = ftk_clock_ns() - step->turn_ns;
+    owed_ns = (owed_ns < SLICE_NS_MAX ? owed_ns : SLICE_NS_MAX) * (WORKER_SHARE - 1);
+    return step->asked == before || owed_ns < step->waited_ns ? 0 : owed_ns - step->waited_ns;
+}
+
+/* The mutex is held. */
+static void
+pause_for(struct db_worker *worker, uint64_t ns)
+{
+    uint64_t deadline_ns = ns == 0 ? 0 : ftk_clock_ns() + ns;
+
+    while (ns > 0 && !atomic_load(&worker->ending) &&
+           ftk_cond_wait_until(&worker->changed, &worker->mutex, deadline_ns))
+        ;
+}
+
+static void
+run(void *context)
+{
+    kiln_db *db = context;
+    struct db_worker *worker = &db->worker;
+    struct extension_step step = {.db = db, .paced = true, .asked = db_writer_asked(db)};
+    uint64_t pause_ns, retry_ns = RETRY_NS_MIN;
+    bool more = true;
+    ftk_status rc = early_wait(db);
+
+    ftk_mutex_lock(&worker->mutex);
+    while ((more || worker->wanted) && rc != FTK_FAILED && !atomic_load(&worker->ending)) {
+        worker->wanted = false;
+        ftk_mutex_unlock(&worker->mutex);
+        step.turn_ns = step.given = 0;
+        rc = db_extension_records.step(db, &step, WORK_DEFAULT, &worker->job, &more);
+        pause_ns = rc == FTK_OK ? (more ? pause_after(&step) : 0) : retry_ns;
+        if (rc != FTK_OK && rc != FTK_CANCELED)
+            ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a task is held up: %s", db->path,
+                    ftk_error_last()->text);
+        ftk_mutex_lock(&worker->mutex);
+        if (rc != FTK_OK && rc != FTK_CANCELED) {
+            ftk_error_copy(&worker->error, rc);
+            worker->errors++;
+            ftk_cond_broadcast(&worker->changed);
+            retry_ns = retry_ns < RETRY_NS_MAX / 2 ? 2 * retry_ns : RETRY_NS_MAX;
+        } else if (step.turn_ns != 0 && retry_ns > RETRY_NS_MIN) {
+            retry_ns -= retry_ns / 16; /* slowly: the steps before the one that fails succeed */
+        }
+        more |= rc != FTK_OK;
+        pause_for(worker, rc == FTK_FAILED ? 0 : pause_ns);
+    }
+    worker->wanted |= more;
+    worker->running = false;
+    ftk_cond_broadcast(&worker->changed);
+    ftk_mutex_unlock(&worker->mutex);
+}
+
+/* The mutex is held, and there may be a task.  errors: FTK_NOMEM. */
+static ftk_status
+wake(kiln_db *db)
+{
+    struct db_worker *worker = &db->worker;
+    ftk_status rc;
+
+    worker->wanted = true;
+    if (worker->running || !worker_has_thread(db) || atomic_load(&worker->ending))
+        return FTK_OK;
+    ftk_thread_join(&worker->thread); /* the one before has let the mutex go for the last time */
+    rc = ftk_thread_start(&worker->thread, "kiln-tasks", run, db);
+    worker->running = rc == FTK_OK;
+    return rc;
+}
+
+ftk_status
+extension_tasks_wake(kiln_txn *txn)
+{
+    struct db_worker *worker = &txn->db->worker;
+    ftk_status rc;
+
+    FTK_ASSERT(txn->write);
+    ftk_mutex_lock(&worker->mutex);
+    rc = wake(txn->db);
+    ftk_mutex_unlock(&worker->mutex);
+    return rc;
+}
+
+bool
+extension_log_is_external(const kiln_txn *txn)
+{
+    return (txn->db->options.flags & KILN_EXTERNAL_LOG) != 0;
+}
+
+/* ---- callers --------------------------------------------------------------------------------- */
+
+/* Invariant 1: beside another step it answers that it would block. */
+static ftk_status
+caller_step(kiln_db *db, uint32_t work, uint32_t timeout_ms, bool *more_out)
+{
+    struct db_worker *worker = &db->worker;
+    struct extension_step step = {.db = db, .timeout_ms = timeout_ms, .work = work};
+    bool busy;
+    ftk_status rc;
+
+    ftk_mutex_lock(&worker->mutex);
+    busy = worker->busy;
+    worker->busy = true;
+    ftk_mutex_unlock(&worker->mutex);
+    if (busy)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "another step is under way");
+    rc = db_extension_records.step(db, &step, work, &worker->job, more_out);
+    ftk_mutex_lock(&worker->mutex);
+    worker->busy = false;
+    ftk_cond_broadcast(&worker->changed);
+    ftk_mutex_unlock(&worker->mutex);
+    return rc;
+}
+
+ftk_status
+extension_tasks_step(kiln_db *db, uint32_t work, bool *more_out)
+{
+    ftk_status rc = db_check_caller(db);
+
+    if (rc == FTK_OK && worker_has_thread(db))
+        rc = FTK_FAIL(FTK_STATE, "a thread does the tasks: open with KILN_MANUAL_TASKS");
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    rc = caller_step(db, work == 0 ? WORK_DEFAULT : work, UINT32_MAX, more_out);
+    if (rc == FTK_WOULDBLOCK)
+        rc = FTK_FAIL(FTK_STATE, "another step is under way");
+    rc = db_answer(db, rc);
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}
+
+/* Until the thread has ended or met an error, or the time has come. */
+static ftk_status
+thread_await(kiln_db *db, uint64_t until_ns, uint64_t errors)
+{
+    struct db_worker *worker = &db->worker;
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&worker->mutex);
+    if (!worker->running && worker->errors == errors)
+        rc = wake(db);
+    while (rc == FTK_OK && worker->errors == errors &&
+           (worker->running || worker->busy || atomic_load(&worker->ending)) &&
+           ftk_cond_wait_until(&worker->changed, &worker->mutex, until_ns))
+        ;
+    if (worker->errors != errors) {
+        ftk_error_set(&worker->error);
+        rc = worker->error.status;
+    }
+    ftk_mutex_unlock(&worker->mutex);
+    return rc;
+}
+
+/* Let the tasks go on for a while, up to the deadline; UINT64_MAX: there is none. */
+static ftk_status
+advance(kiln_db *db, uint64_t deadline_ns, uint64_t errors)
+{
+    uint64_t now_ns = ftk_clock_ns(), until_ns = now_ns + LOOK_NS, left_ms;
+    bool more;
+    ftk_status rc = FTK_OK;
+
+    if (db->read_only)
+        return FTK_FAIL(FTK_READONLY, "the database is open read-only: its tasks rest");
+    if (now_ns >= deadline_ns)
+        return FTK_FAIL(FTK_TIMEOUT, "the task has not ended in time");
+    left_ms = deadline_ns == UINT64_MAX ? UINT32_MAX : (deadline_ns - now_ns) / MS;
+    if (!worker_has_thread(db))
+        rc = caller_step(db, 16 * WORK_DEFAULT, (uint32_t)left_ms, &more);
+    if (worker_has_thread(db) || rc == FTK_WOULDBLOCK)
+        rc = thread_await(db, until_ns < deadline_ns ? until_ns : deadline_ns, errors);
+    return rc;
+}
+
+ftk_status
+extension_tasks_await(kiln_db *db, uint32_t timeout_ms,
+                      ftk_status (*look)(kiln_db *db, void *context, bool *done_out), void *context)
+{
+    uint64_t deadline_ns = timeout_ms == UINT32_MAX ? UINT64_MAX : ftk_clock_ns() + timeout_ms * MS;
+    uint64_t errors;
+    bool done = false;
+    ftk_status rc = db_check_caller(db);
+
+    if (rc != FTK_OK)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    ftk_mutex_lock(&db->worker.mutex);
+    errors = db->worker.errors;
+    ftk_mutex_unlock(&db->worker.mutex);
+    while (rc == FTK_OK && (rc = look(db, context, &done)) == FTK_OK && !done)
+        rc = advance(db, deadline_ns, errors);
+    rc = db_answer(db, rc);
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}
+
+/* ---- life ------------------------------------------------------------------------------------ */
+
+void
+worker_init(kiln_db *db)
+{
+    ftk_mutex_init(&db->worker.mutex);
+    ftk_cond_init(&db->worker.changed);
+}
+
+void
+worker_begin(kiln_db *db)
+{
+    kiln_txn *txn = NULL;
+    bool some = true; /* what cannot be found out here, the thread finds out */
+
+    if (!worker_has_thread(db))
+        return;
+    if (txn_begin_published(db, &txn) == FTK_OK) {
+        some = db_extension_records.may_have_tasks(txn);
+        txn_abort(txn);
+    }
+    ftk_mutex_lock(&db->worker.mutex);
+    some = some && wake(db) != FTK_OK;
+    ftk_mutex_unlock(&db->worker.mutex);
+    if (some)
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: tasks rest until one is made or waited for: %s",
+                db->path, ftk_error_last()->text);
+}
+
+void
+worker_stop(kiln_db *db)
+{
+    struct db_worker *worker = &db->worker;
+
+    if (!worker_has_thread(db))
+        return;
+    ftk_mutex_lock(&worker->mutex);
+    atomic_store(&worker->ending, true);
+    ftk_cond_broadcast(&worker->changed);
+    ftk_mutex_unlock(&worker->mutex);
+    db_writer_wake_worker(db);
+    ftk_thread_join(&worker->thread);
+}
+
+void
+worker_resume(kiln_db *db)
+{
+    struct db_worker *worker = &db->worker;
+
+    ftk_mutex_lock(&worker->mutex);
+    FTK_ASSERT(!worker->running);
+    atomic_store(&worker->ending, false);
+    if (worker->wanted)
+        (void)wake(db); /* else the next task, or who waits for one, starts it */
+    ftk_mutex_unlock(&worker->mutex);
+}
+
+void
+worker_release(kiln_db *db)
+{
+    FTK_ASSERT(!db->worker.running && !db->worker.busy);
+    if (db->worker.job != NULL)
+        db_extension_records.job_end(db->worker.job);
+    ftk_cond_release(&db->worker.changed);
+    ftk_mutex_release(&db->worker.mutex);
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/open/monitor_door.h -- how open and close reach engine/monitor, which lies above them.
+ *
+ * The monitor belongs to kiln_open: a database that a test opens by db_open has none.
+ */
+#ifndef ENGINE_MONITOR_DOOR_H
+#define ENGINE_MONITOR_DOOR_H
+
+#include "engine/txn/db_state.h"
+
+#define STATUS_FILE "data.kdb.status"
+#define CONTROL_FILE "data.kdb.socket"
+
+struct db_monitor_ops {
+    /* Sets db->monitor, if there is to be one and it can be had.  What fails is told to the log. */
+    void (*begin)(kiln_db *db);
+    /* Work for other processes is canceled and waited for, and none begins until `resume`: all
+     * transactions that are open then are the program's. */
+    void (*pause)(kiln_db *db);
+    void (*resume)(kiln_db *db);
+    /* Its threads end, its files go, and db->monitor is NULL. */
+    void (*end)(kiln_db *db);
+};
+extern const struct db_monitor_ops db_monitor;
+
+#endif

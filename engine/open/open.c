@@ -1,0 +1,963 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/open/open.c -- open, create, close. */
+#include "engine/open/open.h"
+#include "engine/open/log_place.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "engine/maintain/compact.h"
+#include "engine/open/durable_pin.h"
+#include "engine/recovery/early.h"
+#include "engine/db/extension.h"
+#include "engine/open/monitor_door.h"
+#include "engine/db/recovery_time.h"
+#include "engine/open/secondary.h"
+#include "engine/db/txn.h"
+#include "engine/maintain/warm.h"
+#include "engine/maintain/worker.h"
+#include "engine/page/node.h"
+#include "ftk/checksum.h"
+#include "ftk/clock.h"
+#include "ftk/disk_memory.h"
+#include "ftk/fork.h"
+#include "ftk/mem.h"
+#include "ftk/random.h"
+
+enum {
+    CHECKPOINT_MS_DEFAULT = 60000,
+    FOLLOW_MS_DEFAULT = 250,
+    LAZY_MS_DEFAULT = 100,
+    IO_DEPTH_DEFAULT = 64,
+    EARLY_BYTES_MIN = 8 << 20,
+    MEMORY_BYTES_MIN = 4 << 20, /* half of it is the reserve for deletes, with pages of 4 KiB */
+    CACHE_PAGES_MIN = 96,       /* a transaction prepares some, holds some, cleans some */
+};
+static const uint64_t REGION_BYTES_MIN = UINT64_C(64) << 30;
+
+static uint64_t
+page_sum(const kiln_db *db, uint64_t page_id, const void *page)
+{
+    return ftk_checksum((const uint8_t *)page + 8, db->page_bytes - 8u, page_id ^ db->salt);
+}
+
+bool
+db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page)
+{
+    return ftk_get_le64((const uint8_t *)page + PAGE_CHECKSUM) == page_sum(db, page_id, page);
+}
+
+static ftk_status
+verify_page(void *context, uint64_t page_id, const void *memory)
+{
+    kiln_db *db = context;
+    const uint8_t *page = memory;
+    ftk_status rc;
+
+    if (ftk_get_le64(page + PAGE_CHECKSUM) != page_sum(db, page_id, page))
+        return FTK_FAIL(FTK_CORRUPT, "%s: page %llu fails its checksum", db->data->path,
+                        (unsigned long long)page_id);
+    if (node_birth(page) >= db_births(db)) /* it would pass for one of a later transaction */
+        return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is of transaction %llu, which never was",
+                        db->data->path, (unsigned long long)page_id,
+                        (unsigned long long)node_birth(page));
+    rc = node_validate(page, db->page_bytes, page_id, true);
+    if (rc != FTK_OK || page[PAGE_TYPE] != PAGE_INNER)
+        return rc;
+    for (uint32_t i = 0; i < node_count(page); i++)
+        if (page_ref_id(node_child(page, i)) >= db->fast->pages_max)
+            return FTK_FAIL(FTK_CORRUPT, "%s: page %llu refers to page %llu, which cannot be",
+                            db->data->path, (unsigned long long)page_id,
+                            (unsigned long long)page_ref_id(node_child(page, i)));
+    return FTK_OK;
+}
+
+static bool
+seal_page(void *context, uint64_t page_id, void *memory, uint64_t limit)
+{
+    kiln_db *db = context;
+    uint8_t *page = memory;
+
+    if (node_birth(page) > limit)
+        return false;
+    FTK_ASSERT(node_birth(page) <= atomic_load(&db->window.above)); /* it cannot change meanwhile */
+    ftk_put_le64(page + PAGE_CHECKSUM, page_sum(db, page_id, page));
+    return true;
+}
+
+static void
+options_resolve(kiln_db *db, const kiln_options *options)
+{
+    kiln_options *o = &db->options;
+
+    *o = (kiln_options)KILN_OPTIONS_INIT;
+    if (options != NULL)
+        memcpy(o, options, options->size < sizeof(*o) ? options->size : sizeof(*o));
+    o->size = sizeof(*o);
+    if (o->page_bytes == 0)
+        o->page_bytes = PAGE_BYTES_DEFAULT;
+    if (o->durability == KILN_DURABILITY_DEFAULT)
+        o->durability = KILN_FULL;
+    if (o->lazy_ms == 0)
+        o->lazy_ms = LAZY_MS_DEFAULT;
+    if (o->rfl_segment_bytes == 0)
+        o->rfl_segment_bytes = RFL_SEGMENT_BYTES_DEFAULT;
+    if (o->flags & KILN_MEMORY) { /* nothing is recovered: pages are written to make room alone */
+        o->flags |= KILN_CREATE | KILN_NO_WARM;
+        o->checkpoint_ms = UINT32_MAX;
+        o->recovery_ms = UINT64_MAX;
+    }
+    if (o->checkpoint_ms == 0)
+        o->checkpoint_ms = o->flags & KILN_SECONDARY ? FOLLOW_MS_DEFAULT : CHECKPOINT_MS_DEFAULT;
+    if (o->io_depth == 0)
+        o->io_depth = IO_DEPTH_DEFAULT;
+    if (o->txn_timeout_ms == 0)
+        o->txn_timeout_ms = UINT32_MAX;
+    db->log_to = (struct ftk_log){(void (*)(void *, enum ftk_log_level, const char *))o->log,
+                                  o->log_context, (enum ftk_log_level)o->log_level};
+    db->stalls.log = &db->log_to;
+    db->read_only = (o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) != 0;
+}
+
+static ftk_status
+options_check(const kiln_options *o)
+{
+    if (o->page_bytes < PAGE_BYTES_MIN || o->page_bytes > PAGE_BYTES_MAX ||
+        (o->page_bytes & (o->page_bytes - 1)) != 0)
+        return FTK_FAIL(FTK_INVALID, "page size %u: a power of two from %d to %d", o->page_bytes,
+                        PAGE_BYTES_MIN, PAGE_BYTES_MAX);
+    if (o->durability > KILN_LAZY)
+        return FTK_FAIL(FTK_INVALID, "durability %d", (int)o->durability);
+    if (o->flags &
+        ~(uint32_t)(KILN_CREATE | KILN_EXCLUSIVE | KILN_OPEN_READONLY | KILN_NO_DIRECT_IO |
+                    KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE | KILN_LOG_MOVED | KILN_WITHOUT_LOG |
+                    KILN_ACCEPT_LOSS | KILN_NO_WARM | KILN_NO_COMPACT | KILN_MANUAL_TASKS |
+                    KILN_REPLAY_FIRST | KILN_MEMORY | KILN_SECONDARY | KILN_NO_MONITOR))
+        return FTK_FAIL(FTK_INVALID, "unknown flags %#x", o->flags);
+    if ((o->flags & KILN_MEMORY) &&
+        ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY | KILN_WITHOUT_LOG)) != 0 ||
+         o->rfl_dir != NULL || o->archive != NULL))
+        return FTK_FAIL(FTK_INVALID, "a database in memory is new, and has no log");
+    if (o->memory_bytes_max != 0 && o->memory_bytes_max < MEMORY_BYTES_MIN)
+        return FTK_FAIL(FTK_INVALID, "memory_bytes_max is %llu: at least %d",
+                        (unsigned long long)o->memory_bytes_max, MEMORY_BYTES_MIN);
+    if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
+        return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
+    if ((o->flags & KILN_ACCEPT_LOSS) && !(o->flags & KILN_WITHOUT_LOG))
+        return FTK_FAIL(FTK_INVALID, "KILN_ACCEPT_LOSS goes with KILN_WITHOUT_LOG");
+    if ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) && (o->flags & KILN_CREATE))
+        return FTK_FAIL(FTK_INVALID, "a database cannot be created read-only");
+    if (o->rfl_segment_bytes < RFL_SEGMENT_BYTES_MIN || o->rfl_segment_bytes % 4096 != 0)
+        return FTK_FAIL(FTK_INVALID, "log segments of %u bytes: a multiple of 4096 from %u on",
+                        o->rfl_segment_bytes, RFL_SEGMENT_BYTES_MIN);
+    if (o->archive != NULL && (o->flags & KILN_NO_ARCHIVE))
+        return FTK_FAIL(FTK_INVALID, "archiving cannot be given up and asked for at once");
+    if (o->io_depth > 4096)
+        return FTK_FAIL(FTK_INVALID, "I/O depth %u: at most 4096", o->io_depth);
+    return FTK_OK;
+}
+
+/*
+ * The file "lock" keeps others out.  It must still have its name once it is locked: who removed it
+ * (or removes it while the database is open) would let another in beside us, so data.kdb is locked
+ * too, when it is open.
+ */
+ftk_status
+db_lock(kiln_db *db)
+{
+    unsigned flags = FTK_OPEN_LOCKABLE | (db->read_only ? FTK_OPEN_READ_ONLY : FTK_OPEN_CREATE);
+    struct ftk_identity named;
+    bool ours = false;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && !ours) {
+        rc = ftk_file_open_in(db->dir, "lock", flags, &db->lock_file);
+        if (rc == FTK_NOTFOUND && db->read_only) /* nobody ever wrote here */
+            return FTK_OK;
+        if (rc == FTK_OK)
+            rc = ftk_file_lock(db->lock_file, !db->read_only);
+        if (rc != FTK_OK)
+            break;
+        rc = ftk_dir_identify(db->dir, "lock", &named);
+        ours = rc == FTK_OK && ftk_identity_same(&named, &db->lock_file->identity);
+        if (!ours && (rc == FTK_OK || rc == FTK_NOTFOUND)) {
+            ftk_file_close(db->lock_file);
+            db->lock_file = NULL;
+            rc = FTK_OK;
+        }
+    }
+    return rc;
+}
+
+static uint64_t
+pages_in_use(void *context, uint64_t first)
+{
+    kiln_db *db = context;
+
+    return db->space == NULL ? 0 : space_live_bits(db->space, first);
+}
+
+static ftk_status
+open_cache(kiln_db *db)
+{
+    struct cache_options cache = {.file = db->data,
+                                  .bufs = db->bufs,
+                                  .log = &db->log_to,
+                                  .stalls = &db->stalls,
+                                  .page_bytes = db->page_bytes,
+                                  .verify = verify_page,
+                                  .seal = seal_page,
+                                  .in_use = pages_in_use,
+                                  .context = db};
+    uint64_t free_bytes = 0, total_bytes = 0, size = 0, region;
+    ftk_status rc;
+
+    FTK_TRY(ftk_dir_space(db->dir, &free_bytes, &total_bytes));
+    FTK_TRY(ftk_file_size(db->data, &size));
+    if (!db->read_only) /* a copy may have holes where there were zeros: no write is to fill one */
+        FTK_TRY(ftk_file_allocate(db->data, 0, size));
+    region = total_bytes * 2;
+    if (region < REGION_BYTES_MIN && !db->manual)
+        region = REGION_BYTES_MIN;
+    if (region < size * 2)
+        region = size * 2;
+    cache.pages_want = region / db->page_bytes;
+    cache.pages_need = (size + (64u << 20)) / db->page_bytes;
+    if (cache.pages_want < cache.pages_need)
+        cache.pages_want = cache.pages_need;
+    FTK_TRY(cache_open(&cache, &db->cache));
+    db->fast = cache_fast(db->cache);
+out:
+    return rc;
+}
+
+static ftk_status
+open_checkpointer(kiln_db *db)
+{
+    struct checkpointer_options checkpointer = {
+        .cache = db->cache,
+        .hooks = &db->hooks,
+        .log = &db->log_to,
+        .dirty_bytes_max = db->options.dirty_bytes_max,
+        .interval_ms = db->options.checkpoint_ms == UINT32_MAX ? 0 : db->options.checkpoint_ms,
+        .thread = !db->manual && !db->read_only};
+
+    checkpoint_hooks_init(db);
+    return checkpointer_open(&checkpointer, &db->checkpointer);
+}
+
+/* Cache, space map and checkpointer over the open data file. */
+static ftk_status
+open_storage(kiln_db *db, const struct header *header)
+{
+    struct space_options space = {.file = db->data,
+                                  .page_bytes = db->page_bytes,
+                                  .salt = db->salt,
+                                  .pages_end = header->pages_end,
+                                  .checkpoint = header->checkpoint,
+                                  .map_hash = header->map_hash,
+                                  .read_only = db->read_only};
+    ftk_status rc;
+
+    FTK_TRY(open_cache(db));
+    space.cache = db->cache;
+    FTK_TRY(space_open(&space, &db->space));
+    space_set_durable(db->space, header->snapshot.id);
+    if (!db->read_only)
+        FTK_TRY(durable_marks_heed(db));
+    FTK_TRY(open_checkpointer(db));
+out:
+    return rc;
+}
+
+static void
+identity_set(kiln_db *db, const uint8_t identity[16])
+{
+    memcpy(db->identity, identity, 16);
+    db->salt = ftk_checksum(identity, 16, 0);
+}
+
+static void
+adopt_header(kiln_db *db, const struct header *header)
+{
+    db->page_bytes = header->page_bytes;
+    db->inline_max = db->page_bytes / 4 < KILN_KEY_MAX ? KILN_KEY_MAX : db->page_bytes / 4;
+    identity_set(db, header->identity);
+    db->checkpoint = header->checkpoint;
+    atomic_store(&db->checkpoint_wall_ns, header->wall_ns);
+    db->newest = header->snapshot;
+    recovery_time_restart(db);
+    db->coll_next = header->snapshot.coll_next;
+    db->durable_id = header->snapshot.id;
+    db->durable_coll_next = header->snapshot.coll_next;
+    atomic_store(&db->checkpoint_pin, header->snapshot.id);
+    db->birth_next = header->snapshot.id + 1;
+    atomic_store(&db->durable_lsn, header->snapshot.lsn);
+    atomic_store(&db->events.checkpoint_id, header->snapshot.id);
+    db_publish(db, &header->snapshot);
+}
+
+/*
+ * Births of an earlier process that neither header nor log tell of: of pages that it wrote early,
+ * for a transaction with savepoints or one that it aborted.  They must not be given again
+ * (engine/txn/README.md, rule 3), and nobody knows how many there were: so go on at a distance that
+ * meets the births of a page_ref by a chance of one in 2^24.
+ */
+static void
+births_skip(kiln_db *db)
+{
+    uint32_t skip;
+
+    ftk_random_system(&skip, sizeof(skip));
+    db->birth_skip = skip & (UINT64_MAX >> PAGE_REF_ID_BITS);
+    db->birth_next += db->birth_skip;
+}
+
+static unsigned
+data_flags(const kiln_db *db)
+{
+    return FTK_OPEN_LOCKABLE | (db->options.flags & KILN_NO_DIRECT_IO ? 0 : FTK_OPEN_DIRECT) |
+           (db->read_only ? FTK_OPEN_READ_ONLY : 0);
+}
+
+static void
+close_storage(kiln_db *db)
+{
+    secondary_close(db);
+    warm_end(db);
+    checkpointer_close(db->checkpointer);
+    db->checkpointer = NULL;
+    for (size_t i = 0; i < DB_IDLE_TXNS; i++)
+        txn_free(atomic_exchange(&db->idle[i], NULL));
+    if (db->cache != NULL)
+        cache_close(db->cache); /* its threads ask which pages are in use */
+    db->cache = NULL;
+    space_close(db->space);
+    db->space = NULL;
+}
+
+/* The directory's own name and those in it are durable, whoever made them, even if he has died. */
+static ftk_status
+names_sync(kiln_db *db)
+{
+    ftk_status rc = ftk_dir_sync_name(db->dir);
+
+    return rc != FTK_OK ? rc : ftk_dir_sync(db->dir);
+}
+
+/* Archiving that was asked for once holds for every later open, until it is given up. */
+static void
+archiving_resolve(kiln_db *db, uint32_t header_flags)
+{
+    bool before = (header_flags & HEADER_ARCHIVING) != 0;
+
+    if (db->options.flags & (KILN_EXTERNAL_LOG | KILN_NO_ARCHIVE))
+        before = false;
+    db->archived_before = before;
+    db->archiving = before || (db->options.archive != NULL && db_has_log(db));
+    if (before && db->options.archive == NULL && !db->read_only)
+        ftk_log(&db->log_to, FTK_LOG_WARNING,
+                "%s: log segments are to be archived, and this open has no function for it: they "
+                "are kept",
+                db->path);
+}
+
+static ftk_status
+cache_check(const kiln_db *db, uint32_t page_bytes)
+{
+    if (cache_limit() / page_bytes >= CACHE_PAGES_MIN)
+        return FTK_OK;
+    return FTK_FAIL(
+        FTK_INVALID, "%s has pages of %u bytes: a cache of %llu bytes is too small, at least %u",
+        db->path, page_bytes, (unsigned long long)cache_limit(), CACHE_PAGES_MIN * page_bytes);
+}
+
+/*
+ * The file "lock" may have been removed, and somebody else be creating here, too.  Who has
+ * data.kdb.new locked under its name is the only one who renames it, and he keeps it locked.
+ */
+static ftk_status
+creation_claim(kiln_db *db)
+{
+    struct ftk_identity named;
+    ftk_status rc;
+
+    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE_NEW, data_flags(db) | FTK_OPEN_CREATE, &db->data));
+    FTK_TRY(ftk_file_lock(db->data, true));
+    rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &named);
+    if (rc == FTK_NOTFOUND || (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity)))
+        rc = FTK_FAIL(FTK_INUSE, "%s: somebody else has just created it", db->path);
+out:
+    return rc;
+}
+
+/* The new file gets its name; one that has it already keeps it. */
+static ftk_status
+creation_end(kiln_db *db)
+{
+    size_t shown = strlen(db->data->path) - (strlen(DATA_FILE_NEW) - strlen(DATA_FILE));
+    ftk_status rc = ftk_dir_rename(db->dir, DATA_FILE_NEW, DATA_FILE);
+
+    if (rc == FTK_EXISTS)
+        return FTK_FAIL(FTK_INUSE, "%s: somebody else has just put a " DATA_FILE " there",
+                        db->path);
+    if (rc == FTK_OK)
+        db->data->path[shown] = '\0'; /* messages name it as it is called now */
+    return rc;
+}
+
+/*
+ * Who the new database is: who it was to be, if a creation was interrupted here.  Only then is a
+ * data.kdb.new that has anything in it one's own: each open for writing strikes the note out.
+ */
+static ftk_status
+creation_take_up(kiln_db *db)
+{
+    uint8_t identity[sizeof(db->identity)];
+    struct header left;
+    uint64_t size;
+    bool again, whole;
+    ftk_status rc;
+
+    FTK_TRY(creation_note_read(db, identity, &again));
+    FTK_TRY(ftk_file_size(db->data, &size));
+    if (!again && size > 0) {
+        rc = FTK_FAIL(FTK_FOREIGN,
+                      "%s is not what a creation has left: move it away, or call it " DATA_FILE,
+                      db->data->path);
+        goto out;
+    }
+    if (!again)
+        ftk_random_system(identity, sizeof(identity));
+    identity_set(db, identity);
+    if (size == 0)
+        goto out;
+    rc = header_read(db->data, &left, &whole);
+    if (rc == FTK_OK)
+        rc = log_unmake(db, &left);
+    if (rc == FTK_FOREIGN || rc == FTK_CORRUPT) /* cut by a crash: it had no log yet */
+        rc = FTK_OK;
+out:
+    return rc;
+}
+
+/* The new file gets its first checkpoint. */
+static ftk_status
+creation_begin(kiln_db *db, struct header *header)
+{
+    ftk_status rc;
+
+    memcpy(header->identity, db->identity, sizeof(header->identity));
+    archiving_resolve(db, 0);
+    FTK_TRY(creation_note_write(db));
+    FTK_TRY(ftk_dir_sync(db->dir)); /* create_undo may have given the file this name just now */
+    FTK_TRY(ftk_file_truncate(db->data, 0));
+    FTK_TRY(ftk_file_sync(db->data)); /* an old header is gone before a page is another one */
+    FTK_TRY(ftk_file_allocate(db->data, 0, HEADER_REGION_BYTES + 2u * header->page_bytes));
+    if (db->filling != NULL) {
+        db->filling->begun = true;
+        FTK_TRY(db->filling->pages(db->filling->context, db, header));
+    }
+    adopt_header(db, header);
+    FTK_TRY(open_storage(db, header));
+    if (db->filling != NULL)
+        FTK_TRY(db->filling->replay(db->filling->context, db));
+    FTK_TRY(checkpointer_run(db->checkpointer, true));
+    close_storage(db);
+    if (db->filling != NULL)
+        rc = db->filling->end(db->filling->context, db);
+out:
+    return rc;
+}
+
+/*
+ * Make a new database.  data.kdb.new gets its first checkpoint, then the log is made, then the file
+ * is renamed: who is interrupted begins anew, with the same identity, which the log may have.  A
+ * place for the log that will not do is refused before there is a file.
+ */
+static ftk_status
+create(kiln_db *db)
+{
+    struct header header = {.page_bytes = db->options.page_bytes, .snapshot = {.coll_next = 1}};
+    struct ftk_identity before;
+    ftk_status rc;
+
+    rc = cache_check(db, header.page_bytes);
+    if (rc == FTK_OK)
+        rc = db_removal_check(db);
+    if (rc != FTK_OK)
+        return rc;
+    rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &before);
+    if (rc == FTK_NOTFOUND)
+        rc = log_place_is_free(db);
+    if (rc == FTK_OK)
+        rc = log_place_make(db, &header);
+    if (rc != FTK_OK)
+        return rc;
+    FTK_TRY(creation_claim(db));
+    FTK_TRY(creation_take_up(db));
+    db->claimed = true;
+    ftk_file_rights_take(db->data, db->model, FTK_RIGHTS_NO_MORE);
+    FTK_TRY(creation_begin(db, &header));
+    /* The log carries the identity: it must not outlive the file that has it, nor, where it lies
+     * elsewhere, the directory that has the file. */
+    FTK_TRY(names_sync(db));
+    if (db_has_log(db))
+        FTK_TRY(log_make(db));
+    if (!db->unnamed)
+        FTK_TRY(creation_end(db));
+    db->made = true;
+    ftk_log(&db->log_to, FTK_LOG_INFO, "%s: created, pages of %u bytes", db->path,
+            db->options.page_bytes);
+out:
+    return rc;
+}
+
+/* The words of what failed stay. */
+static void
+create_undo(kiln_db *db)
+{
+    struct ftk_error why = *ftk_error_last();
+    struct ftk_identity named;
+
+    if (ftk_dir_identify(db->dir, DATA_FILE, &named) == FTK_OK &&
+        ftk_identity_same(&named, &db->data->identity) && creation_note_write(db) == FTK_OK)
+        (void)ftk_dir_rename(db->dir, DATA_FILE, DATA_FILE_NEW);
+    ftk_error_set(&why);
+}
+
+/* What a restore leaves is large, so it goes at once.  The words of what failed stay. */
+static void
+filling_undo(kiln_db *db)
+{
+    struct ftk_error why = *ftk_error_last();
+
+    close_storage(db);
+    (void)rfl_abandon(db->log);
+    db->log = NULL;
+    ftk_file_close(db->data);
+    db->data = NULL;
+    db->replay_short = false; /* its backups cannot be read again */
+    (void)db_remove_unmade(db);
+    ftk_error_set(&why);
+}
+
+/* A creation was interrupted, and then somebody put a data.kdb there: it is not gone on with. */
+static ftk_status
+creation_forget(kiln_db *db)
+{
+    uint8_t identity[sizeof(db->identity)];
+    bool unmade;
+    ftk_status rc = creation_note_read(db, identity, &unmade);
+
+    if (rc == FTK_OK && unmade)
+        rc = ftk_dir_remove(db->dir, DATA_FILE_NEW);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* The database's directory, made if that was asked for: the one use of its path. */
+static ftk_status
+open_dir(kiln_db *db)
+{
+    if (db->options.flags & KILN_CREATE) {
+        ftk_status rc = db->disk->ops->mkdir(db->disk, NULL, db->path);
+        if (rc != FTK_OK && rc != FTK_EXISTS)
+            return rc;
+    }
+    return ftk_dir_open(db->disk, db->path, &db->dir);
+}
+
+/* Somebody may have removed it before it was locked. */
+static ftk_status
+data_lock(kiln_db *db)
+{
+    struct ftk_identity named;
+    ftk_status rc = ftk_file_lock(db->data, !db->read_only);
+
+    if (rc == FTK_OK)
+        rc = ftk_dir_identify(db->dir, DATA_FILE, &named);
+    if (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity))
+        rc = FTK_FAIL(FTK_INUSE, "%s: somebody has just put another " DATA_FILE " there", db->path);
+    return rc;
+}
+
+static ftk_status
+open_data(kiln_db *db)
+{
+    ftk_status rc = ftk_file_open_in(db->dir, DATA_FILE, data_flags(db), &db->data);
+
+    if (rc == FTK_NOTFOUND && (db->options.flags & KILN_CREATE)) {
+        db->options.flags &= ~(uint32_t)(KILN_LOG_MOVED | KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS);
+        rc = create(db);
+    } else if (rc == FTK_OK) {
+        rc = db->options.flags & KILN_EXCLUSIVE
+                 ? FTK_FAIL(FTK_EXISTS, "there is a database in %s", db->path)
+                 : data_lock(db);
+        if (rc == FTK_OK && !db->read_only)
+            rc = creation_forget(db);
+    }
+    if (rc == FTK_OK && !db->read_only)
+        rc = names_sync(db);
+    return rc;
+}
+
+/* The header could be read; before anything is built on it, it is on the device (rule 6). */
+static ftk_status
+header_secure(kiln_db *db, const struct header *header, bool whole)
+{
+    bool settled = false;
+    ftk_status rc = FTK_OK;
+
+    if (db->read_only || db->made)
+        return FTK_OK;
+    FTK_TRY(header_was_settled(db, &settled));
+    if (settled && whole)
+        goto out;
+    FTK_TRY(close_note_weaken(db));
+    rc = header_settle(db->data, &db->log_to, header);
+out:
+    return rc;
+}
+
+/* What this open says otherwise, every later one is told. */
+static ftk_status
+header_update(kiln_db *db, struct header *header)
+{
+    struct header before = *header;
+    ftk_status rc;
+
+    header->flags = db_header_flags(db);
+    header->versions_behind = 0; /* before the log has an operation that an older build lacks */
+    log_place_put(db, header);
+    if (db->read_only || (header->flags == before.flags && before.versions_behind == 0 &&
+                          strcmp(header->log_dir, before.log_dir) == 0))
+        return FTK_OK;
+    rc = close_note_weaken(db);
+    return rc != FTK_OK ? rc : header_write(db->data, header);
+}
+
+void
+db_open_end(kiln_db *db)
+{
+    if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
+        space_grow_ahead(db->space);
+    warm_begin(db);
+    worker_begin(db);
+}
+
+/* The log, and what it has beyond the header.  From here on the log may grow. */
+static ftk_status
+open_log(kiln_db *db, struct header *header)
+{
+    uint64_t checkpoint = db->checkpoint;
+    ftk_status rc;
+
+    FTK_TRY(log_place_find(db, header));
+    if (db_has_log(db))
+        FTK_TRY(log_open(db, header));
+    if (db->checkpoint == checkpoint)
+        FTK_TRY(header_update(db, header));
+    if (!db->read_only && !db->unnamed)
+        FTK_TRY(db->log != NULL ? log_fence(db, false) : creation_note_end(db));
+    if (db->log != NULL && early_begin(db))
+        goto out;
+    if (db->log != NULL)
+        FTK_TRY(recovery_run(db));
+    db_open_end(db);
+out:
+    return rc;
+}
+
+static ftk_status
+open_buffers(kiln_db *db)
+{
+    struct ftk_iobufs_options bufs = FTK_IOBUFS_OPTIONS_INIT;
+
+    bufs.disk = db->disk;
+    bufs.aio_kind = db->aio_kind;
+    bufs.count = db->options.io_depth;
+    bufs.bytes_max = (uint64_t)db->options.io_depth << 20;
+    return ftk_iobufs_open(&bufs, &db->bufs);
+}
+
+/* The close note is read without the lock: one that is being written fails its checksum. */
+static void
+secondary_note_read(kiln_db *db)
+{
+    bool closed = false;
+
+    if (ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY, &db->lock_file) == FTK_OK)
+        (void)log_was_closed(db, &closed);
+    atomic_store(&db->checkpoint_has_all, closed);
+    ftk_file_close(db->lock_file);
+    db->lock_file = NULL;
+}
+
+/* It reads directly whatever the options say: the page cache may keep what a writer's direct write
+ * has replaced. */
+static ftk_status
+open_secondary(kiln_db *db)
+{
+    struct header header;
+    ftk_status rc;
+
+    FTK_TRY(open_buffers(db));
+    FTK_TRY(ftk_file_open_in(db->dir, DATA_FILE, data_flags(db) | FTK_OPEN_DIRECT, &db->data));
+    FTK_TRY(durable_header_read(db->data, &header));
+    db->page_bytes = header.page_bytes;
+    identity_set(db, header.identity);
+    FTK_TRY(cache_check(db, db->page_bytes));
+    FTK_TRY(open_cache(db));
+    FTK_TRY(secondary_open(db, &header));
+    db->options.flags &= ~(uint32_t)KILN_EXTERNAL_LOG;
+    db->options.flags |= header.flags & HEADER_EXTERNAL_LOG ? KILN_EXTERNAL_LOG : 0;
+    adopt_header(db, &header);
+    secondary_note_read(db);
+    FTK_TRY(open_checkpointer(db));
+    FTK_TRY(secondary_follow(db));
+out:
+    return rc;
+}
+
+static ftk_status
+open_primary(kiln_db *db)
+{
+    struct ftk_identity data;
+    struct header header;
+    bool whole;
+    ftk_status rc;
+
+    if (!(db->options.flags & KILN_CREATE)) /* no file is made in a directory that is no database */
+        FTK_TRY(ftk_dir_identify(db->dir, DATA_FILE, &data));
+    FTK_TRY(db_lock(db));
+    FTK_TRY(open_buffers(db));
+    FTK_TRY(open_data(db));
+    FTK_TRY(header_read(db->data, &header, &whole));
+    if (!(header.flags & HEADER_EXTERNAL_LOG) != !(db->options.flags & KILN_EXTERNAL_LOG)) {
+        rc = FTK_FAIL(FTK_INVALID, "%s was made with%s an external log", db->path,
+                      header.flags & HEADER_EXTERNAL_LOG ? "" : "out");
+        goto out;
+    }
+    archiving_resolve(db, header.flags);
+    adopt_header(db, &header);
+    FTK_TRY(cache_check(db, db->page_bytes));
+    FTK_TRY(header_secure(db, &header, whole));
+    FTK_TRY(open_storage(db, &header));
+    if (!db->read_only)
+        births_skip(db);
+    FTK_TRY(open_log(db, &header));
+out:
+    if (rc != FTK_OK && db->made) /* the next open makes it, from what is there */
+        create_undo(db);
+    if (rc != FTK_OK && (db->filling != NULL ? db->filling->begun : db->unnamed && db->claimed))
+        filling_undo(db);
+    return rc;
+}
+
+static ftk_status
+open_all(kiln_db *db)
+{
+    ftk_status rc;
+
+    if (db->options.cache_bytes != 0)
+        FTK_TRY(cache_limit_set(db->options.cache_bytes));
+    if (db->options.flags & KILN_MEMORY) {
+        FTK_TRY(ftk_disk_memory_open(db->options.memory_bytes_max, &db->memory_disk));
+        db->disk = db->memory_disk;
+    }
+    FTK_TRY(open_dir(db));
+    rc = db->options.flags & KILN_SECONDARY ? open_secondary(db) : open_primary(db);
+out:
+    return rc;
+}
+
+void
+db_free(kiln_db *db)
+{
+    struct ftk_error first = *ftk_error_last();
+
+    if (db == NULL)
+        return;
+    db_monitor.end(db);
+    worker_stop(db);
+    early_end(db);
+    /* A checkpoint needs the log, and the log's archive function may ask for statistics of all. */
+    checkpointer_stop(db->checkpointer);
+    (void)rfl_abandon(db->log); /* only a database that has not failed closes its log */
+    close_storage(db);
+    ftk_error_set(&first);
+    ftk_file_close(db->data);
+    ftk_iobufs_close(db->bufs);
+    ftk_file_close(db->lock_file);
+    ftk_dir_close(db->dir);
+    worker_release(db);
+    ftk_disk_memory_close(db->memory_disk);
+    if (db->extension != NULL)
+        db_extension_records.db_end(db->extension);
+    ftk_mutex_release(&db->queue_mutex);
+    ftk_mutex_release(&db->publish_mutex);
+    ftk_mutex_release(&db->error_mutex);
+    ftk_cond_release(&db->early.lookup_ended);
+    ftk_mutex_release(&db->early.mutex);
+    ftk_cond_release(&db->early.changed);
+    window_release(db);
+    ftk_free(db->path);
+    ftk_free(db->rfl_path);
+    ftk_free(db);
+}
+
+/* Without the "/" and "/." at its end, which mkdir(2) takes ill. */
+static ftk_status
+path_trimmed(const char *path, char **trimmed_out)
+{
+    ftk_status rc = ftk_strdup(path, trimmed_out);
+
+    if (rc != FTK_OK)
+        return rc;
+    for (size_t size = strlen(path); size > 1; size--) {
+        const char *end = path + size - 1;
+        if (*end != '/' && !(*end == '.' && end[-1] == '/'))
+            break;
+        (*trimmed_out)[size - 1] = '\0';
+    }
+    return FTK_OK;
+}
+
+ftk_status
+db_new(const char *path, const kiln_options *options, const struct db_environment *environment,
+       kiln_db **db_out)
+{
+    kiln_db *db = NULL;
+    ftk_status rc;
+
+    *db_out = NULL;
+    if (options != NULL && (options->flags & KILN_MEMORY) && (path == NULL || *path == 0))
+        path = "memory";
+    if (path == NULL || *path == 0)
+        return FTK_FAIL(FTK_INVALID, "no path");
+    FTK_TRY(FTK_NEW(&db));
+    ftk_mutex_init(&db->queue_mutex);
+    ftk_mutex_init(&db->publish_mutex);
+    ftk_mutex_init(&db->error_mutex);
+    ftk_cond_init(&db->early.lookup_ended);
+    ftk_mutex_init(&db->early.mutex);
+    ftk_cond_init(&db->early.changed);
+    window_init(db, in_place_copy);
+    worker_init(db);
+    db->forks = ftk_forks();
+    db->disk = ftk_disk_native();
+    if (environment != NULL) {
+        db->disk = environment->disk != NULL ? environment->disk : db->disk;
+        db->manual = environment->manual;
+        db->unnamed = environment->unnamed;
+        db->model = environment->model;
+        db->aio_kind = environment->aio_kind;
+        db->filling = environment->filling;
+        db->early_bytes_min = environment->early_bytes_min;
+    }
+    if (db->early_bytes_min == 0)
+        db->early_bytes_min = EARLY_BYTES_MIN;
+    options_resolve(db, options);
+    FTK_TRY(options_check(&db->options));
+    FTK_TRY(path_trimmed(path, &db->path));
+    if (db->options.rfl_dir != NULL)
+        FTK_TRY(path_trimmed(db->options.rfl_dir, &db->rfl_path));
+    *db_out = db;
+    db = NULL;
+out:
+    db_free(db);
+    return rc;
+}
+
+ftk_status
+db_open(const char *path, const kiln_options *options, const struct db_environment *environment,
+        kiln_db **db_out)
+{
+    ftk_status rc = db_new(path, options, environment, db_out);
+
+    if (rc == FTK_OK)
+        rc = open_all(*db_out);
+    if (rc == FTK_NOSPACE && *db_out != NULL && (*db_out)->replay_short) {
+        db_free(*db_out);
+        rc = db_new(path, options, environment, db_out);
+        if (rc == FTK_OK) {
+            (*db_out)->replay_spares = true;
+            rc = open_all(*db_out);
+        }
+    }
+    if (rc == FTK_OK)
+        return rc;
+    db_free(*db_out);
+    *db_out = NULL;
+    return rc;
+}
+
+ftk_status
+db_close(kiln_db *db)
+{
+    ftk_status rc = db_check_caller(db);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (early_is_used(db))
+        return FTK_FAIL(FTK_STATE, "transactions are under way");
+    rc = early_wait(db); /* the replay's transactions count as open, too */
+    worker_stop(db);     /* and so do those of tasks */
+    uint64_t open_txns = atomic_load(&db->open_txns);
+    if (open_txns > 0) {
+        worker_resume(db);
+        return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are under way",
+                        (unsigned long long)open_txns);
+    }
+    db_monitor.end(db);
+    warm_end(db);
+    if (!db->read_only && db->memory_disk == NULL && atomic_load(&db->failed) == FTK_OK) {
+        rc = checkpointer_run(db->checkpointer, false);
+        if (rc == FTK_OK)
+            rc = compact_at_close(db);
+        if (rc == FTK_OK)
+            rc = log_shrink(db);
+        if (rc == FTK_OK)
+            warm_file_write(db);
+        if (rc == FTK_OK && db->log != NULL) {
+            rc = rfl_close(db->log);
+            db->log = NULL;
+            if (rc == FTK_OK)
+                close_note_write(db);
+        }
+    } else if (!db->read_only && rc == FTK_OK) {
+        rc = db_check_failed(db);
+    }
+    db_free(db);
+    return rc;
+}
+
+void
+db_abandon(kiln_db *db)
+{
+    db_free(db);
+}
+
+/* Nothing has been logged, so the note of the creation may stay: the next open strikes it out. */
+ftk_status
+db_name(kiln_db *db)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
+    FTK_TRY(creation_end(db));
+    FTK_TRY(ftk_dir_sync(db->dir));
+    db->unnamed = false;
+out:
+    if (rc != FTK_OK)
+        create_undo(db);
+    return rc;
+}
+
+void
+db_unmake(kiln_db *db)
+{
+    FTK_ASSERT(db->unnamed && atomic_load(&db->open_txns) == 0);
+    filling_undo(db);
+    db_free(db);
+}

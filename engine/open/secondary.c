@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/open/secondary.c -- a database that is read beside its writer.  Steps: secondary.h. */
+#include "engine/open/secondary.h"
+
+#include "engine/open/durable_pin.h"
+#include "engine/open/log_place.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum { FORGET_PAGES = 1024 }; /* at a time */
+
+struct db_secondary {
+    struct ftk_mutex mutex; /* guards `marked`; held for the reads of a step */
+    uint64_t *marked;       /* snapshots, ascending; the last is the published one */
+    size_t count, capacity;
+
+    struct ftk_thread thread;
+    struct ftk_mutex rest_mutex; /* guards `ending` */
+    struct ftk_cond ended;
+    bool ending;
+};
+
+static ftk_status
+marked_ensure(struct db_secondary *secondary)
+{
+    size_t capacity = 2 * secondary->count + 2;
+    ftk_status rc = FTK_OK;
+
+    if (secondary->count == secondary->capacity) {
+        rc = ftk_realloc((void **)&secondary->marked, capacity * sizeof(*secondary->marked));
+        if (rc == FTK_OK)
+            secondary->capacity = capacity;
+    }
+    return rc;
+}
+
+ftk_status
+secondary_open(kiln_db *db, struct header *header_out)
+{
+    struct db_secondary *secondary;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&db->secondary));
+    secondary = db->secondary;
+    ftk_mutex_init(&secondary->mutex);
+    ftk_mutex_init(&secondary->rest_mutex);
+    ftk_cond_init(&secondary->ended);
+    FTK_TRY(marked_ensure(secondary));
+    FTK_TRY(durable_mark_with_map(db, db->data, UINT64_MAX, header_out, &db->space));
+    secondary->marked[secondary->count++] = header_out->snapshot.id;
+out:
+    return rc;
+}
+
+/* Step 2. */
+static ftk_status
+reborn_forget(kiln_db *db, struct space *newer)
+{
+    uint64_t ids[FORGET_PAGES + 64];
+    struct space_stats space;
+    size_t count = 0;
+    ftk_status rc = FTK_OK;
+
+    space_stats(newer, &space);
+    for (uint64_t first = 0; first < space.pages_end && rc == FTK_OK; first += 64) {
+        uint64_t bits = space_live_bits(newer, first) & ~space_live_bits(db->space, first);
+        for (; bits != 0; bits &= bits - 1)
+            ids[count++] = first + (uint64_t)__builtin_ctzll(bits);
+        if (count >= FORGET_PAGES || first + 64 >= space.pages_end) {
+            rc = cache_forget(db->cache, ids, count);
+            count = 0;
+        }
+    }
+    return rc;
+}
+
+struct step {
+    kiln_db *db;
+    struct header header;
+};
+
+static void
+become_newest(void *context)
+{
+    struct step *step = context;
+
+    step->db->newest = step->header.snapshot;
+}
+
+static bool
+is_read(kiln_db *db, uint64_t snapshot)
+{
+    for (struct cache_slot *slot = NULL; (slot = cache_slot_next(db->cache, slot)) != NULL;)
+        if (snapshot != 0 && atomic_load(&slot->snapshot) == snapshot)
+            return true;
+    return false;
+}
+
+/* The end of step 3.  A mark that cannot be cleared is tried again the next time. */
+static void
+unread_clear(kiln_db *db)
+{
+    struct db_secondary *secondary = db->secondary;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < secondary->count; i++) {
+        uint64_t snapshot = secondary->marked[i];
+        if (i + 1 == secondary->count || is_read(db, snapshot) ||
+            ftk_file_mark(db->data, snapshot, false) != FTK_OK)
+            secondary->marked[kept++] = snapshot;
+    }
+    secondary->count = kept;
+}
+
+static ftk_status
+step_take(kiln_db *db)
+{
+    struct db_secondary *secondary = db->secondary;
+    uint64_t held = secondary->marked[secondary->count - 1];
+    struct step step = {.db = db};
+    struct space *newer = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(held == db_published_id(db));
+    FTK_TRY(marked_ensure(secondary));
+    FTK_TRY(durable_mark_with_map(db, db->data, held, &step.header, &newer));
+    if (newer == NULL)
+        goto out;
+    rc = reborn_forget(db, newer);
+    if (rc != FTK_OK) {
+        (void)ftk_file_mark(db->data, step.header.snapshot.id, false);
+        goto out;
+    }
+    secondary->marked[secondary->count++] = step.header.snapshot.id;
+    db_births_raise(db, step.header.snapshot.id + 1);
+    space_follow(db->space, newer, become_newest, &step);
+    atomic_store(&db->checkpoint_wall_ns, step.header.wall_ns);
+    atomic_store(&db->checkpoint_has_all, false);
+    db_publish(db, &step.header.snapshot);
+out:
+    space_close(newer);
+    return rc;
+}
+
+static ftk_status
+refresh(kiln_db *db)
+{
+    ftk_status rc;
+
+    ftk_mutex_lock(&db->secondary->mutex);
+    rc = step_take(db);
+    if (rc == FTK_OK)
+        unread_clear(db);
+    ftk_mutex_unlock(&db->secondary->mutex);
+    return rc;
+}
+
+kiln_status
+kiln_refresh(kiln_db *db)
+{
+    ftk_status rc = db_check_caller(db);
+
+    if (rc != FTK_OK || db->secondary == NULL)
+        return db_answer(db, rc);
+    atomic_fetch_add(&db->open_txns, 1);
+    rc = db_answer(db, refresh(db));
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
+}
+
+/* False: the database closes. */
+static bool
+rest(struct db_secondary *secondary, uint64_t ns)
+{
+    uint64_t deadline_ns = ftk_clock_ns() + ns;
+    bool ending;
+
+    ftk_mutex_lock(&secondary->rest_mutex);
+    while (!secondary->ending &&
+           ftk_cond_wait_until(&secondary->ended, &secondary->rest_mutex, deadline_ns))
+        continue;
+    ending = secondary->ending;
+    ftk_mutex_unlock(&secondary->rest_mutex);
+    return !ending;
+}
+
+static void
+follow_run(void *context)
+{
+    kiln_db *db = context;
+    ftk_status before = FTK_OK;
+
+    while (rest(db->secondary, db->options.checkpoint_ms * UINT64_C(1000000))) {
+        ftk_status rc = refresh(db);
+        if (rc != FTK_OK && rc != before)
+            ftk_log(&db->log_to, FTK_LOG_WARNING, "%s stays at an older checkpoint: %s", db->path,
+                    ftk_error_last()->text);
+        before = rc;
+    }
+}
+
+ftk_status
+secondary_follow(kiln_db *db)
+{
+    if (db->manual || db->options.checkpoint_ms == UINT32_MAX)
+        return FTK_OK;
+    return ftk_thread_start(&db->secondary->thread, "kiln-follow", follow_run, db);
+}
+
+void
+secondary_close(kiln_db *db)
+{
+    struct db_secondary *secondary = db->secondary;
+
+    if (secondary == NULL)
+        return;
+    ftk_mutex_lock(&secondary->rest_mutex);
+    secondary->ending = true;
+    ftk_cond_signal(&secondary->ended);
+    ftk_mutex_unlock(&secondary->rest_mutex);
+    ftk_thread_join(&secondary->thread);
+    ftk_cond_release(&secondary->ended);
+    ftk_mutex_release(&secondary->rest_mutex);
+    ftk_mutex_release(&secondary->mutex);
+    ftk_free(secondary->marked);
+    ftk_free(secondary);
+    db->secondary = NULL;
+}

@@ -1,0 +1,428 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/check/dict_mend.c -- a dictionary that has lost rows or collections becomes whole again.
+ *
+ * Records come first: what they need is made up, under a name that says so.  A container without a
+ * row gets one; so does a field that a record has, as bytes or as a group, for an item does not say
+ * more of its type.  An index that has lost anything but its entries is dropped.
+ *
+ * All of this works on rows, before the transaction has a dictionary.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "engine/records/codec/record_parts.h"
+#include "engine/records/store/records_state.h"
+#include "ftk/bytes.h"
+#include "ftk/mem.h"
+
+/* No row is made up for a field with a higher number: its record is given up as malformed. */
+enum { FIELD_MADE_UP_MAX = 1 << 24 };
+
+struct mend {
+    kiln_txn *txn;
+    const struct extension_mend_calls *calls;
+    kiln_coll coll;   /* of the dictionary; 0: there is no trace of one */
+    uint64_t version; /* 0: its header is lost */
+    bool changed;     /* a row was made up */
+    uint32_t field_next, container_next, index_next;
+    uint32_t field_gaps;                                         /* as the header says */
+    uint32_t fields;                                             /* that have a row */
+    enum { FIELD_UNKNOWN, FIELD_KNOWN, FIELD_MADE_UP } * states; /* by number */
+    uint32_t state_count;
+    uint32_t versioned; /* the container that was last seen to keep versions */
+    struct kiln_record record;
+};
+
+static void __attribute__((format(printf, 3, 4)))
+tell(struct mend *mend, kiln_loss loss, const char *format, ...)
+{
+    char text[2 * FTK_ERROR_TEXT_MAX];
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    loss.text = text;
+    mend->changed = true;
+    mend->calls->loss(mend->calls->context, &loss);
+}
+
+static void
+next_raise(uint32_t *next, uint32_t number)
+{
+    if (number >= *next && number < UINT32_MAX)
+        *next = number + 1;
+}
+
+static ftk_status
+row_exists(const struct mend *mend, int kind, uint32_t number, bool *there_out)
+{
+    uint8_t key[5];
+    uint64_t size;
+    ftk_status rc;
+
+    dict_key_put(key, kind, number);
+    rc = kiln_value_size(mend->txn, mend->coll, key, sizeof(key), &size);
+    *there_out = rc == FTK_OK;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* A row that ends with the length of its name and that name, which is made up here.  The version
+ * in it keeps it apart from those that an earlier rescue has given. */
+static ftk_status
+row_make_up(const struct mend *mend, int kind, uint32_t number, kiln_slice head, char name_out[64])
+{
+    uint8_t key[5], row[8 + 64];
+    size_t size = (size_t)snprintf(name_out, 64, "lost+found.%u.%llu", number,
+                                   (unsigned long long)mend->version);
+
+    FTK_ASSERT(head.size > 1 && head.size <= 8);
+    memcpy(row, head.data, head.size);
+    row[head.size - 1] = (uint8_t)size;
+    memcpy(row + head.size, name_out, size);
+    dict_key_put(key, kind, number);
+    return extension_put(mend->txn, mend->coll, (kiln_slice){key, sizeof(key)},
+                         (kiln_slice){row, head.size + size}, KILN_PUT_INSERT);
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+static ftk_status
+field_note(struct mend *mend, uint32_t field, bool made_up)
+{
+    if (field >= mend->state_count) {
+        uint32_t count = field + field / 2 + 64;
+        ftk_status rc = ftk_realloc((void **)&mend->states, count * sizeof(*mend->states));
+        if (rc != FTK_OK)
+            return rc;
+        memset(mend->states + mend->state_count, 0,
+               (count - mend->state_count) * sizeof(*mend->states));
+        mend->state_count = count;
+    }
+    mend->states[field] = made_up ? FIELD_MADE_UP : FIELD_KNOWN;
+    mend->fields++;
+    next_raise(&mend->field_next, field);
+    return FTK_OK;
+}
+
+static bool
+field_lacks_row(const struct mend *mend, uint32_t field)
+{
+    return field <= FIELD_MADE_UP_MAX &&
+           (field >= mend->state_count || mend->states[field] == FIELD_UNKNOWN);
+}
+
+static ftk_status
+field_make_up(struct mend *mend, uint32_t field, kiln_type type)
+{
+    struct dict_field_row row = {.form = DICT_ROW_FORM, .type = (uint8_t)type};
+    char name[64];
+    ftk_status rc;
+
+    FTK_TRY(row_make_up(mend, DICT_KIND_FIELD, field, (kiln_slice){&row, sizeof(row)}, name));
+    FTK_TRY(field_note(mend, field, true));
+    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION},
+         "the definition of field %u is lost: it is now '%s', of %s", field, name,
+         type == KILN_GROUP ? "a group" : "bytes as they are stored");
+out:
+    return rc;
+}
+
+/* A record with a version would be malformed in a container that keeps none. */
+static ftk_status
+versions_keep(struct mend *mend, uint32_t container)
+{
+    struct dict_settings_row row = {DICT_ROW_FORM, DICT_SETTINGS_VERSIONS};
+    uint8_t key[5];
+    ftk_status rc;
+
+    if (mend->versioned == container)
+        return FTK_OK;
+    mend->versioned = container;
+    dict_key_put(key, DICT_KIND_SETTINGS, container);
+    rc = extension_put(mend->txn, mend->coll, (kiln_slice){key, sizeof(key)},
+                       (kiln_slice){&row, sizeof(row)}, KILN_PUT_INSERT);
+    if (rc == FTK_OK)
+        tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = container},
+             "its settings are lost: it keeps versions, and has no defaults");
+    return rc == FTK_EXISTS ? FTK_OK : rc;
+}
+
+/* The items of a record, or of a part.  One that is malformed is left to who reads the records. */
+static ftk_status
+value_look(struct mend *mend, uint32_t container, kiln_coll coll, kiln_slice key)
+{
+    struct kiln_record *record = &mend->record;
+    struct record_stored stored = {0};
+    kiln_slice body;
+    uint64_t bytes;
+    size_t read;
+    ftk_status rc;
+
+    kiln_record_clear(record);
+    FTK_TRY(kiln_value_size(mend->txn, coll, key.data, key.size, &bytes));
+    FTK_TRY(record_body_room(record, (size_t)bytes + 1));
+    FTK_TRY(kiln_value_read(mend->txn, coll, key.data, key.size, 0, record->body, (size_t)bytes,
+                            &read));
+    FTK_TRY(mend->calls->step(mend->calls->context, bytes));
+    body = (kiln_slice){record->body, read};
+    if (key.size != RECORD_PART_KEY_BYTES && !record_marks_get(&body, &stored))
+        goto out;
+    if (stored.version != 0)
+        FTK_TRY(versions_keep(mend, container));
+    if (stored.in_parts)
+        goto out;
+    memmove(record->body, body.data, body.size);
+    FTK_TRY(record_decode_in_place(record, NULL, body.size));
+    for (uint32_t i = 0; i < record->item_count; i++)
+        if (field_lacks_row(mend, record->items[i].field))
+            FTK_TRY(field_make_up(mend, record->items[i].field,
+                                  record->items[i].type == KILN_GROUP ? KILN_GROUP : KILN_BYTES));
+out:
+    return rc == FTK_CORRUPT || rc == FTK_TOOBIG ? FTK_OK : rc;
+}
+
+static ftk_status
+values_look(struct mend *mend, uint32_t container, kiln_coll coll)
+{
+    kiln_cursor *cursor = NULL;
+    uint8_t copy[RECORD_PART_KEY_BYTES];
+    kiln_slice key;
+    ftk_status rc;
+
+    FTK_TRY(kiln_cursor_open(mend->txn, coll, KILN_CURSOR_SCAN, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
+        if (key.size < 8 || key.size > sizeof(copy))
+            continue;
+        memcpy(copy, key.data, key.size);
+        if (ftk_get_be64(copy) != 0)
+            FTK_TRY(value_look(mend, container, coll, (kiln_slice){copy, key.size}));
+        else if (key.size == RECORD_PART_KEY_BYTES) /* the row of deleted versions */
+            FTK_TRY(versions_keep(mend, container));
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* ---- collections and their rows -------------------------------------------------------------- */
+
+static ftk_status
+dict_make(void *context, kiln_coll coll, const char *name)
+{
+    struct mend *mend = context;
+
+    (void)coll, (void)name;
+    if (mend->coll != 0)
+        return FTK_OK;
+    return coll_open_internal(mend->txn, DICT_COLLECTION, DICT_COLLECTION_BYTES, KILN_COLL_CREATE,
+                              &mend->coll);
+}
+
+static ftk_status
+container_adopt(struct mend *mend, uint32_t number)
+{
+    struct dict_container_row row = {.form = DICT_ROW_FORM};
+    char name[64];
+    kiln_coll coll;
+    bool there;
+    ftk_status rc;
+
+    FTK_TRY(row_exists(mend, DICT_KIND_CONTAINER, number, &there));
+    if (there)
+        goto out;
+    FTK_TRY(row_make_up(mend, DICT_KIND_CONTAINER, number, (kiln_slice){&row, sizeof(row)}, name));
+    FTK_TRY(dict_coll_open(mend->txn, 'c', number, KILN_COLL_CREATE, &coll)); /* of parts alone */
+    next_raise(&mend->container_next, number);
+    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION, .container = number},
+         "the name of container %u is lost: it is now '%s'", number, name);
+out:
+    return rc;
+}
+
+static ftk_status
+coll_mend(void *context, kiln_coll coll, const char *name)
+{
+    struct mend *mend = context;
+    uint32_t number;
+    char letter;
+    bool there;
+    ftk_status rc = FTK_OK;
+
+    if (!dict_coll_parse(name, &letter, &number))
+        return FTK_OK;
+    if (letter != 'i') {
+        FTK_TRY(container_adopt(mend, number));
+        rc = values_look(mend, number, coll);
+        goto out;
+    }
+    next_raise(&mend->index_next, number);
+    FTK_TRY(row_exists(mend, DICT_KIND_INDEX, number, &there));
+    if (there)
+        goto out;
+    FTK_TRY(extension_coll_drop(mend->txn, coll));
+    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION}, "the definition of index %u is lost",
+         number);
+out:
+    return rc;
+}
+
+/* The numbers that are given; and a row without its collection gets an empty one. */
+static ftk_status
+row_look(struct mend *mend, int kind, uint32_t number)
+{
+    kiln_coll coll;
+    ftk_status rc;
+
+    if (kind == DICT_KIND_FIELD)
+        return number < UINT32_MAX / 2 ? field_note(mend, number, false) : FTK_OK;
+    if (number == 0 || (kind != DICT_KIND_INDEX && kind != DICT_KIND_CONTAINER))
+        return FTK_OK;
+    next_raise(kind == DICT_KIND_INDEX ? &mend->index_next : &mend->container_next, number);
+    rc = dict_coll_open(mend->txn, kind == DICT_KIND_INDEX ? 'i' : 'c', number,
+                        KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE, &coll);
+    if (rc == FTK_OK && kind == DICT_KIND_CONTAINER)
+        tell(mend,
+             (kiln_loss){
+                 .kind = KILN_LOSS_RECORDS, .container = number, .first = 1, .last = UINT64_MAX},
+             "the catalog has lost its collection");
+    return rc == FTK_EXISTS ? FTK_OK : rc;
+}
+
+static ftk_status
+rows_look(struct mend *mend)
+{
+    kiln_cursor *cursor = NULL;
+    kiln_slice key, value;
+    ftk_status rc;
+
+    FTK_TRY(kiln_cursor_open(mend->txn, mend->coll, 0, &cursor));
+    for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        const uint8_t *bytes = key.data;
+        const struct dict_header_row *row = value.data;
+        if (key.size == 5) {
+            FTK_TRY(row_look(mend, bytes[0], ftk_get_be32(bytes + 1)));
+        } else if (key.size == 1 && value.size == sizeof(*row)) { /* the first row */
+            mend->version = ftk_get_le64(row->version);
+            mend->field_gaps = ftk_get_le32(row->field_gaps);
+            next_raise(&mend->field_next, ftk_get_le32(row->field_next) - 1);
+            next_raise(&mend->container_next, ftk_get_le32(row->container_next) - 1);
+            next_raise(&mend->index_next, ftk_get_le32(row->index_next) - 1);
+        }
+    }
+out:
+    kiln_cursor_close(cursor);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Numbers of fields that neither a row nor a record has are gaps, as many as there may be. */
+static ftk_status
+header_write(struct mend *mend)
+{
+    struct dict header = {.version = mend->version,
+                          .container_next = mend->container_next,
+                          .index_next = mend->index_next};
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t field = 1; mend->field_next - 1 - mend->fields > DICT_FIELD_GAPS_MAX; field++) {
+        if (field > FIELD_MADE_UP_MAX)
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "dictionary: fields up to %u", mend->field_next));
+        if (field_lacks_row(mend, field))
+            FTK_TRY(field_make_up(mend, field, KILN_BYTES));
+    }
+    header.field_next = mend->field_next;
+    header.field_gaps = mend->field_next - 1 - mend->fields;
+    if (mend->changed || mend->version == 0 || header.field_gaps != mend->field_gaps)
+        rc = dict_header_write(mend->txn, mend->coll, &header);
+out:
+    return rc;
+}
+
+/* ---- indexes --------------------------------------------------------------------------------- */
+
+/* Settings lose their defaults first: the records need what they say of versions. */
+static ftk_status
+row_drop(struct mend *mend, const uint8_t key[5], const char *why)
+{
+    uint8_t row[sizeof(struct dict_settings_row) + 1];
+    kiln_coll coll;
+    size_t size;
+    ftk_status rc;
+
+    tell(mend, (kiln_loss){.kind = KILN_LOSS_DEFINITION}, "dropped: %s", why);
+    FTK_TRY(kiln_value_read(mend->txn, mend->coll, key, 5, 0, row, sizeof(row), &size));
+    if (key[0] == DICT_KIND_SETTINGS && size == sizeof(row) &&
+        ((const struct dict_settings_row *)row)->flags != 0) {
+        rc = extension_put(mend->txn, mend->coll, (kiln_slice){key, 5}, (kiln_slice){row, size - 1},
+                           KILN_PUT_REPLACE);
+        goto out;
+    }
+    FTK_TRY(extension_delete(mend->txn, mend->coll, (kiln_slice){key, 5}));
+    if (key[0] != DICT_KIND_INDEX)
+        goto out;
+    FTK_TRY(dict_coll_open(mend->txn, 'i', ftk_get_be32(key + 1), 0, &coll));
+    rc = extension_coll_drop(mend->txn, coll);
+out:
+    return rc;
+}
+
+static bool
+has_made_up_field(const struct mend *mend, const struct dict_index *index)
+{
+    for (uint32_t i = 0; i < index->part_count; i++)
+        if (index->parts[i].field < mend->state_count &&
+            mend->states[index->parts[i].field] == FIELD_MADE_UP)
+            return true;
+    return false;
+}
+
+/* Rows behind those of the fields need others, and go when these are gone. */
+static ftk_status
+indexes_sift(struct mend *mend)
+{
+    char why[FTK_ERROR_TEXT_MAX + KILN_NAME_MAX];
+    struct dict *dict = NULL;
+    uint8_t key[5];
+    ftk_status rc;
+
+    while ((rc = dict_load_or_blame(mend->txn, mend->coll, key, &dict)) == FTK_CORRUPT &&
+           key[0] > DICT_KIND_FIELD) {
+        snprintf(why, sizeof(why), "%s", ftk_error_last()->text);
+        FTK_TRY(row_drop(mend, key, why));
+    }
+    for (uint32_t i = 0; rc == FTK_OK && i < dict->index_count; i++) {
+        const struct dict_index *index = dict->indexes[i];
+        if (index == NULL || !has_made_up_field(mend, index))
+            continue;
+        snprintf(why, sizeof(why), "index '%s' has a field whose type is lost", index->name);
+        dict_key_put(key, DICT_KIND_INDEX, index->number);
+        rc = row_drop(mend, key, why);
+    }
+out:
+    dict_release(dict);
+    return rc;
+}
+
+ftk_status
+dict_mend(kiln_txn *txn, const struct extension_mend_calls *calls)
+{
+    struct mend mend = {txn, calls, .field_next = 1, .container_next = 1, .index_next = 1};
+    ftk_status rc;
+
+    record_init(&mend.record);
+    FTK_TRY(extension_colls_each(txn, dict_make, &mend));
+    if (mend.coll == 0)
+        goto out;
+    FTK_TRY(rows_look(&mend));
+    FTK_TRY(extension_colls_each(txn, coll_mend, &mend));
+    FTK_TRY(header_write(&mend));
+    rc = indexes_sift(&mend);
+out:
+    record_release(&mend.record);
+    ftk_free(mend.states);
+    return rc;
+}

@@ -1,0 +1,634 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/codec/record_edit.c -- records in memory: lists of items, copies, paths, edits.
+ *
+ * An edit finds its place, builds its values as a record of their own, takes the room that the
+ * record will need, and only then moves bytes: so one that fails has changed nothing, and its
+ * values may lie in the record.  Afterwards the body is the one that appends would have made.
+ */
+#include "engine/records/codec/record_edit.h"
+
+#include <string.h>
+
+#include "ftk/bytes.h"
+
+enum { LENGTH_GROWTH_MAX = 4 }; /* the length of a group has 1 to 5 bytes */
+
+/* ---- items and their bytes ------------------------------------------------------------------- */
+
+uint32_t
+record_item_after(const struct kiln_record *record, uint32_t item)
+{
+    uint8_t depth = record->items[item].depth;
+
+    while (++item < record->item_count && record->items[item].depth > depth)
+        continue;
+    return item;
+}
+
+size_t
+record_item_start(const struct kiln_record *record, uint32_t number)
+{
+    const struct record_item *item;
+    size_t head_bytes = 1;
+
+    if (number == record->item_count)
+        return record->body_bytes;
+    item = &record->items[number];
+    if (item->field > RECORD_FIELD_DIRECT_MAX)
+        head_bytes += ftk_varint_size(item->field);
+    if (item->type == KILN_GROUP || item->bytes > RECORD_LENGTH_DIRECT_MAX)
+        head_bytes += ftk_varint_size(item->bytes);
+    FTK_ASSERT(head_bytes <= item->offset);
+    return item->offset - head_bytes;
+}
+
+kiln_slice
+record_range_bytes(const struct kiln_record *record, uint32_t first, uint32_t end)
+{
+    size_t start = record_item_start(record, first);
+
+    FTK_ASSERT(first < end && end <= record->item_count);
+    return (kiln_slice){record->body + start, record_item_start(record, end) - start};
+}
+
+uint32_t
+record_occurrences(const struct kiln_record *record, kiln_field field)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < record->item_count; i++)
+        count += record->items[i].field == field && record->items[i].depth == 0;
+    return count;
+}
+
+/* May items [first, end) lie so deep, and is there room for them and `bytes` more? */
+static ftk_status
+range_room(struct kiln_record *to, uint32_t depth, const struct kiln_record *from, uint32_t first,
+           uint32_t end, size_t bytes)
+{
+    ftk_status rc;
+
+    for (uint32_t i = first; i < end && depth > from->items[first].depth; i++) {
+        const struct record_item *item = &from->items[i];
+        if (depth + item->depth - from->items[first].depth + (item->type == KILN_GROUP) >
+            KILN_RECORD_DEPTH_MAX)
+            return FTK_FAIL(FTK_TOOBIG, "field %u: groups nest deeper than %d", item->field,
+                            KILN_RECORD_DEPTH_MAX);
+    }
+    rc = record_body_room(to, to->body_bytes + bytes);
+    return rc != FTK_OK ? rc : record_items_room(to, (size_t)to->item_count + (end - first));
+}
+
+ftk_status
+record_append_range(struct kiln_record *to, const struct kiln_record *from, uint32_t first,
+                    uint32_t end)
+{
+    size_t start = record_item_start(from, first), bytes;
+    uint8_t depth;
+    ftk_status rc;
+
+    FTK_ASSERT(first <= end && end <= from->item_count);
+    if (first == end)
+        return FTK_OK;
+    bytes = record_item_start(from, end) - start;
+    depth = from->items[first].depth;
+    FTK_TRY(range_room(to, to->depth, from, first, end, bytes));
+    memcpy(to->body + to->body_bytes, from->body + start, bytes);
+    for (uint32_t i = first; i < end; i++) {
+        struct record_item item = from->items[i];
+        item.depth = (uint8_t)(item.depth - depth + to->depth);
+        item.offset = (uint32_t)(item.offset - start + to->body_bytes);
+        to->items[to->item_count++] = item;
+    }
+    to->body_bytes += bytes;
+out:
+    return rc;
+}
+
+/* ---- whole records --------------------------------------------------------------------------- */
+
+kiln_status
+kiln_record_items(const kiln_record *record, kiln_item *items_out, size_t capacity,
+                  size_t *count_out)
+{
+    if (count_out != NULL)
+        *count_out = 0;
+    if (record == NULL || count_out == NULL || (items_out == NULL && capacity > 0))
+        return FTK_FAIL(FTK_INVALID, "record, items_out or count_out is NULL");
+    *count_out = record->item_count;
+    if (capacity < record->item_count)
+        return FTK_FAIL(FTK_TRUNCATED, "the record has %u items", record->item_count);
+    for (uint32_t i = 0; i < record->item_count; i++)
+        record_item_value(record, &record->items[i], &items_out[i]);
+    return KILN_OK;
+}
+
+static ftk_status
+item_append(struct kiln_record *record, kiln_field field, const kiln_item *item)
+{
+    if (item->reserved[0] != 0 || item->reserved[1] != 0)
+        return FTK_FAIL(FTK_INVALID, "field %u: reserved bytes are not zero", field);
+    switch (item->type) {
+    case KILN_TEXT: return kiln_record_text(record, field, item->data.data, item->data.size);
+    case KILN_BYTES: return kiln_record_bytes(record, field, item->data.data, item->data.size);
+    case KILN_INT: return kiln_record_int(record, field, item->integer);
+    case KILN_DATETIME: return kiln_record_datetime(record, field, item->integer);
+    case KILN_BOOL: return kiln_record_bool(record, field, item->integer != 0);
+    case KILN_DOUBLE: return kiln_record_double(record, field, item->real);
+    case KILN_GROUP: return kiln_record_group_begin(record, field);
+    default: return FTK_FAIL(FTK_INVALID, "field %u: there is no type %d", field, (int)item->type);
+    }
+}
+
+static ftk_status
+groups_end(struct kiln_record *record, uint32_t depth)
+{
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && record->depth > depth)
+        rc = kiln_record_group_end(record);
+    return rc;
+}
+
+/* Items of depth 0 that name no field get `field`.  After an error some of them are there. */
+static ftk_status
+items_append(struct kiln_record *record, const kiln_item *items, size_t count, kiln_field field)
+{
+    uint32_t base = record->depth;
+    ftk_status rc = FTK_OK;
+
+    for (const kiln_item *item = items; count > 0; item++, count--) {
+        if (item->depth > record->depth - base)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "item %zu: depth %u, and %u groups are around it",
+                             (size_t)(item - items), item->depth, record->depth - base));
+        FTK_TRY(groups_end(record, base + item->depth));
+        FTK_TRY(
+            item_append(record, item->field == 0 && item->depth == 0 ? field : item->field, item));
+    }
+    rc = groups_end(record, base);
+out:
+    return rc;
+}
+
+/* Would the data of one of them move when the body grows? */
+static bool
+items_lie_in(const struct kiln_record *record, const kiln_item *items, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if ((items[i].type == KILN_TEXT || items[i].type == KILN_BYTES) &&
+            (uintptr_t)items[i].data.data - (uintptr_t)record->body < record->body_capacity)
+            return true;
+    return false;
+}
+
+kiln_status
+kiln_record_append(kiln_record *record, const kiln_item *items, size_t count)
+{
+    struct kiln_record values;
+    size_t body_bytes;
+    uint32_t item_count, depth;
+    ftk_status rc;
+
+    if (record == NULL || (items == NULL && count > 0))
+        return FTK_FAIL(FTK_INVALID, "record or items is NULL");
+    if (items_lie_in(record, items, count)) {
+        record_init(&values);
+        rc = items_append(&values, items, count, 0);
+        if (rc == FTK_OK)
+            rc = record_append_range(record, &values, 0, values.item_count);
+        record_release(&values);
+        return rc;
+    }
+    body_bytes = record->body_bytes;
+    item_count = record->item_count;
+    depth = record->depth;
+    rc = items_append(record, items, count, 0);
+    if (rc != FTK_OK) {
+        record->body_bytes = body_bytes;
+        record->item_count = item_count;
+        record->depth = depth;
+    }
+    return rc;
+}
+
+kiln_status
+kiln_record_copy(kiln_record *to, const kiln_record *from)
+{
+    ftk_status rc;
+
+    if (to == NULL || from == NULL)
+        return FTK_FAIL(FTK_INVALID, "a record is NULL");
+    if (to == from)
+        return KILN_OK;
+    FTK_TRY(record_body_room(to, from->body_bytes));
+    FTK_TRY(record_items_room(to, from->item_count));
+    if (from->item_count > 0) {
+        memcpy(to->body, from->body, from->body_bytes);
+        memcpy(to->items, from->items, from->item_count * sizeof(*to->items));
+    }
+    memcpy(to->open, from->open, from->depth * sizeof(*to->open));
+    to->body_bytes = from->body_bytes;
+    to->item_count = from->item_count;
+    to->depth = from->depth;
+    to->stored = from->stored;
+out:
+    return rc;
+}
+
+/* ---- paths ----------------------------------------------------------------------------------- */
+
+/* Items [first, end) of a record, which may be none, and the groups around them. */
+struct place {
+    uint32_t groups[KILN_RECORD_DEPTH_MAX];
+    uint32_t depth;
+    uint32_t first, end;
+    uint32_t steps; /* so many steps of the path were found */
+};
+
+static ftk_status
+path_check(const kiln_step *path, uint32_t count, uint32_t least, bool every)
+{
+    if (count < least || count > KILN_RECORD_DEPTH_MAX + 1 || (path == NULL && count > 0))
+        return FTK_FAIL(FTK_INVALID, "a path of %u steps, or NULL", count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (path[i].field == 0)
+            return FTK_FAIL(FTK_INVALID, "step %u of the path: field number 0", i);
+        if (path[i].nth == KILN_EVERY && !(every && i == count - 1))
+            return FTK_FAIL(FTK_INVALID, "step %u of the path cannot be KILN_EVERY", i);
+    }
+    return FTK_OK;
+}
+
+static ftk_status
+step_fail(const kiln_step *step)
+{
+    return FTK_FAIL(FTK_NOTFOUND, "the record has no such occurrence of field %u", step->field);
+}
+
+/* The place is one item: go to what is in it. */
+static ftk_status
+place_enter(const struct kiln_record *record, struct place *place)
+{
+    const struct record_item *item = &record->items[place->first];
+
+    if (item->type != KILN_GROUP)
+        return FTK_FAIL(FTK_INVALID, "field %u is no group", item->field);
+    FTK_ASSERT(place->depth < KILN_RECORD_DEPTH_MAX && item->depth == place->depth);
+    place->groups[place->depth++] = place->first++;
+    return FTK_OK;
+}
+
+/* Follow the path.  Where a step names the occurrence behind the last one, the place is the end of
+ * that step's group and place->steps is less than count; KILN_EVERY leads to the first. */
+static ftk_status
+place_find(const struct kiln_record *record, const kiln_step *path, uint32_t count,
+           struct place *place)
+{
+    ftk_status rc = FTK_OK;
+
+    place->depth = place->first = 0;
+    place->end = record->item_count;
+    for (place->steps = 0; place->steps < count; place->steps++) {
+        const kiln_step *step = &path[place->steps];
+        uint32_t nth = step->nth == KILN_EVERY ? 0 : step->nth, met = 0, last = 0;
+        if (place->steps > 0)
+            FTK_TRY(place_enter(record, place));
+        for (uint32_t i = place->first; i < place->end && met <= nth; i++) {
+            if (record->items[i].field == step->field && record->items[i].depth == place->depth) {
+                last = i;
+                met++;
+            }
+        }
+        if (nth != KILN_LAST && met < nth)
+            FTK_TRY(step_fail(step));
+        if (met == 0 || met == nth) {
+            place->first = place->end;
+            break;
+        }
+        place->first = last;
+        place->end = record_item_after(record, last);
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+place_of_item(const struct kiln_record *record, const kiln_step *path, uint32_t count,
+              struct place *place)
+{
+    ftk_status rc;
+
+    FTK_TRY(record_closed_check(record));
+    FTK_TRY(path_check(path, count, 1, false));
+    FTK_TRY(place_find(record, path, count, place));
+    if (place->steps < count)
+        rc = step_fail(&path[place->steps]);
+out:
+    return rc;
+}
+
+kiln_status
+kiln_record_at(const kiln_record *record, const kiln_step *path, uint32_t path_count,
+               kiln_item *item_out)
+{
+    struct place place;
+    ftk_status rc;
+
+    if (item_out == NULL)
+        return FTK_FAIL(FTK_INVALID, "item_out is NULL");
+    memset(item_out, 0, sizeof(*item_out));
+    rc = place_of_item(record, path, path_count, &place);
+    if (rc == FTK_OK)
+        record_item_value(record, &record->items[place.first], item_out);
+    return rc;
+}
+
+kiln_status
+kiln_record_copy_field(kiln_record *to, const kiln_record *from, const kiln_step *path,
+                       uint32_t path_count)
+{
+    struct place place;
+    ftk_status rc;
+
+    if (to == NULL)
+        return FTK_FAIL(FTK_INVALID, "record is NULL");
+    rc = place_of_item(from, path, path_count, &place);
+    return rc != FTK_OK ? rc : record_append_range(to, from, place.first, place.end);
+}
+
+/* ---- moving bytes ---------------------------------------------------------------------------- */
+
+/* The bytes from `from` on go to `to`, and with them the items from `item` on. */
+static void
+tail_move(struct kiln_record *record, size_t from, size_t to, uint32_t item)
+{
+    if (from == to)
+        return;
+    FTK_ASSERT(from <= record->body_bytes);
+    FTK_ASSERT(record->body_bytes - from + to <= record->body_capacity);
+    memmove(record->body + to, record->body + from, record->body_bytes - from);
+    record->body_bytes = record->body_bytes - from + to;
+    for (; item < record->item_count; item++)
+        record->items[item].offset = (uint32_t)(record->items[item].offset - from + to);
+}
+
+/* The body had bytes_before, and has changed inside of the place's groups: write their lengths. */
+static void
+groups_resize(struct kiln_record *record, const struct place *place, size_t bytes_before)
+{
+    for (uint32_t d = place->depth; d-- > 0;) {
+        struct record_item *group = &record->items[place->groups[d]];
+        size_t at = group->offset - ftk_varint_size(group->bytes);
+        group->bytes = (uint32_t)(group->bytes + record->body_bytes - bytes_before);
+        tail_move(record, group->offset, at + ftk_varint_size(group->bytes), place->groups[d]);
+        ftk_varint_put(record->body + at, group->bytes);
+    }
+}
+
+/* The items of the place give way to those of `values`.  Room was made. */
+static void
+splice(struct kiln_record *record, const struct place *place, const struct kiln_record *values)
+{
+    size_t start = record_item_start(record, place->first), bytes_before = record->body_bytes;
+    uint32_t behind = record->item_count - place->end;
+
+    if (place->first == place->end && values->item_count == 0)
+        return;
+    FTK_ASSERT(place->first + values->item_count + behind <= record->item_capacity);
+    tail_move(record, record_item_start(record, place->end), start + values->body_bytes,
+              place->end);
+    memmove(record->items + place->first + values->item_count, record->items + place->end,
+            behind * sizeof(*record->items));
+    record->item_count = place->first + values->item_count + behind;
+    if (values->body_bytes > 0)
+        memcpy(record->body + start, values->body, values->body_bytes);
+    for (uint32_t i = 0; i < values->item_count; i++) {
+        struct record_item *item = &record->items[place->first + i];
+        *item = values->items[i];
+        item->depth = (uint8_t)(item->depth + place->depth);
+        item->offset += (uint32_t)start;
+    }
+    groups_resize(record, place, bytes_before);
+}
+
+/* Remove the field from the place's group, from item `first` on, in one pass. */
+static void
+rest_remove(struct kiln_record *record, const struct place *place, kiln_field field, uint32_t first)
+{
+    size_t from = record_item_start(record, first), to = from, bytes_before = record->body_bytes;
+    uint32_t kept = first, item = first;
+
+    while (item < record->item_count && record->items[item].depth == place->depth) {
+        uint32_t after = record_item_after(record, item);
+        size_t bytes = record->items[item].offset + record->items[item].bytes - from;
+        if (record->items[item].field != field) {
+            memmove(record->body + to, record->body + from, bytes);
+            for (; item < after; item++, kept++) {
+                record->items[kept] = record->items[item];
+                record->items[kept].offset -= (uint32_t)(from - to);
+            }
+            to += bytes;
+        }
+        from += bytes;
+        item = after;
+    }
+    tail_move(record, from, to, item);
+    memmove(record->items + kept, record->items + item,
+            (record->item_count - item) * sizeof(*record->items));
+    record->item_count -= item - kept;
+    groups_resize(record, place, bytes_before);
+}
+
+/* ---- edits ----------------------------------------------------------------------------------- */
+
+static bool
+names_its_values(const kiln_edit *edit)
+{
+    return edit->kind == KILN_EDIT_SET || edit->kind == KILN_EDIT_INCREMENT;
+}
+
+static ftk_status
+edit_check(const kiln_edit *edit)
+{
+    bool every = edit->kind == KILN_EDIT_SET || edit->kind == KILN_EDIT_REMOVE;
+    ftk_status rc;
+
+    if (edit->kind < KILN_EDIT_SET || edit->kind > KILN_EDIT_INCREMENT)
+        return FTK_FAIL(FTK_INVALID, "there is no edit of kind %u", edit->kind);
+    if (edit->reserved[0] != 0 || edit->reserved[1] != 0)
+        return FTK_FAIL(FTK_INVALID, "an edit's reserved bytes are not zero");
+    if (edit->item_count > 0 && (edit->items == NULL || edit->record != NULL))
+        return FTK_FAIL(FTK_INVALID, "an edit's items are NULL, or it has a record too");
+    if (edit->kind == KILN_EDIT_REMOVE && (edit->item_count > 0 || edit->record != NULL))
+        return FTK_FAIL(FTK_INVALID, "a removal has no values");
+    if (edit->kind == KILN_EDIT_INCREMENT &&
+        (edit->item_count != 1 || edit->items[0].type != KILN_INT))
+        return FTK_FAIL(FTK_INVALID, "an increment has one item, of type KILN_INT");
+    rc = path_check(edit->path, edit->path_count, edit->kind != KILN_EDIT_APPEND, every);
+    return rc != FTK_OK || edit->record == NULL ? rc : record_closed_check(edit->record);
+}
+
+ftk_status
+record_edits_check(const kiln_edit *edits, size_t count)
+{
+    ftk_status rc = FTK_OK;
+
+    if (edits == NULL && count > 0)
+        return FTK_FAIL(FTK_INVALID, "edits is NULL");
+    for (size_t i = 0; i < count && rc == FTK_OK; i++)
+        rc = edit_check(&edits[i]);
+    return rc;
+}
+
+/* The edit's values inside of the groups that the place lacks. */
+static ftk_status
+values_build(const kiln_edit *edit, const struct place *place, struct kiln_record *values)
+{
+    uint32_t groups = edit->path_count - (edit->kind != KILN_EDIT_APPEND), depth;
+    kiln_field field = names_its_values(edit) ? edit->path[groups].field : 0;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t s = place->steps; s < edit->path_count; s++) {
+        if (s > place->steps && edit->path[s].nth != 0 && edit->path[s].nth < KILN_EVERY)
+            FTK_TRY(step_fail(&edit->path[s]));
+        if (s < groups)
+            FTK_TRY(kiln_record_group_begin(values, edit->path[s].field));
+    }
+    depth = values->depth;
+    if (edit->record != NULL)
+        FTK_TRY(record_append_range(values, edit->record, 0, edit->record->item_count));
+    else
+        FTK_TRY(items_append(values, edit->items, edit->item_count, field));
+    for (uint32_t i = depth; i < values->item_count && field != 0; i++)
+        if (values->items[i].depth == depth && values->items[i].field != field)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the path ends in field %u, a value is of field %u",
+                             field, values->items[i].field));
+    rc = groups_end(values, 0);
+out:
+    return rc;
+}
+
+/* `values` has what is to be added to the item, and gets the sum. */
+static ftk_status
+sum_build(const struct kiln_record *record, const struct record_item *item,
+          struct kiln_record *values)
+{
+    int64_t sum;
+
+    if (item->type != KILN_INT)
+        return FTK_FAIL(FTK_INVALID, "field %u is not of type KILN_INT", item->field);
+    if (__builtin_add_overflow(record_item_int(record, item),
+                               record_item_int(values, &values->items[0]), &sum))
+        return FTK_FAIL(FTK_TOOBIG, "field %u: the sum does not fit 64 bits", item->field);
+    kiln_record_clear(values);
+    return kiln_record_int(values, item->field, sum);
+}
+
+/* The items that the edit replaces, or where it puts its values. */
+static ftk_status
+edit_place(const struct kiln_record *record, const kiln_edit *edit, struct place *place)
+{
+    ftk_status rc;
+
+    FTK_TRY(place_find(record, edit->path, edit->path_count, place));
+    if (place->steps < edit->path_count) {
+        const kiln_step *step = &edit->path[place->steps];
+        if (edit->kind == KILN_EDIT_INSERT ||
+            (edit->kind == KILN_EDIT_REMOVE && step->nth != KILN_EVERY))
+            rc = step_fail(step);
+    } else if (edit->kind == KILN_EDIT_INSERT) {
+        place->end = place->first;
+    } else if (edit->kind == KILN_EDIT_APPEND) {
+        if (edit->path_count > 0)
+            rc = place_enter(record, place);
+        place->first = place->end;
+    }
+out:
+    return rc;
+}
+
+ftk_status
+record_edit_apply(struct kiln_record *record, const kiln_edit *edit)
+{
+    struct kiln_record values;
+    struct place place;
+    size_t old_bytes, new_bytes;
+    ftk_status rc;
+
+    FTK_ASSERT(record->depth == 0);
+    record_init(&values);
+    FTK_TRY(edit_place(record, edit, &place));
+    if (edit->kind != KILN_EDIT_REMOVE)
+        FTK_TRY(values_build(edit, &place, &values));
+    if (edit->kind == KILN_EDIT_INCREMENT && place.first < place.end)
+        FTK_TRY(sum_build(record, &record->items[place.first], &values));
+    old_bytes = record_item_start(record, place.end) - record_item_start(record, place.first);
+    new_bytes = values.body_bytes + (size_t)place.depth * LENGTH_GROWTH_MAX;
+    if (values.item_count > 0)
+        FTK_TRY(range_room(record, place.depth, &values, 0, values.item_count,
+                           new_bytes > old_bytes ? new_bytes - old_bytes : 0));
+    splice(record, &place, &values);
+    if (place.first < place.end && edit->path[place.depth].nth == KILN_EVERY)
+        rest_remove(record, &place, edit->path[place.depth].field, place.first + values.item_count);
+out:
+    record_release(&values);
+    return rc;
+}
+
+kiln_status
+kiln_record_edit(kiln_record *record, const kiln_edit *edits, size_t count)
+{
+    struct kiln_record copy, before;
+    ftk_status rc;
+
+    record_init(&copy);
+    FTK_TRY(record_closed_check(record));
+    FTK_TRY(record_edits_check(edits, count));
+    if (count <= 1) {
+        rc = count == 0 ? FTK_OK : record_edit_apply(record, edits);
+        goto out;
+    }
+    FTK_TRY(kiln_record_copy(&copy, record));
+    for (size_t i = 0; i < count; i++)
+        FTK_TRY(record_edit_apply(&copy, &edits[i]));
+    before = *record;
+    *record = copy;
+    copy = before;
+out:
+    record_release(&copy);
+    return rc;
+}
+
+static kiln_status
+edit_one(kiln_record *record, uint32_t kind, const kiln_step *path, uint32_t path_count,
+         const kiln_item *value)
+{
+    const kiln_edit edit = {.kind = kind,
+                            .path = path,
+                            .path_count = path_count,
+                            .items = value,
+                            .item_count = kind != KILN_EDIT_REMOVE};
+
+    return kiln_record_edit(record, &edit, 1);
+}
+
+kiln_status
+kiln_record_set(kiln_record *record, const kiln_step *path, uint32_t path_count,
+                const kiln_item *value)
+{
+    return edit_one(record, KILN_EDIT_SET, path, path_count, value);
+}
+
+kiln_status
+kiln_record_insert(kiln_record *record, const kiln_step *path, uint32_t path_count,
+                   const kiln_item *value)
+{
+    return edit_one(record, KILN_EDIT_INSERT, path, path_count, value);
+}
+
+kiln_status
+kiln_record_remove(kiln_record *record, const kiln_step *path, uint32_t path_count)
+{
+    return edit_one(record, KILN_EDIT_REMOVE, path, path_count, NULL);
+}

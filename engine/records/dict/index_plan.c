@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/dict/index_plan.c -- makes plans from the indexes in the dictionary. */
+#include "engine/records/dict/index_plan.h"
+
+#include <string.h>
+
+#include "engine/records/dict/dict.h"
+#include "ftk/mem.h"
+
+uint32_t
+index_plan_edge_find(const struct index_plan *plan, uint32_t node, uint32_t field)
+{
+    for (uint32_t i = 1; i <= plan->edge_count; i++) {
+        if (plan->edges[i].field == field && plan->edges[i].node == node)
+            return i;
+    }
+    return 0;
+}
+
+const struct index_plan_use *
+index_plan_use_of(const struct index_plan *plan, const struct dict_index *index)
+{
+    for (uint32_t i = 0; i < plan->use_count; i++) {
+        if (plan->uses[i].index == index)
+            return &plan->uses[i];
+    }
+    return NULL;
+}
+
+/* The edge, made when it is missing. */
+static ftk_status
+edge_of(struct index_plan *plan, uint32_t node, uint32_t field, struct index_plan_edge **edge_out)
+{
+    uint32_t edge = index_plan_edge_find(plan, node, field);
+
+    if (edge == 0) {
+        if (plan->edge_count == INDEX_EDGES_MAX)
+            return FTK_FAIL(FTK_TOOBIG, "indexes of one container look at more than %d places",
+                            INDEX_EDGES_MAX);
+        edge = ++plan->edge_count;
+        memset(&plan->edges[edge], 0, sizeof(plan->edges[edge]));
+        plan->edges[edge].field = field;
+        plan->edges[edge].node = (uint16_t)node;
+    }
+    FTK_ASSERT(edge >= 1 && edge <= plan->edge_count);
+    *edge_out = &plan->edges[edge];
+    return FTK_OK;
+}
+
+static ftk_status
+part_slot(struct index_plan *plan, const struct dict_part *part, uint16_t *slot_out)
+{
+    struct index_plan_edge *edge;
+    uint32_t node = 0;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < part->path_count; i++) {
+        FTK_TRY(edge_of(plan, node, part->path[i], &edge));
+        if (edge->child == 0)
+            edge->child = (uint16_t)plan->node_count++;
+        node = edge->child;
+    }
+    FTK_TRY(edge_of(plan, node, part->field, &edge));
+    if (edge->slot == 0)
+        edge->slot = (uint16_t)++plan->slot_count;
+    FTK_ASSERT(plan->slot_count <= plan->edge_count && plan->node_count <= plan->edge_count + 1);
+    *slot_out = edge->slot;
+out:
+    return rc;
+}
+
+/* The plan, empty, with room for what its indexes may need. */
+static ftk_status
+plan_new(const struct dict *dict, uint32_t container, struct index_plan **plan_out)
+{
+    size_t edges = 1, uses = 0;
+    uint32_t root_count = 0;
+    struct index_plan *plan;
+    ftk_status rc;
+
+    for (uint32_t i = 0; i < dict->index_count; i++) {
+        const struct dict_index *index = dict->indexes[i];
+        if (!dict_index_concerns(index, container))
+            continue;
+        uses++;
+        for (uint32_t p = 0; p < index->part_count; p++) {
+            const struct dict_part *part = &index->parts[p];
+            uint32_t top = part->path_count > 0 ? part->path[0] : part->field;
+            edges += part->path_count + 1u;
+            root_count = top >= root_count ? top + 1 : root_count;
+        }
+    }
+    if (edges > INDEX_EDGES_MAX + 1)
+        edges = INDEX_EDGES_MAX + 1;
+    FTK_TRY(ftk_zalloc(sizeof(*plan) + uses * sizeof(*plan->uses) + edges * sizeof(*plan->edges) +
+                           root_count * sizeof(*plan->root),
+                       (void **)&plan));
+    atomic_init(&plan->entry.references, 1);
+    plan->uses = (struct index_plan_use *)(void *)(plan + 1);
+    plan->edges = (struct index_plan_edge *)(void *)(plan->uses + uses);
+    plan->root = (uint16_t *)(void *)(plan->edges + edges);
+    plan->root_count = root_count;
+    plan->node_count = 1;
+    *plan_out = plan;
+out:
+    return rc;
+}
+
+ftk_status
+index_plan_make(const struct dict *dict, uint32_t container, struct index_plan **plan_out)
+{
+    struct index_plan *plan = NULL;
+    ftk_status rc;
+
+    *plan_out = NULL;
+    FTK_TRY(plan_new(dict, container, &plan));
+    for (uint32_t i = 0; i < dict->index_count; i++) {
+        const struct dict_index *index = dict->indexes[i];
+        struct index_plan_use *use = &plan->uses[plan->use_count];
+        if (!dict_index_concerns(index, container))
+            continue;
+        use->index = index;
+        for (uint32_t p = 0; p < index->part_count; p++)
+            FTK_TRY(part_slot(plan, &index->parts[p], &use->slots[p]));
+        plan->use_count++;
+    }
+    for (uint32_t i = 1; i <= plan->edge_count; i++) {
+        if (plan->edges[i].node == 0)
+            plan->root[plan->edges[i].field] = (uint16_t)i;
+    }
+    plan->round = dict->plan == NULL ? 1 : dict->plan->round + (container == 0);
+    *plan_out = plan;
+    plan = NULL;
+out:
+    if (plan != NULL)
+        dict_entry_release(&plan->entry);
+    return rc;
+}

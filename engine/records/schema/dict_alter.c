@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/schema/dict_alter.c -- what is defined is changed: names, the state of an index, the drop
+ * of a field.  Each is a definition (records_define) that writes a row anew.
+ */
+#include <string.h>
+
+#include "engine/records/store/task.h"
+
+struct alteration {
+    struct records_txn *state;
+    int kind; /* DICT_KIND_* */
+    uint32_t number;
+    const char *name;    /* NULL: it stays */
+    uint8_t index_state; /* of an index whose name stays */
+};
+
+/* ---- indexes --------------------------------------------------------------------------------- */
+
+ftk_status
+dict_index_replace(struct records_txn *state, const struct dict_index *model)
+{
+    uint8_t row[DICT_ROW_BYTES_MAX];
+    size_t row_bytes = dict_index_row_put(row, model);
+    ftk_status rc = dict_row_put(state, DICT_KIND_INDEX, model->number, row, row_bytes);
+
+    if (rc == FTK_OK)
+        rc = dict_replace_index(state->dict, model);
+    if (rc == FTK_OK)
+        rc = dict_plan(state->dict, model->container);
+    return records_dict_changed(state, rc);
+}
+
+static ftk_status
+index_alter(kiln_txn *txn, void *context)
+{
+    const struct alteration *wanted = context;
+    const struct dict_index *index;
+    struct dict_index model;
+    ftk_status rc;
+
+    FTK_ASSERT(wanted->state->txn == txn);
+    FTK_TRY(records_dict_change(wanted->state));
+    FTK_TRY(records_index_any(wanted->state, wanted->number, &index));
+    dict_index_model(index, &model);
+    if (wanted->name != NULL)
+        model.name = wanted->name;
+    else
+        model.state = wanted->index_state;
+    rc = dict_index_replace(wanted->state, &model);
+out:
+    return rc;
+}
+
+ftk_status
+dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state)
+{
+    struct alteration wanted = {state, DICT_KIND_INDEX, number, NULL, index_state};
+
+    return records_define(state, index_alter, &wanted);
+}
+
+/* ---- names ----------------------------------------------------------------------------------- */
+
+static ftk_status
+name_alter(kiln_txn *txn, void *context)
+{
+    const struct alteration *wanted = context;
+    struct records_txn *state = wanted->state;
+    uint32_t number = wanted->number;
+    ftk_status rc;
+
+    FTK_ASSERT(state->txn == txn);
+    FTK_TRY(records_dict_change(state));
+    if (wanted->kind == DICT_KIND_FIELD) {
+        FTK_TRY(dict_rename_field(state->dict, number, wanted->name));
+        rc = dict_field_row_write(state, number, state->dict->types.types[number], wanted->name);
+    } else {
+        FTK_TRY(dict_rename_container(state->dict, number, wanted->name));
+        rc = dict_container_row_write(state, number, wanted->name);
+    }
+    rc = records_dict_changed(state, rc);
+out:
+    return rc;
+}
+
+static ftk_status
+rename_one(kiln_txn *txn, int kind, uint32_t number, const char *name)
+{
+    const char *what = kind == DICT_KIND_FIELD       ? "field"
+                       : kind == DICT_KIND_CONTAINER ? "container"
+                                                     : "index";
+    char own[KILN_NAME_MAX + 1];
+    struct alteration wanted = {.kind = kind, .number = number, .name = own};
+    const struct dict *dict;
+    uint32_t other;
+    ftk_status rc;
+
+    FTK_TRY(dict_name_take(what, name, own));
+    FTK_TRY(records_enter_write(txn, &wanted.state));
+    dict = wanted.state->dict;
+    other = dict_find(dict, kind, own, strlen(own));
+    if (dict_map_get(kind == DICT_KIND_FIELD       ? &dict->fields
+                     : kind == DICT_KIND_CONTAINER ? &dict->containers
+                                                   : &dict->index_map,
+                     number) == NULL)
+        rc = FTK_FAIL(FTK_NOTFOUND, "there is no %s %u", what, number);
+    else if (other == 0)
+        rc = records_define(wanted.state, kind == DICT_KIND_INDEX ? index_alter : name_alter,
+                            &wanted);
+    else if (other != number)
+        rc = FTK_FAIL(FTK_EXISTS, "another %s is called '%s'", what, own);
+out:
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_field_rename(kiln_txn *txn, kiln_field field, const char *name)
+{
+    return rename_one(txn, DICT_KIND_FIELD, field, name);
+}
+
+kiln_status
+kiln_container_rename(kiln_txn *txn, kiln_container container, const char *name)
+{
+    return rename_one(txn, DICT_KIND_CONTAINER, container, name);
+}
+
+kiln_status
+kiln_index_rename(kiln_txn *txn, kiln_index index, const char *name)
+{
+    return rename_one(txn, DICT_KIND_INDEX, index, name);
+}
+
+/* ---- the drop of a field --------------------------------------------------------------------- */
+
+static bool
+index_uses(const struct dict_index *index, kiln_field field)
+{
+    for (uint32_t p = 0; index != NULL && p < index->part_count; p++) {
+        const struct dict_part *part = &index->parts[p];
+        for (uint32_t i = 0; i <= part->path_count; i++)
+            if ((i < part->path_count ? part->path[i] : part->field) == field)
+                return true;
+    }
+    return false;
+}
+
+/* A sweep that is under way begins anew: the records behind it have this field still. */
+static ftk_status
+field_drop(kiln_txn *txn, void *context)
+{
+    const struct alteration *wanted = context;
+    struct records_txn *state = wanted->state;
+    struct task task;
+    ftk_status rc;
+
+    FTK_ASSERT(state->txn == txn);
+    FTK_TRY(records_dict_change(state));
+    FTK_TRY(task_plan(state, TASK_KIND_SWEEP, 0, 0, &task));
+    if (task.total > 0)
+        FTK_TRY(task_add(state, &task));
+    FTK_TRY(dict_field_row_write(state, wanted->number, state->dict->types.types[wanted->number],
+                                 NULL));
+    rc = records_dict_changed(state, dict_drop_field(state->dict, wanted->number));
+out:
+    return rc;
+}
+
+kiln_status
+kiln_field_drop(kiln_txn *txn, kiln_field field)
+{
+    struct alteration wanted = {.kind = DICT_KIND_FIELD, .number = field};
+    const struct dict_name *name;
+    const struct dict *dict;
+    ftk_status rc;
+
+    FTK_TRY(records_enter_write(txn, &wanted.state));
+    dict = wanted.state->dict;
+    name = dict_map_get(&dict->fields, field);
+    if (name == NULL)
+        rc = FTK_FAIL(FTK_NOTFOUND, "there is no field %u", field);
+    for (uint32_t i = 0; i < dict->index_count && rc == FTK_OK; i++)
+        if (index_uses(dict->indexes[i], field))
+            rc = FTK_FAIL(FTK_STATE, "index '%s' uses field '%s': drop the index first",
+                          dict->indexes[i]->name, name->name);
+    if (rc == FTK_OK)
+        rc = records_define(wanted.state, field_drop, &wanted);
+out:
+    return extension_answer(txn, rc);
+}

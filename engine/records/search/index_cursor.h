@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/search/index_cursor.h -- a cursor of an index.
+ *
+ * Invariants:
+ *   1. `place` alone says where the cursor is.  It changes when an entry has been read in whole, so
+ *      a move that fails changes nothing.  It may lie outside the range: a move begins at the
+ *      nearer of the two.
+ *   2. `below` has no bounds, for then its steps are the short ones; the range is checked here.
+ *      While `in_step`, and it has a position, it is at the key of the place.  Otherwise the next
+ *      move searches.
+ *   3. Of the two ranges one is in force.  The other one is where the next is made, and owns no
+ *      memory between calls.
+ */
+#ifndef ENGINE_INDEX_CURSOR_H
+#define ENGINE_INDEX_CURSOR_H
+
+#include "engine/records/search/index_range.h"
+#include "engine/records/search/records_place.h"
+
+struct index_place {
+    enum place_side side;
+    kiln_key key; /* of PLACE_NONE: empty */
+};
+
+struct index_texts; /* index_many.c */
+
+struct kiln_index_cursor {
+    kiln_txn *txn;
+    kiln_index index;
+    kiln_cursor *below;
+    bool in_step;
+    bool scans;            /* below has KILN_CURSOR_SCAN */
+    uint64_t passed_bytes; /* of keys, since the last search */
+    struct index_range *range;
+    struct index_texts *texts; /* of the last batch */
+    struct index_whole whole;  /* the record of the last entry with a truncated text */
+    struct index_ahead ahead;
+    struct index_place place;
+    uint8_t text[KILN_KEY_MAX]; /* the texts of the entry given last, decoded */
+    struct index_range ranges[2];
+};
+
+/* A move, and the entry that it comes to. */
+struct index_move {
+    struct records_txn *state;
+    const struct dict_index *index;
+    bool backward;
+    bool from_end;        /* from the end of the range, wherever the place is */
+    uint32_t value_count; /* so many values are wanted, no more than there are parts, */
+    kiln_item *values;    /* here, */
+    uint8_t *text;        /* and their texts here: room for KILN_KEY_MAX */
+    size_t text_bytes;    /* out: so much of it is used */
+    bool whole;           /* out: the texts are in cursor->whole instead, until the next move */
+    kiln_container container;
+    uint64_t id;
+};
+
+/* For every call of a cursor, before its transaction is looked at.  errors: FTK_INVALID (NULL),
+ * FTK_STATE. */
+ftk_status index_cursor_alive(const kiln_index_cursor *cursor);
+/* As kiln_index_cursor_open_range, inside of a call. */
+ftk_status index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_range *range,
+                             kiln_index_cursor **cursor_out);
+/* errors: FTK_NOTFOUND (the end), and those of reads. */
+ftk_status index_cursor_move(kiln_index_cursor *cursor, struct index_move *move);
+/* Put it at a place; it forgets what it was reading ahead. */
+void index_cursor_place(kiln_index_cursor *cursor, enum place_side side, const void *key,
+                        size_t key_size);
+
+void index_texts_free(struct index_texts *texts); /* NULL is fine */
+
+#endif

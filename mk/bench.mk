@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/bench.mk -- benchmarks and demonstrations.
+
+$(BUILD)/bin/kiln_microbench: $(MICRO_OBJ) $(INTERNAL) $(INTERNAL_AUX)
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CXX) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
+	    $(LDFLAGS_ALL) -lbenchmark_main -lbenchmark $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
+
+# Ranges, patches, backups and the like, each beside its baseline: tests/bench/usable/README.md.
+USABLE ?= $(sort $(basename $(notdir $(wildcard tests/bench/usable/usable_*))))
+USABLE_PROGRAMS = $(patsubst %.c,$(BUILD)/%,$(wildcard $(USABLE:%=tests/bench/usable/%.c)))
+$(BUILD)/tests/bench/usable/usable_ranges: TEST_LDFLAGS += -lsqlite3
+.PHONY: bench-usable
+bench-usable:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh $(DEPS_TEST) libsqlite3-dev lmdb-utils
+	@$(MAKE) --no-print-directory $(PAR) $(LIBRARIES) $(PROGRAMS) $(USABLE_PROGRAMS)
+	@mkdir -p '$(BUILD)/tmp'
+	@export KILN_BUILD='$(abspath $(BUILD))' TMPDIR='$(abspath $(BUILD))/tmp'; rc=0; \
+	for name in $(USABLE); do \
+	    echo "== $$name"; \
+	    if [ -f tests/bench/usable/$$name.py ]; then python3 -B tests/bench/usable/$$name.py $(BENCH_ARGS); \
+	    else '$(BUILD)'/tests/bench/usable/$$name $(BENCH_ARGS); fi || rc=1; \
+	done; exit $$rc
+
+.PHONY: bench bench-peers
+BENCH_ARGS ?=
+bench:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(if $(MICRO_OBJ),$(BUILD)/bin/kiln_microbench,no-micro) \
+	    $(BUILD)/tests/bench/waiters/waiters
+	$(BUILD)/bin/kiln_microbench $(BENCH_ARGS)
+	$(BUILD)/tests/bench/waiters/waiters
+
+.PHONY: no-micro
+no-micro:
+	@echo "there is no micro benchmark below tests/bench/micro" >&2; exit 1
+
+bench-peers:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh $(DEPS_PEERS)
+	@$(MAKE) --no-print-directory $(PAR) all
+	@$(MAKE) -C tests/bench/peers BUILD='$(if $(filter /%,$(BUILD)),,../../../)$(BUILD)' bench-peers
+
+# Three kilnd beside three etcd and three Redis: tests/bench/cluster/README.md.
+CLUSTERBENCH_LOAD := $(BUILD)/tests/bench/cluster/clusterbench_load
+build-tests: $(CLUSTERBENCH_LOAD)
+.PHONY: bench-cluster
+bench-cluster:
+	@$(MAKE) --no-print-directory deps
+	@sh tests/bench/cluster/clusterbench_peers.sh
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(CLUSTERBENCH_LOAD)
+	@python3 tests/bench/cluster/clusterbench.py --build '$(BUILD)' $(BENCH_ARGS)
+
+# One million objects into a database that stays in build/demo, then every one of them checked.
+DEMO_COUNT ?= 1m
+DEMO_ARGS  ?=
+.PHONY: demo
+demo:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) all
+	@mk/demo.sh '$(BUILD)' demo $(DEMO_COUNT) $(DEMO_ARGS)
+
+# Three nodes under load, the leader killed, and every acknowledged write read back from each.
+.PHONY: demo-cluster
+demo-cluster:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd
+	@TMPDIR='$(BUILD)' '$(BUILD)/bin/kiln' cluster demo
+
+# A long load with its report: make big COUNT=1g
+COUNT    ?= 100m
+BIG_ARGS ?=
+.PHONY: big
+big:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) all
+	@mkdir -p '$(BUILD)/report'
+	@mk/demo.sh '$(BUILD)' big $(COUNT) --html '$(abspath $(BUILD))/report/gigatest.html' \
+	    --json '$(abspath $(BUILD))/report/gigatest.json' $(BIG_ARGS)
+	@echo "reports: $(BUILD)/report/gigatest.html $(BUILD)/report/gigatest.json"

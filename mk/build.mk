@@ -1,0 +1,130 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/build.mk -- objects, libraries and programs.
+
+LIB_STATIC   := $(BUILD)/lib/libkiln.a
+LIB_SHARED   := $(BUILD)/lib/libkiln.so.$(VERSION)
+LIB_SONAME   := libkiln.so.$(SOVERSION)
+INTERNAL     := $(BUILD)/internal/libkiln.a
+INTERNAL_AUX := $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
+RAFT_DIR     ?= $(BUILD)/libraft
+RAFT         := $(RAFT_DIR)/lib/libraft.a
+REPLICATION  := $(BUILD)/internal/libreplication.a $(RAFT)
+
+LIBRARIES := $(if $(LIB_SRC),$(LIB_STATIC) $(BUILD)/lib/libkiln.so)
+PROGRAMS  := $(if $(UTILS_SRC),$(BUILD)/bin/kiln) $(if $(GIGA_SRC),$(BUILD)/bin/gigatest)
+TESTS     := $(patsubst %.c,$(BUILD)/%,$(TEST_SRC) $(FUZZ_SRC))
+WORLDS    := $(patsubst %.c,$(BUILD)/%,$(WORLD_SRC))
+EXAMPLES  := $(patsubst %.c,$(BUILD)/%,$(EXAMPLE_SRC))
+# These take arguments, and tests/unit/examples/test_examples_applications.sh runs them.
+APPLICATIONS := $(addprefix $(BUILD)/examples/,address_book event_log job_queue inverted_index time_series)
+
+# Where libraft cannot be had, everything but kilnd is built, and that is no error.
+.PHONY: all
+all: $(LIBRARIES) $(PROGRAMS)
+	@if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
+	    $(MAKE) --no-print-directory kilnd; \
+	else echo 'kilnd is not built, for it needs libraft (see above); all else is.' >&2; fi
+
+.PHONY: kilnd
+kilnd: $(if $(KILND_SRC),$(BUILD)/bin/kilnd)
+	@:
+
+# make -j in the sub-makes below, unless the caller has said how many already.
+PAR = $(if $(findstring jobserver,$(MAKEFLAGS)),,-j$(JOBS))
+
+# A line a step; with V=1 the command, with make -s nothing.
+Q      := $(if $(filter-out 0,$(V)),,@)
+SILENT := $(findstring s,$(filter-out --% %=%,$(firstword $(MAKEFLAGS))))
+say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
+
+.DELETE_ON_ERROR:
+.SECONDARY:
+.SUFFIXES:
+
+# Objects are made anew when the flags change.
+FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
+SOURCES_NOW := $(LIB_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
+$(BUILD)/flags: FORCE
+	@mkdir -p $(@D)
+	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
+# Archives are made anew when a source file comes or goes.
+$(BUILD)/sources: FORCE
+	@mkdir -p $(@D)
+	@printf '%s\n' '$(SOURCES_NOW)' | cmp -s - $@ || printf '%s\n' '$(SOURCES_NOW)' >$@
+.PHONY: FORCE
+FORCE:
+
+# Tests try the library as it is used; they themselves are not in a hurry, but their build is.
+$(BUILD)/obj/tests/%.o: CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O2)
+
+$(BUILD)/obj/%.o: %.c $(BUILD)/flags
+	@mkdir -p $(@D)
+	$(call say,CC,$<)
+	$(Q)$(CC) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(POINTS) -MMD -MP -c -o $@ $<
+
+$(BUILD)/obj/%.o: %.cc $(BUILD)/flags
+	@mkdir -p $(@D)
+	$(call say,CXX,$<)
+	$(Q)$(CXX) $(CPPFLAGS_ALL) $(CXXFLAGS_ALL) -MMD -MP -c -o $@ $<
+
+# The commit that is built, for the reports of gigatest; its one object is made anew when it changes.
+COMMIT := $(if $(wildcard .git),$(shell git describe --always --dirty --abbrev=12 2>/dev/null))
+$(BUILD)/commit: FORCE
+	@mkdir -p $(@D)
+	@printf '%s\n' '$(COMMIT)' | cmp -s - $@ || printf '%s\n' '$(COMMIT)' >$@
+$(BUILD)/obj/gigatest/giga_machine.o: $(BUILD)/commit
+$(BUILD)/obj/gigatest/giga_machine.o: POINTS := -DGIGA_COMMIT='"$(COMMIT)"'
+
+ifdef SCHEDULE
+$(LIB_OBJ): POINTS := $(SCHEDULE_POINTS)
+$(SUPPORT_OBJ): POINTS := -DFTK_SCHEDULE_QUIET=1
+endif
+
+# Only replication/consensus.c sees libraft's header.
+$(RAFT): replication/libraft.sh
+	$(call say,MAKE,$@)
+	$(Q)CC='$(CC)' RAFT_CFLAGS='-O2 -g $(SAN)' sh $< '$(RAFT_DIR)'
+$(BUILD)/obj/replication/consensus.o: $(RAFT)
+$(BUILD)/obj/replication/consensus.o: POINTS := -isystem $(RAFT_DIR)/include
+
+# All symbols: for the tests and for our own programs.
+$(BUILD)/internal/libkiln.a: $(LIB_OBJ)
+$(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
+$(BUILD)/internal/libutils.a: $(UTILS_OBJ)
+$(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)
+$(BUILD)/internal/libreplication.a: $(REPL_OBJ)
+$(BUILD)/internal/libcluster.a: $(CLUSTER_OBJ)
+$(BUILD)/internal/libkilnd.a: $(filter-out %/kilnd_main.o,$(KILND_OBJ))
+$(BUILD)/internal/lib%.a: $(BUILD)/sources
+	@mkdir -p $(@D)
+	@rm -f $@
+	$(call say,AR,$@)
+	$(Q)$(AR) rcs $@ $(filter %.o,$^)
+
+# kiln_* only: one relocatable object with every hidden symbol made local.
+$(LIB_STATIC): $(LIB_OBJ) $(BUILD)/sources
+	@mkdir -p $(@D)
+	@rm -f $@
+	$(call say,AR,$@)
+	$(Q)$(LD) -r -o $(@D)/kiln.o $(LIB_OBJ)
+	$(Q)objcopy --localize-hidden $(@D)/kiln.o
+	$(Q)$(AR) rcs $@ $(@D)/kiln.o
+	@rm -f $(@D)/kiln.o
+
+$(LIB_SHARED): $(LIB_OBJ) packaging/kiln.map $(BUILD)/sources
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -shared -Wl,-soname,$(LIB_SONAME) -Wl,--version-script=packaging/kiln.map $(if $(SANITIZE),,-Wl,-z,defs) \
+	    -o $@ $(LIB_OBJ) $(LDFLAGS_ALL) $(LIBS)
+
+$(BUILD)/lib/libkiln.so: $(LIB_SHARED)
+	$(Q)ln -sf $(<F) $(@D)/$(LIB_SONAME)
+	$(Q)ln -sf $(LIB_SONAME) $@
+
+$(BUILD)/bin/kiln: $(UTILS_OBJ) $(INTERNAL)
+$(BUILD)/bin/gigatest: $(GIGA_OBJ) $(INTERNAL)
+$(BUILD)/bin/kilnd: $(KILND_OBJ) $(REPLICATION) $(INTERNAL)
+$(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $^ $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)

@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/deps.mk -- the Debian packages that the build and the tests need.
+
+DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
+              zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev \
+              libjansson-dev libedit-dev
+# What only tests use: the languages that load the library, ip for partitions, redis-cli.
+DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 nodejs iproute2 redis-tools python3-redis \
+              zsh mypy cmake man-db
+DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
+              libsqlite3-dev lmdb-utils fio python3
+# clang's sanitizer runtimes are a package of their own where a clang version wants it so.
+DEPS_FUZZ   = $(shell apt-cache depends clang 2>/dev/null | \
+                sed -n 's/.*Depends: clang-\([0-9][0-9]*\)$$/libclang-rt-\1-dev/p' | head -n 1)
+
+# libraft comes as a package where apt offers 0.22; else replication/libraft.sh builds it.
+DEPS_RAFT   = $(shell LC_ALL=C apt-cache policy libraft-dev 2>/dev/null | \
+                sed -n 's/^ *Candidate: 0\.22\.[1-9].*/libraft-dev/p')
+
+.PHONY: deps
+deps:
+	@sh mk/deps.sh $(DEPS_BUILD) $(DEPS_RAFT)

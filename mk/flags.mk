@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/flags.mk -- compiler and linker flags.
+
+WARN_BOTH := -Wall -Wextra -Wshadow -Wpointer-arith -Wcast-qual -Wwrite-strings -Wundef -Wvla \
+             -Wformat=2 -Wimplicit-fallthrough -Wconversion -Wno-sign-conversion
+ifdef WERROR
+WARN_BOTH += -Werror
+endif
+WARN_C    := $(WARN_BOTH) -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition
+
+# Our programs and tests allocate with jemalloc.  The libraries bring no allocator: a program has
+# one already, and a library that holds jemalloc cannot be loaded by dlopen.
+# SANITIZE: a list for -fsanitize=.  jemalloc and the sanitizers both want to be malloc.
+ifdef SANITIZE
+SAN       := -fsanitize=$(SANITIZE) -fno-omit-frame-pointer -fno-sanitize-recover=all
+CONFIG    += -DKILN_DEBUG=1
+else
+PROGRAM_ALLOC := -ljemalloc
+endif
+ifdef DEBUG
+CONFIG    += -DKILN_DEBUG=1
+endif
+ifdef NATIVE
+OPT       += -march=native
+endif
+# SCHEDULE=1: threads run one at a time, in an order drawn from a seed (tests/schedules/README.md).
+# The library includes the points before everything else; what is not a protocol of its own, not.
+ifdef SCHEDULE
+CONFIG    += -DFTK_SCHEDULE=1 -DKILN_DEBUG=1
+WARN_SCHEDULE   := -Wno-shadow
+SCHEDULE_POINTS := -include ftk/schedule_atomics.h
+endif
+
+CPPFLAGS_ALL := -D_GNU_SOURCE -I. -Iinclude $(CONFIG) $(CPPFLAGS)
+CFLAGS_ALL   := -std=c11 $(OPT) -fPIC -fvisibility=hidden -pthread $(WARN_C) $(WARN_SCHEDULE) $(SAN) \
+                $(CFLAGS)
+CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
+LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
+LIBS         := -laio -lxxhash -lz -lpthread -lm
+LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
+LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lhiredis -ljansson -ledit

@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/install.mk -- `make install`, `make uninstall` and the source archive.
+
+LIBDIR     ?= $(PREFIX)/lib
+BINDIR     ?= $(PREFIX)/bin
+INCLUDEDIR ?= $(PREFIX)/include
+MANDIR     ?= $(PREFIX)/share/man
+DOCDIR     ?= $(PREFIX)/share/doc/kiln
+BASHDIR    ?= $(PREFIX)/share/bash-completion/completions
+ZSHDIR     ?= $(PREFIX)/share/zsh/site-functions
+UNITDIR    ?= $(PREFIX)/lib/systemd/system
+# Where Debian's Python looks: below /usr for all of its versions, elsewhere for each.
+PYTHON_MINOR = $(shell /usr/bin/python3 -c 'import sys; print(".%d" % sys.version_info[1])' 2>/dev/null)
+PYTHONDIR  ?= $(PREFIX)/lib/python3$(if $(filter /usr,$(PREFIX)),,$(PYTHON_MINOR))/dist-packages
+
+HEADERS   := $(wildcard include/*.h include/*.hpp)
+MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
+PYTHON_FILES := $(wildcard bindings/python/kiln/*.py) bindings/python/kiln/py.typed
+
+# Fills in the templates for pkg-config and CMake.
+CMAKE_FILES := kilnConfig.cmake kilnConfigVersion.cmake
+CONFIGURE    = sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@INCLUDEDIR@|$(INCLUDEDIR)|' \
+    -e 's|@VERSION@|$(VERSION)|' -e 's|@LIBS@|$(LIBS)|' -e 's|@SONAME@|$(LIB_SONAME)|' \
+    -e "s|@LIBDIR_TO_INCLUDEDIR@|$$(realpath -ms --relative-to='$(LIBDIR)' '$(INCLUDEDIR)')|" \
+    -e "s|@POINTER_BYTES@|$$(echo __SIZEOF_POINTER__ | $(CC) $(CFLAGS) -E -P -)|"
+
+.PHONY: install uninstall
+install: all
+	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig' '$(DESTDIR)$(INCLUDEDIR)' '$(DESTDIR)$(BINDIR)'
+	install -m 644 $(HEADERS) '$(DESTDIR)$(INCLUDEDIR)/'
+	install -m 644 $(LIB_STATIC) '$(DESTDIR)$(LIBDIR)/libkiln.a'
+	install -m 755 $(LIB_SHARED) '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))'
+	ln -sf $(notdir $(LIB_SHARED)) '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)'
+	ln -sf $(LIB_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln.so'
+	$(CONFIGURE) packaging/kiln.pc.in >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
+	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc'
+	install -d '$(DESTDIR)$(LIBDIR)/cmake/kiln'
+	set -e; for file in $(CMAKE_FILES); do \
+	    $(CONFIGURE) bindings/cmake/$$file.in >'$(DESTDIR)$(LIBDIR)/cmake/kiln/'$$file; \
+	    chmod 644 '$(DESTDIR)$(LIBDIR)/cmake/kiln/'$$file; done
+	set -e; for program in $(PROGRAMS); do install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
+	install -d '$(DESTDIR)$(BASHDIR)' '$(DESTDIR)$(ZSHDIR)'
+	install -m 644 utils/kiln.bash '$(DESTDIR)$(BASHDIR)/kiln'
+	install -m 644 utils/kiln.zsh '$(DESTDIR)$(ZSHDIR)/_kiln'
+	set -e; if [ -f '$(BUILD)/bin/kilnd' ]; then \
+	    install -d '$(DESTDIR)$(DOCDIR)' '$(DESTDIR)$(UNITDIR)'; \
+	    install -m 755 '$(BUILD)/bin/kilnd' '$(DESTDIR)$(BINDIR)/'; \
+	    install -m 644 replication/kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
+	    sed 's|@BINDIR@|$(BINDIR)|' replication/kilnd/kilnd.service.in \
+	        >'$(DESTDIR)$(UNITDIR)/kilnd.service'; \
+	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
+	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'
+	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
+	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
+	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
+	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then ldconfig || true; fi
+
+uninstall:
+	rm -f $(HEADERS:include/%='$(DESTDIR)$(INCLUDEDIR)/%') '$(DESTDIR)$(LIBDIR)/libkiln.a' \
+	    '$(DESTDIR)$(LIBDIR)/libkiln.so' '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' \
+	    '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))' '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc' \
+	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd' \
+	    '$(DESTDIR)$(BASHDIR)/kiln' '$(DESTDIR)$(ZSHDIR)/_kiln' \
+	    '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
+	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
+	    '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so' '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
+	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true
+	rm -f $(CMAKE_FILES:%='$(DESTDIR)$(LIBDIR)/cmake/kiln/%')
+	rmdir '$(DESTDIR)$(LIBDIR)/cmake/kiln' 2>/dev/null || true
+	sh docs/man/install_pages.sh uninstall '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
+
+# The last commit, as a tar file.
+.PHONY: dist
+dist:
+	@mkdir -p '$(BUILD)'
+	git archive --format=tar.gz --prefix=kiln-$(VERSION)/ -o '$(BUILD)/kiln-$(VERSION).tar.gz' HEAD
+	@echo '$(BUILD)/kiln-$(VERSION).tar.gz'

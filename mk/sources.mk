@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/sources.mk -- the source files of each product.
+
+# A folder that is not there, or is empty, is no error: what depends on it is left out.
+
+LIB_SRC     := $(filter-out $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
+               $(wildcard ftk/*.c cache/*.c rfl/*.c engine/*/*.c engine/*/*/*.c))
+UTILS_SRC   := $(wildcard utils/*.c utils/*/*.c)
+GIGA_SRC    := $(wildcard gigatest/*.c)
+KILND_SRC   := $(wildcard replication/kilnd/*.c)
+REPL_SRC    := $(filter-out $(KILND_SRC),$(wildcard replication/*.c replication/*/*.c))
+CLUSTER_SRC := $(wildcard tests/sim/cluster/*.c tests/cluster/support/*.c)
+SUPPORT_SRC := $(wildcard tests/support/*.c)
+TEST_SRC    := $(wildcard tests/unit/*/test_*.c tests/unit/*/*/test_*.c \
+               tests/crash/test_*.c tests/sim/test_*.c tests/cluster/test_*.c)
+FUZZ_SRC    := $(wildcard tests/fuzz/fuzz_*.c)
+WORLD_SRC   := $(wildcard tests/schedules/world_*.c)
+EXAMPLE_SRC := $(wildcard examples/*.c)
+MICRO_SRC   := $(wildcard tests/bench/micro/*.c)
+MICRO_SRCXX := $(wildcard tests/bench/micro/*.cc)
+
+obj = $(patsubst %,$(BUILD)/obj/%.o,$(basename $(1)))
+
+LIB_OBJ     := $(call obj,$(LIB_SRC))
+UTILS_OBJ   := $(call obj,$(UTILS_SRC))
+GIGA_OBJ    := $(call obj,$(GIGA_SRC))
+KILND_OBJ   := $(call obj,$(KILND_SRC))
+REPL_OBJ    := $(call obj,$(REPL_SRC))
+CLUSTER_OBJ := $(call obj,$(CLUSTER_SRC))
+SUPPORT_OBJ := $(call obj,$(SUPPORT_SRC))
+MICRO_OBJ   := $(call obj,$(MICRO_SRC) $(MICRO_SRCXX))
+NATIVE_OBJ  := $(call obj,$(wildcard tests/crash/native/*.c))
+DRIVER_OBJ  := $(BUILD)/obj/tests/fuzz/driver.o
+WORLDS_OBJ  := $(call obj,$(wildcard tests/schedules/schedule_*.c))

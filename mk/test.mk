@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/test.mk -- test programs and `make test`.
+
+$(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/obj/tests/fuzz/fuzz_%.o $(DRIVER_OBJ) $(INTERNAL) $(INTERNAL_AUX)
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
+	    $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
+
+$(WORLDS): $(BUILD)/tests/schedules/world_%: $(BUILD)/obj/tests/schedules/world_%.o $(WORLDS_OBJ) $(INTERNAL) $(INTERNAL_AUX)
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
+	    $(LDFLAGS_ALL) $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
+
+$(BUILD)/tests/%: $(BUILD)/obj/tests/%.o $(INTERNAL) $(INTERNAL_AUX)
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -o $@ $(filter %.o,$^) -Wl,--start-group $(filter %.a,$^) -Wl,--end-group \
+	    $(LDFLAGS_ALL) $(TEST_LDFLAGS) -Wl,--as-needed -lcunit $(LIBS_PROGRAM) $(LIBS_AS_NEEDED)
+
+# Programs that record what they ask of the file system: tests/crash/native/recorder.h.
+NATIVE_WRAPS := open openat creat mkdir mkdirat link linkat unlink unlinkat rmdir remove rename renameat \
+                renameat2 write pwrite pwritev ftruncate fallocate posix_fallocate fsync fdatasync \
+                io_setup io_submit io_getevents
+NATIVE_TESTS := $(filter $(BUILD)/tests/crash/test_native_%,$(TESTS))
+$(NATIVE_TESTS): $(NATIVE_OBJ)
+$(NATIVE_TESTS): TEST_LDFLAGS := $(NATIVE_WRAPS:%=-Wl,--wrap=%)
+
+# Tests of replication are known by their names; the others do not need libraft.
+REPL_NAMES := cluster consensus kilnd linearizable machine members node resp server store
+REPL_TESTS := $(foreach name,$(REPL_NAMES),$(BUILD)/tests/sim/test_$(name)% \
+              $(BUILD)/tests/crash/test_$(name)% $(BUILD)/tests/fuzz/fuzz_$(name)% $(BUILD)/fuzzers/fuzz_$(name)%) \
+              $(BUILD)/tests/cluster/% $(BUILD)/tests/unit/replication/%
+$(filter $(REPL_TESTS),$(TESTS) $(patsubst tests/fuzz/%.c,$(BUILD)/fuzzers/%,$(FUZZ_SRC))): \
+    $(REPLICATION) $(BUILD)/internal/libcluster.a $(BUILD)/internal/libkilnd.a
+
+# They run these programs.
+$(filter $(BUILD)/tests/cluster/%,$(TESTS)): | $(BUILD)/bin/kiln kilnd
+
+# As a user builds them: the public header and the library, nothing else.
+$(BUILD)/examples/%: examples/%.c $(BUILD)/lib/libkiln.so
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -std=c11 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
+	    -L$(BUILD)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lkiln -pthread
+
+.PHONY: build-tests
+build-tests: $(LIBRARIES) $(PROGRAMS) kilnd $(TESTS) $(EXAMPLES)
+
+SHELL_TESTS := $(sort $(wildcard tests/test_*.sh tests/*/test_*.sh tests/*/*/test_*.sh tests/*/*/*/test_*.sh))
+
+# make NAME.run: build and run one test, e.g. make tests/unit/rfl/test_rfl_append.run, tests/tidy/test_sizes.sh.run
+tests/%.sh.run: tests/%.sh
+	@$(RUN_ENV) mk/run_tests.sh $<
+tests/%.run: $(BUILD)/tests/%
+	@$(RUN_ENV) mk/run_tests.sh $<
+
+# TSan wants its address space unrandomised on some kernels; ASan wants its own limits stated.
+RUN_ENV = KILN_BUILD='$(BUILD)' KILN_TEST_JOBS='$(TEST_JOBS)' KILN_TEST_TIMEOUT='$(TEST_TIMEOUT)' \
+          KILN_TEST_WRAP='$(TEST_WRAP)' KILN_SANITIZE='$(SANITIZE)' KILN_CC='$(CC)' KILN_CXX='$(CXX)' \
+          ASAN_OPTIONS=abort_on_error=1:detect_stack_use_after_return=1:$$ASAN_OPTIONS \
+          UBSAN_OPTIONS=print_stacktrace=1:$$UBSAN_OPTIONS \
+          TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:die_after_fork=0:$$TSAN_OPTIONS
+TEST_JOBS    ?= 2
+SLOW_TIMEOUT ?= 2400
+TEST_TIMEOUT ?= $(if $(SANITIZE),$(SLOW_TIMEOUT),300)
+TEST_WRAP    ?= $(if $(findstring thread,$(SANITIZE)),$(shell setarch -R true 2>/dev/null && echo setarch -R))
+
+# A part that does not build fails the run, and the rest is tested all the same.
+.PHONY: test
+test:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh $(DEPS_TEST)
+	@rc=0; $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
+	KILN_BUILD_RC=$$rc $(RUN_ENV) mk/run_tests.sh $(TESTS) \
+	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS)
+
+# The Node binding needs a package of npm, which `make test` does not install.
+.PHONY: test-node
+test-node:
+	@$(MAKE) --no-print-directory deps
+	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln.so
+	@bash tests/bindings/run_node.sh '$(BUILD)'

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/base/kiln_beside.c -- opens for reading, and requests to the owner: see utils/base/kiln_beside.h. */
+#include "utils/base/kiln_beside.h"
+
+#include "ftk/clock.h"
+#include "ftk/status.h"
+#include "utils/base/kiln_text.h"
+
+enum {
+    ANSWER_MS = 5000,      /* for what an owner that runs answers at once */
+    CHECKPOINT_MS = 60000, /* for the checkpoint that a reading command asks for */
+    SETTLE_MS = 500,       /* for an owner that is opening or closing, and has no socket */
+    SETTLE_PAUSE_NS = 10000000,
+};
+
+char *
+utils_age_text(char buffer[FTK_NUMBER_TEXT_MAX], uint64_t wall_ns)
+{
+    uint64_t now_ns = ftk_clock_wall_ns();
+
+    return ftk_seconds_text(buffer, now_ns > wall_ns ? (double)(now_ns - wall_ns) / 1e9 : 0);
+}
+
+/* ---- the owner ------------------------------------------------------------------------------- */
+
+/* --timeout takes the place of timeout_ms. */
+static kiln_status
+owner_open(const struct utils_call *call, uint32_t timeout_ms, kiln_owner **owner_out)
+{
+    if (utils_given(call, UTILS_TIMEOUT))
+        timeout_ms = (uint32_t)call->timeout_ms;
+    return kiln_owner_open(call->arguments[0], timeout_ms, owner_out);
+}
+
+static kiln_status
+owner_ask(const struct utils_call *call, uint32_t timeout_ms, kiln_status (*ask)(kiln_owner *owner))
+{
+    kiln_owner *owner;
+    kiln_status status = owner_open(call, timeout_ms, &owner);
+
+    if (status == KILN_OK)
+        status = ask(owner);
+    kiln_owner_close(owner);
+    return status;
+}
+
+static kiln_status
+owner_sample(const struct utils_call *call, struct utils_sample *sample)
+{
+    kiln_owner *owner;
+    kiln_status status = owner_open(call, ANSWER_MS, &owner);
+
+    kiln_report_init(&sample->report);
+    kiln_stat_init(&sample->stat);
+    if (status == KILN_OK)
+        status = kiln_owner_report(owner, &sample->report, &sample->stat);
+    kiln_owner_close(owner);
+    sample->fresh = status == KILN_OK;
+    return status;
+}
+
+kiln_status
+utils_sample_take(const struct utils_call *call, struct utils_sample *sample)
+{
+    if (!utils_given(call, UTILS_STALE) && owner_sample(call, sample) == KILN_OK)
+        return KILN_OK;
+    kiln_report_init(&sample->report);
+    kiln_stat_init(&sample->stat);
+    sample->fresh = false;
+    return kiln_report_read(call->arguments[0], &sample->report, &sample->stat);
+}
+
+/* ---- opens ----------------------------------------------------------------------------------- */
+
+kiln_options
+utils_open_options(const struct utils_call *call, uint32_t flags)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+
+    options.flags = KILN_NO_WARM | KILN_REPLAY_FIRST | KILN_MANUAL_TASKS | flags;
+    options.cache_bytes = call->cache_bytes;
+    options.durability = call->durability;
+    options.rfl_dir = call->values[UTILS_RFL_DIR];
+    options.checkpoint_ms = UINT32_MAX; /* the close makes one; a secondary stays with its own */
+    options.wait_ms = (uint32_t)call->wait_ms;
+    return options;
+}
+
+kiln_status
+utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
+{
+    kiln_options options = utils_open_options(call, flags);
+
+    options.wait_ms = 0;
+    return kiln_open(call->arguments[0], &options, db_out);
+}
+
+/*
+ * A read-only open has looked at the log, and keeps writers out.  Where the checkpoint has every
+ * commit, a secondary sees the same and keeps nobody out, so it takes the other's place.
+ */
+static void
+lock_give_up(const struct utils_call *call, kiln_db **db_inout)
+{
+    kiln_stat locked = {.size = sizeof(locked)}, beside = {.size = sizeof(beside)};
+    kiln_db *secondary = NULL, *spare;
+
+    if (kiln_stat_get(*db_inout, &locked) != KILN_OK || locked.recovered_txns > 0 ||
+        utils_open_at_once(call, KILN_SECONDARY, &secondary) != KILN_OK)
+        return;
+    spare = secondary;
+    if (kiln_stat_get(secondary, &beside) == KILN_OK && beside.checkpoint_has_all) {
+        spare = *db_inout;
+        *db_inout = secondary;
+    }
+    (void)kiln_close(spare); /* it has written nothing */
+}
+
+/* An owner that hangs shows it sooner by a report than by a checkpoint. */
+static kiln_status
+checkpoint_ask(const struct utils_call *call)
+{
+    struct utils_sample sample;
+    kiln_status status = owner_sample(call, &sample);
+
+    return status != KILN_OK ? status : owner_ask(call, CHECKPOINT_MS, kiln_owner_checkpoint);
+}
+
+/* `asked`: what became of the request for a checkpoint, whose words are the thread's last. */
+static kiln_status
+open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
+{
+    kiln_options alone = utils_open_options(call, KILN_OPEN_READONLY);
+    kiln_stat stat = {.size = sizeof(stat)};
+    char why[FTK_ERROR_TEXT_MAX], age[FTK_NUMBER_TEXT_MAX];
+    kiln_status status;
+
+    snprintf(why, sizeof(why), "%s", kiln_error_last()->text);
+    status = utils_open_at_once(call, KILN_SECONDARY, db_out);
+    if (status == KILN_INUSE || status == KILN_UNSUPPORTED) /* not on this file system */
+        return kiln_open(call->arguments[0], &alone, db_out);
+    if (status == KILN_OK && asked != KILN_OK && kiln_stat_get(*db_out, &stat) == KILN_OK)
+        utils_complain(call,
+                       "%s: this is the checkpoint of %s ago, without later commits; the process "
+                       "that writes has made no new one: %s",
+                       call->arguments[0], utils_age_text(age, stat.checkpoint_wall_ns), why);
+    return status;
+}
+
+int
+utils_open_reading(const struct utils_call *call, kiln_db **db_out)
+{
+    uint64_t settle_ms = call->wait_ms > SETTLE_MS ? call->wait_ms : SETTLE_MS;
+    uint64_t deadline_ns = ftk_clock_ns() + settle_ms * 1000000;
+    kiln_status status, asked = KILN_OK;
+
+    while ((status = utils_open_at_once(call, KILN_OPEN_READONLY, db_out)) == KILN_INUSE &&
+           !utils_given(call, UTILS_STALE) && (asked = checkpoint_ask(call)) == KILN_NOTFOUND &&
+           ftk_clock_ns() < deadline_ns)
+        ftk_clock_sleep_ns(SETTLE_PAUSE_NS);
+    if (status == KILN_OK)
+        lock_give_up(call, db_out);
+    else if (status == KILN_INUSE)
+        status = open_beside(call, asked, db_out);
+    return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+}
+
+int
+utils_open_reading_again(const struct utils_call *call, kiln_db **db_out)
+{
+    struct utils_call stale = *call;
+
+    if (!utils_given(call, UTILS_STALE))
+        (void)checkpoint_ask(call); /* without an answer the last one is read */
+    stale.values[UTILS_STALE] = "";
+    return utils_open_reading(&stale, db_out);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* A shell that has the database open, or a transaction in it, asks nobody. */
+static bool
+is_at_hand(const struct utils_call *call)
+{
+    return call->shell != NULL && call->shell->db != NULL;
+}
+
+bool
+utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_out)
+{
+    kiln_owner *owner = NULL;
+    kiln_slice value;
+    bool answered =
+        !is_at_hand(call) && !utils_given(call, UTILS_STALE) &&
+        owner_open(call, ANSWER_MS, &owner) == KILN_OK &&
+        kiln_owner_get(owner, call->arguments[1], key.data, key.size, &value) == KILN_OK;
+
+    *result_out = UTILS_OK;
+    if (answered && value.data == NULL) {
+        *result_out = utils_complain(call, "no such key");
+    } else if (answered) {
+        if (utils_given(call, UTILS_HEX))
+            utils_write_hex(stdout, value.data, value.size);
+        else
+            fwrite(value.data, 1, value.size, stdout);
+        if (!utils_given(call, UTILS_RAW))
+            putchar('\n');
+    }
+    kiln_owner_close(owner);
+    return answered;
+}
+
+kiln_status
+utils_compact_by_owner(const struct utils_call *call, kiln_stat *before_out, kiln_stat *after_out)
+{
+    struct utils_sample sample;
+    kiln_status status = is_at_hand(call) ? KILN_NOTFOUND : owner_sample(call, &sample);
+
+    if (status != KILN_OK)
+        return status;
+    *before_out = sample.stat;
+    status = owner_ask(call, UINT32_MAX, kiln_owner_compact);
+    if (status == KILN_OK)
+        status = owner_sample(call, &sample);
+    *after_out = sample.stat;
+    return status;
+}
+
+int
+utils_checkpoint(const struct utils_call *call)
+{
+    kiln_status status = is_at_hand(call) ? kiln_checkpoint(call->shell->db)
+                                          : owner_ask(call, UINT32_MAX, kiln_owner_checkpoint);
+    struct utils_session session;
+    int result;
+
+    if (status != KILN_NOTFOUND)
+        return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+    result = utils_begin_database(call, KILN_WRITE, &session); /* its close writes one */
+    return result != UTILS_OK ? result : utils_end(call, &session, UTILS_OK);
+}

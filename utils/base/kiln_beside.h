@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/base/kiln_beside.h -- the kiln command beside the owner, the process that writes a database. */
+#ifndef UTILS_KILN_BESIDE_H
+#define UTILS_KILN_BESIDE_H
+
+#include "utils/base/kiln_command.h"
+
+/* How the command line wants the database opened, with these flags besides. */
+kiln_options utils_open_options(const struct utils_call *call, uint32_t flags);
+
+/*
+ * Open for reading, with every commit made before the call.  Beside an owner that is a checkpoint,
+ * which it is asked for; where none can be had, standard error says how old the state is.  Reports
+ * errors.
+ */
+int utils_open_reading(const struct utils_call *call, kiln_db **db_out);
+
+/* An open that does not wait, whatever --wait says.  errors, not reported: those of kiln_open. */
+kiln_status utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out);
+/* As utils_open_reading, for a command that has been told by it already when its state is old. */
+int utils_open_reading_again(const struct utils_call *call, kiln_db **db_out);
+
+/* What an owner says of itself. */
+struct utils_sample {
+    kiln_report report;
+    kiln_stat stat;
+    bool fresh; /* it has answered; else this is its status page */
+};
+/* errors, not reported: those of kiln_report_read. */
+kiln_status utils_sample_take(const struct utils_call *call, struct utils_sample *sample_out);
+
+/* Ask the owner and write its answer.  False: none has answered, and nothing was written. */
+bool utils_get_by_owner(const struct utils_call *call, kiln_slice key, int *result_out);
+/* errors, not reported: KILN_NOTFOUND (there is none to ask), and those of the owner. */
+kiln_status utils_compact_by_owner(const struct utils_call *call, kiln_stat *before_out,
+                                   kiln_stat *after_out);
+
+/* utils/commands/kiln_stat.c: a sample as one line of JSON.  Reports errors. */
+int utils_sample_write_json(const struct utils_call *call, const struct utils_sample *sample);
+
+/* How long ago a time of the wall clock was, such as "12.3 s". */
+char *utils_age_text(char buffer[FTK_NUMBER_TEXT_MAX], uint64_t wall_ns);
+
+#endif

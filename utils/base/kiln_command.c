@@ -1,0 +1,437 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/base/kiln_command.c -- arguments, messages, sessions of the kiln command. */
+#include "utils/base/kiln_command.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/json.h"
+#include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_terminal.h"
+
+const struct utils_option_row utils_options[UTILS_OPTION_COUNT] = {
+#define UTILS_OPTION(constant, name, argument, about) {name, argument, about},
+#include "utils/base/kiln_options.h"
+#undef UTILS_OPTION
+};
+
+/* What getopt_long returns for an argument; and for option 0, above all characters. */
+enum { GETOPT_ARGUMENT = 1, GETOPT_FIRST = 256 };
+
+/* They say how the database is opened, which a shell is told once for all its commands. */
+static bool
+is_of_opening(int option)
+{
+    return option == UTILS_CACHE || option == UTILS_RFL_DIR || option == UTILS_STALE ||
+           option == UTILS_WAIT || option == UTILS_DURABILITY;
+}
+
+bool
+utils_command_takes(const struct utils_command *command, int option, bool in_shell)
+{
+    const char *name = utils_options[option].name;
+
+    if (in_shell && is_of_opening(option))
+        return false;
+    for (const char *at = command->options; *at != 0; at += strspn(at, " ")) {
+        size_t size = strcspn(at, " ");
+
+        if (size == strlen(name) && memcmp(at, name, size) == 0)
+            return true;
+        at += size;
+    }
+    return option == UTILS_HELP;
+}
+
+/* Only the command's own, so that an abbreviation is judged among these. */
+static void
+long_options_make(const struct utils_call *call, struct option *options)
+{
+    for (int i = 0; i < UTILS_OPTION_COUNT; i++) {
+        int argument = utils_options[i].argument != NULL ? required_argument : no_argument;
+
+        if (utils_command_takes(call->command, i, call->shell != NULL))
+            *options++ = (struct option){utils_options[i].name, argument, NULL, GETOPT_FIRST + i};
+    }
+    *options = (struct option){NULL, 0, NULL, 0};
+}
+
+/* ---- help ----------------------------------------------------------------------------------- */
+
+static bool
+takes_dir(const struct utils_command *command)
+{
+    return strcspn(command->synopsis, " ") == 3 && strncmp(command->synopsis, "DIR", 3) == 0;
+}
+
+const char *
+utils_synopsis(const struct utils_command *command, bool in_shell)
+{
+    const char *text = command->synopsis + (in_shell && takes_dir(command) ? 3 : 0);
+
+    return text + (*text == ' ');
+}
+
+void
+utils_synopsis_write(FILE *out, const struct utils_command *command, bool in_shell)
+{
+    const char *synopsis = utils_synopsis(command, in_shell);
+
+    fprintf(out, "%s%s%s%s%s", in_shell ? "" : "kiln ", command->name, *synopsis != 0 ? " " : "",
+            synopsis, (command->flags & UTILS_READS_INPUT) != 0 ? " < FILE" : "");
+}
+
+void
+utils_options_write(FILE *out, const struct utils_command *command, bool in_shell)
+{
+    char left[40];
+
+    fputc('\n', out);
+    for (int i = 0; i < UTILS_OPTION_COUNT; i++) {
+        const char *argument = utils_options[i].argument;
+
+        if (command != NULL && !utils_command_takes(command, i, in_shell))
+            continue;
+        snprintf(left, sizeof(left), "--%s %s", utils_options[i].name,
+                 argument != NULL ? argument : "");
+        fprintf(out, "  %-20s %s\n", left, utils_options[i].about);
+    }
+}
+
+void
+utils_help_write(FILE *out, const struct utils_command *command, bool in_shell)
+{
+    fputs("usage: ", out);
+    utils_synopsis_write(out, command, in_shell);
+    fprintf(out, "\n%s\n", command->about);
+    utils_options_write(out, command, in_shell);
+}
+
+/* ---- messages and answers ------------------------------------------------------------------- */
+
+static void
+complaint_begin(const struct utils_call *call)
+{
+    const char *name = call->command != NULL ? call->command->name : NULL;
+
+    fflush(stdout);
+    if (call->shell == NULL)
+        fputs(name != NULL ? "kiln " : "kiln: ", stderr);
+    else if (call->shell->line > 0)
+        fprintf(stderr, "kiln shell: line %" PRIu64 ": ", call->shell->line);
+    if (name != NULL)
+        fprintf(stderr, "%s: ", name);
+}
+
+int
+utils_complain(const struct utils_call *call, const char *format, ...)
+{
+    va_list args;
+
+    complaint_begin(call);
+    va_start(args, format);
+    vfprintf(stderr, format, args);
+    va_end(args);
+    fputc('\n', stderr);
+    return UTILS_FAILED;
+}
+
+int
+utils_usage_fault(const struct utils_call *call, const char *words)
+{
+    complaint_begin(call);
+    fprintf(stderr, "%s%susage: ", words != NULL ? words : "", words != NULL ? "; " : "");
+    utils_synopsis_write(stderr, call->command, call->shell != NULL);
+    fputc('\n', stderr);
+    return UTILS_USAGE;
+}
+
+int
+utils_json_print(const struct utils_call *call, json_t *value)
+{
+    return ftk_json_print(stdout, value, 0) ? UTILS_OK
+                                            : utils_complain(call, "there is no memory for JSON");
+}
+
+int
+utils_number_print(const struct utils_call *call, const char *name, uint64_t number)
+{
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call, json_pack("{so}", name, ftk_json_count(number)));
+    printf("%" PRIu64 "\n", number);
+    return UTILS_OK;
+}
+
+int
+utils_change_answer(const struct utils_call *call, const char *name, uint64_t number)
+{
+    int result = utils_number_print(call, name, number);
+
+    if (result != UTILS_OK || (fflush(stdout) == 0 && !ferror(stdout)))
+        return result;
+    return utils_complain(call, "the change is made, but its answer is lost: standard output: %s",
+                          utils_interrupted() ? "interrupted" : strerror(errno));
+}
+
+int
+utils_fail(const struct utils_call *call, kiln_status status, const char *what)
+{
+    const kiln_error *error = kiln_error_last();
+    const char *words = error->status == status ? error->text : kiln_status_text(status);
+
+    return utils_complain(call, "%s: %s (%s)", what, words, kiln_status_name(status));
+}
+
+/* ---- arguments ------------------------------------------------------------------------------ */
+
+bool
+utils_number(const struct utils_call *call, enum utils_option option, struct ftk_number_rule rule,
+             uint64_t *number_inout)
+{
+    char words[FTK_NUMBER_ERROR_MAX];
+
+    if (!utils_given(call, option) ||
+        ftk_number_parse(&rule, call->values[option], number_inout, words))
+        return true;
+    utils_complain(call, "--%s: %s", utils_options[option].name, words);
+    return false;
+}
+
+bool
+utils_threads_take(const struct utils_call *call, size_t *threads_out)
+{
+    static const struct ftk_number_rule rule = {FTK_NUMBER_COUNT, 1, 64};
+    long processors = sysconf(_SC_NPROCESSORS_ONLN);
+    uint64_t threads = processors > 1 ? (uint64_t)processors : 1;
+    bool good = utils_number(call, UTILS_THREADS, rule, &threads);
+
+    *threads_out = (size_t)threads;
+    return good;
+}
+
+/* Those that many commands share; false: reported. */
+static bool
+numbers_take(struct utils_call *call)
+{
+    static const struct ftk_number_rule batch = {FTK_NUMBER_COUNT, 1, INT64_MAX};
+    static const struct ftk_number_rule cache = {FTK_NUMBER_SIZE, 4u << 20, 1ull << 50};
+    static const struct ftk_number_rule timeout = {FTK_NUMBER_TIME, 1, 1000ull * 3600 * 1000};
+    static const struct ftk_number_rule wait = {FTK_NUMBER_TIME, 0, 1000ull * 3600 * 1000};
+
+    return utils_number(call, UTILS_BATCH, batch, &call->batch) &&
+           utils_number(call, UTILS_CACHE, cache, &call->cache_bytes) &&
+           utils_number(call, UTILS_WAIT, wait, &call->wait_ms) &&
+           utils_number(call, UTILS_TIMEOUT, timeout, &call->timeout_ms);
+}
+
+/* false: reported. */
+static bool
+durability_take(struct utils_call *call)
+{
+    static const char *const names[] = {
+        [KILN_FULL] = "full", [KILN_OS] = "os", [KILN_LAZY] = "lazy"};
+    const char *name = call->values[UTILS_DURABILITY];
+
+    for (int i = KILN_FULL; name != NULL && i <= KILN_LAZY; i++)
+        if (strcmp(name, names[i]) == 0)
+            call->durability = (kiln_durability)i;
+    if (name == NULL || call->durability != KILN_DURABILITY_DEFAULT)
+        return true;
+    utils_complain(call, "--durability: \"%s\" is none of full, os, lazy", name);
+    return false;
+}
+
+int
+utils_call_parse(struct utils_call *call, int argc, char **argv)
+{
+    const struct utils_command *command = call->command;
+    struct option long_options[UTILS_OPTION_COUNT + 1];
+    int option, end = 1; /* the arguments are gathered in argv, from 1 up to end */
+
+    long_options_make(call, long_options);
+    call->batch = 10000;
+    for (int i = 0; call->shell != NULL && i < UTILS_OPTION_COUNT; i++)
+        if (is_of_opening(i) || (i == UTILS_TIMEOUT && !call->shell->owns))
+            call->values[i] = call->shell->call->values[i];
+    opterr = 0;
+    optind = 0; /* not 1: getopt forgets what it knew of an earlier line */
+    /* With the hyphen getopt gives arguments in their turn; else POSIXLY_CORRECT would make it take
+     * all options behind the first argument for arguments. */
+    while ((option = getopt_long(argc, argv, "-:h", long_options, NULL)) != -1) {
+        if (option == GETOPT_ARGUMENT) {
+            argv[end++] = optarg;
+            continue;
+        }
+        if (option == ':') {
+            utils_complain(call, "%s needs a value", argv[optind - 1]);
+            return UTILS_USAGE;
+        }
+        if (option == '?')
+            return utils_usage_fault(
+                call, optopt > 0 && optopt < GETOPT_FIRST
+                          ? "it has no such option, and an argument with a hyphen goes behind --"
+                          : "it has no such option");
+        option = option == 'h' ? UTILS_HELP : option - GETOPT_FIRST;
+        call->values[option] = utils_options[option].argument != NULL ? optarg : "";
+    }
+    if (utils_given(call, UTILS_HELP)) /* only now, for "-hello" begins with -h */
+        return UTILS_OK;
+    if (!numbers_take(call) || !durability_take(call))
+        return UTILS_USAGE;
+    while (optind < argc) /* those behind "--" */
+        argv[end++] = argv[optind++];
+    argv[end] = NULL;
+    call->arguments = argv + 1;
+    if (call->shell != NULL && takes_dir(command))
+        *--call->arguments = call->shell->dir; /* in the place of the command's name */
+    call->argument_count = (int)(argv + end - call->arguments);
+    if (call->argument_count < command->arguments_min ||
+        call->argument_count > command->arguments_max)
+        return utils_usage_fault(call, NULL);
+    return UTILS_OK;
+}
+
+/* ---- sessions ------------------------------------------------------------------------------- */
+
+static int
+open_database(const struct utils_call *call, struct utils_session *session)
+{
+    const struct utils_shell *shell = call->shell;
+    kiln_options options =
+        utils_open_options(call, utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0);
+    kiln_status status;
+
+    if (shell != NULL && session->kind == KILN_WRITE && !shell->owns)
+        return utils_complain(call, "this shell only reads");
+    if (shell != NULL && session->kind == KILN_WRITE && shell->txn != NULL && !shell->txn_writes)
+        return utils_complain(call, "this transaction only reads");
+    if (shell != NULL && shell->db != NULL) {
+        session->db = shell->db;
+        session->db_lent = true;
+        session->lent = shell->txn;
+        return UTILS_OK;
+    }
+    if (session->kind == KILN_READ)
+        return utils_open_reading(call, &session->db);
+    status = kiln_open(call->arguments[0], &options, &session->db);
+    return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
+}
+
+kiln_status
+utils_txn_begin(struct utils_session *session)
+{
+    kiln_status status;
+
+    FTK_ASSERT(session->txn == NULL);
+    if (session->lent == NULL)
+        return kiln_txn_begin(session->db, session->kind, &session->txn);
+    status = session->kind == KILN_WRITE ? kiln_savepoint(session->lent) : KILN_OK;
+    if (status == KILN_OK)
+        session->txn = session->lent;
+    return status;
+}
+
+void
+utils_txn_abort(struct utils_session *session)
+{
+    if (session->lent == NULL)
+        kiln_txn_abort(session->txn);
+    else if (session->txn != NULL && session->kind == KILN_WRITE)
+        (void)kiln_savepoint_rollback(session->txn); /* it fails only where there is none */
+    session->txn = NULL;
+}
+
+/* Unique indexes are judged command by command, lest the shell's commit fail for an old mistake. */
+kiln_status
+utils_txn_commit(struct utils_session *session)
+{
+    bool nested = session->lent != NULL && session->kind == KILN_WRITE;
+    kiln_status status = nested ? kiln_records_flush(session->txn) : KILN_OK;
+
+    if (status == KILN_OK)
+        status = utils_interrupt_status();
+    if (status == KILN_OK && nested)
+        status = kiln_savepoint_release(session->txn);
+    if (status != KILN_OK)
+        utils_txn_abort(session);
+    else if (session->lent == NULL)
+        status = kiln_txn_commit(session->txn);
+    session->txn = NULL;
+    return status;
+}
+
+int
+utils_begin_database(const struct utils_call *call, uint32_t kind, struct utils_session *session)
+{
+    kiln_status status;
+    int result;
+
+    *session = (struct utils_session){.kind = kind};
+    result = open_database(call, session);
+    if (result != UTILS_OK)
+        return result;
+    status = utils_txn_begin(session);
+    return status == KILN_OK ? UTILS_OK : utils_end_with(call, session, status);
+}
+
+int
+utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session)
+{
+    uint32_t flags = utils_given(call, UTILS_CREATE) ? KILN_COLL_CREATE : 0;
+    kiln_status status;
+    int result = utils_begin_database(call, kind, session);
+
+    if (result != UTILS_OK || call->argument_count < 2)
+        return result;
+    status = kiln_coll_open(session->txn, call->arguments[1], flags, &session->coll);
+    return status == KILN_OK ? UTILS_OK : utils_end_with(call, session, status);
+}
+
+int
+utils_begin_either(const struct utils_call *call, struct utils_session *session)
+{
+    const char *name = call->arguments[1];
+    kiln_status status;
+    int result = utils_begin_database(call, KILN_READ, session);
+
+    if (result != UTILS_OK)
+        return result;
+    status = kiln_coll_open(session->txn, name, 0, &session->coll);
+    if (status == KILN_NOTFOUND) {
+        status = kiln_container_find(session->txn, name, &session->container);
+        if (status == KILN_NOTFOUND || status == KILN_INVALID) /* no container can be called so */
+            status = FTK_FAIL(FTK_NOTFOUND, "there is no collection or container \"%s\"", name);
+    }
+    return status == KILN_OK ? UTILS_OK : utils_end_with(call, session, status);
+}
+
+int
+utils_end(const struct utils_call *call, struct utils_session *session, int result)
+{
+    kiln_status status = KILN_OK;
+
+    if (session->txn != NULL && result == UTILS_OK)
+        status = utils_txn_commit(session);
+    else
+        utils_txn_abort(session);
+    if (status != KILN_OK)
+        result = utils_fail(call, status,
+                            session->lent != NULL || status == KILN_CANCELED ? call->arguments[0]
+                                                                             : "commit");
+    status = session->db_lent ? KILN_OK : kiln_close(session->db);
+    if (status != KILN_OK && result == UTILS_OK)
+        result = utils_fail(call, status, "close");
+    *session = (struct utils_session){.db = NULL};
+    return result;
+}
+
+int
+utils_end_with(const struct utils_call *call, struct utils_session *session, kiln_status status)
+{
+    return utils_end(call, session,
+                     status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]));
+}

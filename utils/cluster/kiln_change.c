@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/cluster/kiln_change.c -- see a change of a cluster's members or leader through. */
+#include "utils/cluster/kiln_change.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "ftk/clock.h"
+#include "ftk/number.h"
+
+enum {
+    LOOK_EVERY_NS = 25 * 1000 * 1000,
+    /* A leader that was just elected has not heard every member yet, and may refuse what it will
+     * grant a moment later.  So a refusal counts when it has been given at so many looks. */
+    REFUSALS_MAX = 20,
+};
+
+enum stage { TO_BE_ASKED, UNDER_WAY, THROUGH, IMPOSSIBLE };
+
+struct run {
+    struct utils_route *route;
+    const struct utils_change *change;
+    struct utils_view leader, joiner;
+    uint64_t leader_first; /* who led at the first look */
+    uint64_t id;           /* the member that it is about, once the cluster has named it */
+    unsigned refusals;
+    char words[FTK_ERROR_TEXT_MAX]; /* what it waits for */
+};
+
+#define WAITS(run, ...) snprintf((run)->words, sizeof((run)->words), __VA_ARGS__)
+
+static void
+learner_describe(struct run *run, const struct utils_member *member)
+{
+    struct utils_view own;
+    bool answers = member->connected &&
+                   utils_view_ask(&run->route->access, run->change->address, &own) == FTK_OK;
+    char bytes[FTK_NUMBER_TEXT_MAX];
+
+    if (!member->connected)
+        WAITS(run, "the leader cannot reach node %" PRIu64 " at %s", member->id, member->peer);
+    else if (answers && own.lacks_bytes > 0)
+        WAITS(run, "node %" PRIu64 " waits for room for a snapshot: give its disk %s more",
+              member->id, ftk_bytes_text(bytes, own.lacks_bytes));
+    else if (answers && own.fetching)
+        WAITS(run, "node %" PRIu64 " fetches a snapshot of %" PRIu64 " keys", member->id,
+              run->leader.keys);
+    else
+        WAITS(run, "node %" PRIu64 " catches up: entry %" PRIu64 " of %" PRIu64, member->id,
+              member->match, run->leader.last);
+}
+
+static enum stage
+join_stage(struct run *run)
+{
+    const struct utils_member *old = utils_view_member(&run->leader, run->change->id);
+    const struct utils_member *member = NULL;
+
+    for (size_t i = 0; i < run->leader.count; i++) {
+        if (strcmp(run->leader.members[i].uuid, run->joiner.uuid) == 0)
+            member = &run->leader.members[i];
+    }
+    if (member == NULL || member->leaving)
+        return TO_BE_ASKED;
+    run->id = member->id;
+    if (old != NULL && !old->leaving && member->replaces != old->id) {
+        WAITS(run,
+              "%s is a member already, node %" PRIu64 "; to be rid of node %" PRIu64 ", remove it",
+              run->change->address, member->id, old->id);
+        return IMPOSSIBLE;
+    }
+    if (!member->voter && !member->connected && strcmp(member->peer, run->joiner.peer_address) != 0)
+        return TO_BE_ASKED; /* it was started again with another address */
+    if (!member->voter)
+        learner_describe(run, member);
+    else if (old != NULL)
+        WAITS(run, "node %" PRIu64 " votes; node %" PRIu64 " is leaving", member->id, old->id);
+    return member->voter && old == NULL ? THROUGH : UNDER_WAY;
+}
+
+static enum stage
+remove_stage(struct run *run)
+{
+    const struct utils_member *member = utils_view_member(&run->leader, run->change->id);
+
+    /* Only the cluster knows whether an id that no member has was ever given. */
+    if (member == NULL)
+        return run->id != 0 ? THROUGH : TO_BE_ASKED;
+    run->id = member->id;
+    WAITS(run, "node %" PRIu64 " is leaving", member->id);
+    return member->leaving ? UNDER_WAY : TO_BE_ASKED;
+}
+
+static enum stage
+transfer_stage(struct run *run)
+{
+    uint64_t wanted = run->change->id;
+
+    run->id = run->leader.id;
+    return (wanted != 0 ? run->id == wanted : run->id != run->leader_first) ? THROUGH : TO_BE_ASKED;
+}
+
+static ftk_status
+request_send(struct run *run, redisReply **reply_out)
+{
+    const struct utils_access *access = &run->route->access;
+    const struct utils_view *node = &run->joiner;
+    const char *to = run->leader.address;
+    unsigned long long id = run->change->id;
+
+    if (run->change->kind == UTILS_REMOVE)
+        return utils_ask(access, to, reply_out, "KILN.CLUSTER REMOVE %llu", id);
+    if (run->change->kind == UTILS_TRANSFER)
+        return utils_ask(access, to, reply_out,
+                         id != 0 ? "KILN.CLUSTER TRANSFER %llu" : "KILN.CLUSTER TRANSFER", id);
+    return utils_ask(access, to, reply_out,
+                     id != 0 ? "KILN.CLUSTER JOIN %s %s %s REPLACES %llu"
+                             : "KILN.CLUSTER JOIN %s %s %s",
+                     node->uuid, node->peer_address, node->client_address, id);
+}
+
+/* errors: FTK_STATE.  Whatever else goes wrong is tried again at the next look. */
+static ftk_status
+request(struct run *run)
+{
+    redisReply *reply;
+    ftk_status rc = FTK_OK;
+
+    if (request_send(run, &reply) != FTK_OK) {
+        WAITS(run, "%s", ftk_error_last()->text);
+        return FTK_OK;
+    }
+    if (reply->type == REDIS_REPLY_INTEGER) {
+        run->id = (uint64_t)reply->integer;
+        WAITS(run, "node %" PRIu64 ", the leader, has begun the change", run->leader.id);
+    } else if (utils_reply_moved(reply) != NULL) {
+        utils_route_prefer(run->route, utils_reply_moved(reply));
+        WAITS(run, "the leader has changed");
+    } else if (utils_reply_defers(reply) || utils_reply_is(reply, "UNKNOWN")) {
+        WAITS(run, "%s", reply->str + strcspn(reply->str, " ") + (strchr(reply->str, ' ') != NULL));
+    } else {
+        WAITS(run, "the cluster refuses: %s",
+              utils_reply_is(reply, "ERR ") ? reply->str + 4 : "its answer is no member");
+        if (++run->refusals == REFUSALS_MAX || ftk_clock_ns() >= run->change->deadline_ns)
+            rc = FTK_FAIL(FTK_STATE, "%s", run->words);
+    }
+    freeReplyObject(reply);
+    return rc;
+}
+
+static ftk_status
+look(struct run *run, bool *through_out)
+{
+    enum utils_change_kind kind = run->change->kind;
+    enum stage stage;
+
+    *through_out = false;
+    if (run->leader_first == 0)
+        run->leader_first = run->leader.id;
+    stage = kind == UTILS_JOIN     ? join_stage(run)
+            : kind == UTILS_REMOVE ? remove_stage(run)
+                                   : transfer_stage(run);
+    if (stage == IMPOSSIBLE)
+        return FTK_FAIL(FTK_STATE, "%s", run->words);
+    if (stage == THROUGH && run->leader.changing && kind != UTILS_TRANSFER)
+        WAITS(run, "the new configuration is not committed yet");
+    else
+        *through_out = stage == THROUGH;
+    return stage == TO_BE_ASKED ? request(run) : FTK_OK;
+}
+
+static ftk_status
+joiner_ask(struct run *run)
+{
+    const char *address = run->change->address;
+    ftk_status rc = utils_view_ask(&run->route->access, address, &run->joiner);
+
+    if (rc != FTK_OK || run->joiner.id == 0)
+        return rc;
+    if (strcmp(run->joiner.cluster, run->route->cluster) != 0)
+        return FTK_FAIL(FTK_STATE,
+                        "%s is a member of another cluster; a new node has an empty directory and "
+                        "is started without --new",
+                        address);
+    if (run->joiner.id == run->change->id)
+        return FTK_FAIL(FTK_STATE, "%s is node %" PRIu64 " itself", address, run->joiner.id);
+    return FTK_OK;
+}
+
+ftk_status
+utils_change_run(struct utils_route *route, const struct utils_change *change, uint64_t *id_out)
+{
+    struct run run = {.route = route, .change = change};
+    bool through = false;
+    ftk_status rc = utils_route_leader(route, &run.leader);
+
+    *id_out = 0;
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    rc = change->kind == UTILS_JOIN ? joiner_ask(&run) : FTK_OK;
+    while (rc == FTK_OK) {
+        if (utils_route_leader(route, &run.leader) == FTK_OK)
+            rc = look(&run, &through);
+        else
+            WAITS(&run, "%s", ftk_error_last()->text);
+        if (rc != FTK_OK || through)
+            break;
+        if (change->progress != NULL)
+            change->progress(change->context, run.words);
+        if (ftk_clock_ns() >= change->deadline_ns)
+            return FTK_FAIL(FTK_TIMEOUT, "%s", run.words);
+        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+    }
+    if (rc == FTK_OK)
+        *id_out = run.id;
+    return rc;
+}

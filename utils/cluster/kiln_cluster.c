@@ -1,0 +1,446 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/cluster/kiln_cluster.c -- kiln cluster status, join, remove, replace, transfer and locate. */
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <string.h>
+
+#include "ftk/clock.h"
+#include "ftk/json.h"
+#include "ftk/number.h"
+#include "utils/cluster/kiln_change.h"
+#include "utils/base/kiln_command.h"
+
+enum {
+    ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */
+    CHANGE_MS = 5 * 60 * 1000, /* without --timeout */
+    LOOK_EVERY_NS = 25 * 1000 * 1000,
+    PASSWORD_MAX = 4096,
+};
+
+struct job {
+    const struct utils_call *call;
+    struct utils_route route;
+    char password[PASSWORD_MAX];
+    uint64_t deadline_ns;
+    char shown[FTK_ERROR_TEXT_MAX]; /* the last line of progress */
+    uint64_t shown_ns;
+};
+
+/* ---- arguments ------------------------------------------------------------------------------ */
+
+static bool
+address_is_sound(const struct utils_call *call, const char *address)
+{
+    char host[UTILS_ADDRESS_MAX];
+    int port;
+
+    if (utils_address_split(address, host, &port) == FTK_OK)
+        return true;
+    utils_complain(call, "%s", ftk_error_last()->text);
+    return false;
+}
+
+static bool
+id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
+{
+    static const struct ftk_number_rule rule = {FTK_NUMBER_COUNT, 1, UINT32_MAX};
+    char words[FTK_NUMBER_ERROR_MAX];
+
+    if (text[strspn(text, "0123456789")] == 0 && ftk_number_parse(&rule, text, id_out, words))
+        return true;
+    utils_complain(call, "\"%s\" is not the id of a member; kiln cluster status shows them", text);
+    return false;
+}
+
+static int
+password_read(struct job *job)
+{
+    const char *path = job->call->values[UTILS_PASSWORD_FILE];
+    FILE *file = fopen(path, "re");
+    int reason = errno;
+
+    if (file != NULL) {
+        reason = fgets(job->password, PASSWORD_MAX, file) == NULL && ferror(file) ? errno : 0;
+        fclose(file);
+    }
+    if (reason != 0)
+        return utils_complain(job->call, "%s: %s", path, strerror(reason));
+    job->password[strcspn(job->password, "\r\n")] = 0;
+    if (job->password[0] == 0)
+        return utils_complain(job->call, "%s: its first line is empty", path);
+    job->route.access.password = job->password;
+    return UTILS_OK;
+}
+
+/* The first argument is one address, or several with commas between them. */
+static int
+job_begin(const struct utils_call *call, struct job *job)
+{
+    uint64_t timeout_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
+    char *rest = call->arguments[0];
+
+    memset(job, 0, sizeof(*job));
+    job->call = call;
+    job->route.access.wait_ms = timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS;
+    job->shown_ns = ftk_clock_ns();
+    job->deadline_ns = job->shown_ns + timeout_ms * 1000000;
+    signal(SIGPIPE, SIG_IGN);
+    while (rest != NULL) {
+        const char *address = strsep(&rest, ",");
+
+        if (!address_is_sound(call, address))
+            return UTILS_USAGE;
+        utils_route_prefer(&job->route, address);
+    }
+    job->route.current = 0;
+    return call->values[UTILS_PASSWORD_FILE] != NULL ? password_read(job) : UTILS_OK;
+}
+
+/* ---- status --------------------------------------------------------------------------------- */
+
+struct row {
+    const struct utils_member *member;
+    struct utils_view own;
+    char error[FTK_ERROR_TEXT_MAX]; /* empty: it has answered */
+};
+
+static void
+row_ask(const struct job *job, const struct utils_view *view, struct row *row)
+{
+    const struct utils_member *member = row->member;
+
+    row->error[0] = 0;
+    if (member->id == view->id)
+        row->own = *view;
+    else if (utils_view_ask(&job->route.access, member->client, &row->own) != FTK_OK)
+        snprintf(row->error, sizeof(row->error), "%s", ftk_error_last()->text);
+    else if (strcmp(row->own.uuid, member->uuid) != 0)
+        snprintf(row->error, sizeof(row->error), "%s: another node answers there", member->client);
+}
+
+/* What keeps a member that answers from doing its part; NULL: nothing. */
+static const char *
+row_trouble(const struct utils_view *view, const struct row *row)
+{
+    FTK_ASSERT(row->member != NULL);
+    if (row->own.lacks_bytes > 0)
+        return "waits for room for a snapshot";
+    if (row->own.stalled)
+        return "cannot write to its disk";
+    if (row->own.fetching)
+        return "fetches a snapshot";
+    if (utils_view_leads(view) && row->member->id != view->id && !row->member->connected)
+        return "not connected with the leader";
+    return NULL;
+}
+
+static void
+row_print(const struct utils_view *view, const struct row *row, int width)
+{
+    const struct utils_member *member = row->member;
+    const struct utils_view *own = &row->own;
+    const char *trouble = row_trouble(view, row);
+    char number[FTK_NUMBER_TEXT_MAX];
+
+    FTK_ASSERT(member != NULL);
+    printf("%4" PRIu64 "  %-*s  ", member->id, width, member->client);
+    if (row->error[0] != 0) {
+        printf("%-9s  %6s  %11s  %11s  %13s  %s", "down", "-", "-", "-", "-", row->error);
+    } else {
+        printf("%-9s  %6" PRIu64 "  %11" PRIu64 "  %11" PRIu64 "  %13s  %s",
+               member->voter ? own->role : "learner", own->term, own->durable, own->applied,
+               ftk_count_text(number, own->keys), trouble != NULL ? trouble : "ok");
+        if (own->lacks_bytes > 0)
+            printf(": give its disk %s more", ftk_bytes_text(number, own->lacks_bytes));
+    }
+    if (member->leaving)
+        printf("; leaving");
+    if (member->replaces != 0)
+        printf("; replaces %" PRIu64, member->replaces);
+    putchar('\n');
+}
+
+static void
+table_print(const struct utils_view *view, const struct row *rows)
+{
+    int width = (int)strlen("address");
+    size_t voters = 0, working = 0;
+
+    for (size_t i = 0; i < view->count; i++) {
+        if ((int)strlen(view->members[i].client) > width)
+            width = (int)strlen(view->members[i].client);
+        voters += view->members[i].voter;
+        working += view->members[i].voter && !rows[i].error[0] && !row_trouble(view, &rows[i]);
+    }
+    printf("cluster %s: ", view->cluster);
+    if (utils_view_leads(view))
+        printf("node %" PRIu64 " leads", view->id);
+    else
+        printf("NO LEADER");
+    printf("; %zu of %zu voters work, %zu needed%s\n\n", working, voters, voters / 2 + 1,
+           view->changing ? "; a change is not committed yet" : "");
+    printf("%4s  %-*s  %-9s  %6s  %11s  %11s  %13s  %s\n", "id", width, "address", "role", "term",
+           "durable", "applied", "keys", "state");
+    for (size_t i = 0; i < view->count; i++)
+        row_print(view, &rows[i], width);
+}
+
+static json_t *
+member_json(const struct utils_view *view, const struct row *row)
+{
+    const struct utils_member *member = row->member;
+    const struct utils_view *own = &row->own;
+    json_t *json = json_object();
+
+    ftk_json_set(&json, "id", ftk_json_count(member->id));
+    ftk_json_set(&json, "uuid", ftk_json_text(member->uuid));
+    ftk_json_set(&json, "address", ftk_json_text(member->client));
+    ftk_json_set(&json, "peer_address", ftk_json_text(member->peer));
+    ftk_json_set(&json, "voter", json_boolean(member->voter));
+    ftk_json_set(&json, "leaving", json_boolean(member->leaving));
+    ftk_json_set(&json, "replaces", ftk_json_count(member->replaces));
+    ftk_json_set(&json, "connected", json_boolean(member->connected || member->id == view->id));
+    if (row->error[0] != 0) {
+        ftk_json_set(&json, "role", ftk_json_text("down"));
+        ftk_json_set(&json, "error", ftk_json_text(row->error));
+    } else {
+        ftk_json_set(&json, "role", ftk_json_text(member->voter ? own->role : "learner"));
+        ftk_json_set(&json, "version", ftk_json_text(own->version));
+        ftk_json_set(&json, "term", ftk_json_count(own->term));
+        ftk_json_set(&json, "durable", ftk_json_count(own->durable));
+        ftk_json_set(&json, "commit", ftk_json_count(own->commit));
+        ftk_json_set(&json, "applied", ftk_json_count(own->applied));
+        ftk_json_set(&json, "keys", ftk_json_count(own->keys));
+        ftk_json_set(&json, "fetching", json_boolean(own->fetching));
+        ftk_json_set(&json, "lacks_bytes", ftk_json_count(own->lacks_bytes));
+        ftk_json_set(&json, "stalled", json_boolean(own->stalled));
+    }
+    return json;
+}
+
+/* false: memory was refused. */
+static bool
+json_print(const struct utils_view *view, const struct row *rows)
+{
+    json_t *json = json_object(), *members = json_array();
+
+    ftk_json_set(&json, "leader", ftk_json_count(utils_view_leads(view) ? view->id : 0));
+    ftk_json_set(&json, "cluster", ftk_json_text(view->cluster));
+    ftk_json_set(&json, "changing", json_boolean(view->changing));
+    for (size_t i = 0; i < view->count; i++)
+        ftk_json_append(&members, member_json(view, &rows[i]));
+    ftk_json_set(&json, "members", members);
+    return ftk_json_print(stdout, json, JSON_INDENT(2));
+}
+
+int
+utils_cluster_status(const struct utils_call *call)
+{
+    struct row rows[UTILS_MEMBERS_MAX] = {0};
+    struct utils_view view;
+    struct job job;
+    int result = job_begin(call, &job);
+    ftk_status rc;
+
+    if (result != UTILS_OK)
+        return result;
+    if (utils_given(call, UTILS_TIMEOUT))
+        job.route.access.wait_ms = call->timeout_ms;
+    rc = utils_route_leader(&job.route, &view);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    for (size_t i = 0; i < view.count; i++) {
+        rows[i].member = &view.members[i];
+        row_ask(&job, &view, &rows[i]);
+        if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
+            result = UTILS_DEGRADED;
+    }
+    if (!utils_given(call, UTILS_JSON))
+        table_print(&view, rows);
+    else if (!json_print(&view, rows))
+        return utils_complain(call, "there is no memory for JSON");
+    return rc == FTK_OK ? result : UTILS_LEADERLESS;
+}
+
+/* ---- changes -------------------------------------------------------------------------------- */
+
+/* A line whenever the words change, but no more than one a second. */
+static void
+progress_show(void *context, const char *words)
+{
+    struct job *job = context;
+    uint64_t now_ns = ftk_clock_ns();
+
+    if (now_ns - job->shown_ns < 1000000000 || strcmp(words, job->shown) == 0)
+        return;
+    snprintf(job->shown, sizeof(job->shown), "%s", words);
+    job->shown_ns = now_ns;
+    fprintf(stderr, "waiting: %s\n", words);
+}
+
+/* The thread's last error says what it has waited for. */
+static int
+unfinished(const struct job *job)
+{
+    utils_complain(job->call,
+                   "not through in time (%s); it may still go through, and the "
+                   "same command waits for it again",
+                   ftk_error_last()->text);
+    return UTILS_UNFINISHED;
+}
+
+static int
+change_run(struct job *job, struct utils_change change)
+{
+    uint64_t id;
+    ftk_status rc;
+
+    change.deadline_ns = job->deadline_ns;
+    change.progress = progress_show;
+    change.context = job;
+    rc = utils_change_run(&job->route, &change, &id);
+    if (rc == FTK_TIMEOUT)
+        return unfinished(job);
+    if (rc != FTK_OK)
+        return utils_complain(job->call, "%s", ftk_error_last()->text);
+    printf("node %" PRIu64, id);
+    if (change.kind != UTILS_JOIN)
+        printf(change.kind == UTILS_REMOVE ? " is removed\n" : " leads\n");
+    else if (change.id == 0)
+        printf(" at %s is a voter\n", change.address);
+    else
+        printf(" at %s is a voter in place of node %" PRIu64 "\n", change.address, change.id);
+    fflush(stdout);
+    return UTILS_OK;
+}
+
+int
+utils_cluster_join(const struct utils_call *call)
+{
+    struct utils_change change = {.kind = UTILS_JOIN};
+    struct job job;
+    int result;
+
+    for (int i = 1; i < call->argument_count; i++) {
+        if (!address_is_sound(call, call->arguments[i]))
+            return UTILS_USAGE;
+    }
+    result = job_begin(call, &job);
+    for (int i = 1; i < call->argument_count && result == UTILS_OK; i++) {
+        change.address = call->arguments[i];
+        result = change_run(&job, change);
+    }
+    return result;
+}
+
+/* The second argument, where there is one, is the id that the change is about. */
+static int
+change_of_id(const struct utils_call *call, struct utils_change change)
+{
+    struct job job;
+    int result;
+
+    if (call->argument_count > 1 && !id_take(call, call->arguments[1], &change.id))
+        return UTILS_USAGE;
+    result = job_begin(call, &job);
+    return result == UTILS_OK ? change_run(&job, change) : result;
+}
+
+int
+utils_cluster_remove(const struct utils_call *call)
+{
+    return change_of_id(call, (struct utils_change){.kind = UTILS_REMOVE});
+}
+
+int
+utils_cluster_replace(const struct utils_call *call)
+{
+    const char *address = call->arguments[2];
+
+    if (!address_is_sound(call, address))
+        return UTILS_USAGE;
+    return change_of_id(call, (struct utils_change){.kind = UTILS_JOIN, .address = address});
+}
+
+int
+utils_cluster_transfer(const struct utils_call *call)
+{
+    return change_of_id(call, (struct utils_change){.kind = UTILS_TRANSFER});
+}
+
+/* ---- locate --------------------------------------------------------------------------------- */
+
+/* A node that has missed a member's joining says that it knows none; that member dials it. */
+static ftk_status
+moved_tell(const struct job *job, const struct utils_view *views, size_t count)
+{
+    ftk_status rc = FTK_OK;
+
+    for (const struct utils_view *to = views; to < views + count; to++) {
+        for (const struct utils_view *of = views; of < views + count; of++) {
+            redisReply *reply;
+
+            FTK_TRY(utils_ask(&job->route.access, to->address, &reply,
+                              "KILN.CLUSTER LOCATE %llu %s", (unsigned long long)of->id,
+                              of->peer_address));
+            freeReplyObject(reply);
+        }
+    }
+out:
+    return rc;
+}
+
+/* errors: FTK_NOTFOUND, with what it waits for. */
+static ftk_status
+moved_are_known(struct job *job, const struct utils_view *views, size_t count)
+{
+    struct utils_view leader;
+
+    if (utils_route_leader(&job->route, &leader) != FTK_OK)
+        return FTK_ANSWER(FTK_NOTFOUND, "there is no leader");
+    for (const struct utils_view *view = views; view < views + count; view++) {
+        const struct utils_member *member = utils_view_member(&leader, view->id);
+
+        if (member != NULL && (leader.changing || strcmp(member->peer, view->peer_address) != 0 ||
+                               strcmp(member->client, view->client_address) != 0))
+            return FTK_ANSWER(FTK_NOTFOUND, "the new addresses are not committed yet");
+    }
+    return FTK_OK;
+}
+
+int
+utils_cluster_locate(const struct utils_call *call)
+{
+    struct utils_view views[UTILS_MEMBERS_MAX];
+    struct job job;
+    int result = job_begin(call, &job);
+    size_t count = job.route.count;
+
+    if (result != UTILS_OK)
+        return result;
+    if (count < 2 || count > UTILS_MEMBERS_MAX) {
+        utils_complain(call, "name 2 to %d members, with commas between them", UTILS_MEMBERS_MAX);
+        return UTILS_USAGE;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (utils_view_ask(&job.route.access, job.route.addresses[i], &views[i]) != FTK_OK)
+            return utils_complain(call, "%s", ftk_error_last()->text);
+        if (views[i].id == 0)
+            return utils_complain(call, "%s is no member of a cluster", views[i].address);
+        if (strcmp(views[i].cluster, views[0].cluster) != 0)
+            return utils_complain(call, "%s and %s are of different clusters", views[0].address,
+                                  views[i].address);
+    }
+    if (moved_tell(&job, views, count) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    while (moved_are_known(&job, views, count) != FTK_OK) {
+        if (ftk_clock_ns() >= job.deadline_ns)
+            return unfinished(&job);
+        progress_show(&job, ftk_error_last()->text);
+        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+    }
+    for (size_t i = 0; i < count; i++)
+        printf("node %" PRIu64 " is at %s\n", views[i].id, views[i].client_address);
+    return UTILS_OK;
+}

@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/cluster/kiln_remote.c -- the client's side of a cluster. */
+#include "utils/cluster/kiln_remote.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- connections ---------------------------------------------------------------------------- */
+
+ftk_status
+utils_address_split(const char *address, char host[UTILS_ADDRESS_MAX], int *port_out)
+{
+    const char *colon = strrchr(address, ':');
+    size_t size = colon != NULL ? (size_t)(colon - address) : 0;
+    char *end = NULL;
+    long port = size > 0 && colon[1] >= '0' && colon[1] <= '9' ? strtol(colon + 1, &end, 10) : 0;
+
+    *port_out = 0;
+    if (port < 1 || port > 65535 || *end != 0 || strlen(address) >= UTILS_ADDRESS_MAX)
+        return FTK_FAIL(FTK_INVALID, "\"%s\" is not an address such as 127.0.0.1:7379", address);
+    if (size > 2 && address[0] == '[' && address[size - 1] == ']') {
+        address++;
+        size -= 2;
+    }
+    memcpy(host, address, size);
+    host[size] = 0;
+    *port_out = (int)port;
+    return FTK_OK;
+}
+
+static ftk_status
+silence(const redisContext *connection, const char *address)
+{
+    bool late = connection->err == REDIS_ERR_IO && errno == EAGAIN;
+
+    return FTK_FAIL(FTK_IO, "%s: %s", address, late ? "no answer in time" : connection->errstr);
+}
+
+static ftk_status
+call_with(redisContext *connection, const char *address, redisReply **reply_out, const char *format,
+          va_list arguments)
+{
+    *reply_out = redisvCommand(connection, format, arguments);
+    if (*reply_out == NULL && connection->err == REDIS_ERR_PROTOCOL)
+        return FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd", address);
+    return *reply_out != NULL ? FTK_OK : silence(connection, address);
+}
+
+/* The reply must be of this type. */
+static ftk_status
+call(redisContext *connection, const char *address, int type, redisReply **reply_out,
+     const char *format, ...)
+{
+    redisReply *reply = NULL;
+    va_list arguments;
+    ftk_status rc;
+
+    *reply_out = NULL;
+    va_start(arguments, format);
+    rc = call_with(connection, address, &reply, format, arguments);
+    va_end(arguments);
+    if (rc != FTK_OK || reply->type == type) {
+        *reply_out = reply;
+        return rc;
+    }
+    if (utils_reply_is(reply, "NOAUTH"))
+        rc = FTK_FAIL(FTK_INVALID, "%s asks for a password: see --password-file", address);
+    else if (utils_reply_is(reply, "WRONGPASS"))
+        rc = FTK_FAIL(FTK_INVALID, "%s refuses the password", address);
+    else if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
+        rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);
+    else if (reply->type != REDIS_REPLY_ERROR || utils_reply_is(reply, "ERR unknown command"))
+        rc = FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd", address);
+    else
+        rc = FTK_FAIL(FTK_INVALID, "%s: %s", address, reply->str);
+    freeReplyObject(reply);
+    return rc;
+}
+
+ftk_status
+utils_connect(const struct utils_access *access, const char *address, redisContext **connection_out)
+{
+    struct timeval wait = {(time_t)(access->wait_ms / 1000), (long)(access->wait_ms % 1000) * 1000};
+    redisContext *connection = NULL;
+    redisReply *reply = NULL;
+    char host[UTILS_ADDRESS_MAX];
+    int port;
+    ftk_status rc;
+
+    *connection_out = NULL;
+    FTK_TRY(utils_address_split(address, host, &port));
+    connection = redisConnectWithTimeout(host, port, wait);
+    if (connection == NULL)
+        FTK_TRY(FTK_FAIL(FTK_NOMEM, "no memory for a connection"));
+    if (connection->err != 0 || redisSetTimeout(connection, wait) != REDIS_OK)
+        FTK_TRY(silence(connection, address));
+    fcntl(connection->fd, F_SETFD, FD_CLOEXEC);
+    if (access->password != NULL)
+        FTK_TRY(call(connection, address, REDIS_REPLY_STATUS, &reply, "AUTH %s", access->password));
+    *connection_out = connection;
+    connection = NULL;
+out:
+    freeReplyObject(reply);
+    redisFree(connection);
+    return rc;
+}
+
+ftk_status
+utils_ask(const struct utils_access *access, const char *address, redisReply **reply_out,
+          const char *format, ...)
+{
+    redisContext *connection;
+    va_list arguments;
+    ftk_status rc = utils_connect(access, address, &connection);
+
+    *reply_out = NULL;
+    if (rc != FTK_OK)
+        return rc;
+    va_start(arguments, format);
+    rc = call_with(connection, address, reply_out, format, arguments);
+    va_end(arguments);
+    redisFree(connection);
+    return rc;
+}
+
+bool
+utils_reply_is(const redisReply *reply, const char *word)
+{
+    return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, word, strlen(word)) == 0;
+}
+
+bool
+utils_reply_defers(const redisReply *reply)
+{
+    return utils_reply_is(reply, "MOVED") || utils_reply_is(reply, "CLUSTERDOWN") ||
+           utils_reply_is(reply, "TRYAGAIN");
+}
+
+const char *
+utils_reply_moved(const redisReply *reply)
+{
+    return utils_reply_is(reply, "MOVED ") ? strrchr(reply->str, ' ') + 1 : NULL;
+}
+
+/* ---- what a node tells ---------------------------------------------------------------------- */
+
+/* A name, and where its value goes: a number, or a text of at most text_bytes. */
+struct field {
+    const char *name;
+    size_t offset, text_bytes;
+};
+
+/* clang-format off */
+#define NUMBER(type, name) {#name, offsetof(struct type, name), 0}
+#define TEXT(type, name) {#name, offsetof(struct type, name), sizeof(((struct type *)0)->name)}
+/* clang-format on */
+
+static const struct field view_fields[] = {
+    TEXT(utils_view, uuid),       TEXT(utils_view, cluster),       TEXT(utils_view, version),
+    TEXT(utils_view, role),       TEXT(utils_view, peer_address),  TEXT(utils_view, client_address),
+    NUMBER(utils_view, id),       NUMBER(utils_view, leader),      NUMBER(utils_view, term),
+    NUMBER(utils_view, first),    NUMBER(utils_view, last),        NUMBER(utils_view, durable),
+    NUMBER(utils_view, commit),   NUMBER(utils_view, applied),     NUMBER(utils_view, keys),
+    NUMBER(utils_view, stale_ms), NUMBER(utils_view, fetching),    NUMBER(utils_view, stalled),
+    NUMBER(utils_view, changing), NUMBER(utils_view, lacks_bytes), {NULL, 0, 0},
+};
+
+static const struct field member_fields[] = {
+    TEXT(utils_member, uuid),       TEXT(utils_member, peer),
+    TEXT(utils_member, client),     NUMBER(utils_member, id),
+    NUMBER(utils_member, voter),    NUMBER(utils_member, leaving),
+    NUMBER(utils_member, replaces), NUMBER(utils_member, connected),
+    NUMBER(utils_member, match),    {NULL, 0, 0},
+};
+
+/* Words "name<sign>value".  Other names are passed over: a later kilnd may tell more. */
+static void
+fields_take(char *text, char sign, const struct field *fields, void *target)
+{
+    char *rest, *word;
+
+    for (word = strtok_r(text, " \r\n", &rest); word; word = strtok_r(NULL, " \r\n", &rest)) {
+        char *value = strchr(word, sign);
+        const struct field *field = fields;
+        uint64_t number;
+
+        if (value == NULL)
+            continue;
+        *value++ = 0;
+        while (field->name != NULL && strcmp(field->name, word) != 0)
+            field++;
+        number = strtoull(value, NULL, 10);
+        if (field->text_bytes > 0)
+            snprintf((char *)target + field->offset, field->text_bytes, "%s", value);
+        else if (field->name != NULL)
+            memcpy((char *)target + field->offset, &number, sizeof(number));
+    }
+}
+
+ftk_status
+utils_view_ask(const struct utils_access *access, const char *address, struct utils_view *view)
+{
+    redisContext *connection = NULL;
+    redisReply *node = NULL, *status = NULL;
+    char *rest, *line;
+    ftk_status rc;
+
+    memset(view, 0, sizeof(*view));
+    snprintf(view->address, sizeof(view->address), "%s", address);
+    FTK_TRY(utils_connect(access, address, &connection));
+    FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &node, "KILN.NODE"));
+    fields_take(node->str, ':', view_fields, view);
+    if (view->id == 0)
+        goto out;
+    FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &status, "KILN.CLUSTER STATUS"));
+    for (line = strtok_r(status->str, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+        if (strncmp(line, "node ", 5) == 0)
+            fields_take(line, '=', view_fields, view);
+        else if (strncmp(line, "member ", 7) == 0 && view->count < UTILS_MEMBERS_MAX)
+            fields_take(line, '=', member_fields, &view->members[view->count++]);
+    }
+out:
+    freeReplyObject(node);
+    freeReplyObject(status);
+    redisFree(connection);
+    return rc;
+}
+
+bool
+utils_view_leads(const struct utils_view *view)
+{
+    return strcmp(view->role, "leader") == 0;
+}
+
+const struct utils_member *
+utils_view_member(const struct utils_view *view, uint64_t id)
+{
+    for (size_t i = 0; i < view->count; i++) {
+        if (view->members[i].id == id)
+            return &view->members[i];
+    }
+    return NULL;
+}
+
+ftk_status
+utils_digest_ask(const struct utils_access *access, const char *address,
+                 struct utils_digest *digest)
+{
+    redisContext *connection = NULL;
+    redisReply *mode = NULL, *reply = NULL;
+    ftk_status rc;
+
+    memset(digest, 0, sizeof(*digest));
+    FTK_TRY(utils_connect(access, address, &connection));
+    FTK_TRY(call(connection, address, REDIS_REPLY_STATUS, &mode, "READONLY"));
+    FTK_TRY(call(connection, address, REDIS_REPLY_ARRAY, &reply, "KILN.DIGEST"));
+    if (reply->elements < 3 || reply->element[2]->type != REDIS_REPLY_STRING)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s: the answer to KILN.DIGEST is no digest", address));
+    digest->applied = (uint64_t)reply->element[0]->integer;
+    digest->keys = (uint64_t)reply->element[1]->integer;
+    snprintf(digest->hash, sizeof(digest->hash), "%s", reply->element[2]->str);
+out:
+    freeReplyObject(mode);
+    freeReplyObject(reply);
+    redisFree(connection);
+    return rc;
+}
+
+/* ---- the way to the leader ------------------------------------------------------------------ */
+
+enum { ROUTE_CAPACITY = sizeof(((struct utils_route *)0)->addresses) / UTILS_ADDRESS_MAX };
+
+/* Returns its place; that of the current one when there is no room for it. */
+static size_t
+route_learn(struct utils_route *route, const char *address)
+{
+    for (size_t i = 0; i < route->count; i++) {
+        if (strcmp(route->addresses[i], address) == 0)
+            return i;
+    }
+    if (route->count == ROUTE_CAPACITY)
+        return route->current;
+    snprintf(route->addresses[route->count], UTILS_ADDRESS_MAX, "%s", address);
+    return route->count++;
+}
+
+void
+utils_route_prefer(struct utils_route *route, const char *address)
+{
+    route->current = route_learn(route, address);
+}
+
+/* Ask the current address; the leader that it names becomes the current one. */
+static ftk_status
+route_ask(struct utils_route *route, struct utils_view *view)
+{
+    const char *address = route->addresses[route->current];
+    ftk_status rc = utils_view_ask(&route->access, address, view);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (view->id == 0)
+        return FTK_FAIL(FTK_INVALID, "%s is in no cluster: it waits to be joined", address);
+    if (route->cluster[0] == 0)
+        memcpy(route->cluster, view->cluster, sizeof(route->cluster));
+    if (strcmp(route->cluster, view->cluster) != 0)
+        return FTK_FAIL(FTK_IO, "%s is a member of another cluster", address);
+    for (size_t i = 0; i < view->count; i++) {
+        size_t place = route_learn(route, view->members[i].client);
+
+        if (view->members[i].id == view->leader && !utils_view_leads(view))
+            route->current = place;
+    }
+    return FTK_OK;
+}
+
+ftk_status
+utils_route_leader(struct utils_route *route, struct utils_view *view_out)
+{
+    bool asked[ROUTE_CAPACITY] = {false}, answered = false;
+    struct utils_view view;
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(route->count > 0);
+    for (size_t round = 0; round < route->count; round++) {
+        while (asked[route->current])
+            route->current = (route->current + 1) % route->count;
+        asked[route->current] = true;
+        rc = route_ask(route, &view);
+        if (rc != FTK_OK)
+            continue;
+        if (!answered || utils_view_leads(&view) || view.commit > view_out->commit)
+            *view_out = view;
+        answered = true;
+        if (utils_view_leads(&view))
+            return FTK_OK;
+    }
+    return answered ? FTK_FAIL(FTK_NOTFOUND, "the cluster has no leader") : rc;
+}

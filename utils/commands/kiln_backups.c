@@ -1,0 +1,414 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_backups.c -- kiln backup, backup info, backup prune, backup verify, restore. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ftk/descriptor.h"
+#include "ftk/json.h"
+#include "ftk/mem.h"
+#include "utils/base/kiln_command.h"
+#include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_value.h"
+
+enum { TIME_TEXT_MAX = 48, STALL_LOOK_MS = 200 };
+
+struct run {
+    const struct utils_call *call;
+    struct utils_progress progress;
+    const char **paths; /* NULL: no plain file, so it is read from its descriptor */
+    int *descriptors;
+    size_t count;
+};
+
+/* The first signal cancels, so that nothing is left behind; a second one ends the program. */
+static struct run
+run_begin(const struct utils_call *call)
+{
+    if (call->shell == NULL)
+        utils_endings_catch();
+    return (struct run){.call = call, .progress = utils_progress_begin(call, "bytes")};
+}
+
+static int
+run_progress(void *context, uint64_t done, uint64_t total)
+{
+    struct run *run = context;
+
+    return total > 0 ? utils_progress_show(&run->progress, done, total) : utils_interrupted();
+}
+
+static const char *
+time_text(char text[TIME_TEXT_MAX], uint64_t ns)
+{
+    kiln_item item = {.type = KILN_DATETIME, .integer = (int64_t)(ns / 1000)};
+    struct ftk_buffer written = {0};
+
+    utils_value_write(&written, &item);
+    if (ns == 0 || written.failed)
+        snprintf(text, TIME_TEXT_MAX, "an unknown time");
+    else
+        snprintf(text, TIME_TEXT_MAX, "%.*s", (int)written.size, (const char *)written.bytes);
+    ftk_buffer_release(&written);
+    return text;
+}
+
+static json_t *
+time_json(uint64_t ns)
+{
+    char text[TIME_TEXT_MAX];
+
+    return ftk_json_text(ns == 0 ? NULL : time_text(text, ns));
+}
+
+/* ---- where backups come from ----------------------------------------------------------------- */
+
+/* A stream that stalls does not keep a signal from canceling. */
+static kiln_status
+stream_read(void *context, size_t index, void *buffer, size_t buffer_size, size_t *read_out)
+{
+    const struct run *run = context;
+    struct pollfd wanted = {.fd = run->descriptors[index], .events = POLLIN};
+    int ready;
+
+    do {
+        if (utils_interrupted())
+            return utils_interrupt_status();
+        ready = poll(&wanted, 1, STALL_LOOK_MS);
+    } while (ready == 0 || (ready < 0 && errno == EINTR));
+    return ftk_descriptor_read(run->descriptors[index], buffer, buffer_size, read_out);
+}
+
+/* "-" and pipes are streams. */
+static int
+sources_open(struct run *run, const char *const *names, size_t count)
+{
+    bool input_taken = false;
+    struct stat kind;
+
+    if (FTK_NEW_ARRAY(&run->paths, count) != FTK_OK ||
+        FTK_NEW_ARRAY(&run->descriptors, count) != FTK_OK)
+        return utils_complain(run->call, "out of memory");
+    for (; run->count < count; run->count++) {
+        const char *name = names[run->count];
+        bool input = strcmp(name, "-") == 0;
+        if (!input && (stat(name, &kind) != 0 || !S_ISFIFO(kind.st_mode))) {
+            run->paths[run->count] = name;
+            continue;
+        }
+        if (input && run->call->shell != NULL)
+            return utils_usage_fault(run->call, "standard input is the shell's");
+        if (input && input_taken)
+            return utils_usage_fault(run->call, "standard input is one backup");
+        input_taken |= input;
+        run->descriptors[run->count] = input ? dup(STDIN_FILENO) : open(name, O_RDONLY | O_CLOEXEC);
+        if (run->descriptors[run->count] < 0)
+            return utils_complain(run->call, "%s: %s", name, strerror(errno));
+    }
+    return UTILS_OK;
+}
+
+static void
+sources_close(struct run *run)
+{
+    for (size_t i = 0; i < run->count; i++)
+        if (run->paths[i] == NULL)
+            close(run->descriptors[i]);
+    ftk_free(run->descriptors);
+    ftk_free(run->paths);
+}
+
+/* Of a stream no more is read than the manifest. */
+static int
+manifest_get(const struct utils_call *call, const char *name, kiln_backup_info *info)
+{
+    uint8_t bytes[KILN_BACKUP_MANIFEST_BYTES];
+    struct run run = {.call = call};
+    kiln_status status = KILN_OK;
+    size_t size = 0, part = 1;
+    int result = sources_open(&run, &name, 1);
+
+    if (result == UTILS_OK && run.paths[0] != NULL) {
+        status = kiln_backup_info_read(name, info);
+    } else if (result == UTILS_OK) {
+        for (; status == KILN_OK && part > 0 && size < sizeof(bytes); size += part)
+            status = stream_read(&run, 0, bytes + size, sizeof(bytes) - size, &part);
+        if (status == KILN_OK)
+            status = kiln_backup_info_decode(bytes, size, info);
+    }
+    if (status != KILN_OK)
+        result = utils_fail(call, status, name);
+    sources_close(&run);
+    return result;
+}
+
+/* ---- backup, backup info --------------------------------------------------------------------- */
+
+static int
+info_show(const struct utils_call *call, const char *name, const kiln_backup_info *info)
+{
+    char identity[2 * sizeof(info->identity) + 1], time[TIME_TEXT_MAX];
+    char one[FTK_NUMBER_TEXT_MAX], other[FTK_NUMBER_TEXT_MAX];
+    bool incremental = info->flags & KILN_BACKUP_INCREMENTAL, whole = info->stream_bytes > 0;
+
+    identity[utils_put_hex(identity, info->identity, sizeof(info->identity))] = 0;
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(
+            call, json_pack("{ss so so so so sb so so so so so}", "identity", identity, "txn_id",
+                            ftk_json_count(info->txn_id), "since_txn_id",
+                            incremental ? ftk_json_count(info->since_txn_id) : json_null(), "time",
+                            time_json(info->checkpoint_ns), "begun", time_json(info->begun_ns),
+                            "compressed", (info->flags & KILN_BACKUP_COMPRESSED) != 0, "page_bytes",
+                            ftk_json_count(info->page_bytes), "database_bytes",
+                            ftk_json_count(info->database_bytes), "used_bytes",
+                            ftk_json_count(info->used_bytes), "saved_bytes",
+                            whole ? ftk_json_count(info->saved_bytes) : json_null(), "stream_bytes",
+                            whole ? ftk_json_count(info->stream_bytes) : json_null()));
+    printf("%s: %s backup of database %s\n", name, incremental ? "incremental" : "full", identity);
+    printf("state:    transaction %" PRIu64 " at %s\n", info->txn_id,
+           time_text(time, info->checkpoint_ns));
+    if (incremental)
+        printf("since:    transaction %" PRIu64 "\n", info->since_txn_id);
+    printf("database: %s, of which %s are used\n", ftk_bytes_text(one, info->database_bytes),
+           ftk_bytes_text(other, info->used_bytes));
+    if (whole)
+        printf("saved:    %s of pages in %s\n", ftk_bytes_text(one, info->saved_bytes),
+               ftk_bytes_text(other, info->stream_bytes));
+    return UTILS_OK;
+}
+
+int
+utils_backup_info(const struct utils_call *call)
+{
+    kiln_backup_info info = {.size = sizeof(info)};
+    int result = manifest_get(call, call->arguments[0], &info);
+
+    return result != UTILS_OK ? result : info_show(call, call->arguments[0], &info);
+}
+
+static int
+backup_options(const struct utils_call *call, kiln_backup_options *options, kiln_backup_info *since)
+{
+    uint64_t level = utils_given(call, UTILS_COMPRESS), threads = 0;
+
+    if (!utils_number(call, UTILS_LEVEL, (struct ftk_number_rule){FTK_NUMBER_COUNT, 1, 9},
+                      &level) ||
+        !utils_number(call, UTILS_THREADS, (struct ftk_number_rule){FTK_NUMBER_COUNT, 1, 64},
+                      &threads) ||
+        !utils_number(call, UTILS_RATE, (struct ftk_number_rule){FTK_NUMBER_SIZE, 1, INT64_MAX},
+                      &options->bytes_per_second))
+        return UTILS_USAGE;
+    options->compression = (uint32_t)level;
+    options->threads = (uint32_t)threads;
+    options->flags = utils_given(call, UTILS_URGENT) ? KILN_BACKUP_URGENT : 0;
+    if (strcmp(call->arguments[1], "-") != 0)
+        options->path = call->arguments[1];
+    else if (isatty(STDOUT_FILENO) || utils_given(call, UTILS_JSON))
+        return utils_usage_fault(call,
+                                 "a backup on standard output is not for a terminal, nor for JSON");
+    else
+        options->descriptor = STDOUT_FILENO;
+    if (!utils_given(call, UTILS_SINCE))
+        return UTILS_OK;
+    options->since = since;
+    return manifest_get(call, call->values[UTILS_SINCE], since);
+}
+
+int
+utils_backup(const struct utils_call *call)
+{
+    kiln_backup_info since = {.size = sizeof(since)}, info = {.size = sizeof(info)};
+    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+    struct utils_session session;
+    kiln_status status;
+    struct run run;
+    int result = backup_options(call, &options, &since);
+
+    if (result == UTILS_OK)
+        result = utils_begin_database(call, KILN_READ, &session);
+    if (result != UTILS_OK)
+        return result;
+    utils_txn_abort(&session); /* the backup has a pin of its own */
+    run = run_begin(call);
+    options.progress = run_progress;
+    options.context = &run;
+    status = kiln_backup(session.db, &options, &info);
+    utils_progress_end(&run.progress);
+    if (status != KILN_OK)
+        result = utils_fail(call, status, call->arguments[0]);
+    else if (options.path != NULL)
+        result = info_show(call, options.path, &info);
+    return utils_end(call, &session, result);
+}
+
+/* ---- backup prune ---------------------------------------------------------------------------- */
+
+static int
+prune_tell(void *context, const char *name)
+{
+    const struct run *run = context;
+
+    if (!utils_given(run->call, UTILS_JSON)) {
+        utils_write_escaped(stdout, name, strlen(name));
+        putchar('\n');
+    }
+    return utils_interrupted();
+}
+
+int
+utils_backup_prune(const struct utils_call *call)
+{
+    kiln_backup_info backup = {.size = sizeof(backup)};
+    kiln_prune_report report = {.size = sizeof(report)};
+    kiln_prune_options options = KILN_PRUNE_OPTIONS_INIT;
+    const char *archive = call->values[UTILS_ARCHIVE];
+    bool dry = utils_given(call, UTILS_DRY_RUN);
+    struct run run = {.call = call};
+    kiln_status status;
+    int result;
+
+    if (archive == NULL)
+        return utils_usage_fault(call, "--archive says what is pruned");
+    result = manifest_get(call, call->arguments[0], &backup);
+    if (result != UTILS_OK)
+        return result;
+    options.flags = dry ? KILN_PRUNE_DRY_RUN : 0;
+    options.backup = &backup;
+    options.removed = prune_tell;
+    options.context = &run;
+    status = kiln_archive_prune(archive, &options, &report);
+    if (status != KILN_OK)
+        return utils_fail(call, status, archive);
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call,
+                                json_pack("{so so sb}", "removed", ftk_json_count(report.removed),
+                                          "kept", ftk_json_count(report.kept), "dry_run", dry));
+    printf("%s: of the segments of that database %" PRIu64 " %s removed, and %" PRIu64 " kept\n",
+           archive, report.removed, dry ? "would be" : "are", report.kept);
+    return UTILS_OK;
+}
+
+/* ---- backup verify, restore ------------------------------------------------------------------ */
+
+/* A time is shown in microseconds, and stands for all of its microsecond. */
+static int
+target_take(const struct utils_call *call, kiln_restore_options *options)
+{
+    const char *time = call->values[UTILS_TO_TIME];
+    struct ftk_buffer scratch = {0};
+    kiln_item item;
+    ftk_status rc;
+
+    if (time != NULL && utils_given(call, UTILS_TO_TXN))
+        return utils_usage_fault(call, "there is one target");
+    if (utils_given(call, UTILS_TO_TXN))
+        options->target = KILN_RESTORE_TXN;
+    if (!utils_number(call, UTILS_TO_TXN, (struct ftk_number_rule){FTK_NUMBER_COUNT, 0, INT64_MAX},
+                      &options->target_value))
+        return UTILS_USAGE;
+    if (time == NULL)
+        return UTILS_OK;
+    rc = utils_value_read(KILN_DATETIME, time, strlen(time), &scratch, &item);
+    ftk_buffer_release(&scratch);
+    if (rc != FTK_OK || item.integer < 0 || item.integer > INT64_MAX / 1000)
+        return utils_usage_fault(call, "--to-time takes a time such as 2027-01-31T12:30:00+01:00");
+    options->target = KILN_RESTORE_TIME;
+    options->target_value = (uint64_t)item.integer * 1000 + 999;
+    return UTILS_OK;
+}
+
+/* result NULL: it has failed, and the range is what there is to tell. */
+static int
+report_show(const struct utils_call *call, const kiln_restore_report *report, const char *result)
+{
+    char time[TIME_TEXT_MAX], bytes[FTK_NUMBER_TEXT_MAX];
+    /* A target is shown to be reached, and the lost log has the end; an archive never has. */
+    bool complete =
+        result != NULL && (utils_given(call, UTILS_LOST_LOG) || utils_given(call, UTILS_TO_TIME) ||
+                           utils_given(call, UTILS_TO_TXN));
+
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(
+            call,
+            json_pack("{sb sb so so so so so so so so so so}", "ok", result != NULL, "complete",
+                      complete, "first_txn_id", ftk_json_count(report->first_txn_id), "first_time",
+                      time_json(report->first_ns), "last_txn_id",
+                      ftk_json_count(report->last_txn_id), "last_time", time_json(report->last_ns),
+                      "txn_id", ftk_json_count(report->txn_id), "time", time_json(report->txn_ns),
+                      "commits", ftk_json_count(report->commits), "log_bytes",
+                      ftk_json_count(report->log_bytes), "database_bytes",
+                      ftk_json_count(report->database_bytes), "saved_bytes",
+                      ftk_json_count(report->saved_bytes)));
+    printf("backups:  transaction %" PRIu64 " at %s, a file of %s\n", report->first_txn_id,
+           time_text(time, report->first_ns), ftk_bytes_text(bytes, report->database_bytes));
+    if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
+        printf("log:      read up to transaction %" PRIu64 " at %s\n", report->last_txn_id,
+               time_text(time, report->last_ns));
+    if (result != NULL)
+        printf("%-9s transaction %" PRIu64 " at %s, with %" PRIu64 " commits in %s of log\n",
+               result, report->txn_id, time_text(time, report->txn_ns), report->commits,
+               ftk_bytes_text(bytes, report->log_bytes));
+    if (result != NULL && !complete)
+        printf("note:     commits later than transaction %" PRIu64 " at %s are not in what was "
+               "given; whether there were any, only the database's own log shows (--lost-log)\n",
+               report->txn_id, time_text(time, report->txn_ns));
+    return UTILS_OK;
+}
+
+/* dir NULL: verify.  Else it is the first argument. */
+static int
+chain_run(const struct utils_call *call, const char *dir)
+{
+    kiln_restore_options options = KILN_RESTORE_OPTIONS_INIT;
+    kiln_restore_report report = {.size = sizeof(report)};
+    bool writes = dir != NULL && !utils_given(call, UTILS_DRY_RUN);
+    struct run run = run_begin(call);
+    kiln_status status;
+    int result = target_take(call, &options);
+
+    if (result == UTILS_OK)
+        result = sources_open(&run, (const char *const *)call->arguments + (dir != NULL),
+                              (size_t)call->argument_count - (dir != NULL));
+    if (result == UTILS_OK) {
+        options.flags = writes ? 0 : KILN_RESTORE_DRY_RUN;
+        options.paths = run.paths;
+        options.count = run.count;
+        options.read = stream_read;
+        options.progress = run_progress;
+        options.context = &run;
+        options.archive_dir = call->values[UTILS_ARCHIVE];
+        options.lost_rfl_dir = call->values[UTILS_LOST_LOG];
+        options.rfl_dir = call->values[UTILS_RFL_DIR];
+        status = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
+        if (status == KILN_OK)
+            status = dir != NULL ? kiln_restore(dir, &options, &report)
+                                 : kiln_backup_verify(&options, &report);
+        utils_progress_end(&run.progress);
+        if (status != KILN_OK)
+            result = utils_fail(call, status, dir != NULL ? dir : "not verified");
+        if (status == KILN_OK)
+            result = report_show(call, &report, writes ? "restored:" : "verified:");
+        else if (report.database_bytes > 0)
+            (void)report_show(call, &report, NULL);
+    }
+    sources_close(&run);
+    return result;
+}
+
+int
+utils_backup_verify(const struct utils_call *call)
+{
+    return chain_run(call, NULL);
+}
+
+int
+utils_restore(const struct utils_call *call)
+{
+    return chain_run(call, call->arguments[0]);
+}

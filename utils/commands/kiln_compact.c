@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_compact.c -- kiln compact: free pages go back to the file system. */
+#include <stdio.h>
+
+#include "ftk/json.h"
+#include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_progress.h"
+
+static int
+compact_alone(const struct utils_call *call, kiln_stat *before_out, kiln_stat *after_out)
+{
+    struct utils_progress progress = utils_progress_begin(call, "bytes");
+    struct utils_session session;
+    kiln_status status;
+    int result = utils_begin(call, KILN_WRITE, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    utils_txn_abort(&session); /* the steps need the writer's turn */
+    status = kiln_stat_get(session.db, before_out);
+    if (status == KILN_OK)
+        status = kiln_compact(session.db, utils_progress_show, &progress);
+    utils_progress_end(&progress);
+    if (status == KILN_OK)
+        status = kiln_stat_get(session.db, after_out);
+    return utils_end_with(call, &session, status);
+}
+
+int
+utils_compact(const struct utils_call *call)
+{
+    kiln_stat before = {.size = sizeof(before)}, after = {.size = sizeof(after)};
+    char one[FTK_NUMBER_TEXT_MAX], other[FTK_NUMBER_TEXT_MAX];
+    bool may_ask = call->shell == NULL || !utils_given(call->shell->call, UTILS_READ_ONLY);
+    kiln_status status = may_ask ? utils_compact_by_owner(call, &before, &after) : KILN_NOTFOUND;
+
+    if (status != KILN_OK && status != KILN_NOTFOUND)
+        return utils_fail(call, status, call->arguments[0]);
+    if (status == KILN_NOTFOUND && compact_alone(call, &before, &after) != UTILS_OK)
+        return UTILS_FAILED;
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call, json_pack("{so so}", "file_bytes_before",
+                                                ftk_json_count(before.file_bytes), "file_bytes",
+                                                ftk_json_count(after.file_bytes)));
+    printf("%s: from %s to %s\n", call->arguments[0], ftk_bytes_text(one, before.file_bytes),
+           ftk_bytes_text(other, after.file_bytes));
+    return UTILS_OK;
+}

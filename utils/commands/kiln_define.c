@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_define.c -- kiln container, kiln field, kiln index: changes of the dictionary. */
+#include <string.h>
+
+#include "utils/base/kiln_command.h"
+#include "utils/base/kiln_names.h"
+#include "utils/formats/kiln_record_json.h"
+#include "utils/formats/kiln_value.h"
+
+/* Make a change in a transaction of its own.  words: the arguments behind the directory. */
+static int
+change_run(const struct utils_call *call,
+           ftk_status (*change)(const struct utils_call *call, kiln_txn *txn, char **words))
+{
+    struct utils_session session;
+    ftk_status status;
+    int result = utils_begin_database(call, KILN_WRITE, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    status = change(call, session.txn, call->arguments + 1);
+    return utils_end_with(call, &session, status);
+}
+
+/* ---- containers ------------------------------------------------------------------------------ */
+
+static ftk_status
+container_define(const struct utils_call *call, kiln_txn *txn, char **words)
+{
+    const char *defaults = call->values[UTILS_DEFAULTS];
+    struct utils_reader reader = {.txn = txn, .learn = utils_given(call, UTILS_CREATE)};
+    kiln_container container;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_define(txn, words[0], &container));
+    if (utils_given(call, UTILS_VERSIONS))
+        FTK_TRY(kiln_container_keep_versions(txn, container, 0));
+    if (defaults != NULL) {
+        FTK_TRY(kiln_record_new(&reader.record));
+        FTK_TRY(utils_error_at(utils_group_from_json(&reader, defaults, strlen(defaults)),
+                               "--defaults"));
+        FTK_TRY(kiln_container_set_defaults(txn, container, reader.record));
+    }
+out:
+    kiln_record_free(reader.record);
+    utils_reader_release(&reader);
+    return rc;
+}
+
+int
+utils_container_define(const struct utils_call *call)
+{
+    return change_run(call, container_define);
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+/* The type behind the last colon of NAME:TYPE; 0: there is none. */
+static kiln_type
+type_declared(const char *word)
+{
+    const char *colon = strrchr(word, ':');
+
+    return colon == NULL ? 0 : utils_type_find(colon + 1, strlen(colon + 1));
+}
+
+static ftk_status
+fields_define(const struct utils_call *call, kiln_txn *txn, char **words)
+{
+    ftk_status rc = FTK_OK;
+    kiln_field field;
+
+    for (int i = 0; i < call->argument_count - 1 && rc == FTK_OK; i++) {
+        kiln_type type = type_declared(words[i]);
+
+        *strrchr(words[i], ':') = 0;
+        rc = kiln_field_define(txn, words[i], type, &field);
+    }
+    return rc;
+}
+
+int
+utils_field_define(const struct utils_call *call)
+{
+    for (int i = 1; i < call->argument_count; i++) {
+        if (type_declared(call->arguments[i]) != 0)
+            continue;
+        utils_complain(call,
+                       "\"%s\" is not NAME:TYPE, with text, int, double, bool, bytes, "
+                       "datetime or group",
+                       call->arguments[i]);
+        return UTILS_USAGE;
+    }
+    return change_run(call, fields_define);
+}
+
+/* ---- indexes --------------------------------------------------------------------------------- */
+
+/* NAME CONTAINER PART ... */
+static ftk_status
+index_define(const struct utils_call *call, kiln_txn *txn, char **words)
+{
+    kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
+    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
+    kiln_index_options options = {.size = sizeof(options), .name = words[0], .parts = parts};
+    kiln_index index;
+    ftk_status rc;
+
+    options.flags = utils_given(call, UTILS_UNIQUE) ? KILN_UNIQUE : 0;
+    options.flags |= utils_given(call, UTILS_BACKGROUND) ? KILN_BACKGROUND : 0;
+    options.part_count = (uint32_t)call->argument_count - 3;
+    FTK_ASSERT(options.part_count >= 1 && options.part_count <= KILN_INDEX_PARTS_MAX);
+    if (words[1][0] != 0)
+        FTK_TRY(kiln_container_find(txn, words[1], &options.container));
+    for (uint32_t i = 0; i < options.part_count; i++)
+        FTK_TRY(utils_part_read(txn, words[2 + i], paths[i], &parts[i]));
+    FTK_TRY(kiln_index_define(txn, &options, &index));
+out:
+    return rc;
+}
+
+int
+utils_index_define(const struct utils_call *call)
+{
+    return change_run(call, index_define);
+}
+
+/* ---- changes of one that is there ------------------------------------------------------------ */
+
+static kiln_status
+field_find(kiln_txn *txn, const char *name, kiln_field *field_out)
+{
+    return kiln_field_find(txn, name, field_out, NULL);
+}
+
+/* A command has `change` or `rename`. */
+static const struct {
+    const char *command;
+    kiln_status (*find)(kiln_txn *txn, const char *name, uint32_t *number_out);
+    kiln_status (*change)(kiln_txn *txn, uint32_t number);
+    kiln_status (*rename)(kiln_txn *txn, uint32_t number, const char *name);
+} alterations[] = {
+    {"container drop", kiln_container_find, kiln_container_drop, NULL},
+    {"container rename", kiln_container_find, NULL, kiln_container_rename},
+    {"field drop", field_find, kiln_field_drop, NULL},
+    {"field rename", field_find, NULL, kiln_field_rename},
+    {"index drop", kiln_index_find, kiln_index_drop, NULL},
+    {"index rename", kiln_index_find, NULL, kiln_index_rename},
+    {"index suspend", kiln_index_find, kiln_index_suspend, NULL},
+    {"index resume", kiln_index_find, kiln_index_resume, NULL},
+};
+
+static ftk_status
+alter(const struct utils_call *call, kiln_txn *txn, char **words)
+{
+    size_t which = 0;
+    uint32_t number;
+    ftk_status rc;
+
+    while (strcmp(alterations[which].command, call->command->name) != 0) {
+        which++;
+        FTK_ASSERT(which < sizeof(alterations) / sizeof(alterations[0]));
+    }
+    FTK_TRY(alterations[which].find(txn, words[0], &number));
+    if (alterations[which].change != NULL)
+        FTK_TRY(alterations[which].change(txn, number));
+    else
+        FTK_TRY(alterations[which].rename(txn, number, words[1]));
+out:
+    return rc;
+}
+
+int
+utils_alter(const struct utils_call *call)
+{
+    return change_run(call, alter);
+}
+
+int
+utils_drop(const struct utils_call *call)
+{
+    struct utils_session session;
+    const char *what = call->arguments[0];
+    ftk_status rc;
+    int result = utils_begin_database(call, KILN_WRITE, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    FTK_TRY(alter(call, session.txn, call->arguments + 1));
+    rc = utils_txn_commit(&session);
+    if (rc == FTK_OK && session.lent == NULL && !utils_given(call, UTILS_BACKGROUND)) {
+        what = "it is dropped, and tasks are left";
+        rc = utils_tasks_wait(session.db, UINT32_MAX);
+    }
+out:
+    return utils_end(call, &session, rc == FTK_OK ? UTILS_OK : utils_fail(call, rc, what));
+}

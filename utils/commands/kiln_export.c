@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/commands/kiln_export.c -- kiln export: write a whole database as one stream.
+ *
+ * The stream depends on what the database holds and on the order of its definitions, on nothing
+ * else: the export of a database that was imported is the same again, byte for byte.
+ */
+#include "utils/commands/kiln_export.h"
+#include "utils/base/kiln_terminal.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/mem.h"
+#include "utils/base/kiln_command.h"
+#include "utils/formats/kiln_export_format.h"
+#include "utils/formats/kiln_frames.h"
+#include "utils/base/kiln_names.h"
+#include "utils/formats/kiln_spans.h"
+
+struct export
+{
+    kiln_txn *txn;
+    struct utils_frames frames;
+    struct utils_progress *progress;
+    uint64_t done, total;
+    struct utils_numbers numbers;
+    struct utils_spans spans;
+    bool versions; /* of the container in hand */
+};
+
+static void
+number_write(struct export *export, uint64_t number)
+{
+    utils_frames_write_number(&export->frames, number);
+}
+
+static void
+entry_begin(struct export *export, int kind, const char *name)
+{
+    number_write(export, (uint64_t)kind);
+    utils_frames_write_string(&export->frames, name, strlen(name));
+}
+
+/* So many pairs, records or indexes are written. */
+static ftk_status
+step(struct export *export, uint64_t count)
+{
+    export->done += count;
+    if (export->progress != NULL)
+        utils_progress_show(export->progress, export->done, export->total);
+    return export->frames.status != FTK_OK ? export->frames.status : utils_interrupt_status();
+}
+
+/* The place of a field or container in the stream, which is its number unless there are gaps. */
+static uint64_t
+place_of(const struct ftk_buffer *numbers, uint64_t number)
+{
+    const uint64_t *all = (const void *)numbers->bytes, *found;
+    size_t count = numbers->size / sizeof(*all);
+
+    FTK_ASSERT(number >= 1 && count >= 1);
+    found = number <= count && all[number - 1] == number
+                ? &all[number - 1]
+                : bsearch(&number, all, count, sizeof(*all), ftk_u64_order);
+    FTK_ASSERT(found != NULL); /* a record with a field that the dictionary lacks is not read */
+    return (uint64_t)(found - all) + 1;
+}
+
+/* ---- collections ----------------------------------------------------------------------------- */
+
+/* A value too large to be borrowed. */
+static ftk_status
+large_write(struct export *export, kiln_coll coll, kiln_slice key)
+{
+    uint64_t size, offset = 0;
+    void *piece = NULL;
+    size_t count;
+    ftk_status rc;
+
+    FTK_TRY(ftk_alloc(EXPORT_FRAME_BYTES_MAX, &piece));
+    FTK_TRY(kiln_value_size(export->txn, coll, key.data, key.size, &size));
+    number_write(export, size);
+    for (; offset < size && export->frames.status == FTK_OK; offset += count) {
+        FTK_TRY(kiln_value_read(export->txn, coll, key.data, key.size, offset, piece,
+                                EXPORT_FRAME_BYTES_MAX, &count));
+        utils_frames_write(&export->frames, piece, count);
+    }
+out:
+    ftk_free(piece);
+    return rc;
+}
+
+static ftk_status
+pair_write(struct export *export, kiln_coll coll, kiln_cursor *cursor)
+{
+    kiln_slice key, value;
+    ftk_status rc = kiln_cursor_item(cursor, &key, &value);
+    bool large = rc == FTK_TOOBIG;
+
+    FTK_TRY(large ? (ftk_status)kiln_cursor_item(cursor, &key, NULL) : rc);
+    utils_frames_write_string(&export->frames, key.data, key.size);
+    if (large)
+        FTK_TRY(large_write(export, coll, key));
+    else
+        utils_frames_write_string(&export->frames, value.data, value.size);
+    rc = step(export, 1);
+out:
+    return rc;
+}
+
+static ftk_status
+collection_write(struct export *export, kiln_coll coll, const char *name)
+{
+    kiln_cursor *cursor = NULL;
+    ftk_status rc;
+
+    entry_begin(export, EXPORT_COLLECTION, name);
+    FTK_TRY(export->frames.status);
+    FTK_TRY(kiln_cursor_open(export->txn, coll, KILN_CURSOR_SCAN, &cursor));
+    while ((rc = kiln_cursor_next(cursor)) == FTK_OK)
+        FTK_TRY(pair_write(export, coll, cursor));
+    if (rc != FTK_NOTFOUND)
+        goto out;
+    number_write(export, 0);
+    rc = export->frames.status;
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+collection_count(struct export *export, kiln_coll coll, const char *name)
+{
+    uint64_t count;
+    ftk_status rc = kiln_coll_count(export->txn, coll, &count);
+
+    (void)name;
+    export->total += count;
+    return rc;
+}
+
+static ftk_status
+collections_visit(struct export *export,
+                  ftk_status (*visit)(struct export *export, kiln_coll coll, const char *name))
+{
+    char name[KILN_COLLECTION_NAME_MAX + 1];
+    kiln_coll coll = 0;
+    ftk_status rc;
+
+    while ((rc = kiln_coll_next(export->txn, coll, name, sizeof(name), &coll)) == FTK_OK)
+        FTK_TRY(visit(export, coll, name));
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    return rc;
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static void
+item_write(const struct export *export, const kiln_item *item, struct ftk_buffer *out)
+{
+    bool string = item->type == KILN_TEXT || item->type == KILN_BYTES;
+    uint8_t *to =
+        ftk_buffer_reserve(out, (size_t)2 * FTK_VARINT_MAX + (string ? item->data.size : 0));
+    uint64_t bits = (uint64_t)item->integer;
+
+    if (to == NULL)
+        return;
+    to = ftk_varint_put(to, place_of(&export->numbers.fields, item->field));
+    switch (item->type) {
+    case KILN_TEXT:
+    case KILN_BYTES:
+        to = ftk_varint_put(to, item->data.size);
+        if (item->data.size > 0)
+            memcpy(to, item->data.data, item->data.size);
+        to += item->data.size;
+        break;
+    case KILN_INT:
+    case KILN_DATETIME: to = ftk_varint_put(to, bits << 1 ^ (0 - (bits >> 63))); break;
+    case KILN_BOOL: to = ftk_varint_put(to, bits); break;
+    case KILN_DOUBLE:
+        memcpy(&bits, &item->real, sizeof(bits));
+        ftk_put_le64(to, bits);
+        to += sizeof(bits);
+        break;
+    default: FTK_ASSERT(item->type == KILN_GROUP);
+    }
+    out->size = (size_t)(to - out->bytes);
+}
+
+static ftk_status
+items_write(const struct export *export, const kiln_record *record, struct ftk_buffer *out)
+{
+    uint32_t open = 0; /* groups */
+    kiln_walk walk;
+    kiln_item item;
+    ftk_status rc;
+
+    kiln_walk_begin(&walk, record);
+    while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
+        for (; open > item.depth; open--)
+            ftk_buffer_u8(out, 0);
+        item_write(export, &item, out);
+        open += item.type == KILN_GROUP;
+    }
+    for (uint32_t i = 0; i <= open; i++)
+        ftk_buffer_u8(out, 0);
+    return rc == FTK_NOTFOUND ? ftk_buffer_status(out) : rc;
+}
+
+static ftk_status
+record_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    const struct export *export = context;
+
+    if (met->id <= met->id_before)
+        return FTK_FAIL(FTK_CORRUPT, "the ids of a container do not ascend");
+    ftk_buffer_varint(out, met->id - met->id_before);
+    if (export->versions)
+        ftk_buffer_varint(out, kiln_record_version(met->record));
+    return items_write(export, met->record, out);
+}
+
+static ftk_status
+records_take(void *context, struct ftk_span bytes, uint64_t count)
+{
+    struct export *export = context;
+
+    utils_frames_write(&export->frames, bytes.bytes, bytes.size);
+    return step(export, count);
+}
+
+static ftk_status
+container_write(struct export *export, kiln_container container)
+{
+    kiln_container_info info = {.size = sizeof(info)};
+    struct ftk_buffer items = {0};
+    kiln_record *defaults = NULL;
+    uint64_t id;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_describe(export->txn, container, &info));
+    FTK_TRY(kiln_container_id_last(export->txn, container, &id));
+    FTK_TRY(kiln_record_new(&defaults));
+    FTK_TRY(kiln_container_defaults(export->txn, container, defaults));
+    FTK_TRY(items_write(export, defaults, &items));
+    entry_begin(export, EXPORT_CONTAINER, info.name);
+    number_write(export, id);
+    export->versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
+    number_write(export, export->versions);
+    if (export->versions)
+        number_write(export, info.version_gone);
+    utils_frames_write(&export->frames, items.bytes, items.size);
+    FTK_TRY(export->frames.status);
+    FTK_TRY(utils_spans_run(&export->spans, export->txn, container));
+    number_write(export, 0);
+    rc = export->frames.status;
+out:
+    kiln_record_free(defaults);
+    ftk_buffer_release(&items);
+    return rc;
+}
+
+/* ---- the dictionary -------------------------------------------------------------------------- */
+
+static ftk_status
+field_write(struct export *export, kiln_field field)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    ftk_status rc = kiln_field_describe(export->txn, field, &info);
+
+    if (rc != FTK_OK)
+        return rc;
+    entry_begin(export, EXPORT_FIELD, info.name);
+    number_write(export, info.type);
+    return export->frames.status;
+}
+
+static ftk_status
+index_write(struct export *export, kiln_index index)
+{
+    kiln_index_info info = {.size = sizeof(info)};
+    ftk_status rc = kiln_index_describe(export->txn, index, &info);
+
+    if (rc != FTK_OK)
+        return rc;
+    entry_begin(export, EXPORT_INDEX, info.name);
+    if (info.container != 0)
+        number_write(export, place_of(&export->numbers.containers, info.container));
+    else
+        number_write(export, 0);
+    number_write(export, info.flags);
+    number_write(export, info.state == KILN_INDEX_READY       ? EXPORT_READY
+                         : info.state == KILN_INDEX_SUSPENDED ? EXPORT_SUSPENDED
+                                                              : EXPORT_BUILDING);
+    number_write(export, info.part_count);
+    for (const kiln_index_part *part = info.parts; part < info.parts + info.part_count; part++) {
+        number_write(export, part->flags);
+        number_write(export, part->path_count);
+        for (uint32_t i = 0; i <= part->path_count; i++)
+            number_write(export, place_of(&export->numbers.fields,
+                                          i < part->path_count ? part->path[i] : part->field));
+    }
+    return step(export, 1);
+}
+
+static ftk_status
+container_count(struct export *export, kiln_container container)
+{
+    uint64_t count;
+    ftk_status rc = kiln_container_count(export->txn, container, &count);
+
+    export->total += count;
+    return rc;
+}
+
+static ftk_status
+numbers_visit(struct export *export, const struct ftk_buffer *numbers,
+              ftk_status (*visit)(struct export *export, uint32_t number))
+{
+    const uint64_t *all = (const void *)numbers->bytes;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < numbers->size / sizeof(*all) && rc == FTK_OK; i++)
+        rc = visit(export, (uint32_t)all[i]);
+    return rc;
+}
+
+/* ---- all ------------------------------------------------------------------------------------- */
+
+ftk_status
+utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, kiln_db *db,
+                   size_t threads)
+{
+    struct export export = {.txn = txn, .progress = progress};
+    ftk_status rc;
+
+    export.spans = (struct utils_spans){db, threads, record_write, records_take, &export};
+    FTK_TRY(utils_numbers_take(txn, &export.numbers));
+    FTK_TRY(collections_visit(&export, collection_count));
+    FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_count));
+    export.total += export.numbers.indexes.size / sizeof(uint64_t);
+    utils_frames_write_begin(&export.frames, out);
+    number_write(&export, export.total);
+    FTK_TRY(export.frames.status);
+    FTK_TRY(numbers_visit(&export, &export.numbers.fields, field_write));
+    FTK_TRY(collections_visit(&export, collection_write));
+    FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_write));
+    FTK_TRY(numbers_visit(&export, &export.numbers.indexes, index_write));
+    if (export.done != export.total)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT,
+                         "the database counts %llu pairs, records and indexes, and has %llu",
+                         (unsigned long long)export.total, (unsigned long long)export.done));
+    number_write(&export, EXPORT_END);
+    FTK_TRY(utils_frames_write_end(&export.frames));
+out:
+    utils_frames_release(&export.frames);
+    utils_numbers_release(&export.numbers);
+    return rc;
+}
+
+int
+utils_export(const struct utils_call *call)
+{
+    struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
+    struct utils_session session;
+    ftk_status status;
+    size_t threads;
+    int result;
+
+    if (!utils_threads_take(call, &threads))
+        return UTILS_USAGE;
+    if (isatty(STDOUT_FILENO)) {
+        utils_complain(call, "an export is no text: send it to a file or into a pipe");
+        return UTILS_USAGE;
+    }
+    result = utils_begin_database(call, KILN_READ, &session);
+    if (result != UTILS_OK)
+        return result;
+    status = utils_export_write(session.txn, stdout, &progress, session.db, threads);
+    utils_progress_end(&progress);
+    return utils_end_with(call, &session, status);
+}

@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/commands/kiln_import.c -- kiln import: read the stream of kiln export into a database.
+ *
+ * All of it is one transaction, which is committed behind the end mark: a stream that is cut or
+ * damaged, an error and a crash leave the database as it was.  Indexes come behind the records, and
+ * are built from them.
+ */
+#include <string.h>
+#include <unistd.h>
+
+#include "utils/base/kiln_command.h"
+#include "utils/commands/kiln_export.h"
+#include "utils/formats/kiln_export_format.h"
+#include "utils/formats/kiln_frames.h"
+#include "utils/base/kiln_room.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/formats/kiln_value.h"
+
+/* A field or a container of the stream, as the database knows it. */
+struct known {
+    uint32_t number;
+    kiln_type type;
+};
+
+struct import {
+    kiln_txn *txn;
+    struct utils_frames frames;
+    struct utils_progress *progress;
+    uint64_t done, total, indexes;
+    struct ftk_buffer fields, containers; /* of struct known, by place */
+    kiln_record *record;
+    struct ftk_error piece_error; /* why a large value was given up */
+};
+
+static uint64_t
+number_read(struct import *import, uint64_t max)
+{
+    return utils_frames_read_number(&import->frames, max);
+}
+
+/* A pair, a record or an index is in the database. */
+static void
+step(struct import *import)
+{
+    import->done++;
+    if (import->progress != NULL)
+        utils_progress_show(import->progress, import->done, import->total);
+    if (import->frames.status == FTK_OK)
+        import->frames.status = utils_interrupt_status();
+}
+
+static ftk_status
+known_add(struct ftk_buffer *all, uint32_t number, kiln_type type)
+{
+    ftk_buffer_add(all, &(struct known){number, type}, sizeof(struct known));
+    return ftk_buffer_status(all);
+}
+
+/* The one whose place is read; its number is 0 for place 0, and after an error. */
+static struct known
+known_read(struct import *import, const struct ftk_buffer *all)
+{
+    uint64_t place = number_read(import, all->size / sizeof(struct known));
+
+    return place == 0 ? (struct known){0, 0}
+                      : ((const struct known *)(void *)all->bytes)[place - 1];
+}
+
+/* ---- collections ----------------------------------------------------------------------------- */
+
+static int
+piece_read(void *context, void *buffer, size_t buffer_size)
+{
+    struct import *import = context;
+
+    utils_frames_read(&import->frames, buffer, buffer_size);
+    if (import->frames.status == FTK_OK)
+        return 0;
+    ftk_error_copy(&import->piece_error, import->frames.status);
+    return 1;
+}
+
+static ftk_status
+value_put(struct import *import, kiln_coll coll, kiln_slice key)
+{
+    uint64_t size = number_read(import, KILN_VALUE_MAX);
+    kiln_slice value;
+    ftk_status rc;
+
+    if (size > EXPORT_FRAME_BYTES_MAX) {
+        rc = kiln_value_write(import->txn, coll, key.data, key.size, size, piece_read, import);
+        if (import->frames.status == FTK_OK)
+            return rc;
+        ftk_error_set(&import->piece_error);
+        return import->frames.status;
+    }
+    value = utils_frames_read_slice(&import->frames, (size_t)size);
+    if (import->frames.status != FTK_OK)
+        return import->frames.status;
+    return kiln_put(import->txn, coll, key.data, key.size, value.data, value.size,
+                    KILN_PUT_REPLACE);
+}
+
+static ftk_status
+collection_read(struct import *import, const char *name)
+{
+    uint8_t keys[2][KILN_KEY_MAX];
+    kiln_slice key, before = {NULL, 0};
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_coll_open(import->txn, name, KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE, &coll));
+    for (; (key.size = (size_t)number_read(import, KILN_KEY_MAX)) != 0; before = key) {
+        uint8_t *own = keys[before.data == keys[0]];
+
+        utils_frames_read(&import->frames, own, key.size);
+        key.data = own;
+        if (ftk_bytes_compare(before.data, before.size, key.data, key.size) >= 0)
+            FTK_TRY(utils_frames_malformed(&import->frames, "keys do not ascend"));
+        FTK_TRY(value_put(import, coll, key));
+        step(import);
+    }
+    rc = import->frames.status;
+out:
+    return rc;
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static ftk_status
+item_read(struct import *import, struct known field)
+{
+    kiln_item item = {.type = field.type};
+    uint8_t bytes[8];
+    uint64_t bits;
+
+    if (field.type == KILN_TEXT || field.type == KILN_BYTES) {
+        item.data =
+            utils_frames_read_slice(&import->frames, (size_t)number_read(import, INT32_MAX));
+    } else if (field.type == KILN_DOUBLE) {
+        utils_frames_read(&import->frames, bytes, sizeof(bytes));
+        bits = ftk_get_le64(bytes);
+        memcpy(&item.real, &bits, sizeof(bits));
+    } else if (field.type == KILN_BOOL) {
+        item.integer = (int64_t)number_read(import, 1);
+    } else {
+        bits = number_read(import, UINT64_MAX);
+        item.integer = (int64_t)(bits >> 1 ^ (0 - (bits & 1)));
+    }
+    if (import->frames.status != FTK_OK)
+        return import->frames.status;
+    return utils_value_append(import->record, field.number, &item);
+}
+
+static ftk_status
+items_read(struct import *import)
+{
+    ftk_status rc = FTK_OK;
+
+    kiln_record_clear(import->record);
+    for (uint32_t open = 1; open > 0;) { /* the record and its groups */
+        struct known field = known_read(import, &import->fields);
+
+        FTK_TRY(import->frames.status);
+        open += field.type == KILN_GROUP;
+        if (field.type == KILN_GROUP)
+            FTK_TRY(kiln_record_group_begin(import->record, field.number));
+        else if (field.number != 0)
+            FTK_TRY(item_read(import, field));
+        else if (--open > 0)
+            FTK_TRY(kiln_record_group_end(import->record));
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+settings_read(struct import *import, kiln_container container, bool *versions_out)
+{
+    bool versions = number_read(import, 1) != 0;
+    uint64_t version_gone = versions ? number_read(import, UINT64_MAX) : 0;
+    ftk_status rc;
+
+    *versions_out = versions;
+    FTK_TRY(items_read(import));
+    FTK_TRY(kiln_container_set_defaults(import->txn, container, import->record));
+    if (versions)
+        FTK_TRY(kiln_container_keep_versions(import->txn, container, version_gone));
+out:
+    return rc;
+}
+
+static ftk_status
+container_read(struct import *import, const char *name)
+{
+    uint64_t id_last, id = 0, distance;
+    bool versions;
+    kiln_container container;
+    ftk_status rc = kiln_container_find(import->txn, name, &container);
+
+    if (rc != FTK_NOTFOUND)
+        return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' is there already", name);
+    FTK_TRY(kiln_container_define(import->txn, name, &container));
+    FTK_TRY(known_add(&import->containers, container, 0));
+    id_last = number_read(import, UINT64_MAX);
+    FTK_TRY(settings_read(import, container, &versions));
+    while ((distance = number_read(import, id_last - id)) != 0) {
+        uint64_t version = versions ? number_read(import, UINT64_MAX) : 0;
+
+        id += distance;
+        FTK_TRY(items_read(import));
+        FTK_TRY(kiln_record_restore(import->txn, container, id, import->record, version));
+        step(import);
+    }
+    FTK_TRY(import->frames.status);
+    FTK_TRY(kiln_container_id_reserve(import->txn, container, id_last));
+out:
+    return rc;
+}
+
+/* ---- the dictionary -------------------------------------------------------------------------- */
+
+static ftk_status
+field_read(struct import *import, const char *name)
+{
+    kiln_type type = (kiln_type)number_read(import, KILN_GROUP);
+    kiln_field field;
+    ftk_status rc;
+
+    FTK_TRY(import->frames.status);
+    FTK_TRY(kiln_field_define(import->txn, name, type, &field));
+    FTK_TRY(known_add(&import->fields, field, type));
+out:
+    return rc;
+}
+
+static ftk_status
+index_read(struct import *import, const char *name)
+{
+    kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
+    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
+    kiln_index_options options = {.size = sizeof(options), .name = name, .parts = parts};
+    kiln_index_info info = {.size = sizeof(info)};
+    kiln_index index;
+    uint64_t state;
+    ftk_status rc;
+
+    options.container = known_read(import, &import->containers).number;
+    options.flags = (uint32_t)number_read(import, KILN_UNIQUE);
+    state = number_read(import, EXPORT_SUSPENDED);
+    options.flags |= state != EXPORT_READY ? KILN_BACKGROUND : 0;
+    options.part_count = (uint32_t)number_read(import, KILN_INDEX_PARTS_MAX);
+    for (uint32_t i = 0; i < options.part_count; i++) {
+        parts[i] = (kiln_index_part){.path = paths[i]};
+        parts[i].flags = (uint32_t)number_read(import, KILN_DESCENDING | KILN_REQUIRED);
+        parts[i].path_count = (uint32_t)number_read(import, KILN_RECORD_DEPTH_MAX);
+        for (uint32_t depth = 0; depth < parts[i].path_count; depth++)
+            paths[i][depth] = known_read(import, &import->fields).number;
+        parts[i].field = known_read(import, &import->fields).number;
+    }
+    FTK_TRY(import->frames.status);
+    FTK_TRY(kiln_index_define(import->txn, &options, &index));
+    FTK_TRY(kiln_index_describe(import->txn, index, &info));
+    if (state == EXPORT_SUSPENDED && info.state == KILN_INDEX_BUILDING) /* else it had no work */
+        FTK_TRY(kiln_index_suspend(import->txn, index));
+    import->indexes++;
+    step(import);
+out:
+    return rc;
+}
+
+/* ---- the least room that a stream takes ------------------------------------------------------ */
+
+/* Pass over a string; returns its size, or 0 unless all of it is there. */
+static uint64_t
+string_measure(struct import *import)
+{
+    uint64_t size = number_read(import, KILN_VALUE_MAX);
+
+    utils_frames_skip(&import->frames, size);
+    return import->frames.status == FTK_OK ? size : 0;
+}
+
+static uint64_t
+collection_measure(struct import *import)
+{
+    struct utils_key_before before = {.size = 0};
+    uint64_t bytes = 0;
+
+    for (size_t size; (size = (size_t)number_read(import, KILN_KEY_MAX)) != 0;) {
+        bytes += utils_key_bytes_new(&before, utils_frames_read_slice(&import->frames, size));
+        bytes += string_measure(import);
+    }
+    return bytes;
+}
+
+/* An item takes a byte at least, and all of its text or bytes. */
+static uint64_t
+items_measure(struct import *import)
+{
+    uint64_t bytes = 0;
+
+    for (uint64_t open = 1; open > 0 && import->frames.status == FTK_OK;) {
+        kiln_type type = known_read(import, &import->fields).type;
+
+        bytes += type != 0;
+        if (type == 0)
+            open--;
+        else if (type == KILN_GROUP)
+            open++;
+        else if (type == KILN_TEXT || type == KILN_BYTES)
+            bytes += string_measure(import);
+        else if (type == KILN_DOUBLE)
+            utils_frames_skip(&import->frames, sizeof(double));
+        else
+            number_read(import, UINT64_MAX);
+    }
+    return bytes;
+}
+
+static uint64_t
+container_measure(struct import *import)
+{
+    uint64_t bytes = 0;
+    bool versions;
+
+    number_read(import, UINT64_MAX); /* the highest id */
+    versions = number_read(import, 1) != 0;
+    do { /* first the defaults, which have the form of a record without its id */
+        if (versions)
+            number_read(import, UINT64_MAX);
+        bytes += items_measure(import);
+    } while (number_read(import, UINT64_MAX) != 0);
+    return bytes;
+}
+
+/* It ends with the first index, for those come last, and their entries are not in the stream. */
+static uint64_t
+stream_measure(FILE *in)
+{
+    struct import import = {.txn = NULL};
+    uint64_t bytes = 0, kind;
+
+    utils_frames_read_begin(&import.frames, in);
+    number_read(&import, UINT64_MAX);
+    while ((kind = number_read(&import, EXPORT_CONTAINER)) != EXPORT_END) {
+        string_measure(&import); /* the name */
+        if (kind == EXPORT_COLLECTION)
+            bytes += collection_measure(&import);
+        else if (kind == EXPORT_CONTAINER)
+            bytes += container_measure(&import);
+        else if (known_add(&import.fields, 0, (kiln_type)number_read(&import, KILN_GROUP)) !=
+                 FTK_OK)
+            break;
+    }
+    utils_frames_release(&import.frames);
+    ftk_buffer_release(&import.fields);
+    return bytes;
+}
+
+/* ---- all ------------------------------------------------------------------------------------- */
+
+static ftk_status (*const entry_readers[])(struct import *import, const char *name) = {
+    [EXPORT_FIELD] = field_read,
+    [EXPORT_COLLECTION] = collection_read,
+    [EXPORT_CONTAINER] = container_read,
+    [EXPORT_INDEX] = index_read,
+};
+
+static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "one buffer holds either name");
+
+static ftk_status
+entries_read(struct import *import)
+{
+    char name[KILN_NAME_MAX + 1];
+    uint64_t kind;
+    ftk_status rc;
+
+    while ((kind = number_read(import, sizeof(entry_readers) / sizeof(entry_readers[0]) - 1)) !=
+           EXPORT_END) {
+        size_t size = (size_t)number_read(import, KILN_NAME_MAX);
+
+        utils_frames_read(&import->frames, name, size);
+        name[size] = 0;
+        if (size == 0 || strlen(name) != size)
+            FTK_TRY(utils_frames_malformed(&import->frames, "a name is empty or has a zero byte"));
+        FTK_TRY(import->frames.status);
+        FTK_TRY(entry_readers[kind](import, name));
+    }
+    if (import->done != import->total)
+        utils_frames_malformed(&import->frames, "it does not hold as much as it says");
+    rc = utils_frames_read_end(&import->frames);
+out:
+    return rc;
+}
+
+ftk_status
+utils_export_read(kiln_txn *txn, FILE *in, struct utils_progress *progress, uint64_t *count_out)
+{
+    struct import import = {.txn = txn, .progress = progress};
+    ftk_status rc;
+
+    *count_out = 0;
+    FTK_TRY(kiln_record_new(&import.record));
+    utils_frames_read_begin(&import.frames, in);
+    import.total = number_read(&import, UINT64_MAX);
+    FTK_TRY(entries_read(&import));
+    *count_out = import.done - import.indexes;
+out:
+    utils_frames_release(&import.frames);
+    ftk_buffer_release(&import.fields);
+    ftk_buffer_release(&import.containers);
+    kiln_record_free(import.record);
+    return rc;
+}
+
+int
+utils_import(const struct utils_call *call)
+{
+    struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
+    struct utils_session session;
+    uint64_t count = 0;
+    ftk_status status;
+    int result;
+
+    if (isatty(STDIN_FILENO)) {
+        utils_complain(call, "the export is read from standard input, which is a terminal");
+        return UTILS_USAGE;
+    }
+    result = utils_begin_database(call, KILN_WRITE, &session);
+    if (result != UTILS_OK)
+        return result;
+    status = utils_room_check(call, session.db, (struct utils_need){.measure = stream_measure});
+    if (status == FTK_OK)
+        status = utils_export_read(session.txn, stdin, &progress, &count);
+    utils_progress_end(&progress);
+    if (status == FTK_OK && (status = utils_txn_commit(&session)) == FTK_FAILED)
+        result = utils_fail(call, status, "all is imported or nothing, as the next open will show");
+    else if (status != FTK_OK)
+        result = utils_fail(call, status, "nothing is imported");
+    result = utils_end(call, &session, result);
+    return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
+}

@@ -1,0 +1,419 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_record_commands.c -- kiln record show, get, put, delete, dump and load. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "utils/base/kiln_command.h"
+#include "utils/formats/kiln_json_lines.h"
+#include "utils/base/kiln_progress.h"
+#include "utils/formats/kiln_record_csv.h"
+#include "utils/formats/kiln_spans.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_value.h"
+
+/* A command on the records of the container that its second argument names. */
+struct work {
+    const struct utils_call *call;
+    struct utils_session session;
+    kiln_container container;
+    struct utils_reader reader; /* its txn is the session's, its record the one in hand */
+    struct utils_csv csv;
+    size_t threads;
+    struct ftk_buffer out; /* what is to be printed next */
+    struct utils_progress progress;
+    uint64_t done, total; /* records */
+    uint64_t committed;
+    const char *answer_name; /* NULL: the command answers with no number */
+    uint64_t answer;
+};
+
+/* false: the options do not go together, which is reported. */
+static bool
+csv_options_take(const struct utils_call *call, struct utils_csv *csv)
+{
+    const char *separator = call->values[UTILS_SEPARATOR];
+
+    if (!utils_given(call, UTILS_CSV) &&
+        (separator != NULL || utils_given(call, UTILS_FIELDS) || utils_given(call, UTILS_TYPES))) {
+        utils_complain(call, "--fields, --separator and --types go with --csv");
+        return false;
+    }
+    if (separator == NULL || strcmp(separator, "tab") == 0)
+        separator = separator == NULL ? "," : "\t";
+    csv->separator = separator[0];
+    if (strlen(separator) == 1 && (separator[0] & 0x80) == 0 &&
+        strchr("\"\r\n", separator[0]) == NULL)
+        return true;
+    utils_complain(call, "--separator: \"tab\", or one character of ASCII that is no quotation "
+                         "mark and ends no line");
+    return false;
+}
+
+/* What `run` leaves in work->out, and its answer, are printed when the transaction is committed. */
+static int
+work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct work *work))
+{
+    struct work work = {.call = call, .progress = utils_progress_begin(call, "records")};
+    ftk_status status;
+    int result;
+
+    if (!csv_options_take(call, &work.csv) || !utils_threads_take(call, &work.threads))
+        return UTILS_USAGE;
+    result = utils_begin_database(call, kind, &work.session);
+    if (result != UTILS_OK)
+        return result;
+    work.reader.txn = work.session.txn;
+    work.reader.learn = utils_given(call, UTILS_CREATE);
+    status = (work.reader.learn ? kiln_container_define : kiln_container_find)(
+        work.session.txn, call->arguments[1], &work.container);
+    if (status == FTK_OK)
+        status = kiln_record_new(&work.reader.record);
+    if (status == FTK_OK)
+        status = run(&work);
+    utils_progress_end(&work.progress);
+    if (status != FTK_OK)
+        result = utils_fail(call, status, call->arguments[0]);
+    result = utils_end(call, &work.session, result);
+    if (result == UTILS_OK && work.out.size > 0)
+        fwrite(work.out.bytes, 1, work.out.size, stdout);
+    if (result == UTILS_OK && work.answer_name != NULL)
+        result = utils_change_answer(call, work.answer_name, work.answer);
+    kiln_record_free(work.reader.record);
+    utils_reader_release(&work.reader);
+    utils_csv_release(&work.csv);
+    ftk_buffer_release(&work.out);
+    return result;
+}
+
+/* An error of standard output is told when the command ends. */
+static void
+out_print(struct work *work)
+{
+    if (work->out.size > 0)
+        fwrite(work->out.bytes, 1, work->out.size, stdout);
+    ftk_buffer_clear(&work->out);
+}
+
+/* ---- show, get, delete ----------------------------------------------------------------------- */
+
+static ftk_status
+line_write(struct work *work, uint64_t id)
+{
+    return utils_record_line(&work->out, work->session.txn, work->reader.record, id);
+}
+
+/* A line for each item, indented by its depth. */
+static ftk_status
+tree_print(struct work *work, uint64_t id)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    kiln_walk walk;
+    kiln_item item;
+    ftk_status rc;
+
+    printf("%s %" PRIu64, work->call->arguments[1], id);
+    if (kiln_record_version(work->reader.record) != 0)
+        printf(", version %" PRIu64, kiln_record_version(work->reader.record));
+    putchar('\n');
+    kiln_walk_begin(&walk, work->reader.record);
+    while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
+        FTK_TRY(kiln_field_describe(work->session.txn, item.field, &info));
+        if (item.type != KILN_GROUP)
+            utils_value_write(&work->out, &item);
+        FTK_TRY(ftk_buffer_status(&work->out));
+        printf("%*s%s (%s)%s", 2 + 2 * (int)item.depth, "", info.name, utils_type_name(item.type),
+               work->out.size > 0 ? ": " : "");
+        utils_write_escaped(stdout, work->out.bytes, work->out.size);
+        putchar('\n');
+        ftk_buffer_clear(&work->out);
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    return rc;
+}
+
+/* The records that the arguments name: each is read and given to `write`, or deleted without
+ * one. */
+static ftk_status
+ids_visit(struct work *work, ftk_status (*write)(struct work *work, uint64_t id))
+{
+    ftk_status rc = FTK_OK;
+    uint64_t id;
+
+    for (int i = 2; i < work->call->argument_count; i++) {
+        const char *word = work->call->arguments[i];
+
+        FTK_TRY(utils_id_read(word, strlen(word), &id));
+        if (write == NULL) {
+            FTK_TRY(kiln_record_delete(work->session.txn, work->container, id));
+            continue;
+        }
+        FTK_TRY(kiln_record_get(work->session.txn, work->container, id, work->reader.record));
+        FTK_TRY(write(work, id));
+        out_print(work);
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+records_show(struct work *work)
+{
+    return ids_visit(work, tree_print);
+}
+
+static ftk_status
+records_get(struct work *work)
+{
+    return ids_visit(work, line_write);
+}
+
+static ftk_status
+records_delete(struct work *work)
+{
+    return ids_visit(work, NULL);
+}
+
+int
+utils_record_show(const struct utils_call *call)
+{
+    return work_run(call, KILN_READ, records_show);
+}
+
+int
+utils_record_get(const struct utils_call *call)
+{
+    return work_run(call, KILN_READ, records_get);
+}
+
+int
+utils_record_delete(const struct utils_call *call)
+{
+    return work_run(call, KILN_WRITE, records_delete);
+}
+
+/* ---- put ------------------------------------------------------------------------------------- */
+
+/* The record that was read; one without an id gets it. */
+static ftk_status
+record_store(struct work *work)
+{
+    struct utils_reader *reader = &work->reader;
+
+    if (reader->id == 0 || utils_given(work->call, UTILS_INSERT))
+        return kiln_record_add(reader->txn, work->container, reader->record, &reader->id);
+    return kiln_record_upsert(reader->txn, work->container, reader->id, reader->record, NULL);
+}
+
+static ftk_status
+place_tell(const struct work *work, ftk_status status)
+{
+    return utils_error_at(status, "line %" PRIu64 ", column %" PRIu64, work->reader.line,
+                          work->reader.column);
+}
+
+/* A record that says its version replaces only that one. */
+static ftk_status
+record_put(struct work *work)
+{
+    kiln_container_info info = {.size = sizeof(info)};
+    struct utils_reader *reader = &work->reader;
+    const char *text = work->call->arguments[2];
+    ftk_status rc;
+
+    FTK_TRY(place_tell(work, utils_record_from_json(&work->reader, text, strlen(text))));
+    FTK_TRY(kiln_container_describe(reader->txn, work->container, &info));
+    if (reader->id != 0 && reader->version != 0 && (info.flags & KILN_CONTAINER_VERSIONS) != 0 &&
+        !utils_given(work->call, UTILS_INSERT))
+        FTK_TRY(kiln_record_update_if(reader->txn, work->container, reader->id, reader->record,
+                                      &reader->version));
+    else
+        FTK_TRY(record_store(work));
+    work->answer_name = "id";
+    work->answer = reader->id;
+out:
+    return rc;
+}
+
+int
+utils_record_put(const struct utils_call *call)
+{
+    return work_run(call, KILN_WRITE, record_put);
+}
+
+/* ---- dump ------------------------------------------------------------------------------------ */
+
+struct dump {
+    struct work *work;
+    /* One for each thread, since writing a row changes it; apart in the processor's cache. */
+    struct {
+        _Alignas(128) struct utils_csv csv;
+    } of[1 + UTILS_SPAN_THREADS_MAX];
+};
+
+static ftk_status
+json_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    (void)context;
+    return utils_record_line(out, met->txn, met->record, met->id);
+}
+
+/* In the command's own thread alone. */
+static ftk_status
+row_measure(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    const struct dump *dump = context;
+    ftk_status rc = utils_csv_measure(&dump->work->csv, met->record);
+
+    (void)out;
+    return rc != FTK_OK ? rc : utils_interrupt_status();
+}
+
+static ftk_status
+row_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    struct dump *dump = context;
+
+    return utils_csv_record_write(&dump->of[met->thread].csv, met->txn, met->record, met->id, out);
+}
+
+/* An error of standard output ends the dump, and is told when the command ends. */
+static ftk_status
+lines_print(void *context, struct ftk_span bytes, uint64_t count)
+{
+    struct work *work = ((struct dump *)context)->work;
+
+    if (bytes.size > 0)
+        fwrite(bytes.bytes, 1, bytes.size, stdout);
+    if (work->total > 0)
+        utils_progress_show(&work->progress, work->done += count, work->total);
+    return ferror(stdout) ? FTK_ANSWER(FTK_IO, "the output has failed") : utils_interrupt_status();
+}
+
+static ftk_status
+columns_take(struct work *work)
+{
+    const char *list = work->call->values[UTILS_FIELDS];
+
+    return utils_error_at(utils_csv_columns_read(&work->csv, &work->reader, list), "--fields");
+}
+
+static ftk_status
+csv_begin(struct dump *dump)
+{
+    const struct utils_spans measure = {NULL, 1, row_measure, lines_print, dump};
+    struct work *work = dump->work;
+    ftk_status rc;
+
+    if (utils_given(work->call, UTILS_FIELDS)) {
+        FTK_TRY(columns_take(work));
+    } else {
+        FTK_TRY(utils_csv_measure(&work->csv, NULL));
+        FTK_TRY(utils_spans_run(&measure, work->session.txn, work->container));
+    }
+    FTK_TRY(utils_csv_header_write(&work->csv, work->session.txn,
+                                   utils_given(work->call, UTILS_TYPES), &work->out));
+    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
+        FTK_TRY(utils_csv_copy(&dump->of[i].csv, &work->csv));
+    out_print(work);
+out:
+    return rc;
+}
+
+static ftk_status
+records_dump(struct work *work)
+{
+    bool csv = utils_given(work->call, UTILS_CSV);
+    struct dump dump = {.work = work};
+    const struct utils_spans spans = {work->session.db, work->threads, csv ? row_write : json_write,
+                                      lines_print, &dump};
+    ftk_status rc;
+
+    json_object_seed(0); /* before there are threads, as jansson asks */
+    if (csv)
+        FTK_TRY(csv_begin(&dump));
+    if (utils_given(work->call, UTILS_PROGRESS))
+        FTK_TRY(kiln_container_count(work->session.txn, work->container, &work->total));
+    FTK_TRY(utils_spans_run(&spans, work->session.txn, work->container));
+out:
+    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
+        utils_csv_release(&dump.of[i].csv);
+    return ferror(stdout) ? FTK_OK : rc;
+}
+
+int
+utils_record_dump(const struct utils_call *call)
+{
+    return work_run(call, KILN_READ, records_dump);
+}
+
+/* ---- load ------------------------------------------------------------------------------------ */
+
+/* The commit of a batch must not wait for the lines behind it, which a pipe may be slow to give. */
+static size_t
+chunk_count(const struct work *work)
+{
+    if (work->threads < 2 || (utils_given(work->call, UTILS_BATCH) && ftello(stdin) < 0))
+        return 1;
+    return work->threads < UTILS_CHUNKS_MAX ? work->threads + 1 : UTILS_CHUNKS_MAX;
+}
+
+/* End the transaction and begin the next. */
+static ftk_status
+load_commit(struct work *work)
+{
+    ftk_status rc = utils_txn_commit(&work->session);
+
+    if (rc == FTK_FAILED)
+        return utils_error_at(rc, "the next %" PRIu64 " are all there or none of them",
+                              work->done - work->committed);
+    if (rc != FTK_OK)
+        return rc;
+    work->committed = work->done;
+    rc = utils_txn_begin(&work->session);
+    work->reader.txn = work->session.txn;
+    return rc;
+}
+
+static ftk_status
+records_load(struct work *work)
+{
+    const struct utils_call *call = work->call;
+    bool csv = utils_given(call, UTILS_CSV), end = false;
+    struct utils_json_lines lines = {0};
+    ftk_status rc = FTK_OK;
+
+    if (utils_given(call, UTILS_FIELDS))
+        FTK_TRY(columns_take(work));
+    else if (csv)
+        FTK_TRY(place_tell(work, utils_csv_header_read(&work->csv, &work->reader, stdin)));
+    else
+        utils_json_lines_begin(&lines, stdin, chunk_count(work));
+    while (!end) {
+        rc = csv ? utils_csv_record_read(&work->csv, &work->reader, stdin, &end)
+                 : utils_json_lines_read(&lines, &work->reader, &end);
+        FTK_TRY(place_tell(work, rc));
+        if (!end)
+            FTK_TRY(utils_error_at(record_store(work), "line %" PRIu64,
+                                   csv ? work->csv.row_line : work->reader.line));
+        work->done += !end;
+        if (end || (utils_given(call, UTILS_BATCH) && work->done % call->batch == 0))
+            FTK_TRY(load_commit(work));
+        utils_progress_of_input(&work->progress, work->done, end);
+        if (!end)
+            FTK_TRY(utils_interrupt_status());
+    }
+    work->answer_name = "count";
+    work->answer = work->committed;
+out:
+    utils_json_lines_release(&lines);
+    return utils_error_at(rc, "%" PRIu64 " records are committed", work->committed);
+}
+
+int
+utils_record_load(const struct utils_call *call)
+{
+    return work_run(call, KILN_WRITE, records_load);
+}

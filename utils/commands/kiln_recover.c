@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_recover.c -- kiln recover: open what needs words to be opened. */
+#include <stdio.h>
+
+#include "ftk/json.h"
+#include "utils/base/kiln_beside.h"
+
+static kiln_status
+recover_open(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
+{
+    kiln_options options =
+        utils_open_options(call, flags | (utils_given(call, UTILS_LOG_MOVED) ? KILN_LOG_MOVED : 0));
+
+    return kiln_open(call->arguments[0], &options, db_out);
+}
+
+/* What the database has now, and what it may have lost. */
+static int
+tell(const struct utils_call *call, kiln_db *db, bool may_lack)
+{
+    kiln_stat stat = {.size = sizeof(stat)};
+    kiln_status status = kiln_stat_get(db, &stat);
+
+    if (status != KILN_OK)
+        return utils_fail(call, status, call->arguments[0]);
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(
+            call, json_pack("{so so sb}", "txn_id", ftk_json_count(stat.txn_id), "recovered_txns",
+                            ftk_json_count(stat.recovered_txns), "complete", !may_lack));
+    printf("%s: at transaction %llu, %llu of them recovered from the log; %s\n", call->arguments[0],
+           (unsigned long long)stat.txn_id, (unsigned long long)stat.recovered_txns,
+           may_lack ? "commits that were in the log alone, if there were any, are lost"
+                    : "nothing is lost");
+    return UTILS_OK;
+}
+
+int
+utils_recover(const struct utils_call *call)
+{
+    bool without = utils_given(call, UTILS_WITHOUT_LOG);
+    bool accepts = utils_given(call, UTILS_ACCEPT_LOSS);
+    bool moved = utils_given(call, UTILS_LOG_MOVED);
+    bool may_lack = false;
+    kiln_db *db = NULL;
+    kiln_status status, closed;
+    int result = UTILS_OK;
+
+    if (accepts && !without)
+        return utils_usage_fault(call, "--accept-loss goes with --without-log");
+    if (moved && call->values[UTILS_RFL_DIR] == NULL)
+        return utils_usage_fault(call, "--log-moved goes with --rfl-dir, where the log is");
+    status = recover_open(call, without ? KILN_WITHOUT_LOG : 0, &db);
+    if (status == KILN_CORRUPT && accepts) { /* not closed cleanly: is it that alone? */
+        may_lack = true;
+        status = recover_open(call, KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS, &db);
+    }
+    if (status != KILN_OK)
+        return utils_fail(call, status, call->arguments[0]);
+    result = tell(call, db, may_lack);
+    closed = kiln_close(db);
+    if (closed != KILN_OK && result == UTILS_OK)
+        result = utils_fail(call, closed, "close");
+    return result;
+}

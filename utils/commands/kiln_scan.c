@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_scan.c -- ranges of a collection: kiln scan, count, delete; and kiln collection. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "utils/base/kiln_command.h"
+#include "utils/formats/kiln_record_json.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_value.h"
+
+enum { BATCH_ENTRIES = 1024, BATCH_BYTES = 256 << 10 };
+
+/* ---- the range of a command line ------------------------------------------------------------- */
+
+/* What --from, --to and --prefix allow together. */
+struct range {
+    kiln_slice low, high; /* data NULL: an open end */
+    kiln_key from, to, prefix, prefix_end;
+};
+
+/* The bytes of an option; slice_out->data NULL: it is not given.  false: reported. */
+static bool
+bound_read(const struct utils_call *call, enum utils_option option, kiln_key *key,
+           kiln_slice *slice_out)
+{
+    const char *text = call->values[option];
+    bool hex = utils_given(call, UTILS_HEX);
+    char copy[2 * KILN_KEY_MAX];
+
+    *slice_out = (kiln_slice){NULL, 0};
+    if (text == NULL)
+        return true;
+    key->size = strlen(text);
+    if (key->size > (hex ? sizeof(copy) : KILN_KEY_MAX)) {
+        utils_complain(call, "a bound or a prefix has up to %d bytes", KILN_KEY_MAX);
+        return false;
+    }
+    memcpy(copy, text, key->size);
+    if (hex && !utils_read_hex(copy, key->size, &key->size)) {
+        utils_complain(call, "\"%s\" is not pairs of hexadecimal digits", text);
+        return false;
+    }
+    *slice_out = (kiln_slice){memcpy(key->data, copy, key->size), key->size};
+    return true;
+}
+
+/* An open end is neither below nor above anything. */
+static bool
+is_below(kiln_slice a, kiln_slice b)
+{
+    return a.data != NULL && b.data != NULL &&
+           ftk_bytes_compare(a.data, a.size, b.data, b.size) < 0;
+}
+
+/* false: reported. */
+static bool
+range_read(const struct utils_call *call, struct range *range)
+{
+    kiln_slice prefix;
+
+    kiln_key_clear(&range->prefix_end);
+    if (!bound_read(call, UTILS_FROM, &range->from, &range->low) ||
+        !bound_read(call, UTILS_TO, &range->to, &range->high) ||
+        !bound_read(call, UTILS_PREFIX, &range->prefix, &prefix))
+        return false;
+    if (is_below(range->high, range->low)) {
+        utils_complain(call, "--from is above --to; they are the same in both directions");
+        return false;
+    }
+    if (range->low.data == NULL || is_below(range->low, prefix))
+        range->low = prefix;
+    if (prefix.data != NULL && kiln_key_prefix_end(&range->prefix, &range->prefix_end) == KILN_OK) {
+        kiln_slice end = {range->prefix_end.data, range->prefix_end.size};
+        if (range->high.data == NULL || is_below(end, range->high))
+            range->high = end;
+    }
+    if (is_below(range->high, range->low)) /* the prefix lies outside the bounds */
+        range->high = range->low;
+    return true;
+}
+
+/* ---- scan ------------------------------------------------------------------------------------ */
+
+struct scan {
+    bool hex, json;
+    uint64_t left; /* entries */
+    kiln_entries entries;
+    size_t offsets[2 * BATCH_ENTRIES + 1];
+    struct ftk_buffer bytes, line;
+};
+
+/* Text where it is UTF-8, else as the bytes of a record are written.  NULL: no memory. */
+static json_t *
+bytes_to_json(struct scan *scan, kiln_slice bytes)
+{
+    const kiln_item item = {.type = KILN_BYTES, .data = bytes};
+    json_t *text;
+
+    if (scan->hex) {
+        ftk_buffer_clear(&scan->line);
+        utils_value_write(&scan->line, &item);
+        ftk_buffer_u8(&scan->line, 0);
+        return scan->line.failed ? NULL : json_string_nocheck((const char *)scan->line.bytes);
+    }
+    text = json_stringn(bytes.data, bytes.size);
+    return text != NULL ? text : utils_item_to_json(&item);
+}
+
+static ftk_status
+json_line(struct scan *scan, kiln_slice key, kiln_slice value)
+{
+    json_t *object = json_object();
+    ftk_status rc;
+
+    if (json_object_set_new(object, "key", bytes_to_json(scan, key)) != 0 ||
+        (!(scan->entries.flags & KILN_ENTRIES_KEYS) &&
+         json_object_set_new(object, "value", bytes_to_json(scan, value)) != 0))
+        FTK_TRY(FTK_FAIL(FTK_NOMEM, "there is no memory for JSON"));
+    ftk_buffer_clear(&scan->line);
+    FTK_TRY(utils_json_write(&scan->line, object, JSON_COMPACT));
+    fwrite(scan->line.bytes, 1, scan->line.size, stdout);
+    putchar('\n');
+out:
+    json_decref(object);
+    return rc;
+}
+
+static ftk_status
+entry_write(struct scan *scan, const size_t *offsets)
+{
+    kiln_slice key = {scan->bytes.bytes + offsets[0], offsets[1] - offsets[0]};
+    kiln_slice value = {scan->bytes.bytes + offsets[1], offsets[2] - offsets[1]};
+    void (*write)(FILE *, const void *, size_t) = scan->hex ? utils_write_hex : utils_write_escaped;
+
+    if (scan->json)
+        return json_line(scan, key, value);
+    write(stdout, key.data, key.size);
+    if (!(scan->entries.flags & KILN_ENTRIES_KEYS)) {
+        putchar('\t');
+        write(stdout, value.data, value.size);
+    }
+    putchar('\n');
+    return FTK_OK;
+}
+
+/* It ends early when the output has failed, which is reported when the program ends. */
+static ftk_status
+scan_run(struct scan *scan, kiln_cursor *cursor, bool reverse)
+{
+    kiln_entries *entries = &scan->entries;
+    ftk_status rc = FTK_OK;
+
+    entries->offsets = scan->offsets;
+    entries->bytes_capacity = BATCH_BYTES;
+    while (scan->left > 0 && !ferror(stdout)) {
+        entries->bytes = ftk_buffer_reserve(&scan->bytes, entries->bytes_capacity);
+        entries->capacity = scan->left < BATCH_ENTRIES ? (size_t)scan->left : BATCH_ENTRIES;
+        FTK_TRY(ftk_buffer_status(&scan->bytes));
+        FTK_TRY(utils_interrupt_status());
+        rc = (reverse ? kiln_cursor_prev_many : kiln_cursor_next_many)(cursor, entries);
+        if (rc == KILN_TRUNCATED) {
+            entries->bytes_capacity = entries->bytes_needed;
+            rc = FTK_OK;
+        }
+        FTK_TRY(rc);
+        for (size_t i = 0; i < entries->count; i++, scan->left--)
+            FTK_TRY(entry_write(scan, scan->offsets + 2 * i));
+    }
+out:
+    return rc == KILN_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+range_write(const struct utils_call *call, const struct utils_session *session, kiln_slice low,
+            kiln_slice high, uint64_t limit)
+{
+    struct scan scan = {.hex = utils_given(call, UTILS_HEX),
+                        .json = utils_given(call, UTILS_JSON),
+                        .left = limit,
+                        .entries = KILN_ENTRIES_INIT};
+    kiln_cursor *cursor = NULL;
+    ftk_status rc;
+
+    scan.entries.flags = utils_given(call, UTILS_KEYS) ? KILN_ENTRIES_KEYS : 0;
+    FTK_TRY(kiln_cursor_open(session->txn, session->coll, KILN_CURSOR_SCAN, &cursor));
+    FTK_TRY(kiln_cursor_bounds(cursor, low, high));
+    rc = scan_run(&scan, cursor, utils_given(call, UTILS_REVERSE));
+out:
+    kiln_cursor_close(cursor);
+    ftk_buffer_release(&scan.bytes);
+    ftk_buffer_release(&scan.line);
+    return rc;
+}
+
+int
+utils_scan(const struct utils_call *call)
+{
+    static const struct ftk_number_rule counts = {FTK_NUMBER_COUNT, 0, INT64_MAX};
+    uint64_t limit = UINT64_MAX;
+    struct utils_session session;
+    struct range range;
+    ftk_status status;
+    int result;
+
+    if (!range_read(call, &range) || !utils_number(call, UTILS_LIMIT, counts, &limit))
+        return UTILS_USAGE;
+    result = utils_begin(call, KILN_READ, &session);
+    if (result != UTILS_OK)
+        return result;
+    status = range_write(call, &session, range.low, range.high, limit);
+    if (status != KILN_OK)
+        result = utils_fail(call, status, call->arguments[0]);
+    return utils_end(call, &session, result);
+}
+
+kiln_status
+utils_scan_one(const struct utils_call *call, const struct utils_session *session, kiln_slice key)
+{
+    uint64_t size;
+    ftk_status status = kiln_value_size(session->txn, session->coll, key.data, key.size, &size);
+
+    return status != KILN_OK ? status : range_write(call, session, key, (kiln_slice){NULL, 0}, 1);
+}
+
+/* ---- count, delete --------------------------------------------------------------------------- */
+
+static ftk_status
+count_take(const struct utils_call *call, const struct utils_session *session,
+           const struct range *range, uint64_t *count_out)
+{
+    if (session->container != 0 && (range->low.data != NULL || range->high.data != NULL))
+        return FTK_FAIL(FTK_INVALID,
+                        "'%s' is a container, which has no keys; kiln index count takes a range",
+                        call->arguments[1]);
+    if (session->container != 0)
+        return kiln_container_count(session->txn, session->container, count_out);
+    if (utils_given(call, UTILS_ESTIMATE))
+        return kiln_range_estimate(session->txn, session->coll, range->low, range->high, count_out);
+    return kiln_range_count(session->txn, session->coll, &range->low, &range->high, count_out);
+}
+
+int
+utils_count(const struct utils_call *call)
+{
+    struct utils_session session;
+    struct range range;
+    uint64_t count = 0;
+    int result = range_read(call, &range) ? utils_begin_either(call, &session) : UTILS_USAGE;
+
+    if (result != UTILS_OK)
+        return result;
+    result = utils_end_with(call, &session, count_take(call, &session, &range, &count));
+    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
+}
+
+int
+utils_delete_range(const struct utils_call *call)
+{
+    struct utils_session session;
+    struct range range;
+    uint64_t count;
+    int result;
+
+    if (!range_read(call, &range))
+        return UTILS_USAGE;
+    if (range.low.size == 0 && range.high.data == NULL) { /* an unset variable of a script, say */
+        utils_complain(call, "that is every key; kiln collection clear deletes them");
+        return UTILS_USAGE;
+    }
+    result = utils_begin(call, KILN_WRITE, &session);
+    if (result != UTILS_OK)
+        return result;
+    result = utils_end_with(
+        call, &session,
+        kiln_delete_range(session.txn, session.coll, &range.low, &range.high, &count));
+    return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
+}
+
+/* ---- whole collections ----------------------------------------------------------------------- */
+
+static int
+collection_change(const struct utils_call *call, kiln_status (*change)(kiln_txn *, kiln_coll))
+{
+    struct utils_session session;
+    int result = utils_begin(call, KILN_WRITE, &session);
+
+    return result != UTILS_OK ? result
+                              : utils_end_with(call, &session, change(session.txn, session.coll));
+}
+
+int
+utils_collection_clear(const struct utils_call *call)
+{
+    return collection_change(call, kiln_coll_clear);
+}
+
+int
+utils_collection_drop(const struct utils_call *call)
+{
+    return collection_change(call, kiln_coll_drop);
+}
+
+int
+utils_collection_rename(const struct utils_call *call)
+{
+    struct utils_session session;
+    int result = utils_begin(call, KILN_WRITE, &session);
+
+    if (result != UTILS_OK)
+        return result;
+    return utils_end_with(call, &session,
+                          kiln_coll_rename(session.txn, session.coll, call->arguments[2]));
+}

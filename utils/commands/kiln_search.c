@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_search.c -- kiln index search, kiln index count: ranges of an index. */
+#include <string.h>
+
+#include "ftk/json.h"
+#include "utils/base/kiln_command.h"
+#include "utils/formats/kiln_record_json.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_value.h"
+
+/* Places of values: the equal ones come first. */
+enum { LOW = KILN_INDEX_PARTS_MAX, HIGH, PREFIX, VALUES_MAX };
+
+struct search {
+    const struct utils_call *call;
+    kiln_txn *txn;
+    kiln_index_info index;
+    kiln_index_range range;
+    kiln_item values[VALUES_MAX];
+    struct ftk_buffer scratch[VALUES_MAX]; /* what they borrow */
+    uint64_t left;                         /* entries */
+    char after[2 * KILN_INDEX_POSITION_MAX + 1];
+    size_t after_size;
+    struct ftk_buffer line;
+};
+
+/* ---- the range ------------------------------------------------------------------------------- */
+
+/* A text as the value of a part; NULL is none. */
+static ftk_status
+value_take(struct search *search, const char *text, uint32_t part, uint32_t place)
+{
+    kiln_field_info field = {.size = sizeof(field)};
+    ftk_status rc;
+
+    if (text == NULL)
+        return FTK_OK;
+    if (part >= search->index.part_count)
+        return FTK_FAIL(FTK_INVALID, "the index has no part %u for \"%s\"", part + 1, text);
+    FTK_TRY(kiln_field_describe(search->txn, search->index.parts[part].field, &field));
+    rc = utils_value_read(field.type, text, strlen(text), &search->scratch[place],
+                          &search->values[place]);
+    rc = utils_error_at(rc, "%s", field.name);
+out:
+    return rc;
+}
+
+static ftk_status
+range_take(struct search *search)
+{
+    const struct utils_call *call = search->call;
+    const char *to = call->values[UTILS_TO], *high = to != NULL ? to : call->values[UTILS_THROUGH];
+    uint32_t equal_count = (uint32_t)call->argument_count - 2;
+    kiln_index index;
+    ftk_status rc;
+
+    FTK_ASSERT(equal_count <= KILN_INDEX_PARTS_MAX);
+    FTK_TRY(kiln_index_find(search->txn, call->arguments[1], &index));
+    FTK_TRY(kiln_index_describe(search->txn, index, &search->index));
+    for (uint32_t i = 0; i < equal_count; i++)
+        FTK_TRY(value_take(search, call->arguments[2 + i], i, i));
+    FTK_TRY(value_take(search, call->values[UTILS_FROM], equal_count, LOW));
+    FTK_TRY(value_take(search, high, equal_count, HIGH));
+    FTK_TRY(value_take(search, call->values[UTILS_PREFIX], equal_count, PREFIX));
+    search->range = (kiln_index_range){.size = sizeof(search->range),
+                                       .equal = search->values,
+                                       .equal_count = equal_count,
+                                       .low = &search->values[LOW],
+                                       .low_count = utils_given(call, UTILS_FROM),
+                                       .high = &search->values[HIGH],
+                                       .high_count = high != NULL,
+                                       .flags = to != NULL ? KILN_HIGH_EXCLUSIVE : 0,
+                                       .prefix = search->values[PREFIX].data};
+    if (utils_given(call, UTILS_PREFIX) && search->range.prefix.data == NULL)
+        search->range.prefix.data = ""; /* the library refuses it for a part that has none */
+out:
+    return rc;
+}
+
+/* ---- entries --------------------------------------------------------------------------------- */
+
+static ftk_status
+entry_write_json(struct search *search, uint64_t id, const char *container, const kiln_item *values)
+{
+    json_t *array = json_array(), *object;
+    ftk_status rc;
+
+    for (uint32_t i = 0; i < search->index.part_count; i++)
+        ftk_json_append(&array, utils_item_to_json(&values[i]));
+    object = json_pack("{so ss so}", "id", utils_id_to_json(id), "container", container, "values",
+                       array);
+    if (object == NULL)
+        return FTK_FAIL(FTK_NOMEM, "there is no memory for JSON");
+    rc = utils_json_write(&search->line, object, JSON_COMPACT);
+    json_decref(object);
+    if (rc == FTK_OK)
+        printf("%.*s\n", (int)search->line.size, (const char *)search->line.bytes);
+    return rc;
+}
+
+/* An entry without its record: id, container and values. */
+static ftk_status
+entry_write(struct search *search, uint64_t id, kiln_container container, const kiln_item *values)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc = kiln_container_name(search->txn, container, name, sizeof(name));
+
+    if (rc != FTK_OK || utils_given(search->call, UTILS_JSON))
+        return rc != FTK_OK ? rc : entry_write_json(search, id, name, values);
+    printf("%" PRIu64 "\t", id);
+    utils_write_escaped(stdout, name, strlen(name));
+    for (uint32_t i = 0; i < search->index.part_count; i++) {
+        ftk_buffer_clear(&search->line);
+        if (values[i].type != 0)
+            utils_value_write(&search->line, &values[i]);
+        FTK_TRY(ftk_buffer_status(&search->line));
+        putchar('\t');
+        utils_write_escaped(stdout, search->line.bytes, search->line.size);
+    }
+    putchar('\n');
+out:
+    return rc;
+}
+
+static ftk_status
+cursor_step(const struct search *search, kiln_index_cursor *cursor, uint64_t *id_out,
+            kiln_container *container_out, kiln_item values_out[KILN_INDEX_PARTS_MAX])
+{
+    return (utils_given(search->call, UTILS_REVERSE) ? kiln_index_cursor_prev
+                                                     : kiln_index_cursor_next)(
+        cursor, id_out, container_out, values_out, search->index.part_count);
+}
+
+/* The limit is reached: if an entry follows, say how to go on. */
+static ftk_status
+token_write(struct search *search, kiln_index_cursor *cursor)
+{
+    uint8_t position[KILN_INDEX_POSITION_MAX];
+    kiln_item values[KILN_INDEX_PARTS_MAX];
+    kiln_container container;
+    uint64_t id;
+    size_t size;
+    ftk_status rc;
+
+    FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &size));
+    FTK_TRY(cursor_step(search, cursor, &id, &container, values));
+    search->after[utils_put_hex(search->after, position, size)] = 0;
+    if (!utils_given(search->call, UTILS_JSON))
+        utils_complain(search->call, "there is more: --after %s", search->after);
+    else if (!ftk_json_print(stdout, json_pack("{ss}", "$after", search->after), JSON_COMPACT))
+        rc = FTK_FAIL(FTK_NOMEM, "there is no memory for JSON");
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+entries_write(struct search *search)
+{
+    kiln_item values[KILN_INDEX_PARTS_MAX];
+    kiln_index_cursor *cursor = NULL;
+    kiln_record *record = NULL;
+    kiln_container container;
+    uint64_t id;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(
+        kiln_index_cursor_open_range(search->txn, search->index.index, &search->range, &cursor));
+    if (utils_given(search->call, UTILS_AFTER))
+        FTK_TRY(utils_error_at(kiln_index_cursor_resume(cursor, search->after, search->after_size),
+                               "--after"));
+    for (; search->left > 0 && !ferror(stdout); search->left--) {
+        FTK_TRY(utils_interrupt_status());
+        rc = cursor_step(search, cursor, &id, &container, values);
+        if (rc != FTK_OK)
+            break;
+        ftk_buffer_clear(&search->line);
+        if (utils_given(search->call, UTILS_KEYS)) {
+            FTK_TRY(entry_write(search, id, container, values));
+            continue;
+        }
+        FTK_TRY(kiln_record_get(search->txn, container, id, record));
+        FTK_TRY(utils_record_line(&search->line, search->txn, record, id));
+        fwrite(search->line.bytes, 1, search->line.size, stdout);
+    }
+    if (search->left == 0)
+        rc = token_write(search, cursor);
+    else if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    kiln_index_cursor_close(cursor);
+    kiln_record_free(record);
+    return rc;
+}
+
+/* ---- the commands ---------------------------------------------------------------------------- */
+
+static int
+options_take(const struct utils_call *call, struct search *search)
+{
+    static const struct ftk_number_rule limit = {FTK_NUMBER_COUNT, 0, INT64_MAX};
+    const char *after = call->values[UTILS_AFTER];
+
+    if (utils_given(call, UTILS_TO) && utils_given(call, UTILS_THROUGH))
+        return utils_usage_fault(call, "either --to or --through");
+    if (after != NULL && (strlen(after) >= sizeof(search->after) ||
+                          !utils_read_hex(memcpy(search->after, after, strlen(after)),
+                                          strlen(after), &search->after_size)))
+        return utils_usage_fault(call, "--after takes what a search with --limit has said");
+    return utils_number(call, UTILS_LIMIT, limit, &search->left) ? UTILS_OK : UTILS_USAGE;
+}
+
+/* count_out NULL: the entries are written. */
+static int
+search_run(const struct utils_call *call, uint64_t *count_out)
+{
+    struct search search = {.call = call, .index.size = sizeof(search.index), .left = UINT64_MAX};
+    struct utils_session session;
+    ftk_status status;
+    int result = options_take(call, &search);
+
+    if (result == UTILS_OK)
+        result = utils_begin_database(call, KILN_READ, &session);
+    if (result != UTILS_OK)
+        return result;
+    search.txn = session.txn;
+    status = range_take(&search);
+    if (status == FTK_OK && count_out == NULL)
+        status = entries_write(&search);
+    else if (status == FTK_OK && utils_given(call, UTILS_ESTIMATE))
+        status =
+            kiln_index_range_estimate(search.txn, search.index.index, &search.range, count_out);
+    else if (status == FTK_OK)
+        status = kiln_index_range_count(search.txn, search.index.index, &search.range, count_out);
+    for (size_t i = 0; i < VALUES_MAX; i++)
+        ftk_buffer_release(&search.scratch[i]);
+    ftk_buffer_release(&search.line);
+    return utils_end_with(call, &session, status);
+}
+
+int
+utils_index_search(const struct utils_call *call)
+{
+    return search_run(call, NULL);
+}
+
+int
+utils_index_count(const struct utils_call *call)
+{
+    uint64_t count = 0;
+    int result = search_run(call, &count);
+
+    return result != UTILS_OK ? result : utils_number_print(call, "count", count);
+}

@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/commands/kiln_stat.c -- kiln stat.  What is to be told is gathered as one object of JSON, with the
+ * names of kiln.h, and written as that or as lines for people.
+ */
+#include <jansson.h>
+#include <string.h>
+
+#include "ftk/status.h"
+#include "ftk/text.h"
+#include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_text.h"
+
+struct sheet {
+    json_t *all;
+    bool json;   /* else it is for people, who are spared what says nothing */
+    bool failed; /* memory was refused */
+};
+
+/* ---- gathering ------------------------------------------------------------------------------- */
+
+/* The value is moved; it is returned, borrowed, or NULL. */
+static json_t *
+add(struct sheet *sheet, json_t *object, const char *name, json_t *value)
+{
+    if (json_object_set_new(object, name, value) == 0)
+        return value;
+    sheet->failed = true;
+    return NULL;
+}
+
+static void
+number_add(struct sheet *sheet, json_t *object, const char *name, uint64_t number)
+{
+    add(sheet, object, name, json_integer((json_int_t)number));
+}
+#define NUMBER_ADD(object, from, field) number_add(sheet, (object), #field, (from)->field)
+
+/* In JSON a byte that is not UTF-8 becomes a question mark. */
+static void
+text_add(struct sheet *sheet, json_t *object, const char *name, const char *text)
+{
+    char clean[sizeof(((kiln_report *)0)->rfl_dir)];
+    size_t bytes;
+
+    snprintf(clean, sizeof(clean), "%s", text);
+    for (char *at = clean; sheet->json && *at != 0; at += bytes > 0 ? bytes : 1)
+        if ((bytes = ftk_utf8_bytes(at)) == 0)
+            *at = '?';
+    if (sheet->json || *clean != 0)
+        add(sheet, object, name, json_string_nocheck(clean));
+}
+
+/* clang-format off */
+#define STAT_FIELDS(X)                                                                             \
+    X(page_bytes) X(file_bytes) X(file_pages_free) X(pages_pending) X(txn_id)                      \
+    X(checkpoint_wall_ns) X(rfl_disk_bytes) X(rfl_since_checkpoint_bytes) X(recovered_txns)        \
+    X(recovered_ops) X(recovery_ns) X(recovery_estimate_ns) X(cache_limit_bytes)                   \
+    X(cache_used_bytes) X(cache_hits) X(cache_misses) X(cache_ahead) X(cache_ahead_used)           \
+    X(heap_bytes)
+
+/* Those that say something only of a process that has been at work. */
+#define OWNER_FIELDS(X)                                                                            \
+    X(cache_process_bytes) X(cache_dirty_bytes) X(cache_evictions) X(commits) X(aborts)            \
+    X(in_place_changes) X(in_place_returns) X(readers) X(oldest_reader_txn_id) X(checkpoints)      \
+    X(checkpoint_bytes) X(checkpoint_ns) X(checkpoint_last_bytes) X(checkpoint_last_ns)            \
+    X(checkpoint_last_total_ns) X(checkpoint_state) X(checkpoint_left_bytes) X(checkpoints_held)   \
+    X(checkpoint_held_txn_id) X(throttle_ns) X(io_reads) X(io_read_bytes) X(io_writes)             \
+    X(io_write_bytes) X(io_busy_ns) X(io_out_of_order) X(io_waits) X(io_wait_ns)                   \
+    X(io_wait_max_ns) X(io_pending) X(io_pending_max) X(rfl_appends) X(rfl_bytes) X(rfl_flushes)   \
+    X(rfl_flush_bytes) X(rfl_syncs) X(rfl_sync_ns) X(commits_full)
+/* clang-format on */
+
+static void
+stalls_add(struct sheet *sheet, const kiln_stat *stat)
+{
+    json_t *stalls = add(sheet, sheet->all, "stalls", json_object());
+    const char *cause;
+
+    for (uint32_t i = 0; (cause = kiln_stall_name(i)) != NULL; i++) {
+        const kiln_stall_stat *stall = &stat->stalls[i];
+
+        if (stall->waits == 0 && !sheet->json)
+            continue;
+        json_t *one = add(sheet, stalls, cause, json_object());
+        NUMBER_ADD(one, stall, waits);
+        NUMBER_ADD(one, stall, wait_ns);
+        NUMBER_ADD(one, stall, stalls);
+        NUMBER_ADD(one, stall, stall_ns);
+        NUMBER_ADD(one, stall, stall_max_ns);
+    }
+}
+
+static void
+owner_add(struct sheet *sheet, const struct utils_sample *sample)
+{
+    const kiln_report *report = &sample->report;
+    json_t *owner = add(sheet, sheet->all, "owner", json_object());
+
+    NUMBER_ADD(owner, report, pid);
+    text_add(sheet, owner, "program", report->program);
+    text_add(sheet, owner, "version", report->version);
+    text_add(sheet, owner, "source", sample->fresh ? "socket" : "page");
+    NUMBER_ADD(owner, report, alive);
+    NUMBER_ADD(owner, report, time_ns);
+    NUMBER_ADD(owner, report, opened_ns);
+    NUMBER_ADD(owner, report, checkpoint_txn_id);
+    if (report->failure != KILN_OK) {
+        text_add(sheet, owner, "failure", kiln_status_name(report->failure));
+        text_add(sheet, owner, "failure_text", report->failure_text);
+    }
+    if (sample->stat.oldest_reader_txn_id != 0) {
+        NUMBER_ADD(owner, report, reader_since_ns);
+        NUMBER_ADD(owner, report, reader_thread);
+        text_add(sheet, owner, "reader_thread_name", report->reader_thread_name);
+        text_add(sheet, owner, "reader_label", report->reader_label);
+    }
+}
+
+static void
+sample_add(struct sheet *sheet, const struct utils_sample *sample, bool of_owner)
+{
+    if (of_owner)
+        owner_add(sheet, sample);
+    if (sample->report.rfl_dir[0] != 0)
+        text_add(sheet, sheet->all, "rfl_dir", sample->report.rfl_dir);
+#define FIELD_ADD(field) NUMBER_ADD(sheet->all, &sample->stat, field);
+    STAT_FIELDS(FIELD_ADD)
+    if (of_owner) {
+        OWNER_FIELDS(FIELD_ADD)
+    }
+#undef FIELD_ADD
+    stalls_add(sheet, &sample->stat);
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+static bool
+ends_with(const char *name, const char *end)
+{
+    return strlen(name) >= strlen(end) && strcmp(name + strlen(name) - strlen(end), end) == 0;
+}
+
+/* The name tells the unit. */
+static void
+number_write(const char *name, uint64_t number)
+{
+    char text[FTK_NUMBER_TEXT_MAX];
+
+    if (ends_with(name, "_wall_ns") || ends_with(name, "_since_ns") ||
+        ends_with(name, ".time_ns") || ends_with(name, ".opened_ns"))
+        printf(number != 0 ? "%s ago" : "not known", utils_age_text(text, number));
+    else if (ends_with(name, "_ns"))
+        fputs(ftk_latency_text(text, number), stdout);
+    else if (ends_with(name, "_bytes"))
+        fputs(ftk_bytes_text(text, number), stdout);
+    else if (ends_with(name, "id") || ends_with(name, "_thread"))
+        printf("%llu", (unsigned long long)number);
+    else
+        fputs(ftk_count_text(text, number), stdout);
+}
+
+static void
+lines_write(json_t *object, const char *prefix)
+{
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+        json_t *value = json_object_iter_value(at);
+        char name[80];
+
+        snprintf(name, sizeof(name), "%s%s%s", prefix, *prefix != 0 ? "." : "",
+                 json_object_iter_key(at));
+        if (json_is_object(value)) {
+            lines_write(value, name);
+            continue;
+        }
+        printf("%-30s ", name);
+        if (json_is_string(value))
+            utils_write_escaped(stdout, json_string_value(value), json_string_length(value));
+        else
+            number_write(name, (uint64_t)json_integer_value(value));
+        putchar('\n');
+    }
+}
+
+static struct sheet
+sheet_begin(const struct utils_call *call)
+{
+    return (struct sheet){.all = json_object(), .json = utils_given(call, UTILS_JSON)};
+}
+
+/* It is written and freed.  A write that fails is noticed when standard output is closed. */
+static int
+sheet_end(const struct utils_call *call, struct sheet *sheet, size_t json_flags)
+{
+    if (!sheet->failed && sheet->json) {
+        sheet->failed = json_dumpf(sheet->all, stdout, json_flags) != 0 && !ferror(stdout);
+        putchar('\n');
+    } else if (!sheet->failed) {
+        lines_write(sheet->all, "");
+    }
+    json_decref(sheet->all);
+    return sheet->failed ? utils_complain(call, "there is no memory for the output") : UTILS_OK;
+}
+
+int
+utils_sample_write_json(const struct utils_call *call, const struct utils_sample *sample)
+{
+    struct sheet sheet = sheet_begin(call);
+
+    sample_add(&sheet, sample, true);
+    return sheet_end(call, &sheet, JSON_COMPACT);
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static kiln_status
+sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sample *sample)
+{
+    kiln_options options = utils_open_options(call, flags);
+    kiln_status status;
+    kiln_db *db;
+
+    kiln_report_init(&sample->report);
+    kiln_stat_init(&sample->stat);
+    if (call->shell != NULL && call->shell->owns)
+        return kiln_report_get(call->shell->db, &sample->report, &sample->stat);
+    if (flags & KILN_OPEN_READONLY) /* who has it open is asked instead */
+        options.wait_ms = 0;
+    status = kiln_open(call->arguments[0], &options, &db);
+    if (status != KILN_OK)
+        return status;
+    status = kiln_report_get(db, &sample->report, &sample->stat);
+    (void)kiln_close(db); /* it has written nothing */
+    return status;
+}
+
+static int
+stat_database(const struct utils_call *call)
+{
+    struct utils_sample sample;
+    struct sheet sheet;
+    kiln_status status = sample_by_open(call, KILN_OPEN_READONLY, &sample);
+    bool of_owner = false;
+
+    if (status == KILN_INUSE) {
+        status = utils_sample_take(call, &sample);
+        of_owner = status == KILN_OK && sample.report.alive;
+        if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner)) {
+            status = sample_by_open(call, KILN_SECONDARY, &sample);
+            if (status == KILN_OK)
+                utils_complain(call, "%s: who writes has no status page: this is of the checkpoint",
+                               call->arguments[0]);
+        }
+    }
+    if (status != KILN_OK)
+        return utils_fail(call, status, call->arguments[0]);
+    sheet = sheet_begin(call);
+    sample_add(&sheet, &sample, of_owner);
+    return sheet_end(call, &sheet, JSON_INDENT(1));
+}
+
+/* Pages and bytes are also those of the tree that has the parts of its large records. */
+static ftk_status
+container_stat(kiln_txn *txn, kiln_container container, kiln_coll_stat *stat)
+{
+    kiln_container_info info = {.size = sizeof(info)};
+    kiln_coll_stat parts = {.size = sizeof(parts)};
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_describe(txn, container, &info));
+    FTK_TRY(kiln_coll_stat_get(txn, info.coll, stat));
+    FTK_TRY(kiln_container_count(txn, container, &stat->keys));
+    if (info.parts_coll != 0)
+        FTK_TRY(kiln_coll_stat_get(txn, info.parts_coll, &parts));
+    stat->leaf_pages += parts.leaf_pages;
+    stat->inner_pages += parts.inner_pages;
+    stat->large_pages += parts.large_pages;
+    stat->key_bytes += parts.key_bytes;
+    stat->value_bytes += parts.value_bytes;
+    stat->used_bytes += parts.used_bytes;
+out:
+    return rc;
+}
+
+static int
+tree_write(const struct utils_call *call, const char *count_name, const kiln_coll_stat *stat)
+{
+    struct sheet own = sheet_begin(call), *sheet = &own;
+
+    number_add(sheet, sheet->all, count_name, stat->keys);
+    NUMBER_ADD(sheet->all, stat, height);
+    NUMBER_ADD(sheet->all, stat, leaf_pages);
+    NUMBER_ADD(sheet->all, stat, inner_pages);
+    NUMBER_ADD(sheet->all, stat, large_pages);
+    NUMBER_ADD(sheet->all, stat, key_bytes);
+    NUMBER_ADD(sheet->all, stat, value_bytes);
+    NUMBER_ADD(sheet->all, stat, used_bytes);
+    return sheet_end(call, sheet, JSON_INDENT(1));
+}
+
+int
+utils_stat(const struct utils_call *call)
+{
+    kiln_coll_stat stat = {.size = sizeof(stat)};
+    struct utils_session session;
+    kiln_status status;
+    int result;
+
+    if (call->argument_count == 1)
+        return stat_database(call);
+    result = utils_begin_either(call, &session);
+    if (result != UTILS_OK)
+        return result;
+    if (session.container != 0)
+        status = container_stat(session.txn, session.container, &stat);
+    else
+        status = kiln_coll_stat_get(session.txn, session.coll, &stat);
+    if (status == KILN_OK)
+        result = tree_write(call, session.container != 0 ? "records" : "keys", &stat);
+    else
+        result = utils_fail(call, status, call->arguments[0]);
+    return utils_end(call, &session, result);
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/formats/kiln_export_format.h -- every byte of the stream of kiln export.  It knows nothing of pages
+ * or of how records are stored, so it carries a database from one file format to the next.
+ *
+ * Integers are little-endian; "varint" is LEB128; "string" is a varint size and so many bytes.
+ *
+ * 1. The stream is a header and frames.
+ *
+ *      OFFSET SIZE FIELD      MEANING
+ *      0      8    magic      "kilnexpt"
+ *      8      4    version    EXPORT_VERSION
+ *      12     4    reserved   zero
+ *
+ *    A frame:
+ *      0      4    size       of its payload, at most EXPORT_FRAME_BYTES_MAX; 0: the end mark
+ *      4      8    checksum   XXH3 64 of the payload; the seed is size plus the checksum of the
+ *                             frame before, for the first frame that of the header with seed 0
+ *      12     size payload
+ *
+ *    So a frame that is changed, missing, repeated or out of its place is noticed.  Nothing follows
+ *    the end mark.
+ *
+ * 2. The payloads, joined, are a varint, the number of all pairs, records and indexes; then
+ *    entries, each a varint kind and what is listed here; then a varint 0.  Fields and containers
+ *    are known by their place among those of the stream, from 1, and come before their first use.
+ *
+ *      KIND           FOLLOWS
+ *      1 field        string name, varint type (kiln_type)
+ *      2 collection   string name; for each pair in ascending order: string key, string value;
+ *                     varint 0
+ *      3 container    string name, varint the highest id ever, varint 1 if it keeps versions and
+ *                     else 0, then if so varint the highest version of a deleted record; items, its
+ *                     defaults; for each record: varint its id minus that of the record before (or
+ *                     minus 0), varint its version if they are kept, items; varint 0
+ *      4 index        string name, varint container (0: all), varint flags (1 unique), varint state
+ *                     (0 ready, 1 to be built in the background, 2 suspended), varint number
+ *                     of parts; for each: varint flags (1 descending, 2 required), varint length of
+ *                     the path, so many varint fields, varint field
+ *
+ * 3. Items: for each a varint field and its value; then a varint 0.
+ *
+ *      TYPE             VALUE
+ *      text, bytes      string
+ *      int, date-time   varint, zigzag (0, -1, 1, -2 ... are 0, 1, 2, 3 ...)
+ *      double           8 bytes, IEEE 754 binary64
+ *      bool             varint 0 or 1
+ *      group            items
+ */
+#ifndef UTILS_KILN_EXPORT_FORMAT_H
+#define UTILS_KILN_EXPORT_FORMAT_H
+
+#include <assert.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define EXPORT_MAGIC "kilnexpt"
+#define EXPORT_VERSION 1u
+/* Small enough to be summed and copied while it is in the processor's cache. */
+#define EXPORT_FRAME_BYTES_MAX (256u << 10)
+
+struct export_header {
+    uint8_t magic[8];
+    uint8_t version[4];
+    uint8_t reserved_12[4];
+};
+static_assert(sizeof(struct export_header) == 16, "frozen");
+static_assert(offsetof(struct export_header, version) == 8, "frozen");
+
+struct export_frame {
+    uint8_t size[4];
+    uint8_t checksum[8];
+};
+static_assert(sizeof(struct export_frame) == 12, "frozen");
+static_assert(offsetof(struct export_frame, checksum) == 4, "frozen");
+
+enum { /* frozen */
+       EXPORT_END = 0,
+       EXPORT_FIELD = 1,
+       EXPORT_COLLECTION = 2,
+       EXPORT_CONTAINER = 3,
+       EXPORT_INDEX = 4
+};
+enum { EXPORT_READY = 0, EXPORT_BUILDING = 1, EXPORT_SUSPENDED = 2 }; /* frozen */
+
+#endif

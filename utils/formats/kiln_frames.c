@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/formats/kiln_frames.c -- see kiln_frames.h. */
+#include "utils/formats/kiln_frames.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "ftk/checksum.h"
+#include "ftk/mem.h"
+#include "utils/formats/kiln_export_format.h"
+
+static void
+begin(struct utils_frames *frames, FILE *file)
+{
+    *frames = (struct utils_frames){.file = file};
+    frames->status = ftk_alloc(EXPORT_FRAME_BYTES_MAX, (void **)&frames->payload);
+}
+
+void
+utils_frames_release(struct utils_frames *frames)
+{
+    ftk_free(frames->payload);
+    ftk_buffer_release(&frames->joined);
+    frames->payload = NULL;
+}
+
+static void
+file_fail(struct utils_frames *frames, const char *verb)
+{
+    int reason = errno != 0 ? errno : EIO;
+
+    frames->status = FTK_FAIL_OS(reason == ENOSPC ? FTK_NOSPACE : FTK_IO, reason,
+                                 "the export cannot be %s: %s", verb, strerror(reason));
+}
+
+static uint64_t
+checksum_next(struct utils_frames *frames, size_t size)
+{
+    FTK_ASSERT(size <= EXPORT_FRAME_BYTES_MAX);
+    frames->checksum = ftk_checksum(frames->payload, size, frames->checksum + size);
+    return frames->checksum;
+}
+
+/* ---- write ----------------------------------------------------------------------------------- */
+
+static void
+file_write(struct utils_frames *frames, const void *bytes, size_t size)
+{
+    if (frames->status == FTK_OK && fwrite(bytes, 1, size, frames->file) != size)
+        file_fail(frames, "written");
+}
+
+static void
+frame_write(struct utils_frames *frames)
+{
+    struct export_frame frame;
+
+    ftk_put_le32(frame.size, (uint32_t)frames->size);
+    ftk_put_le64(frame.checksum, checksum_next(frames, frames->size));
+    file_write(frames, &frame, sizeof(frame));
+    file_write(frames, frames->payload, frames->size);
+    frames->size = 0;
+}
+
+void
+utils_frames_write_begin(struct utils_frames *frames, FILE *out)
+{
+    struct export_header header = {{0}, {0}, {0}};
+
+    begin(frames, out);
+    memcpy(header.magic, EXPORT_MAGIC, sizeof(header.magic));
+    ftk_put_le32(header.version, EXPORT_VERSION);
+    frames->checksum = ftk_checksum(&header, sizeof(header), 0);
+    file_write(frames, &header, sizeof(header));
+}
+
+void
+utils_frames_write(struct utils_frames *frames, const void *bytes, size_t size)
+{
+    while (size > 0 && frames->status == FTK_OK) {
+        size_t room = EXPORT_FRAME_BYTES_MAX - frames->size, part = size < room ? size : room;
+
+        memcpy(frames->payload + frames->size, bytes, part);
+        frames->size += part;
+        bytes = (const uint8_t *)bytes + part;
+        size -= part;
+        if (part == room)
+            frame_write(frames);
+    }
+}
+
+void
+utils_frames_write_number(struct utils_frames *frames, uint64_t number)
+{
+    uint8_t bytes[FTK_VARINT_MAX];
+
+    if (frames->status == FTK_OK && EXPORT_FRAME_BYTES_MAX - frames->size > FTK_VARINT_MAX)
+        frames->size =
+            (size_t)(ftk_varint_put(frames->payload + frames->size, number) - frames->payload);
+    else
+        utils_frames_write(frames, bytes, (size_t)(ftk_varint_put(bytes, number) - bytes));
+}
+
+void
+utils_frames_write_string(struct utils_frames *frames, const void *bytes, size_t size)
+{
+    utils_frames_write_number(frames, size);
+    utils_frames_write(frames, bytes, size);
+}
+
+ftk_status
+utils_frames_write_end(struct utils_frames *frames)
+{
+    if (frames->status == FTK_OK && frames->size > 0)
+        frame_write(frames);
+    if (frames->status == FTK_OK)
+        frame_write(frames);
+    if (frames->status == FTK_OK && fflush(frames->file) != 0)
+        file_fail(frames, "written");
+    return frames->status;
+}
+
+/* ---- read ------------------------------------------------------------------------------------ */
+
+static bool
+file_read(struct utils_frames *frames, void *bytes_out, size_t size)
+{
+    size_t count = frames->status == FTK_OK ? fread(bytes_out, 1, size, frames->file) : size;
+
+    if (count != size && ferror(frames->file))
+        file_fail(frames, "read");
+    else if (count != size)
+        frames->status = FTK_FAIL(
+            FTK_CORRUPT, "the export is cut: it ends after %" PRIu64 " bytes without its end mark",
+            frames->offset + count);
+    frames->offset += count;
+    return frames->status == FTK_OK;
+}
+
+/* The frame in hand has no bytes after an error, and when it is the end mark. */
+static void
+frame_read(struct utils_frames *frames)
+{
+    uint64_t offset = frames->offset;
+    struct export_frame frame;
+    uint32_t size;
+
+    frames->size = frames->position = 0;
+    if (!file_read(frames, &frame, sizeof(frame)))
+        return;
+    size = ftk_get_le32(frame.size);
+    if (size <= EXPORT_FRAME_BYTES_MAX && !file_read(frames, frames->payload, size))
+        return;
+    if (size > EXPORT_FRAME_BYTES_MAX ||
+        checksum_next(frames, size) != ftk_get_le64(frame.checksum))
+        frames->status = FTK_FAIL(
+            FTK_CORRUPT,
+            "the export is damaged: the frame at byte %" PRIu64 " is not what was written", offset);
+    else
+        frames->size = size;
+}
+
+void
+utils_frames_read_begin(struct utils_frames *frames, FILE *in)
+{
+    struct export_header header;
+
+    begin(frames, in);
+    if (!file_read(frames, &header, sizeof(header)))
+        return;
+    frames->checksum = ftk_checksum(&header, sizeof(header), 0);
+    if (memcmp(header.magic, EXPORT_MAGIC, sizeof(header.magic)) != 0)
+        frames->status = FTK_FAIL(FTK_FOREIGN, "this is not what kiln export writes");
+    else if (ftk_get_le32(header.version) != EXPORT_VERSION ||
+             ftk_get_le32(header.reserved_12) != 0)
+        frames->status =
+            FTK_FAIL(FTK_VERSION, "the export is of a kind that this version does not read");
+}
+
+ftk_status
+utils_frames_malformed(struct utils_frames *frames, const char *what)
+{
+    if (frames->status == FTK_OK)
+        frames->status =
+            FTK_FAIL(FTK_CORRUPT, "the export is malformed before byte %" PRIu64 ": %s",
+                     frames->offset - (frames->size - frames->position), what);
+    frames->size = frames->position = 0;
+    return frames->status;
+}
+
+/* The next bytes that lie in one frame, at most `size`; none only after an error. */
+static kiln_slice
+part_take(struct utils_frames *frames, size_t size)
+{
+    if (frames->position == frames->size) {
+        frame_read(frames);
+        if (frames->size == 0)
+            utils_frames_malformed(frames, "the end mark comes too early");
+    }
+    if (frames->status != FTK_OK)
+        return (kiln_slice){"", 0};
+    if (size > frames->size - frames->position)
+        size = frames->size - frames->position;
+    frames->position += size;
+    return (kiln_slice){frames->payload + frames->position - size, size};
+}
+
+void
+utils_frames_read(struct utils_frames *frames, void *bytes_out, size_t size)
+{
+    size_t done = 0;
+
+    while (done < size && frames->status == FTK_OK) {
+        kiln_slice part = part_take(frames, size - done);
+
+        memcpy((uint8_t *)bytes_out + done, part.data, part.size);
+        done += part.size;
+    }
+    memset((uint8_t *)bytes_out + done, 0, size - done);
+}
+
+void
+utils_frames_skip(struct utils_frames *frames, uint64_t size)
+{
+    while (size > 0 && frames->status == FTK_OK)
+        size -= part_take(frames, size < SIZE_MAX ? (size_t)size : SIZE_MAX).size;
+}
+
+uint64_t
+utils_frames_read_number(struct utils_frames *frames, uint64_t max)
+{
+    uint8_t bytes[FTK_VARINT_MAX];
+    uint64_t number = 0;
+    size_t size = 0;
+
+    if (frames->position < frames->size && frames->payload[frames->position] < 0x80 &&
+        frames->payload[frames->position] <= max && frames->status == FTK_OK)
+        return frames->payload[frames->position++]; /* most numbers have one byte */
+    do {
+        if (frames->position < frames->size)
+            bytes[size] = frames->payload[frames->position++];
+        else
+            utils_frames_read(frames, &bytes[size], 1);
+    } while (bytes[size++] >= 0x80 && size < sizeof(bytes));
+    if (ftk_varint_get(bytes, bytes + size, &number) == NULL || number > max)
+        utils_frames_malformed(frames, "a number is out of its range");
+    return frames->status == FTK_OK ? number : 0;
+}
+
+kiln_slice
+utils_frames_read_slice(struct utils_frames *frames, size_t size)
+{
+    struct ftk_buffer *joined = &frames->joined;
+    kiln_slice part = size > 0 ? part_take(frames, size) : (kiln_slice){"", 0};
+
+    if (part.size == size)
+        return part;
+    ftk_buffer_clear(joined);
+    while (frames->status == FTK_OK) {
+        ftk_buffer_add(joined, part.data, part.size);
+        frames->status = ftk_buffer_status(joined);
+        if (joined->size == size)
+            return (kiln_slice){joined->bytes, size};
+        part = part_take(frames, size - joined->size);
+    }
+    return (kiln_slice){"", 0};
+}
+
+ftk_status
+utils_frames_read_end(struct utils_frames *frames)
+{
+    if (frames->position == frames->size)
+        frame_read(frames);
+    if (frames->size != 0)
+        return utils_frames_malformed(frames, "there is more behind its last entry");
+    if (frames->status == FTK_OK && getc(frames->file) != EOF)
+        return utils_frames_malformed(frames, "there is more behind its end mark");
+    if (frames->status == FTK_OK && ferror(frames->file))
+        file_fail(frames, "read");
+    return frames->status;
+}
