@@ -9,8 +9,8 @@
 
 #include <string.h>
 
-#include "utils/kiln_table.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/kiln_table.h"
 
 enum { KIND_MAX = 24 };
 

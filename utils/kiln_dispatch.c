@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "utils/kiln_table.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/kiln_table.h"
 
 bool
 utils_command_offered(const struct utils_command *command, bool in_shell)

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "utils/kiln_complete.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/kiln_complete.h"
 #include "utils/kiln_words.h"
 
 enum { HISTORY_LINES = 1000, CHOICES_SHOWN_MAX = 200 };

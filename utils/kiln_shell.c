@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_terminal.h"
 #include "utils/kiln_editor.h"
 #include "utils/kiln_table.h"
-#include "utils/base/kiln_terminal.h"
 #include "utils/kiln_words.h"
 
 /* ---- transactions ---------------------------------------------------------------------------- */

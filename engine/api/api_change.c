@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "engine/api/api_internal.h"
-#include "engine/api/api_lent.h"
+#include "engine/db/api_lent.h"
 #include "engine/tree/tree.h"
 
 /* What a call works with.  Its key is a copy: it may have been lent, and other values are read

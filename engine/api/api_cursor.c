@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "engine/api/api_internal.h"
-#include "engine/api/api_lent.h"
+#include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/tree/cursor.h"
 #include "ftk/mem.h"

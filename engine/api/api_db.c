@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_db.c -- kiln.h: databases. */
-#include "engine/recovery/early.h"
+#include "engine/db/txn.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
+#include "engine/recovery/early.h"
 #include "ftk/clock.h"
 #include "kiln.h"
 

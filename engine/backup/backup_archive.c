@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
-#include "engine/recovery/early.h"
-#include "engine/open/log_place.h"
 #include "engine/db/txn.h"
+#include "engine/open/log_place.h"
+#include "engine/recovery/early.h"
 #include "ftk/mem.h"
 
 enum { PART_BYTES = 1 << 20 };

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
+#include "engine/page/page_checksum.h"
 #include "ftk/checksum.h"
 
 static_assert(KILN_BACKUP_MANIFEST_BYTES == MANIFEST_BYTES, "kiln_backup.h tells its size");
@@ -165,8 +166,7 @@ sum_of(const struct backup_piece *piece, const uint8_t *memory, const struct bac
     uint8_t birth[8];
 
     if (piece->value_bytes == 0)
-        return ftk_checksum(memory + PAGE_BIRTH, seal->page_bytes - PAGE_BIRTH,
-                            piece->first ^ seal->salt);
+        return page_checksum(memory, seal->page_bytes, piece->first, seal->salt);
     ftk_put_le64(birth, piece->birth);
     return ftk_checksum(memory + at, left < seal->page_bytes ? left : seal->page_bytes,
                         (piece->first + index) ^ seal->salt ^ ftk_checksum(birth, 8, 0));

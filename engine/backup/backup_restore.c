@@ -7,6 +7,7 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/open/new_place.h"
+#include "engine/recovery/recovery.h"
 
 enum { ROOM_BYTES_MIN = 8 << 20 }; /* beside the pages: for the new log, and the file's reserve */
 

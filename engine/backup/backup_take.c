@@ -4,6 +4,7 @@
 
 #include "engine/backup/backup_internal.h"
 #include "engine/backup/backup_pace.h"
+#include "engine/db/txn.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/log_place.h"
 #include "ftk/clock.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "engine/db/coll.h"
-#include "engine/recovery/early.h"
+#include "engine/db/early_hooks.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/db/extension.c -- where an extension keeps its state. */
 #include "engine/db/extension.h"
+#include "engine/db/api_lent.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor.h"
 #include "engine/txn/txn_state.h"
@@ -166,4 +167,40 @@ extension_colls_each(kiln_txn *txn,
     struct colls_walk walk = {each, context};
 
     return coll_each(txn, coll_offer, &walk);
+}
+
+ftk_status
+extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct extension_peek *peek)
+{
+    struct tree *tree;
+    ftk_status rc = txn_tree(txn, coll, &tree);
+
+    if (FTK_UNLIKELY(rc != FTK_OK))
+        return rc;
+    FTK_ASSERT(key.size > 0 && key.size <= KILN_KEY_MAX);
+    return tree_peek(txn, tree, key, &peek->value, &peek->page);
+}
+
+bool
+extension_lends(const kiln_txn *txn, const void *data)
+{
+    return api_is_lent(txn, data);
+}
+
+void
+extension_peek_end(kiln_txn *txn, const struct extension_peek *peek)
+{
+    if (peek->page != 0)
+        cache_unpin(txn->fast, peek->page);
+}
+
+ftk_status
+extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count,
+                size_t *fetched_out)
+{
+    struct tree *tree;
+    ftk_status rc = txn_tree(txn, coll, &tree);
+
+    *fetched_out = 0;
+    return rc == FTK_OK ? tree_fetch_with_values(txn, tree, keys, count, fetched_out) : rc;
 }

@@ -73,7 +73,10 @@ struct extension_txn {
     uint64_t snapshot_id; /* changes when the transaction is renewed */
 };
 struct extension_txn extension_txn(kiln_txn *txn);
-/* Before it gets a state: it has its snapshot (engine/recovery/early.h).  errors: those of the replay. */
+/*
+ * Before it gets a state: it has its snapshot (engine/recovery/early.h).  errors: those of the
+ * replay.
+ */
 ftk_status extension_catch_up(kiln_txn *txn);
 bool extension_txn_writes(const kiln_txn *txn);
 /* A second reader of the same snapshot, for another thread; it ends (kiln_txn_abort) before the

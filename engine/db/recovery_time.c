@@ -2,8 +2,7 @@
 /* engine/db/recovery_time.c -- see engine/db/recovery_time.h. */
 #include "engine/db/recovery_time.h"
 
-#include "engine/recovery/early.h"
-#include "engine/recovery/log_index.h"
+#include "engine/db/early_hooks.h"
 
 /* What a replay costs the processor; docs/design-notes.md has estimates beside real times.  Pages
  * are read as fast as the checkpointer has found that they are written. */
@@ -23,6 +22,15 @@ enum {
 #define RFL_BYTES_MAX_DEFAULT (UINT64_C(1) << 30)
 
 enum { NOT_DUE, DUE, ASKED };
+enum { CACHE_PART = 16, OPS_MIN = 1 << 20, OPS_MAX = 1 << 24 }; /* of the log index */
+
+uint64_t
+log_index_ops_max(void)
+{
+    uint64_t ops = cache_limit() / CACHE_PART / LOG_INDEX_ENTRY_BYTES;
+
+    return ops < OPS_MIN ? OPS_MIN : ops > OPS_MAX ? OPS_MAX : ops;
+}
 
 static void
 pages_add(struct db_replay *replay, const struct txn_writer *writer)

@@ -23,4 +23,9 @@ void recovery_time_act(kiln_db *db);
 /* The estimate, for a crash now.  Any thread. */
 uint64_t recovery_time_ns(const kiln_db *db);
 
+/* The size of one operation in engine/recovery/log_index.h. */
+enum { LOG_INDEX_ENTRY_BYTES = 16 };
+/* The most operations that an index takes with the present limit of the cache. */
+uint64_t log_index_ops_max(void);
+
 #endif

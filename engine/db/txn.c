@@ -18,8 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/recovery/early.h"
-#include "engine/open/log_place.h"
+#include "engine/db/early_hooks.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/tree/cursor.h"
@@ -376,6 +375,28 @@ begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_t
         db_writer_unlock(db);
     else if (FTK_UNLIKELY(timed))
         (*txn_out)->timing = timing;
+    return rc;
+}
+
+/* The database whose archive function this thread is in. */
+static _Thread_local const kiln_db *archives;
+
+const kiln_db *
+db_archiving_swap(const kiln_db *db)
+{
+    const kiln_db *outer = archives;
+
+    archives = db;
+    return outer;
+}
+
+ftk_status
+db_check_caller(const kiln_db *db)
+{
+    ftk_status rc = db_check_process(db);
+
+    if (rc == FTK_OK && FTK_UNLIKELY(db->options.archive != NULL) && archives == db)
+        rc = FTK_FAIL(FTK_STATE, "%s: its archive function cannot use it", db->path);
     return rc;
 }
 

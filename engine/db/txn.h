@@ -7,6 +7,14 @@
 
 /* ---- engine/db/txn.c ---- */
 
+/*
+ * May this thread begin, checkpoint or close?  Its archive function runs where the log changes
+ * hands, in the close too, and cannot.  errors: FTK_STATE; those of db_check_process.
+ */
+ftk_status db_check_caller(const kiln_db *db);
+/* Note that this thread runs the archive callback of `db`, or none.  Returns the previous note. */
+const kiln_db *db_archiving_swap(const kiln_db *db);
+
 ftk_status txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
                      kiln_txn **txn_out);
 /* A reader that is never early: for the replay itself (engine/recovery/early.h). */

@@ -2,9 +2,8 @@
 /* engine/maintain/compact.c -- the file is given back: engine/db/README.md, "Compaction". */
 #include "engine/maintain/compact.h"
 
-#include "engine/recovery/early.h"
+#include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
-#include "engine/open/log_place.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/worker.h"
 #include "engine/page/node_pack.h"

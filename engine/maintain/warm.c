@@ -2,9 +2,7 @@
 /* engine/maintain/warm.c -- pages into a cache that has room.  Rules: engine/maintain/warm.h. */
 #include "engine/maintain/warm.h"
 
-#include "engine/recovery/early.h"
-#include "engine/open/log_place.h"
-#include "engine/open/open.h"
+#include "engine/db/early_hooks.h"
 #include "engine/db/txn.h"
 #include "ftk/mem.h"
 

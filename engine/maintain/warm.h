@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/maintain/warm.h -- pages into a cache that has room: those that were there before the database
- * was opened, behind its first users, and all of them when a program asks.
+ * engine/maintain/warm.h -- pages into a cache that has room: those that were there before the
+ * database was opened, behind its first users, and all of them when a program asks.
  *
  * 1. The file data.kdb.warm says which were there.  It is a hint: pages are verified as always, and
  *    whatever is wrong with it, or keeps it from being written, is no error of anybody.

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/maintain/worker.c -- the thread for tasks, its pace, and who waits for it.  Rules: worker.h. */
+/*
+ * engine/maintain/worker.c -- the thread for tasks, its pace, and who waits for it.  Rules:
+ * worker.h.
+ */
 #include "engine/maintain/worker.h"
 
-#include "engine/recovery/early.h"
+#include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
-#include "engine/open/log_place.h"
 #include "engine/db/txn.h"
 #include "ftk/clock.h"
 

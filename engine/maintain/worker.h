@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/maintain/worker.h -- who does the steps of the extension's tasks: a thread, or the program.
+ * engine/maintain/worker.h -- who does the steps of the extension's tasks: a thread, or the
+ * program.
  *
  *     none --worker_begin, extension_tasks_wake--> running --a step finds nothing--> none
  *                                                     +--worker_stop--> none, and `wanted`

@@ -3,8 +3,8 @@
 #ifndef ENGINE_MONITOR_INTERNAL_H
 #define ENGINE_MONITOR_INTERNAL_H
 
-#include "engine/open/monitor_door.h"
 #include "engine/monitor/monitor_format.h"
+#include "engine/open/monitor_door.h"
 #include "ftk/buffer.h"
 #include "ftk/socket.h"
 

@@ -12,10 +12,10 @@
  *
  * Attacked by tests/schedules/world_monitor.c.
  */
-#include "engine/maintain/compact.h"
-#include "engine/recovery/early.h"
 #include "engine/db/txn.h"
+#include "engine/maintain/compact.h"
 #include "engine/monitor/monitor_internal.h"
+#include "engine/recovery/early.h"
 #include "ftk/process.h"
 
 /* ---- the work -------------------------------------------------------------------------------- */

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/open/log_place.h"
 #include "engine/monitor/monitor_internal.h"
+#include "engine/open/log_place.h"
 #include "engine/txn/events.h"
 #include "ftk/number.h"
 

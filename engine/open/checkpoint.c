@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/open/checkpoint.c -- what a checkpoint consists of; the checkpointer (cache/) decides when.
+ * engine/open/checkpoint.c -- what a checkpoint consists of; the checkpointer (cache/) decides
+ * when.
  *
  * Invariants
  * 1. The header of checkpoint C is written only after every page C reaches and its map pages are
@@ -8,10 +9,10 @@
  * 2. Log bytes are released, and pages of the last checkpoint become free, only when C's header is
  *    durable.
  */
-#include "engine/open/log_place.h"
-#include "engine/open/open.h"
 #include "engine/db/recovery_time.h"
 #include "engine/maintain/warm.h"
+#include "engine/open/log_place.h"
+#include "engine/open/open.h"
 #include "engine/txn/db_state.h"
 #include "engine/txn/events.h"
 #include "ftk/clock.h"

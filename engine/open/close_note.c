@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/open/close_note.c -- the file "lock" is not only locked: notes at its beginning outlive the
- * process.  (Behind them are the fencing tokens: engine/open/log_fence.c.)
+ * engine/open/close_note.c -- the file "lock" is not only locked: notes at its beginning outlive
+ * the process.  (Behind them are the fencing tokens: engine/open/log_fence.c.)
  *
  * The close note names checkpoints, from the first to the last.
  * 1. While data.kdb has one of them, it has everything: its log held nothing more.  The note is

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/open/durable_pin.h -- a checkpoint is read from data.kdb while a writer, in this process or
- * another, goes on.
+ * engine/open/durable_pin.h -- a checkpoint is read from data.kdb while a writer, in this process
+ * or another, goes on.
  *
  * The protocol is announce, then look, through the file (ftk_file_mark):
  *   reader  reads the header, marks the number of its snapshot, and reads the header again; when

@@ -16,8 +16,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/recovery/early.h"
 #include "engine/db/txn.h"
+#include "engine/recovery/early.h"
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
 
@@ -180,33 +180,19 @@ log_place_find(kiln_db *db, const struct header *header)
 
 /* ---- the log --------------------------------------------------------------------------------- */
 
-/* The database whose archive function this thread is in. */
-static _Thread_local const kiln_db *archives;
-
 static ftk_status
 archive_segment(void *context, const char *path, uint64_t lsn_begin, uint64_t lsn_end)
 {
     kiln_db *db = context;
-    const kiln_db *outer = archives; /* whose archive function closes this one */
+    const kiln_db *outer; /* whose archive function closes this one */
     kiln_event event = {.kind = KILN_EVENT_ARCHIVED, .name = path, .bytes = lsn_end - lsn_begin};
     ftk_status rc;
 
-    archives = db;
+    outer = db_archiving_swap(db);
     rc = (ftk_status)db->options.archive(db->options.archive_context, path);
-    FTK_ASSERT(archives == db);
-    archives = outer;
+    (void)db_archiving_swap(outer);
     if (rc == FTK_OK)
         event_tell(db, &event, FTK_LOG_INFO, "%s: log segment %s is archived", db->path, path);
-    return rc;
-}
-
-ftk_status
-db_check_caller(const kiln_db *db)
-{
-    ftk_status rc = db_check_process(db);
-
-    if (rc == FTK_OK && FTK_UNLIKELY(db->options.archive != NULL) && archives == db)
-        rc = FTK_FAIL(FTK_STATE, "%s: its archive function cannot use it", db->path);
     return rc;
 }
 

@@ -66,12 +66,6 @@ ftk_status log_fences_read(const kiln_db *db, uint64_t fences[2]);
  * yet, which the note of its creation goes on saying. */
 ftk_status log_fence(kiln_db *db, bool making);
 
-/*
- * May this thread begin, checkpoint or close?  Its archive function runs where the log changes
- * hands, in the close too, and cannot.  errors: FTK_STATE; those of db_check_process.
- */
-ftk_status db_check_caller(const kiln_db *db);
-
 /* ---- engine/open/close_note.c ---- */
 
 /* Bytes of the file "lock"; *there_out false: it has none there, or there is no such file.  Writes

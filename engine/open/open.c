@@ -6,17 +6,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/maintain/compact.h"
-#include "engine/open/durable_pin.h"
-#include "engine/recovery/early.h"
 #include "engine/db/extension.h"
-#include "engine/open/monitor_door.h"
 #include "engine/db/recovery_time.h"
-#include "engine/open/secondary.h"
 #include "engine/db/txn.h"
+#include "engine/maintain/compact.h"
 #include "engine/maintain/warm.h"
 #include "engine/maintain/worker.h"
+#include "engine/open/durable_pin.h"
+#include "engine/open/monitor_door.h"
+#include "engine/open/secondary.h"
 #include "engine/page/node.h"
+#include "engine/page/page_checksum.h"
+#include "engine/recovery/early.h"
+#include "engine/recovery/recovery.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/disk_memory.h"
@@ -38,7 +40,7 @@ static const uint64_t REGION_BYTES_MIN = UINT64_C(64) << 30;
 static uint64_t
 page_sum(const kiln_db *db, uint64_t page_id, const void *page)
 {
-    return ftk_checksum((const uint8_t *)page + 8, db->page_bytes - 8u, page_id ^ db->salt);
+    return page_checksum(page, db->page_bytes, page_id, db->salt);
 }
 
 bool
@@ -636,7 +638,8 @@ header_update(kiln_db *db, struct header *header)
     return rc != FTK_OK ? rc : header_write(db->data, header);
 }
 
-void
+/* After the replay: start the threads that work ahead of the program. */
+static void
 db_open_end(kiln_db *db)
 {
     if (!db->manual && !db->read_only) /* a replay has the room of the first time, and no more */
@@ -659,7 +662,7 @@ open_log(kiln_db *db, struct header *header)
         FTK_TRY(header_update(db, header));
     if (!db->read_only && !db->unnamed)
         FTK_TRY(db->log != NULL ? log_fence(db, false) : creation_note_end(db));
-    if (db->log != NULL && early_begin(db))
+    if (db->log != NULL && early_begin(db, db_open_end))
         goto out;
     if (db->log != NULL)
         FTK_TRY(recovery_run(db));
@@ -841,6 +844,7 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     ftk_mutex_init(&db->error_mutex);
     ftk_cond_init(&db->early.lookup_ended);
     ftk_mutex_init(&db->early.mutex);
+    db->early.hooks = &early_replay_hooks;
     ftk_cond_init(&db->early.changed);
     window_init(db, in_place_copy);
     worker_init(db);

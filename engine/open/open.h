@@ -37,8 +37,6 @@ ftk_status db_new(const char *path, const kiln_options *options,
                   const struct db_environment *environment, kiln_db **db_out);
 ftk_status db_lock(kiln_db *db);
 void db_free(kiln_db *db);
-/* Behind the replay: the threads that work ahead of the program begin. */
-void db_open_end(kiln_db *db);
 ftk_status db_close(kiln_db *db);
 /* Give up as a crash would: nothing is written. */
 void db_abandon(kiln_db *db);
@@ -50,18 +48,13 @@ void db_unmake(kiln_db *db);
 /* Has a page that was read from this place the right checksum? */
 bool db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page);
 
-/* engine/open/remove.c: kiln_remove; and, in a directory that is locked and has no database, has none
- * been interrupted there?  FTK_EXISTS. */
+/* engine/open/remove.c: kiln_remove; and, in a directory that is locked and has no database, has
+ * none been interrupted there?  FTK_EXISTS. */
 ftk_status db_removal_check(const kiln_db *db);
 /* What a creation that holds the lock has made, and has closed again, is removed. */
 ftk_status db_remove_unmade(kiln_db *db);
 ftk_status db_remove(const char *path, const kiln_options *options,
                      const struct db_environment *environment);
-
-/* engine/recovery/recovery.c: replay the log from the newest snapshot's LSN. */
-ftk_status recovery_run(kiln_db *db);
-/* The leaves of a database that so much log is replayed into are in the cache, if that pays. */
-void recovery_warm(kiln_db *db, uint64_t log_bytes);
 
 /* engine/open/checkpoint.c */
 void checkpoint_hooks_init(kiln_db *db);

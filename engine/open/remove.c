@@ -14,10 +14,10 @@
  */
 #include <string.h>
 
+#include "engine/maintain/warm.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
-#include "engine/maintain/warm.h"
 #include "ftk/mem.h"
 #include "rfl/rfl.h"
 

@@ -2,6 +2,7 @@
 /* engine/open/secondary.c -- a database that is read beside its writer.  Steps: secondary.h. */
 #include "engine/open/secondary.h"
 
+#include "engine/db/txn.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/log_place.h"
 #include "ftk/clock.h"

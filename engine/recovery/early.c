@@ -3,9 +3,9 @@
 /* engine/recovery/early.c -- the replay behind an open.  Rules: engine/recovery/early.h. */
 #include "engine/recovery/early.h"
 
-#include "engine/recovery/log_index.h"
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/recovery/log_index.h"
+#include "engine/recovery/recovery.h"
 
 /* With less free space than so many times the log, the open waits: it may have to begin anew. */
 enum { ROOM_LOGS = 4 };
@@ -104,7 +104,7 @@ replay_behind(void *context)
     rc = replay_again(db, rc);
     (void)txn_renew(early->anchor); /* that of an idle reader cannot fail */
     if (rc == FTK_OK) {
-        db_open_end(db);
+        early->open_end(db);
     } else {
         struct ftk_error why = *ftk_error_last();
         /* Any other status might be taken for an answer, or for a shortage that passes. */
@@ -142,7 +142,7 @@ early_record_seen(void *context, const struct rfl_record *record)
 }
 
 bool
-early_begin(kiln_db *db)
+early_begin(kiln_db *db, void (*open_end)(kiln_db *db))
 {
     struct db_early *early = &db->early;
     uint64_t log_bytes = rfl_lsn_end(db->log) - db->newest.lsn, free_bytes, total_bytes, txns, ops;
@@ -157,6 +157,7 @@ early_begin(kiln_db *db)
         return false;
     }
     log_index_end(early->index, &txns, &ops);
+    early->open_end = open_end;
     db->recovered_txns = txns;
     db->recovered_ops = ops;
     ftk_mutex_lock(&early->mutex);
@@ -191,8 +192,8 @@ failure(const struct db_early *early)
 }
 
 /* It takes the mutex in DONE, too: then an anchor that nobody needs has ended. */
-ftk_status
-early_wait(kiln_db *db)
+static ftk_status
+replay_wait(kiln_db *db)
 {
     struct db_early *early = &db->early;
     uint64_t since_ns;
@@ -211,8 +212,8 @@ early_wait(kiln_db *db)
     return rc;
 }
 
-ftk_status
-early_enter(kiln_db *db, bool *early_out)
+static ftk_status
+replay_enter(kiln_db *db, bool *early_out)
 {
     struct db_early *early = &db->early;
     ftk_status rc;
@@ -225,8 +226,8 @@ early_enter(kiln_db *db, bool *early_out)
     return rc;
 }
 
-void
-early_leave(kiln_db *db)
+static void
+replay_leave(kiln_db *db)
 {
     struct db_early *early = &db->early;
 
@@ -276,3 +277,9 @@ early_lookup_end(kiln_db *db)
     ftk_cond_signal(&early->lookup_ended);
     ftk_mutex_unlock(&early->mutex);
 }
+
+const struct early_hooks early_replay_hooks = {.wait = replay_wait,
+                                               .enter = replay_enter,
+                                               .leave = replay_leave,
+                                               .coll = early__coll,
+                                               .values_free = early__values_free};

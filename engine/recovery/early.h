@@ -27,44 +27,35 @@
 #ifndef ENGINE_EARLY_H
 #define ENGINE_EARLY_H
 
+#include "engine/db/early_hooks.h"
 #include "engine/tree/tree.h"
 
 /* ---- engine/recovery/early.c: the database ---- */
 
-static inline bool
-early_is_wanted(const kiln_options *options)
-{
-    return options->progress == NULL && !(options->flags & KILN_REPLAY_FIRST);
-}
+/* For db->early.hooks of every database. */
+extern const struct early_hooks early_replay_hooks;
 /* For rfl_options.seen, with the database as its context. */
 void early_record_seen(void *context, const struct rfl_record *record);
-/* The log is open.  True: a thread replays it, and ends the open (db_open_end).  False: that is
+/* The log is open.  True: a thread replays it, and ends the open (open_end).  False: that is
  * left to the caller. */
-bool early_begin(kiln_db *db);
-/* Until the replay is done.  errors: the replay's; FTK_STATE in the child of a fork. */
-ftk_status early_wait(kiln_db *db);
+bool early_begin(kiln_db *db, void (*open_end)(kiln_db *db));
 /* A replay that still runs is canceled. */
 void early_end(kiln_db *db);
 
-static inline bool
-early_is_done(const kiln_db *db)
-{
-    return atomic_load_explicit(&db->early.state, memory_order_acquire) == EARLY_DONE;
-}
-
-/* A transaction begins.  *early_out: it is early, counted until early_leave.  errors: rule 5. */
-ftk_status early_enter(kiln_db *db, bool *early_out);
-void early_leave(kiln_db *db);
 /* Some transaction is counted. */
 bool early_is_used(kiln_db *db);
 /* Rule 3.  False: it is too late for that. */
 bool early_lookup_begin(kiln_db *db);
 void early_lookup_end(kiln_db *db);
 
-/* ---- engine/recovery/early_get.c: its transactions.  False: it has to catch up for the answer ---- */
+/*
+ * ---- engine/recovery/early_get.c: its transactions.  False: it has to catch up for the answer
+ * ----
+ */
 
-/* *coll_out 0: there is none of that name. */
-bool early_coll(kiln_txn *txn, kiln_slice name, kiln_coll *coll_out);
+/* For early_replay_hooks. */
+bool early__coll(kiln_txn *txn, kiln_slice name, kiln_coll *coll_out);
+void early__values_free(kiln_txn *txn);
 /* value_out->data NULL: there is no such key.  Else a copy, which stays until early_values_free. */
 bool early_get(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice *value_out);
 /* As tree_value_read. */
@@ -72,6 +63,5 @@ bool early_look(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct tree_look 
                 bool *found_out);
 /* The count of holds of the copy in which these bytes lie; NULL: they lie in none. */
 uint64_t *early_holds(kiln_txn *txn, kiln_slice value);
-void early_values_free(kiln_txn *txn);
 
 #endif

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/recovery/early_get.c -- what an early transaction is told without a snapshot: engine/recovery/early.h.
+ * engine/recovery/early_get.c -- what an early transaction is told without a snapshot:
+ * engine/recovery/early.h.
  *
  * Values are copies that stay to the transaction's end, which is more than kiln_get promises.  So
  * it pins nothing, and nothing that it has lent is lost when it catches up.
  */
+#include "engine/db/txn.h"
 #include "engine/recovery/early.h"
 #include "engine/recovery/log_index.h"
-#include "engine/db/txn.h"
 #include "ftk/mem.h"
 
 enum {
@@ -133,7 +134,7 @@ early_look(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct tree_look *look
 }
 
 bool
-early_coll(kiln_txn *txn, kiln_slice name, kiln_coll *coll_out)
+early__coll(kiln_txn *txn, kiln_slice name, kiln_coll *coll_out)
 {
     kiln_db *db = txn->db;
     kiln_txn *twin;
@@ -167,7 +168,7 @@ early_holds(kiln_txn *txn, kiln_slice value)
 }
 
 void
-early_values_free(kiln_txn *txn)
+early__values_free(kiln_txn *txn)
 {
     while (txn->early.values != NULL) {
         struct early_value *copy = txn->early.values;

@@ -9,15 +9,13 @@
  */
 #include "engine/recovery/log_index.h"
 
+#include "engine/db/recovery_time.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
 enum {
-    CHAINS = 1 << 17, /* their heads stay in the processor's cache */
-    CACHE_PART = 16,
-    OPS_MIN = 1 << 20,
-    OPS_MAX = 1 << 24,
+    CHAINS = 1 << 17,      /* their heads stay in the processor's cache */
     PLAIN_BYTES = 2 << 20, /* a short log takes no huge page */
     SKIP_BYTES_MAX = 4 << 20,
     LSN_UNIT = 8,    /* records begin at multiples of it */
@@ -44,7 +42,8 @@ struct entry {
     uint32_t offset : 24; /* KEY, NAME, RANGE: of the operation in its record's body */
     uint32_t kind : 8;
 };
-static_assert(sizeof(struct entry) == 16 && RFL_BODY_MAX < 1 << 24, "as log_index.h says");
+static_assert(sizeof(struct entry) == LOG_INDEX_ENTRY_BYTES && RFL_BODY_MAX < 1 << 24,
+              "as log_index.h says");
 
 struct log_index {
     size_t bytes; /* of the region that this struct is */
@@ -58,14 +57,6 @@ struct log_index {
     uint32_t heads[CHAINS];
     struct entry entries[];
 };
-
-uint64_t
-log_index_ops_max(void)
-{
-    uint64_t ops = cache_limit() / CACHE_PART / sizeof(struct entry);
-
-    return ops < OPS_MIN ? OPS_MIN : ops > OPS_MAX ? OPS_MAX : ops;
-}
 
 ftk_status
 log_index_open(uint64_t lsn_start, struct log_index **index_out)

@@ -4,8 +4,8 @@
  * engine/recovery/log_index.h -- where in the log the last committed change of each key is.
  *
  * It is made while an open looks for the end of the log, and serves gets until the replay is done
- * (engine/recovery/early.h).  It has 16 bytes for an operation and neither keys nor values: those are
- * read from the log, with the checksum of their record.
+ * (engine/recovery/early.h).  It has 16 bytes for an operation and neither keys nor values: those
+ * are read from the log, with the checksum of their record.
  */
 #ifndef ENGINE_LOG_INDEX_H
 #define ENGINE_LOG_INDEX_H
@@ -13,9 +13,6 @@
 #include "engine/txn/db_state.h"
 
 struct log_index;
-
-/* The most operations that an index takes with the present limit of the cache. */
-uint64_t log_index_ops_max(void);
 
 /* For the log from lsn_start on.  errors: FTK_NOMEM. */
 ftk_status log_index_open(uint64_t lsn_start, struct log_index **index_out);

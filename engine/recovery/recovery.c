@@ -4,8 +4,8 @@
  *
  * Committed transactions are applied through the same tree code as when they were made, many small
  * ones together in one unlogged transaction (nobody can look in between), puts gathered into long
- * batches (engine/recovery/recovery_batch.h).  A transaction of several fragments is applied as it is
- * read and aborted when its end never comes.
+ * batches (engine/recovery/recovery_batch.h).  A transaction of several fragments is applied as it
+ * is read and aborted when its end never comes.
  *
  * A replay sets no savepoints, for each would end a batch.  At the first one in the log it finds
  * out what was rolled back (engine/recovery/recovery_kept.h), and leaves that out.
@@ -23,11 +23,11 @@
  */
 #include <string.h>
 
+#include "engine/db/txn.h"
 #include "engine/recovery/early.h"
-#include "engine/open/open.h"
+#include "engine/recovery/recovery.h"
 #include "engine/recovery/recovery_batch.h"
 #include "engine/recovery/recovery_kept.h"
-#include "engine/db/txn.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/recovery/recovery_batch.h -- puts and deletes of a replay, gathered and applied many at a time.
+ * engine/recovery/recovery_batch.h -- puts and deletes of a replay, gathered and applied many at a
+ * time.
  */
 #ifndef ENGINE_RECOVERY_BATCH_H
 #define ENGINE_RECOVERY_BATCH_H

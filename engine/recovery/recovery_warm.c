@@ -7,8 +7,8 @@
  * tenth of it in the order of the log.  A page that cannot be read is no error here: the replay
  * meets it if it needs it.
  */
-#include "engine/open/open.h"
 #include "engine/maintain/warm.h"
+#include "engine/recovery/recovery.h"
 
 enum { LOG_SHARE = 4 }; /* the log is at least this part of the database */
 

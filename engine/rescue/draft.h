@@ -6,8 +6,8 @@
 #ifndef ENGINE_DRAFT_H
 #define ENGINE_DRAFT_H
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 
 struct draft {
     kiln_db *db;

@@ -3,9 +3,9 @@
  * engine/rescue/rescue_log.c -- the log is applied to the draft, up to its first break.  Rule 7 of
  * engine/rescue/README.md.
  *
- * Unlike a recovery (engine/recovery/recovery.c) this meets trees that lack keys, and collections that
- * are gone.  So each transaction is one of the draft, each operation is applied by itself, and one
- * that finds nothing to change is no error.
+ * Unlike a recovery (engine/recovery/recovery.c) this meets trees that lack keys, and collections
+ * that are gone.  So each transaction is one of the draft, each operation is applied by itself, and
+ * one that finds nothing to change is no error.
  */
 #include "engine/rescue/rescue_internal.h"
 #include "rfl/rfl_salvage.h"

@@ -97,6 +97,8 @@ enum early_state { EARLY_DONE, EARLY_SERVING, EARLY_ENDING, EARLY_FAILED };
 
 /* A replay behind the open: engine/recovery/early.h. */
 struct db_early {
+    const struct early_hooks *hooks;
+    void (*open_end)(kiln_db *db); /* called by the replay's thread when it has succeeded */
     _Atomic enum early_state state;
     _Atomic bool canceled;
     bool index_begun;

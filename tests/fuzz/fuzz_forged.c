@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 #include "engine/rescue/rescue.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 #include "ftk/checksum.h"
 #include "ftk/random.h"
 #include "tests/support/simdisk.h"

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 #include "engine/page/page_format.h"
 #include "tests/support/simdisk.h"
 

@@ -18,8 +18,8 @@
 #ifndef TESTS_SUPPORT_WORLD_H
 #define TESTS_SUPPORT_WORLD_H
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 #include "kiln.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"

@@ -16,16 +16,11 @@ done | sort | while read -r file; do
     grep -n '^[ 	]*#[ 	]*include' "$file" | sed "s|^|${file#"$root/"}:|"
 done | awk -v edges="$edges" -v headers="$headers" '
     function wrong(text) { printf "%s:%s: %s\n", path, line, text; bad = 1 }
-    # The folder of the list that a path lies in: a room (engine/page) before its house (tests).
-    function place(name,    two, one) {
-        two = name
-        if (match(name, /^[a-z_]+\/[a-z_]+\//)) {
-            two = substr(name, 1, RLENGTH - 1)
-            if (two in known) return two
-        }
-        one = name
-        sub(/\/.*/, "", one)
-        return one
+    # The deepest listed folder that contains a path; its first part if there is none.
+    function place(name) {
+        while (sub(/\/[^\/]*$/, "", name))
+            if (name in known) return name
+        return name
     }
     BEGIN {
         while ((getline text < edges) > 0)

@@ -11,13 +11,18 @@ circles() {
     sh "$check" "$1"
 }
 
-said=$(circles "$KILN_BUILD/obj/engine")
+# One folder for each module, with a link to the object of each of its sources.
+for source in $(cd "$KILN_SRC" && find engine -name '*.c'); do
+    module=modules/$(dirname "$source" | tr / _)
+    mkdir -p "$module" && ln -s "$KILN_BUILD/obj/${source%.c}.o" "$module/"
+done
+said=$(circles modules)
 [ -z "$said" ] || { echo "circles among the rooms of engine/:"; echo "$said"; faults=1; }
 mkdir -p folders/{ftk,cache,rfl,engine}
 for folder in ftk cache rfl; do
     ln -s "$KILN_BUILD/obj/$folder"/*.o folders/$folder/
 done
-ln -s "$KILN_BUILD"/obj/engine/*/*.o folders/engine/
+cp -P modules/*/*.o folders/engine/
 said=$(circles folders)
 [ -z "$said" ] || { echo "circles among the folders of the library:"; echo "$said"; faults=1; }
 

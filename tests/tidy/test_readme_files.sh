@@ -27,7 +27,7 @@ look() {
     done
 }
 
-folders=$(cd "$KILN_SRC" && ls -d ftk cache rfl utils engine/*/ replication replication/*/ | sed 's|/$||')
+folders=$(cd "$KILN_SRC" && ls -d ftk cache rfl utils utils/*/ engine/*/ engine/*/*/ replication replication/*/ | sed 's|/$||')
 for folder in $folders; do
     said=$(look "$KILN_SRC" "$folder")
     [ -z "$said" ] || { echo "$said"; faults=1; }

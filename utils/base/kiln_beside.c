@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/base/kiln_beside.c -- opens for reading, and requests to the owner: see utils/base/kiln_beside.h. */
+/*
+ * utils/base/kiln_beside.c -- opens for reading, and requests to the owner: see
+ * utils/base/kiln_beside.h.
+ */
 #include "utils/base/kiln_beside.h"
 
 #include "ftk/clock.h"

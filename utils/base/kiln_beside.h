@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/base/kiln_beside.h -- the kiln command beside the owner, the process that writes a database. */
+/*
+ * utils/base/kiln_beside.h -- the kiln command beside the owner, the process that writes a
+ * database.
+ */
 #ifndef UTILS_KILN_BESIDE_H
 #define UTILS_KILN_BESIDE_H
 

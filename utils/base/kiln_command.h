@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/base/kiln_command.h -- what the parts of the kiln command share: arguments, messages, sessions.
+ * utils/base/kiln_command.h -- what the parts of the kiln command share: arguments, messages,
+ * sessions.
  *
  * A command returns an exit status.  It reports an error in one line on standard error, once, where
  * the error is noticed.

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/cluster/kiln_cluster.c -- kiln cluster status, join, remove, replace, transfer and locate. */
+/*
+ * utils/cluster/kiln_cluster.c -- kiln cluster status, join, remove, replace, transfer and locate.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -8,8 +10,8 @@
 #include "ftk/clock.h"
 #include "ftk/json.h"
 #include "ftk/number.h"
-#include "utils/cluster/kiln_change.h"
 #include "utils/base/kiln_command.h"
+#include "utils/cluster/kiln_change.h"
 
 enum {
     ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_demo.c -- kiln cluster demo: three nodes, a load, the leader's death, and the proof
- * that nothing acknowledged is lost.
+ * utils/cluster/kiln_demo.c -- kiln cluster demo: three nodes, a load, the leader's death, and the
+ * proof that nothing acknowledged is lost.
  *
  * Each client writes keys of its own, each key once, and notes which of them were acknowledged.  So
  * a lost write cannot be hidden by a later one.  The signals that end a program are blocked and
@@ -20,8 +20,8 @@
 #include "ftk/mem.h"
 #include "ftk/number.h"
 #include "ftk/thread.h"
-#include "utils/cluster/kiln_change.h"
 #include "utils/base/kiln_command.h"
+#include "utils/cluster/kiln_change.h"
 #include "utils/cluster/kiln_local.h"
 
 enum {

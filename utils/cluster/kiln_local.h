@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_local.h -- kilnd as a child of this process, for the demonstration and for tests.
+ * utils/cluster/kiln_local.h -- kilnd as a child of this process, for the demonstration and for
+ * tests.
  *
  * A child is killed by the system when the thread that has started it ends, however that ends.  It
  * is in a process group of its own, so that Ctrl-C reaches the parent alone.

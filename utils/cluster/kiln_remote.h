@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_remote.h -- the client's side of a cluster: connections through hiredis, what a node
- * tells of itself, and the search for the leader.
+ * utils/cluster/kiln_remote.h -- the client's side of a cluster: connections through hiredis, what
+ * a node tells of itself, and the search for the leader.
  *
  * errors, of all functions: FTK_IO (no answer; one may come later), FTK_INVALID (asking again is of
  * no use: a wrong address or password, or what answers is no kilnd), FTK_NOMEM.

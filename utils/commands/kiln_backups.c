@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_backups.c -- kiln backup, backup info, backup prune, backup verify, restore. */
+/*
+ * utils/commands/kiln_backups.c -- kiln backup, backup info, backup prune, backup verify, restore.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

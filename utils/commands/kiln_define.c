@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_define.c -- kiln container, kiln field, kiln index: changes of the dictionary. */
+/*
+ * utils/commands/kiln_define.c -- kiln container, kiln field, kiln index: changes of the
+ * dictionary.
+ */
 #include <string.h>
 
 #include "utils/base/kiln_command.h"

@@ -14,9 +14,9 @@
 
 #include "ftk/mem.h"
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_frames.h"
-#include "utils/base/kiln_names.h"
 #include "utils/formats/kiln_spans.h"
 
 struct export

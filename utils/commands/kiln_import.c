@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 #include "utils/base/kiln_command.h"
+#include "utils/base/kiln_room.h"
+#include "utils/base/kiln_terminal.h"
 #include "utils/commands/kiln_export.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_frames.h"
-#include "utils/base/kiln_room.h"
-#include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_value.h"
 
 /* A field or a container of the stream, as the database knows it. */

@@ -7,8 +7,8 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_names.h"
-#include "utils/formats/kiln_record_json.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
 #define HUMAN_COLUMNS "%-10s %15s %11s  "

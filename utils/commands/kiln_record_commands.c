@@ -4,12 +4,12 @@
 #include <string.h>
 
 #include "utils/base/kiln_command.h"
-#include "utils/formats/kiln_json_lines.h"
 #include "utils/base/kiln_progress.h"
-#include "utils/formats/kiln_record_csv.h"
-#include "utils/formats/kiln_spans.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_json_lines.h"
+#include "utils/formats/kiln_record_csv.h"
+#include "utils/formats/kiln_spans.h"
 #include "utils/formats/kiln_value.h"
 
 /* A command on the records of the container that its second argument names. */

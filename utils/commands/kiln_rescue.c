@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_rescue.c -- kiln copy and kiln rescue: a new database is made from another one. */
+/*
+ * utils/commands/kiln_rescue.c -- kiln copy and kiln rescue: a new database is made from another
+ * one.
+ */
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,9 +11,9 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
-#include "utils/formats/kiln_record_json.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_record_json.h"
 
 struct report {
     const struct utils_call *call;

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_scan.c -- ranges of a collection: kiln scan, count, delete; and kiln collection. */
+/*
+ * utils/commands/kiln_scan.c -- ranges of a collection: kiln scan, count, delete; and kiln
+ * collection.
+ */
 #include <inttypes.h>
 #include <string.h>
 
 #include "utils/base/kiln_command.h"
-#include "utils/formats/kiln_record_json.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
 enum { BATCH_ENTRIES = 1024, BATCH_BYTES = 256 << 10 };

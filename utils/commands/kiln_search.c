@@ -4,9 +4,9 @@
 
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
-#include "utils/formats/kiln_record_json.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
 /* Places of values: the equal ones come first. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/commands/kiln_stat.c -- kiln stat.  What is to be told is gathered as one object of JSON, with the
- * names of kiln.h, and written as that or as lines for people.
+ * utils/commands/kiln_stat.c -- kiln stat.  What is to be told is gathered as one object of JSON,
+ * with the names of kiln.h, and written as that or as lines for people.
  */
 #include <jansson.h>
 #include <string.h>

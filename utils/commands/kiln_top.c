@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/commands/kiln_top.c -- kiln top: what the owner of a database is doing, from two samples in a row.
- * A terminal gets a screen; anything else a line for each sample.
+ * utils/commands/kiln_top.c -- kiln top: what the owner of a database is doing, from two samples in
+ * a row. A terminal gets a screen; anything else a line for each sample.
  */
 #include <ncurses.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/commands/kiln_transfer.c -- kiln dump, kiln load: one line for a key, KEY tab VALUE, both escaped or
- * both hexadecimal (kiln_text.h).
+ * utils/commands/kiln_transfer.c -- kiln dump, kiln load: one line for a key, KEY tab VALUE, both
+ * escaped or both hexadecimal (kiln_text.h).
  *
  * A dump begins and ends with a line without a tab, which no key can have:
  *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/formats/kiln_export_format.h -- every byte of the stream of kiln export.  It knows nothing of pages
- * or of how records are stored, so it carries a database from one file format to the next.
+ * utils/formats/kiln_export_format.h -- every byte of the stream of kiln export.  It knows nothing
+ * of pages or of how records are stored, so it carries a database from one file format to the next.
  *
  * Integers are little-endian; "varint" is LEB128; "string" is a varint size and so many bytes.
  *

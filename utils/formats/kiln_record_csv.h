@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/formats/kiln_record_csv.h -- records as CSV (RFC 4180) and back; docs/transfer.md has the mapping.
+ * utils/formats/kiln_record_csv.h -- records as CSV (RFC 4180) and back; docs/transfer.md has the
+ * mapping.
  *
  * A column is a field of the top level, or the id.  A field that a record has several times has as
  * many columns; a group is its JSON.  An empty cell is no value, "" an empty one.

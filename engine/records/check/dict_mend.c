@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/check/dict_mend.c -- a dictionary that has lost rows or collections becomes whole again.
+ * engine/records/check/dict_mend.c -- a dictionary that has lost rows or collections becomes whole
+ * again.
  *
  * Records come first: what they need is made up, under a name that says so.  A container without a
  * row gets one; so does a field that a record has, as bytes or as a group, for an item does not say
@@ -12,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/records/check/records_check.h"
 #include "engine/records/codec/record_parts.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/check/records_check.c -- every record against the dictionary, every index against its
- * records.
+ * engine/records/check/records_check.c -- every record against the dictionary, every index against
+ * its records.
  *
  * Where the sums of both agree (records_sums.c) all is well.  Else it is looked what is wrong: each
  * record gives its keys, and each key must be in its index (batched gets).  When the number of keys
@@ -15,7 +15,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/records/check/records_check.h"
 #include "engine/records/codec/keycode.h"
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/check/records_mend.c -- behind a rescue: the dictionary is made whole (dict_mend.c),
- * records that cannot be read in whole are taken out, and the indexes, which are empty, are built.
+ * engine/records/check/records_mend.c -- behind a rescue: the dictionary is made whole
+ * (dict_mend.c), records that cannot be read in whole are taken out, and the indexes, which are
+ * empty, are built.
  */
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/records/check/records_check.h"
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 

@@ -13,6 +13,7 @@
  */
 #include <string.h>
 
+#include "engine/records/check/records_check.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 #include "ftk/checksum.h"

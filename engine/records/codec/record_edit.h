@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/codec/record_edit.h -- edits of a record in memory, for those who patch stored ones. */
+/*
+ * engine/records/codec/record_edit.h -- edits of a record in memory, for those who patch stored
+ * ones.
+ */
 #ifndef ENGINE_RECORD_EDIT_H
 #define ENGINE_RECORD_EDIT_H
 

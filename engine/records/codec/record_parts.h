@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/codec/record_parts.h -- the value of a stored record: its version, and the directory of
- * a large one; where a body is cut into parts.  Bytes: records_format.h, 3.  Nothing here touches a
- * database.
+ * engine/records/codec/record_parts.h -- the value of a stored record: its version, and the
+ * directory of a large one; where a body is cut into parts.  Bytes: records_format.h, 3.  Nothing
+ * here touches a database.
  */
 #ifndef ENGINE_RECORD_PARTS_H
 #define ENGINE_RECORD_PARTS_H

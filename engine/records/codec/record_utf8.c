@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/codec/record_utf8.c -- UTF-8 (RFC 3629): no overlong forms, no surrogates, nothing above
- * 10FFFF. */
+/* engine/records/codec/record_utf8.c -- UTF-8 (RFC 3629): no overlong forms, no surrogates, nothing
+ * above 10FFFF. */
 #include "engine/records/codec/record_utf8.h"
 
 #include <string.h>

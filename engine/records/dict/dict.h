@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/dict/dict.h -- the dictionary in memory: fields, containers and indexes by number and
- * by name.
+ * engine/records/dict/dict.h -- the dictionary in memory: fields, containers and indexes by number
+ * and by name.
  *
  * A dictionary is one version of the rows of collection DICT_COLLECTION (records_format.h, 2).  It
  * never changes once it is made: a definition makes the next version, a copy that shares all but
@@ -17,11 +17,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "engine/records/dict/dict_map.h"
-#include "engine/records/dict/index_plan.h"
 #include "engine/records/codec/keycode.h"
 #include "engine/records/codec/record.h"
 #include "engine/records/codec/records_format.h"
+#include "engine/records/dict/dict_map.h"
+#include "engine/records/dict/index_plan.h"
 #include "ftk/status.h"
 
 struct dict_part {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/dict/dict_map.h -- a map from numbers to entries that versions of the dictionary share.
+ * engine/records/dict/dict_map.h -- a map from numbers to entries that versions of the dictionary
+ * share.
  *
  * A copy costs nothing, and a change of it copies the nodes on one path: so what a definition costs
  * does not grow with what is defined already.  A tree over the bits of the numbers, the lowest

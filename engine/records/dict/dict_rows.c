@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/dict/dict_rows.c -- rows of the dictionary (engine/records/codec/records_format.h, 2):
- * read, check, write.
+ * engine/records/dict/dict_rows.c -- rows of the dictionary (engine/records/codec/records_format.h,
+ * 2): read, check, write.
  */
 #include <string.h>
 
 #include "engine/db/extension.h"
-#include "engine/records/dict/dict.h"
 #include "engine/records/codec/record_utf8.h"
+#include "engine/records/dict/dict.h"
 #include "ftk/bytes.h"
 
 /* What is being read. */

@@ -12,8 +12,8 @@
 
 #include <stdint.h>
 
-#include "engine/records/dict/dict_map.h"
 #include "engine/records/codec/records_format.h"
+#include "engine/records/dict/dict_map.h"
 #include "ftk/status.h"
 
 struct dict;

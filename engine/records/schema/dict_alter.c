@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/schema/dict_alter.c -- what is defined is changed: names, the state of an index, the drop
- * of a field.  Each is a definition (records_define) that writes a row anew.
+ * engine/records/schema/dict_alter.c -- what is defined is changed: names, the state of an index,
+ * the drop of a field.  Each is a definition (records_define) that writes a row anew.
  */
 #include <string.h>
 
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
 struct alteration {

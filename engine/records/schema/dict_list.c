@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/mem.h"
 

@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_state.h"
 
 enum { BUILD_BYTES = 64 << 20 };

@@ -2,6 +2,7 @@
 /* engine/records/schema/index_define.c -- indexes: define, find, drop, count. */
 #include <string.h>
 
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
 /* ---- define ---------------------------------------------------------------------------------- */

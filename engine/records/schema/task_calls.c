@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/schema/task_calls.c -- kiln_schema.h: tasks and builds, as programs steer them. */
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 
 /* ---- tasks ----------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
  * Snapshots only tell which records have values of dropped fields.  Each is read again inside the
  * writer's turn, which leaves these values out, and stored as it was read.  No index changes.
  */
+#include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/mem.h"
 

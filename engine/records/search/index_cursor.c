@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/search/index_cursor.c -- entries of a range of an index, one by one, in both directions.
- * Invariants: index_cursor.h.
+ * engine/records/search/index_cursor.c -- entries of a range of an index, one by one, in both
+ * directions. Invariants: index_cursor.h.
  *
  * A key holds all values of its parts, except texts longer than the index's text_limit: of these
  * the record is read, for the values returned and for the comparison with the range.
@@ -9,6 +9,7 @@
 #include "engine/records/search/index_cursor.h"
 
 #include "engine/records/codec/keycode.h"
+#include "engine/records/search/records_search.h"
 #include "ftk/mem.h"
 
 /* A cursor that has passed so many bytes of keys in a row, some leaves, is a scan: it reads ahead,

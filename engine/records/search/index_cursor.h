@@ -17,6 +17,7 @@
 
 #include "engine/records/search/index_range.h"
 #include "engine/records/search/records_place.h"
+#include "engine/records/search/records_search.h"
 
 struct index_place {
     enum place_side side;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/records/search/index_many.c -- entries of an index in batches, with their records. */
 #include "engine/records/search/index_cursor.h"
+#include "engine/records/search/records_search.h"
 #include "ftk/mem.h"
 
 enum {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/search/record_cursor.c -- records of a container in order of id, in both directions.
+ * engine/records/search/record_cursor.c -- records of a container in order of id, in both
+ * directions.
  *
  * The place (records_place.h) changes when a record has been read in whole, so a move that fails
  * changes nothing.  Gathered records have ids above all in the collection, and are read where they
  * are.
  */
-#include "engine/records/store/records_state.h"
 #include "engine/records/search/records_place.h"
+#include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 

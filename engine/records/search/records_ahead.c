@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "engine/records/search/records_search.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"

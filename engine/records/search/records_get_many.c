@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "engine/records/search/records_search.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/search/records_upsert.c -- further ways to add records: upserts, many, restored ones. */
-#include "engine/records/search/index_cursor.h"
+/*
+ * engine/records/search/records_upsert.c -- further ways to add records: upserts, many, restored
+ * ones.
+ */
 #include "engine/records/codec/record_edit.h"
+#include "engine/records/search/index_cursor.h"
 #include "engine/records/store/records_state.h"
 
 /* With id 0, or one that no record has, it is added. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/index_flush.c -- applies gathered changes to an index: sorted, deletes first, then
- * puts.
+ * engine/records/store/index_flush.c -- applies gathered changes to an index: sorted, deletes
+ * first, then puts.
  */
 #include "engine/records/codec/keycode.h"
 #include "engine/records/store/task.h"

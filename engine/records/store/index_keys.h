@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/index_keys.h -- from a record to its index keys, and batches of index changes.
+ * engine/records/store/index_keys.h -- from a record to its index keys, and batches of index
+ * changes.
  *
  * A record is scanned once for all indexes of its container (index_scan); then each index gives its
  * keys, one for each combination of the values of its parts (index_keys_push).

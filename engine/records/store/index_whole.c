@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/index_whole.c -- the whole values behind an entry of an index, in its record.
+ * engine/records/store/index_whole.c -- the whole values behind an entry of an index, in its
+ * record.
  *
  * A key holds only the beginning of a long text, so its entry leads to the record, and there to the
  * combinations of values that have this key.  A record may have a hundred thousand entries, and be

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/records.c -- add, update, delete, get; records of a container in order of id.
+ * engine/records/store/records.c -- add, update, delete, get; records of a container in order of
+ * id.
  *
  * New records with ids above all others are gathered and put in one batch; every other change goes
  * to the container at once.  Index changes are gathered always.  A call that fails leaves nothing

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/records_flush.c -- what was gathered is applied; the hooks of the transaction. */
+/*
+ * engine/records/store/records_flush.c -- what was gathered is applied; the hooks of the
+ * transaction.
+ */
 #include <string.h>
 
 #include "engine/records/store/task.h"
@@ -296,17 +299,3 @@ records_enter_write(kiln_txn *txn, struct records_txn **state_out)
         rc = FTK_FAIL(FTK_READONLY, "a read transaction cannot change records");
     return rc == FTK_OK ? extension_check_write(txn) : rc;
 }
-
-const struct db_extension db_extension_records = {.before_commit = records_before_commit,
-                                                  .savepoint = records_savepoint,
-                                                  .rollback = records_rollback,
-                                                  .txn_end = records_txn_end,
-                                                  .db_end = records_db_end,
-                                                  .check = records_check,
-                                                  .count = records_count,
-                                                  .may_have_tasks = tasks_may_be_there,
-                                                  .drops_count = tasks_drops_count,
-                                                  .step = job_step,
-                                                  .job_end = job_end,
-                                                  .mend = records_mend,
-                                                  .loss_explain = records_loss_explain};

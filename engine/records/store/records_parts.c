@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/records_parts.c -- the parts of large records: read, fetched ahead, checked. */
+/*
+ * engine/records/store/records_parts.c -- the parts of large records: read, fetched ahead, checked.
+ */
 #include <stdlib.h>
 #include <string.h>
 

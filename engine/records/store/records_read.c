@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/records_read.c -- one record read, from its collection or from the gather. */
+/*
+ * engine/records/store/records_read.c -- one record read, from its collection or from the gather.
+ */
 #include <string.h>
 
 #include "engine/records/store/records_state.h"

@@ -14,8 +14,8 @@
  *      record leaves its gather when it is in its container; changes of an index may be applied
  *      twice, a key put again or a deleted one not found.
  */
-#ifndef ENGINE_RECORDS_INTERNAL_H
-#define ENGINE_RECORDS_INTERNAL_H
+#ifndef ENGINE_RECORDS_STATE_H
+#define ENGINE_RECORDS_STATE_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -23,10 +23,10 @@
 #include <stdint.h>
 
 #include "engine/db/extension.h"
-#include "engine/records/dict/dict.h"
-#include "engine/records/store/index_keys.h"
 #include "engine/records/codec/record.h"
 #include "engine/records/codec/record_parts.h"
+#include "engine/records/dict/dict.h"
+#include "engine/records/store/index_keys.h"
 #include "ftk/status.h"
 #include "ftk/thread.h"
 #include "kiln.h"
@@ -287,12 +287,6 @@ ftk_status records_defaults_add(struct records_txn *state, const struct dict_con
 /* In the drop of a container: its settings and its parts go. */
 ftk_status records_settings_drop(struct records_txn *state, const struct dict_container *container);
 
-/* records_read for many, together (records_get_many.c): as kiln_record_get_many, but that an error
- * leaves anything in the records. */
-ftk_status records_read_many(struct records_txn *state, const struct dict_container *container,
-                             const uint64_t *ids, size_t count, kiln_record *const *records,
-                             bool *found_out);
-
 /* The container's gathered records, whose ids are above all in its collection; NULL: none. */
 const struct record_gather *records_gathered(const struct records_txn *state,
                                              const struct dict_container *container);
@@ -319,73 +313,6 @@ ftk_status records_given_learn(struct records_txn *state, kiln_container contain
 uint32_t *records_numbers(struct records_txn *state, int kind);
 /* Is the container's row 0 well-formed?  errors: FTK_CORRUPT. */
 ftk_status records_high_check(struct records_txn *state, const struct dict_container *container);
-/* Calls each for every record of a container (index_build.c).  The record is borrowed during the
- * call. */
-ftk_status records_each(struct records_txn *state, const struct dict_container *container,
-                        ftk_status (*each)(void *context, uint64_t id,
-                                           const struct kiln_record *record),
-                        void *context);
-
-/*
- * records_sums.c: has each index what its records say, and are records and their texts well-formed?
- * *agree_out false: no, or it could not be found out.  shared, by index position: two entries of a
- * unique one have the same values, as far as the key tells.  errors: FTK_CANCELED.
- */
-ftk_status records_sums_agree(struct records_txn *state, const struct extension_check_calls *calls,
-                              bool *shared, bool *agree_out);
-
-/* records_ahead.c: records of the entries that a cursor of an index comes to next. */
-enum { INDEX_AHEAD_JUDGED = 8 }; /* the last entries of a window tell whether another is wanted */
-struct index_ahead {
-    kiln_cursor *scout; /* with the bounds of the cursor; NULL: none was needed yet */
-    uint32_t window; /* so many entries were looked at last; 0: their records are not read ahead */
-    uint32_t left;   /* of these the cursor has yet to come to so many */
-    uint32_t used;   /* records of the judged entries that were read; without a window: in a row */
-    uint32_t doubt;  /* more than so many in a row begin a window: it grows with each one in vain */
-    uint64_t given;  /* the id of the last entry, and the misses before its record was read */
-    uint64_t misses;
-};
-/* The cursor goes on: are the records of its next entries to be looked at? */
-static inline bool
-index_ahead_due(struct index_ahead *ahead, const struct records_txn *state)
-{
-    if (state->read_id == ahead->given && ahead->given != 0)
-        ahead->used += ahead->left < INDEX_AHEAD_JUDGED;
-    else if (ahead->window == 0)
-        ahead->used = 0;
-    if (ahead->left > 0) {
-        ahead->left--;
-        return false;
-    }
-    return ahead->window > 0 ||
-           (ahead->used > ahead->doubt && extension_misses(state->txn) != ahead->misses);
-}
-/* Look at those beyond the key, if enough of the last ones were read, and read what is missing. */
-void index_ahead_look(struct index_ahead *ahead, struct records_txn *state,
-                      const struct dict_index *index, kiln_slice key, bool backward);
-
-/* dict_define.c.  errors: FTK_INVALID (the name is malformed). */
-ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);
-/* Into the buffer of a kiln_*_name call.  errors: FTK_INVALID, FTK_TRUNCATED. */
-ftk_status dict_name_give(const char *name, char *buffer, size_t buffer_bytes);
-/* Rows, inside of a definition.  A field without a name (NULL) is a dropped one. */
-ftk_status dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *row,
-                        size_t row_bytes);
-ftk_status dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type,
-                                const char *name);
-ftk_status dict_container_row_write(struct records_txn *state, uint32_t number, const char *name);
-/* Write the row of a new index and make its collection; model gets its number and coll. */
-ftk_status dict_index_define(struct records_txn *state, struct dict_index *model);
-ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
-
-/* dict_alter.c: inside of a definition, which it ends; and a definition of its own. */
-ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);
-ftk_status dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state);
-
-/* index_build.c: entries of all records that are there (one index), or of a container that goes
- * (all indexes over all containers). */
-ftk_status index_build(struct records_txn *state, const struct dict_index *index);
-ftk_status index_entries_drop(struct records_txn *state, kiln_container container);
 
 /* index_whole.c: a record and its values by their part of the key of an index. */
 struct whole_value;
@@ -465,16 +392,5 @@ ftk_status records_savepoint(kiln_txn *txn);
 void records_rollback(kiln_txn *txn);
 void records_txn_end(kiln_txn *txn);
 void records_db_end(void *state);
-/* Every record against the dictionary, every index entry against its record and the other way
- * round. */
-ftk_status records_check(kiln_txn *read_txn, const struct extension_check_calls *calls);
-/* records_mend.c: behind a rescue. */
-ftk_status records_mend(kiln_txn *txn, const struct extension_mend_calls *calls);
-void records_loss_explain(kiln_loss *loss);
-/* dict_mend.c: the dictionary in this collection can be loaded again, every collection of records
- * has its container, and every field of their records its row. */
-ftk_status dict_mend(kiln_txn *txn, const struct extension_mend_calls *calls);
-/* Records of all containers. */
-ftk_status records_count(kiln_txn *read_txn, uint64_t *count_out);
 
 #endif

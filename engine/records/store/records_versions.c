@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/records_versions.c -- versions of records (README, rule 12), and the settings of a
- * container: whether it keeps versions, and its defaults.
+ * engine/records/store/records_versions.c -- versions of records (README, rule 12), and the
+ * settings of a container: whether it keeps versions, and its defaults.
  */
 #include <string.h>
 

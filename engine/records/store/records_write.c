@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/records_write.c -- one record written to its container, or erased: whole, or as a
- * head and parts (README, rules 9 and 10).  Indexes are the caller's business.
+ * engine/records/store/records_write.c -- one record written to its container, or erased: whole, or
+ * as a head and parts (README, rules 9 and 10).  Indexes are the caller's business.
  */
 #include "engine/records/codec/record_edit.h"
 #include "engine/records/store/records_state.h"

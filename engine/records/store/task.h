@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/records/store/task.h -- tasks: work that a commit leaves for later, and the job that does it.
- * Rules 13 to 16 of README.md; bytes: records_format.h, 7.
+ * engine/records/store/task.h -- tasks: work that a commit leaves for later, and the job that does
+ * it. Rules 13 to 16 of README.md; bytes: records_format.h, 7.
  *
  * The job takes the tasks in turn, one *run* of each.  Every step has one transaction:
  *
@@ -107,12 +107,7 @@ struct job {
     uint32_t place_capacity;
 };
 
-/* The calls of db_extension_records. */
-ftk_status job_step(kiln_db *db, struct extension_step *step, uint32_t work, void **job,
-                    bool *more_out);
-void job_end(void *job);
-
-/* ---- task_build.c, task_sweep.c -------------------------------------------------------------- */
+/* ---- task_build.c ---------------------------------------------------------------------------- */
 
 /* Inside the turn, before the run's first snapshot. */
 ftk_status build_watch(struct job *job);
@@ -122,10 +117,7 @@ void build_note(struct records_txn *state, const struct dict_index *index, const
 /* Note what job->record needs.  *full_out: the run takes no further one. */
 ftk_status build_take(struct job *job, struct records_txn *state,
                       const struct dict_container *container, uint64_t id, bool *full_out);
-ftk_status sweep_take(struct job *job, const struct dict_container *container, uint64_t id,
-                      bool *full_out);
 /* Do what the run has found, from `first` on. */
 ftk_status build_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t count);
-ftk_status sweep_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t count);
 
 #endif

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/records/store/task_rows.c -- the rows of tasks.  Their collection goes with the last one. */
+/*
+ * engine/records/store/task_rows.c -- the rows of tasks.  Their collection goes with the last one.
+ */
 #include <string.h>
 
 #include "engine/records/codec/record_utf8.h"

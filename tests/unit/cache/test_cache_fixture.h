@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/cache/test_cache_fixture.h -- a cache on a file of the case's directory, with pages whose
- * contents tell their id and version.
+ * tests/unit/cache/test_cache_fixture.h -- a cache on a file of the case's directory, with pages
+ * whose contents tell their id and version.
  *
  * A page: id, version, birth, checksum of the rest, then words derived from id and version.
  */

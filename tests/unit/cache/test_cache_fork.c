@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/cache/test_cache_fork.c -- the child of a fork opens caches of its own, whatever threads of
- * the parent were doing.  On a simulated disk, so that the child starts no threads.
+ * tests/unit/cache/test_cache_fork.c -- the child of a fork opens caches of its own, whatever
+ * threads of the parent were doing.  On a simulated disk, so that the child starts no threads.
  */
 #include <errno.h>
 #include <sys/wait.h>

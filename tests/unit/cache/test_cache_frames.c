@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/cache/test_cache_frames.c -- frames go from page to page, and stay within the limit. */
+/*
+ * tests/unit/cache/test_cache_frames.c -- frames go from page to page, and stay within the limit.
+ */
 #include "tests/support/simdisk.h"
 #include "tests/unit/cache/test_cache_fixture.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/cache/test_cache_invariants.c -- cache__check_state and cache__check notice each state and
- * account that is not what it must be.
+ * tests/unit/cache/test_cache_invariants.c -- cache__check_state and cache__check notice each state
+ * and account that is not what it must be.
  */
 #include "cache/cache_internal.h"
 #include "tests/support/simdisk.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/cache/test_cache_limit.c -- the memory limit: strict, shared, changeable; address space. */
+/*
+ * tests/unit/cache/test_cache_limit.c -- the memory limit: strict, shared, changeable; address
+ * space.
+ */
 #include <sys/resource.h>
 #include <sys/wait.h>
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/cache/test_cache_pages.c -- one page's life: new, dirty, written, evicted, read, freed. */
+/*
+ * tests/unit/cache/test_cache_pages.c -- one page's life: new, dirty, written, evicted, read,
+ * freed.
+ */
 #include "tests/unit/cache/test_cache_fixture.h"
 
 static void

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/cache/test_cache_states.c -- what a page's state allows while I/O of it is under way: nobody
- * waits inside an epoch, no write of a former life harms the next one, and nobody sees a page that
- * was not verified.  The disk holds asynchronous I/O until the test lets it go.
+ * tests/unit/cache/test_cache_states.c -- what a page's state allows while I/O of it is under way:
+ * nobody waits inside an epoch, no write of a former life harms the next one, and nobody sees a
+ * page that was not verified.  The disk holds asynchronous I/O until the test lets it go.
  */
 #include "cache/cache_internal.h"
 #include "tests/support/io_parts.h"

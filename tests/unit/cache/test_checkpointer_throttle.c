@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/cache/test_checkpointer_throttle.c -- writers faster than the device are slowed smoothly;
- * writers slower than it are not slowed at all. */
+/* tests/unit/cache/test_checkpointer_throttle.c -- writers faster than the device are slowed
+ * smoothly; writers slower than it are not slowed at all. */
 #include <stdlib.h>
 
 #include "cache/checkpointer.h"

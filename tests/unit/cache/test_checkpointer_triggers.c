@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/cache/test_checkpointer_triggers.c -- what starts a checkpoint, who is served, failures. */
+/*
+ * tests/unit/cache/test_checkpointer_triggers.c -- what starts a checkpoint, who is served,
+ * failures.
+ */
 #include <errno.h>
 #include <time.h>
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/engine_shortages.h -- every allocation and every I/O of one call fails, in turn.
+ * tests/unit/engine/engine_shortages.h -- every allocation and every I/O of one call fails, in
+ * turn.
  *
  * For each call of a table: a copy of one database, opened cold; a write transaction that has
  * changed something; the call, with its n-th allocation (or read, write, sync) failing, n = 1, 2, 3

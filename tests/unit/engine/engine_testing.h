@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 #include "kiln.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"

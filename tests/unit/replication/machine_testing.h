@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/machine_testing.h -- a state machine on either store, driven by lines of text, and
- * random commands for it.  The fuzz targets use it too, so it asserts and does not check.
+ * tests/unit/replication/machine_testing.h -- a state machine on either store, driven by lines of
+ * text, and random commands for it.  The fuzz targets use it too, so it asserts and does not check.
  */
 #ifndef TESTS_UNIT_MACHINE_TESTING_H
 #define TESTS_UNIT_MACHINE_TESTING_H

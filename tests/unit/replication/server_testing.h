@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/server_testing.h -- a server whose node is played by the test, which so decides every
- * outcome and its moment.  The node's functions below take the place of the real ones at the link,
- * so one file of a program includes this.
+ * tests/unit/replication/server_testing.h -- a server whose node is played by the test, which so
+ * decides every outcome and its moment.  The node's functions below take the place of the real ones
+ * at the link, so one file of a program includes this.
  */
 #ifndef TESTS_UNIT_SERVER_TESTING_H
 #define TESTS_UNIT_SERVER_TESTING_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/test_consensus.c -- one member's consensus, with the others played by hand: each habit
- * of libraft's core that replication/consensus.c makes up for.
+ * tests/unit/replication/test_consensus.c -- one member's consensus, with the others played by
+ * hand: each habit of libraft's core that replication/consensus.c makes up for.
  */
 #include "replication/consensus.h"
 #include "tests/support/test.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/test_machine_commands.c -- what Redis cannot be asked about: time, watched keys,
- * stages, the reply table, collections, limits and snapshots.  Each case runs on both stores.
+ * tests/unit/replication/test_machine_commands.c -- what Redis cannot be asked about: time, watched
+ * keys, stages, the reply table, collections, limits and snapshots.  Each case runs on both stores.
  */
 #include <float.h>
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/test_machine_redis.c -- random commands, many of them odd, go to the state machine and
- * to a redis-server in cluster mode; the replies must be the same bytes.
+ * tests/unit/replication/test_machine_redis.c -- random commands, many of them odd, go to the state
+ * machine and to a redis-server in cluster mode; the replies must be the same bytes.
  *
  * Only three things are compared more loosely: the order of the keys in a list, what is left of a
  * time to live, and a time that was given from now on, which is then set to a fixed one on both.

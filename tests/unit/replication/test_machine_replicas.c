@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/test_machine_replicas.c -- the same random entries go to three replicas.  The first
- * applies them one by one.  The others take them in batches, on either store, with errors of the
- * store and of memory, listen to some of the replies and read them late, and are now and then
- * replaced by a snapshot.  All must give the same replies and have the same bytes in every table.
+ * tests/unit/replication/test_machine_replicas.c -- the same random entries go to three replicas.
+ * The first applies them one by one.  The others take them in batches, on either store, with errors
+ * of the store and of memory, listen to some of the replies and read them late, and are now and
+ * then replaced by a snapshot.  All must give the same replies and have the same bytes in every
+ * table.
  */
 #include "ftk/checksum.h"
 #include "tests/support/test.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/replication/test_machine_work.c -- the work that is counted is true, for every command, and a
- * request that is too much has no effect (rule 6 of the machine).  Nothing here is timed.
+ * tests/unit/replication/test_machine_work.c -- the work that is counted is true, for every
+ * command, and a request that is too much has no effect (rule 6 of the machine).  Nothing here is
+ * timed.
  */
 #include <inttypes.h>
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/replication/test_server_order.c -- what the server submits and when, and its use of outcomes. */
+/*
+ * tests/unit/replication/test_server_order.c -- what the server submits and when, and its use of
+ * outcomes.
+ */
 #include "tests/unit/replication/server_testing.h"
 
 /* Is the request that the node holds the end of the stage that `piece` belonged to? */

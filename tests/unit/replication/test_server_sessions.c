@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/replication/test_server_sessions.c -- clients of a real node, which is a cluster of one. */
+/*
+ * tests/unit/replication/test_server_sessions.c -- clients of a real node, which is a cluster of
+ * one.
+ */
 #include <stdio.h>
 
 #include "tests/cluster/support/single_node.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/replication/test_server_turns.c -- no turn of the server does much, whatever is asked of it. */
+/*
+ * tests/unit/replication/test_server_turns.c -- no turn of the server does much, whatever is asked
+ * of it.
+ */
 #include "tests/unit/replication/server_testing.h"
 
 static struct manual_client crowd[10000];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/rfl/test_rfl_anchor.c -- what the owner has need not be written (rfl/README.md, invariant
- * 14), and all else is kept as it was promised.
+ * tests/unit/rfl/test_rfl_anchor.c -- what the owner has need not be written (rfl/README.md,
+ * invariant 14), and all else is kept as it was promised.
  */
 #include "ftk/clock.h"
 #include "rfl/rfl_internal.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/rfl/test_rfl_crash.c -- power cuts and killed processes at every step, against a model.
+ * tests/unit/rfl/test_rfl_crash.c -- power cuts and killed processes at every step, against a
+ * model.
  *
  * After each: what was committed RFL_FULL is there (RFL_OS too, when only the process died), what
  * was never appended is not, and what is there is a prefix of what was appended, record by record

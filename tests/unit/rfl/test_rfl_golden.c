@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/rfl/test_rfl_golden.c -- a log of format version 1, byte by byte, which every later build
- * reads.  Never change the bytes: a new version gets a file of its own.
+ * tests/unit/rfl/test_rfl_golden.c -- a log of format version 1, byte by byte, which every later
+ * build reads.  Never change the bytes: a new version gets a file of its own.
  */
 #include "rfl/rfl_format.h"
 #include "tests/unit/rfl/rfl_testing.h"

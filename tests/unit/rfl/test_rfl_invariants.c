@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/rfl/test_rfl_invariants.c -- rfl__check notices each field that is not what it must be. */
+/*
+ * tests/unit/rfl/test_rfl_invariants.c -- rfl__check notices each field that is not what it must
+ * be.
+ */
 #include "tests/unit/rfl/rfl_testing.h"
 
 static struct rfl_log *rfl;

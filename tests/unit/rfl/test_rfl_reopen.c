@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/rfl/test_rfl_reopen.c -- a log is opened again after a sync, write or change of names has
- * failed, without a power cut between: what was never made durable can still be read (simdisk.h,
- * rule 3).  What an open finds must be on the device before anything is built on it.
+ * tests/unit/rfl/test_rfl_reopen.c -- a log is opened again after a sync, write or change of names
+ * has failed, without a power cut between: what was never made durable can still be read
+ * (simdisk.h, rule 3).  What an open finds must be on the device before anything is built on it.
  */
 #include <stdlib.h>
 

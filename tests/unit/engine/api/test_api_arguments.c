@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_api_arguments.c -- arguments that make no sense are a status, and the transaction
- * goes on.
+ * tests/unit/engine/api/test_api_arguments.c -- arguments that make no sense are a status, and the
+ * transaction goes on.
  */
 #include <string.h>
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_api_ended.c -- what is left of a transaction that has ended does no harm.
+ * tests/unit/engine/api/test_api_ended.c -- what is left of a transaction that has ended does no
+ * harm.
  *
  * Cursors outlive it: their calls are KILN_STATE, and closing them is right at any time, in any
  * order, also when the database is closed.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_api_errors.c -- an error's words belong to the call that has just failed.
+ * tests/unit/engine/api/test_api_errors.c -- an error's words belong to the call that has just
+ * failed.
  *
  * Each case first makes an error of another kind, a directory that is not there, whose words would
  * still stand if the call under test brought none.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_engine_badinput.c -- data.kdb and the log with bytes that are not what was
- * written.
+ * tests/unit/engine/api/test_engine_badinput.c -- data.kdb and the log with bytes that are not what
+ * was written.
  *
  * Whatever is done to the files: opening, reading everything and checking end with an error that
  * says so, or find exactly what was there.  Never other data, never a crash, never a hang.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_engine_callbacks.c -- which calls a program's functions may make: those that a
- * call of a transaction, a check, an open or the archiving of a segment calls.
+ * tests/unit/engine/api/test_engine_callbacks.c -- which calls a program's functions may make:
+ * those that a call of a transaction, a check, an open or the archiving of a segment calls.
  */
 #include <errno.h>
 #include <stdlib.h>

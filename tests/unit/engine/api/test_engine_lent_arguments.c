@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_engine_lent_arguments.c -- batches, values in pieces, seeks and estimates that
- * are called with keys and values which the transaction has lent.
+ * tests/unit/engine/api/test_engine_lent_arguments.c -- batches, values in pieces, seeks and
+ * estimates that are called with keys and values which the transaction has lent.
  *
  * Values in "names" are keys of "c".  A batch over the very collection that lent its arguments
  * moves them while it runs; a cache that is too small for what a call reads gives their page to

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_engine_nowait.c -- KILN_READ_NOWAIT: whatever the cache holds, each call gives
- * the answer of an ordinary reader or KILN_WOULDBLOCK, and the device is not asked.
+ * tests/unit/engine/api/test_engine_nowait.c -- KILN_READ_NOWAIT: whatever the cache holds, each
+ * call gives the answer of an ordinary reader or KILN_WOULDBLOCK, and the device is not asked.
  */
 #include "tests/support/record_testing.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/api/test_engine_promises.c -- a commit is seen by readers when its promise holds, and so
- * do those of all commits before it, whatever durabilities they have.
+ * tests/unit/engine/api/test_engine_promises.c -- a commit is seen by readers when its promise
+ * holds, and so do those of all commits before it, whatever durabilities they have.
  */
 #include "engine/open/open.h"
 #include "engine/txn/txn_state.h"

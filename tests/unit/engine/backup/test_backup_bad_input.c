@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/backup/test_backup_bad_input.c -- damaged databases, backups and archives; wrong requests. */
+/*
+ * tests/unit/engine/backup/test_backup_bad_input.c -- damaged databases, backups and archives;
+ * wrong requests.
+ */
 #include "engine/backup/backup_format.h"
 #include "engine/open/durable_pin.h"
 #include "ftk/clock.h"

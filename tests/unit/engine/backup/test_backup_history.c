@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/backup/test_backup_history.c -- a database lives through commits, aborts, crashes,
- * compactions and backups; then it is restored to times and transactions drawn by chance, and is
- * what the model was then.
+ * tests/unit/engine/backup/test_backup_history.c -- a database lives through commits, aborts,
+ * crashes, compactions and backups; then it is restored to times and transactions drawn by chance,
+ * and is what the model was then.
  */
 #include <stdatomic.h>
 

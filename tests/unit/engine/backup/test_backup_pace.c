@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/backup/test_backup_pace.c -- a backup rests for durable commits, and for nothing else. */
+/*
+ * tests/unit/engine/backup/test_backup_pace.c -- a backup rests for durable commits, and for
+ * nothing else.
+ */
 #include <unistd.h>
 
 #include "engine/backup/backup_pace.h"

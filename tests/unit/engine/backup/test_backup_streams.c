@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/backup/test_backup_streams.c -- on the real disk: pipes, functions, threads, writers. */
+/*
+ * tests/unit/engine/backup/test_backup_streams.c -- on the real disk: pipes, functions, threads,
+ * writers.
+ */
 #include <fcntl.h>
 #include <unistd.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/db/test_engine_collections.c -- kiln_collections.h: what the model of the engine
- * (tests/support/world_ops.c) does not see, such as costs, shapes and refusals. */
+/* tests/unit/engine/db/test_engine_collections.c -- kiln_collections.h: what the model of the
+ * engine (tests/support/world_ops.c) does not see, such as costs, shapes and refusals. */
 #include <stdlib.h>
 
 #include "engine/db/coll.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/db/test_engine_full.c -- a full disk is a clean error: what was acknowledged is there,
- * deletes work, and the load goes on when there is room again.
+ * tests/unit/engine/db/test_engine_full.c -- a full disk is a clean error: what was acknowledged is
+ * there, deletes work, and the load goes on when there is room again.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/db/test_engine_invariants.c -- the invariant functions of page, space, transaction and
- * window notice each field that is not what it must be.  A field is broken in a child, which looks.
+ * tests/unit/engine/db/test_engine_invariants.c -- the invariant functions of page, space,
+ * transaction and window notice each field that is not what it must be.  A field is broken in a
+ * child, which looks.
  */
 #include <stdlib.h>
 #include <unistd.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/db/test_engine_savepoints.c -- what a savepoint costs, and what is left when setting or
- * ending one meets a shortage.
+ * tests/unit/engine/db/test_engine_savepoints.c -- what a savepoint costs, and what is left when
+ * setting or ending one meets a shortage.
  */
 #include <stdlib.h>
 #include <time.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/db/test_engine_shortages.c -- each call of a write transaction, of records, of a reader
- * and of the database meets every shortage: tests/unit/engine/engine_shortages.h. */
+/* tests/unit/engine/db/test_engine_shortages.c -- each call of a write transaction, of records, of
+ * a reader and of the database meets every shortage: tests/unit/engine/engine_shortages.h. */
 #include "tests/unit/engine/engine_shortages.h"
 
 /* ---- calls ----------------------------------------------------------------------------------- */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/maintain/test_engine_check.c -- kiln_check notices what is wrong although every checksum is
- * right: each case damages one thing and seals the page again.
+ * tests/unit/engine/maintain/test_engine_check.c -- kiln_check notices what is wrong although every
+ * checksum is right: each case damages one thing and seals the page again.
  */
 #include "tests/support/forge.h"
 #include "tests/unit/engine/engine_testing.h"

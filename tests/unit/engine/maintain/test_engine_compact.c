@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/maintain/test_engine_compact.c -- the file is given back: by a call, and by the close. */
+/*
+ * tests/unit/engine/maintain/test_engine_compact.c -- the file is given back: by a call, and by the
+ * close.
+ */
 #include <stdlib.h>
 #include <time.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/maintain/test_engine_warm.c -- pages come into a cache that has room: those that were there
- * before, behind an open, and all of them by kiln_warm; and the file that says which were there
- * harms nobody, whatever it says.
+ * tests/unit/engine/maintain/test_engine_warm.c -- pages come into a cache that has room: those
+ * that were there before, behind an open, and all of them by kiln_warm; and the file that says
+ * which were there harms nobody, whatever it says.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/monitor/monitor_testing.h -- what the tests of the monitor share: a database of real files. */
+/*
+ * tests/unit/engine/monitor/monitor_testing.h -- what the tests of the monitor share: a database of
+ * real files.
+ */
 #ifndef TESTS_MONITOR_TESTING_H
 #define TESTS_MONITOR_TESTING_H
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/monitor/test_monitor_events.c -- each event is told when it is due, and not more often. */
+/*
+ * tests/unit/engine/monitor/test_monitor_events.c -- each event is told when it is due, and not
+ * more often.
+ */
 #include <unistd.h>
 
 #include "tests/unit/engine/monitor/monitor_testing.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/monitor/test_monitor_page.c -- the status page, the owner's files, and the wait of an open. */
+/*
+ * tests/unit/engine/monitor/test_monitor_page.c -- the status page, the owner's files, and the wait
+ * of an open.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/monitor/test_monitor_socket.c -- requests to the owner, from clients good and bad. */
+/*
+ * tests/unit/engine/monitor/test_monitor_socket.c -- requests to the owner, from clients good and
+ * bad.
+ */
 #include <stdlib.h>
 
 #include "tests/unit/engine/monitor/monitor_testing.h"

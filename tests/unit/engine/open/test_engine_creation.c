@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/open/test_engine_creation.c -- power cuts and deaths while a database is made. */
+/*
+ * tests/unit/engine/open/test_engine_creation.c -- power cuts and deaths while a database is made.
+ */
 #include <errno.h>
 
 #include "tests/unit/engine/engine_testing.h"

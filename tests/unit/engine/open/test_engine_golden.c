@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_golden.c -- databases written by earlier builds: one of each format
- * version, below tests/golden, that every later build opens, checks and reads.
+ * tests/unit/engine/open/test_engine_golden.c -- databases written by earlier builds: one of each
+ * format version, below tests/golden, that every later build opens, checks and reads.
  *
  * "closed" was closed properly; "crashed" has transactions that only its log holds.  A new format
  * version adds a directory; those of released versions are never made anew.  Making them:

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_log_place.c -- the log's place is remembered; a log that is missing is
- * said, and never replaced in silence.
+ * tests/unit/engine/open/test_engine_log_place.c -- the log's place is remembered; a log that is
+ * missing is said, and never replaced in silence.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_log_shortages.c -- the log goes on into its next segments, and old ones
- * are archived, while one thing after the other is refused; so with a log of the owner's.
+ * tests/unit/engine/open/test_engine_log_shortages.c -- the log goes on into its next segments, and
+ * old ones are archived, while one thing after the other is refused; so with a log of the owner's.
  *
  * A life: transactions that fill several segments, checkpoints, and an archive function that takes
  * copies, or the files themselves, or refuses every other time.  The n-th call of a kind fails, n =

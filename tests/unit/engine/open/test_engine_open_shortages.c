@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_open_shortages.c -- an open or a close in which one allocation, one I/O or
- * one descriptor is refused.
+ * tests/unit/engine/open/test_engine_open_shortages.c -- an open or a close in which one
+ * allocation, one I/O or one descriptor is refused.
  *
  * For each scene of the table: a copy of its disk; the open (or the close) with the n-th call of a
  * kind failing, n = 1, 2, 3 ... until none fails.  Then

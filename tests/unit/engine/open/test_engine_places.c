@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_places.c -- whose files they are: a database goes on with its own files
- * whatever becomes of paths, and never touches another's.
+ * tests/unit/engine/open/test_engine_places.c -- whose files they are: a database goes on with its
+ * own files whatever becomes of paths, and never touches another's.
  */
 #include <errno.h>
 #include <fcntl.h>

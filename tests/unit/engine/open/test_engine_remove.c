@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/open/test_engine_remove.c -- a database is removed: all of it or nothing that one notices,
- * whatever happens meanwhile; nobody else's files. */
+/* tests/unit/engine/open/test_engine_remove.c -- a database is removed: all of it or nothing that
+ * one notices, whatever happens meanwhile; nobody else's files. */
 #include "ftk/random.h"
 #include "tests/unit/engine/engine_testing.h"
 

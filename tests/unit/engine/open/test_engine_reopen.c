@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_reopen.c -- a database is closed after a sync, write or allocation has
- * failed and opened again without a power cut between: what never became durable can still be read
- * (simdisk.h, rule 3), in the log, in the header and in pages.  Then power fails at last.
+ * tests/unit/engine/open/test_engine_reopen.c -- a database is closed after a sync, write or
+ * allocation has failed and opened again without a power cut between: what never became durable can
+ * still be read (simdisk.h, rule 3), in the log, in the header and in pages.  Then power fails at
+ * last.
  */
 #include <errno.h>
 

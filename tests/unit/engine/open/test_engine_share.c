@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_share.c -- several databases, and batches, with a cache that is far too
- * small for what they change: everything goes through, and what was committed is there.
+ * tests/unit/engine/open/test_engine_share.c -- several databases, and batches, with a cache that
+ * is far too small for what they change: everything goes through, and what was committed is there.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/open/test_engine_small.c -- what a close leaves on the disk is in proportion. */
+/*
+ * tests/unit/engine/open/test_engine_small.c -- what a close leaves on the disk is in proportion.
+ */
 #include <errno.h>
 
 #include "tests/support/world.h"

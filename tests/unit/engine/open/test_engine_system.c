@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_system.c -- the real operating system: other processes, kill -9, limits,
- * file systems without O_DIRECT, read-only media.
+ * tests/unit/engine/open/test_engine_system.c -- the real operating system: other processes, kill
+ * -9, limits, file systems without O_DIRECT, read-only media.
  */
 #include <errno.h>
 #include <fcntl.h>

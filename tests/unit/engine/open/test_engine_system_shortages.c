@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/open/test_engine_system_shortages.c -- opens, closes and work on the operating system's
- * files, with all threads, while memory, descriptors, threads, reads, writes or syncs are refused.
+ * tests/unit/engine/open/test_engine_system_shortages.c -- opens, closes and work on the operating
+ * system's files, with all threads, while memory, descriptors, threads, reads, writes or syncs are
+ * refused.
  *
  * Each call fails with words for what was refused, or does without; no descriptor, no thread and no
  * memory is left over; the lock is given back; and the same call succeeds as soon as nothing is

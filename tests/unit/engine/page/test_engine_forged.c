@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_engine_forged.c -- pages that no fault of a device makes: every checksum is right
- * and the trees are not.  Every call answers, with KILN_CORRUPT where it meets the place.
+ * tests/unit/engine/page/test_engine_forged.c -- pages that no fault of a device makes: every
+ * checksum is right and the trees are not.  Every call answers, with KILN_CORRUPT where it meets
+ * the place.
  */
 #include "tests/support/record_testing.h"
 

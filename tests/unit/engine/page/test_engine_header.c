@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_engine_header.c -- the header of data.kdb: what each finding at an opening means,
- * and that neither crash nor repair damages both copies of a slot.
+ * tests/unit/engine/page/test_engine_header.c -- the header of data.kdb: what each finding at an
+ * opening means, and that neither crash nor repair damages both copies of a slot.
  */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "engine/open/open.h"
 #include "engine/db/txn.h"
+#include "engine/open/open.h"
 #include "ftk/checksum.h"
 #include "ftk/log.h"
 #include "tests/support/simdisk.h"

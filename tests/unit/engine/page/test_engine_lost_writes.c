@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_engine_lost_writes.c -- pages that are whole, and not the ones meant: an older
- * version put back (what a lost write leaves), another database's, two that changed places, zeros.
+ * tests/unit/engine/page/test_engine_lost_writes.c -- pages that are whole, and not the ones meant:
+ * an older version put back (what a lost write leaves), another database's, two that changed
+ * places, zeros.
  *
  * The model is a table of values; whatever is read with KILN_OK must be what it says.
  */

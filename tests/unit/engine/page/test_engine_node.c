@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_engine_node.c -- one page against a model: changes, searches, splits, merges.
+ * tests/unit/engine/page/test_engine_node.c -- one page against a model: changes, searches, splits,
+ * merges.
  *
  * Keys are made so that heads are often equal, keys are prefixes of each other, and lengths lie
  * around every boundary of the encoding.  node_validate must agree after each change.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_engine_stray_memory.c -- what the program had in memory does not reach a file.
+ * tests/unit/engine/page/test_engine_stray_memory.c -- what the program had in memory does not
+ * reach a file.
  *
  * Memory that is allocated is full of one byte, and no run of it is found in any file of the
  * database.

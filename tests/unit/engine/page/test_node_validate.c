@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_node_validate.c -- the quick way for usual leaves of an index gives the answer of
- * the long one, whatever is changed in them.
+ * tests/unit/engine/page/test_node_validate.c -- the quick way for usual leaves of an index gives
+ * the answer of the long one, whatever is changed in them.
  */
 #include <stdlib.h>
 #include <string.h>

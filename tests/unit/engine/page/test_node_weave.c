@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/page/test_node_weave.c -- many new entries among those of a leaf, against a sorted list.
+ * tests/unit/engine/page/test_node_weave.c -- many new entries among those of a leaf, against a
+ * sorted list.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/edit_testing.h -- a record as a list of items, edits of it, and edits by chance. */
+/*
+ * tests/unit/engine/records/edit_testing.h -- a record as a list of items, edits of it, and edits
+ * by chance.
+ */
 #ifndef TESTS_UNIT_EDIT_TESTING_H
 #define TESTS_UNIT_EDIT_TESTING_H
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_dict_damage.c -- damaged rows of the dictionary give an error, never a crash. */
+/*
+ * tests/unit/engine/records/test_dict_damage.c -- damaged rows of the dictionary give an error,
+ * never a crash.
+ */
 #include <stdio.h>
 
 #include "engine/db/txn.h"

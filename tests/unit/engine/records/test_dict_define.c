@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_dict_define.c -- fields, containers and indexes in the dictionary. */
+/*
+ * tests/unit/engine/records/test_dict_define.c -- fields, containers and indexes in the dictionary.
+ */
 #include <stdio.h>
 #include <time.h>
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_dict_versions.c -- versions of the dictionary share what does not change: a
- * definition costs the same beside many others, and each transaction sees its own version.
+ * tests/unit/engine/records/test_dict_versions.c -- versions of the dictionary share what does not
+ * change: a definition costs the same beside many others, and each transaction sees its own
+ * version.
  */
 #include <stdio.h>
 #include <stdlib.h>

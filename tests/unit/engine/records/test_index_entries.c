@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_index_entries.c -- index entries: order, kinds of parts, uniqueness, long
- * texts. */
+/* tests/unit/engine/records/test_index_entries.c -- index entries: order, kinds of parts,
+ * uniqueness, long texts. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>

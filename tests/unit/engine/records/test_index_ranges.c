@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_index_ranges.c -- ranges, moves, positions, batches and counts against a model.
+ * tests/unit/engine/records/test_index_ranges.c -- ranges, moves, positions, batches and counts
+ * against a model.
  *
  * The model is a fixed list of records, of which some are in the database at a time.  Their order
  * in the index is learnt once, while all are there; whether one is in a range is judged from its

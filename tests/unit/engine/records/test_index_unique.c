@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_index_unique.c -- unique indexes are judged by what a transaction ends with.
+ * tests/unit/engine/records/test_index_unique.c -- unique indexes are judged by what a transaction
+ * ends with.
  *
  * How its changes were gathered, in which order records passed through each other's values, and
  * what was read in between, makes no difference.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_index_unique_savepoints.c -- a conflict that was mended behind a savepoint is
- * back when that savepoint is rolled back, whatever was judged in between.
+ * tests/unit/engine/records/test_index_unique_savepoints.c -- a conflict that was mended behind a
+ * savepoint is back when that savepoint is rolled back, whatever was judged in between.
  *
  * Two records have the same values in a unique index; behind a savepoint the conflict goes away
  * and kiln_records_flush finds nothing; after the rollback the commit must refuse.

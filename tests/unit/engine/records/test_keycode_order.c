@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_keycode_order.c -- key parts compare as their values do, and come back. */
+/*
+ * tests/unit/engine/records/test_keycode_order.c -- key parts compare as their values do, and come
+ * back.
+ */
 #include <fenv.h>
 #include <math.h>
 #include <string.h>

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_keys_public.c -- kiln_keys.h: tuples sort as their values, and come back. */
+/*
+ * tests/unit/engine/records/test_keys_public.c -- kiln_keys.h: tuples sort as their values, and
+ * come back.
+ */
 #include <math.h>
 
 #include "ftk/bytes.h"

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_edit.c -- edits of a record in memory, against a list of items. */
+/*
+ * tests/unit/engine/records/test_record_edit.c -- edits of a record in memory, against a list of
+ * items.
+ */
 #include "tests/unit/engine/records/edit_testing.h"
 
 enum { NUMBER = 1, TEXT = 2, BYTES = 3, GROUP = 4 };

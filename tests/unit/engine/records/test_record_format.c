@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_format.c -- the bytes of format 1, as engine/records/codec/records_format.h
+/* tests/unit/engine/records/test_record_format.c -- the bytes of format 1, as
+ * engine/records/codec/records_format.h
    says.
  * They are frozen: a later version may write others, and must read these. */
 #include "engine/db/txn.h"

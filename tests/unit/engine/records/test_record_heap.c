@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_heap.c -- memory that records and indexes take is bounded, all of it: also
- * where keys are tiny, where there are many containers, and behind the end of a transaction. */
+/* tests/unit/engine/records/test_record_heap.c -- memory that records and indexes take is bounded,
+ * all of it: also where keys are tiny, where there are many containers, and behind the end of a
+ * transaction. */
 #include <stdlib.h>
 
 #include "ftk/mem.h"

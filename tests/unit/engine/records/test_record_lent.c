@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_record_lent.c -- records are searched and defined by what the transaction has
- * just lent, while changes that were gathered take the cache from under it; a record's own text is
- * put into it once more.
+ * tests/unit/engine/records/test_record_lent.c -- records are searched and defined by what the
+ * transaction has just lent, while changes that were gathered take the cache from under it; a
+ * record's own text is put into it once more.
  */
 #include "tests/unit/engine/engine_testing.h"
 

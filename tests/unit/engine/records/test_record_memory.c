@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_memory.c -- records in memory: append, walk, find, decode. */
+/*
+ * tests/unit/engine/records/test_record_memory.c -- records in memory: append, walk, find, decode.
+ */
 #include <math.h>
 #include <string.h>
 

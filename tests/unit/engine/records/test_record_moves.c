@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_record_moves.c -- cursors of records in both directions, and many records at
- * once, against a model.  A place is a number: 2 n + 1 at id n, even ones are the gaps.
+ * tests/unit/engine/records/test_record_moves.c -- cursors of records in both directions, and many
+ * records at once, against a model.  A place is a number: 2 n + 1 at id n, even ones are the gaps.
  */
 #include <stdlib.h>
 

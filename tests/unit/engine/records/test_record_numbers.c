@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_record_numbers.c -- numbers of fields, containers and indexes, and ids of
- * records, are given once, whatever becomes of the transaction that took them.
+ * tests/unit/engine/records/test_record_numbers.c -- numbers of fields, containers and indexes, and
+ * ids of records, are given once, whatever becomes of the transaction that took them.
  */
 #include "engine/db/extension.h"
 #include "engine/records/codec/records_format.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_record_patch.c -- patches, updates and deletes of small and large records against
- * a model: with indexes and savepoints, under shortages and power cuts; what a patch costs; parts
- * that are damaged.
+ * tests/unit/engine/records/test_record_patch.c -- patches, updates and deletes of small and large
+ * records against a model: with indexes and savepoints, under shortages and power cuts; what a
+ * patch costs; parts that are damaged.
  */
 #include "tests/unit/engine/records/edit_testing.h"
 

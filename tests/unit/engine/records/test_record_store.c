@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_store.c -- add, update, delete, get; against a model; faults; the
- * check. */
+/* tests/unit/engine/records/test_record_store.c -- add, update, delete, get; against a model;
+ * faults; the check. */
 #include <stdio.h>
 #include <stdlib.h>
 

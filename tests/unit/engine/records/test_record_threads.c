@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_threads.c -- readers share dictionaries while a writer changes them. */
+/*
+ * tests/unit/engine/records/test_record_threads.c -- readers share dictionaries while a writer
+ * changes them.
+ */
 #include <stdatomic.h>
 #include <stdio.h>
 

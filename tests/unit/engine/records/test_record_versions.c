@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_record_versions.c -- versions, compare-and-set, upserts, many adds, defaults. */
+/*
+ * tests/unit/engine/records/test_record_versions.c -- versions, compare-and-set, upserts, many
+ * adds, defaults.
+ */
 #include "tests/unit/engine/records/edit_testing.h"
 
 static struct {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_records_ahead.c -- records that are not in the cache are read together.  A read
- * that is alone does not go through the buffer manager (io_reads).
+ * tests/unit/engine/records/test_records_ahead.c -- records that are not in the cache are read
+ * together.  A read that is alone does not go through the buffer manager (io_reads).
  */
 #include "tests/support/record_testing.h"
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/records/test_records_check.c -- the check of records and indexes where there are enough for a
- * second thread.
+ * tests/unit/engine/records/test_records_check.c -- the check of records and indexes where there
+ * are enough for a second thread.
  */
+#include "engine/records/check/records_check.h"
 #include "tests/support/record_testing.h"
 
 enum { PEOPLE = 70000 }; /* with their entries twice as many steps */

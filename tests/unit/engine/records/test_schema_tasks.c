@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/records/test_schema_tasks.c -- builds and drops in the background, case by case. */
+/*
+ * tests/unit/engine/records/test_schema_tasks.c -- builds and drops in the background, case by
+ * case.
+ */
 #include <stdio.h>
 #include <sys/wait.h>
 #include <unistd.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/recovery/test_engine_early.c -- gets are served while the replay runs behind the open.
+ * tests/unit/engine/recovery/test_engine_early.c -- gets are served while the replay runs behind
+ * the open.
  *
  * The replay is held at one of its messages, so a call that waits for it is seen to do so.
  */

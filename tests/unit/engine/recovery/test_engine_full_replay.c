@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/recovery/test_engine_full_replay.c -- killed on a full disk, and opened on it: the replay finds
- * room where the transactions found it, whatever they met.
+ * tests/unit/engine/recovery/test_engine_full_replay.c -- killed on a full disk, and opened on it:
+ * the replay finds room where the transactions found it, whatever they met.
  */
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/recovery/test_engine_long_replay.c -- a log so long that its puts are applied by a thread while
- * the replay reads on (engine/recovery/recovery_batch.c): against a model, and with calls refused in
- * either thread.
+ * tests/unit/engine/recovery/test_engine_long_replay.c -- a log so long that its puts are applied
+ * by a thread while the replay reads on (engine/recovery/recovery_batch.c): against a model, and
+ * with calls refused in either thread.
  */
 #include <stdlib.h>
 

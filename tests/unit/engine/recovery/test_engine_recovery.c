@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/recovery/test_engine_recovery.c -- what the log brings back, and what it must not. */
+/*
+ * tests/unit/engine/recovery/test_engine_recovery.c -- what the log brings back, and what it must
+ * not.
+ */
 #include "tests/unit/engine/engine_testing.h"
 
 static struct simdisk *disk;

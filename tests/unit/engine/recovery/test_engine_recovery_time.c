@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/recovery/test_engine_recovery_time.c -- checkpoints keep a replay short, and a replay waits for
- * no page alone.
+ * tests/unit/engine/recovery/test_engine_recovery_time.c -- checkpoints keep a replay short, and a
+ * replay waits for no page alone.
  */
 #include "engine/db/recovery_time.h"
 #include "ftk/clock.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/rescue/rescue_testing.h -- what the tests of copy, rescue and damage share: a database with a
- * history, the list of all that a database holds, and a rescue with what it has told.
+ * tests/unit/engine/rescue/rescue_testing.h -- what the tests of copy, rescue and damage share: a
+ * database with a history, the list of all that a database holds, and a rescue with what it has
+ * told.
  */
 #ifndef TESTS_UNIT_RESCUE_TESTING_H
 #define TESTS_UNIT_RESCUE_TESTING_H

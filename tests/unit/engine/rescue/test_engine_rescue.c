@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/rescue/test_engine_rescue.c -- kiln_copy, and of kiln_rescue what seeded damages
- * (tests/sim/test_damages.c) do not show: how exact it is, and how it fails.
+ * tests/unit/engine/rescue/test_engine_rescue.c -- kiln_copy, and of kiln_rescue what seeded
+ * damages (tests/sim/test_damages.c) do not show: how exact it is, and how it fails.
  */
 #include "tests/unit/engine/rescue/rescue_testing.h"
 

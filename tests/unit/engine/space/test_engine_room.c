@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/space/test_engine_room.c -- a copy and a rescue know beforehand whether they will fit. */
+/*
+ * tests/unit/engine/space/test_engine_room.c -- a copy and a rescue know beforehand whether they
+ * will fit.
+ */
 #include "tests/unit/engine/rescue/rescue_testing.h"
 
 enum { MIB = 1 << 20 };

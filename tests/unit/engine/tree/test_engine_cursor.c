@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/tree/test_engine_cursor.c -- cursors: ends, bounds, prefixes, changes under them. */
+/*
+ * tests/unit/engine/tree/test_engine_cursor.c -- cursors: ends, bounds, prefixes, changes under
+ * them.
+ */
 #include <time.h>
 
 #include "engine/tree/cursor.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/tree/test_engine_dense.c -- batches that have many keys for one leaf, against a model.
+ * tests/unit/engine/tree/test_engine_dense.c -- batches that have many keys for one leaf, against a
+ * model.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/tree/test_engine_gather.c -- single puts here and there in a tree larger than the cache are
- * gathered, and nobody can tell: whatever comes between finds them.
+ * tests/unit/engine/tree/test_engine_gather.c -- single puts here and there in a tree larger than
+ * the cache are gathered, and nobody can tell: whatever comes between finds them.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/tree/test_engine_tree.c -- puts, batches and bulk loads: shapes that went wrong once. */
+/*
+ * tests/unit/engine/tree/test_engine_tree.c -- puts, batches and bulk loads: shapes that went wrong
+ * once.
+ */
 #include <stdlib.h>
 #include <time.h>
 

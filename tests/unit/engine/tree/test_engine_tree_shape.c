@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/tree/test_engine_tree_shape.c -- how high trees become and how full their pages are,
- * whatever the keys and their order.
+ * tests/unit/engine/tree/test_engine_tree_shape.c -- how high trees become and how full their pages
+ * are, whatever the keys and their order.
  */
 #include "engine/tree/tree.h"
 #include "tests/unit/engine/engine_testing.h"

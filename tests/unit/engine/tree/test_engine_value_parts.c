@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/tree/test_engine_value_parts.c -- large values take no more of the cache than a part: with
- * the smallest cache they are written, read and replayed, and a piece costs a few pages.
+ * tests/unit/engine/tree/test_engine_value_parts.c -- large values take no more of the cache than a
+ * part: with the smallest cache they are written, read and replayed, and a piece costs a few pages.
  */
 #include <pthread.h>
 #include <stdlib.h>

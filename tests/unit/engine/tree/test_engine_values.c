@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/tree/test_engine_values.c -- large values: whole, in pieces, given up half way. */
+/*
+ * tests/unit/engine/tree/test_engine_values.c -- large values: whole, in pieces, given up half way.
+ */
 #include <stdlib.h>
 
 #include "tests/unit/engine/engine_testing.h"

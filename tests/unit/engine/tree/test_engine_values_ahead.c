@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/tree/test_engine_values_ahead.c -- waits for large values, in the smallest cache. */
+/*
+ * tests/unit/engine/tree/test_engine_values_ahead.c -- waits for large values, in the smallest
+ * cache.
+ */
 #include "engine/tree/cursor.h"
 #include "tests/support/record_testing.h"
 #include "tests/unit/engine/engine_testing.h"

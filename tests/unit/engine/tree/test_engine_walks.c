@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/tree/test_engine_walks.c -- writers that go through a tree in order, again and again: the
- * leaves stay full, and those that have left the cache come back before they are needed.
+ * tests/unit/engine/tree/test_engine_walks.c -- writers that go through a tree in order, again and
+ * again: the leaves stay full, and those that have left the cache come back before they are needed.
  */
 #include "cache/cache_internal.h"
 #include "engine/tree/tree.h"

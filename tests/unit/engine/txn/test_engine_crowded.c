@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_crowded.c -- a cache nearly full of what readers keep: every call goes on,
- * or says KILN_NOMEM; none pushes out its own pages for ever.
+ * tests/unit/engine/txn/test_engine_crowded.c -- a cache nearly full of what readers keep: every
+ * call goes on, or says KILN_NOMEM; none pushes out its own pages for ever.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_hold.c -- values that a read transaction lent stay the same bytes at the
- * same place: the last ones by themselves, others as long as they are held.
+ * tests/unit/engine/txn/test_engine_hold.c -- values that a read transaction lent stay the same
+ * bytes at the same place: the last ones by themselves, others as long as they are held.
  *
  * Rules: engine/txn/lent.h.
  */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_in_place.c -- leaves changed in place, and who asks for the state before.
+ * tests/unit/engine/txn/test_engine_in_place.c -- leaves changed in place, and who asks for the
+ * state before.
  *
  * The random worlds (tests/sim, tests/crash) do the same at random; here each way out of a window
  * is taken on purpose, and threads take them at any moment.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_lent.c -- values that the database lent, given back in the next call.
+ * tests/unit/engine/txn/test_engine_lent.c -- values that the database lent, given back in the next
+ * call.
  *
  * What kiln_get or a cursor lent lies in the cache.  A put, a delete or a get that is called with
  * it may change that page, copy it, split it, or let it be evicted before it has read it.

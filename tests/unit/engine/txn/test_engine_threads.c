@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_threads.c -- readers, a writer, checkpoints and eviction at the same time.
+ * tests/unit/engine/txn/test_engine_threads.c -- readers, a writer, checkpoints and eviction at the
+ * same time.
  *
  * Accounts hold money that moves in transactions; every snapshot has the same sum.  The cache holds
  * a part of the database, so pages come and go under the readers.

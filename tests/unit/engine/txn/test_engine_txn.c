@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/engine/txn/test_engine_txn.c -- transactions: savepoints, errors that are final, states. */
+/*
+ * tests/unit/engine/txn/test_engine_txn.c -- transactions: savepoints, errors that are final,
+ * states.
+ */
 #include <errno.h>
 
 #include "tests/unit/engine/engine_testing.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_undo.c -- the undo log of leaf pages, alone: pages in memory, no tree.
+ * tests/unit/engine/txn/test_engine_undo.c -- the undo log of leaf pages, alone: pages in memory,
+ * no tree.
  *
  * What a page has is compared by its entries, not by its bytes: taking back leaves garbage.
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_window.c -- what an open window must keep away from the file, the pin of a
- * checkpoint, and readers beside a window.
+ * tests/unit/engine/txn/test_engine_window.c -- what an open window must keep away from the file,
+ * the pin of a checkpoint, and readers beside a window.
  *
  * A leaf that is changed in place is its snapshot's: written out before the commit it would outlive
  * an abort.  Each case opens a window on purpose and comes with what could write.

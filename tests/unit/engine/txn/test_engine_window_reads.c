@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/unit/engine/txn/test_engine_window_reads.c -- leaves changed in place whose parents cannot be read:
- * the error is that of whoever needs the leaf, nothing is lost, and the next one tries again.
+ * tests/unit/engine/txn/test_engine_window_reads.c -- leaves changed in place whose parents cannot
+ * be read: the error is that of whoever needs the leaf, nothing is lost, and the next one tries
+ * again.
  *
  * The parents of a dirty leaf are dirty, too, and so in the cache.  What the rules say of one that
  * is not there and cannot be read is shown with a page of another collection, which nobody has read

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/api/api_lent.c -- arguments of a call that the transaction has lent. */
-#include "engine/api/api_lent.h"
+/* engine/db/api_lent.c -- arguments of a call that the transaction has lent. */
+#include "engine/db/api_lent.h"
 
 #include "ftk/mem.h"
 

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/records/schema/records_schema.h -- definitions, index builds and background jobs. */
+#ifndef ENGINE_RECORDS_SCHEMA_H
+#define ENGINE_RECORDS_SCHEMA_H
+
+#include "engine/records/store/records_state.h"
+#include "engine/records/store/task.h"
+
+/* Calls each for every record of a container (index_build.c).  The record is borrowed during the
+ * call. */
+ftk_status records_each(struct records_txn *state, const struct dict_container *container,
+                        ftk_status (*each)(void *context, uint64_t id,
+                                           const struct kiln_record *record),
+                        void *context);
+
+/* dict_define.c.  errors: FTK_INVALID (the name is malformed). */
+ftk_status dict_name_take(const char *what, const char *name, char copy[KILN_NAME_MAX + 1]);
+/* Into the buffer of a kiln_*_name call.  errors: FTK_INVALID, FTK_TRUNCATED. */
+ftk_status dict_name_give(const char *name, char *buffer, size_t buffer_bytes);
+/* Rows, inside of a definition.  A field without a name (NULL) is a dropped one. */
+ftk_status dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *row,
+                        size_t row_bytes);
+ftk_status dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type,
+                                const char *name);
+ftk_status dict_container_row_write(struct records_txn *state, uint32_t number, const char *name);
+/* Write the row of a new index and make its collection; model gets its number and coll. */
+ftk_status dict_index_define(struct records_txn *state, struct dict_index *model);
+ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
+
+/* dict_alter.c: inside of a definition, which it ends; and a definition of its own. */
+ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);
+ftk_status dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state);
+
+/* index_build.c: entries of all records that are there (one index), or of a container that goes
+ * (all indexes over all containers). */
+ftk_status index_build(struct records_txn *state, const struct dict_index *index);
+ftk_status index_entries_drop(struct records_txn *state, kiln_container container);
+
+/* The calls of db_extension_records. */
+ftk_status job_step(kiln_db *db, struct extension_step *step, uint32_t work, void **job,
+                    bool *more_out);
+void job_end(void *job);
+
+/* task_sweep.c: the counterparts of build_take and build_apply. */
+ftk_status sweep_take(struct job *job, const struct dict_container *container, uint64_t id,
+                      bool *full_out);
+ftk_status sweep_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t count);
+
+#endif
