@@ -3,7 +3,7 @@
 # mk/run_tests.sh TEST... -- run test programs and test scripts, report, count.
 #
 # Each test runs in a fresh directory of its own (working directory and TMPDIR), removed afterwards,
-# with a time limit.  A test passes when it exits with 0.  What is counted: the cases of a CUnit
+# until it ends or stalls (mk/watch_test.sh).  A test passes when it exits with 0.  What is counted: the cases of a CUnit
 # program (its summary's row "tests"), one for anything else.  Each of these is a failed case too:
 #   a program that is not there; one that crashes or runs out of time; one that exits with non-zero
 #   though no case failed; one with a CUnit summary of no case at all; an inactive case.
@@ -12,7 +12,9 @@
 # Environment:
 #   KILN_BUILD         the build directory (default build); tests get it as an absolute path
 #   KILN_TEST_JOBS     tests at a time (default 2)
-#   KILN_TEST_TIMEOUT  seconds for one test (default 300)
+#   KILN_TEST_TIMEOUT  seconds that a test may go without progress (default 300)
+#   KILN_SEED          the seed of every random test (default 1)
+#   KILN_TEST_LONG     1: tests run at their full size (make test-long)
 #   KILN_TEST_TMP      where the fresh directories are made (default $KILN_BUILD/tmp)
 #   KILN_TEST_WRAP     words put before each test program, e.g. "valgrind -q"
 #   KILN_BUILD_RC      exit code of the build that went before; non-zero counts as one failed
@@ -24,7 +26,9 @@ mkdir -p "$KILN_BUILD" || exit 2
 KILN_BUILD=$(cd "$KILN_BUILD" && pwd) || exit 2
 tmp_root=${KILN_TEST_TMP:-$KILN_BUILD/tmp}
 jobs=${KILN_TEST_JOBS:-2}
-export KILN_SRC KILN_BUILD KILN_TEST_TIMEOUT=${KILN_TEST_TIMEOUT:-300}
+export KILN_SRC KILN_BUILD KILN_TEST_TIMEOUT=${KILN_TEST_TIMEOUT:-300} KILN_TEST_WATCHED=1
+export KILN_SEED=${KILN_SEED:-1}
+export KILN_TEST_SEED=${KILN_TEST_SEED:-$KILN_SEED}
 
 # counts FILE -- prints "passed failed" of all CUnit summaries in FILE, nothing if there is none
 counts() {
@@ -36,7 +40,7 @@ counts() {
 
 # run_one DIR TEST -- leaves DIR/output and DIR/result ("passed failed"), prints one line
 run_one() {
-    local dir=$1 test=$2 name output status start passed failed why found total
+    local dir=$1 test=$2 name output status start passed failed why found total command watcher
     name=${test#"$KILN_BUILD/"}
     name=${name#"$KILN_SRC/"}
     output=$dir/output
@@ -45,16 +49,18 @@ run_one() {
     if [ ! -f "$test" ]; then
         echo "no such test: was it built?" >"$output"
         status=127
-    elif [[ $test == *.sh ]]; then
-        (cd "$dir/tmp" && TMPDIR=$dir/tmp timeout -k 5 "$KILN_TEST_TIMEOUT" bash "$test") \
-            >"$output" 2>&1 </dev/null
-        status=$?
     else
-        # shellcheck disable=SC2086 # words on purpose
-        (cd "$dir/tmp" && TMPDIR=$dir/tmp timeout -k 5 "$KILN_TEST_TIMEOUT" ${KILN_TEST_WRAP:-} "$test") \
-            >"$output" 2>&1 </dev/null
+        # shellcheck disable=SC2206 # words on purpose
+        case $test in *.sh) command=(bash "$test") ;; *) command=(${KILN_TEST_WRAP:-} "$test") ;; esac
+        exec 9> >(exec bash "$KILN_SRC/mk/watch_test.sh" "$dir" "$KILN_TEST_TIMEOUT" >/dev/null 2>&1)
+        watcher=$!
+        (cd "$dir/tmp" && echo $BASHPID >"$dir/session" && TMPDIR=$dir/tmp exec setsid "${command[@]}") \
+            >"$output" 2>&1 </dev/null 9>&-
         status=$?
-    fi
+        exec 9>&-
+        wait "$watcher"
+        [ ! -e "$dir/stalled" ] || status=124
+    fi 2>/dev/null
 
     passed=0 failed=0 why=
     found=$(counts "$output")
@@ -69,7 +75,7 @@ run_one() {
     fi
     case $status in
     0) ;;
-    124 | 137) why="no end within $KILN_TEST_TIMEOUT s, or killed" ;;
+    124) why="no progress for $KILN_TEST_TIMEOUT s" ;;
     *) why=${why:-exit code $status} ;;
     esac
     echo "$passed $failed" >"$dir/result"

@@ -74,7 +74,15 @@ test:
 	@sh mk/deps.sh $(DEPS_TEST)
 	@rc=0; $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
 	KILN_BUILD_RC=$$rc $(RUN_ENV) mk/run_tests.sh $(TESTS) \
-	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS)
+	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS) $(MORE_TESTS)
+
+# Every test at its full size and with a new seed, then the scripts that are too slow for `make test`.
+LONG_TESTS := $(sort $(wildcard tests/*/long_*.sh tests/*/*/long_*.sh tests/*/*/*/long_*.sh))
+.PHONY: test-long
+test-long:
+	@seed=$${KILN_SEED:-$$(date +%s)}; echo "KILN_SEED=$$seed"; \
+	KILN_SEED=$$seed KILN_TEST_LONG=1 $(MAKE) --no-print-directory test MORE_TESTS='$(LONG_TESTS)' \
+	    TEST_TIMEOUT=$(SLOW_TIMEOUT)
 
 # The Node binding needs a package of npm, which `make test` does not install.
 .PHONY: test-node

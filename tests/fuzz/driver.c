@@ -227,7 +227,7 @@ number_from(const char *name, uint64_t otherwise)
 static void
 run_all_mutated(const char *program)
 {
-    uint64_t seed = number_from("KILN_SEED", (uint64_t)time(NULL));
+    uint64_t seed = number_from("KILN_SEED", 1);
     uint64_t runs = number_from("KILN_FUZZ_RUNS", RUNS_DEFAULT);
     uint64_t first = number_from("KILN_FUZZ_ONLY", 0);
     uint64_t index = first;

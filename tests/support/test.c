@@ -362,6 +362,7 @@ test_check_mem(const void *got, const void *wanted, size_t size, const char *wor
 static void
 case_begin(void)
 {
+    fflush(stdout); /* output is how a test shows progress */
     run.draws = 0;
     ftk_fault_disarm();
 }
@@ -402,15 +403,15 @@ test_main(const char *suite_name, const struct test_case *cases, size_t count, i
     size_t added = 0;
 
     run.program = argv[0];
-    ftk_random_system(&run.seed, sizeof run.seed);
-    run.seed = env_number("KILN_SEED", run.seed >> 32);
+    run.seed = env_number("KILN_SEED", 1);
     if (argc == 2 && strcmp(argv[1], "--list") == 0) {
         for (size_t i = 0; i < count; i++)
             printf("%s\n", cases[i].name);
         return 0;
     }
     signal(SIGALRM, timed_out);
-    alarm((unsigned)env_number("KILN_TEST_TIMEOUT", 300));
+    if (env_number("KILN_TEST_WATCHED", 0) == 0) /* else mk/watch_test.sh ends a test that hangs */
+        alarm((unsigned)env_number("KILN_TEST_TIMEOUT", 300));
 
     if (CU_initialize_registry() != CUE_SUCCESS)
         return 2;

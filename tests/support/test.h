@@ -65,7 +65,7 @@ enum { TEST_SLOWDOWN = 1 };
 
 /* ---- seeds ---- */
 
-/* The seed of this run: KILN_SEED, or drawn by chance; printed at the start and with failures. */
+/* The seed of this run: KILN_SEED, or 1; printed at the start and with failures. */
 uint64_t test_seed(void);
 /* A generator of its own per case and call order: the same for the same seed. */
 struct ftk_random test_random(void);

@@ -9,7 +9,7 @@ faults=0
 expect() {
     local want=$1 got status
     shift
-    got=$(KILN_BUILD=$PWD/build KILN_TEST_TMP=$PWD/build/tmp KILN_TEST_TIMEOUT=1 KILN_BUILD_RC=${rc:-0} \
+    got=$(KILN_BUILD=$PWD/build KILN_TEST_TMP=$PWD/build/tmp KILN_TEST_TIMEOUT=${limit:-30} KILN_BUILD_RC=${rc:-0} \
         KILN_TEST_WRAP='' bash "$runner" "$@")
     status=$?
     if [ "$(tail -n 1 <<<"$got")" != "$want" ]; then
@@ -39,6 +39,8 @@ program crashing 'kill -SEGV $$'
 program aborting 'kill -ABRT $$'
 program hanging 'sleep 60'
 program deaf "trap '' TERM; while :; do sleep 1; done"
+program spinning 'while :; do :; done'
+program slow_but_printing 'for _ in $(seq 30); do echo step; sleep 0.1; done'
 program three_good "$(summary 3 3 3 0 0)"
 program one_of_three_bad "$(summary 3 3 2 1 0)"
 program bad_but_for_the_summary "$(summary 3 3 3 0 0); exit 3"
@@ -55,8 +57,9 @@ expect "5 passed, 0 failed" good three_good test_good.sh
 expect "0 passed, 1 failed" bad
 expect "0 passed, 1 failed" crashing
 expect "0 passed, 1 failed" aborting
-expect "0 passed, 1 failed" hanging
-expect "0 passed, 1 failed" deaf
+limit=1 expect "0 passed, 1 failed" hanging
+limit=1 expect "0 passed, 2 failed" deaf spinning
+limit=2 expect "1 passed, 0 failed" slow_but_printing
 expect "2 passed, 1 failed" one_of_three_bad
 expect "3 passed, 1 failed" bad_but_for_the_summary
 expect "0 passed, 1 failed" no_case
@@ -65,7 +68,7 @@ expect "0 passed, 1 failed" not_there
 expect "0 passed, 1 failed" not_executable
 expect "0 passed, 1 failed" test_bad.sh
 expect "2 passed, 0 failed" tidy tidy
-expect "5 passed, 4 failed" good bad three_good hanging test_good.sh test_bad.sh not_there
+limit=2 expect "5 passed, 4 failed" good bad three_good hanging test_good.sh test_bad.sh not_there
 expect "0 passed, 1 failed"
 rc=2 expect "1 passed, 1 failed" good
 
