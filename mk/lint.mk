@@ -24,6 +24,13 @@ lint:
 	@sh mk/deps.sh clang clang-tidy clang-format cppcheck
 	@$(MAKE) --no-print-directory -s '$(RAFT)'
 	@bash mk/lint.sh '$(BUILD)' $(CPPFLAGS_ALL) -isystem '$(RAFT_DIR)/include'
+# What CI runs: the linters and type checkers, on files that mk/lint_exempt.txt does not list.
+.PHONY: lint-new
+lint-new:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh clang clang-tidy clang-format shellcheck flake8 mypy libsqlite3-dev
+	@$(MAKE) --no-print-directory -s '$(RAFT)'
+	@bash mk/lint_new.sh '$(BUILD)' $(CPPFLAGS_ALL) -isystem '$(RAFT_DIR)/include'
 format:
 	@sh mk/deps.sh clang-format
 	clang-format -i --style=file $(ALL_C)

@@ -1,0 +1,79 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# mk/lint_new.sh BUILD CPPFLAG... -- lint every source file that mk/lint_exempt.txt does not list.
+#
+# Tests are linted too.  Python and TypeScript outside the tests are also type-checked.
+# LINT_FILES, if set, is a regular expression that selects some of the files.
+# Exit code 0: nothing was found.
+set -u
+build=$1
+shift
+jobs=$(nproc 2>/dev/null || echo 2)
+bad=0
+mkdir -p "$build/lint" || exit 1
+
+new=$(find . \( -name .git -o -name node_modules -o -name corpus -o -path './build*' \) -prune \
+    -o -type f -printf '%P\n' | grep -v -x -F -f mk/lint_exempt.txt | grep -E "${LINT_FILES:-.}" | sort)
+
+# check NAME PATTERN EXCLUDED COMMAND... -- run COMMAND on the new files that match, if there are any
+check() {
+    local files
+    mapfile -t files < <(grep -E "$2" <<<"$new" | grep -v -E "$3")
+    [ ${#files[@]} -gt 0 ] || return 0
+    echo "lint: $1 on ${#files[@]} new files"
+    "${@:4}" "${files[@]}" || bad=1
+}
+
+# npm_tool PACKAGE... -- install these once, below the build directory
+# shellcheck disable=SC2317 # called through check
+npm_tool() {
+    local stamp=$build/lint/npm-${1%@*}
+    [ "$(cat "$stamp" 2>/dev/null)" = "$*" ] && return
+    command -v npm >/dev/null || sh mk/deps.sh nodejs npm || return
+    npm install --prefix "$build/lint" --no-audit --no-fund --ignore-scripts --loglevel=error "$@" \
+        >/dev/null && echo "$*" >"$stamp"
+}
+
+# shellcheck disable=SC2317 # called through check
+eslint() {
+    npm_tool eslint@9.17.0 @eslint/js@9.17.0 globals@15.14.0 &&
+        NODE_PATH=$(realpath "$build/lint/node_modules") \
+            "$build/lint/node_modules/.bin/eslint" --config mk/eslint.config.js --max-warnings 0 "$@"
+}
+
+# shellcheck disable=SC2317 # called through check
+tsc() {
+    npm_tool typescript@5.7.2 @types/node@20.17.10 &&
+        "$build/lint/node_modules/.bin/tsc" --strict --noEmit --target es2022 --module node16 \
+            --typeRoots "$build/lint/node_modules/@types" "$@"
+}
+
+# One process for each file, because scripts in different folders may share a module name.  Only
+# the named file is judged: what it imports may be exempt.
+# shellcheck disable=SC2317 # called through check
+mypy_each() {
+    local file status=0
+    for file in "$@"; do
+        MYPYPATH=bindings/python mypy --strict --follow-imports=silent --no-error-summary \
+            --cache-dir "$build/lint/mypy" "$file" || status=1
+    done
+    return "$status"
+}
+
+flags=("$@")
+# shellcheck disable=SC2317 # called through check
+tidy() {
+    printf '%s\0' "$@" | xargs -0 -P "$jobs" -I '{}' bash mk/tidy_file.sh "$build" '{}' "${flags[@]}"
+}
+
+none='^$'
+tests='(^|/)tests/'
+check clang-format '\.(c|h|cc|hpp)$' "$none" clang-format --style=file --dry-run -Werror
+check clang-tidy '\.(c|cc)$' "$none" tidy
+check shellcheck '\.(sh|bash)$' "$none" shellcheck --external-sources
+check flake8 '\.py$' "$none" flake8 --max-line-length 100
+check mypy '\.py$' "$tests" mypy_each
+check eslint '\.[cm]?js$' "$none" eslint
+check tsc '\.ts$' "$tests" tsc
+[ "$bad" -eq 0 ] && echo "lint: nothing found in new files"
+exit "$bad"

@@ -1,0 +1,33 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# mk/tidy_file.sh BUILD FILE CPPFLAG... -- run clang-tidy on one file.
+#
+# With several files in one process, the analyser confuses their va_lists.  A file that passed is
+# checked again only when it, one of its headers or the list of checks has changed.
+set -u
+file=$2 stamp=$1/lint/${2//\//_}
+shift 2
+
+checks='-*,bugprone-*,clang-analyzer-*,concurrency-*,performance-*,misc-redundant-expression,misc-misplaced-const'
+checks+=',-bugprone-easily-swappable-parameters,-bugprone-reserved-identifier,-bugprone-narrowing-conversions'
+checks+=',-bugprone-assignment-in-if-condition,-bugprone-branch-clone,-concurrency-mt-unsafe'
+checks+=',-clang-analyzer-security.insecureAPI.DeprecatedOrUnsafeBufferHandling,-performance-no-int-to-ptr'
+# Structures are padded on purpose, to avoid false sharing.
+checks+=',-clang-analyzer-optin.performance.Padding'
+# This check reports the size of an element of an array of pointers as a mistake.
+checks+=',-bugprone-sizeof-expression'
+
+case $file in
+*.cc) set -- -std=c++17 "$@" ;;
+ftk/schedule* | tests/schedules/*) set -- -std=c11 "$@" -DFTK_SCHEDULE=1 ;;
+*) set -- -std=c11 "$@" ;;
+esac
+key=$({ clang "$@" -E "$file" 2>&1; clang-tidy --version; echo "$checks"; } | sha256sum)
+[ "$key" != "$(cat "$stamp" 2>/dev/null)" ] || exit 0
+rm -f "$stamp"
+if found=$(clang-tidy --quiet --warnings-as-errors='*' --checks="$checks" "$file" -- "$@" 2>&1); then
+    echo "$key" >"$stamp"
+    exit 0
+fi
+grep -v -E '^[0-9]+ warnings? (generated|treated)|^Suppressed |^Use -header-filter' <<<"$found"
+exit 1
