@@ -34,7 +34,8 @@ if [ -n "$sources" ]; then
         echo "libkiln.so shows $name"
         faults=1
     done
-    if nm -D --defined-only "$shared" | grep -E ' kiln_[a-z_]*_init(@|$)'; then
+    # kiln_options_init writes the size of the first release, the only one that calls it.
+    if nm -D --defined-only "$shared" | grep -v ' kiln_options_init@' | grep -E ' kiln_[a-z_]*_init(@|$)'; then
         echo "these would write the library's size of a struct into the shorter one of an older program"
         faults=1
     fi
