@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "ftk/datetime.h"
 #include "ftk/mem.h"
 #include "ftk/thread.h"
 
@@ -41,7 +42,7 @@ line_make(char line[LINE_BYTES], enum ftk_log_level level, const char *text)
     struct tm utc = {0};
     size_t size;
 
-    gmtime_r(&seconds, &utc);
+    ftk_utc_civil(seconds, &utc);
     size = strftime(line, LINE_BYTES, "%Y-%m-%dT%H:%M:%S", &utc);
     size += (size_t)snprintf(line + size, LINE_BYTES - size, ".%03uZ %s: ", (unsigned)(ms % 1000),
                              levels[level]);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "ftk/clock.h"
 #include "ftk/number.h"
@@ -49,7 +50,7 @@ utils_progress_of_input(struct utils_progress *progress, uint64_t done, bool end
 
     if (!progress->wanted || (!ended && done % UNITS_BETWEEN != 0))
         return;
-    at = ftello(stdin);
+    at = lseek(fileno(stdin), 0, SEEK_CUR);
     if (at >= 0 && fstat(fileno(stdin), &info) == 0 && S_ISREG(info.st_mode)) {
         progress->unit = "bytes";
         utils_progress_show(progress, (uint64_t)at, (uint64_t)info.st_size);

@@ -13,13 +13,13 @@
  * so that load knows a dump that was cut or changed on its way, before it commits.  Lines from
  * elsewhere need neither.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "ftk/checksum.h"
+#include "ftk/text_decode.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_room.h"
@@ -30,7 +30,7 @@
 #define MARK_VERSION "1 "
 #define MARK_END "#end "
 
-enum { PIECE_BYTES = 1 << 20 };
+enum { PIECE_BYTES = 1 << 20, LINE_BYTES_DEFAULT = 64 << 20 };
 
 /* Keys and values, in order: what the end mark says of them. */
 struct contents {
@@ -158,6 +158,7 @@ struct load {
     const struct utils_call *call;
     struct utils_session *session;
     uint64_t line; /* the one in hand, from 1; 0: none yet */
+    uint64_t line_bytes_max;
     bool hex;
     bool marked; /* it is a dump: it has an end */
     bool ended;
@@ -214,6 +215,8 @@ load_begin_mark(struct load *load, const char *line, size_t size)
     else if (load->hex)
         return load_fail(load, "the dump is escaped, not hexadecimal: without --hex");
     load->marked = true;
+    if (!utils_given(load->call, UTILS_MAX_RECORD)) /* every dump can be loaded */
+        load->line_bytes_max = UTILS_ESCAPED_MAX * ((uint64_t)KILN_KEY_MAX + KILN_VALUE_MAX) + 1;
     return UTILS_OK;
 }
 
@@ -252,20 +255,14 @@ load_item(struct load *load, char *line, size_t size, char *tab)
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
 
-/* One line with its line feed, but for a last one that may have none. */
+/* One line without its line end.  whole: it had one. */
 static int
-load_line(struct load *load, char *line, size_t size)
+load_line(struct load *load, char *line, size_t size, bool whole)
 {
-    bool whole = line[size - 1] == '\n';
     char *tab;
 
-    size -= whole;
-    if (size > 0 && line[size - 1] == '\r')
-        return load_fail(load, "it ends in a carriage return (CR LF): lines end in a line feed "
-                               "alone, and a carriage return of a value is \\r");
-    if (load->line == 1 && begins_with(line, size, "\xef\xbb\xbf"))
-        return load_fail(load, "it begins with a byte order mark: lines have none, and a key that "
-                               "begins so is \\xef\\xbb\\xbf");
+    if (strspn(line, " ") == size)
+        return UTILS_OK;
     if (load->ended)
         return load_fail(load, "there is more behind the end of the dump");
     tab = memchr(line, '\t', size);
@@ -298,7 +295,8 @@ load_commit(struct load *load)
 static bool
 batch_is_full(const struct load *load)
 {
-    return load->contents.count > 0 && load->contents.count % load->call->batch == 0 &&
+    return load->contents.count > load->committed &&
+           load->contents.count % load->call->batch == 0 &&
            ((!load->marked && load->session->lent == NULL) ||
             utils_given(load->call, UTILS_BATCH)) &&
            !load->ended;
@@ -341,32 +339,52 @@ load_room_check(const struct load *load)
 }
 
 static int
+load_read_fail(const struct load *load, ftk_status status)
+{
+    char limit[FTK_NUMBER_TEXT_MAX];
+
+    if (status == FTK_TOOBIG)
+        status = FTK_FAIL(status, "%s (--max-record)", ftk_error_last()->text);
+    if (status == FTK_NOMEM)
+        status = FTK_FAIL(status,
+                          "out of memory before the line reached the limit of %s "
+                          "(--max-record)",
+                          ftk_bytes_text(limit, load->line_bytes_max));
+    return load_status(load, status);
+}
+
+static int
 load_all(struct load *load)
 {
     struct utils_progress progress = utils_progress_begin(load->call, "lines");
-    char *line = NULL;
-    size_t room = 0;
-    ssize_t size;
+    struct ftk_decoder decoder;
+    struct ftk_line line;
+    ftk_status status;
     int result = UTILS_OK;
 
-    while (result == UTILS_OK && (size = getline(&line, &room, stdin)) > 0) {
-        load->line++;
-        if (ferror(stdin)) /* this is what there was of a line when reading failed */
+    if (ftello(stdin) >= 0) /* load_room_check may have read ahead: reposition the descriptor */
+        fflush(stdin);
+    status = ftk_decoder_open(&decoder, fileno(stdin), load->call->values[UTILS_ENCODING]);
+    while (result == UTILS_OK && status == FTK_OK) {
+        status = ftk_decoder_line(&decoder, (size_t)load->line_bytes_max, &line);
+        if (status == FTK_OK && line.text == NULL)
             break;
-        result = utils_interrupted() ? load_fail(load, "interrupted")
-                                     : load_line(load, line, (size_t)size);
+        load->line++;
+        if (status == FTK_OK)
+            result = utils_interrupted() ? load_fail(load, "interrupted")
+                                         : load_line(load, line.text, line.size, line.whole);
         utils_progress_of_input(&progress, load->line, false);
         if (result == UTILS_OK && batch_is_full(load))
             result = load_commit(load);
     }
-    if (result == UTILS_OK && !feof(stdin))
-        result = load_fail(load, strerror(errno));
+    ftk_decoder_release(&decoder);
+    if (status != FTK_OK)
+        result = load_read_fail(load, status);
     if (result == UTILS_OK)
         utils_progress_of_input(&progress, load->line, true);
     utils_progress_end(&progress);
     if (result == UTILS_OK && load->marked && !load->ended)
         result = load_fail(load, "the dump is cut: its end mark is missing");
-    free(line);
     return result;
 }
 
@@ -387,10 +405,14 @@ load_close(struct load *load)
 int
 utils_load(const struct utils_call *call)
 {
+    static const struct ftk_number_rule line_rule = {FTK_NUMBER_SIZE, 1, 1ull << 36};
     struct utils_session session;
-    struct load load = {.call = call, .session = &session};
-    int result = utils_begin(call, KILN_WRITE, &session);
+    struct load load = {.call = call, .session = &session, .line_bytes_max = LINE_BYTES_DEFAULT};
+    int result;
 
+    if (!utils_number(call, UTILS_MAX_RECORD, line_rule, &load.line_bytes_max))
+        return UTILS_USAGE;
+    result = utils_begin(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
     load.hex = utils_given(call, UTILS_HEX);

@@ -12,6 +12,7 @@
 #include <strings.h>
 #include <time.h>
 
+#include "ftk/datetime.h"
 #include "utils/base/kiln_text.h"
 
 #define NAN_PLAIN UINT64_C(0x7ff8000000000000) /* every other NaN is written with its bits */
@@ -106,13 +107,14 @@ static void
 datetime_write(struct ftk_buffer *out, int64_t microseconds)
 {
     int64_t fraction = microseconds % MICROSECONDS;
-    time_t seconds = microseconds / MICROSECONDS - (fraction < 0);
+    int64_t seconds = microseconds / MICROSECONDS - (fraction < 0);
     struct tm civil;
 
-    if (seconds < SECONDS_FIRST || seconds >= SECONDS_END || gmtime_r(&seconds, &civil) == NULL) {
+    if (seconds < SECONDS_FIRST || seconds >= SECONDS_END) {
         ftk_buffer_printf(out, "%" PRId64, microseconds);
         return;
     }
+    ftk_utc_civil(seconds, &civil);
     ftk_buffer_printf(out, "%04d-%02d-%02dT%02d:%02d:%02d", civil.tm_year + 1900, civil.tm_mon + 1,
                       civil.tm_mday, civil.tm_hour, civil.tm_min, civil.tm_sec);
     if (fraction != 0)
@@ -187,68 +189,16 @@ bool_read(const char *text, int64_t *truth_out)
     return *truth_out || strcasecmp(text, "false") == 0 || strcmp(text, "0") == 0;
 }
 
-/* One of the characters `before`, unless that is NULL, then so many digits that are at most
- * `max`. */
+/* A count of microseconds that falls within a year of 1970 is far more likely to be Unix seconds
+ * or a spreadsheet's serial number, so it is refused. */
 static bool
-part_read(const char **at, const char *before, size_t digits, int max, int *number_out)
+datetime_read(const char *text, int64_t *microseconds_out)
 {
-    const char *from = *at;
+    const int64_t year = INT64_C(366) * 86400 * MICROSECONDS;
 
-    if (before != NULL && (*from == 0 || strchr(before, *from++) == NULL))
-        return false;
-    if (strspn(from, DIGITS) < digits)
-        return false;
-    for (*number_out = 0; digits > 0; digits--)
-        *number_out = *number_out * 10 + (*from++ - '0');
-    *at = from;
-    return *number_out <= max;
-}
-
-/* What follows the seconds: a fraction, of which only zeros may be below a microsecond; a zone. */
-static bool
-time_rest_read(const char *at, int64_t *microseconds_out)
-{
-    int hours, minutes;
-    int64_t sign;
-
-    *microseconds_out = 0;
-    if (*at == '.') {
-        if (strspn(++at, DIGITS) == 0)
-            return false;
-        for (int unit = MICROSECONDS / 10; unit > 0 && *at >= '0' && *at <= '9'; unit /= 10)
-            *microseconds_out += (int64_t)(*at++ - '0') * unit;
-        at += strspn(at, "0");
-    }
-    if (*at == 0 || strcasecmp(at, "z") == 0)
-        return true;
-    sign = *at == '-' ? -1 : 1;
-    if (!part_read(&at, "+-", 2, 23, &hours) || !part_read(&at, ":", 2, 59, &minutes))
-        return false;
-    *microseconds_out -= sign * (hours * 60 + minutes) * 60 * MICROSECONDS;
-    return *at == 0;
-}
-
-static bool
-datetime_read(const char *at, int64_t *microseconds_out)
-{
-    struct tm civil = {0};
-    int year, month, day;
-    int64_t rest = 0;
-
-    if (int_read(at, microseconds_out))
-        return true;
-    if (!part_read(&at, NULL, 4, 9999, &year) || !part_read(&at, "-", 2, 12, &month) ||
-        !part_read(&at, "-", 2, 31, &day))
-        return false;
-    if (*at != 0 && !(part_read(&at, "Tt ", 2, 23, &civil.tm_hour) &&
-                      part_read(&at, ":", 2, 59, &civil.tm_min) &&
-                      part_read(&at, ":", 2, 59, &civil.tm_sec) && time_rest_read(at, &rest)))
-        return false;
-    civil.tm_year = year - 1900;
-    civil.tm_mon = month - 1;
-    civil.tm_mday = day;
-    *microseconds_out = (int64_t)timegm(&civil) * MICROSECONDS + rest;
-    return civil.tm_mon == month - 1 && civil.tm_mday == day; /* 30 February has become March */
+    return ftk_datetime_parse(text, strlen(text), FTK_DATE_UNAMBIGUOUS, microseconds_out) ||
+           (int_read(text, microseconds_out) &&
+            (*microseconds_out == 0 || *microseconds_out > year || *microseconds_out < -year));
 }
 
 /* The beginning of a text, for a message of one line. */

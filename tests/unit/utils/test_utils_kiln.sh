@@ -271,20 +271,23 @@ run 0 put few c big2 --file middle --insert
 run 0 get few c big2 --raw
 cmp -s middle out.txt || fault "put --insert --file changed a value"
 
-# ---- lines that end as on other systems are refused, not taken with a byte more
-for lines in 'a\t1\r\n' 'a\t1\nb\t2\r\n' 'a\t1\r' '\r\n' '#kiln dump 1 escaped\r\na\t1\r\n#end 1 0\r\n'; do
+# ---- line ends, blank lines, encodings and gzip do not change the pairs
+pairs_load() {
+    rm -rf saved
+    run 0 load saved c --create "$@"
+    run 0 scan saved c
+    prints out.txt "$(printf 'a\t1\nb\tK\303\266ln')"
+}
+for lines in 'a\t1\r\nb\tKöln\r\n' 'a\t1\rb\tKöln\r' '\357\273\277a\t1\n \r\nb\tKöln\n\n'; do
     printf "$lines" >in.txt
-    run 1 load crlf c --create
-    says err.txt 'it ends in a carriage return'
-    run 1 load crlf c --create --hex
-    run 1 get crlf c a
+    pairs_load
 done
-printf '61\t62\r\n' >in.txt
-run 1 load crlf c --create --hex
-says err.txt 'it ends in a carriage return'
-printf '\357\273\277a\t1\n' >in.txt
-run 1 load crlf c --create
-says err.txt 'line 1: it begins with a byte order mark'
+printf 'a\t1\r\nb\tKöln' | iconv -f UTF-8 -t UTF-16 | gzip >in.txt
+pairs_load
+printf 'a\t1\nb\tK\366ln\n' >in.txt
+pairs_load --encoding windows-1252
+run 1 load saved c --max-record 5
+says err.txt 'line 2: the line is longer than the limit of 5 B (--max-record)'
 printf '\\xef\\xbb\\xbfa\t1\na\t2\n\357\273\277b\t3\n' >in.txt
 run 0 load mark c --create # escaped, or behind the first line, it is a key as others
 run 0 dump mark c

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * ftk/text_decode.h -- read a text file as a stream of UTF-8, however it was saved.
+ *
+ *     descriptor -> gunzip (if it is gzip) -> iconv (unless it is UTF-8) -> bytes or lines
+ *
+ * The first bytes select the stages.  A byte order mark selects UTF-8, UTF-16 or UTF-32 and is
+ * removed.  Without one the caller's encoding applies.  Without either, alternating zero bytes
+ * select UTF-16, and any other input passes through unchanged and unvalidated.
+ *
+ * A read returns what the descriptor has ready, so a slow pipe does not delay complete lines.
+ */
+#ifndef FTK_TEXT_DECODE_H
+#define FTK_TEXT_DECODE_H
+
+#include <iconv.h>
+
+#include "ftk/buffer.h"
+
+struct z_stream_s;
+
+/* Callers read the first five members; the others are private. */
+struct ftk_decoder {
+    const char *encoding; /* such as "UTF-16LE"; static, or borrowed from the caller */
+    bool marked;          /* the text began with a byte order mark */
+    bool gzip;
+    bool ended;          /* ftk_decoder_read has returned all of the text */
+    uint64_t bytes_read; /* from the descriptor */
+
+    int fd;
+    bool fd_ended, plain_ended, in_member, converts;
+    struct z_stream_s *inflater;
+    iconv_t converter;
+    struct ftk_buffer packed, plain; /* the input of gunzip, and of iconv */
+    struct ftk_buffer lines;
+    size_t line_start;
+    char line_end; /* '\n' or '\r'; 0 before the first line */
+};
+
+/*
+ * Start decoding at the descriptor's position.  `encoding` is a name that iconv knows, or NULL.
+ * The caller keeps the descriptor, and releases the decoder also after an error.
+ *
+ * Returns:
+ *   FTK_INVALID  the encoding is unknown, or the gzip data is damaged
+ *   FTK_IO, FTK_NOMEM
+ */
+ftk_status ftk_decoder_open(struct ftk_decoder *decoder, int fd, const char *encoding);
+void ftk_decoder_release(struct ftk_decoder *decoder); /* an all-zero decoder is fine */
+
+/*
+ * Append about `size` bytes of text to `out`: at least one, unless decoder->ended is set.  Line
+ * ends are left as they are.
+ *
+ * Returns:
+ *   FTK_INVALID   the input is not in its encoding, or the gzip data is damaged or truncated
+ *   FTK_CANCELED  a signal interrupted the read
+ *   FTK_IO, FTK_NOMEM
+ */
+ftk_status ftk_decoder_read(struct ftk_decoder *decoder, struct ftk_buffer *out, size_t size);
+
+struct ftk_line {
+    char *text;  /* NULL after the last line; borrowed and writable until the next call */
+    size_t size; /* without the line end; a zero byte follows */
+    bool whole;  /* a line end followed; only the last line can lack one */
+};
+
+/*
+ * Read the next line.  Lines end in LF or CR LF, or in CR if the text starts with no LF in sight.
+ * Do not mix this call with ftk_decoder_read.
+ *
+ * Returns the errors of ftk_decoder_read, and:
+ *   FTK_TOOBIG  the line is longer than `size_max`; the rest of it has not been read
+ */
+ftk_status ftk_decoder_line(struct ftk_decoder *decoder, size_t size_max,
+                            struct ftk_line *line_out);
+
+/* The number of bytes at the start of `text` that are valid UTF-8. */
+size_t ftk_utf8_prefix(const void *text, size_t size);
+
+#endif
