@@ -41,6 +41,8 @@ typedef struct kiln_field_info {
     kiln_field field;
     kiln_type type;
     char name[KILN_NAME_MAX + 1];
+    kiln_container container; /* that the field is local to (kiln_schema.h); 0: it is shared */
+    uint32_t reserved;        /* zero */
 } kiln_field_info;
 static inline void kiln_field_info_init(kiln_field_info *info) { KILN_SIZED(info); }
 

@@ -19,7 +19,8 @@ extern "C" {
 /*
  * A container is a collection of records with 64-bit ids.  A record is an ordered tree of typed
  * fields; a field may occur several times, and groups nest.  Names and types of fields live in the
- * database's dictionary, one number for a name in the whole database.
+ * database's dictionary.  kiln_field_define creates a field that all containers share; a container
+ * can have a local field of the same name and another type (kiln_container_field_define).
  */
 typedef uint32_t kiln_field;     /* number of a field in the dictionary, 1..  */
 typedef uint32_t kiln_container; /* number of a container */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * kiln_schema.h -- changes of the dictionary on live data: index builds and drops in the
- * background, renames, the drop of a field.
+ * background, local fields, renames, the drop of a field.
  * A part of kiln.h, which is the header to include and has the conventions.
  */
 #ifndef KILN_SCHEMA_H
@@ -83,10 +83,49 @@ KILN_API kiln_status kiln_index_wait(kiln_db *db, kiln_index index, uint32_t tim
                                      int (*progress)(void *context, uint64_t done, uint64_t total),
                                      void *context);
 
+/* ---- local fields ---------------------------------------------------------------------------- */
+
+/*
+ * A field is shared by all containers (kiln_field_define), or local to one.  A local field hides
+ * the shared field of the same name from its container, so containers can use one name with
+ * different types.  The records, defaults and indexes of a container may use only the fields that
+ * it sees, and an index over all containers only shared fields; any other is KILN_CONSTRAINT.
+ * A local field is renamed and dropped like a shared one, and is dropped with its container.
+ */
+enum {
+    KILN_FIELD_LOCAL = 1,   /* never use or create a shared field, as for a column of a table */
+    KILN_FIELD_INFERRED = 2 /* the type is a guess from a value: a shared field that no container
+                               uses yet counts as a declaration, and is not hidden */
+};
+/*
+ * Return the field of this name and type for a container's records, and define it if necessary:
+ * - if the container sees such a field, return it;
+ * - if it sees no field of this name, define a shared one;
+ * - if it sees a shared field of another type, define a local one.  This reads the container's
+ *   records to verify that none has the shared field.
+ * With container 0 and no flags this is kiln_field_define.
+ *
+ * Returns:
+ *   KILN_EXISTS    the container has a local field of another type, or uses the shared field in a
+ *                  record, a default or an index; or KILN_FIELD_INFERRED met a declaration
+ *   KILN_NOTFOUND  there is no such container
+ *   KILN_INVALID   the name, the type or the flags are malformed
+ */
+KILN_API kiln_status kiln_container_field_define(kiln_txn *txn, kiln_container container,
+                                                 const char *name, kiln_type type, uint32_t flags,
+                                                 kiln_field *field_out);
+/* Find the field that a name means in a container: the local one, or else the shared one.  With
+ * container 0 this is kiln_field_find.  field_out and type_out may be NULL.
+ * Returns KILN_NOTFOUND if there is no such field or container. */
+KILN_API kiln_status kiln_container_field_find(kiln_txn *txn, kiln_container container,
+                                               const char *name, kiln_field *field_out,
+                                               kiln_type *type_out);
+
 /* ---- renames, the drop of a field ------------------------------------------------------------ */
 
 /* The number stays, and no record is touched.  Its own name is KILN_OK.
- * errors: KILN_EXISTS (another one has the name), KILN_NOTFOUND, KILN_INVALID (the name). */
+ * errors: KILN_EXISTS (another one has the name, or a local field would hide a shared field that
+ * its container uses), KILN_NOTFOUND, KILN_INVALID (the name). */
 KILN_API kiln_status kiln_field_rename(kiln_txn *txn, kiln_field field, const char *name);
 KILN_API kiln_status kiln_container_rename(kiln_txn *txn, kiln_container container,
                                            const char *name);

@@ -46,7 +46,7 @@ const declarations = {
     kiln_index_options: 'u64 size ptr name u32 container ptr parts u32 part_count flags',
     kiln_index_range: `u64 size ptr equal low high u32 equal_count low_count high_count flags
         ptr prefix.data u64 prefix.size`,
-    kiln_field_info: 'u64 size u32 field type u8 name[256]',
+    kiln_field_info: 'u64 size u32 field type u8 name[256] u32 container reserved',
     kiln_index_info: `u64 size u32 index coll u8 name[256] u32 container flags part_count state
         u8 parts[768] paths[2048] u64 records_done records_total u32 failure reserved
         u8 reason[256]`,

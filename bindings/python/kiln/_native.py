@@ -262,6 +262,8 @@ class kiln_field_info(ct.Structure):
         ("field", ct.c_uint32),
         ("type", ct.c_int),
         ("name", ct.c_char * 256),
+        ("container", ct.c_uint32),
+        ("reserved", ct.c_uint32),
     ]
 
 

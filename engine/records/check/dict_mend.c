@@ -294,6 +294,17 @@ row_look(struct mend *mend, int kind, uint32_t number)
     return rc == FTK_EXISTS ? FTK_OK : rc;
 }
 
+/* The container of a local field; 0: the row is of a shared one. */
+static uint32_t
+field_owner(kiln_slice value)
+{
+    const struct dict_field_row *row = value.data;
+
+    if (value.size < sizeof(*row) + DICT_FIELD_OWNER_BYTES || row->flags != DICT_FIELD_LOCAL)
+        return 0;
+    return ftk_get_le32((const uint8_t *)value.data + value.size - DICT_FIELD_OWNER_BYTES);
+}
+
 static ftk_status
 rows_look(struct mend *mend)
 {
@@ -307,7 +318,11 @@ rows_look(struct mend *mend)
         const uint8_t *bytes = key.data;
         const struct dict_header_row *row = value.data;
         if (key.size == 5) {
+            uint32_t owner = bytes[0] == DICT_KIND_FIELD ? field_owner(value) : 0;
+
             FTK_TRY(row_look(mend, bytes[0], ftk_get_be32(bytes + 1)));
+            if (owner != 0)
+                FTK_TRY(container_adopt(mend, owner));
         } else if (key.size == 1 && value.size == sizeof(*row)) { /* the first row */
             mend->version = ftk_get_le64(row->version);
             mend->field_gaps = ftk_get_le32(row->field_gaps);

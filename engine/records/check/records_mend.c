@@ -78,6 +78,7 @@ record_try(struct mend *mend, const struct dict_container *container, kiln_curso
     if (mend->record.stored.version > mend->version_max)
         mend->version_max = mend->record.stored.version;
     FTK_TRY(record_check_texts(&mend->record));
+    FTK_TRY(dict_record_scope_check(state->dict, container->number, &mend->record));
     rc = index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, container),
                            &mend->record);
 out:

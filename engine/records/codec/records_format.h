@@ -42,11 +42,13 @@
  *
  *    Field row:
  *      0      1    form             DICT_ROW_FORM
- *      1      1    flags            1 dropped: it has no name, and readers skip its items
+ *      1      1    flags            1 dropped: it has no name, and readers skip its items;
+ *                                   2 local to a container (from data format 5 on); never both
  *      2      1    type             kiln_type (frozen: 1 text, 2 int, 3 double, 4 bool, 5 bytes,
  *                                   6 date-time, 7 group)
  *      3      1    name_bytes
  *      4      n    name
+ *      4+n    4    container        of a local field only
  *
  *    Index row:
  *      0      1    form             DICT_ROW_FORM
@@ -228,7 +230,8 @@ enum {
 static_assert(KILN_INDEX_READY == 0 && KILN_INDEX_BUILDING == 1 && KILN_INDEX_SUSPENDED == 2 &&
                   KILN_INDEX_FAILED == 3,
               "frozen");
-enum { DICT_FIELD_DROPPED = 1 };
+enum { DICT_FIELD_DROPPED = 1, DICT_FIELD_LOCAL = 2 };
+enum { DICT_FIELD_OWNER_BYTES = 4 };
 
 /* More numbers than these are not left out: they are given again then. */
 #define DICT_FIELD_GAPS_MAX 65536u

@@ -7,7 +7,7 @@
  *      not commit) has type 0 and no name; so has a dropped field, which types.dropped lists.
  *   2. No two containers, and no two indexes, have the same position; indexes[position] is the
  *      index.  A container or an index keeps its position from version to version.
- *   3. Every name is in `names` once per kind.
+ *   3. Every name is in `names` once per kind, and that of a field once per container (0: shared).
  *   4. A container that has an index of its own has a plan of its own; all others share one.  Plans
  *      point to the dictionary's own indexes, and leave out those whose build has failed.
  */
@@ -131,23 +131,67 @@ name_hash(int kind, const char *name, size_t name_bytes)
     return (uint32_t)ftk_checksum(name, name_bytes, (uint64_t)kind);
 }
 
-static const struct dict_name *
-name_find(const struct dict *dict, int kind, const char *text, size_t text_bytes)
-{
-    const struct dict_name *name = dict_map_get(&dict->names, name_hash(kind, text, text_bytes));
+/* What identifies a name, in addition to its text. */
+struct name_key {
+    int kind;
+    uint32_t container, hash, name_bytes;
+};
 
-    while (name != NULL && (name->kind != kind || name->name_bytes != text_bytes ||
-                            memcmp(name->name, text, text_bytes) != 0))
+/* The key in dict->names.  The factor is odd, so a name has another key in every container. */
+static uint32_t
+map_key(uint32_t hash, uint32_t container)
+{
+    return hash + container * 0x9e3779b1u;
+}
+
+/* The number of the name that has the model's kind, container, hash and size; 0: none. */
+static uint32_t
+name_find(const struct dict *dict, const struct name_key *model, const char *text)
+{
+    const struct dict_name *name =
+        dict_map_get(&dict->names, map_key(model->hash, model->container));
+
+    while (name != NULL && (name->kind != model->kind || name->container != model->container ||
+                            name->name_bytes != model->name_bytes ||
+                            memcmp(name->name, text, name->name_bytes) != 0))
         name = name->next;
-    return name;
+    return name == NULL ? 0 : name->number;
+}
+
+static struct name_key
+name_key(int kind, uint32_t container, const char *text, size_t text_bytes)
+{
+    return (struct name_key){.kind = kind,
+                             .container = container,
+                             .hash = name_hash(kind, text, text_bytes),
+                             .name_bytes = (uint32_t)text_bytes};
 }
 
 uint32_t
 dict_find(const struct dict *dict, int kind, const char *text, size_t text_bytes)
 {
-    const struct dict_name *name = name_find(dict, kind, text, text_bytes);
+    const struct name_key model = name_key(kind, 0, text, text_bytes);
 
-    return name == NULL ? 0 : name->number;
+    return name_find(dict, &model, text);
+}
+
+uint32_t
+dict_local_find(const struct dict *dict, uint32_t container, const char *text, size_t text_bytes)
+{
+    const struct name_key model = name_key(DICT_KIND_FIELD, container, text, text_bytes);
+
+    return name_find(dict, &model, text);
+}
+
+bool
+dict_field_is_hidden(const struct dict *dict, uint32_t container, const struct dict_name *shared)
+{
+    const struct name_key model = {.kind = DICT_KIND_FIELD,
+                                   .container = container,
+                                   .hash = shared->hash,
+                                   .name_bytes = shared->name_bytes};
+
+    return container != 0 && name_find(dict, &model, shared->name) != 0;
 }
 
 /* Put a name before `next`, which is moved. */
@@ -164,12 +208,13 @@ name_put(struct dict *dict, const struct dict_name *model, const char *text, str
     name->entry.end = name_end;
     name->kind = model->kind;
     name->number = model->number;
+    name->container = model->container;
+    name->hash = model->hash;
     name->name_bytes = model->name_bytes;
     name->next = next;
     next = NULL;
     memcpy(name->name, text, name->name_bytes);
-    FTK_TRY(dict_map_put(&dict->names, name_hash(name->kind, name->name, name->name_bytes),
-                         &name->entry));
+    FTK_TRY(dict_map_put(&dict->names, map_key(name->hash, name->container), &name->entry));
     *name_out = name;
     name = NULL;
 out:
@@ -182,17 +227,20 @@ out:
 
 /* owner: *name_out is borrowed from the dictionary. */
 static ftk_status
-name_add(struct dict *dict, int kind, const char *text, size_t text_bytes, uint32_t number,
+name_add(struct dict *dict, struct name_key key, const char *text, uint32_t number,
          struct dict_name **name_out)
 {
-    const struct dict_name model = {
-        .kind = kind, .number = number, .name_bytes = (uint32_t)text_bytes};
-    uint32_t other = dict_find(dict, kind, text, text_bytes);
-    struct dict_name *next = dict_map_get(&dict->names, name_hash(kind, text, text_bytes));
+    const struct dict_name model = {.kind = key.kind,
+                                    .number = number,
+                                    .container = key.container,
+                                    .hash = key.hash,
+                                    .name_bytes = key.name_bytes};
+    uint32_t other = name_find(dict, &key, text);
+    struct dict_name *next = dict_map_get(&dict->names, map_key(model.hash, model.container));
 
     if (other != 0)
         return FTK_FAIL(FTK_CORRUPT, "dictionary: name '%.*s' is there twice, as %u and %u",
-                        (int)text_bytes, text, other, number);
+                        (int)model.name_bytes, text, other, number);
     if (next != NULL)
         dict_entry_retain(&next->entry);
     return name_put(dict, &model, text, next, name_out);
@@ -202,7 +250,7 @@ name_add(struct dict *dict, int kind, const char *text, size_t text_bytes, uint3
 static ftk_status
 name_remove(struct dict *dict, const struct dict_name *gone)
 {
-    uint32_t hash = name_hash(gone->kind, gone->name, gone->name_bytes);
+    uint32_t hash = map_key(gone->hash, gone->container);
     struct dict_name *first = dict_map_get(&dict->names, hash), *next = NULL;
     ftk_status rc;
 
@@ -229,6 +277,23 @@ dict_field_name(const struct dict *dict, uint32_t number)
     if (number >= dict->types.count || dict->types.types[number] == 0)
         return NULL;
     return ((const struct dict_name *)dict_map_get(&dict->fields, number))->name;
+}
+
+uint32_t
+dict_field_container(const struct dict *dict, uint32_t number)
+{
+    const struct dict_name *name = dict_map_get(&dict->fields, number);
+
+    return name == NULL ? 0 : name->container;
+}
+
+const char *
+dict_type_name(uint8_t type)
+{
+    static const char *const names[] = {"?",    "text",  "int",       "double",
+                                        "bool", "bytes", "date-time", "group"};
+
+    return names[type & 7];
 }
 
 const struct dict_container *
@@ -309,6 +374,7 @@ dict_drop_field(struct dict *dict, uint32_t number)
     ftk_status rc;
 
     FTK_ASSERT(number < dict->types.count && dict->types_own[number] != 0);
+    dict->local_count -= dict_field_container(dict, number) != 0;
     FTK_TRY(name_remove(dict, dict_map_get(&dict->fields, number)));
     FTK_TRY(dict_map_remove(&dict->fields, number));
     FTK_TRY(dropped_insert(dict, number));
@@ -324,7 +390,9 @@ dict_rename_field(struct dict *dict, uint32_t number, const char *text)
     ftk_status rc;
 
     FTK_TRY(name_remove(dict, dict_map_get(&dict->fields, number)));
-    FTK_TRY(name_add(dict, DICT_KIND_FIELD, text, strlen(text), number, &name));
+    FTK_TRY(name_add(
+        dict, name_key(DICT_KIND_FIELD, dict_field_container(dict, number), text, strlen(text)),
+        text, number, &name));
     FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
     dict_entry_retain(&name->entry);
 out:
@@ -332,18 +400,20 @@ out:
 }
 
 ftk_status
-dict_add_field(struct dict *dict, uint32_t number, kiln_type type, const char *text,
-               size_t text_bytes)
+dict_add_field(struct dict *dict, uint32_t number, kiln_type type, uint32_t container,
+               const char *text, size_t text_bytes)
 {
     struct dict_name *name;
     ftk_status rc;
 
     FTK_TRY(types_grow(dict, number));
-    FTK_TRY(name_add(dict, DICT_KIND_FIELD, text, text_bytes, number, &name));
+    FTK_TRY(name_add(dict, name_key(DICT_KIND_FIELD, container, text, text_bytes), text, number,
+                     &name));
     FTK_TRY(dict_map_put(&dict->fields, number, &name->entry));
     dict_entry_retain(&name->entry);
     FTK_ASSERT(number < dict->field_capacity && type >= KILN_TEXT && type <= KILN_GROUP);
     dict->types_own[number] = (uint8_t)type;
+    dict->local_count += container != 0;
     dict->types.count = number + 1;
 out:
     return rc;
@@ -401,7 +471,8 @@ dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll, const cha
     ftk_status rc;
 
     FTK_ASSERT(dict_container_of(dict, number) == NULL);
-    FTK_TRY(name_add(dict, DICT_KIND_CONTAINER, name, name_bytes, number, &container.named));
+    FTK_TRY(name_add(dict, name_key(DICT_KIND_CONTAINER, 0, name, name_bytes), name, number,
+                     &container.named));
     FTK_TRY(container_put(dict, &container, NULL));
     dict->container_positions++;
 out:
@@ -449,7 +520,8 @@ dict_rename_container(struct dict *dict, uint32_t number, const char *name)
     ftk_status rc;
 
     FTK_TRY(name_remove(dict, old->named));
-    FTK_TRY(name_add(dict, DICT_KIND_CONTAINER, name, strlen(name), number, &model.named));
+    FTK_TRY(name_add(dict, name_key(DICT_KIND_CONTAINER, 0, name, strlen(name)), name, number,
+                     &model.named));
     if (old->plan != NULL)
         dict_entry_retain(&old->plan->entry);
     rc = container_put(dict, &model, old->plan);
@@ -501,6 +573,18 @@ dict_index_model(const struct dict_index *index, struct dict_index *model)
     memcpy(&model->number, &index->number, sizeof(*index) - offsetof(struct dict_index, number));
 }
 
+bool
+dict_index_uses(const struct dict_index *index, uint32_t field)
+{
+    for (uint32_t p = 0; index != NULL && p < index->part_count; p++) {
+        const struct dict_part *part = &index->parts[p];
+        for (uint32_t i = 0; i <= part->path_count; i++)
+            if ((i < part->path_count ? part->path[i] : part->field) == field)
+                return true;
+    }
+    return false;
+}
+
 /* In place of the one that has its number, if there is one. */
 static ftk_status
 index_put(struct dict *dict, const struct dict_index *model, uint32_t position)
@@ -510,8 +594,8 @@ index_put(struct dict *dict, const struct dict_index *model, uint32_t position)
     ftk_status rc;
 
     FTK_ASSERT(model->part_count >= 1 && model->part_count <= KILN_INDEX_PARTS_MAX);
-    FTK_TRY(
-        name_add(dict, DICT_KIND_INDEX, model->name, strlen(model->name), model->number, &named));
+    FTK_TRY(name_add(dict, name_key(DICT_KIND_INDEX, 0, model->name, strlen(model->name)),
+                     model->name, model->number, &named));
     FTK_TRY(index_new(model, named, &index));
     index->position = position;
     rc = dict_map_put(&dict->index_map, index->number, &index->entry);

@@ -37,6 +37,8 @@ struct dict_name {
     struct dict_entry entry;
     int kind; /* DICT_KIND_* */
     uint32_t number;
+    uint32_t container; /* of a local field; else 0 */
+    uint32_t hash;      /* of kind and name */
     uint32_t name_bytes;
     struct dict_name *next; /* another one with the same hash */
     char name[];
@@ -83,10 +85,11 @@ struct dict {
     uint8_t *types_own;        /* what types.types points to */
     uint32_t *dropped_own;     /* ... and types.dropped */
     uint32_t field_capacity;
+    uint32_t local_count;         /* fields that are local to a container */
     struct dict_map fields;       /* by number: struct dict_name */
     struct dict_map containers;   /* by number */
     struct dict_map index_map;    /* by number */
-    struct dict_map names;        /* by hash of kind and name: the first of those that have it */
+    struct dict_map names;        /* by hash of kind, container and name: the first of a chain */
     uint32_t container_positions; /* given out; those of dropped containers are not given again */
     struct dict_index **indexes;  /* by position; NULL: free */
     uint32_t index_count, index_capacity;
@@ -112,6 +115,24 @@ ftk_status dict_version_read(kiln_txn *txn, kiln_coll coll, uint64_t *version_ou
 
 /* The number behind a name; 0: none.  kind: DICT_KIND_*. */
 uint32_t dict_find(const struct dict *dict, int kind, const char *name, size_t name_bytes);
+/* The field of this name that belongs to exactly this container (0: shared); 0: none.  dict_find
+ * sees only shared fields. */
+uint32_t dict_local_find(const struct dict *dict, uint32_t container, const char *name,
+                         size_t name_bytes);
+/* Does the container have a local field with the name of this shared one? */
+bool dict_field_is_hidden(const struct dict *dict, uint32_t container,
+                          const struct dict_name *shared);
+/* The container that a field is local to; 0: it is shared, or there is no such field. */
+uint32_t dict_field_container(const struct dict *dict, uint32_t number);
+/* dict_scope.c.  The field that a name means in a container (0: the shared field); 0: none. */
+uint32_t dict_field_resolve(const struct dict *dict, uint32_t container, const char *name,
+                            size_t name_bytes);
+/* FTK_CONSTRAINT if the container (0: all containers) does not see a defined field. */
+ftk_status dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field);
+ftk_status dict_record_scope_check(const struct dict *dict, uint32_t container,
+                                   const struct kiln_record *record);
+/* For error messages. */
+const char *dict_type_name(uint8_t type);
 /* NULL: no such number. */
 const char *dict_field_name(const struct dict *dict, uint32_t number);
 const struct dict_container *dict_container_of(const struct dict *dict, uint32_t number);
@@ -126,8 +147,8 @@ dict_plan_of(const struct dict *dict, const struct dict_container *container)
 
 /* Add what a row says; only to a dictionary that nobody shares.  Names are checked by the
  * caller. */
-ftk_status dict_add_field(struct dict *dict, uint32_t number, kiln_type type, const char *name,
-                          size_t name_bytes);
+ftk_status dict_add_field(struct dict *dict, uint32_t number, kiln_type type, uint32_t container,
+                          const char *name, size_t name_bytes);
 ftk_status dict_add_container(struct dict *dict, uint32_t number, kiln_coll coll, const char *name,
                               size_t name_bytes);
 /* model's number, coll and what describes the index; model->name and paths are copied. */
@@ -155,6 +176,8 @@ dict_index_concerns(const struct dict_index *index, uint32_t container)
     return index != NULL && index->state != DICT_INDEX_FAILED &&
            (index->container == 0 || index->container == container);
 }
+/* Is the field one of its parts, or on the path to one?  index may be NULL. */
+bool dict_index_uses(const struct dict_index *index, uint32_t field);
 /* Make the plan of a container anew, 0: of all (after an index of it was added or removed). */
 ftk_status dict_plan(struct dict *dict, uint32_t container);
 

@@ -8,7 +8,7 @@
 static uint32_t
 fields_check(const struct dict *dict)
 {
-    uint32_t named = 0;
+    uint32_t named = 0, local = 0;
 
     FTK_ASSERT(dict->types.count <= dict->field_capacity && dict->types.count <= dict->field_next);
     for (uint32_t n = 0; n < dict->types.count; n++) {
@@ -18,9 +18,12 @@ fields_check(const struct dict *dict)
         if (name == NULL)
             continue;
         FTK_ASSERT(dict->types.types[n] <= KILN_GROUP);
-        FTK_ASSERT(dict_find(dict, DICT_KIND_FIELD, name->name, name->name_bytes) == n);
+        FTK_ASSERT(dict_field_resolve(dict, name->container, name->name, name->name_bytes) == n);
+        FTK_ASSERT(name->container == 0 || dict_container_of(dict, name->container) != NULL);
+        local += name->container != 0;
         named++;
     }
+    FTK_ASSERT(local == dict->local_count);
     for (uint32_t i = 0; i < dict->types.dropped_count; i++) {
         FTK_ASSERT(i == 0 || dict->types.dropped[i - 1] < dict->types.dropped[i]);
         FTK_ASSERT(dict->types.types[dict->types.dropped[i]] == 0);

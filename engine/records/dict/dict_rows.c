@@ -160,21 +160,38 @@ out:
     return rc;
 }
 
+/* The container of a local field. */
+static ftk_status
+owner_take(struct row_reader *reader, uint32_t *container_out)
+{
+    if (reader->end - reader->at < DICT_FIELD_OWNER_BYTES)
+        return row_fail(reader, "field", "malformed row");
+    *container_out = ftk_get_le32(reader->at);
+    reader->at += DICT_FIELD_OWNER_BYTES;
+    if (dict_container_of(reader->dict, *container_out) == NULL)
+        return row_fail(reader, "field", "its container is missing");
+    return FTK_OK;
+}
+
 static ftk_status
 field_row(struct row_reader *reader)
 {
     const struct dict_field_row *row = (const void *)reader->at;
     uint32_t least = reader->dict->types.count == 0 ? 1 : reader->dict->types.count;
     const char *name = NULL;
+    uint32_t container = 0;
     ftk_status rc;
 
     if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) || row->form != DICT_ROW_FORM ||
-        (row->flags != 0 && (row->flags != DICT_FIELD_DROPPED || row->name_bytes != 0)) ||
+        (row->flags != 0 && row->flags != DICT_FIELD_LOCAL &&
+         (row->flags != DICT_FIELD_DROPPED || row->name_bytes != 0)) ||
         row->type < KILN_TEXT || row->type > KILN_GROUP)
         return row_fail(reader, "field", "malformed row");
     reader->at += sizeof(*row);
     if (row->flags != DICT_FIELD_DROPPED)
         FTK_TRY(name_take(reader, "field", row->name_bytes, &name));
+    if (row->flags == DICT_FIELD_LOCAL)
+        FTK_TRY(owner_take(reader, &container));
     if (reader->at != reader->end || reader->number < least ||
         reader->number - least > reader->gaps || reader->number >= reader->dict->field_next) {
         rc = row_fail(reader, "field", "malformed row or number");
@@ -184,7 +201,7 @@ field_row(struct row_reader *reader)
     if (row->flags == DICT_FIELD_DROPPED)
         rc = dict_add_dropped(reader->dict, reader->number);
     else
-        rc = dict_add_field(reader->dict, reader->number, (kiln_type)row->type, name,
+        rc = dict_add_field(reader->dict, reader->number, (kiln_type)row->type, container, name,
                             row->name_bytes);
 out:
     return rc;

@@ -75,7 +75,8 @@ name_alter(kiln_txn *txn, void *context)
     FTK_TRY(records_dict_change(state));
     if (wanted->kind == DICT_KIND_FIELD) {
         FTK_TRY(dict_rename_field(state->dict, number, wanted->name));
-        rc = dict_field_row_write(state, number, state->dict->types.types[number], wanted->name);
+        rc = dict_field_row_write(state, number, state->dict->types.types[number],
+                                  dict_field_container(state->dict, number), wanted->name);
     } else {
         FTK_TRY(dict_rename_container(state->dict, number, wanted->name));
         rc = dict_container_row_write(state, number, wanted->name);
@@ -100,17 +101,22 @@ rename_one(kiln_txn *txn, int kind, uint32_t number, const char *name)
     FTK_TRY(dict_name_take(what, name, own));
     FTK_TRY(records_enter_write(txn, &wanted.state));
     dict = wanted.state->dict;
-    other = dict_find(dict, kind, own, strlen(own));
+    if (kind == DICT_KIND_FIELD)
+        other = dict_local_find(dict, dict_field_container(dict, number), own, strlen(own));
+    else
+        other = dict_find(dict, kind, own, strlen(own));
     if (dict_map_get(kind == DICT_KIND_FIELD       ? &dict->fields
                      : kind == DICT_KIND_CONTAINER ? &dict->containers
                                                    : &dict->index_map,
                      number) == NULL)
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no %s %u", what, number);
-    else if (other == 0)
+    else if (other != 0 && other != number)
+        rc = FTK_FAIL(FTK_EXISTS, "another %s is called '%s'", what, own);
+    else if (other == 0 && kind == DICT_KIND_FIELD)
+        rc = dict_field_rename_check(wanted.state, number, own);
+    if (rc == FTK_OK && other == 0)
         rc = records_define(wanted.state, kind == DICT_KIND_INDEX ? index_alter : name_alter,
                             &wanted);
-    else if (other != number)
-        rc = FTK_FAIL(FTK_EXISTS, "another %s is called '%s'", what, own);
 out:
     return extension_answer(txn, rc);
 }
@@ -135,18 +141,6 @@ kiln_index_rename(kiln_txn *txn, kiln_index index, const char *name)
 
 /* ---- the drop of a field --------------------------------------------------------------------- */
 
-static bool
-index_uses(const struct dict_index *index, kiln_field field)
-{
-    for (uint32_t p = 0; index != NULL && p < index->part_count; p++) {
-        const struct dict_part *part = &index->parts[p];
-        for (uint32_t i = 0; i <= part->path_count; i++)
-            if ((i < part->path_count ? part->path[i] : part->field) == field)
-                return true;
-    }
-    return false;
-}
-
 /* A sweep that is under way begins anew: the records behind it have this field still. */
 static ftk_status
 field_drop(kiln_txn *txn, void *context)
@@ -161,7 +155,7 @@ field_drop(kiln_txn *txn, void *context)
     FTK_TRY(task_plan(state, TASK_KIND_SWEEP, 0, 0, &task));
     if (task.total > 0)
         FTK_TRY(task_add(state, &task));
-    FTK_TRY(dict_field_row_write(state, wanted->number, state->dict->types.types[wanted->number],
+    FTK_TRY(dict_field_row_write(state, wanted->number, state->dict->types.types[wanted->number], 0,
                                  NULL));
     rc = records_dict_changed(state, dict_drop_field(state->dict, wanted->number));
 out:
@@ -182,7 +176,7 @@ kiln_field_drop(kiln_txn *txn, kiln_field field)
     if (name == NULL)
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no field %u", field);
     for (uint32_t i = 0; i < dict->index_count && rc == FTK_OK; i++)
-        if (index_uses(dict->indexes[i], field))
+        if (dict_index_uses(dict->indexes[i], field))
             rc = FTK_FAIL(FTK_STATE, "index '%s' uses field '%s': drop the index first",
                           dict->indexes[i]->name, name->name);
     if (rc == FTK_OK)

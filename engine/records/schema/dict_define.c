@@ -49,11 +49,13 @@ dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *r
 }
 
 ftk_status
-dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type, const char *name)
+dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type, uint32_t container,
+                     const char *name)
 {
-    uint8_t bytes[sizeof(struct dict_field_row) + KILN_NAME_MAX];
+    uint8_t bytes[sizeof(struct dict_field_row) + KILN_NAME_MAX + DICT_FIELD_OWNER_BYTES];
     struct dict_field_row *row = (void *)bytes;
     size_t name_bytes = name == NULL ? 0 : strlen(name);
+    size_t row_bytes = sizeof(*row) + name_bytes;
 
     row->form = DICT_ROW_FORM;
     row->flags = name == NULL ? DICT_FIELD_DROPPED : 0;
@@ -61,7 +63,12 @@ dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type, c
     row->name_bytes = (uint8_t)name_bytes;
     if (name != NULL)
         memcpy(row + 1, name, name_bytes);
-    return dict_row_put(state, DICT_KIND_FIELD, number, bytes, sizeof(*row) + name_bytes);
+    if (name != NULL && container != 0) {
+        row->flags = DICT_FIELD_LOCAL;
+        ftk_put_le32(bytes + row_bytes, container);
+        row_bytes += DICT_FIELD_OWNER_BYTES;
+    }
+    return dict_row_put(state, DICT_KIND_FIELD, number, bytes, row_bytes);
 }
 
 ftk_status
@@ -107,6 +114,7 @@ struct definition {
     struct records_txn *state;
     const char *name;
     kiln_type type;                                   /* of a field */
+    uint32_t container;                               /* of a local field */
     uint32_t number;                                  /* out; of what is dropped, in */
     ftk_status (*drop)(kiln_txn *txn, void *context); /* of what is dropped */
 };
@@ -123,9 +131,11 @@ field_define(kiln_txn *txn, void *context)
     FTK_ASSERT(state->txn == txn);
     FTK_TRY(records_dict_change(state));
     FTK_TRY(number_take(state, DICT_KIND_FIELD, "field", &number));
-    rc = dict_field_row_write(state, number, (uint8_t)wanted->type, wanted->name);
+    rc =
+        dict_field_row_write(state, number, (uint8_t)wanted->type, wanted->container, wanted->name);
     if (rc == FTK_OK)
-        rc = dict_add_field(state->dict, number, wanted->type, wanted->name, name_bytes);
+        rc = dict_add_field(state->dict, number, wanted->type, wanted->container, wanted->name,
+                            name_bytes);
     if (rc == FTK_OK) {
         FTK_ASSERT(number >= state->dict->field_next);
         state->dict->field_gaps += number - state->dict->field_next;
@@ -137,61 +147,27 @@ out:
     return rc;
 }
 
+ftk_status
+dict_field_define(struct records_txn *state, uint32_t container, const char *name, kiln_type type,
+                  kiln_field *field_out)
+{
+    struct definition wanted = {.state = state, .name = name, .type = type, .container = container};
+    ftk_status rc = records_define(state, field_define, &wanted);
+
+    *field_out = rc == FTK_OK ? wanted.number : 0;
+    return rc;
+}
+
 kiln_status
 kiln_field_define(kiln_txn *txn, const char *name, kiln_type type, kiln_field *field_out)
 {
-    char own[KILN_NAME_MAX + 1];
-    struct records_txn *state;
-    uint32_t number;
-    ftk_status rc;
-
-    if (field_out == NULL)
-        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "field_out is NULL"));
-    *field_out = 0;
-    if (type < KILN_TEXT || type > KILN_GROUP)
-        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "there is no type %d", (int)type));
-    FTK_TRY(dict_name_take("field", name, own));
-    FTK_TRY(records_enter_write(txn, &state));
-    number = dict_find(state->dict, DICT_KIND_FIELD, own, strlen(own));
-    if (number == 0) {
-        struct definition wanted = {.state = state, .name = own, .type = type};
-        rc = records_define(state, field_define, &wanted);
-        *field_out = rc == FTK_OK ? wanted.number : 0;
-    } else if (state->dict->types.types[number] != type) {
-        rc = FTK_FAIL(FTK_EXISTS, "field '%s' is there with type %d", own,
-                      state->dict->types.types[number]);
-    } else {
-        *field_out = number;
-    }
-out:
-    return extension_answer(txn, rc);
+    return kiln_container_field_define(txn, 0, name, type, 0, field_out);
 }
 
 kiln_status
 kiln_field_find(kiln_txn *txn, const char *name, kiln_field *field_out, kiln_type *type_out)
 {
-    char own[KILN_NAME_MAX + 1];
-    struct records_txn *state;
-    uint32_t number;
-    ftk_status rc;
-
-    if (field_out != NULL)
-        *field_out = 0;
-    if (type_out != NULL)
-        memset(type_out, 0, sizeof(*type_out));
-    FTK_TRY(dict_name_take("field", name, own));
-    FTK_TRY(records_enter(txn, &state));
-    number = dict_find(state->dict, DICT_KIND_FIELD, own, strlen(own));
-    if (number == 0) {
-        rc = FTK_FAIL(FTK_NOTFOUND, "there is no field '%s'", own);
-        goto out;
-    }
-    if (field_out != NULL)
-        *field_out = number;
-    if (type_out != NULL)
-        *type_out = (kiln_type)state->dict->types.types[number];
-out:
-    return extension_answer(txn, rc);
+    return kiln_container_field_find(txn, 0, name, field_out, type_out);
 }
 
 kiln_status
@@ -409,6 +385,7 @@ container_drop(kiln_txn *txn, void *context)
         FTK_TRY(index_remove(state, index));
     }
     FTK_TRY(records_settings_drop(state, container));
+    FTK_TRY(dict_local_fields_drop(state, number));
     rc = row_drop(state, DICT_KIND_CONTAINER, number, container->coll);
     if (rc == FTK_OK)
         rc = dict_remove_container(state->dict, number);

@@ -85,6 +85,7 @@ kiln_field_describe(kiln_txn *txn, kiln_field field, kiln_field_info *info_inout
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(kiln_field_name(txn, field, info.name, sizeof(info.name)));
     info.type = (kiln_type)state->dict->types.types[field];
+    info.container = dict_field_container(state->dict, field);
     FTK_TRY(info_give(&info, END_OF(kiln_field_info, name), info_inout));
 out:
     return extension_answer(txn, rc);

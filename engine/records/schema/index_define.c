@@ -8,8 +8,8 @@
 /* ---- define ---------------------------------------------------------------------------------- */
 
 static ftk_status
-part_check(const struct dict *dict, const kiln_index_part *part, uint32_t number,
-           struct dict_part *part_out)
+part_check(const struct dict *dict, uint32_t container, const kiln_index_part *part,
+           uint32_t number, struct dict_part *part_out)
 {
     const struct record_types *types = &dict->types;
     uint32_t field;
@@ -29,6 +29,8 @@ part_check(const struct dict *dict, const kiln_index_part *part, uint32_t number
         if ((types->types[field] == KILN_GROUP) != (i < part->path_count))
             return FTK_FAIL(FTK_INVALID, "part %u: field %u is %s group", number, field,
                             i < part->path_count ? "no" : "a");
+        if (dict_field_scope_check(dict, container, field) != FTK_OK)
+            return FTK_CONSTRAINT;
     }
     part_out->field = part->field;
     part_out->type = types->types[part->field];
@@ -66,7 +68,7 @@ options_read(const struct dict *dict, const kiln_index_options *options, struct 
     index->state = (options->flags & KILN_BACKGROUND) != 0 ? DICT_INDEX_BUILDING : DICT_INDEX_READY;
     index->part_count = (uint8_t)options->part_count;
     for (uint32_t i = 0; i < options->part_count; i++)
-        FTK_TRY(part_check(dict, &options->parts[i], i, &index->parts[i]));
+        FTK_TRY(part_check(dict, index->container, &options->parts[i], i, &index->parts[i]));
     index->text_limit = dict_text_limit(index);
     FTK_ASSERT(index->text_limit >= KEYCODE_TEXT_LIMIT_MIN);
 out:

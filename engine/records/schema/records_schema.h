@@ -21,11 +21,20 @@ ftk_status dict_name_give(const char *name, char *buffer, size_t buffer_bytes);
 ftk_status dict_row_put(struct records_txn *state, int kind, uint32_t number, const void *row,
                         size_t row_bytes);
 ftk_status dict_field_row_write(struct records_txn *state, uint32_t number, uint8_t type,
-                                const char *name);
+                                uint32_t container, const char *name);
 ftk_status dict_container_row_write(struct records_txn *state, uint32_t number, const char *name);
+/* Define a field whose name is free in this container (0: a shared field). */
+ftk_status dict_field_define(struct records_txn *state, uint32_t container, const char *name,
+                             kiln_type type, kiln_field *field_out);
 /* Write the row of a new index and make its collection; model gets its number and coll. */
 ftk_status dict_index_define(struct records_txn *state, struct dict_index *model);
 ftk_status dict_index_drop(struct records_txn *state, kiln_index number);
+
+/* dict_local.c.  FTK_EXISTS if the new name would hide a shared field from a container that uses
+ * it. */
+ftk_status dict_field_rename_check(struct records_txn *state, uint32_t field, const char *name);
+/* Inside the definition that drops the container. */
+ftk_status dict_local_fields_drop(struct records_txn *state, uint32_t container);
 
 /* dict_alter.c: inside of a definition, which it ends; and a definition of its own. */
 ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);

@@ -61,14 +61,12 @@ slot_repeat(struct index_scan *scan, struct index_slot *slot, uint32_t item)
 static ftk_status
 type_fail(const struct dict *dict, const struct record_item *item)
 {
-    static const char *const names[] = {"?",    "text",  "int",       "double",
-                                        "bool", "bytes", "date-time", "group"};
     const char *name = dict_field_name(dict, item->field);
 
     if (name == NULL)
         return FTK_FAIL(FTK_CONSTRAINT, "field %u is not in the dictionary", item->field);
     return FTK_FAIL(FTK_CONSTRAINT, "field '%.80s' is of type %s, the record has %s", name,
-                    names[dict->types.types[item->field] & 7], names[item->type & 7]);
+                    dict_type_name(dict->types.types[item->field]), dict_type_name(item->type));
 }
 
 ftk_status

@@ -569,6 +569,28 @@ out:
     return rc;
 }
 
+/* The edits add only fields that the container sees. */
+static ftk_status
+edits_scope_check(const struct patch *patch)
+{
+    const struct dict *dict = patch->state->dict;
+    uint32_t container = patch->container->number;
+    ftk_status rc = FTK_OK;
+
+    for (size_t e = 0; e < patch->edits.count && dict->local_count > 0; e++) {
+        const kiln_edit *edit = &patch->edits.edits[e];
+
+        for (uint32_t i = 0; i < edit->path_count; i++)
+            FTK_TRY(dict_field_scope_check(dict, container, edit->path[i].field));
+        for (size_t i = 0; i < edit->item_count; i++)
+            FTK_TRY(dict_field_scope_check(dict, container, edit->items[i].field));
+        if (edit->record != NULL)
+            FTK_TRY(dict_record_scope_check(dict, container, edit->record));
+    }
+out:
+    return rc;
+}
+
 kiln_status
 kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const kiln_edit *edits,
                   size_t count, uint64_t *version_inout)
@@ -584,6 +606,7 @@ kiln_record_patch(kiln_txn *txn, kiln_container container, uint64_t id, const ki
         FTK_TRY(lent_copy(txn, &patch.edits, &copies));
     FTK_TRY(records_enter_write(txn, &patch.state));
     FTK_TRY(records_container(patch.state, container, &patch.container));
+    FTK_TRY(edits_scope_check(&patch));
     FTK_TRY(records_old_read(patch.state, patch.container, id, version));
     old = &patch.state->record_old.stored;
     version = old->version;

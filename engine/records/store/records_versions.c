@@ -198,6 +198,7 @@ kiln_container_set_defaults(kiln_txn *txn, kiln_container container, const kiln_
     FTK_TRY(records_container(state, container, &found));
     FTK_TRY(
         index_scan_values(&state->scan, state->dict, dict_plan_of(state->dict, found), defaults));
+    FTK_TRY(dict_record_scope_check(state->dict, container, defaults));
     change.state = state;
     change.settings =
         (struct dict_settings){found->versions, {defaults->body, defaults->body_bytes}};

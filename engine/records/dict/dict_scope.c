@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/dict/dict_scope.c -- which fields a container may use.
+ *
+ * A container sees its local fields, and the shared fields whose names none of those has.  Its
+ * records, defaults and indexes use only fields that it sees, so a name in a record is unambiguous.
+ */
+#include "engine/records/dict/dict.h"
+
+uint32_t
+dict_field_resolve(const struct dict *dict, uint32_t container, const char *name, size_t name_bytes)
+{
+    uint32_t local = container == 0 ? 0 : dict_local_find(dict, container, name, name_bytes);
+
+    return local != 0 ? local : dict_find(dict, DICT_KIND_FIELD, name, name_bytes);
+}
+
+ftk_status
+dict_field_scope_check(const struct dict *dict, uint32_t container, uint32_t field)
+{
+    const struct dict_name *name = dict_map_get(&dict->fields, field);
+
+    if (name == NULL || name->container == container)
+        return FTK_OK;
+    if (name->container != 0)
+        return FTK_FAIL(FTK_CONSTRAINT, "field '%.80s' is local to container '%.80s'", name->name,
+                        dict_container_of(dict, name->container)->name);
+    if (dict_field_is_hidden(dict, container, name))
+        return FTK_FAIL(FTK_CONSTRAINT,
+                        "container '%.80s' has a local field '%.80s', which hides the shared one",
+                        dict_container_of(dict, container)->name, name->name);
+    return FTK_OK;
+}
+
+ftk_status
+dict_record_scope_check(const struct dict *dict, uint32_t container,
+                        const struct kiln_record *record)
+{
+    ftk_status rc = FTK_OK;
+
+    if (dict->local_count == 0)
+        return rc;
+    for (uint32_t i = 0; i < record->item_count && rc == FTK_OK; i++)
+        rc = dict_field_scope_check(dict, container, record->items[i].field);
+    return rc;
+}

@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/schema/dict_local.c -- fields by name within a container (kiln_schema.h).
+ *
+ * A local field hides the shared field of the same name from its container.  Definitions and
+ * renames never hide a field that the container uses.
+ */
+#include <string.h>
+
+#include "engine/records/schema/records_schema.h"
+
+/* ---- is a field in use? ---------------------------------------------------------------------- */
+
+static bool
+record_has(const struct kiln_record *record, uint32_t field)
+{
+    for (uint32_t i = 0; i < record->item_count; i++)
+        if (record->items[i].field == field)
+            return true;
+    return false;
+}
+
+static ftk_status
+stop_at_field(void *context, uint64_t id, const struct kiln_record *record)
+{
+    (void)id;
+    return record_has(record, *(const uint32_t *)context) ? FTK_EXISTS : FTK_OK;
+}
+
+/* Does a record, a default or an index of the container use the field? */
+static ftk_status
+container_uses(struct records_txn *state, uint32_t number, uint32_t field, bool *used_out)
+{
+    const struct dict_container *container;
+    struct kiln_record defaults;
+    ftk_status rc;
+
+    *used_out = false;
+    record_init(&defaults);
+    FTK_TRY(records_flush(state));
+    FTK_TRY(records_container(state, number, &container));
+    FTK_TRY(record_decode(&defaults, &state->dict->types, container->defaults.data,
+                          container->defaults.size));
+    *used_out = record_has(&defaults, field);
+    for (uint32_t i = 0; i < state->dict->index_count && !*used_out; i++) {
+        const struct dict_index *index = state->dict->indexes[i];
+
+        *used_out = index != NULL && index->container == number && dict_index_uses(index, field);
+    }
+    if (!*used_out) {
+        rc = records_each(state, container, stop_at_field, &field);
+        *used_out = rc == FTK_EXISTS;
+    }
+out:
+    record_release(&defaults);
+    return rc == FTK_EXISTS ? FTK_OK : rc;
+}
+
+/* Does any container use the field? */
+static ftk_status
+any_container_uses(struct records_txn *state, uint32_t field, bool *used_out)
+{
+    struct dict *dict = state->dict;
+    struct dict_walk walk = dict_walk_begin(&dict->containers);
+    const struct dict_container *container;
+    ftk_status rc = FTK_OK;
+
+    *used_out = false;
+    dict_retain(dict);
+    while (rc == FTK_OK && !*used_out && (container = dict_walk_next(&walk)) != NULL)
+        rc = container_uses(state, container->number, field, used_out);
+    dict_release(dict);
+    return rc;
+}
+
+/* FTK_EXISTS unless the shared field may be hidden from the container. */
+static ftk_status
+hiding_check(struct records_txn *state, uint32_t container, uint32_t shared)
+{
+    bool used = false;
+    ftk_status rc = shared == 0 ? FTK_OK : container_uses(state, container, shared, &used);
+
+    if (rc != FTK_OK || !used)
+        return rc;
+    return FTK_FAIL(FTK_EXISTS, "container '%.80s' already uses the shared field '%.80s' (%s)",
+                    dict_container_of(state->dict, container)->name,
+                    dict_field_name(state->dict, shared),
+                    dict_type_name(state->dict->types.types[shared]));
+}
+
+ftk_status
+dict_field_rename_check(struct records_txn *state, uint32_t field, const char *name)
+{
+    struct dict *dict = state->dict;
+    struct dict_walk walk = dict_walk_begin(&dict->fields);
+    uint32_t container = dict_field_container(dict, field);
+    const struct dict_name *other;
+    ftk_status rc = FTK_OK;
+
+    if (container != 0)
+        return hiding_check(state, container, dict_find(dict, DICT_KIND_FIELD, name, strlen(name)));
+    dict_retain(dict);
+    while (rc == FTK_OK && dict->local_count > 0 && (other = dict_walk_next(&walk)) != NULL)
+        if (other->container != 0 && strcmp(other->name, name) == 0)
+            rc = hiding_check(state, other->container, field);
+    dict_release(dict);
+    return rc;
+}
+
+/* ---- define, find, drop ---------------------------------------------------------------------- */
+
+/* FTK_EXISTS if the shared field declares the type of its name: no container uses it yet. */
+static ftk_status
+declaration_check(struct records_txn *state, uint32_t shared)
+{
+    bool used;
+    ftk_status rc = any_container_uses(state, shared, &used);
+
+    if (rc != FTK_OK || used)
+        return rc;
+    return FTK_FAIL(FTK_EXISTS,
+                    "field '%.80s' is declared as %s; for another type, drop it or define a field "
+                    "that is local to the container",
+                    dict_field_name(state->dict, shared),
+                    dict_type_name(state->dict->types.types[shared]));
+}
+
+static ftk_status
+field_ensure(struct records_txn *state, uint32_t container, const char *name, kiln_type type,
+             uint32_t flags, kiln_field *field_out)
+{
+    uint32_t seen = dict_field_resolve(state->dict, container, name, strlen(name));
+    bool local = seen != 0 && dict_field_container(state->dict, seen) != 0;
+    bool may_share = (flags & KILN_FIELD_LOCAL) == 0;
+    ftk_status rc;
+
+    if (seen == 0)
+        return dict_field_define(state, may_share ? 0 : container, name, type, field_out);
+    if (state->dict->types.types[seen] == type && (local || may_share)) {
+        *field_out = seen;
+        return FTK_OK;
+    }
+    if (local || container == 0)
+        return FTK_FAIL(FTK_EXISTS, "field '%.80s' already exists with type %s", name,
+                        dict_type_name(state->dict->types.types[seen]));
+    FTK_TRY(hiding_check(state, container, seen));
+    if ((flags & KILN_FIELD_INFERRED) != 0)
+        FTK_TRY(declaration_check(state, seen));
+    FTK_TRY(dict_field_define(state, container, name, type, field_out));
+out:
+    return rc;
+}
+
+kiln_status
+kiln_container_field_define(kiln_txn *txn, kiln_container container, const char *name,
+                            kiln_type type, uint32_t flags, kiln_field *field_out)
+{
+    const struct dict_container *found;
+    char own[KILN_NAME_MAX + 1];
+    struct records_txn *state;
+    ftk_status rc;
+
+    if (field_out == NULL)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "field_out is NULL"));
+    *field_out = 0;
+    if (type < KILN_TEXT || type > KILN_GROUP)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "there is no type %d", (int)type));
+    if ((flags & ~(uint32_t)(KILN_FIELD_LOCAL | KILN_FIELD_INFERRED)) != 0)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "unknown flags 0x%x", flags));
+    if (container == 0 && (flags & KILN_FIELD_LOCAL) != 0)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "a local field needs a container"));
+    FTK_TRY(dict_name_take("field", name, own));
+    FTK_TRY(records_enter_write(txn, &state));
+    if (container != 0)
+        FTK_TRY(records_container(state, container, &found));
+    FTK_TRY(field_ensure(state, container, own, type, flags, field_out));
+out:
+    return extension_answer(txn, rc);
+}
+
+kiln_status
+kiln_container_field_find(kiln_txn *txn, kiln_container container, const char *name,
+                          kiln_field *field_out, kiln_type *type_out)
+{
+    const struct dict_container *found;
+    char own[KILN_NAME_MAX + 1];
+    struct records_txn *state;
+    uint32_t number;
+    ftk_status rc;
+
+    if (field_out != NULL)
+        *field_out = 0;
+    if (type_out != NULL)
+        memset(type_out, 0, sizeof(*type_out));
+    FTK_TRY(dict_name_take("field", name, own));
+    FTK_TRY(records_enter(txn, &state));
+    if (container != 0)
+        FTK_TRY(records_container(state, container, &found));
+    number = dict_field_resolve(state->dict, container, own, strlen(own));
+    if (number == 0)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no field '%s'", own));
+    if (field_out != NULL)
+        *field_out = number;
+    if (type_out != NULL)
+        *type_out = (kiln_type)state->dict->types.types[number];
+out:
+    return extension_answer(txn, rc);
+}
+
+ftk_status
+dict_local_fields_drop(struct records_txn *state, uint32_t container)
+{
+    struct dict *dict = state->dict;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t field = 1; field < dict->types.count && dict->local_count > 0; field++) {
+        if (dict_field_container(dict, field) != container)
+            continue;
+        FTK_TRY(dict_field_row_write(state, field, dict->types.types[field], 0, NULL));
+        FTK_TRY(dict_drop_field(dict, field));
+    }
+out:
+    return rc;
+}
