@@ -5,12 +5,13 @@
 #include "engine/api/api_internal.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
-#include "engine/tree/cursor.h"
+#include "engine/tree/cursor_handle.h"
 #include "ftk/mem.h"
 
 kiln_status
 kiln_cursor_open(kiln_txn *txn, kiln_coll coll, uint32_t flags, kiln_cursor **cursor_out)
 {
+    kiln_cursor *cursor;
     struct tree *tree;
     ftk_status rc;
 
@@ -21,9 +22,11 @@ kiln_cursor_open(kiln_txn *txn, kiln_coll coll, uint32_t flags, kiln_cursor **cu
         goto out;
     }
     FTK_TRY(txn_tree(txn, coll, &tree));
-    rc = cursor_open_tree(txn, tree, flags, cursor_out);
-    FTK_ASSERT((rc == FTK_OK) == (*cursor_out != NULL));
-    FTK_ASSERT(rc != FTK_OK || ((*cursor_out)->txn == txn && (*cursor_out)->tree == tree));
+    FTK_TRY(cursor_open_tree(txn, tree, flags, &cursor));
+    FTK_ASSERT(cursor->txn == txn && cursor->tree == tree);
+    rc = cursor_handle_open(cursor, cursor_out);
+    if (rc != FTK_OK)
+        cursor_close(cursor);
 out:
     return txn_answer(txn, rc);
 }
@@ -31,7 +34,7 @@ out:
 void
 kiln_cursor_close(kiln_cursor *cursor)
 {
-    cursor_close(cursor);
+    cursor_handle_close(cursor);
 }
 
 /* Before a move: a renewed transaction's cursor reads its tree again, an ended one's has none. */
@@ -68,32 +71,36 @@ alive(const kiln_cursor *cursor)
 }
 
 kiln_status
-kiln_cursor_first(kiln_cursor *cursor)
+kiln_cursor_first(kiln_cursor *handle)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = ready_to_seek(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_first(cursor) : rc);
 }
 
 kiln_status
-kiln_cursor_last(kiln_cursor *cursor)
+kiln_cursor_last(kiln_cursor *handle)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = ready_to_seek(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_last(cursor) : rc);
 }
 
 kiln_status
-kiln_cursor_next(kiln_cursor *cursor)
+kiln_cursor_next(kiln_cursor *handle)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = ready(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_next(cursor) : rc);
 }
 
 kiln_status
-kiln_cursor_prev(kiln_cursor *cursor)
+kiln_cursor_prev(kiln_cursor *handle)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = ready(cursor);
 
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_prev(cursor) : rc);
@@ -108,8 +115,9 @@ check_seek(kiln_cursor *cursor, const void *key, size_t size)
 }
 
 kiln_status
-kiln_cursor_seek(kiln_cursor *cursor, const void *key, size_t key_size)
+kiln_cursor_seek(kiln_cursor *handle, const void *key, size_t key_size)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     uint8_t lent[KILN_KEY_MAX];
     ftk_status rc = check_seek(cursor, key, key_size);
 
@@ -121,8 +129,9 @@ kiln_cursor_seek(kiln_cursor *cursor, const void *key, size_t key_size)
 }
 
 kiln_status
-kiln_cursor_seek_before(kiln_cursor *cursor, const void *key, size_t key_size)
+kiln_cursor_seek_before(kiln_cursor *handle, const void *key, size_t key_size)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     uint8_t lent[KILN_KEY_MAX];
     ftk_status rc = check_seek(cursor, key, key_size);
 
@@ -134,16 +143,18 @@ kiln_cursor_seek_before(kiln_cursor *cursor, const void *key, size_t key_size)
 }
 
 kiln_status
-kiln_cursor_bounds(kiln_cursor *cursor, kiln_slice low, kiln_slice high)
+kiln_cursor_bounds(kiln_cursor *handle, kiln_slice low, kiln_slice high)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = alive(cursor);
 
     return answer(cursor, rc != FTK_OK ? rc : cursor_bounds(cursor, low, high));
 }
 
 kiln_status
-kiln_cursor_prefix(kiln_cursor *cursor, const void *prefix, size_t prefix_size)
+kiln_cursor_prefix(kiln_cursor *handle, const void *prefix, size_t prefix_size)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     uint8_t high[KILN_KEY_MAX];
     kiln_slice above = {NULL, 0};
     ftk_status rc = alive(cursor);
@@ -161,8 +172,9 @@ kiln_cursor_prefix(kiln_cursor *cursor, const void *prefix, size_t prefix_size)
 }
 
 kiln_status
-kiln_cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
+kiln_cursor_item(kiln_cursor *handle, kiln_slice *key_out, kiln_slice *value_out)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = ready(cursor);
 
     if (FTK_LIKELY(rc == FTK_OK))
@@ -195,8 +207,9 @@ out:
 }
 
 static kiln_status
-many(kiln_cursor *cursor, bool forward, kiln_entries *entries)
+many(kiln_cursor *handle, bool forward, kiln_entries *entries)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc;
 
     FTK_TRY(api_entries_check(entries));
@@ -220,8 +233,9 @@ kiln_cursor_prev_many(kiln_cursor *cursor, kiln_entries *entries_inout)
 }
 
 kiln_status
-kiln_cursor_delete(kiln_cursor *cursor)
+kiln_cursor_delete(kiln_cursor *handle)
 {
+    kiln_cursor *cursor = cursor_resolve(handle);
     kiln_slice key;
     ftk_status rc = alive(cursor);
 

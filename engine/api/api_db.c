@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_db.c -- kiln.h: databases. */
+#include "engine/api/api_internal.h"
 #include "engine/db/txn.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
@@ -40,8 +41,10 @@ kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
         rc = struct_options_read(options, "kiln_options", &known, sizeof(known));
     if (rc == FTK_OK)
         rc = open_waiting(path, &known, db_out);
-    if (rc == FTK_OK)
+    if (rc == FTK_OK) {
+        (*db_out)->caller_layout = (uint8_t)api_caller_layout(options);
         db_monitor.begin(*db_out);
+    }
     FTK_ASSERT((rc == FTK_OK) == (*db_out != NULL));
     return rc;
 }

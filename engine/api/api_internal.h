@@ -3,6 +3,7 @@
 #ifndef ENGINE_API_INTERNAL_H
 #define ENGINE_API_INTERNAL_H
 
+#include "engine/db/extension.h"
 #include "engine/txn/txn_state.h"
 
 /* What a program's write to a collection begins with, and what it returns through. */
@@ -12,5 +13,7 @@ kiln_status api_write_answer(kiln_txn *txn, ftk_status rc);
 ftk_status api_key_check(const void *key, size_t size);
 /* What the caller has set can be used; what the call answers is set to 0.  errors: FTK_INVALID. */
 ftk_status api_entries_check(kiln_entries *entries);
+/* Which release the program that passes these options to kiln_open was built against. */
+enum caller_layout api_caller_layout(const kiln_options *options);
 
 #endif

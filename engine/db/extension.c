@@ -3,7 +3,7 @@
 #include "engine/db/extension.h"
 #include "engine/db/api_lent.h"
 #include "engine/db/txn.h"
-#include "engine/tree/cursor.h"
+#include "engine/tree/cursor_handle.h"
 #include "engine/txn/txn_state.h"
 
 struct extension_txn
@@ -100,15 +100,31 @@ extension_statement(kiln_txn *txn, ftk_status (*change)(kiln_txn *txn, void *con
     return rc != FTK_OK ? rc : txn_statement(txn, change, context);
 }
 
-bool
-extension_cursor_ended(const kiln_cursor *cursor)
+enum caller_layout
+extension_layout(const kiln_txn *txn)
 {
-    return cursor->txn == NULL;
+    return (enum caller_layout)txn->db->caller_layout;
+}
+
+void
+extension_cursor_own(kiln_cursor *cursor, void *owner, void (*owner_free)(void *owner))
+{
+    cursor = cursor_resolve(cursor);
+    FTK_ASSERT(cursor->txn != NULL && cursor->owner == NULL);
+    cursor->owner = owner;
+    cursor->owner_free = owner_free;
+}
+
+void *
+extension_cursor_owner(const kiln_cursor *cursor)
+{
+    return cursor_resolve(cursor)->owner;
 }
 
 bool
 extension_cursor_placed(const kiln_cursor *cursor)
 {
+    cursor = cursor_resolve(cursor);
     return cursor->positioned && cursor->pinned != 0;
 }
 
@@ -117,6 +133,7 @@ extension_cursor_step(kiln_cursor *cursor, bool backward, kiln_slice *key_out)
 {
     ftk_status rc;
 
+    cursor = cursor_resolve(cursor);
     FTK_ASSERT(cursor->positioned && !cursor->renewed);
     rc = backward ? cursor_prev(cursor) : cursor_next(cursor);
     return rc == FTK_OK ? cursor_item(cursor, key_out, NULL) : rc;
@@ -125,7 +142,7 @@ extension_cursor_step(kiln_cursor *cursor, bool backward, kiln_slice *key_out)
 void
 extension_cursor_scans(kiln_cursor *cursor, bool scans)
 {
-    cursor->flags = scans ? KILN_CURSOR_SCAN : 0;
+    cursor_resolve(cursor)->flags = scans ? KILN_CURSOR_SCAN : 0;
 }
 
 ftk_status

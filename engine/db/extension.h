@@ -92,8 +92,18 @@ uint64_t extension_txn_birth(const kiln_txn *txn);
  * compare-and-swap.
  */
 void **extension_db(kiln_txn *txn);
-/* Has the cursor's transaction ended? */
-bool extension_cursor_ended(const kiln_cursor *cursor);
+/* The sizes of kiln_item and kiln_index_part in the program that opened the database. */
+enum caller_layout {
+    LAYOUT_CURRENT,
+    LAYOUT_FIRST,  /* those of the first release */
+    LAYOUT_UNKNOWN /* it passed no options */
+};
+enum caller_layout extension_layout(const kiln_txn *txn);
+/* Make `owner` part of the cursor: owner_free is called after the cursor has been closed, by
+ * kiln_cursor_close or by the end of its transaction. */
+void extension_cursor_own(kiln_cursor *cursor, void *owner, void (*owner_free)(void *owner));
+/* NULL if the cursor's transaction has ended. */
+void *extension_cursor_owner(const kiln_cursor *cursor);
 /* Is it at a leaf?  Not behind a rollback, a renewal, a failed move or the collection's end. */
 bool extension_cursor_placed(const kiln_cursor *cursor);
 /* Of one that has: kiln_cursor_next or kiln_cursor_prev, and the key of the item, in one call. */

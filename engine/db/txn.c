@@ -21,7 +21,7 @@
 #include "engine/db/early_hooks.h"
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
-#include "engine/tree/cursor.h"
+#include "engine/tree/cursor_handle.h"
 #include "ftk/mem.h"
 
 enum {
@@ -500,8 +500,8 @@ end_common(kiln_txn *txn)
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
     while (txn->writer.bulks != NULL)
         bulk_detach(txn->writer.bulks);
-    while (txn->cursors != NULL)
-        cursor_detach(txn->cursors);
+    if (txn->cursors != NULL)
+        cursors_end(txn);
     tree_gather_drop(txn);
     if (txn->extension != NULL)
         db_extension_records.txn_end(txn);

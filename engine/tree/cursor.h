@@ -10,8 +10,8 @@
  *    again by its key.  That is in cursor->key while `keyed`, which a cursor of a write transaction
  *    always is; a snapshot's cursor reads it from its leaf when it is about to need it.
  * 3. An unpositioned cursor pins nothing.
- * 4. A cursor outlives its transaction until it is closed: then txn is NULL, and nothing else of it
- *    may be used.
+ * 4. A cursor with a handle (engine/tree/cursor_handle.h) is freed when its transaction ends.  One
+ *    without stays until it is closed: its txn is NULL, and nothing else of it may be used.
  */
 #ifndef ENGINE_CURSOR_H
 #define ENGINE_CURSOR_H
@@ -32,6 +32,9 @@ struct kiln_cursor {
     kiln_txn *txn; /* NULL: it has ended */
     struct tree *tree;
     kiln_cursor *next, *prev; /* of the transaction's cursors; the newest is first */
+    kiln_cursor *handle;      /* NULL: only the engine uses it */
+    void *owner;              /* a record or index cursor that shares the handle; may be NULL */
+    void (*owner_free)(void *owner);
     uint32_t flags;
     bool positioned;
     bool keyed;    /* invariant 2 */

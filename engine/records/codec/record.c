@@ -12,6 +12,7 @@
 
 #include <string.h>
 
+#include "engine/records/codec/first_layouts.h"
 #include "engine/records/codec/record_utf8.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
@@ -326,11 +327,11 @@ record_item_double(const struct kiln_record *record, const struct record_item *i
     return value;
 }
 
-void
-record_item_value(const struct kiln_record *record, const struct record_item *item,
-                  kiln_item *item_out)
+/* Leaves `reserved` alone, which the caller's struct may lack (first_layouts.h). */
+static inline void
+item_fill(const struct kiln_record *record, const struct record_item *item, kiln_item *item_out)
 {
-    memset(item_out, 0, sizeof(*item_out));
+    memset(item_out, 0, FIRST_ITEM_BYTES);
     item_out->field = item->field;
     item_out->type = (kiln_type)item->type;
     item_out->depth = item->depth;
@@ -349,6 +350,14 @@ record_item_value(const struct kiln_record *record, const struct record_item *it
 }
 
 void
+record_item_value(const struct kiln_record *record, const struct record_item *item,
+                  kiln_item *item_out)
+{
+    item_fill(record, item, item_out);
+    memset(item_out->reserved, 0, sizeof(item_out->reserved));
+}
+
+void
 kiln_walk_begin(kiln_walk *walk, const kiln_record *record)
 {
     if (walk != NULL) {
@@ -362,12 +371,12 @@ kiln_status
 kiln_walk_next(kiln_walk *walk, kiln_item *item_out)
 {
     if (item_out != NULL)
-        memset(item_out, 0, sizeof(*item_out));
+        memset(item_out, 0, FIRST_ITEM_BYTES);
     if (walk == NULL || item_out == NULL || walk->record == NULL)
         return FTK_FAIL(FTK_INVALID, "walk, its record or item_out is NULL");
     if (walk->position >= walk->record->item_count)
         return FTK_ANSWER(FTK_NOTFOUND, "no further item");
-    record_item_value(walk->record, &walk->record->items[walk->position++], item_out);
+    item_fill(walk->record, &walk->record->items[walk->position++], item_out);
     walk->depth = item_out->depth;
     return KILN_OK;
 }
@@ -378,13 +387,13 @@ kiln_record_find(const kiln_record *record, kiln_field field, uint32_t nth, kiln
     const struct record_item *item;
 
     if (item_out != NULL)
-        memset(item_out, 0, sizeof(*item_out));
+        memset(item_out, 0, FIRST_ITEM_BYTES);
     if (record == NULL || item_out == NULL)
         return FTK_FAIL(FTK_INVALID, "record or item_out is NULL");
     for (uint32_t i = 0; i < record->item_count; i++) {
         item = &record->items[i];
         if (item->field == field && item->depth == 0 && nth-- == 0) {
-            record_item_value(record, item, item_out);
+            item_fill(record, item, item_out);
             return KILN_OK;
         }
     }

@@ -127,8 +127,6 @@ kiln_record_items(const kiln_record *record, kiln_item *items_out, size_t capaci
 static ftk_status
 item_append(struct kiln_record *record, kiln_field field, const kiln_item *item)
 {
-    if (item->reserved[0] != 0 || item->reserved[1] != 0)
-        return FTK_FAIL(FTK_INVALID, "field %u: reserved bytes are not zero", field);
     switch (item->type) {
     case KILN_TEXT: return kiln_record_text(record, field, item->data.data, item->data.size);
     case KILN_BYTES: return kiln_record_bytes(record, field, item->data.data, item->data.size);

@@ -59,7 +59,7 @@ cut_count(struct records_txn *state, const struct dict_index *index,
     }
     *count_out = count;
 out:
-    kiln_index_cursor_close(cursor);
+    index_cursor_close(cursor);
     return rc;
 }
 

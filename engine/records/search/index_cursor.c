@@ -7,6 +7,7 @@
  * the record is read, for the values returned and for the comparison with the range.
  */
 #include "engine/records/search/index_cursor.h"
+#include "engine/records/codec/first_layouts.h"
 
 #include "engine/records/codec/keycode.h"
 #include "engine/records/search/records_search.h"
@@ -19,11 +20,12 @@ enum { SCAN_BYTES = 16 << 10 };
 /* ---- open, aim, close ------------------------------------------------------------------------ */
 
 ftk_status
-index_cursor_alive(const kiln_index_cursor *cursor)
+index_cursor_resolve(kiln_index_cursor **cursor_inout)
 {
-    if (cursor == NULL)
+    if (*cursor_inout == NULL)
         return FTK_FAIL(FTK_INVALID, "cursor is NULL");
-    if (extension_cursor_ended(cursor->below))
+    *cursor_inout = extension_cursor_owner((kiln_cursor *)*cursor_inout);
+    if (*cursor_inout == NULL)
         return FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
     return FTK_OK;
 }
@@ -79,6 +81,19 @@ aim(kiln_index_cursor *cursor, const kiln_index_range *asked, const struct dict_
     return rc;
 }
 
+static void
+cursor_free(void *owner)
+{
+    kiln_index_cursor *cursor = owner;
+
+    kiln_cursor_close(cursor->ahead.scout);
+    index_whole_release(&cursor->whole);
+    index_texts_free(cursor->texts);
+    index_range_release(&cursor->ranges[0]);
+    index_range_release(&cursor->ranges[1]);
+    ftk_free(cursor);
+}
+
 ftk_status
 index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_range *range,
                   kiln_index_cursor **cursor_out)
@@ -95,10 +110,11 @@ index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_range *range
     cursor->index = index;
     FTK_TRY(aim(cursor, range, &found));
     FTK_TRY(kiln_cursor_open(txn, found->coll, 0, &cursor->below));
+    extension_cursor_own(cursor->below, cursor, cursor_free);
     *cursor_out = cursor;
-    cursor = NULL;
 out:
-    kiln_index_cursor_close(cursor);
+    if (rc != FTK_OK && cursor != NULL)
+        cursor_free(cursor);
     return rc;
 }
 
@@ -106,9 +122,14 @@ kiln_status
 kiln_index_cursor_open_range(kiln_txn *txn, kiln_index index, const kiln_index_range *range,
                              kiln_index_cursor **cursor_out)
 {
+    kiln_index_cursor *cursor;
+    ftk_status rc;
+
     if (cursor_out == NULL)
         return extension_answer(txn, FTK_FAIL(FTK_INVALID, "cursor_out is NULL"));
-    return extension_answer(txn, index_cursor_open(txn, index, range, cursor_out));
+    rc = index_cursor_open(txn, index, range, &cursor);
+    *cursor_out = rc == FTK_OK ? (kiln_index_cursor *)cursor->below : NULL;
+    return extension_answer(txn, rc);
 }
 
 kiln_status
@@ -116,7 +137,13 @@ kiln_index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_item *values,
                        uint32_t value_count, kiln_index_cursor **cursor_out)
 {
     kiln_index_range range = {.size = sizeof(range), .equal = values, .equal_count = value_count};
+    kiln_item copies[KILN_INDEX_PARTS_MAX];
 
+    if (txn != NULL && extension_layout(txn) != LAYOUT_CURRENT && values != NULL &&
+        value_count <= KILN_INDEX_PARTS_MAX) {
+        layout_items_read(extension_layout(txn), values, value_count, copies);
+        range.equal = copies;
+    }
     return kiln_index_cursor_open_range(txn, index, &range, cursor_out);
 }
 
@@ -124,7 +151,7 @@ kiln_status
 kiln_index_cursor_aim(kiln_index_cursor *cursor, const kiln_index_range *range)
 {
     const struct dict_index *index;
-    ftk_status rc = index_cursor_alive(cursor);
+    ftk_status rc = index_cursor_resolve(&cursor);
 
     return rc != FTK_OK ? rc : extension_answer(cursor->txn, aim(cursor, range, &index));
 }
@@ -137,7 +164,7 @@ kiln_index_cursor_seek(kiln_index_cursor *cursor, const kiln_item *values, uint3
     const struct dict_index *index;
     const struct index_span *span;
     const kiln_key *key;
-    ftk_status rc = index_cursor_alive(cursor);
+    ftk_status rc = index_cursor_resolve(&cursor);
 
     if (rc != FTK_OK)
         return rc;
@@ -154,15 +181,14 @@ out:
 void
 kiln_index_cursor_close(kiln_index_cursor *cursor)
 {
-    if (cursor == NULL)
-        return;
-    kiln_cursor_close(cursor->ahead.scout);
-    kiln_cursor_close(cursor->below);
-    index_whole_release(&cursor->whole);
-    index_texts_free(cursor->texts);
-    index_range_release(&cursor->ranges[0]);
-    index_range_release(&cursor->ranges[1]);
-    ftk_free(cursor);
+    kiln_cursor_close((kiln_cursor *)cursor);
+}
+
+void
+index_cursor_close(kiln_index_cursor *cursor)
+{
+    if (cursor != NULL)
+        kiln_cursor_close(cursor->below);
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
@@ -392,7 +418,7 @@ give(kiln_index_cursor *cursor, enum place_move way, uint64_t *id_out,
                               .from_end = way == PLACE_FIRST || way == PLACE_LAST,
                               .values = values_out,
                               .value_count = room};
-    ftk_status rc = index_cursor_alive(cursor);
+    ftk_status rc = index_cursor_resolve(&cursor);
 
     if (FTK_LIKELY(rc == FTK_OK))
         rc = extension_answer(cursor->txn, move_one(cursor, &move));
@@ -409,7 +435,19 @@ kiln_status
 kiln_index_cursor_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
                        kiln_item *values_out, uint32_t value_max)
 {
-    return give(cursor, PLACE_NEXT, id_out, container_out, values_out, value_max);
+    const kiln_index_cursor *open = cursor ? extension_cursor_owner((kiln_cursor *)cursor) : NULL;
+    /* After the transaction the layout is unknown; the first one never writes past an array. */
+    enum caller_layout layout = open != NULL ? extension_layout(open->txn) : LAYOUT_FIRST;
+    kiln_item values[KILN_INDEX_PARTS_MAX];
+    kiln_status rc;
+
+    if (FTK_LIKELY(layout == LAYOUT_CURRENT) || values_out == NULL)
+        return give(cursor, PLACE_NEXT, id_out, container_out, values_out, value_max);
+    if (value_max > KILN_INDEX_PARTS_MAX)
+        value_max = KILN_INDEX_PARTS_MAX;
+    rc = give(cursor, PLACE_NEXT, id_out, container_out, values, value_max);
+    layout_items_write(layout, values, value_max, values_out);
+    return rc;
 }
 
 kiln_status

@@ -57,12 +57,13 @@ struct index_move {
     uint64_t id;
 };
 
-/* For every call of a cursor, before its transaction is looked at.  errors: FTK_INVALID (NULL),
- * FTK_STATE. */
-ftk_status index_cursor_alive(const kiln_index_cursor *cursor);
-/* As kiln_index_cursor_open_range, inside of a call. */
+/* Programs hold the handle of `below`.  Every public call begins by replacing that with the cursor.
+ * errors: FTK_INVALID (NULL), FTK_STATE (its transaction has ended). */
+ftk_status index_cursor_resolve(kiln_index_cursor **cursor_inout);
+/* As kiln_index_cursor_open_range, inside of a call.  It returns the cursor, not a handle. */
 ftk_status index_cursor_open(kiln_txn *txn, kiln_index index, const kiln_index_range *range,
                              kiln_index_cursor **cursor_out);
+void index_cursor_close(kiln_index_cursor *cursor); /* NULL is fine */
 /* errors: FTK_NOTFOUND (the end), and those of reads. */
 ftk_status index_cursor_move(kiln_index_cursor *cursor, struct index_move *move);
 /* Put it at a place; it forgets what it was reading ahead. */

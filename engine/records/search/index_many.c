@@ -200,7 +200,7 @@ many(kiln_index_cursor *cursor, bool backward, const kiln_index_entries *asked, 
     struct index_move move = {.backward = backward};
     kiln_index_entries entries;
     struct index_place before;
-    ftk_status rc = index_cursor_alive(cursor);
+    ftk_status rc = index_cursor_resolve(&cursor);
 
     *count_out = 0;
     if (rc != FTK_OK)

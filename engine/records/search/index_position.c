@@ -25,7 +25,7 @@ kiln_index_cursor_position(kiln_index_cursor *cursor, void *buffer, size_t buffe
                            size_t *size_out)
 {
     struct index_position_head *head = buffer;
-    ftk_status rc = index_cursor_alive(cursor);
+    ftk_status rc = index_cursor_resolve(&cursor);
 
     *size_out = 0;
     if (rc != FTK_OK)
@@ -64,7 +64,7 @@ kiln_status
 kiln_index_cursor_resume(kiln_index_cursor *cursor, const void *position, size_t position_size)
 {
     const struct index_position_head *head = position;
-    ftk_status rc = index_cursor_alive(cursor);
+    ftk_status rc = index_cursor_resolve(&cursor);
 
     if (rc != FTK_OK)
         return rc;

@@ -44,12 +44,9 @@ values_measure(const kiln_item *values, uint32_t count, const char *what, size_t
     if (count > KILN_INDEX_PARTS_MAX || (values == NULL && count > 0))
         return FTK_FAIL(FTK_INVALID, "%s: %u values are more than an index has parts, or NULL",
                         what, count);
-    for (uint32_t i = 0; i < count && rc == FTK_OK; i++) {
-        if (values[i].reserved[0] != 0 || values[i].reserved[1] != 0)
-            rc = FTK_FAIL(FTK_INVALID, "%s, value %u: reserved bytes are not zero", what, i);
-        else if (index_type_has_text(values[i].type))
+    for (uint32_t i = 0; i < count && rc == FTK_OK; i++)
+        if (index_type_has_text(values[i].type))
             rc = text_measure(values[i].data, what, bytes_inout);
-    }
     return rc;
 }
 

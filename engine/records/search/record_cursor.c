@@ -135,12 +135,14 @@ out:
     return rc;
 }
 
+/* Programs hold the handle of `below`; replace it with the cursor. */
 static ftk_status
-alive(const kiln_record_cursor *cursor)
+resolve(kiln_record_cursor **cursor_inout)
 {
-    if (cursor == NULL)
+    if (*cursor_inout == NULL)
         return FTK_FAIL(FTK_INVALID, "cursor is NULL");
-    if (extension_cursor_ended(cursor->below))
+    *cursor_inout = extension_cursor_owner((kiln_cursor *)*cursor_inout);
+    if (*cursor_inout == NULL)
         return FTK_ANSWER(FTK_STATE, "the cursor's transaction has ended");
     return FTK_OK;
 }
@@ -150,7 +152,7 @@ give(kiln_record_cursor *cursor, enum place_move way, uint64_t *id_out, kiln_rec
 {
     struct record_move move = {.backward = way == PLACE_PREV || way == PLACE_LAST,
                                .record = record};
-    ftk_status rc = alive(cursor);
+    ftk_status rc = resolve(&cursor);
 
     kiln_record_clear(record);
     if (rc == FTK_OK)
@@ -181,10 +183,11 @@ kiln_record_cursor_open(kiln_txn *txn, kiln_container container, uint64_t id_fir
     cursor->side = id_first == 0 ? PLACE_NONE : PLACE_BEFORE;
     cursor->id = id_first;
     FTK_TRY(kiln_cursor_open(txn, found->coll, KILN_CURSOR_SCAN, &cursor->below));
-    *cursor_out = cursor;
+    extension_cursor_own(cursor->below, cursor, ftk_free);
+    *cursor_out = (kiln_record_cursor *)cursor->below;
     cursor = NULL;
 out:
-    kiln_record_cursor_close(cursor);
+    ftk_free(cursor);
     return extension_answer(txn, rc);
 }
 
@@ -215,7 +218,7 @@ kiln_record_cursor_last(kiln_record_cursor *cursor, uint64_t *id_out, kiln_recor
 kiln_status
 kiln_record_cursor_seek(kiln_record_cursor *cursor, uint64_t id, uint32_t flags)
 {
-    ftk_status rc = alive(cursor);
+    ftk_status rc = resolve(&cursor);
 
     if (rc != FTK_OK)
         return rc;
@@ -231,8 +234,5 @@ kiln_record_cursor_seek(kiln_record_cursor *cursor, uint64_t id, uint32_t flags)
 void
 kiln_record_cursor_close(kiln_record_cursor *cursor)
 {
-    if (cursor != NULL) {
-        kiln_cursor_close(cursor->below);
-        ftk_free(cursor);
-    }
+    kiln_cursor_close((kiln_cursor *)cursor);
 }

@@ -106,7 +106,7 @@ holder_find(struct records_txn *state, const struct dict_container *container,
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;
 out:
-    kiln_index_cursor_close(cursor);
+    index_cursor_close(cursor);
     return rc;
 }
 

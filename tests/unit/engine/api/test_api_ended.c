@@ -6,6 +6,7 @@
  * Cursors outlive it: their calls are KILN_STATE, and closing them is right at any time, in any
  * order, also when the database is closed.
  */
+#include "engine/tree/cursor_handle.h"
 #include "ftk/bytes.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -79,6 +80,73 @@ cursors_outlive_their_transaction(void)
         kiln_cursor_close(cursors[ending][2]);
         kiln_cursor_close(cursors[ending][0]);
     }
+    simdisk_free(disk);
+}
+
+/* A stale handle must not reach the cursor that has taken its slot. */
+static void
+a_late_close_leaves_later_cursors_alone(void)
+{
+    enum { MANY = 10000 }; /* more than one chunk of the table */
+    static kiln_cursor *stale[MANY], *open[MANY];
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "c");
+
+    OK(engine_put(txn, coll, "a", ""));
+    for (unsigned i = 0; i < MANY; i++)
+        OK(kiln_cursor_open(txn, coll, 0, &stale[i]));
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_WRITE);
+    for (unsigned i = 0; i < MANY; i++)
+        OK(kiln_cursor_open(txn, coll, 0, &open[i]));
+    for (unsigned i = 0; i < MANY; i++) {
+        STATUS(kiln_cursor_first(stale[i]), KILN_STATE);
+        kiln_cursor_close(stale[i]);
+    }
+    for (unsigned i = 0; i < MANY; i++)
+        OK(kiln_cursor_first(open[i]));
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
+static void
+cursors_that_are_not_closed_take_no_memory(void)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    kiln_db *db = engine_open(disk, KILN_CREATE);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "c");
+    kiln_index_part part = {0};
+    kiln_index_options options = {sizeof(options), "i", 0, &part, 1, 0};
+    kiln_stat before = {.size = sizeof(before)}, after = before;
+    kiln_index index;
+
+    OK(kiln_container_define(txn, "c", &options.container));
+    OK(kiln_field_define(txn, "f", KILN_INT, &part.field));
+    OK(kiln_index_define(txn, &options, &index));
+    OK(kiln_txn_commit(txn));
+    for (unsigned i = 0; i < 10000; i++) {
+        kiln_record_cursor *records;
+        kiln_index_cursor *entries;
+        kiln_cursor *cursor;
+        if (i == 10)
+            OK(kiln_stat_get(db, &before));
+        txn = engine_begin(db, i % 2 == 0 ? KILN_READ : KILN_WRITE);
+        OK(kiln_cursor_open(txn, coll, 0, &cursor));
+        OK(kiln_record_cursor_open(txn, options.container, 0, &records));
+        OK(kiln_index_cursor_open(txn, index, NULL, 0, &entries));
+        CHECK((uintptr_t)cursor % HANDLE_SLOTS_MAX < HANDLE_CHUNK_SLOTS); /* reused */
+        if (i % 4 < 2)
+            kiln_txn_abort(txn);
+        else
+            OK(kiln_txn_commit(txn));
+    }
+    OK(kiln_stat_get(db, &after));
+    CHECK_EQ(after.heap_bytes, before.heap_bytes);
+    OK(kiln_close(db));
     simdisk_free(disk);
 }
 
@@ -336,7 +404,8 @@ the_place_of_a_commit_tells_whether_it_has_ended(void)
 
 TEST_MAIN("api_ended", TEST(what_is_gone_is_told_from_what_is_empty),
           TEST(the_place_of_a_commit_tells_whether_it_has_ended),
-          TEST(cursors_outlive_their_transaction),
+          TEST(cursors_outlive_their_transaction), TEST(cursors_that_are_not_closed_take_no_memory),
+          TEST(a_late_close_leaves_later_cursors_alone),
           TEST(cursors_of_records_outlive_their_transaction),
           TEST(a_builder_has_its_collection_for_itself),
           TEST(a_builder_at_work_keeps_a_transaction_from_committing),

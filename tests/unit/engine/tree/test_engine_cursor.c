@@ -5,7 +5,7 @@
  */
 #include <time.h>
 
-#include "engine/tree/cursor.h"
+#include "engine/tree/cursor_handle.h"
 #include "tests/unit/engine/engine_testing.h"
 
 static struct simdisk *disk;
@@ -239,7 +239,7 @@ cursors_closed_among_others_leave_the_others_in_place(void)
     kiln_cursor_close(few[0]);
     OK(kiln_savepoint(txn));
     OK(kiln_savepoint_rollback(txn)); /* every one that is open lets its page go */
-    CHECK(few[1]->pinned == 0 && few[3]->pinned == 0);
+    CHECK(cursor_resolve(few[1])->pinned == 0 && cursor_resolve(few[3])->pinned == 0);
     OK(kiln_cursor_next(few[1]));
     kiln_cursor_close(few[3]);
     kiln_cursor_close(few[1]);
@@ -609,7 +609,8 @@ behind_a_renewal_a_failed_step_keeps_the_place_and_a_failed_seek_does_not(void)
         simdisk_fail(disk, SIMDISK_READ, 1, UINT64_MAX, EIO);
         STATUS(kiln_cursor_next(cursor), KILN_IO);
         STATUS(kiln_cursor_item(cursor, NULL, NULL), KILN_IO);
-        CHECK(cursor->renewed && cursor->positioned); /* it is the catalog that cannot be read */
+        /* It is the catalog that cannot be read. */
+        CHECK(cursor_resolve(cursor)->renewed && cursor_resolve(cursor)->positioned);
         STATUS(move == 0   ? kiln_cursor_first(cursor)
                : move == 1 ? kiln_cursor_last(cursor)
                : move == 2 ? kiln_cursor_seek(cursor, "", 0)

@@ -4,7 +4,7 @@
  * tests/unit/engine/tree/test_engine_values_ahead.c -- waits for large values, in the smallest
  * cache.
  */
-#include "engine/tree/cursor.h"
+#include "engine/tree/tree.h"
 #include "tests/support/record_testing.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -144,7 +144,7 @@ scan_run(void *context)
     if (kiln_txn_begin(db, scan->write ? KILN_WRITE : KILN_READ, &txn) != KILN_OK)
         return;
     if (kiln_cursor_open(txn, coll, KILN_CURSOR_SCAN, &cursor) == KILN_OK && scan->high > 0)
-        OK(cursor_bounds(cursor, keys[0], keys[scan->high]));
+        OK(kiln_cursor_bounds(cursor, keys[0], keys[scan->high]));
     for (size_t i = 1; cursor != NULL && step(cursor) == KILN_OK; i++) {
         bool asks = i % (scan->skip + 1) == 0;
         kiln_status rc = kiln_cursor_item(cursor, &key, asks ? &value : NULL);
