@@ -40,6 +40,7 @@ include mk/bench.mk
 include mk/lint.mk
 include mk/install.mk
 include mk/deps.mk
+include mk/packages.mk
 
 .PHONY: clean
 clean:
@@ -70,6 +71,8 @@ help:
 	@echo 'make bench-cluster a cluster of kiln beside etcd and Redis (BENCH_ARGS=--help)'
 	@echo 'make big          a load of COUNT ($(COUNT)) objects with its report'
 	@echo 'make install uninstall   PREFIX ($(PREFIX)), DESTDIR, PYTHONDIR'
+	@echo 'make wheel npm deb       packages for pip, npm and Debian, in $(PACKAGES)'
+	@echo 'make test-packages       install each kind of package and run it (WAYS: some of them)'
 	@echo 'make deps dist clean     packages the build needs; a tar file; remove $(BUILD)'
 
 -include $(shell find $(BUILD)/obj $(BUILD)/examples -name '*.d' 2>/dev/null)

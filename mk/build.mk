@@ -4,6 +4,8 @@
 LIB_STATIC   := $(BUILD)/lib/libkiln.a
 LIB_SHARED   := $(BUILD)/lib/libkiln.so.$(VERSION)
 LIB_SONAME   := libkiln.so.$(SOVERSION)
+# dlclose must not unmap the library: its threads and thread-exit handlers may still run.
+LIB_LINK     := -Wl,-z,nodelete
 INTERNAL     := $(BUILD)/internal/libkiln.a
 INTERNAL_AUX := $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft
@@ -115,7 +117,7 @@ $(LIB_SHARED): $(LIB_OBJ) packaging/kiln.map $(BUILD)/sources
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
 	$(Q)$(CC) -shared -Wl,-soname,$(LIB_SONAME) -Wl,--version-script=packaging/kiln.map $(if $(SANITIZE),,-Wl,-z,defs) \
-	    -o $@ $(LIB_OBJ) $(LDFLAGS_ALL) $(LIBS)
+	    -o $@ $(LIB_OBJ) $(LIB_LINK) $(LDFLAGS_ALL) $(LIBS)
 
 $(BUILD)/lib/libkiln.so: $(LIB_SHARED)
 	$(Q)ln -sf $(<F) $(@D)/$(LIB_SONAME)

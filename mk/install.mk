@@ -12,6 +12,10 @@ UNITDIR    ?= $(PREFIX)/lib/systemd/system
 # Where Debian's Python looks: below /usr for all of its versions, elsewhere for each.
 PYTHON_MINOR = $(shell /usr/bin/python3 -c 'import sys; print(".%d" % sys.version_info[1])' 2>/dev/null)
 PYTHONDIR  ?= $(PREFIX)/lib/python3$(if $(filter /usr,$(PREFIX)),,$(PYTHON_MINOR))/dist-packages
+LDCONFIG   ?= ldconfig
+# The dynamic loader does not search a private prefix, so kiln.pc adds a run path to programs.
+comma      := ,
+RUN_PATH   ?= $(if $(filter /lib% /usr/lib%,$(LIBDIR)),, -Wl$(comma)-rpath$(comma)"$${libdir}")
 
 HEADERS   := $(wildcard include/*.h include/*.hpp)
 MAN_PAGES := $(foreach s,1 3 5 7 8,$(wildcard docs/man/*.$(s)))
@@ -21,6 +25,7 @@ PYTHON_FILES := $(wildcard bindings/python/kiln/*.py) bindings/python/kiln/py.ty
 CMAKE_FILES := kilnConfig.cmake kilnConfigVersion.cmake
 CONFIGURE    = sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@INCLUDEDIR@|$(INCLUDEDIR)|' \
     -e 's|@VERSION@|$(VERSION)|' -e 's|@LIBS@|$(LIBS)|' -e 's|@SONAME@|$(LIB_SONAME)|' \
+    -e 's|@RUN_PATH@|$(RUN_PATH)|' \
     -e "s|@LIBDIR_TO_INCLUDEDIR@|$$(realpath -ms --relative-to='$(LIBDIR)' '$(INCLUDEDIR)')|" \
     -e "s|@POINTER_BYTES@|$$(echo __SIZEOF_POINTER__ | $(CC) $(CFLAGS) -E -P -)|"
 
@@ -39,11 +44,12 @@ install: all
 	    $(CONFIGURE) bindings/cmake/$$file.in >'$(DESTDIR)$(LIBDIR)/cmake/kiln/'$$file; \
 	    chmod 644 '$(DESTDIR)$(LIBDIR)/cmake/kiln/'$$file; done
 	set -e; for program in $(PROGRAMS); do install -m 755 $$program '$(DESTDIR)$(BINDIR)/'; done
-	install -d '$(DESTDIR)$(BASHDIR)' '$(DESTDIR)$(ZSHDIR)'
+	install -d '$(DESTDIR)$(BASHDIR)' '$(DESTDIR)$(ZSHDIR)' '$(DESTDIR)$(DOCDIR)'
+	install -m 644 LICENSE '$(DESTDIR)$(DOCDIR)/'
 	install -m 644 utils/kiln.bash '$(DESTDIR)$(BASHDIR)/kiln'
 	install -m 644 utils/kiln.zsh '$(DESTDIR)$(ZSHDIR)/_kiln'
 	set -e; if [ -f '$(BUILD)/bin/kilnd' ]; then \
-	    install -d '$(DESTDIR)$(DOCDIR)' '$(DESTDIR)$(UNITDIR)'; \
+	    install -d '$(DESTDIR)$(UNITDIR)'; \
 	    install -m 755 '$(BUILD)/bin/kilnd' '$(DESTDIR)$(BINDIR)/'; \
 	    install -m 644 replication/kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
 	    sed 's|@BINDIR@|$(BINDIR)|' replication/kilnd/kilnd.service.in \
@@ -53,7 +59,10 @@ install: all
 	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
 	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
-	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then ldconfig || true; fi
+	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then $(LDCONFIG) || true; fi
+	@if [ -z '$(DESTDIR)' ] && [ "$$(pkg-config --variable=libdir kiln 2>/dev/null)" != '$(LIBDIR)' ]; then \
+	    echo 'pkg-config does not search this prefix.  Build programs with:'; \
+	    echo '    cc program.c $$(pkg-config --cflags --libs $(LIBDIR)/pkgconfig/kiln.pc)'; fi
 
 uninstall:
 	rm -f $(HEADERS:include/%='$(DESTDIR)$(INCLUDEDIR)/%') '$(DESTDIR)$(LIBDIR)/libkiln.a' \
@@ -61,7 +70,7 @@ uninstall:
 	    '$(DESTDIR)$(LIBDIR)/$(notdir $(LIB_SHARED))' '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln.pc' \
 	    '$(DESTDIR)$(BINDIR)/kiln' '$(DESTDIR)$(BINDIR)/gigatest' '$(DESTDIR)$(BINDIR)/kilnd' \
 	    '$(DESTDIR)$(BASHDIR)/kiln' '$(DESTDIR)$(ZSHDIR)/_kiln' \
-	    '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
+	    '$(DESTDIR)$(DOCDIR)/LICENSE' '$(DESTDIR)$(DOCDIR)/kilnd.conf' '$(DESTDIR)$(UNITDIR)/kilnd.service'
 	rm -f $(PYTHON_FILES:bindings/python/%='$(DESTDIR)$(PYTHONDIR)/%') \
 	    '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so' '$(DESTDIR)$(PYTHONDIR)'/kiln/__pycache__/*.pyc
 	rmdir '$(DESTDIR)$(PYTHONDIR)/kiln/__pycache__' '$(DESTDIR)$(PYTHONDIR)/kiln' 2>/dev/null || true

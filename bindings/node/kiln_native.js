@@ -5,6 +5,8 @@
 // garbage collector does not move; what kiln lends is copied before anything else is done.
 'use strict';
 
+const {existsSync} = require('node:fs');
+const {join} = require('node:path');
 const {isUint8Array} = require('node:util').types;
 const koffi = require('koffi');
 const {SONAME, constants: K, structs, functions, mapValues} = require('./kiln_abi.js');
@@ -19,7 +21,19 @@ try {
     // Another module has loaded a library already, and the settings are fixed.
 }
 
-const library = koffi.load(process.env.KILN_LIBRARY || SONAME);
+// The npm package contains the library.  A copy of this folder alone uses the system's.
+function load() {
+    const bundled = join(__dirname, 'native', 'libkiln.so');
+    const name = process.env.KILN_LIBRARY || (existsSync(bundled) ? bundled : SONAME);
+    try {
+        return koffi.load(name);
+    } catch (cause) {
+        throw new Error(`cannot load ${name}: ${cause.message}. Install the missing library, ` +
+            'or set KILN_LIBRARY to the path of libkiln.so', {cause});
+    }
+}
+
+const library = load();
 const slice = koffi.struct({data: 'uintptr_t', size: 'size_t'});
 const TYPES = {
     u8: 'uint8_t', u32: 'uint32_t', u64: 'uint64_t', i64: 'int64_t', f64: 'double', void: 'void',

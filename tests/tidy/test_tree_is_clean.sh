@@ -48,7 +48,7 @@ check() {
         fi
     done <list.txt
     duplicates=$(grep -v -E '/(corpus|golden)/' list.txt | sed 's|.*/||' |
-        grep -v -x -E 'README\.md|Makefile|\.gitignore' | sort | uniq -d)
+        grep -v -x -E 'README\.md|Makefile|\.gitignore|package\.json|pyproject\.toml' | sort | uniq -d)
     for file in $duplicates; do
         echo "more than one file is called $file:" $(grep -E "(^|/)${file//./\\.}\$" list.txt)
         bad=1

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+# kiln's library for add_subdirectory and FetchContent:
+#
+#   FetchContent_Declare(kiln GIT_REPOSITORY <url> GIT_TAG <commit>)
+#   FetchContent_MakeAvailable(kiln)
+#   target_link_libraries(program PRIVATE kiln::kiln)     # or kiln::kiln_static
+#
+# The targets are those of find_package(kiln).  The lists of sources and libraries are read from
+# the Makefile, which also builds the commands and the tests.
+cmake_minimum_required(VERSION 3.16)
+
+find_program(KILN_MAKE NAMES gmake make)
+if(NOT KILN_MAKE)
+    message(FATAL_ERROR "kiln needs GNU make to read its list of sources")
+endif()
+
+# Set kiln_<NAME> to the words of the Makefile's variable NAME.
+function(kiln_read name)
+    execute_process(
+        COMMAND "${CMAKE_COMMAND}" -E env --unset=MAKEFLAGS --unset=BUILD
+                "${KILN_MAKE}" -s --no-print-directory "print-${name}"
+        WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}"
+        OUTPUT_VARIABLE words OUTPUT_STRIP_TRAILING_WHITESPACE RESULT_VARIABLE status)
+    if(NOT status EQUAL 0)
+        message(FATAL_ERROR "kiln: `make print-${name}` failed")
+    endif()
+    separate_arguments(words UNIX_COMMAND "${words}")
+    set(kiln_${name} "${words}" PARENT_SCOPE)
+endfunction()
+foreach(name VERSION LIB_SRC LIBS LIB_LINK CPPFLAGS_ALL OPT DEPS_PRODUCT)
+    kiln_read(${name})
+endforeach()
+
+project(kiln VERSION ${kiln_VERSION} LANGUAGES C)
+
+# Configure again when the Makefile changes, or a folder of the library gains or loses a file.
+list(TRANSFORM kiln_LIB_SRC REPLACE "/[^/]*$" "" OUTPUT_VARIABLE kiln_folders)
+list(REMOVE_DUPLICATES kiln_folders)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
+    mk/flags.mk mk/sources.mk ${kiln_folders})
+
+include(CheckLibraryExists)
+foreach(flag IN LISTS kiln_LIBS)
+    if(flag MATCHES "^-l(.+)")
+        set(name "${CMAKE_MATCH_1}")
+        string(MAKE_C_IDENTIFIER "KILN_HAVE_${name}" found)
+        check_library_exists(${name} getpid "" ${found})
+        if(NOT ${found})
+            unset(${found} CACHE)
+            list(JOIN kiln_DEPS_PRODUCT " " packages)
+            message(FATAL_ERROR "kiln needs the development files of lib${name}. "
+                                "On Debian or Ubuntu, run: sudo apt-get install ${packages}")
+        endif()
+    endif()
+endforeach()
+
+add_library(kiln_objects OBJECT EXCLUDE_FROM_ALL ${kiln_LIB_SRC})
+set_target_properties(kiln_objects PROPERTIES
+    C_STANDARD 11 C_EXTENSIONS OFF C_VISIBILITY_PRESET hidden POSITION_INDEPENDENT_CODE ON
+    UNITY_BUILD OFF INTERPROCEDURAL_OPTIMIZATION OFF)
+target_include_directories(kiln_objects BEFORE PRIVATE . include)
+list(FILTER kiln_CPPFLAGS_ALL EXCLUDE REGEX "^-I[^/]")
+# Without a build type CMake does not optimize, so the Makefile's OPT applies.
+target_compile_options(kiln_objects PRIVATE -pthread ${kiln_CPPFLAGS_ALL} "$<$<CONFIG:>:${kiln_OPT}>")
+
+add_library(kiln_shared SHARED $<TARGET_OBJECTS:kiln_objects>)
+set_target_properties(kiln_shared PROPERTIES
+    OUTPUT_NAME kiln VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR})
+target_link_options(kiln_shared PRIVATE
+    "-Wl,--version-script=${PROJECT_SOURCE_DIR}/packaging/kiln.map" ${kiln_LIB_LINK})
+target_link_libraries(kiln_shared PRIVATE ${kiln_LIBS})
+
+# The archive holds one object whose internal symbols are local, so that none collides with a
+# symbol of the program.
+set(kiln_object "${PROJECT_BINARY_DIR}/kiln${CMAKE_C_OUTPUT_EXTENSION}")
+add_custom_command(OUTPUT "${kiln_object}"
+    COMMAND "${CMAKE_LINKER}" -r -o "${kiln_object}" $<TARGET_OBJECTS:kiln_objects>
+    COMMAND "${CMAKE_OBJCOPY}" --localize-hidden "${kiln_object}"
+    DEPENDS kiln_objects $<TARGET_OBJECTS:kiln_objects>
+    COMMAND_EXPAND_LISTS VERBATIM)
+add_library(kiln_static STATIC "${kiln_object}")
+set_target_properties(kiln_static PROPERTIES OUTPUT_NAME kiln LINKER_LANGUAGE C)
+target_link_libraries(kiln_static INTERFACE ${kiln_LIBS})
+
+foreach(target kiln_shared kiln_static)
+    target_include_directories(${target} INTERFACE "${PROJECT_SOURCE_DIR}/include")
+endforeach()
+add_library(kiln::kiln ALIAS kiln_shared)
+add_library(kiln::kiln_static ALIAS kiln_static)
+
+option(KILN_INSTALL "Install libkiln.so and its licence with the enclosing project" ON)
+if(KILN_INSTALL)
+    include(GNUInstallDirs)
+    install(TARGETS kiln_shared LIBRARY DESTINATION "${CMAKE_INSTALL_LIBDIR}" NAMELINK_SKIP)
+    install(FILES LICENSE DESTINATION "${CMAKE_INSTALL_DATAROOTDIR}/doc/kiln")
+endif()

@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/packages.mk -- Debian, Python and npm packages.  See packaging/README.md.
+
+PACKAGES  := $(BUILD)/packages
+DEPS_DEB  := dpkg-dev debhelper
+DEPS_PACKAGE_TESTS := $(DEPS_DEB) lintian git cmake python3-venv
+# DEPS_BUILD without what only tests and benchmarks need.
+DEPS_PRODUCT = $(filter-out g++ libcunit1-dev libbenchmark-dev,$(DEPS_BUILD))
+
+# `make -s print-LIB_SRC`: how CMake and the packaging scripts read the lists of this Makefile.
+print-%:
+	@printf '%s\n' '$(subst ','\'',$(strip $($*)))'
+
+# What a wheel or an npm package contains, copied to BUNDLE_DIR: see packaging/bundle.sh.
+.PHONY: bundle
+bundle: $(LIB_SHARED) $(PROGRAMS)
+	$(if $(BUNDLE_DIR),,$(error make bundle needs BUNDLE_DIR))
+	$(Q)install -d '$(BUNDLE_DIR)'
+	$(Q)install -s -m 755 $(LIB_SHARED) '$(BUNDLE_DIR)/libkiln.so'
+	$(Q)install -s -m 755 $(PROGRAMS) '$(BUNDLE_DIR)/'
+
+.PHONY: wheel npm deb test-packages
+wheel: deps
+	+@python3 -B bindings/python/kiln_build.py '$(PACKAGES)'
+
+npm: deps
+	@mkdir -p '$(PACKAGES)'
+	+@npm pack --loglevel=error --pack-destination '$(PACKAGES)'
+
+deb: deps
+	@sh mk/deps.sh $(DEPS_DEB)
+	@$(MAKE) --no-print-directory -s '$(RAFT)'
+	@RAFT_DIR='$(abspath $(RAFT_DIR))' JOBS='$(JOBS)' sh packaging/make_deb.sh '$(PACKAGES)'
+
+# WAYS: some of pip, npm, cmake, prefix and deb; all by default.
+test-packages: deps
+	@sh mk/deps.sh $(DEPS_PACKAGE_TESTS)
+	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm
+	@$(MAKE) --no-print-directory -s '$(RAFT)'
+	@RAFT_DIR='$(abspath $(RAFT_DIR))' JOBS='$(JOBS)' bash tests/packages/run_packages.sh $(WAYS)
