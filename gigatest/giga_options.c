@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <getopt.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
@@ -320,38 +321,62 @@ flag_take(struct giga_options *options, enum giga_option id)
     }
 }
 
-/* "--name", "--name=text" or "--name text"; *used_out counts the words taken. */
+/* What getopt_long returns for an argument, and for the first option. */
+enum { GETOPT_ARGUMENT = 1, GETOPT_FIRST = 256 };
+
+/* An option that getopt_long has returned; `word` is where it begins on the command line. */
 static bool
-option_take(struct parser *parser, const char *word, const char *next, int *used_out)
+option_take(struct parser *parser, int option, const char *word)
 {
-    const char *name = word + 2;
-    size_t name_size = strcspn(name, "=");
-    const char *text = name[name_size] == '=' ? name + name_size + 1 : NULL;
-    uint32_t id = 0;
+    int id = (option >= GETOPT_FIRST ? option : optopt) - GETOPT_FIRST;
     char what[48];
 
-    while (id < GIGA_OPT_COUNT && (strlen(entries[id].name) != name_size ||
-                                   strncmp(entries[id].name, name, name_size) != 0))
-        id++;
-    if (id == GIGA_OPT_COUNT)
+    /* Abbreviations are refused: a new option could make them ambiguous. */
+    if (id < 0 || strcspn(word, "=") != 2 + strlen(entries[id].name))
         return wrong(parser, "no such option: %s (gigatest --help lists them)", word);
     snprintf(what, sizeof(what), "--%s", entries[id].name);
-    *used_out = 1;
+    if (option == '?')
+        return wrong(parser, "%s takes no argument", what);
+    if (option == ':')
+        return wrong(parser, "%s wants an argument: %s", what, entries[id].argument);
     parser->options->given[id] = true;
     if (entries[id].argument[0] == 0) {
-        if (text != NULL)
-            return wrong(parser, "%s takes no argument", what);
         flag_take(parser->options, (enum giga_option)id);
         return true;
     }
-    if (text == NULL) {
-        if (next == NULL)
-            return wrong(parser, "%s wants an argument: %s", what, entries[id].argument);
-        text = next;
-        *used_out = 2;
-    }
-    parser->options->text[id] = text;
-    return argument_take(parser, (enum giga_option)id, what, text);
+    parser->options->text[id] = optarg;
+    return argument_take(parser, (enum giga_option)id, what, optarg);
+}
+
+static bool
+positional_take(struct parser *parser, const char *word)
+{
+    struct giga_options *options = parser->options;
+
+    if (options->count_given)
+        return wrong(parser, "one COUNT only: \"%s\" is a second", word);
+    options->count_given = true;
+    return count_take(parser, "COUNT", word, GIGA_COUNT_MAX, &options->plan.count);
+}
+
+static bool
+words_take(struct parser *parser, int argc, char *const *argv)
+{
+    struct option known[GIGA_OPT_COUNT + 1] = {{0}};
+    bool good = true;
+
+    for (int id = 0; id < GIGA_OPT_COUNT; id++)
+        known[id] = (struct option){entries[id].name,
+                                    entries[id].argument[0] != 0 ? required_argument : no_argument,
+                                    NULL, GETOPT_FIRST + id};
+    optind = 0; /* resets getopt_long */
+    for (int at = 1, option; good && (option = getopt_long(argc, argv, "-:", known, NULL)) != -1;
+         at = optind)
+        good = option == GETOPT_ARGUMENT ? positional_take(parser, optarg)
+                                         : option_take(parser, option, argv[at]);
+    for (; good && optind < argc; optind++) /* after "--" */
+        good = positional_take(parser, argv[optind]);
+    return good;
 }
 
 uint64_t
@@ -395,7 +420,6 @@ giga_options_parse(struct giga_options *options, int argc, char *const *argv, ch
                    size_t error_size)
 {
     struct parser parser = {.options = options, .error = error, .error_size = error_size};
-    bool options_end = false;
 
     memset(options, 0, sizeof(*options));
     options->plan.count = 1000000;
@@ -407,27 +431,7 @@ giga_options_parse(struct giga_options *options, int argc, char *const *argv, ch
     options->lazy_ms = 100;
     options->checkpoint_ms = 60000;
     options->interval_ms = 2000;
-    for (int i = 1; i < argc;) {
-        const char *word = argv[i];
-        int used = 1;
-
-        if (!options_end && strcmp(word, "--") == 0) {
-            options_end = true;
-        } else if (!options_end && strncmp(word, "--", 2) == 0) {
-            if (!option_take(&parser, word, i + 1 < argc ? argv[i + 1] : NULL, &used))
-                return false;
-        } else if (!options_end && word[0] == '-' && word[1] != 0) {
-            return wrong(&parser, "no such option: %s (gigatest --help lists them)", word);
-        } else if (options->count_given) {
-            return wrong(&parser, "one COUNT only: \"%s\" is a second", word);
-        } else {
-            if (!count_take(&parser, "COUNT", word, GIGA_COUNT_MAX, &options->plan.count))
-                return false;
-            options->count_given = true;
-        }
-        i += used;
-    }
-    return together(&parser);
+    return words_take(&parser, argc, argv) && together(&parser);
 }
 
 void
