@@ -2,12 +2,14 @@
 /* replication/kilnd/kilnd_options.c -- the table of options, and its readers. */
 #include "replication/kilnd/kilnd_options.h"
 
-#include <errno.h>
+#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "ftk/mem.h"
 #include "ftk/number.h"
+#include "ftk/text_file.h"
 #include "replication/kilnd/kilnd_address.h"
 
 #define PEER_PORT_DISTANCE 10000u
@@ -166,51 +168,90 @@ kilnd_options_init(struct kilnd_options *options)
 
 /* ---- the command line ------------------------------------------------------------------------ */
 
-static bool
-is_dashed(const char *argument)
+enum { GETOPT_FIRST = 256 }; /* what getopt_long returns for the first option */
+
+/* An option that getopt_long has returned; `word` is where it begins on the command line. */
+static ftk_status
+argument_take(struct kilnd_options *options, int returned, const char *word)
 {
-    return strncmp(argument, "--", 2) == 0;
+    int option = (returned == ':' ? optopt : returned) - GETOPT_FIRST;
+    const char *text = returned != ':' && optarg != NULL ? optarg : "";
+
+    /* Abbreviations are refused: a new option could make them ambiguous. */
+    if (option < 0 || strcspn(word, "=") != 2 + strlen(rows[option].name))
+        return FTK_FAIL(FTK_INVALID, "\"%.60s\" is not an option", word);
+    if (strchr(word, '=') == NULL && strncmp(text, "--", 2) == 0)
+        text = ""; /* "--dir --new" lacks a directory */
+    return option_take(options, (enum kilnd_option)option, text, KILND_BY_ARGUMENT, "--");
 }
 
 ftk_status
 kilnd_options_take_arguments(struct kilnd_options *options, int count, const char *const *arguments)
 {
-    ftk_status rc = FTK_OK;
+    struct option known[KILND_OPTIONS + 1] = {{0}};
+    const char **argv = NULL;
+    int returned, at = 1;
+    ftk_status rc;
 
-    for (int i = 0; i < count && rc == FTK_OK; i++) {
-        const char *argument = arguments[i], *text = "";
-        size_t size = strcspn(argument, "=");
-        enum kilnd_option option =
-            is_dashed(argument) ? option_find(argument + 2, size - 2) : KILND_OPTIONS;
-
-        if (option == KILND_OPTIONS)
-            return FTK_FAIL(FTK_INVALID, "\"%.60s\" is not an option", argument);
-        if (argument[size] == '=')
-            text = argument + size + 1;
-        else if (rows[option].kind != FLAG && i + 1 < count && !is_dashed(arguments[i + 1]))
-            text = arguments[++i];
-        rc = option_take(options, option, text, KILND_BY_ARGUMENT, "--");
-    }
+    for (int i = 0; i < KILND_OPTIONS; i++)
+        known[i] = (struct option){rows[i].name,
+                                   rows[i].kind == FLAG ? optional_argument : required_argument,
+                                   NULL, GETOPT_FIRST + i};
+    FTK_TRY(FTK_NEW_ARRAY(&argv, (size_t)count + 2));
+    argv[0] = "kilnd";
+    for (int i = 0; i < count; i++)
+        argv[i + 1] = arguments[i];
+    optind = 0; /* resets getopt_long */
+    for (; (returned = getopt_long(count + 1, (char *const *)(uintptr_t)argv, "+:", known, NULL)) !=
+           -1;
+         at = optind)
+        FTK_TRY(argument_take(options, returned, argv[at]));
+    if (at <= count)
+        rc = FTK_FAIL(FTK_INVALID, "\"%.60s\" is not an option", argv[at]);
+out:
+    ftk_free(argv);
     return rc;
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* Cut off a comment, which begins with a # at the beginning or behind a blank, and the blanks at
- * both ends. */
-static char *
-line_trim(char *line)
+/* Cut off the blanks at the end, and a comment: a # at the start or after a blank. */
+static void
+comment_cut(char *text, bool after_blank)
 {
     size_t size = 0;
 
-    line += strspn(line, BLANKS);
-    while (line[size] != '\0' &&
-           (line[size] != '#' || (size > 0 && strchr(BLANKS, line[size - 1]) == NULL)))
-        size++;
-    while (size > 0 && strchr(BLANKS, line[size - 1]) != NULL)
+    for (; text[size] != '\0' && (text[size] != '#' || !after_blank); size++)
+        after_blank = strchr(BLANKS, text[size]) != NULL;
+    while (size > 0 && strchr(BLANKS, text[size - 1]) != NULL)
         size--;
-    line[size] = '\0';
-    return line;
+    text[size] = '\0';
+}
+
+/* Extract the value, in place, from what follows the name: [=] VALUE, "VALUE" or 'VALUE'.
+ * Returns NULL, or what is wrong. */
+static const char *
+value_extract(char *rest, char **value_out)
+{
+    char *value = rest + strspn(rest, BLANKS), *end;
+
+    if (*value == '=')
+        value += 1 + strspn(value + 1, BLANKS);
+    *value_out = value;
+    if (strncmp(value, "\xe2\x80", 2) == 0 && (uint8_t)value[2] >= 0x98 &&
+        (uint8_t)value[2] <= 0x9f)
+        return "the value begins with a typographic quote; use \" or '";
+    if (*value != '"' && *value != '\'') {
+        comment_cut(value, value > rest && value[-1] != '=');
+        return NULL;
+    }
+    end = strchr(value + 1, *value);
+    if (end == NULL)
+        return "the closing quote is missing";
+    *end++ = '\0';
+    *value_out = value + 1;
+    comment_cut(end, true);
+    return *end == '\0' ? NULL : "text follows the closing quote";
 }
 
 /* seen[option]: the line that has given it. */
@@ -218,7 +259,8 @@ static ftk_status
 line_take(struct kilnd_options *options, const char *path, unsigned number, struct ftk_span bytes,
           unsigned seen[KILND_SETTINGS])
 {
-    char where[FTK_ERROR_TEXT_MAX / 2], copy[LINE_MAX_BYTES], *line;
+    char where[FTK_ERROR_TEXT_MAX / 2], copy[LINE_MAX_BYTES], *line, *value;
+    const char *fault;
     enum kilnd_option option;
     size_t size;
 
@@ -227,10 +269,10 @@ line_take(struct kilnd_options *options, const char *path, unsigned number, stru
         return FTK_FAIL(FTK_INVALID, "%sthe line is too long, or not text", where);
     memcpy(copy, bytes.bytes, bytes.size);
     copy[bytes.size] = '\0';
-    line = line_trim(copy);
-    size = strcspn(line, BLANKS);
-    if (size == 0)
+    line = copy + strspn(copy, BLANKS);
+    if (*line == '\0' || *line == '#')
         return FTK_OK;
+    size = strcspn(line, BLANKS "=");
     option = option_find(line, size);
     if (option == KILND_OPTIONS)
         return FTK_FAIL(FTK_INVALID, "%s\"%.*s\" is not an option", where,
@@ -241,8 +283,9 @@ line_take(struct kilnd_options *options, const char *path, unsigned number, stru
         return FTK_FAIL(FTK_INVALID, "%s%s was given in line %u already", where, rows[option].name,
                         seen[option]);
     seen[option] = number;
-    return option_take(options, option, line + size + strspn(line + size, BLANKS), KILND_BY_FILE,
-                       where);
+    if ((fault = value_extract(line + size, &value)) != NULL)
+        return FTK_FAIL(FTK_INVALID, "%s%s: %s", where, rows[option].name, fault);
+    return option_take(options, option, value, KILND_BY_FILE, where);
 }
 
 ftk_status
@@ -261,50 +304,13 @@ kilnd_options_take_lines(struct kilnd_options *options, const char *path, struct
     return rc;
 }
 
-/* It may be a pipe.  A zero follows the text in memory. */
-static ftk_status
-file_read(const char *path, struct ftk_buffer *text)
-{
-    uint8_t *bytes = ftk_buffer_reserve(text, KILND_FILE_MAX + 2);
-    ftk_status rc = FTK_OK;
-    FILE *file;
-
-    if (bytes == NULL)
-        return ftk_buffer_status(text);
-    file = fopen(path, "re");
-    if (file == NULL)
-        return FTK_FAIL_OS(FTK_INVALID, errno, "cannot read %s: %s", path, strerror(errno));
-    text->size = fread(bytes, 1, KILND_FILE_MAX + 1, file);
-    bytes[text->size] = '\0';
-    if (ferror(file))
-        rc = FTK_FAIL_OS(FTK_INVALID, errno, "cannot read %s: %s", path, strerror(errno));
-    else if (text->size > KILND_FILE_MAX)
-        rc = FTK_FAIL(FTK_INVALID, "%s is longer than %u bytes", path, KILND_FILE_MAX);
-    fclose(file);
-    return rc;
-}
-
 ftk_status
 kilnd_options_password(const struct kilnd_options *options, char password_out[KILND_VALUE_MAX])
 {
     const char *path = options->at[KILND_PASSWORD_FILE].text;
-    struct ftk_buffer text = {0};
-    ftk_status rc;
-    size_t size;
 
     password_out[0] = '\0';
-    if (path[0] == '\0')
-        return FTK_OK;
-    FTK_TRY(file_read(path, &text));
-    size = strcspn((const char *)text.bytes, "\r\n");
-    if (size == 0 || size >= KILND_VALUE_MAX || (size < text.size && text.bytes[size] == '\0'))
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the first line of %s must be a text of 1 to %u bytes", path,
-                         KILND_VALUE_MAX - 1));
-    memcpy(password_out, text.bytes, size);
-    password_out[size] = '\0';
-out:
-    ftk_buffer_release(&text);
-    return rc;
+    return path[0] == '\0' ? FTK_OK : ftk_text_file_first_line(path, password_out, KILND_VALUE_MAX);
 }
 
 /* ---- all together ---------------------------------------------------------------------------- */
@@ -386,7 +392,7 @@ kilnd_options_load(struct kilnd_options *options, int count, const char *const *
     if (options->at[KILND_HELP].number || options->at[KILND_VERSION].number)
         goto out;
     if (path[0] != '\0') {
-        FTK_TRY(file_read(path, &text));
+        FTK_TRY(ftk_text_file_read(path, KILND_FILE_MAX, &text));
         FTK_TRY(kilnd_options_take_lines(options, path, ftk_buffer_span(&text)));
     }
     FTK_TRY(kilnd_options_finish(options));

@@ -53,7 +53,8 @@ void kilnd_options_init(struct kilnd_options *options);
 /* `--name value` and `--name=value`; the program's name is not among them. */
 ftk_status kilnd_options_take_arguments(struct kilnd_options *options, int count,
                                         const char *const *arguments);
-/* Lines `name value`, of a file called `path`.  What the command line has given stays. */
+/* Lines `name value` or `name = value`, of a file called `path`; a value may be quoted.  What the
+ * command line has given stays. */
 ftk_status kilnd_options_take_lines(struct kilnd_options *options, const char *path,
                                     struct ftk_span text);
 /* Derive what was not given, and see that all fits together. */

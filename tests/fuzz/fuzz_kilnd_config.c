@@ -18,9 +18,14 @@ look_again(const struct kilnd_options *options)
     ftk_status rc;
 
     for (enum kilnd_option option = 0; option < KILND_SETTINGS; option++) {
-        if (options->at[option].text[0] != '\0')
-            ftk_buffer_printf(&text, "%s %s\n", kilnd_option_name(option),
-                              options->at[option].text);
+        const char *value = options->at[option].text;
+        /* A value with both kinds of quote was given without any. */
+        const char *quote = strchr(value, '"') == NULL    ? "\""
+                            : strchr(value, '\'') == NULL ? "'"
+                                                          : "";
+
+        if (value[0] != '\0')
+            ftk_buffer_printf(&text, "%s=%s%s%s\n", kilnd_option_name(option), quote, value, quote);
     }
     kilnd_options_init(&again);
     rc = kilnd_options_take_lines(&again, "again", ftk_buffer_span(&text));

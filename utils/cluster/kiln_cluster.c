@@ -10,6 +10,7 @@
 #include "ftk/clock.h"
 #include "ftk/json.h"
 #include "ftk/number.h"
+#include "ftk/text_file.h"
 #include "utils/base/kiln_command.h"
 #include "utils/cluster/kiln_change.h"
 
@@ -59,18 +60,9 @@ static int
 password_read(struct job *job)
 {
     const char *path = job->call->values[UTILS_PASSWORD_FILE];
-    FILE *file = fopen(path, "re");
-    int reason = errno;
 
-    if (file != NULL) {
-        reason = fgets(job->password, PASSWORD_MAX, file) == NULL && ferror(file) ? errno : 0;
-        fclose(file);
-    }
-    if (reason != 0)
-        return utils_complain(job->call, "%s: %s", path, strerror(reason));
-    job->password[strcspn(job->password, "\r\n")] = 0;
-    if (job->password[0] == 0)
-        return utils_complain(job->call, "%s: its first line is empty", path);
+    if (ftk_text_file_first_line(path, job->password, PASSWORD_MAX) != FTK_OK)
+        return utils_complain(job->call, "%s", ftk_error_last()->text);
     job->route.access.password = job->password;
     return UTILS_OK;
 }

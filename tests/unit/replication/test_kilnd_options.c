@@ -158,8 +158,67 @@ the_password_is_the_first_line_and_never_empty(void)
     REFUSED(kilnd_options_password(&options, password), "the first line");
 }
 
+static void
+a_file_accepts_equal_signs_and_quotes(void)
+{
+    static const char *const same[] = {"dir = a b", "dir=a b # c", "dir \"a b\"", "dir = 'a b' # c",
+                                       "\tdir\t=\t\"a b\"#c"};
+
+    for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
+        REQUIRE_OK(lines(same[i]));
+        CHECK_STR(TEXT(KILND_DIR), "a b");
+    }
+    REQUIRE_OK(lines("dir \" a #'=\""));
+    CHECK_STR(TEXT(KILND_DIR), " a #'=");
+    REFUSED(lines("dir = "), "f:1: dir needs a value");
+    REFUSED(lines("dir = # none"), "f:1: dir needs a value");
+    REFUSED(lines("dir \"a"), "closing quote is missing");
+    REFUSED(lines("dir 'a' b"), "follows the closing quote");
+    REFUSED(lines("dir \xe2\x80\x9cx\xe2\x80\x9d"), "typographic quote");
+}
+
+/* Saves ASCII text with a byte order mark, as UTF-16 if `wide` is set. */
+static const char *
+file_saved_as(const char *text, const char *mark, bool wide, bool big_endian)
+{
+    FILE *file = fopen(test_path("file"), "w");
+
+    REQUIRE(file != NULL && fputs(mark, file) >= 0);
+    for (; *text != '\0'; text++) {
+        const char unit[3] = {0, *text, 0};
+
+        REQUIRE(fwrite(unit + !big_endian, 1 + wide, 1, file) == 1);
+    }
+    REQUIRE(fclose(file) == 0);
+    return test_path("file");
+}
+
+static void
+files_are_read_in_any_encoding_and_with_any_line_end(void)
+{
+    static const char *const marks[] = {"", "\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"};
+    static const char *const ends[] = {"\n", "\r\n", "\r"};
+    char text[64], password[KILND_VALUE_MAX];
+
+    for (size_t i = 0; i < 12; i++) {
+        size_t kind = i / 3;
+        const char *end = ends[i % 3], *path;
+
+        snprintf(text, sizeof(text), "#secret%sdir d%scache 9m%s", end, end, end);
+        path = file_saved_as(text, marks[kind], kind >= 2, kind == 3);
+        REQUIRE_OK(load(WORDS("--config", path, "--password-file", path)));
+        CHECK_STR(TEXT(KILND_DIR), "d");
+        CHECK(options.at[KILND_CACHE].number == 9 << 20);
+        REQUIRE_OK(kilnd_options_password(&options, password));
+        CHECK_STR(password, "#secret");
+    }
+    REFUSED(load(WORDS("--config", file_with("dir d\r\n\r\nnone 1\r\n"))), ":3: ");
+}
+
 TEST_MAIN("kilnd_options", TEST(defaults_stay_on_loopback), TEST(wrong_arguments_are_named),
           TEST(addresses_have_one_form), TEST(addresses_follow_from_listen),
           TEST(a_wildcard_is_never_announced), TEST(a_file_has_comments_and_blanks),
           TEST(errors_of_a_file_name_their_line), TEST(the_command_line_wins_wherever_it_stands),
-          TEST(the_password_is_the_first_line_and_never_empty))
+          TEST(the_password_is_the_first_line_and_never_empty),
+          TEST(a_file_accepts_equal_signs_and_quotes),
+          TEST(files_are_read_in_any_encoding_and_with_any_line_end))
