@@ -9,6 +9,9 @@
  * 3. A short transfer is finished by plain system calls on the completion thread: it is rare.
  * 4. `published` orders a submitter's writes to an I/O before the completion thread's reads: the
  *    kernel does so too, but the language does not know.
+ * 5. A system call filter can allow io_setup and refuse the other calls.  The open tries them and
+ *    fails, so that its caller can use threads.  If a filter is installed after the open, each
+ *    refused I/O is done by plain system calls on the submitting thread.
  */
 #include <errno.h>
 #include <libaio.h>
@@ -80,9 +83,8 @@ libaio_run(void *context)
     bool stop = false;
 
     while (!stop) {
-        struct timespec second = {.tv_sec = 1};
-        int got =
-            io_getevents(aio->kernel, 1, EVENTS_MAX, events, aio->wake_fd < 0 ? &second : NULL);
+        struct timespec second = {.tv_sec = 1}; /* the close may be unable to wake this thread */
+        int got = io_getevents(aio->kernel, 1, EVENTS_MAX, events, &second);
         FTK_ASSERT(got >= 0 || got == -EINTR);
         (void)atomic_load_explicit(&aio->published, memory_order_acquire);
         stop = got == 0 && atomic_load(&aio->closing);
@@ -100,7 +102,7 @@ libaio_run(void *context)
     }
 }
 
-/* Hand iocbs to the kernel; what it refuses is completed here, with the error. */
+/* Hand iocbs to the kernel; what it refuses is done here (rule 5). */
 static void
 libaio_push(struct libaio *aio, struct iocb **iocbs, unsigned count)
 {
@@ -115,7 +117,7 @@ libaio_push(struct libaio *aio, struct iocb **iocbs, unsigned count)
             ftk_clock_sleep_ns(AGAIN_SLEEP_NS); /* the kernel is short of something; it passes */
         } else if (n != -EINTR) {
             struct ftk_io *io = iocbs[at++]->data;
-            ftk__io_complete(io, ftk__transfer_failed(io->file, io->op, io->size, io->offset, -n));
+            ftk__io_complete(io, ftk__io_finish(io, 0));
             libaio_left(aio, 1);
         }
     }
@@ -207,11 +209,27 @@ libaio_close(struct ftk_aio *base)
     if (aio->wake_fd >= 0) {
         io_prep_pread(&wake, aio->wake_fd, nothing, sizeof(nothing), 0);
         wake.data = NULL;
-        while (io_submit(aio->kernel, 1, wakes) != 1)
-            ftk_clock_sleep_ns(AGAIN_SLEEP_NS);
+        (void)io_submit(aio->kernel, 1, wakes); /* if refused, the thread's wait times out */
     }
     ftk_thread_join(&aio->thread);
     libaio_free(aio);
+}
+
+/* Rule 5: each call once, with nothing to do. */
+static ftk_status
+libaio_probe(struct libaio *aio)
+{
+    struct timespec instant = {.tv_nsec = 1}; /* with 0, libaio does not enter the kernel */
+    struct iocb *none[1] = {NULL};
+    struct io_event event;
+    int result = io_submit(aio->kernel, 0, none);
+
+    if (result >= 0)
+        result = io_getevents(aio->kernel, 0, 1, &event, &instant);
+    if (result >= 0 || result == -EINTR)
+        return FTK_OK;
+    return FTK_FAIL_OS(FTK_UNSUPPORTED, -result, "the system refuses asynchronous I/O: %s",
+                       ftk__errno_text(-result));
 }
 
 ftk_status
@@ -240,6 +258,7 @@ ftk__libaio_open(struct ftk_disk *disk, unsigned depth, struct ftk_aio **aio_out
     if (failed != 0)
         FTK_TRY(FTK_FAIL_OS(failed == -ENOMEM ? FTK_NOMEM : FTK_UNSUPPORTED, -failed,
                             "io_setup for %u I/Os failed: %s", depth, ftk__errno_text(-failed)));
+    FTK_TRY(libaio_probe(aio));
     FTK_TRY(ftk_thread_start(&aio->thread, "kiln-aio", libaio_run, aio));
     *aio_out = &aio->native.base;
     aio = NULL;

@@ -5,7 +5,8 @@
  * 1. The kernel is asked first (statx with STATX_DIOALIGN, Linux 6.1); where it does not say, trial
  *    reads find the smallest power of two that works; an empty or short file cannot be tried and
  *    gets ALIGN_MAX.
- * 2. A file that refuses is served through the page cache: never an error.
+ * 2. A file that refuses is served through the page cache: never an error.  So is a file that needs
+ *    an alignment above ALIGN_MAX, which is the size of a header block and of the smallest page.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -77,7 +78,7 @@ ftk__align_try(int fd)
 static bool
 is_align(uint32_t align)
 {
-    return align != 0 && (align & (align - 1)) == 0;
+    return align != 0 && align <= ALIGN_MAX && (align & (align - 1)) == 0;
 }
 
 void

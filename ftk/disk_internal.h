@@ -113,6 +113,11 @@ void ftk__direct_begin(struct native_file *file);
  * size and memory of a direct read; 0 when none is. */
 uint32_t ftk__align_try(int fd);
 
+/* disk_holes.c: reserve space for the bytes [from, to), or for the holes among them if they lie
+ * inside the file.  Both return 0 or an errno. */
+int ftk__fallocate(int fd, uint64_t from, uint64_t to);
+int ftk__holes_allocate(int fd, uint64_t from, uint64_t to);
+
 /* disk_native.c.  Where fallocate is missing: zeros from the present end to the new one.  Holes
  * inside the file stay holes. */
 ftk_status ftk__allocate_by_writing(struct ftk_file *file, uint64_t size_old, uint64_t size_new);

@@ -18,11 +18,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ftk/clock.h"
 #include "ftk/disk_internal.h"
 #include "ftk/fork.h"
 #include "ftk/mem.h"
 
 #define ZERO_CHUNK (256u << 10) /* what allocate writes at a time where fallocate is missing */
+/* The kernel revokes a lease 45 s after asking for it, by default (fs.lease-break-time). */
+#define LEASE_RETRY_NS 10000000u
+#define LEASE_RETRIES 6000u
 
 const char *
 ftk__errno_text(int err)
@@ -49,7 +53,7 @@ file_failed(struct ftk_file *file, const char *operation, int err)
 static ftk_status
 open_os(const struct ftk_dir *dir, const char *path, unsigned flags, struct native_file *file)
 {
-    /* O_NONBLOCK: a fifo in our place must not hang us; regular files do not care. */
+    /* O_NONBLOCK: a fifo in our place must not hang us. */
     int os_flags = O_NONBLOCK | ((flags & FTK_OPEN_READ_ONLY) ? O_RDONLY : O_RDWR);
     struct stat about;
 
@@ -57,10 +61,20 @@ open_os(const struct ftk_dir *dir, const char *path, unsigned flags, struct nati
         os_flags |= O_CREAT | ((flags & FTK_OPEN_EXCLUSIVE) ? O_EXCL : 0);
     if (ftk_fault_due(FTK_FAULT_READ))
         return FTK_FAIL_OS(FTK_IO, EIO, "open of %s failed: injected fault", file->base.path);
-    if (flags & FTK_OPEN_LOCKABLE)
-        ftk__lockable_open(file, dir, path, os_flags);
-    else
-        file->fd = ftk__open_at(dir, path, os_flags);
+    /* EWOULDBLOCK: another process, such as a file server, has a lease and was asked for it. */
+    for (unsigned retries = 0;; retries++) {
+        if (flags & FTK_OPEN_LOCKABLE)
+            ftk__lockable_open(file, dir, path, os_flags);
+        else
+            file->fd = ftk__open_at(dir, path, os_flags);
+        if (file->fd >= 0 || errno != EWOULDBLOCK)
+            break;
+        if (retries == LEASE_RETRIES)
+            return FTK_FAIL_OS(FTK_INUSE, EWOULDBLOCK,
+                               "open of %s failed: another process does not release its lease",
+                               file->base.path);
+        ftk_clock_sleep_ns(LEASE_RETRY_NS);
+    }
     if (file->fd < 0)
         return ftk__open_failed(dir, path, errno);
     if (fstat(file->fd, &about) != 0 || !(S_ISREG(about.st_mode) || S_ISBLK(about.st_mode)))
@@ -333,25 +347,25 @@ static ftk_status
 native_allocate(struct ftk_file *file, uint64_t offset, uint64_t size)
 {
     int fd = ftk__native_file(file)->fd;
-    uint64_t size_old = 0;
+    uint64_t size_old = 0, end = offset + size;
     ftk_status rc = FTK_OK;
-    int failed;
+    int err;
 
     if (size == 0)
         return FTK_OK;
     FTK_TRY(resize_check(file, "allocate", offset > INT64_MAX - size ? UINT64_MAX : offset + size));
     FTK_TRY(size_os(file, &size_old));
-    do
-        failed = fallocate(fd, 0, (off_t)offset, (off_t)size);
-    while (failed != 0 && errno == EINTR);
-    if (failed == 0)
+    err = ftk__holes_allocate(fd, offset, end < size_old ? end : size_old);
+    if (err == 0)
+        err = ftk__fallocate(fd, offset > size_old ? offset : size_old, end);
+    if (err == 0)
         goto out;
-    if (errno == EOPNOTSUPP || errno == ENOSYS)
-        rc = ftk__allocate_by_writing(file, size_old, offset + size);
+    if (err == EOPNOTSUPP || err == ENOSYS)
+        rc = ftk__allocate_by_writing(file, size_old, end);
     else
-        rc = FTK_FAIL_OS(ftk_status_of_errno(errno), errno,
+        rc = FTK_FAIL_OS(ftk_status_of_errno(err), err,
                          "allocate of %" PRIu64 " bytes at offset %" PRIu64 " of %s failed: %s",
-                         size, offset, file->path, ftk__errno_text(errno));
+                         size, offset, file->path, ftk__errno_text(err));
     if (rc != FTK_OK) {
         struct ftk_error first = *ftk_error_last();
         (void)truncate_os(file, size_old); /* also gives back what was reserved past the end */
