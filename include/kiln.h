@@ -149,8 +149,9 @@ enum { /* kiln_options.flags */
                                KILN_CORRUPT.  KILN_EXISTS when the log is there.  With
                                KILN_LOG_MOVED the new one begins in rfl_dir, made when it is
                                missing */
-    KILN_ACCEPT_LOSS = 256, /* with KILN_WITHOUT_LOG: also when it was not closed cleanly; commits
-                               since the last checkpoint are lost */
+    KILN_ACCEPT_LOSS = 256, /* open a log whose end is damaged (else KILN_CORRUPT), and lose the
+                               commits there.  With KILN_WITHOUT_LOG: also when the database was
+                               not closed cleanly; commits since the last checkpoint are lost */
     KILN_NO_WARM = 512,     /* what was in the cache when the database was closed is not read again
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
@@ -326,13 +327,14 @@ KILN_API kiln_status kiln_checkpoint(kiln_db *db);
  * The writer keeps the pages of each checkpoint that a secondary has, as it does for its own
  * readers.  They are used again when the secondary has refreshed with no transaction left on that
  * checkpoint, has closed or has died, and the writer has begun another checkpoint.  A writer that
- * opens while a secondary is behind the last checkpoint uses no free page of the file until then.
+ * opens meanwhile keeps the same pages, or all free ones if the secondary cannot read "lock".
  * Where the file system has no byte-range locks, or makes kiln's lock one of them (NFS), the open
  * is KILN_UNSUPPORTED or KILN_INUSE.
  *
  * For other databases kiln_refresh does nothing.
  * errors, with which it stays where it was: KILN_NOMEM, KILN_IO, KILN_CORRUPT; KILN_TIMEOUT (a
- * thousand checkpoints in a row were written faster than they could be read).
+ * thousand checkpoints in a row were written faster than they could be read); KILN_FOREIGN (the
+ * database was removed, or another one is now at its path: close the secondary and open it again).
  */
 KILN_API kiln_status kiln_refresh(kiln_db *db);
 

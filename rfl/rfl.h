@@ -47,6 +47,7 @@ struct rfl_options {
                                    caller's threads do it (simulation) */
     bool allow_short;    /* a log that is missing, or ends before lsn_start, is begun anew at
                                    lsn_start: the owner has everything below elsewhere */
+    bool accept_loss;    /* a log that ends before its watermark is opened as far as it goes */
     bool archiving;      /* an earlier open had an archive function: without one no segment leaves.
                          The owner remembers it */
     bool fill_always;    /* no record ends so near its segment's end that no filler fits: then the
@@ -67,8 +68,9 @@ struct rfl_options {
      * has used it.
      */
     uint64_t fences[2];
-    bool *begun; /* may be NULL; else set: a new log has got its name, though the open may have
+    bool *begun;     /* may be NULL; else set: a new log has got its name, though the open may have
                     failed after that */
+    bool *tail_lost; /* may be NULL; else set if the log ends before its watermark */
     /* May be NULL.  While the open looks for the end it shows the owner's records from lsn_start
      * on, in order, each borrowed for the call.  If it succeeds, they are those of a reader. */
     void (*seen)(void *context, const struct rfl_record *record);
@@ -93,7 +95,8 @@ struct rfl_stats {
  * record that fails its checksum or its LSN.  Every record carries the LSN known to be durable when
  * it was written: a bad record at P with a valid record behind it that says durable > P is damage,
  * reported as FTK_CORRUPT with segment and offset, never cut.  A log that ends before lsn_start is
- * FTK_CORRUPT too, unless `allow_short` (then it is begun anew at lsn_start).
+ * FTK_CORRUPT too, unless `allow_short` (then it is begun anew at lsn_start).  So is a log that
+ * ends before its watermark (rfl/README.md, invariant 16), unless `accept_loss`.
  *
  * Opened for writing, all records that the owner can read are durable when this returns, also those
  * of a process that died or that failed to sync them (rfl/README.md, invariant 10).

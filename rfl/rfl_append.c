@@ -179,7 +179,7 @@ append_public(struct rfl_log *log, uint32_t stream, uint8_t kind, const struct r
     ftk_mutex_lock(&log->mutex);
     rc = append(log, &header, parts, part_count, reserved, lsn_out);
     if (rc == FTK_OK)
-        *lsn_end_out = *lsn_out + rfl__record_bytes(size);
+        log->lsn_owned = *lsn_end_out = *lsn_out + rfl__record_bytes(size);
     FTK_DEBUG_ASSERT(rfl__check(log));
     ftk_mutex_unlock(&log->mutex);
     return rc;

@@ -2,7 +2,8 @@
 /*
  * rfl/rfl_background.c -- the two threads of a log, and leaving segments.
  *
- *   flusher   writes a long stream out while it is appended, syncs full segments, serves RFL_LAZY
+ *   flusher   writes a long stream out while it is appended, syncs full segments and the
+ *             watermark, serves RFL_LAZY
  *   keeper    prepares segments ahead; archives and recycles released ones.  It may be held up by
  *             the archive function as long as that likes: appenders make their segments then.
  *
@@ -126,6 +127,20 @@ rfl_defer(struct rfl_log *log)
     ftk_mutex_unlock(&log->mutex);
 }
 
+/* Sleep until a wake-up, the deadline (0: none) or the watermark's deadline. */
+static void
+flusher_wait(struct rfl_log *log, uint64_t deadline_ns)
+{
+    uint64_t watermark_ns = log->watermark_deadline_ns;
+
+    if (watermark_ns != 0 && (deadline_ns == 0 || watermark_ns < deadline_ns))
+        deadline_ns = watermark_ns;
+    if (deadline_ns != 0)
+        (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, deadline_ns);
+    else
+        ftk_cond_wait(&log->flusher_wake, &log->mutex);
+}
+
 static void
 flusher_run(void *context)
 {
@@ -138,19 +153,20 @@ flusher_run(void *context)
         } else if (lazy_due(log)) {
             log->lazy_deadline_ns = 0; /* who commits from here on sets a new one */
             sync_to(log, log->lsn_end);
+        } else if (log->watermark_deadline_ns != 0 &&
+                   ftk_clock_ns() >= log->watermark_deadline_ns) {
+            rfl__watermark_sync(log);
         } else if (log->stream_wanted) {
             (void)rfl__write(log); /* a failure is in log->error */
             log->stream_wanted = false;
         } else if (rfl__is_deferred(log)) {
-            (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, defer_end_ns(log));
+            flusher_wait(log, defer_end_ns(log));
         } else if (log->writeback_wanted) {
             writeback(log);
         } else if (full_unsynced(log) > log->lsn_durable) {
             sync_to(log, full_unsynced(log));
-        } else if (log->lazy_deadline_ns != 0) {
-            (void)ftk_cond_wait_until(&log->flusher_wake, &log->mutex, log->lazy_deadline_ns);
         } else {
-            ftk_cond_wait(&log->flusher_wake, &log->mutex);
+            flusher_wait(log, log->lazy_deadline_ns);
         }
     }
     ftk_mutex_unlock(&log->mutex);

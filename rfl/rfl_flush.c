@@ -443,6 +443,8 @@ sync_lead(struct rfl_log *log, uint64_t anchor)
     whole = !anchor_saves(log, anchor);
     if (rc == FTK_OK) {
         rc = whole ? files_sync(log, 0, lsn) : files_sync(log, anchor, anchor);
+        if (rc == FTK_OK && whole)
+            rc = rfl__watermark_raise(log, lsn);
         if (rc != FTK_OK) {
             rfl__fail(log);
             rc = failed_now(log);

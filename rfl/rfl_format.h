@@ -86,6 +86,15 @@
 /* The fencing token, in the lock file. */
 enum { RFL_FENCE_TOKEN = 0, RFL_FENCE_CHECKSUM = 8, RFL_FENCE_BYTES = 16 };
 
+/* The watermark, in a sector of its own in the lock file: an LSN, and the XXH3-64 of those 8 bytes
+ * with the seed of the log's records. */
+enum {
+    RFL_WATERMARK_AT = 512,
+    RFL_WATERMARK_LSN = 0,
+    RFL_WATERMARK_CHECKSUM = 8,
+    RFL_WATERMARK_BYTES = 16,
+};
+
 /* Segment header, offsets. */
 enum {
     RFL_SEGMENT_MAGIC = 0,

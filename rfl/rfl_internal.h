@@ -8,6 +8,7 @@
  *   rfl_open.c        open, find the end, close
  *   rfl_append.c      records into the buffers
  *   rfl_flush.c       write, sync, group commit
+ *   rfl_watermark.c   the durable position, recorded outside the segments
  *   rfl_background.c  the two threads; release and archive
  *   rfl_reader.c      records back
  *   rfl_check.c       what holds at any time
@@ -182,6 +183,11 @@ struct rfl_log {
     _Atomic uint64_t lsn_end;     /* of the last append */
     _Atomic uint64_t lsn_written; /* handed to the operating system */
     _Atomic uint64_t lsn_durable; /* on stable storage, or covered by the owner */
+
+    /* The watermark: README.md, invariant 16. */
+    uint64_t lsn_owned;             /* end of the owner's last record */
+    uint64_t lsn_watermark;         /* as last read or written */
+    uint64_t watermark_deadline_ns; /* when the flusher syncs it; 0: it is unchanged */
 
     /* Threads. */
     struct ftk_thread flusher, keeper;
@@ -367,6 +373,21 @@ ftk_status rfl__write(struct rfl_log *log);
 /* Without the mutex: lsn_end on stable storage, whatever else is waiting too.  asked: an owner's
  * RFL_FULL commit wants it. */
 ftk_status rfl__sync(struct rfl_log *log, uint64_t lsn_end, bool asked);
+
+/* ---- rfl_watermark.c ---- */
+
+/* Read the watermark of a log that is not open; 0 if it has none or it cannot be read.  seed: of
+ * the log's records.  errors: FTK_NOMEM. */
+ftk_status rfl__watermark_peek(const struct ftk_dir *dir, uint64_t seed, uint64_t *lsn_out);
+/* The next three are for the open.  `lower` is durable when it returns. */
+ftk_status rfl__watermark_load(struct rfl_log *log);
+ftk_status rfl__watermark_lower(struct rfl_log *log, uint64_t lsn);
+/* The log ends at lsn_end: FTK_CORRUPT if that is below the watermark, unless accept_loss. */
+ftk_status rfl__watermark_check(struct rfl_log *log, uint64_t lsn_end, bool accept_loss);
+/* With the mutex, dropped meanwhile: the open or the leader of a sync records how far the log is
+ * synced; the flusher syncs that record, and leaves a failure in log->error. */
+ftk_status rfl__watermark_raise(struct rfl_log *log, uint64_t lsn_synced);
+void rfl__watermark_sync(struct rfl_log *log);
 
 /* ---- rfl_background.c ---- */
 

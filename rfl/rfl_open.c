@@ -6,6 +6,7 @@
  * lies behind P decides what P is (README.md, invariant 2):
  *
  *   a record that says "durable > P"     damage: FTK_CORRUPT, nothing is cut
+ *   none, but the watermark is above P   damage: FTK_CORRUPT, unless the owner accepts the loss
  *   none                                 the end: a crash has cut what was not durable yet
  *
  * Where no record stands at lsn_start itself, the chain must at least lead there from the beginning
@@ -31,10 +32,10 @@
 struct end {
     struct rfl__segment *tail; /* holds lsn */
     uint64_t lsn;
-    uint32_t salt;     /* of the last record; 0: there is none */
-    bool is_short;     /* the log ends before lsn_start */
-    uint64_t lsn_sure; /* all below was durable once: lsn_start, or what a record behind it says */
-    bool owned;        /* the owner has records behind lsn_start */
+    uint32_t salt;      /* of the last record; 0: there is none */
+    bool is_short;      /* the log ends before lsn_start */
+    uint64_t lsn_sure;  /* all below was durable once: lsn_start, or what a record behind it says */
+    uint64_t lsn_owned; /* end of the owner's last record past lsn_start; 0: there is none */
 };
 
 static ftk_status
@@ -67,7 +68,7 @@ missing_check(const struct rfl__scan *scan)
 struct chain {
     uint64_t records;
     uint64_t lsn_durable; /* the highest that one of them calls durable */
-    bool owned;           /* one is the owner's */
+    uint64_t lsn_owned;   /* end of the last one that is the owner's; 0: none is */
 };
 
 /* Follow the chain to its end, or until lsn_stop.  shown: NULL, or whose `seen` is called. */
@@ -88,7 +89,8 @@ chain_follow(struct rfl__scan *scan, uint64_t lsn_stop, const struct rfl_options
             break;
         if (verdict == RFL__GOOD) {
             chain_out->records++;
-            chain_out->owned |= header.kind != 0;
+            if (header.kind != 0)
+                chain_out->lsn_owned = scan->lsn;
             if (header.lsn_durable > chain_out->lsn_durable)
                 chain_out->lsn_durable = header.lsn_durable;
             if (header.kind != 0 && shown != NULL && shown->seen != NULL) {
@@ -192,7 +194,7 @@ end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_st
     end->tail = scan.segment;
     end->lsn = scan.lsn;
     end->salt = scan.salt;
-    end->owned = chain.owned;
+    end->lsn_owned = chain.lsn_owned;
     if (chain.lsn_durable > lsn_start)
         end->lsn_sure = chain.lsn_durable;
     FTK_ASSERT(end->lsn_sure <= end->lsn); /* a record speaks of what is before it */
@@ -249,6 +251,8 @@ log_create(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_
     if (log->fence != 0) /* of a log that was here before */
         rc = rfl_fence_set(log, 0);
     if (rc == FTK_OK)
+        rc = rfl__watermark_lower(log, lsn_start);
+    if (rc == FTK_OK)
         rc = rfl__segment_create_first(log, number, lsn_start);
     if (options->begun != NULL)
         *options->begun = rc == FTK_OK || number_is_taken(log, number);
@@ -271,7 +275,9 @@ log_begin_anew(struct rfl_log *log, uint64_t lsn_start, struct end *end)
     ftk_log(log->messages, FTK_LOG_WARNING,
             "%s: the log ends at LSN %" PRIu64 " and is begun anew at %" PRIu64, log->dir, end->lsn,
             lsn_start);
-    rc = rfl__segments_cut(log, log->oldest);
+    rc = rfl__watermark_lower(log, lsn_start);
+    if (rc == FTK_OK)
+        rc = rfl__segments_cut(log, log->oldest);
     if (rc == FTK_OK)
         rc = rfl__file_remove(log, log->oldest->path, &log->oldest->identity);
     if (rc == FTK_OK)
@@ -463,10 +469,23 @@ writable_begin(struct rfl_log *log, const struct end *end)
     log->tail_unclean = true;
     end->tail->dirty = true;
     log->lsn_prepare = end->tail->lsn_begin + (end->tail->lsn_end - end->tail->lsn_begin) / 2;
-    if (rc != FTK_OK || !end->owned || end->lsn_sure == end->lsn)
+    if (rc != FTK_OK || end->lsn_owned == 0 || end->lsn_sure == end->lsn)
         return rc;
     rc = rfl__sync(log, end->lsn, false); /* the owner reads nothing that is not durable */
     return rc != FTK_OK ? rc : rewritten_check(log, end);
+}
+
+/* The owner's records are durable now, and rewritten_check has confirmed that they are there. */
+static ftk_status
+watermark_begin(struct rfl_log *log, const struct end *end)
+{
+    ftk_status rc;
+
+    ftk_mutex_lock(&log->mutex);
+    log->lsn_owned = end->lsn_owned;
+    rc = rfl__watermark_raise(log, log->lsn_durable);
+    ftk_mutex_unlock(&log->mutex);
+    return rc;
 }
 
 /* ---- open and close ---- */
@@ -554,6 +573,8 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
 {
     ftk_status rc = rfl__home_open(log, options, create);
 
+    if (rc == FTK_OK)
+        rc = rfl__watermark_load(log);
     if (rc == FTK_OK) {
         ftk_status fenced = rfl__fence_check(log, options);
         struct ftk_error why = *ftk_error_last();
@@ -573,8 +594,13 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
     }
     if (rc == FTK_OK)
         rc = end_find(log, options, lsn_start, end);
-    if (rc != FTK_OK || !end->is_short)
+    if (rc != FTK_OK)
         return rc;
+    if (!end->is_short) {
+        if (options->tail_lost != NULL)
+            *options->tail_lost = end->lsn < log->lsn_watermark;
+        return rfl__watermark_check(log, end->lsn, options->accept_loss);
+    }
     if (options->allow_short && !log->read_only)
         return log_begin_anew(log, lsn_start, end);
     return FTK_FAIL(FTK_CORRUPT, "%s: the log ends at LSN %" PRIu64 ", needed to %" PRIu64,
@@ -630,6 +656,7 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
         if (log->archiving && log->may_be_covered)
             FTK_TRY(covered_remove(log, lsn_start));
         FTK_TRY(writable_begin(log, &end));
+        FTK_TRY(watermark_begin(log, &end));
         FTK_TRY(rfl__threads_start(log));
     }
     ftk_mutex_lock(&log->mutex); /* the threads are there */

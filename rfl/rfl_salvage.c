@@ -33,6 +33,7 @@ struct rfl_salvage {
     uint64_t window_at, window_end;
 
     uint64_t lsn; /* where the chain goes on */
+    uint64_t lsn_watermark;
     uint32_t salt;
     bool salt_known;
     bool broken; /* the next record is being searched for */
@@ -168,6 +169,7 @@ chain_break(struct rfl_salvage *salvage, bool damaged)
     if (salvage->broken)
         return;
     salvage->broken = true;
+    damaged |= salvage->lsn < salvage->lsn_watermark;
     salvage->last_break = (struct rfl_break){salvage->last_break.count + 1, salvage->lsn, damaged};
 }
 
@@ -302,6 +304,7 @@ rfl_salvage_open(struct ftk_dir *dir, const uint8_t identity[16], uint64_t lsn,
     salvage->seed = rfl__record_seed(identity);
     salvage->lsn = lsn;
     FTK_TRY(ftk_alloc(WINDOW_BYTES, (void **)&salvage->window));
+    FTK_TRY(rfl__watermark_peek(dir, salvage->seed, &salvage->lsn_watermark));
     FTK_TRY(ftk_dir_list(dir, name_note, salvage));
     if (salvage->count > 1)
         qsort(salvage->numbers, salvage->count, sizeof(*salvage->numbers), ftk_u64_order);

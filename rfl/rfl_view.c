@@ -30,6 +30,7 @@ struct rfl_view {
     uint64_t lsn_start;
     uint64_t number_behind; /* of the first segment behind a gap; 0: there is no gap */
     uint64_t own_end;       /* the LSN up to which the log's own directory has segments */
+    uint64_t lsn_watermark; /* of the log's own directory */
     uint64_t number_last;   /* of the newest segment, wherever it lies */
     uint64_t number_shown;  /* rule 4: of the newest that a name shows, */
     char name_shown[RFL_ARCHIVE_NAME_BYTES + 32]; /* and that name */
@@ -235,6 +236,9 @@ dir_look(struct listing *listing, const char *path, struct ftk_dir **dir_out)
     if (path == NULL)
         return FTK_OK;
     FTK_TRY(ftk_dir_open(listing->view->log->disk, path, dir_out));
+    if (*dir_out == listing->view->own) /* before the listing, because the log may be growing */
+        FTK_TRY(
+            rfl__watermark_peek(*dir_out, listing->view->log->seed, &listing->view->lsn_watermark));
     listing->dir = *dir_out;
     listing->ours = listing->others = 0;
     FTK_TRY(ftk_dir_list(*dir_out, name_look, listing));
@@ -339,7 +343,8 @@ break_judge(const struct rfl_view *view, struct rfl__scan *scan)
 {
     struct rfl__segment *broken = scan->segment;
     uint64_t lsn = scan->lsn;
-    bool damaged = broken->dir == view->archive || view->number_behind != 0;
+    bool damaged =
+        broken->dir == view->archive || view->number_behind != 0 || lsn < view->lsn_watermark;
     ftk_status rc = FTK_OK;
 
     for (struct rfl__segment *s = broken; s != NULL && !damaged; s = s->next) {

@@ -222,9 +222,13 @@ static ftk_status
 log_try(kiln_db *db, bool create, uint64_t lsn_start, bool *begun_out)
 {
     struct rfl_options options = log_options(db);
+    bool tail_lost = false;
     ftk_status rc;
 
     options.begun = begun_out;
+    options.tail_lost = &tail_lost;
+    options.accept_loss =
+        (db->options.flags & (KILN_ACCEPT_LOSS | KILN_WITHOUT_LOG)) == KILN_ACCEPT_LOSS;
     options.seen = create ? NULL : early_record_seen;
     options.seen_context = db;
     options.allow_short = create && lsn_start > 0;
@@ -232,6 +236,11 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, bool *begun_out)
     if (!(db->options.flags & KILN_LOG_MOVED) && !(create && lsn_start == 0))
         FTK_TRY(log_fences_read(db, options.fences));
     rc = rfl_open(&options, create, lsn_start, &db->log);
+    if (rc == FTK_CORRUPT && tail_lost) {
+        struct ftk_error why = *ftk_error_last();
+        rc = FTK_FAIL(rc, "%.170s; to open without the lost commits: kiln recover --accept-loss",
+                      why.text);
+    }
 out:
     return rc;
 }

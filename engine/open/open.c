@@ -145,8 +145,6 @@ options_check(const kiln_options *o)
                         (unsigned long long)o->memory_bytes_max, MEMORY_BYTES_MIN);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
         return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
-    if ((o->flags & KILN_ACCEPT_LOSS) && !(o->flags & KILN_WITHOUT_LOG))
-        return FTK_FAIL(FTK_INVALID, "KILN_ACCEPT_LOSS goes with KILN_WITHOUT_LOG");
     if ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) && (o->flags & KILN_CREATE))
         return FTK_FAIL(FTK_INVALID, "a database cannot be created read-only");
     if (o->rfl_segment_bytes < RFL_SEGMENT_BYTES_MIN || o->rfl_segment_bytes % 4096 != 0)

@@ -3,12 +3,11 @@
  * tests/sim/test_damages.c -- seeded damages of data.kdb and of the log, each on a fresh copy.
  *
  * 1. The damage is found by the open, by a read or by the check, or it is harmless: no read gives
- *    what the last commit has not.  The one exception is damage of the log's last record, which is
- *    what a crash in that commit leaves; the commits in front of it are all there.
+ *    what the last commit has not.  No acknowledged commit is lost without an error.
  * 2. What a rescue makes passes the check.
  * 3. It has nothing that the last commit it replays has not, outside of lost+found.
  * 4. It has every pair whose leaf and value are whole, and every commit in front of the damage.
- * 5. It has told of each pair that it lacks.
+ * 5. It has told of each pair and each commit that it lacks.
  *
  * KILN_DAMAGES=n: so many (make damages).  KILN_DAMAGE=i: that one of the seed alone, with what the
  * rescue tells.
@@ -21,7 +20,7 @@
 enum { DAMAGES = 600, DAMAGES_OF_A_SAMPLE = 150, SECTOR = SIMDISK_SECTOR, SPAN_MAX = 128 << 10 };
 enum way { FLIP, ZEROS, RUBBISH, TORN, LOST, MISDIRECTED, UNREADABLE, WIPED, CUT, WAYS };
 enum place { HEADER, MAP, LEAF, INNER, OTHER, VALUE, FREE, LOG_HEADER, LOG_RECORD, LOCK, PLACES };
-enum outcome { AT_OPEN, AT_READ, AT_CHECK, HARMLESS, AS_A_CRASH, OUTCOMES };
+enum outcome { AT_OPEN, AT_READ, AT_CHECK, HARMLESS, OUTCOMES };
 
 static const char *const way_names[] = {"flip",   "zeros",      "rubbish", "torn", "lost",
                                         "astray", "unreadable", "wiped",   "cut"};
@@ -234,11 +233,7 @@ use(const struct sample *sample, struct simdisk *disk, uint32_t flags)
 
     if (is_finding(engine_try_open(disk, &options, &db)))
         return AT_OPEN;
-    if (n > 0 && is_in_log() && db->recovered_txns < n) {
-        HOLDS(damage.lsn_to > sample->lsns[n - 1] && db->recovered_txns >= commits_whole(sample));
-        n = (uint32_t)db->recovered_txns;
-        outcome = AS_A_CRASH;
-    }
+    HOLDS(db->recovered_txns == n);
     if (is_finding(listing_read(db, &listing)))
         outcome = AT_READ;
     else if (is_finding(kiln_check(db, &check)))
@@ -395,8 +390,7 @@ rescue(const struct sample *sample, struct simdisk *disk, bool tell)
     if (was_told(KILN_LOSS_HEADER) && rescued.result.commits > sample->commits)
         rescued.result.commits = sample->commits; /* it began with an older catalog */
     HOLDS(rescued.result.commits >= commits_whole(sample));
-    if (rescued.result.commits < sample->commits && !was_told(KILN_LOSS_COMMITS))
-        HOLDS(damage.lsn_to > sample->lsns[sample->commits - 1]);
+    HOLDS(rescued.result.commits == sample->commits || was_told(KILN_LOSS_COMMITS));
     rescued_judge(sample, tell);
 }
 
@@ -442,14 +436,14 @@ every_damage_is_found_or_harmless_and_all_else_is_rescued(void)
         sample_release(&sample);
     }
     listing_release(&rescued.listing);
-    printf("\n%-10s %9s %9s %9s %9s %10s\n", "damage of", "open", "read", "check", "harmless",
-           "as a crash");
+    printf("\n%-10s %9s %9s %9s %9s\n", "damage of", "open", "read", "check", "harmless");
     for (int place = 0; place < PLACES; place++) {
         printf("%-10s", place_names[place]);
         for (int outcome = 0; outcome < OUTCOMES; outcome++)
             printf(" %9llu", (unsigned long long)outcomes[place][outcome]);
         printf("\n");
     }
+    printf("no acknowledged commit was lost without an error\n");
     printf("%llu rescues: %llu without a loss, %llu with pairs in lost+found\n",
            (unsigned long long)(end - first), (unsigned long long)whole,
            (unsigned long long)unplaced);

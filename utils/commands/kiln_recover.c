@@ -29,15 +29,17 @@ tell(const struct utils_call *call, kiln_db *db, bool may_lack)
                             ftk_json_count(stat.recovered_txns), "complete", !may_lack));
     printf("%s: at transaction %llu, %llu of them recovered from the log; %s\n", call->arguments[0],
            (unsigned long long)stat.txn_id, (unsigned long long)stat.recovered_txns,
-           may_lack ? "commits that were in the log alone, if there were any, are lost"
-                    : "nothing is lost");
+           !may_lack ? "nothing is lost"
+           : utils_given(call, UTILS_WITHOUT_LOG)
+               ? "commits that were in the log alone, if there were any, are lost"
+               : "the commits in the damaged end of the log are lost");
     return UTILS_OK;
 }
 
 int
 utils_recover(const struct utils_call *call)
 {
-    bool without = utils_given(call, UTILS_WITHOUT_LOG);
+    uint32_t flags = utils_given(call, UTILS_WITHOUT_LOG) ? KILN_WITHOUT_LOG : 0;
     bool accepts = utils_given(call, UTILS_ACCEPT_LOSS);
     bool moved = utils_given(call, UTILS_LOG_MOVED);
     bool may_lack = false;
@@ -45,14 +47,12 @@ utils_recover(const struct utils_call *call)
     kiln_status status, closed;
     int result = UTILS_OK;
 
-    if (accepts && !without)
-        return utils_usage_fault(call, "--accept-loss goes with --without-log");
     if (moved && call->values[UTILS_RFL_DIR] == NULL)
         return utils_usage_fault(call, "--log-moved goes with --rfl-dir, where the log is");
-    status = recover_open(call, without ? KILN_WITHOUT_LOG : 0, &db);
-    if (status == KILN_CORRUPT && accepts) { /* not closed cleanly: is it that alone? */
+    status = recover_open(call, flags, &db);
+    if (status == KILN_CORRUPT && accepts) { /* the first open shows whether there is a loss */
         may_lack = true;
-        status = recover_open(call, KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS, &db);
+        status = recover_open(call, flags | KILN_ACCEPT_LOSS, &db);
     }
     if (status != KILN_OK)
         return utils_fail(call, status, call->arguments[0]);

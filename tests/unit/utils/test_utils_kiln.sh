@@ -420,7 +420,8 @@ run 1 compact no-such-database
 run 0 put rdb c one 1 --create
 run 0 recover rdb
 says out.txt 'nothing is lost'
-run 2 recover rdb --accept-loss
+run 0 recover rdb --accept-loss
+says out.txt 'nothing is lost'
 run 2 recover rdb --log-moved
 run 1 recover rdb --without-log
 says err.txt EXISTS

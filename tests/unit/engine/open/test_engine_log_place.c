@@ -221,7 +221,7 @@ not_closed_cleanly_it_takes_a_stronger_word(void)
     directory_remove(disk, "/db/rfl");
     STATUS(try_open(disk, "/db", KILN_WITHOUT_LOG, NULL, &db), KILN_CORRUPT);
     STATUS(try_open(disk, "/db", KILN_WITHOUT_LOG | KILN_OPEN_READONLY, NULL, &db), KILN_CORRUPT);
-    STATUS(try_open(disk, "/db", KILN_ACCEPT_LOSS, NULL, &db), KILN_INVALID);
+    STATUS(try_open(disk, "/db", KILN_ACCEPT_LOSS, NULL, &db), KILN_CORRUPT);
     expect(disk, KILN_WITHOUT_LOG | KILN_ACCEPT_LOSS, "a !b");
     expect(disk, 0, "a !b");
     simdisk_free(disk);
