@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cache/cache.h -- page cache: tables by page id, in one region of address space per database, say
- * in which state a page is and in which frame.  Pages of large values have no frames: page id x
- * page size = address (Leis et al., "Virtual-Memory Assisted Buffer Management", SIGMOD 2023).
+ * cache/cache.h -- page cache: a table by page id has each page's state and frame.  Pages of large
+ * values have no frames: they lie at their offset in a zone of the file (after Leis et al.,
+ * "Virtual-Memory Assisted Buffer Management", SIGMOD 2023).
  * Rules and lock order: cache/README.md.
  *
  * One 32-bit atomic word of state per page; cache_state.c has the table of its moves:
@@ -95,10 +95,9 @@ struct cache_options {
     struct ftk_file *file;
     struct ftk_iobufs *bufs;
     const struct ftk_log *log;
-    struct ftk_stalls *stalls; /* may be NULL */
-    uint32_t page_bytes;       /* power of two, 4096..65536 */
-    uint64_t pages_want;       /* address space wanted, in pages; halved until it can be had */
-    uint64_t pages_need;       /* but not below this */
+    struct ftk_stalls *stalls;       /* may be NULL */
+    uint32_t page_bytes;             /* power of two, 4096..65536 */
+    uint64_t pages;                  /* page ids at first; see cache_grow */
     /* Called after a read of a page that is not RAW, before anyone sees it: FTK_OK, FTK_CORRUPT.
      * Any thread, inside no epoch. */
     ftk_status (*verify)(void *context, uint64_t page_id, const void *page);
@@ -117,21 +116,58 @@ struct cache_options {
     void (*pressure)(void *context);
 };
 
-/* The parts that the inline fast path needs; the rest is private to the folder. */
-struct cache_fast {
-    uint8_t *frame_base;
-    _Atomic uint32_t *states;     /* one per page id */
-    _Atomic uint32_t *frames;     /* likewise; 0: it has none.  Ordered by the moves of the state */
-    _Atomic uint32_t *guesses;    /* see cache_guess */
-    _Atomic uint32_t guess_count; /* in use: a power of two, that grows with the frames */
-    uint32_t page_shift;
-    _Atomic uint64_t *epoch_now; /* the global epoch, >= 1 */
-    uint64_t pages_max;          /* page ids below this have an address */
-    uint8_t *base;               /* of pages of large values; the frames lie behind them, */
-    uint64_t bytes;              /* and both have so many */
+/* A table by page id, in chunks that double in size (cache_tables.c). */
+enum { CACHE_CHUNKS = 64, CACHE_CHUNK_PAGES_MIN = 1 << 14 };
+struct cache_table {
+    uintptr_t origins[CACHE_CHUNKS]; /* where page id 0 would be if the chunk began with it */
 };
 
+struct cache_entry {
+    _Atomic uint32_t state;
+    _Atomic uint32_t frame; /* 0: it has none.  Ordered by the moves of the state */
+};
+
+/* The parts that the inline fast path needs; the rest is private to the folder. */
+struct cache_fast {
+    uintptr_t frame_base;                /* where frame 0 would be */
+    _Atomic(_Atomic uint32_t *) guesses; /* see cache_guess */
+    _Atomic uint32_t guess_count;        /* in use: a power of two, that grows with the frames */
+    uint32_t page_shift;
+    _Atomic uint64_t *epoch_now; /* the global epoch, >= 1 */
+    _Atomic uint64_t pages_max;  /* page ids below this have an entry; it only grows */
+    _Atomic uintptr_t low, high; /* all pages lie between these addresses, among other mappings */
+    struct cache_table entries;
+};
+
+static inline unsigned
+cache_chunk(uint64_t page_id)
+{
+    return 63 ^ (unsigned)__builtin_clzll(page_id | (CACHE_CHUNK_PAGES_MIN - 1));
+}
+
+/* The element of a page id below pages_max.  offset: of the element, in the table as a whole. */
+static inline void *
+cache_table_at(const struct cache_table *table, uint64_t page_id, uint64_t offset)
+{
+    return (void *)(table->origins[cache_chunk(page_id)] + offset);
+}
+
+static inline struct cache_entry *
+cache_entry(const struct cache_fast *fast, uint64_t page_id)
+{
+    return (struct cache_entry *)cache_table_at(&fast->entries, page_id,
+                                                page_id * sizeof(struct cache_entry));
+}
+
+static inline _Atomic uint32_t *
+cache_state(const struct cache_fast *fast, uint64_t page_id)
+{
+    return &cache_entry(fast, page_id)->state;
+}
+
 ftk_status cache_open(const struct cache_options *options, struct cache **cache_out);
+/* Raise pages_max to at least `pages`.  Any thread.  errors: FTK_NOMEM. */
+ftk_status cache_grow(struct cache *cache, uint64_t pages);
 /* Nothing may be pinned or under way; dirty pages are dropped.  NULL is fine. */
 void cache_close(struct cache *cache);
 const struct cache_fast *cache_fast(struct cache *cache);
@@ -186,13 +222,13 @@ cache_leave(struct cache_slot *slot)
 static inline uint32_t
 cache_frame(const struct cache_fast *fast, uint64_t page_id)
 {
-    return atomic_load_explicit(&fast->frames[page_id], memory_order_relaxed);
+    return atomic_load_explicit(&cache_entry(fast, page_id)->frame, memory_order_relaxed);
 }
 
 static inline uint8_t *
 cache_frame_address(const struct cache_fast *fast, uint64_t frame)
 {
-    return fast->frame_base + (frame << fast->page_shift);
+    return (uint8_t *)(fast->frame_base + (frame << fast->page_shift));
 }
 
 /* Where a page is likely to be, for the processor's prefetch alone: it need not be resident. */
@@ -220,23 +256,42 @@ cache_address(const struct cache_fast *fast, uint64_t page_id)
 static inline _Atomic uint32_t *
 cache_guess(const struct cache_fast *fast, uint64_t page_id, uint32_t entry)
 {
-    uint32_t count = atomic_load_explicit(&fast->guess_count, memory_order_relaxed);
+    /* The count first: the table is at least as large as any count published before it is read. */
+    uint32_t count = atomic_load_explicit(&fast->guess_count, memory_order_acquire);
+    _Atomic uint32_t *guesses = atomic_load_explicit(&fast->guesses, memory_order_relaxed);
 
-    return &fast->guesses[((page_id * UINT64_C(0x9e3779b97f4a7c15) >> 32) + entry) & (count - 1)];
+    return &guesses[((page_id * UINT64_C(0x9e3779b97f4a7c15) >> 32) + entry) & (count - 1)];
 }
 
-/* Of RAW pages, from this one on; always the same. */
-static inline uint8_t *
-cache_run_address(const struct cache_fast *fast, uint64_t page_id)
+/* Pages of a zone (cache_zones.c).  The space map's groups have the same size. */
+static inline uint64_t
+cache_zone_pages(const struct cache_fast *fast)
 {
-    return fast->base + (page_id << fast->page_shift);
+    return UINT64_C(4) << fast->page_shift;
 }
+
+/* These pages can be a run: they exist and lie in one zone.  count >= 1. */
+static inline bool
+cache_run_fits(const struct cache_fast *fast, uint64_t first, uint64_t count)
+{
+    uint64_t end = fast->pages_max;
+
+    return first < end && count <= end - first &&
+           (first ^ (first + count - 1)) < cache_zone_pages(fast);
+}
+
+/* Of RAW pages, from this one on.  It holds while any page of their run is known to stay. */
+uint8_t *cache_run_address(const struct cache_fast *fast, uint64_t page_id);
+
+bool cache_contains_slow(const struct cache_fast *fast, const void *address);
 
 /* It lies where this cache has its pages. */
 static inline bool
 cache_contains(const struct cache_fast *fast, const void *address)
 {
-    return (uintptr_t)address - (uintptr_t)fast->base < fast->bytes;
+    return (uintptr_t)address < atomic_load_explicit(&fast->high, memory_order_relaxed) &&
+           (uintptr_t)address >= atomic_load_explicit(&fast->low, memory_order_relaxed) &&
+           cache_contains_slow(fast, address);
 }
 /* Which byte of the file it is, if its page stays; false: none.  Any address may be asked for. */
 bool cache_locate(const struct cache *cache, const void *address, uint64_t *offset_out);
@@ -249,7 +304,7 @@ bool cache_use_slow(const struct cache_fast *fast, uint64_t page_id);
 static inline bool
 cache_use(const struct cache_fast *fast, uint64_t page_id)
 {
-    uint32_t state = atomic_load_explicit(&fast->states[page_id], memory_order_acquire);
+    uint32_t state = atomic_load_explicit(cache_state(fast, page_id), memory_order_acquire);
     if (FTK_LIKELY((state & (CACHE_STATE_MASK | CACHE_REF | CACHE_RAW)) ==
                    (CACHE_RESIDENT | CACHE_REF)))
         return true;
@@ -261,7 +316,7 @@ static inline void
 cache_pin(const struct cache_fast *fast, uint64_t page_id)
 {
     uint32_t before =
-        atomic_fetch_add_explicit(&fast->states[page_id], CACHE_PIN_ONE, memory_order_acquire);
+        atomic_fetch_add_explicit(cache_state(fast, page_id), CACHE_PIN_ONE, memory_order_acquire);
     FTK_ASSERT(before < UINT32_MAX - CACHE_PIN_ONE);
 }
 
@@ -270,7 +325,7 @@ cache_pin(const struct cache_fast *fast, uint64_t page_id)
 static inline bool
 cache_pins_many(const struct cache_fast *fast, uint64_t page_id)
 {
-    return atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) / CACHE_PIN_ONE >=
+    return atomic_load_explicit(cache_state(fast, page_id), memory_order_relaxed) / CACHE_PIN_ONE >=
            CACHE_PINS_MOST;
 }
 
@@ -278,7 +333,7 @@ static inline void
 cache_unpin(const struct cache_fast *fast, uint64_t page_id)
 {
     uint32_t before =
-        atomic_fetch_sub_explicit(&fast->states[page_id], CACHE_PIN_ONE, memory_order_release);
+        atomic_fetch_sub_explicit(cache_state(fast, page_id), CACHE_PIN_ONE, memory_order_release);
     FTK_ASSERT(before >= CACHE_PIN_ONE);
 }
 
@@ -381,7 +436,7 @@ ftk_status cache_fill_end(struct cache_fill *fill); /* NULL is fine */
 static inline bool
 cache_is_absent(const struct cache_fast *fast, uint64_t page_id)
 {
-    return (atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) &
+    return (atomic_load_explicit(cache_state(fast, page_id), memory_order_relaxed) &
             CACHE_STATE_MASK) == CACHE_ABSENT;
 }
 /* Somebody has come to it since the evictor did.  Never so of a page that was freed, or only read
@@ -389,7 +444,8 @@ cache_is_absent(const struct cache_fast *fast, uint64_t page_id)
 static inline bool
 cache_is_referenced(const struct cache_fast *fast, uint64_t page_id)
 {
-    return (atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) & CACHE_REF) != 0;
+    return (atomic_load_explicit(cache_state(fast, page_id), memory_order_relaxed) & CACHE_REF) !=
+           0;
 }
 /* The next 64 pages from *first_inout on, both multiples of 64, of which some are of trees, are in
  * the cache, and were not read by scans alone: a bit for each.  False: there are no more.  Any
@@ -438,26 +494,27 @@ void cache_dirty_slow(struct cache *cache, uint64_t page_id, uint32_t flags);
 static inline bool
 cache_is_dirty(const struct cache_fast *fast, uint64_t page_id)
 {
-    return (atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) & CACHE_DIRTY) != 0;
+    return (atomic_load_explicit(cache_state(fast, page_id), memory_order_relaxed) & CACHE_DIRTY) !=
+           0;
 }
 /* New, and not dirty yet: it stays in memory, and nobody but its maker writes it. */
 static inline bool
 cache_is_fresh(const struct cache_fast *fast, uint64_t page_id)
 {
-    return (atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) &
+    return (atomic_load_explicit(cache_state(fast, page_id), memory_order_relaxed) &
             CACHE_STATE_MASK) == CACHE_FRESH;
 }
 static inline void
 cache_dirty(struct cache *cache, const struct cache_fast *fast, uint64_t page_id)
 {
-    if (FTK_UNLIKELY(
-            !(atomic_load_explicit(&fast->states[page_id], memory_order_relaxed) & CACHE_DIRTY)))
+    if (FTK_UNLIKELY(!(atomic_load_explicit(cache_state(fast, page_id), memory_order_relaxed) &
+                       CACHE_DIRTY)))
         cache_dirty_slow(cache, page_id, 0);
 }
 /* RAW pages [first, first+count), filled, final: DIRTY | RAW. */
 void cache_dirty_run(struct cache *cache, uint64_t first, uint64_t count);
 /* RAW runs of the writer begin here: cache_new for each, flagged RAW, out of what was reserved.
- * errors: FTK_NOMEM (no such address). */
+ * Outside an epoch.  errors: FTK_NOMEM (no such address). */
 ftk_status cache_new_run(struct cache *cache, uint64_t first, uint64_t count);
 /* Nobody comes to these pages before their next life: they are evicted before all others, and while
  * memory is plenty too, when new pages need frames. */

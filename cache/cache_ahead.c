@@ -137,13 +137,13 @@ cache_scan_begin(struct cache *cache, const uint64_t *ids, size_t count)
 void
 cache__unused_set(struct cache *cache, uint64_t page_id)
 {
-    atomic_fetch_or(&cache->unused[page_id / 64], UINT64_C(1) << (page_id % 64));
+    atomic_fetch_or(cache__word(&cache->unused, page_id / 64), UINT64_C(1) << (page_id % 64));
 }
 
 bool
 cache__unused_end(struct cache *cache, uint64_t page_id)
 {
-    _Atomic uint64_t *word = &cache->unused[page_id / 64];
+    _Atomic uint64_t *word = cache__word(&cache->unused, page_id / 64);
     uint64_t bit = UINT64_C(1) << (page_id % 64);
 
     return (atomic_load_explicit(word, memory_order_relaxed) & bit) != 0 &&

@@ -44,7 +44,8 @@ struct tally {
 static void
 check_page(struct cache *cache, uint64_t page_id, struct tally *tally)
 {
-    uint32_t state = atomic_load(&cache->fast.states[page_id]), kind = state & CACHE_STATE_MASK;
+    uint32_t state = atomic_load(cache_state(&cache->fast, page_id)),
+             kind = state & CACHE_STATE_MASK;
     uint32_t frame = cache_frame(&cache->fast, page_id);
 
     cache__check_state(state);
@@ -54,7 +55,8 @@ check_page(struct cache *cache, uint64_t page_id, struct tally *tally)
     FTK_ASSERT((state & CACHE_DIRTY) == 0 || cache__bits_has(&cache->dirty, page_id));
     if (frame != 0) { /* its own */
         FTK_ASSERT(kind != CACHE_ABSENT && (state & CACHE_RAW) == 0);
-        FTK_ASSERT(atomic_load(&cache->frames.pages[frame]) == page_id);
+        const struct cache__extent *extent = cache__extent_of(cache, frame);
+        FTK_ASSERT(atomic_load(&extent->area.pages[frame - extent->first]) == page_id);
         tally->framed++;
     }
     tally->dirty += (state & CACHE_DIRTY) != 0;
@@ -72,7 +74,7 @@ cache__check(struct cache *cache)
     FTK_ASSERT(atomic_load(&cache->dirty.end) <= end); /* what is dirty was made here */
     FTK_ASSERT(end <= cache->fast.pages_max);
     for (uint64_t id = 0; id < end; id++) {
-        if (atomic_load(&cache->meta[id / CACHE__META_PAGES]) == 0) { /* never touched */
+        if (atomic_load(cache__meta(cache, id)) == 0) { /* never touched */
             id |= CACHE__META_PAGES - 1;
             continue;
         }
@@ -80,8 +82,7 @@ cache__check(struct cache *cache)
     }
     FTK_ASSERT(tally.charged + atomic_load(&cache->reserved) == atomic_load(&cache->used_pages));
     FTK_ASSERT(tally.charged + frames->idle_count == atomic_load(&frames->backed));
-    FTK_ASSERT(frames->end == 0 ||
-               1 + tally.framed + frames->idle_count + frames->bare_count == frames->end);
+    FTK_ASSERT(tally.framed + frames->idle_count + frames->bare_count == frames->end);
     FTK_ASSERT(tally.dirty << cache->fast.page_shift == cache_dirty_bytes(cache));
     FTK_ASSERT(atomic_load(&cache->write_left) == 0);
     FTK_ASSERT(atomic_load(&cache->loose_pending) == 0);

@@ -29,7 +29,7 @@
 static void
 mark(struct cache *cache, struct cache__batch *batch, uint64_t page_id, bool dead)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load_explicit(word, memory_order_relaxed);
     bool unused = false; /* read ahead: as good as REF */
 
@@ -71,7 +71,8 @@ mark_ring(struct cache *cache, struct cache__batch *batch, struct cache__ring *r
                                                memory_order_relaxed);
         if (id == 0)
             continue;
-        uint32_t state = atomic_load_explicit(&cache->fast.states[id - 1], memory_order_relaxed);
+        uint32_t state =
+            atomic_load_explicit(cache_state(&cache->fast, id - 1), memory_order_relaxed);
         if ((state & mask) == flags)
             mark(cache, batch, id - 1, false);
     }
@@ -96,7 +97,7 @@ mark_dead(struct cache *cache, struct cache__batch *batch)
             word_end = begin;
             continue;
         }
-        leaf &= ~atomic_load_explicit(&cache->dirty.leaf[word], memory_order_relaxed);
+        leaf &= ~atomic_load_explicit(cache__leaf(&cache->dirty, word), memory_order_relaxed);
         for (; leaf != 0 && batch->count < batch->want; leaf &= leaf - 1) {
             uint64_t id = word * 64 + (uint64_t)__builtin_ctzll(leaf), before = batch->count;
             mark(cache, batch, id, true);
@@ -140,7 +141,7 @@ mark_swept(struct cache *cache, struct cache__batch *batch, bool *wrapped_out)
             cache->hand = 0;
             return;
         }
-        leaf &= ~atomic_load_explicit(&cache->dirty.leaf[word], memory_order_relaxed);
+        leaf &= ~atomic_load_explicit(cache__leaf(&cache->dirty, word), memory_order_relaxed);
         if (word == cache->hand / 64)
             leaf &= UINT64_MAX << (cache->hand % 64);
         for (; leaf != 0; leaf &= leaf - 1) {
@@ -175,7 +176,7 @@ slots_left(struct cache *cache, uint64_t epoch, bool wait)
 static bool
 seize(struct cache *cache, uint64_t page_id)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
 
     while ((state & CACHE_STATE_MASK) == CACHE_EVICTING) {

@@ -159,7 +159,7 @@ static bool
 try_pin(const struct cache__read *read, uint64_t page_id, uint32_t *state_out)
 {
     struct cache *cache = read->cache;
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
 
     for (;;) {
@@ -189,7 +189,7 @@ try_pin(const struct cache__read *read, uint64_t page_id, uint32_t *state_out)
 static bool
 mark_reading(struct cache *cache, uint64_t page_id, bool raw)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
 
     if (state != CACHE_ABSENT)
@@ -355,7 +355,8 @@ pick_absent(struct cache *cache, const uint64_t *ids, size_t count, uint64_t *pi
 
     for (size_t i = 0; i < count; i++)
         if (ids[i] < cache->fast.pages_max &&
-            atomic_load_explicit(&cache->fast.states[ids[i]], memory_order_relaxed) == CACHE_ABSENT)
+            atomic_load_explicit(cache_state(&cache->fast, ids[i]), memory_order_relaxed) ==
+                CACHE_ABSENT)
             picked[n++] = ids[i];
     if (n > 1)
         qsort(picked, n, sizeof(*picked), ftk_u64_order);
@@ -578,7 +579,7 @@ cache_fetch_many_in(struct cache *cache, const uint64_t *ids, size_t count, unsi
     FTK_KEEP_FIRST(reads_wait(&reads));
     for (size_t i = 0; i < count && rc == FTK_OK; i++) { /* those that others are reading */
         cache__wait_page(cache, ids[i]);
-        rc = check_kind(cache, ids[i], atomic_load(&cache->fast.states[ids[i]]), false);
+        rc = check_kind(cache, ids[i], atomic_load(cache_state(&cache->fast, ids[i])), false);
     }
     return rc;
 }
@@ -652,7 +653,8 @@ read_whole(struct reads *reads, uint64_t first, uint64_t count, bool *pinned_out
 
     *pinned_out = false;
     if (count < 2 || count > cache->run_pages || count > cache__batch_pages(cache) ||
-        atomic_load(&cache->fast.states[first]) != CACHE_ABSENT || !charge_all(&reads->read, count))
+        atomic_load(cache_state(&cache->fast, first)) != CACHE_ABSENT ||
+        !charge_all(&reads->read, count))
         return FTK_OK;
     if (!claim_whole(cache, first, count)) {
         room_return(&reads->read, count);
@@ -733,8 +735,9 @@ run_room(struct cache *cache, const struct cache_run *run, struct cache_room *ro
 
     *turn_out = false;
     for (uint64_t i = 0; i < run->count; i++)
-        absent += (atomic_load_explicit(&cache->fast.states[run->first + i], memory_order_relaxed) &
-                   CACHE_STATE_MASK) == CACHE_ABSENT;
+        absent +=
+            (atomic_load_explicit(cache_state(&cache->fast, run->first + i), memory_order_relaxed) &
+             CACHE_STATE_MASK) == CACHE_ABSENT;
     if (absent <= room->pages)
         return FTK_OK;
     absent -= room->pages;
@@ -763,6 +766,14 @@ cache_fetch_run(struct cache *cache, const struct cache_run *run)
     if (run->count << cache->fast.page_shift > cache_limit())
         return FTK_FAIL(FTK_NOMEM, "%llu pages at once are more than the cache limit of %llu bytes",
                         (unsigned long long)run->count, (unsigned long long)cache_limit());
+    if (!cache_run_fits(&cache->fast, run->first, run->count))
+        return FTK_FAIL(FTK_CORRUPT, "%s: the large value at page %llu overlaps the space map",
+                        cache->file->path, (unsigned long long)run->first);
+    if (cache_pin_resident(cache, run->first, run->count, true))
+        return FTK_OK;
+    rc = cache__zone_hold(cache, run->first + run->count - 1);
+    if (rc != FTK_OK)
+        return rc;
     reads_init(&reads, cache, false);
     reads.read.raw = true;
     reads.read.room = room;
@@ -775,6 +786,7 @@ cache_fetch_run(struct cache *cache, const struct cache_run *run)
     if (turn)
         cache_turn_give(run->count, rc == FTK_NOMEM);
     cache_room_give(cache, &own);
+    cache__zone_release(cache, run->first);
     return rc;
 }
 
@@ -842,8 +854,12 @@ runs_claim(struct cache *cache, const struct cache_run *runs, size_t count,
     for (const struct cache_run *run = runs; run < runs + count; run++) {
         FTK_ASSERT(run->count > 0 && run->verify != NULL);
         if (run->count > room || run->count > cache->run_pages ||
-            check_range(cache, run->first, run->count) != FTK_OK ||
-            !claim_whole(cache, run->first, run->count))
+            !cache_run_fits(&cache->fast, run->first, run->count) ||
+            !cache__zone_try_hold(cache, run->first + run->count - 1))
+            continue;
+        bool whole = claim_whole(cache, run->first, run->count);
+        cache__zone_release(cache, run->first);
+        if (!whole)
             continue;
         room -= run->count;
         claimed->runs[claimed->count++] = run;

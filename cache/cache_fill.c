@@ -112,7 +112,8 @@ cache__fill_blocks(struct cache_fill *fill, const uint64_t *ids, size_t count)
         uint64_t first = ids[i] / CACHE__BATCH_PAGES * CACHE__BATCH_PAGES;
         size_t n = 0;
         if (ids[i] >= cache->fast.pages_max ||
-            atomic_load_explicit(&cache->fast.states[ids[i]], memory_order_relaxed) != CACHE_ABSENT)
+            atomic_load_explicit(cache_state(&cache->fast, ids[i]), memory_order_relaxed) !=
+                CACHE_ABSENT)
             continue;
         for (uint64_t at = first; at < first + CACHE__BATCH_PAGES; at += 64)
             for (uint64_t bits = cache->in_use(cache->context, at); bits != 0; bits &= bits - 1)
@@ -148,13 +149,13 @@ cache_fill_end(struct cache_fill *fill)
 static uint64_t
 kept_word(const struct cache *cache, uint64_t word)
 {
-    uint64_t left = atomic_load_explicit(&cache->resident.leaf[word], memory_order_relaxed);
+    uint64_t left = atomic_load_explicit(cache__leaf(&cache->resident, word), memory_order_relaxed);
     uint64_t kept = left;
 
     for (; left != 0; left &= left - 1) {
         unsigned bit = (unsigned)__builtin_ctzll(left);
         uint32_t state =
-            atomic_load_explicit(&cache->fast.states[word * 64 + bit], memory_order_relaxed);
+            atomic_load_explicit(cache_state(&cache->fast, word * 64 + bit), memory_order_relaxed);
         if ((state & (CACHE_STATE_MASK | CACHE_RAW | CACHE_FREE | CACHE_SCANNED)) != CACHE_RESIDENT)
             kept &= ~(UINT64_C(1) << bit);
     }
@@ -168,7 +169,7 @@ cache_kept_next(const struct cache *cache, uint64_t *first_inout, uint64_t *bits
 
     FTK_ASSERT(*first_inout % 64 == 0);
     for (uint64_t word = *first_inout / 64; word < words; word++) {
-        if (word % 64 == 0 && atomic_load(&cache->resident.summary[word / 64]) == 0) {
+        if (word % 64 == 0 && atomic_load(cache__summary(&cache->resident, word)) == 0) {
             word += 63; /* cleared only where nothing is left */
             continue;
         }

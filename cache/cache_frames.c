@@ -5,15 +5,16 @@
  * A page of a tree lies in a frame, which it has from when it leaves ABSENT until it is ABSENT
  * again.  The frame then goes to the next page as it is: the system neither takes the memory back
  * nor zeroes it, and huge pages stay whole (docs/design-notes.md has what that saves).  A page of a
- * large value has no frame: it lies at the place of its id, so that the value lies in one piece.
+ * large value has no frame: it lies in a zone (cache_zones.c).
  *
  *     untouched --a block of 2 MiB at a time--> idle <--> a page's
  *          \                                     | trim      ^
  *           \--> bare (no memory behind it) <----+           |
  *                  \-----------------------------------------+
  *
- * 1. What pages may use is decided by their charges (cache_pool.c), before they come here.  So
- *    taking a frame cannot fail, and waits for nothing but this file's mutex.
+ * 1. What pages may use is decided by their charges (cache_pool.c), before they come here, and a
+ *    charge includes the frames' address space (cache_extents.c).  So taking a frame cannot fail,
+ *    and waits for nothing but this file's mutex.
  * 2. Backed is what the system has given memory to: pages, and idle frames.  Whoever finds more
  *    backed than the budget trims idle frames, of any cache.  There are enough of them, for the
  *    pages alone are within the budget.
@@ -22,7 +23,8 @@
  * 4. Who touches a block first waits until it is zeroed, milliseconds where the machine itself has
  *    to find the memory.  So while memory is plenty another thread keeps some blocks idle.
  * 5. One mutex for the frames of all caches.  Nothing is taken or waited for under it, but the
- *    discard of one batch; so it may be taken inside an epoch.
+ *    discard of one batch or the mapping of an extent; so it may be taken inside an epoch.
+ * 6. Where a system page has several frames, it is discarded when all of them are bare.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -61,12 +63,6 @@ fork_watch(void)
     ftk_fork_in_child(begin_anew);
 }
 
-static uint32_t
-block_frames(const struct cache *cache)
-{
-    return (uint32_t)CACHE__BLOCK_BYTES >> cache->fast.page_shift;
-}
-
 static void
 backed_add(struct cache *cache, int64_t pages)
 {
@@ -82,28 +78,25 @@ plain_extend(struct cache *cache)
 {
     struct cache__frames *frames = &cache->frames;
 
-    if (frames->plain_end >= frames->end)
-        return;
-    frames->plain_end = frames->end;
-    ftk_region_plain(cache->fast.frame_base, (size_t)frames->end << cache->fast.page_shift);
+    for (struct cache__extent *extent = frames->extents; frames->plain_end < frames->end;
+         extent = extent->next) {
+        uint32_t touched = frames->end - extent->before;
+        if (extent->before + extent->count <= frames->plain_end)
+            continue;
+        if (touched > extent->count)
+            touched = extent->count;
+        ftk_region_plain(extent->area.base, (size_t)touched << cache->fast.page_shift);
+        frames->plain_end = extent->before + touched;
+    }
 }
 
-/* The memory of these pages of a region is given back; neighbours as one piece. */
-static void
-discard(const struct cache *cache, uint8_t *base, const uint64_t *places, size_t count)
+/* Rule 6: how many frames are not bare in the system page of this one. */
+static uint8_t *
+sharers_of(const struct cache *cache, uint32_t frame)
 {
-    struct iovec runs[CACHE__EVICT_PAGES];
-    size_t n = 0;
+    struct cache__extent *extent = cache__extent_of(cache, frame);
 
-    FTK_ASSERT(count <= CACHE__EVICT_PAGES);
-    for (size_t i = 0; i < count; i++) {
-        if (i > 0 && places[i] == places[i - 1] + 1)
-            runs[n - 1].iov_len += cache->page_bytes;
-        else
-            runs[n++] =
-                (struct iovec){base + (places[i] << cache->fast.page_shift), cache->page_bytes};
-    }
-    ftk_region_discard_many(runs, n);
+    return &extent->sharers[(frame - extent->first) / cache->sharing];
 }
 
 /* Idle frames of about so many bytes become bare, a batch at most. */
@@ -112,18 +105,25 @@ trim_some(struct cache *cache, uint64_t bytes)
 {
     struct cache__frames *frames = &cache->frames;
     uint64_t gone[CACHE__EVICT_PAGES], want = (bytes >> cache->fast.page_shift) + TRIM_MIN;
+    struct cache__discards discards;
     size_t count = 0;
 
     plain_extend(cache);
     while (count < want && count < CACHE__EVICT_PAGES && frames->idle_count > 0) {
-        uint32_t frame = frames->idle[--frames->idle_count], block = frame / block_frames(cache);
-        if (frames->huge[block])
+        uint32_t frame = frames->idle[--frames->idle_count];
+        struct cache__extent *extent = cache__extent_of(cache, frame);
+        bool *huge = &extent->huge[(frame - extent->first) / cache__block_frames(cache)];
+        if (*huge)
             ftk_region_split(cache_frame_address(&cache->fast, frame));
-        frames->huge[block] = false;
+        *huge = false;
         gone[count++] = frames->bare[frames->bare_count++] = frame;
     }
     qsort(gone, count, sizeof(*gone), ftk_u64_order);
-    discard(cache, cache->fast.frame_base, gone, count);
+    discards.count = 0;
+    for (size_t i = 0; i < count; i++)
+        if (cache->sharing == 1 || --*sharers_of(cache, (uint32_t)gone[i]) == 0)
+            cache__discards_add(cache, &discards, cache_frame_address(&cache->fast, gone[i]));
+    ftk_region_discard_many(discards.pieces, discards.count);
     backed_add(cache, -(int64_t)count);
 }
 
@@ -154,7 +154,7 @@ block_fits(const struct cache *cache, uint64_t most)
 {
     const struct cache__frames *frames = &cache->frames;
 
-    return frames->end >= frames->plain_end && frames->end < frames->capacity &&
+    return frames->end >= frames->plain_end && frames->end < atomic_load(&frames->capacity) &&
            cache_limit() >= HUGE_LIMIT_BYTES_MIN &&
            atomic_load(&all.backed_bytes) + CACHE__BLOCK_BYTES <= most;
 }
@@ -164,33 +164,40 @@ static uint32_t
 block_take(struct cache *cache, bool huge)
 {
     struct cache__frames *frames = &cache->frames;
-    uint32_t first = frames->end;
+    struct cache__extent *extent = frames->extents;
+    uint32_t first;
 
-    FTK_ASSERT(first < frames->capacity); /* cache__frames_for has the sum */
-    frames->end += block_frames(cache);
+    FTK_ASSERT(frames->end < atomic_load(&frames->capacity)); /* cache__frames_needed has the sum */
+    while (frames->end >= extent->before + extent->count)
+        extent = extent->next;
+    first = extent->first + (frames->end - extent->before);
+    frames->end += cache__block_frames(cache);
     if ((frames->end & (frames->end - 1)) == 0 && frames->end <= UINT32_MAX / CACHE__GUESSES)
         atomic_store_explicit(&cache->fast.guess_count, frames->end * CACHE__GUESSES,
-                              memory_order_relaxed);
-    frames->huge[first / block_frames(cache)] = huge;
+                              memory_order_release);
+    extent->huge[(first - extent->first) / cache__block_frames(cache)] = huge;
+    if (huge && cache->sharing > 1)
+        memset(sharers_of(cache, first), (int)cache->sharing,
+               cache__block_frames(cache) / cache->sharing);
     if (huge)
-        backed_add(cache, block_frames(cache));
+        backed_add(cache, cache__block_frames(cache));
     else
         plain_extend(cache);
     return first;
 }
 
-/* So that they come off the stack in ascending order.  Frame 0 stands for none. */
+/* So that they come off the stack in ascending order. */
 static void
 block_push(const struct cache *cache, uint32_t first, uint32_t *stack, uint32_t *count_inout)
 {
-    for (uint32_t frame = first + block_frames(cache); frame-- > first && frame > 0;)
+    for (uint32_t frame = first + cache__block_frames(cache); frame-- > first;)
         stack[(*count_inout)++] = frame;
 }
 
 static bool
 populating_is_due(const struct cache *cache)
 {
-    return cache->frames.idle_count < BLOCKS_AHEAD * block_frames(cache) &&
+    return cache->frames.idle_count < BLOCKS_AHEAD * cache__block_frames(cache) &&
            cache->frames.bare_count == 0 && block_fits(cache, cache__budget() / 16 * 15);
 }
 
@@ -236,6 +243,8 @@ frame_take(struct cache *cache)
     } else {
         frame = frames->bare[--frames->bare_count];
         backed_add(cache, 1);
+        if (cache->sharing > 1)
+            ++*sharers_of(cache, frame);
     }
     ask = !frames->populating && !cache->polled && populating_is_due(cache);
     frames->populating |= ask;
@@ -251,11 +260,15 @@ cache__memory_take(struct cache *cache, uint64_t page_id, bool raw)
     FTK_ASSERT(cache_frame(&cache->fast, page_id) == 0);
     cache__charge_meta(cache, page_id);
     if (raw) {
+        cache__zone_take(cache, page_id);
         backed_add(cache, 1);
     } else {
         uint32_t frame = frame_take(cache);
-        atomic_store_explicit(&cache->frames.pages[frame], page_id, memory_order_relaxed);
-        atomic_store_explicit(&cache->fast.frames[page_id], frame, memory_order_relaxed);
+        struct cache__extent *extent = cache__extent_of(cache, frame);
+        atomic_store_explicit(&extent->area.pages[frame - extent->first], page_id,
+                              memory_order_relaxed);
+        atomic_store_explicit(&cache_entry(&cache->fast, page_id)->frame, frame,
+                              memory_order_relaxed);
     }
     cache__frames_trim();
 }
@@ -285,10 +298,10 @@ cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count)
         }
         FTK_DEBUG_ASSERT(poison(cache, frame));
         freed[freed_count++] = frame;
-        atomic_store_explicit(&cache->fast.frames[ids[i]], 0, memory_order_relaxed);
+        atomic_store_explicit(&cache_entry(&cache->fast, ids[i])->frame, 0, memory_order_relaxed);
     }
     if (raw_count > 0) {
-        discard(cache, cache->fast.base, raw, raw_count);
+        cache__zone_give(cache, raw, raw_count);
         backed_add(cache, -(int64_t)raw_count);
     }
     if (freed_count == 0)
@@ -296,58 +309,42 @@ cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count)
     ftk_mutex_lock(&all.mutex);
     while (freed_count > 0) /* neighbours in the file that were so in memory will be so again */
         frames->idle[frames->idle_count++] = freed[--freed_count];
-    FTK_ASSERT(frames->idle_count + frames->bare_count < frames->end);
+    FTK_ASSERT(frames->idle_count + frames->bare_count <= frames->end);
     ftk_mutex_unlock(&all.mutex);
     cache__frames_trim();
 }
 
 bool
-cache_locate(const struct cache *cache, const void *address, uint64_t *offset_out)
+cache__frames_cover(struct cache *cache, uint64_t pages)
 {
-    const struct cache_fast *fast = &cache->fast;
-    uint64_t at = (uintptr_t)address - (uintptr_t)fast->base, frame = 0, page_id;
+    uint64_t wanted = cache__frames_needed(cache, pages);
+    bool covered;
 
-    if (!cache_contains(fast, address))
-        return false;
-    page_id = at >> fast->page_shift;
-    if ((uintptr_t)address >= (uintptr_t)cache_frame_address(&cache->fast, 1)) {
-        frame = ((uintptr_t)address - (uintptr_t)fast->frame_base) >> fast->page_shift;
-        page_id = atomic_load_explicit(&cache->frames.pages[frame], memory_order_relaxed);
-    }
-    *offset_out = page_id << fast->page_shift | (at & (cache->page_bytes - 1));
-    return page_id < fast->pages_max && cache_frame(fast, page_id) == frame;
+    if (FTK_LIKELY(wanted <= atomic_load_explicit(&cache->frames.capacity, memory_order_acquire)))
+        return true;
+    ftk_mutex_lock(&all.mutex);
+    covered = cache__extents_grow(cache, wanted);
+    ftk_mutex_unlock(&all.mutex);
+    return covered;
 }
 
 /* ---- open, close ----------------------------------------------------------------------------- */
 
-/*
- * A block is begun when no frame is idle, or ahead of that.  Pages are within the budget, but for
- * those of one operation (cache.h, invariant 4), for which an eighth more is plenty.
- */
-uint64_t
-cache__frames_for(uint64_t pages, uint32_t page_bytes)
-{
-    uint64_t most = cache__budget_max() / 8 * 9 / page_bytes;
-    uint64_t block = CACHE__BLOCK_BYTES / page_bytes;
-
-    return ((pages < most ? pages : most) / block + 2) * block; /* one is being populated */
-}
-
-void
+ftk_status
 cache__frames_open(struct cache *cache)
 {
     struct cache__frames *frames = &cache->frames;
 
-    /* Where the system gives huge pages unasked, it shall not: what it gives is not accounted. */
-    ftk_region_plain(cache->region, cache->region_bytes);
-    frames->plain_end = BLOCKS_PLAIN * block_frames(cache);
-    if (frames->capacity > frames->plain_end)
-        ftk_region_huge(cache_frame_address(&cache->fast, frames->plain_end),
-                        (size_t)(frames->capacity - frames->plain_end) << cache->fast.page_shift);
+    frames->plain_end = BLOCKS_PLAIN * cache__block_frames(cache);
+    if (!cache__frames_cover(cache, 1))
+        return FTK_FAIL(FTK_NOMEM,
+                        "%s: cannot map the cache: out of memory or address space (see ulimit -v)",
+                        cache->file->path);
     ftk_mutex_lock(&all.mutex);
     frames->next = all.caches;
     all.caches = cache;
     ftk_mutex_unlock(&all.mutex);
+    return FTK_OK;
 }
 
 void

@@ -16,13 +16,15 @@ enum {
     CACHE__AHEAD_MAX = 1024,    /* pages asked for ahead */
     CACHE__EVICT_PAGES = 128,   /* pages marked per eviction batch: one epoch wait for them all */
     CACHE__HINTS = 8192,        /* ring of page ids to be evicted first; a power of two */
-    CACHE__META_PAGES = 1024,   /* pages whose states fill 4 KiB, as their frames' numbers do */
+    CACHE__META_PAGES = 1024,   /* pages whose entries are charged together */
     CACHE__WAIT_BUCKETS = 16,   /* a power of two */
     CACHE__SLOT_CHUNK = 64,     /* slots made together: one word of bits */
     CACHE__SLOT_WORDS = 64,     /* such words on a board */
     CACHE__LIMIT_BYTES_MIN = 4 << 20,
-    CACHE__BLOCK_BYTES = 2 << 20, /* a huge page */
-    CACHE__GUESSES = 4,           /* for each frame, or half as many */
+    CACHE__BLOCK_BYTES = 2 << 20,    /* a huge page */
+    CACHE__GUESSES = 4,              /* for each frame, or half as many */
+    CACHE__ZONE_PAGES_MIN = 1 << 14, /* cache_zone_pages at the smallest page size */
+    CACHE__SPARE_BYTES = 64 << 20,   /* address space that is left for the rest of the process */
 };
 
 static_assert(CACHE_PIN_ONE > CACHE_FREE && (CACHE_PIN_ONE & (CACHE_PIN_ONE - 1)) == 0,
@@ -49,8 +51,7 @@ static_assert((CACHE__HINTS & (CACHE__HINTS - 1)) == 0, "a ring's places repeat"
  *    again afterwards.
  */
 struct cache__bits {
-    _Atomic uint64_t *leaf;
-    _Atomic uint64_t *summary;
+    struct cache_table leaf, summary;
     _Atomic uint64_t end; /* one past the highest id ever set */
 };
 
@@ -106,18 +107,60 @@ struct cache__ahead { /* what the reading thread is asked for */
     bool populate; /* few frames are idle */
 };
 
-struct cache__frames {       /* cache_frames.c */
-    uint32_t capacity;       /* frames that have an address */
-    _Atomic uint64_t *pages; /* of each frame, the page that has or had it */
-    _Atomic uint64_t backed; /* pages and idle frames */
+struct cache__area { /* a mapping of pages; the owner of its addresses (ftk/area.h) */
+    struct cache *cache;
+    uint8_t *base;
+    uint64_t bytes;
+    _Atomic uint64_t *pages; /* an extent: of each frame, the page that has or had it */
+    uint64_t first_page;     /* a zone, whose `pages` is NULL: the page at `base` */
+};
+
+struct cache__extent {       /* cache_extents.c */
+    struct cache__area area; /* first: cache__extent_of finds the extent by it */
+    struct cache__extent *next;
+    uint64_t mapped_bytes; /* with the tables */
+    uint32_t first, count; /* frames */
+    uint32_t before;       /* frames in older extents */
+    bool *huge;            /* of each block: it may be one huge page */
+    uint8_t *sharers;      /* of each system page: its frames that are not bare */
+};
+
+struct cache__frames {             /* cache_frames.c */
+    _Atomic uint64_t capacity;     /* frames that have an address */
+    _Atomic uint64_t reserve_most; /* the largest reserve that the writer has asked for */
+    _Atomic uint64_t backed;       /* pages and idle frames */
 
     /* Guarded by the frames' mutex. */
     struct cache *next;
-    uint32_t *idle, idle_count; /* stacks of frames */
+    struct cache__extent *extents; /* the oldest first */
+    uint32_t *idle, idle_count;    /* stacks of frames */
     uint32_t *bare, bare_count;
-    uint32_t end, plain_end; /* those from `end` on are untouched */
-    bool *huge;              /* of each block: it may be one huge page */
+    uint32_t end, plain_end; /* counted through the extents; those from `end` on are untouched */
     bool populating;         /* the thread was asked to, and has not said that it is done */
+};
+
+struct cache__zone { /* cache_zones.c */
+    struct cache__area area;
+    uint64_t committed; /* bytes */
+    _Atomic uint64_t users;
+};
+
+struct cache__zones {
+    struct ftk_mutex mutex;
+    struct cache_table table;   /* of struct cache__zone */
+    struct cache_table sharers; /* a byte per system page, if that has several pages */
+    int64_t waste_pages;
+};
+
+struct cache__tables { /* cache_tables.c */
+    struct ftk_mutex mutex;
+    uint64_t end; /* page ids that the chunks have */
+    struct iovec chunks[CACHE_CHUNKS];
+};
+
+struct cache__discards { /* system pages to be discarded together */
+    struct iovec pieces[CACHE__EVICT_PAGES];
+    size_t count;
 };
 
 struct cache {
@@ -133,14 +176,16 @@ struct cache {
     uint32_t page_bytes;
     uint32_t run_pages; /* CACHE__RUN_BYTES in pages */
     bool polled;        /* completions may need us (see cache__wait_page) */
-    void *region;
-    size_t region_bytes;
+    uint32_t sharing;   /* pages in one system page; at least 1 */
+
+    struct cache__tables tables;
+    struct cache__zones zones;
 
     struct cache__bits dirty;
     struct cache__bits resident;
-    struct cache__bits dead;  /* see cache_dead; perhaps not resident any more */
-    _Atomic uint64_t *unused; /* a bit per page: read ahead, and nobody has come to it since */
-    _Atomic uint8_t *meta;    /* per CACHE__META_PAGES pages: 1 when their states were charged */
+    struct cache__bits dead;   /* see cache_dead; perhaps not resident any more */
+    struct cache_table unused; /* a bit per page: read ahead, and nobody has come to it since */
+    struct cache_table meta;   /* per CACHE__META_PAGES pages: 1 when their states were charged */
     _Atomic uint64_t meta_bytes;
 
     _Alignas(64) struct cache__frames frames;
@@ -185,6 +230,77 @@ struct cache {
     void *pressure_context;
     void (*pressure_engine)(void *context);
 };
+
+/* In a table of one bit per page: the word of pages word * 64 and up. */
+static inline _Atomic uint64_t *
+cache__word(const struct cache_table *table, uint64_t word)
+{
+    return cache_table_at(table, word * 64, word * sizeof(uint64_t));
+}
+
+static inline _Atomic uint64_t *
+cache__leaf(const struct cache__bits *bits, uint64_t word)
+{
+    return cache__word(&bits->leaf, word);
+}
+
+/* The summary word that has the bit of this leaf word. */
+static inline _Atomic uint64_t *
+cache__summary(const struct cache__bits *bits, uint64_t word)
+{
+    return cache_table_at(&bits->summary, word * 64, word / 64 * sizeof(uint64_t));
+}
+
+static inline _Atomic uint8_t *
+cache__meta(const struct cache *cache, uint64_t page_id)
+{
+    return cache_table_at(&cache->meta, page_id, page_id / CACHE__META_PAGES);
+}
+
+static inline uint32_t
+cache__block_frames(const struct cache *cache)
+{
+    return (uint32_t)CACHE__BLOCK_BYTES >> cache->fast.page_shift;
+}
+
+/*
+ * The frames that must have an address while so many pages are charged.  A writer whose reserve was
+ * recalled still makes its pages, and one block may be out of use while it is populated.
+ */
+static inline uint64_t
+cache__frames_needed(const struct cache *cache, uint64_t pages)
+{
+    return pages + atomic_load_explicit(&cache->frames.reserve_most, memory_order_relaxed) +
+           cache__block_frames(cache);
+}
+
+/* ---- cache_region.c ---- */
+/* From now on cache_contains and cache_locate know the area. */
+void cache__area_publish(struct cache__area *area);
+/* Add the system page, or pages, of the page at this address. */
+void cache__discards_add(const struct cache *cache, struct cache__discards *discards,
+                         uint8_t *page);
+
+/* ---- cache_tables.c ---- */
+void cache__tables_release(struct cache *cache);
+
+/* ---- cache_extents.c ---- */
+/* Under the frames' mutex: raise the capacity to `wanted` frames.  False: no address space. */
+bool cache__extents_grow(struct cache *cache, uint64_t wanted);
+struct cache__extent *cache__extent_of(const struct cache *cache, uint32_t frame);
+void cache__extents_release(struct cache *cache);
+
+/* ---- cache_zones.c ---- */
+/* Map a zone up to this page and keep it mapped.  Outside epochs.  errors: FTK_NOMEM. */
+ftk_status cache__zone_hold(struct cache *cache, uint64_t last_page);
+bool cache__zone_try_hold(struct cache *cache, uint64_t last_page); /* evicts nothing */
+void cache__zone_release(struct cache *cache, uint64_t page_id);
+/* As cache__memory_take, under a hold, and cache__memory_give. */
+void cache__zone_take(struct cache *cache, uint64_t page_id);
+void cache__zone_give(struct cache *cache, const uint64_t *ids, size_t count);
+/* Under the pool's mutex: evict large values, and unmap the zones that have no users. */
+void cache__zones_vacate(struct cache *cache);
+void cache__zones_close(struct cache *cache);
 
 /* ---- cache_bits.c ---- */
 void cache__bits_set(struct cache__bits *bits, uint64_t id);
@@ -231,20 +347,21 @@ void cache__shrink(void); /* evict down to the limit, as far as possible without
 void cache__recycle(struct cache *cache, uint64_t pages);
 void cache__pool_cleaned(uint64_t pages); /* so many pages became evictable: wakes those who wait */
 uint64_t cache__process_bytes(void);
-uint64_t cache__budget(void);     /* of the limit, what pages may use */
-uint64_t cache__budget_max(void); /* whatever the limit is */
-bool cache__over(void);           /* more is used than the limit, which was lowered, allows */
+uint64_t cache__budget(void); /* of the limit, what pages may use */
+bool cache__over(void);       /* more is used than the limit, which was lowered, allows */
 /* Who is told when memory is wanted and everything is dirty; must not block nor call the cache. */
 void cache__pressure_hook(struct cache *cache, void (*pressure)(void *context), void *context);
 
+void cache__pool_vacate_zones(void);   /* of all caches; outside epochs */
+void cache__pool_waste(int64_t bytes); /* cache_zones.c, rule 4 */
 void cache__charge_meta(struct cache *cache, uint64_t page_id);
 /* Only where an eighth of the memory is left then; evicts nothing. */
 bool cache__charge_spare(struct cache *cache, uint64_t pages);
 
 /* ---- cache_frames.c ---- */
-/* So many frames need an address in a cache of so many page ids. */
-uint64_t cache__frames_for(uint64_t pages, uint32_t page_bytes);
-void cache__frames_open(struct cache *cache);
+/* See that so many charged pages can have frames.  False: no address space.  Legal anywhere. */
+bool cache__frames_cover(struct cache *cache, uint64_t pages);
+ftk_status cache__frames_open(struct cache *cache);
 void cache__frames_close(struct cache *cache);
 /* A page that is charged, and the caller's alone, gets its memory; up to CACHE__EVICT_PAGES such
  * pages lose it, but not their charge.  Legal anywhere. */

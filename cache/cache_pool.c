@@ -29,11 +29,14 @@
  *    and a use others may take it, and the limit may fall.
  * 8. The child of a fork has a pool of its own, empty and with its parent's limit.  Its parent's
  *    caches are not in it: no thread there ever leaves their slots or lets go the mutex.
+ * 9. A charge also needs address space for frames.  A cache that can get no more evicts its own
+ *    pages, as if it had reached the limit.
  */
 
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
+#include "ftk/machine.h"
 #include "ftk/mem.h"
 #include "ftk/spin.h"
 
@@ -44,7 +47,7 @@
 #define NAP_NS_MAX 2000000u
 #define SWEEP_AGAIN_NS 10000000u /* something may have been unpinned */
 #define MACHINE_BYTES_MIN (UINT64_C(256) << 20)
-#define BUDGET_BYTES_MAX (UINT64_C(1) << 43) /* 2^31 frames of 4 KiB */
+#define BUDGET_BYTES_MAX (UINT64_C(1) << 42) /* 2^30 frames of 4 KiB */
 
 static struct {
     struct ftk_mutex mutex; /* guards caches and turn; held while evicting */
@@ -54,6 +57,7 @@ static struct {
     _Atomic uint64_t limit_bytes;   /* 0: not set, the default holds */
     _Atomic uint64_t machine_bytes; /* 0: not asked for yet */
     _Atomic uint64_t meta_bytes;    /* states of pages, once touched: never given back */
+    _Atomic uint64_t waste_bytes;   /* cache_zones.c, rule 4 */
     _Alignas(64) _Atomic uint64_t used_bytes;
     _Atomic uint64_t cleaned; /* pages of all caches made evictable; only its change matters */
     _Alignas(64) _Atomic uint64_t lent_bytes; /* granted to readers: see cache_lend */
@@ -73,10 +77,20 @@ machine_bytes(void)
     return atomic_compare_exchange_strong(&pool.machine_bytes, &known, found) ? found : known;
 }
 
-uint64_t
-cache__budget_max(void)
+static uint64_t
+budget_max(void)
 {
     return machine_bytes() < BUDGET_BYTES_MAX / 2 ? 2 * machine_bytes() : BUDGET_BYTES_MAX;
+}
+
+/* A quarter of the memory that the process may use. */
+static uint64_t
+limit_default(void)
+{
+    uint64_t usable = ftk_machine_usable_bytes();
+    uint64_t limit = (usable < machine_bytes() ? usable : machine_bytes()) / 4;
+
+    return limit > CACHE__LIMIT_BYTES_MIN ? limit : CACHE__LIMIT_BYTES_MIN;
 }
 
 uint64_t
@@ -85,7 +99,7 @@ cache_limit(void)
     uint64_t limit = atomic_load_explicit(&pool.limit_bytes, memory_order_relaxed);
 
     if (FTK_UNLIKELY(limit == 0)) {
-        limit = machine_bytes() / 4;
+        limit = limit_default();
         uint64_t set = 0;
         if (!atomic_compare_exchange_strong(&pool.limit_bytes, &set, limit))
             limit = set; /* somebody has set one meanwhile: the default does not take its place */
@@ -106,16 +120,24 @@ cache_limit_set(uint64_t bytes)
 }
 
 /* What pages may use: the limit without the states, which count up to a quarter of it, so that a
- * small cache over a huge file still works. */
+ * small cache over a huge file still works.  With the waste they count up to a half. */
 uint64_t
 cache__budget(void)
 {
-    uint64_t limit = cache_limit(), most = cache__budget_max();
+    uint64_t limit = cache_limit(), most = budget_max();
     uint64_t meta = atomic_load_explicit(&pool.meta_bytes, memory_order_relaxed);
+    uint64_t lost = atomic_load_explicit(&pool.waste_bytes, memory_order_relaxed);
 
-    if (limit > most) /* frames have addresses for no more */
+    if (limit > most)
         limit = most;
-    return limit - (meta < limit / 4 ? meta : limit / 4);
+    lost += meta < limit / 4 ? meta : limit / 4;
+    return limit - (lost < limit / 2 ? lost : limit / 2);
+}
+
+void
+cache__pool_waste(int64_t bytes)
+{
+    atomic_fetch_add_explicit(&pool.waste_bytes, (uint64_t)bytes, memory_order_relaxed);
 }
 
 uint64_t
@@ -133,7 +155,7 @@ cache__over(void)
 void
 cache__charge_meta(struct cache *cache, uint64_t page_id)
 {
-    _Atomic uint8_t *group = &cache->meta[page_id / CACHE__META_PAGES];
+    _Atomic uint8_t *group = cache__meta(cache, page_id);
 
     if (FTK_LIKELY(atomic_load_explicit(group, memory_order_relaxed) != 0) ||
         atomic_exchange(group, 1) != 0)
@@ -150,6 +172,7 @@ pool_begin_anew(void)
     pool.caches = pool.turn = NULL;
     atomic_store(&pool.count, 0);
     atomic_store(&pool.meta_bytes, 0);
+    atomic_store(&pool.waste_bytes, 0);
     atomic_store(&pool.used_bytes, 0);
     atomic_store(&pool.lent_bytes, 0);
 }
@@ -211,37 +234,41 @@ cache__pool_cleaned(uint64_t pages)
 
 /* ---- charging -------------------------------------------------------------------------------- */
 
+/* Charge the pages if all caches then use no more than `most` bytes, and rule 9 allows it. */
 static bool
-take(struct cache *cache, uint64_t pages)
+take_below(struct cache *cache, uint64_t pages, uint64_t most)
 {
     uint64_t bytes = pages << cache->fast.page_shift;
 
-    if (atomic_fetch_add(&pool.used_bytes, bytes) + bytes <= cache__budget()) {
-        atomic_fetch_add_explicit(&cache->used_pages, pages, memory_order_relaxed);
-        return true;
+    if (atomic_fetch_add(&pool.used_bytes, bytes) + bytes <= most) {
+        uint64_t had = atomic_fetch_add_explicit(&cache->used_pages, pages, memory_order_relaxed);
+        if (FTK_LIKELY(cache__frames_cover(cache, had + pages)))
+            return true;
+        atomic_fetch_sub_explicit(&cache->used_pages, pages, memory_order_relaxed);
     }
     atomic_fetch_sub(&pool.used_bytes, bytes);
     return false;
+}
+
+static bool
+take(struct cache *cache, uint64_t pages)
+{
+    return take_below(cache, pages, cache__budget());
 }
 
 bool
 cache__charge_spare(struct cache *cache, uint64_t pages)
 {
-    uint64_t bytes = pages << cache->fast.page_shift;
-
-    if (atomic_fetch_add(&pool.used_bytes, bytes) + bytes <= cache__budget() / 8 * 7) {
-        atomic_fetch_add_explicit(&cache->used_pages, pages, memory_order_relaxed);
-        return true;
-    }
-    atomic_fetch_sub(&pool.used_bytes, bytes);
-    return false;
+    return take_below(cache, pages, cache__budget() / 8 * 7);
 }
 
 void
 cache__charge_forced(struct cache *cache, uint64_t pages)
 {
+    uint64_t had = atomic_fetch_add_explicit(&cache->used_pages, pages, memory_order_relaxed);
+
     atomic_fetch_add(&pool.used_bytes, pages << cache->fast.page_shift);
-    atomic_fetch_add_explicit(&cache->used_pages, pages, memory_order_relaxed);
+    (void)cache__frames_cover(cache, had + pages); /* else cache__frames_needed has left enough */
 }
 
 void
@@ -343,17 +370,50 @@ recall_reserves(const struct cache *cache)
     return atomic_load(&pool.used_bytes) < had;
 }
 
+/* Rule 9: the budget allows so many more bytes, but there is no address space for their frames. */
+static bool
+lacks_frames(struct cache *cache, uint64_t bytes)
+{
+    return atomic_load(&pool.used_bytes) + bytes <= cache__budget() &&
+           !cache__frames_cover(cache, atomic_load(&cache->used_pages) +
+                                           (bytes >> cache->fast.page_shift));
+}
+
+/* Under the mutex: one eviction batch in this cache; false if nothing could be evicted. */
+static bool
+evict_own(struct cache *cache)
+{
+    for (unsigned rounds = 0; rounds < 3;) { /* the rest of a round, second chances, eviction */
+        bool wrapped = false;
+        if (cache__evict(cache, cache__evict_pages(cache), &wrapped) > 0)
+            return true;
+        rounds += wrapped;
+    }
+    return false;
+}
+
 /* Make room for `bytes` more, for this cache; false when nothing could be evicted. */
 static bool
-make_room(const struct cache *cache, uint64_t bytes)
+make_room(struct cache *cache, uint64_t bytes)
 {
     bool room = true;
 
     ftk_mutex_lock(&pool.mutex);
     if (atomic_load(&pool.used_bytes) + bytes > cache__budget()) /* else someone did it meanwhile */
         room = evict_somewhere() > 0 || (cache != NULL && recall_reserves(cache));
+    else if (cache != NULL && lacks_frames(cache, bytes))
+        room = evict_own(cache);
     ftk_mutex_unlock(&pool.mutex);
     return room;
+}
+
+void
+cache__pool_vacate_zones(void)
+{
+    ftk_mutex_lock(&pool.mutex);
+    for (struct cache *cache = pool.caches; cache != NULL; cache = cache->next)
+        cache__zones_vacate(cache);
+    ftk_mutex_unlock(&pool.mutex);
 }
 
 static bool
@@ -494,10 +554,14 @@ take_or_wait(struct cache *cache, uint64_t pages, bool writer)
             cache_unreserve(cache);
             continue;
         }
-        if (!await_cleaning(&patience))
-            return FTK_FAIL(FTK_NOMEM,
-                            "the cache is full (limit %llu bytes): every page is dirty or pinned",
-                            (unsigned long long)cache_limit());
+        if (await_cleaning(&patience))
+            continue;
+        if (lacks_frames(cache, bytes))
+            return FTK_FAIL(FTK_NOMEM, "cannot enlarge the cache: out of memory or address space "
+                                       "(see ulimit -v), and every page is dirty or pinned");
+        return FTK_FAIL(FTK_NOMEM,
+                        "the cache is full (limit %llu bytes): every page is dirty or pinned",
+                        (unsigned long long)cache_limit());
     }
     return FTK_OK;
 }
@@ -552,7 +616,7 @@ present_pick(struct cache *cache, const uint64_t *ids, size_t count, uint64_t *t
 
     for (size_t i = 0; i < count; i++) {
         uint64_t id = ids[i];
-        if ((atomic_load(&cache->fast.states[id]) & CACHE_STATE_MASK) == CACHE_ABSENT)
+        if ((atomic_load(cache_state(&cache->fast, id)) & CACHE_STATE_MASK) == CACHE_ABSENT)
             continue;
         cache__wait_page(cache, id);
         to[picked++] = id;

@@ -1,122 +1,71 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cache/cache_region.c -- one reservation of address space per cache: pages, states, bitmaps.
- * Nothing of it takes memory before it is touched.
+ * cache/cache_region.c -- a cache's life, the addresses that belong to it, and its statistics.
  *
- *     | pages of large values: pages_max x page_bytes | frames |
- *     | by page id: state, frame: 4 bytes each; dirty, resident, dead, unused: a bit each |
- *     | meta: a byte per 4 KiB of states | by frame: page, idle, bare, guesses | huge: by block |
- *
- * Cost beside the pages: 8 bytes and 4 bits per page touched, in units of 4 KiB: 0.2 % of the file
- * at 4 KiB pages; and 12 to 32 bytes per frame.
+ * A cache maps address space as it needs it: tables as the file grows (cache_tables.c), frames as
+ * pages are charged (cache_extents.c), and zones as large values are used (cache_zones.c).
  */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cache/cache_internal.h"
+#include "ftk/area.h"
 #include "ftk/mem.h"
 
-#define REGION_ALIGN ((uint64_t)CACHE__BLOCK_BYTES)
-/* Address space left for others where it is scarce. */
-#define SLACK_BYTES (UINT64_C(64) << 20)
-
-static uint64_t
-align_up(uint64_t bytes, uint64_t align)
+void
+cache__area_publish(struct cache__area *area)
 {
-    return (bytes + align - 1) / align * align;
+    struct cache_fast *fast = &area->cache->fast;
+    uintptr_t from = (uintptr_t)area->base, to = from + area->bytes;
+    uintptr_t low = atomic_load(&fast->low), high = atomic_load(&fast->high);
+
+    ftk_area_set_owner(area->base, area->bytes, area);
+    while (from < low && !atomic_compare_exchange_weak(&fast->low, &low, from))
+        ;
+    while (to > high && !atomic_compare_exchange_weak(&fast->high, &high, to))
+        ;
 }
 
-enum { BIT_SETS = 3 };
-
-struct layout {
-    uint64_t frame_count, frame_base, frame_pages, idle, bare, guesses, huge;
-    uint64_t states, frames, leaf[BIT_SETS], summary[BIT_SETS], unused, meta, end;
-};
-
-/* Where the next table begins. */
-static uint64_t
-place(struct layout *layout, uint64_t bytes)
+bool
+cache_contains_slow(const struct cache_fast *fast, const void *address)
 {
-    uint64_t at = layout->end;
+    const struct cache__area *area = ftk_area_owner(address);
 
-    layout->end += align_up(bytes, 4096);
-    return at;
+    return area != NULL && &area->cache->fast == fast;
 }
 
-static struct layout
-layout_of(uint64_t pages, uint32_t page_bytes)
+bool
+cache_locate(const struct cache *cache, const void *address, uint64_t *offset_out)
 {
-    uint64_t words = (pages + 63) / 64, frames = cache__frames_for(pages, page_bytes);
-    struct layout layout = {.frame_count = frames,
-                            .end = align_up(pages * page_bytes, REGION_ALIGN)};
+    const struct cache_fast *fast = &cache->fast;
+    const struct cache__area *area = ftk_area_owner(address);
+    uint64_t at, frame = 0, page_id;
 
-    layout.frame_base = place(&layout, frames * page_bytes);
-    layout.states = place(&layout, pages * sizeof(uint32_t));
-    layout.frames = place(&layout, pages * sizeof(uint32_t));
-    for (int i = 0; i < BIT_SETS; i++) {
-        layout.leaf[i] = place(&layout, words * sizeof(uint64_t));
-        layout.summary[i] = place(&layout, (words + 63) / 64 * sizeof(uint64_t));
+    if (area == NULL || area->cache != cache)
+        return false;
+    at = (uintptr_t)address - (uintptr_t)area->base;
+    page_id = area->first_page + (at >> fast->page_shift);
+    if (area->pages != NULL) {
+        frame = ((uintptr_t)address - fast->frame_base) >> fast->page_shift;
+        page_id = atomic_load_explicit(&area->pages[at >> fast->page_shift], memory_order_relaxed);
     }
-    layout.unused = place(&layout, words * sizeof(uint64_t));
-    layout.meta = place(&layout, pages / CACHE__META_PAGES + 1);
-    layout.frame_pages = place(&layout, frames * sizeof(uint64_t));
-    layout.idle = place(&layout, frames * sizeof(uint32_t));
-    layout.bare = place(&layout, frames * sizeof(uint32_t));
-    layout.guesses = place(&layout, frames * CACHE__GUESSES * sizeof(uint32_t));
-    layout.huge = place(&layout, frames * page_bytes / CACHE__BLOCK_BYTES * sizeof(bool));
-    return layout;
+    *offset_out = page_id << fast->page_shift | (at & (cache->page_bytes - 1));
+    return page_id < fast->pages_max && cache_frame(fast, page_id) == frame;
 }
 
-/* Halve what is wanted until the operating system has it. */
-static ftk_status
-region_reserve(struct cache *cache, const struct cache_options *options)
+void
+cache__discards_add(const struct cache *cache, struct cache__discards *discards, uint8_t *page)
 {
-    uint64_t need = options->pages_need > 0 ? options->pages_need : 1;
-    uint64_t pages = options->pages_want > need ? options->pages_want : need;
-    struct layout layout;
-    void *region = NULL;
+    size_t bytes = (size_t)cache->sharing << cache->fast.page_shift;
+    uint8_t *start = page - ((uintptr_t)page & (bytes - 1));
+    struct iovec *next = &discards->pieces[discards->count];
 
-    for (;; pages = pages / 2 > need ? pages / 2 : need) {
-        layout = layout_of(pages, options->page_bytes);
-        uint64_t bytes = layout.end + REGION_ALIGN + SLACK_BYTES;
-        ftk_status rc = ftk_region_reserve(bytes, &region);
-        if (rc == FTK_OK)
-            break;
-        if (pages == need)
-            return FTK_FAIL(FTK_NOMEM,
-                            "cannot reserve %llu bytes of address space for %llu pages: is it "
-                            "limited (ulimit -v)?",
-                            (unsigned long long)bytes, (unsigned long long)pages);
+    if (discards->count > 0 && (uint8_t *)next[-1].iov_base + next[-1].iov_len == start) {
+        next[-1].iov_len += bytes;
+        return;
     }
-    FTK_ASSERT(pages >= need && layout.states >= pages * options->page_bytes);
-    cache->region = region;
-    cache->region_bytes = layout.end + REGION_ALIGN;
-    ftk_region_release((uint8_t *)region + cache->region_bytes, SLACK_BYTES);
-
-    uint8_t *base = region;
-    base += align_up((uintptr_t)base, REGION_ALIGN) - (uintptr_t)base;
-    FTK_ASSERT(base + layout.end <= (uint8_t *)region + cache->region_bytes);
-    cache->fast.base = base;
-    cache->fast.bytes = layout.states;
-    cache->fast.frame_base = base + layout.frame_base;
-    cache->fast.pages_max = pages;
-    cache->fast.frames = (void *)(base + layout.frames);
-    cache->fast.states = (_Atomic uint32_t *)(void *)(base + layout.states);
-    struct cache__bits *bits[BIT_SETS] = {&cache->dirty, &cache->resident, &cache->dead};
-    for (int i = 0; i < BIT_SETS; i++) {
-        bits[i]->leaf = (_Atomic uint64_t *)(void *)(base + layout.leaf[i]);
-        bits[i]->summary = (_Atomic uint64_t *)(void *)(base + layout.summary[i]);
-    }
-    cache->unused = (_Atomic uint64_t *)(void *)(base + layout.unused);
-    cache->meta = (_Atomic uint8_t *)(void *)(base + layout.meta);
-    cache->fast.guesses = (void *)(base + layout.guesses);
-    cache->fast.guess_count = 1;
-    cache->frames.capacity = (uint32_t)layout.frame_count;
-    cache->frames.pages = (void *)(base + layout.frame_pages);
-    cache->frames.idle = (void *)(base + layout.idle);
-    cache->frames.bare = (void *)(base + layout.bare);
-    cache->frames.huge = (void *)(base + layout.huge);
-    return FTK_OK;
+    FTK_ASSERT(discards->count < CACHE__EVICT_PAGES);
+    *next = (struct iovec){start, bytes};
+    discards->count++;
 }
 
 static ftk_status
@@ -128,9 +77,6 @@ options_check(const struct cache_options *options)
         return FTK_FAIL(FTK_INVALID, "a cache without a file or without I/O buffers");
     if (page < 4096 || page > 65536 || (page & (page - 1)) != 0)
         return FTK_FAIL(FTK_INVALID, "pages of %u bytes: a power of two, 4096 to 65536", page);
-    if (options->pages_want > UINT64_MAX / 4 / page || options->pages_need > UINT64_MAX / 4 / page)
-        return FTK_FAIL(FTK_NOMEM, "%llu pages of %u bytes: more than any address space",
-                        (unsigned long long)options->pages_want, page);
     if (page % options->file->io_align != 0 || page % options->file->mem_align != 0)
         return FTK_FAIL(FTK_UNSUPPORTED,
                         "%s: direct I/O of pages of %u bytes is not possible (size in units of %u, "
@@ -168,6 +114,11 @@ fields_init(struct cache *cache, const struct cache_options *options)
     cache->pressure_engine = options->pressure;
     cache->page_bytes = options->page_bytes;
     cache->run_pages = CACHE__RUN_BYTES / options->page_bytes;
+    cache->sharing = (uint32_t)((ftk_system_page_bytes() - 1) / options->page_bytes + 1);
+    atomic_store(&cache->fast.low, UINTPTR_MAX);
+    atomic_store(&cache->fast.guess_count, 1);
+    ftk_mutex_init(&cache->tables.mutex);
+    ftk_mutex_init(&cache->zones.mutex);
     cache->polled = ftk_iobufs_polled(options->bufs);
     cache->fast.page_shift = (uint32_t)__builtin_ctz(options->page_bytes);
     cache->fast.epoch_now = &cache->epoch;
@@ -184,6 +135,22 @@ fields_init(struct cache *cache, const struct cache_options *options)
     }
 }
 
+static void
+cache_release(struct cache *cache)
+{
+    cache__zones_close(cache);
+    cache__extents_release(cache);
+    cache__tables_release(cache);
+    cache__slots_release(cache);
+    for (int i = 0; i < CACHE__WAIT_BUCKETS; i++)
+        bucket_release(&cache->buckets[i]);
+    bucket_release(&cache->freed_read);
+    ftk_mutex_release(&cache->pass);
+    ftk_mutex_release(&cache->tables.mutex);
+    ftk_mutex_release(&cache->zones.mutex);
+    ftk_free(cache);
+}
+
 ftk_status
 cache_open(const struct cache_options *options, struct cache **cache_out)
 {
@@ -194,14 +161,17 @@ cache_open(const struct cache_options *options, struct cache **cache_out)
     FTK_TRY(options_check(options));
     FTK_TRY(ftk_alloc_aligned(64, sizeof(*cache), (void **)&cache));
     memset(cache, 0, sizeof(*cache));
-    FTK_TRY(region_reserve(cache, options));
     fields_init(cache, options);
-    cache__frames_open(cache);
+    FTK_TRY(cache_grow(cache, options->pages > 0 ? options->pages : 1));
+    FTK_TRY(cache__frames_open(cache));
     cache__pool_add(cache);
     *cache_out = cache;
     cache = NULL;
 out:
-    ftk_free(cache);
+    if (cache != NULL) {
+        cache__ahead_end(cache);
+        cache_release(cache);
+    }
     return rc;
 }
 
@@ -220,13 +190,7 @@ cache_close(struct cache *cache)
 #ifdef KILN_DEBUG
     cache__check(cache); /* no thread can be in it any more, and no evictor */
 #endif
-    ftk_region_release(cache->region, cache->region_bytes);
-    cache__slots_release(cache);
-    for (int i = 0; i < CACHE__WAIT_BUCKETS; i++)
-        bucket_release(&cache->buckets[i]);
-    bucket_release(&cache->freed_read);
-    ftk_mutex_release(&cache->pass);
-    ftk_free(cache);
+    cache_release(cache);
 }
 
 const struct cache_fast *

@@ -70,7 +70,7 @@ bool
 cache__state_move_unless(struct cache *cache, uint64_t page_id, uint32_t unless, uint32_t clear,
                          uint32_t set)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
 
     clear |= CACHE_WAITED;
@@ -86,7 +86,7 @@ cache__state_move_unless(struct cache *cache, uint64_t page_id, uint32_t unless,
 uint32_t
 cache__state_move(struct cache *cache, uint64_t page_id, uint32_t clear, uint32_t set)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
 
     clear |= CACHE_WAITED;
@@ -123,7 +123,7 @@ is_busy(uint32_t state)
 void
 cache__wait_page(struct cache *cache, uint64_t page_id)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     struct cache__bucket *bucket = bucket_of(cache, page_id);
 
     FTK_ASSERT(page_id < cache->fast.pages_max);
@@ -199,7 +199,7 @@ cache_use_slow(const struct cache_fast *fast, uint64_t page_id)
 
     if (page_id >= fast->pages_max)
         return false; /* cache_fetch says why */
-    word = &fast->states[page_id];
+    word = cache_state(fast, page_id);
     state = atomic_load(word);
     for (;;) {
         uint32_t kind = state & CACHE_STATE_MASK;
@@ -258,7 +258,7 @@ static bool
 new_page(struct cache *cache, uint64_t page_id, uint32_t flags)
 {
     const uint32_t stays = CACHE_WRITING | ~((uint32_t)CACHE_PIN_ONE - 1);
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     bool charged = false, reserved = true;
 
     FTK_ASSERT(page_id < cache->fast.pages_max);
@@ -298,10 +298,13 @@ cache_new(struct cache *cache, uint64_t page_id)
 /* For each frame that new pages have taken two dead pages may give theirs: so a writer that copies
  * pages goes on in the memory of those that he has left behind, and needs no more. */
 static void
-reserve_begin(struct cache *cache)
+reserve_begin(struct cache *cache, size_t count)
 {
     uint64_t framed = atomic_load_explicit(&cache->framed, memory_order_relaxed);
 
+    if (count > atomic_load_explicit(&cache->frames.reserve_most, memory_order_relaxed) &&
+        count <= cache__budget() >> cache->fast.page_shift)
+        atomic_store(&cache->frames.reserve_most, count);
     if (FTK_UNLIKELY(atomic_load(&cache->freed_reading) > 0))
         wait_freed_read(cache);
     if (framed - cache->recycled >= RECYCLE_PAGES) {
@@ -316,7 +319,7 @@ cache_reserve(struct cache *cache, size_t count)
     uint64_t have = atomic_load(&cache->reserved);
     ftk_status rc = FTK_OK;
 
-    reserve_begin(cache);
+    reserve_begin(cache, count);
     if (have < count) {
         rc = cache__charge(cache, count - have, true);
         if (rc == FTK_OK)
@@ -330,7 +333,7 @@ cache_try_reserve(struct cache *cache, size_t count, bool patient)
 {
     uint64_t have = atomic_load(&cache->reserved);
 
-    reserve_begin(cache);
+    reserve_begin(cache, count);
     if (have >= count)
         return true;
     if (!cache__charge_soon(cache, count - have, patient))
@@ -374,19 +377,25 @@ cache_room_give(struct cache *cache, struct cache_room *room)
 ftk_status
 cache_new_run(struct cache *cache, uint64_t first, uint64_t count)
 {
-    if (first >= cache->fast.pages_max || count > cache->fast.pages_max - first)
+    ftk_status rc;
+
+    if (!cache_run_fits(&cache->fast, first, count))
         return FTK_FAIL(FTK_NOMEM, "pages %llu to %llu have no address (%llu pages reserved)",
                         (unsigned long long)first, (unsigned long long)(first + count - 1),
                         (unsigned long long)cache->fast.pages_max);
+    rc = cache__zone_hold(cache, first + count - 1);
+    if (rc != FTK_OK)
+        return rc;
     for (uint64_t id = first; id < first + count; id++)
         (void)new_page(cache, id, CACHE_RAW);
+    cache__zone_release(cache, first);
     return FTK_OK;
 }
 
 void
 cache_dirty_slow(struct cache *cache, uint64_t page_id, uint32_t flags)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
 
     uint32_t wanted;
@@ -425,7 +434,7 @@ cache_dead(struct cache *cache, uint64_t first, uint64_t count)
 void
 cache_free(struct cache *cache, uint64_t page_id)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
     bool reading, counted = false;
     uint32_t wanted;

@@ -53,7 +53,7 @@ struct pass {
 static bool
 write_failed(struct cache *cache, uint64_t page_id)
 {
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word);
     bool again;
 
@@ -191,7 +191,7 @@ static void *
 take_page(struct pass *pass, uint64_t page_id, bool *refused_out)
 {
     struct cache *cache = pass->cache;
-    _Atomic uint32_t *word = &cache->fast.states[page_id];
+    _Atomic uint32_t *word = cache_state(&cache->fast, page_id);
     uint32_t state = atomic_load(word), wanted;
     bool raw, sealed;
     void *memory;
@@ -219,7 +219,7 @@ static void
 take_word(struct pass *pass, uint64_t word)
 {
     struct cache__bits *dirty = &pass->cache->dirty;
-    uint64_t leaf = atomic_exchange(&dirty->leaf[word], 0), refused_bits = 0;
+    uint64_t leaf = atomic_exchange(cache__leaf(dirty, word), 0), refused_bits = 0;
 
     for (; leaf != 0; leaf &= leaf - 1) {
         uint64_t bit = leaf & -leaf, id = word * 64 + (uint64_t)__builtin_ctzll(leaf);

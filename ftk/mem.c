@@ -392,7 +392,9 @@ void
 ftk_region_split(void *address)
 {
 #ifdef MADV_COLD
-    (void)madvise(address, 4096, MADV_COLD);
+    size_t page = ftk_system_page_bytes();
+
+    (void)madvise((uint8_t *)address - (uintptr_t)address % page, page, MADV_COLD);
 #else
     (void)address;
 #endif
@@ -417,19 +419,48 @@ ftk_region_discard_many(const struct iovec *pieces, size_t count)
         ftk_region_discard(pieces[i].iov_base, pieces[i].iov_len);
 }
 
+static bool
+advise(void *address, size_t size, int advice)
+{
+    int failed;
+
+    do
+        failed = madvise(address, size, advice);
+    while (failed != 0 && errno == EAGAIN);
+    return failed == 0;
+}
+
+/* MADV_DONTNEED is refused for memory that mlockall has locked. */
 void
 ftk_region_discard(void *address, size_t size)
 {
-    FTK_DEBUG_ASSERT((uintptr_t)address % (uintptr_t)sysconf(_SC_PAGESIZE) == 0);
-    FTK_DEBUG_ASSERT(size % (size_t)sysconf(_SC_PAGESIZE) == 0);
-    int failed;
-    do
-        failed = madvise(address, size, MADV_DONTNEED);
-    while (failed != 0 && errno == EAGAIN);
-    FTK_ASSERT(failed == 0);
+    enum { DONTNEED_LOCKED = 24, LOCK_ON_FAULT = 1 }; /* since Linux 5.18 and 4.4 */
+
+    FTK_ASSERT((((uintptr_t)address | size) & (ftk_system_page_bytes() - 1)) == 0);
+    if (advise(address, size, MADV_DONTNEED) || advise(address, size, DONTNEED_LOCKED))
+        return;
+    (void)munlock(address, size);
+    if (!advise(address, size, MADV_DONTNEED))
+        memset(address, 0, size);
+    (void)syscall(SYS_mlock2, address, size, LOCK_ON_FAULT);
+}
+
+void
+ftk_region_trim(void *address, size_t size)
+{
+    size_t page = ftk_system_page_bytes(), head = -(uintptr_t)address % page;
+
+    if (size >= head + page)
+        ftk_region_discard((uint8_t *)address + head, (size - head) / page * page);
 }
 
 /* ---- statistics --------------------------------------------------------------------------- */
+
+size_t
+ftk_system_page_bytes(void)
+{
+    return (size_t)sysconf(_SC_PAGESIZE);
+}
 
 uint64_t
 ftk_machine_bytes(void)

@@ -47,15 +47,19 @@ ftk_status ftk_region_reserve(size_t size, void **out);
 void ftk_region_release(void *region, size_t size);
 /* Advice: huge pages are worth while there, from the first touch on. */
 void ftk_region_huge(void *address, size_t size);
-/* Give the memory of whole pages back to the operating system; contents become zero. */
+/* Give the memory of whole system pages back to the operating system, also if it is locked;
+ * contents become zero. */
 void ftk_region_discard(void *address, size_t size);
 void ftk_region_discard_many(const struct iovec *pieces, size_t count);
+/* Discard the system pages that lie entirely in this range. */
+void ftk_region_trim(void *address, size_t size);
 /* Advice: no more huge pages here; those that are there stay. */
 void ftk_region_plain(void *address, size_t size);
 /* Advice: the huge page at this address becomes small ones now.  Else the system would keep the
  * parts of it that are discarded until its memory runs short. */
 void ftk_region_split(void *address);
 
+size_t ftk_system_page_bytes(void);
 /* The memory that the machine has; 0: it does not say. */
 uint64_t ftk_machine_bytes(void);
 

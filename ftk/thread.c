@@ -130,6 +130,25 @@ thread_main(void *argument)
     return NULL;
 }
 
+/* The default stack size is 8 MiB with glibc, too much address space for a process with many
+ * databases, and 128 KiB with musl, too little. */
+static int
+thread_create(pthread_t *thread, struct thread_start *start)
+{
+    enum { STACK_BYTES = 1 << 20 };
+    pthread_attr_t attributes;
+    int err = pthread_attr_init(&attributes);
+
+    if (err != 0)
+        return err;
+    err = pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    if (err == 0)
+        err = pthread_create(thread, &attributes, thread_main, start);
+    pthread_attr_destroy(&attributes);
+    /* EINVAL: the program's thread-local variables do not fit. */
+    return err == EINVAL ? pthread_create(thread, NULL, thread_main, start) : err;
+}
+
 ftk_status
 ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *), void *context)
 {
@@ -150,9 +169,7 @@ ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *
     for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++)
         sigdelset(&all, own[i]);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int err = ftk_fault_due(FTK_FAULT_THREAD)
-                  ? EAGAIN
-                  : pthread_create(&thread->os, NULL, thread_main, start);
+    int err = ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (err != 0) {
         ftk_free(start);

@@ -35,7 +35,6 @@ enum {
     MEMORY_BYTES_MIN = 4 << 20, /* half of it is the reserve for deletes, with pages of 4 KiB */
     CACHE_PAGES_MIN = 96,       /* a transaction prepares some, holds some, cleans some */
 };
-static const uint64_t REGION_BYTES_MIN = UINT64_C(64) << 30;
 
 static uint64_t
 page_sum(const kiln_db *db, uint64_t page_id, const void *page)
@@ -209,22 +208,12 @@ open_cache(kiln_db *db)
                                   .seal = seal_page,
                                   .in_use = pages_in_use,
                                   .context = db};
-    uint64_t free_bytes = 0, total_bytes = 0, size = 0, region;
+    uint64_t size = 0;
     ftk_status rc;
 
-    FTK_TRY(ftk_dir_space(db->dir, &free_bytes, &total_bytes));
     FTK_TRY(ftk_file_size(db->data, &size));
     if (!db->read_only) /* a copy may have holes where there were zeros: no write is to fill one */
         FTK_TRY(ftk_file_allocate(db->data, 0, size));
-    region = total_bytes * 2;
-    if (region < REGION_BYTES_MIN && !db->manual)
-        region = REGION_BYTES_MIN;
-    if (region < size * 2)
-        region = size * 2;
-    cache.pages_want = region / db->page_bytes;
-    cache.pages_need = (size + (64u << 20)) / db->page_bytes;
-    if (cache.pages_want < cache.pages_need)
-        cache.pages_want = cache.pages_need;
     FTK_TRY(cache_open(&cache, &db->cache));
     db->fast = cache_fast(db->cache);
 out:

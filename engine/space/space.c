@@ -253,7 +253,7 @@ end_take(struct space *space, uint32_t count)
     uint64_t group_pages = UINT64_C(1) << space->group_shift;
     uint64_t from = space->pages_end, page = end_place(space, count);
 
-    FTK_ASSERT(page >= from && page + count <= space__file_end(space));
+    FTK_ASSERT(page >= from && page + count <= space->pages_file);
     space__groups_extend(space, page + count);
     FTK_ASSERT(!space_is_fixed(space, page) && !space_is_fixed(space, page + count - 1));
     space->pages_end = page + count;
@@ -276,13 +276,26 @@ space_must_grow(const struct space *space, uint32_t count, bool reserve)
                               : space__end_room(space) < more + keep;
 }
 
+/* Enlarge an array with `each` bytes per group to `capacity` groups; the new ones are zero. */
+static ftk_status
+group_array_grow(const struct space *space, void **array_inout, size_t each, size_t capacity)
+{
+    size_t had = space->group_capacity * each;
+    ftk_status rc = ftk_realloc(array_inout, capacity * each);
+
+    if (rc == FTK_OK)
+        memset((uint8_t *)*array_inout + had, 0, capacity * each - had);
+    return rc;
+}
+
 /* Memory for the groups that so many pages from the end would begin. */
 static ftk_status
 groups_reserve(struct space *space, uint64_t pages)
 {
-    size_t capacity = space->group_capacity == 0 ? 64 : space->group_capacity;
+    size_t capacity = space->group_capacity == 0 ? 2 : space->group_capacity;
     uint64_t maps = 2 * ((pages >> space->group_shift) + 1);
     size_t groups = (size_t)((space->pages_end + pages + maps) >> space->group_shift) + 1;
+    size_t words = ((size_t)1 << space->group_shift) / 64;
     ftk_status rc;
 
     if (groups <= space->group_capacity)
@@ -290,9 +303,12 @@ groups_reserve(struct space *space, uint64_t pages)
     while (capacity < groups)
         capacity *= 2;
     ftk_mutex_lock(&space->mutex);
-    rc = ftk_realloc((void **)&space->groups, capacity * sizeof(*space->groups));
-    while (rc == FTK_OK && space->group_capacity < capacity)
-        space->groups[space->group_capacity++] = (struct space_group){0};
+    FTK_TRY(group_array_grow(space, (void **)&space->groups, sizeof(*space->groups), capacity));
+    FTK_TRY(group_array_grow(space, (void **)&space->live, words * sizeof(uint64_t), capacity));
+    FTK_TRY(group_array_grow(space, (void **)&space->avail, words * sizeof(uint64_t), capacity));
+    FTK_TRY(group_array_grow(space, (void **)&space->word_lanes, words, capacity));
+    space->group_capacity = capacity;
+out:
     ftk_mutex_unlock(&space->mutex);
     return rc;
 }
@@ -461,7 +477,7 @@ run_room(struct space *space, uint32_t count)
 {
     ftk_status rc = FTK_OK;
 
-    while (rc == FTK_OK && end_place(space, count) + count > space__file_end(space))
+    while (rc == FTK_OK && end_place(space, count) + count > space->pages_file)
         rc = grow_now(space);
     return rc == FTK_OK ? groups_reserve(space, 2 * (uint64_t)count) : rc;
 }
@@ -548,20 +564,9 @@ space_is_full(const struct space *space)
 
 /* ---- open, close ----------------------------------------------------------------------------- */
 
-/* Of `live`, and of `avail`.  Maps are read, frozen and looked through by whole groups, and the
- * last group may go on behind the last page that has an address. */
-static uint64_t
-bitmap_bytes(const struct space *space)
-{
-    uint64_t group_pages = UINT64_C(1) << space->group_shift;
-
-    return (space->pages_max + group_pages - 1) / group_pages * (group_pages / 8);
-}
-
 ftk_status
 space_open(const struct space_options *options, struct space **space_out)
 {
-    const struct cache_fast *fast = cache_fast(options->cache);
     struct space *space = NULL;
     uint64_t size = 0;
     ftk_status rc;
@@ -577,30 +582,22 @@ space_open(const struct space_options *options, struct space **space_out)
     space->group_shift = space->page_shift + 2;
     space->salt = options->salt;
     space->read_only = options->read_only;
-    space->pages_max = fast->pages_max;
     space->checkpoint = options->checkpoint;
     FTK_ASSERT(options->page_bytes >= 4096 &&
                (options->page_bytes & (options->page_bytes - 1)) == 0);
-    FTK_TRY(ftk_region_reserve(bitmap_bytes(space), (void **)&space->live));
-    FTK_TRY(ftk_region_reserve(bitmap_bytes(space), (void **)&space->avail));
-    FTK_TRY(ftk_region_reserve(bitmap_bytes(space) / 8, (void **)&space->word_lanes));
+    FTK_ASSERT(cache_zone_pages(cache_fast(space->cache)) == UINT64_C(1) << space->group_shift);
     FTK_TRY(ftk_file_size(options->file, &size));
     space->pages_file = size >> space->page_shift;
+    FTK_TRY(space__cache_cover(space, space->pages_file));
+    FTK_TRY(groups_reserve(space, 0));
     for (uint64_t page = 0; page < space__first_page(space); page++)
         space->live[page / 64] |= UINT64_C(1) << (page % 64);
     if (options->pages_end == 0) {
         space->pages_end = space__first_page(space) + 2;
-        FTK_TRY(groups_reserve(space, 0));
         space__groups_extend(space, space->pages_end);
     } else {
         uint64_t last_group = (options->pages_end - 1) >> space->group_shift;
         /* The end may lie behind that of the file, which a close has cut: end_adjust. */
-        if (space->pages_file > space->pages_max) {
-            rc = FTK_FAIL(FTK_NOMEM, "data.kdb has %llu pages, and there are addresses for %llu",
-                          (unsigned long long)space->pages_file,
-                          (unsigned long long)space->pages_max);
-            goto out;
-        }
         if (options->pages_end > PAGE_ID_MAX ||
             space__map_page(space, last_group, 1) >= space->pages_file) {
             rc = FTK_FAIL(FTK_CORRUPT, "data.kdb is cut: %llu pages, and the header says %llu",
@@ -631,12 +628,9 @@ space_close(struct space *space)
     if (space == NULL)
         return;
     space__grower_end(space);
-    if (space->live != NULL)
-        ftk_region_release(space->live, bitmap_bytes(space));
-    if (space->avail != NULL)
-        ftk_region_release(space->avail, bitmap_bytes(space));
-    if (space->word_lanes != NULL)
-        ftk_region_release(space->word_lanes, bitmap_bytes(space) / 8);
+    ftk_free(space->live);
+    ftk_free(space->avail);
+    ftk_free(space->word_lanes);
     space__grower_release(space);
     space__pending_release(space);
     ftk_free(space->frozen_maps);

@@ -51,12 +51,23 @@ step_choose(struct space_grower *grower, uint64_t bytes)
     grower->asked_ns = now_ns;
 }
 
+ftk_status
+space__cache_cover(struct space *space, uint64_t pages)
+{
+    uint64_t group_mask = (UINT64_C(1) << space->group_shift) - 1;
+
+    return cache_grow(space->cache, (pages + group_mask) & ~group_mask);
+}
+
 /* Rule 4. */
 static ftk_status
 file_extend(struct space *space, uint64_t bytes, uint64_t step)
 {
     struct space_grower *grower = &space->grower;
+    ftk_status rc = space__cache_cover(space, (bytes + step) >> space->page_shift);
 
+    if (rc != FTK_OK || space->read_only) /* a replay in memory writes nothing */
+        return rc;
     ftk_mutex_lock(&grower->mutex);
     if (grower->claimed < bytes + step)
         grower->claimed = bytes + step;
@@ -102,8 +113,7 @@ space__grow_soon(struct space *space)
     uint64_t bytes = space->pages_file << space->page_shift;
     uint64_t lead = grower->step > grow_step(bytes) ? grower->step : grow_step(bytes);
 
-    if (!grower->enabled || grower->tried || space->pages_file >= space->pages_max ||
-        (space__end_room(space) << space->page_shift) > lead)
+    if (!grower->enabled || grower->tried || (space__end_room(space) << space->page_shift) > lead)
         return;
     ftk_mutex_lock(&grower->mutex);
     if (!grower->by_writer) {
@@ -142,7 +152,7 @@ allocate(struct space *space, uint64_t *bytes_out)
     uint64_t bytes = space->pages_file << space->page_shift, step = grow_step(bytes);
     ftk_status rc = FTK_OK;
 
-    while (!space->read_only) { /* else a replay in memory: nothing is written */
+    for (;;) {
         rc = file_extend(space, bytes, step);
         if (rc != FTK_NOSPACE || step <= GROW_BYTES_LAST)
             break;
@@ -158,10 +168,6 @@ space_grow(struct space *space, uint64_t *bytes_out)
     ftk_status rc = FTK_OK;
     uint64_t since_ns;
 
-    *bytes_out = 0;
-    if (space->pages_file >= space->pages_max)
-        return FTK_FAIL(FTK_NOSPACE, "the address space of the cache ends at page %llu",
-                        (unsigned long long)space->pages_max);
     since_ns = ftk_clock_ns();
     *bytes_out = added_take(&space->grower);
     if (*bytes_out == 0)

@@ -59,11 +59,10 @@ struct space {
     uint32_t group_shift; /* pages of a group = 1 << group_shift */
     uint64_t salt;
     bool read_only;
-    uint64_t pages_max; /* the address space's end */
 
     struct ftk_mutex mutex;
     /* guarded by the mutex */
-    uint64_t *live;
+    uint64_t *live; /* for group_capacity groups, as are `avail` and `word_lanes` */
     struct space_group *groups;
     size_t group_count, group_capacity;
     uint64_t pages_live;
@@ -134,17 +133,11 @@ space__maps_before(const struct space *space, uint64_t page)
 
     return group == 0 ? 0 : 2 * (group - 1) + (in_group < 2 ? in_group : 2);
 }
-/* Where the file ends, or the address space does. */
-static inline uint64_t
-space__file_end(const struct space *space)
-{
-    return space->pages_file < space->pages_max ? space->pages_file : space->pages_max;
-}
 /* Pages that the file has behind the last one given out; map pages do not count. */
 static inline uint64_t
 space__end_room(const struct space *space)
 {
-    uint64_t from = space->pages_end, to = space__file_end(space);
+    uint64_t from = space->pages_end, to = space->pages_file;
 
     FTK_ASSERT(from <= to);
     return to - from - (space__maps_before(space, to) - space__maps_before(space, from));
@@ -170,6 +163,8 @@ uint64_t space__grower_added(struct space *space); /* bytes that are not taken o
 void space__grower_init(struct space *space);
 void space__grower_end(struct space *space); /* the thread; it may be called again */
 void space__grower_release(struct space *space);
+/* Let the cache address a file of so many pages, and the rest of its last group. */
+ftk_status space__cache_cover(struct space *space, uint64_t pages);
 /* Begin groups up to the one holding page id `end` - 1; there is memory for them. */
 void space__groups_extend(struct space *space, uint64_t end);
 ftk_status space__maps_load(struct space *space, uint64_t checkpoint, uint64_t map_hash);

@@ -135,7 +135,7 @@ space_follow(struct space *space, struct space *newer, void (*publish)(void *con
     uint64_t *live = space->live;
     uint64_t pages_end = space->shown.pages_end;
 
-    FTK_ASSERT(space->read_only && newer->read_only && space->pages_max == newer->pages_max);
+    FTK_ASSERT(space->read_only && newer->read_only);
     ftk_mutex_lock(&space->mutex);
     space->live = newer->live;
     space->group_count = newer->group_count;

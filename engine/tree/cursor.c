@@ -251,7 +251,7 @@ scan_leaf(kiln_cursor *cursor, uint64_t next)
     arrays = node_arrays_end(leaf.page); /* the next leaf will be much like this one */
     if (arrays > ARRAYS_MAX)
         arrays = ARRAYS_MAX;
-    FTK_PREFETCH((const char *)(uintptr_t)&fast->states[next], 1);
+    FTK_PREFETCH((const char *)(uintptr_t)cache_state(fast, next), 1);
     for (uint32_t at = 0; at < arrays; at += 64)
         FTK_PREFETCH(cache_address_hint(fast, next) + at);
 }

@@ -74,8 +74,7 @@ bool tree_path_check(const kiln_txn *txn, const struct tree *tree, const struct 
 static inline void
 tree_prefetch_frame(const kiln_txn *txn, uint64_t page_id)
 {
-    FTK_PREFETCH((const char *)(uintptr_t)&txn->fast->frames[page_id]);
-    FTK_PREFETCH((const char *)(uintptr_t)&txn->fast->states[page_id]);
+    FTK_PREFETCH(cache_entry(txn->fast, page_id));
 }
 
 /* Have on the way what a search of the page begins with: the header, the first heads; of a page

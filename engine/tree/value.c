@@ -323,8 +323,7 @@ span_release(kiln_txn *txn, const struct value_run *run, uint32_t from, uint32_t
 static ftk_status
 run_check(const kiln_txn *txn, const struct value_run *run)
 {
-    if (run->first == 0 || run->first >= txn->fast->pages_max ||
-        run->pages > txn->fast->pages_max - run->first)
+    if (run->first == 0 || !cache_run_fits(txn->fast, run->first, run->pages))
         return FTK_FAIL(FTK_CORRUPT, "large value at page %llu: cannot be",
                         (unsigned long long)run->first);
     return FTK_OK;

@@ -90,7 +90,7 @@ lent_leaf(struct txn_lent *lent, struct cache *cache, const struct cache_fast *f
     if (FTK_LIKELY(oldest != 0))
         cache_unpin(fast, oldest);
     /* The next call gives this one back. */
-    FTK_PREFETCH((const char *)(uintptr_t)&fast->states[lent->leaf[lent->next]], 1);
+    FTK_PREFETCH((const char *)(uintptr_t)cache_state(fast, lent->leaf[lent->next]), 1);
 }
 
 /* Before another run is pinned: the newest one is one of the others, or is given back. */

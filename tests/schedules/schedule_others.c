@@ -26,8 +26,7 @@ schedule_others_open(struct schedule_others *others, struct simdisk *disk, uint6
 {
     struct ftk_iobufs_options io = FTK_IOBUFS_OPTIONS_INIT;
     struct cache_options options = {.page_bytes = OTHER_PAGE,
-                                    .pages_want = OTHER_PAGES,
-                                    .pages_need = OTHER_PAGES,
+                                    .pages = OTHER_PAGES,
                                     .seal = others_seal,
                                     .verify = others_verify};
     struct cache_stats stats;

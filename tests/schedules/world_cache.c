@@ -202,11 +202,8 @@ static void
 scene_open(struct scene *scene, struct simdisk *disk)
 {
     struct ftk_iobufs_options io = FTK_IOBUFS_OPTIONS_INIT;
-    struct cache_options options = {.page_bytes = PAGE_BYTES,
-                                    .pages_want = 4096,
-                                    .pages_need = 1,
-                                    .verify = verify,
-                                    .seal = seal};
+    struct cache_options options = {
+        .page_bytes = PAGE_BYTES, .pages = 4096, .verify = verify, .seal = seal};
 
     io.disk = simdisk_disk(disk);
     io.count = 4;

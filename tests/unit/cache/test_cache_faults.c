@@ -37,7 +37,7 @@ open_and_take_slots(void *context)
 {
     struct fixture *f = context;
     struct cache_options options = {
-        .file = f->file, .bufs = f->bufs, .page_bytes = PAGE_BYTES, .pages_want = PAGES};
+        .file = f->file, .bufs = f->bufs, .page_bytes = PAGE_BYTES, .pages = PAGES};
     struct cache_slot *slots[3];
     struct cache *cache;
     ftk_status rc = cache_open(&options, &cache);

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <unistd.h>
 
 #include "cache/cache.h"
@@ -101,8 +102,7 @@ fixture_open_file(struct fixture *f, struct ftk_file *file, uint64_t pages)
     struct cache_options options = {.file = f->file,
                                     .bufs = f->bufs,
                                     .page_bytes = PAGE_BYTES,
-                                    .pages_want = pages,
-                                    .pages_need = 1,
+                                    .pages = pages,
                                     .verify = fixture_verify,
                                     .seal = fixture_seal,
                                     .context = f};
@@ -187,7 +187,7 @@ fixture_fetch_run(struct fixture *f, uint64_t first, uint64_t count)
 static inline uint32_t
 fixture_state(struct fixture *f, uint64_t id)
 {
-    return atomic_load(&f->fast->states[id]);
+    return atomic_load(cache_state(f->fast, id));
 }
 
 /* Resident set of the process, in bytes. */
@@ -203,7 +203,7 @@ resident_bytes(void)
     if (fgets(text, sizeof text, file) == NULL || sscanf(text, "%llu %llu", &size, &rss) != 2)
         rss = 0;
     fclose(file);
-    return rss * (uint64_t)sysconf(_SC_PAGESIZE);
+    return rss * getauxval(AT_PAGESZ);
 }
 
 #endif

@@ -188,8 +188,7 @@ a_child_of_a_fork_amid_an_eviction_does_not_hang(void)
     struct cache_options options = {.file = presser.f.file,
                                     .bufs = presser.f.bufs,
                                     .page_bytes = PAGE_BYTES,
-                                    .pages_want = PAGES,
-                                    .pages_need = 1,
+                                    .pages = PAGES,
                                     .context = &presser,
                                     .pressure = pressed_and_stays};
     REQUIRE_OK(cache_open(&options, &presser.f.cache));

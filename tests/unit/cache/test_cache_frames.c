@@ -97,9 +97,12 @@ a_page_id_changes_its_kind_of_memory(void)
 
     REQUIRE_OK(cache_limit_set(32 * MIB));
     fixture_open(&f, "data", PAGES);
+    REQUIRE_OK(cache_new_run(f.cache, 7, 1));
+    const uint8_t *place = cache_run_address(f.fast, 7);
+    cache_free(f.cache, 7);
     for (int life = 0; life < 3; life++) {
         fixture_make(&f, 7, 1, 1);
-        const uint8_t *frame = cache_address(f.fast, 7), *place = cache_run_address(f.fast, 7);
+        const uint8_t *frame = cache_address(f.fast, 7);
         CHECK(cache_locate(f.cache, frame + 5, &at) && at == 7 * PAGE_BYTES + 5);
         CHECK(!cache_locate(f.cache, place, &at) && !cache_locate(f.cache, &f, &at));
         cache_free(f.cache, 7);

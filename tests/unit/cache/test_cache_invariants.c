@@ -55,7 +55,7 @@ dirty_without_a_mark(void *context)
 {
     struct fixture *f = context;
 
-    atomic_fetch_or(&f->fast->states[3], CACHE_DIRTY); /* 3 was written */
+    atomic_fetch_or(cache_state(f->fast, 3), CACHE_DIRTY); /* 3 was written */
     check(f);
 }
 
@@ -64,7 +64,7 @@ dirty_miscounted(void *context)
 {
     struct fixture *f = context;
 
-    atomic_fetch_and(&f->fast->states[MADE - 1], ~(uint32_t)CACHE_DIRTY);
+    atomic_fetch_and(cache_state(f->fast, MADE - 1), ~(uint32_t)CACHE_DIRTY);
     check(f);
 }
 
@@ -73,7 +73,7 @@ read_that_never_ended(void *context)
 {
     struct fixture *f = context;
 
-    atomic_store(&f->fast->states[3], CACHE_READING);
+    atomic_store(cache_state(f->fast, 3), CACHE_READING);
     check(f);
 }
 

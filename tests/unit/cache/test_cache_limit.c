@@ -170,7 +170,7 @@ a_cache_full_of_dirty_pages_says_so(void)
     struct cache_options options = {.file = f.file,
                                     .bufs = f.bufs,
                                     .page_bytes = PAGE_BYTES,
-                                    .pages_want = 2000,
+                                    .pages = 2000,
                                     .context = &f,
                                     .pressure = pressed};
     REQUIRE_OK(cache_open(&options, &other));
@@ -539,7 +539,7 @@ the_limit_may_fall_under_whoever_asks(void)
     REQUIRE_OK(cache_limit_set(64 * MIB));
 }
 
-/* In a child with little address space: the region is halved, or the need is refused. */
+/* In a child with little address space: a file of 64 GiB is cached, one of 1 TiB is refused. */
 static int
 child_with_address_limit(void)
 {
@@ -550,15 +550,12 @@ child_with_address_limit(void)
     fixture_open(&f, "data", 100);
     if (setrlimit(RLIMIT_AS, &limit) != 0)
         return 1;
-    struct cache_options options = {.file = f.file,
-                                    .bufs = f.bufs,
-                                    .page_bytes = PAGE_BYTES,
-                                    .pages_want = UINT64_C(1) << 28,
-                                    .pages_need = 1000};
+    struct cache_options options = {
+        .file = f.file, .bufs = f.bufs, .page_bytes = PAGE_BYTES, .pages = UINT64_C(1) << 24};
     if (cache_open(&options, &cache) != FTK_OK)
         return 2;
     uint64_t pages = cache_fast(cache)->pages_max;
-    if (pages < 1000 || pages > 262144)
+    if (pages != options.pages)
         return 3;
     cache_new(cache, pages - 1);
     cache_address(cache_fast(cache), pages - 1)[PAGE_BYTES - 1] = 1;
@@ -567,7 +564,7 @@ child_with_address_limit(void)
     if (ftk_alloc(32 << 20, &memory) != FTK_OK) /* something is left for others */
         return 4;
     cache_close(cache);
-    options.pages_need = UINT64_C(1) << 20;
+    options.pages = UINT64_C(1) << 28;
     if (cache_open(&options, &cache) != FTK_NOMEM || cache != NULL)
         return 5;
     if (strstr(ftk_error_last()->text, "address space") == NULL)

@@ -443,7 +443,7 @@ static void
 leaf_written_out(void *context)
 {
     (void)context;
-    atomic_fetch_and(&txn->fast->states[db->window.leaves[0].page], ~(uint32_t)CACHE_DIRTY);
+    atomic_fetch_and(cache_state(txn->fast, db->window.leaves[0].page), ~(uint32_t)CACHE_DIRTY);
     window_check(db);
 }
 

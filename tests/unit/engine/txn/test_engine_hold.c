@@ -96,7 +96,7 @@ page_of(const kiln_txn *txn, kiln_slice value)
 static uint32_t
 pins_of(const kiln_txn *txn, kiln_slice value)
 {
-    return atomic_load(&txn->fast->states[page_of(txn, value)]) / CACHE_PIN_ONE;
+    return atomic_load(cache_state(txn->fast, page_of(txn, value))) / CACHE_PIN_ONE;
 }
 
 /* What readers may have granted, none having anything. */
@@ -567,7 +567,7 @@ what_cannot_be_held_is_said(void)
     txn = engine_begin(db, KILN_READ);
     STATUS(kiln_hold(txn, mine, sizeof mine), KILN_INVALID);
     STATUS(kiln_hold(txn, NULL, 1), KILN_INVALID);
-    STATUS(kiln_hold(txn, txn->fast->base, 10), KILN_INVALID);
+    STATUS(kiln_hold(txn, cache_address_hint(txn->fast, 0), 10), KILN_INVALID);
     STATUS(kiln_release(txn, mine, sizeof mine), KILN_INVALID);
     STATUS(kiln_release(txn, NULL, 1), KILN_INVALID);
     got = get(txn, coll, 7);
