@@ -38,16 +38,19 @@ struct rfl_options {
     const char *dir;              /* created when missing (one level); looked up at open alone */
     struct ftk_file *model;       /* new segments get its rights; outlives the log; may be NULL */
     uint8_t identity[16];         /* of the owner; a segment of another identity is FTK_FOREIGN */
-    uint32_t segment_bytes;       /* of new segments; multiple of 4096 */
-    uint32_t buffer_bytes;        /* of each of the two buffers in flight; default 2 MiB */
-    uint32_t spare_segments;      /* segments kept ready; default 2 */
-    uint32_t lazy_ms;             /* default 100 */
-    bool read_only;               /* no append, no repair; works on a read-only file system */
-    bool background;     /* a thread prepares segments ahead and serves RFL_LAZY; false: the
+    uint8_t origin[16];           /* of the owner that it was restored from, for new segments */
+    uint32_t salt_start;     /* rfl_salt_at(lsn_start), as remembered; 0: not known.  A log that
+                                     has another salt there is FTK_FOREIGN */
+    uint32_t segment_bytes;  /* of new segments; multiple of 4096 */
+    uint32_t buffer_bytes;   /* of each of the two buffers in flight; default 2 MiB */
+    uint32_t spare_segments; /* segments kept ready; default 2 */
+    uint32_t lazy_ms;        /* default 100 */
+    bool read_only;          /* no append, no repair; works on a read-only file system */
+    bool background;         /* a thread prepares segments ahead and serves RFL_LAZY; false: the
                                    caller's threads do it (simulation) */
-    bool allow_short;    /* a log that is missing, or ends before lsn_start, is begun anew at
+    bool allow_short;        /* a log that is missing, or ends before lsn_start, is begun anew at
                                    lsn_start: the owner has everything below elsewhere */
-    bool accept_loss;    /* a log that ends before its watermark is opened as far as it goes */
+    bool accept_loss;        /* a log that ends before its watermark is opened as far as it goes */
     bool archiving;      /* an earlier open had an archive function: without one no segment leaves.
                          The owner remembers it */
     bool fill_always;    /* no record ends so near its segment's end that no filler fits: then the
@@ -83,9 +86,10 @@ struct rfl_stats {
     uint64_t syncs, sync_ns;        /* fdatasync calls and time in them */
     uint64_t waiters_served;        /* commits made durable; / syncs = group size */
     uint64_t segments, segments_spare, bytes_on_disk;
-    bool files_change;     /* one is being made or retired, and bytes_on_disk may lack it */
-    uint64_t prewrites;    /* pieces written with zeros ahead of use */
-    uint64_t segments_raw; /* segments taken into use with their space allocated only */
+    bool files_change;        /* one is being made or retired, and bytes_on_disk may lack it */
+    uint64_t archive_waiting; /* released segments that the archive does not have yet */
+    uint64_t prewrites;       /* pieces written with zeros ahead of use */
+    uint64_t segments_raw;    /* segments taken into use with their space allocated only */
     uint64_t lsn_oldest, lsn_end, lsn_written, lsn_durable;
 };
 
@@ -212,6 +216,10 @@ ftk_status rfl_segment_end(struct rfl_log *log, uint64_t *lsn_end_out);
  * this thread unless the keeper has taken them.  errors: FTK_IO (one was refused), and those
  * of rfl_commit. */
 ftk_status rfl_archive_wait(struct rfl_log *log, uint64_t lsn);
+
+/* The salt of the record that ends at lsn, which is from lsn_start on.  With the LSN it names one
+ * state among all histories of the owner (README.md, invariant 17).  0: not known. */
+uint32_t rfl_salt_at(struct rfl_log *log, uint64_t lsn);
 
 uint64_t rfl_lsn_end(struct rfl_log *log); /* of the last append */
 bool rfl_has_failed(struct rfl_log *log);  /* a write or sync has: only rfl_close is legal */

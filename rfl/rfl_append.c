@@ -57,12 +57,12 @@ epoch_put(struct rfl_log *log)
     FTK_ASSERT(!log->epoch_begun);
     ftk_random_system(&mix[0], sizeof(mix[0]));
     log->salt = (uint32_t)ftk_checksum(mix, sizeof(mix), 0);
-    if (log->salt == before)
+    while (log->salt == before || log->salt == 0)
         log->salt++;
     ftk_put_le32(body + RFL_EPOCH_SALT_BEFORE, before);
     ftk_put_le32(body + RFL_EPOCH_RESERVED, 0);
     ftk_put_le64(body + RFL_EPOCH_OPENED, wall);
-    record_put(log, &header, &part, 1);
+    log->inherited = (struct rfl__salt_end){record_put(log, &header, &part, 1), before};
     log->epoch_begun = true;
 }
 
@@ -87,6 +87,10 @@ segment_switch(struct rfl_log *log, bool reserved)
             return rfl__segments_prepare(log, 1);
     }
     FTK_ASSERT(segment->next != NULL && segment == log->buffers[log->active].segment);
+    if (!log->epoch_begun && room >= EPOCH_BYTES + (log->archiving ? 0 : log->filler_bytes)) {
+        epoch_put(log); /* so that the filler has the salt of this open: README.md, invariant 17 */
+        room -= EPOCH_BYTES;
+    }
     if (room >= RFL_RECORD_HEADER) {
         struct rfl__record_header filler = {
             .body_size = (uint32_t)(room - RFL_RECORD_HEADER),

@@ -27,9 +27,10 @@ rfl__segment_encode(const struct rfl__segment_header *header, uint8_t *block)
     FTK_ASSERT(segment_sane(header)); /* what is written is what a reader takes */
     memset(block, 0, RFL_BLOCK);
     memcpy(block + RFL_SEGMENT_MAGIC, RFL_MAGIC, sizeof(RFL_MAGIC) - 1);
-    ftk_put_le32(block + RFL_SEGMENT_VERSION, RFL_FORMAT_VERSION);
+    ftk_put_le32(block + RFL_SEGMENT_VERSION, RFL_FORMAT_VERSION - header->versions_behind);
     ftk_put_le32(block + RFL_SEGMENT_HEADER_BYTES, RFL_BLOCK);
     memcpy(block + RFL_SEGMENT_IDENTITY, header->identity, sizeof(header->identity));
+    memcpy(block + RFL_SEGMENT_ORIGIN, header->origin, sizeof(header->origin));
     ftk_put_le64(block + RFL_SEGMENT_NUMBER, header->number);
     ftk_put_le64(block + RFL_SEGMENT_LSN_BEGIN, header->lsn_begin);
     ftk_put_le64(block + RFL_SEGMENT_LSN_RECORDS, header->lsn_records);
@@ -70,12 +71,14 @@ rfl__segment_decode(const uint8_t *bytes, size_t size, const uint8_t *identity, 
     memcpy(header.identity, bytes + RFL_SEGMENT_IDENTITY, sizeof(header.identity));
     if (identity != NULL && memcmp(header.identity, identity, sizeof(header.identity)) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%s: the segment belongs to another database", path);
+    header.versions_behind = RFL_FORMAT_VERSION - version;
+    memcpy(header.origin, bytes + RFL_SEGMENT_ORIGIN, sizeof(header.origin));
     header.number = ftk_get_le64(bytes + RFL_SEGMENT_NUMBER);
     header.lsn_begin = ftk_get_le64(bytes + RFL_SEGMENT_LSN_BEGIN);
     header.lsn_records = ftk_get_le64(bytes + RFL_SEGMENT_LSN_RECORDS);
     header.segment_bytes = ftk_get_le64(bytes + RFL_SEGMENT_SIZE);
     header.created_ns = ftk_get_le64(bytes + RFL_SEGMENT_CREATED);
-    if (version != RFL_FORMAT_VERSION ||
+    if (version < RFL_FORMAT_VERSION_OLDEST ||
         ftk_get_le32(bytes + RFL_SEGMENT_HEADER_BYTES) != RFL_BLOCK || !segment_sane(&header) ||
         !all_zero(bytes + RFL_SEGMENT_RESERVED, RFL_SEGMENT_CHECKSUM - RFL_SEGMENT_RESERVED))
         return FTK_FAIL(FTK_CORRUPT, "%s: the segment header holds impossible values", path);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * rfl/rfl_format.h -- every byte of the roll-forward log.  Version 1.  Little-endian, alignment 1.
+ * rfl/rfl_format.h -- every byte of the roll-forward log.  Version 2.  Little-endian, alignment 1.
  *
  * A log is a directory of files of three kinds; <n> is 16 lower-case hexadecimal digits:
  *
@@ -21,7 +21,7 @@
  *
  *   OFFSET SIZE FIELD          MEANING
  *        0    8 magic          "KILNRFL\n"
- *        8    4 version        1
+ *        8    4 version        2; 1 is read too, also in one log with 2
  *       12    4 header_bytes   4096
  *       16   16 identity       of the owner
  *       32    8 number         as in the file's name
@@ -30,7 +30,8 @@
  *                              was begun at an LSN that is not a multiple of 4096
  *       56    8 segment_bytes  size of the file used; multiple of 4096
  *       64    8 created_ns     wall clock, for people
- *       72   48 reserved       zero, checked
+ *       72   16 origin         identity of the owner that this one was restored from, or zero
+ *       88   32 reserved       zero, checked
  *      120    8 checksum       XXH3-64 of bytes [0, 120), seed 0
  *
  * Record: header, body, zero bytes up to a multiple of 8.  LSNs of records are multiples of 8.
@@ -74,7 +75,8 @@
 #include "ftk/status.h"
 
 #define RFL_BLOCK 4096u /* all writes are whole blocks */
-#define RFL_FORMAT_VERSION 1u
+#define RFL_FORMAT_VERSION 2u
+#define RFL_FORMAT_VERSION_OLDEST 1u
 #define RFL_MAGIC "KILNRFL\n"
 
 #define RFL_SEGMENT_SUFFIX ".rfl"
@@ -106,7 +108,8 @@ enum {
     RFL_SEGMENT_LSN_RECORDS = 48,
     RFL_SEGMENT_SIZE = 56,
     RFL_SEGMENT_CREATED = 64,
-    RFL_SEGMENT_RESERVED = 72,
+    RFL_SEGMENT_ORIGIN = 72,
+    RFL_SEGMENT_RESERVED = 88,
     RFL_SEGMENT_CHECKSUM = 120,
     RFL_SEGMENT_HEADER_USED = 128,
 };
@@ -154,13 +157,21 @@ rfl__record_bytes(uint64_t body_size)
 /* ---- in memory ---- */
 
 struct rfl__segment_header {
+    uint32_t versions_behind; /* RFL_FORMAT_VERSION, less that of the header */
     uint8_t identity[16];
+    uint8_t origin[16];
     uint64_t number;
     uint64_t lsn_begin;
     uint64_t lsn_records;
     uint64_t segment_bytes;
     uint64_t created_ns;
 };
+
+static inline uint64_t
+rfl__header_lsn_end(const struct rfl__segment_header *header)
+{
+    return header->lsn_begin + header->segment_bytes - RFL_BLOCK;
+}
 
 struct rfl__record_header {
     uint64_t lsn;

@@ -10,6 +10,7 @@
  *   rfl_flush.c       write, sync, group commit
  *   rfl_watermark.c   the durable position, recorded outside the segments
  *   rfl_background.c  the two threads; release and archive
+ *   rfl_salt.c        the salt at an LSN
  *   rfl_reader.c      records back
  *   rfl_check.c       what holds at any time
  */
@@ -19,6 +20,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "ftk/buffer.h"
 #include "ftk/thread.h"
 #include "rfl/rfl.h"
 #include "rfl/rfl_format.h"
@@ -109,6 +111,12 @@ struct rfl__waiter {
     bool failed;
 };
 
+/* Records have this salt up to this LSN. */
+struct rfl__salt_end {
+    uint64_t lsn;
+    uint32_t salt;
+};
+
 struct rfl_log {
     /* Constant after open. */
     struct ftk_disk *disk;
@@ -120,6 +128,9 @@ struct rfl_log {
     uint64_t fence;             /* the token in that file, 0: none; changed at open alone */
     char *dir;                  /* how it was named: for messages */
     uint8_t identity[16];
+    uint8_t origin[16];
+    struct ftk_buffer salt_ends; /* of struct rfl__salt_end: what the open found */
+    uint64_t lsn_start;
     uint64_t seed;
     uint64_t segment_bytes;
     uint64_t buffer_bytes;
@@ -155,8 +166,9 @@ struct rfl_log {
     /* Appending. */
     struct rfl__buffer buffers[2];
     unsigned active;
-    uint32_t salt;      /* of the last record; of all records of this open once it has begun */
-    bool epoch_begun;   /* this open has written its epoch record */
+    uint32_t salt; /* of the last record; of all records of this open once it has begun */
+    struct rfl__salt_end inherited; /* where this open's epoch record is, and the salt before it */
+    bool epoch_begun;               /* this open has written its epoch record */
     bool tail_unclean;  /* bytes behind lsn_end may hold old records: write the tail block first */
     bool stream_wanted; /* the flusher has been told */
 
@@ -301,9 +313,11 @@ struct rfl__scan {
     uint64_t read_bytes; /* of the next read at least */
     uint64_t lsn_have;   /* memory holds [lsn_have, lsn_have_end) of the segment */
     uint64_t lsn_have_end;
-    uint64_t lsn;       /* of the next record */
-    uint64_t lsn_limit; /* nothing at or above is read as a record */
-    uint32_t salt;      /* of the record before */
+    uint64_t lsn;                 /* of the next record */
+    uint64_t lsn_limit;           /* nothing at or above is read as a record */
+    uint32_t salt;                /* of the record before */
+    uint32_t salt_before;         /* of the record before that one; 0: not known */
+    struct ftk_buffer *salt_ends; /* NULL, or gets an entry for the first record and each epoch */
     bool salt_known;
     bool closed; /* the record before says: log closed */
     bool filled; /* it is a filler: the log goes on in the next segment */
@@ -351,6 +365,12 @@ uint64_t rfl__segment_begin(struct rfl_log *log, uint64_t lsn, uint64_t *lsn_old
  */
 ftk_status rfl__bytes_read(struct rfl_log *log, uint64_t lsn, void *memory, size_t size,
                            size_t *size_out);
+
+/* ---- rfl_salt.c ---- */
+
+/* At the end of the search for the log's end: see rfl_options.salt_start.  errors: FTK_FOREIGN,
+ * FTK_NOMEM. */
+ftk_status rfl__salt_check(struct rfl_log *log, uint64_t lsn_start, uint32_t salt_start);
 
 /* ---- rfl_check.c ---- */
 

@@ -189,6 +189,7 @@ end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_st
     rc = rfl__scan_init(&scan, log);
     if (rc != FTK_OK)
         return rc;
+    scan.salt_ends = &log->salt_ends;
     FTK_TRY(rfl__scan_enter(&scan, segment, lsn_start));
     FTK_TRY(chain_follow(&scan, UINT64_MAX, options, &chain));
     end->tail = scan.segment;
@@ -508,6 +509,7 @@ rfl__log_free(struct rfl_log *log)
     ftk_free(log->buffers[0].memory);
     ftk_free(log->buffers[1].memory);
     ftk_free(log->dir);
+    ftk_buffer_release(&log->salt_ends);
     ftk_file_close(log->lock_file); /* the last that is done to the directory */
     ftk_dir_close(log->home);
     ftk_cond_release(&log->prepared);
@@ -538,6 +540,7 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     log->stalls = options->stalls;
     log->model = options->model;
     memcpy(log->identity, options->identity, sizeof(log->identity));
+    memcpy(log->origin, options->origin, sizeof(log->origin));
     log->seed = rfl__record_seed(log->identity);
     log->segment_bytes =
         options->segment_bytes != 0 ? options->segment_bytes : RFL_SEGMENT_BYTES_DEFAULT;
@@ -555,6 +558,8 @@ rfl__log_new(const struct rfl_options *options, struct rfl_log **log_out)
     log->read_only = options->read_only;
     log->background = options->background && !options->read_only;
     log->archiving = options->archiving || options->archive != NULL;
+    if (log->archiving) /* README.md, invariant 17 */
+        log->filler_bytes = rfl__record_bytes(RFL_EPOCH_BODY);
     log->may_be_covered = options->may_be_covered;
     log->archive = options->archive;
     log->archive_context = options->archive_context;
@@ -644,6 +649,7 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
     FTK_TRY(rfl__log_new(options, &log));
     FTK_TRY(log_find(log, options, create, lsn_start, &end));
     log->salt = end.salt;
+    FTK_TRY(rfl__salt_check(log, lsn_start, options->salt_start));
     for (int i = 0; i < 2; i++) {
         log->buffers[i].segment = end.tail;
         log->buffers[i].lsn_end = end.lsn;
@@ -651,6 +657,7 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
     log->lsn_end = end.lsn;
     log->lsn_written = end.lsn;
     log->lsn_writeback = end.lsn;
+    log->lsn_start = lsn_start;
     log->lsn_durable = log->read_only ? end.lsn : end.lsn_sure;
     if (!log->read_only) {
         if (log->archiving && log->may_be_covered)
@@ -761,6 +768,9 @@ rfl_stats(struct rfl_log *log, struct rfl_stats *stats_out)
     stats_out->files_change = log->preparing || log->recycling;
     for (const struct rfl__segment *s = log->oldest; s != NULL; s = s->next) {
         stats_out->segments++;
+        stats_out->archive_waiting +=
+            log->archiving && !s->archived && s->next != NULL &&
+            (s->lsn_end <= log->lsn_release || s->lsn_end <= log->lsn_start);
         stats_out->bytes_on_disk += s->bytes;
     }
     for (const struct rfl__spare *spare = log->spares; spare != NULL; spare = spare->next) {

@@ -184,6 +184,10 @@ salt_follows(struct rfl__scan *scan, const struct rfl__record_header *header)
     }
     if (scan->salt_known && before != scan->salt)
         return false;
+    if (scan->salt_ends != NULL && (!scan->salt_known || header->flags == RFL_FLAG_EPOCH))
+        ftk_buffer_add(scan->salt_ends, &(struct rfl__salt_end){scan->lsn, before},
+                       sizeof(struct rfl__salt_end));
+    scan->salt_before = before;
     scan->salt = header->salt;
     scan->salt_known = true;
     return true;

@@ -474,6 +474,7 @@ header_write(struct rfl_log *log, struct rfl__segment *segment)
 
     FTK_ASSERT(segment->file != NULL && segment->lsn_begin % RFL_BLOCK == 0);
     memcpy(header.identity, log->identity, sizeof(header.identity));
+    memcpy(header.origin, log->origin, sizeof(header.origin));
     FTK_TRY(ftk_alloc_aligned(RFL_BLOCK, (size_t)2 * RFL_BLOCK, &blocks));
     rfl__segment_encode(&header, blocks);
     memset((uint8_t *)blocks + RFL_BLOCK, 0, RFL_BLOCK);

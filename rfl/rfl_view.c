@@ -2,8 +2,9 @@
 /*
  * rfl/rfl_view.c -- see rfl/rfl_view.h.
  *
- * 1. The view has the segments that follow each other without a gap from lsn_start on.  Of one that
- *    both directories have it takes the archive's, whose bytes are final.
+ * 1. The view has the segments of one branch (rfl/rfl_branch.h), which follow each other without a
+ *    gap from lsn_start on.  Of one that both directories have it takes the archive's, whose bytes
+ *    are final.
  * 2. A segment of the archive was full, so a chain that breaks inside one is damage.  In the log's
  *    own directory the end is told from damage as an open does it (README.md, invariant 2).
  * 3. A file whose header is damaged may be any segment.  It is an error only where the chain comes
@@ -17,17 +18,17 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "ftk/buffer.h"
-#include "ftk/bytes.h"
 #include "ftk/mem.h"
-#include "rfl/rfl_internal.h"
+#include "rfl/rfl_branch.h"
 
 struct rfl_view {
-    struct rfl_log *log;
+    struct rfl_log *log; /* its segments are the tree's */
+    struct rfl__tree tree;
     struct ftk_dir *archive, *own;
     uint64_t lsn_start;
+    bool own_diverges, own_is_short; /* the log's own directory does not pass the start */
+    uint64_t restored_segments;
     uint64_t number_behind; /* of the first segment behind a gap; 0: there is no gap */
     uint64_t own_end;       /* the LSN up to which the log's own directory has segments */
     uint64_t lsn_watermark; /* of the log's own directory */
@@ -40,45 +41,10 @@ struct rfl_view {
 struct listing {
     struct rfl_view *view;
     const struct ftk_dir *dir;
-    struct ftk_buffer found; /* of struct found */
-    uint64_t ours, others;   /* segments in the directory */
+    uint64_t ours, others; /* segments in the directory */
 };
 
-struct found {
-    struct rfl__segment *segment;
-    bool archived;
-};
-
-static ftk_status
-header_of(struct ftk_file *file, struct rfl__segment_header *header_out)
-{
-    uint8_t bytes[RFL_SEGMENT_HEADER_USED];
-    uint64_t size;
-    ftk_status rc;
-
-    FTK_TRY(ftk_file_size(file, &size));
-    if (size > sizeof(bytes))
-        size = sizeof(bytes);
-    if (size > 0)
-        FTK_TRY(ftk_file_read(file, bytes, (size_t)size, 0));
-    rc = rfl__segment_decode(bytes, (size_t)size, NULL, file->path, header_out);
-out:
-    return rc;
-}
-
-static uint64_t
-end_of(const struct rfl__segment_header *header)
-{
-    return header->lsn_begin + header->segment_bytes - RFL_BLOCK;
-}
-
-static bool
-is_segment_name(const char *name)
-{
-    const size_t size = strlen(name), suffix_size = strlen(RFL_SEGMENT_SUFFIX);
-
-    return size > suffix_size && strcmp(name + size - suffix_size, RFL_SEGMENT_SUFFIX) == 0;
-}
+enum { NUMBER_AT = 33, NUMBER_END = NUMBER_AT + RFL_NAME_DIGITS }; /* in an archived name */
 
 static void
 name_make(const uint8_t identity[16], uint64_t number, char name_out[RFL_ARCHIVE_NAME_BYTES])
@@ -88,52 +54,42 @@ name_make(const uint8_t identity[16], uint64_t number, char name_out[RFL_ARCHIVE
     snprintf(name_out + 32, RFL_ARCHIVE_NAME_BYTES - 32, "-%016" PRIx64 RFL_SEGMENT_SUFFIX, number);
 }
 
-/* Does it begin with a name that rfl_archive_name gives? */
-static bool
+/* If it begins with a name that an archive gives, the length of that; else 0. */
+static size_t
 name_parse(const char *name, uint64_t *number_out)
 {
-    char number[RFL_ARCHIVE_NAME_BYTES - 33];
+    static const char digits[] = "0123456789abcdef";
+    char number[RFL_NAME_DIGITS + 1];
+    size_t size = NUMBER_END;
 
-    if (strspn(name, "0123456789abcdef") != 32 || name[32] != '-')
-        return false;
-    snprintf(number, sizeof(number), "%s", name + 33);
-    return rfl__name_parse(number, RFL_SEGMENT_SUFFIX, number_out);
+    if (strspn(name, digits) != NUMBER_AT - 1 || name[NUMBER_AT - 1] != '-')
+        return 0;
+    snprintf(number, sizeof(number), "%.16s", name + NUMBER_AT);
+    if (!rfl__name_parse(number, "", number_out))
+        return 0;
+    if (name[size] == '-' && strspn(name + size + 1, digits) == RFL_NAME_DIGITS)
+        size += 1 + RFL_NAME_DIGITS;
+    if (strncmp(name + size, RFL_SEGMENT_SUFFIX, strlen(RFL_SEGMENT_SUFFIX)) != 0)
+        return 0;
+    return size + strlen(RFL_SEGMENT_SUFFIX);
 }
 
 ftk_status
 rfl_archive_name(struct ftk_file *segment, char name_out[RFL_ARCHIVE_NAME_BYTES])
 {
     struct rfl__segment_header header;
-    ftk_status rc = header_of(segment, &header);
+    ftk_status rc = rfl__segment_header_read(segment, &header);
 
     if (rc == FTK_OK)
         name_make(header.identity, header.number, name_out);
     return rc;
 }
 
-static ftk_status
-segment_note(struct listing *listing, struct ftk_file *file,
-             const struct rfl__segment_header *header)
+void
+rfl_archive_name_extend(char name_inout[RFL_ARCHIVE_NAME_BYTES], uint64_t checksum)
 {
-    struct found found = {.archived = listing->dir == listing->view->archive};
-    struct rfl__segment *segment = NULL;
-    ftk_status rc;
-
-    FTK_TRY(FTK_NEW(&segment));
-    segment->dir = listing->dir;
-    segment->number = header->number;
-    segment->lsn_begin = header->lsn_begin;
-    segment->lsn_records = header->lsn_records;
-    segment->lsn_end = end_of(header);
-    FTK_TRY(ftk_file_size(file, &segment->bytes));
-    FTK_TRY(ftk_strdup(file->path, &segment->path));
-    found.segment = segment;
-    ftk_buffer_add(&listing->found, &found, sizeof(found));
-    FTK_TRY(ftk_buffer_status(&listing->found));
-    segment = NULL;
-out:
-    rfl__segment_free(segment);
-    return rc;
+    snprintf(name_inout + NUMBER_END, RFL_ARCHIVE_NAME_BYTES - NUMBER_END,
+             "-%016" PRIx64 RFL_SEGMENT_SUFFIX, checksum);
 }
 
 /* Rule 4. */
@@ -143,7 +99,7 @@ shown_note(struct rfl_view *view, const char *name, uint64_t number)
     char ours[RFL_ARCHIVE_NAME_BYTES];
 
     name_make(view->log->identity, number, ours);
-    if (number <= view->number_shown || strncmp(name, ours, strlen(ours)) != 0)
+    if (number <= view->number_shown || strncmp(name, ours, NUMBER_END) != 0)
         return;
     view->number_shown = number;
     snprintf(view->name_shown, sizeof(view->name_shown), "%s", name);
@@ -155,8 +111,9 @@ has_arrived(const struct listing *listing, const char *name)
 {
     char own[RFL_ARCHIVE_NAME_BYTES] = {0};
     struct ftk_identity named;
+    uint64_t number;
 
-    memcpy(own, name, sizeof(own) - 1);
+    memcpy(own, name, name_parse(name, &number));
     return ftk_dir_identify(listing->dir, own, &named) == FTK_OK;
 }
 
@@ -170,12 +127,13 @@ aside_look(struct listing *listing, const char *name)
     bool shows = true; /* also if it cannot be opened */
     ftk_status rc;
 
-    if (!name_parse(name, &number))
+    if (name_parse(name, &number) == 0)
         return FTK_OK;
     FTK_TRY(ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE, &file));
     FTK_TRY(ftk_file_size(file, &size));
     shows = size > 0 && !ftk_file_is_marked(file, RFL_ARCHIVE_MARK, RFL_ARCHIVE_MARK) &&
-            (header_of(file, &header) != FTK_OK || end_of(&header) > listing->view->lsn_start);
+            (rfl__segment_header_read(file, &header) != FTK_OK ||
+             rfl__header_lsn_end(&header) > listing->view->lsn_start);
 out:
     if (shows && !has_arrived(listing, name))
         shown_note(listing->view, name, number);
@@ -193,16 +151,16 @@ name_look(void *context, const char *name)
     uint64_t number;
     ftk_status rc;
 
-    if (!is_segment_name(name))
+    if (!rfl__is_segment_name(name))
         return aside_look(listing, name);
     rc = ftk_file_open_in(listing->dir, name, FTK_OPEN_READ_ONLY, &file);
-    if (rc == FTK_NOTFOUND && name_parse(name, &number)) { /* just pruned, or a link to nothing */
+    if (rc == FTK_NOTFOUND && name_parse(name, &number) > 0) { /* pruned, or a dangling link */
         shown_note(view, name, number);
         return FTK_OK;
     }
     if (rc != FTK_OK)
         return rc;
-    rc = header_of(file, &header);
+    rc = rfl__segment_header_read(file, &header);
     if (rc == FTK_CORRUPT || rc == FTK_FOREIGN) {
         ftk_error_copy(&listing->view->nameless, rc);
         listing->view->nameless.status = FTK_CORRUPT;
@@ -213,15 +171,17 @@ name_look(void *context, const char *name)
         goto out;
     if (memcmp(header.identity, listing->view->log->identity, sizeof(header.identity)) != 0) {
         listing->others++;
+        view->restored_segments +=
+            memcmp(header.origin, view->log->identity, sizeof(header.origin)) == 0;
         goto out;
     }
     listing->ours++;
     if (header.number > view->number_last)
         view->number_last = header.number;
-    if (listing->dir == view->own && end_of(&header) > view->own_end)
-        view->own_end = end_of(&header);
-    if (end_of(&header) > view->lsn_start)
-        rc = segment_note(listing, file, &header);
+    if (listing->dir == view->own && rfl__header_lsn_end(&header) > view->own_end)
+        view->own_end = rfl__header_lsn_end(&header);
+    if (rfl__header_lsn_end(&header) > view->lsn_start)
+        rc = rfl__tree_add(&view->tree, listing->dir, file, &header, listing->dir == view->archive);
 out:
     ftk_file_close(file);
     return rc;
@@ -248,37 +208,46 @@ out:
     return rc;
 }
 
-static int
-found_compare(const void *left, const void *right)
+struct rfl_view_info
+rfl_view_describe(const struct rfl_view *view)
 {
-    const struct found *a = left, *b = right;
+    struct rfl_view_info info = {.branches = view->tree.tips.size / sizeof(struct rfl__node *),
+                                 .restored_segments = view->restored_segments};
+    size_t count;
+    const struct rfl__node *nodes = rfl__tree_nodes(&view->tree, &count);
 
-    if (a->segment->lsn_begin != b->segment->lsn_begin)
-        return a->segment->lsn_begin < b->segment->lsn_begin ? -1 : 1;
-    return (int)b->archived - (int)a->archived;
+    for (size_t i = 0; i < count; i++)
+        info.has_others |= nodes[i].diverges && nodes[i].archived;
+    return info;
 }
 
-/* Rule 1.  Each segment is moved into the log or freed. */
-static void
-segments_join(struct rfl_view *view, struct found *found, size_t count)
+/* Rule 1.  A segment that has no ancestor up to the branch's end may be its continuation. */
+void
+rfl_view_select(struct rfl_view *view, size_t branch)
 {
+    struct rfl__node *const *tips = (const void *)view->tree.tips.bytes;
+    const struct rfl__node *tip =
+        branch < view->tree.tips.size / sizeof(struct rfl__node *) ? tips[branch] : NULL;
+    const uint64_t lsn_end = tip != NULL ? tip->lsn_reached : view->lsn_start;
     struct rfl_log *log = view->log;
+    size_t count;
+    const struct rfl__node *nodes = rfl__tree_nodes(&view->tree, &count);
 
-    if (count > 0)
-        qsort(found, count, sizeof(*found), found_compare);
-    for (size_t i = 0; i < count; i++) {
-        struct rfl__segment *segment = found[i].segment;
-        bool again = log->last != NULL && segment->lsn_begin == log->last->lsn_begin;
-        bool follows = log->last != NULL ? segment->lsn_records == log->last->lsn_end
-                                         : segment->lsn_records <= view->lsn_start;
-        if (!again && !follows && view->number_behind == 0)
-            view->number_behind = segment->number;
-        if (again || view->number_behind != 0) {
-            rfl__segment_free(segment);
-            continue;
-        }
-        *(log->last != NULL ? &log->last->next : &log->oldest) = segment;
-        log->last = segment;
+    log->oldest = NULL;
+    log->last = tip != NULL ? tip->segment : NULL;
+    for (const struct rfl__node *node = tip; node != NULL; node = node->parent) {
+        node->segment->next = log->oldest;
+        log->oldest = node->segment;
+    }
+    view->number_behind = 0;
+    view->own_diverges = view->own_is_short = false;
+    for (size_t i = count; i-- > 0;) {
+        const struct rfl__node *node = &nodes[i];
+
+        if (!node->reachable && node->lsn_root > lsn_end)
+            view->number_behind = node->segment->number;
+        if (!node->reachable && !node->archived && node->lsn_root <= view->lsn_start)
+            *(node->diverges ? &view->own_diverges : &view->own_is_short) = true;
     }
 }
 
@@ -297,6 +266,7 @@ rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out
     FTK_TRY(FTK_NEW(&view));
     FTK_TRY(rfl__log_new(&log, &view->log));
     view->lsn_start = options->lsn_start;
+    view->tree.log = view->log;
     listing.view = view;
     rc = dir_look(&listing, options->log_dir, &view->own);
     if (rc == FTK_OK && options->log_dir != NULL && listing.ours == 0 &&
@@ -305,14 +275,13 @@ rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out
                       options->log_dir, RFL_SEGMENT_SUFFIX);
     if (rc == FTK_OK)
         rc = dir_look(&listing, options->archive_dir, &view->archive);
-    segments_join(view, (struct found *)(void *)listing.found.bytes,
-                  listing.found.size / sizeof(struct found));
     if (rc != FTK_OK)
         goto out;
+    FTK_TRY(rfl__tree_branches(&view->tree, options->lsn_start, options->salt_start));
+    rfl_view_select(view, 0);
     *view_out = view;
     view = NULL;
 out:
-    ftk_buffer_release(&listing.found);
     rfl_view_close(view);
     return rc;
 }
@@ -322,6 +291,9 @@ rfl_view_close(struct rfl_view *view)
 {
     if (view == NULL)
         return;
+    if (view->log != NULL)
+        view->log->oldest = NULL;
+    rfl__tree_release(&view->tree);
     rfl__log_free(view->log);
     ftk_dir_close(view->archive);
     ftk_dir_close(view->own);
@@ -369,12 +341,18 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
         ftk_error_set(&view->nameless);
         return view->nameless.status;
     }
+    if (view->own_diverges)
+        return FTK_FAIL(FTK_FOREIGN,
+                        "the log in %.120s is of another history than the backup: the database was "
+                        "put back from an older copy",
+                        view->own->path);
     if (last == NULL && view->number_behind != 0)
         return FTK_FAIL(FTK_CORRUPT,
                         "the log has a gap: the segment with LSN %" PRIu64
                         " is missing, and the next one that is there has number %016" PRIx64,
                         view->lsn_start, view->number_behind);
-    if (last == NULL && view->own != NULL && view->own_end < view->lsn_start)
+    if (view->own_is_short ||
+        (last == NULL && view->own != NULL && view->own_end < view->lsn_start))
         return FTK_FAIL(FTK_CORRUPT,
                         "the log has a gap: %.120s ends before LSN %" PRIu64
                         ", so its newest segments are missing",
@@ -439,104 +417,4 @@ rfl_view_log(struct rfl_view *view, uint64_t lsn_end)
     log->lsn_written = lsn_end;
     log->lsn_durable = lsn_end;
     return log;
-}
-
-/* ---- pruning --------------------------------------------------------------------------------- */
-
-struct pruning {
-    const struct rfl_prune_options *options;
-    struct ftk_dir *dir;
-    struct ftk_buffer owned; /* of struct owned */
-    uint64_t end_max;
-};
-
-struct owned {
-    char *name;
-    uint64_t lsn_end;
-};
-
-/* What cannot be told to be the owner's is not. */
-static ftk_status
-owned_note(void *context, const char *name)
-{
-    struct pruning *pruning = context;
-    struct rfl__segment_header header;
-    struct ftk_file *file = NULL;
-    struct owned owned = {0};
-    ftk_status rc;
-
-    if (strcmp(name, RFL_LOCK_NAME) == 0)
-        return FTK_FAIL(FTK_INVALID, "%.200s is the directory of a log, and no archive",
-                        pruning->dir->path);
-    if (!is_segment_name(name))
-        return FTK_OK;
-    FTK_TRY(ftk_file_open_in(pruning->dir, name, FTK_OPEN_READ_ONLY, &file));
-    FTK_TRY(header_of(file, &header));
-    if (memcmp(header.identity, pruning->options->identity, sizeof(header.identity)) != 0)
-        goto out;
-    owned.lsn_end = end_of(&header);
-    if (owned.lsn_end > pruning->end_max)
-        pruning->end_max = owned.lsn_end;
-    FTK_TRY(ftk_strdup(name, &owned.name));
-    ftk_buffer_add(&pruning->owned, &owned, sizeof(owned));
-    FTK_TRY(ftk_buffer_status(&pruning->owned));
-    owned.name = NULL;
-out:
-    ftk_free(owned.name);
-    ftk_file_close(file);
-    if (rc == FTK_NOTFOUND || rc == FTK_CORRUPT || rc == FTK_FOREIGN || rc == FTK_VERSION)
-        return FTK_OK;
-    return rc;
-}
-
-static int
-owned_compare(const void *left, const void *right)
-{
-    return ftk_u64_order(&((const struct owned *)left)->lsn_end,
-                         &((const struct owned *)right)->lsn_end);
-}
-
-static ftk_status
-owned_remove(const struct pruning *pruning, const struct owned *owned, size_t count,
-             struct rfl_pruned *pruned)
-{
-    const struct rfl_prune_options *options = pruning->options;
-
-    for (size_t i = 0; i < count; i++) {
-        if (owned[i].lsn_end > options->lsn_start || owned[i].lsn_end == pruning->end_max)
-            break;
-        ftk_status rc = options->dry_run ? FTK_OK : ftk_dir_remove(pruning->dir, owned[i].name);
-        if (rc != FTK_OK && rc != FTK_NOTFOUND) /* else somebody prunes beside us */
-            return rc;
-        pruned->kept--;
-        pruned->removed++;
-        if (options->removed != NULL && options->removed(options->context, owned[i].name) != 0)
-            return FTK_FAIL(FTK_CANCELED, "the pruning was canceled");
-    }
-    return pruned->removed > 0 && !options->dry_run ? ftk_dir_sync(pruning->dir) : FTK_OK;
-}
-
-ftk_status
-rfl_archive_prune(const struct rfl_prune_options *options, struct rfl_pruned *pruned_out)
-{
-    struct pruning pruning = {.options = options};
-    struct owned *owned;
-    size_t count;
-    ftk_status rc = ftk_dir_open(options->disk, options->dir, &pruning.dir);
-
-    *pruned_out = (struct rfl_pruned){0};
-    if (rc == FTK_OK)
-        rc = ftk_dir_list(pruning.dir, owned_note, &pruning);
-    owned = (struct owned *)(void *)pruning.owned.bytes;
-    count = pruning.owned.size / sizeof(*owned);
-    if (rc == FTK_OK && count > 0) {
-        pruned_out->kept = count;
-        qsort(owned, count, sizeof(*owned), owned_compare);
-        rc = owned_remove(&pruning, owned, count, pruned_out);
-    }
-    for (size_t i = 0; i < count; i++)
-        ftk_free(owned[i].name);
-    ftk_buffer_release(&pruning.owned);
-    ftk_dir_close(pruning.dir);
-    return rc;
 }

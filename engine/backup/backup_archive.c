@@ -6,6 +6,7 @@
 #include "engine/db/txn.h"
 #include "engine/open/log_place.h"
 #include "engine/recovery/early.h"
+#include "ftk/checksum.h"
 #include "ftk/mem.h"
 
 enum { PART_BYTES = 1 << 20 };
@@ -40,39 +41,74 @@ out:
     return rc;
 }
 
-/* It was taken before, and is offered again behind a crash. */
+/* Does the file at `path` have the segment's bytes? */
 static ftk_status
-segment_compare(struct ftk_file *segment, uint64_t size, const char *path, uint8_t *memory)
+segment_compare(struct ftk_file *segment, uint64_t size, const char *path, uint8_t *memory,
+                bool *same_out)
 {
     struct ftk_file *copy = NULL;
     uint64_t copy_size;
-    bool same;
     ftk_status rc;
 
     FTK_TRY(ftk_file_open(segment->disk, path, FTK_OPEN_READ_ONLY, &copy));
     FTK_TRY(ftk_file_size(copy, &copy_size));
-    same = copy_size == size;
-    for (uint64_t at = 0; at < size && same; at += PART_BYTES) {
+    *same_out = copy_size == size;
+    for (uint64_t at = 0; at < size && *same_out; at += PART_BYTES) {
         FTK_TRY(ftk_file_read(segment, memory, part_at(at, size), at));
         FTK_TRY(ftk_file_read(copy, memory + PART_BYTES, part_at(at, size), at));
-        same = memcmp(memory, memory + PART_BYTES, part_at(at, size)) == 0;
+        *same_out = memcmp(memory, memory + PART_BYTES, part_at(at, size)) == 0;
     }
-    if (!same)
-        rc = FTK_FAIL(FTK_EXISTS,
-                      "%.170s has other bytes: does a copy of the database archive there?", path);
 out:
     ftk_file_close(copy);
+    return rc;
+}
+
+/* Store the segment under this name, unless it is there already, as after a crash.
+ * errors: FTK_EXISTS (the name has other bytes), and those of the files. */
+static ftk_status
+segment_store(struct ftk_file *segment, uint64_t size, struct ftk_dir *archive, const char *name,
+              uint8_t *memory)
+{
+    char *path = NULL;
+    bool same = false;
+    ftk_status rc;
+
+    FTK_TRY(ftk_path_join(archive->path, name, &path));
+    rc = segment_copy(segment, size, path, memory);
+    if (rc != FTK_EXISTS)
+        goto out;
+    FTK_TRY(segment_compare(segment, size, path, memory, &same));
+    if (same) /* its bytes were durable before it had the name, which may not be */
+        rc = ftk_dir_sync(archive);
+    else
+        rc = FTK_FAIL(FTK_EXISTS, "%.190s has other bytes than the segment: move it away", path);
+out:
+    ftk_free(path);
+    return rc;
+}
+
+static ftk_status
+segment_checksum(struct ftk_file *segment, uint64_t size, uint8_t *memory, uint64_t *checksum_out)
+{
+    ftk_status rc = FTK_OK;
+
+    *checksum_out = 0;
+    for (uint64_t at = 0; at < size; at += PART_BYTES) {
+        FTK_TRY(ftk_file_read(segment, memory, part_at(at, size), at));
+        *checksum_out = ftk_checksum(memory, part_at(at, size), *checksum_out);
+    }
+out:
     return rc;
 }
 
 ftk_status
 backup_archive(struct ftk_disk *disk, const char *dir, const char *path)
 {
-    char name[RFL_ARCHIVE_NAME_BYTES], *copy = NULL;
+    char name[RFL_ARCHIVE_NAME_BYTES];
     struct ftk_file *segment = NULL;
     struct ftk_dir *archive = NULL;
     uint8_t *memory = NULL;
-    uint64_t size;
+    uint64_t size, checksum;
     ftk_status rc;
 
     if (dir == NULL || *dir == 0 || path == NULL)
@@ -85,16 +121,15 @@ backup_archive(struct ftk_disk *disk, const char *dir, const char *path)
     FTK_TRY(ftk_file_open(disk, path, FTK_OPEN_READ_ONLY, &segment));
     FTK_TRY(ftk_file_size(segment, &size));
     FTK_TRY(rfl_archive_name(segment, name));
-    FTK_TRY(ftk_path_join(dir, name, &copy));
     FTK_TRY(ftk_alloc((size_t)2 * PART_BYTES, (void **)&memory));
-    rc = segment_copy(segment, size, copy, memory);
-    if (rc == FTK_EXISTS) { /* its bytes were durable before it had the name, which may not be */
-        FTK_TRY(segment_compare(segment, size, copy, memory));
-        rc = ftk_dir_sync(archive);
+    rc = segment_store(segment, size, archive, name, memory);
+    if (rc == FTK_EXISTS) { /* another history of the database has used this number */
+        FTK_TRY(segment_checksum(segment, size, memory, &checksum));
+        rfl_archive_name_extend(name, checksum);
+        rc = segment_store(segment, size, archive, name, memory);
     }
 out:
     ftk_free(memory);
-    ftk_free(copy);
     ftk_file_close(segment);
     ftk_dir_close(archive);
     return rc;
@@ -143,6 +178,7 @@ backup_prune(struct ftk_disk *disk, const char *dir, const kiln_prune_options *g
     FTK_TRY(prune_options_take(&options, &backup, given));
     memcpy(prune.identity, backup.identity, sizeof(prune.identity));
     prune.lsn_start = backup.log_position;
+    prune.start_ns = backup.checkpoint_ns;
     prune.dry_run = (options.flags & KILN_PRUNE_DRY_RUN) != 0;
     prune.removed = options.removed;
     prune.context = options.context;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "engine/backup/backup_internal.h"
+#include "engine/open/history.h"
 #include "engine/page/node.h"
 #include "ftk/buffer.h"
 #include "ftk/mem.h"
@@ -30,6 +31,29 @@ struct reading {
 
 /* ---- manifests ------------------------------------------------------------------------------- */
 
+/* The later one must descend from the earlier one.  Of its own base that was checked when it was
+ * made. */
+static ftk_status
+history_check(const struct backup_in *earlier, const struct backup_in *later)
+{
+    const struct header *before = &earlier->manifest.header;
+    const struct history_point point = {before->history.id, before->snapshot.id};
+    enum history_relation relation;
+
+    if (point.history == later->manifest.since_history && point.txn_id == later->manifest.since)
+        return FTK_OK;
+    (void)history_relate(NULL, &later->manifest.header, point, &relation);
+    if (relation == HISTORY_OTHER)
+        return FTK_FAIL(FTK_FOREIGN, "%s and %s are of different histories of the database",
+                        earlier->name, later->name);
+    if (relation == HISTORY_UNKNOWN)
+        return FTK_FAIL(FTK_INVALID,
+                        "%s is not known to descend from %s: put its base, the backup of "
+                        "transaction %llu, directly before it",
+                        later->name, earlier->name, (unsigned long long)later->manifest.since);
+    return FTK_OK;
+}
+
 /* What was born up to `since` and is live in the later one is live in every state between. */
 static ftk_status
 link_check(const struct backup_in *earlier, const struct backup_in *later)
@@ -49,7 +73,7 @@ link_check(const struct backup_in *earlier, const struct backup_in *later)
         return FTK_FAIL(FTK_INVALID,
                         "%s needs the backup of transaction %llu; %s before it is older",
                         later->name, (unsigned long long)later->manifest.since, earlier->name);
-    return FTK_OK;
+    return history_check(earlier, later);
 }
 
 ftk_status

@@ -18,7 +18,7 @@ backup__manifest_encode(struct backup_manifest *manifest, uint8_t bytes_out[MANI
     ftk_put_le64(bytes_out + MANIFEST_BEGUN_NS, manifest->begun_ns);
     ftk_put_le64(bytes_out + MANIFEST_FILE_NUMBER, manifest->file_number);
     ftk_put_le64(bytes_out + MANIFEST_PAGES_USED, manifest->pages_used);
-    ftk_put_le64(bytes_out + MANIFEST_RESERVED, 0);
+    ftk_put_le64(bytes_out + MANIFEST_SINCE_HISTORY, manifest->since_history);
     header_block_encode(&manifest->header, bytes_out + MANIFEST_HEADER);
     manifest->checksum = ftk_checksum(bytes_out, MANIFEST_CHECKSUM, 0);
     ftk_put_le64(bytes_out + MANIFEST_CHECKSUM, manifest->checksum);
@@ -39,20 +39,23 @@ backup__manifest_decode(const uint8_t *bytes, size_t size, const char *name,
                         struct backup_manifest *manifest_out)
 {
     struct backup_manifest *manifest = manifest_out;
+    uint32_t version;
     ftk_status rc;
 
     if (size < MANIFEST_VERSION || memcmp(bytes, BACKUP_MAGIC, MANIFEST_VERSION) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%s is not a kiln backup", name);
     if (size < MANIFEST_BYTES)
         return FTK_FAIL(FTK_CORRUPT, "%s is cut: it ends inside its manifest", name);
-    if (ftk_get_le32(bytes + MANIFEST_VERSION) != BACKUP_VERSION)
-        return FTK_FAIL(FTK_VERSION, "%s is a backup of version %u, this build reads version %u",
-                        name, ftk_get_le32(bytes + MANIFEST_VERSION), BACKUP_VERSION);
+    version = ftk_get_le32(bytes + MANIFEST_VERSION);
+    if (version < BACKUP_VERSION_OLDEST || version > BACKUP_VERSION)
+        return FTK_FAIL(FTK_VERSION, "%s is a backup of version %u, this build reads %u to %u",
+                        name, version, BACKUP_VERSION_OLDEST, BACKUP_VERSION);
     manifest->checksum = ftk_get_le64(bytes + MANIFEST_CHECKSUM);
     if (manifest->checksum != ftk_checksum(bytes, MANIFEST_CHECKSUM, 0))
         return FTK_FAIL(FTK_CORRUPT, "%s: the manifest fails its checksum", name);
     manifest->flags = ftk_get_le32(bytes + MANIFEST_FLAGS);
     manifest->since = ftk_get_le64(bytes + MANIFEST_SINCE);
+    manifest->since_history = ftk_get_le64(bytes + MANIFEST_SINCE_HISTORY);
     manifest->begun_ns = ftk_get_le64(bytes + MANIFEST_BEGUN_NS);
     manifest->file_number = ftk_get_le64(bytes + MANIFEST_FILE_NUMBER);
     manifest->pages_used = ftk_get_le64(bytes + MANIFEST_PAGES_USED);
@@ -61,8 +64,8 @@ backup__manifest_decode(const uint8_t *bytes, size_t size, const char *name,
     rc = header_block_decode(bytes + MANIFEST_HEADER, &manifest->header);
     if (rc != FTK_OK)
         return rc;
-    if (ftk_get_le64(bytes + MANIFEST_RESERVED) != 0 || !end_can_be(&manifest->header) ||
-        manifest->pages_used >= manifest->header.pages_end ||
+    if ((manifest->since_history != 0 && !(manifest->flags & BACKUP_INCREMENTAL)) ||
+        !end_can_be(&manifest->header) || manifest->pages_used >= manifest->header.pages_end ||
         manifest->header.snapshot.lsn % 8 != 0 ||
         manifest->since > (manifest->flags & BACKUP_INCREMENTAL ? manifest->header.snapshot.id : 0))
         return FTK_FAIL(FTK_CORRUPT, "%s: the manifest has impossible numbers", name);
@@ -80,7 +83,7 @@ backup__manifest_show(const struct backup_manifest *manifest, kiln_backup_info *
                  (manifest->flags & BACKUP_COMPRESSED ? KILN_BACKUP_COMPRESSED : 0u) |
                  (header->flags & HEADER_EXTERNAL_LOG ? KILN_BACKUP_EXTERNAL_LOG : 0u),
         .page_bytes = header->page_bytes,
-        .file_number = manifest->file_number,
+        .file_number = header->history.id != 0 ? header->history.id : manifest->file_number,
         .txn_id = header->snapshot.id,
         .since_txn_id = manifest->since,
         .checkpoint_ns = header->wall_ns,

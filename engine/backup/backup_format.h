@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/backup/backup_format.h -- every byte of a backup.  Version 1.  Little-endian, alignment 1.
+ * engine/backup/backup_format.h -- every byte of a backup.  Version 2.  Little-endian, alignment 1.
  *
  * A backup is a manifest, then frames.  The contents of the frames, joined, are one row of records.
  *
@@ -13,7 +13,7 @@
  *     24    8 begun_ns     wall clock
  *     32    8 file_number  inode number of data.kdb
  *     40    8 pages_used   that the checkpoint reaches: without headers and map pages
- *     48    8 reserved     0
+ *     48    8 since_history incremental: the history of `since`; else, and in version 1, 0
  *     56 4096 header       the checkpoint's header block (engine/page/page_format.h)
  *   4152    8 checksum     XXH3-64 of bytes 0..4151, seed 0
  *
@@ -40,7 +40,7 @@
 #include "engine/page/page_format.h"
 
 #define BACKUP_MAGIC "kilnback"
-enum { BACKUP_VERSION = 1 };
+enum { BACKUP_VERSION = 2, BACKUP_VERSION_OLDEST = 1 };
 enum { BACKUP_INCREMENTAL = 1, BACKUP_COMPRESSED = 2, BACKUP_FLAGS_KNOWN = 3 };
 
 enum {
@@ -51,7 +51,7 @@ enum {
     MANIFEST_BEGUN_NS = 24,
     MANIFEST_FILE_NUMBER = 32,
     MANIFEST_PAGES_USED = 40,
-    MANIFEST_RESERVED = 48,
+    MANIFEST_SINCE_HISTORY = 48,
     MANIFEST_HEADER = 56,
     MANIFEST_CHECKSUM = 4152,
     MANIFEST_BYTES = 4160,

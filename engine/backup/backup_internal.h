@@ -29,7 +29,7 @@ backup__add(uint64_t *set, uint64_t page)
 
 struct backup_manifest {
     uint32_t flags;
-    uint64_t since, begun_ns, file_number, pages_used;
+    uint64_t since, since_history, begun_ns, file_number, pages_used;
     struct header header;
     uint64_t checksum; /* set by encode and decode */
 };

@@ -70,7 +70,8 @@ view_open(struct restore *restore)
     struct rfl_view_options view = {.disk = restore->environment.disk,
                                     .archive_dir = restore->options.archive_dir,
                                     .log_dir = restore->options.lost_rfl_dir,
-                                    .lsn_start = header->snapshot.lsn};
+                                    .lsn_start = header->snapshot.lsn,
+                                    .salt_start = header->history.log_salt};
 
     if (view.archive_dir == NULL && view.log_dir == NULL)
         return FTK_OK;
@@ -140,6 +141,7 @@ fill_pages(void *context, kiln_db *db, struct header *header)
     header->snapshot = old->snapshot;
     header->pages_end = old->pages_end;
     header->wall_ns = old->wall_ns;
+    memcpy(db->history.origin, old->identity, sizeof(db->history.origin));
     header->flags |= db_header_flags(db);
     FTK_TRY(ftk_file_allocate(db->data, 0, restore->report->database_bytes));
     FTK_TRY(backup__chain_read(chain, db));

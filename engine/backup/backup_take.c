@@ -6,6 +6,7 @@
 #include "engine/backup/backup_pace.h"
 #include "engine/db/txn.h"
 #include "engine/open/durable_pin.h"
+#include "engine/open/history.h"
 #include "engine/open/log_place.h"
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
@@ -74,23 +75,33 @@ out:
     return rc;
 }
 
-/* README.md, rule 4. */
+/* README.md, rule 4.  A backup without a history names the inode of data.kdb instead. */
 static ftk_status
-since_check(const struct take *take)
+since_check(struct take *take)
 {
     const struct header *header = &take->pin.header;
+    const uint64_t named = take->since.file_number;
+    const struct history_point since = {named == take->pin.file->identity.inode ? 0 : named,
+                                        take->since.txn_id};
+    enum history_relation relation;
     const char *fault = NULL;
+    ftk_status rc;
 
+    take->manifest.since_history = since.history;
+    FTK_TRY(history_relate(take->db->dir, header, since, &relation));
     if (memcmp(take->since.identity, header->identity, sizeof(header->identity)) != 0)
         fault = "another database";
-    else if (take->since.file_number != take->pin.file->identity.inode)
-        fault = "another copy of its data.kdb";
-    else if (take->since.txn_id > header->snapshot.id)
+    else if (since.txn_id > header->snapshot.id)
         fault = "a later state";
-    if (fault == NULL)
-        return FTK_OK;
-    return FTK_FAIL(FTK_FOREIGN, "%.100s: the earlier backup is of %s; make a full one",
-                    take->db->path, fault);
+    else if (relation == HISTORY_OTHER)
+        fault = "another history: that of a copy, or one that was abandoned for a copy";
+    else if (relation == HISTORY_UNKNOWN)
+        fault = "a history that neither the header nor " HISTORY_FILE " lists";
+    if (fault != NULL)
+        rc = FTK_FAIL(FTK_FOREIGN, "%.100s: the earlier backup is of %s; make a full one",
+                      take->db->path, fault);
+out:
+    return rc;
 }
 
 static ftk_status

@@ -140,6 +140,9 @@ write_header(void *context)
     for (unsigned i = 0; i < sizeof(header.identity); i++)
         header.identity[i] = db->identity[i];
     log_place_put(db, &header);
+    if (db->log != NULL)
+        db->history.log_salt = rfl_salt_at(db->log, header.snapshot.lsn);
+    header.history = db->history;
     return header_write(db->data, &header);
 }
 

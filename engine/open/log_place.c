@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "engine/db/txn.h"
+#include "engine/open/history.h"
 #include "engine/recovery/early.h"
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
@@ -155,6 +156,7 @@ log_place_find(kiln_db *db, const struct header *header)
     bool same = true;
     ftk_status rc = FTK_OK;
 
+    history_begin(db, header);
     if (!db_has_log(db))
         return FTK_OK;
     memcpy(db->log_place, header->log_dir, sizeof(db->log_place));
@@ -215,6 +217,7 @@ log_options(kiln_db *db)
                                   .archive_context = db};
 
     memcpy(options.identity, db->identity, sizeof(options.identity));
+    memcpy(options.origin, db->history.origin, sizeof(options.origin));
     return options;
 }
 
@@ -226,6 +229,7 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, bool *begun_out)
     ftk_status rc;
 
     options.begun = begun_out;
+    options.salt_start = db->history.log_salt;
     options.tail_lost = &tail_lost;
     options.accept_loss =
         (db->options.flags & (KILN_ACCEPT_LOSS | KILN_WITHOUT_LOG)) == KILN_ACCEPT_LOSS;

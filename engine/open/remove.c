@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "engine/maintain/warm.h"
+#include "engine/open/history.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
@@ -55,7 +56,7 @@ is_nothing(ftk_status rc)
 static ftk_status
 hints_remove(const kiln_db *db)
 {
-    static const char *const names[] = {WARM_FILE, STATUS_FILE, CONTROL_FILE};
+    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ftk_status rc = ftk_dir_remove(db->dir, names[i]);

@@ -32,6 +32,23 @@ block_offset(unsigned slot, unsigned copy)
 }
 
 static void
+history_encode(const struct db_history *history, uint8_t *block)
+{
+    FTK_ASSERT(history->ancestor_count <= HEADER_ANCESTORS_MAX);
+    ftk_put_le64(block + HEADER_HISTORY, history->id);
+    ftk_put_le64(block + HEADER_GENERATION, history->generation);
+    ftk_put_le32(block + HEADER_ANCESTOR_COUNT, history->ancestor_count);
+    ftk_put_le32(block + HEADER_LOG_HISTORY, history->log_salt);
+    memcpy(block + HEADER_ORIGIN, history->origin, sizeof(history->origin));
+    for (size_t i = 0; i < history->ancestor_count; i++) {
+        uint8_t *ancestor = block + HEADER_ANCESTORS + i * ANCESTOR_BYTES;
+
+        ftk_put_le64(ancestor + ANCESTOR_HISTORY, history->ancestors[i].history);
+        ftk_put_le64(ancestor + ANCESTOR_TXN, history->ancestors[i].txn_id);
+    }
+}
+
+static void
 encode(const struct header *header, uint8_t *block)
 {
     FTK_ASSERT(header->checkpoint > 0);
@@ -57,6 +74,7 @@ encode(const struct header *header, uint8_t *block)
     ftk_put_le32(block + HEADER_FLAGS, header->flags);
     ftk_put_le32(block + HEADER_LOG_DIR_BYTES, (uint32_t)strlen(header->log_dir));
     memcpy(block + HEADER_LOG_DIR, header->log_dir, strlen(header->log_dir));
+    history_encode(&header->history, block);
     ftk_put_le64(block + HEADER_CHECKSUM, ftk_checksum(block, HEADER_CHECKSUM, 0));
 }
 
@@ -90,6 +108,29 @@ log_dir_decode(const uint8_t *block, struct header *header)
     return strlen(header->log_dir) == size &&
            (size == HEADER_LOG_DIR_MAX ||
             is_zero(block + HEADER_LOG_DIR + size, HEADER_LOG_DIR_MAX - size));
+}
+
+static bool
+history_decode(const uint8_t *block, struct db_history *history)
+{
+    history->id = ftk_get_le64(block + HEADER_HISTORY);
+    history->generation = ftk_get_le64(block + HEADER_GENERATION);
+    history->ancestor_count = ftk_get_le32(block + HEADER_ANCESTOR_COUNT);
+    history->log_salt = ftk_get_le32(block + HEADER_LOG_HISTORY);
+    memcpy(history->origin, block + HEADER_ORIGIN, sizeof(history->origin));
+    if (history->ancestor_count > HEADER_ANCESTORS_MAX ||
+        history->ancestor_count > history->generation || history->generation > INT64_MAX ||
+        (history->ancestor_count == 0 && history->generation > 0))
+        return false;
+    for (size_t i = 0; i < HEADER_ANCESTORS_MAX; i++) {
+        const uint8_t *ancestor = block + HEADER_ANCESTORS + i * ANCESTOR_BYTES;
+
+        if (i >= history->ancestor_count && !is_zero(ancestor, ANCESTOR_BYTES))
+            return false;
+        history->ancestors[i] = (struct history_point){ftk_get_le64(ancestor + ANCESTOR_HISTORY),
+                                                       ftk_get_le64(ancestor + ANCESTOR_TXN)};
+    }
+    return true;
 }
 
 /* The meaning of a block whose checksum is right. */
@@ -127,6 +168,8 @@ decode(const uint8_t *block, struct header *header)
         return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x", header->flags);
     if (!log_dir_decode(block, header))
         return FTK_FAIL(FTK_CORRUPT, "header: impossible place of the log");
+    if (!history_decode(block, &header->history))
+        return FTK_FAIL(FTK_CORRUPT, "header: impossible list of ancestors");
     if (!is_zero(block + HEADER_RESERVED, HEADER_CHECKSUM - HEADER_RESERVED))
         return FTK_FAIL(FTK_CORRUPT, "header: reserved bytes are not zero");
     if (header->snapshot.catalog_height > TREE_HEIGHT_MAX || header->pages_end > PAGE_ID_MAX ||

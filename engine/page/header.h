@@ -17,6 +17,20 @@ struct db_snapshot {
     uint64_t applied;
 };
 
+/* A transaction of one history: engine/open/history.h. */
+struct history_point {
+    uint64_t history, txn_id;
+};
+
+struct db_history {
+    uint64_t id;
+    uint64_t generation; /* number of ancestors, including those that are not listed */
+    uint32_t ancestor_count;
+    uint32_t log_salt;  /* of the log record that ends at the checkpoint's LSN; 0: not known */
+    uint8_t origin[16]; /* identity of the database that this one was restored from, or zeros */
+    struct history_point ancestors[HEADER_ANCESTORS_MAX]; /* oldest first */
+};
+
 /* engine/page/header.c */
 struct header {
     uint32_t versions_behind; /* FILE_VERSION, less that of the header */
@@ -27,6 +41,7 @@ struct header {
     uint64_t pages_end, map_hash, wall_ns;
     uint32_t flags;
     char log_dir[HEADER_LOG_DIR_MAX + 1]; /* with HEADER_LOG_PLACE; "": the usual one */
+    struct db_history history;
 };
 /* One block of HEADER_BLOCK_BYTES.  errors: FTK_CORRUPT, FTK_VERSION. */
 void header_block_encode(const struct header *header, uint8_t *block_out);

@@ -148,13 +148,19 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  *    112    4 flags         HEADER_EXTERNAL_LOG, HEADER_ARCHIVING, HEADER_LOG_PLACE
  *    116    4 log_dir_bytes with HEADER_LOG_PLACE: bytes of log_dir; 0: the log is in "rfl"
  *    120 1024 log_dir       directory of the log, relative to the database's or absolute; then 0
- *   1144 2944 reserved      0
+ *   1144    8 history       of the open that wrote this checkpoint (engine/open/history.h)
+ *   1152    8 generation    number of its ancestors
+ *   1160    4 ancestor_count of these, the newest ones that are listed below
+ *   1164    4 log_history   salt of the log record that ends at lsn; 0: none, or not known
+ *   1168   16 origin        identity of the database that this one was restored from, or 0
+ *   1184 2048 ancestors     oldest first: history (8), last transaction inherited (8); then 0
+ *   3232  856 reserved      0; before version 5, everything from offset 1144 on
  *   4088    8 checksum      XXH3-64 of bytes 0..4087, seed 0
  */
 #define HEADER_MAGIC "kiln.kdb"
 enum {
-    FILE_VERSION = 4,
-    FILE_VERSION_OLDEST = 3, /* that is read: version 4 only adds to it */
+    FILE_VERSION = 5,
+    FILE_VERSION_OLDEST = 3, /* that is read: later versions only add to it */
     HEADER_MAGIC_AT = 0,
     HEADER_VERSION = 8,
     HEADER_PAGE_BYTES = 12,
@@ -173,7 +179,13 @@ enum {
     HEADER_FLAGS = 112,
     HEADER_LOG_DIR_BYTES = 116,
     HEADER_LOG_DIR = 120,
-    HEADER_RESERVED = 1144,
+    HEADER_HISTORY = 1144,
+    HEADER_GENERATION = 1152,
+    HEADER_ANCESTOR_COUNT = 1160,
+    HEADER_LOG_HISTORY = 1164,
+    HEADER_ORIGIN = 1168,
+    HEADER_ANCESTORS = 1184,
+    HEADER_RESERVED = 3232,
     HEADER_CHECKSUM = 4088,
 };
 enum {
@@ -182,7 +194,16 @@ enum {
     HEADER_LOG_PLACE = 4, /* log_dir says where the log is */
     HEADER_FLAGS_KNOWN = HEADER_EXTERNAL_LOG | HEADER_ARCHIVING | HEADER_LOG_PLACE,
     HEADER_LOG_DIR_MAX = 1024,
+    HEADER_ANCESTORS_MAX = 128,
 };
+enum { ANCESTOR_HISTORY = 0, ANCESTOR_TXN = 8, ANCESTOR_BYTES = 16 };
+
+/*
+ * The file data.kdb.history: ancestors that no longer fit the header.  Ancestor number g (0: the
+ * oldest) is entry g mod HISTORY_ENTRIES_MAX.  An entry is the ancestor as in the header, then the
+ * XXH3-64 of these 16 bytes, seeded with the history of its child.
+ */
+enum { HISTORY_ENTRY_BYTES = 24, HISTORY_ENTRIES_MAX = 65536 };
 
 /*
  * Close note: the first bytes of the file "lock"
@@ -270,8 +291,11 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_COLL_RENAME  varint collection, varint name size, name
  * The last operations of a commit, while the database archives its log; they change nothing:
  *   OP_NUMBER       varint number of its snapshot, where that is above the one in front of the body
- *   OP_TIME         varint nanoseconds since 1970-01-01 UTC
+ *   OP_TIME         varint nanoseconds since 1970-01-01 UTC; 0 says nothing.  The last one is the
+ *                   commit's time.  If the wall clock has stepped by LOG_CLOCK_STEP_NS or more
+ *                   since this open's last commit, one before it has the time without that step.
  */
+enum { LOG_CLOCK_STEP_NS = 1000000000 };
 enum log_op {
     OP_PUT = 1,
     OP_DELETE = 2,
@@ -295,7 +319,9 @@ static_assert(MAP_BITS == MAP_RESERVED + 16, "map page header");
 static_assert(PAGE_TYPE == PAGE_BIRTH + 8, "page header");
 static_assert(PAGE_REF_BYTES * 8 - PAGE_REF_ID_BITS == 24, "page_ref");
 static_assert(HEADER_CHECKSUM + 8 == HEADER_BLOCK_BYTES, "header block");
-static_assert(HEADER_RESERVED == HEADER_LOG_DIR + HEADER_LOG_DIR_MAX, "header block");
+static_assert(HEADER_HISTORY == HEADER_LOG_DIR + HEADER_LOG_DIR_MAX, "header block");
+static_assert(HEADER_RESERVED == HEADER_ANCESTORS + HEADER_ANCESTORS_MAX * ANCESTOR_BYTES,
+              "header block");
 static_assert(CLOSE_NOTE_CHECKSUM + 8 == CLOSE_NOTE_BYTES, "close note");
 static_assert(LARGE_REF_BYTES == LARGE_REF_BIRTH + 8, "large_ref");
 static_assert(CATALOG_NAME == CATALOG_KEYS + 8, "catalog entry");

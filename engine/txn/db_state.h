@@ -169,6 +169,7 @@ struct kiln_db {
     /* under the writer lock */
     struct db_snapshot newest;
     _Atomic uint64_t birth_next; /* changed by the holder of the turn, read by any (db_births) */
+    uint64_t clock_offset_ns;    /* wall minus monotonic clock at the last timed commit; 0: none */
     uint64_t birth_skip;         /* from what an earlier process left to births of this one */
     struct db_promise promise;
     uint32_t reclaim_in; /* so many pages may die before the snapshots are looked at again */
@@ -188,6 +189,7 @@ struct kiln_db {
     uint64_t durable_id;              /* its snapshot */
     uint32_t durable_coll_next;       /* ... and number of the next collection */
     struct db_snapshot checkpoint_of; /* snapshot of the one under way */
+    struct db_history history;           /* of this open: engine/open/history.h */
     uint64_t checkpoint_pages_end, checkpoint_map_hash;
     _Atomic uint64_t durable_lsn;        /* of the last header */
     _Atomic uint64_t checkpoint_wall_ns; /* when it was written */
@@ -199,7 +201,9 @@ struct kiln_db {
     _Atomic int failed; /* ftk_status of the failure that made the database refuse writes */
     struct ftk_mutex error_mutex;
     struct ftk_error error;
-    struct ftk_error call_error; /* of the last call on the database that failed (error_mutex) */
+    struct ftk_error call_error;    /* of the last call on the database that failed (error_mutex) */
+    struct ftk_error archive_error; /* of the archive function's last call (error_mutex) */
+    _Atomic uint64_t archive_failures; /* its calls that have failed in a row */
 
     _Atomic(kiln_txn *)
         idle[DB_IDLE_TXNS]; /* transaction objects to be used again, with their slot; the first

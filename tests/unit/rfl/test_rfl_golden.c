@@ -32,7 +32,7 @@ version_1_is_read(void)
 
 /* What is written today has the golden shape, clocks and chance aside. */
 static void
-version_1_is_written(void)
+version_2_is_written_like_version_1(void)
 {
     struct simdisk *disk = simdisk_new(NULL);
     struct rfl_options options = testing_options(simdisk_disk(disk), "/log");
@@ -46,6 +46,8 @@ version_1_is_written(void)
     REQUIRE_OK(rfl_close(log));
     REQUIRE(simdisk_peek(disk, PATH, 0, header, sizeof header));
     REQUIRE(simdisk_peek(disk, PATH, RFL_BLOCK, records, sizeof records));
+    CHECK_EQ(ftk_get_le32(header + RFL_SEGMENT_VERSION), 2);
+    ftk_put_le32(header + RFL_SEGMENT_VERSION, 1);
     CHECK_MEM(header, golden_header, RFL_SEGMENT_CREATED);
     for (size_t at = 56; at < sizeof records;) { /* behind the epoch record */
         uint32_t body_size = ftk_get_le32(records + at + RFL_RECORD_BODY_SIZE);
@@ -57,4 +59,4 @@ version_1_is_written(void)
     simdisk_free(disk);
 }
 
-TEST_MAIN("rfl_golden", TEST(version_1_is_read), TEST(version_1_is_written))
+TEST_MAIN("rfl_golden", TEST(version_1_is_read), TEST(version_2_is_written_like_version_1))

@@ -318,7 +318,7 @@ a_close_without_its_last_word_is_a_close(void)
 static void
 foreign_newer_and_blank_segments_are_told_apart(void)
 {
-    static const uint8_t zeros[4096], newer[4] = {2}, noise[8] = "no log!";
+    static const uint8_t zeros[4096], newer[4] = {RFL_FORMAT_VERSION + 1}, noise[8] = "no log!";
     struct rfl_log *none;
 
     begin();

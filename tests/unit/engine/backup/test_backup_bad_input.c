@@ -132,7 +132,7 @@ flipped_cut_and_foreign_backups_are_refused(void)
             refused(&options, FTK_CORRUPT, "is cut");
         }
     }
-    REQUIRE(simdisk_flip(sim, path, MANIFEST_VERSION, 2));
+    REQUIRE(simdisk_flip(sim, path, MANIFEST_VERSION, 1));
     file_cut(path, MANIFEST_BYTES);
     refused(&options, FTK_VERSION, "version 3");
     path = "/db/data.kdb";
@@ -187,7 +187,8 @@ chain_must_be_whole_and_in_order(void)
     end();
 }
 
-/* The disk goes back to an earlier moment, and the database then past the lost backup's number. */
+/* The disk goes back to an earlier moment, and the database then past the lost backup's number.
+ * Both histories have one identity, as those of data format 4 do. */
 static void
 chain_across_two_histories_is_not_restored(void)
 {
@@ -208,6 +209,7 @@ chain_across_two_histories_is_not_restored(void)
     shop.sim = sim = earlier;
     shop.environment = shop_environment(sim);
     shop_open(&shop);
+    shop.db->history.id = lost.file_number;
     shop.db->birth_next = lost.txn_id - 1;
     memset(&shop.model, 0, sizeof(shop.model)); /* so that nothing is deleted */
     for (int i = 0; i < 4; i++)
@@ -402,20 +404,30 @@ target_that_cannot_be_shown_is_refused(void)
     end();
 }
 
+static ftk_status
+name_count(void *context, const char *name)
+{
+    *(unsigned *)context += strstr(name, ".rfl") != NULL;
+    return FTK_OK;
+}
+
 static void
 segment_is_archived_once_and_never_replaced(void)
 {
     const char *segment = "/db/rfl/0000000000000001.rfl";
+    struct ftk_dir *archive;
+    unsigned files = 0;
 
     begin("/archive");
     REQUIRE_OK(backup_archive(simdisk_disk(sim), "/archive", segment));
     CHECK_OK(backup_archive(simdisk_disk(sim), "/archive", segment));
     CHECK_STATUS(backup_archive(simdisk_disk(sim), "/archive", "/db/data.kdb"), FTK_CORRUPT);
-    CHECK_STATUS(kiln_archive_now(shop.db), KILN_IO); /* it has other bytes by then */
-    CHECK(shop_has_file(simdisk_disk(sim), segment));
-    shop.archive = "/elsewhere";
-    CHECK_OK(kiln_archive_now(shop.db));
+    CHECK_OK(kiln_archive_now(shop.db)); /* it has other bytes by then, so it gets another name */
     CHECK(!shop_has_file(simdisk_disk(sim), segment));
+    REQUIRE_OK(ftk_dir_open(simdisk_disk(sim), "/archive", &archive));
+    CHECK_OK(ftk_dir_list(archive, name_count, &files));
+    CHECK_EQ(files, 2);
+    ftk_dir_close(archive);
     end();
 }
 

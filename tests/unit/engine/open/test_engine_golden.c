@@ -5,7 +5,7 @@
  *
  * "closed" was closed properly; "crashed" has transactions that only its log holds.  A new format
  * version adds a directory; those of released versions are never made anew.  Making them:
- *     KILN_GOLDEN_MAKE=v4 build/tests/unit/engine/open/test_engine_golden
+ *     KILN_GOLDEN_MAKE=v5 build/tests/unit/engine/open/test_engine_golden
  */
 #include <errno.h>
 #include <glob.h>
@@ -425,6 +425,8 @@ databases_of_every_format_version_can_be_read(void)
     check("v3", "crashed");
     check("v4", "closed");
     check("v4", "crashed");
+    check("v5", "closed");
+    check("v5", "crashed");
 }
 
 /* ---- from version 3 to 4 ---- */

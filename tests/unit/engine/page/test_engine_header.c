@@ -345,7 +345,7 @@ static const struct field {
     {"format version 0", HEADER_VERSION, 4, 0, FTK_VERSION},
     {"format version 1", HEADER_VERSION, 4, 1, FTK_VERSION},
     {"format version 2", HEADER_VERSION, 4, 2, FTK_VERSION},
-    {"format version 5", HEADER_VERSION, 4, FILE_VERSION + 1, FTK_VERSION},
+    {"format version 6", HEADER_VERSION, 4, FILE_VERSION + 1, FTK_VERSION},
     {"format version 2", HEADER_VERSION, 4, FILE_VERSION_OLDEST - 1, FTK_VERSION},
     {"page size 0", HEADER_PAGE_BYTES, 4, 0, FTK_CORRUPT},
     {"page size 2048", HEADER_PAGE_BYTES, 4, PAGE_BYTES_MIN / 2, FTK_CORRUPT},
@@ -361,6 +361,8 @@ static const struct field {
     {"place of the log", HEADER_LOG_DIR_BYTES, 4, 1, FTK_CORRUPT}, /* without the flag */
     {"place of the log", HEADER_LOG_DIR_BYTES, 4, HEADER_LOG_DIR_MAX + 1, FTK_CORRUPT},
     {"place of the log", HEADER_LOG_DIR, 4, 'x', FTK_CORRUPT}, /* bytes behind its end */
+    {"ancestors", HEADER_ANCESTOR_COUNT, 4, HEADER_ANCESTORS_MAX + 1, FTK_CORRUPT},
+    {"ancestors", HEADER_RESERVED - 4, 4, 1, FTK_CORRUPT},
     {"reserved", HEADER_RESERVED, 4, 1, FTK_CORRUPT},
     {"reserved", HEADER_CHECKSUM - 4, 4, UINT64_C(0x80000000), FTK_CORRUPT},
 };
