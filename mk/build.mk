@@ -56,8 +56,9 @@ $(BUILD)/sources: FORCE
 .PHONY: FORCE
 FORCE:
 
-# Tests try the library as it is used; they themselves are not in a hurry, but their build is.
-$(BUILD)/obj/tests/%.o: CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O2)
+# Tests use the optimised library, but their own code is compiled for a quick build.
+$(BUILD)/obj/tests/%.o: CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O1 -g1)
+$(BUILD)/obj/tests/bench/%.o: CFLAGS_ALL += $(if $(filter -O3,$(OPT)),-O2)
 
 $(BUILD)/obj/%.o: %.c $(BUILD)/flags
 	@mkdir -p $(@D)

@@ -11,9 +11,10 @@
 #
 # Environment:
 #   KILN_BUILD         the build directory (default build); tests get it as an absolute path
-#   KILN_TEST_JOBS     tests at a time (default 2)
+#   KILN_TEST_JOBS     tests at a time (default 2; make test: twice the cores, as many tests sleep)
 #   KILN_TEST_TIMEOUT  seconds that a test may go without progress (default 300)
 #   KILN_SEED          the seed of every random test (default 1)
+#   KILN_TEST_SIZES    a file like mk/test_sizes.txt: which tests are shortened, and start first
 #   KILN_TEST_LONG     1: tests run at their full size (make test-long)
 #   KILN_TEST_TMP      where the fresh directories are made (default $KILN_BUILD/tmp)
 #   KILN_TEST_WRAP     words put before each test program, e.g. "valgrind -q"
@@ -38,6 +39,18 @@ counts() {
          END { if (seen) print passed, failed + inactive, total }' "$1"
 }
 
+# size_of TEST -- sets rank, divisor and skip from the test's line in $KILN_TEST_SIZES
+size_of() {
+    local pattern
+    rank=0
+    while read -r pattern divisor skip; do
+        rank=$((rank + 1))
+        # shellcheck disable=SC2053 # a pattern on purpose
+        [[ $pattern != '#'* && /$1 == */$pattern ]] && return
+    done <"${KILN_TEST_SIZES:-/dev/null}"
+    rank=$((rank + 1)) divisor=1 skip=
+}
+
 # run_one DIR TEST -- leaves DIR/output and DIR/result ("passed failed"), prints one line
 run_one() {
     local dir=$1 test=$2 name output status start passed failed why found total command watcher
@@ -46,6 +59,9 @@ run_one() {
     output=$dir/output
     mkdir -p "$dir/tmp"
     start=$SECONDS
+    size_of "$test"
+    export KILN_TEST_DIVISOR=$divisor KILN_TEST_SKIP=$skip
+    unset KILN_TEST_SIZES
     if [ ! -f "$test" ]; then
         echo "no such test: was it built?" >"$output"
         status=127
@@ -102,6 +118,12 @@ mkdir -p "$tmp_root" || exit 2
 work=$(mktemp -d "$(cd "$tmp_root" && pwd)/run.XXXXXX") || exit 2
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
+
+mapfile -t tests < <(for test in "$@"; do
+    size_of "$test"
+    [ "$divisor" -eq 0 ] || echo "$rank $test"
+done | sort -s -n -k 1,1 | cut -d ' ' -f 2-)
+set -- "${tests[@]}"
 
 index=0
 for test in "$@"; do

@@ -62,7 +62,7 @@ RUN_ENV = KILN_BUILD='$(BUILD)' KILN_TEST_JOBS='$(TEST_JOBS)' KILN_TEST_TIMEOUT=
           ASAN_OPTIONS=abort_on_error=1:detect_stack_use_after_return=1:$$ASAN_OPTIONS \
           UBSAN_OPTIONS=print_stacktrace=1:$$UBSAN_OPTIONS \
           TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:die_after_fork=0:$$TSAN_OPTIONS
-TEST_JOBS    ?= 2
+TEST_JOBS    ?= $(JOBS)
 SLOW_TIMEOUT ?= 2400
 TEST_TIMEOUT ?= $(if $(SANITIZE),$(SLOW_TIMEOUT),300)
 TEST_WRAP    ?= $(if $(findstring thread,$(SANITIZE)),$(shell setarch -R true 2>/dev/null && echo setarch -R))
@@ -73,7 +73,8 @@ test:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh $(DEPS_TEST)
 	@rc=0; $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
-	KILN_BUILD_RC=$$rc $(RUN_ENV) mk/run_tests.sh $(TESTS) \
+	KILN_TEST_SIZES=$(if $(KILN_TEST_LONG),,mk/test_sizes.txt) \
+	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$$(($(TEST_JOBS) * 2)) mk/run_tests.sh $(TESTS) \
 	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS) $(MORE_TESTS)
 
 # Every test at its full size and with a new seed, then the scripts that are too slow for `make test`.

@@ -228,7 +228,8 @@ static void
 run_all_mutated(const char *program)
 {
     uint64_t seed = number_from("KILN_SEED", 1);
-    uint64_t runs = number_from("KILN_FUZZ_RUNS", RUNS_DEFAULT);
+    uint64_t runs =
+        number_from("KILN_FUZZ_RUNS", RUNS_DEFAULT / number_from("KILN_TEST_DIVISOR", 1));
     uint64_t first = number_from("KILN_FUZZ_ONLY", 0);
     uint64_t index = first;
     time_t end = time(NULL) + SECONDS_MAX;

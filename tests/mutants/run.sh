@@ -6,7 +6,7 @@
 # changed, the tests that it names are built and run, the quickest first, until one fails, crashes
 # or does not end; then the file is put back.  A canary, a mutant that changes nothing, comes first
 # and runs every test that is named: it must survive.
-# The last line is a summary; $KILN_BUILD/mutants/table.md is the table of tests/mutants/README.md.
+# The last line is a summary; $KILN_BUILD/mutants/table.md says which test caught which mutant.
 # Environment: KILN_BUILD (default build), KILN_JOBS (default 2), KILN_CRASH_STATES (default 4000, a
 # sample), KILN_MUTANT_SECONDS (of one test, default 120).
 # Exit code: 0 when every mutant is caught and the canary is not.

@@ -1,21 +1,15 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
-# Every mutant fits: its old text is in its file once, its tests exist, and the README has its row.
+# Every mutant fits: its old text is in its file once, and its tests exist.
 set -u
 KILN_SRC=${KILN_SRC:-$(cd "$(dirname "$0")/../.." && pwd)}
 work=$(mktemp -d) && cd "$work" || exit 2
 trap 'rm -rf "$work"' EXIT
 faults=0 count=0
-readme=$KILN_SRC/tests/mutants/README.md
 
 for mutant in "$KILN_SRC"/tests/mutants/*.mutant; do
-    name=$(basename "$mutant" .mutant)
     perl "$KILN_SRC/tests/mutants/mutant.pl" check "$KILN_SRC" "$mutant" >/dev/null || faults=1
-    grep -q "^| \`$name\` |" "$readme" || { echo "tests/mutants/README.md: no row of $name"; faults=1; }
     count=$((count + 1))
-done
-for name in $(sed -n 's/^| `\([^`]*\)` |.*/\1/p' "$readme"); do
-    [ -f "$KILN_SRC/tests/mutants/$name.mutant" ] || { echo "tests/mutants/README.md: $name is gone"; faults=1; }
 done
 [ "$count" -gt 0 ] || { echo "there is no mutant"; faults=1; }
 

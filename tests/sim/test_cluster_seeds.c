@@ -6,7 +6,7 @@
 static void
 seeds_keep_every_promise(void)
 {
-    CHECK(sim_campaign(1, 1000));
+    CHECK(sim_campaign(1, test_rounds(1000)));
 }
 
 TEST_MAIN("cluster_seeds", TEST(seeds_keep_every_promise))

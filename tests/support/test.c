@@ -42,6 +42,13 @@ env_number(const char *name, uint64_t otherwise)
     return text != NULL && *text != '\0' ? strtoull(text, NULL, 0) : otherwise;
 }
 
+static uint64_t
+divisor(void)
+{
+    uint64_t given = env_number("KILN_TEST_DIVISOR", 1);
+    return given > 0 ? given : 1;
+}
+
 uint64_t
 test_seed(void)
 {
@@ -59,14 +66,14 @@ test_random(void)
 uint64_t
 test_rounds(uint64_t rounds)
 {
-    uint64_t scaled = rounds * env_number("KILN_TEST_SCALE", 1);
+    uint64_t scaled = rounds * env_number("KILN_TEST_SCALE", 1) / divisor();
     return scaled > 0 ? scaled : 1;
 }
 
 uint64_t
 test_step(struct ftk_random *random, uint64_t every)
 {
-    uint64_t scaled = every / test_rounds(1);
+    uint64_t scaled = every * divisor() / env_number("KILN_TEST_SCALE", 1);
 
     return 1 + (scaled > 1 ? ftk_random_below(random, 2 * scaled - 1) : 0);
 }
@@ -246,8 +253,8 @@ failed(const char *words, const char *file, int line, bool fatal, const char *te
 
     run.failures++;
     fprintf(stderr, "\n%s:%d: %s\n", file, line, text);
-    fprintf(stderr, "  replay: KILN_SEED=%" PRIu64 " %s %s\n", run.seed, run.program,
-            test != NULL ? test->pName : "");
+    fprintf(stderr, "  replay: KILN_SEED=%" PRIu64 " KILN_TEST_DIVISOR=%" PRIu64 " %s %s\n",
+            run.seed, divisor(), run.program, test != NULL ? test->pName : "");
     fflush(stderr);
     CU_assertImplementation(CU_FALSE, (unsigned)line, words, file, "", fatal ? CU_TRUE : CU_FALSE);
     return false;
@@ -387,8 +394,10 @@ timed_out(int signal_number)
 static bool
 selected(const char *name, int argc, char **argv)
 {
+    const char *skipped = getenv("KILN_TEST_SKIP");
+
     if (argc < 2)
-        return true;
+        return skipped == NULL || strstr(skipped, name) == NULL;
     for (int i = 1; i < argc; i++) {
         if (strstr(name, argv[i]) != NULL)
             return true;

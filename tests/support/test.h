@@ -18,7 +18,8 @@
  * Run a program with names (or parts of names) of cases to run only those; `--list` lists them.
  * Environment: KILN_SEED=n replays a seed; TMPDIR says where directories go; KILN_KEEP=1 keeps
  * them; KILN_TEST_TIMEOUT=seconds (300) ends a program that hangs; KILN_TEST_SCALE=n multiplies the
- * rounds of random tests (test_rounds).
+ * rounds of random tests (test_rounds) and KILN_TEST_DIVISOR=n divides them; KILN_TEST_SKIP lists
+ * cases to leave out.
  *
  * Checks belong to the thread that runs the case: other threads hand their findings over.
  */
@@ -69,7 +70,7 @@ enum { TEST_SLOWDOWN = 1 };
 uint64_t test_seed(void);
 /* A generator of its own per case and call order: the same for the same seed. */
 struct ftk_random test_random(void);
-/* rounds times KILN_TEST_SCALE. */
+/* rounds times KILN_TEST_SCALE, divided by KILN_TEST_DIVISOR; at least 1. */
 uint64_t test_rounds(uint64_t rounds);
 /* Of calls that are tried in turn: how much further the next one is.  About one in `every`, by the
  * generator; each of them with a KILN_TEST_SCALE as large. */

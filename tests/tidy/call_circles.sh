@@ -7,9 +7,7 @@
 # the way for a lower room to reach a higher one, and does not count.
 # Exit code 0: no circle; 1: the calls that close one, a line each on stdout.
 cd "$1" || exit 1
-for object in */*.o; do
-    nm "$object" | sed "s|^|${object%%/*} |"
-done | awk '
+nm -A -- */*.o | sed 's|/[^:]*:| |' | awk '
     NF == 4 && $3 == "T" { home[$4] = $1 }
     NF == 3 && $2 == "U" { uses[$1, $3] = 1 }
     END {

@@ -12,9 +12,10 @@ circles() {
 }
 
 # One folder for each module, with a link to the object of each of its sources.
-for source in $(cd "$KILN_SRC" && find engine -name '*.c'); do
-    module=modules/$(dirname "$source" | tr / _)
-    mkdir -p "$module" && ln -s "$KILN_BUILD/obj/${source%.c}.o" "$module/"
+for folder in $(cd "$KILN_SRC" && find engine -name '*.c' -printf '%h\n' | sort -u); do
+    sources=("$KILN_SRC/$folder"/*.c)
+    objects=("${sources[@]/#"$KILN_SRC"/$KILN_BUILD/obj}")
+    mkdir -p "modules/${folder//\//_}" && ln -s "${objects[@]/%.c/.o}" "modules/${folder//\//_}/"
 done
 said=$(circles modules)
 [ -z "$said" ] || { echo "circles among the rooms of engine/:"; echo "$said"; faults=1; }

@@ -15,7 +15,7 @@ foreign_names() {
 
 # loud_names OBJECT -- what in an object prints or ends the process
 loud_names() {
-    nm --undefined-only "$1" | awk '{ print $2 }' | sed 's/@.*//' | grep -x -E \
+    nm --undefined-only --format=just-symbols --without-symbol-versions "$1" | grep -x -E \
         '_*(v?f?printf|v?dprintf)(_chk)?|puts|putchar|fputs|fputc|putc|_IO_putc|fwrite|perror|psignal|stdout|stderr|exit|_exit|_Exit|quick_exit|abort|__assert_fail|err|errx|warn|warnx|syslog'
 }
 

@@ -9,7 +9,8 @@ without() {
     find "$1" \( -name '*.c' -o -name '*.h' -o -name '*.cc' -o -name '*.sh' -o -name '*.py' \
         -o -name '*.hpp' -o -name '*.js' -o -name '*.ts' \) \
         -not -path '*/build*/*' -not -path '*/.git/*' | while read -r file; do
-        head -n 2 "$file" | grep -q 'SPDX-License-Identifier: Apache-2.0' || echo "$file"
+        { read -r first; read -r second; } <"$file"
+        [[ $first$second == *'SPDX-License-Identifier: Apache-2.0'* ]] || echo "$file"
     done
 }
 

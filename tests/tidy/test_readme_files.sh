@@ -13,17 +13,18 @@ names() {
 
 # look ROOT FOLDER -- what is wrong with the folder's README
 look() {
-    local readme=$1/$2/README.md name source
+    local readme=$1/$2/README.md named name source
     [ -f "$readme" ] || { echo "$2 has no README.md"; return; }
-    for name in $(names "$readme"); do
+    named=$(names "$readme")
+    for name in $named; do
         [ -f "$1/$2/$name" ] || [ -f "$1/$name" ] || [ -f "$1/engine/$name" ] ||
             [ -n "$(find "$1" -path "*/$name" -not -path '*/build/*' -print -quit)" ] ||
             echo "$2/README.md names $name, which is not there"
     done
     for source in "$1/$2"/*.c "$1/$2"/*.h; do
         [ -f "$source" ] || continue
-        name=$(basename "$source")
-        names "$readme" | grep -qx "$name" || echo "$2/README.md does not name $name"
+        name=${source##*/}
+        [[ $'\n'$named$'\n' == *$'\n'$name$'\n'* ]] || echo "$2/README.md does not name $name"
     done
 }
 

@@ -37,7 +37,7 @@ power_hook(void *context, struct simdisk *disk, uint64_t step)
 {
     struct maker *maker = context;
 
-    for (unsigned i = 0; i < (maker->dies ? 2 : SEEDS); i++) {
+    for (unsigned i = 0; i < test_rounds(maker->dies ? 2 : SEEDS); i++) {
         struct simdisk *after = simdisk_clone(disk, step);
         simdisk_crash(after, ftk_random_next(&maker->random));
         open_and_close(maker, after, "a power cut", step);
