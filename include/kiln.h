@@ -702,6 +702,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 #include "kiln_schema.h" /* index builds in the background, renames, the drop of a field */
 
+#include "kiln_json.h" /* records as JSON and back */
+
 #include "kiln_backup.h" /* backup, archive and restore */
 
 #include "kiln_rescue.h" /* a compact copy; what can be saved of a damaged database */

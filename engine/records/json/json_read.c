@@ -1,0 +1,529 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/records/json/json_read.c -- a record from JSON, in one pass and without a tree in between.
+ *
+ * The recursion is bounded: every object but a run of "$items" opens a group of the record.
+ */
+#include <math.h>
+#include <stdlib.h>
+
+#include "engine/records/json/json_internal.h"
+#include "engine/records/store/records_state.h"
+#include "ftk/checksum.h"
+
+struct key {
+    char text[KILN_NAME_MAX + 2]; /* a name, perhaps after one more dollar sign */
+    const char *name;             /* of the field; NULL: the key is reserved */
+    const char *place;            /* in the input */
+};
+
+struct key_seen {
+    uint64_t hash;
+    const char *place;
+};
+
+enum object_kind { OBJECT_RECORD, OBJECT_GROUP, OBJECT_RUN };
+
+struct reader {
+    struct json_scan scan;
+    struct records_txn *state;
+    struct kiln_record *record;
+    kiln_json_reading reading;
+    struct ftk_buffer seen; /* struct key_seen: the keys of the open objects */
+    struct ftk_buffer scratch;
+};
+
+/* A value that is no group, and the type that it has by itself. */
+struct value {
+    struct json_scalar scalar;
+    kiln_type type;
+    bool tagged;
+};
+
+/* An error of meaning is reported at the member's key. */
+static ftk_status
+fail_at(struct reader *reader, const struct key *key, ftk_status status)
+{
+    if (status != FTK_OK)
+        reader->scan.at = key->place;
+    return status;
+}
+
+/* ---- values ---------------------------------------------------------------------------------- */
+
+static ftk_status
+text_convert(struct reader *reader, const struct json_scalar *scalar, kiln_type type,
+             kiln_item *item_out)
+{
+    void *scratch = NULL;
+
+    if (type != KILN_TEXT &&
+        (scratch = ftk_buffer_reserve(&reader->scratch, scalar->size + 1)) == NULL)
+        return ftk_buffer_status(&reader->scratch);
+    return kiln_item_from_text(type, scalar->text, scalar->size, scratch, item_out);
+}
+
+/* Does the number stand for the same thing as the text that it was read from?  "007" and "+49" are
+ * codes, and a double cannot hold every whole number. */
+static bool
+number_is_faithful(const struct json_scalar *scalar, const kiln_item *item)
+{
+    const char *digits = scalar->text + (scalar->text[0] == '-');
+    size_t count = scalar->size - (size_t)(digits - scalar->text), whole = 0;
+
+    while (whole < count && digits[whole] >= '0' && digits[whole] <= '9')
+        whole++;
+    if (digits[0] == '+' || (whole > 1 && digits[0] == '0'))
+        return false;
+    return item->type == KILN_INT || whole < count || count <= 15 ||
+           json__double_keeps_digits(item->real, digits, count);
+}
+
+static ftk_status
+mismatch(const char *name, kiln_type type, const char *what)
+{
+    return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, which cannot hold this %s", name,
+                    json__type_name(type), what);
+}
+
+static bool
+is_convertible(const struct value *value, kiln_type type)
+{
+    if (type == KILN_GROUP || (value->tagged && value->type != type))
+        return false;
+    switch (value->scalar.kind) {
+    case JSON_IS_STRING: return true;
+    case JSON_IS_BOOL: return type == KILN_BOOL;
+    case JSON_IS_WHOLE: return type == KILN_INT || type == KILN_DOUBLE || type == KILN_DATETIME;
+    case JSON_IS_REAL: return type == KILN_INT || type == KILN_DOUBLE;
+    default: return false;
+    }
+}
+
+/* The value as an item of this type.  FTK_INVALID: that would change it. */
+static ftk_status
+value_convert(struct reader *reader, const char *name, const struct value *value, kiln_type type,
+              kiln_item *item_out)
+{
+    const struct json_scalar *scalar = &value->scalar;
+    bool real_as_int = scalar->kind == JSON_IS_REAL && type == KILN_INT;
+    struct ftk_error error;
+    ftk_status rc;
+
+    if (!is_convertible(value, type))
+        return mismatch(name, type, value->tagged ? "value" : json__type_name(value->type));
+    rc = text_convert(reader, scalar, real_as_int ? KILN_DOUBLE : type, item_out);
+    if (rc != FTK_OK) {
+        ftk_error_copy(&error, rc);
+        return FTK_FAIL(rc, "field '%s': %s", name, error.text);
+    }
+    if (real_as_int) {
+        double real = item_out->real;
+
+        if (fabs(real) > (double)JSON_INTEGER_SAFE || real != floor(real))
+            return mismatch(name, type, "double");
+        *item_out = (kiln_item){.type = KILN_INT, .integer = (int64_t)real};
+    } else if ((type == KILN_INT || type == KILN_DOUBLE) && !value->tagged &&
+               !number_is_faithful(scalar, item_out)) {
+        return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, which cannot hold %.*s unchanged",
+                        name, json__type_name(type), scalar->size < 40 ? (int)scalar->size : 40,
+                        scalar->text);
+    }
+    if (scalar->kind == JSON_IS_WHOLE && item_out->real == 0)
+        item_out->real = 0; /* -0 is an int, and so is zero */
+    return FTK_OK;
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+static ftk_status
+field_define(struct reader *reader, const char *name, kiln_type type, kiln_field *field_out)
+{
+    kiln_txn *txn = reader->state->txn;
+    ftk_status rc = kiln_container_field_define(txn, reader->reading.container, name, type,
+                                                KILN_FIELD_INFERRED, field_out);
+
+    extension_enter(txn);
+    return rc;
+}
+
+/* The field of this name; a new one gets `type`. */
+static ftk_status
+field_find(struct reader *reader, const char *name, kiln_type type, kiln_field *field_out)
+{
+    *field_out =
+        dict_field_resolve(reader->state->dict, reader->reading.container, name, strlen(name));
+    if (*field_out != 0)
+        return FTK_OK;
+    if ((reader->reading.flags & KILN_JSON_DEFINE) == 0)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no field '%s'", name);
+    return field_define(reader, name, type, field_out);
+}
+
+/* A value does not fit *field_inout.  If that field belongs to other containers, replace it with a
+ * local one; otherwise return the error that has just been set. */
+static ftk_status
+field_replace(struct reader *reader, const char *name, kiln_type type, kiln_field *field_inout)
+{
+    struct ftk_error error;
+    ftk_status rc;
+
+    if ((reader->reading.flags & KILN_JSON_DEFINE) == 0)
+        return FTK_INVALID;
+    for (uint32_t i = 0; i < reader->record->item_count; i++)
+        if (reader->record->items[i].field == *field_inout)
+            return FTK_INVALID;
+    ftk_error_copy(&error, FTK_INVALID);
+    rc = field_define(reader, name, type, field_inout);
+    if (rc != FTK_EXISTS)
+        return rc;
+    ftk_error_set(&error);
+    return FTK_INVALID;
+}
+
+static kiln_type
+type_of(const struct reader *reader, kiln_field field)
+{
+    return (kiln_type)reader->state->dict->types.types[field];
+}
+
+static ftk_status
+value_append(struct reader *reader, const char *name, const struct value *value)
+{
+    kiln_field field;
+    kiln_item item;
+    ftk_status rc;
+
+    FTK_TRY(field_find(reader, name, value->type, &field));
+    rc = value_convert(reader, name, value, type_of(reader, field), &item);
+    if (rc == FTK_INVALID) {
+        FTK_TRY(field_replace(reader, name, value->type, &field));
+        rc = value_convert(reader, name, value, value->type, &item);
+    }
+    item.field = field;
+    if (rc == FTK_OK)
+        rc = kiln_record_append(reader->record, &item, 1);
+out:
+    return rc;
+}
+
+static ftk_status
+group_begin(struct reader *reader, const char *name)
+{
+    kiln_field field;
+    ftk_status rc;
+
+    FTK_TRY(field_find(reader, name, KILN_GROUP, &field));
+    if (type_of(reader, field) != KILN_GROUP) {
+        (void)mismatch(name, type_of(reader, field), "group");
+        FTK_TRY(field_replace(reader, name, KILN_GROUP, &field));
+    }
+    FTK_TRY(kiln_record_group_begin(reader->record, field));
+out:
+    return rc;
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+/* A key and its colon. */
+static ftk_status
+key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
+{
+    struct json_scan *scan = &reader->scan;
+    struct json_scalar string;
+    ftk_status rc;
+
+    FTK_TRY(json__peek(scan) == '"' ? FTK_OK : json__expected(scan, "a key in double quotes"));
+    key->place = scan->at;
+    FTK_TRY(json__scalar(scan, &string));
+    *hash_out = ftk_checksum(string.text, string.size, 0);
+    if (string.size >= sizeof(key->text) || memchr(string.text, 0, string.size) != NULL)
+        string.size = 0; /* no field has such a name, nor the empty one */
+    memcpy(key->text, string.text, string.size);
+    key->text[string.size] = 0;
+    key->name = key->text;
+    if (json__key_is_special(key->text))
+        key->name = key->text[1] == '$' ? key->text + 1 : NULL;
+    FTK_TRY(json__accept(scan, ':') ? FTK_OK : json__expected(scan, "':'"));
+out:
+    return rc;
+}
+
+static int
+key_seen_compare(const void *a, const void *b)
+{
+    const struct key_seen *left = a, *right = b;
+
+    if (left->hash != right->hash)
+        return left->hash < right->hash ? -1 : 1;
+    return (left->place > right->place) - (left->place < right->place);
+}
+
+/* An object ends; its keys are in reader->seen from `offset` on. */
+static ftk_status
+keys_check(struct reader *reader, size_t offset)
+{
+    enum { UNSORTED_MAX = 32 };
+    size_t count = (reader->seen.size - offset) / sizeof(struct key_seen);
+    struct key_seen *keys;
+
+    if (reader->seen.failed)
+        return ftk_buffer_status(&reader->seen);
+    keys = (struct key_seen *)(void *)(reader->seen.bytes + offset);
+    reader->seen.size = offset;
+    if (count > UNSORTED_MAX)
+        qsort(keys, count, sizeof(*keys), key_seen_compare);
+    for (size_t i = 1; i < count; i++) {
+        for (size_t j = count > UNSORTED_MAX ? i - 1 : 0; j < i; j++) {
+            if (keys[j].hash != keys[i].hash)
+                continue;
+            reader->scan.at = keys[i].place;
+            return FTK_FAIL(FTK_INVALID, "duplicate key: it occurs twice in this object");
+        }
+    }
+    return FTK_OK;
+}
+
+/* ---- objects --------------------------------------------------------------------------------- */
+
+static ftk_status members_read(struct reader *reader, enum object_kind kind);
+
+/* After an opening brace: read the rest of a value such as {"$bytes": "00ff"}.  If the object is a
+ * group, nothing is consumed. */
+static ftk_status
+tagged_read(struct reader *reader, struct value *value)
+{
+    struct json_scan *scan = &reader->scan;
+    const char *start = scan->at;
+    struct key key;
+    uint64_t hash;
+    ftk_status rc = FTK_OK;
+
+    if (json__peek(scan) != '"')
+        return rc;
+    FTK_TRY(key_read(reader, &key, &hash));
+    value->type = json__tag_type(key.text);
+    if (value->type != 0 && json__peek(scan) != '{' && json__peek(scan) != '[') {
+        FTK_TRY(json__scalar(scan, &value->scalar));
+        value->tagged = json__accept(scan, '}');
+    }
+    if (!value->tagged)
+        scan->at = start;
+out:
+    return rc;
+}
+
+static kiln_type
+scalar_type(const struct json_scalar *scalar)
+{
+    bool negative = scalar->size > 0 && scalar->text[0] == '-';
+    const char *limit = negative ? "-9223372036854775808" : "9223372036854775807";
+    size_t limit_size = 19 + (size_t)negative;
+
+    if (scalar->kind != JSON_IS_WHOLE)
+        return scalar->kind == JSON_IS_STRING ? KILN_TEXT
+               : scalar->kind == JSON_IS_BOOL ? KILN_BOOL
+                                              : KILN_DOUBLE;
+    if (scalar->size != limit_size)
+        return scalar->size < limit_size ? KILN_INT : KILN_DOUBLE;
+    return memcmp(scalar->text, limit, limit_size) <= 0 ? KILN_INT : KILN_DOUBLE;
+}
+
+/* One occurrence of a field. */
+static ftk_status
+occurrence_read(struct reader *reader, const struct key *key, bool in_array)
+{
+    struct value value = {.tagged = false};
+    ftk_status rc;
+
+    if (json__peek(&reader->scan) == '[')
+        return fail_at(reader, key,
+                       FTK_FAIL(FTK_INVALID, "an array in an array has no place in a record"));
+    if (json__accept(&reader->scan, '{')) {
+        FTK_TRY(tagged_read(reader, &value));
+        if (!value.tagged) {
+            FTK_TRY(fail_at(reader, key, group_begin(reader, key->name)));
+            FTK_TRY(members_read(reader, OBJECT_GROUP));
+            FTK_TRY(kiln_record_group_end(reader->record));
+            goto out;
+        }
+    } else {
+        FTK_TRY(json__scalar(&reader->scan, &value.scalar));
+        value.type = scalar_type(&value.scalar);
+    }
+    if (value.scalar.kind == JSON_IS_NULL && !value.tagged)
+        reader->reading.array_nulls += in_array;
+    else
+        rc = fail_at(reader, key, value_append(reader, key->name, &value));
+out:
+    return rc;
+}
+
+static ftk_status
+runs_refuse(struct reader *reader, const struct key *key)
+{
+    return fail_at(reader, key, FTK_FAIL(FTK_INVALID, JSON_KEY_ITEMS " is an array of objects"));
+}
+
+/* After an opening bracket: the occurrences of a field, or the runs of "$items". */
+static ftk_status
+elements_read(struct reader *reader, const struct key *key)
+{
+    struct json_scan *scan = &reader->scan;
+    ftk_status rc = FTK_OK;
+
+    if (json__accept(scan, ']'))
+        return rc;
+    do {
+        if (key->name != NULL)
+            FTK_TRY(occurrence_read(reader, key, true));
+        else
+            FTK_TRY(json__accept(scan, '{') ? members_read(reader, OBJECT_RUN)
+                                            : runs_refuse(reader, key));
+    } while (json__accept(scan, ','));
+    FTK_TRY(json__accept(scan, ']') ? FTK_OK : json__expected(scan, "',' or ']'"));
+out:
+    return rc;
+}
+
+/* An id or a version: digits, as a number or a string. */
+static ftk_status
+count_read(struct reader *reader, const struct key *key, uint64_t *count_out)
+{
+    struct json_scalar scalar = {.size = 0};
+    char next = json__peek(&reader->scan);
+    ftk_status rc = next == '{' || next == '[' ? FTK_OK : json__scalar(&reader->scan, &scalar);
+    bool good = true;
+
+    if (rc != FTK_OK)
+        return rc;
+    *count_out = 0;
+    for (size_t i = 0; i < scalar.size && good; i++)
+        good = scalar.text[i] >= '0' && scalar.text[i] <= '9' &&
+               !__builtin_mul_overflow(*count_out, 10, count_out) &&
+               !__builtin_add_overflow(*count_out, scalar.text[i] - '0', count_out);
+    if (good && *count_out != 0)
+        return FTK_OK;
+    return fail_at(reader, key,
+                   FTK_FAIL(FTK_INVALID, "%s is a whole number from 1 to 2^64-1", key->text));
+}
+
+static ftk_status
+member_read(struct reader *reader, const struct key *key, enum object_kind kind)
+{
+    if (key->name != NULL)
+        return json__accept(&reader->scan, '[') ? elements_read(reader, key)
+                                                : occurrence_read(reader, key, false);
+    if (kind == OBJECT_RECORD && strcmp(key->text, JSON_KEY_ID) == 0)
+        return count_read(reader, key, &reader->reading.id);
+    if (kind == OBJECT_RECORD && strcmp(key->text, JSON_KEY_VERSION) == 0)
+        return count_read(reader, key, &reader->reading.version);
+    if (kind != OBJECT_RUN && strcmp(key->text, JSON_KEY_ITEMS) == 0)
+        return json__accept(&reader->scan, '[') ? elements_read(reader, key)
+                                                : runs_refuse(reader, key);
+    return fail_at(reader, key,
+                   FTK_FAIL(FTK_INVALID,
+                            "%s has no place here; a field of that name is written $%s", key->text,
+                            key->text));
+}
+
+/* After an opening brace. */
+static ftk_status
+members_read(struct reader *reader, enum object_kind kind)
+{
+    struct json_scan *scan = &reader->scan;
+    size_t offset = reader->seen.size;
+    struct key_seen seen;
+    struct key key;
+    ftk_status rc = FTK_OK;
+
+    if (json__accept(scan, '}'))
+        return rc;
+    do {
+        FTK_TRY(key_read(reader, &key, &seen.hash));
+        seen.place = key.place;
+        ftk_buffer_add(&reader->seen, &seen, sizeof(seen));
+        FTK_TRY(member_read(reader, &key, kind));
+    } while (json__accept(scan, ','));
+    FTK_TRY(json__accept(scan, '}') ? FTK_OK : json__expected(scan, "',' or '}'"));
+    FTK_TRY(keys_check(reader, offset));
+out:
+    return rc;
+}
+
+/* ---- the call -------------------------------------------------------------------------------- */
+
+static ftk_status
+document_read(struct reader *reader)
+{
+    bool append = (reader->reading.flags & KILN_JSON_APPEND) != 0;
+    struct json_scan *scan = &reader->scan;
+    struct json_scalar scalar;
+    ftk_status rc;
+
+    if (!append)
+        kiln_record_clear(reader->record);
+    if (!json__accept(scan, '{')) {
+        const char *start = scan->at;
+
+        if (json__peek(scan) != '[')
+            FTK_TRY(json__scalar(scan, &scalar));
+        scan->at = start;
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a %s is a JSON object", append ? "group" : "record"));
+    }
+    FTK_TRY(members_read(reader, append ? OBJECT_GROUP : OBJECT_RECORD));
+    (void)json__peek(scan);
+    if (scan->at != scan->end)
+        rc = json__expected(scan, "nothing after the object");
+out:
+    return rc;
+}
+
+/* Report the results; after an error, also the line and column of scan.at. */
+static void
+reading_give(const struct reader *reader, const char *json, ftk_status status,
+             kiln_json_reading *reading)
+{
+    reading->id = reader->reading.id;
+    reading->version = reader->reading.version;
+    reading->array_nulls = reader->reading.array_nulls;
+    reading->line = reading->column = 1;
+    for (const char *at = json; status != FTK_OK && at < reader->scan.at; at++) {
+        reading->line += *at == '\n';
+        reading->column = *at == '\n' ? 1 : reading->column + ((*at & 0xc0) != 0x80);
+    }
+}
+
+kiln_status
+kiln_record_from_json(kiln_txn *txn, const char *json, size_t json_size,
+                      kiln_json_reading *reading_inout, kiln_record *record)
+{
+    const char *text = json_size > 0 ? json : "";
+    struct reader reader = {.record = record};
+    const struct dict_container *container;
+    ftk_status rc;
+
+    if (text == NULL || record == NULL)
+        return extension_answer(txn, FTK_FAIL(FTK_INVALID, "json or record is NULL"));
+    if (reading_inout != NULL) {
+        if (reading_inout->size < offsetof(kiln_json_reading, array_nulls) + sizeof(uint64_t))
+            return extension_answer(txn, FTK_FAIL(FTK_INVALID, "reading_inout->size is not set"));
+        reader.reading.container = reading_inout->container;
+        reader.reading.flags = reading_inout->flags;
+    }
+    reader.scan.at = text;
+    reader.scan.end = text + json_size;
+    if ((reader.reading.flags & ~(uint32_t)(KILN_JSON_DEFINE | KILN_JSON_APPEND)) != 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "unknown flags 0x%x", reader.reading.flags));
+    FTK_TRY(records_enter(txn, &reader.state));
+    if (reader.reading.container != 0)
+        FTK_TRY(records_container(reader.state, reader.reading.container, &container));
+    FTK_TRY(document_read(&reader));
+out:
+    if (reading_inout != NULL)
+        reading_give(&reader, text, rc, reading_inout);
+    ftk_buffer_release(&reader.scan.unescaped);
+    ftk_buffer_release(&reader.seen);
+    ftk_buffer_release(&reader.scratch);
+    return extension_answer(txn, rc);
+}

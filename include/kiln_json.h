@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * kiln_json.h -- records as JSON and back, and the text form of a value.
+ * A part of kiln.h, which is the header to include and has the conventions.
+ */
+#ifndef KILN_JSON_H
+#define KILN_JSON_H
+
+#include "kiln.h"
+
+/* clang-format off */ /* laid out by hand */
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/*
+ * This is the mapping of the kiln command; kiln_json(3) has it in full.  A record that is written
+ * and read again is the same, item for item and bit for bit.  No call depends on the locale.
+ *
+ *     {"$id":7,"name":"Ada","tags":["a","b"],"home":{"lat":51.5},"key":{"$bytes":"00ff"}}
+ *
+ * The calls that write text store it in `buffer` with a terminating zero, and set *size_out to its
+ * length without that zero.  If it does not fit they return KILN_TRUNCATED and still set *size_out.
+ * `buffer` may be NULL if buffer_size is 0.
+ */
+
+/*
+ * Write a record as a JSON object on one line.  Unless `id` is 0, the object begins with "$id", and
+ * with "$version" if the record has one.
+ *
+ * Returns:
+ *   KILN_NOTFOUND  the record has a field that the dictionary lacks
+ *   KILN_STATE     a group of the record is open
+ */
+KILN_API kiln_status kiln_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id,
+                                         char *buffer, size_t buffer_size, size_t *size_out);
+
+enum {
+    KILN_JSON_DEFINE = 1, /* define the fields that are missing, with the type of their first value
+                             (kiln_container_field_define with KILN_FIELD_INFERRED) */
+    KILN_JSON_APPEND = 2  /* append the members to the record's innermost open group */
+};
+typedef struct kiln_json_reading {
+    size_t size;
+    kiln_container container; /* whose fields the keys name; 0: the shared fields */
+    uint32_t flags;           /* KILN_JSON_* */
+    /* Set by the call: */
+    uint64_t id, version;     /* "$id" and "$version"; 0 if absent */
+    uint64_t line, column;    /* of an error, from 1; columns count characters */
+    uint64_t array_nulls;     /* nulls in arrays: they are skipped, so later elements move up */
+} kiln_json_reading;
+static inline void kiln_json_reading_init(kiln_json_reading *reading) { KILN_SIZED(reading); }
+
+/*
+ * Fill a record from a JSON object.  The record is not stored.  reading_inout may be NULL.  After
+ * an error the record is incomplete, and fields that the call has defined remain.
+ *
+ * Returns:
+ *   KILN_INVALID   the text is not a JSON object, a key occurs twice, an array holds an array, or a
+ *                  field cannot hold its value unchanged
+ *   KILN_NOTFOUND  there is no such container, or no such field without KILN_JSON_DEFINE
+ *   KILN_TOOBIG    the record is too large or too deep
+ */
+KILN_API kiln_status kiln_record_from_json(kiln_txn *txn, const char *json, size_t json_size,
+                                           kiln_json_reading *reading_inout, kiln_record *record);
+
+/* Write one value as JSON (null for type 0), or in its text form.
+ * Returns KILN_INVALID for a group. */
+KILN_API kiln_status kiln_item_to_json(const kiln_item *item, char *buffer, size_t buffer_size,
+                                       size_t *size_out);
+KILN_API kiln_status kiln_item_to_text(const kiln_item *item, char *buffer, size_t buffer_size,
+                                       size_t *size_out);
+/*
+ * Read the text form of a value of this type.  `scratch` needs text_size + 1 bytes, and may be NULL
+ * for KILN_TEXT.  item_out->data is borrowed from `text` or `scratch`; item_out->field is 0.
+ * Returns KILN_INVALID if the text is not such a value.
+ */
+KILN_API kiln_status kiln_item_from_text(kiln_type type, const char *text, size_t text_size,
+                                         void *scratch, kiln_item *item_out);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
