@@ -23,7 +23,7 @@
 enum {
     OPS_STREAM_BYTES = 512 << 10, /* append a fragment when so much has gathered */
     OPS_CAPACITY_MIN = 4096,
-    STAMP_BYTES = 2 * (1 + FTK_VARINT_MAX),
+    STAMP_BYTES = 3 * (1 + FTK_VARINT_MAX),
     OPS_BYTES_MAX = RFL_BODY_MAX - FTK_VARINT_MAX - STAMP_BYTES, /* beside the birth: ops_append */
     MARK_BYTES = 2,                                              /* its beginning and its end */
 };
@@ -49,15 +49,20 @@ append_somehow(kiln_txn *txn, enum log_kind kind, const struct rfl_part *parts, 
 
 /* What a restore needs to stop at a commit.  Only a log that is archived pays for it. */
 static size_t
-stamp_put(const struct txn_writer *writer, uint8_t stamp[STAMP_BYTES])
+stamp_put(kiln_db *db, const struct txn_writer *writer, uint8_t stamp[STAMP_BYTES])
 {
+    const uint64_t wall_ns = ftk_clock_wall_ns(), steady_ns = ftk_clock_ns();
+    const uint64_t expected_ns = steady_ns + db->clock_offset_ns;
+    const uint64_t step_ns = wall_ns > expected_ns ? wall_ns - expected_ns : expected_ns - wall_ns;
     uint8_t *to = stamp;
 
     if (writer->birth != writer->birth_first)
         to = log_op_encode(to,
                            &(struct log_operation){.op = OP_NUMBER, .value_size = writer->birth});
-    to = log_op_encode(to,
-                       &(struct log_operation){.op = OP_TIME, .value_size = ftk_clock_wall_ns()});
+    if (db->clock_offset_ns != 0 && step_ns >= LOG_CLOCK_STEP_NS)
+        to = log_op_encode(to, &(struct log_operation){.op = OP_TIME, .value_size = expected_ns});
+    db->clock_offset_ns = wall_ns - steady_ns;
+    to = log_op_encode(to, &(struct log_operation){.op = OP_TIME, .value_size = wall_ns});
     return (size_t)(to - stamp);
 }
 
@@ -72,7 +77,7 @@ ops_append(kiln_txn *txn, enum log_kind kind, uint64_t *lsn_end_out)
     ftk_status rc;
 
     if (txn->db->archiving && kind == LOG_COMMIT)
-        parts[count++] = (struct rfl_part){stamp, stamp_put(writer, stamp)};
+        parts[count++] = (struct rfl_part){stamp, stamp_put(txn->db, writer, stamp)};
     rc = append_somehow(txn, kind, parts, count, lsn_end_out);
     if (rc == FTK_OK)
         writer->ops_size = 0;
@@ -238,7 +243,7 @@ txn_log_chunk(kiln_txn *txn, const void *data, size_t size)
 void
 txn_log_time(kiln_txn *txn)
 {
-    op_add(&txn->writer, &(struct log_operation){.op = OP_TIME, .value_size = ftk_clock_wall_ns()});
+    op_add(&txn->writer, &(struct log_operation){.op = OP_TIME}); /* the stamp has the time */
 }
 
 ftk_status
