@@ -14,6 +14,7 @@
 
 #define PEER_PORT_DISTANCE 10000u
 #define BLANKS " \t\r"
+#define NO_BREAK_SPACE "\xc2\xa0" /* comes with text that is copied from a web page */
 #define LINE_MAX_BYTES (2 * KILND_VALUE_MAX)
 
 enum kind { FLAG, PATH, ADDRESS, NUMBER, CHOICE };
@@ -215,6 +216,16 @@ out:
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
+static char *
+blanks_skip(char *text)
+{
+    for (;; text += 2) {
+        text += strspn(text, BLANKS);
+        if (strncmp(text, NO_BREAK_SPACE, 2) != 0)
+            return text;
+    }
+}
+
 /* Cut off the blanks at the end, and a comment: a # at the start or after a blank. */
 static void
 comment_cut(char *text, bool after_blank)
@@ -233,10 +244,10 @@ comment_cut(char *text, bool after_blank)
 static const char *
 value_extract(char *rest, char **value_out)
 {
-    char *value = rest + strspn(rest, BLANKS), *end;
+    char *value = blanks_skip(rest), *end;
 
     if (*value == '=')
-        value += 1 + strspn(value + 1, BLANKS);
+        value = blanks_skip(value + 1);
     *value_out = value;
     if (strncmp(value, "\xe2\x80", 2) == 0 && (uint8_t)value[2] >= 0x98 &&
         (uint8_t)value[2] <= 0x9f)
@@ -269,10 +280,12 @@ line_take(struct kilnd_options *options, const char *path, unsigned number, stru
         return FTK_FAIL(FTK_INVALID, "%sthe line is too long, or not text", where);
     memcpy(copy, bytes.bytes, bytes.size);
     copy[bytes.size] = '\0';
-    line = copy + strspn(copy, BLANKS);
+    line = blanks_skip(copy);
     if (*line == '\0' || *line == '#')
         return FTK_OK;
-    size = strcspn(line, BLANKS "=");
+    for (size = 0;
+         line[size] != '\0' && line[size] != '=' && blanks_skip(line + size) == line + size;)
+        size++;
     option = option_find(line, size);
     if (option == KILND_OPTIONS)
         return FTK_FAIL(FTK_INVALID, "%s\"%.*s\" is not an option", where,

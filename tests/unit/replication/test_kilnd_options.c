@@ -161,8 +161,8 @@ the_password_is_the_first_line_and_never_empty(void)
 static void
 a_file_accepts_equal_signs_and_quotes(void)
 {
-    static const char *const same[] = {"dir = a b", "dir=a b # c", "dir \"a b\"", "dir = 'a b' # c",
-                                       "\tdir\t=\t\"a b\"#c"};
+    static const char *const same[] = {"dir = a b",   "dir\u00a0=\u00a0a b", "dir=a b # c",
+                                       "dir \"a b\"", "dir = 'a b' # c",     "\tdir\t=\t\"a b\"#c"};
 
     for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
         REQUIRE_OK(lines(same[i]));
