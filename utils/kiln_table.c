@@ -6,6 +6,8 @@
 
 #define LOCAL "cache rfl-dir stale timeout wait "
 #define REMOTE "password-file timeout "
+#define OUTPUT "fields limit json human csv separator types escape-formulas "
+#define FORM "[--fields LIST] [--limit N] [--json | --human | --csv ...]"
 #define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"
 #define VALUES "[VALUE ...] [--from KEY] [--to KEY | --through KEY] [--prefix KEY]"
 
@@ -60,16 +62,16 @@ const struct utils_command utils_commands[] = {
      INT_MAX, LOCAL "if-version", utils_record_patch, 0},
     {"record delete", "DIR CONTAINER ID ...", "Delete these records, all or none.", 3, INT_MAX,
      LOCAL, utils_record_delete, 0},
-    {"record dump", "DIR CONTAINER [--csv [--fields LIST] [--separator CHAR] [--types]]",
-     "Write all records as JSON lines or as CSV.", 2, 2,
-     LOCAL "csv fields separator types progress threads", utils_record_dump, 0},
+    {"record dump", "DIR CONTAINER " FORM,
+     "Write all records as JSON lines, as CSV, or on a terminal as a table.", 2, 2,
+     LOCAL OUTPUT "progress threads", utils_record_dump, 0},
     {"record load", "DIR CONTAINER [--create] [--insert] [--batch N] [--csv ...]",
      "Put the JSON lines or the CSV of standard input, and write how many records they were.", 2, 2,
      LOCAL "json create insert batch csv fields separator progress durability threads",
      utils_record_load, UTILS_READS_INPUT},
-    {"index search", "DIR INDEX " VALUES " [--reverse] [--limit N] [--after TOKEN] [--keys]",
+    {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Write the records with these values in the first parts, and the next part in a range.", 2,
-     2 + KILN_INDEX_PARTS_MAX, LOCAL "from to through prefix reverse limit after keys json",
+     2 + KILN_INDEX_PARTS_MAX, LOCAL OUTPUT "from to through prefix reverse after keys",
      utils_index_search, 0},
     {"index count", "DIR INDEX " VALUES " [--estimate]",
      "Write how many entries such a search finds.", 2, 2 + KILN_INDEX_PARTS_MAX,
@@ -83,14 +85,14 @@ const struct utils_command utils_commands[] = {
      utils_alter, 0},
     {"container drop", "DIR CONTAINER [--background]",
      "Drop a container, with its records and indexes.", 2, 2, LOCAL "background", utils_drop, 0},
-    {"field define", "DIR NAME:TYPE ... [--create]",
+    {"field define", "DIR NAME:TYPE ... [--container CONTAINER] [--create]",
      "Define fields; types are text, int, double, bool, bytes, datetime, group.", 2, INT_MAX,
-     LOCAL "create", utils_field_define, 0},
-    {"field rename", "DIR FIELD NEW_NAME", "Give a field another name.", 3, 3, LOCAL, utils_alter,
-     0},
-    {"field drop", "DIR FIELD [--background]",
-     "Drop a field from the dictionary and from all records.", 2, 2, LOCAL "background", utils_drop,
-     0},
+     LOCAL "container create", utils_field_define, 0},
+    {"field rename", "DIR FIELD NEW_NAME [--container CONTAINER]", "Give a field another name.", 3,
+     3, LOCAL "container", utils_alter, 0},
+    {"field drop", "DIR FIELD [--container CONTAINER] [--background]",
+     "Drop a field from the dictionary and from all records.", 2, 2, LOCAL "container background",
+     utils_drop, 0},
     {"index define", "DIR NAME CONTAINER PART ... [--unique] [--background]",
      "Define and build an index; a part is [GROUP.]FIELD[:desc][:required].", 4,
      3 + KILN_INDEX_PARTS_MAX, LOCAL "unique background", utils_index_define, 0},

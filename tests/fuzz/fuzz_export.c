@@ -5,6 +5,7 @@
  * frames with right checksums.
  */
 #include "tests/support/transfer_testing.h"
+#include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -49,7 +50,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     stream_try(data, size);
     out = open_memstream(&stream, &stream_size);
     FTK_ASSERT(out != NULL);
-    utils_frames_write_begin(&frames, out);
+    utils_frames_write_begin(&frames, out, size % 4 == 0 ? EXPORT_VERSION : EXPORT_VERSION_FIRST);
     utils_frames_write(&frames, data, size);
     FTK_ASSERT(utils_frames_write_end(&frames) == FTK_OK && fclose(out) == 0);
     utils_frames_release(&frames);

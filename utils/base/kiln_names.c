@@ -95,8 +95,8 @@ name_ends(const char *at, const char *const *ends, const char *last)
 }
 
 ftk_status
-utils_field_read(kiln_txn *txn, const char **at_inout, const char *const *ends, const char *last,
-                 kiln_field *field_out)
+utils_field_read(kiln_txn *txn, kiln_container container, const char **at_inout,
+                 const char *const *ends, const char *last, kiln_field *field_out)
 {
     char name[KILN_NAME_MAX + 2]; /* one that is too long is refused by the dictionary */
     const char *at = *at_inout;
@@ -108,22 +108,22 @@ utils_field_read(kiln_txn *txn, const char **at_inout, const char *const *ends, 
     }
     name[size] = 0;
     *at_inout = at;
-    return kiln_field_find(txn, name, field_out, NULL);
+    return kiln_container_field_find(txn, container, name, field_out, NULL);
 }
 
 ftk_status
-utils_part_read(kiln_txn *txn, const char *text, kiln_field path[KILN_RECORD_DEPTH_MAX],
-                kiln_index_part *part_out)
+utils_part_read(kiln_txn *txn, kiln_container container, const char *text,
+                kiln_field path[KILN_RECORD_DEPTH_MAX], kiln_index_part *part_out)
 {
     static const char *const ends[] = {".", ":", NULL};
     ftk_status rc;
 
     *part_out = (kiln_index_part){.path = path};
-    FTK_TRY(utils_field_read(txn, &text, ends, "", &part_out->field));
+    FTK_TRY(utils_field_read(txn, container, &text, ends, "", &part_out->field));
     while (*text == '.' && part_out->path_count < KILN_RECORD_DEPTH_MAX) {
         path[part_out->path_count++] = part_out->field;
         text++;
-        FTK_TRY(utils_field_read(txn, &text, ends, "", &part_out->field));
+        FTK_TRY(utils_field_read(txn, container, &text, ends, "", &part_out->field));
     }
     for (size_t i = 0; i < (size_t)2 * PART_FLAG_COUNT;
          i++) { /* twice, so that their order is free */

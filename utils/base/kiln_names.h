@@ -17,11 +17,12 @@ void utils_numbers_release(struct utils_numbers *numbers);
 const char *utils_index_state_name(kiln_index_state state); /* static, such as "building" */
 
 /*
- * The field that is named at *at_inout, which moves behind the name.  That ends before one of
- * `ends` (NULL behind them), or where `last` is all that is left; a backslash hides a character.
+ * The container's field that is named at *at_inout, which moves past the name.  The name ends
+ * before one of `ends` (a list that ends in NULL), or where `last` is all that is left.  A backslash
+ * escapes a character.
  */
-ftk_status utils_field_read(kiln_txn *txn, const char **at_inout, const char *const *ends,
-                            const char *last, kiln_field *field_out);
+ftk_status utils_field_read(kiln_txn *txn, kiln_container container, const char **at_inout,
+                            const char *const *ends, const char *last, kiln_field *field_out);
 
 /*
  * A part of an index as text: the groups of its path and its field with dots between, then ":desc"
@@ -30,7 +31,7 @@ ftk_status utils_field_read(kiln_txn *txn, const char **at_inout, const char *co
  * errors: FTK_INVALID, FTK_NOTFOUND, FTK_NOMEM.
  */
 ftk_status utils_part_write(struct ftk_buffer *out, kiln_txn *txn, const kiln_index_part *part);
-ftk_status utils_part_read(kiln_txn *txn, const char *text, kiln_field path[KILN_RECORD_DEPTH_MAX],
-                           kiln_index_part *part_out);
+ftk_status utils_part_read(kiln_txn *txn, kiln_container container, const char *text,
+                           kiln_field path[KILN_RECORD_DEPTH_MAX], kiln_index_part *part_out);
 
 #endif

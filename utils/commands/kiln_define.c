@@ -39,6 +39,7 @@ container_define(const struct utils_call *call, kiln_txn *txn, char **words)
     if (utils_given(call, UTILS_VERSIONS))
         FTK_TRY(kiln_container_keep_versions(txn, container, 0));
     if (defaults != NULL) {
+        reader.container = container;
         FTK_TRY(kiln_record_new(&reader.record));
         FTK_TRY(utils_error_at(utils_group_from_json(&reader, defaults, strlen(defaults)),
                                "--defaults"));
@@ -70,14 +71,20 @@ type_declared(const char *word)
 static ftk_status
 fields_define(const struct utils_call *call, kiln_txn *txn, char **words)
 {
+    const char *owner = call->values[UTILS_CONTAINER];
+    kiln_container container = 0;
     ftk_status rc = FTK_OK;
     kiln_field field;
 
+    if (owner != NULL)
+        rc = (utils_given(call, UTILS_CREATE) ? kiln_container_define
+                                              : kiln_container_find)(txn, owner, &container);
     for (int i = 0; i < call->argument_count - 1 && rc == FTK_OK; i++) {
         kiln_type type = type_declared(words[i]);
 
         *strrchr(words[i], ':') = 0;
-        rc = kiln_field_define(txn, words[i], type, &field);
+        rc = kiln_container_field_define(txn, container, words[i], type,
+                                         owner != NULL ? KILN_FIELD_LOCAL : 0, &field);
     }
     return rc;
 }
@@ -116,7 +123,7 @@ index_define(const struct utils_call *call, kiln_txn *txn, char **words)
     if (words[1][0] != 0)
         FTK_TRY(kiln_container_find(txn, words[1], &options.container));
     for (uint32_t i = 0; i < options.part_count; i++)
-        FTK_TRY(utils_part_read(txn, words[2 + i], paths[i], &parts[i]));
+        FTK_TRY(utils_part_read(txn, options.container, words[2 + i], paths[i], &parts[i]));
     FTK_TRY(kiln_index_define(txn, &options, &index));
 out:
     return rc;
@@ -134,6 +141,24 @@ static kiln_status
 field_find(kiln_txn *txn, const char *name, kiln_field *field_out)
 {
     return kiln_field_find(txn, name, field_out, NULL);
+}
+
+/* Never a shared field: a change of that would reach beyond the container. */
+static ftk_status
+local_field_find(kiln_txn *txn, const char *owner, const char *name, kiln_field *field_out)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    kiln_container container;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_find(txn, owner, &container));
+    FTK_TRY(kiln_container_field_find(txn, container, name, field_out, NULL));
+    FTK_TRY(kiln_field_describe(txn, *field_out, &info));
+    if (info.container == 0)
+        rc = FTK_FAIL(FTK_NOTFOUND, "field '%s' is shared by all containers, not local to '%s'",
+                      name, owner);
+out:
+    return rc;
 }
 
 /* A command has `change` or `rename`. */
@@ -164,7 +189,10 @@ alter(const struct utils_call *call, kiln_txn *txn, char **words)
         which++;
         FTK_ASSERT(which < sizeof(alterations) / sizeof(alterations[0]));
     }
-    FTK_TRY(alterations[which].find(txn, words[0], &number));
+    if (utils_given(call, UTILS_CONTAINER))
+        FTK_TRY(local_field_find(txn, call->values[UTILS_CONTAINER], words[0], &number));
+    else
+        FTK_TRY(alterations[which].find(txn, words[0], &number));
     if (alterations[which].change != NULL)
         FTK_TRY(alterations[which].change(txn, number));
     else

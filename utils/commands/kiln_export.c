@@ -27,7 +27,10 @@ struct export
     uint64_t done, total;
     struct utils_numbers numbers;
     struct utils_spans spans;
-    bool versions; /* of the container in hand */
+    bool versions;          /* of the container in hand */
+    uint64_t *field_order;  /* container << 32 | field, ascending: the order of the stream */
+    uint64_t *field_places; /* parallel to numbers.fields */
+    size_t field_count, fields_written;
 };
 
 static void
@@ -53,7 +56,7 @@ step(struct export *export, uint64_t count)
     return export->frames.status != FTK_OK ? export->frames.status : utils_interrupt_status();
 }
 
-/* The place of a field or container in the stream, which is its number unless there are gaps. */
+/* The place of a number among all of its kind, from 1: itself unless there are gaps. */
 static uint64_t
 place_of(const struct ftk_buffer *numbers, uint64_t number)
 {
@@ -66,6 +69,65 @@ place_of(const struct ftk_buffer *numbers, uint64_t number)
                 : bsearch(&number, all, count, sizeof(*all), ftk_u64_order);
     FTK_ASSERT(found != NULL); /* a record with a field that the dictionary lacks is not read */
     return (uint64_t)(found - all) + 1;
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+static uint64_t
+field_place(const struct export *export, kiln_field field)
+{
+    return export->field_places[place_of(&export->numbers.fields, field) - 1];
+}
+
+/* Shared fields come first in the stream, and local ones with their container. */
+static ftk_status
+fields_arrange(struct export *export)
+{
+    const uint64_t *all = (const void *)export->numbers.fields.bytes;
+    kiln_field_info info = {.size = sizeof(info)};
+    size_t count = export->numbers.fields.size / sizeof(*all);
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&export->field_order, count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&export->field_places, count + 1));
+    for (size_t i = 0; i < count; i++) {
+        FTK_TRY(kiln_field_describe(export->txn, (kiln_field)all[i], &info));
+        export->field_order[i] = (uint64_t)info.container << 32 | info.field;
+    }
+    qsort(export->field_order, count, sizeof(*all), ftk_u64_order);
+    for (size_t i = 0; i < count; i++)
+        export
+            ->field_places[place_of(&export->numbers.fields, (kiln_field) export->field_order[i]) -
+                           1] = i + 1;
+    export->field_count = count;
+out:
+    return rc;
+}
+
+/* The local fields of a container; for container 0, the shared ones. */
+static ftk_status
+fields_write(struct export *export, kiln_container container)
+{
+    kiln_field_info info = {.size = sizeof(info)};
+    size_t end = export->fields_written;
+    ftk_status rc = FTK_OK;
+
+    while (end < export->field_count && export->field_order[end] >> 32 == container)
+        end++;
+    if (container != 0 && export->frames.version >= EXPORT_VERSION_LOCAL_FIELDS)
+        number_write(export, end - export->fields_written);
+    while (export->fields_written < end) {
+        kiln_field field = (kiln_field) export->field_order[export->fields_written++];
+
+        FTK_TRY(kiln_field_describe(export->txn, field, &info));
+        if (container == 0)
+            number_write(export, EXPORT_FIELD);
+        utils_frames_write_string(&export->frames, info.name, strlen(info.name));
+        number_write(export, info.type);
+    }
+    rc = export->frames.status;
+out:
+    return rc;
 }
 
 /* ---- collections ----------------------------------------------------------------------------- */
@@ -169,7 +231,7 @@ item_write(const struct export *export, const kiln_item *item, struct ftk_buffer
 
     if (to == NULL)
         return;
-    to = ftk_varint_put(to, place_of(&export->numbers.fields, item->field));
+    to = ftk_varint_put(to, field_place(export, item->field));
     switch (item->type) {
     case KILN_TEXT:
     case KILN_BYTES:
@@ -248,6 +310,7 @@ container_write(struct export *export, kiln_container container)
     FTK_TRY(kiln_container_defaults(export->txn, container, defaults));
     FTK_TRY(items_write(export, defaults, &items));
     entry_begin(export, EXPORT_CONTAINER, info.name);
+    FTK_TRY(fields_write(export, container));
     number_write(export, id);
     export->versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
     number_write(export, export->versions);
@@ -265,19 +328,6 @@ out:
 }
 
 /* ---- the dictionary -------------------------------------------------------------------------- */
-
-static ftk_status
-field_write(struct export *export, kiln_field field)
-{
-    kiln_field_info info = {.size = sizeof(info)};
-    ftk_status rc = kiln_field_describe(export->txn, field, &info);
-
-    if (rc != FTK_OK)
-        return rc;
-    entry_begin(export, EXPORT_FIELD, info.name);
-    number_write(export, info.type);
-    return export->frames.status;
-}
 
 static ftk_status
 index_write(struct export *export, kiln_index index)
@@ -301,8 +351,8 @@ index_write(struct export *export, kiln_index index)
         number_write(export, part->flags);
         number_write(export, part->path_count);
         for (uint32_t i = 0; i <= part->path_count; i++)
-            number_write(export, place_of(&export->numbers.fields,
-                                          i < part->path_count ? part->path[i] : part->field));
+            number_write(export,
+                         field_place(export, i < part->path_count ? part->path[i] : part->field));
     }
     return step(export, 1);
 }
@@ -336,6 +386,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
                    size_t threads)
 {
     struct export export = {.txn = txn, .progress = progress};
+    bool has_local;
     ftk_status rc;
 
     export.spans = (struct utils_spans){db, threads, record_write, records_take, &export};
@@ -343,10 +394,13 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(collections_visit(&export, collection_count));
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_count));
     export.total += export.numbers.indexes.size / sizeof(uint64_t);
-    utils_frames_write_begin(&export.frames, out);
+    FTK_TRY(fields_arrange(&export));
+    has_local = export.field_count > 0 && export.field_order[export.field_count - 1] >> 32 != 0;
+    utils_frames_write_begin(&export.frames, out,
+                             has_local ? EXPORT_VERSION_LOCAL_FIELDS : EXPORT_VERSION_FIRST);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
-    FTK_TRY(numbers_visit(&export, &export.numbers.fields, field_write));
+    FTK_TRY(fields_write(&export, 0));
     FTK_TRY(collections_visit(&export, collection_write));
     FTK_TRY(numbers_visit(&export, &export.numbers.containers, container_write));
     FTK_TRY(numbers_visit(&export, &export.numbers.indexes, index_write));
@@ -359,6 +413,8 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
 out:
     utils_frames_release(&export.frames);
     utils_numbers_release(&export.numbers);
+    ftk_free(export.field_order);
+    ftk_free(export.field_places);
     return rc;
 }
 

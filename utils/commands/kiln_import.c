@@ -67,6 +67,57 @@ known_read(struct import *import, const struct ftk_buffer *all)
                       : ((const struct known *)(void *)all->bytes)[place - 1];
 }
 
+static ftk_status
+name_read(struct import *import, char name[KILN_NAME_MAX + 1])
+{
+    size_t size = (size_t)number_read(import, KILN_NAME_MAX);
+
+    utils_frames_read(&import->frames, name, size);
+    name[size] = 0;
+    if (size == 0 || strlen(name) != size)
+        return utils_frames_malformed(&import->frames, "a name is empty or has a zero byte");
+    return import->frames.status;
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+/* Read the type, and define the field; container 0: a shared one. */
+static ftk_status
+field_define(struct import *import, kiln_container container, const char *name)
+{
+    kiln_type type = (kiln_type)number_read(import, KILN_GROUP);
+    kiln_field field;
+    ftk_status rc;
+
+    FTK_TRY(import->frames.status);
+    FTK_TRY(kiln_container_field_define(import->txn, container, name, type,
+                                        container != 0 ? KILN_FIELD_LOCAL : 0, &field));
+    FTK_TRY(known_add(&import->fields, field, type));
+out:
+    return rc;
+}
+
+static uint64_t
+local_count_read(struct import *import)
+{
+    return import->frames.version < EXPORT_VERSION_LOCAL_FIELDS ? 0
+                                                                : number_read(import, UINT32_MAX);
+}
+
+static ftk_status
+local_fields_read(struct import *import, kiln_container container)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc = FTK_OK;
+
+    for (uint64_t count = local_count_read(import); count > 0; count--) {
+        FTK_TRY(name_read(import, name));
+        FTK_TRY(field_define(import, container, name));
+    }
+out:
+    return rc;
+}
+
 /* ---- collections ----------------------------------------------------------------------------- */
 
 static int
@@ -203,6 +254,7 @@ container_read(struct import *import, const char *name)
         return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' is there already", name);
     FTK_TRY(kiln_container_define(import->txn, name, &container));
     FTK_TRY(known_add(&import->containers, container, 0));
+    FTK_TRY(local_fields_read(import, container));
     id_last = number_read(import, UINT64_MAX);
     FTK_TRY(settings_read(import, container, &versions));
     while ((distance = number_read(import, id_last - id)) != 0) {
@@ -224,15 +276,7 @@ out:
 static ftk_status
 field_read(struct import *import, const char *name)
 {
-    kiln_type type = (kiln_type)number_read(import, KILN_GROUP);
-    kiln_field field;
-    ftk_status rc;
-
-    FTK_TRY(import->frames.status);
-    FTK_TRY(kiln_field_define(import->txn, name, type, &field));
-    FTK_TRY(known_add(&import->fields, field, type));
-out:
-    return rc;
+    return field_define(import, 0, name);
 }
 
 static ftk_status
@@ -325,6 +369,10 @@ container_measure(struct import *import)
     uint64_t bytes = 0;
     bool versions;
 
+    for (uint64_t n = local_count_read(import); n > 0 && import->frames.status == FTK_OK; n--) {
+        string_measure(import);
+        (void)known_add(&import->fields, 0, (kiln_type)number_read(import, KILN_GROUP));
+    }
     number_read(import, UINT64_MAX); /* the highest id */
     versions = number_read(import, 1) != 0;
     do { /* first the defaults, which have the form of a record without its id */
@@ -379,13 +427,7 @@ entries_read(struct import *import)
 
     while ((kind = number_read(import, sizeof(entry_readers) / sizeof(entry_readers[0]) - 1)) !=
            EXPORT_END) {
-        size_t size = (size_t)number_read(import, KILN_NAME_MAX);
-
-        utils_frames_read(&import->frames, name, size);
-        name[size] = 0;
-        if (size == 0 || strlen(name) != size)
-            FTK_TRY(utils_frames_malformed(&import->frames, "a name is empty or has a zero byte"));
-        FTK_TRY(import->frames.status);
+        FTK_TRY(name_read(import, name));
         FTK_TRY(entry_readers[kind](import, name));
     }
     if (import->done != import->total)

@@ -113,6 +113,7 @@ container_list(struct list *list, kiln_container container)
     kiln_container_info info = {.size = sizeof(info)};
     struct row row = {.kind = "container", .name = info.name};
     kiln_record *record = NULL;
+    struct ftk_buffer text = {0};
     json_t *defaults = NULL;
     uint64_t id_last;
     bool versions;
@@ -123,12 +124,13 @@ container_list(struct list *list, kiln_container container)
     FTK_TRY(kiln_container_id_last(list->txn, container, &id_last));
     FTK_TRY(kiln_record_new(&record));
     FTK_TRY(kiln_container_defaults(list->txn, container, record));
-    FTK_TRY(utils_record_to_json(list->txn, record, 0, &defaults));
+    FTK_TRY(utils_record_json(&text, list->txn, record, 0));
+    defaults = json_loadb((const char *)text.bytes, text.size, JSON_ALLOW_NUL, NULL);
     versions = (info.flags & KILN_CONTAINER_VERSIONS) != 0;
     ftk_buffer_printf(&list->about, "last id %" PRIu64 "%s", id_last, versions ? ", versions" : "");
     if ((info.flags & KILN_CONTAINER_DEFAULTS) != 0) {
         ftk_buffer_printf(&list->about, ", defaults ");
-        FTK_TRY(utils_json_write(&list->about, defaults, JSON_COMPACT));
+        ftk_buffer_add(&list->about, text.bytes, text.size);
     }
     row.coll = info.coll;
     row.parts_coll = info.parts_coll;
@@ -139,6 +141,7 @@ container_list(struct list *list, kiln_container container)
     rc = row_add(list, &row);
 out:
     json_decref(defaults);
+    ftk_buffer_release(&text);
     kiln_record_free(record);
     return rc;
 }
@@ -218,13 +221,20 @@ field_list(struct list *list, kiln_field field)
 {
     kiln_field_info info = {.size = sizeof(info)};
     struct row row = {.kind = "field", .name = info.name};
+    char container[KILN_NAME_MAX + 1];
     ftk_status rc = kiln_field_describe(list->txn, field, &info);
 
+    if (rc == FTK_OK && info.container != 0)
+        rc = kiln_container_name(list->txn, info.container, container, sizeof(container));
     if (rc != FTK_OK)
         return rc;
     row.object = json_pack("{ss so ss}", "name", info.name, "number", ftk_json_count(field), "type",
                            utils_type_name(info.type));
     ftk_buffer_printf(&list->about, "%s", utils_type_name(info.type));
+    if (info.container != 0) {
+        ftk_json_set(&row.object, "container", json_string(container));
+        ftk_buffer_printf(&list->about, ", local to %s", container);
+    }
     return row_add(list, &row);
 }
 

@@ -54,10 +54,11 @@ occurrence_read(const char **at_inout)
 
 /* The field with this value, as a record; that of a group is JSON. */
 static ftk_status
-value_read(kiln_txn *txn, kiln_field field, const char *text, kiln_record **value_out)
+value_read(kiln_txn *txn, kiln_container container, kiln_field field, const char *text,
+           kiln_record **value_out)
 {
     kiln_field_info info = {.size = sizeof(info)};
-    struct utils_reader reader = {.txn = txn};
+    struct utils_reader reader = {.txn = txn, .container = container};
     kiln_item item;
     ftk_status rc;
 
@@ -79,7 +80,8 @@ out:
 
 /* Where no occurrence is named, a set or a removal means all, and any other step the first. */
 static ftk_status
-edit_read(kiln_txn *txn, const char *at, struct edit_room *room, kiln_edit *edit)
+edit_read(kiln_txn *txn, kiln_container container, const char *at, struct edit_room *room,
+          kiln_edit *edit)
 {
     static const char *const ends[] = {".", "[", "=", "+=", NULL};
     kiln_step *step;
@@ -89,7 +91,7 @@ edit_read(kiln_txn *txn, const char *at, struct edit_room *room, kiln_edit *edit
     do {
         FTK_TRY(edit->path_count < STEPS_MAX ? FTK_OK : form_fault());
         step = &room->path[edit->path_count++];
-        FTK_TRY(utils_field_read(txn, &at, ends, "-", &step->field));
+        FTK_TRY(utils_field_read(txn, container, &at, ends, "-", &step->field));
         step->nth = occurrence_read(&at);
         if (step->nth == KILN_EVERY && (*at == '.' || *at == '+'))
             step->nth = 0;
@@ -106,7 +108,7 @@ edit_read(kiln_txn *txn, const char *at, struct edit_room *room, kiln_edit *edit
         FTK_TRY(form_fault());
     edit->path_count -= edit->kind == KILN_EDIT_APPEND; /* its path is that of the group */
     if (edit->kind != KILN_EDIT_REMOVE)
-        FTK_TRY(value_read(txn, step->field, at, &room->value));
+        FTK_TRY(value_read(txn, container, step->field, at, &room->value));
     if (edit->kind == KILN_EDIT_INCREMENT) {
         FTK_TRY(kiln_record_find(room->value, step->field, 0, &room->addend));
         edit->items = &room->addend;
@@ -135,7 +137,8 @@ patch_make(const struct utils_call *call, kiln_txn *txn, uint64_t version)
     for (size_t i = 0; i < count; i++) {
         const char *text = call->arguments[3 + i];
 
-        FTK_TRY(utils_error_at(edit_read(txn, text, &rooms[i], &edits[i]), "%.60s", text));
+        FTK_TRY(
+            utils_error_at(edit_read(txn, container, text, &rooms[i], &edits[i]), "%.60s", text));
     }
     rc = kiln_record_patch(txn, container, id, edits, count, version != 0 ? &version : NULL);
 out:

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_record_commands.c -- kiln record show, get, put, delete, dump and load. */
+/* utils/commands/kiln_record_commands.c -- kiln record show, get, put, delete and load. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -9,7 +9,6 @@
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_json_lines.h"
 #include "utils/formats/kiln_record_csv.h"
-#include "utils/formats/kiln_spans.h"
 #include "utils/formats/kiln_value.h"
 
 /* A command on the records of the container that its second argument names. */
@@ -67,6 +66,7 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
     work.reader.learn = utils_given(call, UTILS_CREATE);
     status = (work.reader.learn ? kiln_container_define : kiln_container_find)(
         work.session.txn, call->arguments[1], &work.container);
+    work.reader.container = work.container;
     if (status == FTK_OK)
         status = kiln_record_new(&work.reader.record);
     if (status == FTK_OK)
@@ -75,6 +75,8 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
     if (status != FTK_OK)
         result = utils_fail(call, status, call->arguments[0]);
     result = utils_end(call, &work.session, result);
+    if (result == UTILS_OK && work.reader.array_nulls > 0)
+        utils_complain(call, "warning: null in an array is skipped, so later elements move up");
     if (result == UTILS_OK && work.out.size > 0)
         fwrite(work.out.bytes, 1, work.out.size, stdout);
     if (result == UTILS_OK && work.answer_name != NULL)
@@ -243,54 +245,7 @@ utils_record_put(const struct utils_call *call)
     return work_run(call, KILN_WRITE, record_put);
 }
 
-/* ---- dump ------------------------------------------------------------------------------------ */
-
-struct dump {
-    struct work *work;
-    /* One for each thread, since writing a row changes it; apart in the processor's cache. */
-    struct {
-        _Alignas(128) struct utils_csv csv;
-    } of[1 + UTILS_SPAN_THREADS_MAX];
-};
-
-static ftk_status
-json_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
-{
-    (void)context;
-    return utils_record_line(out, met->txn, met->record, met->id);
-}
-
-/* In the command's own thread alone. */
-static ftk_status
-row_measure(void *context, const struct utils_met *met, struct ftk_buffer *out)
-{
-    const struct dump *dump = context;
-    ftk_status rc = utils_csv_measure(&dump->work->csv, met->record);
-
-    (void)out;
-    return rc != FTK_OK ? rc : utils_interrupt_status();
-}
-
-static ftk_status
-row_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
-{
-    struct dump *dump = context;
-
-    return utils_csv_record_write(&dump->of[met->thread].csv, met->txn, met->record, met->id, out);
-}
-
-/* An error of standard output ends the dump, and is told when the command ends. */
-static ftk_status
-lines_print(void *context, struct ftk_span bytes, uint64_t count)
-{
-    struct work *work = ((struct dump *)context)->work;
-
-    if (bytes.size > 0)
-        fwrite(bytes.bytes, 1, bytes.size, stdout);
-    if (work->total > 0)
-        utils_progress_show(&work->progress, work->done += count, work->total);
-    return ferror(stdout) ? FTK_ANSWER(FTK_IO, "the output has failed") : utils_interrupt_status();
-}
+/* ---- load ------------------------------------------------------------------------------------ */
 
 static ftk_status
 columns_take(struct work *work)
@@ -298,66 +253,6 @@ columns_take(struct work *work)
     const char *list = work->call->values[UTILS_FIELDS];
 
     return utils_error_at(utils_csv_columns_read(&work->csv, &work->reader, list), "--fields");
-}
-
-static ftk_status
-csv_begin(struct dump *dump)
-{
-    const struct utils_spans measure = {NULL, 1, row_measure, lines_print, dump};
-    struct work *work = dump->work;
-    ftk_status rc;
-
-    if (utils_given(work->call, UTILS_FIELDS)) {
-        FTK_TRY(columns_take(work));
-    } else {
-        FTK_TRY(utils_csv_measure(&work->csv, NULL));
-        FTK_TRY(utils_spans_run(&measure, work->session.txn, work->container));
-    }
-    FTK_TRY(utils_csv_header_write(&work->csv, work->session.txn,
-                                   utils_given(work->call, UTILS_TYPES), &work->out));
-    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
-        FTK_TRY(utils_csv_copy(&dump->of[i].csv, &work->csv));
-    out_print(work);
-out:
-    return rc;
-}
-
-static ftk_status
-records_dump(struct work *work)
-{
-    bool csv = utils_given(work->call, UTILS_CSV);
-    struct dump dump = {.work = work};
-    const struct utils_spans spans = {work->session.db, work->threads, csv ? row_write : json_write,
-                                      lines_print, &dump};
-    ftk_status rc;
-
-    json_object_seed(0); /* before there are threads, as jansson asks */
-    if (csv)
-        FTK_TRY(csv_begin(&dump));
-    if (utils_given(work->call, UTILS_PROGRESS))
-        FTK_TRY(kiln_container_count(work->session.txn, work->container, &work->total));
-    FTK_TRY(utils_spans_run(&spans, work->session.txn, work->container));
-out:
-    for (size_t i = 0; i <= UTILS_SPAN_THREADS_MAX; i++)
-        utils_csv_release(&dump.of[i].csv);
-    return ferror(stdout) ? FTK_OK : rc;
-}
-
-int
-utils_record_dump(const struct utils_call *call)
-{
-    return work_run(call, KILN_READ, records_dump);
-}
-
-/* ---- load ------------------------------------------------------------------------------------ */
-
-/* The commit of a batch must not wait for the lines behind it, which a pipe may be slow to give. */
-static size_t
-chunk_count(const struct work *work)
-{
-    if (work->threads < 2 || (utils_given(work->call, UTILS_BATCH) && ftello(stdin) < 0))
-        return 1;
-    return work->threads < UTILS_CHUNKS_MAX ? work->threads + 1 : UTILS_CHUNKS_MAX;
 }
 
 /* End the transaction and begin the next. */
@@ -382,15 +277,13 @@ records_load(struct work *work)
 {
     const struct utils_call *call = work->call;
     bool csv = utils_given(call, UTILS_CSV), end = false;
-    struct utils_json_lines lines = {0};
+    struct utils_json_lines lines = {.in = stdin};
     ftk_status rc = FTK_OK;
 
     if (utils_given(call, UTILS_FIELDS))
         FTK_TRY(columns_take(work));
     else if (csv)
         FTK_TRY(place_tell(work, utils_csv_header_read(&work->csv, &work->reader, stdin)));
-    else
-        utils_json_lines_begin(&lines, stdin, chunk_count(work));
     while (!end) {
         rc = csv ? utils_csv_record_read(&work->csv, &work->reader, stdin, &end)
                  : utils_json_lines_read(&lines, &work->reader, &end);

@@ -6,10 +6,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "ftk/text_decode.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
-#include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
 enum { BATCH_ENTRIES = 1024, BATCH_BYTES = 256 << 10 };
@@ -93,40 +93,36 @@ struct scan {
     struct ftk_buffer bytes, line;
 };
 
-/* Text where it is UTF-8, else as the bytes of a record are written.  NULL: no memory. */
-static json_t *
-bytes_to_json(struct scan *scan, kiln_slice bytes)
+/* A string if the bytes are UTF-8 or --hex is given; otherwise {"$bytes": ...}. */
+static void
+bytes_json(struct scan *scan, kiln_slice bytes)
 {
-    const kiln_item item = {.type = KILN_BYTES, .data = bytes};
-    json_t *text;
+    bool is_text = !scan->hex && ftk_utf8_prefix(bytes.data, bytes.size) == bytes.size;
+    const kiln_item item = {.type = is_text ? KILN_TEXT : KILN_BYTES, .data = bytes};
 
-    if (scan->hex) {
-        ftk_buffer_clear(&scan->line);
-        utils_value_write(&scan->line, &item);
-        ftk_buffer_u8(&scan->line, 0);
-        return scan->line.failed ? NULL : json_string_nocheck((const char *)scan->line.bytes);
+    if (!scan->hex) {
+        utils_value_json(&scan->line, &item);
+        return;
     }
-    text = json_stringn(bytes.data, bytes.size);
-    return text != NULL ? text : utils_item_to_json(&item);
+    ftk_buffer_u8(&scan->line, '"');
+    utils_value_write(&scan->line, &item);
+    ftk_buffer_u8(&scan->line, '"');
 }
 
 static ftk_status
 json_line(struct scan *scan, kiln_slice key, kiln_slice value)
 {
-    json_t *object = json_object();
-    ftk_status rc;
-
-    if (json_object_set_new(object, "key", bytes_to_json(scan, key)) != 0 ||
-        (!(scan->entries.flags & KILN_ENTRIES_KEYS) &&
-         json_object_set_new(object, "value", bytes_to_json(scan, value)) != 0))
-        FTK_TRY(FTK_FAIL(FTK_NOMEM, "there is no memory for JSON"));
     ftk_buffer_clear(&scan->line);
-    FTK_TRY(utils_json_write(&scan->line, object, JSON_COMPACT));
-    fwrite(scan->line.bytes, 1, scan->line.size, stdout);
-    putchar('\n');
-out:
-    json_decref(object);
-    return rc;
+    ftk_buffer_printf(&scan->line, "{\"key\":");
+    bytes_json(scan, key);
+    if (!(scan->entries.flags & KILN_ENTRIES_KEYS)) {
+        ftk_buffer_printf(&scan->line, ",\"value\":");
+        bytes_json(scan, value);
+    }
+    ftk_buffer_printf(&scan->line, "}\n");
+    if (!scan->line.failed)
+        fwrite(scan->line.bytes, 1, scan->line.size, stdout);
+    return ftk_buffer_status(&scan->line);
 }
 
 static ftk_status

@@ -6,6 +6,7 @@
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/formats/kiln_output.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
@@ -19,10 +20,12 @@ struct search {
     kiln_index_range range;
     kiln_item values[VALUES_MAX];
     struct ftk_buffer scratch[VALUES_MAX]; /* what they borrow */
-    uint64_t left;                         /* entries */
+    uint64_t limit;                        /* entries */
     char after[2 * KILN_INDEX_POSITION_MAX + 1];
     size_t after_size;
     struct ftk_buffer line;
+    struct utils_output output;
+    kiln_record *record;
 };
 
 /* ---- the range ------------------------------------------------------------------------------- */
@@ -80,23 +83,32 @@ out:
 
 /* ---- entries --------------------------------------------------------------------------------- */
 
+/* Print and clear search->line, unless the call that has filled it failed. */
+static ftk_status
+line_print(struct search *search, ftk_status status)
+{
+    if (status == FTK_OK && search->line.size > 0)
+        fwrite(search->line.bytes, 1, search->line.size, stdout);
+    ftk_buffer_clear(&search->line);
+    return status;
+}
+
 static ftk_status
 entry_write_json(struct search *search, uint64_t id, const char *container, const kiln_item *values)
 {
-    json_t *array = json_array(), *object;
-    ftk_status rc;
+    const kiln_item name = {.type = KILN_TEXT, .data = {container, strlen(container)}};
+    struct ftk_buffer *line = &search->line;
 
-    for (uint32_t i = 0; i < search->index.part_count; i++)
-        ftk_json_append(&array, utils_item_to_json(&values[i]));
-    object = json_pack("{so ss so}", "id", utils_id_to_json(id), "container", container, "values",
-                       array);
-    if (object == NULL)
-        return FTK_FAIL(FTK_NOMEM, "there is no memory for JSON");
-    rc = utils_json_write(&search->line, object, JSON_COMPACT);
-    json_decref(object);
-    if (rc == FTK_OK)
-        printf("%.*s\n", (int)search->line.size, (const char *)search->line.bytes);
-    return rc;
+    ftk_buffer_printf(line, "{\"id\":");
+    utils_id_json(line, id);
+    ftk_buffer_printf(line, ",\"container\":");
+    utils_value_json(line, &name);
+    for (uint32_t i = 0; i < search->index.part_count; i++) {
+        ftk_buffer_printf(line, i == 0 ? ",\"values\":[" : ",");
+        utils_value_json(line, &values[i]);
+    }
+    ftk_buffer_printf(line, "]}\n");
+    return line_print(search, ftk_buffer_status(line));
 }
 
 /* An entry without its record: id, container and values. */
@@ -154,43 +166,89 @@ out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
+/* With --keys the entry's values stand for the record, which is not read. */
 static ftk_status
-entries_write(struct search *search)
+record_take(struct search *search, uint64_t id, kiln_container container, const kiln_item *values)
+{
+    ftk_status rc = FTK_OK;
+
+    if (!utils_given(search->call, UTILS_KEYS))
+        return kiln_record_get(search->txn, container, id, search->record);
+    kiln_record_clear(search->record);
+    for (uint32_t i = 0; i < search->index.part_count && rc == FTK_OK; i++)
+        if (values[i].type != 0)
+            rc = utils_value_append(search->record, search->index.parts[i].field, &values[i]);
+    return rc;
+}
+
+static ftk_status
+entry_visit(struct search *search, uint64_t id, kiln_container container, const kiln_item *values,
+            bool measuring)
+{
+    const struct utils_call *call = search->call;
+    ftk_status rc;
+
+    ftk_buffer_clear(&search->line);
+    if (utils_given(call, UTILS_KEYS) && !utils_given(call, UTILS_CSV) &&
+        !utils_given(call, UTILS_HUMAN) && !utils_given(call, UTILS_FIELDS))
+        return entry_write(search, id, container, values);
+    FTK_TRY(record_take(search, id, container, values));
+    if (measuring)
+        rc = utils_output_measure(&search->output, search->txn, search->record);
+    else
+        rc = line_print(search, utils_output_record(&search->output, search->txn, search->record,
+                                                    id, &search->line));
+out:
+    return rc;
+}
+
+/* One pass over the range: it finds the columns, or writes the entries. */
+static ftk_status
+entries_visit(struct search *search, bool measuring)
 {
     kiln_item values[KILN_INDEX_PARTS_MAX];
     kiln_index_cursor *cursor = NULL;
-    kiln_record *record = NULL;
     kiln_container container;
-    uint64_t id;
+    uint64_t id, left = search->limit;
     ftk_status rc;
 
-    FTK_TRY(kiln_record_new(&record));
     FTK_TRY(
         kiln_index_cursor_open_range(search->txn, search->index.index, &search->range, &cursor));
     if (utils_given(search->call, UTILS_AFTER))
         FTK_TRY(utils_error_at(kiln_index_cursor_resume(cursor, search->after, search->after_size),
                                "--after"));
-    for (; search->left > 0 && !ferror(stdout); search->left--) {
+    if (!measuring)
+        FTK_TRY(line_print(search, utils_output_begin(&search->output, &search->line)));
+    for (; left > 0 && !ferror(stdout); left--) {
         FTK_TRY(utils_interrupt_status());
         rc = cursor_step(search, cursor, &id, &container, values);
-        if (rc != FTK_OK)
+        if (rc == FTK_NOTFOUND)
             break;
-        ftk_buffer_clear(&search->line);
-        if (utils_given(search->call, UTILS_KEYS)) {
-            FTK_TRY(entry_write(search, id, container, values));
-            continue;
-        }
-        FTK_TRY(kiln_record_get(search->txn, container, id, record));
-        FTK_TRY(utils_record_line(&search->line, search->txn, record, id));
-        fwrite(search->line.bytes, 1, search->line.size, stdout);
+        FTK_TRY(rc != FTK_OK ? rc : entry_visit(search, id, container, values, measuring));
     }
-    if (search->left == 0)
+    ftk_buffer_clear(&search->line);
+    FTK_TRY(line_print(search, utils_output_end(&search->output, &search->line)));
+    if (left == 0 && !measuring)
         rc = token_write(search, cursor);
-    else if (rc == FTK_NOTFOUND)
-        rc = FTK_OK;
 out:
     kiln_index_cursor_close(cursor);
-    kiln_record_free(record);
+    return rc;
+}
+
+static ftk_status
+entries_write(struct search *search)
+{
+    const char *list = search->call->values[UTILS_FIELDS];
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&search->record));
+    if (list != NULL)
+        FTK_TRY(utils_output_select(&search->output, search->txn, search->index.container, list));
+    if (utils_output_needs_measuring(&search->output))
+        FTK_TRY(entries_visit(search, true));
+    FTK_TRY(entries_visit(search, false));
+    utils_output_warn(search->call, &search->output);
+out:
     return rc;
 }
 
@@ -202,20 +260,22 @@ options_take(const struct utils_call *call, struct search *search)
     static const struct ftk_number_rule limit = {FTK_NUMBER_COUNT, 0, INT64_MAX};
     const char *after = call->values[UTILS_AFTER];
 
+    if (!utils_output_options(call, &search->output))
+        return UTILS_USAGE;
     if (utils_given(call, UTILS_TO) && utils_given(call, UTILS_THROUGH))
         return utils_usage_fault(call, "either --to or --through");
     if (after != NULL && (strlen(after) >= sizeof(search->after) ||
                           !utils_read_hex(memcpy(search->after, after, strlen(after)),
                                           strlen(after), &search->after_size)))
         return utils_usage_fault(call, "--after takes what a search with --limit has said");
-    return utils_number(call, UTILS_LIMIT, limit, &search->left) ? UTILS_OK : UTILS_USAGE;
+    return utils_number(call, UTILS_LIMIT, limit, &search->limit) ? UTILS_OK : UTILS_USAGE;
 }
 
 /* count_out NULL: the entries are written. */
 static int
 search_run(const struct utils_call *call, uint64_t *count_out)
 {
-    struct search search = {.call = call, .index.size = sizeof(search.index), .left = UINT64_MAX};
+    struct search search = {.call = call, .index.size = sizeof(search.index), .limit = UINT64_MAX};
     struct utils_session session;
     ftk_status status;
     int result = options_take(call, &search);
@@ -236,6 +296,8 @@ search_run(const struct utils_call *call, uint64_t *count_out)
     for (size_t i = 0; i < VALUES_MAX; i++)
         ftk_buffer_release(&search.scratch[i]);
     ftk_buffer_release(&search.line);
+    utils_output_release(&search.output);
+    kiln_record_free(search.record);
     return utils_end_with(call, &session, status);
 }
 

@@ -9,7 +9,7 @@
  *
  *      OFFSET SIZE FIELD      MEANING
  *      0      8    magic      "kilnexpt"
- *      8      4    version    EXPORT_VERSION
+ *      8      4    version    1, or 2 if the stream has local fields
  *      12     4    reserved   zero
  *
  *    A frame:
@@ -26,10 +26,12 @@
  *    are known by their place among those of the stream, from 1, and come before their first use.
  *
  *      KIND           FOLLOWS
- *      1 field        string name, varint type (kiln_type)
+ *      1 field        string name, varint type (kiln_type); a shared field
  *      2 collection   string name; for each pair in ascending order: string key, string value;
  *                     varint 0
- *      3 container    string name, varint the highest id ever, varint 1 if it keeps versions and
+ *      3 container    string name; from version 2 on a varint, the number of its local fields, and
+ *                     for each string name, varint type;
+ *                     varint the highest id ever, varint 1 if it keeps versions and
  *                     else 0, then if so varint the highest version of a deleted record; items, its
  *                     defaults; for each record: varint its id minus that of the record before (or
  *                     minus 0), varint its version if they are kept, items; varint 0
@@ -55,7 +57,9 @@
 #include <stdint.h>
 
 #define EXPORT_MAGIC "kilnexpt"
-#define EXPORT_VERSION 1u
+#define EXPORT_VERSION_FIRST 1u
+#define EXPORT_VERSION_LOCAL_FIELDS 2u
+#define EXPORT_VERSION 2u /* the newest; a writer uses the lowest that holds the database */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 

@@ -64,13 +64,14 @@ frame_write(struct utils_frames *frames)
 }
 
 void
-utils_frames_write_begin(struct utils_frames *frames, FILE *out)
+utils_frames_write_begin(struct utils_frames *frames, FILE *out, uint32_t version)
 {
     struct export_header header = {{0}, {0}, {0}};
 
     begin(frames, out);
     memcpy(header.magic, EXPORT_MAGIC, sizeof(header.magic));
-    ftk_put_le32(header.version, EXPORT_VERSION);
+    frames->version = version;
+    ftk_put_le32(header.version, version);
     frames->checksum = ftk_checksum(&header, sizeof(header), 0);
     file_write(frames, &header, sizeof(header));
 }
@@ -170,9 +171,10 @@ utils_frames_read_begin(struct utils_frames *frames, FILE *in)
     if (!file_read(frames, &header, sizeof(header)))
         return;
     frames->checksum = ftk_checksum(&header, sizeof(header), 0);
+    frames->version = ftk_get_le32(header.version);
     if (memcmp(header.magic, EXPORT_MAGIC, sizeof(header.magic)) != 0)
         frames->status = FTK_FAIL(FTK_FOREIGN, "this is not what kiln export writes");
-    else if (ftk_get_le32(header.version) != EXPORT_VERSION ||
+    else if (frames->version < EXPORT_VERSION_FIRST || frames->version > EXPORT_VERSION ||
              ftk_get_le32(header.reserved_12) != 0)
         frames->status =
             FTK_FAIL(FTK_VERSION, "the export is of a kind that this version does not read");

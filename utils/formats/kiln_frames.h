@@ -17,6 +17,7 @@
 struct utils_frames {
     FILE *file;
     ftk_status status;
+    uint32_t version;         /* of the stream */
     uint8_t *payload;         /* of the frame in hand */
     size_t size, position;    /* the bytes that it has; of a reader, those that were taken */
     uint64_t checksum;        /* of the frame before */
@@ -26,7 +27,7 @@ struct utils_frames {
 void utils_frames_release(struct utils_frames *frames);
 
 /* errors: FTK_NOMEM, FTK_IO, FTK_NOSPACE. */
-void utils_frames_write_begin(struct utils_frames *frames_out, FILE *out);
+void utils_frames_write_begin(struct utils_frames *frames_out, FILE *out, uint32_t version);
 void utils_frames_write(struct utils_frames *frames, const void *bytes, size_t size);
 void utils_frames_write_number(struct utils_frames *frames, uint64_t number);
 void utils_frames_write_string(struct utils_frames *frames, const void *bytes, size_t size);

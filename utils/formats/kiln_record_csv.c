@@ -3,7 +3,6 @@
 #include "utils/formats/kiln_record_csv.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <string.h>
 
 #include "utils/formats/kiln_value.h"
@@ -13,14 +12,6 @@
 struct column {
     kiln_field field; /* 0: the id */
     kiln_type type;
-    size_t next; /* the next column of the same field, from 1; 0: none */
-};
-
-/* Columns are counted from 1 here; 0: none. */
-struct field_columns {
-    size_t first, last;
-    size_t free;  /* the first that the record in hand has not used ... */
-    uint64_t row; /* ... when this is csv->rows */
 };
 
 struct cell {
@@ -36,215 +27,17 @@ void
 utils_csv_release(struct utils_csv *csv)
 {
     ftk_buffer_release(&csv->columns);
-    ftk_buffer_release(&csv->fields);
     ftk_buffer_release(&csv->cells);
     ftk_buffer_release(&csv->text);
-}
-
-ftk_status
-utils_csv_copy(struct utils_csv *to, const struct utils_csv *from)
-{
-    to->separator = from->separator;
-    to->rows = from->rows;
-    ftk_buffer_add(&to->columns, from->columns.bytes, from->columns.size);
-    ftk_buffer_add(&to->fields, from->fields.bytes, from->fields.size);
-    return ftk_buffer_status(to->columns.failed ? &to->columns : &to->fields);
 }
 
 /* ---- columns --------------------------------------------------------------------------------- */
 
 static ftk_status
-zeros_add(struct ftk_buffer *buffer, size_t size)
-{
-    uint8_t *to = ftk_buffer_reserve(buffer, size);
-
-    if (to != NULL) {
-        memset(to, 0, size);
-        buffer->size += size;
-    }
-    return ftk_buffer_status(buffer);
-}
-
-static ftk_status
 column_add(struct utils_csv *csv, kiln_field field, kiln_type type)
 {
-    const struct column column = {field, type, 0};
-    size_t known = COUNT_OF(csv->fields, field_columns);
-    struct field_columns *own;
-    ftk_status rc;
-
-    if (field >= known)
-        FTK_TRY(zeros_add(&csv->fields, ((size_t)field + 1 - known) * sizeof(*own)));
-    ftk_buffer_add(&csv->columns, &column, sizeof(column));
-    FTK_TRY(ftk_buffer_status(&csv->columns));
-    own = &ARRAY_OF(csv->fields, field_columns)[field];
-    if (own->last != 0)
-        ARRAY_OF(csv->columns, column)[own->last - 1].next = COUNT_OF(csv->columns, column);
-    own->last = COUNT_OF(csv->columns, column);
-    if (own->first == 0)
-        own->first = own->last;
-    own->row = csv->rows;
-    own->free = 0;
-out:
-    return rc;
-}
-
-/* The column of the next occurrence of a field in the record in hand, from 1; 0: it has none. */
-static size_t
-column_take(struct utils_csv *csv, kiln_field field)
-{
-    struct field_columns *own;
-    size_t taken;
-
-    if (field >= COUNT_OF(csv->fields, field_columns))
-        return 0;
-    own = &ARRAY_OF(csv->fields, field_columns)[field];
-    taken = own->row == csv->rows ? own->free : own->first;
-    own->row = csv->rows;
-    own->free = taken == 0 ? 0 : ARRAY_OF(csv->columns, column)[taken - 1].next;
-    return taken;
-}
-
-ftk_status
-utils_csv_measure(struct utils_csv *csv, const kiln_record *record)
-{
-    ftk_status rc = csv->columns.size == 0 ? column_add(csv, 0, KILN_INT) : FTK_OK;
-    kiln_walk walk;
-    kiln_item item;
-
-    if (record == NULL)
-        return rc;
-    csv->rows++;
-    kiln_walk_begin(&walk, record);
-    while (rc == FTK_OK && (rc = kiln_walk_next(&walk, &item)) == FTK_OK)
-        if (item.depth == 0 && column_take(csv, item.field) == 0)
-            rc = column_add(csv, item.field, item.type);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
-}
-
-/* ---- write ----------------------------------------------------------------------------------- */
-
-static void
-cell_write(const struct utils_csv *csv, const struct cell *cell, struct ftk_buffer *out)
-{
-    const uint8_t *text = cell->size > 0 ? csv->text.bytes + cell->offset : NULL;
-    bool quoted = text == NULL || text[0] == (uint8_t)BYTE_ORDER_MARK[0];
-
-    for (size_t i = 0; i < cell->size && !quoted; i++)
-        quoted = text[i] == (uint8_t)csv->separator || text[i] == '"' || text[i] == '\r' ||
-                 text[i] == '\n';
-    if (!quoted) {
-        ftk_buffer_add(out, text, cell->size);
-        return;
-    }
-    ftk_buffer_u8(out, '"');
-    for (size_t i = 0; text != NULL && i < cell->size; i++) {
-        if (text[i] == '"')
-            ftk_buffer_u8(out, '"');
-        ftk_buffer_u8(out, text[i]);
-    }
-    ftk_buffer_u8(out, '"');
-}
-
-static ftk_status
-row_begin(struct utils_csv *csv)
-{
-    FTK_ASSERT(csv->columns.size > 0);
-    csv->rows++;
-    ftk_buffer_clear(&csv->text);
-    ftk_buffer_clear(&csv->cells);
-    return zeros_add(&csv->cells, COUNT_OF(csv->columns, column) * sizeof(struct cell));
-}
-
-/* What was added to the text from `offset` on is the cell of this column, from 1. */
-static void
-cell_end(struct utils_csv *csv, size_t column, size_t offset)
-{
-    ARRAY_OF(csv->cells, cell)
-    [column - 1] = (struct cell){offset, csv->text.size - offset, true, 0, 0};
-}
-
-static ftk_status
-row_write(const struct utils_csv *csv, struct ftk_buffer *out)
-{
-    const struct cell *cells = ARRAY_OF(csv->cells, cell);
-
-    if (csv->text.failed)
-        return ftk_buffer_status(&csv->text);
-    for (size_t i = 0; i < COUNT_OF(csv->cells, cell); i++) {
-        if (i > 0)
-            ftk_buffer_u8(out, (uint8_t)csv->separator);
-        if (cells[i].given)
-            cell_write(csv, &cells[i], out);
-    }
-    ftk_buffer_add(out, "\r\n", 2);
-    return ftk_buffer_status(out);
-}
-
-ftk_status
-utils_csv_header_write(struct utils_csv *csv, kiln_txn *txn, bool types, struct ftk_buffer *out)
-{
-    const struct column *columns = ARRAY_OF(csv->columns, column);
-    char key[KILN_NAME_MAX + 2];
-    ftk_status rc;
-
-    FTK_TRY(row_begin(csv));
-    for (size_t i = 0; i < COUNT_OF(csv->columns, column); i++) {
-        size_t offset = csv->text.size;
-
-        if (columns[i].field != 0)
-            FTK_TRY(utils_field_key(txn, columns[i].field, key));
-        ftk_buffer_printf(&csv->text, "%s", columns[i].field != 0 ? key : UTILS_KEY_ID);
-        if (columns[i].field != 0 && (types || strchr(key, ':') != NULL))
-            ftk_buffer_printf(&csv->text, ":%s", utils_type_name(columns[i].type));
-        cell_end(csv, i + 1, offset);
-    }
-    rc = row_write(csv, out);
-out:
-    return rc;
-}
-
-static ftk_status
-group_write(struct utils_csv *csv, kiln_txn *txn, kiln_walk *walk, const kiln_item *group)
-{
-    json_t *object;
-    ftk_status rc = utils_group_to_json(txn, walk, group, &object);
-
-    if (rc == FTK_OK)
-        rc = utils_json_write(&csv->text, object, JSON_COMPACT);
-    json_decref(object);
-    return rc;
-}
-
-ftk_status
-utils_csv_record_write(struct utils_csv *csv, kiln_txn *txn, const kiln_record *record, uint64_t id,
-                       struct ftk_buffer *out)
-{
-    size_t column, offset;
-    kiln_walk walk;
-    kiln_item item;
-    ftk_status rc;
-
-    FTK_TRY(row_begin(csv));
-    if ((column = column_take(csv, 0)) != 0) {
-        ftk_buffer_printf(&csv->text, "%" PRIu64, id);
-        cell_end(csv, column, 0);
-    }
-    kiln_walk_begin(&walk, record);
-    while ((rc = kiln_walk_next(&walk, &item)) == FTK_OK) {
-        if (item.depth > 0 || (column = column_take(csv, item.field)) == 0)
-            continue;
-        offset = csv->text.size;
-        if (item.type == KILN_GROUP)
-            FTK_TRY(group_write(csv, txn, &walk, &item));
-        else
-            utils_value_write(&csv->text, &item);
-        cell_end(csv, column, offset);
-    }
-    if (rc == FTK_NOTFOUND)
-        rc = row_write(csv, out);
-out:
-    return rc;
+    ftk_buffer_add(&csv->columns, &(struct column){field, type}, sizeof(struct column));
+    return ftk_buffer_status(&csv->columns);
 }
 
 /* ---- read ------------------------------------------------------------------------------------ */
@@ -353,8 +146,9 @@ column_read(struct utils_csv *csv, struct utils_reader *reader, char *key, size_
     if (strlen(key) != size)
         return FTK_FAIL(FTK_INVALID, "the name of a column has a zero byte");
     if (strcmp(key, UTILS_KEY_ID) == 0) {
-        if (csv->fields.size > 0 && ARRAY_OF(csv->fields, field_columns)[0].first != 0)
-            return FTK_FAIL(FTK_INVALID, "there are two columns " UTILS_KEY_ID);
+        for (size_t i = 0; i < COUNT_OF(csv->columns, column); i++)
+            if (ARRAY_OF(csv->columns, column)[i].field == 0)
+                return FTK_FAIL(FTK_INVALID, "there are two columns " UTILS_KEY_ID);
         return column_add(csv, 0, KILN_INT);
     }
     if (declared != 0)

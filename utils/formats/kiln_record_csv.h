@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/formats/kiln_record_csv.h -- records as CSV (RFC 4180) and back; docs/transfer.md has the
+ * utils/formats/kiln_record_csv.h -- records from CSV (RFC 4180); docs/transfer.md has the
  * mapping.
  *
  * A column is a field of the top level, or the id.  A field that a record has several times has as
@@ -17,16 +17,12 @@
 struct utils_csv {
     char separator;
     struct ftk_buffer columns; /* of struct column */
-    struct ftk_buffer fields;  /* of struct field_columns, by the number of the field */
     struct ftk_buffer cells;   /* of struct cell: the row in hand */
     struct ftk_buffer text;    /* of these cells */
-    uint64_t rows;             /* counts the records that were measured or written */
     uint64_t line, column;     /* of the character that was read last; line from 0 */
     uint64_t row_line;         /* where the row in hand begins, from 1 */
 };
 void utils_csv_release(struct utils_csv *csv);
-/* One that is all zero becomes able to write the same rows.  errors: FTK_NOMEM. */
-ftk_status utils_csv_copy(struct utils_csv *to, const struct utils_csv *from);
 
 /*
  * The columns: those that a header line in `in` names, NAME or NAME:TYPE; fields without a type are
@@ -39,14 +35,5 @@ ftk_status utils_csv_columns_read(struct utils_csv *csv, struct utils_reader *re
 /* The next row into reader->record and id.  *end_out: there is none.  errors: as above. */
 ftk_status utils_csv_record_read(struct utils_csv *csv, struct utils_reader *reader, FILE *in,
                                  bool *end_out);
-
-/* Add the columns that this record needs; the first call adds that of the id.  record may be NULL.
- * errors: FTK_NOMEM. */
-ftk_status utils_csv_measure(struct utils_csv *csv, const kiln_record *record);
-/* Add a line to out.  types: NAME:TYPE instead of NAME.  What has no column is left out. */
-ftk_status utils_csv_header_write(struct utils_csv *csv, kiln_txn *txn, bool types,
-                                  struct ftk_buffer *out);
-ftk_status utils_csv_record_write(struct utils_csv *csv, kiln_txn *txn, const kiln_record *record,
-                                  uint64_t id, struct ftk_buffer *out);
 
 #endif

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/formats/kiln_record_json.h -- records as JSON and back; docs/transfer.md has the mapping.
- *
- * A record that is written and read again is the same, item for item and bit for bit, whether the
- * dictionary knows its fields or learns them.
+ * utils/formats/kiln_record_json.h -- the calls of kiln_json.h, with buffers that grow.
  */
 #ifndef UTILS_KILN_RECORD_JSON_H
 #define UTILS_KILN_RECORD_JSON_H
@@ -14,33 +11,27 @@
 #include "ftk/buffer.h"
 #include "kiln.h"
 
-/* The JSON of an item that is no group; of type 0, null.  NULL: memory was refused. */
-json_t *utils_item_to_json(const kiln_item *item);
-/* A number, or from 2^53 on a string. */
+/* Append an id: a number, or from 2^53 on a string. */
+void utils_id_json(struct ftk_buffer *out, uint64_t id);
+/* The same for a report that jansson builds. */
 json_t *utils_id_to_json(uint64_t id);
-/* The object of a record, with "$id" and its "$version" unless id is 0.  owner: the caller's.
- * errors: FTK_NOMEM, FTK_NOTFOUND (a field that the dictionary does not know). */
-ftk_status utils_record_to_json(kiln_txn *txn, const kiln_record *record, uint64_t id,
-                                json_t **object_out);
-/* The same of the group that the walk has just given; the walk goes on behind it. */
-ftk_status utils_group_to_json(kiln_txn *txn, kiln_walk *walk, const kiln_item *group,
-                               json_t **object_out);
-/* Add the text of a value, with as few digits as lose nothing.  flags: jansson's, such as
- * JSON_COMPACT.  errors: FTK_NOMEM. */
-ftk_status utils_json_write(struct ftk_buffer *out, const json_t *value, size_t flags);
-/* Both at once: add the record as one line, with its line feed. */
+/* Append what kiln_record_to_json writes; utils_record_line adds a line feed. */
+ftk_status utils_record_json(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record,
+                             uint64_t id);
 ftk_status utils_record_line(struct ftk_buffer *out, kiln_txn *txn, const kiln_record *record,
                              uint64_t id);
 
-/* Makes records of texts.  All zero but txn, record and learn; release it after use. */
+/* Makes records of texts.  All zero but txn, container, record and learn; release it after use. */
 struct utils_reader {
     kiln_txn *txn;
-    kiln_record *record; /* borrowed; what is read goes here */
-    bool learn;          /* fields that the dictionary lacks are defined; else they are errors */
-    uint64_t id;         /* of the record that was read last; 0: it has none */
-    uint64_t version;    /* the same */
-    uint64_t line;       /* of an error in the text that was read last, from 1 */
-    uint64_t column;     /* in characters, from 1 */
+    kiln_container container; /* whose fields the names mean; 0: the shared ones */
+    kiln_record *record;      /* borrowed; what is read goes here */
+    bool learn;           /* fields that the dictionary lacks are defined; else they are errors */
+    uint64_t id;          /* of the record that was read last; 0: it has none */
+    uint64_t version;     /* the same */
+    uint64_t line;        /* of an error in the text that was read last, from 1 */
+    uint64_t column;      /* in characters, from 1 */
+    uint64_t array_nulls; /* skipped in all texts so far */
     struct ftk_buffer scratch;
 };
 void utils_reader_release(struct utils_reader *reader);
@@ -56,12 +47,6 @@ ftk_status utils_reader_field(struct utils_reader *reader, const char *name, kil
  */
 ftk_status utils_record_from_json(struct utils_reader *reader, const char *text, size_t size);
 ftk_status utils_group_from_json(struct utils_reader *reader, const char *text, size_t size);
-/* The first half of utils_record_from_json, for any thread; error may be NULL.  NULL: the text is
- * not JSON, or memory was refused.  owner: the caller's. */
-json_t *utils_json_parse(const char *text, size_t size, json_error_t *error);
-/* The second half; of NULL, both. */
-ftk_status utils_record_from_parsed(struct utils_reader *reader, json_t *parsed, const char *text,
-                                    size_t size);
 
 /* Names such as "$id" have a meaning of their own; a field that is called so, or so with more
  * dollar signs, is written with one more.  key: room for KILN_NAME_MAX + 2 bytes. */

@@ -19,6 +19,8 @@ kiln_type utils_type_find(const char *name, size_t name_size);
 
 /* Add the text of an item that is no group. */
 void utils_value_write(struct ftk_buffer *out, const kiln_item *item);
+/* The same as JSON; an item of type 0 is null. */
+void utils_value_json(struct ftk_buffer *out, const kiln_item *item);
 /*
  * The item of this type, which is no group, that text[0, size) stands for; its field is 0.
  * owner:  item_out->data is borrowed from text or from scratch.
@@ -31,9 +33,6 @@ ftk_status utils_value_append(kiln_record *record, kiln_field field, const kiln_
 
 /* Decimal digits of a record's id, 1 to 2^64-1.  errors: FTK_INVALID. */
 ftk_status utils_id_read(const char *text, size_t size, uint64_t *id_out);
-
-/* Is a finite number read back as it was when it is written with 15, 16 or 17 digits? */
-bool utils_double_fits(double number, int digits);
 
 /* Put words before those of the error that has just happened; returns status. */
 ftk_status utils_error_at(ftk_status status, const char *format, ...)

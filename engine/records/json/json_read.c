@@ -82,8 +82,10 @@ number_is_faithful(const struct json_scalar *scalar, const kiln_item *item)
 static ftk_status
 mismatch(const char *name, kiln_type type, const char *what)
 {
-    return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, which cannot hold this %s", name,
-                    json__type_name(type), what);
+    return FTK_FAIL(
+        FTK_INVALID,
+        "field '%s' is of type %s, which cannot hold this %s; a name has one type in a container",
+        name, json__type_name(type), what);
 }
 
 static bool
@@ -278,7 +280,7 @@ keys_check(struct reader *reader, size_t offset)
             if (keys[j].hash != keys[i].hash)
                 continue;
             reader->scan.at = keys[i].place;
-            return FTK_FAIL(FTK_INVALID, "duplicate key: it occurs twice in this object");
+            return FTK_FAIL(FTK_INVALID, "duplicate object key");
         }
     }
     return FTK_OK;

@@ -5,7 +5,7 @@
 #include "tests/support/record_testing.h"
 #include "tests/support/transfer_testing.h"
 #include "utils/formats/kiln_export_format.h"
-#include "utils/formats/kiln_json_lines.h"
+#include "utils/formats/kiln_output.h"
 #include "utils/formats/kiln_value.h"
 
 /* Two of each type, in the order of the types, with names that the formats must take care of. */
@@ -177,7 +177,8 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
     struct model model = model_begin();
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
-    struct utils_csv written = {.separator = ','}, read = {.separator = ','};
+    struct utils_output written = {.form = UTILS_FORM_CSV, .separator = ',', .types = true};
+    struct utils_csv read = {.separator = ','};
     struct ftk_buffer text = {0};
     uint64_t sums[ROWS];
     bool end;
@@ -191,12 +192,12 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
         OK(kiln_record_group_begin(model.record, model.fields[i / 14]));
         OK(kiln_record_group_end(model.record));
     }
-    OK(utils_csv_measure(&written, model.record));
-    OK(utils_csv_header_write(&written, model.txn, true, &text));
+    OK(utils_output_measure(&written, model.txn, model.record));
+    OK(utils_output_begin(&written, &text));
     for (size_t i = 0; i < ROWS; i++) {
         record_draw(&model, true);
         sums[i] = transfer_record_sum(model.txn, model.record);
-        OK(utils_csv_record_write(&written, model.txn, model.record, UINT64_MAX - i, &text));
+        OK(utils_output_record(&written, model.txn, model.record, UINT64_MAX - i, &text));
     }
     in = transfer_input(text.bytes, text.size);
     OK(utils_csv_header_read(&read, &reader, in));
@@ -207,47 +208,11 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
                         transfer_record_sum(reader.txn, reader.record) == sums[i]));
     }
     fclose(in);
-    utils_csv_release(&written);
+    utils_output_release(&written);
     utils_csv_release(&read);
     ftk_buffer_release(&text);
     learner_end(&reader, other);
     model_end(&model);
-}
-
-/* Each record's id is the number of its line; the last line is wrong. */
-static void
-lines_that_are_parsed_ahead_come_in_order_also_without_threads(void)
-{
-    enum { LINES = 12000 };
-    kiln_db *db = database_make("db");
-    struct utils_reader reader = learner_begin(db);
-    struct ftk_buffer text = {0};
-    struct utils_json_lines lines;
-
-    for (int line = 1; line < LINES; line += 2)
-        ftk_buffer_printf(&text, "{\"$id\":%d,\"pad\":\"%300s\"}\n\n", line, "");
-    ftk_buffer_printf(&text, "{]");
-    for (size_t round = 0; round < 2 * UTILS_CHUNKS_MAX; round++) {
-        FILE *in = transfer_input(text.bytes, text.size);
-        bool end;
-
-        if (round % 2 == 1)
-            ftk_fault_arm_chance(FTK_FAULT_THREAD, 2, test_seed() + round);
-        utils_json_lines_begin(&lines, in, 1 + round / 2);
-        for (uint64_t line = 1; line < LINES; line += 2) {
-            OK(utils_json_lines_read(&lines, &reader, &end));
-            REQUIRE(!end && reader.id == line && reader.line == line);
-        }
-        STATUS(utils_json_lines_read(&lines, &reader, &end), FTK_INVALID);
-        CHECK(reader.line == LINES + 1 && reader.column == 2);
-        OK(utils_json_lines_read(&lines, &reader, &end));
-        CHECK(end);
-        ftk_fault_disarm();
-        utils_json_lines_release(&lines);
-        fclose(in);
-    }
-    ftk_buffer_release(&text);
-    learner_end(&reader, db);
 }
 
 static void
@@ -513,17 +478,13 @@ refused_memory_is_an_error_of_export_and_import(void)
 
 /* ---- JSON without memory --------------------------------------------------------------------- */
 
-static void *
-json_alloc(size_t size)
-{
-    return ftk_fault_due(FTK_FAULT_ALLOC) ? NULL : malloc(size);
-}
-
 /* Decimals with few digits take a short cut, and so must not their neighbours. */
 static void
-doubles_fit_as_printing_and_reading_tell(void)
+doubles_have_15_digits_where_those_suffice(void)
 {
     struct ftk_random random = test_random();
+    size_t size;
+    char written[32];
     char text[32];
 
     for (uint64_t round = 0; round < test_rounds(30000); round++) {
@@ -533,7 +494,12 @@ doubles_fit_as_printing_and_reading_tell(void)
         if (round % 3 == 0)
             number = nextafter(number, 0);
         snprintf(text, sizeof(text), "%.15g", number);
-        REQUIRE_MSG(utils_double_fits(number, 15) == (strtod(text, NULL) == number), "%a", number);
+        OK(kiln_item_to_text(&(kiln_item){.type = KILN_DOUBLE, .real = number}, written,
+                             sizeof(written), &size));
+        REQUIRE_MSG(!isfinite(number) ||
+                        (strtod(written, NULL) == number &&
+                         (strtod(text, NULL) != number || strcmp(written, text) == 0)),
+                    "%a", number);
     }
 }
 
@@ -561,7 +527,6 @@ line_is_whole_or_an_error_when_memory_is_refused(void)
 {
     struct lined lined = {.model = model_begin()};
 
-    json_set_alloc_funcs(json_alloc, free);
     for (int round = 0; round < 50; round++) {
         record_draw(&lined.model, false);
         ftk_buffer_clear(&lined.line);
@@ -573,9 +538,8 @@ line_is_whole_or_an_error_when_memory_is_refused(void)
 }
 
 TEST_MAIN("utils_transfer", TEST(json_lines_lose_nothing),
-          TEST(doubles_fit_as_printing_and_reading_tell),
+          TEST(doubles_have_15_digits_where_those_suffice),
           TEST(csv_loses_nothing_of_records_in_the_order_of_its_columns),
-          TEST(lines_that_are_parsed_ahead_come_in_order_also_without_threads),
           TEST(date_times_are_read_as_rfc_3339_says), TEST(import_gives_the_database_again),
           TEST(indexes_that_are_not_ready_are_built_in_the_background_again),
           TEST(every_cut_and_every_changed_byte_is_refused),

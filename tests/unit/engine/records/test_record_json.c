@@ -110,7 +110,7 @@ errors_name_their_cause_and_column(void)
         {"{\"i\":1,}", "a key", 8},
         {"{\"s\":\"\xc3\xa9\xff\"}", "not UTF-8", 8},
         {"{\"s\":\"\\ud800\"}", "surrogate", 13},
-        {"{\"n\":null,\"n\":1}", "duplicate key", 11},
+        {"{\"n\":null,\"n\":1}", "duplicate object key", 11},
         {"{\"i\":[[1]]}", "array in an array", 2},
         {"{\"i\":\"007\"}", "cannot hold 007", 2},
         {"{\"i\":1.5}", "cannot hold this double", 2},

@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/commands/kiln_record_dump.c -- kiln record dump. */
+#include "utils/base/kiln_command.h"
+#include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/formats/kiln_output.h"
+#include "utils/formats/kiln_spans.h"
+
+struct dump {
+    /* One for each thread, since writing a row changes it; apart in the processor's cache. */
+    struct {
+        _Alignas(128) struct utils_output output;
+    } of[1 + UTILS_SPAN_THREADS_MAX];
+    const struct utils_call *call;
+    struct utils_session session;
+    kiln_container container;
+    size_t threads;
+    struct utils_progress progress;
+    uint64_t done, total; /* records, for the progress */
+    uint64_t limit, left; /* records; a dump with a limit has one thread */
+    bool measuring, limit_reached;
+};
+
+static ftk_status
+record_visit(void *context, const struct utils_met *met, struct ftk_buffer *out)
+{
+    struct dump *dump = context;
+    struct utils_output *output = &dump->of[met->thread].output;
+    ftk_status rc;
+
+    if (dump->limit != UINT64_MAX && dump->left-- == 0) {
+        dump->limit_reached = true;
+        return FTK_ANSWER(FTK_CANCELED, "the limit is reached");
+    }
+    if (!dump->measuring)
+        return utils_output_record(output, met->txn, met->record, met->id, out);
+    rc = utils_output_measure(output, met->txn, met->record);
+    return rc != FTK_OK ? rc : utils_interrupt_status();
+}
+
+/* An error of standard output ends the dump, and is reported when the command ends. */
+static ftk_status
+lines_print(void *context, struct ftk_span bytes, uint64_t count)
+{
+    struct dump *dump = context;
+
+    if (bytes.size > 0)
+        fwrite(bytes.bytes, 1, bytes.size, stdout);
+    if (dump->total > 0)
+        utils_progress_show(&dump->progress, dump->done += count, dump->total);
+    return ferror(stdout) ? FTK_ANSWER(FTK_IO, "the output has failed") : utils_interrupt_status();
+}
+
+static ftk_status
+records_visit(struct dump *dump, bool measuring)
+{
+    bool serial =
+        measuring || dump->limit != UINT64_MAX || dump->of[0].output.form == UTILS_FORM_TABLE;
+    const struct utils_spans spans = {dump->session.db, serial ? 1 : dump->threads, record_visit,
+                                      lines_print, dump};
+    ftk_status rc;
+
+    dump->measuring = measuring;
+    dump->left = dump->limit;
+    dump->limit_reached = false;
+    rc = utils_spans_run(&spans, dump->session.txn, dump->container);
+    return dump->limit_reached && rc == FTK_CANCELED ? FTK_OK : rc;
+}
+
+static ftk_status
+dump_run(struct dump *dump)
+{
+    struct utils_output *output = &dump->of[0].output;
+    const char *list = dump->call->values[UTILS_FIELDS];
+    kiln_txn *txn = dump->session.txn;
+    struct ftk_buffer text = {0};
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_find(txn, dump->call->arguments[1], &dump->container));
+    if (list != NULL)
+        FTK_TRY(utils_output_select(output, txn, dump->container, list));
+    if (utils_output_needs_measuring(output))
+        FTK_TRY(records_visit(dump, true));
+    FTK_TRY(utils_output_begin(output, &text));
+    FTK_TRY(lines_print(dump, ftk_buffer_span(&text), 0));
+    for (size_t i = 1; i <= UTILS_SPAN_THREADS_MAX; i++)
+        FTK_TRY(utils_output_copy(&dump->of[i].output, output));
+    if (utils_given(dump->call, UTILS_PROGRESS))
+        FTK_TRY(kiln_container_count(txn, dump->container, &dump->total));
+    dump->total = dump->total < dump->limit ? dump->total : dump->limit;
+    FTK_TRY(records_visit(dump, false));
+    ftk_buffer_clear(&text);
+    FTK_TRY(utils_output_end(output, &text));
+    if (text.size > 0)
+        fwrite(text.bytes, 1, text.size, stdout);
+out:
+    ftk_buffer_release(&text);
+    return ferror(stdout) ? FTK_OK : rc;
+}
+
+int
+utils_record_dump(const struct utils_call *call)
+{
+    static const struct ftk_number_rule limit = {FTK_NUMBER_COUNT, 0, INT64_MAX};
+    struct dump dump = {
+        .call = call, .progress = utils_progress_begin(call, "records"), .limit = UINT64_MAX};
+    struct utils_output *output = &dump.of[0].output;
+    ftk_status status;
+    int result;
+
+    if (!utils_output_options(call, output) || !utils_threads_take(call, &dump.threads) ||
+        !utils_number(call, UTILS_LIMIT, limit, &dump.limit))
+        return UTILS_USAGE;
+    result = utils_begin_database(call, KILN_READ, &dump.session);
+    if (result != UTILS_OK)
+        return result;
+    status = dump_run(&dump);
+    utils_progress_end(&dump.progress);
+    result = utils_end_with(call, &dump.session, status);
+    for (size_t i = 1; i <= UTILS_SPAN_THREADS_MAX; i++) {
+        output->has_formula |= dump.of[i].output.has_formula;
+        utils_output_release(&dump.of[i].output);
+    }
+    if (result == UTILS_OK)
+        utils_output_warn(call, output);
+    utils_output_release(output);
+    return result;
+}
