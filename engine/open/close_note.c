@@ -153,14 +153,21 @@ creation_note_read(kiln_db *db, uint8_t identity[16], bool *there_out)
     return rc;
 }
 
+ftk_status
+close_note_put(kiln_db *db)
+{
+    uint8_t note[CLOSE_NOTE_BYTES];
+
+    note_encode(db, db->checkpoint, db->checkpoint, note);
+    return lock_write(db, note, sizeof(note));
+}
+
 void
 close_note_write(kiln_db *db)
 {
     struct ftk_error before = *ftk_error_last();
-    uint8_t note[CLOSE_NOTE_BYTES];
 
-    note_encode(db, db->checkpoint, db->checkpoint, note);
-    if (lock_write(db, note, sizeof(note)) != FTK_OK) {
+    if (close_note_put(db) != FTK_OK) {
         ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: closed, but no note was left: %s", db->path,
                 ftk_error_last()->text);
         ftk_error_set(&before);

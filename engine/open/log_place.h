@@ -78,7 +78,8 @@ ftk_status lock_write(kiln_db *db, const void *memory, size_t size);
  * when it was closed.  Written at the end of a close, struck out when the database is opened for
  * writing, before its log can grow.
  */
-void close_note_write(kiln_db *db);
+ftk_status close_note_put(kiln_db *db);
+void close_note_write(kiln_db *db); /* the same; a failure is only a warning */
 /* Is it whole, and of the newest header?  One that cannot be read may be there: no answer, for the
  * other one is that commits may be lost. */
 ftk_status log_was_closed(kiln_db *db, bool *closed_out);

@@ -15,6 +15,7 @@
 #include "engine/open/durable_pin.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/secondary.h"
+#include "engine/open/upgrade.h"
 #include "engine/page/node.h"
 #include "engine/page/page_checksum.h"
 #include "engine/recovery/early.h"
@@ -709,25 +710,45 @@ out:
     return rc;
 }
 
+ftk_status
+db_create_data(kiln_db *db)
+{
+    struct header header = {.page_bytes = db->options.page_bytes};
+    ftk_status rc;
+
+    FTK_TRY(cache_check(db, header.page_bytes));
+    FTK_TRY(open_buffers(db));
+    FTK_TRY(log_place_make(db, &header));
+    FTK_TRY(creation_claim(db));
+    FTK_TRY(creation_take_up(db));
+    FTK_TRY(creation_begin(db, &header));
+    rc = names_sync(db);
+out:
+    return rc;
+}
+
 static ftk_status
 open_primary(kiln_db *db)
 {
-    struct ftk_identity data;
     struct header header;
-    bool whole;
+    bool whole, upgrading;
     ftk_status rc;
 
     if (!(db->options.flags & KILN_CREATE)) /* no file is made in a directory that is no database */
-        FTK_TRY(ftk_dir_identify(db->dir, DATA_FILE, &data));
+        FTK_TRY(upgrade_data_exists(db));
     FTK_TRY(db_lock(db));
+    FTK_TRY(upgrade_resume(db, &upgrading));
     FTK_TRY(open_buffers(db));
     FTK_TRY(open_data(db));
-    FTK_TRY(header_read(db->data, &header, &whole));
-    if (!(header.flags & HEADER_EXTERNAL_LOG) != !(db->options.flags & KILN_EXTERNAL_LOG)) {
-        rc = FTK_FAIL(FTK_INVALID, "%s was made with%s an external log", db->path,
-                      header.flags & HEADER_EXTERNAL_LOG ? "" : "out");
-        goto out;
+    rc = header_read(db->data, &header, &whole);
+    if (rc == FTK_VERSION) {
+        FTK_TRY(upgrade_begin(db, &upgrading));
+        FTK_TRY(open_buffers(db));
+        FTK_TRY(open_data(db));
+        rc = header_read(db->data, &header, &whole);
     }
+    FTK_TRY(rc);
+    FTK_TRY(db_log_kind_check(db, &header));
     archiving_resolve(db, header.flags);
     adopt_header(db, &header);
     FTK_TRY(cache_check(db, db->page_bytes));
@@ -736,6 +757,8 @@ open_primary(kiln_db *db)
     if (!db->read_only)
         births_skip(db);
     FTK_TRY(open_log(db, &header));
+    if (upgrading)
+        rc = upgrade_end(db);
 out:
     if (rc != FTK_OK && db->made) /* the next open makes it, from what is there */
         create_undo(db);

@@ -45,8 +45,21 @@ void db_abandon(kiln_db *db);
  * removed. */
 ftk_status db_name(kiln_db *db);
 void db_unmake(kiln_db *db);
+/* Of a locked database without a data file: write data.kdb.new with db->filling, durably, and create
+ * no log.  The filling sets header->snapshot. */
+ftk_status db_create_data(kiln_db *db);
 /* Has a page that was read from this place the right checksum? */
 bool db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page);
+
+/* KILN_EXTERNAL_LOG must be given exactly when the database was created with it. */
+static inline ftk_status
+db_log_kind_check(const kiln_db *db, const struct header *header)
+{
+    if (!(header->flags & HEADER_EXTERNAL_LOG) == !(db->options.flags & KILN_EXTERNAL_LOG))
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID, "%s was made with%s an external log", db->path,
+                    header->flags & HEADER_EXTERNAL_LOG ? "" : "out");
+}
 
 /* engine/open/remove.c: kiln_remove; and, in a directory that is locked and has no database, has
  * none been interrupted there?  FTK_EXISTS. */

@@ -15,12 +15,27 @@
 #include <string.h>
 
 #include "engine/maintain/warm.h"
+#include "engine/open/format1.h"
 #include "engine/open/history.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
+#include "engine/open/upgrade.h"
 #include "ftk/mem.h"
 #include "rfl/rfl.h"
+
+/* Format 1 does not record where its log is.  Without a page size, log_remove takes the option. */
+static ftk_status
+format1_claim(struct ftk_file *file, struct header *header)
+{
+    struct ftk_error refusal = *ftk_error_last();
+    ftk_status rc = format1_header_read(file, header);
+
+    if (rc == FTK_VERSION)
+        ftk_error_set(&refusal);
+    header->page_bytes = 0;
+    return rc;
+}
 
 /* Locked while it is open, and what it says of its log; nothing, when its headers cannot be
  * read. */
@@ -37,6 +52,8 @@ data_claim(const kiln_db *db, const char *name, struct ftk_file **file_out, stru
     if (ftk_file_is_marked(*file_out, 0, INT64_MAX))
         FTK_TRY(FTK_FAIL(FTK_INUSE, "%s: somebody reads it", (*file_out)->path));
     rc = header_read(*file_out, header, &whole);
+    if (rc == FTK_VERSION)
+        rc = format1_claim(*file_out, header);
     if (rc == FTK_CORRUPT) {
         *header = (struct header){0};
         rc = FTK_OK;
@@ -56,7 +73,8 @@ is_nothing(ftk_status rc)
 static ftk_status
 hints_remove(const kiln_db *db)
 {
-    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE};
+    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE,
+                                        DATA_FILE_REPLACED};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ftk_status rc = ftk_dir_remove(db->dir, names[i]);

@@ -140,6 +140,9 @@ decode(const uint8_t *block, struct header *header)
     uint32_t version = ftk_get_le32(block + HEADER_VERSION);
     uint32_t page_bytes = ftk_get_le32(block + HEADER_PAGE_BYTES);
 
+    if (version == 1) /* engine/open/upgrade.h */
+        return FTK_FAIL(FTK_VERSION, "data.kdb has format version 1, which this operation cannot "
+                                     "read: open it for writing once (kiln recover) to convert it");
     if (version < FILE_VERSION_OLDEST || version > FILE_VERSION)
         return FTK_FAIL(FTK_VERSION,
                         "data.kdb has format version %u, this build reads versions %u to %u: dump "

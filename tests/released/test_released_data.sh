@@ -1,0 +1,85 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Everything that a release stored opens with this build, and the programs written for a release
+# run with it. Each release is a folder of tests/golden with data.tar.gz and sources.tar.gz.
+set -u
+faults=0 releases=0
+here=$KILN_SRC/tests/released
+kiln=$KILN_BUILD/bin/kiln
+# shellcheck source=tests/released/node.sh
+. "$here/node.sh"
+read -ra cc <<<"${KILN_CC:-cc} ${KILN_SANITIZE:+-fsanitize=$KILN_SANITIZE} -std=c11"
+
+# try COMMAND...
+try() {
+    "$@" >said.txt 2>&1 && return
+    echo "$release: failed: $*"
+    cat said.txt
+    faults=1
+}
+
+# link SOURCE INCLUDE_DIR PROGRAM
+link() {
+    "${cc[@]}" -I"$2" "$1" -o "$3" -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" -lkiln -pthread
+}
+
+example_runs() {
+    mkdir "run-$1" && link "examples/$1.c" include "run-$1/x" && (cd "run-$1" && ./x)
+}
+
+# The commands that only read give the same results as after a write, and change no file.
+commands_read() {
+    cp -r "$1" before &&
+        "$kiln" dump "$1" pairs >old.dump && "$kiln" check "$1" && "$kiln" stat "$1" &&
+        "$kiln" copy "$1" copied && ./stored verify copied && diff -r before "$1" &&
+        "$kiln" recover before && "$kiln" dump before pairs | cmp - old.dump && rm -r before copied
+}
+
+node_serves() {
+    local said
+    node_start "$KILN_BUILD/bin/kilnd" node || return
+    for _ in $(seq 600); do # until it has elected itself
+        [ "$(node_cli GET key300)" = value300 ] && break
+        sleep 0.1
+    done
+    said=$(for i in $(seq 300); do echo "GET key$i"; done | node_cli && node_cli DBSIZE)
+    kill "$node_pid" && wait "$node_pid" && [ "$said" = "$(seq -f value%g 300 && echo 300)" ]
+}
+
+link "$here/stored.c" "$KILN_SRC/include" recompiled || exit 1
+for archive in "$KILN_SRC"/tests/golden/*/data.tar.gz; do
+    release=$(basename "$(dirname "$archive")")
+    releases=$((releases + 1))
+    mkdir "$release" && cd "$release" || exit 1
+    tar -xzf "$archive" && tar -xzf "${archive%/*}/sources.tar.gz" || exit 1
+
+    try link "$here/stored.c" include stored
+    try commands_read killed
+    for kind in closed killed; do
+        try ./stored verify $kind
+        try ./stored define $kind
+        try ../recompiled verify $kind
+    done
+    try ./stored verify-huge huge
+    try ./stored killed written
+    try ./stored verify written
+    if [ -e full.backup ]; then
+        try "$kiln" restore restored full.backup
+        try ./stored verify restored
+        try "$kiln" import imported --create <all.export
+        try ./stored verify imported
+    fi
+    if [ -d node ] && [ -x "$KILN_BUILD/bin/kilnd" ]; then
+        try node_serves
+    fi
+
+    try "${cc[@]}" -fsyntax-only -I"$KILN_SRC/include" examples/*.c
+    examples="first people cursors"
+    [ -n "${KILN_TEST_LONG:-}" ] && examples+=" batches snapshots large_values bulk_build"
+    for name in $examples; do
+        try example_runs "$name"
+    done
+    cd .. && rm -rf "$release"
+done
+[ $releases -ge 2 ] || { echo "only $releases releases were found"; faults=1; }
+exit $faults
