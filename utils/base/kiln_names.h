@@ -18,8 +18,8 @@ const char *utils_index_state_name(kiln_index_state state); /* static, such as "
 
 /*
  * The container's field that is named at *at_inout, which moves past the name.  The name ends
- * before one of `ends` (a list that ends in NULL), or where `last` is all that is left.  A backslash
- * escapes a character.
+ * before one of `ends` (a list that ends in NULL), or where `last` is all that is left.
+ * A backslash escapes a character.
  */
 ftk_status utils_field_read(kiln_txn *txn, kiln_container container, const char **at_inout,
                             const char *const *ends, const char *last, kiln_field *field_out);
