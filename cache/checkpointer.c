@@ -30,6 +30,7 @@
 
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
 #define DEBT_NS 200000u         /* sleeps shorter than this are saved up */
@@ -328,9 +329,37 @@ run_here(struct checkpointer *self)
     ftk_mutex_unlock(&self->turn);
 }
 
+/* Wait for the checkpoint of this ticket.  The mutex is held, except while `check` runs. */
+static ftk_status
+await_ticket(struct checkpointer *self, uint64_t ticket, ftk_status (*check)(void *), void *context)
+{
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && self->served < ticket && self->error.status == FTK_OK) {
+        if (check == NULL) {
+            ftk_cond_wait(&self->served_more, &self->mutex);
+        } else if (!ftk_cond_wait_until(&self->served_more, &self->mutex,
+                                        ftk_clock_ns() + FTK_INTERRUPT_POLL_NS)) {
+            ftk_mutex_unlock(&self->mutex);
+            rc = check(context);
+            ftk_mutex_lock(&self->mutex);
+        }
+    }
+    return rc;
+}
+
 ftk_status
 checkpointer_run(struct checkpointer *self, bool forced)
 {
+    return checkpointer_run_polling(self, forced, NULL, NULL);
+}
+
+ftk_status
+checkpointer_run_polling(struct checkpointer *self, bool forced, ftk_status (*check)(void *context),
+                         void *context)
+{
+    ftk_status rc = FTK_OK;
+
     ftk_mutex_lock(&self->mutex);
     uint64_t ticket = ++self->asked;
     if (forced)
@@ -341,10 +370,10 @@ checkpointer_run(struct checkpointer *self, bool forced)
         ftk_mutex_lock(&self->mutex);
     } else {
         ftk_cond_signal(&self->wake);
-        while (self->served < ticket && self->error.status == FTK_OK)
-            ftk_cond_wait(&self->served_more, &self->mutex);
+        rc = await_ticket(self, ticket, check, context);
     }
-    ftk_status rc = final_error(self);
+    if (rc == FTK_OK)
+        rc = final_error(self);
     FTK_ASSERT(rc != FTK_OK || self->served >= ticket);
     if (rc == FTK_OK && self->succeeded < ticket) {
         FTK_ASSERT(self->passing.status != FTK_OK); /* else the last one succeeded, and served it */

@@ -69,6 +69,9 @@ void checkpointer_kick(struct checkpointer *checkpointer);
  * (a shortage) and those of `begin`: nothing changed, and a later call may succeed; others are
  * final. */
 ftk_status checkpointer_run(struct checkpointer *checkpointer, bool forced);
+/* The same, but `check` is polled during the wait.  Its error ends the wait, not the checkpoint. */
+ftk_status checkpointer_run_polling(struct checkpointer *checkpointer, bool forced,
+                                    ftk_status (*check)(void *context), void *context);
 /* By a writer: the changes since the last checkpoint are so many bytes long, about; 0 (as if it was
  * never called): nobody knows. */
 void checkpointer_news(struct checkpointer *checkpointer, uint64_t bytes);

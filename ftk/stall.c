@@ -89,3 +89,9 @@ ftk_stall_thread_is_own(void)
 {
     thread_is_own = true;
 }
+
+bool
+ftk_stall_is_own_thread(void)
+{
+    return thread_is_own;
+}

@@ -12,6 +12,7 @@
 #define FTK_STALL_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "ftk/clock.h"
@@ -77,5 +78,6 @@ void ftk_stall_of_thread(uint64_t waited_ns_out[FTK_STALL_COUNT]);
 
 /* The calling thread is one of kiln's own from now on: rule 3. */
 void ftk_stall_thread_is_own(void);
+bool ftk_stall_is_own_thread(void);
 
 #endif

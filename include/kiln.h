@@ -226,7 +226,8 @@ typedef struct kiln_options {
     uint64_t memory_bytes_max; /* KILN_MEMORY: of its pages; 4 MiB at least, of which 512 pages are
                                   kept for deletes; default: half of the machine's memory */
     /* While others have the database open, kiln_open tries again for so long before it answers
-     * KILN_INUSE; 0xffffffff: forever.  Those who wait are served in no particular order. */
+     * KILN_INUSE; 0xffffffff: forever.  Opens that wait are served in order of arrival;
+     * an open with 0 does not queue, and may overtake them. */
     uint32_t wait_ms;
     /* Events, and the thresholds of three of them (0: never told): see kiln_event_kind.  `event`
      * may be NULL; it is bound by the same rules as `log`. */
@@ -709,5 +710,7 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 #include "kiln_rescue.h" /* a compact copy; what can be saved of a damaged database */
 
 #include "kiln_monitor.h" /* check and statistics */
+
+#include "kiln_runtime.h" /* interrupts and thread exit, for language runtimes */
 
 #endif

@@ -1,33 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/api/api_db.c -- kiln.h: databases. */
 #include "engine/api/api_internal.h"
+#include "engine/api/api_runtime.h"
 #include "engine/db/txn.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "engine/recovery/early.h"
 #include "ftk/clock.h"
+#include "ftk/dir_queue.h"
+#include "ftk/interrupt.h"
 #include "kiln.h"
 
-/* A lock of a file cannot be waited for with a time limit, so it is tried at growing intervals. */
+/*
+ * A file lock cannot be awaited with a time limit, so the open is retried at growing intervals.
+ * Only the first waiter of the directory's queue tries.  At its deadline any waiter tries once, so
+ * that a stopped process at the front cannot make it fail on a database that is free.
+ */
 static ftk_status
 open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)
 {
-    enum { PAUSE_NS_FIRST = 1000000, PAUSE_NS_MAX = 32000000 };
-    uint64_t pause_ns = PAUSE_NS_FIRST, deadline_ns = UINT64_MAX;
+    enum { PAUSE_NS_FIRST = 1000000, PAUSE_NS_MAX = 16000000, PAUSE_NS_QUEUED = 4000000 };
+    const bool queues = path != NULL && !(options->flags & (KILN_SECONDARY | KILN_MEMORY));
+    uint64_t retry_ns = PAUSE_NS_FIRST, deadline_ns = UINT64_MAX;
+    struct ftk_dir_queue *queue = NULL;
+    ftk_status rc;
 
+    if (options->wait_ms == 0)
+        return db_open(path, options, NULL, db_out);
     if (options->wait_ms != UINT32_MAX)
         deadline_ns = ftk_clock_ns() + options->wait_ms * UINT64_C(1000000);
-    for (;;) {
-        ftk_status rc = db_open(path, options, NULL, db_out);
-        uint64_t now_ns = ftk_clock_ns();
+    do {
+        uint64_t now_ns = ftk_clock_ns(), pause_ns = PAUSE_NS_QUEUED;
 
-        if (rc != FTK_INUSE || now_ns >= deadline_ns)
-            return rc;
+        if (queue == NULL && queues)
+            queue = ftk_dir_queue_join(path);
+        if (now_ns >= deadline_ns || ftk_dir_queue_is_first(queue)) {
+            rc = db_open(path, options, NULL, db_out);
+            if (rc != FTK_INUSE || now_ns >= deadline_ns)
+                break;
+            pause_ns = retry_ns;
+            retry_ns = retry_ns < PAUSE_NS_MAX ? 2 * retry_ns : retry_ns;
+        }
         ftk_clock_sleep_ns(pause_ns < deadline_ns - now_ns ? pause_ns : deadline_ns - now_ns);
-        if (pause_ns < PAUSE_NS_MAX)
-            pause_ns *= 2;
-    }
+        rc = ftk_interrupt_check();
+    } while (rc == FTK_OK);
+    ftk_dir_queue_leave(queue);
+    return rc;
 }
 
 kiln_status
@@ -40,7 +59,7 @@ kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
     if (options != NULL)
         rc = struct_options_read(options, "kiln_options", &known, sizeof(known));
     if (rc == FTK_OK)
-        rc = open_waiting(path, &known, db_out);
+        rc = binding_open(open_waiting, path, &known, db_out);
     if (rc == FTK_OK) {
         (*db_out)->caller_layout = (uint8_t)api_caller_layout(options);
         db_monitor.begin(*db_out);
@@ -63,6 +82,7 @@ kiln_remove(const char *path, const kiln_options *options)
 kiln_status
 kiln_close(kiln_db *db)
 {
+    struct db_binding *binding;
     ftk_status rc;
 
     if (db == NULL)
@@ -70,10 +90,13 @@ kiln_close(kiln_db *db)
     rc = db_check_caller(db);
     if (rc != FTK_OK)
         return db_answer(db, rc);
+    binding = atomic_load(&db->binding);
     db_monitor.pause(db);
     rc = db_close(db);
     if (rc == FTK_STATE)
         db_monitor.resume(db);
+    else
+        binding_free(binding);
     return rc == FTK_STATE ? db_answer(db, rc) : rc; /* only then it is still there */
 }
 
@@ -91,7 +114,7 @@ kiln_checkpoint(kiln_db *db)
     rc = early_wait(db);
     if (rc == FTK_OK)
         rc = db_check_failed(db);
-    rc = db_answer(db, rc != FTK_OK ? rc : checkpointer_run(db->checkpointer, false));
+    rc = db_answer(db, rc != FTK_OK ? rc : db_checkpoint_interruptible(db, false));
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
 }

@@ -2,7 +2,14 @@
 /* engine/api/api_txn.c -- kiln.h: transactions and savepoints. */
 #include <string.h>
 
+#include "engine/api/api_runtime.h"
 #include "engine/db/txn.h"
+
+static inline bool
+is_bound(kiln_db *db)
+{
+    return FTK_UNLIKELY(atomic_load_explicit(&db->binding, memory_order_relaxed) != NULL);
+}
 
 static kiln_status
 begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_ms,
@@ -10,6 +17,10 @@ begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeout_m
 {
     ftk_status rc = txn_begin(db, kind, durability, timeout_ms, txn_out);
 
+    if (rc == FTK_OK && is_bound(db) && (rc = binding_txn_add(*txn_out)) != FTK_OK) {
+        txn_abort(*txn_out);
+        *txn_out = NULL;
+    }
     FTK_ASSERT((rc == FTK_OK) == (*txn_out != NULL));
     FTK_ASSERT(rc != FTK_OK || (*txn_out)->write == (kind == KILN_WRITE));
     return db_answer(db, rc);
@@ -42,14 +53,19 @@ kiln_txn_begin_with(kiln_db *db, const kiln_txn_options *options, kiln_txn **txn
 kiln_status
 kiln_txn_commit(kiln_txn *txn)
 {
+    if (is_bound(txn->db))
+        binding_txn_remove(txn);
     return txn_commit(txn);
 }
 
 void
 kiln_txn_abort(kiln_txn *txn)
 {
-    if (txn != NULL)
-        txn_abort(txn);
+    if (txn == NULL)
+        return;
+    if (is_bound(txn->db))
+        binding_txn_remove(txn);
+    txn_abort(txn);
 }
 
 kiln_status

@@ -231,7 +231,7 @@ archive_now(kiln_db *db)
     db_writer_unlock(db);
     if (rc != FTK_OK)
         goto out;
-    FTK_TRY(checkpointer_run(db->checkpointer, false));
+    FTK_TRY(db_checkpoint_interruptible(db, false));
     rc = rfl_archive_wait(db->log, lsn);
 out:
     return rc;

@@ -157,6 +157,8 @@ progress(const struct take *take, uint64_t done)
 {
     const kiln_backup_options *options = &take->options;
 
+    if (db_check_canceled(take->db) != FTK_OK)
+        return FTK_FAIL(FTK_CANCELED, "the backup was canceled");
     if (options->progress == NULL ||
         options->progress(options->context, done, used_bytes(take)) == 0)
         return FTK_OK;

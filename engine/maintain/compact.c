@@ -51,6 +51,8 @@ tell_again(const struct compaction *compaction)
     const struct compact_options *options = compaction->options;
     uint64_t page_bytes = compaction->db->page_bytes, total = compaction->live;
 
+    if (options->fills && db_check_canceled(compaction->db) != FTK_OK) /* not that of a close */
+        return FTK_FAIL(FTK_CANCELED, "the compaction was canceled");
     if (options->progress == NULL ||
         options->progress(options->context, compaction->done * page_bytes, total * page_bytes) == 0)
         return FTK_OK;
@@ -66,6 +68,16 @@ tell(struct compaction *compaction, uint64_t part, uint64_t parts)
 
     compaction->done = (uint64_t)((double)compaction->live * (share + !compaction->filling) / 2);
     return tell_again(compaction);
+}
+
+/* The compaction of a close cannot be interrupted. */
+static ftk_status
+checkpoint(const struct compaction *compaction, bool forced)
+{
+    kiln_db *db = compaction->db;
+
+    return compaction->options->fills ? db_checkpoint_interruptible(db, forced)
+                                      : checkpointer_run(db->checkpointer, forced);
 }
 
 static ftk_status
@@ -286,7 +298,7 @@ settle(struct compaction *compaction)
     struct space_stats space;
     ftk_status rc;
 
-    FTK_TRY(checkpointer_run(db->checkpointer, false));
+    FTK_TRY(checkpoint(compaction, false));
     FTK_TRY(holders_await(compaction, snapshot));
     space_stats(db->space, &space);
     for (uint64_t turns = space.pages_pending / RECLAIM_EXTENTS + 1; turns > 0; turns--) {
@@ -393,7 +405,7 @@ static ftk_status
 file_cut(struct compaction *compaction)
 {
     kiln_db *db = compaction->db;
-    ftk_status rc = checkpointer_run(db->checkpointer, true); /* engine/space/README.md, rule 8 */
+    ftk_status rc = checkpoint(compaction, true); /* engine/space/README.md, rule 8 */
     bool done = false;
 
     if (rc == FTK_OK)

@@ -29,6 +29,7 @@
 #include "engine/recovery/recovery_batch.h"
 #include "engine/recovery/recovery_kept.h"
 #include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
 enum {
@@ -441,6 +442,8 @@ out:
 static ftk_status
 progress(kiln_db *db, uint64_t done, uint64_t total)
 {
+    if (ftk_interrupt_check() != FTK_OK)
+        return FTK_FAIL(FTK_CANCELED, "recovery was interrupted");
     if (db->options.progress == NULL
             ? !atomic_load(&db->early.canceled)
             : db->options.progress(db->options.progress_context, done, total) == 0)

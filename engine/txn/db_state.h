@@ -40,6 +40,7 @@ struct db_promise {
 struct writer_wait {
     struct writer_wait *next;
     struct ftk_cond cond;
+    uint64_t ticket; /* queue_asked when it arrived */
     uint32_t thread;
     bool granted;
     bool worker; /* the thread for tasks */
@@ -137,6 +138,9 @@ struct kiln_db {
     enum ftk_aio_kind aio_kind;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
 
+    _Atomic(struct db_binding *) binding; /* of kiln_thread_bind; NULL: not bound */
+    _Atomic int cancel_socket;            /* its end of the cancel socket; 0: none */
+
     struct db_events events;
     struct monitor *monitor; /* engine/open/monitor_door.h; NULL: it has none */
 
@@ -189,7 +193,7 @@ struct kiln_db {
     uint64_t durable_id;              /* its snapshot */
     uint32_t durable_coll_next;       /* ... and number of the next collection */
     struct db_snapshot checkpoint_of; /* snapshot of the one under way */
-    struct db_history history;           /* of this open: engine/open/history.h */
+    struct db_history history;        /* of this open: engine/open/history.h */
     uint64_t checkpoint_pages_end, checkpoint_map_hash;
     _Atomic uint64_t durable_lsn;        /* of the last header */
     _Atomic uint64_t checkpoint_wall_ns; /* when it was written */
@@ -293,8 +297,16 @@ db_birth_take(kiln_db *db)
     return birth;
 }
 
+/* FTK_CANCELED if the database is bound to a thread that is exiting (kiln_thread_bind). */
+ftk_status db_check_canceled(kiln_db *db);
+/* The same, and poll the calling thread's interrupt callback.  The caller holds no lock. */
+ftk_status db_check_interrupted(kiln_db *db);
+/* checkpointer_run, with a wait that db_check_interrupted can end. */
+ftk_status db_checkpoint_interruptible(kiln_db *db, bool forced);
+
 /* Writer queue.  timeout_ms 0xffffffff: forever.  errors: FTK_TIMEOUT, but not for one who has
- * nothing before him but the thread for tasks and the guest; FTK_CANCELED (dismissed). */
+ * nothing before him but the thread for tasks and the guest; FTK_CANCELED (dismissed, or
+ * db_check_interrupted). */
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
 /* For that thread.  errors: FTK_CANCELED, when worker.ending is set and then it is woken. */
 ftk_status db_writer_lock_worker(kiln_db *db);

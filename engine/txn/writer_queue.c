@@ -2,7 +2,43 @@
 /* engine/txn/writer_queue.c -- one writer at a time, first come, first served. */
 #include "engine/txn/db_state.h"
 #include "ftk/clock.h"
+#include "ftk/interrupt.h"
 #include "ftk/process.h"
+
+ftk_status
+db_check_canceled(kiln_db *db)
+{
+    int polled = atomic_load_explicit(&db->cancel_socket, memory_order_relaxed);
+
+    return polled != 0 ? ftk_cancel_check(polled) : FTK_OK;
+}
+
+ftk_status
+db_check_interrupted(kiln_db *db)
+{
+    ftk_status rc = db_check_canceled(db);
+
+    return rc != FTK_OK ? rc : ftk_interrupt_check();
+}
+
+static bool
+is_interruptible(kiln_db *db)
+{
+    return ftk_interrupt_is_set() || atomic_load(&db->cancel_socket) != 0;
+}
+
+static ftk_status
+interrupt_poll(void *db)
+{
+    return db_check_interrupted(db);
+}
+
+ftk_status
+db_checkpoint_interruptible(kiln_db *db, bool forced)
+{
+    return checkpointer_run_polling(db->checkpointer, forced,
+                                    is_interruptible(db) ? interrupt_poll : NULL, db);
+}
 
 static void
 queue_remove(kiln_db *db, struct writer_wait *wait)
@@ -24,6 +60,7 @@ static void
 queue_append(kiln_db *db, struct writer_wait *wait)
 {
     ftk_cond_init(&wait->cond);
+    wait->ticket = db->queue_asked;
     if (db->queue_last != NULL)
         db->queue_last->next = wait;
     else
@@ -40,6 +77,36 @@ is_first_of_program(const kiln_db *db, const struct writer_wait *wait)
     while (other != wait && (other->worker || other->guest))
         other = other->next;
     return db->queue_unbidden && other == wait;
+}
+
+/*
+ * Poll for an interrupt.  The callback may begin a write transaction itself, so the waiter leaves
+ * the queue meanwhile, and then returns to the place of its ticket.
+ */
+static ftk_status
+queue_poll(kiln_db *db, struct writer_wait *wait)
+{
+    struct writer_wait **at = &db->queue_first;
+    ftk_status rc;
+
+    queue_remove(db, wait);
+    ftk_mutex_unlock(&db->queue_mutex);
+    rc = db_check_interrupted(db);
+    ftk_mutex_lock(&db->queue_mutex);
+    if (rc != FTK_OK)
+        return rc;
+    if (!db->queue_busy) {
+        db->queue_busy = wait->granted = true;
+        db->queue_unbidden = wait->guest;
+        return FTK_OK;
+    }
+    while (*at != NULL && (*at)->ticket < wait->ticket)
+        at = &(*at)->next;
+    wait->next = *at;
+    *at = wait;
+    if (wait->next == NULL)
+        db->queue_last = wait;
+    return FTK_OK;
 }
 
 ftk_status
@@ -69,13 +136,20 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
         deadline = since_ns + (uint64_t)timeout_ms * 1000000;
     wait.thread = ftk_thread_id();
     queue_append(db, &wait);
-    while (!wait.granted) {
+    while (!wait.granted && rc == FTK_OK) {
         if (wait.thread == db->queue_dismissed) {
             queue_remove(db, &wait);
             rc = FTK_FAIL(FTK_CANCELED, "the database is being closed");
             break;
         }
-        if (timeout_ms == UINT32_MAX || is_first_of_program(db, &wait)) {
+        const bool forever = timeout_ms == UINT32_MAX || is_first_of_program(db, &wait);
+        const bool polls = is_interruptible(db);
+        const uint64_t poll_ns = polls ? ftk_clock_ns() + FTK_INTERRUPT_POLL_NS : 0;
+
+        if (polls && (forever || poll_ns < deadline)) {
+            if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, poll_ns) && !wait.granted)
+                rc = queue_poll(db, &wait);
+        } else if (forever) {
             ftk_cond_wait(&wait.cond, &db->queue_mutex);
         } else if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, deadline) && !wait.granted &&
                    !is_first_of_program(db, &wait)) {

@@ -25,6 +25,7 @@ kiln get first.db capitals Norway | grep -q Oslo
 python3 -c 'import kiln; assert kiln.open("first.db").read().collection("capitals")[b"Norway"]'
 [ "$(stat -c %U /var/lib/kilnd)" = kilnd ]
 runuser -u kilnd -- kilnd --config /etc/kilnd.conf --version
-dpkg --purge libkiln0 libkiln-dev kiln-tools kilnd python3-kiln
+# shellcheck disable=SC2046
+dpkg --purge $(for package; do dpkg-deb --field "$package" Package; done)
 [ ! -e /usr/bin/kiln ]
 [ ! -e /usr/lib/python3/dist-packages/kiln ]

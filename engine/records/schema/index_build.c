@@ -9,6 +9,7 @@
 
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/records_state.h"
+#include "ftk/interrupt.h"
 
 enum { BUILD_BYTES = 64 << 20 };
 
@@ -46,6 +47,7 @@ struct build {
     const struct index_plan_use *use;
     struct index_batch batch;
     uint32_t flags; /* of the changes */
+    uint32_t seen;  /* records, to poll for an interrupt now and then */
 };
 
 static ftk_status
@@ -55,6 +57,8 @@ build_each(void *context, uint64_t id, const struct kiln_record *record)
     struct records_txn *state = build->state;
     ftk_status rc;
 
+    if (build->flags == 0 && build->seen++ % 1024 == 0)
+        FTK_TRY(ftk_interrupt_check());
     FTK_TRY(index_scan_stored(&state->scan, state->dict,
                               dict_plan_of(state->dict, build->container), record));
     FTK_TRY(index_keys_push_stored(&build->batch, &state->scan, build->use,

@@ -1,0 +1,236 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/bindings/test_runtime.c -- kiln_runtime.h, and the queue of waiting opens. */
+#include <pthread.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "ftk/clock.h"
+#include "tests/unit/engine/engine_testing.h"
+
+enum { WAITERS = 4, PATIENCE_MS = 120000 };
+
+static kiln_db *
+open_db(const char *path, uint32_t wait_ms)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE, .wait_ms = wait_ms};
+    kiln_db *db = NULL;
+
+    (void)kiln_open(path, &options, &db);
+    return db;
+}
+
+static int
+interrupt_at_once(void *context)
+{
+    (void)context;
+    return 1;
+}
+
+/* A thread that waits for the database or for its writer lock. */
+struct waiter {
+    pthread_t thread;
+    kiln_db *db; /* NULL: it opens the database */
+    atomic_int polls;
+    int place;
+};
+static atomic_int served;
+
+static int
+count_poll(void *context)
+{
+    atomic_fetch_add(&((struct waiter *)context)->polls, 1);
+    return 0;
+}
+
+static void *
+wait_and_note_place(void *context)
+{
+    struct waiter *waiter = context;
+    kiln_txn *txn = NULL;
+    kiln_db *db = NULL;
+
+    kiln_interrupt_set(count_poll, waiter);
+    if (waiter->db == NULL)
+        db = open_db("queue", PATIENCE_MS);
+    else
+        (void)kiln_txn_begin(waiter->db, KILN_WRITE, &txn);
+    waiter->place = db != NULL || txn != NULL ? atomic_fetch_add(&served, 1) : -1;
+    kiln_txn_abort(txn);
+    (void)kiln_close(db);
+    return NULL;
+}
+
+static void
+waiter_start(struct waiter *waiter, kiln_db *db)
+{
+    waiter->db = db;
+    REQUIRE(pthread_create(&waiter->thread, NULL, wait_and_note_place, waiter) == 0);
+    for (int ms = 0; ms < PATIENCE_MS && atomic_load(&waiter->polls) == 0; ms++)
+        ftk_clock_sleep_ns(1000000);
+}
+
+static void
+waiting_opens_are_served_in_order(void)
+{
+    struct waiter waiters[WAITERS] = {0};
+    kiln_db *db = open_db("queue", 0);
+
+    REQUIRE(db != NULL);
+    atomic_store(&served, 0);
+    for (int i = 0; i < WAITERS; i++)
+        waiter_start(&waiters[i], NULL);
+    OK(kiln_close(db));
+    db = open_db("queue", PATIENCE_MS); /* an immediate second open goes to the end */
+    CHECK(db != NULL);
+    CHECK_EQ(atomic_load(&served), WAITERS);
+    OK(kiln_close(db));
+    for (int i = 0; i < WAITERS; i++) {
+        pthread_join(waiters[i].thread, NULL);
+        CHECK_EQ(waiters[i].place, i);
+    }
+}
+
+static void
+an_interrupt_ends_each_wait(void)
+{
+    kiln_db *db = open_db("waits", 0);
+    kiln_txn *held = engine_begin(db, KILN_WRITE), *txn;
+
+    kiln_interrupt_set(interrupt_at_once, NULL);
+    CHECK(open_db("waits", UINT32_MAX) == NULL);
+    CHECK_EQ(kiln_error_last()->status, KILN_CANCELED);
+    STATUS(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_CANCELED);
+    STATUS(kiln_compact(db, NULL, NULL), KILN_CANCELED);
+    OK(kiln_put(held, engine_coll(held, "c"), "k", 1, "v", 1, 0));
+    OK(kiln_txn_commit(held));
+    OK(kiln_close(db));
+    kiln_interrupt_set(NULL, NULL);
+    db = open_db("waits", PATIENCE_MS);
+    CHECK(db != NULL);
+    OK(kiln_close(db));
+}
+
+struct handover {
+    kiln_db *db;
+    kiln_txn *held;
+    struct waiter later;
+};
+
+/* The writer lock becomes free while the callback runs, and the callback takes it itself. */
+static int
+write_inside_callback(void *context)
+{
+    struct handover *handover = context;
+
+    if (handover->held != NULL) {
+        kiln_txn_abort(handover->held);
+        handover->held = NULL;
+        kiln_txn_abort(engine_begin(handover->db, KILN_WRITE));
+    }
+    return 0;
+}
+
+/* Another writer joins the queue during the first poll; a later poll releases the lock. */
+static int
+let_another_writer_queue(void *context)
+{
+    struct handover *handover = context;
+
+    if (handover->later.db == NULL)
+        waiter_start(&handover->later, handover->db);
+    else
+        atomic_store(&served, 1);
+    return 0;
+}
+
+static void *
+release_after_second_poll(void *context)
+{
+    struct handover *handover = context;
+    bool queued = false;
+
+    for (int ms = 0; ms < PATIENCE_MS && !queued; ms++) {
+        kiln_db *db = handover->db;
+
+        ftk_clock_sleep_ns(1000000);
+        ftk_mutex_lock(&db->queue_mutex);
+        queued = atomic_load(&served) == 1 && db->queue_first != db->queue_last;
+        ftk_mutex_unlock(&db->queue_mutex);
+    }
+    kiln_txn_abort(handover->held);
+    return NULL;
+}
+
+static void
+a_polling_writer_keeps_its_place_and_may_write(void)
+{
+    struct handover handover = {.db = open_db("place", 0)};
+    pthread_t releaser;
+    kiln_txn *txn;
+
+    handover.held = engine_begin(handover.db, KILN_WRITE);
+    kiln_interrupt_set(write_inside_callback, &handover);
+    txn = engine_begin(handover.db, KILN_WRITE);
+
+    handover.held = txn;
+    atomic_store(&served, 0);
+    kiln_interrupt_set(let_another_writer_queue, &handover);
+    REQUIRE(pthread_create(&releaser, NULL, release_after_second_poll, &handover) == 0);
+    txn = engine_begin(handover.db, KILN_WRITE);
+    kiln_interrupt_set(NULL, NULL);
+    CHECK_EQ(atomic_load(&served), 1); /* the later writer has not been served */
+    kiln_txn_abort(txn);
+    pthread_join(releaser, NULL);
+    pthread_join(handover.later.thread, NULL);
+    OK(kiln_close(handover.db));
+}
+
+static void *
+leave_everything_open(void *context)
+{
+    kiln_backup_options backup;
+    kiln_txn *txn;
+    kiln_db *db;
+    int cancel;
+
+    OK(kiln_thread_bind(&cancel));
+    OK(kiln_close(open_db("closed", 0)));
+    db = open_db("bound", 0);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_put(txn, engine_coll(txn, "c"), "kept", 4, "v", 1, 0));
+    OK(kiln_txn_commit(txn));
+    for (int i = 0; i < 20; i++)
+        (void)engine_begin(db, KILN_READ);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_put(txn, engine_coll(txn, "c"), "aborted", 7, "v", 1, 0));
+
+    close(cancel);
+    kiln_backup_options_init(&backup);
+    backup.path = "backup";
+    STATUS(kiln_backup(db, &backup, NULL), KILN_CANCELED);
+    STATUS(kiln_compact(db, NULL, NULL), KILN_CANCELED);
+    return context;
+}
+
+static void
+a_bound_database_ends_with_its_thread(void)
+{
+    pthread_t thread;
+    kiln_slice value;
+    kiln_txn *txn;
+    kiln_db *db;
+
+    REQUIRE(pthread_create(&thread, NULL, leave_everything_open, NULL) == 0);
+    pthread_join(thread, NULL);
+    db = open_db("bound", 0);
+    REQUIRE(db != NULL);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_get(txn, engine_coll(txn, "c"), "kept", 4, &value));
+    STATUS(kiln_get(txn, engine_coll(txn, "c"), "aborted", 7, &value), KILN_NOTFOUND);
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+}
+
+TEST_MAIN("runtime", TEST(waiting_opens_are_served_in_order), TEST(an_interrupt_ends_each_wait),
+          TEST(a_polling_writer_keeps_its_place_and_may_write),
+          TEST(a_bound_database_ends_with_its_thread))
