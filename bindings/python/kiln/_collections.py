@@ -344,7 +344,7 @@ class Collection(MutableMapping[bytes, bytes]):
         """Up to so many (start, stop) of about equal size that make up a range, for workers."""
         pieces = operator.index(pieces)
         if not 1 <= pieces <= c.KILN_POINTS_MAX + 1:
-            raise InvalidError(f"a range cannot be split into {pieces} pieces")
+            raise InvalidError(f"pieces must be 1 to {c.KILN_POINTS_MAX + 1}, not {pieces}")
         low, high = _bounds(start, stop, prefix)
         points = [] if pieces == 1 else _Entries(pieces - 1).fill(
             lib.kiln_range_split, self._txn, self._coll, ct.byref(Slice(low)),
@@ -403,7 +403,7 @@ class Collection(MutableMapping[bytes, bytes]):
             while wanted > 0:
                 piece = as_bytes(file.read(wanted))
                 if not 0 < len(piece) <= wanted:
-                    raise InvalidError(f"the file does not give the {size} bytes of the value")
+                    raise InvalidError(f"the file did not supply exactly the value's {size} bytes")
                 ct.memmove(target, piece, len(piece))
                 target, wanted = target + len(piece), wanted - len(piece)
 
@@ -445,7 +445,7 @@ class _ValueFile(io.RawIOBase):
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
         origins = {io.SEEK_SET: 0, io.SEEK_CUR: self._offset, io.SEEK_END: self._size()}
         if whence not in origins or origins[whence] + offset < 0:
-            raise InvalidError(f"a value has no position {offset} from {whence}")
+            raise InvalidError(f"cannot seek to offset {offset} with whence {whence}")
         self._offset = unsigned(origins[whence] + offset)
         return self._offset
 

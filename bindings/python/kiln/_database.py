@@ -4,10 +4,12 @@ import contextlib
 import ctypes as ct
 import enum
 import logging
+import math
 import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from types import BuiltinFunctionType
 from typing import Any, BinaryIO, Self
 
 from . import _native as c
@@ -15,10 +17,11 @@ from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
 from ._dictionary import Dictionary, Type, by_name, type_of
 from ._events import Event, Inbox
-from ._handles import DbHandle, TxnHandle, databases, reading, writing
+from ._exit import watch_forked_child
+from ._handles import GREENLET_POLL, DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
-from ._library import (FOREVER, Callbacks, CanceledError, CorruptError, Path, Progress,
-                       StateError, address, as_name, as_path, check, decode, found, lib,
+from ._library import (Callbacks, CanceledError, CorruptError, Path, Progress, StateError,
+                       address, as_name, as_path, check, decode, found, interrupts, lib,
                        milliseconds, number, sized, unsigned)
 from ._records import Container
 
@@ -38,14 +41,16 @@ _TUNING = frozenset((
     "space_low_bytes"))
 
 
-def _wait(timeout: float | None, attempt: Callable[[int], int]) -> int:
-    """The first status of attempt(milliseconds) that is no timeout, or the last one."""
-    deadline = time.monotonic() + milliseconds(timeout) / 1000
-    while True:
-        left = FOREVER if timeout is None else milliseconds(max(deadline - time.monotonic(), 0))
-        status = attempt(min(left, _SLICE_MS))
-        if status not in (c.KILN_TIMEOUT, c.KILN_INUSE) or left <= _SLICE_MS:
-            return status
+def _await_greenlet_close(place: tuple[int, bytes, bool], wait: float | None) -> float | None:
+    """Rule 8 of _handles.py, for a database that this thread has open; return the time left."""
+    if isinstance(time.sleep, BuiltinFunctionType):  # not patched: there are no greenlets
+        return wait
+    begun = time.monotonic()
+    excluding = {(*place[:2], False), (*place[:2], not place[2])}  # readers share a database
+    while (any(db.place in excluding for db in list(databases))
+           and (wait is None or time.monotonic() - begun < wait)):
+        time.sleep(GREENLET_POLL)
+    return None if wait is None else max(wait - (time.monotonic() - begun), 0)
 
 
 def open(path: Path | None = None, *, create: bool = True, exclusive: bool = False,
@@ -57,7 +62,8 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
 
     create, exclusive: make it if it is missing; ExistsError if it is not.
     readonly: write nothing.  secondary: read the last checkpoint beside a process that writes.
-    wait: seconds to try while others have it open (None: forever), before InUseError.
+    wait: seconds to wait while others have it open (None: forever), before InUseError.  Opens
+        that wait are served in order.
     rfl_dir: where the log of a new database lives.  archive_dir: where full segments are copied.
     logger: gets the library's messages, at the level that it has now; the default is "kiln".
     on_event: gets each Event.  Both are called by a thread of their own and may use the database.
@@ -81,13 +87,17 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
         options.archive = ct.cast(lib.kiln_archive_to_dir, c.kiln_options_archive)
         options.archive_context = address(handle.archive_dir)
 
-    def attempt(wait_ms: int) -> int:
-        options.wait_ms = wait_ms
-        return int(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
+    options.wait_ms, place = milliseconds(wait), None
+    if path is not None and not secondary:
+        place = threading.get_native_id(), os.path.realpath(as_path(path) or b""), readonly
+        options.wait_ms = milliseconds(_await_greenlet_close(place, wait))
 
+    watch_forked_child()
+    interrupts.start()
     database = Database(handle, path, Inbox(options, logger or logging.getLogger("kiln"), on_event))
     try:
-        check(_wait(wait, attempt))
+        check(lib.kiln_open(as_path(path), ct.byref(options), ct.byref(handle.pointer)))
+        handle.place = place
     except BaseException:
         database.close()
         raise
@@ -161,6 +171,7 @@ class Database:
         """
         if timeout is None:
             self._handle.refuse_own_writer()
+        timeout = self._handle.await_greenlets(timeout)
         options = sized(c.kiln_txn_options, kind=c.KILN_WRITE,
                         durability=Durability(durability) if durability else 0)
         return self._begin(options, timeout, label)
@@ -179,11 +190,10 @@ class Database:
                     self._handle.transactions.add(handle)
 
         try:
-            # Only the main thread gets signals.  Others keep their place in the writers' queue.
-            if handle.write and handle.thread is threading.main_thread():
-                check(_wait(timeout, lambda ms: self._handle.call(attempt, ms)))
+            if handle.write:
+                check(self._handle.long_call(attempt, milliseconds(timeout)))
             else:
-                check(self._handle.call(attempt, milliseconds(timeout)))
+                check(self._handle.call(attempt, 0))
             if label is not None:
                 transaction._label(label)
         except BaseException:
@@ -201,7 +211,7 @@ class Database:
 
     def checkpoint(self) -> None:
         """Write what is committed to the data file now, where secondaries see it."""
-        check(self._handle.call(lib.kiln_checkpoint))
+        check(self._handle.long_call(lib.kiln_checkpoint))
 
     def refresh(self) -> None:
         """Move a secondary to the writer's last checkpoint now, not a moment later."""
@@ -209,8 +219,8 @@ class Database:
 
     def archive_now(self) -> None:
         """Copy all that is committed into `archive_dir`, so that a restore can reach it."""
-        self._handle.refuse_own_writer()
-        check(self._handle.call(lib.kiln_archive_now))
+        self._handle.prepare_to_write()
+        check(self._handle.long_call(lib.kiln_archive_now))
 
     def stat(self) -> dict[str, Any]:
         """The counters of kiln_stat by their names; see kiln_monitor(3)."""
@@ -237,9 +247,9 @@ class Database:
 
     def compact(self, *, progress: Progress | None = None) -> None:
         """Give free space back to the file system, while others read and write."""
-        self._handle.refuse_own_writer()
+        self._handle.prepare_to_write()
         callbacks = Callbacks()
-        callbacks.check(self._handle.call(
+        callbacks.check(self._handle.long_call(
             lib.kiln_compact, self._progress(callbacks, progress, c.kiln_compact_progress), None))
 
     def warm(self, size: int = 0, *, progress: Progress | None = None) -> None:
@@ -264,7 +274,8 @@ class Database:
                         flags=c.KILN_BACKUP_URGENT if urgent else 0,
                         progress=self._progress(callbacks, progress,
                                                 c.kiln_backup_options_progress))
-        return self._handle.call(lambda db: write_backup(db, options, callbacks, target, since))
+        return self._handle.long_call(
+            lambda db: write_backup(db, options, callbacks, target, since))
 
     def copy(self, path: Path, *, page_bytes: int = 0, progress: Progress | None = None) -> None:
         """Write the newest commit into a new database, in full pages; also of one in memory."""
@@ -277,6 +288,7 @@ class Database:
                        progress: Progress | None = None) -> None:
         """Wait until an index that is built in the background is ready, or raise its failure."""
         self._handle.refuse_own_writer()
+        timeout = self._handle.await_greenlets(timeout)
         with self.read() as transaction:
             index = transaction.index(name)._number
         callbacks = Callbacks()
@@ -287,7 +299,13 @@ class Database:
     def wait_for_tasks(self, *, timeout: float | None = None) -> None:
         """Wait until no build, drop or sweep is left in the background."""
         self._handle.refuse_own_writer()
-        check(_wait(timeout, lambda ms: int(self._handle.call(lib.kiln_tasks_wait, ms))))
+        timeout = self._handle.await_greenlets(timeout)
+        deadline = math.inf if timeout is None else time.monotonic() + timeout
+        while True:
+            left_ms = milliseconds(max(deadline - time.monotonic(), 0))
+            status = self._handle.call(lib.kiln_tasks_wait, min(left_ms, _SLICE_MS))
+            if status != c.KILN_TIMEOUT or left_ms <= _SLICE_MS:
+                return check(status)
 
 
 class Transaction:
@@ -389,7 +407,7 @@ class Transaction:
     @reading
     def _end_savepoint(self, mark: object, keep: bool) -> None:
         if mark not in self._savepoints:
-            raise StateError("the savepoint has ended with one that was set before it")
+            raise StateError("the savepoint has already ended, together with an enclosing one")
         if not keep:
             self._jump()
         end = lib.kiln_savepoint_release if keep else lib.kiln_savepoint_rollback
@@ -424,7 +442,7 @@ class Transaction:
         It is built at once, or with `background` behind the commit: Database.wait_for_index().
         """
         if isinstance(parts, str):
-            raise TypeError("parts is a sequence of names, not one name")
+            raise TypeError("parts must be a sequence of field names, not a string")
         paths: list[object] = []
         made = [self._part(Part(part) if isinstance(part, str) else part, paths) for part in parts]
         array = (c.kiln_index_part * len(made))(*made)
@@ -434,6 +452,7 @@ class Transaction:
             container=0 if container is None else by_name(lib.kiln_container_find, self._txn,
                                                           container),
             flags=(c.KILN_UNIQUE if unique else 0) | (c.KILN_BACKGROUND if background else 0))
+        interrupts.start()
         index = number(lib.kiln_index_define, self._txn, ct.byref(options), kind=ct.c_uint32)
         return Index(self, index, name)
 

@@ -41,7 +41,7 @@ def type_of(kind: type) -> Type:
     for base, field_type in _TYPES.items():
         if issubclass(kind, base):
             return field_type
-    raise TypeError(f"a field cannot hold a {kind.__name__}")
+    raise TypeError(f"cannot store a value of type {kind.__name__} in a field")
 
 
 class Group(dict[str, Any]):
@@ -99,9 +99,9 @@ def fitting(name: str, wanted: int, value: Any) -> int:
     """The type of a field if it takes the value: an int also passes for a double or a time."""
     kind = type_of(type(value))
     if kind != wanted and not (kind == Type.INT and wanted in (Type.DOUBLE, Type.DATETIME)):
-        raise ConstraintError(f"the field {name!r} is {Type(wanted).name}, not {kind.name}")
+        raise ConstraintError(f"field {name!r} has type {Type(wanted).name}, not {kind.name}")
     if kind == Type.INT and wanted == Type.DOUBLE and float(value) != value:
-        raise ConstraintError(f"the field {name!r} is DOUBLE, which cannot hold {value} exactly")
+        raise ConstraintError(f"field {name!r} is a DOUBLE and cannot hold {value} exactly")
     return wanted
 
 

@@ -13,6 +13,7 @@ from ._library import FOREVER, check, decode, lib
 
 _LEVELS = {c.KILN_LOG_DEBUG: logging.DEBUG, c.KILN_LOG_INFO: logging.INFO,
            c.KILN_LOG_WARNING: logging.WARNING, c.KILN_LOG_ERROR: logging.ERROR}
+_GREENLET_POLL = 0.05  # seconds
 _PATIENCE = 5.0  # seconds that a close waits for the last messages to be handled
 
 
@@ -52,23 +53,31 @@ class Inbox:
         check(lib.kiln_inbox_new(ct.byref(options), ct.byref(self._pointer)))
         options.log_level = next((ours for ours, level in _LEVELS.items()
                                   if logger.isEnabledFor(level)), c.KILN_LOG_ERROR)
+        self._opener, self._ended = threading.get_native_id(), threading.Event()
         self._thread = threading.Thread(target=self._run, name="kiln-inbox", daemon=True)
         self._thread.start()
 
     def _run(self) -> None:
         event, level = ct.POINTER(c.kiln_event)(), ct.c_int()
+        # Under gevent this "thread" is a greenlet, which must not block in the library.
+        timeout_ms = 0 if threading.get_native_id() == self._opener else FOREVER
         while self._process == os.getpid():  # a handler may fork
-            if lib.kiln_inbox_take(self._pointer, FOREVER, ct.byref(event), ct.byref(level)):
+            status = lib.kiln_inbox_take(self._pointer, timeout_ms, ct.byref(event),
+                                         ct.byref(level))
+            if status == c.KILN_TIMEOUT:
+                self._ended.wait(_GREENLET_POLL)
+                continue
+            if status != c.KILN_OK:
                 return self._leave()
             try:
                 self._deliver(event.contents, _LEVELS[level.value])
             except Exception:
-                self._logger.exception("a handler of kiln's events has failed")
+                self._logger.exception("the on_event callback raised an exception")
 
     def _deliver(self, event: c.kiln_event, level: int) -> None:
         if event.kind == 0:
             if event.untold:
-                self._logger.warning("%d messages and events were lost", event.untold)
+                self._logger.warning("%d messages and events were dropped", event.untold)
             self._logger.log(level, "%s", decode(event.text))
         elif self._on_event is not None:
             self._on_event(Event(event.kind, decode(event.text), decode(event.name), event.status,
@@ -81,6 +90,7 @@ class Inbox:
     def end(self) -> None:
         """Once, when the database is closed."""
         lib.kiln_inbox_end(self._pointer)
+        self._ended.set()
         self._leave()
 
     def drain(self) -> None:

@@ -18,26 +18,27 @@
 7. Iterators that the program gets are generators, which refuse a second caller.  itertools.chain
    would free the generator that the first caller is still running.  Python functions are not
    given to map(), which takes a StopIteration in them for the end and leaves a list too short.
+8. A wait in the library blocks every greenlet of its thread.  So a greenlet that needs what another
+   greenlet holds waits in Python, where the patched time.sleep() lets the holder run.
 """
-import atexit
-import contextlib
 import ctypes as ct
 import functools
 import os
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
 from . import _native as c
-from ._library import StateError, check, lib
+from ._library import StateError, TimedOutError, check, interrupts, lib
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 Result = TypeVar("Result")
 
-_EXIT_PATIENCE = 5.0  # seconds that the exit waits for the calls of daemon threads
-_BUSY = "the transaction is inside of another call"
-_FORKED = "the database stays with the process that opened it: open another after a fork"
+_BUSY = "cannot use a transaction from inside one of its own calls"
+_FORKED = "cannot use a database that was opened before a fork; open it in the child instead"
+GREENLET_POLL = 0.001  # seconds
 databases: "set[DbHandle]" = set()
 
 
@@ -64,7 +65,8 @@ class TxnHandle:
         self.busy = 0  # the thread that is inside of a call
         self.ended = "the transaction has ended"
         self.is_taken = False  # by the database's close or by a fork: no further call begins
-        self.thread = threading.current_thread()
+        self.thread = threading.current_thread()  # under gevent, one for each greenlet
+        self.native_thread = threading.get_native_id() if write else 0
         self.children: set[Child] = set()
         self.dropped: list[Child] = []  # by finalizers, which may run inside of any call
         self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
@@ -130,6 +132,8 @@ class DbHandle:
         self.ended = "the database is closed"
         self.calls: dict[object, int] = {}  # the thread of each
         self.transactions: set[TxnHandle] = set()
+        self.greenlets: deque[object] = deque()  # waiting for the writer lock (rule 8)
+        self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
         self.after_close: Callable[[], None] = lambda: None
 
@@ -144,16 +148,48 @@ class DbHandle:
         finally:
             self.calls.pop(token, None)
 
+    def long_call(self, function: Callable[..., Result], *arguments: object) -> Result:
+        """call(), during which the main thread's signal handlers run."""
+        interrupts.start()
+        return self.call(function, *arguments)
+
     def refuse_own_writer(self) -> None:
         for txn in list(self.transactions):
             if txn.write and txn.pointer and txn.thread is threading.current_thread():
-                raise StateError("this thread would wait for its own write transaction")
+                raise StateError("deadlock: this call needs the writer lock, which this thread "
+                                 "holds; commit or abort its write transaction first")
+
+    def _greenlet_writes(self) -> bool:
+        return any(txn.write and txn.pointer and txn.thread is not threading.current_thread()
+                   and txn.native_thread == threading.get_native_id() and txn.thread.is_alive()
+                   for txn in list(self.transactions))
+
+    def await_greenlets(self, timeout: float | None = None) -> float | None:
+        """Wait, in order, until no other greenlet of this thread writes; return the time left."""
+        if not self.greenlets and not (self.transactions and self._greenlet_writes()):
+            return timeout
+        token, begun = object(), time.monotonic()
+        try:
+            self.greenlets.append(token)
+            while self.greenlets[0] is not token or self._greenlet_writes():
+                if timeout is not None and time.monotonic() - begun >= timeout:
+                    raise TimedOutError(f"the writer lock was not free within {timeout} s")
+                time.sleep(GREENLET_POLL)
+        finally:
+            if token in self.greenlets:
+                self.greenlets.remove(token)
+        return None if timeout is None else max(timeout - (time.monotonic() - begun), 0)
+
+    def prepare_to_write(self) -> None:
+        """For the calls that take the writer lock themselves."""
+        self.refuse_own_writer()
+        self.await_greenlets()
 
     def close(self, patience: float = float("inf")) -> None:
         me, deadline = threading.get_ident(), time.monotonic() + patience
         if self.pointer and (me in list(self.calls.values())
                              or any(txn.busy == me for txn in list(self.transactions))):
-            raise StateError("the database cannot be closed inside of one of its calls")
+            raise StateError("cannot close a database from inside one of its own calls")
         with self.lock:
             if self.closing:  # a signal handler or a finalizer has interrupted the close
                 return
@@ -193,12 +229,4 @@ def _forget_all() -> None:
     databases.clear()
 
 
-def _close_all() -> None:
-    with contextlib.ExitStack() as stack:  # the error of one does not keep the others open
-        for db in list(databases):
-            if db.pointer:  # else a daemon thread is still opening it, with its inbox
-                stack.callback(db.close, _EXIT_PATIENCE)
-
-
 os.register_at_fork(after_in_child=_forget_all)
-atexit.register(_close_all)

@@ -103,7 +103,7 @@ class Index:
     def _items(self, values: tuple[Any, ...], first: int) -> Items:
         items = Items()
         if first + len(values) > len(self._parts):
-            raise InvalidError(f"there are more values than the index {self.name!r} has parts")
+            raise InvalidError(f"too many values: index {self.name!r} has {len(self._parts)} parts")
         for part, value in zip(self._parts[first:], values):
             assert isinstance(part.type, Type)
             items.add(0, 0 if value is None else fitting(str(part.path), part.type, value), 0,
@@ -207,7 +207,7 @@ class Range:
         """
         size = operator.index(size)
         if size < 1:
-            raise InvalidError("a page has at least one record")
+            raise InvalidError(f"the page size must be at least 1, not {size}")
         cursor, records = self._open(after), list[Record]()
         try:
             while wanted := min(size - len(records), BATCH):

@@ -29,7 +29,7 @@ def _double(value: float) -> ct.c_double:
 
 def _bool(value: bool) -> bool:
     if value not in (False, True):
-        raise TypeError(f"{value!r} is no bool")
+        raise TypeError(f"expected a bool, not {value!r}")
     return bool(value)
 
 
@@ -60,12 +60,12 @@ class KeyFormat:
                        else (part, 0) for part in parts]
         for kind, _ in self._parts:
             if kind not in _NUMBERS and kind not in _STRINGS:
-                raise TypeError(f"{kind!r} is no type for a part of a key")
+                raise TypeError(f"unsupported type for a key part: {kind!r}")
 
     def pack(self, *values: Any) -> bytes:
         """The key of these values; of fewer than all, the prefix of the keys that begin so."""
         if len(values) > len(self._parts):
-            raise InvalidError(f"{len(values)} values for a key of {len(self._parts)} parts")
+            raise InvalidError(f"too many values: the key format has {len(self._parts)} parts")
         key = c.kiln_key()
         for (kind, flags), value in zip(self._parts, values):
             if kind in _NUMBERS:

@@ -4,6 +4,7 @@ import ctypes as ct
 import math
 import operator
 import os
+import threading
 from collections.abc import Callable, Generator
 from datetime import datetime, timedelta, timezone
 from typing import Any, ClassVar, TypeVar
@@ -20,7 +21,7 @@ EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 def _load() -> ct.CDLL:
-    beside = os.path.join(os.path.dirname(__file__), "libkiln.so")  # a link by `make install`
+    beside = os.path.join(os.path.dirname(__file__), "libkiln.so")  # in a wheel; or a link
     name = beside if os.path.exists(beside) else f"libkiln.so.{c.KILN_VERSION_MAJOR}"
     name = os.environ.get("KILN_LIBRARY") or name
     try:
@@ -29,8 +30,8 @@ def _load() -> ct.CDLL:
             getattr(library, function).restype = result
             getattr(library, function).argtypes = parameters
     except (OSError, AttributeError) as error:
-        raise ImportError(f"kiln cannot use {name}: {error}; "
-                          "KILN_LIBRARY may name the path of libkiln.so") from error
+        raise ImportError(f"cannot load {name}: {error}. Install the missing library, "
+                          "or set KILN_LIBRARY to the path of libkiln.so") from error
     return library
 
 
@@ -38,7 +39,7 @@ lib = _load()
 
 
 class Error(Exception):
-    """The base of kiln's errors; the message has the library's own words.
+    """The base of kiln's errors; the message comes from the library.
 
     `status` is the number of the kiln_status, `os_errno` the operating system's error or 0.
     """
@@ -58,7 +59,7 @@ class NotFoundError(Error, KeyError):
 
 
 class ExistsError(Error):
-    """What was to be new is there, or a unique index is violated."""
+    """The database, key or record already exists, or a unique index is violated."""
     status = c.KILN_EXISTS
 
 
@@ -88,7 +89,7 @@ class CorruptError(Error):
 
 
 class InUseError(Error):
-    """Somebody else has the database open."""
+    """The database is already open, in this process or another."""
     status = c.KILN_INUSE
 
 
@@ -108,7 +109,7 @@ class ReadOnlyError(Error):
 
 
 class TimedOutError(Error):
-    """A wait, such as that for the writer's turn, took too long."""
+    """A wait, such as that for the writer lock, timed out."""
     status = c.KILN_TIMEOUT
 
 
@@ -143,7 +144,7 @@ class ConstraintError(Error):
 
 
 class ConflictError(Error):
-    """What was to be replaced is not what the caller expected."""
+    """The stored value or version is not the one that the caller expected."""
     status = c.KILN_CONFLICT
 
 
@@ -158,6 +159,7 @@ def check(status: int) -> None:
     """Raise the error of the call that has just returned `status` in this thread, if any."""
     if status == c.KILN_OK:
         return
+    interrupts.raise_pending()
     last = c.kiln_error.from_address(lib.kiln_error_last())
     kind = _ERRORS.get(status, Error)
     if last.status != status:  # a finalizer or a signal handler has called kiln since
@@ -192,7 +194,7 @@ def as_bytes(data: Bytes) -> bytes:
     try:
         return memoryview(data).tobytes()
     except TypeError:
-        raise TypeError(f"bytes are needed, not {type(data).__name__}") from None
+        raise TypeError(f"expected bytes, not {type(data).__name__}") from None
 
 
 def address(data: bytes) -> int:
@@ -210,7 +212,7 @@ class Slice(c.kiln_slice):
 def as_name(name: str) -> bytes:
     encoded = str.encode(name, errors="surrogateescape")
     if b"\0" in encoded:
-        raise InvalidError(f"the name {name!r} has a zero byte")
+        raise InvalidError(f"the name {name!r} must not contain a zero byte")
     return encoded
 
 
@@ -222,14 +224,14 @@ def unsigned(value: int, bits: int = 64) -> int:
     """ctypes cuts numbers that do not fit without a word, so each passes here or in signed()."""
     value = operator.index(value)
     if not 0 <= value < 1 << bits:
-        raise OverflowError(f"{value} is no unsigned number of {bits} bits")
+        raise OverflowError(f"{value} does not fit in an unsigned {bits}-bit integer")
     return value
 
 
 def signed(value: int) -> int:
     value = operator.index(value)
     if not -1 << 63 <= value < 1 << 63:
-        raise OverflowError(f"{value} is no signed number of 64 bits")
+        raise OverflowError(f"{value} does not fit in a signed 64-bit integer")
     return value
 
 
@@ -237,7 +239,7 @@ def milliseconds(seconds: float | None) -> int:
     if seconds is None:
         return FOREVER
     if not seconds >= 0:
-        raise InvalidError(f"{seconds} is no number of seconds")
+        raise InvalidError(f"a timeout must be zero or more seconds, not {seconds}")
     return math.ceil(min(seconds * 1000, FOREVER))
 
 
@@ -245,7 +247,7 @@ def microseconds(moment: datetime | int) -> int:
     if not isinstance(moment, datetime):
         return signed(moment)
     if moment.utcoffset() is None:
-        raise InvalidError(f"{moment} has no time zone")
+        raise InvalidError(f"the datetime {moment} has no time zone; set its tzinfo")
     return (moment - EPOCH) // timedelta(microseconds=1)
 
 
@@ -299,3 +301,48 @@ class Callbacks:
         finally:
             self.error = None
         check(status)
+
+
+class Interrupts:
+    """Runs the main thread's signal handlers inside the library's long calls (kiln_runtime(3)).
+
+    The interrupt callback does nothing itself.  Entering Python runs the pending handlers, and an
+    exception in one, such as KeyboardInterrupt, cancels the call.
+    """
+
+    def __init__(self) -> None:
+        self._thread = 0  # the native id of the thread that has the callback
+        self._callbacks = Callbacks()
+        self._function: Any = None
+
+    def start(self) -> None:
+        """Called before a long call; it does nothing on other threads than the main one."""
+        thread = threading.get_native_id()
+        if thread != self._thread and (thread == os.getpid()
+                                       or threading.current_thread() is threading.main_thread()):
+            self._install()
+            self._thread = thread
+
+    def _install(self) -> None:
+        callbacks = Callbacks()
+        function = callbacks.wrap(c.kiln_interrupt_set_interrupted, lambda: None)
+        # The old callback must live until the library has the new one, whenever a signal raises.
+        self._replaced = self._function, function
+        lib.kiln_interrupt_set(function, None)
+        self._callbacks, self._function = callbacks, function
+
+    def raise_pending(self) -> None:
+        """Raise the exception that has canceled this thread's call, if there is one."""
+        error = self._callbacks.error
+        if error is not None and self._thread == threading.get_native_id():
+            self._install()
+            try:
+                raise error
+            finally:
+                del error  # its traceback refers to this frame
+
+    def stop(self) -> None:
+        lib.kiln_interrupt_set(c.kiln_interrupt_set_interrupted(0), None)
+
+
+interrupts = Interrupts()

@@ -613,6 +613,9 @@ kiln_index_each_each = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p)
 kiln_index_wait_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
 
 
+kiln_interrupt_set_interrupted = ct.CFUNCTYPE(ct.c_int, ct.c_void_p)
+
+
 kiln_value_write_read = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p, ct.c_size_t)
 
 
@@ -705,6 +708,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_index_suspend": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_index_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, kiln_index_wait_progress,
         ct.c_void_p]),
+    "kiln_interrupt_set": (None, [kiln_interrupt_set_interrupted, ct.c_void_p]),
     "kiln_key_bool": (ct.c_int, [ct.c_void_p, ct.c_bool, ct.c_uint32]),
     "kiln_key_bytes": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_uint32]),
     "kiln_key_datetime": (ct.c_int, [ct.c_void_p, ct.c_int64, ct.c_uint32]),

@@ -35,9 +35,9 @@ def _steps(path: FieldPath) -> Steps:
         elif steps and steps[-1][1] is None and -1 <= step < c.KILN_EVERY:
             steps[-1] = steps[-1][0], c.KILN_LAST if step == -1 else step
         else:
-            raise InvalidError(f"{path!r} is no path of a field")
+            raise InvalidError(f"invalid field path: {path!r}")
     if not steps:
-        raise InvalidError("a path names at least one field")
+        raise InvalidError("a field path must not be empty")
     return steps
 
 
@@ -231,7 +231,7 @@ class Container(MutableMapping[int, Record]):
     def upsert(self, index: "Index", values: Values) -> int:
         """Replace the record with the same values in a unique index, or add it; returns its id."""
         if index._handle.db is not self._handle.db:
-            raise InvalidError("the index is of another database")
+            raise InvalidError("the index belongs to another database")
         record_id = ct.c_uint64()
         check(lib.kiln_record_upsert_by(self._txn, self._number, index._number,
                                         self._dictionary.encode(values), ct.byref(record_id), None))
