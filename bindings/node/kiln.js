@@ -7,6 +7,8 @@ const {setTimeout: pause} = require('node:timers/promises');
 const {isPromise} = require('node:util').types;
 const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known, handOver} =
     require('./kiln_native.js');
+const {bindThread, onThreadExit} = require('./kiln_exit.js');
+const {runWriter, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
 const {KeyFormat, typeNamed} = require('./kiln_values.js');
@@ -26,7 +28,7 @@ const WAIT_MS = 100; // for an index; then other long calls get their turn
 
 function durabilityOf(name) {
     if (!DURABILITIES.has(name))
-        throw new TypeError(`unknown durability ${name}; there are: full, os, lazy`);
+        throw new TypeError(`unknown durability ${name}; use full, os or lazy`);
     return DURABILITIES.get(name);
 }
 
@@ -134,7 +136,7 @@ class Connection {
 
     close() {
         if (this.pending.size !== 0)
-            throw new KilnError(K.STATE, 'asynchronous work is under way: use closeAsync');
+            throw new KilnError(K.STATE, 'cannot close during asynchronous calls; use closeAsync');
         if (this.#address === 0)
             return;
         this.abortAll();
@@ -242,12 +244,16 @@ const forgottenDatabases = new FinalizationRegistry(async (connection) => {
     await Promise.allSettled(connection.pending);
     connection.closeUnasked();
 });
-process.on('exit', () => {
+
+// A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
+onThreadExit(() => {
     for (const connection of Connection.open) {
-        connection.abortAll(); // The exit waits for the pool, where a call may wait for a writer.
+        connection.abortAll();
         if (connection.inPool === 0) {
             connection.pending.clear();
             connection.closeUnasked();
+        } else {
+            c.checkpoint(connection.handle());
         }
     }
 });
@@ -257,7 +263,7 @@ function synchronous(result, instead) {
     if (typeof result?.then === 'function') {
         if (isPromise(result))
             result.catch(() => {}); // It will find its transaction ended, which is told here.
-        throw new TypeError(`the function is asynchronous: ${instead}`);
+        throw new TypeError(`the callback returned a promise; ${instead}`);
     }
     return result;
 }
@@ -298,7 +304,7 @@ class Transaction {
         check(c.savepoint(this.#session.handle()));
         let result;
         try {
-            result = synchronous(work(this), 'a savepoint cannot wait for it');
+            result = synchronous(work(this), 'a savepoint must be synchronous');
         } catch (error) {
             if (this.isOpen)
                 check(c.savepoint_rollback(this.#session.handle()));
@@ -357,6 +363,7 @@ function openNative(memory, path, options) {
     if (options.rflDir !== undefined)
         values.rfl_dir = memory.name(options.rflDir, 'a path');
     const db = memory.word();
+    bindThread();
     check(c.open(memory.name(path, 'a path'), memory.sized('kiln_options', values).address,
         db.address));
     return db.read('ptr');
@@ -403,7 +410,7 @@ class Database {
             if (writes && !scoped && this.#connection.closers !== 0)
                 throw new KilnError(K.STATE, 'the database is being closed');
             if (writes && writer.free === 0)
-                throw new KilnError(K.STATE, 'another write transaction is open: use writeAsync');
+                throw new KilnError(K.STATE, 'another write transaction is open; use writeAsync');
             const options =
                 memory.sized('kiln_txn_options', {kind, durability, timeout_ms: FOREVER});
             check(c.txn_begin_with(db, options.address, txn.address));
@@ -479,10 +486,11 @@ class Database {
     }
 
     writeAsync(work, options = {}) {
-        const run = async () => {
+        const run = async (verify) => {
             const txn = await this.#beginWriteAsync(Database.#durability(options));
             try {
-                const result = await work(txn);
+                verify();
+                const result = await runWriter(this.#connection, txn, work);
                 if (txn.isOpen)
                     await txn.commitAsync();
                 return result;
@@ -490,7 +498,7 @@ class Database {
                 txn.abort();
             }
         };
-        return this.#connection.track(run());
+        return guardNesting(this.#connection, (verify) => this.#connection.track(run(verify)));
     }
 
     checkpoint() {

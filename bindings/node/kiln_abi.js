@@ -71,7 +71,7 @@ const declarations = {
 // The result, then the parameters; names are without their kiln_ prefix.
 const prototypes = {
     version: 'str', status_name: 'str u32', status_text: 'str u32', error_last: 'ptr',
-    db_error: 'ptr ptr',
+    db_error: 'ptr ptr', thread_bind: 'u32 ptr',
     open: 'u32 ptr ptr ptr', close: 'u32 ptr', checkpoint: 'u32 ptr', refresh: 'u32 ptr',
     compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',
     backup_info_read: 'u32 ptr ptr', index_wait: 'u32 ptr u32 u32 ptr ptr',

@@ -148,7 +148,7 @@ class Collection {
     putMany(entries) {
         const list = listOf(entries, 'the entries', (entry) => {
             if (!Array.isArray(entry))
-                throw new TypeError('an entry must be an array of key and value');
+                throw new TypeError('an entry must be a [key, value] array');
             return Array.isArray(entries) ? entry : entry.map(snapshot);
         });
         scope((memory) => {
@@ -192,7 +192,7 @@ class Collection {
         const bounds = BOUNDS.filter((name) => name in range).map((name) => [name, range[name]]);
         for (const [name, bound] of bounds) {
             if (bound == null)
-                throw new TypeError(`${name} is ${bound}: leave a bound out where none is meant`);
+                throw new TypeError(`the bound ${name} is ${bound}; omit it for an open range`);
         }
         return this.#overRange(c.delete_range, Object.fromEntries(bounds));
     }

@@ -12,7 +12,7 @@ const koffi = require('koffi');
 const {SONAME, constants: K, structs, functions, mapValues} = require('./kiln_abi.js');
 
 if (koffi.sizeof('void *') !== 8 || require('node:os').endianness() !== 'LE')
-    throw new Error('the Node binding of kiln needs a little-endian machine of 64 bits');
+    throw new Error('the Node binding of kiln needs a 64-bit little-endian machine');
 
 // Asynchronous calls run on a stack of koffi's, which is small unless it is asked for more.
 try {
@@ -73,7 +73,7 @@ function integer(value, what, signed = false) {
 // In UTF-8 half of a surrogate pair would silently become another character.
 function wellFormed(text) {
     if (text.isWellFormed ? !text.isWellFormed() : /\p{Surrogate}/u.test(text))
-        throw new TypeError('a string has half of a surrogate pair');
+        throw new TypeError('cannot store a string that contains an unpaired surrogate');
     return text;
 }
 
@@ -83,7 +83,7 @@ function known(options, names) {
         throw new TypeError('options must be an object');
     for (const name in options) {
         if (!names.includes(name))
-            throw new TypeError(`unknown option ${name}; there are: ${names.join(', ')}`);
+            throw new TypeError(`unknown option ${name}; valid options: ${names.join(', ')}`);
     }
     return options;
 }
@@ -175,7 +175,7 @@ function chunkOf(size) {
     const buffer = Buffer.from(new ArrayBuffer(size));
     const address = memmove(buffer, 0, 0);
     if (typeof address !== 'number')
-        throw new Error('an address does not fit a number');
+        throw new Error('a memory address exceeds 53 bits');
     return {buffer, address};
 }
 
@@ -258,7 +258,7 @@ class Memory {
     // The address of a C string.
     name(text, what = 'a name') {
         if (typeof text !== 'string' || text.includes('\0'))
-            throw new TypeError(`${what} must be a string without a zero character`);
+            throw new TypeError(`${what} must be a string without NUL characters`);
         return this.bytes(`${text}\0`).address;
     }
 }

@@ -59,7 +59,7 @@ class Fields {
     need(name, type) {
         const field = this.find(name) ?? (type && this.define(name, type));
         if (!field)
-            throw new KilnError(K.NOTFOUND, `there is no field ${name}`);
+            throw new KilnError(K.NOTFOUND, `no such field: ${name}`);
         return field;
     }
 
@@ -101,7 +101,7 @@ class Fields {
         if (typeOf(object, 'a record') !== K.GROUP)
             throw new TypeError('a record must be an object');
         if (depth > K.RECORD_DEPTH_MAX)
-            throw new KilnError(K.TOOBIG, `groups nest more than ${K.RECORD_DEPTH_MAX} deep`);
+            throw new KilnError(K.TOOBIG, `groups are nested more than ${K.RECORD_DEPTH_MAX} deep`);
         for (const [name, values] of Object.entries(object))
             this.flattenField(memory, name, values, depth, items);
         return items;
@@ -166,7 +166,7 @@ function stepsOf(path) {
         else if (last && !('nth' in last) && Number.isInteger(part) && part >= -1 && part < K.EVERY)
             last.nth = part === -1 ? K.LAST : part;
         else
-            throw new TypeError('a path has names, each followed by at most one occurrence');
+            throw new TypeError('a path must be field names, each with at most one position');
     }
     return steps;
 }
@@ -176,10 +176,10 @@ function editOf(memory, fields, edit) {
     const [verb, ...more] = Object.keys(known(edit, [...EDITS.keys(), 'value']))
         .filter((name) => EDITS.has(name));
     if (!verb || more.length !== 0)
-        throw new TypeError(`an edit has one of ${[...EDITS.keys()].join(', ')}`);
+        throw new TypeError(`an edit must have one of: ${[...EDITS.keys()].join(', ')}`);
     const steps = stepsOf(edit[verb]), last = steps.at(-1), {value} = edit;
     if (!last && verb !== 'append')
-        throw new TypeError('the path is empty');
+        throw new TypeError('a field path must not be empty');
     if (value === undefined && verb !== 'remove')
         throw new TypeError(`${verb} needs a value`);
 
@@ -354,7 +354,7 @@ class Container {
             : known(given, ['field', 'descending', 'required']);
         const numbers = arrayOf(field).map((name) => this.#fields.need(name).number);
         if (numbers.length === 0)
-            throw new TypeError('the path is empty');
+            throw new TypeError('a field path must not be empty');
         const path = memory.block(4 * numbers.length);
         numbers.forEach((number, i) => path.write('u32', number, 4 * i));
         return {
@@ -410,7 +410,8 @@ class Index {
         return (values === undefined ? [] : arrayOf(values)).map((value, i) => {
             const part = this.#parts[first + i];
             if (!part)
-                throw new KilnError(K.INVALID, `the index has only ${this.#parts.length} parts`);
+                throw new KilnError(K.INVALID,
+                    `too many values: the index has ${this.#parts.length} parts`);
             return value === null ? {} : itemOf(memory, part.type, value, `field ${part.name}`);
         });
     }
@@ -418,7 +419,7 @@ class Index {
     // Makes a call that takes the range and answers a number.
     #ask(call, {equal, gt, gte, lt, lte, prefix}) {
         if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
-            throw new TypeError('a range has at most one bound on each side');
+            throw new TypeError('a range may have only one lower and one upper bound');
         return scope((memory) => {
             const same = this.#itemsOf(memory, equal, 0);
             const low = this.#itemsOf(memory, gt === undefined ? gte : gt, same.length);

@@ -13,7 +13,7 @@ const typeName = (type) => [...TYPES.keys()].find((name) => TYPES.get(name) === 
 
 function typeNamed(name) {
     if (!TYPES.has(name))
-        throw new TypeError(`unknown type ${name}; there are: ${[...TYPES.keys()].join(', ')}`);
+        throw new TypeError(`unknown type ${name}; use one of ${[...TYPES.keys()].join(', ')}`);
     return TYPES.get(name);
 }
 
@@ -31,7 +31,7 @@ function typeOf(value, what) {
         return K.DATETIME;
     if (Object.prototype.toString.call(value) === '[object Object]')
         return K.GROUP;
-    throw new TypeError(`${what} cannot be ${Object.prototype.toString.call(value)}`);
+    throw new TypeError(`${what} has an unsupported type: ${Object.prototype.toString.call(value)}`);
 }
 
 // The members of the kiln_item that holds a value as this type.
@@ -95,7 +95,7 @@ class KeyFormat {
         this.#parts = types.map((given) => {
             const name = given.replace(/^-/, '');
             if (!Object.hasOwn(c, `key_read_${name}`))
-                throw new TypeError(`a part of a key cannot have the type ${given}`);
+                throw new TypeError(`unsupported type for a key part: ${given}`);
             return {name, flags: name === given ? 0 : K.DESCENDING};
         });
     }
@@ -110,7 +110,7 @@ class KeyFormat {
 
     encode(...values) {
         if (values.length > this.#parts.length)
-            throw new TypeError(`the key has only ${this.#parts.length} parts`);
+            throw new TypeError(`too many values: the key format has ${this.#parts.length} parts`);
         return scope((memory) => {
             const key = memory.array('kiln_key', 1);
             values.forEach((value, i) => {

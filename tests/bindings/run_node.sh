@@ -14,6 +14,7 @@ npm pack --silent "$source/bindings/node" >packed.txt
 rm -rf node_modules/kiln
 mkdir node_modules/kiln
 tar -xzf "$(cat packed.txt)" -C node_modules/kiln --strip-components=1
+ln -sfn kiln node_modules/kiln-db # the name in the README
 
 export NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln.so
 node --expose-gc "$source/tests/bindings/node_cases.js"
