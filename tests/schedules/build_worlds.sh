@@ -9,7 +9,7 @@ cd "$KILN_SRC" && mkdir -p "$build" || exit 1
 log=$(mktemp) || exit 1
 # shellcheck disable=SC2046 # words on purpose
 env -u MAKEFLAGS -u MAKELEVEL flock "$build/lock" make --no-print-directory -j"${KILN_TEST_JOBS:-2}" \
-    SCHEDULE=1 CC=gcc OPT='-Og -g1' BUILD="$build" $(printf "$build/tests/schedules/%s " $worlds) >"$log" 2>&1
+    SCHEDULE=1 CC=gcc OPT='-O1 -g1' BUILD="$build" $(printf "$build/tests/schedules/%s " $worlds) >"$log" 2>&1
 status=$?
 [ "$status" -eq 0 ] || tail -n 30 "$log" >&2
 rm -f "$log"

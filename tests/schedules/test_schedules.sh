@@ -5,7 +5,6 @@
 set -u
 [ -z "${KILN_SANITIZE:-}" ] || { echo "one thread of the operating system: nothing for a sanitizer"; exit 0; }
 faults=0
-KILN_SCHEDULES=${KILN_SCHEDULES:-$((6000 / ${KILN_TEST_DIVISOR:-1}))}
 worlds=$(bash "$KILN_SRC/tests/schedules/build_worlds.sh") || exit 1
 build=$KILN_BUILD/sched
 count=$((${KILN_SCHEDULES:-6000} / $(wc -w <<<"$worlds")))

@@ -13,14 +13,10 @@ foreign_names() {
     nm -D --defined-only "$1" | awk '$2 != "A" && $3 !~ /^kiln_/ { print $3 }'
 }
 
+loud_pattern='_*(v?f?printf|v?dprintf)(_chk)?|puts|putchar|fputs|fputc|putc|_IO_putc|fwrite|perror|psignal|stdout|stderr|exit|_exit|_Exit|quick_exit|abort|__assert_fail|err|errx|warn|warnx|syslog'
 # loud_names OBJECT -- what in an object prints or ends the process
 loud_names() {
-    nm --undefined-only --format=just-symbols --without-symbol-versions "$1" | grep -x -E \
-        '_*(v?f?printf|v?dprintf)(_chk)?|puts|putchar|fputs|fputc|putc|_IO_putc|fwrite|perror|psignal|stdout|stderr|exit|_exit|_Exit|quick_exit|abort|__assert_fail|err|errx|warn|warnx|syslog'
-}
-
-object_of() {
-    echo "$KILN_BUILD/obj/${1%.c}.o"
+    nm --undefined-only --format=just-symbols --without-symbol-versions "$1" | grep -x -E "$loud_pattern"
 }
 
 cd "$KILN_SRC" || exit 1
@@ -49,11 +45,15 @@ if [ -n "$sources" ]; then
         done
     fi
     # assert_object: the one object of ftk that calls abort.
+    objects=()
     for source in $sources; do
-        object=$(object_of "$source")
-        [ -f "$object" ] || { echo "$source has not been compiled"; faults=1; continue; }
+        objects+=("$KILN_BUILD/obj/${source%.c}.o")
+        [ -f "${objects[-1]}" ] || { echo "$source has not been compiled"; faults=1; }
+    done
+    for object in $(nm -A --undefined-only "${objects[@]}" | grep -E " ($loud_pattern)\$" | cut -d: -f1 | uniq); do
+        source=${object#"$KILN_BUILD/obj/"}
+        source=${source%.o}.c
         loud=$(loud_names "$object")
-        [ -n "$loud" ] || continue
         if [ "$assert_object" = none ] && [[ $source == ftk/* ]] && grep -qx abort <<<"$loud" &&
             ! grep -qxE 'stdout|puts|putchar|printf|_*exit|_Exit|quick_exit' <<<"$loud"; then
             assert_object=$source

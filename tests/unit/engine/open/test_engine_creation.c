@@ -76,7 +76,7 @@ make_and_crash(const char *rfl_dir, uint32_t flags, bool dies, bool changes)
     open_and_close(&maker, disk, "nothing", 0);
     simdisk_hook(disk, NULL, NULL);
     simdisk_free(disk);
-    CHECK(maker.states > 100);
+    CHECK(maker.states > test_rounds(100));
 }
 
 static void
