@@ -199,7 +199,11 @@ struct rfl_log {
     /* The watermark: README.md, invariant 16. */
     uint64_t lsn_owned;             /* end of the owner's last record */
     uint64_t lsn_watermark;         /* as last read or written */
-    uint64_t watermark_deadline_ns; /* when the flusher syncs it; 0: it is unchanged */
+    uint64_t lsn_watermark_due;     /* what it should be */
+    bool watermark_writing;         /* slot: one write at a time, so that it only rises */
+    uint64_t watermark_spent_ns;    /* the leaders' budget of writes is used up to this time */
+    uint64_t watermark_sync_ns;     /* when it is to be synced; 0: it is unchanged */
+    uint64_t watermark_deadline_ns; /* when the flusher next writes or syncs it; 0: never */
 
     /* Threads. */
     struct ftk_thread flusher, keeper;
@@ -405,7 +409,7 @@ ftk_status rfl__watermark_lower(struct rfl_log *log, uint64_t lsn);
 /* The log ends at lsn_end: FTK_CORRUPT if that is below the watermark, unless accept_loss. */
 ftk_status rfl__watermark_check(struct rfl_log *log, uint64_t lsn_end, bool accept_loss);
 /* With the mutex, dropped meanwhile: the open or the leader of a sync records how far the log is
- * synced; the flusher syncs that record, and leaves a failure in log->error. */
+ * synced; the flusher writes and syncs what is due, and leaves a failure in log->error. */
 ftk_status rfl__watermark_raise(struct rfl_log *log, uint64_t lsn_synced);
 void rfl__watermark_sync(struct rfl_log *log);
 

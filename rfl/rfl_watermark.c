@@ -8,7 +8,9 @@
  *
  * 1. The watermark is written after the sync that it describes, so every version of it that can
  *    reach the device is true.  It needs no sync to be safe.
- * 2. It is written before that sync's commits return, so it covers them if the process dies.
+ * 2. It is written before that sync's commits return, so it covers them if the process dies.  But a
+ *    write costs 2 % of a commit on a fast device, so leaders have a budget of writes.  Beyond it
+ *    they leave the write to the flusher.
  * 3. It is lowered only at an open, and then it is synced before the log is written.
  */
 #include <inttypes.h>
@@ -18,6 +20,11 @@
 #include "ftk/clock.h"
 #include "rfl/rfl_internal.h"
 
+/* The budget: a write of 2 us per millisecond costs 0.2 %, and short bursts are not limited. */
+#define WRITE_INTERVAL_NS UINT64_C(1000000)
+#define BURST_WRITES 128u
+/* The flusher does a write that a leader has left to it after this long. */
+#define WRITE_DELAY_NS 20000000u
 /* The flusher syncs the watermark this long after a write: how far it can lag after a power cut. */
 #define SYNC_DELAY_NS 1000000000u
 
@@ -103,36 +110,86 @@ rfl__watermark_check(struct rfl_log *log, uint64_t lsn_end, bool accept_loss)
     return rfl__watermark_lower(log, lsn_end);
 }
 
-ftk_status
-rfl__watermark_raise(struct rfl_log *log, uint64_t lsn_synced)
+/* With the mutex: the flusher is to look at the watermark by this time. */
+static void
+deadline_advance(struct rfl_log *log, uint64_t deadline_ns)
 {
-    uint64_t lsn = lsn_synced < log->lsn_owned ? lsn_synced : log->lsn_owned;
+    if (log->watermark_deadline_ns != 0 && log->watermark_deadline_ns <= deadline_ns)
+        return;
+    log->watermark_deadline_ns = deadline_ns;
+    rfl__flusher_wake(log);
+}
+
+/* With the mutex, dropped meanwhile.  A full disk must not fail commits that are durable. */
+static ftk_status
+due_write(struct rfl_log *log)
+{
+    uint64_t lsn = log->lsn_watermark_due;
     ftk_status rc;
 
-    if (lsn <= log->lsn_watermark)
-        return FTK_OK;
+    FTK_ASSERT(!log->watermark_writing && lsn > log->lsn_watermark);
+    log->watermark_writing = true;
     ftk_mutex_unlock(&log->mutex);
     rc = watermark_write(log, lsn);
     ftk_mutex_lock(&log->mutex);
-    if (rc != FTK_OK) /* a full disk must not fail commits that are durable */
+    log->watermark_writing = false;
+    if (rc != FTK_OK)
         return rc == FTK_NOSPACE || rc == FTK_NOMEM ? FTK_OK : rc;
     log->lsn_watermark = lsn;
-    if (log->background && log->watermark_deadline_ns == 0) {
-        log->watermark_deadline_ns = ftk_clock_ns() + SYNC_DELAY_NS;
-        rfl__flusher_wake(log);
+    if (log->background && log->watermark_sync_ns == 0) {
+        log->watermark_sync_ns = ftk_clock_ns() + SYNC_DELAY_NS;
+        deadline_advance(log, log->watermark_sync_ns);
     }
+    return FTK_OK;
+}
+
+/* Rule 2, as a token bucket. */
+static bool
+budget_take(struct rfl_log *log, uint64_t now_ns)
+{
+    uint64_t spent_ns = log->watermark_spent_ns > now_ns ? log->watermark_spent_ns : now_ns;
+
+    if (spent_ns - now_ns >= BURST_WRITES * WRITE_INTERVAL_NS)
+        return false;
+    log->watermark_spent_ns = spent_ns + WRITE_INTERVAL_NS;
+    return true;
+}
+
+ftk_status
+rfl__watermark_raise(struct rfl_log *log, uint64_t lsn_synced)
+{
+    uint64_t lsn = lsn_synced < log->lsn_owned ? lsn_synced : log->lsn_owned, now_ns;
+
+    if (lsn <= log->lsn_watermark)
+        return FTK_OK;
+    log->lsn_watermark_due = lsn;
+    if (!log->background || log->stop) /* there is no flusher */
+        return log->watermark_writing ? FTK_OK : due_write(log);
+    now_ns = ftk_clock_ns();
+    if (!log->watermark_writing && budget_take(log, now_ns))
+        return due_write(log);
+    deadline_advance(log, now_ns + WRITE_DELAY_NS);
     return FTK_OK;
 }
 
 void
 rfl__watermark_sync(struct rfl_log *log)
 {
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    log->watermark_deadline_ns = 0;
-    ftk_mutex_unlock(&log->mutex);
-    rc = ftk_file_sync(log->lock_file);
-    ftk_mutex_lock(&log->mutex);
+    log->watermark_deadline_ns = log->watermark_sync_ns;
+    if (log->watermark_writing) { /* a leader has the latest value, and it is synced after that */
+        log->watermark_deadline_ns = ftk_clock_ns() + WRITE_DELAY_NS;
+        return;
+    }
+    if (log->lsn_watermark_due > log->lsn_watermark)
+        rc = due_write(log);
+    if (rc == FTK_OK && log->watermark_sync_ns != 0 && ftk_clock_ns() >= log->watermark_sync_ns) {
+        log->watermark_sync_ns = 0;
+        ftk_mutex_unlock(&log->mutex);
+        rc = ftk_file_sync(log->lock_file);
+        ftk_mutex_lock(&log->mutex);
+    }
     if (rc != FTK_OK)
         rfl__fail(log);
 }

@@ -125,7 +125,8 @@ watermark_reaches_the_device_in_the_background(void)
     struct rfl_log *log = log_create(true);
     uint8_t lsn[8] = {0};
 
-    commit_all(log, RFL_FULL);
+    for (int i = 0; i < 50; i++) /* more than the leaders' budget of writes */
+        commit_all(log, RFL_FULL);
     for (int i = 0; i < 2000 && ftk_get_le64(lsn) != ends[RECORDS - 1]; i++) {
         struct simdisk *after = simdisk_clone(disk, 1);
 
