@@ -59,6 +59,7 @@ struct rescue {
     kiln_db *source;      /* has its directory, files, identity and page size, and nothing else */
     struct header header; /* without `headed`: what is known of it */
     bool headed;          /* it is the newest */
+    bool log_moved_on;    /* a lost header with the same pages has released the log's start */
     bool closed;          /* the log has nothing that data.kdb lacks */
     struct ftk_dir *log_dir; /* NULL: there is none */
     uint64_t pages;          /* whole ones in the file */

@@ -315,6 +315,10 @@ rescue__replay(struct rescue *rescue)
 
     if (rescue->closed || (rescue->header.flags & HEADER_EXTERNAL_LOG))
         return FTK_OK;
+    if (rescue->log_moved_on) {
+        replay.floor = rescue->header.snapshot.id;
+        lsn = RFL_SALVAGE_OLDEST;
+    }
     if (rescue->log_dir != NULL)
         rc = rfl_salvage_open(rescue->log_dir, rescue->source->identity, lsn, &replay.log);
     if (replay.log == NULL && rc != FTK_NOMEM) {

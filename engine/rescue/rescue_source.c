@@ -287,6 +287,28 @@ first_is_last(struct rescue *rescue, const struct clues *clues, const struct map
     return rfl_salvage_has(rescue->log_dir, header->identity, header->snapshot.lsn, is_out);
 }
 
+/*
+ * The other slot is lost, and the maps show that no later checkpoint changed a page.  That slot may
+ * still have held one which only moved the position in the log, as a close writes one.
+ */
+static ftk_status
+lost_successor_check(struct rescue *rescue)
+{
+    const struct header *header = &rescue->header;
+    bool has_start = true;
+    ftk_status rc = FTK_OK;
+
+    rescue->closed = was_closed(rescue, header->checkpoint + 1);
+    if (!rescue->closed && rescue->log_dir != NULL && !(header->flags & HEADER_EXTERNAL_LOG))
+        rc = rfl_salvage_has(rescue->log_dir, header->identity, header->snapshot.lsn, &has_start);
+    rescue->log_moved_on = !has_start;
+    if (rc == FTK_OK && rescue->log_moved_on)
+        rescue__loss(rescue, (kiln_loss){.kind = KILN_LOSS_HEADER},
+                     "both copies of the newest header are damaged: the log is replayed from its "
+                     "oldest record");
+    return rc;
+}
+
 /* Rule 2. */
 static ftk_status
 checkpoint_find(struct rescue *rescue, const struct clues *clues)
@@ -300,9 +322,12 @@ checkpoint_find(struct rescue *rescue, const struct clues *clues)
         FTK_TRY(maps_read(rescue, &maps, header->pages_end));
         FTK_TRY(first_is_last(rescue, clues, &maps, &rescue->headed));
         rescue->closed = was_closed(rescue, header->checkpoint);
-        rescue->headed |= clues->whole[(header->checkpoint + 1) % HEADER_SLOTS] > 0 ||
-                          rescue->closed ||
-                          (maps.newest <= header->checkpoint && maps.doubted == 0);
+        rescue->headed |=
+            clues->whole[(header->checkpoint + 1) % HEADER_SLOTS] > 0 || rescue->closed;
+        if (!rescue->headed && maps.newest <= header->checkpoint && maps.doubted == 0) {
+            rescue->headed = true;
+            FTK_TRY(lost_successor_check(rescue));
+        }
     }
     if (!rescue->headed) {
         maps.limit = UINT64_MAX;

@@ -625,6 +625,35 @@ a_copy_whose_first_slot_is_wiped_is_not_taken_for_empty(void)
     simdisk_free(disk);
 }
 
+/* A close writes two checkpoints of the same pages, and the second releases the first one's log. */
+static void
+commits_after_a_close_survive_the_loss_of_either_header_slot(void)
+{
+    for (unsigned round = 0; round < 6; round++) {
+        struct simdisk *disk = simdisk_new(NULL);
+        unsigned slots = 1 + round % 3, sessions = 1 + round / 3;
+
+        for (uint64_t session = 0; session < sessions; session++) {
+            kiln_db *db = engine_open(disk, KILN_CREATE);
+            kiln_txn *txn = engine_begin(db, KILN_WRITE);
+            OK(engine_series(txn, engine_coll(txn, "c"), 100 * session, 100 * session + 100, 200));
+            OK(kiln_txn_commit(txn));
+            if (session == 0)
+                OK(kiln_close(db));
+            else
+                db_abandon(db);
+        }
+        for (unsigned block = 0; block < HEADER_SLOTS * HEADER_COPIES; block++)
+            if (slots >> block % 2 & 1)
+                wipe(disk, header_block_offset(block % 2, block / 2), HEADER_BLOCK_BYTES);
+        rescue(disk);
+        CHECK_EQ(rescued.listing.count, 100 * sessions);
+        CHECK_EQ(rescued.kinds >> KILN_LOSS_COMMITS & 1, 0);
+        listing_release(&rescued.listing);
+        simdisk_free(disk);
+    }
+}
+
 TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(a_huge_value_and_the_applied_index_are_copied_and_rescued),
           TEST(a_database_in_memory_is_copied_to_files),
@@ -634,6 +663,7 @@ TEST_MAIN("engine_rescue", TEST(a_copy_has_everything_in_pages_of_any_size),
           TEST(a_database_without_a_second_checkpoint_has_lost_no_header),
           TEST(a_crash_in_the_first_checkpoints_has_lost_no_header),
           TEST(a_copy_whose_first_slot_is_wiped_is_not_taken_for_empty),
+          TEST(commits_after_a_close_survive_the_loss_of_either_header_slot),
           TEST(records_outlive_their_dictionary),
           TEST(what_a_lost_record_is_known_to_have_had_is_not_given_again),
           TEST(a_break_of_the_log_is_told_with_the_commits_behind_it),
