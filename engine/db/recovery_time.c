@@ -124,6 +124,12 @@ recovery_time_restart(kiln_db *db)
 }
 
 void
+recovery_time_postpone(kiln_db *db)
+{
+    atomic_store(&db->replay.due, DUE);
+}
+
+void
 recovery_time_covered(kiln_db *db)
 {
     atomic_store(&db->replay.before_ns, 0);

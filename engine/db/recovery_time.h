@@ -27,5 +27,7 @@ uint64_t recovery_time_ns(const kiln_db *db);
 enum { LOG_INDEX_ENTRY_BYTES = 16 };
 /* The most operations that an index takes with the present limit of the cache. */
 uint64_t log_index_ops_max(void);
+/* A checkpoint could not be taken during the replay: the end of the replay requests it. */
+void recovery_time_postpone(kiln_db *db);
 
 #endif

@@ -8,6 +8,9 @@
  *    durable, and the log is anchored at C's LSN (rfl/README.md, invariant 14).
  * 2. Log bytes are released, and pages of the last checkpoint become free, only when C's header is
  *    durable.
+ * 3. No checkpoint is numbered above a commit that it lacks.  A replay numbers its pages above the
+ *    log's transactions (engine/txn/README.md, rule 3), so a checkpoint in the middle of a replay
+ *    only flushes: it writes dirty pages to free the cache, and neither a map nor a header.
  */
 #include "engine/db/recovery_time.h"
 #include "engine/maintain/warm.h"
@@ -18,6 +21,25 @@
 #include "ftk/clock.h"
 #include "ftk/number.h"
 
+/* The newest snapshot has some of the log that the open found, but not all. */
+static bool
+is_mid_replay(kiln_db *db)
+{
+    struct rfl_stats log;
+
+    if (db->log == NULL || db->newest.id == db->durable_id)
+        return false;
+    rfl_stats(db->log, &log);
+    return log.appends == 0 && db->newest.lsn < log.lsn_end;
+}
+
+/* Rule 3: the running checkpoint has not become the starting point of the next replay. */
+static bool
+only_flushes(const kiln_db *db)
+{
+    return db->replay.snapshot != db->checkpoint_of.id;
+}
+
 static uint64_t
 pin_newest(void *context)
 {
@@ -25,7 +47,10 @@ pin_newest(void *context)
 
     FTK_ASSERT(db->newest.id >= db->durable_id && db->newest.coll_next >= db->durable_coll_next);
     db->checkpoint_of = db->newest;
-    recovery_time_restart(db);
+    if (is_mid_replay(db))
+        recovery_time_postpone(db);
+    else
+        recovery_time_restart(db);
     atomic_store(&db->checkpoint_pin, db->newest.id);
     return db->newest.id;
 }
@@ -53,6 +78,8 @@ ended(void *context, ftk_status status, uint64_t written_bytes, uint64_t ns)
                         .ns = ns};
     char bytes[FTK_NUMBER_TEXT_MAX], time[FTK_NUMBER_TEXT_MAX];
 
+    if (only_flushes(db))
+        return;
     if (status == FTK_OK)
         atomic_store(&db->events.checkpoint_id, event.txn_id);
     event_tell(db, &event, FTK_LOG_INFO, "%s: checkpoint of transaction %llu: %s in %s, %s",
@@ -91,7 +118,8 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
         rfl_defer_hold(db->log, true);
     *limit_out = db->checkpoint_of.id;
     *due_out = true;
-    begun(db);
+    if (!only_flushes(db))
+        begun(db);
     return FTK_OK;
 }
 
@@ -100,6 +128,8 @@ write_more(void *context)
 {
     kiln_db *db = context;
 
+    if (only_flushes(db))
+        return FTK_OK;
     return space_checkpoint_write(db->space, db->bufs, &db->checkpoint_pages_end,
                                   &db->checkpoint_map_hash);
 }
@@ -110,6 +140,8 @@ sync_all(void *context)
     kiln_db *db = context;
     ftk_status rc = FTK_OK;
 
+    if (only_flushes(db))
+        return FTK_OK;
     if (db->log != NULL && db->checkpoint_of.lsn > 0)
         rc = rfl_anchor(db->log, db->checkpoint_of.lsn);
     if (rc == FTK_OK)
@@ -136,6 +168,8 @@ write_header(void *context)
                             .wall_ns = ftk_clock_wall_ns(),
                             .flags = db_header_flags(db)};
 
+    if (only_flushes(db))
+        return FTK_OK;
     FTK_ASSERT(header.pages_end > 0 && header.snapshot.lsn >= atomic_load(&db->durable_lsn));
     for (unsigned i = 0; i < sizeof(header.identity); i++)
         header.identity[i] = db->identity[i];
@@ -151,13 +185,15 @@ end(void *context, ftk_status status)
 {
     kiln_db *db = context;
 
-    space_checkpoint_end(db->space, status == FTK_OK);
+    space_checkpoint_end(db->space, status == FTK_OK && !only_flushes(db));
     if (db->log != NULL)
         rfl_defer_hold(db->log, false);
     if (status != FTK_OK) {
         (void)db_fail_if_final(db, status);
         return;
     }
+    if (only_flushes(db))
+        return;
     db->checkpoint++;
     atomic_store(&db->checkpoint_wall_ns, ftk_clock_wall_ns());
     recovery_time_covered(db);
