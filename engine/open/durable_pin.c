@@ -4,7 +4,9 @@
 
 #include <string.h>
 
+#include "engine/open/marked_pages.h"
 #include "engine/open/open.h"
+#include "ftk/mem.h"
 
 enum {
     TRIES_MAX = 1000, /* each is overtaken by a checkpoint, which takes three syncs */
@@ -74,9 +76,6 @@ map_read(kiln_db *db, struct ftk_file *file, const struct header *header, struct
                                     .map_hash = header->map_hash,
                                     .read_only = true};
 
-    if (header->page_bytes != db->page_bytes ||
-        memcmp(header->identity, db->identity, sizeof(db->identity)) != 0)
-        return FTK_FAIL(FTK_FOREIGN, "%s has become another database", file->path);
     return space_open(&options, space_out);
 }
 
@@ -99,8 +98,16 @@ durable_mark_with_map(kiln_db *db, struct ftk_file *file, uint64_t held, struct 
     *space_out = NULL;
     for (unsigned i = 0; i < TRIES_MAX; i++) {
         ftk_status rc = durable_mark(file, held, header_out);
-        if (rc != FTK_OK || header_out->snapshot.id == held)
+        if (rc != FTK_OK)
             return rc;
+        if (header_out->page_bytes != db->page_bytes ||
+            memcmp(header_out->identity, db->identity, sizeof(db->identity)) != 0) {
+            if (held == UINT64_MAX || header_out->snapshot.id > held)
+                mark_clear(file, held, header_out->snapshot.id);
+            return FTK_FAIL(FTK_FOREIGN, "%s has become another database", file->path);
+        }
+        if (header_out->snapshot.id == held)
+            return FTK_OK;
         if (held != UINT64_MAX && header_out->snapshot.id < held) /* its mark may be in use */
             return FTK_FAIL(FTK_CORRUPT, "%s has gone back to an earlier checkpoint", file->path);
         rc = map_read(db, file, header_out, space_out);
@@ -144,12 +151,15 @@ durable_pin_release(struct durable_pin *pin)
 ftk_status
 durable_marks_heed(kiln_db *db)
 {
-    uint64_t durable = db->durable_id;
+    uint64_t durable = db->durable_id, newest, *pages;
+    ftk_status rc;
 
     if (ftk_file_is_marked(db->data, durable + 1, INT64_MAX))
         return FTK_FAIL(FTK_INUSE, "%s: somebody reads a later checkpoint than the file has",
                         db->data->path);
-    if (durable > 1 && ftk_file_is_marked(db->data, 1, durable - 1))
-        return space_marks_inherit(db->space);
-    return FTK_OK;
+    rc = marked_pages_find(db, &newest, &pages);
+    if (rc == FTK_OK && newest != 0)
+        rc = space_marks_inherit(db->space, newest, pages);
+    ftk_free(pages);
+    return rc;
 }

@@ -5,6 +5,8 @@
 #include "engine/db/txn.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/log_place.h"
+#include "engine/open/marked_pages.h"
+#include "engine/open/open.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
 
@@ -13,7 +15,10 @@ enum { FORGET_PAGES = 1024 }; /* at a time */
 struct db_secondary {
     struct ftk_mutex mutex; /* guards `marked`; held for the reads of a step */
     uint64_t *marked;       /* snapshots, ascending; the last is the published one */
+    uint64_t *root_marks;   /* one for each of them: engine/open/marked_pages.h */
     size_t count, capacity;
+    struct ftk_file *lock_file; /* carries the root marks; NULL: it cannot be read */
+    char *data_path;            /* of data.kdb as the program named it, made absolute */
 
     struct ftk_thread thread;
     struct ftk_mutex rest_mutex; /* guards `ending` */
@@ -30,9 +35,69 @@ marked_ensure(struct db_secondary *secondary)
     if (secondary->count == secondary->capacity) {
         rc = ftk_realloc((void **)&secondary->marked, capacity * sizeof(*secondary->marked));
         if (rc == FTK_OK)
+            rc = ftk_realloc((void **)&secondary->root_marks, capacity * sizeof(uint64_t));
+        if (rc == FTK_OK)
             secondary->capacity = capacity;
     }
     return rc;
+}
+
+/* Root marks are advisory, so a failure is ignored. */
+static void
+root_mark_change(const struct db_secondary *secondary, size_t index, bool set)
+{
+    if (secondary->lock_file != NULL)
+        (void)ftk_file_mark(secondary->lock_file, secondary->root_marks[index], set);
+}
+
+/* Of the snapshot that was marked last. */
+static void
+root_mark_add(struct db_secondary *secondary, const struct db_snapshot *snapshot)
+{
+    secondary->root_marks[secondary->count - 1] = root_mark_of(snapshot);
+    root_mark_change(secondary, secondary->count - 1, true);
+}
+
+/* Links in the path stay unresolved, because changing one also replaces the database. */
+static ftk_status
+data_path_make(const kiln_db *db, char **path_out)
+{
+    struct ftk_dir *working = NULL;
+    char *base = NULL, *dir = NULL;
+    ftk_status rc;
+
+    if (*db->path != '/') {
+        FTK_TRY(ftk_dir_open(db->disk, ".", &working));
+        FTK_TRY(ftk_dir_locate(working, &base));
+    }
+    FTK_TRY(ftk_path_join(base != NULL ? base : "", db->path, &dir));
+    rc = ftk_path_join(dir, DATA_FILE, path_out);
+out:
+    ftk_free(dir);
+    ftk_free(base);
+    ftk_dir_close(working);
+    return rc == FTK_NOMEM ? rc : FTK_OK; /* without the path, only the directory is checked */
+}
+
+/* A database that was only moved is still followed, since its writer may have moved with it. */
+static ftk_status
+replacement_check(const kiln_db *db)
+{
+    const char *path = db->secondary->data_path;
+    struct ftk_identity named;
+    ftk_status rc = ftk_dir_identify(db->dir, DATA_FILE, &named);
+    bool ours = rc == FTK_OK && ftk_identity_same(&named, &db->data->identity);
+
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    if (ours && path != NULL && db->disk->ops->identify(db->disk, NULL, path, &named) == FTK_OK)
+        ours = ftk_identity_same(&named, &db->data->identity);
+    if (ours)
+        return FTK_OK;
+    return FTK_FAIL(FTK_FOREIGN,
+                    "%.120s was removed or replaced after this secondary opened it: close the "
+                    "secondary and open it again",
+                    db->path);
 }
 
 ftk_status
@@ -47,8 +112,14 @@ secondary_open(kiln_db *db, struct header *header_out)
     ftk_mutex_init(&secondary->rest_mutex);
     ftk_cond_init(&secondary->ended);
     FTK_TRY(marked_ensure(secondary));
+    FTK_TRY(data_path_make(db, &secondary->data_path));
+    rc = ftk_file_open_in(db->dir, "lock", FTK_OPEN_READ_ONLY | FTK_OPEN_LOCKABLE,
+                          &secondary->lock_file);
+    if (rc == FTK_NOMEM)
+        goto out;
     FTK_TRY(durable_mark_with_map(db, db->data, UINT64_MAX, header_out, &db->space));
     secondary->marked[secondary->count++] = header_out->snapshot.id;
+    root_mark_add(secondary, &header_out->snapshot);
 out:
     return rc;
 }
@@ -107,8 +178,12 @@ unread_clear(kiln_db *db)
     for (size_t i = 0; i < secondary->count; i++) {
         uint64_t snapshot = secondary->marked[i];
         if (i + 1 == secondary->count || is_read(db, snapshot) ||
-            ftk_file_mark(db->data, snapshot, false) != FTK_OK)
+            ftk_file_mark(db->data, snapshot, false) != FTK_OK) {
+            secondary->root_marks[kept] = secondary->root_marks[i];
             secondary->marked[kept++] = snapshot;
+        } else {
+            root_mark_change(secondary, i, false);
+        }
     }
     secondary->count = kept;
 }
@@ -149,9 +224,13 @@ refresh(kiln_db *db)
     ftk_status rc;
 
     ftk_mutex_lock(&db->secondary->mutex);
-    rc = step_take(db);
+    rc = replacement_check(db);
     if (rc == FTK_OK)
+        rc = step_take(db);
+    if (rc == FTK_OK) {
+        root_mark_add(db->secondary, &db->newest);
         unread_clear(db);
+    }
     ftk_mutex_unlock(&db->secondary->mutex);
     return rc;
 }
@@ -223,6 +302,9 @@ secondary_close(kiln_db *db)
     ftk_cond_release(&secondary->ended);
     ftk_mutex_release(&secondary->rest_mutex);
     ftk_mutex_release(&secondary->mutex);
+    ftk_file_close(secondary->lock_file);
+    ftk_free(secondary->data_path);
+    ftk_free(secondary->root_marks);
     ftk_free(secondary->marked);
     ftk_free(secondary);
     db->secondary = NULL;

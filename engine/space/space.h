@@ -196,10 +196,11 @@ struct space_mark {
     uint64_t low, high;
 };
 /*
- * Before the first transaction: a snapshot below the durable one is read, and nobody knows its
- * pages.  So all that are free count as its own.  errors: FTK_NOMEM.
+ * Before the first transaction: snapshots up to `newest`, below the durable one, are being read.
+ * Keep the free pages that have a bit in `pages`, or all free pages if it is NULL.
+ * errors: FTK_NOMEM.
  */
-ftk_status space_marks_inherit(struct space *space);
+ftk_status space_marks_inherit(struct space *space, uint64_t newest, const uint64_t *pages);
 /* By the checkpointer: forget those that are not marked any more, and take the memory for one
  * more.  errors: FTK_NOMEM. */
 ftk_status space_marks_review(struct space *space);

@@ -76,14 +76,14 @@ space_marks_review(struct space *space)
     return rc;
 }
 
-/* The free pages, as if the first transaction had made them; none crosses a group's end, for the
- * map pages of the next one lie there. */
+/* Extents of these free pages, as if the first transaction had made them.  None crosses a group's
+ * end, because the map pages of the next group lie there. */
 static ftk_status
-free_extents(const struct space *space, struct space_extents *extents)
+free_extents(const struct space *space, const uint64_t *pages, struct space_extents *extents)
 {
     uint64_t page = 0, run;
 
-    while ((run = space__run_next(space->avail, &page, space->pages_end)) > 0) {
+    while ((run = space__run_next(pages, &page, space->pages_end)) > 0) {
         ftk_status rc = space_extents_ensure(extents, 1);
         if (rc != FTK_OK)
             return rc;
@@ -95,35 +95,46 @@ free_extents(const struct space *space, struct space_extents *extents)
 }
 
 /*
- * They die in the durable snapshot, and the one before it is pinned.  That pin also holds each live
+ * They die in the durable snapshot, and `newest` is pinned.  That pin also holds each live
  * page that dies later, if an older snapshot can reach it at all.
  */
 ftk_status
-space_marks_inherit(struct space *space)
+space_marks_inherit(struct space *space, uint64_t newest, const uint64_t *pages)
 {
+    const size_t words = (space->pages_end + 63) / 64;
     struct space_extents extents = {0};
+    uint64_t *kept = NULL;
     ftk_status rc;
 
-    FTK_ASSERT(space->durable > 1 && space->limbo.count == 0 && space->hot_count == 0);
+    FTK_ASSERT(newest < space->durable && space->limbo.count == 0 && space->hot_count == 0);
     FTK_TRY(marks_ensure(&space->marks, 1));
     FTK_TRY(space_commit_prepare(space));
-    FTK_TRY(free_extents(space, &extents));
-    mark_push(space, (struct space_mark){1, space->durable - 1});
+    FTK_TRY(FTK_NEW_ARRAY(&kept, words));
+    for (size_t i = 0; i < words; i++)
+        kept[i] = space->avail[i] & (pages != NULL ? pages[i] : UINT64_MAX);
+    FTK_TRY(free_extents(space, kept, &extents));
+    mark_push(space, (struct space_mark){1, newest});
     if (extents.count == 0)
         goto out;
     ftk_mutex_lock(&space->mutex);
     space->limbo.items[space->limbo.count++] =
         (struct space_batch){.snapshot = space->durable, .extents = extents};
     extents = (struct space_extents){0};
-    memset(space->avail, 0, (space->pages_end + 63) / 64 * sizeof(*space->avail));
-    for (size_t i = 0; i < space->group_count; i++)
-        space->groups[i].avail = space->groups[i].run_max = 0;
-    space->pages_pending = space->pages_avail;
-    space->pages_avail = 0;
+    for (size_t i = 0; i < words; i++) {
+        struct space_group *group = &space->groups[i * 64 >> space->group_shift];
+        uint32_t count = (uint32_t)__builtin_popcountll(kept[i]);
+
+        space->avail[i] &= ~kept[i];
+        group->avail -= count;
+        group->run_max = group->avail;
+        space->pages_avail -= count;
+        space->pages_pending += count;
+    }
     space__stats_show(space);
     ftk_mutex_unlock(&space->mutex);
     FTK_DEBUG_ASSERT_SOUND(space_check(space));
 out:
+    ftk_free(kept);
     space_extents_release(&extents);
     return rc;
 }

@@ -591,11 +591,136 @@ threads_follow_a_writer_that_is_killed_again_and_again(void)
     }
 }
 
+/* The secondary keeps one old snapshot and lags a checkpoint; the writer closes or is killed. */
+static void
+an_old_snapshot_does_not_grow_the_file_with_each_open(void)
+{
+    enum { SETTLED = 8, OPENS = 24 };
+    kiln_db *writer, *secondary;
+    uint64_t pages_end = 0;
+    kiln_txn *old;
+
+    simulate();
+    writer = opened(KILN_CREATE);
+    rounds_checkpoint(writer, 4);
+    secondary = opened(KILN_SECONDARY);
+    OK(kiln_txn_begin(secondary, KILN_READ, &old));
+    for (unsigned i = 0; i < OPENS; i++) {
+        struct space_stats space;
+
+        OK(kiln_refresh(secondary));
+        rounds_checkpoint(writer, 1);
+        space_stats(writer->space, &space);
+        if (i <= SETTLED)
+            pages_end = space.pages_end;
+        CHECK(space.pages_end <= pages_end * 3 / 2);
+        if (i % 2 == 0)
+            db_abandon(writer);
+        else
+            OK(kiln_close(writer));
+        writer = opened(0);
+    }
+    rounds_checkpoint(writer, 6);
+    CHECK_EQ(round_seen(old, 1), 4);
+    CHECK_EQ(round_now(secondary), 4 + OPENS - 1);
+    kiln_txn_abort(old);
+    OK(kiln_check(secondary, NULL));
+    OK(kiln_check(writer, NULL));
+    OK(kiln_close(secondary));
+    OK(kiln_close(writer));
+    simulation_end();
+}
+
+static void
+huge_value_put(kiln_db *db, uint8_t fill)
+{
+    enum { BYTES = LARGE_PIECE_BYTES + 5000 };
+    uint8_t *value = memset(malloc(BYTES), fill, BYTES);
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    OK(kiln_coll_open(txn, "huge", KILN_COLL_CREATE, &coll));
+    OK(kiln_put(txn, coll, "k", 1, value, BYTES, 0));
+    OK(kiln_txn_commit(txn));
+    free(value);
+}
+
+/* Without the file "lock" the secondary sets no root mark. */
+static void
+a_new_writer_keeps_old_values_with_or_without_root_marks(void)
+{
+    for (int root_marks = 0; root_marks < 2; root_marks++) {
+        kiln_db *writer, *secondary;
+
+        simulate();
+        writer = opened(KILN_CREATE | KILN_EXTERNAL_LOG);
+        huge_value_put(writer, 1);
+        rounds_checkpoint(writer, 3);
+        if (!root_marks)
+            OK(ftk_dir_remove(writer->dir, "lock"));
+        secondary = opened(KILN_SECONDARY);
+        for (uint8_t fill = 2; fill <= 3; fill++) {
+            huge_value_put(writer, fill);
+            rounds_checkpoint(writer, 3);
+            OK(kiln_close(writer));
+            writer = opened(KILN_EXTERNAL_LOG);
+        }
+        OK(kiln_check(secondary, NULL));
+        OK(kiln_close(secondary));
+        OK(kiln_close(writer));
+        simulation_end();
+    }
+}
+
+static void
+database_make(const char *at, unsigned rounds)
+{
+    kiln_db *db;
+
+    path = at;
+    db = opened(KILN_CREATE);
+    rounds_checkpoint(db, rounds);
+    OK(kiln_close(db));
+}
+
+static void
+refresh_fails_when_the_database_is_removed_or_replaced(void)
+{
+    const char *link = test_path("link"), *first = test_path("first"), *moved = test_path("moved");
+    kiln_db *linked, *direct;
+
+    database_make(test_path("second"), 2);
+    database_make(first, 1);
+    direct = opened(KILN_SECONDARY);
+    REQUIRE_EQ(symlink("first", link), 0);
+    path = link;
+    linked = opened(KILN_SECONDARY);
+    REQUIRE(unlink(link) == 0 && symlink("second", link) == 0);
+    CHECK_EQ(kiln_refresh(linked), KILN_FOREIGN);
+    CHECK_HAS(kiln_error_last()->text, "removed or replaced");
+
+    REQUIRE_EQ(rename(first, moved), 0);
+    OK(kiln_refresh(direct));
+    database_make(first, 2);
+    CHECK_EQ(kiln_refresh(direct), KILN_FOREIGN);
+    OK(kiln_remove(first, NULL));
+    OK(kiln_refresh(direct));
+    REQUIRE_EQ(unlink(test_path("moved/data.kdb")), 0);
+    CHECK_EQ(kiln_refresh(direct), KILN_FOREIGN);
+    CHECK_EQ(round_now(direct), 1);
+    OK(kiln_close(direct));
+    OK(kiln_close(linked));
+}
+
 TEST_MAIN("engine_secondary", TEST(it_sees_the_last_checkpoint_and_changes_nothing),
           TEST(its_pages_stay_whatever_the_writer_does),
           TEST(a_close_does_not_cut_off_what_is_read),
           TEST(what_has_not_changed_stays_in_the_cache),
           TEST(the_writer_may_overtake_it_at_any_read), TEST(followers_and_a_writer_at_random),
           TEST(each_allocation_may_be_refused),
+          TEST(an_old_snapshot_does_not_grow_the_file_with_each_open),
+          TEST(a_new_writer_keeps_old_values_with_or_without_root_marks),
+          TEST(refresh_fails_when_the_database_is_removed_or_replaced),
           TEST(a_reader_of_a_lost_header_keeps_the_writer_out), TEST(a_dead_reader_holds_nothing),
           TEST(threads_follow_a_writer_that_is_killed_again_and_again))
