@@ -502,6 +502,13 @@ public:
     {
         return Field{ask<kiln_field>(kiln_field_define, c_name(name), type)};
     }
+    // The field for one container's records.  It is local if the shared one has another type, or
+    // with KILN_FIELD_LOCAL.
+    Field define_field(Container in, const std::string &name, kiln_type type, uint32_t flags = 0)
+    {
+        return Field{
+            ask<kiln_field>(kiln_container_field_define, n(in), c_name(name), type, flags)};
+    }
     Container define_container(const std::string &name)
     {
         return Container{ask<kiln_container>(kiln_container_define, c_name(name))};
@@ -535,6 +542,13 @@ public:
         kiln_field number = 0;
         kiln_type type;
         check(kiln_field_find(raw(), c_name(name), &number, &type));
+        return Field{number};
+    }
+    // The container's local field, or else the shared one.
+    Field field(Container in, const std::string &name)
+    {
+        kiln_field number = 0;
+        check(kiln_container_field_find(raw(), n(in), c_name(name), &number, nullptr));
         return Field{number};
     }
     Container container(const std::string &name)

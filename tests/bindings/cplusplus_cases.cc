@@ -219,6 +219,19 @@ keys_sort_as_tuples(Transaction &txn, Collection coll)
 }
 
 static void
+a_name_has_a_type_for_each_container(Transaction &txn, Collection)
+{
+    Container films = txn.define_container("films"), codes = txn.define_container("codes");
+    Field number = txn.define_field(films, "id", KILN_INT);
+    Field text = txn.define_field(codes, "id", KILN_TEXT);
+    txn.add(films, Record{{number, 7}});
+    txn.add(codes, Record{{text, "007"}});
+    EXPECT(txn.field(codes, "id") == text && txn.field(films, "id") == txn.field("id"));
+    THROWS(KILN_CONSTRAINT, txn.add(codes, Record{{number, 7}}));
+    THROWS(KILN_EXISTS, txn.define_field(films, "id", KILN_TEXT));
+}
+
+static void
 records_are_patched_and_found(Transaction &txn, Collection)
 {
     Container people = txn.define_container("people");
@@ -294,7 +307,8 @@ main()
     for (auto *test :
          {absent_and_empty_differ, loops_go_through_ranges, loops_go_on_behind_a_rollback,
           exceptions_do_not_pass_through_kiln, savepoints_end_in_any_order, keys_sort_as_tuples,
-          a_seek_beyond_the_end_ends_a_loop, records_are_patched_and_found}) {
+          a_seek_beyond_the_end_ends_a_loop, records_are_patched_and_found,
+          a_name_has_a_type_for_each_container}) {
         Database db = Database::in_memory();
         Transaction txn = db.begin_write();
         test(txn, txn.collection("c", KILN_COLL_CREATE));

@@ -115,4 +115,16 @@ prints out.txt '{"$id":1,"code":"008","title":"x"}'
 run 0 record dump db films --fields id,box --limit 1
 prints out.txt '{"id":7,"box":{"n":1}}'
 
+# Exports of both formats are read, and are written again with the same bytes.
+for version in 1 2; do
+    cp "$KILN_SRC/tests/golden/exports/version$version" in.txt
+    run 0 import "golden$version" --create
+    run 0 index search "golden$version" by_id 7
+    prints out.txt '{"$id":1,"id":7,"box":{"n":1.5}}'
+    run 0 export "golden$version"
+    cmp -s in.txt out.txt || fault "the bytes of export format $version have changed"
+done
+run 0 record dump golden2 codes
+prints out.txt '{"$id":1,"id":"007"}'
+
 [ "$faults" -eq 0 ]

@@ -153,6 +153,45 @@ make_added(kiln_db *db)
     OK(kiln_txn_commit(txn));
 }
 
+/* Version 5: a local field, which hides the shared int "age". */
+static void
+make_local(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_container eras;
+    kiln_record *record;
+    kiln_field age;
+    uint64_t id = 0;
+
+    OK(kiln_container_define(txn, "eras", &eras));
+    OK(kiln_container_field_define(txn, eras, "age", KILN_TEXT, 0, &age));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_text(record, age, "bronze", 6));
+    OK(kiln_record_add(txn, eras, record, &id));
+    kiln_record_free(record);
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+check_local(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    kiln_container eras;
+    kiln_record *record;
+    kiln_field age;
+    kiln_item item;
+
+    OK(kiln_container_find(txn, "eras", &eras));
+    OK(kiln_container_field_find(txn, eras, "age", &age, NULL));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_get(txn, eras, 1, record));
+    OK(kiln_record_find(record, age, 0, &item));
+    CHECK(item.type == KILN_TEXT && item.data.size == 6 &&
+          memcmp(item.data.data, "bronze", 6) == 0);
+    kiln_record_free(record);
+    kiln_txn_abort(txn);
+}
+
 static uint8_t file_bytes[FILE_MAX];
 
 static const char *
@@ -212,6 +251,7 @@ make(const char *to_dir, bool closed)
     OK(kiln_checkpoint(db));
     make_later(db);
     make_added(db);
+    make_local(db);
     if (closed)
         OK(kiln_close(db));
     else
@@ -388,6 +428,8 @@ check(const char *version, const char *kind)
         CHECK_EQ(header.versions_behind, 0);
         if (strcmp(version, "v4") >= 0)
             check_added(db);
+        if (strcmp(version, "v5") >= 0)
+            check_local(db);
         txn = engine_begin(db, KILN_READ);
         check_texts(txn);
         check_large(txn);
