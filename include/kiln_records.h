@@ -67,7 +67,7 @@ typedef struct kiln_item {
     int64_t integer; /* KILN_INT, KILN_DATETIME, KILN_BOOL (0 or 1) */
     double real;     /* KILN_DOUBLE */
     kiln_slice data; /* KILN_TEXT, KILN_BYTES: borrowed from the record */
-    uint64_t reserved[2]; /* zero, also in values that are searched for */
+    uint64_t reserved[2]; /* ignored, and not always written */
 } kiln_item;
 typedef struct kiln_walk {
     const kiln_record *record;
@@ -117,7 +117,7 @@ typedef struct kiln_index_part {
     const kiln_field *path;  /* groups from the top level down to the field's parent; may be NULL */
     uint32_t path_count;
     uint32_t flags;
-    uint64_t reserved[3];    /* zero: KILN_INVALID otherwise */
+    uint64_t reserved[3];    /* set to zero */
 } kiln_index_part;
 typedef struct kiln_index_options {
     size_t size;

@@ -163,7 +163,8 @@ convert(kiln_db *db, struct source *source)
     struct ftk_error why;
 
     ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: converting from data format 1%s", db->path,
-            db->read_only ? " in memory; an open for writing converts it permanently" : "");
+            db->read_only ? " in memory; an open for writing converts it permanently"
+                          : "; a new log replaces the old one");
     if (rc == FTK_OK)
         rc = db->read_only ? convert_in_memory(db, source) : convert_on_disk(db, source);
     if (rc == FTK_OK)

@@ -34,6 +34,24 @@ define_without_options(const char *path)
     OK(kiln_close(db));
 }
 
+/* The first release had no member but these, so its programs may leave the others unset. */
+static void
+define_without_initializer(kiln_db *db)
+{
+    kiln_index_part part;
+    kiln_index_options options = {sizeof(options), "unset", 0, &part, 1, 0};
+    kiln_index index;
+    kiln_txn *txn;
+
+    memset(&part, 0xa5, sizeof(part));
+    part.path = NULL;
+    part.path_count = part.flags = 0;
+    OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    OK(kiln_field_define(txn, "born", KILN_INT, &part.field));
+    OK(kiln_index_define(txn, &options, &index));
+    kiln_txn_abort(txn);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -57,6 +75,8 @@ main(int argc, char **argv)
     with.options.page_bytes = huge ? 65536 : 0;
     with.options.rfl_segment_bytes = 2 << 20;
     OK(kiln_open(argv[2], &with.options, &db));
+    if (verify && !huge)
+        define_without_initializer(db);
     if (verify) {
         (huge ? stored_verify_huge : stored_verify)(db);
     } else if (huge) {
