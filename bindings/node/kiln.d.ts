@@ -210,6 +210,8 @@ export interface Container<R extends object = Fields> extends Iterable<[Integer,
     count(): number;
     /** Ids with their records, from the id `from` on. */
     entries(options?: Walk & {from?: Integer}): IterableIterator<[Integer, R]>;
+    /** Defines fields that are local to this container and hide shared fields of their names. */
+    defineFields(types: {readonly [name: string]: FieldType}): void;
     /** The fields must be defined. */
     defineIndex(name: string, parts: Iterable<IndexPart>,
         options?: {unique?: boolean; background?: boolean}): Index<R>;

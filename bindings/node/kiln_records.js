@@ -6,7 +6,7 @@ const {structs} = require('./kiln_abi.js');
 const {c, K, Block, KilnError, scope, copyOf, textAt, check, unless, found, integer, known} =
     require('./kiln_native.js');
 const {begun, listOf} = require('./kiln_collections.js');
-const {typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
+const {typeNamed, typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
 
 const ITEMS_FIRST = 32;
 const EDITS = new Map([
@@ -21,38 +21,67 @@ const limitOf = (limit) => limit === undefined ? Infinity : Number(integer(limit
 // The dictionary as one transaction sees it, and the conversions that need it.
 class Fields {
     #session;
-    #byName = new Map();
-    #byNumber = new Map();
-    #record;
+    #container;
+    #cache;
 
-    constructor(session) {
+    // Names are those that the container sees; 0: the shared fields.
+    constructor(session, container = 0, cache = {byName: new Map(), byNumber: new Map()}) {
         this.#session = session;
+        this.#container = container;
+        this.#cache = cache;
+    }
+
+    of(container) {
+        return new Fields(this.#session, container, this.#cache);
     }
 
     // After a rollback, which may have taken definitions back.
     forget() {
-        this.#byName.clear();
-        this.#byNumber.clear();
+        this.#cache.byName.clear();
+        this.#cache.byNumber.clear();
+    }
+
+    #named() {
+        const {byName} = this.#cache;
+        if (!byName.has(this.#container))
+            byName.set(this.#container, new Map());
+        return byName.get(this.#container);
     }
 
     #remember(field) {
-        this.#byName.set(field.name, field);
-        this.#byNumber.set(field.number, field);
+        this.#named().set(field.name, field);
         return field;
     }
 
     find(name) {
-        return this.#byName.get(name) ?? scope((memory) => {
+        return this.#named().get(name) ?? scope((memory) => {
             const text = memory.name(name), number = memory.word(), type = memory.word();
-            return found(c.field_find(this.#session.handle(), text, number.address, type.address))
+            return found(c.container_field_find(this.#session.handle(), this.#container, text,
+                number.address, type.address))
                 ? this.#remember({name, number: number.read('u32'), type: type.read('u32')})
                 : undefined;
         });
     }
 
-    define(name, type) {
-        const number = this.#session.named(c.field_define, name, type);
-        return this.#remember({name, type, number});
+    define(name, type, flags = 0) {
+        const call = (txn, ...rest) => c.container_field_define(txn, this.#container, ...rest);
+        return this.#remember({name, type, number: this.#session.named(call, name, type, flags)});
+    }
+
+    // The field for a value: a local one, if the shared one has the type of other containers.
+    #fieldFor(name, value, what, items) {
+        const type = typeOf(value, what), field = this.need(name, type);
+        const fits = field.type === type || (field.type === K.DATETIME && type === K.INT) ||
+            (field.type === K.INT && Number.isInteger(value));
+        if (fits || items.some((item) => item.field === field.number))
+            return field;
+        try {
+            return this.define(name, type, K.FIELD_INFERRED);
+        } catch (error) {
+            if (error.code !== 'KILN_EXISTS')
+                throw error;
+            return field;
+        }
     }
 
     // The field of this name; one that is not there is defined, if a type is given.
@@ -64,29 +93,30 @@ class Fields {
     }
 
     numbered(number) {
-        return this.#byNumber.get(number) ?? scope((memory) => {
+        return this.#cache.byNumber.get(number) ?? scope((memory) => {
             const info = memory.sized('kiln_field_info');
             check(c.field_describe(this.#session.handle(), number, info.address));
-            const name = textAt(info.addressOf('name'));
-            return this.#remember({name, number, type: info.get('type')});
+            const field = {name: textAt(info.addressOf('name')), number, type: info.get('type')};
+            this.#cache.byNumber.set(number, field);
+            return field;
         });
     }
 
     // The transaction's one kiln_record.  No code of the program runs while it is in use.
     record() {
         this.#session.handle();
-        this.#record ??= scope((memory) => {
+        this.#cache.record ??= scope((memory) => {
             const made = memory.word();
             check(c.record_new(made.address));
             return this.#session.own(made.read('ptr'), c.record_free);
         });
-        return this.#record.handle();
+        return this.#cache.record.handle();
     }
 
     // Appends the items of one property to a list.
     flattenField(memory, name, values, depth, items) {
         for (const value of values == null ? [] : arrayOf(values)) {
-            const what = `field ${name}`, field = this.need(name, typeOf(value, what));
+            const what = `field ${name}`, field = this.#fieldFor(name, value, what, items);
             const item = itemOf(memory, field.type, value, what);
             item.field = field.number;
             item.depth = depth;
@@ -219,7 +249,7 @@ class Container {
 
     constructor(session, number, options) {
         this.#session = session;
-        this.#fields = session.fields;
+        this.#fields = session.fields.of(number);
         this.#number = number;
         this.#shape = shapeOf(options);
     }
@@ -347,6 +377,11 @@ class Container {
 
     [Symbol.iterator]() {
         return this.entries();
+    }
+
+    defineFields(types) {
+        for (const [name, type] of Object.entries(types))
+            this.#fields.define(name, typeNamed(type), K.FIELD_LOCAL);
     }
 
     #partOf(memory, given) {

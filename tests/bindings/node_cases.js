@@ -201,6 +201,26 @@ test('patches are made all or not at all', scratch((txn) => {
     });
 }));
 
+test('a name has a type for each container', () => {
+    const db = kiln.openMemory();
+    db.write((txn) => {
+        const [films, codes, sizes] =
+            ['films', 'codes', 'sizes'].map((name) => txn.container(name, {create: true}));
+        films.add({id: 7n});
+        assert.throws(() => codes.add({id: [7n, '007']}), {code: 'KILN_CONSTRAINT'});
+        codes.add({id: '007'});
+        sizes.defineFields({id: 'double'});
+        sizes.addMany([{id: 1}, {id: 1.5}]);
+        assert.deepEqual(codes.get(1), {id: '007'});
+        assert.throws(() => films.add({id: 'seven'}), {code: 'KILN_CONSTRAINT'});
+        films.add({id: 8});
+        codes.patch(1, [{set: 'id', value: '008'}]);
+        assert.equal(codes.defineIndex('by_id', ['id']).count({equal: '008'}), 1);
+        assert.deepEqual([films.get(2), sizes.get(2)], [{id: 8n}, {id: 1.5}]);
+    });
+    db.close();
+});
+
 test('indexes are read by range and by page', async () => {
     const db = kiln.openMemory();
     db.write((txn) => {

@@ -15,13 +15,13 @@ from typing import Any, BinaryIO, Self
 from . import _native as c
 from ._backup import BackupInfo, write_backup
 from ._collections import Collection, members
-from ._dictionary import Dictionary, Type, by_name, type_of
+from ._dictionary import Dictionary, Type, as_type, by_name
 from ._events import Event, Inbox
 from ._exit import watch_forked_child
 from ._handles import GREENLET_POLL, DbHandle, TxnHandle, databases, reading, writing
 from ._indexes import Index, Part
-from ._library import (Callbacks, CanceledError, CorruptError, Path, Progress, StateError,
-                       address, as_name, as_path, check, decode, found, interrupts, lib,
+from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Path, Progress,
+                       StateError, address, as_name, as_path, check, decode, found, interrupts, lib,
                        milliseconds, number, sized, unsigned)
 from ._records import Container
 
@@ -444,51 +444,59 @@ class Transaction:
         if isinstance(parts, str):
             raise TypeError("parts must be a sequence of field names, not a string")
         paths: list[object] = []
-        made = [self._part(Part(part) if isinstance(part, str) else part, paths) for part in parts]
+        fields = self._fields_of(container)
+        made = [self._part(fields, Part(part) if isinstance(part, str) else part, paths)
+                for part in parts]
         array = (c.kiln_index_part * len(made))(*made)
         options = sized(
             c.kiln_index_options, name=as_name(name), parts=ct.addressof(array),
             part_count=len(array),
-            container=0 if container is None else by_name(lib.kiln_container_find, self._txn,
-                                                          container),
+            container=self._container_number(container),
             flags=(c.KILN_UNIQUE if unique else 0) | (c.KILN_BACKGROUND if background else 0))
         interrupts.start()
         index = number(lib.kiln_index_define, self._txn, ct.byref(options), kind=ct.c_uint32)
         return Index(self, index, name)
 
-    def _part(self, part: Part, paths: list[object]) -> c.kiln_index_part:
+    def _fields_of(self, container: str | None) -> Dictionary:
+        return self._dictionary.of(self._container_number(container))
+
+    def _container_number(self, name: str | None) -> int:
+        return 0 if name is None else by_name(lib.kiln_container_find, self._txn, name)
+
+    def _part(self, fields: Dictionary, part: Part, paths: list[object]) -> c.kiln_index_part:
         *groups, name = (part.path,) if isinstance(part.path, str) else part.path
         if part.type is not None:
-            self._define(name, part.type)
-        path = (ct.c_uint32 * len(groups))(*(self._dictionary.find(each, {})[0] for each in groups))
+            fields.define(name, as_type(part.type), c.KILN_FIELD_INFERRED)
+        path = (ct.c_uint32 * len(groups))(*(fields.find(each, {})[0] for each in groups))
         paths.append(path)
-        return c.kiln_index_part(field=self._dictionary.find(name)[0], path=ct.addressof(path),
+        return c.kiln_index_part(field=fields.find(name)[0], path=ct.addressof(path),
                                  path_count=len(path),
                                  flags=(c.KILN_DESCENDING if part.descending else 0)
                                  | (c.KILN_REQUIRED if part.required else 0))
 
-    def _define(self, name: str, kind: Type | type) -> None:
-        by_name(lib.kiln_field_define, self._txn, name,
-                type_of(kind) if isinstance(kind, type) else Type(kind))
-
     @writing
-    def define_field(self, name: str, kind: Type | type) -> None:
-        """Define a field ahead of its first value.  A name has one type in the whole database."""
-        self._define(name, kind)
+    def define_field(self, name: str, kind: Type | type, *, container: str | None = None) -> None:
+        """Define a field before its first value: a shared one, or one local to `container`."""
+        self._fields_of(container).define(name, as_type(kind),
+                                          0 if container is None else c.KILN_FIELD_LOCAL)
 
-    @writing
-    def rename_field(self, name: str, new_name: str) -> None:
-        """Give a field another name; no record is touched."""
-        field, _ = self._dictionary.find(name)
+    def _field_to_change(self, name: str, container: str | None) -> int:
+        field, _ = self._fields_of(container).find(name)
+        if container is not None and not self._dictionary.describe(field).container:
+            raise NotFoundError(f"the field {name!r} is shared, not local to {container!r}")
         self._dictionary.forget()
-        check(lib.kiln_field_rename(self._txn, field, as_name(new_name)))
+        return field
 
     @writing
-    def drop_field(self, name: str) -> None:
-        """Remove a field from all records; their space is freed in the background."""
-        field, _ = self._dictionary.find(name)
-        self._dictionary.forget()
-        check(lib.kiln_field_drop(self._txn, field))
+    def rename_field(self, name: str, new_name: str, *, container: str | None = None) -> None:
+        """Rename a shared field, or one local to `container`; no record is touched."""
+        check(lib.kiln_field_rename(self._txn, self._field_to_change(name, container),
+                                    as_name(new_name)))
+
+    @writing
+    def drop_field(self, name: str, *, container: str | None = None) -> None:
+        """Remove a shared field, or one local to `container`, from all records."""
+        check(lib.kiln_field_drop(self._txn, self._field_to_change(name, container)))
 
     @reading
     def collections(self) -> list[str]:
@@ -520,7 +528,13 @@ class Transaction:
         infos = self._each(lib.kiln_index_each, c.kiln_index_each_each, c.kiln_index_info)
         return [decode(info.name) for info in infos]
 
-    def fields(self) -> dict[str, Type]:
-        """The names and types of all fields."""
+    @reading
+    def _owner(self, container: str | None) -> int:
+        return self._container_number(container)
+
+    def fields(self, container: str | None = None) -> dict[str, Type]:
+        """The names and types of the shared fields, or of those that `container` sees."""
+        owners = 0, self._owner(container)
         infos = self._each(lib.kiln_field_each, c.kiln_field_each_each, c.kiln_field_info)
-        return {decode(info.name): Type(info.type) for info in infos}
+        return {decode(info.name): Type(info.type)
+                for owner in owners for info in infos if info.container == owner}

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fields, and the way between dicts and the library's records."""
+import contextlib
+import copy
 import ctypes as ct
 import enum
 import struct
@@ -9,8 +11,8 @@ from typing import Any
 
 from . import _native as c
 from ._handles import Child, TxnHandle
-from ._library import (ConstraintError, TooBigError, address, as_bytes, as_datetime, as_name, check,
-                       decode, found, lib, microseconds, number, signed)
+from ._library import (ConstraintError, ExistsError, TooBigError, address, as_bytes, as_datetime,
+                       as_name, check, decode, found, lib, microseconds, number, signed, sized)
 
 Values = Mapping[str, Any]
 
@@ -44,6 +46,10 @@ def type_of(kind: type) -> Type:
     raise TypeError(f"cannot store a value of type {kind.__name__} in a field")
 
 
+def as_type(kind: Type | type) -> Type:
+    return type_of(kind) if isinstance(kind, type) else Type(kind)
+
+
 class Group(dict[str, Any]):
     """Fields by name.  One that occurs once is its value, one that is repeated a list."""
 
@@ -69,6 +75,9 @@ class Items:
 
     def __len__(self) -> int:
         return len(self._rows)
+
+    def has(self, field: int) -> bool:
+        return any(row[0] == field for row in self._rows)
 
     def add(self, field: int, kind: int, depth: int, value: Any) -> None:
         integer, real, data = 0, 0.0, b""
@@ -137,7 +146,8 @@ class Dictionary:
 
     def __init__(self, handle: TxnHandle) -> None:
         self._handle, self._txn = handle, handle.pointer
-        self._fields: dict[str, tuple[int, int]] = {}
+        self._container = 0
+        self._fields: dict[tuple[int, str], tuple[int, int]] = {}
         self._names: dict[int, str] = {}
         self._records: list[Child] = []
         self._items = (c.kiln_item * 32)()
@@ -146,21 +156,50 @@ class Dictionary:
         self._fields.clear()
         self._names.clear()
 
+    def of(self, container: int) -> "Dictionary":
+        """The same dictionary, with the names that a container sees (0: the shared fields)."""
+        view = copy.copy(self)
+        view._container = container
+        return view
+
     def find(self, name: str, like: Any = None) -> tuple[int, int]:
         """The number and the type of a field; a new one gets the type of the value `like`."""
-        if name not in self._fields:
+        known = self._fields.get((self._container, name))
+        if known is None:
             field, kind = ct.c_uint32(), ct.c_int()
-            status = lib.kiln_field_find(self._txn, as_name(name), ct.byref(field), ct.byref(kind))
+            status = lib.kiln_container_field_find(self._txn, self._container, as_name(name),
+                                                   ct.byref(field), ct.byref(kind))
             if status == c.KILN_NOTFOUND and like is not None:
-                kind.value = type_of(type(like))
-                status = lib.kiln_field_define(self._txn, as_name(name), kind, ct.byref(field))
+                return self.define(name, type_of(type(like)))
             check(status)
-            self._fields[name] = field.value, kind.value
-        return self._fields[name]
+            known = self._fields[self._container, name] = field.value, kind.value
+        return known
+
+    def define(self, name: str, kind: Type, flags: int = 0) -> tuple[int, int]:
+        field = number(lib.kiln_container_field_define, self._txn, self._container, as_name(name),
+                       kind, flags, kind=ct.c_uint32)
+        self._fields[self._container, name] = field, kind
+        return field, kind
 
     def knows(self, name: str) -> bool:
-        return found(lib.kiln_field_find(self._txn, as_name(name), ct.byref(ct.c_uint32()),
-                                         ct.byref(ct.c_int())))
+        return found(lib.kiln_container_field_find(self._txn, self._container, as_name(name),
+                                                   None, None))
+
+    def describe(self, field: int) -> c.kiln_field_info:
+        info = sized(c.kiln_field_info)
+        check(lib.kiln_field_describe(self._txn, field, ct.byref(info)))
+        return info
+
+    def _field_for(self, name: str, value: Any, items: Items) -> tuple[int, int]:
+        """The field for a value: a local one, if the shared one has other containers' type."""
+        field, kind = self.find(name, value)
+        try:
+            return field, fitting(name, kind, value)
+        except ConstraintError:
+            if not items.has(field):
+                with contextlib.suppress(ExistsError):
+                    return self.define(name, type_of(type(value)), c.KILN_FIELD_INFERRED)
+            raise
 
     def name(self, field: int) -> str:
         if field not in self._names:
@@ -181,8 +220,8 @@ class Dictionary:
         for name, given in values:
             for value in given if isinstance(given, (list, tuple)) else (given,):
                 if value is not None:
-                    field, kind = self.find(name, value)
-                    items.add(field, fitting(name, kind, value), depth, value)
+                    field, kind = self._field_for(name, value, items)
+                    items.add(field, kind, depth, value)
                     if kind == c.KILN_GROUP:
                         self.flatten(value.items(), items, depth + 1)
         return items

@@ -91,7 +91,7 @@ class Index:
             names = tuple(self._dictionary.name(field)
                           for field in [*path[:part.path_count], part.field])
             parts.append(Part(names if part.path_count else names[0],
-                              Type(self._dictionary.find(names[-1])[1]),
+                              Type(self._dictionary.describe(part.field).type),
                               bool(part.flags & c.KILN_DESCENDING),
                               bool(part.flags & c.KILN_REQUIRED)))
         container = (name_of(lib.kiln_container_name, self._txn, info.container)

@@ -42,6 +42,8 @@ KILN_EVERY = 0xfffffffe
 KILN_EXCLUSIVE = 2
 KILN_EXISTS = 2
 KILN_FAILED = 15
+KILN_FIELD_INFERRED = 2
+KILN_FIELD_LOCAL = 1
 KILN_FOREIGN = 9
 KILN_FULL = 1
 KILN_GROUP = 7
@@ -649,6 +651,10 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_container_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_container_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_container_each": (ct.c_int, [ct.c_void_p, kiln_container_each_each, ct.c_void_p]),
+    "kiln_container_field_define": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p, ct.c_int,
+        ct.c_uint32, ct.c_void_p]),
+    "kiln_container_field_find": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p, ct.c_void_p,
+        ct.c_void_p]),
     "kiln_container_find": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_container_keep_versions": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint64]),
     "kiln_container_name": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
@@ -675,10 +681,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_delete_range": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,
         ct.c_void_p]),
     "kiln_error_last": (ct.c_void_p, []),
-    "kiln_field_define": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_int, ct.c_void_p]),
+    "kiln_field_describe": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_field_drop": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_field_each": (ct.c_int, [ct.c_void_p, kiln_field_each_each, ct.c_void_p]),
-    "kiln_field_find": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_field_name": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_field_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
     "kiln_get": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p]),

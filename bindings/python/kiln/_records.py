@@ -104,7 +104,7 @@ class Container(MutableMapping[int, Record]):
 
     def __init__(self, transaction: "Transaction", container: int, name: str) -> None:
         self._transaction, self._handle = transaction, transaction._handle
-        self._txn, self._dictionary = self._handle.pointer, transaction._dictionary
+        self._txn, self._dictionary = self._handle.pointer, transaction._dictionary.of(container)
         self._number, self.name = container, name
 
     def __repr__(self) -> str:

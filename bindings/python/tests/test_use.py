@@ -243,6 +243,27 @@ class Records(Case):
                 self.assertEqual(len(pages), max(1, math.ceil(len(inside) / 40)))
                 self.assertRaises(kiln.InvalidError, found.page, 1, b"no position")
 
+    def test_a_name_has_a_type_for_each_container(self):
+        txn = self.txn
+        films, codes = (txn.container(name, create=True) for name in ("films", "codes"))
+        films.add({"key": 7, "title": "t"})
+        with self.assertRaises(kiln.ConstraintError):
+            codes.add({"key": [7, "007"]})
+        codes.add({"key": "007", "title": "u"})
+        with self.assertRaises(kiln.ConstraintError):
+            films.add({"key": "seven"})
+        txn.define_field("size", float, container="codes")
+        codes.patch(1, {"key": "008", "size": 1})
+        self.assertEqual(txn.define_index("by_key", "codes", ["key"], unique=True).get("008"),
+                         {"key": "008", "title": "u", "size": 1.0})
+        self.assertEqual((txn.fields()["key"], txn.fields("codes")["key"]),
+                         (kiln.Type.INT, kiln.Type.TEXT))
+        with self.assertRaises(kiln.NotFoundError):
+            txn.drop_field("title", container="codes")
+        txn.rename_field("key", "code", container="codes")
+        txn.drop_field("size", container="codes")
+        self.assertEqual((films[1]["key"], codes[1]), (7, {"code": "008", "title": "u"}))
+
     def test_the_dictionary(self):
         txn, part = self.txn, kiln.Part(("home", "mail"), kiln.Type.TEXT, True, True)
         index = txn.define_index("i", "people", [part], unique=True)
