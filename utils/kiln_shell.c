@@ -188,6 +188,10 @@ obstacle(const struct utils_call *call, const struct utils_words *words)
         return "a transaction is open; commit or abort it first";
     if ((flags & UTILS_ONLY_IN_TXN) != 0 && call->shell->txn == NULL)
         return "no transaction is open; see begin";
+    if ((flags & UTILS_NAMES_INPUT) != 0 && call->argument_count == call->command->arguments_max) {
+        file = call->arguments[call->argument_count - 1];
+        flags &= ~(uint32_t)UTILS_READS_INPUT;
+    }
     if (words->input == NULL &&
         ((flags & UTILS_READS_INPUT) != 0 || (file != NULL && strcmp(file, "-") == 0)))
         return "say with < FILE what it is to read";

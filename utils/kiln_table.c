@@ -65,10 +65,12 @@ const struct utils_command utils_commands[] = {
     {"record dump", "DIR CONTAINER " FORM,
      "Write all records as JSON lines, as CSV, or on a terminal as a table.", 2, 2,
      LOCAL OUTPUT "progress threads", utils_record_dump, 0},
-    {"record load", "DIR CONTAINER [--create] [--insert] [--batch N] [--csv ...]",
-     "Put the JSON lines or the CSV of standard input, and write how many records they were.", 2, 2,
-     LOCAL "json create insert batch csv fields separator progress durability threads",
-     utils_record_load, UTILS_READS_INPUT},
+    {"record load", "DIR CONTAINER [FILE] [--dry-run] [--type LIST] [--create] [--csv] ...",
+     "Load a CSV or JSON file, or standard input, and write the number of records.", 2, 3,
+     LOCAL "json create insert batch csv fields separator progress durability threads dry-run "
+           "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
+           "member max-record",
+     utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Write the records with these values in the first parts, and the next part in a range.", 2,
      2 + KILN_INDEX_PARTS_MAX, LOCAL OUTPUT "from to through prefix reverse after keys",

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/fuzz/fuzz_record_text.c -- JSON and CSV of kiln record load: any text is refused with its
- * place, or becomes records that are written and read back as they were.  A text that begins with a
- * brace is JSON, any other CSV.
+ * tests/fuzz/fuzz_record_text.c -- the JSON of kiln record put: any text is refused with its place,
+ * or becomes a record that is written and read back unchanged.
  */
 #include "tests/support/transfer_testing.h"
 
@@ -20,21 +19,6 @@ record_again(struct utils_reader *reader)
     ftk_buffer_release(&line);
 }
 
-static ftk_status
-csv_read(struct utils_reader *reader, const uint8_t *data, size_t size)
-{
-    struct utils_csv csv = {.separator = ','};
-    FILE *in = transfer_input(data, size);
-    bool end = false;
-    ftk_status rc = utils_csv_header_read(&csv, reader, in);
-
-    while (rc == FTK_OK && (rc = utils_csv_record_read(&csv, reader, in, &end)) == FTK_OK && !end)
-        record_again(reader);
-    utils_csv_release(&csv);
-    fclose(in);
-    return rc;
-}
-
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -45,9 +29,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     reader.txn = transfer_fuzz_begin();
     FTK_ASSERT(kiln_record_new(&reader.record) == KILN_OK);
-    if (data[0] != '{')
-        rc = csv_read(&reader, data, size);
-    else if ((rc = utils_record_from_json(&reader, (const char *)data, size)) == FTK_OK)
+    if ((rc = utils_record_from_json(&reader, (const char *)data, size)) == FTK_OK)
         record_again(&reader);
     FTK_ASSERT(rc == FTK_OK || rc == FTK_INVALID || rc == FTK_TOOBIG);
     FTK_ASSERT(reader.line >= 1 && reader.line <= size + 1);

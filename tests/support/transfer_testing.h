@@ -8,7 +8,7 @@
 
 #include "ftk/checksum.h"
 #include "utils/commands/kiln_export.h"
-#include "utils/formats/kiln_record_csv.h"
+#include "utils/formats/kiln_record_json.h"
 
 /* A sum over names, types, depths and the bits of values, in their order; of any dictionary. */
 static inline uint64_t

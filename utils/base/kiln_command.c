@@ -82,7 +82,10 @@ utils_synopsis_write(FILE *out, const struct utils_command *command, bool in_she
     const char *synopsis = utils_synopsis(command, in_shell);
 
     fprintf(out, "%s%s%s%s%s", in_shell ? "" : "kiln ", command->name, *synopsis != 0 ? " " : "",
-            synopsis, (command->flags & UTILS_READS_INPUT) != 0 ? " < FILE" : "");
+            synopsis,
+            (command->flags & (UTILS_READS_INPUT | UTILS_NAMES_INPUT)) == UTILS_READS_INPUT
+                ? " < FILE"
+                : "");
 }
 
 void
@@ -276,6 +279,8 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
                           ? "it has no such option, and an argument with a hyphen goes behind --"
                           : "it has no such option");
         option = option == 'h' ? UTILS_HELP : option - GETOPT_FIRST;
+        if ((option == UTILS_TYPE || option == UTILS_NULL) && call->values[option] != NULL)
+            return utils_usage_fault(call, "--type and --null each take one list, with commas");
         call->values[option] = utils_options[option].argument != NULL ? optarg : "";
     }
     if (utils_given(call, UTILS_HELP)) /* only now, for "-hello" begins with -h */

@@ -51,6 +51,7 @@ enum { /* utils_command.flags */
        UTILS_ONLY_IN_TXN = 8,
        UTILS_READS_INPUT = 16,
        UTILS_OWNS_TERMINAL = 32, /* its output goes through no guard (kiln_terminal.h) */
+       UTILS_NAMES_INPUT = 64,   /* its optional last argument is a file to read instead */
 };
 
 struct utils_command {

@@ -14,7 +14,7 @@
 struct utils_progress
 utils_progress_begin(const struct utils_call *call, const char *unit)
 {
-    return (struct utils_progress){unit, -1, ftk_clock_ns(), utils_given(call, UTILS_PROGRESS)};
+    return (struct utils_progress){unit, -1, ftk_clock_ns(), utils_given(call, UTILS_PROGRESS), ""};
 }
 
 int
@@ -31,7 +31,7 @@ utils_progress_show(void *context, uint64_t done, uint64_t total)
         return utils_interrupted();
     shown->percent = percent;
     if (strcmp(shown->unit, "bytes") == 0)
-        fprintf(stderr, "\r%3d %% of %s", percent, ftk_bytes_text(left, total));
+        fprintf(stderr, "\r%s%3d %% of %s", shown->stage, percent, ftk_bytes_text(left, total));
     else
         fprintf(stderr, "\r%3d %% of %llu %s", percent, (unsigned long long)total, shown->unit);
     if (percent > 0) {

@@ -9,7 +9,8 @@ struct utils_progress {
     const char *unit; /* what is counted, such as "pages and records" */
     int percent;      /* -1: nothing was shown yet */
     uint64_t start_ns;
-    bool wanted; /* --progress */
+    bool wanted;       /* --progress */
+    const char *stage; /* written before the percentage */
 };
 
 struct utils_progress utils_progress_begin(const struct utils_call *call, const char *unit);

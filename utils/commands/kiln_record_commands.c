@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_record_commands.c -- kiln record show, get, put, delete and load. */
+/* utils/commands/kiln_record_commands.c -- kiln record show, get, put and delete. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "utils/base/kiln_command.h"
-#include "utils/base/kiln_progress.h"
-#include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
-#include "utils/formats/kiln_json_lines.h"
-#include "utils/formats/kiln_record_csv.h"
+#include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
 /* A command on the records of the container that its second argument names. */
@@ -17,48 +14,19 @@ struct work {
     struct utils_session session;
     kiln_container container;
     struct utils_reader reader; /* its txn is the session's, its record the one in hand */
-    struct utils_csv csv;
-    size_t threads;
-    struct ftk_buffer out; /* what is to be printed next */
-    struct utils_progress progress;
-    uint64_t done, total; /* records */
-    uint64_t committed;
-    const char *answer_name; /* NULL: the command answers with no number */
+    struct ftk_buffer out;      /* what is to be printed next */
+    const char *answer_name;    /* NULL: the command answers with no number */
     uint64_t answer;
 };
-
-/* false: the options do not go together, which is reported. */
-static bool
-csv_options_take(const struct utils_call *call, struct utils_csv *csv)
-{
-    const char *separator = call->values[UTILS_SEPARATOR];
-
-    if (!utils_given(call, UTILS_CSV) &&
-        (separator != NULL || utils_given(call, UTILS_FIELDS) || utils_given(call, UTILS_TYPES))) {
-        utils_complain(call, "--fields, --separator and --types go with --csv");
-        return false;
-    }
-    if (separator == NULL || strcmp(separator, "tab") == 0)
-        separator = separator == NULL ? "," : "\t";
-    csv->separator = separator[0];
-    if (strlen(separator) == 1 && (separator[0] & 0x80) == 0 &&
-        strchr("\"\r\n", separator[0]) == NULL)
-        return true;
-    utils_complain(call, "--separator: \"tab\", or one character of ASCII that is no quotation "
-                         "mark and ends no line");
-    return false;
-}
 
 /* What `run` leaves in work->out, and its answer, are printed when the transaction is committed. */
 static int
 work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct work *work))
 {
-    struct work work = {.call = call, .progress = utils_progress_begin(call, "records")};
+    struct work work = {.call = call};
     ftk_status status;
     int result;
 
-    if (!csv_options_take(call, &work.csv) || !utils_threads_take(call, &work.threads))
-        return UTILS_USAGE;
     result = utils_begin_database(call, kind, &work.session);
     if (result != UTILS_OK)
         return result;
@@ -71,7 +39,6 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
         status = kiln_record_new(&work.reader.record);
     if (status == FTK_OK)
         status = run(&work);
-    utils_progress_end(&work.progress);
     if (status != FTK_OK)
         result = utils_fail(call, status, call->arguments[0]);
     result = utils_end(call, &work.session, result);
@@ -83,7 +50,6 @@ work_run(const struct utils_call *call, uint32_t kind, ftk_status (*run)(struct 
         result = utils_change_answer(call, work.answer_name, work.answer);
     kiln_record_free(work.reader.record);
     utils_reader_release(&work.reader);
-    utils_csv_release(&work.csv);
     ftk_buffer_release(&work.out);
     return result;
 }
@@ -243,70 +209,4 @@ int
 utils_record_put(const struct utils_call *call)
 {
     return work_run(call, KILN_WRITE, record_put);
-}
-
-/* ---- load ------------------------------------------------------------------------------------ */
-
-static ftk_status
-columns_take(struct work *work)
-{
-    const char *list = work->call->values[UTILS_FIELDS];
-
-    return utils_error_at(utils_csv_columns_read(&work->csv, &work->reader, list), "--fields");
-}
-
-/* End the transaction and begin the next. */
-static ftk_status
-load_commit(struct work *work)
-{
-    ftk_status rc = utils_txn_commit(&work->session);
-
-    if (rc == FTK_FAILED)
-        return utils_error_at(rc, "the next %" PRIu64 " are all there or none of them",
-                              work->done - work->committed);
-    if (rc != FTK_OK)
-        return rc;
-    work->committed = work->done;
-    rc = utils_txn_begin(&work->session);
-    work->reader.txn = work->session.txn;
-    return rc;
-}
-
-static ftk_status
-records_load(struct work *work)
-{
-    const struct utils_call *call = work->call;
-    bool csv = utils_given(call, UTILS_CSV), end = false;
-    struct utils_json_lines lines = {.in = stdin};
-    ftk_status rc = FTK_OK;
-
-    if (utils_given(call, UTILS_FIELDS))
-        FTK_TRY(columns_take(work));
-    else if (csv)
-        FTK_TRY(place_tell(work, utils_csv_header_read(&work->csv, &work->reader, stdin)));
-    while (!end) {
-        rc = csv ? utils_csv_record_read(&work->csv, &work->reader, stdin, &end)
-                 : utils_json_lines_read(&lines, &work->reader, &end);
-        FTK_TRY(place_tell(work, rc));
-        if (!end)
-            FTK_TRY(utils_error_at(record_store(work), "line %" PRIu64,
-                                   csv ? work->csv.row_line : work->reader.line));
-        work->done += !end;
-        if (end || (utils_given(call, UTILS_BATCH) && work->done % call->batch == 0))
-            FTK_TRY(load_commit(work));
-        utils_progress_of_input(&work->progress, work->done, end);
-        if (!end)
-            FTK_TRY(utils_interrupt_status());
-    }
-    work->answer_name = "count";
-    work->answer = work->committed;
-out:
-    utils_json_lines_release(&lines);
-    return utils_error_at(rc, "%" PRIu64 " records are committed", work->committed);
-}
-
-int
-utils_record_load(const struct utils_call *call)
-{
-    return work_run(call, KILN_WRITE, records_load);
 }

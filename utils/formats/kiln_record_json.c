@@ -100,19 +100,6 @@ create_suggest(ftk_status status)
     return FTK_FAIL(status, "%s; --create defines what is missing", error.text);
 }
 
-ftk_status
-utils_reader_field(struct utils_reader *reader, const char *name, kiln_type type,
-                   kiln_field *field_out, kiln_type *type_out)
-{
-    ftk_status rc =
-        kiln_container_field_find(reader->txn, reader->container, name, field_out, type_out);
-
-    if (rc != FTK_NOTFOUND || !reader->learn)
-        return create_suggest(rc);
-    *type_out = type;
-    return kiln_container_field_define(reader->txn, reader->container, name, type, 0, field_out);
-}
-
 static ftk_status
 text_read(struct utils_reader *reader, const char *text, size_t size, uint32_t flags)
 {

@@ -36,10 +36,6 @@ struct utils_reader {
 };
 void utils_reader_release(struct utils_reader *reader);
 
-/* The field of this name.  type: what it is to be when it is learnt.  errors: FTK_NOTFOUND,
- * FTK_INVALID (the name), and those of kiln_field_define. */
-ftk_status utils_reader_field(struct utils_reader *reader, const char *name, kiln_type type,
-                              kiln_field *field_out, kiln_type *type_out);
 /*
  * Fill reader->record from the text of an object; or append the members of one to the record's open
  * group.  After an error the record is incomplete, and fields may have been learnt.

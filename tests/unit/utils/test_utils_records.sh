@@ -69,7 +69,7 @@ refused "field 'lat' is of type double" '{"lat":9007199254740993}' db empty
 refused 'is not a date-time' '{"seen":"2023-02-29"}' db empty
 refused 'duplicate object key' '{"born":1,"born":2}' db empty
 refused 'an array in an array' '{"born":[[1]]}' db empty
-refused 'a record is a JSON object' '[{}]' db empty
+refused 'a record is a JSON object' '[[]]' db empty
 refused 'line 1: ' '{"$id":9,"born":1}' db people
 run 0 record dump db empty
 [ -s out.txt ] && fault "a load that failed has left records"
@@ -94,10 +94,10 @@ run 0 record dump csv.db c
 prints out.txt '{"$id":1,"a":"x\n\"y\"","n":1}
 {"$id":2,"a":""}
 {"$id":3,"a":"5\" disk","n":-2}'
-refused 'line 3, column 4: cell 2: "z" is not a whole number' 'a,n\n"\né",z\n' csv.db c --csv
+refused "line 3, column 4: field 'n' is of type int: \"z\" is not a whole number" 'a,n\n"\né",z\n' csv.db c --csv
 refused 'line 2, column 3: the quotation mark that begins here' 'n,a\n1,"x\n\n' csv.db c --csv
 refused 'line 2, column 5: the row has 3 cells' 'n,a\n1,x,y\n' csv.db c --csv
-refused 'goes on behind its closing' 'a\n"x"y\n' csv.db c --csv
+refused 'continues after its closing' 'a\n"x"y\n' csv.db c --csv
 refused 'a CR in a cell' 'a\nx\ry\n' csv.db c --csv
 refused "line 1, column 3: field 'n' is of type int, not text" 'a,n:text\n' csv.db c --csv
 refused 'UTF-8' 'a\n\xff\n' csv.db c --csv

@@ -2,8 +2,8 @@
 /* tests/unit/utils/test_utils_transfer.c -- random records come back from JSON, CSV and exports. */
 #include <math.h>
 
+#include "tests/support/input_testing.h"
 #include "tests/support/record_testing.h"
-#include "tests/support/transfer_testing.h"
 #include "utils/formats/kiln_export_format.h"
 #include "utils/formats/kiln_output.h"
 #include "utils/formats/kiln_value.h"
@@ -151,7 +151,10 @@ json_lines_lose_nothing(void)
     struct model model = model_begin();
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
-    struct ftk_buffer line = {0};
+    const struct utils_input_options options = {.infer = true, .create = true};
+    struct ftk_buffer line = {0}, lines = {0};
+    struct input_result loaded;
+    uint64_t sum = 0;
 
     for (uint64_t round = 0; round < test_rounds(10000); round++) {
         uint64_t id = ftk_random_next(&model.random) >> below(&model, 64);
@@ -164,7 +167,16 @@ json_lines_lose_nothing(void)
         REQUIRE_MSG(reader.id == id && transfer_record_sum(reader.txn, reader.record) ==
                                            transfer_record_sum(model.txn, model.record),
                     "%.*s", (int)line.size, (const char *)line.bytes);
+        ftk_buffer_add(&lines, line.bytes, line.size);
+        sum = input_sum_add(sum, model.txn, model.record, id);
     }
+    /* The loader has its own parser, which must infer and read the same. */
+    learner_end(&reader, other);
+    other = database_make("loaded");
+    reader = learner_begin(other);
+    loaded = input_read_all(reader.txn, lines.bytes, lines.size, &options);
+    CHECK_MSG(loaded.status == FTK_OK && loaded.sum == sum, "%s", loaded.error);
+    ftk_buffer_release(&lines);
     ftk_buffer_release(&line);
     learner_end(&reader, other);
     model_end(&model);
@@ -178,11 +190,10 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
     kiln_db *other = database_make("other");
     struct utils_reader reader = learner_begin(other);
     struct utils_output written = {.form = UTILS_FORM_CSV, .separator = ',', .types = true};
-    struct utils_csv read = {.separator = ','};
+    const struct utils_input_options options = {.infer = true, .create = true};
     struct ftk_buffer text = {0};
-    uint64_t sums[ROWS];
-    bool end;
-    FILE *in;
+    struct input_result read;
+    uint64_t sum = 0;
 
     for (size_t i = 0; i < FIELDS * 14; i++) { /* as often as a record can have a field */
         if (1 + i / 28 != KILN_GROUP) {
@@ -196,20 +207,12 @@ csv_loses_nothing_of_records_in_the_order_of_its_columns(void)
     OK(utils_output_begin(&written, &text));
     for (size_t i = 0; i < ROWS; i++) {
         record_draw(&model, true);
-        sums[i] = transfer_record_sum(model.txn, model.record);
+        sum = input_sum_add(sum, model.txn, model.record, UINT64_MAX - i);
         OK(utils_output_record(&written, model.txn, model.record, UINT64_MAX - i, &text));
     }
-    in = transfer_input(text.bytes, text.size);
-    OK(utils_csv_header_read(&read, &reader, in));
-    for (size_t i = 0; i <= ROWS; i++) {
-        OK(utils_csv_record_read(&read, &reader, in, &end));
-        REQUIRE(end == (i == ROWS));
-        REQUIRE(end || (reader.id == UINT64_MAX - i &&
-                        transfer_record_sum(reader.txn, reader.record) == sums[i]));
-    }
-    fclose(in);
+    read = input_read_all(reader.txn, text.bytes, text.size, &options);
+    CHECK_MSG(read.status == FTK_OK && read.count == ROWS && read.sum == sum, "%s", read.error);
     utils_output_release(&written);
-    utils_csv_release(&read);
     ftk_buffer_release(&text);
     learner_end(&reader, other);
     model_end(&model);

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/fuzz/fuzz_input.c -- the reader of kiln record load.  The first byte selects the options.
+ * Any input is read or refused with a message of one line, and the records do not depend on where
+ * the input is cut into chunks.
+ */
+#include "tests/support/input_testing.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static struct input_result
+read_once(const uint8_t *data, size_t size, const struct utils_input_options *options)
+{
+    kiln_txn *txn = transfer_fuzz_begin();
+    struct input_result result = input_read_all(txn, data, size, options);
+
+    kiln_txn_abort(txn);
+    FTK_ASSERT(result.status == FTK_OK || result.status == FTK_INVALID ||
+               result.status == FTK_TOOBIG || result.status == FTK_NOTFOUND);
+    FTK_ASSERT(strchr(result.error, '\n') == NULL);
+    return result;
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const struct utils_input_options choices[] = {
+        {.infer = true},
+        {.csv = true},
+        {.csv = false},
+        {.infer = true, .member = "rows"},
+        {.infer = true, .decimal = ',', .nulls = "NA", .date_format = "dmy"},
+        {.infer = true, .csv = true, .no_header = true, .short_rows = true, .quote = '\''},
+        {.csv = true, .fields = "a:int,b:datetime,c:group", .date_format = "excel"},
+        {.infer = true, .types = "*:double", .skip_given = true, .skip = 1},
+    };
+    struct utils_input_options options;
+    struct input_result whole, cut;
+
+    if (size == 0)
+        return 0;
+    options = choices[data[0] % (sizeof(choices) / sizeof(choices[0]))];
+    options.create = true;
+    options.record_bytes_max = 1 << 16;
+    whole = read_once(data + 1, size - 1, &options);
+    options.chunk_bytes = 1 + size % 23;
+    cut = read_once(data + 1, size - 1, &options);
+    /* The guess of Windows-1252 sees only the chunk that has the first bad byte. */
+    if (strstr(whole.error, "not UTF-8") == NULL && strstr(cut.error, "not UTF-8") == NULL)
+        FTK_ASSERT((whole.status == FTK_OK) == (cut.status == FTK_OK));
+    if (whole.status == FTK_OK && cut.status == FTK_OK)
+        FTK_ASSERT(whole.count == cut.count && whole.sum == cut.sum);
+    return 0;
+}

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input: records do not depend on threads or chunks, and numbers are converted exactly. */
+#include <inttypes.h>
+
+#include "ftk/buffer.h"
+#include "ftk/mem.h"
+#include "ftk/random.h"
+#include "tests/support/input_testing.h"
+#include "tests/support/test.h"
+
+static struct input_result
+read_text(const struct ftk_buffer *text, struct utils_input_options options)
+{
+    kiln_txn *txn = transfer_fuzz_begin();
+    struct input_result result;
+
+    options.create = true;
+    result = input_read_all(txn, text->bytes, text->size, &options);
+    kiln_txn_abort(txn);
+    return result;
+}
+
+/* There are more rows than one chunk converts at once, and the type changes in the last one. */
+static void
+formats_threads_and_chunks_give_the_same_records(void)
+{
+    enum { ROWS = 20000 };
+    static const size_t chunks[] = {0, 3000, 1 << 20};
+    struct ftk_buffer texts[3] = {{0}};
+    uint64_t sum = 0;
+
+    ftk_buffer_printf(&texts[0], "n,s\n");
+    ftk_buffer_printf(&texts[2], "[");
+    for (int i = 0; i < ROWS; i++) {
+        ftk_buffer_printf(&texts[0], "%d,\"}\n{\"\"\"\n", i);
+        ftk_buffer_printf(&texts[1], "{\"n\":%d,\"s\":\"}\\n{\\\"\"}\n", i);
+        ftk_buffer_printf(&texts[2], "{\"n\":%d,\n\"s\":\"}\\n{\\\"\"},", i);
+    }
+    ftk_buffer_printf(&texts[0], "0.5,");
+    ftk_buffer_printf(&texts[1], "{\"n\":0.5}");
+    ftk_buffer_printf(&texts[2], "{\"n\":0.5}]");
+    for (size_t round = 0; round < 9; round++) {
+        struct utils_input_options options = {
+            .infer = true, .threads = 1 + round % 4, .chunk_bytes = chunks[round / 3]};
+        struct input_result result;
+
+        if (round % 2 == 1)
+            ftk_fault_arm_chance(FTK_FAULT_THREAD, 2, test_seed() + round);
+        result = read_text(&texts[round % 3], options);
+        ftk_fault_disarm();
+        sum = round == 0 ? result.sum : sum;
+        CHECK_MSG(result.status == FTK_OK && result.count == ROWS + 1 && result.sum == sum,
+                  "round %zu: %s", round, result.error);
+    }
+    ftk_buffer_printf(&texts[1], "\n\n{\"n\":]");
+    for (size_t threads = 1; threads <= 3; threads += 2) {
+        struct input_result result =
+            read_text(&texts[1], (struct utils_input_options){.threads = threads});
+
+        CHECK_EQ(result.count, ROWS + 1);
+        CHECK_HAS(result.error, "line 20003, column 6: this is not JSON");
+    }
+    for (size_t i = 0; i < 3; i++)
+        ftk_buffer_release(&texts[i]);
+}
+
+static void
+doubles_are_those_of_strtod(void)
+{
+    const struct utils_input_options options = {.infer = true, .create = true};
+    kiln_txn *txn = transfer_fuzz_begin();
+    struct ftk_buffer text = {0};
+    struct ftk_random random;
+    struct input_result result;
+    kiln_record *record;
+    kiln_field field;
+    uint64_t sum = 0;
+
+    REQUIRE_OK(kiln_field_define(txn, "x", KILN_DOUBLE, &field));
+    REQUIRE_OK(kiln_record_new(&record));
+    ftk_random_seed(&random, test_seed());
+    ftk_buffer_printf(&text, "x\n");
+    for (int i = 0; i < 20000; i++) {
+        uint64_t whole = ftk_random_next(&random) >> (20 + i % 44);
+        uint64_t fraction = ftk_random_next(&random) >> (i % 64);
+        size_t start = text.size;
+
+        ftk_buffer_printf(&text, "%s%" PRIu64 ".%" PRIu64 "e%d\n", i % 3 == 0 ? "-" : "", whole,
+                          fraction, (int)ftk_random_below(&random, 61) - 30);
+        kiln_record_clear(record);
+        REQUIRE_OK(kiln_record_double(record, field, strtod((char *)text.bytes + start, NULL)));
+        sum = input_sum_add(sum, txn, record, 0);
+    }
+    result = input_read_all(txn, text.bytes, text.size, &options);
+    CHECK_MSG(result.status == FTK_OK && result.sum == sum, "%s", result.error);
+    kiln_record_free(record);
+    ftk_buffer_release(&text);
+    kiln_txn_abort(txn);
+}
+
+/* Whichever allocation fails, the reader returns all records unchanged or an error. */
+static void
+refused_memory_is_an_error(void)
+{
+    static const char *const inputs[] = {
+        "Title row\n\na,a,,g:group\n\"x\"\"\",NaN,1,\"{\"\"k\"\":1}\"\n2,3.5,,\n",
+        "[{\"a\":\"\\n\",\"g\":{\"h\":{\"$bytes\":\"00\"}},\"m\":[[1]]},{\"a\":1}]"};
+    const struct utils_input_options options = {.infer = true};
+    struct ftk_buffer text = {0};
+
+    for (size_t i = 0; i < 2; i++) {
+        struct input_result wanted, result;
+        uint64_t failures = 0;
+
+        ftk_buffer_clear(&text);
+        ftk_buffer_printf(&text, "%s", inputs[i]);
+        wanted = read_text(&text, options);
+        REQUIRE_MSG(wanted.status == FTK_OK && wanted.count == 2, "%s", wanted.error);
+        for (uint64_t seed = 0; seed < 300; seed++) {
+            struct utils_input_options creating = {.infer = true, .create = true};
+            kiln_txn *txn = transfer_fuzz_begin();
+
+            ftk_fault_arm_chance(FTK_FAULT_ALLOC, 60, test_seed() + seed);
+            result = input_read_all(txn, text.bytes, text.size, &creating);
+            ftk_fault_disarm();
+            kiln_txn_abort(txn);
+            failures += result.status != FTK_OK;
+            CHECK_MSG(result.status == FTK_OK ? result.sum == wanted.sum
+                                              : result.status == FTK_NOMEM,
+                      "%s", result.error);
+        }
+        CHECK(failures > 0);
+    }
+    ftk_buffer_release(&text);
+}
+
+TEST_MAIN("utils_input", TEST(formats_threads_and_chunks_give_the_same_records),
+          TEST(doubles_are_those_of_strtod), TEST(refused_memory_is_an_error))

@@ -1,0 +1,602 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/input/input_chunks.c -- cut the input into chunks, parse them on threads, and return their
+ * results in order.
+ *
+ * The caller's thread reads and cuts.  It starts a thread for each chunk and joins it before it
+ * uses the result, so a chunk belongs to one thread at a time and there is no lock.  A chunk whose
+ * thread cannot start is parsed by the caller.
+ */
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/number.h"
+#include "utils/formats/kiln_value.h"
+#include "utils/input/input_internal.h"
+
+enum {
+    CHUNK_BYTES = 512 << 10, /* about a millisecond of parsing, against 50 us for a thread */
+    CHUNK_BYTES_MIN = 16 << 10,
+    ROWS_MAX = 8192,            /* records in memory for each chunk */
+    KEPT_BYTES_MAX = 4 << 20,   /* a larger buffer is released after its chunk */
+    KEPT_RECORD_MAX = 2 << 10,  /* and so is the record of a longer text */
+    SAMPLE_BYTES = 16 << 20,    /* of a pipe, from which types are inferred */
+    NOTE_SAMPLE_BYTES = 1 << 20 /* where the survey only serves notes */
+};
+
+/* ---- places and errors ----------------------------------------------------------------------- */
+
+struct input_place
+input__advance(struct input_place place, struct input_text text, char line_end)
+{
+    const char *at = text.bytes, *end = at + text.size, *next;
+
+    for (; (next = memchr(at, line_end, (size_t)(end - at))) != NULL; at = next + 1)
+        place = (struct input_place){place.line + 1, 1};
+    for (; at < end; at++)
+        place.column += (*at & 0xc0) != 0x80;
+    return place;
+}
+
+struct input_place
+input__locate(struct utils_input *input, size_t offset)
+{
+    const struct input_chunk *chunk = &input->chunks[input->current];
+    struct input_text text;
+
+    offset = offset < chunk->text.size ? offset : chunk->text.size;
+    if (input->cursor_offset == 0 || offset < input->cursor_offset) {
+        input->cursor = input->place;
+        input->cursor_offset = 0;
+    }
+    if (offset > input->cursor_offset) {
+        text = (struct input_text){(const char *)chunk->text.bytes + input->cursor_offset,
+                                   offset - input->cursor_offset};
+        input->cursor = input__advance(input->cursor, text, input->dialect.line_end);
+        input->cursor_offset = offset;
+    }
+    return input->cursor;
+}
+
+ftk_status
+input__fail_at(ftk_status status, struct input_place place)
+{
+    return utils_error_at(status, "line %" PRIu64 ", column %" PRIu64, place.line, place.column);
+}
+
+ftk_status
+input__too_long(const struct utils_input *input, ftk_status status)
+{
+    char limit[FTK_NUMBER_TEXT_MAX];
+
+    ftk_bytes_text(limit, input->options.record_bytes_max);
+    if (status == FTK_NOMEM)
+        return FTK_FAIL(status, "out of memory for a record, whose limit is %s (--max-record)",
+                        limit);
+    return FTK_FAIL(status, "the record is longer than the limit of %s (--max-record)%s", limit,
+                    input->format == INPUT_CSV ? "; a closing quotation mark may be missing"
+                    : input->format == INPUT_JSON_SEQUENCE
+                        ? "; --member reads the records of an array inside it"
+                        : "");
+}
+
+/* Western text has few non-ASCII bytes in a row, and no symbol between two letters.  Cyrillic,
+ * Greek and East Asian encodings fail the first test, and Mac Roman and most of ISO 8859-2 the
+ * second. */
+static bool
+looks_western(struct input_text text)
+{
+    const uint8_t *bytes = (const uint8_t *)text.bytes;
+    size_t run = 0;
+
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = bytes[i];
+        bool symbol = c >= 0x80 && c < 0xc0 && strchr("\x92\x96\x97\x9c\xa0\xb4", c) == NULL;
+
+        run = c >= 0x80 ? run + 1 : 0;
+        if (run > 2 || c == 0 || strchr("\x81\x8d\x8f\x90\x9d", c) != NULL ||
+            (run == 2 && bytes[i - 1] >= 0xc2 && bytes[i - 1] <= 0xc5 && c < 0xc0))
+            return false;
+        if (symbol && i > 0 && i + 1 < text.size && (bytes[i - 1] | 0x20) >= 'a' &&
+            (bytes[i - 1] | 0x20) <= 'z' && bytes[i + 1] >= 'a' && bytes[i + 1] <= 'z')
+            return false;
+    }
+    return true;
+}
+
+static bool
+is_ascii(const void *text, size_t size)
+{
+    const uint8_t *bytes = text;
+    uint64_t all = 0;
+    size_t i = 0;
+
+    for (; size - i >= 8; i += 8)
+        all |= ftk_get_le64(bytes + i);
+    for (; i < size; i++)
+        all |= bytes[i];
+    return (all & UINT64_C(0x8080808080808080)) == 0;
+}
+
+ftk_status
+input__not_utf8(struct utils_input *input, struct input_text text, size_t offset)
+{
+    input->western = !input->non_ascii && is_ascii(text.bytes, offset) && looks_western(text);
+    return FTK_FAIL(FTK_INVALID,
+                    "the text is not UTF-8 (byte 0x%02x); name its --encoding, such "
+                    "as windows-1252",
+                    (uint8_t)text.bytes[offset]);
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+struct input_text
+input__pending(const struct utils_input *input)
+{
+    return (struct input_text){(const char *)input->pending.bytes + input->taken,
+                               input->pending.size - input->taken};
+}
+
+ftk_status
+input__fill(struct utils_input *input, size_t size, bool once)
+{
+    struct ftk_buffer *pending = &input->pending;
+    ftk_status rc = FTK_OK;
+    uint8_t *padding;
+
+    if (!input->keeps && pending->size - input->taken < size && !input->decoder.ended) {
+        ftk_buffer_consume(pending, input->taken);
+        input->dropped += input->taken;
+        input->taken = 0;
+    }
+    while (rc == FTK_OK && pending->size - input->taken < size && !input->decoder.ended) {
+        size_t missing = size - (pending->size - input->taken);
+
+        ftk_buffer_reserve(pending, missing + INPUT_PADDING);
+        rc = ftk_decoder_read(&input->decoder, pending, missing > 4096 ? missing : 4096);
+        if (once)
+            break;
+    }
+    padding = ftk_buffer_reserve(pending, INPUT_PADDING);
+    if (padding == NULL || rc == FTK_NOMEM)
+        return input__too_long(input, FTK_NOMEM);
+    memset(padding, 0, INPUT_PADDING);
+    return rc;
+}
+
+void
+input__skip(struct utils_input *input, size_t size)
+{
+    struct input_text text = {input__pending(input).bytes, size};
+
+    input->body_place = input__advance(input->body_place, text, input->dialect.line_end);
+    input->body_offset += size;
+    input->taken += size;
+}
+
+/* Read at least one whole record.  *size_out is the size of the whole records, also after an
+ * error, which comes after them. */
+static ftk_status
+records_read(struct utils_input *input, size_t *size_out, bool *last_out)
+{
+    size_t limit = (size_t)input->options.record_bytes_max, window = input->chunk_bytes;
+    bool prompt = input->options.batch != 0;
+    ftk_status rc = prompt ? FTK_OK : input__fill(input, window, false);
+
+    for (;;) {
+        struct input_text text = input__pending(input);
+        bool all = text.size <= window;
+
+        *size_out = input->pending.failed ? 0 : text.size;
+        *last_out = all && input->decoder.ended && rc == FTK_OK;
+        if (*last_out || input->pending.failed)
+            return rc;
+        text.size = all ? text.size : window;
+        *size_out = input->format == INPUT_CSV ? input__csv_cut(&input->dialect, text)
+                                               : input__json_cut(input, text);
+        if (*size_out > 0 || (rc != FTK_OK && all))
+            return rc;
+        if (text.size > limit + CHUNK_BYTES_MIN)
+            return input__too_long(input, FTK_TOOBIG);
+        if (text.size == window)
+            window = window < limit / 2 ? 2 * window : limit + 2 * (size_t)CHUNK_BYTES_MIN;
+        if (rc == FTK_OK)
+            rc = input__fill(input, window, prompt && window <= CHUNK_BYTES);
+    }
+}
+
+/* ---- parsing, on any thread ------------------------------------------------------------------ */
+
+static struct input_row *
+row_at(const struct input_chunk *chunk, size_t index)
+{
+    return (struct input_row *)(void *)chunk->rows.bytes + index;
+}
+
+static size_t
+offset_of(const struct input_chunk *chunk, const char *at)
+{
+    return (size_t)(at - (const char *)chunk->text.bytes);
+}
+
+/* Give the chunk an empty record to fill. */
+static ftk_status
+row_prepare(struct input_chunk *chunk)
+{
+    const struct input_row empty = {.record = NULL};
+    struct input_row *row;
+    ftk_status rc = FTK_OK;
+
+    if (chunk->row_count == chunk->rows.size / sizeof(empty)) {
+        ftk_buffer_add(&chunk->rows, &empty, sizeof(empty));
+        FTK_TRY(ftk_buffer_status(&chunk->rows));
+    }
+    row = row_at(chunk, chunk->row_count);
+    if (row->record == NULL)
+        FTK_TRY(kiln_record_new(&row->record));
+    kiln_record_clear(row->record);
+    chunk->record = row->record;
+out:
+    return rc;
+}
+
+/* Parse until the end of the text, an error, or ROWS_MAX converted records.  After an error
+ * chunk->at is still before the record that has it.  FTK_CORRUPT stands for invalid UTF-8. */
+static void
+records_parse(struct input_chunk *chunk, bool surveys)
+{
+    const struct utils_input *input = chunk->input;
+    const char *before = chunk->at, *valid = (const char *)chunk->text.bytes + chunk->valid_size;
+    ftk_status rc = FTK_OK;
+
+    chunk->record = NULL;
+    chunk->error.status = FTK_OK;
+    while (surveys || chunk->row_count < ROWS_MAX) {
+        before = chunk->fault = chunk->at;
+        chunk->id = 0;
+        if (!surveys)
+            FTK_TRY(row_prepare(chunk));
+        rc = input->format == INPUT_CSV ? input__csv_record(chunk) : input__json_record(chunk);
+        if (FTK_UNLIKELY(valid < chunk->end) && (chunk->at > valid || chunk->fault >= valid)) {
+            chunk->fault = valid;
+            rc = FTK_ANSWER(FTK_CORRUPT, "the text is not UTF-8");
+        }
+        if (rc != FTK_OK || chunk->start == NULL)
+            break;
+        if ((size_t)(chunk->at - chunk->start) > input->options.record_bytes_max) {
+            chunk->fault = chunk->start;
+            FTK_TRY(input__too_long(input, FTK_TOOBIG));
+        }
+        chunk->records++;
+        if (!surveys)
+            *row_at(chunk, chunk->row_count++) =
+                (struct input_row){chunk->record, chunk->id, offset_of(chunk, chunk->start)};
+    }
+out:
+    if (rc != FTK_OK) {
+        ftk_error_copy(&chunk->error, rc == FTK_NOMEM ? input__too_long(input, rc) : rc);
+        chunk->at = before;
+    }
+}
+
+static void
+chunk_run(void *context)
+{
+    struct input_chunk *chunk = context;
+    const struct input_text text = {chunk->at, chunk->text.size};
+
+    chunk->valid_size = ftk_utf8_prefix(text.bytes, text.size);
+    chunk->span = input__advance((struct input_place){1, 1}, text, chunk->input->dialect.line_end);
+    records_parse(chunk, chunk->surveys);
+}
+
+/* ---- the ring of chunks ---------------------------------------------------------------------- */
+
+/* Prepare a chunk for its next text.  It keeps its memory, except what long records have grown. */
+static void
+chunk_reset(struct input_chunk *chunk)
+{
+    struct ftk_buffer *buffers[] = {&chunk->text, &chunk->scratch, &chunk->unescaped,
+                                    &chunk->group};
+
+    for (size_t i = 0; i < chunk->row_count; i++) {
+        struct input_row *row = row_at(chunk, i);
+        size_t end = i + 1 < chunk->row_count ? row[1].offset : chunk->text.size;
+
+        if (end - row->offset > KEPT_RECORD_MAX) {
+            kiln_record_free(row->record);
+            row->record = NULL;
+        }
+    }
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
+        if (buffers[i]->capacity > KEPT_BYTES_MAX)
+            ftk_buffer_release(buffers[i]);
+        ftk_buffer_clear(buffers[i]);
+    }
+    chunk->at = chunk->end = chunk->fault = NULL;
+    chunk->row_count = chunk->rows_given = 0;
+    chunk->records = 0;
+    chunk->span = (struct input_place){1, 1};
+    chunk->error.status = chunk->failure.status = FTK_OK;
+}
+
+/* Give a chunk the next records, and start to parse them.  At the end chunk->end stays NULL. */
+static void
+chunk_feed(struct utils_input *input, struct input_chunk *chunk, bool surveys)
+{
+    size_t size = 0;
+    ftk_status rc;
+
+    chunk_reset(chunk);
+    if (input->fed_all)
+        return;
+    chunk->input = input;
+    chunk->surveys = surveys;
+    chunk->first = !input->fed_any;
+    chunk->after_array = input->array_closed;
+    rc = records_read(input, &size, &chunk->last);
+    if (rc != FTK_OK)
+        ftk_error_copy(&chunk->failure, rc);
+    input->fed_any = true;
+    input->fed_all = chunk->last || rc != FTK_OK;
+    if (ftk_buffer_reserve(&chunk->text, size + INPUT_PADDING) == NULL ||
+        input__fields_copy(&chunk->fields, &input->fields) != FTK_OK) {
+        ftk_error_copy(&chunk->failure, input__too_long(input, FTK_NOMEM));
+        input__fields_release(&chunk->fields);
+        input->fed_all = true;
+        return;
+    }
+    ftk_buffer_add(&chunk->text, input__pending(input).bytes, size);
+    memset(chunk->text.bytes + size, 0, INPUT_PADDING);
+    input->taken += size;
+    chunk->at = (const char *)chunk->text.bytes;
+    chunk->end = chunk->at + size;
+    if (input->chunk_count == 1 || (chunk->first && chunk->last) ||
+        ftk_thread_start(&chunk->thread, "kiln-parse", chunk_run, chunk) != FTK_OK)
+        chunk_run(chunk);
+}
+
+static ftk_status
+progress_report(const struct utils_input *input)
+{
+    if (input->options.progress == NULL)
+        return FTK_OK;
+    return input->options.progress(input->options.context, input->decoder.bytes_read,
+                                   input->fd_bytes);
+}
+
+/* Finish with the current chunk and wait for the next one. */
+static struct input_chunk *
+chunk_next(struct utils_input *input, bool surveys)
+{
+    struct input_chunk *chunk = &input->chunks[input->current];
+
+    if (!input->running) {
+        input->chunk_bytes = input->options.chunk_bytes != 0 ? input->options.chunk_bytes
+                                                             : 4 * (size_t)CHUNK_BYTES_MIN;
+        for (size_t i = 0; i < input->chunk_count; i++)
+            chunk_feed(input, &input->chunks[i], surveys);
+        input->running = true;
+    } else {
+        if (chunk->span.line > 1)
+            input->place.column = 1;
+        input->place.line += chunk->span.line - 1;
+        input->place.column += chunk->span.column - 1;
+        if (input->options.chunk_bytes == 0 && chunk->records > 0) { /* aim at ROWS_MAX / 2 */
+            uint64_t bytes = chunk->text.size / chunk->records * (ROWS_MAX / 2);
+
+            bytes = bytes > CHUNK_BYTES_MIN ? bytes : CHUNK_BYTES_MIN;
+            input->chunk_bytes = bytes < CHUNK_BYTES ? (size_t)bytes : CHUNK_BYTES;
+        }
+        chunk_feed(input, chunk, surveys);
+        input->current = (input->current + 1) % input->chunk_count;
+    }
+    input->cursor_offset = 0;
+    chunk = &input->chunks[input->current];
+    ftk_thread_join(&chunk->thread);
+    return chunk;
+}
+
+/* The error that follows the records of the current chunk, with its place. */
+static ftk_status
+chunk_status(struct utils_input *input, const struct input_chunk *chunk)
+{
+    const struct ftk_error *error = chunk->error.status != FTK_OK ? &chunk->error : &chunk->failure;
+    const struct input_text text = {(const char *)chunk->text.bytes, chunk->text.size};
+    size_t offset;
+    ftk_status rc = error->status;
+
+    if (rc == FTK_OK)
+        return FTK_OK;
+    offset = error == &chunk->error ? offset_of(chunk, chunk->fault) : text.size;
+    ftk_error_set(error);
+    if (rc == FTK_CORRUPT)
+        rc = input__not_utf8(input, text, offset);
+    return input__fail_at(rc, input__locate(input, offset));
+}
+
+static void
+threads_join(struct utils_input *input)
+{
+    for (size_t i = 0; i < INPUT_CHUNKS_MAX; i++)
+        ftk_thread_join(&input->chunks[i].thread);
+}
+
+void
+input__chunks_release(struct utils_input *input)
+{
+    threads_join(input);
+    for (struct input_chunk *chunk = input->chunks; chunk < input->chunks + INPUT_CHUNKS_MAX;
+         chunk++) {
+        struct ftk_buffer *buffers[] = {&chunk->text,  &chunk->scratch, &chunk->unescaped,
+                                        &chunk->group, &chunk->cells,   &chunk->shadowed,
+                                        &chunk->rows};
+
+        for (size_t i = 0; i < chunk->rows.size / sizeof(struct input_row); i++)
+            kiln_record_free(row_at(chunk, i)->record);
+        for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
+            ftk_buffer_release(buffers[i]);
+        input__fields_release(&chunk->fields);
+    }
+}
+
+/* ---- the survey ------------------------------------------------------------------------------ */
+
+ftk_status
+input__survey(struct utils_input *input)
+{
+    const struct utils_input_options *options = &input->options;
+    bool infers = options->infer || (options->create && input->format != INPUT_CSV);
+    size_t sample = infers ? SAMPLE_BYTES : NOTE_SAMPLE_BYTES;
+    struct input_chunk *chunk;
+    ftk_status rc;
+
+    input->keeps = input->fd_start < 0 || !infers;
+    input->place = input->body_place;
+    input->surveyed = 0;
+    do {
+        chunk = chunk_next(input, true);
+        FTK_TRY(input__evidence_merge(input, chunk));
+        input->surveyed += chunk->records;
+        rc = chunk_status(input, chunk);
+        if (options->infer && !input->non_ascii)
+            input->non_ascii = !is_ascii(chunk->text.bytes, chunk->text.size);
+        if (rc == FTK_OK && !input->keeps)
+            rc = progress_report(input);
+        if (input->keeps &&
+            (input->taken > sample || (options->batch != 0 && input->surveyed >= options->batch)))
+            input->fed_all = true;
+    } while (rc == FTK_OK && chunk->end != NULL && !chunk->last);
+    threads_join(input);
+    input->sampled = input->fd_start < 0 && !(chunk->end != NULL && chunk->last);
+    /* The conversion meets the same error again, after it has returned the records before it. */
+    if (!options->infer && (rc == FTK_INVALID || rc == FTK_TOOBIG) && chunk->error.status != FTK_OK)
+        rc = FTK_OK;
+out:
+    return rc;
+}
+
+ftk_status
+input__rewind(struct utils_input *input)
+{
+    ftk_status rc = FTK_OK;
+
+    threads_join(input);
+    input->running = input->consuming = false;
+    input->fed_any = input->fed_all = input->array_closed = false;
+    input->current = 0;
+    input->place = input->body_place;
+    if (input->dropped > input->body_offset) {
+        ftk_decoder_release(&input->decoder);
+        if (lseek(input->fd, input->fd_start, SEEK_SET) < 0)
+            FTK_TRY(FTK_FAIL(FTK_IO, "the input cannot be read again"));
+        FTK_TRY(ftk_decoder_open(&input->decoder, input->fd, input->options.encoding));
+        ftk_buffer_clear(&input->pending);
+        input->dropped = input->taken = 0;
+        while (input->dropped + input->pending.size < input->body_offset) {
+            if (input->decoder.ended)
+                FTK_TRY(FTK_FAIL(FTK_IO, "the input has changed while it was read"));
+            input->taken = input->pending.size;
+            FTK_TRY(input__fill(input, CHUNK_BYTES_MIN, false));
+        }
+        input->taken = 0;
+        FTK_TRY(input__fill(input, 0, false));
+    }
+    input->taken = (size_t)(input->body_offset - input->dropped);
+    input->keeps = false;
+out:
+    return rc;
+}
+
+/* ---- the conversion -------------------------------------------------------------------------- */
+
+/* The chunk has stopped at a field that is not bound: survey the rest of it, and bind.  A record
+ * that the survey cannot finish ends the conversion with the survey's error. */
+static ftk_status
+chunk_bind(struct utils_input *input, struct input_chunk *chunk, kiln_txn *txn)
+{
+    const char *at = chunk->at;
+    uint64_t records = chunk->records;
+    ftk_status rc;
+
+    do {
+        FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
+        chunk->at = at;
+        records_parse(chunk, true);
+        if (chunk->records == records)
+            FTK_TRY(chunk_status(input, chunk));
+        chunk->records = records;
+        FTK_TRY(input__evidence_merge(input, chunk));
+    } while (input__json_fields_mark(input));
+    FTK_TRY(input__fields_bind(input, txn));
+    FTK_TRY(input__fields_copy(&chunk->fields, &input->fields));
+    chunk->at = at;
+out:
+    return rc;
+}
+
+/* Make more rows available, after all of the current ones were returned. */
+static ftk_status
+rows_advance(struct utils_input *input, kiln_txn *txn)
+{
+    struct input_chunk *chunk = &input->chunks[input->current];
+    bool unbound = input->consuming && chunk->error.status == FTK_WOULDBLOCK;
+    ftk_status rc = FTK_OK;
+
+    if (unbound || (input->consuming && chunk->row_count == ROWS_MAX)) {
+        const char *at = chunk->at;
+
+        FTK_TRY(input__evidence_merge(input, chunk));
+        if (unbound)
+            FTK_TRY(chunk_bind(input, chunk, txn));
+        chunk->row_count = chunk->rows_given = 0;
+        records_parse(chunk, false);
+        if (unbound && chunk->error.status == FTK_WOULDBLOCK && chunk->at == at)
+            rc = chunk_status(input, chunk);
+        goto out;
+    }
+    if (input->consuming) {
+        FTK_TRY(chunk_status(input, chunk));
+        FTK_TRY(input__evidence_merge(input, chunk));
+    }
+    chunk_next(input, false);
+    input->consuming = true;
+    rc = progress_report(input);
+out:
+    return rc;
+}
+
+ftk_status
+utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **record_out,
+                 uint64_t *id_out)
+{
+    struct input_chunk *chunk = &input->chunks[input->current];
+    const struct input_row *row;
+    ftk_status rc = FTK_OK;
+
+    *record_out = NULL;
+    *id_out = 0;
+    while (!input->consuming || chunk->rows_given == chunk->row_count) {
+        if (input->consuming && chunk->end == NULL && chunk->failure.status == FTK_OK)
+            goto out;
+        FTK_TRY(rows_advance(input, txn));
+        chunk = &input->chunks[input->current];
+    }
+    row = row_at(chunk, chunk->rows_given++);
+    if (chunk->row_count - chunk->rows_given > 8) /* another processor has written them */
+        FTK_PREFETCH(row[8].record);
+    *record_out = row->record;
+    *id_out = row->id;
+out:
+    return rc;
+}
+
+uint64_t
+utils_input_line(struct utils_input *input)
+{
+    const struct input_chunk *chunk = &input->chunks[input->current];
+
+    FTK_ASSERT(chunk->rows_given > 0);
+    return input__locate(input, row_at(chunk, chunk->rows_given - 1)->offset).line;
+}

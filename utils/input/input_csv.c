@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/input_csv.c -- rows of CSV (RFC 4180, with a choice of separator and quote). */
+#include <string.h>
+
+#include "utils/formats/kiln_value.h"
+#include "utils/input/input_internal.h"
+
+void
+input__dialect_set(struct input_dialect *dialect, char separator)
+{
+    dialect->separator = separator;
+    memset(dialect->stops, 0, sizeof(dialect->stops));
+    dialect->stops[0] = dialect->stops['\r'] = dialect->stops['\n'] = true;
+    dialect->stops[(uint8_t)separator] = true;
+}
+
+static inline bool
+is_blank(const struct input_dialect *dialect, char c)
+{
+    return (c == ' ' || c == '\t') && c != dialect->separator;
+}
+
+/* ---- cutting --------------------------------------------------------------------------------- */
+
+/* Whether the quote at `at` starts a cell.  Anywhere else it is an ordinary character. */
+static bool
+quote_opens(const struct input_dialect *dialect, const char *text, const char *at)
+{
+    while (dialect->trim && at > text && is_blank(dialect, at[-1]))
+        at--;
+    return at == text || at[-1] == dialect->separator || at[-1] == '\n' || at[-1] == '\r';
+}
+
+/* The quote that closes a cell whose text starts at `at`, or NULL. */
+static inline const char *
+quote_close(char quote, const char *at, const char *end, bool *escaped_out)
+{
+    while ((at = memchr(at, quote, (size_t)(end - at))) != NULL && at + 1 < end && at[1] == quote) {
+        *escaped_out = true;
+        at += 2;
+    }
+    return at;
+}
+
+size_t
+input__csv_cut(const struct input_dialect *dialect, struct input_text text)
+{
+    const char *at = text.bytes, *end = at + text.size, *cut = at;
+    bool escaped;
+
+    while (at < end) {
+        const char *quote = dialect->quote == UTILS_INPUT_NO_QUOTE
+                                ? NULL
+                                : memchr(at, dialect->quote, (size_t)(end - at));
+        const char *line_end =
+            memrchr(at, dialect->line_end, (size_t)((quote != NULL ? quote : end) - at));
+
+        if (line_end != NULL)
+            cut = line_end + 1;
+        if (quote != NULL && quote_opens(dialect, text.bytes, quote))
+            quote = quote_close(dialect->quote, quote + 1, end, &escaped);
+        at = quote != NULL ? quote + 1 : end;
+    }
+    return (size_t)(cut - text.bytes);
+}
+
+/* ---- splitting ------------------------------------------------------------------------------- */
+
+/* Returns the end of the cell, or NULL if its quote is never closed. */
+static inline const char *
+cell_take(const struct input_dialect *dialect, const char *at, const char *end,
+          struct input_cell *cell)
+{
+    const char *first, *last;
+
+    cell->start = at;
+    while (FTK_UNLIKELY(is_blank(dialect, *at)) && dialect->trim)
+        at++;
+    cell->escaped = false;
+    cell->quoted = *at == dialect->quote && dialect->quote != UTILS_INPUT_NO_QUOTE;
+    first = at + cell->quoted;
+    if (cell->quoted) {
+        last = quote_close(dialect->quote, first, end, &cell->escaped);
+        if (last == NULL)
+            return NULL;
+        for (at = last + 1; is_blank(dialect, *at);)
+            at++;
+    } else {
+        for (;; at++) {
+            while (!dialect->stops[(uint8_t)*at])
+                at++;
+            if (*at != 0 || at == end)
+                break;
+        }
+        for (last = at; last > first && is_blank(dialect, last[-1]) && dialect->trim;)
+            last--;
+    }
+    cell->text = (struct input_text){first, (size_t)(last - first)};
+    return at;
+}
+
+/* Pass over the line end at `at`; NULL if it is a lone CR among lines that end in LF. */
+static const char *
+line_end_take(const struct input_dialect *dialect, const char *at, const char *end)
+{
+    if (dialect->line_end == '\r')
+        return at + (at < end) + (*at == '\r' && at[1] == '\n');
+    while (*at == '\r')
+        at++;
+    return *at == '\n' ? at + 1 : at == end ? at : NULL;
+}
+
+ftk_status
+input__csv_split(const struct input_dialect *dialect, const char *end, struct input_split *split)
+{
+    const char *at = split->at, *start;
+    size_t count = 0, filled = 0;
+    struct input_cell ignored;
+
+    split->surplus = false;
+    for (;; at++) {
+        struct input_cell *cell = split->surplus            ? &ignored
+                                  : count < split->capacity ? &split->cells[count]
+                                                            : &split->cells[split->capacity];
+
+        split->at = start = at;
+        at = cell_take(dialect, start, end, cell);
+        if (at == NULL)
+            return FTK_FAIL(FTK_INVALID, "the quotation mark that begins here is never closed; "
+                                         "--quote none reads it as text");
+        filled += cell->text.size > 0;
+        split->surplus |= count++ >= split->capacity && cell->text.size > 0;
+        if (*at != dialect->separator)
+            break;
+    }
+    if (at != end && *at != '\n' && *at != '\r')
+        return FTK_FAIL(FTK_INVALID, "the cell continues after its closing quotation mark; double "
+                                     "a mark inside a cell, or use --quote none");
+    at = line_end_take(dialect, at, end);
+    if (at == NULL)
+        return FTK_FAIL(FTK_INVALID, "a CR in a cell needs quotation marks");
+    split->at = at;
+    split->count = count;
+    split->filled = filled;
+    return FTK_OK;
+}
+
+struct input_text
+input__cell_text(const struct input_dialect *dialect, const struct input_cell *cell,
+                 struct ftk_buffer *buffer)
+{
+    size_t size = 0;
+    char *to;
+
+    if (!cell->escaped)
+        return cell->text;
+    ftk_buffer_clear(buffer);
+    to = (char *)ftk_buffer_reserve(buffer, cell->text.size);
+    for (size_t i = 0; to != NULL && i < cell->text.size; i++) {
+        to[size++] = cell->text.bytes[i];
+        i += cell->text.bytes[i] == dialect->quote;
+    }
+    return (struct input_text){to != NULL ? to : "", size};
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+/* A row without values is no record, except where a dump may have written it: a quoted empty
+ * text, or an empty line in a single column. */
+static bool
+row_is_empty(const struct utils_input *input, const struct input_split *split)
+{
+    const struct input_cell *first = &split->cells[0];
+    bool exact = input->dumped || !input->options.infer;
+    size_t blanks = 0;
+
+    if (exact && split->capacity == 1 && split->count == 1)
+        return false;
+    if (split->count == 1 && !first->quoted) {
+        while (blanks < first->text.size && is_blank(&input->dialect, first->text.bytes[blanks]))
+            blanks++;
+        return blanks == first->text.size;
+    }
+    if (split->filled > 0)
+        return false;
+    for (size_t i = 0; exact && i < split->count && i < split->capacity; i++)
+        if (split->cells[i].quoted)
+            return false;
+    return true;
+}
+
+static struct input_text
+blanks_trim(struct input_text text)
+{
+    while (text.size > 0 && text.bytes[text.size - 1] == ' ')
+        text.size--;
+    while (text.size > 0 && text.bytes[0] == ' ')
+        text = (struct input_text){text.bytes + 1, text.size - 1};
+    return text;
+}
+
+static inline ftk_status
+cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *cell)
+{
+    const struct utils_input *input = chunk->input;
+    struct input_field *field = input__field(&chunk->fields, index);
+    struct input_text value = cell->text;
+
+    if (FTK_UNLIKELY(cell->escaped)) {
+        value = input__cell_text(&input->dialect, cell, &chunk->unescaped);
+        if (chunk->unescaped.failed)
+            return ftk_buffer_status(&chunk->unescaped);
+    }
+    if (input->options.nulls != NULL && input__is_null(input, value))
+        return FTK_OK;
+    if (FTK_UNLIKELY(field->kind == INPUT_KEY_ID))
+        return value.size > 0 ? utils_id_read(value.bytes, value.size, &chunk->id) : FTK_OK;
+    if (FTK_UNLIKELY(cell->quoted || !input->dialect.trim) &&
+        (chunk->record == NULL || field->type != KILN_TEXT))
+        value = blanks_trim(value);
+    if (FTK_UNLIKELY(field->type == KILN_GROUP))
+        return value.size > 0 ? input__json_group(chunk, index, value) : FTK_OK;
+    if (chunk->record == NULL) {
+        field->evidence.saw |= value.size > 0 ? INPUT_SAW_TEXT : INPUT_SAW_EMPTY;
+        if (value.size > 0)
+            input__observe(chunk, field, value, input->readings);
+        return FTK_OK;
+    }
+    if (value.size == 0 && field->type != KILN_TEXT && field->type != KILN_BYTES)
+        return FTK_OK;
+    return input__append(chunk, field, value);
+}
+
+static ftk_status
+count_refuse(struct input_chunk *chunk, const struct input_split *split)
+{
+    const char *remedy = "--short-rows accepts that";
+
+    if (split->surplus)
+        remedy = "quote a cell that contains the separator, name the --separator, or --skip title "
+                 "rows";
+    else if (split->count == 1)
+        remedy = "remove a footer or a comment, or use --short-rows";
+    chunk->fault = split->cells[split->surplus ? split->capacity : split->count - 1].start;
+    return FTK_FAIL(FTK_INVALID, "the row has %zu cells, and there are %zu columns; %s",
+                    split->count, split->capacity, remedy);
+}
+
+ftk_status
+input__csv_record(struct input_chunk *chunk)
+{
+    const struct utils_input *input = chunk->input;
+    const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
+    struct input_split split = {.capacity = input->columns.size / sizeof(*columns),
+                                .at = chunk->at};
+    size_t cells_bytes = (split.capacity + 1) * sizeof(*split.cells);
+    ftk_status rc;
+
+    if (chunk->cells.capacity < cells_bytes &&
+        ftk_buffer_reserve(&chunk->cells, cells_bytes) == NULL)
+        return ftk_buffer_status(&chunk->cells);
+    split.cells = (struct input_cell *)(void *)chunk->cells.bytes;
+    do {
+        split.at += input->dialect.line_end == '\r' && *split.at == '\n'; /* a CR LF was cut */
+        chunk->start = split.at < chunk->end ? split.at : NULL;
+        rc = chunk->start != NULL ? input__csv_split(&input->dialect, chunk->end, &split) : FTK_OK;
+        chunk->at = chunk->fault = split.at;
+    } while (rc == FTK_OK && chunk->start != NULL &&
+             FTK_UNLIKELY(split.filled == 0 || split.count == 1) && row_is_empty(input, &split));
+    if (rc != FTK_OK || chunk->start == NULL)
+        return rc;
+    if (split.surplus || (split.count < input->columns_min && !input->options.short_rows))
+        return count_refuse(chunk, &split);
+    if (chunk->last && chunk->at + strspn(chunk->at, "\r\n") == chunk->end &&
+        strncasecmp(split.cells[0].text.bytes, "total", 5) == 0)
+        input__field(&chunk->fields, columns[0])->evidence.saw |= INPUT_SAW_TOTAL;
+    for (size_t i = 0; i < split.count && i < split.capacity && rc == FTK_OK; i++) {
+        chunk->fault = split.cells[i].start;
+        if (split.cells[i].text.size > 0 || split.cells[i].quoted)
+            rc = cell_read(chunk, columns[i], &split.cells[i]);
+    }
+    return rc;
+}

@@ -1,0 +1,483 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/input/input_json.c -- JSON objects as records; docs/transfer.md has the mapping.
+ *
+ * One parser serves the survey, which has no record, and the conversion.  It names fields by their
+ * index, because a nested object can add a field and move the table.
+ */
+#include <string.h>
+
+#include "utils/formats/kiln_value.h"
+#include "utils/input/input_internal.h"
+
+#define TRAILING_COMMA "this is not JSON: a trailing comma precedes this bracket"
+
+struct parser {
+    struct input_json json;
+    struct input_chunk *chunk;
+    const char *key;   /* of the member in hand: the place of an error that is not about syntax */
+    uint32_t depth;    /* of groups */
+    uint32_t previous; /* the last key, from 1 */
+    bool in_cell;
+};
+
+enum object_kind { OBJECT_RECORD, OBJECT_GROUP, OBJECT_RUN };
+
+/* A key of a nested object hides that it occurred in an outer one, until the object ends. */
+struct shadowed {
+    uint64_t object;
+    uint32_t index;
+};
+
+static ftk_status object_read(struct parser *parser, enum object_kind kind);
+
+static inline struct input_field *
+field_at(const struct parser *parser, uint32_t index)
+{
+    return input__field(&parser->chunk->fields, index);
+}
+
+/* Place an error, if it is one, at the member's key. */
+static inline ftk_status
+at_key(struct parser *parser, ftk_status status)
+{
+    if (FTK_UNLIKELY(status != FTK_OK))
+        parser->json.at = parser->key;
+    return status;
+}
+
+static ftk_status
+shape_refuse(struct parser *parser, const struct input_field *field, const char *shape)
+{
+    const char *name = input__field_name(&parser->chunk->fields, field);
+
+    if (field->field == 0)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the field is not bound");
+    return at_key(parser, FTK_FAIL(FTK_INVALID,
+                                   "field '%.40s' is of type %s, which cannot hold %s; --type "
+                                   "'%.40s:json' stores the JSON as text",
+                                   name, utils_type_name(field->type), shape, name));
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+/* Records mostly repeat their keys in one order, so try the successor of the last key first. */
+static inline bool
+key_predict(struct parser *parser, uint32_t *index_out)
+{
+    uint32_t successor = parser->previous != 0 ? field_at(parser, parser->previous - 1)->successor
+                                               : input__field_count(&parser->chunk->fields) > 0;
+    const char *at = parser->json.at + 1;
+    struct input_text key;
+
+    if (successor == 0 || !field_at(parser, successor - 1)->plain)
+        return false;
+    key = input__field_key(&parser->chunk->fields, field_at(parser, successor - 1));
+    if ((size_t)(parser->json.end - at) <= key.size || at[key.size] != '"' ||
+        memcmp(at, key.bytes, key.size) != 0)
+        return false;
+    parser->json.at = at + key.size + 1;
+    *index_out = successor - 1;
+    return true;
+}
+
+static ftk_status
+key_look_up(struct parser *parser, uint32_t *index_out)
+{
+    struct input_chunk *chunk = parser->chunk;
+    struct input_text key;
+    ftk_status rc;
+
+    FTK_TRY(input__json_string(&parser->json, &chunk->unescaped, &key));
+    FTK_TRY(at_key(parser, input__field_add(&chunk->fields, key, index_out)));
+    if (field_at(parser, *index_out)->offset == 0)
+        field_at(parser, *index_out)->offset =
+            (size_t)((parser->in_cell ? chunk->start : parser->key) -
+                     (const char *)chunk->text.bytes);
+    if (parser->previous != 0)
+        field_at(parser, parser->previous - 1)->successor = *index_out + 1;
+out:
+    return rc;
+}
+
+/* A key and its colon. */
+static inline ftk_status
+key_read(struct parser *parser, uint32_t *index_out)
+{
+    ftk_status rc = FTK_OK;
+
+    *index_out = 0;
+    if (input__json_peek(&parser->json) != '"')
+        return *parser->json.at == '}'
+                   ? FTK_FAIL(FTK_INVALID, TRAILING_COMMA)
+                   : input__json_expected(&parser->json, "a key in double quotes");
+    parser->key = parser->json.at;
+    if (!key_predict(parser, index_out))
+        FTK_TRY(key_look_up(parser, index_out));
+    parser->previous = *index_out + 1;
+    if (input__json_peek(&parser->json) != ':')
+        FTK_TRY(input__json_expected(&parser->json, "':'"));
+    parser->json.at++;
+out:
+    return rc;
+}
+
+/* ---- values ---------------------------------------------------------------------------------- */
+
+static inline ftk_status
+token_read(struct parser *parser, char first, struct input_text *text_out)
+{
+    return first == '"' ? input__json_string(&parser->json, &parser->chunk->unescaped, text_out)
+                        : input__json_literal(&parser->json, text_out);
+}
+
+/* A string is never inferred to be a number, and in a dump, which has "$id", not a date either. */
+static inline void
+scalar_observe(struct input_chunk *chunk, struct input_field *field, struct input_text text,
+               bool string)
+{
+    bool dates = chunk->input->options.infer && chunk->id == 0;
+
+    if (string && text.size == 0 && dates) {
+        field->evidence.saw |= INPUT_SAW_EMPTY;
+        return;
+    }
+    field->evidence.saw |= string ? INPUT_SAW_TEXT : INPUT_SAW_LITERAL;
+    input__observe(chunk, field, text,
+                   !string ? INPUT_AS_NUMBER(INPUT_PLAIN) | INPUT_AS_BOOL
+                   : dates ? INPUT_AS_ANY_DATE
+                           : 0);
+}
+
+static inline ftk_status
+scalar_read(struct parser *parser, uint32_t index, char first, bool element)
+{
+    struct input_chunk *chunk = parser->chunk;
+    struct input_field *field = field_at(parser, index), plain;
+    struct input_text text = {"", 0};
+    ftk_status rc = token_read(parser, first, &text);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (first == 'n' ||
+        (chunk->input->options.nulls != NULL && input__is_null(chunk->input, text))) {
+        field->evidence.saw |= element ? INPUT_SAW_NULL_ELEMENT : 0;
+        return FTK_OK;
+    }
+    if (chunk->record == NULL) {
+        scalar_observe(chunk, field, text, first == '"');
+        return FTK_OK;
+    }
+    if (text.size == 0 && field->type == KILN_DATETIME)
+        return FTK_OK;
+    if (first != '"' && FTK_UNLIKELY(field->type == KILN_BYTES))
+        return shape_refuse(parser, field, "this value");
+    if (first != '"' && FTK_UNLIKELY(field->style != INPUT_PLAIN)) { /* --decimal is for strings */
+        plain = *field;
+        plain.style = INPUT_PLAIN;
+        field = &plain;
+    }
+    return at_key(parser, input__append(chunk, field, text));
+}
+
+/* The rest of {"$bytes": "00ff"}, after the colon.  It is read in the exact form of a dump. */
+static ftk_status
+tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
+{
+    struct input_chunk *chunk = parser->chunk;
+    struct input_field *field = field_at(parser, index);
+    struct input_text text = {"", 0};
+    kiln_item item;
+    ftk_status rc;
+
+    FTK_TRY(token_read(parser, input__json_peek(&parser->json), &text));
+    if (input__json_peek(&parser->json) != '}')
+        FTK_TRY(input__json_expected(&parser->json, "'}' after a typed value"));
+    parser->json.at++;
+    if (chunk->record == NULL) {
+        field->evidence.saw |= INPUT_SAW_LITERAL;
+        field->evidence.tag = field->evidence.tag != 0 ? field->evidence.tag : tag;
+        goto out;
+    }
+    if (field->field == 0 || field->type != tag)
+        FTK_TRY(shape_refuse(parser, field, "this value"));
+    rc = utils_value_read(tag, text.bytes, text.size, &chunk->scratch, &item);
+    if (rc == FTK_OK)
+        rc = utils_value_append(chunk->record, field->field, &item);
+    rc = at_key(parser, utils_error_at(rc, "field '%s'", input__field_name(&chunk->fields, field)));
+out:
+    return rc;
+}
+
+static ftk_status
+group_read(struct parser *parser, uint32_t index)
+{
+    struct input_field *field = field_at(parser, index);
+    kiln_record *record = parser->chunk->record;
+    ftk_status rc;
+
+    if (parser->depth == KILN_RECORD_DEPTH_MAX)
+        return FTK_FAIL(FTK_TOOBIG,
+                        "objects nest deeper than the limit of %d; --type NAME:json "
+                        "stores an outer one as text",
+                        KILN_RECORD_DEPTH_MAX);
+    if (record != NULL && (field->field == 0 || field->type != KILN_GROUP))
+        return shape_refuse(parser, field, "an object");
+    field->evidence.saw |= INPUT_SAW_GROUP;
+    if (record != NULL)
+        FTK_TRY(kiln_record_group_begin(record, field->field));
+    parser->depth++;
+    FTK_TRY(object_read(parser, OBJECT_GROUP));
+    parser->depth--;
+    if (record != NULL)
+        FTK_TRY(kiln_record_group_end(record));
+out:
+    return rc;
+}
+
+/* An object is a group, unless its first key is a tag. */
+static ftk_status
+braces_read(struct parser *parser, uint32_t index)
+{
+    struct parser ahead = *parser;
+    uint32_t first;
+
+    ahead.json.at++;
+    if (input__json_peek(&ahead.json) != '"' || ahead.json.at[1] != '$' ||
+        key_read(&ahead, &first) != FTK_OK || field_at(parser, first)->kind != INPUT_KEY_TAG)
+        return group_read(parser, index);
+    parser->json = ahead.json;
+    return tagged_read(parser, index, field_at(parser, first)->type);
+}
+
+/* An array or an object as its JSON text. */
+static ftk_status
+text_read(struct parser *parser, uint32_t index)
+{
+    struct input_chunk *chunk = parser->chunk;
+    struct input_text text = {parser->json.at, 0};
+    ftk_status rc;
+
+    FTK_TRY(input__json_skip(&parser->json, &chunk->unescaped));
+    field_at(parser, index)->evidence.saw |= INPUT_SAW_NESTED_ARRAY;
+    if (chunk->record == NULL)
+        goto out;
+    text.size = (size_t)(parser->json.at - text.bytes);
+    text = input__json_compact(text, &chunk->unescaped);
+    FTK_TRY(ftk_buffer_status(&chunk->unescaped));
+    rc = at_key(parser, input__append(chunk, field_at(parser, index), text));
+out:
+    return rc;
+}
+
+static ftk_status
+element_read(struct parser *parser, uint32_t index)
+{
+    char first = input__json_peek(&parser->json);
+
+    if (first == ']')
+        return FTK_FAIL(FTK_INVALID, TRAILING_COMMA);
+    if (first == '[')
+        return parser->chunk->record == NULL
+                   ? text_read(parser, index)
+                   : shape_refuse(parser, field_at(parser, index), "an array in an array");
+    if (first != '{')
+        return scalar_read(parser, index, first, true);
+    if (parser->depth == 0)
+        field_at(parser, index)->evidence.saw |= INPUT_SAW_RECORD_ARRAY;
+    return braces_read(parser, index);
+}
+
+static ftk_status
+run_read(struct parser *parser, uint32_t index)
+{
+    (void)index;
+    if (input__json_peek(&parser->json) != '{')
+        return FTK_FAIL(FTK_INVALID, "$items is an array of objects");
+    return object_read(parser, OBJECT_RUN);
+}
+
+static ftk_status
+array_read(struct parser *parser, uint32_t index, ftk_status (*read)(struct parser *, uint32_t))
+{
+    struct input_json *json = &parser->json;
+    ftk_status rc = FTK_OK;
+
+    json->at++;
+    for (bool more = input__json_peek(json) != ']'; more; json->at += more) {
+        FTK_TRY(read(parser, index));
+        more = input__json_peek(json) == ',';
+    }
+    if (*json->at != ']')
+        FTK_TRY(input__json_expected(json, "',' or ']'"));
+    json->at++;
+out:
+    return rc;
+}
+
+/* A member such as "$id". */
+static ftk_status
+special_read(struct parser *parser, uint32_t index, enum object_kind kind, char first)
+{
+    const struct input_field *field = field_at(parser, index);
+    const char *key = input__field_key(&parser->chunk->fields, field).bytes;
+    struct input_text text = {"", 0};
+    uint64_t version;
+    ftk_status rc;
+
+    if (field->kind == INPUT_KEY_ITEMS && kind != OBJECT_RUN)
+        return first == '[' ? array_read(parser, index, run_read)
+                            : FTK_FAIL(FTK_INVALID, "$items is an array of objects");
+    if (kind != OBJECT_RECORD || field->kind == INPUT_KEY_TAG)
+        return at_key(parser, FTK_FAIL(FTK_INVALID,
+                                       "%s has no place here; a field of that name is "
+                                       "written $%s",
+                                       key, key));
+    FTK_TRY(token_read(parser, first, &text));
+    rc = utils_id_read(text.bytes, text.size,
+                       field->kind == INPUT_KEY_ID ? &parser->chunk->id : &version);
+    rc = at_key(parser, utils_error_at(rc, "%s", key));
+out:
+    return rc;
+}
+
+/* ---- objects --------------------------------------------------------------------------------- */
+
+static inline ftk_status
+member_read(struct parser *parser, uint64_t object, enum object_kind kind)
+{
+    struct input_field *field;
+    uint32_t index;
+    ftk_status rc = key_read(parser, &index);
+    char first;
+
+    if (rc != FTK_OK)
+        return rc;
+    field = field_at(parser, index);
+    if (FTK_UNLIKELY(field->object == object))
+        return at_key(parser, FTK_FAIL(FTK_INVALID, "duplicate object key '%.60s'",
+                                       input__field_name(&parser->chunk->fields, field)));
+    if (kind != OBJECT_RECORD) {
+        const struct shadowed shadowed = {field->object, index};
+
+        ftk_buffer_add(&parser->chunk->shadowed, &shadowed, sizeof(shadowed));
+    }
+    field->object = object;
+    first = input__json_peek(&parser->json);
+    if (FTK_UNLIKELY(field->kind != INPUT_KEY_FIELD))
+        return special_read(parser, index, kind, first);
+    if (first != '{' && first != '[')
+        return scalar_read(parser, index, first, false);
+    if (field->json)
+        return text_read(parser, index);
+    return first == '{' ? braces_read(parser, index) : array_read(parser, index, element_read);
+}
+
+static ftk_status
+object_read(struct parser *parser, enum object_kind kind)
+{
+    struct ftk_buffer *stack = &parser->chunk->shadowed;
+    struct input_json *json = &parser->json;
+    uint64_t object = ++parser->chunk->objects;
+    size_t stack_size = stack->size;
+    struct shadowed shadowed;
+    ftk_status rc = FTK_OK;
+
+    json->at++;
+    for (bool more = input__json_peek(json) != '}'; more; json->at += more) {
+        FTK_TRY(member_read(parser, object, kind));
+        more = input__json_peek(json) == ',';
+    }
+    if (*json->at != '}')
+        FTK_TRY(input__json_expected(json, "',' or '}'"));
+    json->at++;
+    rc = stack->failed ? ftk_buffer_status(stack) : FTK_OK;
+out:
+    while (stack->size > stack_size) {
+        stack->size -= sizeof(shadowed);
+        memcpy(&shadowed, stack->bytes + stack->size, sizeof(shadowed));
+        field_at(parser, shadowed.index)->object = shadowed.object;
+    }
+    return rc;
+}
+
+/* Move to the next element of the top-level array.  *more_out is false if the chunk has none. */
+static ftk_status
+element_seek(struct input_chunk *chunk, struct input_json *json, bool *more_out)
+{
+    bool first = chunk->first && json->at == (const char *)chunk->text.bytes;
+    bool closed = chunk->after_array;
+    char next = input__json_peek(json);
+
+    *more_out = false;
+    if (next == ']' && !closed) {
+        json->at++;
+        input__json_peek(json);
+        closed = true;
+    }
+    if (closed && chunk->input->options.member != NULL)
+        json->at = json->end;
+    if (json->at == json->end && (closed || !chunk->last))
+        return FTK_OK;
+    if (closed)
+        return input__json_expected(json, "nothing after the array");
+    if (!first && next != ',')
+        return input__json_expected(json, "',' or ']'");
+    json->at += !first;
+    *more_out = true;
+    return FTK_OK;
+}
+
+ftk_status
+input__json_record(struct input_chunk *chunk)
+{
+    struct parser parser = {.json = {chunk->at, chunk->end}, .chunk = chunk};
+    bool array = chunk->input->format == INPUT_JSON_ARRAY, more = true;
+    ftk_status rc = FTK_OK;
+    char first;
+
+    chunk->start = NULL;
+    if (array)
+        FTK_TRY(element_seek(chunk, &parser.json, &more));
+    first = input__json_peek(&parser.json);
+    if (!more || (!array && parser.json.at == chunk->end))
+        goto out;
+    chunk->start = parser.json.at;
+    if (first == '{')
+        rc = object_read(&parser, OBJECT_RECORD);
+    else if (chunk->first && chunk->records == 0 && !array)
+        rc = FTK_FAIL(FTK_INVALID,
+                      "a record is a JSON object; use --csv for CSV, or --skip for a comment");
+    else if (first == ']' && array)
+        rc = FTK_FAIL(FTK_INVALID, TRAILING_COMMA);
+    else
+        rc = input__json_expected(&parser.json, "'{', because a record is a JSON object,");
+out:
+    chunk->at = chunk->fault = parser.json.at;
+    return rc;
+}
+
+ftk_status
+input__json_group(struct input_chunk *chunk, uint32_t index, struct input_text text)
+{
+    static const char padding[INPUT_PADDING];
+    struct parser parser = {.chunk = chunk, .in_cell = true};
+    ftk_status rc;
+
+    ftk_buffer_clear(&chunk->group);
+    ftk_buffer_add(&chunk->group, text.bytes, text.size);
+    ftk_buffer_add(&chunk->group, padding, sizeof(padding));
+    FTK_TRY(ftk_buffer_status(&chunk->group));
+    parser.key = (const char *)chunk->group.bytes;
+    parser.json = (struct input_json){parser.key, parser.key + text.size};
+    if (input__json_peek(&parser.json) != '{')
+        FTK_TRY(FTK_FAIL(FTK_INVALID,
+                         "field '%.60s' is of type group, and a group is a JSON object",
+                         input__field_name(&chunk->fields, field_at(&parser, index))));
+    FTK_TRY(group_read(&parser, index));
+    input__json_peek(&parser.json);
+    if (parser.json.at != parser.json.end)
+        rc = input__json_expected(&parser.json, "the end of the cell");
+out:
+    return rc;
+}

@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/input_types.c -- from the evidence of the survey to fields of the dictionary. */
+#include <string.h>
+
+#include "utils/formats/kiln_value.h"
+#include "utils/input/input_internal.h"
+
+enum {
+    SAW_SCALAR = INPUT_SAW_TEXT | INPUT_SAW_LITERAL,
+    SAW_VALUE = SAW_SCALAR | INPUT_SAW_GROUP | INPUT_SAW_NESTED_ARRAY | INPUT_SAW_EMPTY,
+};
+
+/* ---- declarations ---------------------------------------------------------------------------- */
+
+/* One NAME:TYPE of --type. */
+static ftk_status
+type_declare(struct utils_input *input, struct input_text name, struct input_text type_name)
+{
+    bool json = type_name.size == 4 && memcmp(type_name.bytes, "json", 4) == 0;
+    kiln_type type = json ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
+    char shown[INPUT_SHOWN_MAX];
+    struct input_field *field;
+    uint32_t index;
+    ftk_status rc;
+
+    if (type == 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "\"%s\" is not text, int, double, bool, bytes, datetime, "
+                        "group or json",
+                        input__show(shown, type_name));
+    if (name.size == 1 && name.bytes[0] == '*') {
+        input->default_type = type;
+        return FTK_OK;
+    }
+    if (input->format == INPUT_CSV && !input__field_find(&input->fields, name, &index))
+        return FTK_FAIL(FTK_INVALID, "there is no column \"%s\"", input__show(shown, name));
+    FTK_TRY(input__field_add(&input->fields, name, &index));
+    field = input__field(&input->fields, index);
+    if (field->kind != INPUT_KEY_FIELD)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s is not a field", input__show(shown, name)));
+    field->type = type;
+    field->declared = true;
+    field->required = field->column;
+    field->json = json;
+out:
+    return rc;
+}
+
+/* A name may contain commas, so an entry ends at the first comma after a colon. */
+ftk_status
+input__types_declare(struct utils_input *input)
+{
+    const char *at = input->options.types, *colon, *end;
+    ftk_status rc = FTK_OK;
+
+    for (; at != NULL; at = *end != 0 ? end + 1 : NULL) {
+        colon = strchr(at, ':');
+        if (colon == NULL)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "the list has the form NAME:TYPE,..."));
+        end = strchrnul(colon, ',');
+        colon = memrchr(at, ':', (size_t)(end - at));
+        FTK_TRY(type_declare(input, (struct input_text){at, (size_t)(colon - at)},
+                             (struct input_text){colon + 1, (size_t)(end - colon) - 1}));
+    }
+out:
+    return utils_error_at(rc, "--type");
+}
+
+bool
+input__json_fields_mark(struct utils_input *input)
+{
+    bool marked = false;
+
+    for (uint32_t i = 0; i < input__field_count(&input->fields); i++) {
+        struct input_field *field = input__field(&input->fields, i);
+        uint32_t saw = field->evidence.saw;
+
+        if (!field->json && field->field == 0 && (!field->declared || field->type == KILN_TEXT) &&
+            ((saw & INPUT_SAW_NESTED_ARRAY) != 0 ||
+             ((saw & INPUT_SAW_GROUP) != 0 && (saw & (SAW_SCALAR | INPUT_SAW_EMPTY)) != 0)))
+            marked = field->json = input->options.infer;
+    }
+    return marked;
+}
+
+/* ---- inference ------------------------------------------------------------------------------- */
+
+/* The style that reads all numbers of a field, or INPUT_STYLE_COUNT if none or several do.  Without
+ * --decimal, a grouping mark alone proves nothing: 192.168.100.200 is no number. */
+static enum input_style
+style_infer(const struct utils_input *input, const struct input_field *field)
+{
+    uint32_t numbers = field->evidence.readings & INPUT_AS_ANY_NUMBER;
+
+    if (input->options.decimal != 0 && (field->evidence.saw & INPUT_SAW_TEXT) != 0)
+        return input->options.decimal == ',' ? INPUT_COMMA : INPUT_POINT;
+    if ((numbers & INPUT_AS_NUMBER(INPUT_PLAIN)) != 0)
+        return INPUT_PLAIN;
+    if (numbers == INPUT_AS_DOUBLE(INPUT_POINT))
+        return INPUT_POINT;
+    if (numbers == INPUT_AS_DOUBLE(INPUT_COMMA) && input->dialect.separator == ';')
+        return INPUT_COMMA;
+    return INPUT_STYLE_COUNT;
+}
+
+bool
+input__point_is_doubtful(const struct utils_input *input, const struct input_field *field)
+{
+    uint32_t readings = field->evidence.readings;
+
+    return input->dialect.separator == ';' && input->options.decimal == 0 && !input->dumped &&
+           (readings & INPUT_AS_NUMBER(INPUT_PLAIN)) == INPUT_AS_DOUBLE(INPUT_PLAIN) &&
+           (readings & INPUT_AS_INT(INPUT_COMMA)) != 0;
+}
+
+/* The order of day and month is taken only if some value rules out the other one. */
+static enum ftk_date_order
+order_infer(const struct utils_input *input, const struct input_field *field)
+{
+    switch (field->evidence.readings & INPUT_AS_ANY_DATE) {
+    case INPUT_AS_DAY_FIRST: return FTK_DATE_DAY_FIRST;
+    case INPUT_AS_MONTH_FIRST: return FTK_DATE_MONTH_FIRST;
+    default: return input->dates.order;
+    }
+}
+
+kiln_type
+input__type_infer(const struct utils_input *input, const struct input_field *field)
+{
+    const struct input_evidence *evidence = &field->evidence;
+    enum input_style style = style_infer(input, field);
+    uint32_t readings = evidence->readings;
+
+    if (field->json)
+        return KILN_TEXT;
+    if ((evidence->saw & INPUT_SAW_GROUP) != 0)
+        return KILN_GROUP;
+    if (evidence->tag != 0)
+        return evidence->tag;
+    if (evidence->judged == 0 ||
+        ((evidence->saw & INPUT_SAW_EMPTY) != 0 && (evidence->saw & INPUT_SAW_LITERAL) != 0))
+        return KILN_TEXT;
+    if ((readings & INPUT_AS_DATE) != 0 && input->dates.pattern != NULL)
+        return KILN_DATETIME;
+    if (style != INPUT_STYLE_COUNT && (readings & INPUT_AS_INT(style)) != 0)
+        return KILN_INT;
+    if (style != INPUT_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
+        (evidence->saw & (INPUT_SAW_DIGITS | INPUT_SAW_LITERAL)) != 0 &&
+        !input__point_is_doubtful(input, field))
+        return KILN_DOUBLE;
+    if ((readings & INPUT_AS_BOOL) != 0)
+        return KILN_BOOL;
+    if ((readings & INPUT_AS_DATE) != 0 ||
+        ((readings & INPUT_AS_ANY_DATE) != 0 && order_infer(input, field) != FTK_DATE_UNAMBIGUOUS))
+        return KILN_DATETIME;
+    return KILN_TEXT;
+}
+
+/* ---- binding --------------------------------------------------------------------------------- */
+
+/* Whether a field that exists with another type than the inferred one suits the values. */
+static bool
+type_suits(const struct utils_input *input, const struct input_field *field, kiln_type type,
+           kiln_type inferred)
+{
+    const struct input_example *examples[] = {&field->evidence.first, &field->evidence.odd};
+    uint32_t saw = field->evidence.saw;
+    struct input_field trial = *field;
+    struct ftk_buffer scratch = {0};
+    bool suits = true;
+    kiln_item item;
+
+    if (type == KILN_GROUP)
+        return input->format == INPUT_CSV && field->evidence.readings != INPUT_AS_ANYTHING
+                   ? examples[0]->text[0] == '{'
+                   : (saw & SAW_SCALAR) == 0 && !field->json;
+    if (inferred == KILN_GROUP || field->json || field->evidence.tag != 0)
+        return false;
+    if (field->evidence.judged == 0)
+        return true;
+    if ((type == KILN_TEXT && (saw & INPUT_SAW_TEXT) == 0) ||
+        (type == KILN_INT && (saw & INPUT_SAW_FRACTION) != 0))
+        return false;
+    /* Inference overrides another container's type, unless the values need it or are its dump. */
+    if (input->options.infer && !input->dumped && type != KILN_BYTES && type != KILN_DATETIME &&
+        !(type == KILN_DOUBLE && inferred == KILN_INT))
+        return false;
+    trial.type = type;
+    for (size_t i = 0; i < 2 && suits; i++) {
+        const struct input_text value = {examples[i]->text, examples[i]->size};
+
+        suits = value.size == 0 || input__convert(input, &trial, value, &scratch, &item);
+    }
+    ftk_buffer_release(&scratch);
+    return suits;
+}
+
+/*
+ * A field that the container already uses, or that the user has defined, keeps its type.  If only
+ * other containers use it and its type does not suit, this container gets a local field.
+ */
+static ftk_status
+field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *field, kiln_type wanted)
+{
+    const char *name = input__field_name(&input->fields, field);
+    bool create = input->options.create;
+    kiln_field found = 0;
+    kiln_type type = 0;
+    ftk_status rc = kiln_container_field_find(txn, input->container, name, &found, &type);
+
+    if (rc == FTK_NOTFOUND && !create)
+        return FTK_FAIL(rc, "there is no field '%s'; --create defines what is missing", name);
+    if (rc == FTK_NOTFOUND || (rc == FTK_OK && type != wanted && create &&
+                               (field->declared || !type_suits(input, field, type, wanted)))) {
+        rc = kiln_container_field_define(txn, input->container, name, wanted,
+                                         field->declared ? 0 : KILN_FIELD_INFERRED, &field->field);
+        field->defined = rc == FTK_OK;
+        rc = rc == FTK_EXISTS && found != 0 ? FTK_OK : rc;
+    }
+    if (rc != FTK_OK)
+        return rc;
+    if (field->declared && !field->defined && type != wanted)
+        return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, not %s", name,
+                        utils_type_name(type), utils_type_name(wanted));
+    field->field = field->defined ? field->field : found;
+    field->type = field->defined ? wanted : type;
+    field->json &= field->type == KILN_TEXT;
+    return FTK_OK;
+}
+
+static ftk_status
+field_bind(struct utils_input *input, kiln_txn *txn, struct input_field *field)
+{
+    enum input_style style = style_infer(input, field);
+    kiln_type wanted = input__type_infer(input, field);
+    char shown[INPUT_SHOWN_MAX];
+    ftk_status rc;
+
+    field->style = style != INPUT_STYLE_COUNT ? style : INPUT_PLAIN;
+    field->order = order_infer(input, field);
+    if (!field->declared && input->default_type != 0 && wanted != KILN_GROUP) {
+        field->declared = true;
+        field->type = input->default_type;
+    }
+    if (field->declared)
+        wanted = field->type;
+    else if (field->column && !input->options.infer)
+        wanted = KILN_TEXT;
+    rc = field_resolve(input, txn, field, wanted);
+    if (rc == FTK_INVALID && !field->declared)
+        rc = utils_error_at(rc, "\"%s\"",
+                            input__show(shown, input__field_key(&input->fields, field)));
+    return input__fail_at(rc, field->place);
+}
+
+ftk_status
+input__fields_bind(struct utils_input *input, kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < input__field_count(&input->fields) && rc == FTK_OK; i++) {
+        struct input_field *field = input__field(&input->fields, i);
+        uint32_t values = field->column ? SAW_VALUE & ~INPUT_SAW_EMPTY : SAW_VALUE;
+
+        if (field->field == 0 && field->kind == INPUT_KEY_FIELD &&
+            (field->required || (field->evidence.saw & values) != 0))
+            rc = field_bind(input, txn, field);
+    }
+    return rc;
+}
+
+ftk_status
+utils_input_bind(struct utils_input *input, kiln_txn *txn, kiln_container container)
+{
+    input->container = container;
+    return input__fields_bind(input, txn);
+}

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/input/kiln_input.c -- open the reader: detect the format, and run the survey. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "utils/input/input_internal.h"
+
+enum { HEAD_BYTES = 256 << 10 }; /* from which the format and the dialect are detected */
+
+static bool
+starts_with(struct input_text text, const char *bytes)
+{
+    return text.size >= strlen(bytes) && memcmp(text.bytes, bytes, strlen(bytes)) == 0;
+}
+
+/* Files that people mistake for CSV. */
+static ftk_status
+foreign_refuse(struct input_text text)
+{
+    static const struct {
+        const char *start, *what;
+    } kinds[] = {
+        {"PK\x03\x04", "a ZIP archive or a spreadsheet; unpack it, or save it as CSV"},
+        {"\xd0\xcf\x11\xe0", "an Excel workbook; save it as CSV"},
+        {"\x28\xb5\x2f\xfd", "compressed with zstd; unpack it first"},
+        {"\xfd\x37zXZ", "compressed with xz; unpack it first"},
+        {"BZh91AY", "compressed with bzip2; unpack it first"},
+        {"PAR1\x15", "a Parquet file; export it as CSV or JSON"},
+        {"SQLite format 3", "an SQLite database; export a table as CSV or JSON"},
+        {"<?xml", "XML, not CSV or JSON"},
+        {"<!DOCTYPE", "HTML, not CSV or JSON"},
+        {"<!doctype", "HTML, not CSV or JSON"},
+        {"```", "Markdown; remove the lines with backticks"},
+        {"#kiln dump ", "a dump of keys and values; use kiln load"},
+    };
+
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
+        if (starts_with(text, kinds[i].start))
+            return FTK_FAIL(FTK_INVALID, "the input is %s", kinds[i].what);
+    return FTK_OK;
+}
+
+bool
+input__has_extension(const struct utils_input *input, const char *extension)
+{
+    const char *name = input->options.name != NULL ? input->options.name : "";
+    size_t size = strlen(name), wanted = strlen(extension);
+
+    if (size > 3 && strcmp(name + size - 3, ".gz") == 0)
+        size -= 3;
+    return size >= wanted && strncasecmp(name + size - wanted, extension, wanted) == 0;
+}
+
+static bool
+is_csv(const struct utils_input *input)
+{
+    const char *at = input__pending(input).bytes;
+
+    if (input->options.csv || !input->options.infer)
+        return input->options.csv;
+    if (input->options.member != NULL || input__has_extension(input, ".json") ||
+        input__has_extension(input, ".jsonl") || input__has_extension(input, ".ndjson"))
+        return false;
+    at += strspn(at, " \t\r\n");
+    if (*at == '[') /* "[id],[name]" is a header */
+        return (at[1] | 0x20) >= 'a' && (at[1] | 0x20) <= 'z';
+    return *at != '{' && at != input__pending(input).bytes + input__pending(input).size;
+}
+
+/* Lines end in CR if the first line end outside of quotes is a CR that no LF follows. */
+static char
+line_end_detect(struct input_text text)
+{
+    bool quoted = false;
+
+    if (memchr(text.bytes, '\n', text.size) == NULL)
+        return memchr(text.bytes, '\r', text.size) != NULL ? '\r' : '\n';
+    for (size_t i = 0; i < text.size; i++) {
+        quoted ^= text.bytes[i] == '"';
+        if (!quoted && (text.bytes[i] == '\r' || text.bytes[i] == '\n'))
+            return text.bytes[i + strspn(text.bytes + i, "\r")] == '\n' ? '\n' : '\r';
+    }
+    return '\n';
+}
+
+/* Read the start of the input.  A pipe that is loaded in batches is not read past the first batch,
+ * which may be all that its writer sends for a while. */
+static ftk_status
+head_read(struct utils_input *input)
+{
+    uint64_t batch = input->options.batch, lines = 0;
+    struct input_text text = {"", 0};
+    ftk_status rc = FTK_OK;
+
+    do {
+        FTK_TRY(input__fill(input, HEAD_BYTES, batch != 0));
+        text = input__pending(input);
+        lines = input__advance((struct input_place){0, 0}, text, '\n').line;
+    } while (text.size < HEAD_BYTES && !input->decoder.ended &&
+             lines < batch + (input->options.csv && input->options.fields == NULL));
+    input->dialect.line_end = line_end_detect(text);
+out:
+    return rc;
+}
+
+static ftk_status
+lines_skip(struct utils_input *input)
+{
+    ftk_status rc = FTK_OK;
+
+    while (input->body_place.line <= input->options.skip && input__pending(input).size > 0) {
+        struct input_text text = input__pending(input);
+        const char *end = memchr(text.bytes, input->dialect.line_end, text.size);
+
+        input__skip(input, end != NULL ? (size_t)(end - text.bytes) + 1 : text.size);
+        if (input__pending(input).size < HEAD_BYTES / 2)
+            FTK_TRY(input__fill(input, HEAD_BYTES, false));
+    }
+out:
+    return rc;
+}
+
+static void
+state_release(struct utils_input *input)
+{
+    input__chunks_release(input);
+    input__fields_release(&input->fields);
+    ftk_decoder_release(&input->decoder);
+    ftk_buffer_release(&input->pending);
+    ftk_buffer_release(&input->columns);
+    ftk_buffer_release(&input->notes);
+}
+
+static void
+state_init(struct utils_input *input, int fd, off_t start, struct utils_input_options options)
+{
+    struct stat info;
+
+    memset(input, 0, sizeof(*input));
+    input->fd = fd;
+    input->fd_start = start >= 0 && fstat(fd, &info) == 0 && S_ISREG(info.st_mode) ? start : -1;
+    if (input->fd_start >= 0) {
+        input->fd_bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
+        options.batch = 0;
+    }
+    if (options.record_bytes_max == 0)
+        options.record_bytes_max = UTILS_INPUT_RECORD_BYTES_DEFAULT;
+    input->options = options;
+    input->body_place = (struct input_place){1, 1};
+    input->chunk_count = options.threads < 2 || options.batch != 0 ? 1
+                         : options.threads < INPUT_CHUNKS_MAX      ? options.threads + 1
+                                                                   : INPUT_CHUNKS_MAX;
+    input->readings = INPUT_AS_ANYTHING;
+    if (options.decimal != 0)
+        input->readings = (INPUT_AS_ANYTHING & ~INPUT_AS_ANY_NUMBER) |
+                          INPUT_AS_NUMBER(options.decimal == ',' ? INPUT_COMMA : INPUT_POINT);
+}
+
+static ftk_status
+input_begin(struct utils_input *input)
+{
+    ftk_status rc;
+
+    FTK_TRY(input__dates_choose(input->options.date_format, &input->dates));
+    FTK_TRY(ftk_decoder_open(&input->decoder, input->fd, input->options.encoding));
+    FTK_TRY(head_read(input));
+    FTK_TRY(foreign_refuse(input__pending(input)));
+    FTK_TRY(lines_skip(input));
+    FTK_TRY(is_csv(input) ? input__csv_begin(input) : input__json_begin(input));
+    FTK_TRY(ftk_buffer_status(&input->notes));
+    FTK_TRY(input__types_declare(input));
+    FTK_TRY(input__survey(input));
+    FTK_TRY(input__rewind(input));
+    if (input__json_fields_mark(input)) { /* the keys inside these fields are no fields */
+        input__evidence_clear(&input->fields);
+        FTK_TRY(input__survey(input));
+        FTK_TRY(input__rewind(input));
+    }
+out:
+    return rc;
+}
+
+ftk_status
+utils_input_open(int fd, const struct utils_input_options *options, struct utils_input **input_out)
+{
+    struct utils_input *input = aligned_alloc(_Alignof(struct utils_input), sizeof(*input));
+    struct utils_input_options guess = *options;
+    off_t start = lseek(fd, 0, SEEK_CUR);
+    ftk_status rc;
+
+    *input_out = input;
+    if (input == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the reader");
+    state_init(input, fd, start, *options);
+    rc = input_begin(input);
+    if (rc != FTK_INVALID || !input->western || !options->infer || options->encoding != NULL ||
+        input->decoder.marked || input->fd_start < 0 || lseek(fd, start, SEEK_SET) < 0)
+        return rc;
+    state_release(input);
+    guess.encoding = "Windows-1252";
+    state_init(input, fd, start, guess);
+    input->encoding_guessed = true;
+    return input_begin(input);
+}
+
+void
+utils_input_close(struct utils_input *input)
+{
+    if (input != NULL)
+        state_release(input);
+    free(input);
+}
