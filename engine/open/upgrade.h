@@ -27,7 +27,8 @@
 
 /*
  * Steps 1 to 4, for a locked database whose header is FTK_VERSION.  On success db->data and
- * db->bufs are closed, and data.kdb in db->dir has the current format.  *pending_out: step 6 is due.
+ * db->bufs are closed, and data.kdb in db->dir has the current format.
+ * *pending_out: step 6 is due.
  * errors: FTK_VERSION (it is not of format 1), and those of kiln_open.
  */
 ftk_status upgrade_begin(kiln_db *db, bool *pending_out);
