@@ -95,9 +95,9 @@ struct cache_options {
     struct ftk_file *file;
     struct ftk_iobufs *bufs;
     const struct ftk_log *log;
-    struct ftk_stalls *stalls;       /* may be NULL */
-    uint32_t page_bytes;             /* power of two, 4096..65536 */
-    uint64_t pages;                  /* page ids at first; see cache_grow */
+    struct ftk_stalls *stalls; /* may be NULL */
+    uint32_t page_bytes;       /* power of two, 4096..65536 */
+    uint64_t pages;            /* page ids at first; see cache_grow */
     /* Called after a read of a page that is not RAW, before anyone sees it: FTK_OK, FTK_CORRUPT.
      * Any thread, inside no epoch. */
     ftk_status (*verify)(void *context, uint64_t page_id, const void *page);
@@ -139,10 +139,10 @@ struct cache_fast {
     struct cache_table entries;
 };
 
-static inline unsigned
+static inline uint64_t
 cache_chunk(uint64_t page_id)
 {
-    return 63 ^ (unsigned)__builtin_clzll(page_id | (CACHE_CHUNK_PAGES_MIN - 1));
+    return 63 - (uint64_t)__builtin_clzll(page_id | (CACHE_CHUNK_PAGES_MIN - 1));
 }
 
 /* The element of a page id below pages_max.  offset: of the element, in the table as a whole. */
@@ -157,6 +157,21 @@ cache_entry(const struct cache_fast *fast, uint64_t page_id)
 {
     return (struct cache_entry *)cache_table_at(&fast->entries, page_id,
                                                 page_id * sizeof(struct cache_entry));
+}
+
+/* The same for any page id: those from pages_max on share an entry that is always ABSENT. */
+static inline struct cache_entry *
+cache_entry_checked(const struct cache_fast *fast, uint64_t page_id)
+{
+    static struct cache_entry none;
+
+    return FTK_LIKELY(page_id < fast->pages_max) ? cache_entry(fast, page_id) : &none;
+}
+
+static inline uint32_t
+cache_entry_frame(struct cache_entry *entry)
+{
+    return atomic_load_explicit(&entry->frame, memory_order_relaxed);
 }
 
 static inline _Atomic uint32_t *
@@ -222,7 +237,7 @@ cache_leave(struct cache_slot *slot)
 static inline uint32_t
 cache_frame(const struct cache_fast *fast, uint64_t page_id)
 {
-    return atomic_load_explicit(&cache_entry(fast, page_id)->frame, memory_order_relaxed);
+    return cache_entry_frame(cache_entry(fast, page_id));
 }
 
 static inline uint8_t *
@@ -302,13 +317,19 @@ bool cache_use_slow(const struct cache_fast *fast, uint64_t page_id);
 /* Inside an epoch: true when the page is resident and stays so until the slot leaves.  False: fetch
  * it; which says what is wrong if it is FREE, or part of a large value. */
 static inline bool
-cache_use(const struct cache_fast *fast, uint64_t page_id)
+cache_use_entry(const struct cache_fast *fast, struct cache_entry *entry, uint64_t page_id)
 {
-    uint32_t state = atomic_load_explicit(cache_state(fast, page_id), memory_order_acquire);
+    uint32_t state = atomic_load_explicit(&entry->state, memory_order_acquire);
     if (FTK_LIKELY((state & (CACHE_STATE_MASK | CACHE_REF | CACHE_RAW)) ==
                    (CACHE_RESIDENT | CACHE_REF)))
         return true;
     return cache_use_slow(fast, page_id);
+}
+
+static inline bool
+cache_use(const struct cache_fast *fast, uint64_t page_id)
+{
+    return cache_use_entry(fast, cache_entry(fast, page_id), page_id);
 }
 
 /* Inside an epoch and after cache_use: keep the page beyond the epoch. */

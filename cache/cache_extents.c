@@ -114,9 +114,8 @@ extent_add(struct cache *cache, uint64_t count)
     if ((atomic_load(&cache->frames.capacity) + count) << shift > ESSENTIAL_BYTES &&
         !ftk_area_available(at.end + CACHE__SPARE_BYTES))
         return false;
-    base = oldest == NULL
-               ? ftk_area_reserve(at.end)
-               : ftk_area_reserve_near(at.end, (uintptr_t)oldest->area.base, REACH_FRAMES << shift);
+    base = ftk_area_reserve_near(at.end, oldest != NULL ? (uintptr_t)oldest->area.base : 0,
+                                 REACH_FRAMES << shift);
     if (base == NULL)
         return false;
     if (!ftk_area_commit(base, at.end)) {

@@ -470,6 +470,14 @@ await_cleaning(struct patience *patience)
     }
 }
 
+bool
+cache__pool_await_cleaning(void)
+{
+    struct patience patience = {.nap_ns = NAP_NS_MIN, .stuck_ns = STUCK_SOON_NS};
+
+    return await_cleaning(&patience);
+}
+
 /* By evicting, if need be, but without waiting for pages to become clean. */
 static bool
 take_or_evict(struct cache *cache, uint64_t pages)

@@ -48,7 +48,7 @@ static ftk_status
 chunk_add(struct cache *cache)
 {
     uint64_t first = cache->tables.end, ids = first > 0 ? first : CACHE_CHUNK_PAGES_MIN, bytes = 0;
-    unsigned chunk = cache_chunk(first);
+    uint64_t chunk = cache_chunk(first);
     struct shape shapes[TABLES];
     void *memory;
     uintptr_t at;

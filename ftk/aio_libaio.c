@@ -25,6 +25,8 @@
 
 #define EVENTS_MAX 64
 #define SUBMIT_MAX 64
+/* A quarter of the default fs.aio-max-nr, which all processes of the system share. */
+#define PROCESS_DEPTH_MAX 16384u
 #define AGAIN_SLEEP_NS 100000u
 
 _Static_assert(sizeof(struct iocb) <= FTK__IO_LINK * sizeof(uint64_t),
@@ -177,6 +179,8 @@ libaio_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
     }
 }
 
+static _Atomic unsigned process_depth; /* of all contexts */
+
 static void
 libaio_free(struct libaio *aio)
 {
@@ -184,6 +188,7 @@ libaio_free(struct libaio *aio)
         return;
     if (aio->kernel != NULL)
         (void)io_destroy(aio->kernel);
+    atomic_fetch_sub(&process_depth, aio->depth);
     if (aio->wake_fd >= 0)
         close(aio->wake_fd);
     ftk_cond_release(&aio->room);
@@ -249,6 +254,10 @@ ftk__libaio_open(struct ftk_disk *disk, unsigned depth, struct ftk_aio **aio_out
     aio->native.ops = &ops;
     aio->depth = depth;
     aio->wake_fd = -1; /* it may stay so, for want of a descriptor */
+    unsigned others = atomic_fetch_add(&process_depth, depth);
+    if (others > 0 && others + depth > PROCESS_DEPTH_MAX)
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED, "kernel AIO is limited to %u I/Os per process",
+                         PROCESS_DEPTH_MAX));
     if (!ftk_fault_due(FTK_FAULT_DESCRIPTOR)) {
         ftk__fill_standard();
         aio->wake_fd = ftk__fd_above(memfd_create("kiln-aio-wake", MFD_CLOEXEC));

@@ -5,6 +5,7 @@
  * 1. I/Os are started in the order of their submission and end in any.
  * 2. under_way counts what was let in and whose callback has not returned; it never passes depth.
  * 3. Callbacks run on the pool's threads, never with the mutex held.
+ * 4. The pool starts with one thread, and gets another when more I/Os are in flight than it has.
  */
 #include <stdio.h>
 
@@ -79,6 +80,31 @@ aio_threads_run(void *context)
     ftk_mutex_unlock(&aio->mutex);
 }
 
+static ftk_status
+thread_add(struct aio_threads *aio)
+{
+    char name[16];
+    ftk_status rc;
+
+    snprintf(name, sizeof(name), "kiln-aio-%u", aio->threads_count % 100);
+    rc = ftk_thread_start(&aio->threads[aio->threads_count], name, aio_threads_run, aio);
+    aio->threads_count += rc == FTK_OK;
+    return rc;
+}
+
+/* Rule 4; the mutex is held.  If no thread can be started, those that exist do the work. */
+static void
+pool_grow(struct aio_threads *aio)
+{
+    struct ftk_error before;
+
+    if (aio->under_way <= aio->threads_count || aio->threads_count == THREADS_MAX || aio->closing)
+        return;
+    before = *ftk_error_last();
+    if (thread_add(aio) != FTK_OK)
+        ftk_error_set(&before);
+}
+
 static void
 aio_threads_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
 {
@@ -98,6 +124,7 @@ aio_threads_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
             aio->head = ios[i];
         aio->tail = ios[i];
         aio->under_way++;
+        pool_grow(aio);
         ftk_cond_signal(&aio->work);
     }
     ftk_mutex_unlock(&aio->mutex);
@@ -140,13 +167,7 @@ ftk__aio_threads_open(struct ftk_disk *disk, unsigned depth, struct ftk_aio **ai
     aio->native.ops = &ops;
     aio->depth = depth;
 
-    unsigned wanted = depth < THREADS_MAX ? depth : THREADS_MAX;
-    while (rc == FTK_OK && aio->threads_count < wanted) {
-        char name[16];
-        snprintf(name, sizeof(name), "kiln-aio-%u", aio->threads_count % 100);
-        rc = ftk_thread_start(&aio->threads[aio->threads_count], name, aio_threads_run, aio);
-        aio->threads_count += rc == FTK_OK;
-    }
+    rc = thread_add(aio);
     if (rc != FTK_OK) {
         struct ftk_error first = *ftk_error_last();
         aio_threads_close(&aio->native.base);

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <stdatomic.h>
+#include <sys/auxv.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -135,12 +136,27 @@ ftk_area_reserve(size_t size)
     return reserve(0, size);
 }
 
+/* The kernel places mappings downwards from the stack, so it is long before they reach a quarter of
+ * the stack's address.  Hints advance from there and wrap around. */
+static uintptr_t
+quiet_hint(size_t size)
+{
+    static _Atomic uintptr_t offset;
+    uintptr_t stack = getauxval(AT_RANDOM);
+    uintptr_t hint = stack / 4 + atomic_fetch_add(&offset, size) % (stack / 64 + 1);
+
+    return hint - hint % FTK_AREA_UNIT;
+}
+
 uint8_t *
 ftk_area_reserve_near(size_t size, uintptr_t center, uint64_t reach)
 {
+    if (center == 0)
+        return reserve(quiet_hint(size), size);
     for (uint64_t i = 0; i < UINT64_C(2) * HINTS; i++) {
-        uint64_t step = reach / HINTS * (i / 2 + 1);
-        uint8_t *area = reserve(i == 0 ? 0 : i % 2 == 0 ? center + step : center - step, size);
+        uint64_t step = reach / HINTS * (i / 2);
+        uintptr_t hint = i % 2 == 0 ? center + step : center - step;
+        uint8_t *area = reserve(i == 0 ? quiet_hint(size) : i == 1 ? 0 : hint, size);
         uint64_t offset = (uintptr_t)area - (center - reach);
 
         if (area == NULL || (offset > 0 && offset < 2 * reach && size < 2 * reach - offset))

@@ -20,7 +20,8 @@ enum { FTK_AREA_UNIT = 2 << 20 }; /* the address and the size of an area are mul
 
 /* Returns NULL if there is no address space. */
 uint8_t *ftk_area_reserve(size_t size);
-/* The same, less than `reach` bytes from `center` in all of its length. */
+/* The same, less than `reach` bytes from `center` in all of its length.  With a center of 0 it
+ * picks a place where later areas are likely to fit nearby. */
 uint8_t *ftk_area_reserve_near(size_t size, uintptr_t center, uint64_t reach);
 /* Make a part readable and writable.  Returns false if the system refuses. */
 bool ftk_area_commit(uint8_t *address, size_t size);

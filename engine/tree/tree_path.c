@@ -99,7 +99,8 @@ walk_end(kiln_txn *txn, const struct tree *tree, struct walk *walk, ftk_status r
 
 /* The child of an entry, whose first lines are on their way. */
 static inline struct page_ref
-child_ahead(const kiln_txn *txn, uint64_t page_id, const uint8_t *page, uint32_t pos)
+child_ahead(const kiln_txn *txn, uint64_t page_id, const uint8_t *page, uint32_t pos,
+            struct cache_entry **entry_out)
 {
     const struct cache_fast *fast = txn->fast;
     _Atomic uint32_t *guess = cache_guess(fast, page_id, pos);
@@ -109,10 +110,8 @@ child_ahead(const kiln_txn *txn, uint64_t page_id, const uint8_t *page, uint32_t
 
     tree_prefetch_at(cache_frame_address(fast, guessed), level);
     ref = node_child(page, pos);
-    if (FTK_UNLIKELY(page_ref_id(ref) >= fast->pages_max))
-        return ref;
-    tree_prefetch_frame(txn, page_ref_id(ref));
-    frame = cache_frame(fast, page_ref_id(ref));
+    *entry_out = cache_entry_checked(fast, page_ref_id(ref));
+    frame = cache_entry_frame(*entry_out);
     if (FTK_UNLIKELY(frame != guessed)) {
         tree_prefetch_at(cache_frame_address(fast, frame), level);
         atomic_store_explicit(guess, frame, memory_order_relaxed);
@@ -137,6 +136,7 @@ descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size
         unsigned fetch_flags, struct tree_path *path)
 {
     uint32_t page_bytes = txn->db->page_bytes;
+    struct cache_entry *entry;
     struct page_ref ref;
     uint64_t settled = 0;
     struct walk walk;
@@ -149,6 +149,7 @@ descend(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size
     txn_enter(txn);
 restart:
     ref = tree->root;
+    entry = cache_entry_checked(txn->fast, page_ref_id(ref));
     for (uint32_t d = 0; d < tree->height; d++) {
         uint32_t level = tree->height - 1u - d;
         uint64_t id = page_ref_id(ref);
@@ -161,7 +162,7 @@ restart:
                 goto fail;
             goto restart;
         }
-        if (FTK_UNLIKELY(!tree_is_resident(txn, id))) {
+        if (FTK_UNLIKELY(!cache_use_entry(txn->fast, entry, id))) {
             rc = walk_fetch(txn, tree, id, fetch_flags, &walk);
             if (rc != FTK_OK)
                 goto fail;
@@ -169,7 +170,7 @@ restart:
                 tree_walk_missing(txn_walk(txn, tree), id);
             goto restart;
         }
-        struct node node = {cache_address(txn->fast, id), page_bytes};
+        struct node node = {cache_frame_address(txn->fast, cache_entry_frame(entry)), page_bytes};
         if (level == 0)
             leaf_ahead(txn, tree, node.page);
         if (FTK_UNLIKELY(!tree_page_fits(node.page, ref, level))) {
@@ -181,7 +182,7 @@ restart:
         if (level > 0) {
             path->pos[d] = edge == EDGE_NONE ? node_child_pos(node, key, (uint32_t)key_size)
                                              : (edge == EDGE_FIRST ? 0 : node_count(node.page) - 1);
-            ref = child_ahead(txn, id, node.page, path->pos[d]);
+            ref = child_ahead(txn, id, node.page, path->pos[d], &entry);
         } else if (edge == EDGE_NONE) {
             path->pos[d] = node_lower_bound(node, key, (uint32_t)key_size, &path->exact);
         } else {

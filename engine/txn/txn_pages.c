@@ -590,7 +590,13 @@ txn_run_pages(kiln_txn *txn, uint64_t first, uint32_t count)
     FTK_TRY(spill_if_large(txn, count));
     prepared = atomic_load_explicit(&txn->writer.prepared, memory_order_relaxed);
     FTK_TRY(reserve_or_spill(txn, prepared + count));
-    FTK_TRY(cache_new_run(txn->cache, first, count));
+    rc = cache_new_run(txn->cache, first, count);
+    if (rc == FTK_NOMEM && !txn->db->read_only) { /* dirty values may keep the address space */
+        FTK_TRY(spill(txn));
+        rc = cache_new_run(txn->cache, first, count);
+    }
+    if (rc != FTK_OK)
+        goto out;
     spill_add(&txn->writer, count);
 out:
     return rc;
