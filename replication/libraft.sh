@@ -6,7 +6,9 @@
 # core is built from the source package of Debian 13, which apt's own downloader fetches from the
 # mirror that this machine uses; its checksum is pinned here.  Debian 12's 0.15 loses committed
 # entries, and versions after 0.22 change who owns the memory of events.
-# Environment: CC, RAFT_CFLAGS.  Exit code 0: they are there; 1: they are not, with the reason.
+# Ubuntu 24.04 has 0.22.0, so there the same file is fetched from the pool of later releases.
+# Environment: CC, RAFT_CFLAGS, DEBIAN_MIRROR (a URL to try first).
+# Exit code 0: they are there; 1: they are not, with the reason.
 set -u
 dir=$1
 CC=${CC:-gcc}
@@ -32,14 +34,19 @@ is_fetched() {
     [ -f "$dir/$file" ] && echo "$sum  $dir/$file" | sha256sum --check --status
 }
 
-fetch() {
+# pools ORIGIN COMPONENT: that component's pool on each of apt's mirrors of that origin.
+pools() {
     # shellcheck disable=SC2016 # the field is apt's
-    mirrors=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' \
-        2>/dev/null | sort -ru)
+    apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Origin: $1" 2>/dev/null |
+        sort -ru | sed "s|/*\$|/pool/$2|"
+}
+
+fetch() {
+    list="${DEBIAN_MIRROR:+${DEBIAN_MIRROR%/}/pool/main} $(pools Debian main) $(pools Ubuntu universe)"
     for _ in 1 2 3; do
-        for mirror in $mirrors; do
+        for pool in $list; do
             rm -f "$dir/$file"
-            timeout 60 /usr/lib/apt/apt-helper download-file "${mirror%/}/pool/main/r/raft/$file" \
+            timeout 60 /usr/lib/apt/apt-helper download-file "$pool/r/raft/$file" \
                 "$dir/$file" "SHA256:$sum" >>"$dir/fetch.log" 2>&1
             is_fetched && return
         done
@@ -67,8 +74,9 @@ if system_has_it; then
 fi
 if ! is_fetched && ! fetch; then
     cat >&2 <<END
-libraft: this system has no libraft 0.22, and apt could not fetch its source ($dir/fetch.log).
-libraft: Run apt-get update, or put $file, of Debian 13's source package raft,
+libraft: this system has no libraft 0.22.1, and apt could not fetch its source ($dir/fetch.log).
+libraft: Run apt-get update, set DEBIAN_MIRROR to the URL of a Debian mirror,
+libraft: or put $file, of Debian 13's source package raft,
 libraft: into $dir.  Its SHA-256 is $sum.
 END
     exit 1
