@@ -68,6 +68,7 @@ ftk_date_exists(const struct tm *civil)
 
 struct scan {
     const char *at, *end;
+    int *nanoseconds; /* gets the three digits after the microseconds; NULL: they must be zeros */
 };
 
 static size_t
@@ -201,7 +202,11 @@ fraction_take(struct scan *scan, int64_t *microseconds_out)
 
     for (size_t i = 0; i < digits; i++, scan->at++) {
         unit /= 10;
-        if (unit == 0 && *scan->at != '0')
+        if (i == 6 && scan->nanoseconds != NULL)
+            *scan->nanoseconds = 0;
+        if (i >= 6 && i < 9 && scan->nanoseconds != NULL)
+            *scan->nanoseconds += (*scan->at - '0') * (i == 6 ? 100 : i == 7 ? 10 : 1);
+        else if (unit == 0 && *scan->at != '0')
             return false;
         *microseconds_out += (int64_t)(*scan->at - '0') * unit;
     }
@@ -250,24 +255,51 @@ zone_take(struct scan *scan, int *offset_minutes_out)
     return hours < 24 && minutes < 60;
 }
 
-bool
-ftk_datetime_parse(const char *text, size_t size, enum ftk_date_order order,
-                   int64_t *microseconds_out)
+static bool
+datetime_take(struct scan *scan, enum ftk_date_order order, int64_t *microseconds_out,
+              bool *zoned_out)
 {
-    struct scan scan = {text, text + size};
     int64_t fraction = 0;
     int offset_minutes = 0;
     struct tm civil;
 
-    if (!date_take(&scan, order, &civil))
+    *zoned_out = false;
+    if (!date_take(scan, order, &civil))
         return false;
-    if (scan.at < scan.end) {
-        mark_take(&scan, ",");
-        if (!mark_take(&scan, "Tt ") || !time_take(&scan, &civil, &fraction) ||
-            !zone_take(&scan, &offset_minutes) || scan.at != scan.end)
+    if (scan->at < scan->end) {
+        mark_take(scan, ",");
+        if (!mark_take(scan, "Tt ") || !time_take(scan, &civil, &fraction))
+            return false;
+        *zoned_out = scan->at < scan->end;
+        if (!zone_take(scan, &offset_minutes) || scan->at != scan->end)
             return false;
     }
     *microseconds_out =
         (ftk_utc_seconds(&civil) - (int64_t)offset_minutes * 60) * MICROSECONDS + fraction;
+    return true;
+}
+
+bool
+ftk_datetime_parse(const char *text, size_t size, enum ftk_date_order order,
+                   int64_t *microseconds_out)
+{
+    struct scan scan = {text, text + size, NULL};
+    bool zoned;
+
+    return datetime_take(&scan, order, microseconds_out, &zoned);
+}
+
+bool
+ftk_instant_parse(const char *text, size_t size, uint64_t *ns_out)
+{
+    int nanoseconds = 999;
+    struct scan scan = {text, text + size, &nanoseconds};
+    int64_t microseconds;
+    bool zoned;
+
+    if (!datetime_take(&scan, FTK_DATE_UNAMBIGUOUS, &microseconds, &zoned) || !zoned ||
+        microseconds < 0 || microseconds >= INT64_MAX / 1000)
+        return false;
+    *ns_out = (uint64_t)microseconds * 1000 + (uint64_t)nanoseconds;
     return true;
 }

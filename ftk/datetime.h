@@ -40,4 +40,11 @@ enum ftk_date_order {
 bool ftk_datetime_parse(const char *text, size_t size, enum ftk_date_order order,
                         int64_t *microseconds_out);
 
+/*
+ * Parse a date with a time and a zone, which must be there, into nanoseconds since 1970-01-01 UTC.
+ * The fraction may have nine digits.  With up to six, the result is the last nanosecond of that
+ * microsecond.  Returns false also for a time before 1970 or past INT64_MAX.
+ */
+bool ftk_instant_parse(const char *text, size_t size, uint64_t *ns_out);
+
 #endif

@@ -29,7 +29,8 @@ typedef struct kiln_backup_info {
     uint32_t flags;
     uint32_t page_bytes;
     uint8_t identity[16];    /* of the database */
-    uint64_t file_number;    /* of its data.kdb in the file system, which a copy does not share */
+    uint64_t file_number;    /* identifies the history that it was taken from (docs/backup.md); for
+                                a checkpoint of data format 4, the inode number of data.kdb */
     uint64_t txn_id;         /* it holds what a transaction with this kiln_txn_id reads */
     uint64_t since_txn_id;   /* incremental: it holds the pages that were made after this one */
     uint64_t checkpoint_ns;  /* no commit in it is later */
@@ -84,7 +85,7 @@ static inline void kiln_backup_options_init(kiln_backup_options *options)
  * After an error there is no file at `path`, and what a descriptor or function got lacks the end
  * mark, so that it is refused when it is read.
  * errors: KILN_INVALID, KILN_EXISTS (path), KILN_INUSE (another backup is being written there),
- * KILN_FOREIGN (`since` is of another database, of a copy, or of a later state), KILN_STATE (opened
+ * KILN_FOREIGN (the database does not descend from `since`), KILN_STATE (opened
  * read-only, and its log has commits that data.kdb lacks), KILN_CORRUPT (the database is damaged),
  * KILN_NOSPACE (of a full backup to a file without compression: before it begins), KILN_IO,
  * KILN_NOMEM, KILN_CANCELED, and those of kiln_checkpoint.
@@ -110,7 +111,8 @@ KILN_API kiln_status kiln_backup_info_decode(const void *bytes, size_t size,
  * text that lives until kiln_close; it is looked up at each call, and made if it is missing).
  * It copies the segment there and makes the copy durable.  The copy's name has the identity of the
  * database in it, so that databases may share an archive.  No file there is ever changed.
- * errors: KILN_EXISTS (a file of that name has other bytes: a copy of the database archives there),
+ * If another history of the database has used the name, a checksum of the contents is added to it.
+ * errors: KILN_EXISTS (the file with that checksum in its name has other bytes),
  * KILN_FOREIGN, KILN_CORRUPT (path is no segment), KILN_NOSPACE, KILN_IO, KILN_NOMEM.
  */
 KILN_API kiln_status kiln_archive_to_dir(void *dir, const char *path);
@@ -149,7 +151,8 @@ static inline void kiln_prune_report_init(kiln_prune_report *report) { KILN_SIZE
 /*
  * Remove from the archive in directory `dir` the segments of the backup's database that no restore
  * from that backup or a later one reads, the oldest first.  Its newest segment always stays, and so
- * does each file whose header does not show it to be that database's.  The database may archive
+ * do the segments of a history that began after the backup from an older copy of the database, and
+ * each file whose header does not show it to be that database's.  The database may archive
  * there meanwhile; after an error or a crash the call is simply made again.  Only the manifest is
  * looked at, so verify the backup first.  report_inout may be NULL.
  * errors: KILN_NOTFOUND, KILN_INVALID (also: dir is the directory of a log, or the database has
@@ -205,11 +208,16 @@ typedef struct kiln_restore_report {
     size_t size;
     uint64_t first_txn_id, first_ns; /* the earliest that can be reached: the last backup given */
     uint64_t last_txn_id, last_ns;   /* the latest, before any gap or damage in the log; a restore
-                                        that writes looks no further than one behind its target */
+                                        to a transaction looks no further than the next commit */
     uint64_t txn_id, txn_ns;         /* the last commit of the result */
     uint64_t commits, log_bytes;     /* that are replayed behind the backups to get there */
     uint64_t database_bytes;         /* of data.kdb before that */
     uint64_t saved_bytes;            /* of the pages in the backups, which were verified */
+    uint64_t other_histories;        /* not 0: the log also has histories that were not followed */
+    uint64_t restored_segments;      /* in the archive, of databases restored from this one */
+    /* The largest steps of the writer's clock, backwards and forwards, in the log that was read,
+     * and the first commit after each.  0: there was none. */
+    uint64_t clock_back_ns, clock_back_txn_id, clock_jump_ns, clock_jump_txn_id;
 } kiln_restore_report;
 static inline void kiln_restore_report_init(kiln_restore_report *report) { KILN_SIZED(report); }
 
@@ -222,9 +230,12 @@ static inline void kiln_restore_report_init(kiln_restore_report *report) { KILN_
  * crash leaves what the next restore or creation there takes over and kiln_remove removes.
  * An archive never has the end of the log: only with lost_rfl_dir is the latest known to be the
  * last commit that there was.  Else look at the report's txn_ns.  report_inout may be NULL.
+ * Only log that descends from the last backup is replayed.  Of several such histories a target
+ * selects its own; the latest is that of lost_rfl_dir, or else the one that was opened last.
  * errors: KILN_EXISTS (a database is there), KILN_NOTFOUND (a file or directory is missing; or the
  * target is before the last backup, or not known to be within the log), KILN_FOREIGN (no backup;
- * backups of different databases; a log of others alone; a log is where the new one is to be),
+ * backups of different databases or histories; a log of others alone; a lost log of another
+ * history; a log is where the new one is to be),
  * KILN_INVALID (also: the chain is out of order or lacks a link), KILN_CORRUPT (a backup is cut or
  * damaged; the log has a gap or damage before the target, or is known to go on behind what was
  * given), KILN_VERSION, KILN_NOSPACE, KILN_INUSE, KILN_READONLY, KILN_IO, KILN_NOMEM,

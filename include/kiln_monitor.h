@@ -114,6 +114,9 @@ typedef struct kiln_stat {
      * cleanly, so the checkpoint had every commit.  0 once a later one is read. */
     uint64_t checkpoint_has_all;
     uint64_t commits_full; /* those of `commits` that had KILN_FULL */
+    /* Log segments that are due for the archive and not in it yet, and the calls of the archive
+     * function that have failed since its last success (kiln_report.archive_failure_text). */
+    uint64_t archive_waiting, archive_failures;
 } kiln_stat;
 
 typedef enum kiln_checkpoint_state {
@@ -177,7 +180,11 @@ typedef enum kiln_event_kind {
      * commit or abort (status: KILN_CANCELED): txn_id, thread, name (its label), ns, wait_ns.  Ten
      * a second at most.  By the thread that ends it, when the next writer may go on, without a
      * lock.  KILN_LOG_WARNING. */
-    KILN_EVENT_SLOW_TXN = 9
+    KILN_EVENT_SLOW_TXN = 9,
+    /* The archive function has refused a segment, which is kept and offered again after the next
+     * checkpoint: status, name (its path); the text has the cause.  By the thread that called that
+     * function, with the same locks.  KILN_LOG_WARNING. */
+    KILN_EVENT_ARCHIVE_FAILED = 10
 } kiln_event_kind;
 
 /* Borrowed during the call, with its texts.  What a kind does not name is 0 or empty. */
@@ -247,6 +254,7 @@ typedef struct kiln_report {
     char reader_thread_name[16], reader_label[KILN_LABEL_MAX + 1];
     char failure_text[256];
     char rfl_dir[1024]; /* kiln_rfl_dir, cut if it is longer */
+    char archive_failure_text[256]; /* why the archive function's last call failed, or empty */
 } kiln_report;
 static inline void kiln_report_init(kiln_report *report) { KILN_SIZED(report); }
 

@@ -192,7 +192,7 @@ leaving_begin(struct rfl_log *log)
 
 /* With a path that holds wherever the process has gone since, and wherever the log has moved. */
 static ftk_status
-segment_archive(struct rfl_log *log, const struct rfl__segment *s)
+segment_archive(struct rfl_log *log, const struct rfl__segment *s, bool *offered_out)
 {
     char *where = NULL;
     char *path = NULL;
@@ -205,6 +205,7 @@ segment_archive(struct rfl_log *log, const struct rfl__segment *s)
         return rc;
     FTK_TRY(ftk_dir_locate(log->home, &where));
     FTK_TRY(ftk_path_join(where, rfl__file_name(s->path), &path));
+    *offered_out = true;
     rc = log->archive(log->archive_context, path, s->lsn_begin, s->lsn_end);
 out:
     ftk_free(path);
@@ -220,13 +221,15 @@ segment_leave(struct rfl_log *log, struct rfl__segment *s)
 
     FTK_ASSERT(!log->archiving || log->archive != NULL);
     if (log->archive != NULL && !s->archived) {
-        rc = segment_archive(log, s);
+        bool offered = false;
+
+        rc = segment_archive(log, s, &offered);
         ftk_mutex_lock(&log->mutex);
         s->archived = rc == FTK_OK;
         ftk_mutex_unlock(&log->mutex);
-        if (rc != FTK_OK)
-            ftk_log(log->messages, FTK_LOG_WARNING, "%s was not archived (%s) and is kept", s->path,
-                    ftk_status_text(rc));
+        if (rc != FTK_OK && !offered) /* the archive function reports its own failures */
+            ftk_log(log->messages, FTK_LOG_WARNING, "%s was not archived and is kept: %s", s->path,
+                    ftk_error_last()->text);
     }
     if (rc == FTK_OK) {
         rc = rfl__segment_retire(log, s);

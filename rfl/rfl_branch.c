@@ -42,7 +42,9 @@ ftk_status
 rfl__tree_add(struct rfl__tree *tree, const struct ftk_dir *dir, struct ftk_file *file,
               const struct rfl__segment_header *header, bool archived)
 {
-    struct rfl__node node = {.archived = archived, .lsn_reached = rfl__header_lsn_end(header)};
+    struct rfl__node node = {.created_ns = header->created_ns,
+                             .archived = archived,
+                             .lsn_reached = rfl__header_lsn_end(header)};
     ftk_status rc;
 
     FTK_TRY(FTK_NEW(&node.segment));
@@ -108,7 +110,7 @@ node_read(const struct rfl__tree *tree, struct rfl__node *node, uint64_t lsn_fro
         if (header.lsn == lsn_from)
             node->salt_in = scan.salt_before;
         if (header.flags == RFL_FLAG_EPOCH)
-            node->opened_ns = ftk_get_le64(body + RFL_EPOCH_OPENED);
+            node->active_ns = ftk_get_le64(body + RFL_EPOCH_OPENED);
         node->salt_out = scan.salt;
     }
 out:
@@ -197,7 +199,7 @@ parent_find(struct rfl__node *nodes, size_t index, uint64_t span_max)
             break;
         rank = segment->lsn_end == child->segment->lsn_records ? parent_rank(&nodes[i], child) : 0;
         if (rank > best_rank ||
-            (rank == best_rank && best != NULL && nodes[i].opened_ns >= best->opened_ns)) {
+            (rank == best_rank && best != NULL && nodes[i].active_ns >= best->active_ns)) {
             best = &nodes[i];
             best_rank = rank;
         }
@@ -215,6 +217,8 @@ parents_find(struct rfl__node *nodes, size_t count)
 
         if (node->segment->lsn_end - node->segment->lsn_begin > span_max)
             span_max = node->segment->lsn_end - node->segment->lsn_begin;
+        if (node->active_ns < node->created_ns)
+            node->active_ns = node->created_ns;
         node->parent = parent;
         node->lsn_root = parent != NULL ? parent->lsn_root : node->segment->lsn_records;
         if (parent == NULL)
@@ -222,8 +226,8 @@ parents_find(struct rfl__node *nodes, size_t count)
         parent->has_child = true;
         node->reachable = parent->reachable;
         node->diverges = parent->diverges;
-        if (node->opened_ns == 0)
-            node->opened_ns = parent->opened_ns;
+        if (node->active_ns < parent->active_ns)
+            node->active_ns = parent->active_ns;
         if (!is_complete(parent))
             node->lsn_reached = parent->lsn_reached;
         if (!is_complete(parent) || node->salt_out == 0)
@@ -231,17 +235,17 @@ parents_find(struct rfl__node *nodes, size_t count)
     }
 }
 
-/* Returns whether two segments cover the same LSN. */
+/* Returns whether the segments overlap or leave a gap. */
 static bool
 nodes_sort(struct rfl__node *nodes, size_t count)
 {
-    bool overlap = false;
+    bool irregular = false;
 
     if (count > 1)
         qsort(nodes, count, sizeof(*nodes), node_compare);
     for (size_t i = 1; i < count; i++)
-        overlap |= nodes[i].segment->lsn_begin < nodes[i - 1].segment->lsn_end;
-    return overlap;
+        irregular |= nodes[i].segment->lsn_begin != nodes[i - 1].segment->lsn_end;
+    return irregular;
 }
 
 ftk_status
@@ -330,8 +334,8 @@ tip_compare(const void *left, const void *right)
 
     if (a->archived != b->archived)
         return a->archived ? 1 : -1;
-    if (a->opened_ns != b->opened_ns)
-        return a->opened_ns > b->opened_ns ? -1 : 1;
+    if (a->active_ns != b->active_ns)
+        return a->active_ns > b->active_ns ? -1 : 1;
     return a > b ? -1 : a < b;
 }
 
@@ -340,14 +344,19 @@ rfl__tree_branches(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_sta
 {
     size_t count;
     struct rfl__node *nodes = rfl__tree_nodes(tree, &count);
-    const bool overlap = nodes_sort(nodes, count);
+    const bool irregular = nodes_sort(nodes, count);
     ftk_status rc;
 
     FTK_TRY(roots_find(tree, lsn_start, salt_start));
-    for (size_t i = 0; i < count && overlap; i++)
-        FTK_TRY(node_read(tree, &nodes[i],
-                          nodes[i].reachable ? lsn_start : nodes[i].segment->lsn_records,
-                          UINT64_MAX));
+    for (size_t i = 0; i < count && irregular; i++) {
+        const uint32_t salt = nodes[i].salt_out;
+
+        FTK_TRY(node_read(tree, &nodes[i], nodes[i].segment->lsn_records, UINT64_MAX));
+        if (nodes[i].reachable && nodes[i].lsn_reached < lsn_start) { /* damage before the start */
+            nodes[i].salt_out = salt;
+            FTK_TRY(node_read(tree, &nodes[i], lsn_start, UINT64_MAX));
+        }
+    }
     parents_find(nodes, count);
     for (size_t i = 0; i < count; i++) {
         struct rfl__node *leaf = &nodes[i];
@@ -355,7 +364,7 @@ rfl__tree_branches(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_sta
 
         if (!leaf->reachable || leaf->has_child)
             continue;
-        if (overlap)
+        if (irregular)
             FTK_TRY(leaf_is_copy(tree, leaf, &copy));
         if (!copy)
             ftk_buffer_add(&tree->tips, &leaf, sizeof(struct rfl__node *));

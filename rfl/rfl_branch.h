@@ -19,13 +19,14 @@
 
 struct rfl__node {
     struct rfl__segment *segment;
+    uint64_t created_ns;
     bool archived; /* false: it is in the log's own directory */
     /* The rest is set by rfl__tree_link or rfl__tree_branches.  A salt of 0 is not known. */
     struct rfl__node *parent;
     uint32_t salt_in, salt_out; /* before its first record; at lsn_reached */
     uint64_t lsn_reached;       /* the chain of records ends here */
     uint64_t lsn_root;          /* where its oldest ancestor begins */
-    uint64_t opened_ns;         /* of the newest open that wrote to it or to an ancestor */
+    uint64_t active_ns;         /* when its history last began an open or a segment, up to here */
     bool reachable;             /* it is on a branch */
     bool diverges;              /* it covers the start, but with records of another history */
     bool has_child;
@@ -61,7 +62,7 @@ ftk_status rfl__tree_link(struct rfl__tree *tree);
 
 /*
  * The same, and find the branches that pass through lsn_start with salt_start.  Every segment must
- * end after lsn_start.  If no two overlap there is one history, and only the first one is read.
+ * end after lsn_start.  If they form one row, only the first one is read.
  * errors: FTK_NOMEM, FTK_IO; FTK_FOREIGN: salt_start is 0, and several histories have that LSN.
  */
 ftk_status rfl__tree_branches(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start);

@@ -53,7 +53,7 @@ owned_remove(const struct pruning *pruning, struct rfl_pruned *pruned)
         ftk_status rc;
 
         if (nodes[i].segment->lsn_end == pruning->lsn_end_max ||
-            nodes[i].opened_ns > options->start_ns)
+            nodes[i].active_ns > options->start_ns)
             continue;
         rc = options->dry_run ? FTK_OK : ftk_dir_remove(pruning->dir, name);
         if (rc != FTK_OK && rc != FTK_NOTFOUND) /* NOTFOUND: a concurrent pruning removed it */

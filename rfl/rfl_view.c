@@ -28,6 +28,7 @@ struct rfl_view {
     struct ftk_dir *archive, *own;
     uint64_t lsn_start;
     bool own_diverges, own_is_short; /* the log's own directory does not pass the start */
+    bool has_others;
     uint64_t restored_segments;
     uint64_t number_behind; /* of the first segment behind a gap; 0: there is no gap */
     uint64_t own_end;       /* the LSN up to which the log's own directory has segments */
@@ -211,17 +212,13 @@ out:
 struct rfl_view_info
 rfl_view_describe(const struct rfl_view *view)
 {
-    struct rfl_view_info info = {.branches = view->tree.tips.size / sizeof(struct rfl__node *),
-                                 .restored_segments = view->restored_segments};
-    size_t count;
-    const struct rfl__node *nodes = rfl__tree_nodes(&view->tree, &count);
-
-    for (size_t i = 0; i < count; i++)
-        info.has_others |= nodes[i].diverges && nodes[i].archived;
-    return info;
+    return (struct rfl_view_info){.branches = view->tree.tips.size / sizeof(struct rfl__node *),
+                                  .has_others = view->has_others,
+                                  .restored_segments = view->restored_segments};
 }
 
-/* Rule 1.  A segment that has no ancestor up to the branch's end may be its continuation. */
+/* Rule 1.  A segment that has no ancestor up to the branch's end may be its continuation,
+ * unless it is archived and older than the tip: then it is left from an abandoned history. */
 void
 rfl_view_select(struct rfl_view *view, size_t branch)
 {
@@ -240,13 +237,19 @@ rfl_view_select(struct rfl_view *view, size_t branch)
         log->oldest = node->segment;
     }
     view->number_behind = 0;
-    view->own_diverges = view->own_is_short = false;
+    view->own_diverges = view->own_is_short = view->has_others = false;
     for (size_t i = count; i-- > 0;) {
         const struct rfl__node *node = &nodes[i];
+        const bool older = tip != NULL && node->archived &&
+                           node->created_ns < (tip->archived ? tip->created_ns : tip->active_ns);
 
-        if (!node->reachable && node->lsn_root > lsn_end)
+        if (node->reachable)
+            continue;
+        if (node->lsn_root > lsn_end && !older)
             view->number_behind = node->segment->number;
-        if (!node->reachable && !node->archived && node->lsn_root <= view->lsn_start)
+        else if (node->archived)
+            view->has_others = true;
+        if (!node->archived && node->lsn_root <= view->lsn_start)
             *(node->diverges ? &view->own_diverges : &view->own_is_short) = true;
     }
 }

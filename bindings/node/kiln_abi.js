@@ -66,7 +66,8 @@ const declarations = {
         rfl_since_checkpoint_bytes commits aborts txn_id readers oldest_reader_txn_id
         pages_pending in_place_changes in_place_returns recovered_txns recovered_ops recovery_ns
         heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
-        checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full`,
+        checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full
+        archive_waiting archive_failures`,
 };
 
 // The result, then the parameters; names are without their kiln_ prefix.

@@ -214,6 +214,22 @@ mark_commit(kiln_db *db)
     return txn_commit(txn);
 }
 
+/* The archive function may have failed on another thread. */
+static ftk_status
+archive_wait(kiln_db *db, uint64_t lsn)
+{
+    ftk_status rc = rfl_archive_wait(db->log, lsn);
+    struct ftk_error cause;
+
+    ftk_mutex_lock(&db->error_mutex);
+    cause = db->archive_error;
+    ftk_mutex_unlock(&db->error_mutex);
+    if (rc != FTK_IO || cause.status == FTK_OK || rfl_has_failed(db->log))
+        return rc;
+    return FTK_FAIL_OS(FTK_IO, cause.os_errno,
+                       "a log segment was not archived, and is kept: %.200s", cause.text);
+}
+
 static ftk_status
 archive_now(kiln_db *db)
 {
@@ -232,7 +248,7 @@ archive_now(kiln_db *db)
     if (rc != FTK_OK)
         goto out;
     FTK_TRY(db_checkpoint_interruptible(db, false));
-    rc = rfl_archive_wait(db->log, lsn);
+    rc = archive_wait(db, lsn);
 out:
     return rc;
 }

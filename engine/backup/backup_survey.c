@@ -8,32 +8,38 @@
 
 enum { PROGRESS_BYTES = 16 << 20 };
 
+/* Of one branch of the log. */
 struct survey {
     const struct backup_chain *chain;
-    kiln_restore_report *report;
+    kiln_restore_report report;
+    struct ftk_error error; /* FTK_OK: the branch reaches the target */
     bool to_end;
     uint64_t lsn;     /* behind the last commit that is known to be wanted */
     uint64_t commits; /* seen so far */
     uint64_t lsn_told;
-    bool passed;  /* no later commit is wanted */
-    bool stopped; /* by commit_look, and not by an error */
+    uint64_t time_ns; /* of the last commit that had one */
+    bool passed;      /* no later commit is wanted */
+    bool stopped;     /* by commit_look, and not by an error */
 };
 
-/* Its number, and its time or 0. */
+/* Its number; its time, or 0; and the time that it would have had without a clock step, or 0. */
 static ftk_status
-commit_decode(const struct rfl_record *record, uint64_t *id_out, uint64_t *ns_out)
+commit_decode(const struct rfl_record *record, uint64_t *id_out, uint64_t *ns_out,
+              uint64_t *expected_out)
 {
     const uint8_t *end = record->body + record->body_size;
     const uint8_t *at = ftk_varint_get(record->body, end, id_out);
 
-    *ns_out = 0;
+    *ns_out = *expected_out = 0;
     while (at != NULL && at < end) {
         struct log_operation op;
         at = log_op_decode(at, end, &op);
-        if (op.op == OP_NUMBER)
+        if (op.op == OP_NUMBER) {
             *id_out = op.value_size;
-        else if (op.op == OP_TIME)
+        } else if (op.op == OP_TIME) {
+            *expected_out = *ns_out;
             *ns_out = op.value_size;
+        }
     }
     if (at != NULL)
         return FTK_OK;
@@ -41,12 +47,33 @@ commit_decode(const struct rfl_record *record, uint64_t *id_out, uint64_t *ns_ou
                     (unsigned long long)record->lsn);
 }
 
+static void
+clock_check(struct survey *survey, uint64_t id, uint64_t ns, uint64_t expected_ns)
+{
+    kiln_restore_report *report = &survey->report;
+    const uint64_t floor_ns = expected_ns > survey->time_ns ? expected_ns : survey->time_ns;
+    const uint64_t back_ns = ns < floor_ns ? floor_ns - ns : 0;
+    const uint64_t jump_ns = expected_ns != 0 && ns > expected_ns ? ns - expected_ns : 0;
+
+    if (ns == 0)
+        return;
+    survey->time_ns = ns;
+    if (back_ns > report->clock_back_ns) {
+        report->clock_back_ns = back_ns;
+        report->clock_back_txn_id = id;
+    }
+    if (jump_ns >= LOG_CLOCK_STEP_NS && jump_ns > report->clock_jump_ns) {
+        report->clock_jump_ns = jump_ns;
+        report->clock_jump_txn_id = id;
+    }
+}
+
 /* A commit without a time is wanted when a later one is. */
 static void
 commit_judge(struct survey *survey, uint64_t id, uint64_t ns, uint64_t lsn_end)
 {
     const kiln_restore_options *options = survey->chain->options;
-    kiln_restore_report *report = survey->report;
+    kiln_restore_report *report = &survey->report;
     bool timed = options->target == KILN_RESTORE_TIME;
 
     if (timed && ns == 0)
@@ -66,7 +93,7 @@ static ftk_status
 record_look(void *context, const struct rfl_record *record)
 {
     struct survey *survey = context;
-    uint64_t id = 0, ns;
+    uint64_t id = 0, ns, expected_ns;
     ftk_status rc;
 
     if (record->lsn - survey->lsn_told >= PROGRESS_BYTES) {
@@ -76,9 +103,10 @@ record_look(void *context, const struct rfl_record *record)
     rc = FTK_OK;
     if (record->stream != 0 || record->kind != LOG_COMMIT)
         goto out;
-    FTK_TRY(commit_decode(record, &id, &ns));
-    survey->report->last_txn_id = id;
-    survey->report->last_ns = ns;
+    FTK_TRY(commit_decode(record, &id, &ns, &expected_ns));
+    clock_check(survey, id, ns, expected_ns);
+    survey->report.last_txn_id = id;
+    survey->report.last_ns = ns;
     if (!survey->passed)
         commit_judge(survey, id, ns, record->lsn_end);
     if (!survey->passed || survey->lsn == record->lsn_end)
@@ -93,7 +121,7 @@ out:
 static ftk_status
 target_check(const struct survey *survey)
 {
-    const kiln_restore_report *report = survey->report;
+    const kiln_restore_report *report = &survey->report;
 
     if (survey->chain->options->target == KILN_RESTORE_LATEST)
         return FTK_OK;
@@ -110,30 +138,126 @@ target_check(const struct survey *survey)
     return FTK_OK;
 }
 
+static void
+branch_survey(struct survey *survey, struct rfl_view *view, size_t branch)
+{
+    const kiln_restore_options *options = survey->chain->options;
+    const uint64_t start = survey->lsn;
+    ftk_status rc = FTK_OK;
+
+    if (view != NULL) {
+        rfl_view_select(view, branch);
+        rc = rfl_view_follow(view, record_look, survey);
+    }
+    survey->report.log_bytes = survey->lsn - start;
+    /* No later commit has to show that a time is reached if the database's own log was read to its
+     * end, or if the time is that of the last commit, to the microsecond in which it is printed. */
+    if (options->target == KILN_RESTORE_TIME &&
+        ((rc == FTK_OK && options->lost_rfl_dir != NULL) ||
+         survey->report.last_ns / 1000 == options->target_value / 1000))
+        survey->passed = true;
+    if (survey->stopped || ((rc == FTK_CORRUPT || rc == FTK_FOREIGN) && survey->passed))
+        rc = FTK_OK; /* everything that is wanted is intact */
+    if (rc == FTK_OK)
+        rc = target_check(survey);
+    if (rc != FTK_OK)
+        ftk_error_copy(&survey->error, rc);
+}
+
+/* A time belongs to the branch with the last commit before it, and a number to the branch that has
+ * it.  Otherwise the earlier branch is preferred, if it reaches the target. */
+static bool
+is_better(const struct survey *next, const struct survey *best)
+{
+    const kiln_restore_options *options = next->chain->options;
+
+    if (options->target == KILN_RESTORE_TIME && next->report.txn_ns != best->report.txn_ns)
+        return next->report.commits > 0 &&
+               (best->report.commits == 0 || next->report.txn_ns > best->report.txn_ns);
+    if (options->target == KILN_RESTORE_TXN && next->report.txn_id == options->target_value)
+        return best->report.txn_id != options->target_value;
+    return next->error.status == FTK_OK && best->error.status != FTK_OK &&
+           (options->target == KILN_RESTORE_TIME || options->lost_rfl_dir == NULL);
+}
+
+/* An error that says nothing about the branch, such as a failed read or a cancellation. */
+static bool
+has_failed(const struct survey *survey)
+{
+    const ftk_status rc = survey->error.status;
+
+    return rc != FTK_OK && rc != FTK_NOTFOUND && rc != FTK_CORRUPT && rc != FTK_FOREIGN;
+}
+
+/* README.md, rule 10.  *survey_inout is the state before the log.  The view is left on the branch
+ * that was chosen. */
+static ftk_status
+branch_choose(struct survey *survey_inout, struct rfl_view *view, size_t branches)
+{
+    const struct survey start = *survey_inout;
+    const kiln_restore_options *options = start.chain->options;
+    struct survey *best = survey_inout;
+    bool ambiguous = false;
+    size_t chosen = 0;
+
+    branch_survey(best, view, 0);
+    for (size_t i = 1; i < branches && options->target != KILN_RESTORE_LATEST; i++) {
+        struct survey next = start;
+
+        if (has_failed(best))
+            break;
+        branch_survey(&next, view, i);
+        ambiguous |= next.error.status == FTK_OK && best->error.status == FTK_OK &&
+                     next.report.txn_id != best->report.txn_id;
+        if (is_better(&next, best) || has_failed(&next)) {
+            *best = next;
+            chosen = i;
+        }
+    }
+    if (view != NULL)
+        rfl_view_select(view, chosen);
+    if (best->error.status != FTK_OK) {
+        ftk_error_set(&best->error);
+        return best->error.status;
+    }
+    if (ambiguous && options->target == KILN_RESTORE_TXN && options->lost_rfl_dir == NULL &&
+        best->report.txn_id != options->target_value)
+        return FTK_FAIL(FTK_NOTFOUND,
+                        "the log has %zu histories, and no commit in them has number %llu: restore "
+                        "to the number of a commit, or to a time",
+                        branches, (unsigned long long)options->target_value);
+    return FTK_OK;
+}
+
 ftk_status
 backup__survey(const struct backup_chain *chain, struct rfl_view *view, bool to_end,
                kiln_restore_report *report_inout, uint64_t *lsn_out)
 {
     const kiln_restore_options *options = chain->options;
     const struct header *header = backup__chain_header(chain);
+    const bool timed = options->target == KILN_RESTORE_TIME;
     const uint64_t start = header->snapshot.lsn;
-    const uint64_t first =
-        options->target == KILN_RESTORE_TIME ? header->wall_ns : header->snapshot.id;
-    struct survey survey = {
-        .chain = chain, .report = report_inout, .to_end = to_end, .lsn = start, .lsn_told = start};
-    ftk_status rc = FTK_OK;
+    const uint64_t first = timed ? header->wall_ns : header->snapshot.id;
+    const bool early = options->target != KILN_RESTORE_LATEST && options->target_value < first;
+    const struct rfl_view_info log =
+        view != NULL ? rfl_view_describe(view) : (struct rfl_view_info){0};
+    struct survey survey = {.chain = chain,
+                            .report = *report_inout,
+                            .to_end = to_end || timed, /* the clock may pass the time again */
+                            .lsn = start,
+                            .lsn_told = start};
+    ftk_status rc;
 
-    *lsn_out = start;
-    if (options->target != KILN_RESTORE_LATEST && options->target_value < first)
-        return FTK_FAIL(FTK_NOTFOUND, "%s is of a later state than the target: take an earlier one",
-                        chain->ins[options->count - 1].name);
-    /* Not so with a time: commits beside the checkpoint are earlier than its header. */
+    /* Not so with a time: commits made during the checkpoint are earlier than its header, and a
+     * time after one of them is not too early. */
     survey.passed = options->target == KILN_RESTORE_TXN && options->target_value == first;
-    if (view != NULL)
-        rc = rfl_view_follow(view, record_look, &survey);
-    report_inout->log_bytes = survey.lsn - start;
+    rc = early && !timed ? FTK_OK : branch_choose(&survey, view, log.branches);
+    if (early && survey.report.commits == 0 && !has_failed(&survey))
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s is of a later state than the target: take an earlier one",
+                      chain->ins[options->count - 1].name);
+    *report_inout = survey.report;
+    report_inout->other_histories = (log.branches > 0 ? log.branches - 1 : 0) + log.has_others;
+    report_inout->restored_segments = log.restored_segments;
     *lsn_out = survey.lsn;
-    if (survey.stopped || (rc == FTK_CORRUPT && survey.passed)) /* all that is wanted is whole */
-        rc = FTK_OK;
-    return rc != FTK_OK ? rc : target_check(&survey);
+    return rc;
 }

@@ -72,6 +72,8 @@ stat_log(kiln_db *db, kiln_stat *stat)
     stat->rfl_flush_bytes = log.flush_bytes;
     stat->rfl_syncs = log.syncs;
     stat->rfl_sync_ns = log.sync_ns;
+    stat->archive_waiting = log.archive_waiting;
+    stat->archive_failures = atomic_load(&db->archive_failures);
     stat->rfl_disk_bytes = log.bytes_on_disk;
     stat->rfl_since_checkpoint_bytes = log.lsn_end - durable_lsn;
 }

@@ -22,7 +22,7 @@ static const struct run stat_runs[] = {
     {STAT_AT(io_pending), STAT_AT(io_depth), 4},
     {STAT_AT(io_depth), sizeof(kiln_stat), 8},
 };
-enum { STAT_COUNT_MAX = (STATUS_BYTES - STATUS_STAT) / 8 };
+enum { STAT_COUNT_MAX = (STATUS_ARCHIVE_FAILURE_TEXT - STATUS_STAT) / 8 };
 static_assert(sizeof(kiln_stat) / 8 + 2 <= STAT_COUNT_MAX, "the page has room for all numbers");
 
 /* A field of kiln_report: a number of 4 or 8 bytes, or a text. */
@@ -48,6 +48,7 @@ static const struct field fields[] = {
     FIELD(STATUS_READER_LABEL, reader_label),
     FIELD(STATUS_FAILURE_TEXT, failure_text),
     FIELD(STATUS_RFL_DIR, rfl_dir),
+    FIELD(STATUS_ARCHIVE_FAILURE_TEXT, archive_failure_text),
 };
 static_assert(STATUS_RFL_DIR + sizeof(((kiln_report *)0)->rfl_dir) == STATUS_STAT, "the last text");
 

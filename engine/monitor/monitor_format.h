@@ -39,6 +39,7 @@ enum {
     STATUS_FAILURE_TEXT = 152,
     STATUS_RFL_DIR = 408,
     STATUS_STAT = 1432, /* 8 each: the numbers of kiln_stat in their order; then zeros */
+    STATUS_ARCHIVE_FAILURE_TEXT = 3840, /* a text, up to the end */
 };
 static_assert(STATUS_STAT % 8 == 0 && STATUS_BYTES - STATUS_STAT > 0, "numbers fill the rest");
 

@@ -91,6 +91,10 @@ monitor__page_make(kiln_db *db, struct monitor_page *page, uint64_t *reader_sinc
     report->failure = (kiln_status)atomic_load(&db->failed);
     if (report->failure != KILN_OK) /* the words were there before, and do not change */
         snprintf(report->failure_text, sizeof(report->failure_text), "%s", db->error.text);
+    ftk_mutex_lock(&db->error_mutex);
+    snprintf(report->archive_failure_text, sizeof(report->archive_failure_text), "%s",
+             db->archive_error.text);
+    ftk_mutex_unlock(&db->error_mutex);
     reader_describe(db, page, reader_since_out);
 }
 

@@ -182,19 +182,44 @@ log_place_find(kiln_db *db, const struct header *header)
 
 /* ---- the log --------------------------------------------------------------------------------- */
 
+/* A callback that fails in a call of kiln leaves the cause as the thread's last error. */
+static void
+archive_note(kiln_db *db, ftk_status rc, struct ftk_error *error_out)
+{
+    *error_out = (struct ftk_error){0};
+    if (rc != FTK_OK && ftk_error_last()->status != rc)
+        (void)FTK_FAIL(rc, "the archive function returned \"%s\"", ftk_status_text(rc));
+    if (rc != FTK_OK)
+        ftk_error_copy(error_out, rc);
+    ftk_mutex_lock(&db->error_mutex);
+    db->archive_error = *error_out;
+    db->archive_failures = rc == FTK_OK ? 0 : db->archive_failures + 1;
+    ftk_mutex_unlock(&db->error_mutex);
+}
+
 static ftk_status
 archive_segment(void *context, const char *path, uint64_t lsn_begin, uint64_t lsn_end)
 {
     kiln_db *db = context;
     const kiln_db *outer; /* whose archive function closes this one */
     kiln_event event = {.kind = KILN_EVENT_ARCHIVED, .name = path, .bytes = lsn_end - lsn_begin};
+    struct ftk_error error = {0};
     ftk_status rc;
 
     outer = db_archiving_swap(db);
+    ftk_error_set(&error); /* an earlier error must not pass for the cause */
     rc = (ftk_status)db->options.archive(db->options.archive_context, path);
     (void)db_archiving_swap(outer);
-    if (rc == FTK_OK)
+    archive_note(db, rc, &error);
+    if (rc == FTK_OK) {
         event_tell(db, &event, FTK_LOG_INFO, "%s: log segment %s is archived", db->path, path);
+        return rc;
+    }
+    event =
+        (kiln_event){.kind = KILN_EVENT_ARCHIVE_FAILED, .status = (kiln_status)rc, .name = path};
+    event_tell(db, &event, FTK_LOG_WARNING, "%s: log segment %s was not archived and is kept: %s",
+               db->path, strrchr(path, '/') + 1, error.text);
+    ftk_error_set(&error);
     return rc;
 }
 

@@ -6,13 +6,16 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ftk/datetime.h"
 #include "ftk/descriptor.h"
 #include "ftk/json.h"
 #include "ftk/mem.h"
+#include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
@@ -222,6 +225,27 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
     return manifest_get(call, call->values[UTILS_SINCE], since);
 }
 
+/* The backup is good, but without archived log it leads to no later commit. */
+static void
+archive_warn(const struct utils_call *call, kiln_db *db)
+{
+    struct utils_sample sample;
+
+    kiln_report_init(&sample.report);
+    kiln_stat_init(&sample.stat);
+    if (kiln_report_get(db, &sample.report, &sample.stat) != KILN_OK)
+        return;
+    if (sample.stat.archive_waiting == 0 &&
+        (utils_sample_take(call, &sample) != KILN_OK || !sample.report.alive))
+        return;
+    if (sample.report.archive_failure_text[0] != 0)
+        utils_complain(call, "warning: archiving fails, and %" PRIu64 " log segments wait: %s",
+                       sample.stat.archive_waiting, sample.report.archive_failure_text);
+    else if (sample.stat.archive_waiting > 1) /* one is usual just after a checkpoint */
+        utils_complain(call, "warning: %" PRIu64 " log segments wait to be archived",
+                       sample.stat.archive_waiting);
+}
+
 int
 utils_backup(const struct utils_call *call)
 {
@@ -246,6 +270,8 @@ utils_backup(const struct utils_call *call)
         result = utils_fail(call, status, call->arguments[0]);
     else if (options.path != NULL)
         result = info_show(call, options.path, &info);
+    if (status == KILN_OK)
+        archive_warn(call, session.db);
     return utils_end(call, &session, result);
 }
 
@@ -298,14 +324,26 @@ utils_backup_prune(const struct utils_call *call)
 
 /* ---- backup verify, restore ------------------------------------------------------------------ */
 
-/* A time is shown in microseconds, and stands for all of its microsecond. */
+/* A number is nanoseconds, as `kiln stat --json` prints them, or else microseconds. */
+static bool
+time_take(const char *text, uint64_t *ns_out)
+{
+    const uint64_t ns_min = UINT64_C(100000000000000000); /* in 1973 */
+    uint64_t number;
+
+    if (ftk_instant_parse(text, strlen(text), ns_out))
+        return true;
+    if (text[strspn(text, "0123456789")] != 0 || strlen(text) > 19)
+        return false;
+    number = strtoull(text, NULL, 10);
+    *ns_out = number >= ns_min ? number : number * 1000 + 999;
+    return number >= ns_min || (number >= ns_min / 1000 && number < INT64_MAX / 1000);
+}
+
 static int
 target_take(const struct utils_call *call, kiln_restore_options *options)
 {
     const char *time = call->values[UTILS_TO_TIME];
-    struct ftk_buffer scratch = {0};
-    kiln_item item;
-    ftk_status rc;
 
     if (time != NULL && utils_given(call, UTILS_TO_TXN))
         return utils_usage_fault(call, "there is one target");
@@ -316,13 +354,40 @@ target_take(const struct utils_call *call, kiln_restore_options *options)
         return UTILS_USAGE;
     if (time == NULL)
         return UTILS_OK;
-    rc = utils_value_read(KILN_DATETIME, time, strlen(time), &scratch, &item);
-    ftk_buffer_release(&scratch);
-    if (rc != FTK_OK || item.integer < 0 || item.integer > INT64_MAX / 1000)
-        return utils_usage_fault(call, "--to-time takes a time such as 2027-01-31T12:30:00+01:00");
+    if (!time_take(time, &options->target_value))
+        return utils_usage_fault(call, "--to-time takes a time with its zone, from 1970 to 2261, "
+                                       "such as 2027-01-31T12:30:00+01:00 or 2027-01-31T11:30:00Z");
     options->target = KILN_RESTORE_TIME;
-    options->target_value = (uint64_t)item.integer * 1000 + 999;
     return UTILS_OK;
+}
+
+static void
+warnings_show(const struct utils_call *call, const kiln_restore_report *report)
+{
+    char step[FTK_NUMBER_TEXT_MAX];
+
+    if (report->clock_back_ns > 0)
+        utils_complain(call,
+                       "warning: the writer's clock went back by %s before transaction %" PRIu64
+                       "; a time means its first passing, and --to-txn is exact",
+                       ftk_latency_text(step, report->clock_back_ns), report->clock_back_txn_id);
+    if (report->clock_jump_ns > 0)
+        utils_complain(call,
+                       "warning: the writer's clock jumped ahead by %s before transaction %" PRIu64
+                       "; commit times may be wrong, and --to-txn is exact",
+                       ftk_latency_text(step, report->clock_jump_ns), report->clock_jump_txn_id);
+}
+
+static void
+histories_show(const kiln_restore_report *report)
+{
+    if (report->other_histories > 0)
+        printf("note:     the log also has another history of this database, which was not "
+               "replayed: the database was put back from a copy, or a copy archives here\n");
+    if (report->restored_segments > 0)
+        printf("note:     the archive has %" PRIu64 " segments of another database that was "
+               "restored from this one; its commits need a backup of that database\n",
+               report->restored_segments);
 }
 
 /* result NULL: it has failed, and the range is what there is to tell. */
@@ -335,18 +400,23 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
         result != NULL && (utils_given(call, UTILS_LOST_LOG) || utils_given(call, UTILS_TO_TIME) ||
                            utils_given(call, UTILS_TO_TXN));
 
+    warnings_show(call, report);
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(
             call,
-            json_pack("{sb sb so so so so so so so so so so}", "ok", result != NULL, "complete",
-                      complete, "first_txn_id", ftk_json_count(report->first_txn_id), "first_time",
-                      time_json(report->first_ns), "last_txn_id",
+            json_pack("{sb sb so so so so so so so so so so so so so so}", "ok", result != NULL,
+                      "complete", complete, "first_txn_id", ftk_json_count(report->first_txn_id),
+                      "first_time", time_json(report->first_ns), "last_txn_id",
                       ftk_json_count(report->last_txn_id), "last_time", time_json(report->last_ns),
                       "txn_id", ftk_json_count(report->txn_id), "time", time_json(report->txn_ns),
                       "commits", ftk_json_count(report->commits), "log_bytes",
                       ftk_json_count(report->log_bytes), "database_bytes",
                       ftk_json_count(report->database_bytes), "saved_bytes",
-                      ftk_json_count(report->saved_bytes)));
+                      ftk_json_count(report->saved_bytes), "other_histories",
+                      ftk_json_count(report->other_histories), "restored_segments",
+                      ftk_json_count(report->restored_segments), "clock_back_ns",
+                      ftk_json_count(report->clock_back_ns), "clock_jump_ns",
+                      ftk_json_count(report->clock_jump_ns)));
     printf("backups:  transaction %" PRIu64 " at %s, a file of %s\n", report->first_txn_id,
            time_text(time, report->first_ns), ftk_bytes_text(bytes, report->database_bytes));
     if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
@@ -360,6 +430,7 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
         printf("note:     commits later than transaction %" PRIu64 " at %s are not in what was "
                "given; whether there were any, only the database's own log shows (--lost-log)\n",
                report->txn_id, time_text(time, report->txn_ns));
+    histories_show(report);
     return UTILS_OK;
 }
 

@@ -139,6 +139,8 @@ owner_draw(struct top *top)
                  utils_age_text(TEXT, report->time_ns));
     if (report->failure != KILN_OK)
         row_draw(top, "FAILED", "%s", report->failure_text);
+    if (report->archive_failure_text[0] != 0)
+        row_draw(top, "ARCHIVE", "%s", report->archive_failure_text);
     top->row++;
 }
 

@@ -28,6 +28,7 @@ class EventKind(enum.IntEnum):
     SPACE_LOW = c.KILN_EVENT_SPACE_LOW
     FAILED = c.KILN_EVENT_FAILED
     SLOW_TXN = c.KILN_EVENT_SLOW_TXN
+    ARCHIVE_FAILED = c.KILN_EVENT_ARCHIVE_FAILED
 
 
 @dataclass(frozen=True)

@@ -30,6 +30,7 @@ KILN_EDIT_SET = 1
 KILN_ENTRIES_HERE = 2
 KILN_ENTRIES_KEYS = 1
 KILN_EVENT_ARCHIVED = 6
+KILN_EVENT_ARCHIVE_FAILED = 10
 KILN_EVENT_CHECKPOINT_BEGIN = 1
 KILN_EVENT_CHECKPOINT_END = 2
 KILN_EVENT_FAILED = 8
@@ -495,6 +496,12 @@ class kiln_restore_report(ct.Structure):
         ("log_bytes", ct.c_uint64),
         ("database_bytes", ct.c_uint64),
         ("saved_bytes", ct.c_uint64),
+        ("other_histories", ct.c_uint64),
+        ("restored_segments", ct.c_uint64),
+        ("clock_back_ns", ct.c_uint64),
+        ("clock_back_txn_id", ct.c_uint64),
+        ("clock_jump_ns", ct.c_uint64),
+        ("clock_jump_txn_id", ct.c_uint64),
     ]
 
 
@@ -571,6 +578,8 @@ class kiln_stat(ct.Structure):
         ("checkpoint_held_txn_id", ct.c_uint64),
         ("checkpoint_has_all", ct.c_uint64),
         ("commits_full", ct.c_uint64),
+        ("archive_waiting", ct.c_uint64),
+        ("archive_failures", ct.c_uint64),
     ]
 
 

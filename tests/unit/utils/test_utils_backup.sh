@@ -61,7 +61,16 @@ says err.txt "there is a database in db"
 run 2 restore new full --to-time yesterday
 run 2 restore new full --to-time "$time" --to-txn 1
 run 2 restore new - -
-run 1 restore new full more --to-time 2001-01-01
+for zoneless in 2001-01-01 2001-01-01T00:00:00 "2001-01-01 00:00:00.5 " 1969-01-01T00:00Z 978307200; do
+    run 2 restore new full more --to-time "$zoneless"
+    says err.txt "with its zone"
+done
+for zoned in "2001-01-01 01:00:00+01" 2001-01-01T01:00:00+0100 2001-01-01T01:00:00,123456789+01:00 \
+    978307200000000 978307200000000000; do
+    run 1 restore new full more --to-time "$zoned"
+    says err.txt "take an earlier one"
+done
+run 1 restore new full more --to-time 2001-01-01T00:00:00Z
 says err.txt "take an earlier one"
 says out.txt "backups:  transaction $txn at $time"
 run 0 restore new full more --to-txn "$txn" --json

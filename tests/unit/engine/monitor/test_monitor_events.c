@@ -3,11 +3,12 @@
  * tests/unit/engine/monitor/test_monitor_events.c -- each event is told when it is due, and not
  * more often.
  */
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/unit/engine/monitor/monitor_testing.h"
 
-enum { KINDS = KILN_EVENT_SLOW_TXN + 1, MS = 1000000 };
+enum { KINDS = KILN_EVENT_ARCHIVE_FAILED + 1, MS = 1000000 };
 
 /* Of each kind how many came, and the last. */
 static struct told {
@@ -174,6 +175,39 @@ each_archived_segment_is_told(void)
     CHECK_HAS(told[KILN_EVENT_ARCHIVED].name, ".rfl");
 }
 
+static void
+a_failing_archive_shows_with_its_cause(void)
+{
+    const struct told *failed = &told[KILN_EVENT_ARCHIVE_FAILED];
+    kiln_options options = listening();
+    kiln_report report = {.size = sizeof(report)};
+    kiln_stat stat = {.size = sizeof(stat)};
+    char dir[512];
+    kiln_owner *owner;
+    kiln_db *db;
+
+    snprintf(dir, sizeof(dir), "%s", test_path("vault/archive"));
+    options.archive = kiln_archive_to_dir;
+    options.archive_context = dir;
+    db = open_with(&options);
+    CHECK_STATUS(kiln_archive_now(db), KILN_IO);
+    CHECK_HAS(kiln_error_last()->text, "vault/archive");
+    OK(kiln_owner_open(test_path("db"), UINT32_MAX, &owner));
+    OK(kiln_owner_report(owner, &report, &stat));
+    kiln_owner_close(owner);
+    CHECK(stat.archive_waiting == 1 && stat.archive_failures > 0);
+    CHECK_HAS(report.archive_failure_text, "No such file");
+    REQUIRE(mkdir(test_path("vault"), 0755) == 0);
+    OK(kiln_archive_now(db));
+    OK(kiln_report_get(db, &report, &stat));
+    CHECK(stat.archive_waiting == 0 && stat.archive_failures == 0);
+    CHECK_STR(report.archive_failure_text, "");
+    OK(kiln_close(db));
+    CHECK(failed->count > 0 && failed->logged && failed->event.status == KILN_NOTFOUND);
+    CHECK_HAS(failed->text, "vault/archive");
+    CHECK_HAS(failed->name, ".rfl");
+}
+
 /* ---- with a clock of the test's own, and no threads ------------------------------------------ */
 
 static uint64_t now_ns;
@@ -279,5 +313,6 @@ a_slow_transaction_is_told_with_its_waits(void)
 TEST_MAIN("monitor_events", TEST(a_checkpoint_begins_and_ends),
           TEST(a_final_failure_is_told_once_and_published),
           TEST(an_old_reader_is_told_once_when_it_keeps_something), TEST(low_space_is_told_once),
-          TEST(each_archived_segment_is_told), TEST(throttling_begins_and_ends_once_for_a_stretch),
+          TEST(each_archived_segment_is_told), TEST(a_failing_archive_shows_with_its_cause),
+          TEST(throttling_begins_and_ends_once_for_a_stretch),
           TEST(a_slow_transaction_is_told_with_its_waits))
