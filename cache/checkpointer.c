@@ -336,10 +336,11 @@ await_ticket(struct checkpointer *self, uint64_t ticket, ftk_status (*check)(voi
     ftk_status rc = FTK_OK;
 
     while (rc == FTK_OK && self->served < ticket && self->error.status == FTK_OK) {
+        const uint64_t poll_ns = check != NULL ? ftk_clock_ns() + FTK_INTERRUPT_POLL_NS : 0;
+
         if (check == NULL) {
             ftk_cond_wait(&self->served_more, &self->mutex);
-        } else if (!ftk_cond_wait_until(&self->served_more, &self->mutex,
-                                        ftk_clock_ns() + FTK_INTERRUPT_POLL_NS)) {
+        } else if (!ftk_cond_wait_until(&self->served_more, &self->mutex, poll_ns)) {
             ftk_mutex_unlock(&self->mutex);
             rc = check(context);
             ftk_mutex_lock(&self->mutex);

@@ -81,6 +81,21 @@ ftk_cancel_check(int polled)
 }
 
 void
+ftk_cancel_now(int polled)
+{
+    (void)shutdown(polled, SHUT_RDWR);
+}
+
+void
+ftk_cancel_reply(int polled, uint32_t tag, uint32_t status)
+{
+    const uint32_t words[2] = {tag, status};
+
+    while (send(polled, words, sizeof(words), MSG_NOSIGNAL) < 0 && errno == EINTR)
+        continue;
+}
+
+void
 ftk_cancel_close(int descriptor)
 {
     if (descriptor >= 0)

@@ -21,6 +21,10 @@ ftk_status ftk_interrupt_check(void);
 ftk_status ftk_cancel_open(int *polled_out, int *program_out);
 /* FTK_CANCELED once the program's socket has been closed or written to, else FTK_OK. */
 ftk_status ftk_cancel_check(int polled);
+/* From now on ftk_cancel_check fails, and ftk_cancel_reply does not block. */
+void ftk_cancel_now(int polled);
+/* Send two words to the program, if it still listens. */
+void ftk_cancel_reply(int polled, uint32_t tag, uint32_t status);
 void ftk_cancel_close(int descriptor);
 
 #endif

@@ -35,8 +35,8 @@ KILN_API void kiln_interrupt_set(int (*interrupted)(void *context), void *contex
 /*
  * Bind the databases that the calling thread opens from now on to the life of that thread.
  *
- * When the thread exits, their open transactions are aborted and they are closed.  No call may be
- * running on them in another thread at that point.  The exit of the process closes nothing.
+ * When the thread exits, their open transactions are aborted and they are closed.  Only calls of
+ * kiln_thread_call may still be running on them then.  The exit of the process closes nothing.
  *
  * *cancel_out receives a socket, which the caller owns.  Once it is closed or written to, these
  * calls on the bound databases return KILN_CANCELED in every thread: kiln_backup, kiln_compact, and
@@ -50,6 +50,36 @@ KILN_API void kiln_interrupt_set(int (*interrupted)(void *context), void *contex
  *   KILN_NOMEM  out of memory or file descriptors
  */
 KILN_API kiln_status kiln_thread_bind(int *cancel_out);
+
+enum { /* the calls of kiln_thread_call, with their arguments */
+    KILN_CALL_BEGIN = 1,      /* kiln_txn_begin_with: db, options, txn_out */
+    KILN_CALL_COMMIT = 2,     /* kiln_txn_commit: txn */
+    KILN_CALL_CHECKPOINT = 3, /* kiln_checkpoint: db */
+    KILN_CALL_COMPACT = 4,    /* kiln_compact: db */
+    KILN_CALL_INDEX_WAIT = 5, /* kiln_index_wait: db, index, timeout_ms */
+    KILN_CALL_BACKUP = 6      /* kiln_backup: db, options, info_inout */
+};
+
+/*
+ * Start a blocking call on a new thread, for an event loop that has no safe thread pool.
+ *
+ * `socket` is one that kiln_thread_bind gave to the calling thread.  When the call has returned,
+ * two uint32_t can be read from it: `tag` and the status.  kiln_db_error has the message.  Memory
+ * that the arguments point to must stay valid until then, or until kiln_thread_cancel returns.
+ *
+ * Returns:
+ *   KILN_OK       the call has started
+ *   KILN_INVALID  the socket or the call is unknown
+ *   KILN_NOMEM    no thread could be started
+ */
+KILN_API kiln_status kiln_thread_call(int socket, uint32_t call, uint32_t tag, void *first,
+                                      void *second, void *third);
+
+/*
+ * Cancel as if the calling thread's sockets were closed, and wait for the calls that it has started.
+ * The thread's exit does the same.  `unused` makes the function fit a runtime's cleanup hook.
+ */
+KILN_API void kiln_thread_cancel(void *unused);
 
 #ifdef __cplusplus
 }

@@ -16,8 +16,10 @@ struct group {
     struct group *earlier; /* of the same thread */
     struct ftk_mutex mutex;
     struct db_binding *first;
-    int cancel;
-    unsigned forks; /* a forked child must not touch the group */
+    int cancel, program_socket;
+    struct ftk_cond idle; /* `calls` has become 0 */
+    size_t calls;         /* of kiln_thread_call, still running */
+    unsigned forks;       /* a forked child must not touch the group */
 };
 
 struct db_binding {
@@ -39,6 +41,92 @@ kiln_interrupt_set(int (*interrupted)(void *context), void *context)
     ftk_interrupt_set(interrupted, context);
 }
 
+struct call {
+    struct group *group;
+    uint32_t kind, tag;
+    void *arguments[3];
+};
+
+static kiln_status
+call_make(const struct call *call)
+{
+    void *const *argument = call->arguments;
+
+    switch (call->kind) {
+    case KILN_CALL_BEGIN: return kiln_txn_begin_with(argument[0], argument[1], argument[2]);
+    case KILN_CALL_COMMIT: return kiln_txn_commit(argument[0]);
+    case KILN_CALL_CHECKPOINT: return kiln_checkpoint(argument[0]);
+    case KILN_CALL_COMPACT: return kiln_compact(argument[0], NULL, NULL);
+    case KILN_CALL_BACKUP: return kiln_backup(argument[0], argument[1], argument[2]);
+    default: break;
+    }
+    return kiln_index_wait(argument[0], (uint32_t)(uintptr_t)argument[1],
+                           (uint32_t)(uintptr_t)argument[2], NULL, NULL);
+}
+
+static void *
+call_run(void *context)
+{
+    struct call *call = context;
+    struct group *group = call->group;
+
+    ftk_cancel_reply(group->cancel, call->tag, (uint32_t)call_make(call));
+    ftk_free(call);
+    ftk_mutex_lock(&group->mutex);
+    if (--group->calls == 0)
+        ftk_cond_signal(&group->idle);
+    ftk_mutex_unlock(&group->mutex);
+    return NULL;
+}
+
+/* The thread works for the program, so it is not an ftk_thread: its waits count as stalls. */
+kiln_status
+kiln_thread_call(int socket, uint32_t call, uint32_t tag, void *first, void *second, void *third)
+{
+    struct group *group = current;
+    struct call *started = NULL;
+    pthread_t thread;
+    ftk_status rc;
+
+    while (group != NULL && group->program_socket != socket)
+        group = group->earlier;
+    if (group == NULL || group->forks != ftk_forks())
+        return FTK_FAIL(FTK_INVALID, "socket %d is not from this thread's kiln_thread_bind",
+                        socket);
+    if (call < KILN_CALL_BEGIN || call > KILN_CALL_BACKUP)
+        return FTK_FAIL(FTK_INVALID, "unknown call %u", call);
+    FTK_TRY(FTK_NEW(&started));
+    *started = (struct call){group, call, tag, {first, second, third}};
+    ftk_mutex_lock(&group->mutex);
+    if (pthread_create(&thread, NULL, call_run, started) == 0) {
+        (void)pthread_detach(thread);
+        group->calls++;
+        started = NULL;
+    } else {
+        rc = FTK_FAIL(FTK_NOMEM, "cannot start a thread for the call");
+    }
+    ftk_mutex_unlock(&group->mutex);
+out:
+    ftk_free(started);
+    return rc;
+}
+
+void
+kiln_thread_cancel(void *unused)
+{
+    struct group *group;
+
+    (void)unused;
+    for (group = current; group != NULL && group->forks == ftk_forks(); group = group->earlier)
+        ftk_cancel_now(group->cancel);
+    for (group = current; group != NULL && group->forks == ftk_forks(); group = group->earlier) {
+        ftk_mutex_lock(&group->mutex);
+        while (group->calls > 0)
+            ftk_cond_wait(&group->idle, &group->mutex);
+        ftk_mutex_unlock(&group->mutex);
+    }
+}
+
 /* Returns false if a database stays open, because another thread still uses it. */
 static bool
 group_close(struct group *group)
@@ -58,11 +146,13 @@ static void
 thread_exit(void *newest)
 {
     ftk_interrupt_set(NULL, NULL);
+    kiln_thread_cancel(NULL);
     current = NULL;
     for (struct group *group = newest, *earlier; group != NULL; group = earlier) {
         earlier = group->earlier;
         if (group->forks == ftk_forks() && group_close(group)) {
             ftk_cancel_close(group->cancel);
+            ftk_cond_release(&group->idle);
             ftk_mutex_release(&group->mutex);
             ftk_free(group);
         }
@@ -92,6 +182,8 @@ kiln_thread_bind(int *cancel_out)
         FTK_TRY(FTK_FAIL(FTK_NOMEM, "cannot bind the thread: out of thread-specific storage"));
     }
     ftk_mutex_init(&group->mutex);
+    ftk_cond_init(&group->idle);
+    group->program_socket = *cancel_out;
     group->forks = ftk_forks();
     group->earlier = current;
     current = group;

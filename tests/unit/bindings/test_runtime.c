@@ -189,6 +189,7 @@ static void *
 leave_everything_open(void *context)
 {
     kiln_backup_options backup;
+    uint32_t reply[2];
     kiln_txn *txn;
     kiln_db *db;
     int cancel;
@@ -204,10 +205,17 @@ leave_everything_open(void *context)
     txn = engine_begin(db, KILN_WRITE);
     OK(kiln_put(txn, engine_coll(txn, "c"), "aborted", 7, "v", 1, 0));
 
+    STATUS(kiln_thread_call(cancel, 0, 1, db, NULL, NULL), KILN_INVALID);
+    STATUS(kiln_thread_call(-1, KILN_CALL_CHECKPOINT, 1, db, NULL, NULL), KILN_INVALID);
+    OK(kiln_thread_call(cancel, KILN_CALL_COMPACT, 1, db, NULL, NULL)); /* waits for `txn` */
+    OK(kiln_thread_call(cancel, KILN_CALL_CHECKPOINT, 2, db, NULL, NULL));
+    CHECK(read(cancel, reply, sizeof(reply)) == sizeof(reply));
+    CHECK(reply[0] == 2 && reply[1] == KILN_OK);
     close(cancel);
     kiln_backup_options_init(&backup);
     backup.path = "backup";
     STATUS(kiln_backup(db, &backup, NULL), KILN_CANCELED);
+    kiln_thread_cancel(NULL);
     STATUS(kiln_compact(db, NULL, NULL), KILN_CANCELED);
     return context;
 }
