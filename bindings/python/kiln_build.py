@@ -100,5 +100,5 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
 
 if __name__ == "__main__":
     os.makedirs(sys.argv[1], exist_ok=True)
-    for build in build_sdist, build_wheel:
-        print(Path(sys.argv[1], build(sys.argv[1])))
+    print(Path(sys.argv[1], build_sdist(sys.argv[1])))
+    print(Path(sys.argv[1], build_wheel(sys.argv[1])))

@@ -76,8 +76,8 @@ class Programs(Case):
                         order.append(name)
                         time.sleep(0.005)
                         txn.collection("c", create=True)[name.encode()] = b""
-            gevent.joinall([*(gevent.spawn(work, name) for name in "abc"), gevent.spawn(db.compact)],
-                           raise_error=True)
+            writers = [gevent.spawn(work, name) for name in "abc"]
+            gevent.joinall([*writers, gevent.spawn(db.compact)], raise_error=True)
             assert "".join(order) == "abcabc", order
 
             told = threading.Event()
