@@ -5,9 +5,9 @@
 
 const {setTimeout: pause} = require('node:timers/promises');
 const {isPromise} = require('node:util').types;
-const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known, handOver} =
+const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known} =
     require('./kiln_native.js');
-const {bindThread, onThreadExit} = require('./kiln_exit.js');
+const {bindThread, startCall, onThreadExit} = require('./kiln_exit.js');
 const {runWriter, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
@@ -92,14 +92,14 @@ class Connection {
     // Makes a call on a thread of the pool.  `memory` holds what its parameters point to.
     async offload(memory, call, ...parameters) {
         let promise;
-        while (!(promise = handOver(call, parameters)))
+        while (!(promise = startCall(call, parameters)))
             await pause(1);
         return this.#await(promise, memory);
     }
 
     // A commit cannot wait for room, since the next writer may hold up the event loop (rule 3).
     commit(address) {
-        const promise = handOver(c.txn_commit, [address]);
+        const promise = startCall(c.txn_commit, [address]);
         return promise ? this.track(this.#await(promise, null)) : check(c.txn_commit(address));
     }
 

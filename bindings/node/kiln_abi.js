@@ -2,8 +2,8 @@
 // What the binding knows of kiln.h, as plain data.  tests/bindings/test_node_abi.sh has a compiler
 // compare every line of it with the headers.
 //
-// Types: u32, i32, u64 (also size_t), i64, f64, ptr (an address), str (a C string), fn (a
-// callback), slice (a kiln_slice by value), void.  Pointers have 64 bits, little-endian.
+// Types: u32, i32, u64 (also size_t), i64, f64, ptr (an address), str (a C string),
+// slice (a kiln_slice by value), void.  Pointers have 64 bits, little-endian.
 'use strict';
 
 const words = (text) => text.trim().split(/\s+/);
@@ -24,6 +24,8 @@ const constants = {
     EDIT_SET: 1, EDIT_REMOVE: 2, EDIT_INSERT: 3, EDIT_APPEND: 4, EDIT_INCREMENT: 5,
     KEY_MAX: 1024, NAME_MAX: 255, COLLECTION_NAME_MAX: 255, RECORD_DEPTH_MAX: 32,
     INDEX_POSITION_MAX: 1040, BACKUP_URGENT: 2,
+    CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
+    CALL_BACKUP: 6,
 };
 
 // A type holds for the members that follow it.  A struct that begins with `size` may be longer in
@@ -39,6 +41,7 @@ const declarations = {
     kiln_txn_options: 'u64 size u32 kind durability timeout_ms',
     kiln_entries: `u64 size u32 flags ptr bytes u64 bytes_capacity ptr offsets
         u64 capacity count bytes_needed`,
+    kiln_values: 'u64 size ptr bytes u64 bytes_capacity ptr offsets u64 bytes_needed',
     kiln_key: 'u64 size u8 data[1024]',
     kiln_item: `u32 field type depth i64 integer f64 real ptr data.data u64 data.size reserved[2]`,
     kiln_step: 'u32 field nth',
@@ -73,7 +76,7 @@ const declarations = {
 // The result, then the parameters; names are without their kiln_ prefix.
 const prototypes = {
     version: 'str', status_name: 'str u32', status_text: 'str u32', error_last: 'ptr',
-    db_error: 'ptr ptr', thread_bind: 'u32 ptr',
+    db_error: 'ptr ptr', thread_bind: 'u32 ptr', thread_call: 'u32 i32 u32 u32 ptr ptr ptr',
     open: 'u32 ptr ptr ptr', close: 'u32 ptr', checkpoint: 'u32 ptr', refresh: 'u32 ptr',
     compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',
     backup_info_read: 'u32 ptr ptr', index_wait: 'u32 ptr u32 u32 ptr ptr',
@@ -84,7 +87,7 @@ const prototypes = {
     coll_next: 'u32 ptr u32 ptr u64 ptr', coll_count: 'u32 ptr u32 ptr',
     get: 'u32 ptr u32 ptr u64 ptr', put: 'u32 ptr u32 ptr u64 ptr u64 u32',
     delete: 'u32 ptr u32 ptr u64', put_many: 'u32 ptr u32 ptr ptr u64 u32 ptr',
-    get_many: 'u32 ptr u32 ptr u64 fn ptr', delete_many: 'u32 ptr u32 ptr u64 ptr',
+    get_many_into: 'u32 ptr u32 ptr u64 ptr', delete_many: 'u32 ptr u32 ptr u64 ptr',
     value_size: 'u32 ptr u32 ptr u64 ptr', value_read: 'u32 ptr u32 ptr u64 u64 ptr u64 ptr',
     compare_swap: 'u32 ptr u32 ptr u64 ptr ptr', counter_add: 'u32 ptr u32 ptr u64 i64 ptr',
     delete_range: 'u32 ptr u32 ptr ptr ptr', range_count: 'u32 ptr u32 ptr ptr ptr',

@@ -5,6 +5,7 @@
 const {c, K, scope, copyOf, check, unless, found, integer, known, isUint8Array} =
     require('./kiln_native.js');
 
+const GET_BYTES_FIRST = 1 << 16, GET_BYTES_MAX = 1 << 28; // of the buffer of getMany
 const BOUNDS = ['start', 'end', 'prefix'];
 const BATCH_FIRST = 16, BATCH_MAX = 1024, BATCH_BYTES = 1 << 17;
 
@@ -160,15 +161,31 @@ class Collection {
 
     getMany(keys) {
         const list = keysOf(keys);
-        const values = list.map(() => undefined);
-        const each = (_, index, {data, size}) => {
-            if (data !== 0)
-                values[index] = copyOf(data, size);
-            return 0;
-        };
-        const lent = scope((memory) => unless(K.TOOBIG,
-            this.#call(c.get_many, memory.slices(list, 'a key').address, list.length, each, 0)));
-        return lent ? values : list.map((key) => this.get(key));
+        const values = scope((memory) => this.#getInto(memory, list));
+        return values ?? list.map((key) => this.get(key));
+    }
+
+    // Without a callback, in which koffi would abort the process if the worker were terminated.
+    // Returns nothing if the values are too large for one call.
+    #getInto(memory, list) {
+        const keys = memory.slices(list, 'a key'), offsets = memory.block(16 * list.length);
+        const values = memory.sized('kiln_values', {offsets: offsets.address});
+        for (let capacity = Math.max(GET_BYTES_FIRST, 128 * list.length); capacity <= GET_BYTES_MAX;
+            capacity = values.get('bytes_needed')) {
+            const bytes = memory.block(capacity);
+            values.set({bytes: bytes.address, bytes_capacity: capacity});
+            const status = this.#call(c.get_many_into, keys.address, list.length, values.address);
+            if (status === K.TOOBIG)
+                break;
+            if (unless(K.TRUNCATED, status)) {
+                return list.map((_, i) => {
+                    const start = offsets.read('u64', 16 * i); // KILN_ABSENT is a BigInt
+                    return typeof start === 'bigint' ? undefined
+                        : bytes.copy(start, offsets.read('u64', 16 * i + 8) - start);
+                });
+            }
+        }
+        return undefined;
     }
 
     deleteMany(keys) {

@@ -36,9 +36,8 @@ function load() {
 const library = load();
 const slice = koffi.struct({data: 'uintptr_t', size: 'size_t'});
 const TYPES = {
-    u8: 'uint8_t', u32: 'uint32_t', u64: 'uint64_t', i64: 'int64_t', f64: 'double', void: 'void',
-    ptr: 'uintptr_t', str: 'const char *', slice,
-    fn: koffi.pointer(koffi.proto('int', ['uintptr_t', 'size_t', slice])),
+    u8: 'uint8_t', u32: 'uint32_t', i32: 'int32_t', u64: 'uint64_t', i64: 'int64_t', f64: 'double',
+    void: 'void', ptr: 'uintptr_t', str: 'const char *', slice,
 };
 const c = mapValues(functions, ([result, ...parameters], name) =>
     library.func(`kiln_${name}`, TYPES[result], parameters.map((type) => TYPES[type])));
@@ -317,7 +316,17 @@ function handOver(call, parameters) {
     return status;
 }
 
+// Has Node call kiln_thread_cancel before it frees the Buffers of this thread.  `key` makes the
+// hook unique.  False if this version of koffi does not expose the environment.
+function cancelAtCleanup(key) {
+    if (!koffi.node?.env)
+        return false;
+    const addHook = koffi.load(null)
+        .func('napi_add_env_cleanup_hook', 'int', ['void *', 'void *', 'uintptr_t']);
+    return addHook(koffi.node.env, library.symbol('kiln_thread_cancel', 'void *'), key) === 0;
+}
+
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
-    known, isUint8Array, handOver,
+    known, isUint8Array, handOver, cancelAtCleanup,
 };

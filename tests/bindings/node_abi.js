@@ -24,7 +24,6 @@ struct ptr_ { template <class T> static constexpr bool is = is_pointer_v<T>; };
 using u8_ = Like<uint8_t>; using u32_ = Like<uint32_t>; using i32_ = Like<int32_t>;
 using u64_ = Like<uint64_t>; using i64_ = Like<int64_t>; using f64_ = Only<double>;
 using void_ = Only<void>; using str_ = Only<const char *>; using slice_ = Only<kiln_slice>;
-using fn_ = Only<int (*)(void *, size_t, kiln_slice)>;
 template <class Result, class... Wanted, class R, class... P> constexpr bool fits(R (*)(P...)) {
     return Result::template is<R> && (Wanted::template is<P> && ...);
 }`);

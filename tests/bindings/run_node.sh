@@ -18,6 +18,7 @@ ln -sfn kiln node_modules/kiln-db # the name in the README
 
 export NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln.so
 node --expose-gc "$source/tests/bindings/node_cases.js"
+node "$source/tests/bindings/node_exits.js"
 node "$source/tests/bindings/node_model.js"
 
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
