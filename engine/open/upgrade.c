@@ -85,6 +85,18 @@ target_new(const kiln_db *db, const struct source *source, kiln_db **target_out)
     return rc;
 }
 
+/* The statistics of the open include the replay of the old log. */
+static ftk_status
+target_fill(kiln_db *db, kiln_db *target, const struct source *source)
+{
+    ftk_status rc = upgrade_fill(db, target, &source->header, source->log);
+
+    atomic_store(&db->recovered_txns, atomic_load(&target->recovered_txns));
+    atomic_store(&db->recovered_ops, atomic_load(&target->recovered_ops));
+    atomic_store(&db->recovery_ns, atomic_load(&target->recovery_ns));
+    return rc;
+}
+
 /* On success `db` reads from a disk in memory.  It keeps its shared lock on the old database. */
 static ftk_status
 convert_in_memory(kiln_db *db, const struct source *source)
@@ -98,7 +110,7 @@ convert_in_memory(kiln_db *db, const struct source *source)
     target->disk = disk;
     FTK_TRY(ftk_dir_open(disk, db->path, &target->dir));
     FTK_TRY(db_lock(target));
-    FTK_TRY(upgrade_fill(db, target, &source->header, source->log));
+    FTK_TRY(target_fill(db, target, source));
     FTK_TRY(ftk_dir_rename(target->dir, DATA_FILE_NEW, DATA_FILE));
     ftk_dir_close(db->dir);
     db->dir = target->dir;
@@ -142,7 +154,7 @@ convert_on_disk(kiln_db *db, const struct source *source)
     target->dir = db->dir;
     target->lock_file = db->lock_file;
     FTK_TRY(new_file_make(db, source));
-    FTK_TRY(upgrade_fill(db, target, &source->header, source->log));
+    FTK_TRY(target_fill(db, target, source));
     rc = close_note_put(target);
 out:
     why = *ftk_error_last();

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Everything that a release stored opens with this build, and the programs written for a release
 # run with it. Each release is a folder of tests/golden with data.tar.gz and sources.tar.gz.
+# shellcheck disable=SC2317 # functions are called through try
 set -u
 faults=0 releases=0
 here=$KILN_SRC/tests/released

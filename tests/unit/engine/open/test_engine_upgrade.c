@@ -295,6 +295,7 @@ a_read_only_open_converts_in_memory(void)
         kiln_db *db = engine_open(disk, KILN_OPEN_READONLY);
         kiln_txn *txn;
         stored_verify(db);
+        CHECK_EQ(db->recovered_txns, i); /* the second half of the killed one */
         STATUS(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_READONLY);
         OK(kiln_close(db));
         CHECK_EQ(simdisk_steps(disk), steps);
