@@ -359,6 +359,17 @@ ftk__native_dir_writable(struct ftk_disk *disk, const char *path)
     return path_failed("write check", NULL, path, errno);
 }
 
+/* musl 1.2.3 has no renameat2. */
+static int
+rename_exclusive(int directory, const char *from, const char *to)
+{
+#ifdef RENAME_NOREPLACE
+    return renameat2(directory, from, directory, to, RENAME_NOREPLACE);
+#else
+    return (int)syscall(SYS_renameat2, directory, from, directory, to, 1 /* RENAME_NOREPLACE */);
+#endif
+}
+
 /* An errno, or 0. */
 static int
 rename_errno(const struct ftk_dir *dir, const char *from, const char *to)
@@ -366,7 +377,7 @@ rename_errno(const struct ftk_dir *dir, const char *from, const char *to)
     struct stat there;
     int err;
 
-    if (renameat2(dir_fd(dir), from, dir_fd(dir), to, RENAME_NOREPLACE) == 0)
+    if (rename_exclusive(dir_fd(dir), from, to) == 0)
         return 0;
     err = errno;
     if (err != EINVAL && err != ENOSYS)

@@ -35,9 +35,14 @@ ftk__errno_text(int err)
     static _Thread_local unsigned turn;
     char *text = texts[turn++ % 2];
 
+#ifdef __GLIBC__
     const char *known = strerror_r(err, text, sizeof(texts[0]));
     if (known != text)
         snprintf(text, sizeof(texts[0]), "%s", known);
+#else
+    if (strerror_r(err, text, sizeof(texts[0])) != 0)
+        snprintf(text, sizeof(texts[0]), "error %d", err);
+#endif
     return text;
 }
 

@@ -83,6 +83,8 @@ $(LIB_OBJ): POINTS := $(SCHEDULE_POINTS)
 $(SUPPORT_OBJ): POINTS := -DFTK_SCHEDULE_QUIET=1
 endif
 
+$(UTILS_OBJ): POINTS := -include utils/base/kiln_streams.h
+
 # Only replication/consensus.c sees libraft's header.
 $(RAFT): replication/libraft.sh
 	$(call say,MAKE,$@)

@@ -7,6 +7,10 @@ ifdef WERROR
 WARN_BOTH += -Werror
 endif
 WARN_C    := $(WARN_BOTH) -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition
+# Without DEBUG, a function that only FTK_DEBUG_ASSERT calls appears in sizeof alone.
+ifneq (,$(findstring clang,$(shell $(CC) --version 2>/dev/null)))
+WARN_C    += -Wno-unneeded-internal-declaration
+endif
 
 # Our programs and tests allocate with jemalloc.  The libraries bring no allocator: a program has
 # one already, and a library that holds jemalloc cannot be loaded by dlopen.

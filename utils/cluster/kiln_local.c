@@ -100,7 +100,11 @@ utils_spawn(const char *const *arguments, const char *output, int network, pid_t
     close(file);
     if (report[0] >= 0) {
         close(report[1]);
-        if (TEMP_FAILURE_RETRY(read(report[0], &reason, sizeof(reason))) > 0)
+        ssize_t size;
+        do
+            size = read(report[0], &reason, sizeof(reason));
+        while (size < 0 && errno == EINTR);
+        if (size > 0)
             waitpid(pid, NULL, 0);
         close(report[0]);
     }
@@ -131,7 +135,10 @@ reap(struct utils_local *node, int flags)
 {
     int status;
 
-    if (node->pid == 0 || TEMP_FAILURE_RETRY(waitpid(node->pid, &status, flags)) != node->pid)
+    pid_t ended = 0;
+    while (node->pid != 0 && (ended = waitpid(node->pid, &status, flags)) < 0 && errno == EINTR)
+        ;
+    if (ended <= 0)
         return;
     node->ended = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     node->pid = 0;
