@@ -131,7 +131,11 @@ exec 3>&-
 wait "$restorer"
 [ -z "$(find canceled -type f)" ] || fault "a canceled restore has left files"
 
-# Every later build reads version 1 of the stream.
+# Every later build reads versions 1 and 2 of the stream.
+run 0 restore golden2 "$KILN_SRC"/tests/golden/backup2/{full,more}.backup
+run 0 check golden2
+[ "$("$kiln" get golden2 c first) $("$kiln" get golden2 c second)" = "one two" ] ||
+    fault "the golden backups of version 2 give other contents"
 run 0 restore golden "$KILN_SRC"/tests/golden/backup1/{full,more}.backup
 run 0 check golden
 "$kiln" dump golden c | grep -a -e ^key -e ^large | cmp -s - <(seq 1000 1300 | sed 's/.*/key&\tvalue &/'; printf 'large\t%05000d\n' 7) ||
