@@ -63,7 +63,7 @@ every_number_survives_the_page(void)
         if (at < offsetof(kiln_stat, checkpoint_state) + 4 ||
             at >= offsetof(kiln_stat, checkpoint_left_bytes))
             ((uint8_t *)&page.stat)[at] = (uint8_t)(1 + ftk_random_below(&random, 255));
-    page.report = (kiln_report){0, 1, 1, 2, "a", "b", 3, 4, 5, 6, KILN_IO, "c", "d", "e", "f"};
+    page.report = (kiln_report){0, 1, 1, 2, "a", "b", 3, 4, 5, 6, KILN_IO, "c", "d", "e", "f", "g"};
     monitor__page_encode(&page, bytes);
     OK(monitor__page_decode(bytes, sizeof(bytes), &back));
     CHECK_MEM(&back.stat, &page.stat, sizeof(page.stat));
