@@ -110,6 +110,54 @@ an_interrupt_ends_each_wait(void)
     OK(kiln_close(db));
 }
 
+static void
+hold_checkpoint(void *released, const kiln_event *event)
+{
+    for (int ms = 0; ms < PATIENCE_MS && event->kind == KILN_EVENT_CHECKPOINT_BEGIN &&
+                     !atomic_load((atomic_bool *)released);
+         ms++)
+        ftk_clock_sleep_ns(1000000);
+}
+
+static void
+an_interrupt_ends_an_index_build_and_the_wait_for_a_checkpoint(void)
+{
+    atomic_bool released = true;
+    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE};
+    kiln_index_options index = KILN_INDEX_OPTIONS_INIT;
+    kiln_index_part part = {0};
+    kiln_record *record;
+    kiln_index number;
+    uint64_t id = 0;
+    kiln_txn *txn;
+    kiln_db *db;
+
+    options.event = hold_checkpoint;
+    options.event_context = &released;
+    OK(kiln_open("work", &options, &db));
+    atomic_store(&released, false);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_field_define(txn, "name", KILN_TEXT, &part.field));
+    OK(kiln_container_define(txn, "people", &index.container));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_add(txn, index.container, record, &id));
+    kiln_record_free(record);
+    index.name = "by_name";
+    index.parts = &part;
+    index.part_count = 1;
+
+    kiln_interrupt_set(interrupt_at_once, NULL);
+    STATUS(kiln_index_define(txn, &index, &number), KILN_CANCELED);
+    STATUS(kiln_index_find(txn, index.name, &number), KILN_NOTFOUND);
+    OK(kiln_txn_commit(txn));
+    STATUS(kiln_checkpoint(db), KILN_CANCELED);
+    kiln_interrupt_set(NULL, NULL);
+    atomic_store(&released, true);
+    OK(kiln_checkpoint(db));
+    OK(kiln_check(db, NULL));
+    OK(kiln_close(db));
+}
+
 struct handover {
     kiln_db *db;
     kiln_txn *held;
@@ -240,5 +288,6 @@ a_bound_database_ends_with_its_thread(void)
 }
 
 TEST_MAIN("runtime", TEST(waiting_opens_are_served_in_order), TEST(an_interrupt_ends_each_wait),
+          TEST(an_interrupt_ends_an_index_build_and_the_wait_for_a_checkpoint),
           TEST(a_polling_writer_keeps_its_place_and_may_write),
           TEST(a_bound_database_ends_with_its_thread))
