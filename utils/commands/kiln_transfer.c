@@ -159,6 +159,7 @@ struct load {
     struct utils_session *session;
     uint64_t line; /* the one in hand, from 1; 0: none yet */
     uint64_t line_bytes_max;
+    uint64_t table_line; /* the first that looks like a row of a table, or 0 */
     bool hex;
     bool marked; /* it is a dump: it has an end */
     bool ended;
@@ -243,6 +244,9 @@ load_item(struct load *load, char *line, size_t size, char *tab)
     size_t key_size, value_size;
     kiln_status status;
 
+    if (!load->marked && load->table_line == 0 &&
+        (strchr(tab + 1, '\t') != NULL || (line[0] == '"' && tab[-1] == '"')))
+        load->table_line = load->line;
     if (!decode(line, (size_t)(tab - line), &key_size) ||
         !decode(tab + 1, size - (size_t)(tab + 1 - line), &value_size))
         return load_fail(load, load->hex ? "not pairs of hexadecimal digits"
@@ -261,7 +265,7 @@ load_line(struct load *load, char *line, size_t size, bool whole)
 {
     char *tab;
 
-    if (strspn(line, " ") == size)
+    if (strspn(line, " ") == size || strspn(line, "\t") == size)
         return UTILS_OK;
     if (load->ended)
         return load_fail(load, "there is more behind the end of the dump");
@@ -399,6 +403,11 @@ load_close(struct load *load)
     if (status != KILN_OK)
         return utils_complain(load->call, "close: %s; %llu lines are committed",
                               kiln_error_last()->text, (unsigned long long)load->committed);
+    if (load->table_line != 0)
+        fprintf(stderr,
+                "note: line %" PRIu64 " has a second tab or a quoted key, which is stored "
+                "as it is; kiln record load reads tables\n",
+                load->table_line);
     return utils_change_answer(load->call, "count", load->committed);
 }
 

@@ -101,32 +101,46 @@ trial_run(struct head *head, char separator, struct trial *trial)
     }
 }
 
+/* The first row that can be the header: it has the usual width, is no comment, and either names
+ * most of the columns in use or leaves the first one unnamed. */
+static size_t
+header_find(const struct trial *trial)
+{
+    size_t used = 0, i;
+
+    for (i = 0; i < trial->row_count; i++)
+        used = trial->rows[i].filled > used ? trial->rows[i].filled : used;
+    for (i = 0; i < trial->row_count; i++) {
+        const struct row *row = &trial->rows[i];
+
+        if (row->count == trial->width && (2 * row->filled > used || row->first_empty) &&
+            !(row->comment && i + 1 < trial->row_count && row[1].comment))
+            break;
+    }
+    return i;
+}
+
 /*
- * The number of rows before the header.  They are a title if an empty row follows them, or if each
- * is a comment or has one value.  One word above rows of two cells is not: it may as well be the
- * header of a single column.
+ * The number of title rows before the header.  Each is a comment, has one value, or has fewer
+ * values than a header that follows an empty row.  One word directly above rows of two cells is no
+ * title: it may as well be the header of a single column.
  */
 static size_t
 titles_count(const struct trial *trial)
 {
     const struct row *rows = trial->rows;
-    size_t header = 0;
-    bool sparse = true;
+    size_t header = header_find(trial);
 
-    while (header < trial->row_count &&
-           (rows[header].count != trial->width || 2 * rows[header].filled <= trial->width ||
-            (rows[header].comment && rows[header + (header + 1 < trial->row_count)].comment))) {
-        const struct row *row = &rows[header++];
-
-        if (row->count == trial->width && row->first_empty)
-            return sparse || row->after_blank ? header - 1 : 0; /* a header with unnamed columns */
-        sparse &= row->filled <= 1 || row->comment;
-    }
-    if (header == 0 || header == trial->row_count || trial->score < 2 || rows[header].first_typed)
+    if (header == trial->row_count || trial->score < 2 || rows[header].first_typed)
         return 0;
-    if (rows[header].after_blank || rows[0].comment)
-        return sparse || rows[header].after_blank ? header : 0;
-    return sparse && !(header == 1 && trial->width == 2 && rows[0].first_is_word) ? header : 0;
+    for (size_t i = 0; i < header; i++)
+        if (!rows[i].comment && (rows[i].filled >= rows[header].filled ||
+                                 (rows[i].filled > 1 && !rows[header].after_blank)))
+            return 0;
+    if (header == 1 && trial->width == 2 && rows[0].first_is_word && !rows[0].comment &&
+        !rows[1].after_blank)
+        return 0;
+    return header;
 }
 
 /* With a list of fields the width is known, and there is no header to compare. */
@@ -484,14 +498,19 @@ ftk_status
 input__csv_begin(struct utils_input *input)
 {
     const struct utils_input_options *options = &input->options;
-    struct head head = {.input = input, .split.capacity = INPUT_FIELDS_MAX};
+    struct head head = {.input = input};
     char separator = separator_line_take(input);
     ftk_status rc;
 
+    /* Text of n bytes has at most n + 1 cells. */
+    head.split.capacity =
+        1 + input__pending(input).size + (options->fields != NULL ? strlen(options->fields) : 0);
+    if (head.split.capacity > INPUT_FIELDS_MAX)
+        head.split.capacity = INPUT_FIELDS_MAX;
     input->dialect.quote = (char)(options->quote != 0 ? options->quote : '"');
     input->dialect.trim = options->infer && !options->keep_spaces;
     head.split.cells = (struct input_cell *)(void *)ftk_buffer_reserve(
-        &head.cells, (INPUT_FIELDS_MAX + 1) * sizeof(struct input_cell));
+        &head.cells, (head.split.capacity + 1) * sizeof(struct input_cell));
     FTK_TRY(ftk_buffer_status(&head.cells));
     if (options->fields != NULL)
         FTK_TRY(list_read(&head));

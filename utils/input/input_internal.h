@@ -58,7 +58,8 @@ enum {
     INPUT_SAW_FRACTION = 1 << 7,
     INPUT_SAW_EMPTY = 1 << 8, /* a quoted empty cell */
     INPUT_SAW_ZEROS_DROPPED = 1 << 9,
-    INPUT_SAW_TOTAL = 1 << 10, /* the word, at the start of the last row */
+    INPUT_SAW_LONG_DECIMAL = 1 << 10,
+    INPUT_SAW_TOTAL = 1 << 11, /* the word, at the start of the last row */
 };
 
 struct input_example {

@@ -171,6 +171,10 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
                 name);
     if (field->declared)
         return;
+    if (field->type == KILN_DOUBLE && (evidence->saw & INPUT_SAW_LONG_DECIMAL) != 0)
+        fprintf(out,
+                "note: '%s' has more digits than a double holds; --type '%s:text' keeps them\n",
+                name, name);
     if (field->type == KILN_TEXT)
         text_note(input, field, name, out);
     if (field->type == KILN_INT && field->defined && evidence->judged > 0 &&

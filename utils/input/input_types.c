@@ -203,15 +203,16 @@ static ftk_status
 field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *field, kiln_type wanted)
 {
     const char *name = input__field_name(&input->fields, field);
-    bool create = input->options.create;
+    bool create = input->options.create, unsuited = false;
     kiln_field found = 0;
     kiln_type type = 0;
     ftk_status rc = kiln_container_field_find(txn, input->container, name, &found, &type);
 
     if (rc == FTK_NOTFOUND && !create)
         return FTK_FAIL(rc, "there is no field '%s'; --create defines what is missing", name);
-    if (rc == FTK_NOTFOUND || (rc == FTK_OK && type != wanted && create &&
-                               (field->declared || !type_suits(input, field, type, wanted)))) {
+    if (rc == FTK_OK && type != wanted && create)
+        unsuited = field->declared || !type_suits(input, field, type, wanted);
+    if (rc == FTK_NOTFOUND || unsuited) {
         rc = kiln_container_field_define(txn, input->container, name, wanted,
                                          field->declared ? 0 : KILN_FIELD_INFERRED, &field->field);
         field->defined = rc == FTK_OK;

@@ -13,6 +13,7 @@
 enum { NUMBER_BYTES_MAX = 1100, EXACT_POWER_MAX = 22, MICROSECONDS = 1000000 };
 #define MINUS_SIGN "\u2212"
 #define EXACT_MAX (UINT64_C(1) << 53)
+#define DIGITS_18 UINT64_C(100000000000000000) /* 17 digits identify any double */
 #define DAY_MICROSECONDS (INT64_C(86400) * MICROSECONDS)
 #define YEAR_0 (INT64_C(-62167219200) * MICROSECONDS)
 #define YEAR_10000 (INT64_C(253402300800) * MICROSECONDS)
@@ -217,6 +218,9 @@ number_readings(struct input_text value, uint32_t wanted, uint32_t *saw)
             found |= INPUT_AS_DOUBLE(INPUT_PLAIN);
         }
         *saw |= INPUT_SAW_DIGITS | (fits ? 0 : INPUT_SAW_FRACTION);
+        if (number.digits >= DIGITS_18 && !number.whole &&
+            (number.truncated || number.digits % (number.digits >= 10 * DIGITS_18 ? 100 : 10) != 0))
+            *saw |= INPUT_SAW_LONG_DECIMAL;
         readings |= found << 2 * style;
         if (style == INPUT_PLAIN) /* every style reads bare digits alike */
             readings |= found << 2 * INPUT_POINT | (number.whole ? found << 2 * INPUT_COMMA : 0);
@@ -374,6 +378,8 @@ number_convert(const struct utils_input *input, struct input_field *field, struc
             return false;
         field->evidence.saw |= INPUT_SAW_ZEROS_DROPPED;
     }
+    if (*value.bytes == '+' && number->whole && field->defined && !field->declared)
+        return false; /* the survey would have made it text */
     if (field->type == KILN_INT)
         return number_to_int(number, 0, &item_out->integer);
     item_out->real = number_to_double(number, value, field->style);

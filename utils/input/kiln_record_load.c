@@ -238,7 +238,7 @@ load_fail(const struct load *load, ftk_status status)
     return utils_complain(&load->call, "%s: %" PRIu64 " records are committed: %s (%s)",
                           path != NULL ? path : load->call.arguments[0], load->committed,
                           ftk_error_last()->status == status ? ftk_error_last()->text
-                                                              : kiln_status_text(status),
+                                                             : kiln_status_text(status),
                           kiln_status_name(status));
 }
 

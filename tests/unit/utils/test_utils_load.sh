@@ -51,6 +51,12 @@ says notes.txt "--member 'rows'"
 gives 'Item,N\ntea,1\nKöln,2\n' "$two" --fields item,n
 says notes.txt 'skipped as a header'
 gives ',a,a,"b\r\nc"\n1,2,3,4\n' '{"column1":1,"a":2,"a_2":3,"b c":4}'
+gives 'a,b,,,,\nx,y,,,,\n\n,z,,,,\n' '{"a":"x","b":"y"}{"b":"z"}'
+gives 'a,b\n\nx,y,\n\nz,w,\n' '{"a":"x","b":"y"}{"a":"z","b":"w"}'
+gives 'Source,Bank\n\na,b,c\nx,y,z\n' '{"a":"x","b":"y","c":"z"}'
+says notes.txt '"Source,Bank" is skipped as a title'
+gives 'a\n0.50000000000000000001\n' '{"a":0.5}'
+says notes.txt 'more digits than a double holds'
 gives '1,x\n2,y\n' '{"column1":1,"column2":"x"}{"column1":2,"column2":"y"}' --no-header
 gives 'a\tb\n"x" y\t1\n' '{"a":"\"x\" y","b":1}' --quote none
 gives 'a,b\n1\n' '{"a":1}' --short-rows
@@ -134,6 +140,11 @@ says err.txt "--type 'stock:int'"
 run 0 record get db c 1
 prints out.txt '{"$id":1,"stock":"9","note":" x "}'
 run 2 record load db c --type a:int --type b:int
+
+printf 'a\t1\n\t\nb\t2\t3\n' >in.txt
+run 0 load db pairs --create
+prints out.txt 2
+says err.txt 'line 3 has a second tab'
 
 # ---- a type that changes late: a file is read right, and a pipe is refused whole
 late() { echo n,pad; yes "1,$(printf '%0999d' 0)" | head -n 18000; echo 1.5,x; }
