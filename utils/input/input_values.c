@@ -2,6 +2,7 @@
 /* utils/input/input_values.c -- what a piece of text can be read as, and its conversion. */
 #include <limits.h>
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -369,6 +370,21 @@ is_strict(const struct utils_input *input, const struct input_field *field)
     return !field->declared && (input->options.infer || input->format != INPUT_CSV);
 }
 
+/* Does the double print as the same digits?  JavaScript writes a large double as its shortest
+ * digits, followed by zeros. */
+static bool
+double_keeps_digits(const struct number *number, double real)
+{
+    char digits[24], printed[40];
+    int count = snprintf(digits, sizeof(digits), "%llu", (unsigned long long)number->digits);
+
+    while (count > 1 && digits[count - 1] == '0')
+        count--;
+    snprintf(printed, sizeof(printed), "%#.*e", count - 1, fabs(real));
+    return !number->truncated && printed[0] == digits[0] &&
+           memcmp(printed + 2, digits + 1, (size_t)count - 1) == 0;
+}
+
 static bool
 number_convert(const struct utils_input *input, struct input_field *field, struct input_text value,
                const struct number *number, kiln_item *item_out)
@@ -383,7 +399,8 @@ number_convert(const struct utils_input *input, struct input_field *field, struc
     if (field->type == KILN_INT)
         return number_to_int(number, 0, &item_out->integer);
     item_out->real = number_to_double(number, value, field->style);
-    return isfinite(item_out->real) && !(double_would_round(number) && is_strict(input, field));
+    return isfinite(item_out->real) && (!double_would_round(number) || !is_strict(input, field) ||
+                                        double_keeps_digits(number, item_out->real));
 }
 
 bool

@@ -63,17 +63,17 @@ text_convert(struct reader *reader, const struct json_scalar *scalar, kiln_type 
     return kiln_item_from_text(type, scalar->text, scalar->size, scratch, item_out);
 }
 
-/* Does the number stand for the same thing as the text that it was read from?  "007" and "+49" are
- * codes, and a double cannot hold every whole number. */
+/* Does the number stand for the same thing as the text that it was read from?  "007" is a code,
+ * and a double cannot hold every whole number. */
 static bool
 number_is_faithful(const struct json_scalar *scalar, const kiln_item *item)
 {
-    const char *digits = scalar->text + (scalar->text[0] == '-');
+    const char *digits = scalar->text + (scalar->text[0] == '-' || scalar->text[0] == '+');
     size_t count = scalar->size - (size_t)(digits - scalar->text), whole = 0;
 
     while (whole < count && digits[whole] >= '0' && digits[whole] <= '9')
         whole++;
-    if (digits[0] == '+' || (whole > 1 && digits[0] == '0'))
+    if (whole > 1 && digits[0] == '0')
         return false;
     return item->type == KILN_INT || whole < count || count <= 15 ||
            json__double_keeps_digits(item->real, digits, count);
