@@ -317,7 +317,7 @@ open_many(void)
     uint64_t count = getenv("KILN_TEST_LONG") != NULL ? 1000 : 20;
     uint64_t mapped = status_of("VmSize:"), resident = status_of("RssAnon:");
     struct rlimit files;
-    char name[32];
+    char path[4096];
 
     MUST(getrlimit(RLIMIT_NOFILE, &files) == 0);
     if (files.rlim_max < 16 * count)
@@ -326,8 +326,8 @@ open_many(void)
     limit_set(RLIMIT_AS, mapped + (UINT64_C(1) << 39) / 1000 * count);
     options.rfl_segment_bytes = 2 * MIB;
     for (uint64_t i = 0; i < count; i++) {
-        snprintf(name, sizeof(name), "db%u", (unsigned)i);
-        MUST_DO(kiln_open(test_path(name), &options, &dbs[i]));
+        snprintf(path, sizeof(path), "%s/db%u", test_dir(), (unsigned)i);
+        MUST_DO(kiln_open(path, &options, &dbs[i]));
         fill(dbs[i], "small", 20, SMALL);
         fill(dbs[i], "large", 2, LARGE);
     }
