@@ -128,11 +128,31 @@ mark_hinted(struct cache *cache, struct cache__batch *batch)
               CACHE_SCANNED);
 }
 
+/* The limit was lowered, so memory must go back to the system.  That takes all frames of a system
+ * page: mark those that share one with this page. */
+static void
+mark_sharers(struct cache *cache, struct cache__batch *batch, uint64_t page_id)
+{
+    uint32_t frame = cache_frame(&cache->fast, page_id);
+    const struct cache__extent *extent;
+
+    if (frame == 0)
+        return;
+    extent = cache__extent_of(cache, frame);
+    frame -= frame % cache->sharing;
+    for (uint32_t i = 0; i < cache->sharing && batch->count < batch->want; i++) {
+        uint64_t id = atomic_load(&extent->area.pages[frame + i - extent->first]);
+        if (cache_frame(&cache->fast, id) == frame + i)
+            mark(cache, batch, id, true);
+    }
+}
+
 static void
 mark_swept(struct cache *cache, struct cache__batch *batch, bool *wrapped_out)
 {
     uint64_t end = atomic_load(&cache->resident.end);
     uint64_t word_end = (end + 63) / 64, word = cache->hand / 64;
+    bool shrinking = cache->sharing > 1 && cache__over();
 
     while (batch->count < batch->want) {
         uint64_t leaf = cache__bits_next(&cache->resident, &word, word_end);
@@ -150,7 +170,10 @@ mark_swept(struct cache *cache, struct cache__batch *batch, bool *wrapped_out)
                 cache->hand = id;
                 return;
             }
+            uint64_t before = batch->count;
             mark(cache, batch, id, false);
+            if (shrinking && batch->count > before)
+                mark_sharers(cache, batch, id);
         }
         cache->hand = ++word * 64;
     }
