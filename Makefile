@@ -39,6 +39,7 @@ include mk/campaigns.mk
 include mk/bench.mk
 include mk/lint.mk
 include mk/install.mk
+include mk/cluster.mk
 include mk/deps.mk
 include mk/packages.mk
 

@@ -107,7 +107,8 @@ ftk_error_passes(ftk_status status)
 {
     const struct ftk_error *error = ftk_error_last();
 
-    return status == FTK_NOMEM && error->status == FTK_NOMEM && error->os_errno == 0;
+    return (status == FTK_NOMEM && error->status == FTK_NOMEM && error->os_errno == 0) ||
+           status == FTK_IN_DOUBT;
 }
 
 ftk_status

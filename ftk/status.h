@@ -33,7 +33,9 @@
     X(TRUNCATED, 18, "buffer too small")                                                           \
     X(CONSTRAINT, 19, "violates a constraint")                                                     \
     X(WOULDBLOCK, 20, "it would have to wait")                                                     \
-    X(CONFLICT, 21, "not what was expected")
+    X(CONFLICT, 21, "not what was expected")                                                       \
+    X(NOT_LEADER, 22, "this node is not the leader")                                               \
+    X(IN_DOUBT, 23, "the outcome of the commit is unknown")
 
 #define FTK_STATUS_ENUM(name, number, text) FTK_##name = number,
 enum { FTK_STATUS_MAP(FTK_STATUS_ENUM) };
@@ -95,7 +97,8 @@ ftk_failed(ftk_status status)
     ftk_failed(ftk_error_born((status), (err), __FILE__, __LINE__, __VA_ARGS__))
 
 /* The thread's last error, of this status, is a shortage of memory that passes: no device was asked
- * for anything, so nothing is in doubt. */
+ * for anything, so nothing is in doubt.  A checkpoint that is refused with FTK_IN_DOUBT, because
+ * its snapshot is not replicated, passes too. */
 bool ftk_error_passes(ftk_status status);
 
 /* Maps an errno to a code: ENOMEM, ENOSPC/EDQUOT/EFBIG, EROFS, EEXIST, ENOENT; else FTK_IO. */

@@ -85,7 +85,9 @@ typedef enum kiln_status {
     KILN_TRUNCATED = 18,   /* the caller's buffer is too small; the needed size is told */
     KILN_CONSTRAINT = 19,  /* a record lacks a required field, or has a wrong type */
     KILN_WOULDBLOCK = 20,  /* a transaction of the kind KILN_READ_NOWAIT would have to wait */
-    KILN_CONFLICT = 21     /* what was to be replaced is not what the caller expected */
+    KILN_CONFLICT = 21,    /* what was to be replaced is not what the caller expected */
+    KILN_NOT_LEADER = 22,  /* a replicated database takes writes on another node: kiln_cluster.h */
+    KILN_IN_DOUBT = 23     /* a replicated commit may or may not take effect: kiln_cluster.h */
 } kiln_status;
 
 KILN_API const char *kiln_status_text(kiln_status status); /* static, never NULL */

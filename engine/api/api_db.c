@@ -7,6 +7,7 @@
 #include "engine/open/monitor_door.h"
 #include "engine/open/open.h"
 #include "engine/recovery/early.h"
+#include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "ftk/dir_queue.h"
 #include "ftk/interrupt.h"
@@ -91,6 +92,10 @@ kiln_close(kiln_db *db)
     if (rc != FTK_OK)
         return db_answer(db, rc);
     binding = atomic_load(&db->binding);
+    if (db->sink != NULL) { /* the node owns the database */
+        db->sink->ops->release(db);
+        return KILN_OK;
+    }
     db_monitor.pause(db);
     rc = db_close(db);
     if (rc == FTK_STATE)

@@ -131,6 +131,8 @@ kiln_txn_set_applied(kiln_txn *txn, uint64_t index)
 {
     ftk_status rc = txn_check_write(txn);
 
+    if (rc == FTK_OK && txn->db->sink != NULL)
+        rc = FTK_FAIL(FTK_STATE, "the applied index of a replicated database cannot be set");
     if (rc == FTK_OK && (txn->db->options.flags & KILN_EXTERNAL_LOG) == 0)
         rc = FTK_FAIL(FTK_STATE, "the database keeps its own log");
     if (rc == FTK_OK && index < txn->snapshot.applied)

@@ -46,6 +46,9 @@ struct db_extension {
     void (*rollback)(kiln_txn *txn);
     void (*txn_end)(kiln_txn *txn); /* free the state: after the commit, or at the abort */
     void (*db_end)(void *state);    /* the database closes */
+    /* Under the writer lock: forget what was cached by commits that may never have taken effect.
+     * The state may be NULL. */
+    void (*db_forget)(void *state);
     /* Is everything what it says?  errors: FTK_CORRUPT when there was a fault; others end it. */
     ftk_status (*check)(kiln_txn *read_txn, const struct extension_check_calls *calls);
     /* How many steps a check takes. */

@@ -22,6 +22,7 @@
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
 
 enum {
@@ -287,6 +288,10 @@ newest_take(kiln_txn *txn, bool replays)
     catalog_set(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     txn->writer.reserve = replays;
+    if (FTK_UNLIKELY(db->sink != NULL)) { /* no window: a commit is published after the lock */
+        txn->writer.logs = true;
+        return;
+    }
     txn->writer.logs = !replays && db->log != NULL;
     window_begin(txn, txn->writer.logs ? txn->writer.durability != KILN_FULL : !db->read_only);
 }
@@ -358,6 +363,28 @@ begin_nowait(kiln_db *db, kiln_txn **txn_out)
     return FTK_OK;
 }
 
+/* Begin a transaction that is logged, under the writer lock.  After an error the lock is free. */
+static ftk_status
+begin_locked(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
+{
+    ftk_status rc = begin(db, true, durability, txn_out);
+
+    if (rc != FTK_OK) {
+        db_writer_unlock(db);
+    } else if (FTK_UNLIKELY(db->sink != NULL) &&
+               (rc = db->sink->ops->admit(db, *txn_out)) != FTK_OK) {
+        txn_abort(*txn_out);
+        *txn_out = NULL;
+    }
+    return rc;
+}
+
+static ftk_status
+check_leader(kiln_db *db)
+{
+    return FTK_LIKELY(db->sink == NULL) ? FTK_OK : db->sink->ops->admit(db, NULL);
+}
+
 static ftk_status
 begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_txn **txn_out)
 {
@@ -370,10 +397,8 @@ begin_write(kiln_db *db, kiln_durability durability, uint32_t timeout_ms, kiln_t
     rc = db_writer_lock(db, timeout_ms == UINT32_MAX ? db->options.txn_timeout_ms : timeout_ms);
     if (rc != FTK_OK)
         return rc;
-    rc = begin(db, true, durability, txn_out);
-    if (rc != FTK_OK)
-        db_writer_unlock(db);
-    else if (FTK_UNLIKELY(timed))
+    rc = begin_locked(db, durability, txn_out);
+    if (rc == FTK_OK && FTK_UNLIKELY(timed))
         (*txn_out)->timing = timing;
     return rc;
 }
@@ -418,6 +443,8 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
     if (db->read_only)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only");
     rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
+    if (rc == FTK_OK)
+        rc = check_leader(db);
     return rc != FTK_OK ? rc : begin_write(db, durability, timeout_ms, txn_out);
 }
 
@@ -427,11 +454,25 @@ txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out)
     ftk_status rc = db_check_failed(db);
 
     if (rc == FTK_OK)
+        rc = check_leader(db);
+    if (rc == FTK_OK)
         rc = db_writer_lock_worker(db);
+    return rc != FTK_OK ? rc : begin_locked(db, durability, txn_out);
+}
+
+ftk_status
+txn_begin_unlogged(kiln_db *db, uint32_t timeout_ms, kiln_txn **txn_out)
+{
+    ftk_status rc = db_check_failed(db);
+
+    if (rc == FTK_OK)
+        rc = db_writer_lock(db, timeout_ms);
     if (rc != FTK_OK)
         return rc;
-    rc = begin(db, true, durability, txn_out);
-    if (rc != FTK_OK)
+    rc = begin(db, true, KILN_LAZY, txn_out);
+    if (rc == FTK_OK)
+        (*txn_out)->writer.logs = false;
+    else
         db_writer_unlock(db);
     return rc;
 }
@@ -545,7 +586,9 @@ abort_note(kiln_txn *txn)
 {
     kiln_db *db = txn->db;
 
-    if (txn->writer.fragments > 0)
+    if (txn->writer.fragments > 0 && db->sink != NULL)
+        db->sink->ops->abort(txn);
+    if (txn->writer.fragments > 0 && db->log != NULL)
         txn_log_pass(db, rfl_lsn_end(db->log));
     else if (db->coll_next != db->newest.coll_next)
         txn_log_pass(db, db->newest.lsn);
@@ -817,6 +860,43 @@ commit_window(kiln_txn *txn)
     window_commit_end(txn);
 }
 
+/*
+ * Commit through the sink.  A transaction without changes has a commit record too, which proves
+ * that it has read the latest state.  A lazy one, such as an idle step of a task, has none: it only
+ * waits until the state that it has read is published.
+ */
+static ftk_status
+commit_replicated(kiln_txn *txn)
+{
+    kiln_db *db = txn->db;
+    const struct db_sink_ops *sink = db->sink->ops;
+    struct txn_writer *writer = &txn->writer;
+    bool logged = writer->logs && (writer->ops_size > 0 || writer->fragments > 0 ||
+                                   writer->durability != KILN_LAZY);
+    struct db_commit *commit;
+    ftk_status rc = sink->prepare(txn, logged, &commit);
+
+    if (rc != FTK_OK) {
+        txn_drop(txn);
+        return rc;
+    }
+    if (txn->catalog.dirty || txn->snapshot.applied != db->newest.applied) {
+        commit_pages(txn, writer->birth);
+        sink->submit(db, commit, &writer->born.list);
+        commit_window(txn);
+        end_common(txn);
+        db_writer_unlock(db);
+        txn_idle(txn);
+    } else {
+        sink->submit(db, commit, NULL);
+        txn_drop(txn);
+    }
+    rc = sink->wait(db, commit);
+    if (rc == FTK_OK)
+        (void)checkpointer_throttle(db->checkpointer);
+    return rc;
+}
+
 /* The transaction is dropped or durable then, and still counts as open. */
 static ftk_status
 commit(kiln_txn *txn)
@@ -837,6 +917,8 @@ commit(kiln_txn *txn)
         rc = FTK_FAIL(FTK_STATE, "a bulk builder is at work: the transaction was aborted");
     if (rc == FTK_OK)
         rc = commit_prepare(txn);
+    if (rc == FTK_OK && FTK_UNLIKELY(db->sink != NULL))
+        return commit_replicated(txn);
     if (rc == FTK_OK && !txn->catalog.dirty && txn->writer.ops_size == 0 &&
         txn->writer.fragments == 0 && txn->snapshot.applied == db->newest.applied)
         return commit_nothing(txn);

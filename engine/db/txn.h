@@ -27,6 +27,9 @@ ftk_status txn_begin_twin(const kiln_txn *reader, kiln_txn **txn_out);
 /* The error is noted (db_answer): when it returns the database may be closed. */
 /* A writer for the thread of engine/maintain/worker.h.  errors: FTK_CANCELED too. */
 ftk_status txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **txn_out);
+/* A writer whose changes are not logged: a compaction, or replicated commits that are applied.
+ * timeout_ms is as for db_writer_lock. */
+ftk_status txn_begin_unlogged(kiln_db *db, uint32_t timeout_ms, kiln_txn **txn_out);
 ftk_status txn_commit(kiln_txn *txn);
 void txn_abort(kiln_txn *txn);
 /* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,

@@ -148,8 +148,7 @@ step_apply(struct compaction *compaction, kiln_coll coll)
     struct tree *tree;
     ftk_status rc;
 
-    FTK_TRY(txn_begin(compaction->db, KILN_WRITE, KILN_LAZY, UINT32_MAX, &txn));
-    txn->writer.logs = false;
+    FTK_TRY(txn_begin_unlogged(compaction->db, compaction->db->options.txn_timeout_ms, &txn));
     FTK_TRY(in_place_end(txn));
     FTK_TRY(tree_of(txn, coll, &tree));
     if (compaction->filling)

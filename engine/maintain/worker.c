@@ -8,6 +8,7 @@
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
+#include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 
 #define MS UINT64_C(1000000)
@@ -31,14 +32,14 @@ struct extension_step {
 bool
 worker_has_thread(const kiln_db *db)
 {
-    return !db->manual && !db->read_only &&
-           (db->options.flags & (KILN_MANUAL_TASKS | KILN_EXTERNAL_LOG)) == 0;
+    return !db->manual && !db->read_only && (db->options.flags & KILN_MANUAL_TASKS) == 0 &&
+           ((db->options.flags & KILN_EXTERNAL_LOG) == 0 || db->sink != NULL);
 }
 
 /* ---- inside of a step ------------------------------------------------------------------------ */
 
-ftk_status
-extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_out)
+static ftk_status
+step_begin(struct extension_step *step, bool durable, kiln_txn **txn_out)
 {
     kiln_durability durability = durable ? KILN_DURABILITY_DEFAULT : KILN_LAZY;
     uint64_t since_ns;
@@ -52,6 +53,22 @@ extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_o
     if (rc == FTK_OK) {
         step->turn_ns = ftk_clock_ns();
         step->waited_ns = step->turn_ns - since_ns;
+    }
+    return rc;
+}
+
+/* A job has not seen what other leaders have deleted, so it starts again after they have led. */
+ftk_status
+extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_out)
+{
+    struct db_worker *worker = &step->db->worker;
+    ftk_status rc = step_begin(step, durable, txn_out);
+
+    if (rc == FTK_OK && worker->job_stale) {
+        if (worker->job != NULL)
+            db_extension_records.job_end(worker->job);
+        worker->job = NULL;
+        worker->job_stale = false;
     }
     return rc;
 }
@@ -127,6 +144,10 @@ run(void *context)
         ftk_mutex_unlock(&worker->mutex);
         step.turn_ns = step.given = 0;
         rc = db_extension_records.step(db, &step, WORK_DEFAULT, &worker->job, &more);
+        if (rc == FTK_NOT_LEADER || rc == FTK_IN_DOUBT) { /* the leader continues the task */
+            rc = FTK_OK;
+            more = false;
+        }
         pause_ns = rc == FTK_OK ? (more ? pause_after(&step) : 0) : retry_ns;
         if (rc != FTK_OK && rc != FTK_CANCELED)
             ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a task is held up: %s", db->path,
@@ -178,10 +199,18 @@ extension_tasks_wake(kiln_txn *txn)
     return rc;
 }
 
+void
+worker_wake(kiln_db *db)
+{
+    ftk_mutex_lock(&db->worker.mutex);
+    (void)wake(db); /* after an error the next task, or a wait for one, starts the thread */
+    ftk_mutex_unlock(&db->worker.mutex);
+}
+
 bool
 extension_log_is_external(const kiln_txn *txn)
 {
-    return (txn->db->options.flags & KILN_EXTERNAL_LOG) != 0;
+    return (txn->db->options.flags & KILN_EXTERNAL_LOG) != 0 && txn->db->sink == NULL;
 }
 
 /* ---- callers --------------------------------------------------------------------------------- */
@@ -261,6 +290,10 @@ advance(kiln_db *db, uint64_t deadline_ns, uint64_t errors)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only: its tasks rest");
     if (now_ns >= deadline_ns)
         return FTK_FAIL(FTK_TIMEOUT, "the task has not ended in time");
+    if (db->sink != NULL && !db->manual && db->sink->ops->admit(db, NULL) != FTK_OK) {
+        ftk_clock_sleep_ns(SLICE_NS_MIN); /* the leader does the work */
+        return FTK_OK;
+    }
     left_ms = deadline_ns == UINT64_MAX ? UINT32_MAX : (deadline_ns - now_ns) / MS;
     if (!worker_has_thread(db))
         rc = caller_step(db, 16 * WORK_DEFAULT, (uint32_t)left_ms, &more);

@@ -16,6 +16,7 @@
 #include "engine/maintain/warm.h"
 #include "engine/open/log_place.h"
 #include "engine/open/open.h"
+#include "engine/txn/db_sink.h"
 #include "engine/txn/db_state.h"
 #include "engine/txn/events.h"
 #include "ftk/clock.h"
@@ -96,6 +97,8 @@ begin(void *context, bool forced, uint64_t *limit_out, bool *due_out)
 
     *due_out = false;
     rc = db_check_failed(db);
+    if (rc == FTK_OK && db->sink != NULL)
+        rc = db->sink->ops->checkpoint(db, false);
     if (rc == FTK_OK)
         rc = space_marks_review(db->space);
     if (rc != FTK_OK)
@@ -142,6 +145,8 @@ sync_all(void *context)
 
     if (only_flushes(db))
         return FTK_OK;
+    if (db->sink != NULL) /* the header names only a snapshot that is committed */
+        rc = db->sink->ops->checkpoint(db, true);
     if (db->log != NULL && db->checkpoint_of.lsn > 0)
         rc = rfl_anchor(db->log, db->checkpoint_of.lsn);
     if (rc == FTK_OK)

@@ -872,6 +872,10 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
     if (db->early_bytes_min == 0)
         db->early_bytes_min = EARLY_BYTES_MIN;
     options_resolve(db, options);
+    if (environment != NULL && environment->external_log) {
+        db->options.flags |= KILN_EXTERNAL_LOG;
+        db->sink = environment->sink;
+    }
     FTK_TRY(options_check(&db->options));
     FTK_TRY(path_trimmed(path, &db->path));
     if (db->options.rfl_dir != NULL)

@@ -27,7 +27,9 @@ struct db_environment {
     uint64_t early_bytes_min;   /* of a log that is replayed behind the open; 0: the default */
     struct db_filling *filling; /* NULL: a new database is empty */
     bool unnamed; /* one that is made stays a creation that was interrupted, until db_name */
-    struct ftk_file *model; /* one that is made gives nobody more rights than this; may be NULL */
+    struct ftk_file *model; /* a new one gives nobody more rights than this; may be NULL */
+    bool external_log;      /* as KILN_EXTERNAL_LOG, whatever the options say */
+    struct db_sink *sink;   /* with external_log: it is replicated; may be NULL */
 };
 ftk_status db_open(const char *path, const kiln_options *options,
                    const struct db_environment *environment, kiln_db **db_out);

@@ -10,6 +10,7 @@ const struct db_extension db_extension_records = {.before_commit = records_befor
                                                   .rollback = records_rollback,
                                                   .txn_end = records_txn_end,
                                                   .db_end = records_db_end,
+                                                  .db_forget = records_db_forget,
                                                   .check = records_check,
                                                   .count = records_count,
                                                   .may_have_tasks = tasks_may_be_there,

@@ -43,6 +43,7 @@ enum {
 struct replay {
     kiln_db *db;
     bool whole;
+    bool stream;     /* of a replica, which cannot read ahead: savepoints are really set */
     kiln_txn *txn;   /* open, NULL: none */
     uint64_t txn_id; /* last one applied in it */
     uint64_t lsn;    /* end of its commit record */
@@ -280,6 +281,23 @@ op_chunk(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     return replay->writer.done == replay->writer.size ? large_finish(replay) : FTK_OK;
 }
 
+/* What is gathered at a rollback came after the savepoint. */
+static ftk_status
+stream_savepoint(struct replay *replay, enum log_op op)
+{
+    ftk_status rc;
+
+    if (op == OP_ROLLBACK) {
+        recovery_batch_forget(replay->batch);
+        replay->large_open = false;
+        return txn_savepoint_rollback(replay->txn);
+    }
+    rc = apply_gathered(replay);
+    if (rc != FTK_OK)
+        return rc;
+    return op == OP_SAVEPOINT ? txn_savepoint(replay->txn) : txn_savepoint_release(replay->txn);
+}
+
 /* Those that were rolled back do not come here. */
 static ftk_status
 op_savepoint(struct replay *replay, enum log_op op, uint64_t lsn)
@@ -296,6 +314,10 @@ op_savepoint(struct replay *replay, enum log_op op, uint64_t lsn)
 static ftk_status
 apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
+    if (replay->stream &&
+        (op->op == OP_ROLLBACK ||
+         (!replay->large_open && (op->op == OP_SAVEPOINT || op->op == OP_RELEASE))))
+        return stream_savepoint(replay, op->op);
     if (replay->large_open && op->op != OP_CHUNK)
         return malformed(lsn, "large value is shorter than it said");
     switch (op->op) {
@@ -329,7 +351,7 @@ apply_ops(struct replay *replay, const uint8_t *at, const uint8_t *end, uint64_t
         at = log_op_decode(at, end, &op);
         if (at == NULL)
             return malformed(lsn, "unknown or malformed operation");
-        if (op.op == OP_SAVEPOINT && !replay->kept.found &&
+        if (op.op == OP_SAVEPOINT && !replay->kept.found && !replay->stream &&
             (rc = recovery_kept_find(db, replay->start, &replay->kept)) != FTK_OK)
             break;
         if (!replay->kept.found || recovery_kept_has(&replay->kept, replay->ops))
@@ -527,4 +549,65 @@ out:
     if (replay != NULL)
         replay_release(replay);
     return rc;
+}
+
+/* ---- the commit stream of a replica ---------------------------------------------------------- */
+
+ftk_status
+recovery_stream_open(kiln_db *db, struct replay **replay_out)
+{
+    enum { STREAM_BATCH_BYTES = 8 << 20 };
+    struct replay *replay = NULL;
+    ftk_status rc;
+
+    *replay_out = NULL;
+    FTK_TRY(FTK_NEW(&replay));
+    replay->db = db;
+    replay->stream = true;
+    FTK_TRY(recovery_batch_open(db, STREAM_BATCH_BYTES, &replay->batch));
+    *replay_out = replay;
+    replay = NULL;
+out:
+    ftk_free(replay);
+    return rc;
+}
+
+void
+recovery_stream_close(struct replay *replay)
+{
+    if (replay == NULL)
+        return;
+    recovery_stream_forget(replay);
+    replay_release(replay);
+}
+
+ftk_status
+recovery_stream_apply(struct replay *replay, kiln_txn *txn, struct ftk_span ops, uint64_t number,
+                      bool commits)
+{
+    ftk_status rc = FTK_OK;
+
+    replay->txn = txn;
+    replay->lsn = number;
+    if (ops.size > 0)
+        rc = misfit(apply_ops(replay, ops.bytes, ops.bytes + ops.size, number), number);
+    if (rc == FTK_OK && commits && (replay->large_open || txn->writer.savepoint_count > 0))
+        rc = malformed(number, "transaction ends inside a large value or a savepoint");
+    return rc;
+}
+
+ftk_status
+recovery_stream_flush(struct replay *replay)
+{
+    ftk_status rc = misfit(apply_gathered(replay), replay->lsn);
+
+    replay->txn = NULL;
+    return rc;
+}
+
+void
+recovery_stream_forget(struct replay *replay)
+{
+    replay->txn = NULL;
+    replay_abort(replay);
 }

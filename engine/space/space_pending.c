@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "engine/space/space_internal.h"
+#include "engine/space/space_revert.h"
 #include "ftk/mem.h"
 
 enum { HELD_EXTENTS = 512 }; /* of one batch */
@@ -126,15 +127,11 @@ space_commit_prepare(struct space *space)
     return batches_reserve(&space->limbo, 1);
 }
 
-void
-space_commit(struct space *space, const struct space_extents *born, struct space_extents *dropped,
-             struct space_extents *dead, uint64_t death, void (*publish)(void *context),
-             void *context)
+/* The end of a commit.  The mutex is held, and this releases it. */
+static void
+commit_end(struct space *space, struct space_extents *dead, uint64_t death,
+           void (*publish)(void *context), void *context)
 {
-    ftk_mutex_lock(&space->mutex);
-    for (size_t i = 0; i < born->count; i++)
-        live_change(space, born->items[i], true);
-    deaths_take(space, dropped);
     deaths_take(space, dead);
     publish(context);
     if (dead->count > 0) {
@@ -150,6 +147,54 @@ space_commit(struct space *space, const struct space_extents *born, struct space
     space__stats_show(space);
     ftk_mutex_unlock(&space->mutex);
     FTK_DEBUG_ASSERT_SOUND(space_check(space));
+}
+
+void
+space_commit(struct space *space, const struct space_extents *born, struct space_extents *dropped,
+             struct space_extents *dead, uint64_t death, void (*publish)(void *context),
+             void *context)
+{
+    ftk_mutex_lock(&space->mutex);
+    for (size_t i = 0; i < born->count; i++)
+        live_change(space, born->items[i], true);
+    deaths_take(space, dropped);
+    commit_end(space, dead, death, publish, context);
+}
+
+/* The pages of a batch that snapshot `kept` reaches are alive again.  false: none is left. */
+static bool
+batch_revive(struct space *space, struct space_batch *batch, uint64_t kept)
+{
+    size_t left = 0;
+
+    for (size_t i = 0; i < batch->extents.count; i++) {
+        struct space_extent extent = batch->extents.items[i];
+
+        if (extent.birth > kept) {
+            batch->extents.items[left++] = extent;
+        } else {
+            live_change(space, extent, true);
+            space->pages_pending -= space_extent_count(extent);
+        }
+    }
+    batch->extents.count = left;
+    return left > 0 || batch_next(batch);
+}
+
+void
+space_revert(struct space *space, uint64_t kept, struct space_extents *born, uint64_t death,
+             void (*publish)(void *context), void *context)
+{
+    struct space_batches *limbo = &space->limbo;
+    size_t left = 0;
+
+    ftk_mutex_lock(&space->mutex);
+    for (size_t i = 0; i < limbo->count; i++) {
+        if (limbo->items[i].snapshot <= kept || batch_revive(space, &limbo->items[i], kept))
+            limbo->items[left++] = limbo->items[i];
+    }
+    limbo->count = left;
+    commit_end(space, born, death, publish, context);
 }
 
 /* ---- reclaim --------------------------------------------------------------------------------- */

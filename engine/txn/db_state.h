@@ -58,7 +58,8 @@ struct db_worker {
     bool busy;           /* a caller does a step */
     uint64_t errors;     /* of the thread's steps; the last one is `error` */
     struct ftk_error error;
-    void *job; /* the extension's, from step to step; set inside the writer's turn */
+    void *job;      /* the extension's, from step to step; set inside the writer's turn */
+    bool job_stale; /* the job predates a change of leader; guarded by the writer lock */
 };
 
 /* What events and reports are made of: engine/txn/events.h. */
@@ -151,6 +152,7 @@ struct kiln_db {
     const struct cache_fast *fast;
     struct space *space;
     struct rfl_log *log;
+    struct db_sink *sink; /* in place of the log, if it is replicated: engine/txn/db_sink.h */
     struct rfl_log *restored_log; /* another database's, while a restore replays it; borrowed */
     struct db_filling *filling;   /* of a restore: engine/open/open.h */
     struct checkpointer *checkpointer;

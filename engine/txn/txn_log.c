@@ -16,6 +16,7 @@
  */
 #include <string.h>
 
+#include "engine/txn/db_sink.h"
 #include "engine/txn/txn_state.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -115,7 +116,8 @@ txn_log_reserve(kiln_txn *txn, size_t bytes)
     if ((writer->ops_size >= OPS_STREAM_BYTES / 2 && writer->ops_size + bytes > OPS_STREAM_BYTES) ||
         (writer->ops_size > 0 && writer->ops_size + bytes > OPS_BYTES_MAX)) {
         marks_log(writer);
-        rc = ops_append(txn, LOG_FRAGMENT, &lsn_end);
+        rc = txn->db->sink != NULL ? txn->db->sink->ops->fragment(txn)
+                                   : ops_append(txn, LOG_FRAGMENT, &lsn_end);
         if (rc != FTK_OK)
             return rc;
         writer->fragments++;

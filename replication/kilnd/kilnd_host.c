@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_host.c -- what joins node and server to the net, the lanes and clocks. */
+/* replication/kilnd/kilnd_host.c -- what joins the server to the net and to clocks. */
 #include <inttypes.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -9,11 +9,6 @@
 #include "ftk/mem.h"
 #include "replication/kilnd/kilnd_internal.h"
 #include "replication/kilnd/kilnd_system.h"
-#include "rfl/streams.h"
-
-/* Kept from the data: five segments of 64 MiB, which a log that is let go may still hold, and
- * 64 MiB for the writes under way and for the pages that deleting copies. */
-#define ROOM_KEPT_BYTES (UINT64_C(384) << 20)
 
 /* ---- from the net ---------------------------------------------------------------------------- */
 
@@ -42,28 +37,6 @@ client_ended(void *owner, bool failed, const char *reason)
     session_ended(owner, failed);
 }
 
-static void *
-peer_accept(void *context, struct kilnd_socket *socket, const char *address)
-{
-    struct kilnd *kilnd = context;
-
-    ftk_log(&kilnd->log, FTK_LOG_DEBUG, "%s has connected to the peer address", address);
-    return node_link_accept(kilnd->node, socket);
-}
-
-static void
-peer_receive(void *owner, struct ftk_span bytes)
-{
-    node_link_receive(owner, bytes);
-}
-
-static void
-peer_ended(void *owner, bool failed, const char *reason)
-{
-    FTK_ASSERT(failed);
-    node_link_closed(owner, reason);
-}
-
 void
 kilnd__services_init(struct kilnd *kilnd)
 {
@@ -73,17 +46,6 @@ kilnd__services_init(struct kilnd *kilnd)
                                             .drained = client_drained,
                                             .ended = client_ended,
                                             .clients = true};
-    kilnd->peers = (struct kilnd_service){
-        .context = kilnd, .accept = peer_accept, .receive = peer_receive, .ended = peer_ended};
-}
-
-/* ---- for both -------------------------------------------------------------------------------- */
-
-static uint64_t
-host_now_ms(void *context)
-{
-    (void)context;
-    return ftk_clock_ns() / 1000000;
 }
 
 static uint64_t
@@ -94,108 +56,10 @@ host_wall_us(void *context)
 }
 
 static void
-host_send(void *context, void *socket, struct ftk_span bytes)
-{
-    (void)context;
-    kilnd_socket_send(socket, bytes);
-}
-
-static size_t
-host_queued(void *context, void *socket)
-{
-    (void)context;
-    return kilnd_socket_queued(socket);
-}
-
-static void
-host_close(void *context, void *socket, bool flush)
+client_close(void *context, void *socket, bool flush)
 {
     (void)context;
     kilnd_socket_close(socket, flush);
-}
-
-/* ---- for the node ---------------------------------------------------------------------------- */
-
-static uint64_t
-host_wall_ms(void *context)
-{
-    return host_wall_us(context) / 1000;
-}
-
-static void
-host_submit(void *context, enum node_lane lane, struct node_job *job)
-{
-    kilnd_lanes_submit(((struct kilnd *)context)->lanes, lane, job);
-}
-
-static void *
-host_dial(void *context, const char *address, struct node_link *link)
-{
-    struct kilnd *kilnd = context;
-
-    return kilnd_net_dial(kilnd->net, address, &kilnd->peers, link);
-}
-
-/* The last frame may say why the link is refused.  A peer that has not taken what was sent before
- * it is not waited for. */
-static void
-host_close_link(void *context, void *socket)
-{
-    host_close(context, socket, kilnd_socket_queued(socket) == 0);
-}
-
-/* The log and the dead pages of the database count as room: a node that lacks it frees them. */
-static bool
-host_is_cramped(void *context)
-{
-    struct kilnd *kilnd = context;
-    struct rfl_streams_stats before = rfl_streams_stats(kilnd->streams), after;
-    uint64_t room, total, kept;
-    kiln_stat stat;
-
-    if (!kilnd_system_space(kilnd->options.at[KILND_DIR].text, &room, &total))
-        return false;
-    kept = total / 2 < ROOM_KEPT_BYTES ? total / 2 : ROOM_KEPT_BYTES;
-    kiln_stat_init(&stat);
-    if (room >= kept || kiln_stat_get(kilnd->db, &stat) != KILN_OK)
-        return kilnd->cramped = false;
-    after = rfl_streams_stats(kilnd->streams);
-    room += after.disk_bytes + (stat.file_pages_free + stat.pages_pending) * stat.page_bytes;
-    /* A segment in the making has taken its room and is not counted yet: no alarm begins then. */
-    if (room >= kept ||
-        !(before.files_change || after.files_change || before.disk_bytes != after.disk_bytes))
-        kilnd->cramped = room < kept;
-    return kilnd->cramped;
-}
-
-static struct node_space
-host_space(void *context)
-{
-    struct kilnd *kilnd = context;
-    uint64_t room, total, dead;
-    kiln_stat stat;
-
-    kiln_stat_init(&stat);
-    if (!kilnd_system_space(kilnd->options.at[KILND_DIR].text, &room, &total) ||
-        kiln_stat_get(kilnd->db, &stat) != KILN_OK)
-        return (struct node_space){0, UINT64_MAX};
-    dead = (stat.file_pages_free + stat.pages_pending) * stat.page_bytes;
-    return (struct node_space){stat.file_bytes > dead ? stat.file_bytes - dead : 0, room + dead};
-}
-
-struct node_host
-kilnd__node_host(struct kilnd *kilnd)
-{
-    return (struct node_host){.context = kilnd,
-                              .now_ms = host_now_ms,
-                              .wall_ms = host_wall_ms,
-                              .submit = host_submit,
-                              .dial = host_dial,
-                              .send = host_send,
-                              .queued = host_queued,
-                              .close = host_close_link,
-                              .space = host_space,
-                              .is_cramped = host_is_cramped};
 }
 
 /* ---- for the server -------------------------------------------------------------------------- */
@@ -255,10 +119,10 @@ info_cpu(const struct kilnd *kilnd, struct ftk_buffer *text)
     ftk_buffer_printf(text, "used_cpu_sys:%ld.%06ld\r\nused_cpu_user:%ld.%06ld\r\n",
                       (long)usage.ru_stime.tv_sec, (long)usage.ru_stime.tv_usec,
                       (long)usage.ru_utime.tv_sec, (long)usage.ru_utime.tv_usec);
-    line(text, "loop_turns", kilnd->counts.turns);
-    line(text, "loop_turn_usec", kilnd->counts.turn_ns / 1000);
-    line(text, "loop_turn_usec_max", kilnd->counts.turn_ns_max / 1000);
-    line(text, "loop_round_cpu_usec_max", kilnd->counts.round_cpu_ns_max / 1000);
+    line(text, "loop_turns", kilnd->host.counts.turns);
+    line(text, "loop_turn_usec", kilnd->host.counts.turn_ns / 1000);
+    line(text, "loop_turn_usec_max", kilnd->host.counts.turn_ns_max / 1000);
+    line(text, "loop_round_cpu_usec_max", kilnd->host.counts.round_cpu_ns_max / 1000);
 }
 
 static void
@@ -272,9 +136,9 @@ host_info(void *context, const char *section, struct ftk_buffer *text)
         info_server(text);
     else if (strcmp(section, "cpu") == 0)
         info_cpu(kilnd, text);
-    else if (strcmp(section, "memory") == 0 && kiln_stat_get(kilnd->db, &stat) == KILN_OK)
+    else if (strcmp(section, "memory") == 0 && kiln_stat_get(kilnd->host.db, &stat) == KILN_OK)
         info_memory(&stat, text);
-    else if (strcmp(section, "persistence") == 0 && kiln_stat_get(kilnd->db, &stat) == KILN_OK)
+    else if (strcmp(section, "persistence") == 0 && kiln_stat_get(kilnd->host.db, &stat) == KILN_OK)
         info_persistence(&stat, text);
 }
 
@@ -291,7 +155,7 @@ host_setting(void *context, size_t n, const char **name_out, const char **value_
 static void
 host_reset_counts(void *context)
 {
-    ((struct kilnd *)context)->counts = (struct kilnd_counts){0};
+    ((struct kilnd *)context)->host.counts = (struct host_counts){0};
 }
 
 static void
@@ -309,7 +173,7 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .send = host_send,
                                 .queued = host_queued,
                                 .pause = host_pause,
-                                .close = host_close,
+                                .close = client_close,
                                 .info = host_info,
                                 .setting = host_setting,
                                 .reset_counts = host_reset_counts,

@@ -10,8 +10,6 @@
 #include "replication/kilnd/kilnd_internal.h"
 #include "replication/kilnd/kilnd_log.h"
 #include "replication/kilnd/kilnd_system.h"
-#include "replication/store/store.h"
-#include "rfl/streams.h"
 
 enum { EXIT_STOPPED = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_MEMBER = EX_CONFIG };
 
@@ -20,7 +18,6 @@ enum { EXIT_STOPPED = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_MEMBER = EX_CO
 #define RESERVE_DESCRIPTORS 384u
 #define RESERVE_LINGERING_PART 6
 #define DESCRIPTORS_MIN 128u
-#define LINGER_MS 10000
 
 /* jemalloc reads it before main.  Else the thread that happens to call it gives unused memory back
  * to the system, tens of MiB at a time, and that may be the loop. */
@@ -71,96 +68,60 @@ descriptors_share(struct kilnd *kilnd, uint32_t *lingering_max_out)
     return FTK_OK;
 }
 
-static ftk_status
-ports_open(struct kilnd *kilnd)
+static uint64_t
+turn(void *context)
 {
-    struct kilnd_net_options options = {&kilnd->loop, &kilnd->log, .linger_ms = LINGER_MS};
+    return server_turn(((struct kilnd *)context)->server);
+}
+
+static const char *
+stop_reason(void *context)
+{
+    const struct kilnd *kilnd = context;
+    const char *reason = kilnd->stop_asked ? "asked by a client" : kilnd_system_stop_signal();
+
+    if (reason != NULL)
+        kilnd_system_notify("STOPPING=1");
+    return reason;
+}
+
+static ftk_status
+host_begin(struct kilnd *kilnd)
+{
+    struct host_options options = {
+        .owner = {.context = kilnd, .turn = turn, .stop_reason = stop_reason},
+        .log = &kilnd->log,
+        .bell = kilnd->bell,
+        .dir = text(kilnd, KILND_DIR),
+        .peer_listen = text(kilnd, KILND_PEER_LISTEN),
+        .read_threads = (uint32_t)number(kilnd, KILND_READ_THREADS),
+        .node = {.found = number(kilnd, KILND_NEW),
+                 .peer_address = text(kilnd, KILND_PEER_ANNOUNCE),
+                 .client_address = text(kilnd, KILND_ANNOUNCE),
+                 .heartbeat_ms = number(kilnd, KILND_HEARTBEAT),
+                 .election_ms = number(kilnd, KILND_ELECTION),
+                 .log_bytes_max = number(kilnd, KILND_LOG_MAX),
+                 .apply_bytes = number(kilnd, KILND_CACHE) / 256,
+                 .snapshot_bytes_per_s = number(kilnd, KILND_SNAPSHOT_RATE)},
+        .database = KILN_OPTIONS_INIT};
     bool exposed;
     ftk_status rc;
 
+    options.database.cache_bytes = number(kilnd, KILND_CACHE);
     kilnd__services_init(kilnd);
     FTK_TRY(descriptors_share(kilnd, &options.lingering_max));
-    FTK_TRY(kilnd__loop_open(kilnd));
-    FTK_TRY(kilnd_net_open(&options, &kilnd->net));
-    FTK_TRY(kilnd_net_listen(kilnd->net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
+    FTK_TRY(host_open(&kilnd->host, &options));
+    FTK_TRY(
+        kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
     if (exposed && kilnd->password[0] == '\0')
         ftk_log(&kilnd->log, FTK_LOG_WARNING,
                 "no password is set: whoever reaches %s can read and change all data "
                 "(see --password-file)",
                 text(kilnd, KILND_LISTEN));
-    FTK_TRY(kilnd_net_listen(kilnd->net, text(kilnd, KILND_PEER_LISTEN), &kilnd->peers, &exposed));
-    if (exposed)
-        ftk_log(&kilnd->log, FTK_LOG_WARNING,
-                "the peer port is not authenticated or encrypted: let only the nodes of the "
-                "cluster reach %s",
-                text(kilnd, KILND_PEER_LISTEN));
+    rc = host_start(&kilnd->host);
+    if (rc == FTK_EXISTS && options.node.found)
+        rc = FTK_FAIL(rc, "%s belongs to a cluster already: start without --new", options.dir);
 out:
-    return rc;
-}
-
-static void
-engine_log(void *context, kiln_log_level level, const char *words)
-{
-    ftk_log(context, (enum ftk_log_level)level, "database: %s", words);
-}
-
-/* The database comes first: its lock is that of the whole directory. */
-static ftk_status
-directory_open(struct kilnd *kilnd)
-{
-    const char *dir = text(kilnd, KILND_DIR);
-    struct rfl_streams_options streams = {ftk_disk_native(), &kilnd->log, .background = true};
-    kiln_options options = KILN_OPTIONS_INIT;
-    char *db_path = NULL, *log_path = NULL;
-    ftk_status rc;
-
-    options.flags = KILN_CREATE | KILN_EXTERNAL_LOG;
-    options.cache_bytes = number(kilnd, KILND_CACHE);
-    options.checkpoint_ms = UINT32_MAX; /* the node knows when one is worth while */
-    options.recovery_ms = UINT64_MAX;
-    options.log = engine_log;
-    options.log_context = &kilnd->log;
-    options.log_level = (kiln_log_level)kilnd->log.level_max;
-    FTK_TRY(ftk_path_join(dir, "db", &db_path));
-    FTK_TRY(ftk_path_join(dir, "log", &log_path));
-    FTK_TRY(kilnd_system_directory(dir));
-    rc = kiln_open(db_path, &options, &kilnd->db);
-    if (rc == FTK_INUSE)
-        rc = FTK_FAIL(FTK_INUSE, "the directory %s is in use by another process", dir);
-    FTK_TRY(rc);
-    FTK_TRY(store_kiln_open(kilnd->db, &kilnd->store));
-    FTK_TRY(machine_open(kilnd->store, &kilnd->machine));
-    streams.dir = log_path;
-    FTK_TRY(rfl_streams_open(&streams, &kilnd->streams));
-out:
-    ftk_free(db_path);
-    ftk_free(log_path);
-    return rc;
-}
-
-static ftk_status
-node_start(struct kilnd *kilnd)
-{
-    const struct node_options options = {
-        .host = kilnd__node_host(kilnd),
-        .streams = kilnd->streams,
-        .machine = kilnd->machine,
-        .log = &kilnd->log,
-        .seed = seed_draw(),
-        .found = number(kilnd, KILND_NEW),
-        .peer_address = text(kilnd, KILND_PEER_ANNOUNCE),
-        .client_address = text(kilnd, KILND_ANNOUNCE),
-        .heartbeat_ms = number(kilnd, KILND_HEARTBEAT),
-        .election_ms = number(kilnd, KILND_ELECTION),
-        .log_bytes_max = number(kilnd, KILND_LOG_MAX),
-        .apply_bytes = number(kilnd, KILND_CACHE) / 256,
-        .snapshot_bytes_per_s = number(kilnd, KILND_SNAPSHOT_RATE),
-    };
-    ftk_status rc = node_open(&options, &kilnd->node);
-
-    if (rc == FTK_EXISTS && options.found)
-        return FTK_FAIL(rc, "%s belongs to a cluster already: start without --new",
-                        text(kilnd, KILND_DIR));
     return rc;
 }
 
@@ -169,7 +130,7 @@ server_start(struct kilnd *kilnd)
 {
     const struct server_options options = {
         .host = kilnd__server_host(kilnd),
-        .node = kilnd->node,
+        .node = kilnd->host.node,
         .log = &kilnd->log,
         .seed = seed_draw(),
         .password = kilnd->password[0] != '\0' ? kilnd->password : NULL,
@@ -192,20 +153,15 @@ serve(struct kilnd *kilnd)
 
     ftk_log(&kilnd->log, FTK_LOG_INFO, "kilnd %s starts as process %ld on the directory %s",
             kiln_version(), (long)getpid(), text(kilnd, KILND_DIR));
-    /* What can be refused without a trace comes before a cluster is founded. */
-    FTK_TRY(ports_open(kilnd));
-    FTK_TRY(
-        kilnd_lanes_open((uint32_t)number(kilnd, KILND_READ_THREADS), kilnd->bell, &kilnd->lanes));
-    FTK_TRY(directory_open(kilnd));
-    rc = node_start(kilnd);
+    rc = host_begin(kilnd);
     no_member = rc == FTK_STATE;
     FTK_TRY(rc);
     FTK_TRY(server_start(kilnd));
     ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and of peers on %s",
             text(kilnd, KILND_LISTEN), text(kilnd, KILND_PEER_LISTEN));
     kilnd_system_notify("READY=1");
-    kilnd__loop_run(kilnd);
-    failure = node_failure(kilnd->node);
+    host_run(&kilnd->host);
+    failure = node_failure(kilnd->host.node);
     if (failure != NULL) {
         ftk_error_set(failure);
         rc = failure->status;
@@ -214,29 +170,9 @@ serve(struct kilnd *kilnd)
 out:
     if (rc != FTK_OK)
         ftk_log(&kilnd->log, FTK_LOG_ERROR, "%s: %s",
-                kilnd->phase == KILND_STOPPED ? "cannot go on" : "cannot start",
+                kilnd->host.phase == HOST_STOPPED ? "cannot go on" : "cannot start",
                 ftk_error_last()->text);
     return rc == FTK_OK ? EXIT_STOPPED : no_member ? EXIT_NO_MEMBER : EXIT_FAILED;
-}
-
-/* false: one could not be closed cleanly.  Nothing that was acknowledged is lost by that. */
-static bool
-files_close(struct kilnd *kilnd)
-{
-    bool clean = true;
-
-    machine_close(kilnd->machine);
-    if (kilnd->store != NULL)
-        kilnd->store->ops->close(kilnd->store);
-    if (rfl_streams_close(kilnd->streams) != FTK_OK) {
-        ftk_log(&kilnd->log, FTK_LOG_ERROR, "closing the log: %s", ftk_error_last()->text);
-        clean = false;
-    }
-    if (kilnd->db != NULL && kiln_close(kilnd->db) != KILN_OK) {
-        ftk_log(&kilnd->log, FTK_LOG_ERROR, "closing the database: %s", ftk_error_last()->text);
-        clean = false;
-    }
-    return clean;
 }
 
 static int
@@ -254,13 +190,11 @@ run(struct kilnd *kilnd)
     kilnd->log =
         (struct ftk_log){kilnd_log_write, log, (enum ftk_log_level)number(kilnd, KILND_LOG_LEVEL)};
     code = serve(kilnd);
-    kilnd_lanes_close(kilnd->lanes);
-    node_close(kilnd->node);
+    host_stop(&kilnd->host, "the node has stopped");
     server_close(kilnd->server);
-    stuck = !kilnd__loop_close(kilnd);
-    if (!files_close(kilnd) && code == EXIT_STOPPED)
+    if (host_close(&kilnd->host, &stuck) != FTK_OK && code == EXIT_STOPPED)
         code = EXIT_FAILED;
-    if (kilnd->phase == KILND_STOPPED)
+    if (kilnd->host.phase == HOST_STOPPED)
         ftk_log(&kilnd->log, FTK_LOG_INFO, "stopped");
     if (!kilnd_log_close(log) || stuck)
         _exit(code); /* exit would wait for libuv's threads */

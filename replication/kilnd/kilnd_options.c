@@ -10,7 +10,7 @@
 #include "ftk/mem.h"
 #include "ftk/number.h"
 #include "ftk/text_file.h"
-#include "replication/kilnd/kilnd_address.h"
+#include "replication/host/kilnd_address.h"
 
 #define PEER_PORT_DISTANCE 10000u
 #define BLANKS " \t\r"

@@ -12,13 +12,9 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 #include <uv.h>
-
-#include "ftk/disk.h"
 
 /* A signal handler has no context. */
 static atomic_int stop_signal;
@@ -83,37 +79,6 @@ kilnd_system_descriptors(void)
     return limit.rlim_cur;
 }
 
-ftk_status
-kilnd_system_directory(const char *path)
-{
-    struct ftk_dir *dir = NULL;
-    ftk_status rc;
-
-    if (mkdir(path, S_IRWXU) != 0 && errno != EEXIST)
-        return FTK_FAIL_OS(ftk_status_of_errno(errno), errno, "cannot make the directory %s: %s",
-                           path, strerror(errno));
-    FTK_TRY(ftk_dir_open(ftk_disk_native(), path, &dir));
-    if (access(path, R_OK | W_OK | X_OK) != 0)
-        FTK_TRY(FTK_FAIL_OS(FTK_READONLY, errno, "the directory %s is not writable: %s", path,
-                            strerror(errno)));
-    FTK_TRY(ftk_dir_sync_name(dir));
-out:
-    ftk_dir_close(dir);
-    return rc;
-}
-
-bool
-kilnd_system_space(const char *path, uint64_t *free_out, uint64_t *total_out)
-{
-    struct statvfs space;
-
-    if (statvfs(path, &space) != 0 || space.f_blocks == 0)
-        return false;
-    *free_out = (uint64_t)space.f_bavail * space.f_frsize;
-    *total_out = (uint64_t)space.f_blocks * space.f_frsize;
-    return true;
-}
-
 void
 kilnd_system_notify(const char *state)
 {
@@ -132,15 +97,6 @@ kilnd_system_notify(const char *state)
     sendto(descriptor, state, strlen(state), MSG_NOSIGNAL, (const struct sockaddr *)&name,
            (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(path)));
     close(descriptor);
-}
-
-uint64_t
-kilnd_system_thread_cpu_ns(void)
-{
-    struct timespec used = {0};
-
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * 1000000000 + (uint64_t)used.tv_nsec;
 }
 
 uint64_t

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_system.h -- kilnd as a process: signals, limits, its directory. */
+/* replication/kilnd/kilnd_system.h -- kilnd as a process: signals and limits. */
 #ifndef REPLICATION_KILND_SYSTEM_H
 #define REPLICATION_KILND_SYSTEM_H
 
@@ -15,14 +15,9 @@ const char *kilnd_system_stop_signal(void);
 
 /* Raise the limit of descriptors as far as is allowed, and return it. */
 uint64_t kilnd_system_descriptors(void);
-/* Make the directory, for this user alone, if it is missing; then its name is durable, and it can
- * be written. */
-ftk_status kilnd_system_directory(const char *path);
-/* Of the file system that has the path, in bytes.  false: it does not say. */
-bool kilnd_system_space(const char *path, uint64_t *free_out, uint64_t *total_out);
 /* Tell a service manager, if there is one, a state such as "READY=1" (sd_notify(3)). */
 void kilnd_system_notify(const char *state);
-uint64_t kilnd_system_thread_cpu_ns(void);  /* that the calling thread has used */
+
 uint64_t kilnd_system_resident_bytes(void); /* 0: unknown */
 
 #endif

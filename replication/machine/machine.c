@@ -35,6 +35,28 @@ machine_checkpoint(struct machine *machine)
 }
 
 ftk_status
+machine_catalog(struct machine *machine, struct ftk_buffer *catalog)
+{
+    struct ftk_span bytes;
+    struct view view;
+    struct head head;
+
+    view__begin(&view, machine->store, false);
+    view__head_load(&view, 1, &head);
+    if (table__get(&view, TABLE_NOTE, CATALOG_KEY, &bytes)) {
+        ftk_buffer_add(catalog, bytes.bytes, bytes.size);
+        view__fail(&view, ftk_buffer_status(catalog));
+    }
+    return view__abort(&view);
+}
+
+void
+machine_refuse_unknown(struct machine *machine)
+{
+    machine->refuses_unknown = true;
+}
+
+ftk_status
 machine_position(struct machine *machine, uint32_t shard, struct machine_position *position_out,
                  struct ftk_buffer *note_out)
 {
@@ -102,6 +124,17 @@ entries_fetch(struct run *run, const struct machine_entry *entries, size_t count
     return n;
 }
 
+/* A leader proposes only what it knows, so an unknown entry comes from a later release. */
+void
+run__unknown(struct run *run, const char *what)
+{
+    if (run->applying && run->refuses_unknown)
+        view__fail(&run->view, FTK_FAIL(FTK_VERSION,
+                                        "committed entry %" PRIu64 " has an unknown %s: upgrade "
+                                        "this node",
+                                        run->head.index, what));
+}
+
 static void
 requests_apply(struct run *run, const struct machine_entry *entry)
 {
@@ -109,6 +142,8 @@ requests_apply(struct run *run, const struct machine_entry *entry)
     uint64_t time_ms, sweep;
     struct ftk_reader reader = entry_open(entry, &time_ms, &run->seed);
 
+    if (entry->bytes.size > 0 && entry->bytes.bytes[0] != MACHINE_VERSION)
+        run__unknown(run, "version");
     if (!reader.failed && time_ms > run->head.clock_ms)
         run->head.clock_ms = time_ms;
     run->now_ms = run->head.clock_ms;
@@ -143,6 +178,10 @@ entry_apply(struct run *run, const struct machine_entry *entry)
         requests_apply(run, entry);
     else if (entry->type == MACHINE_NOTE && entry->bytes.size <= MACHINE_NOTE_MAX)
         table__put(&run->view, TABLE_NOTE, SPAN_EMPTY, entry->bytes);
+    else if (entry->type == MACHINE_CATALOG)
+        table__put(&run->view, TABLE_NOTE, CATALOG_KEY, entry->bytes);
+    else if (entry->type > MACHINE_CATALOG)
+        run__unknown(run, "type");
 }
 
 /* Applies the entries at the front that are of one shard, and returns how many they are. */
@@ -170,6 +209,7 @@ machine_apply(struct machine *machine, const struct machine_entry *entries, size
     if (count == 0)
         return FTK_OK;
     run_begin(&run, machine, true);
+    run.refuses_unknown = machine->refuses_unknown;
     for (size_t n = 0; n < count; n++)
         run.tracks |= entries[n].replies != NULL;
     for (size_t n = 0; n < count && run.view.rc == FTK_OK;)

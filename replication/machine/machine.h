@@ -33,10 +33,17 @@ struct machine_position {
     uint64_t clock_ms;    /* the highest time of any entry; keys that are due by it are hidden */
     uint64_t due_ms;      /* from when on a tick has work to do; 0: never */
     uint64_t keys, keys_expiring;
+    uint64_t unfinished; /* of a database: so many last entries are of an open transaction */
 };
 /* The last note is added to *note_out, which may be NULL. */
 ftk_status machine_position(struct machine *machine, uint32_t shard,
                             struct machine_position *position_out, struct ftk_buffer *note_out);
+
+/* Add the last MACHINE_CATALOG entry, if there was one, to `catalog`. */
+ftk_status machine_catalog(struct machine *machine, struct ftk_buffer *catalog);
+/* From now on machine_apply fails with FTK_VERSION at an entry version, a kind of request or a
+ * command that it does not know.  A later release may have given them a meaning. */
+void machine_refuse_unknown(struct machine *machine);
 
 /* A reply in RESP: `bytes`, and behind them, if it is large, what `rest` gives. */
 struct machine_reply {
@@ -55,7 +62,9 @@ ftk_status machine_reply_next(struct machine_reply *reply);
 enum machine_entry_type {
     MACHINE_REQUESTS = 1, /* request_entry_begin and what follows it */
     MACHINE_EMPTY = 2,
-    MACHINE_NOTE = 3, /* bytes of the owner, kept with the position and in snapshots */
+    MACHINE_NOTE = 3,    /* bytes of the owner, kept with the position and in snapshots */
+    MACHINE_CATALOG = 4, /* likewise, in shard 1: replication/catalog.h */
+    MACHINE_CHANGES = 5, /* not for this machine: a database's (engine/changes/changes_format.h) */
 };
 
 struct machine_entry {

@@ -65,9 +65,11 @@ enum table {
     TABLE_CLIENTS,     /* client -> u64 each: age, bytes, highest sequence, lowest allowed */
     TABLE_AGES,        /* u8 retired, be64 age, client -> nothing */
     TABLE_REPLIES,     /* u8 size, client, be16 sequence % window -> u64 sequence, reply */
-    TABLE_NOTE,        /* nothing -> the note */
+    TABLE_NOTE,        /* nothing -> the note; CATALOG_KEY -> the catalog of databases */
     TABLES
 };
+#define CATALOG_KEY ((struct ftk_span){(const uint8_t *)"c", 1})
+
 enum trash_kind { TRASH_ROW = 0, TRASH_SPACE = 1 };
 enum { CHUNK_KEY_BYTES = 12, TRASH_KEY_BYTES = 9, CLIENT_BYTES = 32, AGE_PREFIX_BYTES = 9 };
 

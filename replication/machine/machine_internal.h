@@ -17,6 +17,7 @@
 #define SPAN_EMPTY ((struct ftk_span){(const uint8_t *)"", 0})
 
 struct machine {
+    bool refuses_unknown;
     struct store *store;
     _Atomic uint64_t reads; /* seeds RANDOMKEY where no entry does */
 };
@@ -178,7 +179,7 @@ struct run {
     struct view view;
     struct head head;
     struct overlay overlay;
-    bool applying;
+    bool applying, refuses_unknown;
     uint64_t passed; /* the work that unhurried requests have not paid for */
 
     /* The entry. */
@@ -323,7 +324,9 @@ void once__keep(struct run *run, const struct request_head *head);
 
 void run__want(struct run *run, struct ftk_span request); /* note its keys for run__fetch */
 void run__want_stored(struct run *run, enum table table, struct ftk_span stored);
-void run__release(struct run *run); /* all but its view */
+void run__release(struct run *run);
+void run__unknown(struct run *run, const char *what);
+/* machine_refuse_unknown */ /* all but its view */
 void run__fetch(struct run *run);
 void run__request(struct run *run, struct ftk_span request, struct machine_reply *reply);
 /* The request will be undone and its reply replaced, so a command may end anywhere. */

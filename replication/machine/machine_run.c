@@ -179,6 +179,8 @@ command_run(struct run *run, const struct part *part, struct ftk_reader *rows)
     if (run->command != NULL && (run->command->public.flags & REQUEST_COSTLY) != 0)
         (void)view__spend(&run->view, UINT64_MAX);
     if (run->command == NULL)
+        run__unknown(run, "command");
+    if (run->command == NULL)
         resp_error(run->out, "ERR unknown command");
     else if (command_check(run))
         run->command->run(run);
@@ -373,6 +375,8 @@ stage_request(struct run *run, struct ftk_span request)
     uint64_t number = kind != KIND_DROP ? ftk_reader_u64(&reader) : 0;
     struct value ended;
 
+    if (kind > KIND_STAGED)
+        run__unknown(run, "kind of request");
     if (kind == KIND_PIECE && !reader.failed)
         stage__piece(run, stage, number, reader.left);
     else if (kind == KIND_DROP && ftk_reader_ended(&reader))

@@ -220,7 +220,7 @@ static const struct {
     [TABLE_CLIENTS] = {1, REQUEST_CLIENT_MAX, CLIENT_BYTES, CLIENT_BYTES},
     [TABLE_AGES] = {AGE_PREFIX_BYTES + 1, AGE_PREFIX_BYTES + REQUEST_CLIENT_MAX, 0, 0},
     [TABLE_REPLIES] = {4, 3 + REQUEST_CLIENT_MAX, 8, 8 + ONCE_REPLY_MAX},
-    [TABLE_NOTE] = {0, 0, 0, MACHINE_NOTE_MAX},
+    [TABLE_NOTE] = {0, 1, 0, STORE_VALUE_MAX},
 };
 
 static bool
@@ -257,6 +257,8 @@ item_is_sound(const struct head *head, unsigned table, struct ftk_span key, stru
     case TABLE_STAGES:
         return ftk_get_le64(value.bytes) - 1 < head->ids &&
                ftk_get_le64(value.bytes + 8) - 1 < REQUEST_VALUE_MAX;
+    case TABLE_NOTE:
+        return key.size == 0 ? value.size <= MACHINE_NOTE_MAX : key.bytes[0] == *CATALOG_KEY.bytes;
     case TABLE_TRASH:
         return key.bytes[0] <= TRASH_SPACE && ftk_get_be64(key.bytes + 1) <= head->ids;
     default: return true;

@@ -51,7 +51,7 @@ node__check(struct node *node, ftk_status status)
 bool
 node__lacks_room(const struct node *node)
 {
-    return node->log_full || node->apply_full || node->checkpoint_full;
+    return node->log_full || node->apply_full || node->checkpoint_full || node->databases_full;
 }
 
 bool
@@ -110,6 +110,8 @@ job_free(struct job *job)
     *(job->before != NULL ? &job->before->after : &job->node->jobs) = job->after;
     if (job->after != NULL)
         job->after->before = job->before;
+    if (job->group != NULL)
+        job->group->jobs--;
     if (job->release != NULL)
         job->release(job);
     ftk_free(job);
@@ -161,6 +163,14 @@ void
 node__job_submit(struct job *job, enum node_lane lane)
 {
     job->node->options.host.submit(job->node->options.host.context, lane, &job->base);
+}
+
+void
+group__job_submit(struct group *group, struct job *job, enum node_lane lane)
+{
+    job->group = group;
+    group->jobs++;
+    node__job_submit(job, lane);
 }
 
 /* ---- requests ---- */
@@ -219,8 +229,8 @@ node_submit(struct node *node, struct node_request *request)
 {
     bool taken;
 
-    FTK_ASSERT(request->kind == NODE_READ_MORE ||
-               (request->group >= 1 && request->group <= node->options.groups));
+    FTK_ASSERT(request->kind == NODE_READ_MORE || node_has_group(node, request->group));
+    FTK_ASSERT(request->kind != NODE_WRITE || request->group <= node->options.groups);
     request->deadline_ms = 0; /* the next turn sets it: the clock is not read for each request */
     request->index = request->term = 0;
     taken = request->kind == NODE_WRITE ? writes_submit(&node->groups[request->group - 1], request)
@@ -238,18 +248,27 @@ node_group_of_slot(const struct node *node, uint32_t slot)
 
 /* ---- the turn ---- */
 
+void
+group_abandon(struct group *group)
+{
+    struct node *node = group->node;
+
+    node__finish_all(node, &group->waiters, NODE_UNKNOWN);
+    node__finish_all(node, &group->proposals, NODE_NOT_LEADER);
+    node__finish_all(node, &group->reads_confirmed, NODE_NOT_LEADER);
+    node__finish_all(node, &group->reads_asking, NODE_NOT_LEADER);
+    node__finish_all(node, &group->reads, NODE_NOT_LEADER);
+    node__finish_all(node, &group->reads_local, NODE_STALE);
+    group->proposal_bytes = 0;
+    if (group_is_database(group))
+        database_role_turn(group);
+}
+
 static void
 requests_abandon(struct node *node)
 {
-    EACH_GROUP (node, group) {
-        node__finish_all(node, &group->waiters, NODE_UNKNOWN);
-        node__finish_all(node, &group->proposals, NODE_NOT_LEADER);
-        node__finish_all(node, &group->reads_confirmed, NODE_NOT_LEADER);
-        node__finish_all(node, &group->reads_asking, NODE_NOT_LEADER);
-        node__finish_all(node, &group->reads, NODE_NOT_LEADER);
-        node__finish_all(node, &group->reads_local, NODE_STALE);
-        group->proposal_bytes = 0;
-    }
+    EACH_GROUP (node, group)
+        group_abandon(group);
     node__finish_all(node, &node->reads_more, NODE_FAILED);
 }
 
@@ -295,6 +314,7 @@ work(struct node *node)
     servings_turn(node);
     apply_turn(node);
     checkpoint_turn(node);
+    catalog_turn(node);
 }
 
 uint64_t
@@ -362,13 +382,16 @@ node_open(const struct node_options *options, struct node **node_out)
     node__clock(node);
     node->checkpoint_ms = node->now_ms;
     node->remember_ms = NEVER;
-    EACH_GROUP (node, group) {
+    EACH_SHARD (node, group) {
         group->node = node;
-        group->id = (uint32_t)(group - node->groups) + 1;
+        group->id = group->stream = (uint32_t)(group - node->groups) + 1;
+        group->next = group->id < node->options.groups ? group + 1 : NULL;
+        group->machine = (struct node_machine){&node_redis_machine, node->options.machine};
     }
     FTK_TRY(identity_open(node));
-    EACH_GROUP (node, group)
+    EACH_SHARD (node, group)
         FTK_TRY(group_open(group));
+    FTK_TRY(catalog_open(node));
     if (node->stopped) {
         ftk_error_set(&node->failure);
         FTK_TRY(node->failure.status);
@@ -385,6 +408,15 @@ out:
 }
 
 void
+group_release(struct group *group)
+{
+    feeds_close(group);
+    fetch_close(group);
+    consensus_close(group->consensus);
+    group_log_release(&group->log);
+}
+
+void
 node_close(struct node *node)
 {
     if (node == NULL)
@@ -396,14 +428,9 @@ node_close(struct node *node)
         job_free(node->jobs);
     servings_close(node);
     log_close(node);
-    for (uint32_t i = 0; node->groups != NULL && i < node->options.groups; i++) {
-        struct group *group = &node->groups[i];
-
-        feeds_close(group);
-        fetch_close(group);
-        consensus_close(group->consensus);
-        group_log_release(&group->log);
-    }
+    catalog_close(node);
+    for (uint32_t i = 0; node->groups != NULL && i < node->options.groups; i++)
+        group_release(&node->groups[i]);
     ftk_buffer_release(&node->scratch);
     ftk_free(node->groups);
     ftk_free(node);
@@ -458,6 +485,7 @@ node_status(const struct node *node, struct node_status *status)
     status->peer_address = node->peer_address;
     status->client_address = node->client_address;
     status->groups = node->options.groups;
+    status->version = node->identity.version;
     status->starts = node->identity.starts;
     status->log_disk_bytes = stats.disk_bytes;
     status->log_syncs = stats.syncs;
@@ -495,13 +523,14 @@ progress_fill(struct group *group, struct node_group_status *status)
 void
 node_group_status(const struct node *node, uint32_t id, struct node_group_status *status)
 {
-    struct group *group = &node->groups[id - 1];
+    struct group *group = group_find(node, id);
 
-    FTK_ASSERT(id >= 1 && id <= node->options.groups);
+    FTK_ASSERT(group != NULL);
     *status = (struct node_group_status){
         .leader = group_leader(group),
-        .slot_first = slot_first(node, id),
-        .slot_last = slot_first(node, id + 1) - 1,
+        .writable = group->database.writer_term != 0,
+        .slot_first = group_is_database(group) ? 0 : slot_first(node, id),
+        .slot_last = group_is_database(group) ? 0 : slot_first(node, id + 1) - 1,
         .first = group->log.base + 1,
         .last = group->log.last,
         .durable = group->durable,
@@ -527,6 +556,12 @@ node_group_status(const struct node *node, uint32_t id, struct node_group_status
 uint32_t
 node_leader(const struct node *node, uint32_t group)
 {
-    FTK_ASSERT(group >= 1 && group <= node->options.groups);
-    return group_leader(&node->groups[group - 1]);
+    FTK_ASSERT(node_has_group(node, group));
+    return group_leader(group_find(node, group));
+}
+
+bool
+node_has_group(const struct node *node, uint32_t group)
+{
+    return group_find(node, group) != NULL;
 }

@@ -14,12 +14,14 @@
 #include "ftk/log.h"
 #include "replication/machine/machine.h"
 #include "replication/members.h"
+#include "replication/node/node_machine.h"
 
 struct rfl_streams;
 struct node;      /* opaque: node_open to node_close */
 struct node_link; /* opaque: a connection with another node */
 
-#define NODE_GROUPS_MAX 64 /* groups, and the shards that they hold, are numbered from 1 */
+/* The groups of Redis shards are numbered from 1, and those of databases from CATALOG_ID_FIRST. */
+#define NODE_GROUPS_MAX 64 /* of shards */
 
 /* ---- the host ---- */
 
@@ -27,7 +29,7 @@ enum node_lane {
     NODE_LANE_LOG, /* these three get one job at a time */
     NODE_LANE_APPLY,
     NODE_LANE_CHECKPOINT,
-    NODE_LANE_READ, /* any number, which may run side by side */
+    NODE_LANE_READ, /* any number, which may run side by side; all jobs of databases too */
     NODE_LANES
 };
 
@@ -92,8 +94,9 @@ struct node_options {
     struct node_host host;
     struct rfl_streams *streams; /* both stay the caller's, and outlive the node */
     struct machine *machine;
-    const struct ftk_log *log; /* may be NULL */
-    uint64_t seed;             /* of all its random numbers, ids too: another one at each start */
+    struct node_databases databases; /* all zero: the node stops if the cluster gets a database */
+    const struct ftk_log *log;       /* may be NULL */
+    uint64_t seed; /* of all its random numbers, ids too: another one at each start */
     /* Found a cluster whose only member is this node.  FTK_EXISTS when it is a member of one.
      * Without it a new node waits until a cluster has it join (node_change). */
     bool found;
@@ -213,13 +216,44 @@ ftk_status node_change(struct node *node, const struct node_change *change, uint
  */
 ftk_status node_locate(struct node *node, uint32_t id, const char *peer_address);
 
+/* On a voter that does not lead the group: ask the leader to hand over to this node.  Nothing
+ * answers, so ask again until node_group_status shows the result. */
+void node_ask_lead(struct node *node, uint32_t group);
+
+/*
+ * Ask the node at a peer address, which waits to be joined, for the uuid and addresses that
+ * NODE_JOIN needs.  Call it again until the answer has come; one address is asked at a time.
+ * errors: FTK_WOULDBLOCK (no answer yet).
+ */
+ftk_status node_identify(struct node *node, const char *peer_address, struct member *member_out);
+
+/* ---- databases ---- */
+
+/*
+ * The catalog that this node acts on; borrowed until the next call that is not const.  The id of a
+ * database is that of its group.  In such a group a NODE_READ without bytes is a read barrier: when
+ * it is done, the local replica has every commit that returned before it was submitted.
+ */
+struct ftk_span node_catalog(const struct node *node);
+/* It has every change that this node has applied, and on a leader every one that it proposed. */
+bool node_catalog_is_current(const struct node *node);
+bool node_has_group(const struct node *node, uint32_t group);
+/*
+ * Propose a change of the catalog, or ask the leader of group 1 to.  Of `wish`, name, nonce and
+ * seeded are used.  The proposal may be lost, so ask again until node_catalog shows it.
+ * errors: FTK_INUSE (ask again), FTK_EXISTS, FTK_NOTFOUND,
+ * FTK_INVALID, FTK_TOOBIG, FTK_VERSION (a member is too old for databases), FTK_NOMEM.
+ */
+ftk_status node_database_create(struct node *node, const struct catalog_database *wish);
+ftk_status node_database_drop(struct node *node, uint32_t id);
+
 /* ---- status ---- */
 
 struct node_status {
     uint32_t id; /* 0: it waits to be joined, and `cluster` is zero */
     uint8_t uuid[MEMBERS_UUID_BYTES], cluster[MEMBERS_UUID_BYTES];
     const char *peer_address, *client_address; /* borrowed */
-    uint32_t groups;
+    uint32_t groups, version;                  /* the number of shards, and the cluster version */
     uint64_t starts;
     uint64_t log_bytes, log_cache_bytes, log_disk_bytes, log_syncs, log_sync_ns;
     bool stalled; /* the log or the state cannot be written, and it tries again: a full disk */
@@ -234,6 +268,7 @@ enum node_role { NODE_FOLLOWER, NODE_CANDIDATE, NODE_LEADER };
 
 struct node_group_status {
     enum node_role role;
+    bool writable;   /* of a database: it accepts writers on this node */
     uint32_t leader; /* 0: none is known */
     uint32_t slot_first, slot_last;
     uint64_t term;

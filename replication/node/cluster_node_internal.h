@@ -43,6 +43,7 @@ struct queue {
 struct job {
     struct node_job base;
     struct node *node;
+    struct group *group;                /* that must outlive it (group__job_submit); or NULL */
     ftk_status (*run)(struct job *job); /* on the lane's thread */
     void (*done)(struct job *job);      /* the thread's last error is that of run */
     void (*release)(struct job *job);   /* may be NULL */
@@ -65,6 +66,7 @@ struct node_link {
     void *socket;
     enum link_state state;
     bool dialed, bulk;
+    bool identifies; /* it was dialed by node_identify */
     bool hello_owed; /* nothing is sent before it */
     uint32_t version;
     struct peer *peer; /* NULL: not known yet, or ended */
@@ -96,6 +98,7 @@ struct peer {
         };
         struct node_link *links[PEER_LINKS];
     };
+    uint32_t version;               /* of frames, by its last greeting; 0: there was none */
     uint64_t dial_ms, bulk_dial_ms; /* not before */
     uint64_t greeting_ms;           /* from the last dial that was answered to that answer */
     struct sighting seen;
@@ -137,13 +140,16 @@ enum fetch_state {
     FETCH_DISCARDING,
 };
 
+#define FETCH_CHUNKS ((size_t)2 * NODE_SNAPSHOT_WINDOW_MAX)
+
 struct fetch {
     enum fetch_state state;
     uint32_t source;
     uint64_t snapshot, index;
     uint64_t received; /* chunks */
     uint64_t ask_ms, progress_ms;
-    struct payload *chunk;      /* received and not imported */
+    uint64_t taken; /* by the import; the others wait in `chunks`, a ring */
+    struct payload *chunks[FETCH_CHUNKS];
     struct ftk_buffer bookmark; /* of the import that a start has found, until a chunk follows it */
     uint64_t offered_bytes;
     uint64_t data_bytes;    /* of this node, when it began */
@@ -168,9 +174,27 @@ struct transfer {
     uint64_t until_ms, again_ms;
 };
 
+/* What only the group of a database has. */
+struct group_database {
+    struct catalog_database entry;
+    struct payload *members; /* entry.members borrows from it */
+    uint64_t writer_term;    /* as the machine was last told, like `leader` */
+    uint32_t leader;
+    bool busy, saving; /* a job opens, applies or imports; a job writes a checkpoint */
+    bool full;         /* the last job lacked space or memory */
+    bool dropped;
+    uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
+    uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms;
+};
+
 struct group {
     struct node *node;
-    uint32_t id;
+    struct group *next; /* shards come first, then databases */
+    uint32_t id, stream;
+    uint32_t jobs;               /* that refer to it */
+    struct node_machine machine; /* ops NULL: a database that is not open yet */
+    struct group_database database;
+    uint64_t held_since; /* node.appended less its own share, when its log last held nothing old */
     struct consensus *consensus; /* NULL: the node is no member yet */
     struct group_log log;
     uint64_t durable, commit, checkpointed;
@@ -215,6 +239,7 @@ struct group {
 struct identity {
     uint8_t uuid[MEMBERS_UUID_BYTES], cluster[MEMBERS_UUID_BYTES];
     uint32_t id;
+    uint32_t version; /* of the cluster */
     bool founder, old_copy;
     uint64_t starts;
     uint32_t start_count;
@@ -275,12 +300,37 @@ struct node {
     struct serving *servings;
     uint64_t serve_us; /* the rate allows the next chunk at this time */
 
-    struct group *groups; /* groups[0] is group 1 */
+    struct group *groups;  /* the shards; groups[0] is group 1 */
+    struct group *dropped; /* databases whose files are not removed yet */
+    uint64_t appended;     /* weight of all entries of this run */
+    bool databases_full;
+
+    struct ftk_buffer catalog;
+    bool catalog_stale, catalog_loading;  /* a newer one is applied; a checkpoint job reads it */
+    uint64_t catalog_term, catalog_index; /* of the last one that this node proposed */
+
+    struct {
+        char address[MEMBERS_ADDRESS_MAX];
+        uint64_t dial_ms; /* not before */
+        bool wanted, answered;
+        struct member member;
+    } identify;
 };
 
 #define EACH_GROUP(node, group)                                                                    \
+    for (struct group *group = (node)->groups; group != NULL; group = group->next)
+#define EACH_DATABASE(node, group)                                                                 \
+    for (struct group *group = (node)->groups[(node)->options.groups - 1].next; group != NULL;     \
+         group = group->next)
+#define EACH_SHARD(node, group)                                                                    \
     for (struct group *group = (node)->groups; group < (node)->groups + (node)->options.groups;    \
          group++)
+
+static inline bool
+group_is_database(const struct group *group)
+{
+    return group->id >= CATALOG_ID_FIRST;
+}
 
 /* cluster_node.c */
 void node__clock(struct node *node);
@@ -296,6 +346,9 @@ void node__complain(struct node *node, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 void *node__job_new(struct node *node, size_t size); /* zeroed; NULL: the node has stopped */
 void node__job_submit(struct job *job, enum node_lane lane);
+void group__job_submit(struct group *group, struct job *job, enum node_lane lane);
+void group_abandon(struct group *group); /* it takes no part any more: its requests are answered */
+void group_release(struct group *group);
 void queue_add(struct queue *queue, struct node_request *request);
 struct node_request *queue_take(struct queue *queue);  /* NULL: it is empty */
 void queue_move(struct queue *to, struct queue *from); /* all, behind those of `to` */
@@ -340,11 +393,13 @@ void log_turn(struct node *node);
 ftk_status log_write_now(struct node *node); /* at the open */
 void log_close(struct node *node);
 /* On a lane's thread: entries from `first` on into payloads[0..count). */
-ftk_status log_load(struct node *node, uint32_t group, uint64_t first, size_t count,
+ftk_status log_load(struct node *node, uint32_t stream, uint64_t first, size_t count,
                     struct payload **payloads);
 
 /* group_open.c */
 ftk_status group_open(struct group *group);
+/* Its machine is open.  `fresh`: it is new to this node, and its stream is not read. */
+ftk_status group_open_database(struct group *group, bool fresh);
 void group_join(struct group *group); /* the node has just become a member */
 /* The state machine has a checkpoint at this entry: the log goes on from there, if it lacks it. */
 void group_restore(struct group *group, const struct machine_position *at,
@@ -362,6 +417,7 @@ void group_propose(struct group *group, enum machine_entry_type type, struct ftk
                    const struct members *members);
 void group_send(struct group *group, uint32_t peer, struct frame frame);
 bool group_may_send(const struct group *group);
+bool group_knows_entry(const struct group *group, uint8_t type);
 /* errors: FTK_CORRUPT, FTK_INVALID (the frame is refused). */
 ftk_status group_receive(struct group *group, struct peer *from, const struct frame *frame);
 void group_lead_end(struct group *group);
@@ -384,6 +440,7 @@ void feeds_turn(struct group *group);
 
 /* group_write.c */
 bool writes_submit(struct group *group, struct node_request *request);
+bool writes_may_propose(const struct group *group);
 void writes_turn(struct group *group);
 void writes_lead_ended(struct group *group);
 /* The index of an entry, made now, that brings the clock up to keys that are due; or 0. */
@@ -401,6 +458,7 @@ void reads_more_turn(struct node *node);
 
 /* node_apply.c */
 void apply_turn(struct node *node);
+uint64_t apply_last(const struct group *group); /* the last entry that the next job takes */
 /* A job of the apply lane has ended.  false: it has failed; unless it has `changed` the state
  * it may be made again later. */
 bool apply_ended(struct job *job, bool changed);
@@ -416,6 +474,7 @@ bool fetch_import(struct group *group);            /* has it taken the apply lan
 uint64_t serving_bytes(const struct group *group); /* for an offer */
 void serving_asked(struct group *group, uint32_t peer, const struct frame *fetch);
 uint64_t servings_oldest(const struct group *group); /* index of a snapshot; NEVER: none */
+bool servings_drop(const struct group *group);       /* false: none is left */
 void servings_turn(struct node *node);
 void servings_close(struct node *node);
 
@@ -423,5 +482,19 @@ void servings_close(struct node *node);
 bool group_takes_requests(struct group *group); /* else they are sent to the leader */
 bool group_is_handing_over(const struct group *group);
 void members_turn(struct group *group, bool beat);
+void members_lead_asked(struct group *group, uint32_t peer);
+
+/* node_catalog.c */
+struct group *group_find(const struct node *node, uint32_t id);  /* NULL: none */
+ftk_status catalog_open(struct node *node);                      /* at a start, after the shards */
+void catalog_adopt(struct node *node, struct ftk_buffer *newer); /* a checkpoint has it; moved */
+void catalog_asked(struct node *node, uint32_t peer, const struct frame *frame);
+void catalog_turn(struct node *node);
+void catalog_close(struct node *node);
+
+/* group_database.c */
+void database_turn(struct group *group);
+void database_role_turn(struct group *group);
+bool database_job_ended(struct job *job, bool changed); /* as apply_ended */
 
 #endif

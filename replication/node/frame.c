@@ -28,7 +28,7 @@ size_t
 frame_begin(const struct frame *frame, struct ftk_buffer *buffer)
 {
     const struct shape *shape = &shapes[frame->kind];
-    uint8_t head[FRAME_HEADER_BYTES + 8 * NUMBERS_MAX] = {0};
+    uint8_t head[FRAME_HEADER_BYTES + 4 + 8 * NUMBERS_MAX] = {0};
     size_t place = buffer->size, size = FRAME_HEADER_BYTES;
 
     FTK_ASSERT((frame->flags & ~shape->flags) == 0 && (shape->has_bytes || frame->bytes.size == 0));
@@ -36,6 +36,11 @@ frame_begin(const struct frame *frame, struct ftk_buffer *buffer)
     head[5] = (uint8_t)frame->kind;
     head[6] = (uint8_t)frame->group;
     head[7] = (uint8_t)frame->flags;
+    if (frame->group > FRAME_GROUP_WIDE) {
+        head[6] = FRAME_GROUP_WIDE;
+        ftk_put_le32(head + size, frame->group);
+        size += 4;
+    }
     for (const uint8_t *offset = shape->numbers; *offset != 0; offset++, size += 8)
         ftk_put_le64(head + size, *(const uint64_t *)((const uint8_t *)frame + *offset));
     ftk_buffer_add(buffer, head, size);
@@ -71,6 +76,10 @@ frame_decode(struct ftk_span bytes, struct frame *frame_out)
     frame_out->group = ftk_reader_u8(&reader);
     frame_out->flags = ftk_reader_u8(&reader);
     ftk_reader_u64(&reader);
+    if (frame_out->group == FRAME_GROUP_WIDE && frame_out->version >= 2) {
+        frame_out->group = ftk_reader_u32(&reader);
+        reader.failed |= frame_out->group <= FRAME_GROUP_WIDE;
+    }
     if (kind == 0 || kind >= FRAME_KIND_END)
         return FTK_FAIL(FTK_CORRUPT, "a frame is of the unknown kind %u", kind);
     frame_out->kind = kind;

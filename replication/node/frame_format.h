@@ -8,7 +8,8 @@
  *   0      4    size      of all of the frame, FRAME_HEADER_BYTES..FRAME_BYTES_MAX
  *   4      1    version   the one agreed on; 0 in HELLO and REFUSE, whose beginnings are frozen
  *   5      1    kind      enum frame_kind
- *   6      1    group     1.., or 0 for the kinds that are about the link
+ *   6      1    group     1.., or 0 for the kinds that are about the link.  FRAME_GROUP_WIDE:
+ *                         a database, whose id (4 bytes) precedes the numbers
  *   7      1    flags     those of the kind; others are refused
  *   8      8    checksum  XXH3 of all that follows, with bytes 0 to 7 as the seed
  *   16          the kind's numbers, 8 bytes each, in the order of FRAME_KINDS; then its bytes
@@ -19,7 +20,8 @@
 #include "replication/members.h"
 
 #define FRAME_VERSION_MIN 1
-#define FRAME_VERSION_MAX 1
+#define FRAME_VERSION_MAX 2 /* version 2 adds the groups of databases, and the kinds ASK_* */
+#define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
 #define FRAME_GREETING_MAX 2048u            /* of a frame from somebody who is not known yet */
@@ -35,6 +37,7 @@ enum {
     FRAME_DISRUPT = 2,  /* VOTE: the leader has asked for this election */
     FRAME_GRANTED = 2,  /* VOTED */
     FRAME_LAST = 1,     /* CHUNK */
+    FRAME_SEEDED = 1,   /* ASK_CREATE: the sender has the first contents */
 };
 
 /* Name, number, flags, has bytes, and its numbers as fields of struct frame. */
@@ -52,13 +55,16 @@ enum {
     X(OFFER, 11, 0, false, F(term), F(index), F(index_term), F(data_bytes))                        \
     X(FETCH, 12, 0, true, F(snapshot), F(number))                                                  \
     X(CHUNK, 13, 1, true, F(snapshot), F(number), F(index))                                        \
-    X(GONE, 14, 0, false, F(snapshot))
+    X(GONE, 14, 0, false, F(snapshot))                                                             \
+    X(ASK_LEAD, 15, 0, false, F(term))                                                             \
+    X(ASK_CREATE, 16, 1, true, F(index), F(number))                                                \
+    X(ASK_DROP, 17, 0, false, F(number))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };
 #undef FRAME_KIND_ENUM
 
-/* Kinds from APPEND on name a group; those from FETCH on travel on a bulk link. */
+/* Kinds from APPEND on name a group; those from FETCH to GONE travel on a bulk link. */
 struct frame {
     enum frame_kind kind;
     uint32_t version, group, flags;
@@ -67,12 +73,13 @@ struct frame {
     uint64_t term, index, index_term, commit, entries_term, rejected; /* struct consensus_message */
     uint64_t wall_ms;    /* the sender's clock, since 1970 */
     uint64_t keep;       /* every member has the entries up to here */
-    uint64_t number;     /* of a round of reads, or of a chunk */
+    uint64_t number;     /* of a round of reads, or of a chunk; ASK_CREATE: nonce; ASK_DROP: id */
     uint64_t snapshot;   /* chosen by who fetches it */
     uint64_t data_bytes; /* that the group's state takes on the sender's disk; 0: not known */
     /* HELLO: struct frame_hello.  REFUSE: words.  FETCH: none, or the bookmark of an import that is
      * to go on.  CHUNK: the chunk.  APPEND: entries, each as its type (1 byte, enum
-     * machine_entry_type), its size (4) and its bytes. */
+ * machine_entry_type), its size (4) and its bytes.  ASK_CREATE: the name; its `index` is the next
+ * id of the sender's catalog, so that a late frame has no effect. */
     struct ftk_span bytes;
 };
 #define FRAME_ENTRY_HEADER_BYTES 5u
@@ -81,6 +88,9 @@ enum frame_reason {
     FRAME_REFUSED = 1,  /* for a reason that only the words tell */
     FRAME_REMOVED = 2,  /* the receiver is no member any more */
     FRAME_OLD_COPY = 3, /* the receiver has lost what it once had durable */
+    /* In place of a greeting, because the addressee is not known (node_identify). */
+    FRAME_IDENTIFY = 4, /* which node is this? */
+    FRAME_IDENTITY = 5, /* the answer; its bytes are the uuid and the two addresses */
 };
 
 #define FRAME_STARTS_MAX 32

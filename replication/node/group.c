@@ -130,10 +130,12 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
     }
     if (node__check(node, payload_new(entry.bytes, &kept.payload)) &&
         node__check(node, group_log_append(log, kept, members))) {
-        struct rfl_change change = {.kind = RFL_APPEND, .stream = group->id, .entry = entry};
+        struct rfl_change change = {.kind = RFL_APPEND, .stream = group->stream, .entry = entry};
 
         change.entry.bytes = payload_span(kept.payload);
         log_queue(node, change, kept.payload);
+        node->appended += kept.size + GROUP_LOG_ENTRY_WEIGHT;
+        group->held_since += kept.size + GROUP_LOG_ENTRY_WEIGHT;
         node->members_changed |= members != NULL;
         node__observe(group, (struct node_event){NODE_APPENDED, 0, entry.index, entry.term,
                                                  entry.type, entry.bytes});
@@ -290,6 +292,16 @@ entry_read(struct ftk_reader *reader)
     return entry;
 }
 
+bool
+group_knows_entry(const struct group *group, uint8_t type)
+{
+    if (type == MACHINE_EMPTY || type == MACHINE_NOTE)
+        return true;
+    if (group_is_database(group))
+        return type == MACHINE_CHANGES;
+    return type == MACHINE_REQUESTS || (type == MACHINE_CATALOG && group->id == 1);
+}
+
 static ftk_status
 entries_judge(const struct group *group, const struct frame *append,
               struct consensus_message *message, struct members *members)
@@ -299,8 +311,9 @@ entries_judge(const struct group *group, const struct frame *append,
     while (reader.left.size > 0) {
         struct rfl_entry entry = entry_read(&reader);
 
-        if (reader.failed || entry.type < MACHINE_REQUESTS || entry.type > MACHINE_NOTE ||
-            entry.bytes.size > ENTRY_BYTES_MAX)
+        if (reader.failed || !group_knows_entry(group, entry.type) ||
+            entry.bytes.size >
+                (entry.type == MACHINE_CATALOG ? CATALOG_BYTES_MAX : ENTRY_BYTES_MAX))
             return FTK_ANSWER(FTK_CORRUPT, "an entry is malformed");
         message->count++;
         if (entry.type != MACHINE_NOTE)
@@ -399,6 +412,9 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
         return message_receive(group, frame, &message);
     case FRAME_ROUND:
     case FRAME_CONFIRM: reads_receive(group, from->id, frame); break;
+    case FRAME_ASK_LEAD: members_lead_asked(group, from->id); break;
+    case FRAME_ASK_CREATE:
+    case FRAME_ASK_DROP: catalog_asked(group->node, from->id, frame); break;
     case FRAME_FETCH: serving_asked(group, from->id, frame); break;
     default: fetch_receive(group, from->id, frame);
     }
@@ -480,6 +496,8 @@ group_turn(struct group *group)
         feeds_beat(group);
     if (group->lead_term != 0 && !group->node->stopped)
         members_turn(group, beat);
+    if (group_is_database(group) && !group->node->stopped)
+        database_turn(group);
     writes_turn(group);
     reads_turn(group);
     if (group->consensus == NULL || group->node->stopped)

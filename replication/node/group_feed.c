@@ -189,7 +189,7 @@ load_run(struct job *job)
         ftk_zalloc_array(sizeof(struct payload *), load->count, (void **)&load->payloads);
 
     if (rc == FTK_OK)
-        rc = log_load(job->node, load->group->id, load->first, load->count, load->payloads);
+        rc = log_load(job->node, load->group->stream, load->first, load->count, load->payloads);
     return rc;
 }
 
@@ -244,7 +244,7 @@ load_begin(struct group *group, struct feed *feed)
            group_log_weight(log, feed->sent, feed->sent + load->count) < LOAD_AIM)
         load->count++;
     feed->loading = true;
-    node__job_submit(&load->job, NODE_LANE_READ);
+    group__job_submit(group, &load->job, NODE_LANE_READ);
 }
 
 static const struct payload *

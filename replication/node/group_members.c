@@ -165,8 +165,8 @@ can_spare(struct group *group, uint32_t id, bool all)
 static bool
 others_agree(const struct node *node, uint32_t id, bool voter)
 {
-    for (uint32_t i = 1; i < node->options.groups; i++) {
-        const struct members *members = group_members_committed(&node->groups[i]);
+    for (const struct group *other = node->groups->next; other != NULL; other = other->next) {
+        const struct members *members = group_members_committed(other);
 
         if (!(voter ? members_is_voter(members, id) : members_has_removed(members, id)))
             return false;
@@ -430,14 +430,38 @@ transfer_wish(struct group *group, uint32_t *id)
     return FTK_OK;
 }
 
+void
+members_lead_asked(struct group *group, uint32_t peer)
+{
+    if (group->lead_term != 0)
+        (void)transfer_wish(group, &peer);
+}
+
+void
+node_ask_lead(struct node *node, uint32_t id)
+{
+    struct group *group = group_find(node, id);
+    const struct peer *leader;
+
+    FTK_ASSERT(group != NULL);
+    node__clock(node);
+    if (group->lead_term != 0 || group_leader(group) == 0)
+        return;
+    leader = peer_find(node, group_leader(group));
+    if (leader != NULL && leader->version >= 2)
+        group_send(
+            group, leader->id,
+            (struct frame){.kind = FRAME_ASK_LEAD, .term = consensus_term(group->consensus)});
+}
+
 ftk_status
 node_change(struct node *node, const struct node_change *change, uint32_t *id_out)
 {
     uint32_t id = change->kind == NODE_TRANSFER ? change->group : 1;
     struct group *group;
 
-    FTK_ASSERT(id >= 1 && id <= node->options.groups);
-    group = &node->groups[id - 1];
+    group = group_find(node, id);
+    FTK_ASSERT(group != NULL);
     node__clock(node);
     *id_out = change->kind == NODE_JOIN ? 0 : change->member.id;
     if (node->stopped || group->lead_term == 0)

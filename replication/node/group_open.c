@@ -11,7 +11,8 @@
 
 #include "replication/node/cluster_node_internal.h"
 
-enum { FORMAT = 1 };
+/* The record of a database has its id after the format, because streams are used again. */
+enum { FORMAT = 1, FORMAT_DATABASE = 2 };
 
 struct ballot {
     uint64_t term;
@@ -25,7 +26,9 @@ record_queue(struct group *group, enum rfl_change_kind kind, struct ballot ballo
     const struct group_log *log = &group->log;
 
     ftk_buffer_clear(record);
-    ftk_buffer_u8(record, FORMAT);
+    ftk_buffer_u8(record, group_is_database(group) ? FORMAT_DATABASE : FORMAT);
+    if (group_is_database(group))
+        ftk_buffer_u32(record, group->id);
     ftk_buffer_u64(record, ballot.term);
     ftk_buffer_u32(record, ballot.vote);
     ftk_buffer_u64(record, log->base_term);
@@ -33,7 +36,7 @@ record_queue(struct group *group, enum rfl_change_kind kind, struct ballot ballo
         members_encode(&group_log_configuration(log, log->base)->members, record);
     return log_queue_state(
         group->node,
-        (struct rfl_change){.kind = kind, .stream = group->id, .first = log->base + 1});
+        (struct rfl_change){.kind = kind, .stream = group->stream, .first = log->base + 1});
 }
 
 static struct ballot
@@ -143,7 +146,8 @@ members_take(const struct group *group, struct ftk_span bytes, struct members *m
 static ftk_status
 entry_recover(struct group *group, uint64_t index, uint64_t term_max)
 {
-    struct rfl_entry found = rfl_stream_describe(group->node->options.streams, group->id, index);
+    struct rfl_entry found =
+        rfl_stream_describe(group->node->options.streams, group->stream, index);
     struct group_entry entry = {
         .term = found.term, .type = found.type, .size = (uint32_t)found.bytes.size};
     struct payload *note = NULL;
@@ -151,11 +155,11 @@ entry_recover(struct group *group, uint64_t index, uint64_t term_max)
     ftk_status rc = FTK_OK;
 
     if (group->log.base == 0 || found.term < group_log_term(&group->log, index - 1) ||
-        found.term > term_max || found.type < MACHINE_REQUESTS || found.type > MACHINE_NOTE)
+        found.term > term_max || !group_knows_entry(group, found.type))
         return FTK_FAIL(FTK_CORRUPT, "entry %" PRIu64 " of group %" PRIu32 " is out of place",
                         index, group->id);
     if (found.type == MACHINE_NOTE) {
-        FTK_TRY(log_load(group->node, group->id, index, 1, &note));
+        FTK_TRY(log_load(group->node, group->stream, index, 1, &note));
         FTK_TRY(members_take(group, payload_span(note), &members));
     }
     FTK_TRY(group_log_append(&group->log, entry, note != NULL ? &members : NULL));
@@ -167,13 +171,15 @@ out:
 static ftk_status
 log_recover(struct group *group, struct ballot *ballot)
 {
-    struct rfl_stream_info stream = rfl_stream_info(group->node->options.streams, group->id);
+    struct rfl_stream_info stream = rfl_stream_info(group->node->options.streams, group->stream);
     struct ftk_reader reader = {.left = stream.state};
     uint8_t format = ftk_reader_u8(&reader);
     struct members members;
     uint64_t base_term;
     ftk_status rc = FTK_OK;
 
+    if (format == FORMAT_DATABASE && ftk_reader_u32(&reader) == group->id)
+        format = FORMAT;
     ballot->term = ftk_reader_u64(&reader);
     ballot->vote = ftk_reader_u32(&reader);
     base_term = ftk_reader_u64(&reader);
@@ -226,24 +232,16 @@ loss_tell(const struct group *group, const struct members *members)
                 group->applied.index);
 }
 
-ftk_status
-group_open(struct group *group)
+/* The log is recovered: consensus begins.  A database is opened at its last checkpoint. */
+static ftk_status
+group_resume(struct group *group, struct ballot ballot)
 {
-    struct node *node = group->node;
-    struct machine *machine = node->options.machine;
     struct machine_position *at = &group->applied;
     struct ftk_buffer note = {0};
     struct members members;
-    struct ballot ballot;
     ftk_status rc;
 
-    if (node->identity.id == 0)
-        return FTK_OK;
-    FTK_TRY(log_recover(group, &ballot));
-    FTK_TRY(machine_position(machine, group->id, at, NULL));
-    if (node->identity.founder && at->index == 0 && ballot.term == 0)
-        FTK_TRY(group_found(group));
-    FTK_TRY(machine_position(machine, group->id, at, &note));
+    FTK_TRY(group->machine.ops->position(group->machine.state, group->id, at, &note));
     if (at->index < group->log.base)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT,
                          "the database is older than the log: it has the entries up to %" PRIu64
@@ -252,7 +250,8 @@ group_open(struct group *group)
     if (at->index > 0)
         FTK_TRY(members_take(group, ftk_buffer_span(&note), &members));
     FTK_TRY(fetch_open(group));
-    FTK_TRY(machine_checkpoint(machine));
+    if (!group_is_database(group))
+        FTK_TRY(group->machine.ops->checkpoint(group->machine.state));
     group->commit = group->checkpointed = at->index;
     if (group_log_term(&group->log, at->index) != at->term) {
         loss_tell(group, &members);
@@ -264,4 +263,44 @@ group_open(struct group *group)
 out:
     ftk_buffer_release(&note);
     return rc;
+}
+
+ftk_status
+group_open(struct group *group)
+{
+    struct node *node = group->node;
+    struct ballot ballot;
+    ftk_status rc;
+
+    if (node->identity.id == 0)
+        return FTK_OK;
+    FTK_TRY(log_recover(group, &ballot));
+    FTK_TRY(machine_position(node->options.machine, group->id, &group->applied, NULL));
+    if (node->identity.founder && group->applied.index == 0 && ballot.term == 0)
+        FTK_TRY(group_found(group));
+    rc = group_resume(group, ballot);
+out:
+    return rc;
+}
+
+static bool
+stream_is_own(const struct group *group)
+{
+    struct ftk_reader reader = {
+        .left = rfl_stream_info(group->node->options.streams, group->stream).state};
+
+    return ftk_reader_u8(&reader) == FORMAT_DATABASE && ftk_reader_u32(&reader) == group->id;
+}
+
+ftk_status
+group_open_database(struct group *group, bool fresh)
+{
+    struct ballot ballot = {0};
+    ftk_status rc = FTK_OK;
+
+    if (!fresh && stream_is_own(group))
+        rc = log_recover(group, &ballot);
+    else
+        group->save_write = record_queue(group, RFL_RESET, ballot);
+    return rc == FTK_OK ? group_resume(group, ballot) : rc;
 }

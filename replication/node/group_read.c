@@ -39,7 +39,7 @@ reads_submit(struct node *node, struct node_request *request)
     if (node->read_bytes >= READ_BYTES_MAX)
         return false;
     node->read_bytes += request->bytes.size + sizeof(*request);
-    group = &node->groups[request->group - 1];
+    group = group_find(node, request->group);
     request->index = group->answered; /* a local read too sees all that this node has answered */
     queue_add(request->kind == NODE_READ ? &group->reads : &group->reads_local, request);
     return true;
@@ -355,6 +355,8 @@ reads_turn(struct group *group)
         count++;
     }
     node__finish_late(group->node, &group->reads_confirmed, NODE_NOT_LEADER);
-    if (count > 0 && !read_on_loop(group, &ready, count))
+    if (group_is_database(group)) /* a barrier: the program reads its replica itself */
+        reads_finish(group->node, &ready, count, group->applied.index);
+    else if (count > 0 && !read_on_loop(group, &ready, count))
         read_begin(group->node, &ready, count);
 }

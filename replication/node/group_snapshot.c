@@ -2,9 +2,10 @@
 /*
  * replication/node/group_snapshot.c -- a member that is behind the leader's log fetches a snapshot.
  *
- * It asks for one numbered chunk after the other on a bulk link, and asks again when none comes, so
- * a fetch outlives lost links and changes of leader.  The source pins its state meanwhile and keeps
- * the last chunk.  Consensus goes on with the old log on both sides.  Only when the new state is
+ * It asks on a bulk link for the first numbered chunk that it lacks, and the source sends a window
+ * of chunks from there.  It asks again when none comes, so a fetch outlives lost links and changes
+ * of leader.  The source pins its state meanwhile and keeps the chunks of the window.
+ * Consensus goes on with the old log on both sides.  Only when the new state is
  * installed and has a checkpoint is the log begun anew behind it (group_restore).
  *
  * After a start the member shows the bookmark of the chunks that its checkpoint had.  A source that
@@ -24,6 +25,7 @@ enum {
     DESERT_ELECTIONS = 8, /* patience with a source that does not lead any more */
     REST_MS_MIN = 1000,   /* behind a fetch that has filled the disk; it doubles with each one */
     REST_MS_MAX = 3600000,
+    BACKLOG_AIM = 2 << 20,  /* on a bulk link; further chunks of the window wait */
     SPARE_BYTES = 64 << 20, /* for a database's reserve, and the steps by which it grows */
 };
 
@@ -44,11 +46,12 @@ struct serving {
     uint64_t snapshot;
     uint64_t index;  /* the member needs the log behind it */
     uint64_t wanted; /* the chunk that was last asked for */
+    uint64_t sent;   /* the next chunk to send */
     uint64_t asked_ms;
     bool owed, busy, dropped;
     /* The job's while `busy`. */
-    struct machine_export *export;
-    struct ftk_buffer chunk; /* number made - 1 */
+    void *export;
+    struct ftk_buffer chunks[NODE_SNAPSHOT_WINDOW_MAX]; /* the last that were made; a ring */
     uint64_t made, pinned;
     bool last;
 };
@@ -57,6 +60,18 @@ struct export_job {
     struct job job;
     struct serving *serving;
 };
+
+static uint32_t
+window_of(const struct group *group)
+{
+    return group->machine.ops->snapshot_window;
+}
+
+static struct ftk_buffer *
+serving_chunk(struct serving *serving, uint64_t number)
+{
+    return &serving->chunks[number % window_of(serving->group)];
+}
 
 static void
 bulk_send(struct group *group, uint32_t to, struct frame frame)
@@ -71,6 +86,8 @@ bulk_send(struct group *group, uint32_t to, struct frame frame)
 uint64_t
 serving_bytes(const struct group *group)
 {
+    if (group->machine.ops->data_bytes != NULL)
+        return group->machine.ops->data_bytes(group->machine.state);
     return space_of(group->node).data_bytes / group->node->options.groups;
 }
 
@@ -78,8 +95,10 @@ serving_bytes(const struct group *group)
 static void
 serving_resume(struct serving *serving, const struct frame *fetch)
 {
-    if (serving->export == NULL ||
-        machine_export_seek(serving->export, fetch->number, fetch->bytes) != FTK_OK)
+    const struct node_machine_ops *ops = serving->group->machine.ops;
+
+    if (serving->export == NULL || ops->export_seek == NULL ||
+        ops->export_seek(serving->export, fetch->number, fetch->bytes) != FTK_OK)
         return;
     serving->snapshot = fetch->snapshot;
     serving->wanted = serving->made = fetch->number;
@@ -121,6 +140,8 @@ serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
     }
     serving->asked_ms = node->now_ms;
     if (fetch->number >= serving->wanted) {
+        if (fetch->number == serving->wanted || fetch->number > serving->sent)
+            serving->sent = fetch->number; /* a repeated request: the window was lost */
         serving->wanted = fetch->number;
         serving->owed = true;
     }
@@ -131,20 +152,22 @@ export_run(struct job *job)
 {
     struct serving *serving = ((struct export_job *)job)->serving;
     const struct node_options *options = &job->node->options;
+    const struct node_machine *machine = &serving->group->machine;
+    struct ftk_buffer *chunk = serving_chunk(serving, serving->made);
     struct machine_position position;
     ftk_status rc = FTK_OK;
 
     if (serving->made == 0) {
-        FTK_TRY(
-            machine_export_open(options->machine, serving->group->id, &position, &serving->export));
+        FTK_TRY(machine->ops->export_open(machine->state, serving->group->id, &position,
+                                          &serving->export));
         serving->pinned = position.index;
     }
-    ftk_buffer_clear(&serving->chunk);
-    FTK_TRY(machine_export_next(serving->export, options->snapshot_chunk_bytes, &serving->chunk,
-                                &serving->last));
+    ftk_buffer_clear(chunk);
+    FTK_TRY(machine->ops->export_next(serving->export, options->snapshot_chunk_bytes, chunk,
+                                      &serving->last));
     serving->made++;
     if (serving->last) {
-        machine_export_close(serving->export);
+        machine->ops->export_close(serving->export);
         serving->export = NULL;
     }
 out:
@@ -156,6 +179,7 @@ export_done(struct job *job)
 {
     struct serving *serving = ((struct export_job *)job)->serving;
     struct node *node = job->node;
+    size_t size = serving_chunk(serving, serving->made - 1)->size;
 
     serving->busy = false;
     if (job->status != FTK_OK) {
@@ -165,12 +189,37 @@ export_done(struct job *job)
     }
     serving->index = serving->pinned;
     node->counts.snapshots_served += serving->last;
-    node->counts.snapshot_bytes += serving->chunk.size;
+    node->counts.snapshot_bytes += size;
     /* Time that was not used counts for one heartbeat. */
     node->serve_us =
         max_u64(node->serve_us + 1000 * node->options.heartbeat_ms, 1000 * node->now_ms) +
-        serving->chunk.size * 1000000 / node->options.snapshot_bytes_per_s;
+        size * 1000000 / node->options.snapshot_bytes_per_s;
     node->serve_us -= min_u64(node->serve_us, 1000 * node->options.heartbeat_ms);
+}
+
+/* false: the link has no room for the rest yet. */
+static bool
+serving_send(struct node *node, struct serving *serving)
+{
+    const struct peer *peer = peer_find(node, serving->peer);
+
+    for (; serving->sent < serving->made; serving->sent++) {
+        bool last = serving->last && serving->sent + 1 == serving->made;
+
+        if (serving->sent > serving->wanted && peer != NULL && link_is_ready(peer->bulk_in) &&
+            link_backlog(peer->bulk_in) >= BACKLOG_AIM) {
+            node__due(node, node->now_ms + 1);
+            return false;
+        }
+        bulk_send(serving->group, serving->peer,
+                  (struct frame){.kind = FRAME_CHUNK,
+                                 .flags = last ? FRAME_LAST : 0,
+                                 .snapshot = serving->snapshot,
+                                 .number = serving->sent,
+                                 .index = serving->pinned,
+                                 .bytes = ftk_buffer_span(serving_chunk(serving, serving->sent))});
+    }
+    return true;
 }
 
 static void
@@ -178,17 +227,12 @@ serving_turn(struct node *node, struct serving *serving)
 {
     struct export_job *export;
 
-    if (serving->wanted + 1 == serving->made) {
-        serving->owed = false;
-        bulk_send(serving->group, serving->peer,
-                  (struct frame){.kind = FRAME_CHUNK,
-                                 .flags = serving->last ? FRAME_LAST : 0,
-                                 .snapshot = serving->snapshot,
-                                 .number = serving->wanted,
-                                 .index = serving->pinned,
-                                 .bytes = ftk_buffer_span(&serving->chunk)});
-    } else if (serving->wanted != serving->made || serving->last) {
+    if (serving->wanted > serving->made || (serving->wanted == serving->made && serving->last)) {
         serving->dropped = true;
+    } else if (!serving_send(node, serving)) {
+        return;
+    } else if (serving->last || serving->made >= serving->wanted + window_of(serving->group)) {
+        serving->owed = false;
     } else if (node__due(node, node->serve_us / 1000) &&
                (export = node__job_new(node, sizeof(*export))) != NULL) {
         export->job.run = export_run;
@@ -205,8 +249,9 @@ serving_free(struct serving **place)
     struct serving *serving = *place;
 
     *place = serving->next;
-    machine_export_close(serving->export);
-    ftk_buffer_release(&serving->chunk);
+    serving->group->machine.ops->export_close(serving->export);
+    for (size_t i = 0; i < NODE_SNAPSHOT_WINDOW_MAX; i++)
+        ftk_buffer_release(&serving->chunks[i]);
     ftk_free(serving);
 }
 
@@ -258,6 +303,18 @@ servings_oldest(const struct group *group)
     return oldest;
 }
 
+bool
+servings_drop(const struct group *group)
+{
+    bool some = false;
+
+    for (struct serving *serving = group->node->servings; serving; serving = serving->next) {
+        some |= serving->group == group;
+        serving->dropped |= serving->group == group;
+    }
+    return some;
+}
+
 void
 servings_close(struct node *node)
 {
@@ -281,13 +338,16 @@ ftk_status
 fetch_open(struct group *group)
 {
     struct fetch *fetch = &group->fetch;
-    struct machine_import left;
-    ftk_status rc =
-        machine_import_left(group->node->options.machine, group->id, &left, &fetch->bookmark);
+    struct machine_import left = {0};
+    ftk_status rc = FTK_OK;
+
+    if (group->machine.ops->import_left != NULL)
+        rc = group->machine.ops->import_left(group->machine.state, group->id, &left,
+                                             &fetch->bookmark);
 
     if (rc == FTK_OK && left.chunks > 0) {
         fetch->state = FETCH_INTERRUPTED;
-        fetch->received = left.chunks;
+        fetch->received = fetch->taken = left.chunks;
         fetch->index = left.index;
         fetch->last = left.ended;
         fetch->progress_ms = group->node->now_ms;
@@ -298,8 +358,8 @@ fetch_open(struct group *group)
 void
 fetch_close(struct group *group)
 {
-    payload_drop(group->fetch.chunk);
-    group->fetch.chunk = NULL;
+    for (struct fetch *fetch = &group->fetch; fetch->taken < fetch->received; fetch->taken++)
+        payload_drop(fetch->chunks[fetch->taken % FETCH_CHUNKS]);
     ftk_buffer_release(&group->fetch.bookmark);
 }
 
@@ -419,8 +479,10 @@ fetch_receive(struct group *group, uint32_t peer, const struct frame *frame)
         return;
     if (frame->kind == FRAME_GONE) {
         fetch_give_up(group, "its source has let it go");
-    } else if (frame->number == fetch->received && fetch->chunk == NULL &&
-               payload_new(frame->bytes, &fetch->chunk) == FTK_OK) {
+    } else if (frame->number == fetch->received &&
+               fetch->received - fetch->taken < 2 * (uint64_t)window_of(group) - 1 &&
+               payload_new(frame->bytes, &fetch->chunks[fetch->received % FETCH_CHUNKS]) ==
+                   FTK_OK) {
         ftk_buffer_release(&fetch->bookmark);
         fetch->received++;
         fetch->index = frame->index;
@@ -434,19 +496,20 @@ static ftk_status
 import_run(struct job *job)
 {
     struct import_job *import = (struct import_job *)job;
-    struct machine *machine = job->node->options.machine;
+    const struct node_machine_ops *ops = import->group->machine.ops;
+    void *machine = import->group->machine.state;
     uint32_t shard = import->group->id;
     struct ftk_buffer note = {0};
     ftk_status rc = FTK_OK;
 
     if (import->first || import->state == FETCH_DISCARDING)
-        FTK_TRY(machine_import_begin(machine, shard));
+        FTK_TRY(ops->import_begin(machine, shard));
     if (import->state == FETCH_RUNNING)
-        FTK_TRY(machine_import_chunk(machine, shard, payload_span(import->chunk)));
+        FTK_TRY(ops->import_chunk(machine, shard, payload_span(import->chunk)));
     if (import->state == FETCH_INSTALLING) {
-        FTK_TRY(machine_import_end(machine, shard));
+        FTK_TRY(ops->import_end(machine, shard));
         import->installed = true;
-        FTK_TRY(machine_position(machine, shard, &import->position, &note));
+        FTK_TRY(ops->position(machine, shard, &import->position, &note));
         FTK_TRY(members_decode(ftk_buffer_span(&note), &import->members));
     }
 out:
@@ -467,6 +530,7 @@ import_installed(struct group *group, const struct import_job *import)
     fetch->state = FETCH_SETTLING;
     fetch->position = group->applied = *at;
     fetch->members = import->members;
+    group->node->catalog_stale |= group->id == 1;
     node__finish_all(group->node, &group->waiters, NODE_UNKNOWN);
     node__observe(group,
                   (struct node_event){.kind = NODE_RESTORED, .index = at->index, .term = at->term});
@@ -485,11 +549,12 @@ import_done(struct job *job)
 
     if (refused)
         job->status = FTK_OK;
-    imported = apply_ended(job, import->installed);
+    imported = group_is_database(group) ? database_job_ended(job, import->installed)
+                                        : apply_ended(job, import->installed);
     fetch->importing = false;
     if (imported && import->chunk != NULL)
         fetch->unsaved_bytes += import->chunk->size;
-    if (fetch->state != import->state || job->node->stopped)
+    if (fetch->state != import->state || job->node->stopped || group->database.dropped)
         return;
     if (job->status == FTK_NOSPACE && fetch->state == FETCH_RUNNING)
         room_ran_out(group);
@@ -521,7 +586,8 @@ fetch_import(struct group *group)
         fetch->index <= max_u64(group->commit, group->applied.index))
         fetch_give_up(group, "the log has caught up");
     if (fetch->state == FETCH_NONE || fetch->state == FETCH_INTERRUPTED ||
-        fetch->state == FETCH_SETTLING || (fetch->state == FETCH_RUNNING && fetch->chunk == NULL) ||
+        fetch->state == FETCH_SETTLING ||
+        (fetch->state == FETCH_RUNNING && fetch->taken == fetch->received) ||
         (import = node__job_new(group->node, sizeof(*import))) == NULL)
         return false;
     import->job.run = import_run;
@@ -529,12 +595,13 @@ fetch_import(struct group *group)
     import->job.release = import_release;
     import->group = group;
     import->state = fetch->state;
-    import->chunk = fetch->chunk;
-    import->first = fetch->state == FETCH_RUNNING && fetch->received == 1;
-    import->last = fetch->last;
-    fetch->chunk = NULL;
+    if (fetch->state == FETCH_RUNNING)
+        import->chunk = fetch->chunks[fetch->taken++ % FETCH_CHUNKS];
+    import->first = fetch->state == FETCH_RUNNING && fetch->taken == 1;
+    import->last = fetch->last && fetch->taken == fetch->received;
     fetch->importing = true;
-    node__job_submit(&import->job, NODE_LANE_APPLY);
+    group__job_submit(group, &import->job,
+                      group_is_database(group) ? NODE_LANE_READ : NODE_LANE_APPLY);
     node__due(group->node, group->node->now_ms + 1); /* to ask for the next chunk meanwhile */
     return true;
 }
@@ -579,7 +646,8 @@ fetch_turn(struct group *group)
     if (fetch->state == FETCH_INTERRUPTED &&
         node__due(group->node, fetch->progress_ms + PATIENCE_MS))
         fetch_give_up(group, "nobody offers the rest");
-    if (fetch->state == FETCH_RUNNING && !fetch->last && fetch->chunk == NULL)
+    if (fetch->state == FETCH_RUNNING && !fetch->last &&
+        fetch->received - fetch->taken < window_of(group))
         fetch_ask(group);
     if (fetch->state == FETCH_SETTLING && group->checkpointed >= fetch->index) {
         fetch->state = FETCH_NONE;

@@ -72,6 +72,12 @@ may_propose(const struct group *group)
            group_log_weight(&group->log, group->applied.index, group->log.last) < UNAPPLIED_MAX;
 }
 
+bool
+writes_may_propose(const struct group *group)
+{
+    return may_propose(group);
+}
+
 static bool
 entry_takes(uint64_t weight, uint64_t work, const struct node_request *request)
 {

@@ -45,7 +45,7 @@ static ftk_status
 apply_run(struct job *job)
 {
     struct apply_job *apply = (struct apply_job *)job;
-    struct machine *machine = job->node->options.machine;
+    const struct node_machine *machine = &job->node->groups->machine;
     ftk_status rc = FTK_OK;
 
     for (struct run *run = apply->runs; run < apply->runs + apply->run_count; run++) {
@@ -55,10 +55,10 @@ apply_run(struct job *job)
     }
     for (size_t i = 0; i < apply->count; i++)
         apply->entries[i].bytes = payload_span(apply->payloads[i]);
-    FTK_TRY(machine_apply(machine, apply->entries, apply->count));
+    FTK_TRY(machine->ops->apply(machine->state, apply->entries, apply->count));
     apply->applied = true;
     for (struct run *run = apply->runs; run < apply->runs + apply->run_count; run++)
-        FTK_TRY(machine_position(machine, run->group->id, &run->position, NULL));
+        FTK_TRY(machine->ops->position(machine->state, run->group->id, &run->position, NULL));
 out:
     return rc;
 }
@@ -114,6 +114,8 @@ apply_done(struct job *job)
         group->applied = run->position;
         apply_yield(group, apply->begun_ms);
         for (size_t i = run->first; i < run->first + run->count; i++)
+            job->node->catalog_stale |= apply->entries[i].type == MACHINE_CATALOG;
+        for (size_t i = run->first; i < run->first + run->count; i++)
             node__observe(group, (struct node_event){.kind = NODE_APPLIED,
                                                      .index = apply->entries[i].index,
                                                      .term = apply->entries[i].term});
@@ -145,9 +147,8 @@ work_last(const struct group *group, uint64_t last)
     return last;
 }
 
-/* The last entry of the group that the next job takes. */
-static uint64_t
-run_last(const struct group *group)
+uint64_t
+apply_last(const struct group *group)
 {
     uint64_t applied = group->applied.index, last = min_u64(group->commit, group->durable);
     uint64_t aim = group->node->options.apply_bytes / group->node->options.groups;
@@ -204,8 +205,8 @@ apply_begin(struct node *node)
     size_t runs = 0, entries = 0, replies = 0;
     struct apply_job *apply;
 
-    EACH_GROUP (node, group) {
-        uint64_t last = run_last(group);
+    EACH_SHARD (node, group) {
+        uint64_t last = apply_last(group);
 
         if (last == group->applied.index)
             continue;
@@ -227,8 +228,8 @@ apply_begin(struct node *node)
     apply->entries = (struct machine_entry *)(apply->runs + runs);
     apply->payloads = (struct payload **)(apply->entries + entries);
     apply->replies = (struct machine_reply **)(apply->payloads + entries);
-    EACH_GROUP (node, group) {
-        uint64_t last = run_last(group);
+    EACH_SHARD (node, group) {
+        uint64_t last = apply_last(group);
         struct run *run = &apply->runs[apply->run_count];
 
         if (last == group->applied.index)
@@ -246,7 +247,7 @@ apply_begin(struct node *node)
 static bool
 import_begin(struct node *node)
 {
-    EACH_GROUP (node, group) {
+    EACH_SHARD (node, group) {
         if (fetch_import(group))
             return true;
     }
@@ -272,13 +273,28 @@ apply_turn(struct node *node)
 
 struct checkpoint_job {
     struct job job;
+    bool reads_catalog;
+    struct ftk_buffer catalog;
     uint64_t applied[]; /* of each group, when it began */
 };
 
 static ftk_status
 checkpoint_run(struct job *job)
 {
+    struct checkpoint_job *checkpoint = (struct checkpoint_job *)job;
+    ftk_status rc = FTK_OK;
+
+    if (checkpoint->reads_catalog)
+        rc = machine_catalog(job->node->options.machine, &checkpoint->catalog);
+    if (rc != FTK_OK)
+        return rc;
     return machine_checkpoint(job->node->options.machine);
+}
+
+static void
+checkpoint_release(struct job *job)
+{
+    ftk_buffer_release(&((struct checkpoint_job *)job)->catalog);
 }
 
 static void
@@ -287,15 +303,18 @@ checkpoint_done(struct job *job)
     struct checkpoint_job *checkpoint = (struct checkpoint_job *)job;
     struct node *node = job->node;
 
-    node->checkpoint_busy = false;
+    node->checkpoint_busy = node->catalog_loading = false;
+    node->catalog_stale |= checkpoint->reads_catalog && job->status != FTK_OK;
     node->checkpoint_full = job->status == FTK_NOSPACE || job->status == FTK_NOMEM;
     if (node->checkpoint_full) {
         node->checkpoint_retry_ms = node->now_ms + RETRY_MS;
         node__complain(node, "no checkpoint can be written, and it waits: %s", job->error.text);
     } else if (node__check(node, job->status)) {
         node->counts.checkpoints++;
-        EACH_GROUP (node, group)
+        EACH_SHARD (node, group)
             group->checkpointed = checkpoint->applied[group->id - 1];
+        if (checkpoint->reads_catalog)
+            catalog_adopt(node, &checkpoint->catalog);
     }
 }
 
@@ -304,11 +323,11 @@ checkpoint_turn(struct node *node)
 {
     struct checkpoint_job *checkpoint;
     uint64_t weight = 0;
-    bool wanted = node->checkpoint_full;
+    bool wanted = node->checkpoint_full || node->catalog_stale;
 
     if (node->stopped || node->checkpoint_busy)
         return;
-    EACH_GROUP (node, group) {
+    EACH_SHARD (node, group) {
         weight += group_log_weight(&group->log, group->checkpointed, group->applied.index);
         weight += group->fetch.unsaved_bytes;
         wanted |= group->fetch.state == FETCH_SETTLING;
@@ -325,7 +344,10 @@ checkpoint_turn(struct node *node)
         return;
     checkpoint->job.run = checkpoint_run;
     checkpoint->job.done = checkpoint_done;
-    EACH_GROUP (node, group) {
+    checkpoint->job.release = checkpoint_release;
+    checkpoint->reads_catalog = node->catalog_loading = node->catalog_stale;
+    node->catalog_stale = false;
+    EACH_SHARD (node, group) {
         checkpoint->applied[group->id - 1] = group->applied.index;
         group->fetch.unsaved_bytes = 0;
     }
@@ -349,6 +371,19 @@ cache_trim(struct group *group)
     group_log_evict(log, min_u64(index, group->durable));
 }
 
+/* A few old entries of a quiet group would keep all segments that busy groups fill after them. */
+static bool
+holds_log_back(struct group *group, uint64_t safe)
+{
+    struct node *node = group->node;
+    uint64_t budgets = servings_oldest(group) != NEVER ? SERVING_BUDGETS : 1;
+
+    if (group->log.base == group->log.last || (safe > group->log.base && group->keep >= safe))
+        group->held_since = node->appended;
+    return node->catalog.size > 0 &&
+           (node->appended - group->held_since) / budgets > node->options.log_bytes_max;
+}
+
 void
 release_turn(struct group *group)
 {
@@ -357,6 +392,7 @@ release_turn(struct group *group)
     uint64_t budget = node->options.log_bytes_max / node->options.groups;
     uint64_t safe = min_u64(group->checkpointed, min_u64(group->commit, group->durable));
     uint64_t weight, index = group->keep;
+    bool holds_back = holds_log_back(group, safe);
 
     cache_trim(group);
     if (!node__lacks_room(node))
@@ -366,6 +402,10 @@ release_turn(struct group *group)
     /* Members that are well have caught up by then.  To wait for others may be to wait for ever. */
     if (node__lacks_room(node) && node__due(node, group->roomy_ms + node->options.election_ms))
         index = safe;
+    if (holds_back) {
+        index = safe;
+        group->held_since = node->appended;
+    }
     weight = group_log_weight(log, log->base, log->last);
     if (weight > budget) {
         uint64_t forced = group_log_tail(log, budget - budget / 8);

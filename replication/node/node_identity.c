@@ -14,7 +14,8 @@
 
 #include "replication/node/cluster_node_internal.h"
 
-enum { FORMAT = 1, IS_FOUNDER = 1, IS_OLD_COPY = 2, REMEMBER_MS = 5000 };
+/* The format of the record is the cluster version, so an older build refuses the directory. */
+enum { IS_FOUNDER = 1, IS_OLD_COPY = 2, REMEMBER_MS = 5000 };
 
 #define OLD_COPY_ADVICE "empty its directory, start it, and let it replace its former self"
 
@@ -44,7 +45,7 @@ identity_save(struct node *node)
     struct ftk_buffer *record = &node->scratch;
 
     ftk_buffer_clear(record);
-    ftk_buffer_u8(record, FORMAT);
+    ftk_buffer_u8(record, (uint8_t)self->version);
     ftk_buffer_u8(record, (self->founder ? IS_FOUNDER : 0) | (self->old_copy ? IS_OLD_COPY : 0));
     ftk_buffer_u8(record, (uint8_t)node->options.groups);
     ftk_buffer_add(record, self->uuid, MEMBERS_UUID_BYTES);
@@ -77,8 +78,9 @@ identity_decode(struct node *node, struct ftk_span record)
     uint8_t format = ftk_reader_u8(&reader), flags = ftk_reader_u8(&reader);
     uint32_t groups = ftk_reader_u8(&reader);
 
-    if (format != FORMAT)
+    if (format == 0 || format > CATALOG_VERSION)
         return FTK_FAIL(FTK_VERSION, "the node's record has the format %u", format);
+    self->version = format;
     self->founder = flags & IS_FOUNDER;
     self->old_copy = flags & IS_OLD_COPY;
     ftk_reader_copy(&reader, self->uuid, MEMBERS_UUID_BYTES);
@@ -144,6 +146,7 @@ identity_open(struct node *node)
         *identity_position(node) = position;
     } else {
         uuid_draw(node, self->uuid);
+        self->version = 1;
     }
     FTK_TRY(identity_admit(node));
     if (node->options.found) {

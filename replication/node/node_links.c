@@ -264,16 +264,16 @@ hello_receive(struct node_link *link, const struct frame *frame)
     struct peer *peer;
     ftk_status rc;
 
-    if (frame->version_min > FRAME_VERSION_MAX || frame->version_max < FRAME_VERSION_MIN)
+    if (frame->version_min > FRAME_VERSION_MAX || frame->version_max < link->node->identity.version)
         return FTK_FAIL(FTK_VERSION,
                         "%s speaks the versions %d to %d, the other %" PRIu64 " to %" PRIu64,
-                        link->node->peer_address, FRAME_VERSION_MIN, FRAME_VERSION_MAX,
-                        frame->version_min, frame->version_max);
+                        link->node->peer_address, (int)link->node->identity.version,
+                        FRAME_VERSION_MAX, frame->version_min, frame->version_max);
     rc = frame_hello_decode(frame->bytes, &hello);
     if (rc != FTK_OK)
         return rc;
-    if (link->dialed &&
-        (link->hello_owed || hello.id != link->peer->id || hello.bulk != link->bulk))
+    if (link->dialed && (link->identifies || link->hello_owed || hello.id != link->peer->id ||
+                         hello.bulk != link->bulk))
         return FTK_ANSWER(FTK_CORRUPT, "a greeting is not the answer to ours");
     if (identity_is_late(link->node, &hello)) {
         link_end(link);
@@ -285,12 +285,79 @@ hello_receive(struct node_link *link, const struct frame *frame)
         return FTK_OK;
     }
     link->version = (uint32_t)min_u64(frame->version_max, FRAME_VERSION_MAX);
+    peer->version = link->version;
     link->bulk = hello.bulk;
     link->starts = hello.starts;
     links_end_of_earlier_run(peer);
     link_establish(link, peer);
     return FTK_OK;
 }
+
+/* ---- asking a stranger who it is ---- */
+
+ftk_status
+node_identify(struct node *node, const char *peer_address, struct member *member_out)
+{
+    FTK_ASSERT(members_address_is_sound(peer_address));
+    if (strcmp(node->identify.address, peer_address) != 0) {
+        memset(&node->identify, 0, sizeof(node->identify));
+        snprintf(node->identify.address, sizeof(node->identify.address), "%s", peer_address);
+        for (struct node_link *link = node->links; link != NULL; link = link->next) {
+            if (link->identifies)
+                link_end(link);
+        }
+    }
+    node->identify.wanted = !node->identify.answered;
+    if (node->identify.wanted)
+        return FTK_FAIL(FTK_WOULDBLOCK, "no node that waits to be joined answers at %s",
+                        peer_address);
+    *member_out = node->identify.member;
+    memset(&node->identify, 0, sizeof(node->identify));
+    return FTK_OK;
+}
+
+static void
+identify_turn(struct node *node)
+{
+    struct node_link *link;
+
+    if (!node->identify.wanted || !node__due(node, node->identify.dial_ms) ||
+        (link = link_new(node)) == NULL)
+        return;
+    node->identify.wanted = false;
+    node->identify.dial_ms = node->now_ms + node->options.election_ms;
+    link->dialed = link->identifies = true;
+    link->socket =
+        node->options.host.dial(node->options.host.context, node->identify.address, link);
+    frame_add(link, &(struct frame){.kind = FRAME_REFUSE, .reason = FRAME_IDENTIFY});
+}
+
+/* Only a node that waits to be joined says who it is. */
+static void
+identify_receive(struct node_link *link, const struct frame *frame)
+{
+    struct ftk_reader reader = {.left = frame->bytes};
+    struct node *node = link->node;
+    struct member member = {0};
+    size_t place;
+
+    if (frame->reason == FRAME_IDENTIFY && !link->dialed && node->identity.id == 0) {
+        place = frame_begin(&(struct frame){.kind = FRAME_REFUSE, .reason = FRAME_IDENTITY},
+                            &link->out);
+        ftk_buffer_add(&link->out, node->identity.uuid, MEMBERS_UUID_BYTES);
+        members_address_encode(node->peer_address, &link->out);
+        members_address_encode(node->client_address, &link->out);
+        frame_end(&link->out, place);
+    } else if (frame->reason == FRAME_IDENTITY && link->identifies) {
+        ftk_reader_copy(&reader, member.uuid, MEMBERS_UUID_BYTES);
+        members_address_decode(&reader, member.peer_address);
+        members_address_decode(&reader, member.client_address);
+        node->identify.member = member;
+        node->identify.answered = ftk_reader_ended(&reader);
+    }
+}
+
+/* ---- frames ---- */
 
 static void
 refuse_receive(struct node_link *link, const struct frame *frame)
@@ -306,6 +373,7 @@ refuse_receive(struct node_link *link, const struct frame *frame)
         words[i] = byte >= ' ' && byte <= '~' ? (char)byte : '?';
     }
     words[size] = '\0';
+    identify_receive(link, frame);
     /* A stranger's word counts for nothing. */
     if (peer != NULL) {
         node__complain(node, "refused at %s: %s", peer->peer_address, words);
@@ -320,6 +388,7 @@ static ftk_status
 frame_receive(struct node_link *link, struct ftk_span bytes)
 {
     struct node *node = link->node;
+    struct group *group;
     struct frame frame;
     ftk_status rc = frame_decode(bytes, &frame);
 
@@ -332,13 +401,15 @@ frame_receive(struct node_link *link, struct ftk_span bytes)
     if (link->state == LINK_GREETING && frame.kind == FRAME_HELLO)
         return hello_receive(link, &frame);
     if (!link_is_ready(link) || frame.version != link->version ||
-        frame.group > node->options.groups ||
-        (frame.kind != FRAME_PING && link->bulk != (frame.kind >= FRAME_FETCH)))
+        (frame.group > node->options.groups && frame.group < CATALOG_ID_FIRST) ||
+        (frame.kind != FRAME_PING &&
+         link->bulk != (frame.kind >= FRAME_FETCH && frame.kind <= FRAME_GONE)))
         return FTK_FAIL(FTK_CORRUPT, "a frame of kind %d is out of place", frame.kind);
     identity_note_position(node, link->peer, frame.position);
-    if (frame.kind == FRAME_PING)
+    group = group_find(node, frame.group);
+    if (group == NULL || group->consensus == NULL) /* a ping, or a database that is not open */
         return FTK_OK;
-    return group_receive(&node->groups[frame.group - 1], link->peer, &frame);
+    return group_receive(group, link->peer, &frame);
 }
 
 /* Returns how many of the bytes are dealt with; the rest is the beginning of a frame. */
@@ -479,8 +550,9 @@ links_want_bulk(struct node *node, struct peer *peer)
 static void
 hello_send(struct node_link *link)
 {
-    struct frame frame = {
-        .kind = FRAME_HELLO, .version_min = FRAME_VERSION_MIN, .version_max = FRAME_VERSION_MAX};
+    struct frame frame = {.kind = FRAME_HELLO,
+                          .version_min = link->node->identity.version,
+                          .version_max = FRAME_VERSION_MAX};
     size_t place = frame_begin(&frame, &link->out);
     struct frame_hello hello;
 
@@ -500,6 +572,7 @@ links_turn(struct node *node)
 
     if (node->members_changed)
         peers_renew(node);
+    identify_turn(node);
     for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
         if (peer->wanted && peer->link == NULL && peer->dialing == NULL &&
             node__due(node, peer->dial_ms))

@@ -244,11 +244,12 @@ load_each(void *context, const struct rfl_entry *entry)
 }
 
 ftk_status
-log_load(struct node *node, uint32_t group, uint64_t first, size_t count, struct payload **payloads)
+log_load(struct node *node, uint32_t stream, uint64_t first, size_t count,
+         struct payload **payloads)
 {
     struct load load = {first, payloads};
 
     FTK_ASSERT(count > 0);
-    return rfl_stream_read(node->options.streams, group, first, first + count - 1, load_each,
+    return rfl_stream_read(node->options.streams, stream, first, first + count - 1, load_each,
                            &load);
 }

@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "replication/kilnd/kilnd_address.h"
+#include "replication/host/kilnd_address.h"
 #include "replication/kilnd/kilnd_options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);

@@ -437,6 +437,7 @@ job_step(kiln_db *db, struct extension_step *step, uint32_t work, void **slot, b
     *more_out = true;
     if (phase != JOB_SCAN)
         rc = extension_step_write(step, phase == JOB_END, &txn);
+    stride.job = *slot; /* a change of leader ends the job */
     if (rc == FTK_OK && stride.job == NULL && (rc = FTK_NEW(&stride.job)) == FTK_OK) {
         record_init(&stride.job->record);
         stride.job->run_records = RUN_RECORDS_MIN;

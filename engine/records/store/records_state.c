@@ -459,21 +459,29 @@ has_room(const struct records_txn *state, const struct dict *dict)
 }
 
 void
-records_dict_keep(struct records_txn *state)
+records_db_forget(void *db_state)
 {
-    struct records_db *db = state->db;
+    struct records_db *db = db_state;
     struct dict *old[DICTS];
 
-    if (state->dict != NULL && state->coll_known) {
-        keep_dict(state);
+    if (db == NULL)
         return;
-    }
-    ftk_mutex_lock(&db->mutex); /* one of a commit that failed may have this commit's version */
+    ftk_mutex_lock(&db->mutex);
     memcpy(old, db->dicts, sizeof(old));
     memset(db->dicts, 0, sizeof(db->dicts));
+    db->coll_known = false;
     ftk_mutex_unlock(&db->mutex);
     for (int i = 0; i < DICTS; i++)
         dict_release(old[i]);
+}
+
+void
+records_dict_keep(struct records_txn *state)
+{
+    if (state->dict != NULL && state->coll_known)
+        keep_dict(state);
+    else /* one of a commit that failed may have this commit's version */
+        records_db_forget(state->db);
 }
 
 void

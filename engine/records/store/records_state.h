@@ -392,5 +392,6 @@ ftk_status records_savepoint(kiln_txn *txn);
 void records_rollback(kiln_txn *txn);
 void records_txn_end(kiln_txn *txn);
 void records_db_end(void *state);
+void records_db_forget(void *state);
 
 #endif

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/kilnd/kilnd_address.h"
+#include "replication/host/kilnd_address.h"
 #include "replication/kilnd/kilnd_options.h"
 #include "tests/support/test.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_net.c -- listeners, and what all sockets of a loop have in common. */
+/* replication/host/kilnd_net.c -- listeners, and what all sockets of a loop have in common. */
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <string.h>
@@ -8,8 +8,8 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "replication/kilnd/kilnd_address.h"
-#include "replication/kilnd/kilnd_net_internal.h"
+#include "replication/host/kilnd_address.h"
+#include "replication/host/kilnd_net_internal.h"
 
 /* So many sockets of a poller are served in a round.  The costliest event, a close, takes 10 us. */
 #define ROUND_EVENTS_MAX 256

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_address.h -- addresses as people write them: host:port, [::1]:port. */
+/* replication/host/kilnd_address.h -- addresses as people write them: host:port, [::1]:port. */
 #ifndef REPLICATION_KILND_ADDRESS_H
 #define REPLICATION_KILND_ADDRESS_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/kilnd/kilnd_dial.c -- from an address to a connection.
+ * replication/host/kilnd_dial.c -- from an address to a connection.
  *
  * A name is looked up by a thread of libuv, anew for each dial.  Its addresses are tried in turn,
  * beginning with any: so one that swallows packets cannot spoil every dial.
@@ -10,8 +10,8 @@
 
 #include "ftk/mem.h"
 #include "ftk/random.h"
-#include "replication/kilnd/kilnd_address.h"
-#include "replication/kilnd/kilnd_net_internal.h"
+#include "replication/host/kilnd_address.h"
+#include "replication/host/kilnd_net_internal.h"
 
 struct net_dial {
     uv_getaddrinfo_t lookup;

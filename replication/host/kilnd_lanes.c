@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/kilnd/kilnd_lanes.c -- a queue with threads for each lane, and one queue back.
+ * replication/host/kilnd_lanes.c -- a queue with threads for each lane, and one queue back.
  *
  * Who puts a job into the empty queue back rings the bell afterwards, and the loop takes the whole
  * queue after it has silenced the bell.  So a job in that queue has a ring to come or pending.
  * Wake-ups are made without a mutex held: the thread that wakes may take this one's core at once.
  */
-#include "replication/kilnd/kilnd_lanes.h"
+#include "replication/host/kilnd_lanes.h"
 
 #include <sys/eventfd.h>
 

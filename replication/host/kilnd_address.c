@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_address.c -- addresses as texts. */
-#include "replication/kilnd/kilnd_address.h"
+/* replication/host/kilnd_address.c -- addresses as texts. */
+#include "replication/host/kilnd_address.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_net_internal.h -- what the files behind kilnd_net.h share. */
+/* replication/host/kilnd_net_internal.h -- what the files behind kilnd_net.h share. */
 #ifndef REPLICATION_KILND_NET_INTERNAL_H
 #define REPLICATION_KILND_NET_INTERNAL_H
 
-#include "replication/kilnd/kilnd_net.h"
+#include "replication/host/kilnd_net.h"
 
 #define NET_READ_BYTES (256u << 10)  /* of one read */
 #define NET_WRITE_BYTES (512u << 10) /* of a socket's queue that are sent in a round */

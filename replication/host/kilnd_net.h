@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/kilnd/kilnd_net.h -- TCP connections on a libuv loop, for clients and peers alike.
+ * replication/host/kilnd_net.h -- TCP connections on a libuv loop, for clients and peers alike.
  *
  * All calls are the loop's.  No call but kilnd_net_round calls an owner: what goes wrong in a call
  * is told in the next round (rule 2).  A socket is its owner's until kilnd_socket_close, whatever

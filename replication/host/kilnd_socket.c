@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/kilnd/kilnd_socket.c -- the bytes of a connection, and its end.
+ * replication/host/kilnd_socket.c -- the bytes of a connection, and its end.
  *
  * libuv's streams would read one socket up to 32 times in a row and want a request for each write;
  * here a socket is read once in a round (rule 3), and small writes share a block of its queue.
@@ -14,7 +14,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "replication/kilnd/kilnd_net_internal.h"
+#include "replication/host/kilnd_net_internal.h"
 
 #define LAST_READS_MAX 32       /* times NET_READ_BYTES: more than a system keeps for one socket */
 #define BLOCK_BYTES (64u << 10) /* of a block for several writes, at most */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/kilnd/kilnd_lanes.h -- the threads that run a node's jobs.  Calls are the loop's. */
+/* replication/host/kilnd_lanes.h -- the threads that run a node's jobs.  Calls are the loop's. */
 #ifndef REPLICATION_KILND_LANES_H
 #define REPLICATION_KILND_LANES_H
 

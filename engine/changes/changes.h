@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/changes/changes.h -- a database as one replica of a commit stream.  Rules: README.md.
+ *
+ * The *owner* is the replication layer.  On the leader it takes entries from the stream and has
+ * them committed.  On every replica it applies the committed entries in order.  Transactions are
+ * numbered from 1 by their *sequence*, which is the same on all replicas (kiln_txn_applied).
+ *
+ * Threads: changes_apply, changes_apply_end, changes_rewind, changes_replace and changes_lead are
+ * called by one thread at a time.  The other calls may run concurrently with them.
+ */
+#ifndef ENGINE_CHANGES_H
+#define ENGINE_CHANGES_H
+
+#include "ftk/buffer.h"
+#include "ftk/disk.h"
+#include "kiln.h"
+
+struct changes;        /* opaque: changes_open to changes_close */
+struct changes_export; /* opaque: a backup stream that is being read */
+struct changes_import; /* opaque: a backup stream that is being restored */
+
+/* Where databases live.  A simulator gives its own disk and `manual`. */
+struct changes_place {
+    struct ftk_disk *disk;
+    bool manual; /* no threads are started, and no call waits for one */
+};
+
+struct changes_options {
+    struct changes_place place;
+    kiln_options database; /* KILN_EXTERNAL_LOG is implied */
+    uint32_t doubt_ms;     /* how long a commit waits for its outcome after leadership is lost */
+    void *context;
+    void (*wake)(void *context);    /* from any thread: changes_take has something to return */
+    void (*release)(void *context); /* the program has called kiln_close */
+    /* With place.manual, in place of a wait: run the simulation a little, or return false to give
+     * up.  May be NULL: then every commit returns FTK_IN_DOUBT at once. */
+    bool (*pump)(void *context);
+};
+
+/* The database is a follower at first.  errors: those of kiln_open. */
+ftk_status changes_open(const char *path, const struct changes_options *options,
+                        struct changes **changes_out);
+/* With `checkpoint` it closes as kiln_close does; without, as a crash would.  NULL is fine.
+ * errors: FTK_STATE (the program has a transaction open; nothing is freed), those of kiln_close. */
+ftk_status changes_close(struct changes *changes, bool checkpoint);
+kiln_db *changes_db(const struct changes *changes);
+/* The `context` of the options; NULL if the database is not replicated. */
+void *changes_context(const kiln_db *db);
+uint64_t changes_published(const struct changes *changes); /* the sequence that readers see */
+uint64_t changes_data_bytes(const struct changes *changes);
+
+/* ---- the stream out ---- */
+
+/* Accept writers in `term`.  An entry of that term has been applied. */
+void changes_lead(struct changes *changes, uint64_t term);
+/* Refuse writers with this message, and discard what changes_take has not returned. */
+void changes_follow(struct changes *changes, const char *refusal);
+size_t changes_queued(struct changes *changes); /* bytes */
+/* Add the next entry, of up to about 256 KiB, to `entry`.  false: there is none, or no memory. */
+bool changes_take(struct changes *changes, struct ftk_buffer *entry);
+
+/* kiln_txn_commit of a writer.  With FTK_OK and FTK_IN_DOUBT the term and sequence identify the
+ * commit; otherwise they are 0. */
+ftk_status changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out);
+
+/* ---- the stream in ---- */
+
+/* A place in the stream, between two entries. */
+struct changes_cursor {
+    uint64_t term;     /* of the last entry */
+    uint64_t sequence; /* of the last commit */
+    bool inside;       /* a transaction has begun and not ended */
+};
+
+/*
+ * Apply the next committed entry and advance the cursor.  `entry` is empty for the owner's own
+ * entries.  Transactions that the database already has are skipped.  Entries of the term given to
+ * changes_lead only publish commits, and never wait.
+ *
+ * After an error the owner calls changes_rewind, and starts again from a cursor that is not
+ * `inside` and that a successful changes_apply_end has followed.
+ * errors: FTK_WOULDBLOCK (the program holds the writer lock), FTK_NOSPACE and FTK_NOMEM pass;
+ * FTK_VERSION, FTK_CORRUPT and all others are final.
+ */
+ftk_status changes_apply(struct changes *changes, struct changes_cursor *cursor, uint64_t term,
+                         struct ftk_span entry);
+/* Publish all complete transactions that were applied.  errors: as changes_apply. */
+ftk_status changes_apply_end(struct changes *changes);
+void changes_rewind(struct changes *changes); /* drop what is applied and not published */
+
+/* ---- snapshots ---- */
+
+/* A full backup of the last checkpoint. */
+ftk_status changes_export_open(struct changes *changes, struct changes_export **export_out);
+/* Add its next `bytes` to `chunk`, or fewer at the end. */
+ftk_status changes_export_next(struct changes_export *export, size_t bytes,
+                               struct ftk_buffer *chunk, bool *last_out);
+void changes_export_close(struct changes_export *export); /* NULL is fine */
+
+/* Restore a backup stream to `path`, as a database without a log.  errors: those of kiln_restore,
+ * from any of the three calls.  After an error only changes_import_close is legal. */
+ftk_status changes_import_open(const char *path, const struct changes_place *place,
+                               struct changes_import **import_out);
+ftk_status changes_import_add(struct changes_import *import, struct ftk_span bytes);
+ftk_status changes_import_end(struct changes_import *import);
+void changes_import_close(struct changes_import *import); /* NULL is fine */
+/* The same from backups that kiln_restore can read, and from an open database. */
+ftk_status changes_restore(const char *path, const struct changes_place *place,
+                           const kiln_restore_options *options);
+ftk_status changes_copy(const char *path, const struct changes_place *place, kiln_db *source);
+
+/* Give the database the contents of the one at `path`, a later state of the same stream, in one
+ * transaction.  Readers continue meanwhile.  errors: as changes_apply; nothing has changed. */
+ftk_status changes_replace(struct changes *changes, const char *path);
+
+#endif

@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/changes/changes_open.c -- open and close a replica, and replace its contents. */
+#include <stdio.h>
+
+#include "engine/changes/changes_internal.h"
+#include "engine/maintain/worker.h"
+#include "engine/open/monitor_door.h"
+#include "engine/open/open.h"
+#include "engine/recovery/recovery.h"
+#include "ftk/mem.h"
+
+static void
+changes_free(struct changes *changes)
+{
+    if (changes == NULL)
+        return;
+    changes__pending_lose(changes);
+    recovery_stream_close(changes->replay);
+    ftk_buffer_release(&changes->record);
+    ftk_cond_release(&changes->changed);
+    ftk_mutex_release(&changes->mutex);
+    ftk_free(changes);
+}
+
+ftk_status
+changes_open(const char *path, const struct changes_options *options, struct changes **changes_out)
+{
+    struct db_environment environment = {
+        .disk = options->place.disk, .manual = options->place.manual, .external_log = true};
+    struct changes *changes = NULL;
+    ftk_status rc;
+
+    *changes_out = NULL;
+    FTK_TRY(FTK_NEW(&changes));
+    changes->sink.ops = &changes__sink_ops;
+    changes->options = *options;
+    ftk_mutex_init(&changes->mutex);
+    ftk_cond_init(&changes->changed);
+    snprintf(changes->refusal, sizeof(changes->refusal), "the database has no leader yet");
+    environment.sink = &changes->sink;
+    FTK_TRY(db_open(path, &options->database, &environment, &changes->db));
+    changes->committed = changes_published(changes);
+    FTK_TRY(recovery_stream_open(changes->db, &changes->replay));
+    if (!options->place.manual)
+        db_monitor.begin(changes->db);
+    *changes_out = changes;
+    changes = NULL;
+out:
+    if (changes != NULL)
+        db_free(changes->db);
+    changes_free(changes);
+    return rc;
+}
+
+ftk_status
+changes_close(struct changes *changes, bool checkpoint)
+{
+    ftk_status rc = FTK_OK;
+    kiln_db *db;
+
+    if (changes == NULL)
+        return FTK_OK;
+    db = changes->db;
+    changes_follow(changes, "the node is closed");
+    changes_rewind(changes);
+    db_monitor.pause(db);
+    worker_stop(db);
+    if (atomic_load(&db->open_txns) > 0)
+        return FTK_FAIL(FTK_STATE, "%.150s cannot be closed: a transaction is open", db->path);
+    if (checkpoint && (rc = changes__disown(changes)) == FTK_OK)
+        rc = db_close(db);
+    else
+        db_abandon(db);
+    changes_free(changes);
+    return rc;
+}
+
+kiln_db *
+changes_db(const struct changes *changes)
+{
+    return changes->db;
+}
+
+void *
+changes_context(const kiln_db *db)
+{
+    return db->sink != NULL ? ((const struct changes *)db->sink)->options.context : NULL;
+}
+
+uint64_t
+changes_published(const struct changes *changes)
+{
+    struct db_snapshot snapshot;
+
+    db_published_get(changes->db, &snapshot);
+    return snapshot.applied;
+}
+
+uint64_t
+changes_data_bytes(const struct changes *changes)
+{
+    struct space_stats space;
+
+    space_stats(changes->db->space, &space);
+    return space.pages_live * changes->db->page_bytes;
+}
+
+/* ---- replacing the contents ---- */
+
+struct copy {
+    kiln_txn *from, *to;
+    kiln_coll coll;
+    kiln_slice key;
+    uint64_t offset;   /* in a value that is too large to borrow */
+    ftk_status status; /* of reading it */
+};
+
+static int
+huge_value_read(void *context, void *buffer, size_t size)
+{
+    struct copy *copy = context;
+    size_t done = 0;
+
+    copy->status = kiln_value_read(copy->from, copy->coll, copy->key.data, copy->key.size,
+                                   copy->offset, buffer, size, &done);
+    copy->offset += done;
+    return done != size;
+}
+
+static ftk_status
+item_copy(struct copy *copy, kiln_cursor *cursor)
+{
+    struct value_source source = {.read = huge_value_read, .context = copy};
+    ftk_status rc = kiln_cursor_item(cursor, &copy->key, NULL);
+    struct tree *tree;
+    kiln_slice value;
+    uint64_t size;
+
+    if (rc == FTK_OK)
+        rc = kiln_cursor_item(cursor, NULL, &value);
+    if (rc != FTK_TOOBIG)
+        return rc == FTK_OK ? (ftk_status)extension_put(copy->to, copy->coll, copy->key, value, 0)
+                            : rc;
+    copy->offset = 0;
+    FTK_TRY(kiln_value_size(copy->from, copy->coll, copy->key.data, copy->key.size, &size));
+    FTK_TRY(txn_tree(copy->to, copy->coll, &tree));
+    rc = logged_put_large(copy->to, tree, copy->key, size, &source, KILN_PUT_REPLACE);
+out:
+    return copy->status != FTK_OK ? copy->status : rc;
+}
+
+static ftk_status
+collection_copy(void *context, kiln_coll coll, const struct tree *tree, const uint8_t *name,
+                size_t name_size)
+{
+    uint8_t flags = tree->flags & (uint8_t)~CATALOG_ALL_SMALL;
+    struct copy *copy = context;
+    kiln_cursor *cursor = NULL;
+    ftk_status rc;
+
+    copy->coll = coll;
+    FTK_TRY(coll_create_numbered(copy->to, coll, flags, name, name_size));
+    FTK_TRY(kiln_cursor_open(copy->from, coll, KILN_CURSOR_SCAN, &cursor));
+    while ((rc = kiln_cursor_next(cursor)) == FTK_OK)
+        FTK_TRY(item_copy(copy, cursor));
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+contents_copy(struct changes *changes, kiln_txn *from)
+{
+    struct copy copy = {.from = from};
+    kiln_coll coll = UINT32_MAX;
+    ftk_status rc;
+
+    FTK_TRY(changes__txn_begin(changes));
+    copy.to = changes->txn;
+    while ((rc = coll_before(copy.to, coll, &coll)) == FTK_OK && coll != 0)
+        FTK_TRY(coll_drop(copy.to, coll));
+    FTK_TRY(rc);
+    FTK_TRY(coll_each(from, collection_copy, &copy));
+    if (changes->db->coll_next < from->snapshot.coll_next)
+        changes->db->coll_next = from->snapshot.coll_next;
+    changes->applied = from->snapshot.applied;
+    rc = changes__txn_commit(changes);
+out:
+    return rc;
+}
+
+ftk_status
+changes_replace(struct changes *changes, const char *path)
+{
+    struct db_environment environment = {
+        .disk = changes->db->disk, .manual = changes->db->manual, .external_log = true};
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_db *source = NULL;
+    kiln_txn *from = NULL;
+    ftk_status rc;
+
+    options.flags = KILN_OPEN_READONLY | KILN_NO_WARM;
+    changes_rewind(changes);
+    FTK_TRY(changes__disown(changes));
+    FTK_TRY(db_open(path, &options, &environment, &source));
+    FTK_TRY(txn_begin_published(source, &from));
+    if (from->snapshot.applied > changes_published(changes))
+        rc = contents_copy(changes, from);
+out:
+    changes_rewind(changes);
+    kiln_txn_abort(from);
+    db_free(source);
+    return rc;
+}

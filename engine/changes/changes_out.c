@@ -1,0 +1,508 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/changes/changes_out.c -- the leader's side: log records become entries, and commits wait
+ * until the owner reports their entries as committed.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "engine/changes/changes_internal.h"
+#include "engine/maintain/worker.h"
+#include "engine/space/space_revert.h"
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+
+enum {
+    QUEUE_BYTES_MAX = 4 << 20, /* a writer waits while the queue has more */
+    ENTRY_BYTES_AIM = 256 << 10,
+    PIECE_HEAD_MAX = 1 + 2 * FTK_VARINT_MAX,
+};
+
+static struct changes *
+changes_of(const kiln_db *db)
+{
+    return (struct changes *)db->sink;
+}
+
+/* The mutex is held.  Returns false if the deadline has passed; 0 is no deadline. */
+static bool
+await(struct changes *changes, struct ftk_cond *cond, uint64_t deadline_ns)
+{
+    const struct changes_options *options = &changes->options;
+    bool more = true;
+
+    if (options->place.manual) {
+        ftk_mutex_unlock(&changes->mutex);
+        more = options->pump != NULL && options->pump(options->context);
+        ftk_mutex_lock(&changes->mutex);
+    } else if (deadline_ns != 0) {
+        more = ftk_cond_wait_until(cond, &changes->mutex, deadline_ns);
+    } else {
+        ftk_cond_wait(cond, &changes->mutex);
+    }
+    return more;
+}
+
+/* ---- pieces ---- */
+
+static void
+pieces_move(struct pieces *to, struct pieces *from)
+{
+    if (from->first == NULL)
+        return;
+    *(to->first != NULL ? &to->last->next : &to->first) = from->first;
+    to->last = from->last;
+    to->bytes += from->bytes;
+    *from = (struct pieces){0};
+}
+
+static void
+pieces_drop_first(struct pieces *pieces)
+{
+    struct piece *piece = pieces->first;
+
+    pieces->first = piece->next;
+    pieces->bytes -= piece->size;
+    ftk_free(piece);
+}
+
+static void
+pieces_release(struct pieces *pieces)
+{
+    while (pieces->first != NULL)
+        pieces_drop_first(pieces);
+}
+
+static ftk_status
+piece_add(struct pieces *pieces, uint8_t flags, uint64_t sequence, struct ftk_span bytes)
+{
+    struct piece *piece;
+    ftk_status rc = ftk_alloc(sizeof(*piece) + PIECE_HEAD_MAX + bytes.size, (void **)&piece);
+    uint8_t *to;
+
+    if (rc != FTK_OK)
+        return rc;
+    piece->bytes[0] = flags;
+    to = ftk_varint_put(ftk_varint_put(piece->bytes + 1, sequence), bytes.size);
+    if (bytes.size > 0)
+        memcpy(to, bytes.bytes, bytes.size);
+    piece->next = NULL;
+    piece->size = (size_t)(to - piece->bytes) + bytes.size;
+    pieces_move(pieces, &(struct pieces){piece, piece, piece->size});
+    return FTK_OK;
+}
+
+/* Cut the buffered operations into pieces.  `end` is the flags of the last piece. */
+static ftk_status
+record_cut(const kiln_txn *txn, uint8_t end, struct pieces *pieces)
+{
+    struct ftk_reader ops = {.left = {txn->writer.ops, txn->writer.ops_size}};
+    uint8_t flags = txn->writer.fragments == 0 ? PIECE_FIRST : 0;
+    ftk_status rc;
+
+    FTK_ASSERT(ops.left.size <= CHANGES_RECORD_MAX);
+    do {
+        bool last = ops.left.size <= PIECE_BYTES_MAX;
+
+        rc = piece_add(pieces, last ? flags | end : flags, txn->snapshot.applied + 1,
+                       ftk_reader_span(&ops, last ? ops.left.size : PIECE_BYTES_MAX));
+        flags = 0;
+    } while (rc == FTK_OK && ops.left.size > 0);
+    if (rc != FTK_OK)
+        pieces_release(pieces);
+    return rc;
+}
+
+/* ---- the queue ---- */
+
+/* The mutex is held. */
+static ftk_status
+refuse(const struct changes *changes)
+{
+    if (changes->lead_term != 0)
+        return FTK_ANSWER(FTK_NOT_LEADER, "leadership changed during the transaction; this node "
+                                          "is the leader again, so begin a new transaction");
+    return FTK_FAIL(FTK_NOT_LEADER, "%s", changes->refusal);
+}
+
+/* Wait for free space in the queue, as long as the open transaction's term lasts. */
+static ftk_status
+queue_await(struct changes *changes)
+{
+    ftk_status rc;
+
+    ftk_mutex_lock(&changes->mutex);
+    while (changes->lead_term == changes->writer_term && changes->queue.bytes >= QUEUE_BYTES_MAX &&
+           await(changes, &changes->changed, 0))
+        continue;
+    rc = changes->lead_term == changes->writer_term ? FTK_OK : refuse(changes);
+    ftk_mutex_unlock(&changes->mutex);
+    return rc;
+}
+
+/* The mutex is held, and this releases it.  Pieces of a term that has ended are discarded. */
+static void
+queue_add_and_unlock(struct changes *changes, struct pieces *pieces)
+{
+    bool wakes = pieces->first != NULL && changes->queue.first == NULL;
+
+    if (changes->lead_term == changes->writer_term)
+        pieces_move(&changes->queue, pieces);
+    ftk_mutex_unlock(&changes->mutex);
+    pieces_release(pieces);
+    if (wakes)
+        changes->options.wake(changes->options.context);
+}
+
+size_t
+changes_queued(struct changes *changes)
+{
+    size_t bytes;
+
+    ftk_mutex_lock(&changes->mutex);
+    bytes = changes->queue.bytes;
+    ftk_mutex_unlock(&changes->mutex);
+    return bytes;
+}
+
+/* A transaction of several pieces starts an entry, so that the owner can resume before it. */
+static bool
+piece_fits(const struct piece *piece, size_t bytes)
+{
+    return bytes == 0 || (bytes + piece->size <= ENTRY_BYTES_AIM &&
+                          (piece->bytes[0] & (PIECE_FIRST | PIECE_COMMIT)) != PIECE_FIRST);
+}
+
+bool
+changes_take(struct changes *changes, struct ftk_buffer *entry)
+{
+    struct pieces *queue = &changes->queue;
+    size_t bytes = 0;
+
+    if (ftk_buffer_reserve(entry, 1 + PIECE_HEAD_MAX + PIECE_BYTES_MAX) == NULL)
+        return false;
+    ftk_buffer_u8(entry, CHANGES_VERSION);
+    ftk_mutex_lock(&changes->mutex);
+    if (queue->bytes >= QUEUE_BYTES_MAX)
+        ftk_cond_broadcast(&changes->changed);
+    while (queue->first != NULL && piece_fits(queue->first, bytes)) {
+        bytes += queue->first->size;
+        ftk_buffer_add(entry, queue->first->bytes, queue->first->size);
+        pieces_drop_first(queue);
+    }
+    ftk_mutex_unlock(&changes->mutex);
+    return bytes > 0;
+}
+
+/* ---- roles ---- */
+
+void
+changes_lead(struct changes *changes, uint64_t term)
+{
+    FTK_ASSERT(term != 0 && changes->txn == NULL && changes->own_term == 0);
+    changes->own_term = term;
+    ftk_mutex_lock(&changes->mutex);
+    changes->lead_term = term;
+    ftk_mutex_unlock(&changes->mutex);
+    worker_wake(changes->db);
+}
+
+void
+changes_follow(struct changes *changes, const char *refusal)
+{
+    ftk_mutex_lock(&changes->mutex);
+    changes->lead_term = 0;
+    snprintf(changes->refusal, sizeof(changes->refusal), "%s", refusal);
+    pieces_release(&changes->queue);
+    for (struct db_commit *commit = changes->pending; commit != NULL; commit = commit->next)
+        ftk_cond_signal(&commit->changed);
+    ftk_cond_broadcast(&changes->changed);
+    ftk_mutex_unlock(&changes->mutex);
+}
+
+/* ---- transactions ---- */
+
+static ftk_status
+sink_admit(kiln_db *db, kiln_txn *txn)
+{
+    struct changes *changes = changes_of(db);
+    ftk_status rc;
+
+    ftk_mutex_lock(&changes->mutex);
+    rc = changes->lead_term != 0 ? FTK_OK : refuse(changes);
+    if (txn != NULL) {
+        changes->writer_term = changes->lead_term;
+        if (txn->writer.durability != KILN_LAZY)
+            txn->writer.durability = KILN_FULL;
+    }
+    ftk_mutex_unlock(&changes->mutex);
+    return rc;
+}
+
+static ftk_status
+sink_fragment(kiln_txn *txn)
+{
+    struct changes *changes = changes_of(txn->db);
+    struct pieces pieces = {0};
+    ftk_status rc;
+
+    FTK_TRY(queue_await(changes));
+    FTK_TRY(record_cut(txn, PIECE_RECORD, &pieces));
+    ftk_mutex_lock(&changes->mutex);
+    queue_add_and_unlock(changes, &pieces);
+    txn->writer.ops_size = 0;
+out:
+    return rc;
+}
+
+/* Without memory for the piece, followers learn of the abort from the next transaction. */
+static void
+sink_abort(kiln_txn *txn)
+{
+    struct changes *changes = changes_of(txn->db);
+    struct ftk_error error = *ftk_error_last();
+    struct pieces pieces = {0};
+
+    (void)piece_add(&pieces, PIECE_ABORT, txn->snapshot.applied + 1, (struct ftk_span){0});
+    ftk_mutex_lock(&changes->mutex);
+    queue_add_and_unlock(changes, &pieces);
+    ftk_error_set(&error);
+}
+
+/* ---- commits ---- */
+
+static void
+commit_free(struct db_commit *commit)
+{
+    if (commit == NULL)
+        return;
+    space_extents_release(&commit->born);
+    ftk_cond_release(&commit->changed);
+    ftk_free(commit);
+}
+
+/* The mutex is held. */
+static void
+pending_resolve_first(struct changes *changes, enum commit_state state)
+{
+    struct db_commit *commit = changes->pending;
+
+    changes->pending = commit->next;
+    commit->state = state;
+    if (commit->abandoned)
+        commit_free(commit);
+    else
+        ftk_cond_signal(&commit->changed);
+}
+
+/* The mutex is held. */
+static void
+pending_publish(struct changes *changes)
+{
+    if (changes->pending == NULL || changes->pending->snapshot.applied > changes->committed)
+        return;
+    while (changes->pending != NULL && changes->pending->snapshot.applied <= changes->committed) {
+        db_publish(changes->db, &changes->pending->snapshot);
+        pending_resolve_first(changes, COMMIT_PUBLISHED);
+    }
+    ftk_cond_broadcast(&changes->changed);
+}
+
+void
+changes__publish(struct changes *changes, uint64_t sequence)
+{
+    ftk_mutex_lock(&changes->mutex);
+    if (sequence > changes->committed)
+        changes->committed = sequence;
+    pending_publish(changes);
+    ftk_mutex_unlock(&changes->mutex);
+}
+
+static ftk_status
+sink_prepare(kiln_txn *txn, bool logged, struct db_commit **commit_out)
+{
+    struct changes *changes = changes_of(txn->db);
+    struct db_commit *commit = NULL;
+    ftk_status rc;
+
+    *commit_out = NULL;
+    FTK_TRY(FTK_NEW(&commit));
+    ftk_cond_init(&commit->changed);
+    commit->term = changes->writer_term;
+    FTK_TRY(space_extents_ensure(&commit->born, txn->writer.born.list.count));
+    if (logged) {
+        FTK_TRY(queue_await(changes));
+        FTK_TRY(record_cut(txn, PIECE_RECORD | PIECE_COMMIT, &commit->record));
+        txn->snapshot.applied++;
+    }
+    *commit_out = commit;
+    commit = NULL;
+out:
+    commit_free(commit);
+    return rc;
+}
+
+/* The commit record enters the queue together with the commit, so it cannot be committed first. */
+static void
+sink_submit(kiln_db *db, struct db_commit *commit, const struct space_extents *born)
+{
+    struct changes *changes = changes_of(db);
+
+    commit->snapshot = db->newest;
+    for (size_t i = 0; born != NULL && i < born->count; i++) {
+        if (space_is_live(db->space, space_extent_page(born->items[i])))
+            space_extents_push(&commit->born, born->items[i]);
+    }
+    ftk_mutex_lock(&changes->mutex);
+    *(changes->pending != NULL ? &changes->pending_last->next : &changes->pending) = commit;
+    changes->pending_last = commit;
+    pending_publish(changes);
+    queue_add_and_unlock(changes, &commit->record);
+}
+
+static ftk_status
+sink_wait(kiln_db *db, struct db_commit *commit)
+{
+    struct changes *changes = changes_of(db);
+    uint64_t deadline_ns = 0;
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&changes->mutex);
+    do {
+        if (commit->state != COMMIT_PENDING)
+            break;
+        if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
+            deadline_ns = ftk_clock_ns() + changes->options.doubt_ms * UINT64_C(1000000);
+    } while (await(changes, &commit->changed, deadline_ns));
+    if (commit->state == COMMIT_LOST)
+        rc = refuse(changes);
+    else if (commit->state == COMMIT_PENDING)
+        rc = FTK_FAIL(FTK_IN_DOUBT,
+                      "leadership was lost before commit %" PRIu64 " of term %" PRIu64
+                      " was confirmed; it may or may not take effect (see kiln_token_wait)",
+                      commit->snapshot.applied, commit->term);
+    commit->abandoned = true;
+    if (commit->state != COMMIT_PENDING)
+        commit_free(commit);
+    ftk_mutex_unlock(&changes->mutex);
+    return rc;
+}
+
+ftk_status
+changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out)
+{
+    uint64_t term, sequence = txn->snapshot.applied + 1;
+    ftk_status rc;
+
+    *term_out = *sequence_out = 0;
+    if (txn->db->sink == NULL || !txn->write)
+        return txn_commit(txn);
+    term = changes_of(txn->db)->writer_term;
+    txn->writer.durability = KILN_FULL; /* so that it has a commit record, even with no changes */
+    rc = txn_commit(txn);
+    if (rc == FTK_OK || rc == FTK_IN_DOUBT) {
+        *term_out = term;
+        *sequence_out = sequence;
+    }
+    return rc;
+}
+
+/* ---- the fall-back ---- */
+
+void
+changes__pending_lose(struct changes *changes)
+{
+    ftk_mutex_lock(&changes->mutex);
+    while (changes->pending != NULL)
+        pending_resolve_first(changes, COMMIT_LOST);
+    ftk_cond_broadcast(&changes->changed);
+    ftk_mutex_unlock(&changes->mutex);
+}
+
+struct fall_back {
+    struct changes *changes;
+    uint64_t published_id;
+    struct db_snapshot snapshot;
+};
+
+/* Runs under the space mutex, as does the pin of a checkpoint. */
+static void
+fall_back_install(void *context)
+{
+    struct fall_back *back = context;
+    kiln_db *db = back->changes->db;
+
+    if (db->checkpoint_of.id > back->published_id)
+        atomic_store(&back->changes->lost_checkpoint, db->checkpoint_of.id);
+    db->newest = back->snapshot;
+}
+
+/* Only the caller changes the list: it has the writer lock, and it is the thread that publishes. */
+ftk_status
+changes__fall_back(struct changes *changes)
+{
+    struct fall_back back = {.changes = changes};
+    struct space_extents born = {0};
+    kiln_db *db = changes->db;
+    ftk_status rc = FTK_OK;
+
+    if (changes->pending == NULL)
+        return FTK_OK;
+    for (struct db_commit *commit = changes->pending; commit != NULL; commit = commit->next) {
+        FTK_TRY(space_extents_ensure(&born, commit->born.count));
+        for (size_t i = 0; i < commit->born.count; i++)
+            space_extents_push(&born, commit->born.items[i]);
+    }
+    FTK_TRY(space_commit_prepare(db->space));
+    db_published_get(db, &back.snapshot);
+    back.published_id = back.snapshot.id;
+    back.snapshot.id = db_birth_take(db);
+    back.snapshot.coll_next = db->coll_next;
+    space_revert(db->space, back.published_id, &born, back.snapshot.id, fall_back_install, &back);
+    db_publish(db, &back.snapshot);
+    changes__pending_lose(changes);
+out:
+    space_extents_release(&born);
+    return rc;
+}
+
+/* ---- checkpoints and handles ---- */
+
+static ftk_status
+sink_checkpoint(kiln_db *db, bool pinned)
+{
+    struct changes *changes = changes_of(db);
+    uint64_t id = db->checkpoint_of.id;
+    bool allowed;
+
+    ftk_mutex_lock(&changes->mutex);
+    while (pinned && !db->manual && changes->lead_term != 0 && db_published_id(db) < id)
+        ftk_cond_wait(&changes->changed, &changes->mutex);
+    if (pinned)
+        allowed =
+            db_published_id(db) >= id && (id == 0 || atomic_load(&changes->lost_checkpoint) != id);
+    else
+        allowed = changes->lead_term != 0 || changes->pending == NULL;
+    ftk_mutex_unlock(&changes->mutex);
+    if (allowed)
+        return FTK_OK;
+    return FTK_FAIL(FTK_IN_DOUBT, "%.150s: no checkpoint while the last commits are unconfirmed",
+                    db->path);
+}
+
+static void
+sink_release(kiln_db *db)
+{
+    const struct changes_options *options = &changes_of(db)->options;
+
+    options->release(options->context);
+}
+
+const struct db_sink_ops changes__sink_ops = {.admit = sink_admit,
+                                              .fragment = sink_fragment,
+                                              .abort = sink_abort,
+                                              .prepare = sink_prepare,
+                                              .submit = sink_submit,
+                                              .wait = sink_wait,
+                                              .checkpoint = sink_checkpoint,
+                                              .release = sink_release};

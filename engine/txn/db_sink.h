@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/txn/db_sink.h -- calls from transactions and checkpoints up to engine/changes.
+ *
+ * A replicated database has a sink in place of a log: the sink receives the log records of write
+ * transactions, and decides when their snapshots are published.
+ */
+#ifndef ENGINE_DB_SINK_H
+#define ENGINE_DB_SINK_H
+
+#include "engine/txn/db_state.h"
+
+struct db_commit; /* a commit that is not published yet */
+
+struct db_sink_ops {
+    /* Check that this replica accepts writers.  `txn` is NULL before the writer lock is taken, and
+     * the new transaction afterwards.  errors: FTK_NOT_LEADER. */
+    ftk_status (*admit)(kiln_db *db, kiln_txn *txn);
+    /* Send the buffered operations as a fragment.  errors: FTK_NOT_LEADER, FTK_NOMEM. */
+    ftk_status (*fragment)(kiln_txn *txn);
+    /* A transaction that has sent fragments is aborted. */
+    void (*abort)(kiln_txn *txn);
+
+    /* The three steps of a commit.  `prepare` is the last that can fail without effect; with
+     * `logged` it builds the commit record and numbers the transaction.  `submit` follows under the
+     * writer lock, once `db->newest` is the commit's snapshot.  `wait` runs without that lock and
+     * frees the commit.  errors of wait: FTK_NOT_LEADER (not committed), FTK_IN_DOUBT. */
+    ftk_status (*prepare)(kiln_txn *txn, bool logged, struct db_commit **commit_out);
+    void (*submit)(kiln_db *db, struct db_commit *commit, const struct space_extents *born);
+    ftk_status (*wait)(kiln_db *db, struct db_commit *commit);
+
+    /* Check that a checkpoint may begin; with `pinned`, wait until its snapshot is published.
+     * errors: FTK_IN_DOUBT, after which a later checkpoint may succeed. */
+    ftk_status (*checkpoint)(kiln_db *db, bool pinned);
+    /* kiln_close: the program releases its handle. */
+    void (*release)(kiln_db *db);
+};
+
+struct db_sink {
+    const struct db_sink_ops *ops;
+};
+
+#endif

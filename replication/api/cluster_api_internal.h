@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/api/cluster_api_internal.h -- a kiln_node, and calls from programs to its loop. */
+#ifndef REPLICATION_CLUSTER_API_INTERNAL_H
+#define REPLICATION_CLUSTER_API_INTERNAL_H
+
+#include "ftk/thread.h"
+#include "kiln_cluster.h"
+#include "replication/host/host.h"
+
+/* The beginning of a call's own struct, which is on the caller's stack. */
+struct call {
+    /* Runs on the loop, around each turn, until it returns something other than FTK_WOULDBLOCK or
+     * the time is up.  The message of the last FTK_WOULDBLOCK explains a timeout. */
+    ftk_status (*step)(struct call *call, struct node *node);
+    kiln_node *owner;
+    uint64_t begun_ms, now_ms, deadline_ms;
+    uint64_t again_ms; /* call_may_ask */
+    struct call *next;
+    bool done;
+    struct ftk_error error;
+    struct ftk_cond finished;
+};
+
+struct kiln_node {
+    struct host host;
+    kiln_node_options options; /* without its texts */
+    struct ftk_log log;
+    int bell;
+    struct ftk_thread thread;
+    _Atomic bool closing;
+
+    struct ftk_mutex mutex; /* guards `submitted`, `stopped` and each call's `done` */
+    struct call *submitted;
+    struct ftk_error stopped; /* status FTK_OK while the loop runs */
+    struct call *running;     /* the loop's */
+    struct call *identifying; /* the loop's: the call that uses node_identify */
+};
+
+/* Run a call on the loop and wait for it.  timeout_ms UINT32_MAX: no limit. */
+ftk_status call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms);
+/* Limits how often a step repeats a request to another node. */
+bool call_may_ask(struct call *call);
+/* FTK_NOT_LEADER, with the leader of the group in the message. */
+ftk_status call_not_leader(struct node *node, uint32_t group);
+/* The group of a database, or of the cluster if name is NULL.  errors: FTK_NOTFOUND; FTK_WOULDBLOCK
+ * while the node has not heard enough from the cluster's leader to be sure of that. */
+ftk_status call_find(struct call *call, const char *name, struct catalog_database *entry_out);
+
+#endif

@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/api/cluster_api_members.c -- kiln_cluster.h: members and leadership. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "replication/api/cluster_api_internal.h"
+
+struct change_call {
+    struct call call;
+    const char *address;
+    struct node_change change;
+    bool identified;
+    uint32_t id;
+};
+
+struct group_call {
+    struct call call;
+    const char *name;
+    bool asks;
+    kiln_group_info info;
+};
+
+/* ---- adding and removing ---- */
+
+static ftk_status
+change_begin(struct change_call *change, struct node *node)
+{
+    ftk_status rc = node_change(node, &change->change, &change->id);
+
+    if (rc == FTK_READONLY)
+        return call_not_leader(node, 1);
+    return rc == FTK_INUSE ? FTK_WOULDBLOCK : rc;
+}
+
+static bool
+votes_in(struct node *node, uint32_t group, uint32_t id)
+{
+    struct node_group_status status;
+
+    node_group_status(node, group, &status);
+    return members_is_voter(status.members_committed, id);
+}
+
+static ftk_status
+add_await(const struct change_call *add, struct node *node, const struct members *committed)
+{
+    struct ftk_reader reader = catalog_begin(node_catalog(node));
+    struct catalog_database entry;
+
+    if (!members_is_voter(committed, add->id))
+        return FTK_FAIL(FTK_WOULDBLOCK, "node %" PRIu32 " has not caught up yet", add->id);
+    while (catalog_next(&reader, &entry)) {
+        if (!votes_in(node, entry.id, add->id))
+            return FTK_FAIL(FTK_WOULDBLOCK, "node %" PRIu32 " has not caught up with %s yet",
+                            add->id, entry.name);
+    }
+    if (members_find(committed, add->change.member.replaces) != NULL)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the member that is replaced has not left yet");
+    return FTK_OK;
+}
+
+/* The id of the member at this address, if an earlier step or call has added it; else 0. */
+static uint32_t
+added_find(const struct change_call *add, const struct node_group_status *status)
+{
+    for (uint32_t i = 0; i < status->members->count; i++) {
+        const struct member *member = &status->members->at[i];
+
+        if (add->identified
+                ? memcmp(member->uuid, add->change.member.uuid, MEMBERS_UUID_BYTES) == 0
+                : status->progress[i].connected && member->id != add->change.member.replaces &&
+                      strcmp(member->peer_address, add->address) == 0)
+            return member->id;
+    }
+    return 0;
+}
+
+static ftk_status
+add_step(struct call *call, struct node *node)
+{
+    struct change_call *add = (struct change_call *)call;
+    uint32_t replaces = add->change.member.replaces;
+    struct node_group_status status;
+    ftk_status rc;
+
+    node_group_status(node, 1, &status);
+    add->id = added_find(add, &status);
+    if (add->id != 0)
+        return add_await(add, node, status.members_committed);
+    if (status.role != NODE_LEADER)
+        return call_not_leader(node, 1);
+    if (!add->identified) {
+        if (call->owner->identifying != NULL && call->owner->identifying != call)
+            return FTK_ANSWER(FTK_WOULDBLOCK, "another node is being added");
+        call->owner->identifying = call;
+        rc = node_identify(node, add->address, &add->change.member);
+        if (rc != FTK_OK)
+            return rc;
+        call->owner->identifying = NULL;
+        add->identified = true;
+        add->change.member.replaces = replaces;
+    }
+    rc = change_begin(add, node);
+    return rc == FTK_OK ? FTK_ANSWER(FTK_WOULDBLOCK, "the change is not committed yet") : rc;
+}
+
+kiln_status
+kiln_node_add(kiln_node *node, const char *address, uint32_t replaces, uint32_t *id_out)
+{
+    struct change_call add = {.call.step = add_step,
+                              .address = address,
+                              .change = {NODE_JOIN, 1, {.replaces = replaces}}};
+    ftk_status rc;
+
+    if (address == NULL || !members_address_is_sound(address))
+        rc = FTK_ANSWER(FTK_INVALID, "the address of the new node is not HOST:PORT");
+    else
+        rc = call_run(node, &add.call, node->options.timeout_ms);
+    if (id_out != NULL)
+        *id_out = rc == FTK_OK ? add.id : 0;
+    return rc;
+}
+
+static ftk_status
+remove_step(struct call *call, struct node *node)
+{
+    struct change_call *remove = (struct change_call *)call;
+    uint32_t id = remove->change.member.id;
+    struct node_group_status status;
+    const struct member *member;
+    ftk_status rc = FTK_OK;
+
+    node_group_status(node, 1, &status);
+    if (members_has_removed(status.members_committed, id))
+        return FTK_OK;
+    if (status.role == NODE_LEADER && status.leader == id)
+        return FTK_ANSWER(FTK_STATE, "a node cannot remove itself: call this on another leader");
+    member = members_find(status.members, id);
+    if (member == NULL ? !members_has_removed(status.members, id) : !member->leaving)
+        rc = change_begin(remove, node);
+    return rc == FTK_OK ? FTK_FAIL(FTK_WOULDBLOCK, "node %" PRIu32 " has not left yet", id) : rc;
+}
+
+kiln_status
+kiln_node_remove(kiln_node *node, uint32_t id)
+{
+    struct change_call remove = {.call.step = remove_step, .change = {NODE_REMOVE, 1, {.id = id}}};
+
+    return call_run(node, &remove.call, node->options.timeout_ms);
+}
+
+/* ---- leadership ---- */
+
+static bool
+is_leader(const struct node_group_status *status, uint32_t group)
+{
+    return group == 1 ? status->role == NODE_LEADER : status->writable;
+}
+
+static ftk_status
+info_step(struct call *call, struct node *node)
+{
+    struct group_call *ask = (struct group_call *)call;
+    struct catalog_database entry = {.id = 1};
+    kiln_group_info *info = &ask->info;
+    struct node_group_status status;
+    struct node_status self;
+
+    if (ask->name != NULL && !catalog_find(node_catalog(node), ask->name, &entry))
+        return FTK_FAIL(FTK_NOTFOUND, "this node has no database %s", ask->name);
+    node_status(node, &self);
+    node_group_status(node, entry.id, &status);
+    info->id = self.id;
+    info->leader = status.leader;
+    info->role = is_leader(&status, entry.id) ? KILN_LEADER : KILN_FOLLOWER;
+    info->cluster_version = self.version;
+    info->term = status.term;
+    info->lag_ms = status.stale_ms;
+    info->snapshots = self.snapshots_installed;
+    info->member_count = status.members->count;
+    for (uint32_t i = 0; i < info->member_count; i++) {
+        const struct member *member = &status.members->at[i];
+
+        info->members[i].id = member->id;
+        info->members[i].voter = member->voter;
+        info->members[i].connected = status.progress[i].connected;
+        memcpy(info->members[i].address, member->peer_address, KILN_ADDRESS_BYTES);
+        memcpy(info->members[i].client_address, member->client_address, KILN_ADDRESS_BYTES);
+    }
+    return FTK_OK;
+}
+
+kiln_status
+kiln_node_info(kiln_node *node, const char *database, kiln_group_info *info_inout)
+{
+    struct group_call ask = {.call.step = info_step, .name = database};
+    size_t size = info_inout->size;
+    ftk_status rc;
+
+    if (size < sizeof(size))
+        return FTK_ANSWER(FTK_INVALID, "the size of kiln_group_info is not set");
+    if (database != NULL)
+        FTK_TRY(catalog_name_check(database));
+    FTK_TRY(call_run(node, &ask.call, 0));
+    ask.info.size = size;
+    memcpy(info_inout, &ask.info, size < sizeof(ask.info) ? size : sizeof(ask.info));
+out:
+    return rc;
+}
+
+static ftk_status
+lead_step(struct call *call, struct node *node)
+{
+    struct group_call *ask = (struct group_call *)call;
+    struct node_group_status status;
+    struct catalog_database entry;
+    ftk_status rc = call_find(call, ask->name, &entry);
+
+    if (rc != FTK_OK)
+        return rc;
+    node_group_status(node, entry.id, &status);
+    if (is_leader(&status, entry.id))
+        return FTK_OK;
+    if (ask->asks && call_may_ask(call))
+        node_ask_lead(node, entry.id);
+    (void)call_not_leader(node, entry.id);
+    return FTK_WOULDBLOCK;
+}
+
+kiln_status
+kiln_node_lead(kiln_node *node, const char *database, uint32_t flags, uint32_t timeout_ms)
+{
+    struct group_call ask = {.call.step = lead_step, .name = database, .asks = flags != 0};
+    ftk_status rc = database != NULL ? catalog_name_check(database) : FTK_OK;
+
+    if (rc == FTK_OK && (flags & ~(uint32_t)KILN_LEAD_ASK) != 0)
+        rc = FTK_FAIL(FTK_INVALID, "unknown flags %#x", flags);
+    return rc != FTK_OK ? rc : call_run(node, &ask.call, timeout_ms);
+}

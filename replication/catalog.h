@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/catalog.h -- the cluster version and the list of databases.  The whole catalog is one
+ * entry of the first group.  Bytes: docs/wire.md.
+ *
+ * A cluster has no catalog, and is at version 1, until its first database is created.
+ */
+#ifndef REPLICATION_CATALOG_H
+#define REPLICATION_CATALOG_H
+
+#include "replication/members.h"
+
+#define CATALOG_VERSION 2              /* the highest cluster version that this build supports */
+#define CATALOG_BYTES_MAX (256u << 10) /* one entry of the log, and one value of the store */
+#define CATALOG_NAME_MAX 63
+#define CATALOG_ID_FIRST 256u    /* the groups of databases are numbered from here */
+#define CATALOG_STREAM_FIRST 65u /* and use the streams of the log from here */
+#define CATALOG_STREAM_END 1024u
+
+struct catalog_database {
+    uint32_t id;      /* of its group; never given again */
+    uint32_t stream;  /* in each node's log; given again after a drop */
+    uint64_t nonce;   /* random; part of the name of its directory */
+    uint32_t founder; /* the node that created it */
+    bool seeded;      /* only the founder has its first contents; otherwise it starts empty */
+    char name[CATALOG_NAME_MAX + 1];
+    struct ftk_span members; /* its first configuration, encoded; borrowed */
+};
+
+/* A name has 1 to CATALOG_NAME_MAX letters, digits, '_' and '-'.  errors: FTK_INVALID. */
+ftk_status catalog_name_check(const char *name);
+/* All other calls take a catalog that has passed this.  errors: FTK_VERSION, FTK_CORRUPT. */
+ftk_status catalog_check(struct ftk_span catalog);
+uint32_t catalog_version(struct ftk_span catalog);
+uint32_t catalog_id_next(struct ftk_span catalog);
+
+/* Iterate over the databases, in the order of their ids. */
+struct ftk_reader catalog_begin(struct ftk_span catalog);
+bool catalog_next(struct ftk_reader *reader, struct catalog_database *database_out);
+bool catalog_find(struct ftk_span catalog, const char *name, struct catalog_database *database_out);
+
+/* Write the next catalog to `next`.  The id and stream of the new database are chosen here.
+ * errors: FTK_TOOBIG, FTK_NOMEM. */
+ftk_status catalog_add(struct ftk_span catalog, const struct catalog_database *database,
+                       struct ftk_buffer *next);
+ftk_status catalog_remove(struct ftk_span catalog, uint32_t id, struct ftk_buffer *next);
+
+#endif

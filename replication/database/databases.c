@@ -1,0 +1,450 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/database/databases.c -- the set of a node's databases: directories and handles.
+ *
+ * A database lives in NAME.NONCE.  It has a state when its position file is valid.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "ftk/mem.h"
+#include "replication/database/database_internal.h"
+
+enum { DIR_NAME_BYTES = CATALOG_NAME_MAX + sizeof(".0123456789abcdef" STAGING_SUFFIX) };
+
+/* ---- directories ---- */
+
+static void
+dir_name(const struct catalog_database *entry, const char *suffix, char name_out[DIR_NAME_BYTES])
+{
+    snprintf(name_out, DIR_NAME_BYTES, "%s.%016" PRIx64 "%s", entry->name, entry->nonce, suffix);
+}
+
+static ftk_status
+dir_path(const struct databases *set, const struct catalog_database *entry, const char *suffix,
+         char **path_out)
+{
+    char name[DIR_NAME_BYTES];
+
+    dir_name(entry, suffix, name);
+    return ftk_path_join(set->dir, name, path_out);
+}
+
+ftk_status
+databases__dir_make(struct databases *set)
+{
+    struct ftk_disk *disk = set->options.place.disk;
+    ftk_status rc = disk->ops->mkdir(disk, NULL, set->dir);
+    struct ftk_dir *dir = NULL;
+
+    if (rc == FTK_OK || rc == FTK_EXISTS)
+        rc = ftk_dir_open(disk, set->dir, &dir);
+    if (rc == FTK_OK)
+        rc = ftk_dir_sync_name(dir);
+    ftk_dir_close(dir);
+    return rc;
+}
+
+static ftk_status
+name_collect(void *context, const char *name)
+{
+    if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
+        ftk_buffer_add(context, name, strlen(name) + 1);
+    return ftk_buffer_status(context);
+}
+
+static size_t
+name_after(const struct ftk_buffer *names, size_t at)
+{
+    return at + strlen((const char *)names->bytes + at) + 1;
+}
+
+/* The position file goes last, so that a sweep recognises a removal that was interrupted. */
+void
+databases__dir_remove(struct databases *set, const char *path)
+{
+    struct ftk_disk *disk = set->options.place.disk;
+    struct ftk_error error = *ftk_error_last();
+    struct ftk_buffer names = {0};
+    struct ftk_dir *dir = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_dir_open(disk, path, &dir));
+    FTK_TRY(ftk_dir_list(dir, name_collect, &names));
+    for (size_t at = 0; at < names.size; at = name_after(&names, at)) {
+        if (strcmp((const char *)names.bytes + at, POSITION_FILE) != 0)
+            FTK_TRY(ftk_dir_remove(dir, (const char *)names.bytes + at));
+    }
+    (void)ftk_dir_remove(dir, POSITION_FILE);
+    rc = disk->ops->remove(disk, NULL, path);
+out:
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        ftk_log(set->options.log, FTK_LOG_WARNING, "%s is not removed: %s", path,
+                ftk_error_last()->text);
+    ftk_dir_close(dir);
+    ftk_buffer_release(&names);
+    ftk_error_set(&error);
+}
+
+/* A directory without a position may be the seed of a database that the catalog will soon have. */
+static bool
+is_garbage(const struct ftk_dir *dir, const char *name, struct ftk_span catalog)
+{
+    char known[DIR_NAME_BYTES], position[DIR_NAME_BYTES + sizeof("/" POSITION_FILE)];
+    const char *suffix = strrchr(name, '.');
+    struct catalog_database entry;
+    struct ftk_identity identity;
+
+    if (suffix == NULL || strlen(name) >= DIR_NAME_BYTES)
+        return false;
+    if (strcmp(suffix, STAGING_SUFFIX) == 0)
+        return true;
+    for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &entry);) {
+        dir_name(&entry, "", known);
+        if (strcmp(name, known) == 0)
+            return false;
+    }
+    snprintf(position, sizeof(position), "%s/" POSITION_FILE, name);
+    return ftk_dir_identify(dir, position, &identity) == FTK_OK;
+}
+
+static void
+table_sweep(void *context, struct ftk_span catalog)
+{
+    struct databases *set = context;
+    struct ftk_buffer names = {0};
+    struct ftk_dir *dir = NULL;
+    char *path;
+
+    if (ftk_dir_open(set->options.place.disk, set->dir, &dir) == FTK_OK)
+        (void)ftk_dir_list(dir, name_collect, &names);
+    for (size_t at = 0; at < names.size; at = name_after(&names, at)) {
+        const char *name = (const char *)names.bytes + at;
+
+        if (is_garbage(dir, name, catalog) && ftk_path_join(set->dir, name, &path) == FTK_OK) {
+            databases__dir_remove(set, path);
+            ftk_free(path);
+        }
+    }
+    ftk_dir_close(dir);
+    ftk_buffer_release(&names);
+}
+
+ftk_status
+databases_seed(struct databases *set, const struct catalog_database *entry, kiln_db *source,
+               const kiln_restore_options *restore)
+{
+    char *path = NULL;
+    ftk_status rc;
+
+    FTK_TRY(databases__dir_make(set));
+    FTK_TRY(dir_path(set, entry, "", &path));
+    rc = source != NULL ? changes_copy(path, &set->options.place, source)
+                        : changes_restore(path, &set->options.place, restore);
+    if (rc != FTK_OK)
+        databases__dir_remove(set, path);
+out:
+    ftk_free(path);
+    return rc;
+}
+
+void
+databases_unseed(struct databases *set, const struct catalog_database *entry)
+{
+    char *path;
+
+    if (dir_path(set, entry, "", &path) != FTK_OK)
+        return;
+    databases__dir_remove(set, path);
+    ftk_free(path);
+}
+
+/* ---- one database ---- */
+
+static void
+database_free(struct database *database)
+{
+    ftk_free(database->path);
+    ftk_free(database->staging_path);
+    ftk_cond_release(&database->applied);
+    ftk_mutex_release(&database->mutex);
+    ftk_mutex_release(&database->save_mutex);
+    ftk_free(database);
+}
+
+static ftk_status
+database_close(struct database *database, bool checkpoint)
+{
+    struct databases *set = database->set;
+    struct database **place = &set->first;
+    bool saves = checkpoint && !database->dropped && database->changes != NULL;
+    ftk_status rc;
+
+    changes_import_close(database->import);
+    database->import = NULL;
+    rc = changes_close(database->changes, saves);
+    if (rc == FTK_STATE)
+        return rc;
+    if (rc == FTK_OK && saves)
+        rc = position_save(database, &database->safe);
+    if (database->dropped) {
+        databases__dir_remove(set, database->staging_path);
+        databases__dir_remove(set, database->path);
+    }
+    ftk_mutex_lock(&set->mutex);
+    while (*place != NULL && *place != database)
+        place = &(*place)->next;
+    if (*place != NULL)
+        *place = database->next;
+    ftk_mutex_unlock(&set->mutex);
+    database_free(database);
+    return rc;
+}
+
+/* A dropped database is closed when the node and all handles have released it. */
+static void
+database_release(struct database *database, bool drop)
+{
+    bool last;
+
+    ftk_mutex_lock(&database->set->mutex);
+    database->dropped |= drop;
+    if (!drop && database->handles > 0)
+        database->handles--;
+    last = database->dropped && database->handles == 0;
+    ftk_mutex_unlock(&database->set->mutex);
+    if (last)
+        (void)database_close(database, false); /* with an open transaction: at databases_close */
+}
+
+static void
+engine_release(void *context)
+{
+    database_release(context, false);
+}
+
+static void
+engine_wake(void *context)
+{
+    const struct databases_options *options = &((struct database *)context)->set->options;
+
+    options->wake(options->context);
+}
+
+static bool
+engine_pump(void *context)
+{
+    const struct databases_options *options = &((struct database *)context)->set->options;
+
+    return options->pump != NULL && options->pump(options->context);
+}
+
+ftk_status
+database__engine_open(struct database *database, bool create)
+{
+    const struct databases_options *given = &database->set->options;
+    struct changes_options options = {.place = given->place,
+                                      .database = given->database,
+                                      .doubt_ms = given->doubt_ms,
+                                      .context = database,
+                                      .wake = engine_wake,
+                                      .release = engine_release,
+                                      .pump = engine_pump};
+    struct changes *changes;
+    ftk_status rc;
+
+    options.database.flags &=
+        KILN_NO_DIRECT_IO | KILN_NO_WARM | KILN_NO_COMPACT | KILN_NO_MONITOR | KILN_MANUAL_TASKS;
+    options.database.flags |= create ? KILN_CREATE : 0;
+    options.database.checkpoint_ms = UINT32_MAX; /* the node decides */
+    options.database.recovery_ms = UINT64_MAX;
+    options.database.rfl_dir = NULL;
+    options.database.archive = NULL;
+    rc = changes_open(database->path, &options, &changes);
+    if (rc != FTK_OK)
+        return rc;
+    ftk_mutex_lock(&database->mutex);
+    changes_follow(changes, database->refusal);
+    database->changes = changes;
+    ftk_mutex_unlock(&database->mutex);
+    return FTK_OK;
+}
+
+/* A group begins at index 1 of term 1, with its first configuration. */
+static ftk_status
+database_found(struct database *database, const struct catalog_database *entry)
+{
+    struct position *first = &database->safe;
+    ftk_status rc;
+
+    FTK_TRY(databases__dir_make(database->set));
+    FTK_TRY(database__engine_open(database, !entry->seeded));
+    FTK_ASSERT(entry->members.size <= POSITION_NOTE_MAX);
+    first->index = 1;
+    first->cursor = (struct changes_cursor){1, changes_published(database->changes), false};
+    first->note_size = (uint32_t)entry->members.size;
+    memcpy(first->note, entry->members.bytes, entry->members.size);
+    position_copy(&database->at, first);
+    rc = position_save(database, first);
+out:
+    return rc;
+}
+
+static ftk_status
+database_load(struct database *database, const struct catalog_database *entry, bool founds)
+{
+    ftk_status rc;
+
+    FTK_TRY(position_load(database));
+    if (database->at.index == 0) {
+        rc = founds ? database_found(database, entry) : FTK_OK;
+        goto out;
+    }
+    FTK_TRY(database__engine_open(database, false));
+    if (changes_published(database->changes) < database->at.cursor.sequence)
+        rc = FTK_FAIL(FTK_CORRUPT, "%.150s is older than its position file; replace this node",
+                      database->path);
+out:
+    return rc;
+}
+
+static ftk_status
+table_open(void *context, const struct catalog_database *entry, bool founds,
+           struct node_machine *machine_out)
+{
+    struct database *database = NULL;
+    struct databases *set = context;
+    struct ftk_error error;
+    ftk_status rc;
+
+    *machine_out = (struct node_machine){0};
+    FTK_TRY(FTK_NEW(&database));
+    database->set = set;
+    database->id = entry->id;
+    memcpy(database->name, entry->name, sizeof(database->name));
+    snprintf(database->refusal, sizeof(database->refusal),
+             "database %s has no leader at the moment", entry->name);
+    ftk_mutex_init(&database->mutex);
+    ftk_mutex_init(&database->save_mutex);
+    ftk_cond_init(&database->applied);
+    FTK_TRY(dir_path(set, entry, "", &database->path));
+    FTK_TRY(dir_path(set, entry, STAGING_SUFFIX, &database->staging_path));
+    FTK_TRY(database_load(database, entry, founds));
+    ftk_mutex_lock(&set->mutex);
+    database->next = set->first;
+    set->first = database;
+    ftk_mutex_unlock(&set->mutex);
+    *machine_out = (struct node_machine){&database__machine, database};
+    database = NULL;
+out:
+    if (database != NULL) {
+        ftk_error_copy(&error, rc);
+        (void)database_close(database, false);
+        ftk_error_set(&error);
+    }
+    return rc;
+}
+
+static void
+table_drop(void *context, struct node_machine machine)
+{
+    (void)context;
+    database_release(machine.state, true);
+}
+
+/* ---- the set ---- */
+
+ftk_status
+databases_open(const struct databases_options *options, struct databases **set_out)
+{
+    struct databases *set = NULL;
+    ftk_status rc;
+
+    *set_out = NULL;
+    FTK_TRY(FTK_NEW(&set));
+    FTK_TRY(ftk_strdup(options->dir, &set->dir));
+    set->options = *options;
+    ftk_mutex_init(&set->mutex);
+    *set_out = set;
+    set = NULL;
+out:
+    ftk_free(set);
+    return rc;
+}
+
+struct node_databases
+databases_table(struct databases *set)
+{
+    return (struct node_databases){set, table_open, table_drop, table_sweep};
+}
+
+void
+databases_stop(struct databases *set, const char *reason)
+{
+    if (set == NULL)
+        return;
+    ftk_mutex_lock(&set->mutex);
+    for (struct database *database = set->first; database != NULL; database = database->next) {
+        if (!database->dropped && database->changes != NULL)
+            changes_follow(database->changes, reason);
+    }
+    ftk_mutex_unlock(&set->mutex);
+}
+
+ftk_status
+databases_close(struct databases *set, bool checkpoint)
+{
+    ftk_status rc = FTK_OK;
+
+    if (set == NULL)
+        return FTK_OK;
+    for (struct database *database = set->first, *next; database != NULL; database = next) {
+        next = database->next;
+        FTK_KEEP_FIRST(database_close(database, checkpoint));
+    }
+    if (set->first != NULL)
+        return FTK_ANSWER(FTK_STATE, "a database cannot be closed: a transaction is open");
+    ftk_mutex_release(&set->mutex);
+    ftk_free(set->dir);
+    ftk_free(set);
+    return rc;
+}
+
+ftk_status
+databases_acquire(struct databases *set, uint32_t id, kiln_db **db_out)
+{
+    *db_out = NULL;
+    ftk_mutex_lock(&set->mutex);
+    for (struct database *database = set->first; database != NULL; database = database->next) {
+        if (database->id == id && !database->dropped && database->changes != NULL) {
+            database->handles++;
+            *db_out = changes_db(database->changes);
+        }
+    }
+    ftk_mutex_unlock(&set->mutex);
+    if (*db_out == NULL)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "this node has no replica of the database yet");
+    return FTK_OK;
+}
+
+size_t
+databases_handles(struct databases *set)
+{
+    size_t handles = 0;
+
+    ftk_mutex_lock(&set->mutex);
+    for (struct database *database = set->first; database != NULL; database = database->next)
+        handles += database->handles;
+    ftk_mutex_unlock(&set->mutex);
+    return handles;
+}
+
+ftk_status
+database_identify(const kiln_db *db, uint32_t *id_out, void **context_out)
+{
+    const struct database *database = changes_context(db);
+
+    *id_out = database != NULL ? database->id : 0;
+    *context_out = database != NULL ? database->set->options.context : NULL;
+    return database != NULL ? FTK_OK : FTK_ANSWER(FTK_INVALID, "the database is not replicated");
+}

@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/host/host.c -- what a node opens and closes, and in which order. */
+#include <errno.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ftk/random.h"
+#include "replication/host/host_internal.h"
+#include "replication/store/store.h"
+#include "rfl/streams.h"
+
+enum { LINGER_MS = 10000, DOUBT_ELECTIONS = 4 };
+
+ftk_status
+host_open(struct host *host, const struct host_options *options)
+{
+    struct kilnd_net_options net = {.loop = &host->loop,
+                                    .log = options->log,
+                                    .lingering_max = options->lingering_max,
+                                    .linger_ms = LINGER_MS};
+    ftk_status rc;
+
+    host->options = *options;
+    host->peers = host__peer_service(host);
+    FTK_TRY(ftk_strdup(options->dir, &host->dir));
+    FTK_TRY(host__loop_open(host));
+    rc = kilnd_net_open(&net, &host->net);
+out:
+    return rc;
+}
+
+/* Create the directory, for this user alone, if it is missing, and make its name durable. */
+static ftk_status
+directory_make(const char *path)
+{
+    struct ftk_dir *dir = NULL;
+    ftk_status rc;
+
+    if (mkdir(path, S_IRWXU) != 0 && errno != EEXIST)
+        return FTK_FAIL_OS(ftk_status_of_errno(errno), errno, "cannot make the directory %s: %s",
+                           path, strerror(errno));
+    FTK_TRY(ftk_dir_open(ftk_disk_native(), path, &dir));
+    if (access(path, R_OK | W_OK | X_OK) != 0)
+        FTK_TRY(FTK_FAIL_OS(FTK_READONLY, errno, "the directory %s is not writable: %s", path,
+                            strerror(errno)));
+    FTK_TRY(ftk_dir_sync_name(dir));
+out:
+    ftk_dir_close(dir);
+    return rc;
+}
+
+static void
+engine_log(void *context, kiln_log_level level, const char *words)
+{
+    const struct host *host = context;
+
+    ftk_log(host->options.log, (enum ftk_log_level)level, "database: %s", words);
+}
+
+static void
+engine_log_set(struct host *host, kiln_options *options)
+{
+    options->log = engine_log;
+    options->log_context = host;
+    options->log_level = (kiln_log_level)host->options.log->level_max;
+}
+
+/* The database comes first: its lock is that of the whole directory. */
+static ftk_status
+directory_open(struct host *host)
+{
+    struct rfl_streams_options streams = {ftk_disk_native(), host->options.log, .background = true};
+    kiln_options options = KILN_OPTIONS_INIT;
+    char *db_path = NULL, *log_path = NULL;
+    ftk_status rc;
+
+    options.flags =
+        KILN_CREATE | KILN_EXTERNAL_LOG | (host->options.database.flags & KILN_NO_MONITOR);
+    options.cache_bytes = host->options.database.cache_bytes;
+    options.checkpoint_ms = UINT32_MAX; /* the node knows when one is worth while */
+    options.recovery_ms = UINT64_MAX;
+    engine_log_set(host, &options);
+    FTK_TRY(ftk_path_join(host->dir, "db", &db_path));
+    FTK_TRY(ftk_path_join(host->dir, "log", &log_path));
+    FTK_TRY(directory_make(host->dir));
+    rc = kiln_open(db_path, &options, &host->db);
+    if (rc == FTK_INUSE)
+        rc = FTK_FAIL(FTK_INUSE, "the directory %s is in use by another process", host->dir);
+    FTK_TRY(rc);
+    FTK_TRY(store_kiln_open(host->db, &host->store));
+    FTK_TRY(machine_open(host->store, &host->machine));
+    machine_refuse_unknown(host->machine);
+    streams.dir = log_path;
+    FTK_TRY(rfl_streams_open(&streams, &host->streams));
+out:
+    ftk_free(db_path);
+    ftk_free(log_path);
+    return rc;
+}
+
+static void
+databases_wake(void *context)
+{
+    eventfd_write(((struct host *)context)->options.bell, 1);
+}
+
+static void
+databases_lead(void *context, const char *name, const struct node_leadership *leadership)
+{
+    const struct host_owner *owner = &((struct host *)context)->options.owner;
+
+    if (owner->lead != NULL)
+        owner->lead(owner->context, name, leadership);
+}
+
+/* Databases are opened at any time, so their path must not depend on the working directory. */
+static ftk_status
+databases_start(struct host *host)
+{
+    struct databases_options options = {
+        .place = {.disk = ftk_disk_native()},
+        .database = host->options.database,
+        .doubt_ms = (uint32_t)(DOUBT_ELECTIONS * host->options.node.election_ms),
+        .log = host->options.log,
+        .context = host,
+        .wake = databases_wake,
+        .lead = databases_lead};
+    char *absolute = NULL, *path = NULL;
+    struct ftk_dir *dir = NULL;
+    ftk_status rc;
+
+    options.database.cache_bytes = 0;
+    if (options.database.log == NULL)
+        engine_log_set(host, &options.database);
+    FTK_TRY(ftk_dir_open(options.place.disk, host->dir, &dir));
+    FTK_TRY(ftk_dir_locate(dir, &absolute));
+    FTK_TRY(ftk_path_join(absolute, "databases", &path));
+    ftk_free(host->dir);
+    host->dir = absolute;
+    absolute = NULL;
+    options.dir = path;
+    rc = databases_open(&options, &host->databases);
+out:
+    ftk_dir_close(dir);
+    ftk_free(absolute);
+    ftk_free(path);
+    return rc;
+}
+
+/* What can be refused without a trace comes before a cluster is founded. */
+ftk_status
+host_start(struct host *host)
+{
+    struct node_options node = host->options.node;
+    bool exposed;
+    ftk_status rc;
+
+    FTK_TRY(kilnd_net_listen(host->net, host->options.peer_listen, &host->peers, &exposed));
+    if (exposed)
+        ftk_log(host->options.log, FTK_LOG_WARNING,
+                "the peer port is not authenticated or encrypted: let only the nodes of the "
+                "cluster reach %s",
+                host->options.peer_listen);
+    FTK_TRY(kilnd_lanes_open(host->options.read_threads, host->options.bell, &host->lanes));
+    FTK_TRY(directory_open(host));
+    FTK_TRY(databases_start(host));
+    node.host = host__node_host(host);
+    node.streams = host->streams;
+    node.machine = host->machine;
+    node.databases = databases_table(host->databases);
+    node.log = host->options.log;
+    ftk_random_system(&node.seed, sizeof(node.seed));
+    rc = node_open(&node, &host->node);
+out:
+    return rc;
+}
+
+/* A job may wait for a commit, so the databases learn of the stop before the lanes are joined. */
+void
+host_stop(struct host *host, const char *reason)
+{
+    databases_stop(host->databases, reason);
+    kilnd_lanes_close(host->lanes);
+    node_close(host->node);
+    host->lanes = NULL;
+    host->node = NULL;
+}
+
+static ftk_status
+close_report(const struct host *host, const char *what, ftk_status status)
+{
+    if (status != FTK_OK)
+        ftk_log(host->options.log, FTK_LOG_ERROR, "closing %s: %s", what, ftk_error_last()->text);
+    return status;
+}
+
+ftk_status
+host_close(struct host *host, bool *stuck_out)
+{
+    ftk_status rc = FTK_OK;
+
+    *stuck_out = !host__loop_close(host);
+    FTK_KEEP_FIRST(close_report(host, "the databases", databases_close(host->databases, true)));
+    machine_close(host->machine);
+    if (host->store != NULL)
+        host->store->ops->close(host->store);
+    FTK_KEEP_FIRST(close_report(host, "the log", rfl_streams_close(host->streams)));
+    FTK_KEEP_FIRST(close_report(host, "the database", kiln_close(host->db)));
+    ftk_free(host->dir);
+    return rc;
+}

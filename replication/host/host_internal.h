@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/host/host_internal.h -- what the files of host.h share. */
+#ifndef REPLICATION_HOST_INTERNAL_H
+#define REPLICATION_HOST_INTERNAL_H
+
+#include "replication/host/host.h"
+
+/* host_loop.c */
+ftk_status host__loop_open(struct host *host);
+bool host__loop_close(struct host *host); /* it closes the net too; false as for kilnd_net_close */
+
+/* host_tables.c */
+struct kilnd_service host__peer_service(struct host *host);
+struct node_host host__node_host(struct host *host);
+
+#endif

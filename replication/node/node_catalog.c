@@ -1,0 +1,476 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_catalog.c -- groups of databases come and go as the catalog says.
+ *
+ * A node acts on a catalog only when a checkpoint of the first group has it.  So the catalog that a
+ * start finds is never older than the streams and directories of the databases.
+ *
+ *     in the catalog --> opening (a job) --> running --> dropped --> its files are removed (a job)
+ */
+#include <inttypes.h>
+
+#include "replication/node/cluster_node_internal.h"
+
+_Static_assert(CATALOG_STREAM_FIRST > NODE_GROUPS_MAX && CATALOG_STREAM_END <= RFL_STREAMS_MAX,
+               "databases have streams of their own");
+_Static_assert(CATALOG_VERSION <= FRAME_VERSION_MAX, "a greeting tells the cluster versions");
+
+struct open_job {
+    struct job job;
+    struct node_machine machine;
+};
+
+struct group *
+group_find(const struct node *node, uint32_t id)
+{
+    if (id >= 1 && id <= node->options.groups)
+        return &node->groups[id - 1];
+    EACH_DATABASE (node, group) {
+        if (group->id == id)
+            return group;
+    }
+    return NULL;
+}
+
+/* ---- opening ---- */
+
+static ftk_status
+group_add(struct node *node, const struct catalog_database *entry, struct group **group_out)
+{
+    struct group *last = node->groups, *group = NULL;
+    ftk_status rc;
+
+    *group_out = NULL;
+    if (node->options.databases.open == NULL)
+        return FTK_ANSWER(FTK_UNSUPPORTED, "the cluster has a database, and this node cannot");
+    FTK_TRY(FTK_NEW(&group));
+    FTK_TRY(payload_new(entry->members, &group->database.members));
+    group->node = node;
+    group->id = entry->id;
+    group->stream = entry->stream;
+    group->database.entry = *entry;
+    group->database.entry.members = payload_span(group->database.members);
+    group->database.checkpoint_ms = node->now_ms;
+    group->held_since = node->appended;
+    while (last->next != NULL)
+        last = last->next;
+    *group_out = last->next = group;
+    group = NULL;
+out:
+    ftk_free(group);
+    return rc;
+}
+
+static ftk_status
+machine_load(const struct group *group, struct node_machine *machine_out)
+{
+    const struct node_databases *databases = &group->node->options.databases;
+    const struct catalog_database *entry = &group->database.entry;
+    uint32_t self = group->node->identity.id;
+    struct members members;
+    ftk_status rc = members_decode(entry->members, &members);
+    bool founds = entry->seeded ? entry->founder == self : members_find(&members, self) != NULL;
+
+    return rc != FTK_OK ? rc : databases->open(databases->context, entry, founds, machine_out);
+}
+
+static ftk_status
+open_run(struct job *job)
+{
+    return machine_load(job->group, &((struct open_job *)job)->machine);
+}
+
+static void
+open_done(struct job *job)
+{
+    struct group *group = job->group;
+    struct node *node = job->node;
+
+    group->machine = ((struct open_job *)job)->machine;
+    if (!database_job_ended(job, false) || !node__check(node, group_open_database(group, true)))
+        return;
+    /* The founder asks for votes first, when the others have had time to open their replicas. */
+    if (group->database.entry.founder == node->identity.id &&
+        consensus_role(group->consensus) == CONSENSUS_FOLLOWER)
+        consensus_suspect(group->consensus, node->now_ms, (uint32_t)node->options.heartbeat_ms);
+}
+
+static void
+open_turn(struct group *group)
+{
+    struct open_job *open;
+
+    if (group->machine.ops != NULL || group->database.busy ||
+        !node__due(group->node, group->database.retry_ms) ||
+        (open = node__job_new(group->node, sizeof(*open))) == NULL)
+        return;
+    open->job.run = open_run;
+    open->job.done = open_done;
+    group->database.busy = true;
+    group__job_submit(group, &open->job, NODE_LANE_READ);
+}
+
+/* ---- dropping ---- */
+
+static void
+stream_clear(struct node *node, uint32_t stream)
+{
+    ftk_buffer_clear(&node->scratch);
+    log_queue_state(node, (struct rfl_change){.kind = RFL_RESET, .stream = stream, .first = 1});
+}
+
+static void
+group_drop(struct group **place)
+{
+    struct group *group = *place;
+    struct node *node = group->node;
+
+    ftk_log(node->options.log, FTK_LOG_INFO, "database %s (group %" PRIu32 ") is dropped",
+            group->database.entry.name, group->id);
+    *place = group->next;
+    group->next = node->dropped;
+    node->dropped = group;
+    group->database.dropped = true;
+    group->lead_term = 0;
+    group_abandon(group);
+    servings_drop(group);
+    stream_clear(node, group->stream);
+}
+
+static ftk_status
+remove_run(struct job *job)
+{
+    const struct node_databases *databases = &job->node->options.databases;
+
+    databases->drop(databases->context, job->group->machine);
+    return FTK_OK;
+}
+
+static void
+remove_done(struct job *job)
+{
+    job->group->machine.ops = NULL;
+}
+
+static void
+group_free(struct group **place)
+{
+    struct group *group = *place;
+
+    *place = group->next;
+    group_release(group);
+    payload_drop(group->database.members);
+    ftk_free(group);
+}
+
+/* A dropped group stays in memory until no job and no snapshot refers to it. */
+static void
+dropped_turn(struct node *node)
+{
+    for (struct group **place = &node->dropped, *group; (group = *place) != NULL;) {
+        bool idle = group->jobs == 0 && !servings_drop(group);
+        struct job *job;
+
+        if (idle && group->machine.ops == NULL) {
+            group_free(place);
+            continue;
+        }
+        if (idle && (job = node__job_new(node, sizeof(*job))) != NULL) {
+            job->run = remove_run;
+            job->done = remove_done;
+            group__job_submit(group, job, NODE_LANE_READ);
+        }
+        place = &group->next;
+    }
+}
+
+/* ---- following the catalog ---- */
+
+static bool
+catalog_has(struct ftk_span catalog, const struct group *group)
+{
+    struct catalog_database entry;
+
+    return catalog_find(catalog, group->database.entry.name, &entry) && entry.id == group->id;
+}
+
+static void
+version_raise(struct node *node)
+{
+    uint32_t version = catalog_version(ftk_buffer_span(&node->catalog));
+
+    if (version <= node->identity.version)
+        return;
+    ftk_log(node->options.log, FTK_LOG_INFO, "the cluster is at version %" PRIu32, version);
+    node->identity.version = version;
+    identity_save(node);
+}
+
+void
+catalog_adopt(struct node *node, struct ftk_buffer *newer)
+{
+    struct ftk_span catalog = ftk_buffer_span(newer);
+    struct catalog_database entry;
+    struct group *group;
+
+    if (!node__check(node, catalog_check(catalog)))
+        return;
+    ftk_buffer_release(&node->catalog);
+    node->catalog = *newer;
+    *newer = (struct ftk_buffer){0};
+    version_raise(node);
+    for (struct group **place = &node->groups[node->options.groups - 1].next; *place != NULL;) {
+        if (catalog_has(catalog, *place))
+            place = &(*place)->next;
+        else
+            group_drop(place);
+    }
+    for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &entry);) {
+        if (group_find(node, entry.id) == NULL &&
+            node__check(node, group_add(node, &entry, &group)))
+            ftk_log(node->options.log, FTK_LOG_INFO, "database %s is group %" PRIu32, entry.name,
+                    entry.id);
+    }
+}
+
+ftk_status
+catalog_open(struct node *node)
+{
+    const struct node_databases *databases = &node->options.databases;
+    bool used[CATALOG_STREAM_END] = {false};
+    struct catalog_database entry;
+    struct ftk_reader reader;
+    struct group *group;
+    ftk_status rc = FTK_OK;
+
+    if (node->identity.id == 0)
+        return FTK_OK;
+    FTK_TRY(machine_catalog(node->options.machine, &node->catalog));
+    FTK_TRY(catalog_check(ftk_buffer_span(&node->catalog)));
+    version_raise(node);
+    if (node->catalog.size == 0)
+        goto out;
+    for (reader = catalog_begin(ftk_buffer_span(&node->catalog)); catalog_next(&reader, &entry);) {
+        used[entry.stream] = true;
+        FTK_TRY(group_add(node, &entry, &group));
+        FTK_TRY(machine_load(group, &group->machine));
+        FTK_TRY(group_open_database(group, false));
+    }
+    for (uint32_t stream = CATALOG_STREAM_FIRST; stream < CATALOG_STREAM_END; stream++) {
+        if (!used[stream] && rfl_stream_info(node->options.streams, stream).state.size > 0)
+            stream_clear(node, stream);
+    }
+    if (databases->sweep != NULL)
+        databases->sweep(databases->context, ftk_buffer_span(&node->catalog));
+out:
+    return rc;
+}
+
+void
+catalog_turn(struct node *node)
+{
+    node->databases_full = false;
+    EACH_DATABASE (node, group) {
+        open_turn(group);
+        node->databases_full |= group->database.full;
+    }
+    dropped_turn(node);
+}
+
+void
+catalog_close(struct node *node)
+{
+    while (node->groups != NULL && node->groups[node->options.groups - 1].next != NULL)
+        group_free(&node->groups[node->options.groups - 1].next);
+    while (node->dropped != NULL)
+        group_free(&node->dropped);
+    ftk_buffer_release(&node->catalog);
+}
+
+/* ---- changing the catalog ---- */
+
+struct ftk_span
+node_catalog(const struct node *node)
+{
+    return ftk_buffer_span(&node->catalog);
+}
+
+bool
+node_catalog_is_current(const struct node *node)
+{
+    const struct group *first = node->groups;
+
+    if (node->catalog_stale || node->catalog_loading || first->applied.index == 0)
+        return false;
+    if (first->lead_term == 0)
+        return true;
+    return first->applied.index >= first->lead_index &&
+           (node->catalog_term != first->lead_term || first->applied.index >= node->catalog_index);
+}
+
+static ftk_status
+change_check(struct node *node)
+{
+    struct group *first = node->groups;
+
+    if (node->stopped || first->lead_term == 0)
+        return FTK_ANSWER(FTK_INUSE, "this node is not the leader");
+    if (!node_catalog_is_current(node) || !writes_may_propose(first) || node->log_full)
+        return FTK_ANSWER(FTK_INUSE, "another change of the catalog or of the lead is in progress");
+    return FTK_OK;
+}
+
+static void
+change_propose(struct node *node, const struct ftk_buffer *next)
+{
+    struct group *first = node->groups;
+
+    group_propose(first, MACHINE_CATALOG, ftk_buffer_span(next), NULL);
+    node->catalog_term = first->lead_term;
+    node->catalog_index = first->log.last;
+}
+
+/* The first database raises the cluster version, which every member must support. */
+static ftk_status
+members_support_check(struct node *node)
+{
+    const struct members *members = group_members(node->groups);
+
+    for (uint32_t i = 0; node->catalog.size == 0 && i < members->count; i++) {
+        const struct member *member = &members->at[i];
+        const struct peer *peer = peer_find(node, member->id);
+
+        if (member->id == node->identity.id || (peer != NULL && peer->version >= CATALOG_VERSION))
+            continue;
+        if (peer == NULL || peer->version == 0)
+            return FTK_FAIL(FTK_INUSE,
+                            "the first database needs cluster version %d, and node %" PRIu32
+                            " at %s has not answered; start or remove it",
+                            CATALOG_VERSION, member->id, member->peer_address);
+        return FTK_FAIL(FTK_VERSION,
+                        "databases need cluster version %d, and node %" PRIu32
+                        " at %s supports only %" PRIu32 "; upgrade it",
+                        CATALOG_VERSION, member->id, member->peer_address, peer->version);
+    }
+    return FTK_OK;
+}
+
+/* All members of the cluster.  Those without the first contents start as learners. */
+static ftk_status
+members_choose(const struct node *node, const struct catalog_database *entry,
+               struct ftk_buffer *bytes)
+{
+    struct members members = *group_members_committed(node->groups);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < members.count; i++) {
+        struct member member = members.at[i];
+
+        member.voter &= !entry->seeded || member.id == entry->founder;
+        member.replaces = 0;
+        if (!member.leaving)
+            members.at[count++] = member;
+    }
+    members.count = count;
+    if (members_voters(&members) == 0)
+        return FTK_ANSWER(FTK_INUSE, "the node that founds the database is not a voter");
+    members_encode(&members, bytes);
+    return ftk_buffer_status(bytes);
+}
+
+static ftk_status
+create_propose(struct node *node, const struct catalog_database *wish, uint32_t founder)
+{
+    struct ftk_buffer members = {0}, next = {0};
+    struct catalog_database entry;
+    ftk_status rc;
+
+    FTK_TRY(catalog_name_check(wish->name));
+    FTK_TRY(change_check(node));
+    if (catalog_find(node_catalog(node), wish->name, &entry))
+        FTK_TRY(FTK_FAIL(FTK_EXISTS, "database %s exists", wish->name));
+    FTK_TRY(members_support_check(node));
+    entry = *wish;
+    entry.founder = founder;
+    FTK_TRY(members_choose(node, &entry, &members));
+    entry.members = ftk_buffer_span(&members);
+    FTK_TRY(catalog_add(node_catalog(node), &entry, &next));
+    change_propose(node, &next);
+out:
+    ftk_buffer_release(&members);
+    ftk_buffer_release(&next);
+    return rc;
+}
+
+static ftk_status
+drop_propose(struct node *node, uint32_t id)
+{
+    struct ftk_buffer next = {0};
+    ftk_status rc;
+
+    FTK_TRY(change_check(node));
+    if (id < CATALOG_ID_FIRST || group_find(node, id) == NULL)
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no database %" PRIu32, id));
+    FTK_TRY(catalog_remove(node_catalog(node), id, &next));
+    change_propose(node, &next);
+out:
+    ftk_buffer_release(&next);
+    return rc;
+}
+
+void
+catalog_asked(struct node *node, uint32_t peer, const struct frame *frame)
+{
+    struct catalog_database wish = {.nonce = frame->number, .seeded = frame->flags & FRAME_SEEDED};
+    ftk_status rc = FTK_OK;
+
+    if (frame->kind == FRAME_ASK_DROP && frame->number <= UINT32_MAX) {
+        rc = drop_propose(node, (uint32_t)frame->number);
+    } else if (frame->index == catalog_id_next(node_catalog(node)) && frame->bytes.size > 0 &&
+               frame->bytes.size <= CATALOG_NAME_MAX) {
+        memcpy(wish.name, frame->bytes.bytes, frame->bytes.size);
+        rc = create_propose(node, &wish, peer);
+    }
+    if (rc == FTK_VERSION || rc == FTK_TOOBIG)
+        node__complain(node, "node %" PRIu32 " cannot create a database: %s", peer,
+                       ftk_error_last()->text);
+}
+
+static ftk_status
+leader_ask(struct node *node, struct frame frame)
+{
+    uint32_t leader = group_leader(node->groups);
+    const struct peer *peer = leader != 0 ? peer_find(node, leader) : NULL;
+
+    if (node->identity.id == 0)
+        return FTK_ANSWER(FTK_INUSE, "this node has not been added to a cluster");
+    if (peer == NULL || !link_is_ready(peer->link))
+        return FTK_ANSWER(FTK_INUSE, "the cluster has no leader");
+    if (peer->version < CATALOG_VERSION)
+        return members_support_check(node);
+    group_send(node->groups, leader, frame);
+    return FTK_OK;
+}
+
+ftk_status
+node_database_create(struct node *node, const struct catalog_database *wish)
+{
+    node__clock(node);
+    if (node->groups->lead_term != 0)
+        return create_propose(node, wish, node->identity.id);
+    return leader_ask(node,
+                      (struct frame){.kind = FRAME_ASK_CREATE,
+                                     .flags = wish->seeded ? FRAME_SEEDED : 0,
+                                     .index = catalog_id_next(node_catalog(node)),
+                                     .number = wish->nonce,
+                                     .bytes = {(const uint8_t *)wish->name, strlen(wish->name)}});
+}
+
+ftk_status
+node_database_drop(struct node *node, uint32_t id)
+{
+    node__clock(node);
+    if (node->groups->lead_term != 0)
+        return drop_propose(node, id);
+    return leader_ask(node, (struct frame){.kind = FRAME_ASK_DROP, .number = id});
+}
