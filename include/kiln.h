@@ -271,6 +271,9 @@ static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options
  * cache cleans or evicts go to memory beside it.  Beyond options.memory_bytes_max changes are
  * KILN_NOSPACE, as on a full disk.  All else works as with any database.
  *
+ * A database of data format 1 is converted: permanently by an open for writing, which needs space
+ * for a second copy, and in memory by KILN_OPEN_READONLY.  KILN_SECONDARY returns KILN_VERSION.
+ *
  * A missing log is KILN_CORRUPT, never a new one in silence: see KILN_WITHOUT_LOG.
  * errors: KILN_NOTFOUND (missing and no KILN_CREATE), KILN_INUSE, KILN_FOREIGN, KILN_VERSION,
  * KILN_CORRUPT, KILN_IO, KILN_NOSPACE, KILN_NOMEM, KILN_CANCELED, KILN_INVALID, KILN_EXISTS
@@ -653,8 +656,9 @@ KILN_API kiln_status kiln_bulk_abort(kiln_bulk *bulk);
 enum { KILN_CURSOR_SCAN = 1 }; /* read ahead, far in a long scan, and do not flush the working set
                                   from the cache */
 
-/* A cursor belongs to its transaction: when that ends every call but close is KILN_STATE, and close
- * is still to be called, then or later.  It sees the transaction's own changes; after a change, a
+/* A cursor is freed when its transaction ends; closing it later is harmless, and every other call
+ * is KILN_STATE.
+ * It sees the transaction's own changes; after a change, a
  * rollback or a renewal it finds its place again by its key.  One that is at an item keeps a page
  * in the cache: as many as that has pages leave no room for others (KILN_NOMEM). */
 KILN_API kiln_status kiln_cursor_open(kiln_txn *txn, kiln_coll coll, uint32_t flags,

@@ -47,8 +47,8 @@ void db_abandon(kiln_db *db);
  * removed. */
 ftk_status db_name(kiln_db *db);
 void db_unmake(kiln_db *db);
-/* Of a locked database without a data file: write data.kdb.new with db->filling, durably, and create
- * no log.  The filling sets header->snapshot. */
+/* Of a locked database without a data file: write data.kdb.new with db->filling, durably, and
+ * create no log.  The filling sets header->snapshot. */
 ftk_status db_create_data(kiln_db *db);
 /* Has a page that was read from this place the right checksum? */
 bool db_page_is_sealed(const kiln_db *db, uint64_t page_id, const void *page);
