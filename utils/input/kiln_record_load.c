@@ -35,14 +35,14 @@ static bool
 character_take(const struct utils_call *call, enum utils_option option, char *character_out)
 {
     static const struct {
-        enum utils_option option;
         const char *word;
+        enum utils_option option;
         char character;
-    } words[] = {{UTILS_SEPARATOR, "tab", '\t'},
-                 {UTILS_SEPARATOR, "\\t", '\t'},
-                 {UTILS_QUOTE, "none", UTILS_INPUT_NO_QUOTE},
-                 {UTILS_DECIMAL, "comma", ','},
-                 {UTILS_DECIMAL, "point", '.'}};
+    } words[] = {{"tab", UTILS_SEPARATOR, '\t'},
+                 {"\\t", UTILS_SEPARATOR, '\t'},
+                 {"none", UTILS_QUOTE, UTILS_INPUT_NO_QUOTE},
+                 {"comma", UTILS_DECIMAL, ','},
+                 {"point", UTILS_DECIMAL, '.'}};
     const char *value = call->values[option];
     bool good;
 
