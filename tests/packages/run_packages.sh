@@ -140,6 +140,7 @@ way_deb() {
         dpkg-deb -x dist/"$package"_*.deb root
         grep -q Apache-2.0 "root/usr/share/doc/$package/copyright"
     done
+    dpkg-deb --field dist/libkiln-dev_*.deb Depends | grep libaio-dev
     grep -rq '^ExecStart=/usr/bin/kilnd ' --include=kilnd.service root
     commands_run root/usr/bin
     plain root/usr/bin/kilnd --version
