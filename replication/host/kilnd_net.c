@@ -299,6 +299,7 @@ kilnd_net_open(const struct kilnd_net_options *options, struct kilnd_net **net_o
     net->nowhere = (struct kilnd_socket){.net = net, .state = SOCKET_FAILED, .descriptor = -1};
     FTK_TRY(poller_open(net));
     FTK_TRY(poller_open(net));
+    FTK_TRY(net__names_open(net));
     *net_out = net;
     net = NULL;
 out:
@@ -336,6 +337,7 @@ kilnd_net_close(struct kilnd_net *net, uint32_t wait_ms)
     }
     if (net->held > 0)
         return false;
+    net__names_close(net);
     for (struct net_poller *at = net->pollers; at < net->pollers + net->poller_count; at++) {
         uv_close((uv_handle_t *)&at->poll, NULL);
         close(at->descriptor);

@@ -3,16 +3,18 @@
 #ifndef REPLICATION_KILND_NET_INTERNAL_H
 #define REPLICATION_KILND_NET_INTERNAL_H
 
+#include "replication/host/kilnd_address.h"
 #include "replication/host/kilnd_net.h"
 
 #define NET_READ_BYTES (256u << 10)  /* of one read */
 #define NET_WRITE_BYTES (512u << 10) /* of a socket's queue that are sent in a round */
 #define NET_LISTENERS_MAX 16
+#define NET_ADDRESSES_MAX 16 /* of one name */
 
 /*
- * DIALING --> OPEN --> LINGERING --> GONE      A socket that is GONE is freed in the next round, or
- *    |         |                      ^        when its lookup has ended.  The owner's close
- *    +---------+-----> FAILED --------+        leads to GONE from each of the first three too.
+ * DIALING --> OPEN --> LINGERING --> GONE      A socket that is GONE is freed in the next round.
+ *    |         |                      ^        The owner's close leads to GONE from each of
+ *    +---------+-----> FAILED --------+        the first three too.
  */
 enum socket_state { SOCKET_DIALING, SOCKET_OPEN, SOCKET_FAILED, SOCKET_LINGERING, SOCKET_GONE };
 
@@ -41,9 +43,30 @@ struct kilnd_socket {
     uint64_t until_ms; /* LINGERING */
     struct net_block *output, *output_last;
     size_t queued;            /* bytes in them that the system has not taken */
-    struct net_dial *dial;    /* DIALING, or its lookup is still under way */
+    struct net_dial *dial;    /* DIALING */
     struct socket_list *list; /* that it is in, or NULL */
     struct kilnd_socket *previous, *next;
+};
+
+struct net_address {
+    union {
+        struct sockaddr any;
+        struct sockaddr_in6 largest;
+    } as;
+    socklen_t size;
+};
+
+struct net_addresses {
+    struct net_address at[NET_ADDRESSES_MAX];
+    uint32_t count;
+};
+
+/* A dial's request for addresses. */
+struct net_waiter {
+    struct kilnd_socket *socket;
+    struct net_addresses addresses;
+    struct net_name *name; /* whose lookup it waits for, or NULL */
+    struct net_waiter *next;
 };
 
 struct net_listener {
@@ -69,8 +92,10 @@ struct kilnd_net {
     struct socket_list failed;    /* whose owners are still to be told */
     struct socket_list lingering; /* by until_ms */
     struct socket_list gone;      /* they are to be freed */
-    uint64_t held;                /* sockets and listeners that are not freed or closed yet */
+    uint64_t held;                /* sockets, listeners and lookups that have not ended yet */
     uint64_t dials;
+    struct net_name *names;
+    uv_async_t looked_up;        /* a lookup has ended */
     struct kilnd_socket nowhere; /* FAILED for ever: what a dial gives without memory */
     struct net_listener listeners[NET_LISTENERS_MAX];
     uint32_t listener_count;
@@ -88,15 +113,24 @@ void net__socket_watch(
     struct kilnd_socket *socket); /* make its poller fit its state; it may fail */
 void net__socket_event(struct kilnd_socket *socket, uint32_t events); /* those of epoll */
 void net__socket_fail(struct kilnd_socket *socket, int error);
-void net__socket_settle(
-    struct kilnd_socket *socket); /* it is GONE, and its lookup may have ended */
 void net__sockets_round(struct kilnd_net *net, uint64_t now_ms);
 /* Free the lingering sockets whose bytes have all arrived, or all. */
 void net__sockets_sweep(struct kilnd_net *net, bool all);
 
 /* kilnd_dial.c */
 bool net__dial_connected(struct kilnd_socket *socket); /* its descriptor has an event */
-void net__dial_end(struct kilnd_socket *socket);       /* `dial` stays while its lookup runs */
+void net__dial_end(struct kilnd_socket *socket);
+/* The lookup that it waited for has ended.  error: 0, or one of libuv. */
+void net__dial_resolved(struct kilnd_socket *socket, int error);
+
+/* kilnd_names.c */
+ftk_status net__names_open(struct kilnd_net *net);
+void net__names_close(struct kilnd_net *net); /* no lookup is in flight */
+/* Returns 0 or an error of libuv.  With 0 the waiter has addresses, or else net__dial_resolved is
+ * called later. */
+int net__name_resolve(struct kilnd_net *net, const struct kilnd_address *address,
+                      struct net_waiter *waiter);
+void net__name_cancel(struct net_waiter *waiter); /* the lookup continues */
 
 /* kilnd_net.c.  A descriptor with the options that all connections have, or -1 and errno. */
 int net__descriptor(int family);

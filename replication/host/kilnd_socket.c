@@ -93,14 +93,6 @@ net__socket_new(struct kilnd_net *net, const struct kilnd_service *service)
     return socket;
 }
 
-void
-net__socket_settle(struct kilnd_socket *socket)
-{
-    FTK_ASSERT(socket->state == SOCKET_GONE && socket->descriptor < 0);
-    if (socket->dial == NULL)
-        list_add(&socket->net->gone, socket);
-}
-
 static void
 gone_free(struct kilnd_net *net)
 {
@@ -167,7 +159,7 @@ static void
 socket_drop(struct kilnd_socket *socket)
 {
     connection_end(socket, SOCKET_GONE);
-    net__socket_settle(socket);
+    list_add(&socket->net->gone, socket);
 }
 
 void
