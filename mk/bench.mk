@@ -53,6 +53,17 @@ bench-cluster:
 	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(CLUSTERBENCH_LOAD)
 	@python3 tests/bench/cluster/clusterbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
+# Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
+FIGURES ?=
+.PHONY: figures
+figures:
+	@$(MAKE) --no-print-directory deps
+	@sh mk/deps.sh $(DEPS_TEST) $(DEPS_PEERS) sqlite3
+	@sh tests/bench/cluster/clusterbench_peers.sh
+	@$(MAKE) --no-print-directory $(PAR) all $(USABLE_PROGRAMS) $(CLUSTERBENCH_LOAD)
+	@$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))'
+	@python3 -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
+
 # One million objects into a database that stays in build/demo, then every one of them checked.
 DEMO_COUNT ?= 1m
 DEMO_ARGS  ?=

@@ -10,7 +10,7 @@ set -u
 new=
 command -v etcd >/dev/null 2>&1 || new="$new etcd"
 command -v redis-server >/dev/null 2>&1 || new="$new redis-server"
-sh "$(dirname "$0")/../../tidy/deps.sh" python3 etcd-server nghttp2-client redis-server \
+sh "$(dirname "$0")/../../../mk/deps.sh" python3 etcd-server nghttp2-client redis-server \
     redis-tools || exit 1
 
 as_root=

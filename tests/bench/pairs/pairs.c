@@ -33,12 +33,13 @@ enum {
 #define CALLS(X)                                                                                   \
     X(open)                                                                                        \
     X(close)                                                                                       \
-    X(txn_begin)                                                                                   \
+    X(txn_begin_with)                                                                              \
     X(txn_commit)                                                                                  \
     X(coll_open)                                                                                   \
-    X(put_many) X(get) X(get_many) X(cursor_open) X(cursor_seek) X(cursor_next) X(cursor_item)     \
-        X(cursor_close) X(field_define) X(container_define) X(index_define) X(container_count)     \
-            X(record_new) X(record_clear) X(record_int) X(record_add)
+    X(put_many)                                                                                    \
+    X(get) X(get_many) X(cursor_open) X(cursor_seek) X(cursor_next) X(cursor_item) X(cursor_close) \
+        X(field_define) X(container_define) X(index_define) X(container_count) X(record_new)       \
+            X(record_clear) X(record_int) X(record_add)
 #define CALL_FIELD(name) __typeof__(kiln_##name) *name;
 #define CALL_FIND(name) symbol_find(library, "kiln_" #name, &side->name);
 
@@ -77,6 +78,19 @@ symbol_find(void *library, const char *name, void *function_out)
     memcpy(function_out, &symbol, sizeof(symbol));
 }
 
+static kiln_txn *
+begin(struct side *side, uint32_t kind, kiln_durability durability)
+{
+    kiln_txn_options options;
+    kiln_txn *txn;
+
+    kiln_txn_options_init(&options);
+    options.kind = kind;
+    options.durability = durability;
+    must(side->txn_begin_with(side->db, &options, &txn));
+    return txn;
+}
+
 static void
 side_open(struct side *side, const char *file, const char *dir, const char *name)
 {
@@ -90,7 +104,7 @@ side_open(struct side *side, const char *file, const char *dir, const char *name
     options.flags = KILN_CREATE | KILN_EXCLUSIVE;
     options.durability = KILN_OS;
     must(side->open(path, &options, &side->db));
-    must(side->txn_begin(side->db, KILN_WRITE, &txn));
+    txn = begin(side, KILN_WRITE, KILN_OS);
     must(side->coll_open(txn, "pairs", KILN_COLL_CREATE, &side->coll));
     must(side->txn_commit(txn));
 }
@@ -205,13 +219,40 @@ slice_ns(struct side *side, const struct work *work, uint64_t records)
                          ftk_random_at(1, n < records ? n : ftk_random_at(2, n) % records));
         }
         for (size_t at = 0; at < BATCH; at += work->per_txn) {
-            kiln_txn *txn;
-            must(side->txn_begin(side->db, work->kind, &txn));
+            kiln_txn *txn = begin(side, work->kind, KILN_OS);
             work->run(side, txn, at, at + work->per_txn);
             must(side->txn_commit(txn));
         }
     }
     return ftk_clock_ns() - start_ns;
+}
+
+static void
+report(const char *name, const double ns[2])
+{
+    printf("%-22s old %6.2f s, new %6.2f s, rate new / old %.3f\n", name, ns[0] / 1e9, ns[1] / 1e9,
+           ns[0] / ns[1]);
+}
+
+/* Each commit waits for a sync, so the two sides alternate after only a few. */
+static void
+durable_commits(struct side sides[2])
+{
+    enum { TURNS = 4000 };
+    double ns[2] = {0};
+
+    for (unsigned turn = 0; turn < TURNS; turn++) {
+        unsigned which = (turn ^ turn >> 1) & 1;
+        uint64_t start_ns = ftk_clock_ns();
+
+        for (size_t at = 0; at < FEW; at++) {
+            kiln_txn *txn = begin(&sides[which], KILN_WRITE, KILN_FULL);
+            put(&sides[which], txn, at, at + 1);
+            must(sides[which].txn_commit(txn));
+        }
+        ns[which] += (double)(ftk_clock_ns() - start_ns);
+    }
+    report("durable commits", ns);
 }
 
 int
@@ -230,14 +271,14 @@ main(int argc, char **argv)
     }
     side_open(&sides[0], argv[2], argv[1], "old");
     side_open(&sides[1], argv[3], argv[1], "new");
+    durable_commits(sides);
     for (size_t w = 0; w < sizeof(works) / sizeof(works[0]); w++) {
         double ns[2] = {0};
         for (uint64_t turn = 0; turn < 2 * slices; turn++) {
             unsigned side = (turn ^ turn >> 1) & 1; /* each is the first as often */
             ns[side] += (double)slice_ns(&sides[side], &works[w], slices * SLICE * BATCH);
         }
-        printf("%-22s old %6.2f s, new %6.2f s, rate new / old %.3f\n", works[w].name, ns[0] / 1e9,
-               ns[1] / 1e9, ns[0] / ns[1]);
+        report(works[w].name, ns);
     }
     must(sides[0].close(sides[0].db));
     must(sides[1].close(sides[1].db));
