@@ -308,6 +308,14 @@ descriptors(void)
     return count;
 }
 
+/* Output shows the test runner that a slow run has not stalled. */
+static void
+progress(uint64_t done)
+{
+    if (done % 50 == 49)
+        fputc('.', stderr);
+}
+
 /* Each database gets a thousandth of a 39-bit address space. */
 static void
 open_many(void)
@@ -330,6 +338,7 @@ open_many(void)
         MUST_DO(kiln_open(path, &options, &dbs[i]));
         fill(dbs[i], "small", 20, SMALL);
         fill(dbs[i], "large", 2, LARGE);
+        progress(i);
     }
     fprintf(stderr, "each: %.1f MiB mapped, %.2f resident, %.1f threads, %.1f descriptors ",
             (double)(status_of("VmSize:") - mapped) / MIB / (double)count,
@@ -340,6 +349,7 @@ open_many(void)
         verify(dbs[i], "small", 20, SMALL, 1);
         verify(dbs[i], "large", 2, LARGE, 1);
         MUST_DO(kiln_close(dbs[i]));
+        progress(i);
     }
 }
 
