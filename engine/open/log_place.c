@@ -17,7 +17,6 @@
 #include <string.h>
 
 #include "engine/db/txn.h"
-#include "engine/open/history.h"
 #include "engine/recovery/early.h"
 #include "engine/txn/events.h"
 #include "ftk/mem.h"
@@ -156,7 +155,6 @@ log_place_find(kiln_db *db, const struct header *header)
     bool same = true;
     ftk_status rc = FTK_OK;
 
-    history_begin(db, header);
     if (!db_has_log(db))
         return FTK_OK;
     memcpy(db->log_place, header->log_dir, sizeof(db->log_place));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/open/open.c -- open, create, close. */
 #include "engine/open/open.h"
+#include "engine/open/history.h"
 #include "engine/open/log_place.h"
 
 #include <stdlib.h>
@@ -439,6 +440,7 @@ creation_begin(kiln_db *db, struct header *header)
 
     memcpy(header->identity, db->identity, sizeof(header->identity));
     archiving_resolve(db, 0);
+    history_begin(db, header);
     FTK_TRY(creation_note_write(db));
     FTK_TRY(ftk_dir_sync(db->dir)); /* create_undo may have given the file this name just now */
     FTK_TRY(ftk_file_truncate(db->data, 0));
@@ -756,6 +758,7 @@ open_primary(kiln_db *db)
     FTK_TRY(open_storage(db, &header));
     if (!db->read_only)
         births_skip(db);
+    history_begin(db, &header);
     FTK_TRY(open_log(db, &header));
     if (upgrading)
         rc = upgrade_end(db);
