@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/engine/changes/test_changes.c -- two replicas of a commit stream, in one thread and on
+ * a simulated disk.  The test plays the consensus group.
+ */
+#include "engine/changes/changes.h"
+#include "engine/changes/changes_format.h"
+#include "tests/support/simdisk.h"
+#include "tests/support/test.h"
+
+enum { KEYS = 600 };
+
+struct model {
+    uint32_t sizes[KEYS]; /* of the values; 0: the key is absent */
+};
+
+struct replica {
+    const char *path;
+    struct changes *changes;
+    struct changes_cursor cursor;
+};
+
+static struct simdisk *disk;
+static struct replica replicas[2];
+static uint8_t value[40000];
+
+static void
+nothing(void *context)
+{
+    (void)context;
+}
+
+static void
+replica_open(struct replica *replica)
+{
+    struct changes_options options = {.place = {simdisk_disk(disk), true},
+                                      .database = {sizeof(kiln_options), KILN_CREATE},
+                                      .wake = nothing,
+                                      .release = nothing};
+
+    REQUIRE_OK(changes_open(replica->path, &options, &replica->changes));
+}
+
+static void
+replicas_open(void)
+{
+    disk = simdisk_new(NULL);
+    for (int n = 0; n < 2; n++) {
+        replicas[n] = (struct replica){.path = n == 0 ? "/a" : "/b"};
+        replica_open(&replicas[n]);
+    }
+}
+
+static void
+replicas_close(void)
+{
+    for (int n = 0; n < 2; n++)
+        CHECK_OK(changes_close(replicas[n].changes, true));
+    simdisk_free(disk);
+}
+
+static void
+commit_entry(uint64_t term, struct ftk_span entry)
+{
+    for (int n = 0; n < 2; n++) {
+        REQUIRE_OK(changes_apply(replicas[n].changes, &replicas[n].cursor, term, entry));
+        REQUIRE_OK(changes_apply_end(replicas[n].changes));
+    }
+}
+
+static struct changes *
+elect(int n, uint64_t term)
+{
+    changes_follow(replicas[0].changes, "not the leader");
+    changes_follow(replicas[1].changes, "not the leader");
+    commit_entry(term, (struct ftk_span){0});
+    changes_lead(replicas[n].changes, term);
+    return replicas[n].changes;
+}
+
+static void
+commit_queued(struct changes *leader, uint64_t term)
+{
+    struct ftk_buffer entry = {0};
+
+    for (; changes_take(leader, &entry); ftk_buffer_clear(&entry))
+        commit_entry(term, ftk_buffer_span(&entry));
+    ftk_buffer_release(&entry);
+}
+
+/* A transaction of random puts and deletes, some of them rolled back.  It stays pending. */
+static void
+write_some(struct changes *leader, struct model *model, struct ftk_random *random)
+{
+    struct model before = *model;
+    uint64_t savepoint = ftk_random_below(random, 200);
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(changes_db(leader), KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "keys", KILN_COLL_CREATE, &coll));
+    for (uint64_t i = 0; i < 100; i++) {
+        uint32_t key = (uint32_t)ftk_random_below(random, KEYS);
+        uint64_t size_max = ftk_random_below(random, 8) == 0 ? sizeof(value) : 200;
+
+        if (i == savepoint) {
+            REQUIRE_OK(kiln_savepoint(txn));
+            before = *model;
+        }
+        if (model->sizes[key] != 0 && ftk_random_below(random, 3) == 0) {
+            REQUIRE_OK(kiln_delete(txn, coll, &key, sizeof(key)));
+            model->sizes[key] = 0;
+        } else {
+            model->sizes[key] = 1 + (uint32_t)ftk_random_below(random, size_max);
+            REQUIRE_OK(kiln_put(txn, coll, &key, sizeof(key), value, model->sizes[key], 0));
+        }
+    }
+    if (savepoint < 50) {
+        REQUIRE_OK(kiln_savepoint_rollback(txn));
+        *model = before;
+    }
+    REQUIRE_STATUS(kiln_txn_commit(txn), KILN_IN_DOUBT);
+}
+
+static void
+reader_check(kiln_txn *txn, const struct model *model)
+{
+    kiln_coll coll = 0;
+
+    (void)kiln_coll_open(txn, "keys", 0, &coll);
+    for (uint32_t key = 0; key < KEYS; key++) {
+        kiln_slice got = {0};
+
+        if (coll != 0)
+            (void)kiln_get(txn, coll, &key, sizeof(key), &got);
+        REQUIRE_EQ(got.size, model->sizes[key]);
+        REQUIRE(got.size == 0 || memcmp(got.data, value, got.size) == 0);
+    }
+}
+
+static void
+replica_check(const struct replica *replica, const struct model *model)
+{
+    kiln_txn *txn;
+
+    REQUIRE_OK(kiln_txn_begin(changes_db(replica->changes), KILN_READ, &txn));
+    reader_check(txn, model);
+    kiln_txn_abort(txn);
+}
+
+static void
+lost_commits_leave_no_trace(void)
+{
+    struct ftk_random random = test_random();
+    struct model committed = {0}, pending, seen;
+
+    for (size_t i = 0; i < sizeof(value); i++)
+        value[i] = (uint8_t)ftk_random_next(&random);
+    replicas_open();
+    for (uint64_t term = 1; term <= test_rounds(25); term++) {
+        int n = (int)ftk_random_below(&random, 2);
+        struct changes *leader = elect(n, term);
+        kiln_txn *reader;
+
+        for (int i = 0; i < 2; i++)
+            REQUIRE_OK(kiln_check(changes_db(replicas[i].changes), NULL));
+        REQUIRE_OK(kiln_txn_begin(changes_db(leader), KILN_READ, &reader));
+        seen = committed;
+        for (uint64_t i = ftk_random_below(&random, 3); i > 0; i--)
+            write_some(leader, &committed, &random);
+        commit_queued(leader, term);
+        if (term % 3 == 0)
+            REQUIRE_OK(kiln_checkpoint(changes_db(leader)));
+        pending = committed;
+        for (uint64_t i = ftk_random_below(&random, 4); i > 0; i--)
+            write_some(leader, &pending, &random);
+        if (term % 4 == 0)
+            (void)kiln_checkpoint(changes_db(leader));
+        replica_check(&replicas[0], &committed);
+        replica_check(&replicas[1], &committed);
+        reader_check(reader, &seen);
+        kiln_txn_abort(reader);
+    }
+    replicas_close();
+}
+
+static void
+checkpoint_has_only_committed_transactions(void)
+{
+    struct ftk_random random = test_random();
+    struct model committed = {0}, pending;
+    struct changes *leader;
+
+    replicas_open();
+    leader = elect(0, 1);
+    write_some(leader, &committed, &random);
+    commit_queued(leader, 1);
+    CHECK_OK(kiln_checkpoint(changes_db(leader)));
+    pending = committed;
+    write_some(leader, &pending, &random);
+    CHECK_STATUS(kiln_checkpoint(changes_db(leader)), KILN_IN_DOUBT);
+    CHECK_OK(changes_close(leader, false));
+    replica_open(&replicas[0]);
+    CHECK_EQ(changes_published(replicas[0].changes), 1);
+    replica_check(&replicas[0], &committed);
+    CHECK_OK(kiln_check(changes_db(replicas[0].changes), NULL));
+    replicas_close();
+}
+
+static void
+snapshot_replaces_the_contents_without_threads(void)
+{
+    struct ftk_random random = test_random();
+    struct ftk_buffer chunk = {0};
+    struct changes_export *export;
+    struct changes_import *import;
+    struct model model = {0};
+    struct changes *leader;
+
+    replicas_open();
+    leader = elect(0, 1);
+    write_some(leader, &model, &random);
+    commit_queued(leader, 1);
+    write_some(leader, &model, &random);
+    for (; changes_take(leader, &chunk); ftk_buffer_clear(&chunk))
+        REQUIRE_OK(changes_apply(leader, &replicas[0].cursor, 1, ftk_buffer_span(&chunk)));
+    REQUIRE_OK(kiln_checkpoint(changes_db(leader)));
+    REQUIRE_OK(changes_export_open(leader, &export));
+    REQUIRE_OK(
+        changes_import_open("/c", &(struct changes_place){simdisk_disk(disk), true}, &import));
+    for (bool last = false; !last;) {
+        ftk_buffer_clear(&chunk);
+        REQUIRE_OK(changes_export_next(export, 5000, &chunk, &last));
+        REQUIRE_OK(changes_import_add(import, ftk_buffer_span(&chunk)));
+    }
+    CHECK_OK(changes_import_end(import));
+    CHECK_OK(changes_replace(replicas[1].changes, "/c"));
+    CHECK_EQ(changes_published(replicas[1].changes), 2);
+    replica_check(&replicas[1], &model);
+    changes_export_close(export);
+    changes_import_close(import);
+    ftk_buffer_release(&chunk);
+    replicas_close();
+}
+
+static ftk_status
+entry_try(const uint8_t *bytes, size_t size)
+{
+    struct changes_cursor cursor = {0};
+    ftk_status rc = changes_apply(replicas[0].changes, &cursor, 1, (struct ftk_span){bytes, size});
+
+    changes_rewind(replicas[0].changes);
+    return rc;
+}
+
+static void
+unknown_entry_is_refused_and_not_skipped(void)
+{
+    enum { WHOLE = PIECE_FIRST | PIECE_RECORD | PIECE_COMMIT };
+
+    replicas_open();
+    CHECK_OK(entry_try((uint8_t[]){CHANGES_VERSION, WHOLE, 1, 0}, 4));
+    CHECK_STATUS(entry_try((uint8_t[]){CHANGES_VERSION + 1, WHOLE, 1, 0}, 4), FTK_VERSION);
+    CHECK_STATUS(entry_try((uint8_t[]){CHANGES_VERSION, WHOLE | 16, 1, 0}, 4), FTK_VERSION);
+    CHECK_STATUS(entry_try((uint8_t[]){CHANGES_VERSION, WHOLE, 1, 1, 250}, 5), FTK_CORRUPT);
+    CHECK_STATUS(entry_try((uint8_t[]){CHANGES_VERSION, WHOLE, 2, 0}, 4), FTK_CORRUPT);
+    CHECK_EQ(changes_published(replicas[0].changes), 0);
+    replicas_close();
+}
+
+TEST_MAIN("changes", TEST(lost_commits_leave_no_trace),
+          TEST(checkpoint_has_only_committed_transactions),
+          TEST(snapshot_replaces_the_contents_without_threads),
+          TEST(unknown_entry_is_refused_and_not_skipped))
