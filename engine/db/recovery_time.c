@@ -4,7 +4,7 @@
 
 #include "engine/db/early_hooks.h"
 
-/* What a replay costs the processor; docs/design-notes.md has estimates beside real times.  Pages
+/* What a replay costs the processor; `larger recover` compares it with real times.  Pages
  * are read as fast as the checkpointer has found that they are written. */
 enum {
     OP_NS = 100,
