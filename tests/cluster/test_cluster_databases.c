@@ -464,6 +464,88 @@ snapshots_serve_a_new_member_and_one_that_lags(void)
     embedded_close();
 }
 
+struct counter {
+    struct ftk_thread thread;
+    kiln_db *db;
+    _Atomic bool *ending;
+    _Atomic uint64_t *committed; /* by all threads */
+    kiln_status fault;
+};
+
+/* Writers on all nodes add records, and count those whose commits took effect. */
+static void
+counter_run(void *context)
+{
+    struct counter *counter = context;
+
+    while (!*counter->ending && counter->fault == KILN_OK) {
+        kiln_token token;
+        kiln_txn *txn;
+        kiln_status status = kiln_txn_begin(counter->db, KILN_WRITE, &txn);
+
+        if (status == KILN_OK)
+            status = records_add(txn, 1);
+        if (status == KILN_OK)
+            status = kiln_txn_commit_token(txn, &token);
+        else
+            kiln_txn_abort(txn);
+        if (status == KILN_IN_DOUBT)
+            status = kiln_token_wait(counter->db, token, EMBEDDED_WAIT_MS);
+        if (status == KILN_OK)
+            ++*counter->committed;
+        else if (status == KILN_NOT_LEADER || status == KILN_NOTFOUND)
+            ftk_clock_sleep_ns(5000000);
+        else
+            counter->fault = status;
+    }
+}
+
+static void
+commits_await(const _Atomic uint64_t *committed)
+{
+    uint64_t wanted = *committed + 20;
+
+    for (int waited_ms = 0; waited_ms < EMBEDDED_WAIT_MS && *committed < wanted; waited_ms++)
+        ftk_clock_sleep_ns(1000000);
+    CHECK(*committed >= wanted);
+}
+
+static void
+concurrent_writers_are_counted_exactly_through_changes_of_leader(void)
+{
+    struct ftk_random random = test_random();
+    _Atomic uint64_t committed = 0;
+    _Atomic bool ending = false;
+    struct counter counters[9];
+
+    embedded_open();
+    embedded_options.log_bytes_max = 64 << 10; /* frequent checkpoints, and some snapshots */
+    embedded_found(3);
+    write_on(0, index_define, 0);
+    for (int i = 0; i < 9; i++) {
+        counters[i] =
+            (struct counter){.db = embedded[i % 3].db, .ending = &ending, .committed = &committed};
+        REQUIRE_OK(ftk_thread_start(&counters[i].thread, "counter", counter_run, &counters[i]));
+    }
+    for (uint64_t round = 0; round < test_rounds(6); round++) {
+        int n = (int)ftk_random_below(&random, 3);
+
+        embedded_lead(n);
+        commits_await(&committed);
+        embedded_isolate(n, true);
+        commits_await(&committed);
+        embedded_isolate(n, false);
+    }
+    ending = true;
+    for (int i = 0; i < 9; i++) {
+        ftk_thread_join(&counters[i].thread);
+        CHECK_OK(counters[i].fault);
+    }
+    embedded_check_equal(0);
+    index_check(embedded[1].db, committed);
+    embedded_close();
+}
+
 static size_t
 directories(const char *pattern)
 {
@@ -566,5 +648,6 @@ TEST_MAIN("cluster_databases", TEST(records_and_every_operation_reach_all_replic
           TEST(leader_changes_in_the_middle_of_a_large_transaction),
           TEST(background_build_continues_on_the_next_leader),
           TEST(snapshots_serve_a_new_member_and_one_that_lags),
+          TEST(concurrent_writers_are_counted_exactly_through_changes_of_leader),
           TEST(databases_are_created_listed_and_dropped_on_any_member),
           TEST(embedded_database_and_backup_found_a_database))
