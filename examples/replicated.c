@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A guest book that is replicated on several hosts.  Link with -lkiln-cluster.
+ * replicated.c -- an application: a guest book on several hosts.  Link with -lkiln-cluster.
  *
  *     host1$ replicated dir host1:7400 new      then type: join host2:7400, join host3:7400
  *     host2$ replicated dir host2:7400

@@ -15,6 +15,8 @@
  *     End that transaction soon, because the replica applies nothing while it is open.
  *   - A commit is KILN_IN_DOUBT if leadership is lost and no new leader is heard within four
  *     election times.  kiln_token_wait finds its outcome later.
+ *   - A writer may read commits that a quorum has not confirmed yet.  Its own successful commit
+ *     confirms what it has read, unless it is KILN_LAZY and changes nothing.
  *   - A reader sees a consistent snapshot of the local replica, which may lag behind the leader.
  *   - kiln_txn_applied returns the sequence of the last commit that the transaction sees.
  *   - kiln_close releases the handle; the replica stays open until kiln_node_close.

@@ -151,7 +151,7 @@ embedded_open(void)
     embedded_options = (kiln_node_options){.size = sizeof(embedded_options),
                                            .timeout_ms = EMBEDDED_WAIT_MS,
                                            .heartbeat_ms = 25,
-                                           .election_ms = 300 * TEST_SLOWDOWN,
+                                           .election_ms = TEST_SLOWDOWN > 1 ? 900 : 300,
                                            .database = &database_options,
                                            .role = on_role,
                                            .log = on_log,

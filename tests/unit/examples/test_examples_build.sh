@@ -20,9 +20,11 @@ for source in "$KILN_SRC"/examples/*.c "$KILN_SRC"/examples/*.cc; do
     *.c) compile="${KILN_CC:-gcc} -std=c11" ;;
     *) compile="${KILN_CXX:-g++} -std=c++17" ;;
     esac
+    library=kiln
+    grep -q kiln_cluster.h "$source" && library=kiln-cluster
     # shellcheck disable=SC2086 # words on purpose
     $compile -Wall -Wextra -pedantic -Werror $sanitize -I"$KILN_SRC/include" -o "$name" "$source" \
-        -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" -lkiln -pthread || { fault "$name: build"; continue; }
+        -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" "-l$library" -pthread || { fault "$name: build"; continue; }
     if grep -q -- '-- an application:' "$source"; then # test_examples_applications.sh runs these
         "./$name" 2>&1 | grep -q "^usage: $name" || fault "$name does not say how it is used"
         continue
