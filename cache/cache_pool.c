@@ -36,8 +36,8 @@
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
-#include "ftk/machine.h"
 #include "ftk/mem.h"
+#include "ftk/mem_limit.h"
 #include "ftk/spin.h"
 
 #define STUCK_NS 3000000000u

@@ -76,7 +76,7 @@ KILN_API kiln_status kiln_thread_call(int socket, uint32_t call, uint32_t tag, v
                                       void *second, void *third);
 
 /*
- * Cancel as if the calling thread's sockets were closed, and wait for the calls that it has started.
+ * Cancel as if the calling thread's sockets were closed, and wait for the calls that it started.
  * The thread's exit does the same.  `unused` makes the function fit a runtime's cleanup hook.
  */
 KILN_API void kiln_thread_cancel(void *unused);

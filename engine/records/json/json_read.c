@@ -170,17 +170,17 @@ field_replace(struct reader *reader, const char *name, kiln_type type, kiln_fiel
     struct ftk_error error;
     ftk_status rc;
 
+    ftk_error_copy(&error, FTK_INVALID);
     if ((reader->reading.flags & KILN_JSON_DEFINE) == 0)
-        return FTK_INVALID;
+        return error.status;
     for (uint32_t i = 0; i < reader->record->item_count; i++)
         if (reader->record->items[i].field == *field_inout)
-            return FTK_INVALID;
-    ftk_error_copy(&error, FTK_INVALID);
+            return error.status;
     rc = field_define(reader, name, type, field_inout);
     if (rc != FTK_EXISTS)
         return rc;
     ftk_error_set(&error);
-    return FTK_INVALID;
+    return error.status;
 }
 
 static kiln_type

@@ -24,7 +24,9 @@ static ftk_status
 stop_at_field(void *context, uint64_t id, const struct kiln_record *record)
 {
     (void)id;
-    return record_has(record, *(const uint32_t *)context) ? FTK_EXISTS : FTK_OK;
+    if (record_has(record, *(const uint32_t *)context))
+        return FTK_ANSWER(FTK_EXISTS, "a record has the field");
+    return FTK_OK;
 }
 
 /* Does a record, a default or an index of the container use the field? */

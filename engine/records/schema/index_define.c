@@ -27,8 +27,9 @@ part_check(const struct dict *dict, uint32_t container, const kiln_index_part *p
         if ((types->types[field] == KILN_GROUP) != (i < part->path_count))
             return FTK_FAIL(FTK_INVALID, "part %u: field %u is %s group", number, field,
                             i < part->path_count ? "no" : "a");
-        if (dict_field_scope_check(dict, container, field) != FTK_OK)
-            return FTK_CONSTRAINT;
+        ftk_status rc = dict_field_scope_check(dict, container, field);
+        if (rc != FTK_OK)
+            return rc;
     }
     part_out->field = part->field;
     part_out->type = types->types[part->field];

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "cache/cache.h"
-#include "ftk/machine.h"
+#include "ftk/mem_limit.h"
 #include "tests/support/test.h"
 
 #define V1_UNLIMITED "9223372036854771712\n"

@@ -274,7 +274,7 @@ a_database_may_exceed_the_commit_limit(void)
     in_child(outgrow_commit_limit);
 }
 
-/* Unguided, new mappings would land too far from the cache's first frames for a frame number to reach them. */
+/* Without a hint, new mappings would land too far from the first frames for a frame number. */
 static void
 grow_past_a_foreign_mapping(void)
 {

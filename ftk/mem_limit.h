@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ftk/machine.h -- how much memory this process may use. */
-#ifndef FTK_MACHINE_H
-#define FTK_MACHINE_H
+/* ftk/mem_limit.h -- how much memory this process may use. */
+#ifndef FTK_MEM_LIMIT_H
+#define FTK_MEM_LIMIT_H
 
 #include <stdint.h>
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ftk/machine.c -- how much memory this process may use.
+ * ftk/mem_limit.c -- how much memory this process may use.
  *
  * /proc/self/cgroup names the process's group in each hierarchy, and /proc/self/mountinfo says
  * where that hierarchy is mounted.  A container often mounts only its own subtree, so the mount's
  * root is removed from the group's path.  The usual mount points are read as well, for sandboxes
  * that provide the files without a cgroup mount.
  */
-#include "ftk/machine.h"
+#include "ftk/mem_limit.h"
 
 #include <limits.h>
 #include <stdio.h>
