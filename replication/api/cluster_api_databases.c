@@ -33,20 +33,23 @@ database_call_init(struct database_call *call, const char *name)
     return rc;
 }
 
-/* `rc` is that of a request to change the catalog, or FTK_WOULDBLOCK if none was due. */
+/* Ask again for the creation, or with wish.id for the drop, if that is due. */
 static ftk_status
-change_await(struct database_call *call, ftk_status rc)
+change_await(struct database_call *call, struct node *node)
 {
-    call->asked |= rc == FTK_OK;
-    if (rc == FTK_OK)
-        rc = FTK_ANSWER(FTK_INUSE, "the cluster has not confirmed the change of its catalog; see "
-                                   "the log of its leader");
-    if (rc == FTK_INUSE)
-        ftk_error_copy(&call->reason, FTK_WOULDBLOCK);
-    else if (rc != FTK_WOULDBLOCK)
-        return rc;
-    ftk_error_set(&call->reason);
-    return FTK_WOULDBLOCK;
+    if (call_may_ask(&call->call)) {
+        ftk_status rc = call->wish.id != 0 ? node_database_drop(node, call->wish.id)
+                                           : node_database_create(node, &call->wish);
+
+        call->asked |= rc == FTK_OK;
+        if (rc == FTK_OK)
+            rc = FTK_ANSWER(FTK_INUSE, "the cluster has not confirmed the change of its catalog; "
+                                       "see the log of its leader");
+        if (rc != FTK_INUSE)
+            return rc;
+        ftk_error_copy(&call->reason, rc);
+    }
+    return FTK_FAIL(FTK_WOULDBLOCK, "%s", call->reason.text);
 }
 
 /* ---- opening and creating ---- */
@@ -60,8 +63,7 @@ open_step(struct call *call, struct node *node)
     ftk_status rc = call_find(call, open->wish.name, &entry);
 
     if (rc != FTK_OK && (open->flags & KILN_CREATE) && !open->listed)
-        return change_await(open, call_may_ask(call) ? node_database_create(node, &open->wish)
-                                                     : FTK_WOULDBLOCK);
+        return change_await(open, node);
     if (rc != FTK_OK)
         return rc;
     open->listed = entry.nonce == open->wish.nonce;
@@ -158,8 +160,7 @@ drop_step(struct call *call, struct node *node)
     }
     if (!node_has_group(node, drop->wish.id))
         return FTK_OK;
-    return change_await(drop, call_may_ask(call) ? node_database_drop(node, drop->wish.id)
-                                                 : FTK_WOULDBLOCK);
+    return change_await(drop, node);
 }
 
 kiln_status
@@ -252,13 +253,13 @@ barrier_step(struct call *call, struct node *node)
     if (barrier->answered && barrier->request.outcome == NODE_DONE)
         return FTK_OK;
     if (barrier->submitted && !barrier->answered)
-        return FTK_WOULDBLOCK;
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the read barrier is not answered yet");
     if (!node_has_group(node, barrier->request.group))
         return FTK_ANSWER(FTK_NOTFOUND, "the database was dropped");
     if (barrier->answered)
         return call_not_leader(node, barrier->request.group);
     barrier->submitted = node_submit(node, &barrier->request);
-    return FTK_WOULDBLOCK;
+    return FTK_ANSWER(FTK_WOULDBLOCK, "the read barrier is not answered yet");
 }
 
 kiln_status

@@ -38,6 +38,8 @@ struct kiln_node {
 
 /* Run a call on the loop and wait for it.  timeout_ms UINT32_MAX: no limit. */
 ftk_status call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms);
+/* FTK_WOULDBLOCK, with the message of the thread's last error. */
+ftk_status call_continue(void);
 /* Limits how often a step repeats a request to another node. */
 bool call_may_ask(struct call *call);
 /* FTK_NOT_LEADER, with the leader of the group in the message. */

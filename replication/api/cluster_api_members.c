@@ -29,7 +29,7 @@ change_begin(struct change_call *change, struct node *node)
 
     if (rc == FTK_READONLY)
         return call_not_leader(node, 1);
-    return rc == FTK_INUSE ? FTK_WOULDBLOCK : rc;
+    return rc == FTK_INUSE ? call_continue() : rc;
 }
 
 static bool
@@ -224,7 +224,7 @@ lead_step(struct call *call, struct node *node)
     if (ask->asks && call_may_ask(call))
         node_ask_lead(node, entry.id);
     (void)call_not_leader(node, entry.id);
-    return FTK_WOULDBLOCK;
+    return call_continue();
 }
 
 kiln_status

@@ -50,6 +50,14 @@ calls_take(kiln_node *owner)
     ftk_mutex_unlock(&owner->mutex);
 }
 
+static ftk_status
+call_timeout(void)
+{
+    struct ftk_error cause = *ftk_error_last();
+
+    return FTK_FAIL(FTK_TIMEOUT, "timed out: %.240s", cause.text);
+}
+
 static void
 calls_step(kiln_node *owner)
 {
@@ -65,7 +73,7 @@ calls_step(kiln_node *owner)
             continue;
         }
         *place = call->next;
-        call_finish(owner, call, rc == FTK_WOULDBLOCK ? FTK_TIMEOUT : rc);
+        call_finish(owner, call, rc == FTK_WOULDBLOCK ? call_timeout() : rc);
     }
 }
 
@@ -93,6 +101,14 @@ call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms)
     if (call->error.status != FTK_OK)
         ftk_error_set(&call->error);
     return call->error.status;
+}
+
+ftk_status
+call_continue(void)
+{
+    struct ftk_error cause = *ftk_error_last();
+
+    return FTK_FAIL(FTK_WOULDBLOCK, "%s", cause.text);
 }
 
 bool
