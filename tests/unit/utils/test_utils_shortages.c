@@ -5,6 +5,7 @@
  * load is all or nothing; the same command succeeds when nothing is refused.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -306,41 +307,31 @@ a_command_that_writes_does_all_or_nothing(void)
     printf("    %llu refusals\n", (unsigned long long)count);
 }
 
-/* Reading fails in the middle of a line: what there was of it is not taken for a line. */
-static ssize_t
-broken_read(void *context, char *buffer, size_t size)
-{
-    static const char text[] = "one\tfirst\ntwo\tsecond\nthree\thalf";
-    size_t *done = context, left = sizeof(text) - 1 - *done;
-
-    if (left == 0) {
-        errno = EIO;
-        return -1;
-    }
-    size = size < left ? size : left;
-    memcpy(buffer, text + *done, size);
-    *done += size;
-    return (ssize_t)size;
-}
-
+/* A read fails in the middle of a line, because the pipe is empty and does not block.  The part
+ * that has arrived is not loaded. */
 static void
 half_a_line_is_not_loaded(void)
 {
     static struct said said;
+    static const char text[] = "one\tfirst\ntwo\tsecond\nthree\thalf";
     struct command command = load;
-    size_t done = 0;
+    int ends[2];
 
     paths_make();
     command.options |= GIVEN(BATCH);
-    input = fopencookie(&done, "r", (cookie_io_functions_t){.read = broken_read});
+    REQUIRE(pipe2(ends, O_NONBLOCK | O_CLOEXEC) == 0);
+    REQUIRE(write(ends[1], text, strlen(text)) == (ssize_t)strlen(text));
+    input = fdopen(ends[0], "r");
     REQUIRE(input != NULL);
     batch = 3; /* it would be the last of a batch */
     (void)command_run(&command, FTK_FAULT_COUNT, 0, &said);
     batch = 10000;
     (void)fclose(input);
+    (void)close(ends[1]);
     input = NULL;
     CHECK_EQ(said.result, UTILS_FAILED);
-    CHECK_HAS(said.err, "line 3: Input/output error; 0 lines are committed");
+    CHECK_HAS(said.err, "line 3: the input cannot be read: ");
+    CHECK_HAS(said.err, "; 0 lines are committed");
 }
 
 TEST_MAIN("utils_shortages", TEST(a_command_that_reads_says_what_it_was_refused),
