@@ -132,7 +132,7 @@ check_range(struct cache *cache, uint64_t first, uint64_t count)
 {
     if (FTK_LIKELY(first < cache->fast.pages_max && count <= cache->fast.pages_max - first))
         return FTK_OK;
-    return FTK_FAIL(FTK_CORRUPT, "%s: page %llu (%llu pages): no such page, ids end at %llu",
+    return FTK_FAIL(FTK_CORRUPT, "%s: page %llu (%llu pages): no such page; page ids end at %llu",
                     cache->file->path, (unsigned long long)first, (unsigned long long)count,
                     (unsigned long long)cache->fast.pages_max);
 }
@@ -145,7 +145,7 @@ check_kind(struct cache *cache, uint64_t page_id, uint32_t state, bool raw)
     bool there = kind == CACHE_RESIDENT || kind == CACHE_EVICTING || kind == CACHE_FRESH;
 
     if (FTK_UNLIKELY((state & CACHE_FREE) != 0))
-        return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is free, and something refers to it",
+        return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is free but still referenced",
                         cache->file->path, (unsigned long long)page_id);
     if (FTK_UNLIKELY(there && ((state & CACHE_RAW) != 0) != raw))
         return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is %spart of a large value", cache->file->path,
@@ -764,7 +764,7 @@ cache_fetch_run(struct cache *cache, const struct cache_run *run)
         return rc;
     FTK_ASSERT(run->count > 0 && run->tail <= run->count);
     if (run->count << cache->fast.page_shift > cache_limit())
-        return FTK_FAIL(FTK_NOMEM, "%llu pages at once are more than the cache limit of %llu bytes",
+        return FTK_FAIL(FTK_NOMEM, "cannot load %llu pages at once: the cache limit is %llu bytes",
                         (unsigned long long)run->count, (unsigned long long)cache_limit());
     if (!cache_run_fits(&cache->fast, run->first, run->count))
         return FTK_FAIL(FTK_CORRUPT, "%s: the large value at page %llu overlaps the space map",

@@ -111,7 +111,7 @@ ftk_status
 cache_limit_set(uint64_t bytes)
 {
     if (bytes < CACHE__LIMIT_BYTES_MIN)
-        return FTK_FAIL(FTK_INVALID, "a cache of %llu bytes is too small: at least %d",
+        return FTK_FAIL(FTK_INVALID, "a cache of %llu bytes is too small: the minimum is %d",
                         (unsigned long long)bytes, CACHE__LIMIT_BYTES_MIN);
     atomic_store(&pool.limit_bytes, bytes);
     cache__shrink();
@@ -556,7 +556,8 @@ take_or_wait(struct cache *cache, uint64_t pages, bool writer)
 
     while (!take_or_evict(cache, pages)) {
         if (bytes > cache__budget())
-            return FTK_FAIL(FTK_NOMEM, "%llu bytes are more than the cache limit of %llu bytes",
+            return FTK_FAIL(FTK_NOMEM,
+                            "a request for %llu bytes exceeds the cache limit of %llu bytes",
                             (unsigned long long)bytes, (unsigned long long)cache_limit());
         if (!writer && atomic_load(&cache->reserved) > 0) { /* rule 6 */
             cache_unreserve(cache);
@@ -643,7 +644,7 @@ cache_forget(struct cache *cache, const uint64_t *ids, size_t count)
         some = present_pick(cache, ids + at, some, left);
         for (unsigned turns = 0, tries = 0; some > 0; tries++) {
             if (tries > FORGET_TURNS)
-                return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is in use, and was free",
+                return FTK_FAIL(FTK_CORRUPT, "%s: page %llu was marked free but is still in use",
                                 cache->file->path, (unsigned long long)left[0]);
             ftk_mutex_lock(&pool.mutex);
             cache__evict_these(cache, left, some);

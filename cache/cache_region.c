@@ -74,13 +74,14 @@ options_check(const struct cache_options *options)
     uint32_t page = options->page_bytes;
 
     if (options->file == NULL || options->bufs == NULL)
-        return FTK_FAIL(FTK_INVALID, "a cache without a file or without I/O buffers");
+        return FTK_FAIL(FTK_INVALID, "a cache needs a file and I/O buffers");
     if (page < 4096 || page > 65536 || (page & (page - 1)) != 0)
-        return FTK_FAIL(FTK_INVALID, "pages of %u bytes: a power of two, 4096 to 65536", page);
+        return FTK_FAIL(FTK_INVALID,
+                        "invalid page size %u: must be a power of two from 4096 to 65536", page);
     if (page % options->file->io_align != 0 || page % options->file->mem_align != 0)
         return FTK_FAIL(FTK_UNSUPPORTED,
-                        "%s: direct I/O of pages of %u bytes is not possible (size in units of %u, "
-                        "memory of %u bytes)",
+                        "%s: direct I/O cannot use %u-byte pages (it needs sizes aligned to %u, "
+                        "and memory to %u bytes)",
                         options->file->path, page, options->file->io_align,
                         options->file->mem_align);
     return FTK_OK;

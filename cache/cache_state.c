@@ -380,7 +380,8 @@ cache_new_run(struct cache *cache, uint64_t first, uint64_t count)
     ftk_status rc;
 
     if (!cache_run_fits(&cache->fast, first, count))
-        return FTK_FAIL(FTK_NOMEM, "pages %llu to %llu have no address (%llu pages reserved)",
+        return FTK_FAIL(FTK_NOMEM,
+                        "pages %llu to %llu are outside the reserved range of %llu pages",
                         (unsigned long long)first, (unsigned long long)(first + count - 1),
                         (unsigned long long)cache->fast.pages_max);
     rc = cache__zone_hold(cache, first + count - 1);

@@ -80,7 +80,7 @@ cache_grow(struct cache *cache, uint64_t pages)
     if (pages <= atomic_load(&cache->fast.pages_max))
         return FTK_OK;
     if (pages > UINT64_C(1) << PAGE_ID_BITS)
-        return FTK_FAIL(FTK_NOMEM, "%s: %llu pages are more than any address space",
+        return FTK_FAIL(FTK_NOMEM, "%s: %llu pages do not fit in the address space",
                         cache->file->path, (unsigned long long)pages);
     ftk_mutex_lock(&cache->tables.mutex);
     while (rc == FTK_OK && cache->tables.end < pages)

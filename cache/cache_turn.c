@@ -61,7 +61,8 @@ cache_turn_take(struct cache *cache, uint64_t need)
         bool passed = !ftk_cond_wait_until(&turn.cond, &turn.mutex, from + WAIT_NS);
         if (passed ? turn.taken && from >= turn.ended_ns
                    : turn.failed_ns > since && turn.failed_need <= need)
-            rc = FTK_FAIL(FTK_NOMEM, "the cache is full (limit %llu bytes): readers keep its pages",
+            rc = FTK_FAIL(FTK_NOMEM,
+                          "the cache is full (limit %llu bytes): its pages are pinned by readers",
                           (unsigned long long)cache_limit());
     }
     if (rc == FTK_OK) {

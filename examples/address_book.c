@@ -65,7 +65,7 @@ add(void)
         must(kiln_record_add(txn, people, person, &id));
     }
     if (got != EOF || ferror(stdin)) {
-        fputs("address_book: a line is not as it should be; nothing is added\n", stderr);
+        fputs("address_book: malformed line; nothing was added\n", stderr);
         exit(1);
     }
 }

@@ -8,9 +8,9 @@
 
 static const char usage[] =
     "usage: event_log DIR append          lines of SECONDS tab TEXT\n"
-    "       event_log DIR read FROM TO    the events from one second to before another\n"
-    "       event_log DIR tail N          the last ones, the newest first\n"
-    "       event_log DIR expire BEFORE   delete older ones, and give their space back\n";
+    "       event_log DIR read FROM TO    the events from FROM up to, not including, TO\n"
+    "       event_log DIR tail N          the last N events, newest first\n"
+    "       event_log DIR expire BEFORE   delete older events and free their space\n";
 
 static kiln_txn *txn;
 static kiln_coll events, counters;
@@ -57,7 +57,7 @@ append(void)
         must(kiln_put(txn, events, key.data, key.size, text, strlen(text), KILN_PUT_INSERT));
     }
     if (got != EOF || ferror(stdin)) {
-        fputs("event_log: a line is not as it should be; nothing is added\n", stderr);
+        fputs("event_log: malformed line; nothing was added\n", stderr);
         exit(1);
     }
 }

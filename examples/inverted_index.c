@@ -49,7 +49,7 @@ add(char *line)
     kiln_key key;
 
     if (strchr(line, '\n') == NULL && !feof(stdin)) {
-        fputs("inverted_index: a line is too long, or no text; nothing is added\n", stderr);
+        fputs("inverted_index: a line is too long or not text; nothing was added\n", stderr);
         exit(1);
     }
     must(kiln_counter_add(txn, counters, "documents", 9, 1, &document));

@@ -8,7 +8,7 @@
 
 static const char usage[] =
     "usage: job_queue DIR push PRIORITY TEXT    the highest priority is taken first\n"
-    "       job_queue DIR take NOW SECONDS      lease a job for so long: ID VERSION TRIES TEXT\n"
+    "       job_queue DIR take NOW SECONDS      lease a job; prints ID VERSION TRIES TEXT\n"
     "       job_queue DIR done ID VERSION       refused when another worker has taken it since\n"
     "       job_queue DIR count\n";
 

@@ -50,7 +50,7 @@ write_value(kiln_db *db, kiln_coll coll)
     must(kiln_value_write(txn, coll, "film", 4, VALUE_BYTES, source_read, &source) == KILN_OK,
          "write");
     must(kiln_value_write(txn, coll, "film", 4, VALUE_BYTES, source_read, &broken) == KILN_CANCELED,
-         "a source that gives up: the film stays as it was");
+         "a failed source leaves the film unchanged");
     must(kiln_txn_commit(txn) == KILN_OK, "commit");
 }
 
@@ -74,7 +74,7 @@ read_value(kiln_txn *txn, kiln_coll coll)
     }
     must(kiln_value_read(txn, coll, "film", 4, size, piece, sizeof(piece), &count) == KILN_OK &&
              count == 0,
-         "nothing behind the end");
+         "nothing past the end");
     printf("%llu bytes\n", (unsigned long long)at);
 }
 

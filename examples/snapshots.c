@@ -46,7 +46,7 @@ isolation(kiln_db *db, kiln_coll coll)
     must(get(reader, coll) == '1', "not after the commit either");
 
     must(kiln_txn_renew(reader) == KILN_OK, "renew");
-    must(get(reader, coll) == '2', "but when it moves on");
+    must(get(reader, coll) == '2', "but after a renewal it does");
     kiln_txn_abort(reader);
 }
 

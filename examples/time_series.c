@@ -8,8 +8,8 @@
 
 static const char usage[] =
     "usage: time_series DIR add                    lines of SERIES SECONDS VALUE\n"
-    "       time_series DIR read SERIES FROM TO    samples from one second to before another\n"
-    "       time_series DIR hours SERIES FROM TO   of each: count, least, most, mean\n"
+    "       time_series DIR read SERIES FROM TO    samples from FROM up to, not including, TO\n"
+    "       time_series DIR hours SERIES FROM TO   per hour: count, minimum, maximum, mean\n"
     "       time_series DIR latest                 the last sample of each series\n";
 
 enum { HOUR = 3600 };
@@ -42,7 +42,7 @@ static kiln_slice
 key_of(kiln_key *key, const char *series, int64_t seconds)
 {
     if (seconds > INT64_MAX / 1000000 || seconds < INT64_MIN / 1000000) {
-        fprintf(stderr, "time_series: second %" PRId64 " is beyond all dates\n", seconds);
+        fprintf(stderr, "time_series: second %" PRId64 " is outside the range of dates\n", seconds);
         exit(1);
     }
     kiln_key_clear(key);
@@ -154,8 +154,7 @@ main(int argc, char **argv)
         while ((got = scanf("%255s %" SCNd64 " %lf", series, &seconds, &value)) == 3)
             add(series, seconds, value);
         if (got != EOF || ferror(stdin))
-            return fputs("time_series: a line is not as it should be; nothing is added\n", stderr),
-                   1;
+            return fputs("time_series: malformed line; nothing was added\n", stderr), 1;
     } else if (argc == 6 && (strcmp(argv[2], "read") == 0 || strcmp(argv[2], "hours") == 0)) {
         read_between(*argv[2] == 'r' ? samples : hours, argv[3], atoll(argv[4]), atoll(argv[5]));
     } else if (strcmp(argv[2], "latest") == 0 && argc == 3) {

@@ -233,7 +233,7 @@ libaio_probe(struct libaio *aio)
         result = io_getevents(aio->kernel, 0, 1, &event, &instant);
     if (result >= 0 || result == -EINTR)
         return FTK_OK;
-    return FTK_FAIL_OS(FTK_UNSUPPORTED, -result, "the system refuses asynchronous I/O: %s",
+    return FTK_FAIL_OS(FTK_UNSUPPORTED, -result, "asynchronous I/O is not available: %s",
                        ftk__errno_text(-result));
 }
 

@@ -116,7 +116,8 @@ ftk_status
 ftk_buffer_status(const struct ftk_buffer *buffer)
 {
     if (buffer->failed)
-        return FTK_FAIL(FTK_NOMEM, "no memory for a buffer of more than %zu bytes", buffer->size);
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a buffer of more than %zu bytes",
+                        buffer->size);
     return FTK_OK;
 }
 

@@ -126,8 +126,8 @@ ftk__open_failed(const struct ftk_dir *dir, const char *path, int err)
     if (err == EMFILE || err == ENFILE)
         return FTK_FAIL_OS(FTK_NOMEM, err, "open of %s%s%s failed: no file descriptor is free (%s)",
                            shown_before(dir, path), shown_between(dir, path), path,
-                           err == EMFILE ? "the process has as many as it may"
-                                         : "the system has as many as it may");
+                           err == EMFILE ? "the process is at its limit; see ulimit -n"
+                                         : "the system is at its limit");
     return path_failed("open", dir, path, err);
 }
 

@@ -163,7 +163,7 @@ ftk__native_lock(struct ftk_file *base, bool exclusive)
         return FTK_FAIL(FTK_INUSE, "lock of %s refused: already open in this process", base->path);
     if (holder != 0)
         return FTK_FAIL(FTK_INUSE, "lock of %s refused: in use by process %ld", base->path, holder);
-    return FTK_FAIL(FTK_INUSE, "lock of %s refused: somebody has it open", base->path);
+    return FTK_FAIL(FTK_INUSE, "lock of %s refused: it is already in use", base->path);
 }
 
 /* From byte `low` to `high`; 0, or an errno. */
@@ -201,7 +201,7 @@ ftk__native_mark(struct ftk_file *base, uint64_t number, bool set)
     if (err == 0)
         return FTK_OK;
     if (err == EAGAIN || err == EACCES)
-        return FTK_FAIL(FTK_INUSE, "%s: somebody has all of it locked", base->path);
+        return FTK_FAIL(FTK_INUSE, "%s: another holder has locked the entire file", base->path);
     if (has_no_ranges(err))
         return FTK_FAIL_OS(FTK_UNSUPPORTED, err, "%s: its file system has no byte-range locks",
                            base->path);

@@ -155,7 +155,9 @@ ftk__transfer_check(struct ftk_file *file, enum ftk_io_op op, const void *memory
                     uint64_t offset)
 {
     if (FTK_UNLIKELY(size > INT64_MAX || offset > INT64_MAX - size))
-        return FTK_FAIL(FTK_TOOBIG, "%s of %zu bytes at offset %" PRIu64 " of %s: beyond any file",
+        return FTK_FAIL(FTK_TOOBIG,
+                        "%s of %zu bytes at offset %" PRIu64 " of %s: exceeds the maximum file "
+                        "size",
                         op_name(op), size, offset, file->path);
     if (FTK_UNLIKELY(op == FTK_IO_WRITE && ftk__native_file(file)->read_only))
         return FTK_FAIL(FTK_READONLY, "write at offset %" PRIu64 " of %s: opened read-only", offset,
@@ -165,8 +167,8 @@ ftk__transfer_check(struct ftk_file *file, enum ftk_io_op op, const void *memory
     if (FTK_UNLIKELY(file->direct && (offset % file->io_align != 0 || size % file->io_align != 0 ||
                                       (uintptr_t)memory % file->mem_align != 0)))
         return FTK_FAIL(FTK_INVALID,
-                        "%s of %zu bytes at offset %" PRIu64 " of %s: direct I/O wants offset and "
-                        "size in multiples of %" PRIu32 ", memory of %" PRIu32 " (it is %p)",
+                        "%s of %zu bytes at offset %" PRIu64 " of %s: direct I/O needs offset "
+                        "and size aligned to %" PRIu32 ", and memory to %" PRIu32 " (address %p)",
                         op_name(op), size, offset, file->path, file->io_align, file->mem_align,
                         memory);
     if (FTK_UNLIKELY(ftk_fault_due(op == FTK_IO_READ ? FTK_FAULT_READ : FTK_FAULT_WRITE)))
@@ -199,8 +201,8 @@ ftk__transfer_finish(struct ftk_file *file, enum ftk_io_op op, void *memory, siz
             return ftk__transfer_failed(file, op, size, offset, EIO);
         if (n == 0)
             return FTK_FAIL(FTK_IO,
-                            "short read: %zu of %zu bytes at offset %" PRIu64
-                            " of %s, the file ends there",
+                            "short read: %zu of %zu bytes at offset %" PRIu64 " of %s: "
+                            "unexpected end of file",
                             done, size, offset, file->path);
         done += (size_t)n;
     }
@@ -307,8 +309,8 @@ resize_check(struct ftk_file *file, const char *operation, uint64_t end)
     if (rc != FTK_OK)
         return rc;
     if (end > INT64_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "%s of %s to %" PRIu64 " bytes: beyond any file", operation,
-                        file->path, end);
+        return FTK_FAIL(FTK_TOOBIG, "%s of %s to %" PRIu64 " bytes: exceeds the maximum file size",
+                        operation, file->path, end);
     if (ftk__native_file(file)->read_only)
         return FTK_FAIL(FTK_READONLY, "%s of %s: opened read-only", operation, file->path);
     if (ftk_fault_due(FTK_FAULT_WRITE))
@@ -396,7 +398,7 @@ native_aio_open(struct ftk_disk *disk, enum ftk_aio_kind kind, unsigned depth,
 {
     *aio_out = NULL;
     if (depth == 0 || depth > 65536)
-        return FTK_FAIL(FTK_INVALID, "a queue of %u I/Os: 1 to 65536 are possible", depth);
+        return FTK_FAIL(FTK_INVALID, "invalid I/O queue depth %u: must be 1 to 65536", depth);
     if (kind == FTK_AIO_THREADS)
         return ftk__aio_threads_open(disk, depth, aio_out);
     ftk_status rc = ftk__libaio_open(disk, depth, aio_out);

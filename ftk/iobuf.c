@@ -533,14 +533,15 @@ static ftk_status
 options_check(const struct ftk_iobufs_options *options)
 {
     if (options->disk == NULL)
-        return FTK_FAIL(FTK_INVALID, "I/O buffers without a disk");
+        return FTK_FAIL(FTK_INVALID, "I/O buffers need a disk");
     if (options->count == 0 || options->count > 65536)
-        return FTK_FAIL(FTK_INVALID, "%u I/O buffers: 1 to 65536 are possible", options->count);
+        return FTK_FAIL(FTK_INVALID, "invalid number of I/O buffers, %u: must be 1 to 65536",
+                        options->count);
     if (options->bytes_max == 0 || options->memory_bytes == 0)
-        return FTK_FAIL(FTK_INVALID, "I/O buffers of no bytes");
+        return FTK_FAIL(FTK_INVALID, "the I/O buffer size must not be 0");
     if (options->memory_align < sizeof(void *) ||
         (options->memory_align & (options->memory_align - 1)) != 0)
-        return FTK_FAIL(FTK_INVALID, "I/O buffers aligned to %u bytes: not a power of two",
+        return FTK_FAIL(FTK_INVALID, "invalid I/O buffer alignment %u: must be a power of two",
                         options->memory_align);
     return FTK_OK;
 }

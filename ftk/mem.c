@@ -346,7 +346,7 @@ ftk_region_reserve(size_t size, void **out)
 {
     *out = NULL;
     if (size == 0)
-        return FTK_FAIL(FTK_INVALID, "a region of no bytes");
+        return FTK_FAIL(FTK_INVALID, "cannot reserve a memory region of 0 bytes");
     if (!alloc_begin(size))
         return alloc_failed(size);
 

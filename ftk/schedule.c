@@ -169,7 +169,7 @@ ftk_schedule_report(void)
         if (thread->state == FTK_SCHEDULE_LOCKING) {
             const struct ftk_mutex *mutex = thread->object;
             if (mutex->owner != NULL) {
-                fprintf(stderr, "; thread %u has it", mutex->owner->number);
+                fprintf(stderr, "; held by thread %u", mutex->owner->number);
                 site_print(mutex->site);
             }
         }
@@ -199,7 +199,7 @@ time_set(uint64_t now_ns)
     if (now_ns > run.now_ns)
         run.now_ns = now_ns;
     if (run.now_ns > TIME_NS_START + TIME_NS_MAX)
-        ftk__schedule_stuck("nobody got anywhere for an hour (of the schedule's time),");
+        ftk__schedule_stuck("no thread made progress for an hour of simulated time,");
     for (unsigned i = 0; i < run.count; i++) {
         struct ftk_schedule_thread *thread = &run.threads[i];
         if (thread->deadline_ns > run.now_ns || thread->state == FTK_SCHEDULE_READY ||
@@ -570,7 +570,7 @@ count_step(void)
     if (run.options.trace)
         trace(self);
     if (run.steps > run.options.steps_max)
-        ftk__schedule_stuck("livelock: no end");
+        ftk__schedule_stuck("livelock: still running");
     time_set(run.now_ns + FTK_SCHEDULE_STEP_NS);
 }
 

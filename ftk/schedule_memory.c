@@ -53,7 +53,7 @@ ftk__schedule_memory_live(const void *pointer)
 
     memset(&none, FREED_BYTE, sizeof(none));
     if (pointer == none)
-        ftk__schedule_stuck("a mutex in memory that was freed is touched,");
+        ftk__schedule_stuck("a mutex in freed memory was used,");
 }
 
 static void
@@ -64,7 +64,7 @@ look(const struct freed *one)
             continue;
         fprintf(stderr, "schedule: byte %zu of %zu was written after it was freed", i, one->bytes);
         if (one->site != NULL)
-            fprintf(stderr, " behind %s:%" PRIu32 ", %s", one->site->file, one->site->line,
+            fprintf(stderr, " after %s:%" PRIu32 ", %s", one->site->file, one->site->line,
                     one->site->what);
         fprintf(stderr, "\n");
         ftk__schedule_stuck("memory was written to after it was freed,");

@@ -39,11 +39,12 @@ failed(const char *operation, int err)
     if (err == EMFILE || err == ENFILE || err == ENOBUFS)
         return FTK_FAIL_OS(FTK_NOMEM, err, "%s failed: %s", operation, why);
     if (err == EAGAIN)
-        return FTK_FAIL_OS(FTK_WOULDBLOCK, err, "%s would have to wait", operation);
+        return FTK_FAIL_OS(FTK_WOULDBLOCK, err, "%s would block", operation);
     if (err == EADDRINUSE)
-        return FTK_FAIL_OS(FTK_EXISTS, err, "%s failed: the name is taken", operation);
+        return FTK_FAIL_OS(FTK_EXISTS, err, "%s failed: the address is in use", operation);
     if (err == ECONNREFUSED || err == ECONNRESET || err == EPIPE)
-        return FTK_FAIL_OS(FTK_NOTFOUND, err, "%s failed: nobody is at the other end", operation);
+        return FTK_FAIL_OS(FTK_NOTFOUND, err, "%s failed: no peer is connected or listening",
+                           operation);
     return FTK_FAIL_OS(ftk_status_of_errno(err), err, "%s failed: %s", operation, why);
 }
 
@@ -88,7 +89,7 @@ socket_new(int (*make)(void *context), void *context, struct ftk_socket **socket
 
     *socket_out = NULL;
     if (ftk_fault_due(FTK_FAULT_DESCRIPTOR))
-        return failed("making a socket", EMFILE);
+        return failed("creating a socket", EMFILE);
     rc = FTK_NEW(&made);
     if (rc != FTK_OK)
         return rc;
@@ -98,7 +99,7 @@ socket_new(int (*make)(void *context), void *context, struct ftk_socket **socket
         *socket_out = made;
         return FTK_OK;
     }
-    rc = failed("making a socket", errno);
+    rc = failed("creating a socket", errno);
     ftk_free(made);
     return rc;
 }

@@ -24,16 +24,16 @@
  */
 #define FTK_STALL_MAP(X)                                                                           \
     X(READ, 0, "reading pages that were not in the cache")                                         \
-    X(MEMORY, 1, "cache full, making room")                                                        \
+    X(MEMORY, 1, "cache full, evicting pages")                                                     \
     X(SPILL, 2, "large transaction writing pages out")                                             \
     X(GROWTH, 3, "growing the data file")                                                          \
     X(COMMIT, 4, "commit writing or syncing the log")                                              \
-    X(LOG_ROOM, 5, "log without room: next buffer or segment")                                     \
-    X(THROTTLE, 6, "slowed for the checkpoint to keep up")                                         \
-    X(WRITER, 7, "another writer's turn")                                                          \
+    X(LOG_ROOM, 5, "log full: next buffer or segment")                                             \
+    X(THROTTLE, 6, "throttled for the checkpoint to keep up")                                      \
+    X(WRITER, 7, "the writer lock")                                                                \
     X(RECLAIM, 8, "reclaiming pages of old snapshots")                                             \
-    X(WINDOW, 9, "reader and writer of the same leaves")                                           \
-    X(REPLAY, 10, "the replay of the log behind the open")
+    X(WINDOW, 9, "reader and writer contending for leaves")                                        \
+    X(REPLAY, 10, "background log replay after open")
 
 #define FTK_STALL_ENUM(name, number, text) FTK_STALL_##name = number,
 enum ftk_stall { FTK_STALL_MAP(FTK_STALL_ENUM) FTK_STALL_COUNT };

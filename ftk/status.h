@@ -26,14 +26,14 @@
     X(READONLY, 11, "opened read-only")                                                            \
     X(TIMEOUT, 12, "timed out")                                                                    \
     X(TOOBIG, 13, "too large")                                                                     \
-    X(STATE, 14, "not legal in this state")                                                        \
+    X(STATE, 14, "not allowed in this state")                                                      \
     X(FAILED, 15, "the database has failed and must be reopened")                                  \
     X(CANCELED, 16, "canceled")                                                                    \
-    X(UNSUPPORTED, 17, "not supported here")                                                       \
+    X(UNSUPPORTED, 17, "not supported")                                                            \
     X(TRUNCATED, 18, "buffer too small")                                                           \
     X(CONSTRAINT, 19, "violates a constraint")                                                     \
-    X(WOULDBLOCK, 20, "it would have to wait")                                                     \
-    X(CONFLICT, 21, "not what was expected")                                                       \
+    X(WOULDBLOCK, 20, "the operation would block")                                                 \
+    X(CONFLICT, 21, "the expected value or version does not match")                                \
     X(NOT_LEADER, 22, "this node is not the leader")                                               \
     X(IN_DOUBT, 23, "the outcome of the commit is unknown")
 

@@ -76,7 +76,7 @@ ftk_text_file_first_line(const char *path, char *line_out, size_t capacity)
     FTK_TRY(ftk_buffer_status(&text));
     size = strcspn((const char *)text.bytes, "\r\n");
     if (size == 0 || size >= capacity || text.bytes[size] == '\0')
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the first line of %s must be a text of 1 to %zu bytes", path,
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the first line of %s must have 1 to %zu bytes of text", path,
                          capacity - 1));
     memcpy(line_out, text.bytes, size);
     line_out[size] = '\0';

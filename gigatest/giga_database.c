@@ -33,7 +33,7 @@ giga_round_read(struct giga_run *run, kiln_txn *txn, uint32_t number, struct gig
         return giga_fail(run, rc, "cannot read %s of collection " META_COLLECTION, key);
     if (!giga_round_parse(value.data, value.size, round) || round->walked > run->model.plan.count)
         return giga_fail(run, KILN_OK,
-                         "%s of collection " META_COLLECTION " is not what gigatest writes", key);
+                         "%s of collection " META_COLLECTION " was not written by gigatest", key);
     return true;
 }
 
@@ -96,8 +96,8 @@ differs(struct giga_run *run, const char *what, const char *there, const char *h
 
     there_text(run, &run->model.plan, all, sizeof(all));
     return giga_fail(run, KILN_OK,
-                     "the database in %s was made with %s %s, this command says %s: leave the "
-                     "option out, or give another --db; there is: %s",
+                     "the database in %s was created with %s %s, but this command says %s: omit "
+                     "the option, or use another --db; it contains: %s",
                      run->options->db, what, there, here, all);
 }
 
@@ -136,8 +136,8 @@ rounds_fit(struct giga_run *run)
 
     return run->model.round_count + rounds <= GIGA_ROUNDS_MAX ||
            giga_fail(run, KILN_OK,
-                     "the phases are %" PRIu64 " rounds over the objects; a database takes %d in "
-                     "its life, and the one in %s has seen %" PRIu32,
+                     "the phases need %" PRIu64 " rounds over the objects; the limit per "
+                     "database is %d, and the one in %s has had %" PRIu32,
                      rounds, GIGA_ROUNDS_MAX, run->options->db, run->model.round_count);
 }
 
@@ -219,13 +219,13 @@ dictionary_find(struct giga_run *run, kiln_txn *txn)
         (rc = kiln_field_find(txn, "last", &run->last, &type)) != KILN_OK ||
         (rc = kiln_field_find(txn, "age", &run->age, &type)) != KILN_OK ||
         (rc = kiln_container_find(txn, "person", &run->container)) != KILN_OK)
-        return giga_fail(run, rc, "container person or a field of it is not there");
+        return giga_fail(run, rc, "container person or one of its fields does not exist");
     if ((indexes & GIGA_INDEX_NAME) != 0 &&
         (rc = kiln_index_find(txn, "name", &run->index_name)) != KILN_OK)
-        return giga_fail(run, rc, "index name is not there");
+        return giga_fail(run, rc, "index name does not exist");
     if ((indexes & GIGA_INDEX_AGE) != 0 &&
         (rc = kiln_index_find(txn, "age", &run->index_age)) != KILN_OK)
-        return giga_fail(run, rc, "index age is not there");
+        return giga_fail(run, rc, "index age does not exist");
     return true;
 }
 
@@ -241,7 +241,7 @@ plan_read(struct giga_run *run, kiln_txn *txn)
     if (!giga_plan_parse(value.data, value.size, &plan))
         return giga_fail(run, KILN_OK,
                          "the options in collection " META_COLLECTION
-                         " are not what gigatest writes");
+                         " were not written by gigatest");
     giga_model_init(&run->model, &plan);
     if (!dictionary_find(run, txn) || !rounds_read(run, txn))
         return false;
@@ -275,7 +275,7 @@ not_ours(struct giga_run *run, kiln_txn *txn)
         used += (size_t)snprintf(names + used, sizeof(names) - used, "%s%s", comma, name);
     }
     return giga_fail(run, KILN_OK,
-                     "the database in %s was not made by gigatest: it has the collections %s",
+                     "the database in %s was not created by gigatest: it has the collections %s",
                      run->options->db, names);
 }
 
@@ -310,7 +310,7 @@ plan_find(struct giga_run *run)
         if (run->options->count_given)
             return plan_store(run);
         return giga_fail(
-            run, KILN_OK, "the database in %s holds nothing yet, nor what it is to hold%s",
+            run, KILN_OK, "the database in %s has no records and no stored options yet%s",
             run->options->db,
             run->options->verify_only ? "" : ": give COUNT and the options again, with --resume");
     }

@@ -318,21 +318,21 @@ static void
 help_draw(void)
 {
     static const char *const texts[] = {
-        "q, ESC   stop at the end of the running transaction; all committed is kept",
-        "c        make a checkpoint now",
-        "r        draw the screen anew",
-        "?, h     this text, and back",
+        "q, ESC   stop after the current transaction; all commits are kept",
+        "c        take a checkpoint now",
+        "r        redraw the screen",
+        "?, h     show or hide this help",
         "",
-        "Total, Done        objects of this kind of work",
-        "Stalls             calls of kiln that waited for 1 ms and more: number, time, longest",
-        "Read ahead         pages read before they were asked for, and how many were used",
+        "Total, Done        objects in the current phase",
+        "Stalls             kiln calls that waited 1 ms or more: count, time, longest",
+        "Read ahead         pages prefetched, and how many of them were used",
         "Dirty              cache pages that the next checkpoint has to write",
-        "Log to replay      what an open would have to do after a crash now",
+        "Log to replay      log that recovery would replay after a crash now",
         "Buffer waits       times that an I/O had to wait for a buffer",
-        "Ended out of order I/Os that ended before one that began earlier",
+        "Ended out of order I/Os that completed before one that started earlier",
         "Writers slowed     time that commits slept for the checkpoint to keep up",
         "",
-        "Everything else: gigatest(1)",
+        "For more, see gigatest(1)",
     };
 
     for (int i = 0; i < (int)(sizeof(texts) / sizeof(*texts)); i++) {
@@ -358,7 +358,7 @@ foot_draw(const struct giga_moment *moment)
     move(LINES - 1, 0);
     clrtoeol();
     put(LINES - 1, 0, COLS - 1,
-        moment->stopping ? " stopping: the running transaction ends, then the database is closed"
+        moment->stopping ? " stopping: finishing the current transaction, then closing the database"
                          : moment->note);
     attroff(COLOR_PAIR(PAIR_WARN) | A_BOLD);
 }

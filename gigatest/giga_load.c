@@ -124,7 +124,7 @@ record_agrees(struct worker *worker, kiln_txn *txn, uint64_t id, const struct gi
         kiln_record_find(worker->record_there, run->age, 0, &item[2]) != KILN_OK ||
         !name_equals(&item[0], first) || !name_equals(&item[1], last) ||
         item[2].integer != (int64_t)state->age)
-        return giga_fail(run, KILN_OK, "record %" PRIu64 " does not read as it was written", id);
+        return giga_fail(run, KILN_OK, "record %" PRIu64 " differs from what was written", id);
     return true;
 }
 
@@ -231,7 +231,7 @@ ids_check(struct giga_run *run, const struct worker *workers, uint32_t count)
 {
     for (uint32_t i = 0; i < count && !giga_failed(run); i++) {
         if (workers[i].id_chosen != 0)
-            giga_fail(run, KILN_OK, "the database chose id %" PRIu64 " where %" PRIu64 " is next",
+            giga_fail(run, KILN_OK, "the database assigned id %" PRIu64 ", expected %" PRIu64,
                       workers[i].id_chosen, workers[i].id_next);
     }
 }
@@ -270,7 +270,7 @@ work(struct giga_run *run, uint32_t round,
     if (rc == KILN_OK)
         workers_start_and_wait(run, workers, count);
     else
-        giga_fail(run, rc, "cannot make a record");
+        giga_fail(run, rc, "cannot create a record");
     for (uint32_t i = 0; i < count; i++) {
         kiln_record_free(workers[i].record);
         kiln_record_free(workers[i].record_there);
@@ -288,8 +288,8 @@ giga_load(struct giga_run *run)
     run->results.load_ran = true;
     if (before > run->model.plan.count)
         return giga_fail(run, KILN_OK,
-                         "there are %" PRIu64 " records where %" PRIu64 " were to be loaded",
-                         before, run->model.plan.count);
+                         "found %" PRIu64 " records, expected %" PRIu64 " after the load", before,
+                         run->model.plan.count);
     giga_gauges_stage(&run->gauges, GIGA_STAGE_LOAD, run->model.plan.count, before);
     good = before == run->model.plan.count || work(run, 0, load_transaction);
     run->results.load_seconds = (double)(ftk_clock_ns() - start_ns) / 1e9;

@@ -270,16 +270,20 @@ argument_take(struct parser *parser, enum giga_option id, const char *what, cons
     struct giga_plan *plan = &options->plan;
 
     switch (id) {
-    case GIGA_OPT_DB: options->db = text; return *text != 0 || wrong(parser, "--db: no directory");
+    case GIGA_OPT_DB:
+        options->db = text;
+        return *text != 0 || wrong(parser, "--db: the directory name is empty");
     case GIGA_OPT_RFL_DIR:
         options->rfl_dir = text;
-        return *text != 0 || wrong(parser, "--rfl-dir: no directory");
+        return *text != 0 || wrong(parser, "--rfl-dir: the directory name is empty");
     case GIGA_OPT_JSON:
         options->json = text;
         if (strcmp(text, "-") == 0)
             options->quiet = true; /* standard output is to be one JSON object */
-        return *text != 0 || wrong(parser, "--json: no file");
-    case GIGA_OPT_HTML: options->html = text; return *text != 0 || wrong(parser, "--html: no file");
+        return *text != 0 || wrong(parser, "--json: the file name is empty");
+    case GIGA_OPT_HTML:
+        options->html = text;
+        return *text != 0 || wrong(parser, "--html: the file name is empty");
     case GIGA_OPT_TXN: return small_take(parser, what, text, 100000000, &options->txn);
     case GIGA_OPT_THREADS: return small_take(parser, what, text, 64, &options->threads);
     case GIGA_OPT_IO_DEPTH: return small_take(parser, what, text, 4096, &options->io_depth);
@@ -292,13 +296,13 @@ argument_take(struct parser *parser, enum giga_option id, const char *what, cons
                wrong(parser, "--order: \"%s\" is neither sequential nor random", text);
     case GIGA_OPT_IDS:
         return giga_ids_parse(text, &plan->ids) ||
-               wrong(parser, "--ids: \"%s\" is none of auto, given, scattered", text);
+               wrong(parser, "--ids: \"%s\" is not auto, given or scattered", text);
     case GIGA_OPT_INDEX:
         return giga_indexes_parse(text, &plan->indexes) ||
-               wrong(parser, "--index: \"%s\" is none of none, name, age, name,age", text);
+               wrong(parser, "--index: \"%s\" is not none, name, age or name,age", text);
     case GIGA_OPT_DURABILITY:
         return durability_parse(text, &options->durability) ||
-               wrong(parser, "--durability: \"%s\" is none of full, os, lazy", text);
+               wrong(parser, "--durability: \"%s\" is not full, os or lazy", text);
     default: return measure_take(parser, id, what, text);
     }
 }
@@ -338,7 +342,7 @@ option_take(struct parser *parser, int option, const char *word)
     if (option == '?')
         return wrong(parser, "%s takes no argument", what);
     if (option == ':')
-        return wrong(parser, "%s wants an argument: %s", what, entries[id].argument);
+        return wrong(parser, "%s needs an argument: %s", what, entries[id].argument);
     parser->options->given[id] = true;
     if (entries[id].argument[0] == 0) {
         flag_take(parser->options, (enum giga_option)id);
@@ -354,7 +358,7 @@ positional_take(struct parser *parser, const char *word)
     struct giga_options *options = parser->options;
 
     if (options->count_given)
-        return wrong(parser, "one COUNT only: \"%s\" is a second", word);
+        return wrong(parser, "only one COUNT is allowed: \"%s\" is a second", word);
     options->count_given = true;
     return count_take(parser, "COUNT", word, GIGA_COUNT_MAX, &options->plan.count);
 }
@@ -396,17 +400,17 @@ together(struct parser *parser)
     uint64_t rounds = giga_phases_rounds(options->phases, options->plan.count);
 
     if (options->resume && options->overwrite)
-        return wrong(parser, "--resume and --overwrite do not go together");
+        return wrong(parser, "--resume and --overwrite cannot be combined");
     if (options->given[GIGA_OPT_KEEP] && options->given[GIGA_OPT_REMOVE])
-        return wrong(parser, "--keep and --remove do not go together");
+        return wrong(parser, "--keep and --remove cannot be combined");
     if (options->plan.ids == GIGA_IDS_SCATTERED && options->given[GIGA_OPT_ORDER] &&
         options->plan.order == GIGA_RANDOM)
-        return wrong(parser, "--order random and --ids scattered do not go together: scattered ids "
-                             "are a random order already");
+        return wrong(parser, "--order random and --ids scattered cannot be combined: scattered ids "
+                             "already give a random order");
     if (!options->resume && rounds > GIGA_ROUNDS_MAX) /* else the database knows the count */
         return wrong(parser,
-                     "the phases are %" PRIu64 " rounds over the objects, and a database takes %d "
-                     "in its life",
+                     "the phases need %" PRIu64 " rounds over the objects; the limit per "
+                     "database is %d",
                      rounds, GIGA_ROUNDS_MAX);
     options->verify_only = options->verify && !options->count_given && !options->resume &&
                            !options->overwrite && options->phase_count == 0;
@@ -438,16 +442,17 @@ void
 giga_options_help(FILE *out)
 {
     fprintf(out, "usage: gigatest [COUNT] [option ...]\n"
-                 "Load COUNT Person records (1m) into a kiln database, and tell how fast.\n\n");
+                 "Load COUNT Person records (1m) into a kiln database, and report the speed.\n\n");
     for (uint32_t i = 0; i < GIGA_OPT_COUNT; i++) {
         char left[40];
 
         snprintf(left, sizeof(left), "--%s %s", entries[i].name, entries[i].argument);
         fprintf(out, "  %-26s %s\n", left, entries[i].help);
     }
-    fprintf(out, "\nCounts end in k, m, b (10^9) or t; sizes in k, M, G or T (powers of 1024).\n"
-                 "Exit status: 0 done and proven; 1 failed, or something is wrong with the data; "
-                 "2 wrong\ncommand line; 128 + number of the signal that stopped it.\n");
+    fprintf(out,
+            "\nCounts end in k, m, b (10^9) or t; sizes in k, M, G or T (powers of 1024).\n"
+            "Exit status: 0 success; 1 failure, or verification found an error; 2 usage error;\n"
+            "128 + the number of the signal that stopped it.\n");
 }
 
 /* ---- the command that resumes --------------------------------------------------------------- */

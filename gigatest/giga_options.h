@@ -17,39 +17,39 @@
  */
 #define GIGA_OPTIONS(X)                                                                            \
     X(DB, "db", "DIR", true, "directory of the database (gigatest.db)")                            \
-    X(RFL_DIR, "rfl-dir", "DIR", true, "directory of the roll-forward log (inside the database)")  \
+    X(RFL_DIR, "rfl-dir", "DIR", true, "write-ahead log directory (inside the database)")          \
     X(TXN, "txn", "N", true, "objects per transaction (100)")                                      \
-    X(ORDER, "order", "ORDER", false, "of the names: sequential or random (sequential)")           \
-    X(IDS, "ids", "IDS", false, "auto, given or scattered (auto)")                                 \
-    X(INDEX, "index", "LIST", false, "none, name, age or name,age (name)")                         \
-    X(SEED, "seed", "S", false, "of names, ages and orders (1)")                                   \
-    X(PAGE, "page", "SIZE", false, "of the database, 4k to 64k (the engine's default)")            \
+    X(ORDER, "order", "ORDER", false, "order of the names: sequential or random (sequential)")     \
+    X(IDS, "ids", "IDS", false, "record ids: auto, given or scattered (auto)")                     \
+    X(INDEX, "index", "LIST", false, "indexes: none, name, age or name,age (name)")                \
+    X(SEED, "seed", "S", false, "random seed for names, ages and orders (1)")                      \
+    X(PAGE, "page", "SIZE", false, "page size, 4k to 64k (the engine's default)")                  \
     X(CACHE, "cache", "SIZE", true, "limit of the page cache (the engine's default)")              \
     X(DIRTY_MAX, "dirty-max", "SIZE", true, "dirty cache that starts a checkpoint")                \
     X(LOG_MAX, "log-max", "SIZE", true, "log length that starts a checkpoint")                     \
     X(CHECKPOINT_INTERVAL, "checkpoint-interval", "S", true,                                       \
       "seconds from a change to its checkpoint (60; 0: never by time)")                            \
-    X(SEGMENT, "segment", "SIZE", true, "of the log's files")                                      \
+    X(SEGMENT, "segment", "SIZE", true, "log segment size")                                        \
     X(DURABILITY, "durability", "MODE", true, "full, os or lazy (full)")                           \
-    X(LAZY, "lazy", "S", true, "bound of --durability lazy (0.1)")                                 \
-    X(THREADS, "threads", "N", true, "that commit side by side (4 with full, else 1)")             \
-    X(IO_DEPTH, "io-depth", "N", true, "I/O buffers under way (the engine's default)")             \
-    X(NO_DIRECT, "no-direct", "", true, "go through the operating system's page cache")            \
+    X(LAZY, "lazy", "S", true, "longest sync delay with --durability lazy (0.1)")                  \
+    X(THREADS, "threads", "N", true, "concurrent writer threads (4 with full, else 1)")            \
+    X(IO_DEPTH, "io-depth", "N", true, "I/Os in flight (the engine's default)")                    \
+    X(NO_DIRECT, "no-direct", "", true, "use the operating system's page cache")                   \
     X(UPDATE, "update", "N", false, "then update N objects")                                       \
     X(DELETE, "delete", "N", false, "then delete N objects")                                       \
-    X(MIXED, "mixed", "N", false, "then take N steps of reads, updates, deletes and adds")         \
-    X(VERIFY, "verify", "", true, "prove every object and index entry; alone: of what is there")   \
-    X(RESUME, "resume", "", false, "go on with the database that is there")                        \
-    X(OVERWRITE, "overwrite", "", false, "remove a database that is there first")                  \
-    X(REMOVE, "remove", "", true, "remove the database at the end, when all is well")              \
+    X(MIXED, "mixed", "N", false, "then run N mixed reads, updates, deletes and inserts")          \
+    X(VERIFY, "verify", "", true, "check every object and index entry; without COUNT, only check") \
+    X(RESUME, "resume", "", false, "continue with the existing database")                          \
+    X(OVERWRITE, "overwrite", "", false, "remove an existing database first")                      \
+    X(REMOVE, "remove", "", true, "remove the database after a successful run")                    \
     X(KEEP, "keep", "", true, "keep the database at the end (the default)")                        \
-    X(JSON, "json", "FILE", true, "write a report for machines (-: to standard output)")           \
+    X(JSON, "json", "FILE", true, "write a JSON report (-: to standard output)")                   \
     X(HTML, "html", "FILE", true, "write a report with plots; measures the device first")          \
-    X(PLAIN, "plain", "", true, "lines instead of the full screen")                                \
-    X(INTERVAL, "interval", "S", true, "between these lines (2)")                                  \
-    X(QUIET, "quiet", "", true, "no screen, no lines, no summary")                                 \
-    X(HELP, "help", "", false, "this text")                                                        \
-    X(VERSION, "version", "", false, "the version")
+    X(PLAIN, "plain", "", true, "print progress lines instead of the full screen")                 \
+    X(INTERVAL, "interval", "S", true, "time between progress lines (2)")                          \
+    X(QUIET, "quiet", "", true, "print no progress and no summary")                                \
+    X(HELP, "help", "", false, "print this help")                                                  \
+    X(VERSION, "version", "", false, "print the version")
 
 enum giga_option {
 #define X(id, name, argument, again, help) GIGA_OPT_##id,

@@ -63,7 +63,7 @@ giga_database_may_remove(const struct giga_options *options, char *reason, size_
     asked.rfl_dir = options->rfl_dir;
     if (kiln_remove(options->db, &asked) == KILN_OK)
         return true;
-    snprintf(reason, reason_size, "--overwrite leaves it alone: %s", kiln_error_last()->text);
+    snprintf(reason, reason_size, "--overwrite cannot remove it: %s", kiln_error_last()->text);
     return false;
 }
 

@@ -69,7 +69,7 @@ stat_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
             figures->bytes_per_object, ftk_bytes_text(c, results->log_bytes));
     fprintf(out, "device      %s written", ftk_bytes_text(a, results->device_bytes_written));
     if (results->device_rate > 0)
-        fprintf(out, "; it can do %s", ftk_rate_text(a, results->device_rate));
+        fprintf(out, "; its limit is %s", ftk_rate_text(a, results->device_rate));
     fprintf(out, "\ncheckpoints %" PRIu64 ", %s written in %s at %s, then synced in %s;",
             stat->checkpoints, ftk_bytes_text(a, stat->checkpoint_bytes),
             ftk_seconds_text(b, figures->checkpoint_write_seconds),
@@ -150,7 +150,7 @@ giga_report_text(struct giga_run *run, FILE *out)
     else if (results->verify_ran && results->findings > 0)
         fprintf(out, "NOT GOOD    %s findings\n", ftk_count_text(a, results->findings));
     else if (results->verify_ran)
-        fprintf(out, "verified    not to the end\n");
+        fprintf(out, "verified    incomplete\n");
 }
 
 /* The first fault is the run's; a report that is missing is told nevertheless. */
@@ -231,7 +231,8 @@ output_open(const char *path, struct giga_output *output, struct stat *stat_out,
     dash = strcmp(path, "-") == 0;
     if (!dash && stat(path, stat_out) == 0 && S_ISREG(stat_out->st_mode) &&
         is_database_file(path)) {
-        snprintf(error, error_size, "%s is a file of a database: no report goes there", path);
+        snprintf(error, error_size, "%s is a database file and will not be overwritten by a report",
+                 path);
         return false;
     }
     output->file = dash ? stdout : fopen(path, "ae");
@@ -259,6 +260,6 @@ giga_outputs_open(const char *json, const char *html, struct giga_output outputs
         stats[0].st_ino != stats[1].st_ino ||
         (S_ISCHR(stats[0].st_mode) && (strcmp(json, "-") != 0 || strcmp(html, "-") != 0)))
         return true;
-    snprintf(error, error_size, "--json and --html go to the same place, %s", json);
+    snprintf(error, error_size, "--json and --html name the same file, %s", json);
     return false;
 }

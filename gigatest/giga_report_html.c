@@ -370,7 +370,7 @@ tiles_draw(FILE *out, struct giga_run *run, const struct giga_figures *figures)
     char text[FTK_NUMBER_TEXT_MAX];
 
     fputs("<div class=tiles>\n", out);
-    tile(out, "objects per second, all in",
+    tile(out, "objects per second, overall",
          ftk_count_text(text, (uint64_t)figures->objects_per_second), "/s");
     tile(out, "objects in the database", ftk_count_text(text, results->objects), "");
     tile(out, "open, load, checkpoint, close", ftk_seconds_text(text, results->seconds), "");
@@ -396,7 +396,7 @@ waits_cells(FILE *out, const kiln_stat *stat, const struct giga_figures *figures
     char label[GIGA_WAITS_TEXT_MAX];
 
     snprintf(text, sizeof(text), "%.3g", figures->reads_per_object);
-    cell(out, "Pages read an object", text);
+    cell(out, "Pages read per object", text);
     cell(out, "Cache hits", giga_hits_text(text, stat));
     cell(out, "Pages missed in the cache", giga_misses_text(text, stat, 0));
     cell(out, "Pages read ahead", giga_ahead_text(text, stat));
@@ -444,12 +444,12 @@ results_table(FILE *out, struct giga_run *run, const struct giga_figures *figure
     cell(out, "Writers slowed", ftk_seconds_text(text, (double)stat->throttle_ns / 1e9));
     waits_cells(out, stat, figures);
     cell(out, "CPU time", ftk_seconds_text(text, results->cpu_seconds));
-    cell(out, "Memory at most", ftk_bytes_text(text, figures->peak_rss_bytes));
+    cell(out, "Peak memory", ftk_bytes_text(text, figures->peak_rss_bytes));
     cell(out, "Verified",
-         !results->verify_ran ? "not asked for"
+         !results->verify_ran ? "not requested"
          : results->verified  ? "yes: every object and index entry"
          : results->findings  ? "NO: see standard error"
-                              : "not to the end");
+                              : "incomplete");
     fputs("</table>\n", out);
 }
 
@@ -566,7 +566,7 @@ waits_draw(FILE *out, struct giga_run *run, const struct giga_points *points)
                    {"read ahead", "c2", points->ahead_per_second, false}},
          .line_count = 2},
         {.title = "Waiting",
-         .unit = "ms a second",
+         .unit = "ms per second",
          .scale = 1e6,
          .lines = {{"for pages", "c1", points->read_wait, true},
                    {"for the log", "c2", points->log_wait, false},

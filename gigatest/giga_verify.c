@@ -168,12 +168,12 @@ record_check(struct verifier *verifier, uint64_t id, const struct giga_state *st
     kiln_walk_begin(&walk, verifier->record);
     for (uint32_t i = 0; i < 3; i++) {
         if (kiln_walk_next(&walk, &items[i]) != KILN_OK || items[i].field != fields[i]) {
-            finding(run, "record %" PRIu64 ": field %" PRIu32 " is missing or another", id, i + 1);
+            finding(run, "record %" PRIu64 ": field %" PRIu32 " is missing or wrong", id, i + 1);
             return false;
         }
     }
     if (kiln_walk_next(&walk, &extra) != KILN_NOTFOUND)
-        finding(run, "record %" PRIu64 ": has a field more than it must", id);
+        finding(run, "record %" PRIu64 ": has an extra field", id);
     if (!name_equals(&items[0], first) || !name_equals(&items[1], last))
         finding(run, "record %" PRIu64 ": names \"%.*s %.*s\", expected \"%s %s\"", id,
                 (int)items[0].data.size, (const char *)items[0].data.data, (int)items[1].data.size,
@@ -244,7 +244,7 @@ records_walk(struct verifier *verifier, kiln_record_cursor *cursor)
         kiln_item items[3];
 
         if (id < expected || id > model->plan.count) {
-            finding(run, "record %" PRIu64 " is not one that was loaded, or out of order", id);
+            finding(run, "record %" PRIu64 " was never loaded, or is out of order", id);
             continue;
         }
         if (all_loaded)
@@ -253,7 +253,7 @@ records_walk(struct verifier *verifier, kiln_record_cursor *cursor)
         verifier->met++;
         giga_model_state(model, id, model->round_count, &state);
         if (!state.alive) {
-            finding(run, "record %" PRIu64 " must not be there", id);
+            finding(run, "record %" PRIu64 " should not exist", id);
             continue;
         }
         verifier->alive++;
@@ -265,7 +265,7 @@ records_walk(struct verifier *verifier, kiln_record_cursor *cursor)
             return;
     }
     if (rc != KILN_NOTFOUND)
-        trouble(run, rc, "the walk over the records ended early");
+        trouble(run, rc, "the record scan ended early");
     else if (all_loaded)
         gap_check(verifier, expected, model->plan.count + 1);
     else
@@ -281,15 +281,14 @@ records_verify(struct verifier *verifier)
     kiln_status rc = kiln_record_cursor_open(verifier->txn, run->container, 1, &cursor);
 
     if (rc != KILN_OK) {
-        trouble(run, rc, "cannot walk over the records");
+        trouble(run, rc, "cannot scan the records");
         return;
     }
     records_walk(verifier, cursor);
     kiln_record_cursor_close(cursor);
     if (!giga_stop_wanted() && (counted != verifier->met || counted != verifier->alive))
         finding(run,
-                "the container counts %" PRIu64 " records, %" PRIu64 " were met, %" PRIu64
-                " were to be there",
+                "the container counts %" PRIu64 " records; found %" PRIu64 ", expected %" PRIu64,
                 counted, verifier->met, verifier->alive);
     run->results.objects = verifier->met;
 }
@@ -371,7 +370,7 @@ entry_check(struct verifier *verifier, const char *name, uint64_t id, kiln_conta
     }
     giga_model_state(&run->model, id, run->model.round_count, state_out);
     if (!state_out->alive) {
-        finding(run, "index %s: an entry of record %" PRIu64 ", which must not be there", name, id);
+        finding(run, "index %s: an entry of record %" PRIu64 ", which should not exist", name, id);
         return false;
     }
     return true;
@@ -415,7 +414,7 @@ index_walk(struct verifier *verifier, kiln_index_cursor *cursor)
             return;
     }
     if (rc != KILN_NOTFOUND)
-        trouble(run, rc, "the walk over an index ended early");
+        trouble(run, rc, "an index scan ended early");
 }
 
 static void
@@ -425,7 +424,7 @@ index_verify(struct verifier *verifier)
     kiln_status rc = kiln_index_cursor_open(verifier->txn, index_of(verifier), NULL, 0, &cursor);
 
     if (rc != KILN_OK) {
-        trouble(verifier->run, rc, "cannot walk over an index");
+        trouble(verifier->run, rc, "cannot scan an index");
         return;
     }
     index_walk(verifier, cursor);
@@ -439,8 +438,7 @@ index_compare(const struct verifier *index, const struct verifier *records)
 {
     if (index->counted != index->met || index->met != records->alive)
         finding(index->run,
-                "index %s counts %" PRIu64 " entries, %" PRIu64 " were met, %" PRIu64
-                " were to be there",
+                "index %s counts %" PRIu64 " entries; found %" PRIu64 ", expected %" PRIu64,
                 index_name(index), index->counted, index->met, records->alive);
     if (index->walk == WALK_NAMES ? index->name_sum != records->name_sum
                                   : index->age_sum != records->age_sum)
@@ -482,7 +480,7 @@ pages_verify(struct giga_run *run)
     rc = kiln_check(run->db, &options);
     if (rc == KILN_OK || rc == KILN_CANCELED || run->results.findings > findings)
         return;
-    trouble(run, rc, "the check of the pages failed");
+    trouble(run, rc, "the page check failed");
 }
 
 /* ---- all of it ------------------------------------------------------------------------------ */
@@ -504,7 +502,7 @@ walk_begin(struct verifier *verifier)
     rc = records ? kiln_container_count(verifier->txn, run->container, &verifier->counted)
                  : kiln_index_count(verifier->txn, index_of(verifier), &verifier->counted);
     if (rc != KILN_OK) {
-        trouble(run, rc, records ? "cannot count the records" : "cannot walk over an index");
+        trouble(run, rc, records ? "cannot count the records" : "cannot scan an index");
         kiln_txn_abort(verifier->txn);
         verifier->txn = NULL;
     }

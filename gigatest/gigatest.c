@@ -50,13 +50,13 @@ refusal(const struct giga_options *options, bool exists)
         return reason;
     if (exists && !options->resume && !options->overwrite && !options->verify_only)
         return options->verify
-                   ? "a database is there already: --verify without COUNT checks it, --resume goes "
-                     "on with it, --overwrite removes it first"
-                   : "a database is there already: --resume goes on with it, --overwrite removes "
+                   ? "a database already exists: --verify without COUNT checks it, --resume "
+                     "continues it, --overwrite removes it first"
+                   : "a database already exists: --resume continues it, --overwrite removes "
                      "it first";
     if (!exists && (options->verify_only || options->resume)) {
         snprintf(reason, sizeof(reason), "there is no database to %s: %s",
-                 options->verify_only ? "verify" : "go on with",
+                 options->verify_only ? "verify" : "resume",
                  stat(options->db, &stat_now) != 0 ? strerror(errno)
                  : S_ISDIR(stat_now.st_mode)       ? "the directory has no data.kdb"
                                                    : "it is not a directory");
@@ -125,7 +125,7 @@ everything(struct giga_run *run, struct giga_monitor *monitor, bool exists)
         return false;
     run->names = giga_names_new();
     if (run->names == NULL)
-        return giga_fail(run, KILN_NOMEM, "no memory for the names");
+        return giga_fail(run, KILN_NOMEM, "out of memory for the names");
     if (!options->verify_only && !database_work(run, monitor, !exists || options->overwrite))
         return false;
     if (giga_stop_wanted() || !options->verify)
@@ -156,7 +156,10 @@ resume_tell(struct giga_run *run)
             ftk_count_text(text, run->results.objects));
     if (giga_options_resume_command(run->options, run->program, left, count, command,
                                     sizeof(command)))
-        fprintf(stderr, "gigatest: to go on:\n    %s\n", command);
+        fprintf(stderr,
+                "gigatest: to resume:\n"
+                "    %s\n",
+                command);
 }
 
 static int
@@ -182,7 +185,7 @@ conclude(struct giga_run *run, bool good, struct giga_output outputs[2])
     if (run->fault.set)
         fprintf(stderr, "gigatest: %s\n", run->fault.text);
     if (run->fault.set && run->fault.status == KILN_NOSPACE)
-        fprintf(stderr, "gigatest: the disk is full: make room first\n");
+        fprintf(stderr, "gigatest: the disk is full: free some space first\n");
     if (!good && run->fault.set && !results->verify_ran)
         resume_tell(run);
     if (run->fault.set || !good)
@@ -207,7 +210,7 @@ run_all(const struct giga_options *options, const char *program, bool exists,
     int status;
 
     if (run == NULL) {
-        fprintf(stderr, "gigatest: no memory\n");
+        fprintf(stderr, "gigatest: out of memory\n");
         return EXIT_BAD;
     }
     giga_stop_install();

@@ -17,7 +17,7 @@
 #define KILN_HPP
 
 #if __cplusplus < 201703L
-#error "kiln.hpp needs C++17; kiln.h serves earlier versions"
+#error "kiln.hpp needs C++17; use kiln.h with earlier standards"
 #endif
 
 #include "kiln_values.hpp"
@@ -75,7 +75,7 @@ struct Callback : Barrier {
 inline const char *c_name(const std::string &text)
 {
     if (text.find('\0') != std::string::npos)
-        throw Error(KILN_INVALID, "a name has a zero byte");
+        throw Error(KILN_INVALID, "a name must not contain a zero byte");
     return text.c_str();
 }
 

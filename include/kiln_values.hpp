@@ -311,7 +311,7 @@ public:
             item_.type = std::is_same_v<T, bool> ? KILN_BOOL : KILN_INT;
             item_.integer = static_cast<int64_t>(number);
             if (std::is_unsigned_v<T> && item_.integer < 0)
-                throw Error(KILN_TOOBIG, "the number does not fit a signed integer of 64 bits");
+                throw Error(KILN_TOOBIG, "the number does not fit in a signed 64-bit integer");
         }
     }
     Value(std::string_view words) noexcept : Value(KILN_TEXT, words) {}
@@ -351,7 +351,7 @@ private:
     const kiln_item &as(kiln_type wanted) const
     {
         if (item_.type != wanted)
-            throw Error(KILN_CONSTRAINT, has_value() ? "the value has another type" : "no value");
+            throw Error(KILN_CONSTRAINT, has_value() ? "the value has the wrong type" : "no value");
         return item_;
     }
     kiln_item item_{};
@@ -375,7 +375,7 @@ public:
     void push_back(Step step)
     {
         if (count_ == std::size(steps_))
-            throw Error(KILN_TOOBIG, "the path is longer than groups can nest");
+            throw Error(KILN_TOOBIG, "the path exceeds the maximum nesting depth of groups");
         steps_[count_++] = step;
     }
     const kiln_step *data() const noexcept { return steps_; }

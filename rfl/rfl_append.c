@@ -174,7 +174,7 @@ append_public(struct rfl_log *log, uint32_t stream, uint8_t kind, const struct r
         size += parts[i].size;
     }
     if (size > RFL_BODY_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a log record's body has at most %u bytes", RFL_BODY_MAX);
+        return FTK_FAIL(FTK_TOOBIG, "log record too large: the limit is %u bytes", RFL_BODY_MAX);
     if (size == 0 || kind == 0)
         return FTK_FAIL(FTK_INVALID, "a log record needs a body and a kind");
     if (log->read_only)

@@ -57,15 +57,17 @@ rfl__segment_decode(const uint8_t *bytes, size_t size, const uint8_t *identity, 
 
     memset(header_out, 0, sizeof(*header_out));
     if (size < RFL_SEGMENT_HEADER_USED)
-        return FTK_FAIL(FTK_CORRUPT, "%s: %zu bytes are no segment header", path, size);
+        return FTK_FAIL(FTK_CORRUPT, "%s: the segment header is truncated to %zu bytes", path,
+                        size);
     if (all_zero(bytes, RFL_SEGMENT_HEADER_USED))
         return FTK_FAIL(FTK_CORRUPT, "%s: the segment header is blank", path);
     if (memcmp(bytes + RFL_SEGMENT_MAGIC, RFL_MAGIC, sizeof(RFL_MAGIC) - 1) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%s: not a log segment", path);
     version = ftk_get_le32(bytes + RFL_SEGMENT_VERSION);
     if (version > RFL_FORMAT_VERSION)
-        return FTK_FAIL(FTK_VERSION, "%s: log format %u, newer than %u", path, version,
-                        RFL_FORMAT_VERSION);
+        return FTK_FAIL(FTK_VERSION,
+                        "%s: log format %u is not supported; the newest supported is %u", path,
+                        version, RFL_FORMAT_VERSION);
     if (ftk_get_le64(bytes + RFL_SEGMENT_CHECKSUM) != ftk_checksum(bytes, RFL_SEGMENT_CHECKSUM, 0))
         return FTK_FAIL(FTK_CORRUPT, "%s: the segment header fails its checksum", path);
     memcpy(header.identity, bytes + RFL_SEGMENT_IDENTITY, sizeof(header.identity));
@@ -81,7 +83,7 @@ rfl__segment_decode(const uint8_t *bytes, size_t size, const uint8_t *identity, 
     if (version < RFL_FORMAT_VERSION_OLDEST ||
         ftk_get_le32(bytes + RFL_SEGMENT_HEADER_BYTES) != RFL_BLOCK || !segment_sane(&header) ||
         !all_zero(bytes + RFL_SEGMENT_RESERVED, RFL_SEGMENT_CHECKSUM - RFL_SEGMENT_RESERVED))
-        return FTK_FAIL(FTK_CORRUPT, "%s: the segment header holds impossible values", path);
+        return FTK_FAIL(FTK_CORRUPT, "%s: the segment header has invalid values", path);
     *header_out = header;
     return FTK_OK;
 }

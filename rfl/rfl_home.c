@@ -61,8 +61,9 @@ rfl__home_check(const struct rfl_log *log)
     if (rc == FTK_NOTFOUND ||
         (rc == FTK_OK && !ftk_identity_same(&named, &log->lock_file->identity)))
         return FTK_FAIL(FTK_FOREIGN,
-                        "%s: " RFL_LOCK_NAME " was removed while the log was in use: the directory "
-                        "may be another log's, and is not touched",
+                        "%s: " RFL_LOCK_NAME
+                        " was removed while the log was in use: the directory may belong to "
+                        "another log and is left unchanged",
                         log->dir);
     return rc;
 }
@@ -105,7 +106,7 @@ rfl__fence_check(const struct rfl_log *log, const struct rfl_options *options)
     if (options->fences[1] == 0 || log->fence == 0 || log->fence == options->fences[0] ||
         log->fence == options->fences[1])
         return FTK_OK;
-    return FTK_FAIL(FTK_STATE, "%s: somebody has used the log since its owner did", log->dir);
+    return FTK_FAIL(FTK_STATE, "%s: the log was used by another copy of its database", log->dir);
 }
 
 uint64_t

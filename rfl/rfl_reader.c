@@ -71,7 +71,7 @@ rfl__bytes_read(struct rfl_log *log, uint64_t lsn, void *memory, size_t size, si
         size = (size_t)(segment->lsn_end - lsn);
     rc = rfl__file_open(log, segment->path, FTK_OPEN_READ_ONLY, &segment->identity, &file);
     if (rc == FTK_NOTFOUND || rc == FTK_FOREIGN)
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: this log segment is gone", segment->path);
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: this log segment no longer exists", segment->path);
     if (rc == FTK_OK)
         rc = ftk_file_read(file, memory, size, rfl__offset(segment, lsn));
     if (rc == FTK_OK)
@@ -100,7 +100,7 @@ rfl_reader_open(struct rfl_log *log, uint64_t lsn, struct rfl_reader **reader_ou
     segment = segment_hold(log, lsn);
     ftk_mutex_unlock(&log->mutex);
     if (segment == NULL) {
-        rc = FTK_FAIL(FTK_INVALID, "%s: the log begins behind LSN %" PRIu64, log->dir, lsn);
+        rc = FTK_FAIL(FTK_INVALID, "%s: the log begins after LSN %" PRIu64, log->dir, lsn);
         goto out;
     }
     FTK_TRY(rfl__scan_enter(&reader->scan, segment, lsn));

@@ -53,13 +53,14 @@ owner_check(const struct rfl_log *log, const struct rfl_options *options, struct
     if (search->identity != NULL) {
         rc = ftk_dir_list(search->home, segment_look, search);
         if (rc == FTK_OK && log->fence != 0 && !last_used)
-            rc = FTK_FAIL(FTK_FOREIGN, "%s: nothing says that its owner has used the log last",
+            rc = FTK_FAIL(FTK_FOREIGN,
+                          "%s: cannot confirm that this database was the last to use the log",
                           log->dir);
         return rc;
     }
     rc = rfl_is_in(search->home, &there);
     if (rc == FTK_OK && there && (log->fence == 0 || !last_used))
-        rc = FTK_FAIL(FTK_FOREIGN, "%s has a log, and nothing says whose", log->dir);
+        rc = FTK_FAIL(FTK_FOREIGN, "%s has a log whose database cannot be identified", log->dir);
     return rc;
 }
 

@@ -33,7 +33,7 @@ rfl__salt_check(struct rfl_log *log, uint64_t lsn_start, uint32_t salt_start)
     if (salt_start == 0 || *found == salt_start)
         return FTK_OK;
     return FTK_FAIL(FTK_FOREIGN,
-                    "%.120s: the log is of another history at LSN %" PRIu64
-                    ": it and the data file come from different copies of the database",
+                    "%.120s: the log belongs to another history at LSN %" PRIu64 ": it and the "
+                    "data file come from different copies of the database",
                     log->dir, lsn_start);
 }

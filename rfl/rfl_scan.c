@@ -63,7 +63,7 @@ rfl__scan_enter(struct rfl__scan *scan, struct rfl__segment *segment, uint64_t l
         rc =
             rfl__file_open(scan->log, segment->path, FTK_OPEN_READ_ONLY, &segment->identity, &file);
     if (rc == FTK_NOTFOUND) /* which would pass for the end of the log */
-        return FTK_FAIL(FTK_CORRUPT, "%s: this log segment is gone", segment->path);
+        return FTK_FAIL(FTK_CORRUPT, "%s: this log segment no longer exists", segment->path);
     if (rc != FTK_OK)
         return rc;
     ftk_file_close(scan->file);

@@ -94,8 +94,7 @@ rfl__file_check(const struct rfl_log *log, const char *path, const struct ftk_id
         rc = ftk_dir_identify(log->home, rfl__file_name(path), &found);
     if (rc == FTK_OK && !ftk_identity_same(&found, wanted))
         rc = FTK_FAIL(FTK_FOREIGN,
-                      "%s: another file has taken the place of the log's own; it is not touched",
-                      path);
+                      "%s: the log's file was replaced by another, which is left unchanged", path);
     return rc;
 }
 
@@ -112,8 +111,7 @@ rfl__file_open(const struct rfl_log *log, const char *path, unsigned flags,
     ftk_file_close(*file_out);
     *file_out = NULL;
     return FTK_FAIL(FTK_FOREIGN,
-                    "%s: another file has taken the place of the log's own; it is not touched",
-                    path);
+                    "%s: the log's file was replaced by another, which is left unchanged", path);
 }
 
 ftk_status
@@ -150,7 +148,8 @@ move_and_sync(struct rfl_log *log, const char *from, const char *to,
     if (rc == FTK_OK)
         rc = ftk_dir_rename(log->home, rfl__file_name(from), rfl__file_name(to));
     if (rc == FTK_EXISTS)
-        rc = FTK_FAIL(FTK_EXISTS, "%s: a file that is not the log's has this name", to);
+        rc = FTK_FAIL(FTK_EXISTS, "%s: the name is taken by a file that does not belong to the log",
+                      to);
     return rc != FTK_OK ? rc : final(log, ftk_dir_sync(log->home));
 }
 
@@ -280,15 +279,16 @@ segment_load(struct rfl_log *log, uint64_t number, struct rfl__segment **segment
     segment->identity = file->identity;
     FTK_TRY(ftk_file_size(file, &size));
     if (size < RFL_BLOCK) {
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: %" PRIu64 " bytes are no segment", segment->path, size);
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: %" PRIu64 " bytes is too short for a log segment",
+                      segment->path, size);
         goto out;
     }
     FTK_TRY(ftk_file_read(file, block, RFL_BLOCK, 0));
     FTK_TRY(rfl__segment_decode(block, RFL_BLOCK, log->identity, segment->path, &header));
     if (header.number != number || header.segment_bytes > size) {
         rc = FTK_FAIL(FTK_CORRUPT,
-                      "%s: header says segment %" PRIu64 " of %" PRIu64
-                      " bytes, the file has %" PRIu64,
+                      "%s: the header says segment %" PRIu64 " of %" PRIu64 " bytes, but the "
+                      "file size is %" PRIu64,
                       segment->path, header.number, header.segment_bytes, size);
         goto out;
     }
@@ -354,7 +354,7 @@ chain_load(struct rfl_log *log, const struct listing *list, uint64_t lsn_start)
             log->last = segment;
         else if (newer->lsn_begin != segment->lsn_end || newer->lsn_records != newer->lsn_begin)
             return FTK_FAIL(FTK_CORRUPT,
-                            "%s: ends at LSN %" PRIu64 ", the next segment begins at %" PRIu64,
+                            "%s: ends at LSN %" PRIu64 ", but the next segment begins at %" PRIu64,
                             segment->path, segment->lsn_end, newer->lsn_records);
     }
     return rc;
@@ -379,7 +379,7 @@ rfl__segments_load(struct rfl_log *log, uint64_t lsn_start)
     for (size_t i = 0; i < list.other_count && !log->read_only; i++)
         FTK_TRY(other_load(log, list.others[i]));
     if (list.count == 0)
-        rc = FTK_FAIL(FTK_NOTFOUND, "%s: holds no log", log->dir);
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s: no log found", log->dir);
 out:
     ftk_free(list.numbers);
     ftk_free(list.others);

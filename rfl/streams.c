@@ -179,7 +179,7 @@ trim(struct rfl_streams *streams)
             FTK_TRY(rfl__anchor_write(anchor, anchor->slot.lsn_start));
         FTK_TRY(rfl_release(streams->log, anchor->slot.lsn_start));
         if (rfl_has_failed(streams->log))
-            FTK_TRY(FTK_ANSWER(FTK_FAILED, "the log has failed while segments were let go"));
+            FTK_TRY(FTK_ANSWER(FTK_FAILED, "the log failed while releasing segments"));
     }
     streams->trim_wanted = false;
 out:
@@ -194,7 +194,7 @@ rfl_streams_write(struct rfl_streams *streams, const struct rfl_change *changes,
 
     *done_out = 0;
     if (streams->failed)
-        return FTK_FAIL(FTK_FAILED, "%s: an earlier write has failed", streams->log->dir);
+        return FTK_FAIL(FTK_FAILED, "%s: an earlier write failed", streams->log->dir);
     rc = changes_make(streams, changes, count, done_out);
     /* A full disk is a reason too: a cut, or a reader that has left, may have freed a segment. */
     if (rc == FTK_NOSPACE || (rc == FTK_OK && streams->trim_wanted)) {
@@ -228,7 +228,7 @@ record_seen(void *context, const struct rfl_record *record)
     if (replay->error.status != FTK_OK)
         return;
     if (streams->anchor.begun)
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: the log has records, and " RFL_ANCHOR_NAME " is missing",
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: the log has records, but " RFL_ANCHOR_NAME " is missing",
                       replay->dir);
     else
         rc = rfl__index_replay(&streams->index, record, streams->anchor.slot.lsn_start > 0,
@@ -301,8 +301,8 @@ rfl_streams_open(const struct rfl_streams_options *options, struct rfl_streams *
     if (anchor->begun)
         FTK_TRY(rfl__anchor_establish(anchor));
     if (anchor->damaged) {
-        ftk_log(options->log, FTK_LOG_WARNING, "%s: a slot is damaged, and is written anew",
-                anchor->file->path);
+        ftk_log(options->log, FTK_LOG_WARNING,
+                "%s: an anchor slot is damaged and will be rewritten", anchor->file->path);
         FTK_TRY(rfl__anchor_write(anchor, anchor->slot.lsn_start));
     }
     streams->trim_wanted = true;

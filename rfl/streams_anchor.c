@@ -79,9 +79,10 @@ slots_read(struct rfl__anchor *anchor)
     anchor->doubted = anchor->damaged ? !newer : newer;
     if (!anchor->damaged &&
         memcmp(slots[0].identity, slots[1].identity, sizeof(slots[0].identity)) != 0)
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: the slots are of different logs", anchor->file->path);
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: the anchor slots belong to different logs",
+                      anchor->file->path);
     else if (anchor->slot.sequence > INT64_MAX / 2) /* no log lives to write so many */
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: the anchor holds impossible values", anchor->file->path);
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: the anchor has invalid values", anchor->file->path);
 out:
     return rc;
 }
@@ -144,8 +145,7 @@ rfl__anchor_open(struct rfl__anchor *anchor, struct ftk_disk *disk, const char *
     FTK_TRY(home_open(disk, dir, &anchor->home));
     FTK_TRY(ftk_dir_list(anchor->home, name_seen, &names));
     if (names.log && !names.anchor && !names.begun)
-        FTK_TRY(
-            FTK_FAIL(FTK_CORRUPT, "%s: a log is there, and " RFL_ANCHOR_NAME " is missing", dir));
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s: a log exists, but " RFL_ANCHOR_NAME " is missing", dir));
     anchor->begun = !names.anchor;
     FTK_TRY(ftk_file_open_in(anchor->home, anchor->begun ? RFL_ANCHOR_NAME_BEGUN : RFL_ANCHOR_NAME,
                              FTK_OPEN_LOCKABLE | (anchor->begun ? FTK_OPEN_CREATE : 0),
@@ -154,7 +154,7 @@ rfl__anchor_open(struct rfl__anchor *anchor, struct ftk_disk *disk, const char *
     if (anchor->begun) /* another process may have been faster until the lock was ours */
         FTK_TRY(ftk_dir_list(anchor->home, name_seen, &names));
     if (anchor->begun && names.anchor)
-        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s: somebody else has just begun a log here", dir));
+        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s: another log was created here concurrently", dir));
     if (names.anchor || names.log) {
         FTK_TRY(slots_read(anchor));
         if (anchor->slot.sequence == 0)

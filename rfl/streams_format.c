@@ -41,11 +41,12 @@ rfl__slot_decode(const uint8_t bytes[RFL_ANCHOR_SLOT_USED], const char *path,
         ftk_get_le64(bytes + RFL_ANCHOR_CHECKSUM) != ftk_checksum(bytes, RFL_ANCHOR_CHECKSUM, 0))
         return FTK_FAIL(FTK_CORRUPT, "%s: the anchor fails its checksum", path);
     if (version > RFL_ANCHOR_FORMAT_VERSION)
-        return FTK_FAIL(FTK_VERSION, "%s: format %u of streams, newer than %u", path, version,
-                        RFL_ANCHOR_FORMAT_VERSION);
+        return FTK_FAIL(FTK_VERSION,
+                        "%s: stream format %u is not supported; the newest supported is %u", path,
+                        version, RFL_ANCHOR_FORMAT_VERSION);
     if (version != RFL_ANCHOR_FORMAT_VERSION || ftk_get_le32(bytes + RFL_ANCHOR_RESERVED) != 0 ||
         !slot_is_sane(&slot))
-        return FTK_FAIL(FTK_CORRUPT, "%s: the anchor holds impossible values", path);
+        return FTK_FAIL(FTK_CORRUPT, "%s: the anchor has invalid values", path);
     memcpy(slot.identity, bytes + RFL_ANCHOR_IDENTITY, sizeof(slot.identity));
     *slot_out = slot;
     return FTK_OK;

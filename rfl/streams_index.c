@@ -153,8 +153,8 @@ rfl__index_prepare(struct rfl__index *index, const struct rfl_change *change,
     *step_out = (struct rfl__step){0};
     if (!change_follows(range, change))
         return FTK_FAIL(FTK_INVALID,
-                        "stream %u has the entries %" PRIu64 " to %" PRIu64 ": a change at %" PRIu64
-                        " does not follow, or is too large",
+                        "stream %u has entries %" PRIu64 " to %" PRIu64 ": a change at "
+                        "%" PRIu64 " is out of sequence or too large",
                         change->stream, range.first, range.last,
                         change->kind == RFL_APPEND ? change->entry.index : change->first);
     if (index->streams[change->stream] == NULL)
@@ -265,7 +265,7 @@ rfl__index_replay(struct rfl__index *index, const struct rfl_record *record, boo
     ftk_status rc;
 
     if (!rfl__change_decode(record, &change, &last))
-        return FTK_FAIL(FTK_CORRUPT, "%s: the record at LSN %" PRIu64 " is no change of a stream",
+        return FTK_FAIL(FTK_CORRUPT, "%s: the record at LSN %" PRIu64 " is not a stream record",
                         dir, record->lsn);
     /* README.md, rule S5: the first record of a stream says how far the stream had come. */
     if (partial && index->streams[change.stream] == NULL)
@@ -273,7 +273,7 @@ rfl__index_replay(struct rfl__index *index, const struct rfl_record *record, boo
     if (!change_follows(range_planned(index, change.stream), &change) ||
         rfl__index_after(index, &change).last != last)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT,
-                         "%s: the record at LSN %" PRIu64 " cannot follow those of stream %u", dir,
+                         "%s: the record at LSN %" PRIu64 " is out of sequence for stream %u", dir,
                          record->lsn, change.stream));
     FTK_TRY(rfl__index_prepare(index, &change, &step));
     step.lsn = record->lsn;

@@ -81,7 +81,8 @@ utils_overview(FILE *out, bool in_shell)
         if (row->run == NULL)
             subject_write(out, row, in_shell);
     fprintf(out,
-            "\n\"%shelp COMMAND\" tells of one with its options, \"%shelp all\" of all.\n"
+            "\n\"%shelp COMMAND\" describes one command and its options, \"%shelp all\" every "
+            "one.\n"
             "Manuals: kiln(1), kiln-cluster(1).\n",
             in_shell ? "" : "kiln ", in_shell ? "" : "kiln ");
 }
@@ -130,7 +131,7 @@ utils_help(const struct utils_call *call)
     } else if (command != NULL && used == count) {
         utils_help_write(stdout, command, in_shell);
     } else if (command != NULL) {
-        return utils_usage_fault(call, "one command at a time");
+        return utils_usage_fault(call, "specify only one command");
     } else if (count == 1 && strcmp(call->arguments[0], "all") == 0) {
         family_write(stdout, NULL, in_shell);
         utils_options_write(stdout, NULL, in_shell);
@@ -177,8 +178,8 @@ utils_words_parse(struct utils_shell *shell, int count, char **words, struct uti
         return unknown_fault(call, count, words);
     if (utils_command_offered(command, shell != NULL))
         return utils_call_parse(call, count - used + 1, words + used - 1);
-    utils_complain(call, shell != NULL ? "it is for the command line, not for the shell"
-                                       : "it is a command of kiln shell");
+    utils_complain(call, shell != NULL ? "this command is not available in the shell"
+                                       : "this command is only available in kiln shell");
     return UTILS_USAGE;
 }
 

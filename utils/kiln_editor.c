@@ -165,7 +165,7 @@ utils_editor_open(struct utils_editor *editor, const struct utils_shell *shell)
     *editor = (struct utils_editor){
         .shell = shell, .line = el_init("kiln", stdin, stdout, stderr), .history = history_init()};
     if (editor->line == NULL || editor->history == NULL)
-        return FTK_FAIL(FTK_NOMEM, "there is no memory for the editor of lines");
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the line editor");
     history_open(editor);
     el_set(editor->line, EL_CLIENTDATA, editor);
     el_set(editor->line, EL_PROMPT, prompt_make);

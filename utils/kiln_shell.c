@@ -57,7 +57,8 @@ int
 utils_shell_commit(const struct utils_call *call)
 {
     kiln_status status = kiln_txn_commit(call->shell->txn);
-    int result = status == KILN_OK ? UTILS_OK : utils_fail(call, status, "the transaction is over");
+    int result =
+        status == KILN_OK ? UTILS_OK : utils_fail(call, status, "the transaction has ended");
 
     txn_forget(call->shell);
     return result;
@@ -194,7 +195,7 @@ obstacle(const struct utils_call *call, const struct utils_words *words)
     }
     if (words->input == NULL &&
         ((flags & UTILS_READS_INPUT) != 0 || (file != NULL && strcmp(file, "-") == 0)))
-        return "say with < FILE what it is to read";
+        return "redirect the command's input with < FILE";
     return NULL;
 }
 
@@ -212,8 +213,7 @@ words_run(struct utils_shell *shell, const struct utils_words *words)
     if (obstacle(&call, words) != NULL)
         return utils_complain(&call, "%s", obstacle(&call, words));
     if (is_of_a_database(out.path))
-        return utils_complain(&call, "%s is a file of a database, and is not written over",
-                              out.path);
+        return utils_complain(&call, "%s is a database file and will not be overwritten", out.path);
     if (in.path == NULL)
         in.path = "/dev/null";
     fflush(stdout);
@@ -237,7 +237,7 @@ line_run(struct utils_shell *shell, const char *line, size_t size)
     if (utils_words_split(line, size, false, &words) != FTK_OK)
         utils_complain(&none, "%s", kiln_error_last()->text);
     else if (words.count == 0 && (words.input != NULL || words.output != NULL))
-        utils_complain(&none, "a file goes with a command");
+        utils_complain(&none, "a redirection needs a command");
     else
         result = words.count > 0 ? words_run(shell, &words) : UTILS_OK;
     utils_words_release(&words);
@@ -255,7 +255,7 @@ terminal_run(struct utils_shell *shell)
     const char *line;
 
     if (status == FTK_OK)
-        printf("kiln %s; \"help\" lists the commands, Tab completes, Ctrl-D ends.\n",
+        printf("kiln %s; \"help\" lists the commands, Tab completes, Ctrl-D exits.\n",
                kiln_version());
     while (status == FTK_OK && !shell->ended && (line = utils_editor_read(&editor)) != NULL)
         (void)line_run(shell, line, strlen(line)); /* the user has seen what became of it */
@@ -315,8 +315,8 @@ database_open(struct utils_shell *shell)
         return UTILS_FAILED;
     (void)kiln_close(db); /* it has written nothing */
     if (!utils_given(call, UTILS_READ_ONLY))
-        utils_complain(call, "%s: %s, so this shell only reads", shell->dir,
-                       forbidden ? "this user may not write it" : "another process has it open");
+        utils_complain(call, "%s: %s, so this shell is read-only", shell->dir,
+                       forbidden ? "no permission to write it" : "another process has it open");
     return UTILS_OK;
 }
 
@@ -330,10 +330,10 @@ utils_shell(const struct utils_call *call)
     int result;
 
     if (utils_given(call, UTILS_MEMORY) == (call->argument_count == 1))
-        return utils_usage_fault(call, "either DIR or --memory");
+        return utils_usage_fault(call, "specify either DIR or --memory");
     if (utils_given(call, UTILS_READ_ONLY) &&
         (utils_given(call, UTILS_MEMORY) || utils_given(call, UTILS_CREATE)))
-        return utils_usage_fault(call, "--read-only is for a database that is there");
+        return utils_usage_fault(call, "--read-only needs an existing database");
     shell.dir = call->argument_count == 1 ? call->arguments[0] : memory;
     result = database_open(&shell);
     if (result != UTILS_OK)
@@ -342,7 +342,7 @@ utils_shell(const struct utils_call *call)
     result = at_terminal ? terminal_run(&shell) : script_run(&shell);
     utils_interrupt_forget();
     if (shell.txn != NULL && shell.txn_writes) {
-        utils_complain(call, "the transaction was not committed; its changes are dropped");
+        utils_complain(call, "the transaction was not committed; its changes are discarded");
         result = result != UTILS_OK ? result : UTILS_FAILED;
     }
     kiln_txn_abort(shell.txn);

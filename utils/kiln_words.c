@@ -38,9 +38,11 @@ escape_take(struct split *split)
     if (left >= 2 && is_among(split->at[1], signs))
         copy[0] = split->at[1];
     else if (left < size || !utils_read_escaped(memcpy(copy, split->at, size), size, &bytes))
-        return fault(split, "a backslash is followed by none of t, n, r, xHH, a sign, a blank");
+        return fault(split,
+                     "invalid escape: a backslash must be followed by t, n, r, xHH, punctuation "
+                     "or a space");
     if (copy[0] == 0)
-        return fault(split, "a word has no zero byte; see --hex");
+        return fault(split, "an argument must not contain a zero byte; see --hex");
     *split->to++ = copy[0];
     split->at += size;
     return FTK_OK;
@@ -98,7 +100,7 @@ arrow_take(struct split *split, struct utils_words *words, const char ***file_in
     const char **file = *split->at == '<' ? &words->input : &words->output;
 
     if (*file_inout != NULL || *file != NULL)
-        return fault(split, "there is one file behind < and one behind >");
+        return fault(split, "< and > each take one file, and may appear only once");
     *file_inout = file;
     if (*split->at++ == '>' && split->at < split->end && *split->at == '>') {
         words->appends = true;
@@ -116,7 +118,7 @@ utils_words_split(const char *line, size_t size, bool unfinished, struct utils_w
 
     *words = (struct utils_words){.last = ""};
     if (size > INT_MAX || memchr(line, 0, size) != NULL)
-        return FTK_FAIL(FTK_INVALID, "a line has no zero byte, and less than 2 GiB");
+        return FTK_FAIL(FTK_INVALID, "a line must be shorter than 2 GiB and contain no zero byte");
     FTK_TRY(FTK_NEW_ARRAY(&words->text, size + 1));
     FTK_TRY(FTK_NEW_ARRAY(&words->words, size / 2 + 2));
     split.to = words->text;
@@ -147,7 +149,7 @@ utils_words_split(const char *line, size_t size, bool unfinished, struct utils_w
     if (!unfinished && split.quote != 0)
         rc = fault(&split, split.quote == '{' ? "a brace is not closed" : "a quote is not closed");
     else if (!unfinished && file != NULL)
-        rc = fault(&split, "the name of a file is missing");
+        rc = fault(&split, "the file name is missing");
 out:
     return rc;
 }

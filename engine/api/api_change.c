@@ -37,9 +37,11 @@ values_take(kiln_txn *txn, struct change *change, kiln_slice *values, size_t cou
 
     for (size_t i = 0; i < count; i++) {
         if (values[i].data == NULL && values[i].size > 0)
-            return FTK_FAIL(FTK_INVALID, "a value of %zu bytes has no data", values[i].size);
+            return FTK_FAIL(FTK_INVALID, "a value of %zu bytes has a NULL data pointer",
+                            values[i].size);
         if (values[i].size > KILN_VALUE_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes", values[i].size);
+            return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes exceeds KILN_VALUE_MAX",
+                            values[i].size);
     }
     change->lent.values = values;
     rc = api_lent_copy(txn, &change->lent, count);
@@ -131,7 +133,7 @@ program_merge(void *context, kiln_slice *value)
     const struct program_merge *program = context;
 
     if (program->merge(program->context, value) != 0)
-        return FTK_ANSWER(FTK_CANCELED, "merge: stopped by its function");
+        return FTK_ANSWER(FTK_CANCELED, "merge: stopped by its callback");
     return values_take(program->txn, program->change, value, 1);
 }
 
@@ -146,7 +148,7 @@ kiln_merge(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
 
     FTK_TRY(change_begin(txn, coll, (kiln_slice){key, key_size}, &change));
     rc = merge != NULL ? value_merge(txn, change.tree, change.key, &merger)
-                       : FTK_FAIL(FTK_INVALID, "merge: no function to call");
+                       : FTK_FAIL(FTK_INVALID, "merge: the callback is NULL");
 out:
     return change_end(txn, &change, rc);
 }
@@ -163,11 +165,12 @@ counter_merge(void *context, kiln_slice *value)
     int64_t old = 0;
 
     if (value->data != NULL && value->size != sizeof(counter->bytes))
-        return FTK_FAIL(FTK_CONSTRAINT, "a value of %zu bytes is no counter", value->size);
+        return FTK_FAIL(FTK_CONSTRAINT, "a value of %zu bytes is not an 8-byte counter",
+                        value->size);
     if (value->data != NULL)
         old = (int64_t)ftk_get_le64(value->data);
     if (counter->delta > 0 ? old > INT64_MAX - counter->delta : old < INT64_MIN - counter->delta)
-        return FTK_FAIL(FTK_TOOBIG, "the counter is %lld: the sum does not fit 64 bits",
+        return FTK_FAIL(FTK_TOOBIG, "the counter is %lld: the sum would overflow 64 bits",
                         (long long)old);
     counter->sum = old + counter->delta;
     ftk_put_le64(counter->bytes, (uint64_t)counter->sum);

@@ -16,7 +16,7 @@ kiln_coll_open(kiln_txn *txn, const char *name, uint32_t flags, kiln_coll *coll_
 {
     *coll_out = 0;
     if (name == NULL || name[0] == COLL_RESERVED_NAME_BYTE)
-        return txn_answer(txn, FTK_FAIL(FTK_INVALID, "not a name for a collection"));
+        return txn_answer(txn, FTK_FAIL(FTK_INVALID, "invalid collection name"));
     if (flags & ~(uint32_t)(KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE))
         return txn_answer(txn, FTK_FAIL(FTK_INVALID, "unknown flags %#x", flags));
     return write_answer(txn, coll_open_internal(txn, name, strlen(name), flags, coll_out));
@@ -49,7 +49,7 @@ kiln_coll_rename(kiln_txn *txn, kiln_coll coll, const char *name)
     ftk_status rc;
 
     if (size == 0 || size > sizeof(copy) || name[0] == COLL_RESERVED_NAME_BYTE)
-        return write_answer(txn, FTK_FAIL(FTK_INVALID, "not a name for a collection"));
+        return write_answer(txn, FTK_FAIL(FTK_INVALID, "invalid collection name"));
     memcpy(copy, name, size);
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
     rc = coll_rename(txn, coll, copy, size);
@@ -198,7 +198,7 @@ kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t coun
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_keys(keys, count));
     if (each == NULL && count > 0) {
-        rc = FTK_FAIL(FTK_INVALID, "get_many: no function to call");
+        rc = FTK_FAIL(FTK_INVALID, "get_many: the callback is NULL");
         goto out;
     }
     FTK_TRY(api_lent_copy(txn, &lent, count));
@@ -247,7 +247,7 @@ kiln_value_read(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size,
     FTK_TRY(txn_tree(txn, coll, &tree));
     FTK_TRY(check_key(key, key_size));
     if (buffer == NULL && buffer_size > 0) {
-        rc = FTK_FAIL(FTK_INVALID, "value_read: no buffer");
+        rc = FTK_FAIL(FTK_INVALID, "value_read: the buffer is NULL");
         goto out;
     }
     FTK_TRY(tree_value_read(txn, tree, (kiln_slice){key, key_size}, &look));
@@ -265,7 +265,7 @@ kiln_hold(kiln_txn *txn, const void *value, size_t value_size)
     ftk_status rc = FTK_OK;
 
     if (txn->write)
-        rc = FTK_FAIL(FTK_STATE, "hold: in a write transaction values are to be copied");
+        rc = FTK_FAIL(FTK_STATE, "hold: not allowed in a write transaction; copy the value");
     else if (holds != NULL)
         (*holds)++;
     else if (value_size > 0)
@@ -280,7 +280,7 @@ kiln_release(kiln_txn *txn, const void *value, size_t value_size)
     ftk_status rc = FTK_OK;
 
     if (txn->write)
-        rc = FTK_FAIL(FTK_STATE, "release: in a write transaction nothing is held");
+        rc = FTK_FAIL(FTK_STATE, "release: a write transaction holds no values");
     else if (holds != NULL && *holds > 0)
         (*holds)--;
     else if (value_size > 0)
@@ -321,7 +321,7 @@ bound_take(const kiln_slice *bound, uint8_t copy[KILN_KEY_MAX], kiln_slice *boun
     if (bound == NULL || bound->data == NULL)
         return FTK_OK;
     if (bound->size > KILN_KEY_MAX)
-        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", KILN_KEY_MAX);
+        return FTK_FAIL(FTK_INVALID, "range bound too long: the limit is %d bytes", KILN_KEY_MAX);
     *bound_out = (kiln_slice){memcpy(copy, bound->data, bound->size), bound->size};
     return FTK_OK;
 }
@@ -361,9 +361,10 @@ kiln_value_write(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size
     FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
     FTK_TRY(check_key(key, key_size));
     if (size > KILN_VALUE_MAX)
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes", (unsigned long long)size));
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes exceeds KILN_VALUE_MAX",
+                         (unsigned long long)size));
     if (read == NULL && size > 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "value_write: no function to read from"));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "value_write: the read callback is NULL"));
     if (value_is_large(txn->db, key_size, size)) {
         rc = logged_put_large(txn, tree, (kiln_slice){key, key_size}, size, &source,
                               KILN_PUT_REPLACE);
@@ -390,7 +391,7 @@ kiln_range_split(kiln_txn *txn, kiln_coll coll, const kiln_slice *low, const kil
 
     FTK_TRY(api_entries_check(points_inout));
     if (points_inout->capacity > KILN_POINTS_MAX)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "a range has up to %d points", KILN_POINTS_MAX));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "too many range points: the limit is %d", KILN_POINTS_MAX));
     FTK_TRY(range_read(low, high, &range));
     FTK_TRY(txn_tree(txn, coll, &tree));
     rc = tree_points(txn, tree, range.low, range.high, points_inout);
@@ -435,7 +436,7 @@ kiln_bulk_add(kiln_bulk *bulk, const void *key, size_t key_size, const void *val
     FTK_TRY(check_key(key, key_size));
     FTK_TRY(bulk_check_order(bulk, key, key_size));
     if (value == NULL && value_size > 0) {
-        rc = FTK_FAIL(FTK_INVALID, "bulk: no value");
+        rc = FTK_FAIL(FTK_INVALID, "bulk: the value is NULL");
         goto out;
     }
     rc = logged_bulk_add(bulk, (kiln_slice){key, key_size}, (kiln_slice){value, value_size});

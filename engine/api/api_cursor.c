@@ -110,7 +110,7 @@ static ftk_status
 check_seek(kiln_cursor *cursor, const void *key, size_t size)
 {
     if ((key == NULL && size > 0) || size > KILN_KEY_MAX)
-        return FTK_FAIL(FTK_INVALID, "seek: a key of %zu bytes", size);
+        return FTK_FAIL(FTK_INVALID, "seek: a key of %zu bytes is too long or NULL", size);
     return ready_to_seek(cursor);
 }
 
@@ -162,7 +162,8 @@ kiln_cursor_prefix(kiln_cursor *handle, const void *prefix, size_t prefix_size)
     if (rc != FTK_OK)
         return rc;
     if (prefix_size > KILN_KEY_MAX || (prefix == NULL && prefix_size > 0))
-        return answer(cursor, FTK_FAIL(FTK_INVALID, "a prefix of %zu bytes", prefix_size));
+        return answer(cursor, FTK_FAIL(FTK_INVALID, "a prefix of %zu bytes is too long or NULL",
+                                       prefix_size));
     above.size = ftk_bytes_prefix_end(prefix, prefix_size, high);
     if (above.size > 0)
         above.data = high;
@@ -193,15 +194,16 @@ api_entries_check(kiln_entries *entries)
     ftk_status rc;
 
     if (entries->size < sizeof(known))
-        return FTK_FAIL(FTK_INVALID, "kiln_entries: its size is not set (kiln_entries_init)");
+        return FTK_FAIL(FTK_INVALID, "kiln_entries: size is not set; call kiln_entries_init");
     entries->count = entries->bytes_needed = 0;
     FTK_TRY(struct_options_read(entries, "kiln_entries", &known, sizeof(known)));
     if (known.flags & ~(uint32_t)(KILN_ENTRIES_KEYS | KILN_ENTRIES_HERE))
         rc = FTK_FAIL(FTK_INVALID, "kiln_entries: unknown flags %#x", known.flags);
     else if (known.capacity == 0 || known.offsets == NULL)
-        rc = FTK_FAIL(FTK_INVALID, "kiln_entries: no room for the offsets of an entry");
+        rc = FTK_FAIL(FTK_INVALID,
+                      "kiln_entries: the offsets array is NULL or too small for one entry");
     else if (known.bytes == NULL && known.bytes_capacity > 0)
-        rc = FTK_FAIL(FTK_INVALID, "kiln_entries: no buffer");
+        rc = FTK_FAIL(FTK_INVALID, "kiln_entries: the buffer is NULL");
 out:
     return rc;
 }

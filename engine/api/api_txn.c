@@ -78,8 +78,9 @@ kiln_status
 kiln_txn_label(kiln_txn *txn, const char *label)
 {
     if (label == NULL || strnlen(label, KILN_LABEL_MAX + 1) > KILN_LABEL_MAX)
-        return txn_answer(
-            txn, FTK_FAIL(FTK_INVALID, "a label is a text of at most %d bytes", KILN_LABEL_MAX));
+        return txn_answer(txn, FTK_FAIL(FTK_INVALID,
+                                        "invalid label: must be a string of at most %d bytes",
+                                        KILN_LABEL_MAX));
     holder_label_set(txn->slot, label);
     return KILN_OK;
 }
@@ -98,7 +99,7 @@ static ftk_status
 no_builders(const kiln_txn *txn)
 {
     if (FTK_UNLIKELY(txn->writer.bulks != NULL))
-        return FTK_FAIL(FTK_STATE, "a bulk builder is at work: end or abort it first");
+        return FTK_FAIL(FTK_STATE, "a bulk builder is active: end or abort it first");
     return FTK_OK;
 }
 
@@ -134,9 +135,10 @@ kiln_txn_set_applied(kiln_txn *txn, uint64_t index)
     if (rc == FTK_OK && txn->db->sink != NULL)
         rc = FTK_FAIL(FTK_STATE, "the applied index of a replicated database cannot be set");
     if (rc == FTK_OK && (txn->db->options.flags & KILN_EXTERNAL_LOG) == 0)
-        rc = FTK_FAIL(FTK_STATE, "the database keeps its own log");
+        rc = FTK_FAIL(FTK_STATE,
+                      "an applied index needs KILN_EXTERNAL_LOG; this database has its own log");
     if (rc == FTK_OK && index < txn->snapshot.applied)
-        rc = FTK_FAIL(FTK_INVALID, "applied index would go down");
+        rc = FTK_FAIL(FTK_INVALID, "the applied index must not decrease");
     if (rc == FTK_OK)
         txn->snapshot.applied = index;
     return txn_answer(txn, rc);

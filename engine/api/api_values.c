@@ -26,13 +26,13 @@ values_check(kiln_values *values, size_t count)
     ftk_status rc;
 
     if (values->size < sizeof(known))
-        return FTK_FAIL(FTK_INVALID, "kiln_values: its size is not set (kiln_values_init)");
+        return FTK_FAIL(FTK_INVALID, "kiln_values: size is not set; call kiln_values_init");
     values->bytes_needed = 0;
     FTK_TRY(struct_options_read(values, "kiln_values", &known, sizeof(known)));
     if (known.offsets == NULL && count > 0)
-        rc = FTK_FAIL(FTK_INVALID, "kiln_values: no room for the offsets");
+        rc = FTK_FAIL(FTK_INVALID, "kiln_values: the offsets array is NULL");
     else if (known.bytes == NULL && known.bytes_capacity > 0)
-        rc = FTK_FAIL(FTK_INVALID, "kiln_values: no buffer");
+        rc = FTK_FAIL(FTK_INVALID, "kiln_values: the buffer is NULL");
 out:
     return rc;
 }
@@ -46,7 +46,7 @@ kiln_get_many_into(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t
     FTK_TRY(values_check(values_inout, count));
     FTK_TRY(kiln_get_many(txn, coll, keys, count, value_copy, values_inout));
     if (values_inout->bytes_needed > values_inout->bytes_capacity)
-        rc = FTK_FAIL(FTK_TRUNCATED, "the values take %zu bytes, the buffer has %zu",
+        rc = FTK_FAIL(FTK_TRUNCATED, "the values need %zu bytes, but the buffer has %zu",
                       values_inout->bytes_needed, values_inout->bytes_capacity);
 out:
     return txn_answer(txn, rc);

@@ -44,7 +44,7 @@ history_check(const struct backup_in *earlier, const struct backup_in *later)
         return FTK_OK;
     (void)history_relate(NULL, &later->manifest.header, point, &relation);
     if (relation == HISTORY_OTHER)
-        return FTK_FAIL(FTK_FOREIGN, "%s and %s are of different histories of the database",
+        return FTK_FAIL(FTK_FOREIGN, "%s and %s belong to different histories of the database",
                         earlier->name, later->name);
     if (relation == HISTORY_UNKNOWN)
         return FTK_FAIL(FTK_INVALID,
@@ -65,13 +65,13 @@ link_check(const struct backup_in *earlier, const struct backup_in *later)
         return FTK_FAIL(FTK_FOREIGN, "%s and %s are backups of different databases", earlier->name,
                         later->name);
     if (after->snapshot.id < before->snapshot.id)
-        return FTK_FAIL(FTK_INVALID, "%s is older than %s: the oldest comes first", later->name,
-                        earlier->name);
+        return FTK_FAIL(FTK_INVALID, "%s is older than %s: list the oldest backup first",
+                        later->name, earlier->name);
     if (!(later->manifest.flags & BACKUP_INCREMENTAL))
-        return FTK_FAIL(FTK_INVALID, "%s is a full backup: it can only come first", later->name);
+        return FTK_FAIL(FTK_INVALID, "%s is a full backup: it must be listed first", later->name);
     if (later->manifest.since > before->snapshot.id)
         return FTK_FAIL(FTK_INVALID,
-                        "%s needs the backup of transaction %llu; %s before it is older",
+                        "%s needs the backup of transaction %llu, but the preceding %s is older",
                         later->name, (unsigned long long)later->manifest.since, earlier->name);
     return history_check(earlier, later);
 }
@@ -112,7 +112,7 @@ backup__chain_progress(const struct backup_chain *chain, uint64_t done)
     if (options->progress == NULL ||
         options->progress(options->context, done, done > chain->total ? done : chain->total) == 0)
         return FTK_OK;
-    return FTK_FAIL(FTK_CANCELED, "canceled by the function that is told of progress");
+    return FTK_FAIL(FTK_CANCELED, "canceled by the progress callback");
 }
 
 /* ---- records --------------------------------------------------------------------------------- */
@@ -130,19 +130,19 @@ map_read(struct reading *reading)
 
     FTK_TRY(backup__in_get(reading->in, bytes, 1));
     if (bytes[0] != BACKUP_RECORD_MAP)
-        FTK_TRY(backup__in_malformed(reading->in, "it does not begin with its map"));
+        FTK_TRY(backup__in_malformed(reading->in, "it does not begin with its space map"));
     for (uint64_t word = 0; word * 64 < end; word++) {
         FTK_TRY(backup__in_get(reading->in, bytes, sizeof(bytes)));
         uint64_t bits = ftk_get_le64(bytes);
         uint64_t fixed = backup__fixed_bits(reading->seal.page_bytes, word);
         if ((bits & fixed) != fixed || (end - word * 64 < 64 && bits >> (end % 64) != 0))
-            FTK_TRY(backup__in_malformed(reading->in, "its map cannot be"));
+            FTK_TRY(backup__in_malformed(reading->in, "its space map is invalid"));
         used += (uint64_t)__builtin_popcountll(bits & ~fixed);
         ftk_buffer_add(&words, &bits, sizeof(bits));
     }
     FTK_TRY(ftk_buffer_status(&words));
     if (used != manifest->pages_used)
-        FTK_TRY(backup__in_malformed(reading->in, "its map contradicts its manifest"));
+        FTK_TRY(backup__in_malformed(reading->in, "its space map contradicts its manifest"));
     FTK_TRY(FTK_NEW_ARRAY(&reading->seen, backup__words(end)));
     for (size_t word = 0; word < backup__words(end); word++)
         reading->seen[word] = backup__fixed_bits(reading->seal.page_bytes, word);
@@ -168,12 +168,12 @@ piece_read(struct reading *reading, struct backup_piece *piece_out, size_t *byte
     if (value_bytes > 0)
         FTK_TRY(backup__in_varint(in, &piece_out->birth));
     if (value_bytes > LARGE_PIECE_BYTES || piece_out->first >= end)
-        FTK_TRY(backup__in_malformed(in, "pages that cannot be"));
+        FTK_TRY(backup__in_malformed(in, "invalid page range"));
     piece_out->value_bytes = (uint32_t)value_bytes;
     pages = backup__piece_pages(piece_out, reading->seal.page_bytes);
     for (uint64_t page = piece_out->first; page < piece_out->first + pages; page++) {
         if (page >= end || !backup__has(reading->live, page) || backup__has(reading->seen, page))
-            FTK_TRY(backup__in_malformed(in, "a page is free, or comes twice"));
+            FTK_TRY(backup__in_malformed(in, "a page is free or appears twice"));
         backup__add(reading->seen, page);
     }
     reading->pages += pages;
@@ -193,7 +193,7 @@ piece_check(const struct reading *reading, const struct backup_piece *piece, con
 
     FTK_TRY(backup__piece_verify(piece, memory, &reading->seal, in->name));
     if (birth <= in->manifest.since || birth > in->manifest.header.snapshot.id)
-        FTK_TRY(backup__in_malformed(in, "a page is not of the time that the manifest says"));
+        FTK_TRY(backup__in_malformed(in, "a page is outside the manifest's transaction range"));
     if (piece->value_bytes == 0)
         rc = node_validate(memory, reading->seal.page_bytes, piece->first, true);
 out:
@@ -259,7 +259,7 @@ pages_read(struct reading *reading)
 
     FTK_TRY(backup__in_varint(reading->in, &count));
     if (count == 0 || count > BACKUP_PIECES_MAX)
-        FTK_TRY(backup__in_malformed(reading->in, "a record of an impossible size"));
+        FTK_TRY(backup__in_malformed(reading->in, "a record has an invalid size"));
     for (size_t i = 0; i < count; i++)
         FTK_TRY(piece_read(reading, &pieces[i], &bytes));
     FTK_TRY(area_take(reading, bytes, &area));
@@ -289,7 +289,7 @@ cover_check(const struct reading *reading)
         uint64_t before = word < backup__words(chain->pages_end) ? chain->live[word] : 0;
         uint64_t lacking = reading->live[word] & ~reading->seen[word] & ~before;
         if (lacking != 0)
-            return FTK_FAIL(FTK_CORRUPT, "%s lacks page %llu, and no backup before it has that",
+            return FTK_FAIL(FTK_CORRUPT, "%s lacks page %llu, and no earlier backup contains it",
                             in->name, (unsigned long long)word * 64 + __builtin_ctzll(lacking));
     }
     return FTK_OK;
@@ -313,7 +313,7 @@ records_read(struct reading *reading)
     }
     FTK_TRY(backup__in_varint(in, &pages));
     if (kind != BACKUP_RECORD_END || pages != reading->pages)
-        FTK_TRY(backup__in_malformed(in, "an unknown record, or a wrong end mark"));
+        FTK_TRY(backup__in_malformed(in, "an unknown record or an invalid end marker"));
     FTK_TRY(backup__in_end(in));
     rc = cover_check(reading);
 out:

@@ -21,7 +21,7 @@ names_make(struct ftk_disk *disk, const char *path, struct backup_file *file)
     ftk_status rc;
 
     if (*name == 0)
-        return FTK_FAIL(FTK_INVALID, "\"%.200s\" is not the name of a file", path);
+        return FTK_FAIL(FTK_INVALID, "\"%.200s\" is not a file name", path);
     FTK_TRY(ftk_strdup(name, &file->name));
     FTK_TRY(ftk_alloc(size, (void **)&file->partial));
     snprintf(file->partial, size, "%s" PARTIAL_SUFFIX, name);
@@ -46,7 +46,7 @@ partial_claim(struct backup_file *file)
     FTK_TRY(ftk_file_lock(opened, true));
     rc = ftk_dir_identify(file->dir, file->partial, &named);
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && !ftk_identity_same(&named, &opened->identity)))
-        rc = FTK_FAIL(FTK_INUSE, "%s: somebody else has just written it", opened->path);
+        rc = FTK_FAIL(FTK_INUSE, "%s was created concurrently by another writer", opened->path);
     if (rc != FTK_OK)
         goto out;
     file->file = opened;
@@ -69,7 +69,7 @@ backup__file_begin(struct ftk_disk *disk, const char *path, uint64_t bytes_min,
     FTK_TRY(names_make(disk, path, file));
     rc = ftk_dir_identify(file->dir, file->name, &there);
     if (rc == FTK_OK)
-        rc = FTK_FAIL(FTK_EXISTS, "%.200s is there already, and is not written over", path);
+        rc = FTK_FAIL(FTK_EXISTS, "%.200s already exists and will not be overwritten", path);
     if (rc != FTK_NOTFOUND)
         goto out;
     FTK_TRY(partial_claim(file));
@@ -77,7 +77,7 @@ backup__file_begin(struct ftk_disk *disk, const char *path, uint64_t bytes_min,
     FTK_TRY(ftk_file_truncate(file->file, 0));
     FTK_TRY(ftk_dir_space(file->dir, &free_bytes, &total_bytes));
     if (free_bytes < bytes_min && total_bytes > 0) /* some file systems keep no account */
-        rc = FTK_FAIL(FTK_NOSPACE, "%.150s needs %llu bytes, and %llu are free", path,
+        rc = FTK_FAIL(FTK_NOSPACE, "%.150s needs %llu bytes, but only %llu are free", path,
                       (unsigned long long)bytes_min, (unsigned long long)free_bytes);
 out:
     return rc;

@@ -84,7 +84,7 @@ worker_start(struct backup_out *out, struct worker *worker)
     worker->stream = BACKUP_ZLIB_STREAM;
     if (deflateInit2(&worker->stream, (int)out->options.level, Z_DEFLATED, BACKUP_ZLIB_WINDOW, 8,
                      Z_DEFAULT_STRATEGY) != Z_OK)
-        return FTK_FAIL(FTK_NOMEM, "no memory to compress a backup");
+        return FTK_FAIL(FTK_NOMEM, "out of memory to compress the backup");
     worker->has_stream = true;
     if (out->options.threads == 0)
         return FTK_OK;

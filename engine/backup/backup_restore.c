@@ -35,17 +35,17 @@ options_take(kiln_restore_options *options, const kiln_restore_options *given)
     if (rc != FTK_OK)
         return rc;
     if (options->paths == NULL || options->count == 0)
-        return FTK_FAIL(FTK_INVALID, "no backup is named");
+        return FTK_FAIL(FTK_INVALID, "no backup is specified");
     if ((options->flags & ~(uint32_t)KILN_RESTORE_DRY_RUN) != 0 ||
         options->target > KILN_RESTORE_TXN)
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x or target %u", options->flags,
                         options->target);
     if (options->target == KILN_RESTORE_LATEST && options->target_value != 0)
-        return FTK_FAIL(FTK_INVALID, "target_value goes with a target that says what it is");
+        return FTK_FAIL(FTK_INVALID, "target_value must be 0 with KILN_RESTORE_LATEST");
     for (size_t i = 0; i < options->count; i++)
         streams += options->paths[i] == NULL;
     if (options->read == NULL && streams > (options->descriptor >= 0 ? 1u : 0u))
-        return FTK_FAIL(FTK_INVALID, "a backup has no path, function or descriptor of its own");
+        return FTK_FAIL(FTK_INVALID, "each backup needs its own path, callback or descriptor");
     return FTK_OK;
 }
 
@@ -59,7 +59,7 @@ place_check(const struct restore *restore)
 
     if (rc != FTK_OK || need <= room)
         return rc;
-    return FTK_FAIL(FTK_NOSPACE, "%.150s needs at least %llu bytes, and %llu are free",
+    return FTK_FAIL(FTK_NOSPACE, "%.150s needs at least %llu bytes, but only %llu are free",
                     restore->path, (unsigned long long)need, (unsigned long long)room);
 }
 

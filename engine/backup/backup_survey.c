@@ -113,7 +113,7 @@ record_look(void *context, const struct rfl_record *record)
         survey->commits++;
     survey->stopped = survey->passed && !survey->to_end;
     if (survey->stopped)
-        rc = FTK_ANSWER(FTK_NOTFOUND, "no later commit is wanted");
+        rc = FTK_ANSWER(FTK_NOTFOUND, "the restore target was reached");
 out:
     return rc;
 }
@@ -127,13 +127,13 @@ target_check(const struct survey *survey)
         return FTK_OK;
     if (!survey->passed)
         return FTK_FAIL(FTK_NOTFOUND,
-                        "backups and log end with transaction %llu, and nothing shows that none "
-                        "came between it and the target: give more log, or restore to the latest",
+                        "the backups and log end at transaction %llu, and later commits before "
+                        "the target may be missing: provide more log, or restore to the latest",
                         (unsigned long long)report->last_txn_id);
     if (survey->commits != report->commits)
         return FTK_FAIL(FTK_NOTFOUND,
-                        "the commits behind transaction %llu have no time, for the database did "
-                        "not archive then: restore to a transaction",
+                        "the commits after transaction %llu have no timestamps because "
+                        "archiving was off: restore to a transaction",
                         (unsigned long long)report->txn_id);
     return FTK_OK;
 }
@@ -223,8 +223,8 @@ branch_choose(struct survey *survey_inout, struct rfl_view *view, size_t branche
     if (ambiguous && options->target == KILN_RESTORE_TXN && options->lost_rfl_dir == NULL &&
         best->report.txn_id != options->target_value)
         return FTK_FAIL(FTK_NOTFOUND,
-                        "the log has %zu histories, and no commit in them has number %llu: restore "
-                        "to the number of a commit, or to a time",
+                        "none of the log's %zu histories has a commit %llu: restore to the "
+                        "number of an existing commit, or to a time",
                         branches, (unsigned long long)options->target_value);
     return FTK_OK;
 }
@@ -253,7 +253,7 @@ backup__survey(const struct backup_chain *chain, struct rfl_view *view, bool to_
     survey.passed = options->target == KILN_RESTORE_TXN && options->target_value == first;
     rc = early && !timed ? FTK_OK : branch_choose(&survey, view, log.branches);
     if (early && survey.report.commits == 0 && !has_failed(&survey))
-        rc = FTK_FAIL(FTK_NOTFOUND, "%s is of a later state than the target: take an earlier one",
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s is newer than the restore target: use an earlier backup",
                       chain->ins[options->count - 1].name);
     *report_inout = survey.report;
     report_inout->other_histories = (log.branches > 0 ? log.branches - 1 : 0) + log.has_others;

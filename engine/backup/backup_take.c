@@ -46,11 +46,14 @@ options_take(struct take *take, const kiln_backup_options *given)
     if (rc != FTK_OK)
         return rc;
     if ((options->path != NULL) + (options->descriptor >= 0) + (options->write != NULL) != 1)
-        return FTK_FAIL(FTK_INVALID, "a backup goes to one of a path, a descriptor and a function");
+        return FTK_FAIL(FTK_INVALID,
+                        "a backup needs exactly one destination: a path, a descriptor or a "
+                        "callback");
     if ((options->flags & ~(uint32_t)(KILN_BACKUP_NO_CHECKPOINT | KILN_BACKUP_URGENT)) != 0)
         return FTK_FAIL(FTK_INVALID, "unknown flags %#x", options->flags);
     if (options->compression > 9 || options->threads > THREADS_MAX)
-        return FTK_FAIL(FTK_INVALID, "compression has a level up to 9, and up to %d threads",
+        return FTK_FAIL(FTK_INVALID,
+                        "invalid compression options: the limits are level 9 and %d threads",
                         THREADS_MAX);
     return FTK_OK;
 }
@@ -68,8 +71,8 @@ pin_take(struct take *take)
     FTK_TRY(durable_pin_take(db, &take->pin));
     if (all && db->read_only && db->recovered_txns > 0)
         rc = FTK_FAIL(FTK_STATE,
-                      "%.100s was not closed, and %llu commits are in its log alone: open it for "
-                      "writing first (kiln recover)",
+                      "%.100s was not closed cleanly, and %llu commits are only in its log: "
+                      "open it for writing first (kiln recover)",
                       db->path, (unsigned long long)db->recovered_txns);
 out:
     return rc;
@@ -94,11 +97,11 @@ since_check(struct take *take)
     else if (since.txn_id > header->snapshot.id)
         fault = "a later state";
     else if (relation == HISTORY_OTHER)
-        fault = "another history: that of a copy, or one that was abandoned for a copy";
+        fault = "another history: a copy's, or one that was replaced by a copy";
     else if (relation == HISTORY_UNKNOWN)
         fault = "a history that neither the header nor " HISTORY_FILE " lists";
     if (fault != NULL)
-        rc = FTK_FAIL(FTK_FOREIGN, "%.100s: the earlier backup is of %s; make a full one",
+        rc = FTK_FAIL(FTK_FOREIGN, "%.100s: the earlier backup is of %s; take a full backup",
                       take->db->path, fault);
 out:
     return rc;
@@ -149,7 +152,7 @@ stream_write(void *context, const void *bytes, size_t size)
     if (options->write == NULL)
         return ftk_descriptor_write(options->descriptor, bytes, size);
     rc = (ftk_status)options->write(options->context, bytes, size);
-    return rc == FTK_OK ? rc : FTK_FAIL(rc, "the function that takes the backup has refused it");
+    return rc == FTK_OK ? rc : FTK_FAIL(rc, "the write callback of the backup failed");
 }
 
 static ftk_status

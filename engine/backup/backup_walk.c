@@ -53,9 +53,9 @@ reach(struct walk *walk, uint64_t first, uint32_t pages)
 {
     for (uint64_t page = first; page < first + pages; page++) {
         if (page >= walk->options->header->pages_end || !backup__has(walk->options->live, page))
-            return damaged(walk, page, "is referred to, and free");
+            return damaged(walk, page, "is free but still referenced");
         if (backup__has(walk->reached, page))
-            return damaged(walk, page, "is referred to twice, or is a header or map page");
+            return damaged(walk, page, "is referenced twice, or is a header or map page");
         backup__add(walk->reached, page);
     }
     return FTK_OK;
@@ -104,7 +104,7 @@ value_note(struct walk *walk, uint64_t leaf, const uint8_t *ref)
                                .value_bytes = (uint32_t)size};
 
     if (size == 0 || size > KILN_VALUE_MAX || run.birth > walk->options->header->snapshot.id)
-        return damaged(walk, leaf, "names a large value that cannot be");
+        return damaged(walk, leaf, "has an invalid reference to a large value");
     if (run.birth <= walk->options->since)
         return FTK_OK;
     if (size > LARGE_PIECE_BYTES) {
@@ -140,7 +140,7 @@ catalog_look(struct walk *walk, uint64_t page, struct node leaf)
         if (node_key(leaf, pos, key) == 0 || key[0] != 'c')
             continue;
         if (entry.large || entry.value_size <= CATALOG_NAME)
-            return damaged(walk, page, "has a malformed entry of the catalog");
+            return damaged(walk, page, "has a malformed catalog entry");
         uint32_t height = entry.value[CATALOG_HEIGHT];
         if (height > 0)
             rc = ref_note(walk, page_ref_get(entry.value + CATALOG_ROOT), height - 1,
@@ -207,7 +207,8 @@ piece_look(struct walk *walk, const struct backup_piece *piece, uint8_t *memory,
     if (rc != FTK_OK || piece->value_bytes > 0)
         return rc != FTK_OK ? rc : list_look(walk, piece, memory);
     if (birth == 0 || birth > options->header->snapshot.id)
-        return damaged(walk, piece->first, "is of no transaction up to the checkpoint's");
+        return damaged(walk, piece->first,
+                       "has a transaction number outside the checkpoint's range");
     walk->balances[piece->first / 64] -=
         ref_hash(page_ref_make(piece->first, birth), node_level(memory));
     *new_out = birth > options->since;
@@ -314,12 +315,12 @@ accounts_check(const struct walk *walk)
     for (size_t word = 0; word < walk->words; word++)
         if (walk->balances[word] != 0)
             return damaged(walk, word * 64,
-                           "or one of the 63 behind it is not the page that its parent names");
+                           "or one of the next 63 is not the version that its parent refers to");
     for (size_t word = 0; word < walk->words && options->since == 0; word++) {
         uint64_t lost = options->live[word] & ~walk->reached[word];
         if (lost != 0)
             return damaged(walk, word * 64 + (uint64_t)__builtin_ctzll(lost),
-                           "is in use, and nothing refers to it");
+                           "is in use but not referenced");
     }
     return FTK_OK;
 }

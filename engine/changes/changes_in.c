@@ -19,7 +19,7 @@ static ftk_status
 lock_status(ftk_status rc)
 {
     if (rc == FTK_TIMEOUT)
-        return FTK_ANSWER(FTK_WOULDBLOCK, "the program holds a write transaction open");
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the application has a write transaction open");
     return rc;
 }
 
@@ -131,7 +131,8 @@ record_apply(struct changes *changes, const struct piece_view *piece, struct ftk
         FTK_TRY(changes__txn_commit(changes));
     FTK_TRY(changes__txn_begin(changes));
     if (piece->sequence != changes->applied + 1)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%.150s has transaction %" PRIu64 " and receives %" PRIu64,
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT,
+                         "%.150s is at transaction %" PRIu64 " but received transaction %" PRIu64,
                          changes->db->path, changes->applied, piece->sequence));
     changes->partial = !commits;
     FTK_TRY(recovery_stream_apply(changes->replay, changes->txn, ops, piece->sequence, commits));

@@ -86,7 +86,7 @@ pipe_write(void *context, const void *bytes, size_t size)
     while (!pipe->manual && !pipe->ended && pipe->bytes.size >= PIPE_BYTES)
         ftk_cond_wait(&pipe->changed, &pipe->mutex);
     if (pipe->ended) {
-        rc = FTK_ANSWER(FTK_CANCELED, "the reader of the snapshot has stopped");
+        rc = FTK_ANSWER(FTK_CANCELED, "the snapshot's reader has stopped");
     } else {
         ftk_buffer_add(&pipe->bytes, bytes, size);
         rc = ftk_buffer_status(&pipe->bytes);

@@ -52,7 +52,8 @@ catalog_get(kiln_txn *txn, const void *key, size_t key_size, uint8_t *value, uin
     if (rc != FTK_OK)
         return rc;
     if (look.large || look.size > CATALOG_ENTRY_MAX)
-        return FTK_FAIL(FTK_CORRUPT, "catalog entry of %llu bytes", (unsigned long long)look.size);
+        return FTK_FAIL(FTK_CORRUPT, "catalog entry has an invalid size of %llu bytes",
+                        (unsigned long long)look.size);
     *size_out = (uint32_t)look.size;
     return FTK_OK;
 }
@@ -238,7 +239,7 @@ name_find(kiln_txn *txn, const void *name, size_t name_size, kiln_coll *coll_out
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     if (size != 4)
-        return FTK_FAIL(FTK_CORRUPT, "catalog name entry of %u bytes", size);
+        return FTK_FAIL(FTK_CORRUPT, "catalog name entry has an invalid size of %u bytes", size);
     *coll_out = ftk_get_le32(value);
     if (*coll_out == 0)
         return FTK_FAIL(FTK_CORRUPT, "catalog name entry of \"%.*s\" has number 0", (int)name_size,
@@ -256,13 +257,13 @@ coll_open_internal(kiln_txn *txn, const void *name, size_t name_size, uint32_t f
 
     *coll_out = 0;
     if (name_size == 0 || name_size > KILN_COLLECTION_NAME_MAX)
-        return FTK_FAIL(FTK_INVALID, "a collection's name has 1 to %d bytes",
+        return FTK_FAIL(FTK_INVALID, "a collection name must have 1 to %d bytes",
                         KILN_COLLECTION_NAME_MAX);
     rc = name_find(txn, name, name_size, &found);
     if (rc != FTK_OK)
         return rc;
     if (found != 0 && (flags & KILN_COLL_EXCLUSIVE))
-        return FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" exists", (int)name_size,
+        return FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" already exists", (int)name_size,
                         (const char *)name);
     *coll_out = found;
     if (found != 0)
@@ -279,7 +280,7 @@ coll_open_internal(kiln_txn *txn, const void *name, size_t name_size, uint32_t f
         tree_flags |= CATALOG_U64_KEYS;
     uint32_t number = txn->db->coll_next;
     if (number == UINT32_MAX)
-        return FTK_FAIL(FTK_NOSPACE, "the database has no number left for another collection");
+        return FTK_FAIL(FTK_NOSPACE, "cannot create a collection: all collection numbers are used");
     txn->db->coll_next++; /* for good, whatever becomes of the transaction */
     rc = coll_create_numbered(txn, number, tree_flags, name, name_size);
     if (rc == FTK_OK)
@@ -328,7 +329,7 @@ coll_write_entries(kiln_txn *txn)
         number_key(tree->id, key);
         rc = tree_overwrite(txn, &txn->catalog, key, sizeof(key), head, sizeof(head));
         if (rc == FTK_NOTFOUND)
-            rc = FTK_FAIL(FTK_CORRUPT, "the catalog has lost collection %u", tree->id);
+            rc = FTK_FAIL(FTK_CORRUPT, "collection %u is missing from the catalog", tree->id);
         if (rc != FTK_OK)
             return rc;
     }
@@ -401,7 +402,7 @@ name_take(kiln_slice key, kiln_slice value, char *buffer, size_t buffer_size, ki
     size_t name_size = value.size - CATALOG_NAME;
 
     if (name_size + 1 > buffer_size)
-        return FTK_FAIL(FTK_TRUNCATED, "the name needs %zu bytes", name_size + 1);
+        return FTK_FAIL(FTK_TRUNCATED, "the name needs a buffer of %zu bytes", name_size + 1);
     memcpy(buffer, (const char *)value.data + CATALOG_NAME, name_size);
     buffer[name_size] = 0;
     *coll_out = ftk_get_be32((const uint8_t *)key.data + 1);
@@ -428,11 +429,12 @@ coll_name_next(kiln_txn *txn, kiln_coll after, uint64_t skip, char *buffer, size
             goto out;
         }
         if (value.size <= CATALOG_NAME || value.size > CATALOG_ENTRY_MAX) {
-            rc = FTK_FAIL(FTK_CORRUPT, "catalog entry of %zu bytes", value.size);
+            rc =
+                FTK_FAIL(FTK_CORRUPT, "catalog entry has an invalid size of %zu bytes", value.size);
             goto out;
         }
         if (ftk_get_be32((const uint8_t *)key.data + 1) < after) {
-            rc = FTK_FAIL(FTK_CORRUPT, "the catalog is out of order behind collection %u", after);
+            rc = FTK_FAIL(FTK_CORRUPT, "the catalog is out of order after collection %u", after);
             goto out;
         }
         if (ftk_get_be32((const uint8_t *)key.data + 1) == after ||
@@ -503,7 +505,8 @@ rename_entries(kiln_txn *txn, void *context)
         rc = tree_delete(txn, &txn->catalog, name_key, size - CATALOG_NAME + 1);
     }
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && size <= CATALOG_NAME))
-        rc = FTK_FAIL(FTK_CORRUPT, "the catalog has lost the name of collection %u", wanted->coll);
+        rc = FTK_FAIL(FTK_CORRUPT, "the name of collection %u is missing from the catalog",
+                      wanted->coll);
     FTK_TRY(rc);
     memcpy(name_key + 1, wanted->name, wanted->name_size);
     memcpy(entry + CATALOG_NAME, wanted->name, wanted->name_size);
@@ -526,7 +529,8 @@ coll_rename(kiln_txn *txn, kiln_coll coll, const void *name, size_t name_size)
     if (found == 0)
         rc = txn_statement(txn, rename_entries, &wanted);
     else if (found != coll)
-        rc = FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" exists", (int)name_size, (const char *)name);
+        rc = FTK_FAIL(FTK_EXISTS, "collection \"%.*s\" already exists", (int)name_size,
+                      (const char *)name);
 out:
     return rc;
 }

@@ -53,7 +53,8 @@ put(kiln_txn *txn, kiln_coll coll, kiln_slice key, kiln_slice value, uint32_t fl
     if (FTK_UNLIKELY(rc != FTK_OK))
         return write_answer(txn, rc);
     if (FTK_UNLIKELY(flags > KILN_PUT_UPDATE || (value.data == NULL && value.size > 0)))
-        return write_answer(txn, FTK_FAIL(FTK_INVALID, "put: flags %#x or no value", flags));
+        return write_answer(
+            txn, FTK_FAIL(FTK_INVALID, "put: invalid flags %#x, or the value is NULL", flags));
     return write_answer(txn, logged_put(txn, tree, key, value, flags));
 }
 
@@ -126,9 +127,9 @@ static ftk_status
 check_batch(const struct logged_batch *batch)
 {
     if (batch->flags > KILN_PUT_UPDATE)
-        return FTK_FAIL(FTK_INVALID, "put: flags %#x", batch->flags);
+        return FTK_FAIL(FTK_INVALID, "put: invalid flags %#x", batch->flags);
     if (batch->values == NULL && batch->count > 0)
-        return FTK_FAIL(FTK_INVALID, "put_many: no values");
+        return FTK_FAIL(FTK_INVALID, "put_many: values is NULL");
     for (size_t i = 0; i < batch->count; i++) {
         if (batch->values[i].data == NULL && batch->values[i].size > 0)
             return FTK_FAIL(FTK_INVALID, "put_many: key %zu has no value", i);

@@ -30,10 +30,10 @@ write_begin(kiln_txn *txn, kiln_coll coll, enum writer writer, struct tree **tre
     if (rc == FTK_OK)
         rc = txn_tree(txn, coll, tree_out);
     if (rc == FTK_OK && FTK_UNLIKELY((*tree_out)->building))
-        rc = FTK_FAIL(FTK_STATE, "a bulk builder is at work on collection %u", coll);
+        rc = FTK_FAIL(FTK_STATE, "a bulk builder is active on collection %u", coll);
     if (rc == FTK_OK && FTK_UNLIKELY((*tree_out)->reserved && writer == PROGRAM))
         rc = FTK_FAIL(FTK_INVALID,
-                      "collection %u holds records or an index: it is changed by their calls alone",
+                      "collection %u stores records or an index: modify it through the record API",
                       coll);
     FTK_ASSERT(rc != FTK_OK || ((*tree_out)->id == coll && !(*tree_out)->dropped));
     return rc;
@@ -45,8 +45,9 @@ check_key(const void *key, size_t size)
     if (FTK_LIKELY(key != NULL && size > 0 && size <= KILN_KEY_MAX))
         return FTK_OK;
     if (size > KILN_KEY_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a key of %zu bytes (at most %d)", size, KILN_KEY_MAX);
-    return FTK_FAIL(FTK_INVALID, "an empty key");
+        return FTK_FAIL(FTK_TOOBIG, "a key of %zu bytes is too long: the limit is %d", size,
+                        KILN_KEY_MAX);
+    return FTK_FAIL(FTK_INVALID, "a key must not be empty");
 }
 
 static inline ftk_status
@@ -55,7 +56,7 @@ check_keys(const kiln_slice *keys, size_t count)
     ftk_status rc = FTK_OK;
 
     if (keys == NULL && count > 0)
-        return FTK_FAIL(FTK_INVALID, "no keys");
+        return FTK_FAIL(FTK_INVALID, "keys is NULL");
     for (size_t i = 0; i < count && rc == FTK_OK; i++)
         rc = check_key(keys[i].data, keys[i].size);
     return rc;
@@ -75,7 +76,7 @@ range_read(const kiln_slice *low, const kiln_slice *high, struct range *range)
     int order = -1;
 
     if ((has_low && low->size > KILN_KEY_MAX) || (has_high && high->size > KILN_KEY_MAX))
-        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", KILN_KEY_MAX);
+        return FTK_FAIL(FTK_INVALID, "range bound too long: the limit is %d bytes", KILN_KEY_MAX);
     range->low = (kiln_slice){"", 0};
     range->high = (kiln_slice){NULL, 0};
     if (has_low)
@@ -85,7 +86,8 @@ range_read(const kiln_slice *low, const kiln_slice *high, struct range *range)
         order = ftk_bytes_compare(range->low.data, range->low.size, high->data, high->size);
     }
     range->empty = order == 0;
-    return order <= 0 ? FTK_OK : FTK_FAIL(FTK_INVALID, "the low bound is above the high one");
+    return order <= 0 ? FTK_OK
+                      : FTK_FAIL(FTK_INVALID, "the lower bound is greater than the upper bound");
 }
 
 #endif

@@ -29,7 +29,7 @@ extension_twin(kiln_txn *read_txn, kiln_txn **twin_out)
 {
     *twin_out = NULL;
     if (ftk_iobufs_polled(read_txn->db->bufs))
-        return FTK_ANSWER(FTK_UNSUPPORTED, "no other thread");
+        return FTK_ANSWER(FTK_UNSUPPORTED, "helper threads are not available with polled I/O");
     return txn_begin_twin(read_txn, twin_out);
 }
 

@@ -97,7 +97,7 @@ txn_savepoint(kiln_txn *txn)
 
     FTK_TRY(txn_check_write(txn));
     if (writer->savepoint_count >= TXN_SAVEPOINTS_MAX) {
-        rc = FTK_FAIL(FTK_TOOBIG, "savepoints: %d are open already", TXN_SAVEPOINTS_MAX);
+        rc = FTK_FAIL(FTK_TOOBIG, "too many savepoints: %d are already open", TXN_SAVEPOINTS_MAX);
         goto out;
     }
     txn_unhold(txn);

@@ -421,7 +421,7 @@ db_check_caller(const kiln_db *db)
     ftk_status rc = db_check_process(db);
 
     if (rc == FTK_OK && FTK_UNLIKELY(db->options.archive != NULL) && archives == db)
-        rc = FTK_FAIL(FTK_STATE, "%s: its archive function cannot use it", db->path);
+        rc = FTK_FAIL(FTK_STATE, "%s: cannot use the database from its archive callback", db->path);
     return rc;
 }
 
@@ -439,7 +439,9 @@ txn_begin(kiln_db *db, uint32_t kind, kiln_durability durability, uint32_t timeo
         return begin_nowait(db, txn_out);
     if (kind != KILN_WRITE)
         return FTK_FAIL(FTK_INVALID,
-                        "a transaction is KILN_READ, KILN_WRITE or KILN_READ_NOWAIT, not %u", kind);
+                        "the transaction kind must be KILN_READ, KILN_WRITE or "
+                        "KILN_READ_NOWAIT, not %u",
+                        kind);
     if (db->read_only)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only");
     rc = early_is_done(db) ? db_check_failed(db) : FTK_OK; /* else the replay's error is told */
@@ -502,7 +504,7 @@ txn_renew(kiln_txn *txn)
     if (txn->write)
         return FTK_FAIL(FTK_STATE, "a write transaction cannot be renewed");
     if (txn->reader.nowait)
-        return FTK_FAIL(FTK_STATE, "a transaction that does not wait cannot be renewed");
+        return FTK_FAIL(FTK_STATE, "a KILN_READ_NOWAIT transaction cannot be renewed");
     lent_end(&txn->reader.lent, txn->cache, txn->fast);
     holder_note(txn->db, txn->slot);
     for (kiln_cursor *cursor = txn->cursors; cursor != NULL; cursor = cursor->next) {
@@ -779,7 +781,7 @@ promise_failed(kiln_db *db, ftk_status rc)
 
     (void)db_fail(db, rc);
     return FTK_FAIL_OS(FTK_FAILED, cause.os_errno,
-                       "what is committed shows when the database is opened again: %.180s",
+                       "the commit's outcome is unknown until the database is reopened: %.180s",
                        cause.text);
 }
 
@@ -914,7 +916,7 @@ commit(kiln_txn *txn)
     }
     rc = txn_check_ended(txn);
     if (rc == FTK_OK && txn->writer.bulks != NULL)
-        rc = FTK_FAIL(FTK_STATE, "a bulk builder is at work: the transaction was aborted");
+        rc = FTK_FAIL(FTK_STATE, "a bulk builder is still active: the transaction was aborted");
     if (rc == FTK_OK)
         rc = commit_prepare(txn);
     if (rc == FTK_OK && FTK_UNLIKELY(db->sink != NULL))

@@ -61,12 +61,12 @@ reach(struct check *check, uint64_t page, uint32_t count)
     for (; count > 0; count--, page++) {
         uint64_t bit = UINT64_C(1) << (page % 64);
         if (page >= check->pages_end) {
-            finding(check, "page %llu is reached but lies behind the end of the file",
+            finding(check, "page %llu is referenced but lies past the end of the file",
                     (unsigned long long)page);
             return;
         }
         if (check->seen[page / 64] & bit)
-            finding(check, "page %llu is reached twice", (unsigned long long)page);
+            finding(check, "page %llu is referenced twice", (unsigned long long)page);
         check->seen[page / 64] |= bit;
     }
 }
@@ -223,8 +223,7 @@ check_page(struct check *check, struct page_ref ref, uint32_t level, const struc
     reach(check, page_id, 1);
     rc = page_id < txn->fast->pages_max
              ? cache_fetch(txn->cache, page_id, CACHE_SCAN)
-             : FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
-                        (unsigned long long)page_id);
+             : FTK_FAIL(FTK_CORRUPT, "invalid reference to page %llu", (unsigned long long)page_id);
     if (rc == FTK_OK) {
         rc = tree_check_page(txn, ref, level);
         if (rc == FTK_OK) {
@@ -255,11 +254,11 @@ check_tree(struct check *check, const struct tree *tree, const char *name)
     if (!page_ref_is_none(tree->root))
         rc = check_page(check, tree->root, tree->height - 1u, &none);
     if (rc == FTK_OK && check->keys != tree->keys && check->findings == findings)
-        finding(check, "%s: %llu keys, the catalog says %llu", name,
+        finding(check, "%s: has %llu keys, but the catalog says %llu", name,
                 (unsigned long long)check->keys, (unsigned long long)tree->keys);
     if (rc == FTK_OK && check->large && (tree->flags & CATALOG_ALL_SMALL) &&
         check->findings == findings)
-        finding(check, "%s: it has a large value, the catalog says it has none", name);
+        finding(check, "%s: has a large value, but the catalog says it has none", name);
     return rc;
 }
 
@@ -274,7 +273,7 @@ check_coll(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
     (void)name_size;
     snprintf(text, sizeof(text), "collection %u", coll);
     if (coll >= check->txn->snapshot.coll_next)
-        finding(check, "%s: its number is still to be given out, from %u on", text,
+        finding(check, "%s: its number is not allocated yet; the next number is %u", text,
                 check->txn->snapshot.coll_next);
     return check_tree(check, tree, text);
 }
@@ -303,8 +302,8 @@ check_space(struct check *check)
     for (uint32_t i = 0; i < count; i++)
         finding(check,
                 is_reached(check, wrong[i])
-                    ? "page %llu is in use but the space map has it free"
-                    : "page %llu is in the space map but nothing reaches it",
+                    ? "page %llu is in use but marked free in the space map"
+                    : "page %llu is allocated in the space map but not referenced",
                 (unsigned long long)wrong[i]);
 }
 
@@ -320,7 +319,7 @@ kiln_check(kiln_db *db, const kiln_check_options *options)
     if (options != NULL)
         FTK_TRY(struct_options_read(options, "kiln_check_options", &known, sizeof(known)));
     if ((known.flags & ~(uint32_t)KILN_CHECK_PAGES) != 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "check: flags %#x", known.flags));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "check: unknown flags %#x", known.flags));
     FTK_TRY(txn_begin(db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &check.txn));
     FTK_TRY(txn_catch_up(check.txn));
     FTK_TRY(window_settle_all(check.txn));

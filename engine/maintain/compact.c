@@ -427,7 +427,7 @@ compact_run(kiln_db *db, const struct compact_options *options)
     ftk_status rc;
 
     if (atomic_exchange(&db->compacting, true))
-        return FTK_FAIL(FTK_STATE, "%s is being compacted already", db->path);
+        return FTK_FAIL(FTK_STATE, "%s is already being compacted", db->path);
     FTK_TRY(FTK_NEW(&compaction));
     compaction->db = db;
     compaction->options = options;

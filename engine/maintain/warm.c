@@ -77,7 +77,7 @@ tell(const struct warming *warming, uint64_t done)
     if (options->progress == NULL ||
         options->progress(options->context, done * page_bytes, warming->total * page_bytes) == 0)
         return FTK_OK;
-    return FTK_FAIL(FTK_CANCELED, "the reading was canceled");
+    return FTK_FAIL(FTK_CANCELED, "cache warming was canceled");
 }
 
 /* They are asked for, as many as there may be. */

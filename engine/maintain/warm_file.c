@@ -48,7 +48,7 @@ warm_file_read(kiln_db *db, struct warm_pages *pages)
     pages->wide = space.pages_live * db->page_bytes <= cache_limit() / 4 * 3;
     if (ftk_file_open_in(db->dir, WARM_FILE, FTK_OPEN_READ_ONLY, &file) == FTK_OK &&
         file_load(db, file, pages) != FTK_OK)
-        ftk_log(&db->log_to, FTK_LOG_INFO, "%s: not read: %s", file->path, ftk_error_last()->text);
+        ftk_log(&db->log_to, FTK_LOG_INFO, "%s: ignored: %s", file->path, ftk_error_last()->text);
     ftk_file_close(file);
 }
 
@@ -174,7 +174,7 @@ file_store(kiln_db *db, const struct runs *runs)
 
     FTK_TRY(ftk_dir_space(db->dir, &free_bytes, &total_bytes));
     if (free_bytes / DISK_SHARE < runs->size + BLOCK_BYTES) {
-        rc = FTK_FAIL(FTK_NOSPACE, "little space is left");
+        rc = FTK_FAIL(FTK_NOSPACE, "disk space is low");
         goto out;
     }
     FTK_TRY(ftk_file_open_in(db->dir, WARM_FILE, FTK_OPEN_CREATE, &file));
@@ -203,7 +203,7 @@ warm_file_write(kiln_db *db)
     }
     ftk_free(runs.bytes);
     if (rc != FTK_OK) {
-        ftk_log(&db->log_to, FTK_LOG_INFO, "%s: %s is not written: %s", db->path, WARM_FILE,
+        ftk_log(&db->log_to, FTK_LOG_INFO, "%s: cannot write %s: %s", db->path, WARM_FILE,
                 ftk_error_last()->text);
         (void)ftk_dir_remove(db->dir, WARM_FILE); /* on a full disk its space is of more use */
     }

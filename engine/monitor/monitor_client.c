@@ -93,7 +93,7 @@ time_left(const kiln_owner *owner, uint64_t *left_ns_out)
     *left_ns_out = now_ns < owner->deadline_ns ? owner->deadline_ns - now_ns : 0;
     if (*left_ns_out > 0)
         return FTK_OK;
-    return FTK_FAIL(FTK_TIMEOUT, "the owner of %s has not answered within %u ms", owner->dir->path,
+    return FTK_FAIL(FTK_TIMEOUT, "the owner of %s did not answer within %u ms", owner->dir->path,
                     owner->timeout_ms);
 }
 
@@ -118,7 +118,7 @@ transfer(kiln_owner *owner, struct ftk_socket *socket, unsigned way, uint8_t *by
     }
 out:
     if (rc == FTK_NOTFOUND) /* it closes, or has made room for others: the next try tells */
-        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner has hung up");
+        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner closed the connection");
     return rc;
 }
 
@@ -246,12 +246,13 @@ kiln_owner_get(kiln_owner *owner, const char *collection, const void *key, size_
 
     *value_out = (kiln_slice){NULL, 0};
     if (name_size == 0 || name_size > KILN_COLLECTION_NAME_MAX)
-        return FTK_FAIL(FTK_INVALID, "the name of a collection has 1 to %d bytes",
+        return FTK_FAIL(FTK_INVALID, "a collection name must have 1 to %d bytes",
                         KILN_COLLECTION_NAME_MAX);
     if (key == NULL && key_size > 0)
         return FTK_FAIL(FTK_INVALID, "the key is NULL");
     if (key_size > KILN_KEY_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a key of %zu bytes: at most %d", key_size, KILN_KEY_MAX);
+        return FTK_FAIL(FTK_TOOBIG, "a key of %zu bytes is too long: the limit is %d", key_size,
+                        KILN_KEY_MAX);
     memcpy(request + CONTROL_BODY, collection, name_size + 1);
     if (key_size > 0)
         memcpy(request + CONTROL_BODY + name_size + 1, key, key_size);
@@ -259,7 +260,7 @@ kiln_owner_get(kiln_owner *owner, const char *collection, const void *key, size_
     if (rc != FTK_OK || owner->body.size == 0)
         return rc;
     if (owner->body.bytes[0] != 1)
-        return FTK_FAIL(FTK_CORRUPT, "the owner's answer to a get is not one");
+        return FTK_FAIL(FTK_CORRUPT, "the owner's reply to a get is malformed");
     *value_out = (kiln_slice){owner->body.bytes + 1, owner->body.size - 1};
     return KILN_OK;
 }

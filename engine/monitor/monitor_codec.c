@@ -103,9 +103,9 @@ static ftk_status
 page_check(const uint8_t *bytes, size_t size)
 {
     if (size < STATUS_STAT_COUNT || memcmp(bytes, STATUS_MAGIC, STATUS_VERSION) != 0)
-        return FTK_FAIL(FTK_FOREIGN, STATUS_FILE " is not a status page of kiln");
+        return FTK_FAIL(FTK_FOREIGN, STATUS_FILE " is not a kiln status page");
     if (ftk_get_le32(bytes + STATUS_VERSION) != STATUS_FORMAT)
-        return FTK_FAIL(FTK_VERSION, "the status page is of version %u, and this kiln reads %d",
+        return FTK_FAIL(FTK_VERSION, "the status page has version %u; this build reads version %d",
                         ftk_get_le32(bytes + STATUS_VERSION), STATUS_FORMAT);
     if (size != STATUS_BYTES)
         return FTK_FAIL(FTK_CORRUPT, "the status page has %zu bytes, not %d", size, STATUS_BYTES);
@@ -113,7 +113,7 @@ page_check(const uint8_t *bytes, size_t size)
         return FTK_FAIL(FTK_CORRUPT, "the status page fails its checksum");
     if (ftk_get_le32(bytes + STATUS_STAT_COUNT) > STAT_COUNT_MAX ||
         ftk_get_le32(bytes + STATUS_RESERVED) != 0)
-        return FTK_FAIL(FTK_CORRUPT, "the status page has a field that cannot be");
+        return FTK_FAIL(FTK_CORRUPT, "the status page has an invalid field");
     return FTK_OK;
 }
 
@@ -187,12 +187,12 @@ monitor__head_decode(const uint8_t head[CONTROL_BODY], size_t size_max, uint32_t
     *code_out = 0;
     *size_out = 0;
     if (memcmp(head + CONTROL_MAGIC_AT, CONTROL_MAGIC, CONTROL_VERSION) != 0)
-        return FTK_FAIL(FTK_FOREIGN, "what came over " CONTROL_FILE " is no message of kiln");
+        return FTK_FAIL(FTK_FOREIGN, "the data received on " CONTROL_FILE " is not a kiln message");
     if (ftk_get_le16(head + CONTROL_VERSION) != CONTROL_FORMAT)
-        return FTK_FAIL(FTK_VERSION, "a message of version %u came, and this kiln speaks %d",
+        return FTK_FAIL(FTK_VERSION, "received a message of version %u; this build uses version %d",
                         ftk_get_le16(head + CONTROL_VERSION), CONTROL_FORMAT);
     if (body_size > size_max - CONTROL_BODY)
-        return FTK_FAIL(FTK_TOOBIG, "a message with a body of %u bytes came: at most %zu",
+        return FTK_FAIL(FTK_TOOBIG, "received a message body of %u bytes: the limit is %zu",
                         body_size, size_max - CONTROL_BODY);
     *code_out = ftk_get_le16(head + CONTROL_CODE);
     *size_out = CONTROL_BODY + (size_t)body_size;
@@ -205,7 +205,7 @@ get_decode(const uint8_t *body, size_t size, struct monitor_request *request)
     const uint8_t *zero = memchr(body, 0, size);
 
     if (zero == NULL)
-        return FTK_FAIL(FTK_INVALID, "the name of the collection has no end");
+        return FTK_FAIL(FTK_INVALID, "the collection name is not terminated");
     *request = (struct monitor_request){.code = CONTROL_GET,
                                         .collection = (const char *)body,
                                         .key = {zero + 1, size - (size_t)(zero + 1 - body)}};
@@ -226,9 +226,9 @@ monitor__request_decode(const uint8_t *bytes, size_t size, struct monitor_reques
     if (rc != FTK_OK || size < whole)
         return rc;
     if (code < CONTROL_REPORT || code > CONTROL_GET)
-        return FTK_FAIL(FTK_UNSUPPORTED, "the owner does not know request %u", code);
+        return FTK_FAIL(FTK_UNSUPPORTED, "the owner does not support request %u", code);
     if (size > whole || (code != CONTROL_GET && whole > CONTROL_BODY))
-        return FTK_FAIL(FTK_INVALID, "request %u has more bytes than it takes", code);
+        return FTK_FAIL(FTK_INVALID, "request %u has trailing bytes", code);
     if (code == CONTROL_GET)
         return get_decode(bytes + CONTROL_BODY, whole - CONTROL_BODY, request);
     request->code = code;

@@ -69,7 +69,7 @@ kiln_inbox_new(kiln_options *options_inout, kiln_inbox **inbox_out)
 
     *inbox_out = NULL;
     if (options_inout->size < offsetof(kiln_options, event_context) + sizeof(void *))
-        return FTK_FAIL(FTK_INVALID, "kiln_options: its size is not set (kiln_options_init)");
+        return FTK_FAIL(FTK_INVALID, "kiln_options: size is not set; call kiln_options_init");
     FTK_TRY(ftk_zalloc(sizeof(*inbox), &memory));
     inbox = memory;
     ftk_mutex_init(&inbox->mutex);
@@ -105,9 +105,9 @@ kiln_inbox_take(kiln_inbox *inbox, uint32_t timeout_ms, const kiln_event **event
         *event_out = &inbox->lent.event;
         *level_out = inbox->lent.level;
     } else if (inbox->is_ended) {
-        rc = FTK_FAIL(FTK_NOTFOUND, "the inbox is ended and empty");
+        rc = FTK_FAIL(FTK_NOTFOUND, "the inbox is closed and empty");
     } else {
-        rc = FTK_FAIL(FTK_TIMEOUT, "nothing came into the inbox within %u ms", timeout_ms);
+        rc = FTK_FAIL(FTK_TIMEOUT, "no message arrived in the inbox within %u ms", timeout_ms);
     }
     ftk_mutex_unlock(&inbox->mutex);
     return rc;

@@ -32,7 +32,7 @@ value_add(kiln_txn *txn, kiln_coll coll, kiln_slice key, struct ftk_buffer *answ
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
     if (size > KILN_OWNER_VALUE_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "the value has %llu bytes, and the owner hands out %d at most",
+        return FTK_FAIL(FTK_TOOBIG, "the value has %llu bytes, but the owner returns at most %d",
                         (unsigned long long)size, KILN_OWNER_VALUE_MAX);
     room = ftk_buffer_reserve(answer, 1 + (size_t)size);
     if (room == NULL)
@@ -151,9 +151,9 @@ monitor__job_start(struct monitor_jobs *jobs, struct monitor_job *job)
     if (atomic_load(&jobs->pauses) > 0)
         rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is closing the database");
     else if (code == CONTROL_COMPACT && jobs->running[code] > 0)
-        rc = FTK_FAIL(FTK_STATE, "%s is being compacted already", jobs->db->path);
+        rc = FTK_FAIL(FTK_STATE, "%s is already being compacted", jobs->db->path);
     else if (jobs->running[code] == MONITOR_JOBS_OF_A_KIND)
-        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is at work on many such requests");
+        rc = FTK_FAIL(FTK_WOULDBLOCK, "the owner is busy with too many requests of this kind");
     else
         jobs->running[code]++;
     ftk_mutex_unlock(&jobs->mutex);

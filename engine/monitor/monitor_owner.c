@@ -10,7 +10,7 @@
 static void
 warn(kiln_db *db, const char *what)
 {
-    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s goes without %s: %s", db->path, what,
+    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s runs without %s: %s", db->path, what,
             ftk_error_last()->text);
 }
 

@@ -118,7 +118,7 @@ throttle_end(struct monitor_watch *watch, kiln_db *db)
     char time[FTK_NUMBER_TEXT_MAX];
 
     watch->throttled_at_ns = 0;
-    event_tell(db, &event, FTK_LOG_INFO, "%s: writers are no longer slowed; they slept %s",
+    event_tell(db, &event, FTK_LOG_INFO, "%s: writers are no longer throttled; they slept %s",
                db->path, ftk_latency_text(time, event.ns));
 }
 
@@ -137,7 +137,7 @@ throttle_look(struct monitor_watch *watch, kiln_db *db, const kiln_stat *stat)
     if (watch->throttled_at_ns == 0) {
         watch->throttle_before_ns = watch->throttle_ns;
         event_tell(db, &event, FTK_LOG_WARNING,
-                   "%s: writers are slowed so that checkpoints keep up; %s dirty", db->path,
+                   "%s: writers are throttled so that checkpoints keep up; %s dirty", db->path,
                    ftk_bytes_text(bytes, event.bytes));
     }
     watch->throttle_ns = stat->throttle_ns;
@@ -165,7 +165,7 @@ reader_look(struct monitor_watch *watch, kiln_db *db, const struct monitor_page 
         return;
     watch->reader_told_id = event.txn_id;
     event_tell(db, &event, FTK_LOG_WARNING,
-               "%s: a reader%s%s of thread %u (%s) has kept transaction %llu for %s; %s of dead "
+               "%s: a reader%s%s of thread %u (%s) has held transaction %llu for %s; %s of dead "
                "pages are not free yet",
                db->path, *event.name != 0 ? " " : "", event.name, report->reader_thread,
                report->reader_thread_name, (unsigned long long)event.txn_id,

@@ -168,7 +168,8 @@ close_note_write(kiln_db *db)
     struct ftk_error before = *ftk_error_last();
 
     if (close_note_put(db) != FTK_OK) {
-        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: closed, but no note was left: %s", db->path,
+        ftk_log(&db->log_to, FTK_LOG_WARNING,
+                "%s: closed, but cannot record the clean shutdown: %s", db->path,
                 ftk_error_last()->text);
         ftk_error_set(&before);
     }

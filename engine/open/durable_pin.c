@@ -104,12 +104,12 @@ durable_mark_with_map(kiln_db *db, struct ftk_file *file, uint64_t held, struct 
             memcmp(header_out->identity, db->identity, sizeof(db->identity)) != 0) {
             if (held == UINT64_MAX || header_out->snapshot.id > held)
                 mark_clear(file, held, header_out->snapshot.id);
-            return FTK_FAIL(FTK_FOREIGN, "%s has become another database", file->path);
+            return FTK_FAIL(FTK_FOREIGN, "%s was replaced by another database", file->path);
         }
         if (header_out->snapshot.id == held)
             return FTK_OK;
         if (held != UINT64_MAX && header_out->snapshot.id < held) /* its mark may be in use */
-            return FTK_FAIL(FTK_CORRUPT, "%s has gone back to an earlier checkpoint", file->path);
+            return FTK_FAIL(FTK_CORRUPT, "%s has reverted to an earlier checkpoint", file->path);
         rc = map_read(db, file, header_out, space_out);
         if (rc == FTK_OK)
             return rc;
@@ -155,7 +155,8 @@ durable_marks_heed(kiln_db *db)
     ftk_status rc;
 
     if (ftk_file_is_marked(db->data, durable + 1, INT64_MAX))
-        return FTK_FAIL(FTK_INUSE, "%s: somebody reads a later checkpoint than the file has",
+        return FTK_FAIL(FTK_INUSE,
+                        "%s: a reader is using a later checkpoint than the file contains",
                         db->data->path);
     rc = marked_pages_find(db, &newest, &pages);
     if (rc == FTK_OK && newest != 0)

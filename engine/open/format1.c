@@ -156,7 +156,7 @@ format1_header_read(struct ftk_file *file, struct header *header_out)
              (header->page_bytes & (header->page_bytes - 1)) != 0 ||
              header->pages_end > PAGE_ID_MAX || header->snapshot.coll_next == 0 ||
              (header->snapshot.id | header->snapshot.lsn) > INT64_MAX / 2)
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: the header has impossible values", file->path);
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: the header has invalid values", file->path);
 out:
     return rc;
 }
@@ -195,7 +195,7 @@ value_begin(struct format1 *reader, const uint8_t *ref)
     ftk_status rc = FTK_OK;
 
     if (size == 0 || size > KILN_VALUE_MAX)
-        return damaged(reader, id_get(ref), "begins a value of an impossible size");
+        return damaged(reader, id_get(ref), "begins a value of invalid size");
     reader->value_size = size;
     reader->value_done = 0;
     list_bytes = (size + PIECE_BYTES - 1) / PIECE_BYTES * ID_BYTES;
@@ -324,7 +324,7 @@ format1_each_item(struct format1 *reader, const struct format1_coll *coll,
     ftk_status rc = FTK_OK;
 
     if (coll->height > HEIGHT_MAX)
-        return damaged(reader, coll->root, "is the root of a tree of impossible height");
+        return damaged(reader, coll->root, "is the root of a tree of invalid height");
     if (coll->height > 0) {
         FTK_TRY(ftk_alloc((size_t)coll->height * reader->header->page_bytes, (void **)&scan.pages));
         FTK_TRY(page_visit(&scan, coll->root, coll->height - 1));

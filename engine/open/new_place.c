@@ -63,7 +63,7 @@ log_parent_judge(const char *path, const char *log_path)
         return rc;
     kiln_slice ours = name_of(path), above = name_of(parent);
     if (ftk_bytes_compare(ours.data, ours.size, above.data, above.size) != 0)
-        rc = FTK_FAIL(FTK_NOTFOUND, "there is no directory %.200s for the log", parent);
+        rc = FTK_FAIL(FTK_NOTFOUND, "the log directory %.200s does not exist", parent);
     ftk_free(parent);
     return rc;
 }
@@ -81,8 +81,8 @@ log_check(struct ftk_disk *disk, const char *log_path, bool taken_over)
         FTK_TRY(rfl_is_in(log, &used));
     if (used)
         rc = FTK_FAIL(FTK_FOREIGN,
-                      "%.120s has a log, and a new database begins its own: move that one away, or "
-                      "name another place",
+                      "%.120s already has a log, and a new database needs its own: move that "
+                      "log away, or choose another directory",
                       log->path);
 out:
     ftk_dir_close(log);

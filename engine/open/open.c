@@ -61,7 +61,7 @@ verify_page(void *context, uint64_t page_id, const void *memory)
         return FTK_FAIL(FTK_CORRUPT, "%s: page %llu fails its checksum", db->data->path,
                         (unsigned long long)page_id);
     if (node_birth(page) >= db_births(db)) /* it would pass for one of a later transaction */
-        return FTK_FAIL(FTK_CORRUPT, "%s: page %llu is of transaction %llu, which never was",
+        return FTK_FAIL(FTK_CORRUPT, "%s: page %llu has the invalid transaction number %llu",
                         db->data->path, (unsigned long long)page_id,
                         (unsigned long long)node_birth(page));
     rc = node_validate(page, db->page_bytes, page_id, true);
@@ -69,7 +69,7 @@ verify_page(void *context, uint64_t page_id, const void *memory)
         return rc;
     for (uint32_t i = 0; i < node_count(page); i++)
         if (page_ref_id(node_child(page, i)) >= db->fast->pages_max)
-            return FTK_FAIL(FTK_CORRUPT, "%s: page %llu refers to page %llu, which cannot be",
+            return FTK_FAIL(FTK_CORRUPT, "%s: page %llu has an invalid reference to page %llu",
                             db->data->path, (unsigned long long)page_id,
                             (unsigned long long)page_ref_id(node_child(page, i)));
     return FTK_OK;
@@ -127,8 +127,8 @@ options_check(const kiln_options *o)
 {
     if (o->page_bytes < PAGE_BYTES_MIN || o->page_bytes > PAGE_BYTES_MAX ||
         (o->page_bytes & (o->page_bytes - 1)) != 0)
-        return FTK_FAIL(FTK_INVALID, "page size %u: a power of two from %d to %d", o->page_bytes,
-                        PAGE_BYTES_MIN, PAGE_BYTES_MAX);
+        return FTK_FAIL(FTK_INVALID, "invalid page size %u: must be a power of two from %d to %d",
+                        o->page_bytes, PAGE_BYTES_MIN, PAGE_BYTES_MAX);
     if (o->durability > KILN_LAZY)
         return FTK_FAIL(FTK_INVALID, "durability %d", (int)o->durability);
     if (o->flags &
@@ -140,21 +140,22 @@ options_check(const kiln_options *o)
     if ((o->flags & KILN_MEMORY) &&
         ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY | KILN_WITHOUT_LOG)) != 0 ||
          o->rfl_dir != NULL || o->archive != NULL))
-        return FTK_FAIL(FTK_INVALID, "a database in memory is new, and has no log");
+        return FTK_FAIL(FTK_INVALID, "an in-memory database is always new and has no log");
     if (o->memory_bytes_max != 0 && o->memory_bytes_max < MEMORY_BYTES_MIN)
-        return FTK_FAIL(FTK_INVALID, "memory_bytes_max is %llu: at least %d",
+        return FTK_FAIL(FTK_INVALID, "memory_bytes_max is %llu: the minimum is %d",
                         (unsigned long long)o->memory_bytes_max, MEMORY_BYTES_MIN);
     if ((o->flags & KILN_LOG_MOVED) && (o->rfl_dir == NULL || (o->flags & KILN_EXTERNAL_LOG)))
-        return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED goes with rfl_dir, which says where it is");
+        return FTK_FAIL(FTK_INVALID, "KILN_LOG_MOVED needs rfl_dir, the log's new location");
     if ((o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) && (o->flags & KILN_CREATE))
         return FTK_FAIL(FTK_INVALID, "a database cannot be created read-only");
     if (o->rfl_segment_bytes < RFL_SEGMENT_BYTES_MIN || o->rfl_segment_bytes % 4096 != 0)
-        return FTK_FAIL(FTK_INVALID, "log segments of %u bytes: a multiple of 4096 from %u on",
+        return FTK_FAIL(FTK_INVALID,
+                        "invalid log segment size %u: must be a multiple of 4096, at least %u",
                         o->rfl_segment_bytes, RFL_SEGMENT_BYTES_MIN);
     if (o->archive != NULL && (o->flags & KILN_NO_ARCHIVE))
-        return FTK_FAIL(FTK_INVALID, "archiving cannot be given up and asked for at once");
+        return FTK_FAIL(FTK_INVALID, "KILN_NO_ARCHIVE cannot be combined with an archive callback");
     if (o->io_depth > 4096)
-        return FTK_FAIL(FTK_INVALID, "I/O depth %u: at most 4096", o->io_depth);
+        return FTK_FAIL(FTK_INVALID, "invalid I/O depth %u: the limit is 4096", o->io_depth);
     return FTK_OK;
 }
 
@@ -348,7 +349,7 @@ archiving_resolve(kiln_db *db, uint32_t header_flags)
     db->archiving = before || (db->options.archive != NULL && db_has_log(db));
     if (before && db->options.archive == NULL && !db->read_only)
         ftk_log(&db->log_to, FTK_LOG_WARNING,
-                "%s: log segments are to be archived, and this open has no function for it: they "
+                "%s: archiving is enabled, but this open has no archive callback: log segments "
                 "are kept",
                 db->path);
 }
@@ -359,8 +360,9 @@ cache_check(const kiln_db *db, uint32_t page_bytes)
     if (cache_limit() / page_bytes >= CACHE_PAGES_MIN)
         return FTK_OK;
     return FTK_FAIL(
-        FTK_INVALID, "%s has pages of %u bytes: a cache of %llu bytes is too small, at least %u",
-        db->path, page_bytes, (unsigned long long)cache_limit(), CACHE_PAGES_MIN * page_bytes);
+        FTK_INVALID,
+        "%s has pages of %u bytes: a cache of %llu bytes is too small; the minimum is %u", db->path,
+        page_bytes, (unsigned long long)cache_limit(), CACHE_PAGES_MIN * page_bytes);
 }
 
 /*
@@ -377,7 +379,7 @@ creation_claim(kiln_db *db)
     FTK_TRY(ftk_file_lock(db->data, true));
     rc = ftk_dir_identify(db->dir, DATA_FILE_NEW, &named);
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity)))
-        rc = FTK_FAIL(FTK_INUSE, "%s: somebody else has just created it", db->path);
+        rc = FTK_FAIL(FTK_INUSE, "%s was created concurrently by another caller", db->path);
 out:
     return rc;
 }
@@ -390,7 +392,7 @@ creation_end(kiln_db *db)
     ftk_status rc = ftk_dir_rename(db->dir, DATA_FILE_NEW, DATA_FILE);
 
     if (rc == FTK_EXISTS)
-        return FTK_FAIL(FTK_INUSE, "%s: somebody else has just put a " DATA_FILE " there",
+        return FTK_FAIL(FTK_INUSE, "%s: another caller has just created a " DATA_FILE " there",
                         db->path);
     if (rc == FTK_OK)
         db->data->path[shown] = '\0'; /* messages name it as it is called now */
@@ -414,7 +416,8 @@ creation_take_up(kiln_db *db)
     FTK_TRY(ftk_file_size(db->data, &size));
     if (!again && size > 0) {
         rc = FTK_FAIL(FTK_FOREIGN,
-                      "%s is not what a creation has left: move it away, or call it " DATA_FILE,
+                      "%s is not left over from an interrupted creation: move it away, or "
+                      "rename it to " DATA_FILE,
                       db->data->path);
         goto out;
     }
@@ -499,7 +502,7 @@ create(kiln_db *db)
     if (!db->unnamed)
         FTK_TRY(creation_end(db));
     db->made = true;
-    ftk_log(&db->log_to, FTK_LOG_INFO, "%s: created, pages of %u bytes", db->path,
+    ftk_log(&db->log_to, FTK_LOG_INFO, "%s: created with pages of %u bytes", db->path,
             db->options.page_bytes);
 out:
     return rc;
@@ -569,7 +572,8 @@ data_lock(kiln_db *db)
     if (rc == FTK_OK)
         rc = ftk_dir_identify(db->dir, DATA_FILE, &named);
     if (rc == FTK_OK && !ftk_identity_same(&named, &db->data->identity))
-        rc = FTK_FAIL(FTK_INUSE, "%s: somebody has just put another " DATA_FILE " there", db->path);
+        rc = FTK_FAIL(FTK_INUSE, "%s: another caller has just put a different " DATA_FILE " there",
+                      db->path);
     return rc;
 }
 
@@ -921,13 +925,13 @@ db_close(kiln_db *db)
     if (rc != FTK_OK)
         return rc;
     if (early_is_used(db))
-        return FTK_FAIL(FTK_STATE, "transactions are under way");
+        return FTK_FAIL(FTK_STATE, "transactions are still active");
     rc = early_wait(db); /* the replay's transactions count as open, too */
     worker_stop(db);     /* and so do those of tasks */
     uint64_t open_txns = atomic_load(&db->open_txns);
     if (open_txns > 0) {
         worker_resume(db);
-        return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are under way",
+        return FTK_FAIL(FTK_STATE, "%llu transactions or checkpoints are still active",
                         (unsigned long long)open_txns);
     }
     db_monitor.end(db);

@@ -59,7 +59,7 @@ db_log_kind_check(const kiln_db *db, const struct header *header)
 {
     if (!(header->flags & HEADER_EXTERNAL_LOG) == !(db->options.flags & KILN_EXTERNAL_LOG))
         return FTK_OK;
-    return FTK_FAIL(FTK_INVALID, "%s was made with%s an external log", db->path,
+    return FTK_FAIL(FTK_INVALID, "%s was created with%s an external log", db->path,
                     header->flags & HEADER_EXTERNAL_LOG ? "" : "out");
 }
 

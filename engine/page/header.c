@@ -150,7 +150,7 @@ decode(const uint8_t *block, struct header *header)
                         version, FILE_VERSION_OLDEST, FILE_VERSION);
     if (page_bytes < PAGE_BYTES_MIN || page_bytes > PAGE_BYTES_MAX ||
         (page_bytes & (page_bytes - 1)) != 0)
-        return FTK_FAIL(FTK_CORRUPT, "header: page size %u", page_bytes);
+        return FTK_FAIL(FTK_CORRUPT, "header: invalid page size %u", page_bytes);
     memset(header, 0, sizeof(*header));
     header->versions_behind = FILE_VERSION - version;
     header->page_bytes = page_bytes;
@@ -170,9 +170,9 @@ decode(const uint8_t *block, struct header *header)
     if ((header->flags & ~(uint32_t)HEADER_FLAGS_KNOWN) != 0)
         return FTK_FAIL(FTK_VERSION, "header: unknown flags %#x", header->flags);
     if (!log_dir_decode(block, header))
-        return FTK_FAIL(FTK_CORRUPT, "header: impossible place of the log");
+        return FTK_FAIL(FTK_CORRUPT, "header: invalid log location");
     if (!history_decode(block, &header->history))
-        return FTK_FAIL(FTK_CORRUPT, "header: impossible list of ancestors");
+        return FTK_FAIL(FTK_CORRUPT, "header: invalid list of ancestors");
     if (!is_zero(block + HEADER_RESERVED, HEADER_CHECKSUM - HEADER_RESERVED))
         return FTK_FAIL(FTK_CORRUPT, "header: reserved bytes are not zero");
     if (header->snapshot.catalog_height > TREE_HEIGHT_MAX || header->pages_end > PAGE_ID_MAX ||
@@ -180,10 +180,10 @@ decode(const uint8_t *block, struct header *header)
         (header->snapshot.catalog_height == 0 && header->snapshot.catalog_keys != 0) ||
         (header->snapshot.catalog_height == 0) != page_ref_is_none(header->snapshot.catalog_root) ||
         (header->snapshot.catalog_height == 0) != (page_ref_id(header->snapshot.catalog_root) == 0))
-        return FTK_FAIL(FTK_CORRUPT, "header: impossible catalog");
+        return FTK_FAIL(FTK_CORRUPT, "header: invalid catalog");
     if (header->snapshot.id > INT64_MAX || header->snapshot.lsn > INT64_MAX ||
         header->checkpoint > INT64_MAX) /* what comes after them is counted up from there */
-        return FTK_FAIL(FTK_CORRUPT, "header: impossible number of a transaction or checkpoint");
+        return FTK_FAIL(FTK_CORRUPT, "header: invalid transaction or checkpoint number");
     return FTK_OK;
 }
 
@@ -342,7 +342,7 @@ find(struct ftk_file *file, struct found *found, const uint8_t **newest_out, uns
                               (void **)&found->blocks));
     FTK_TRY(ftk_file_size(file, &size));
     if (size < HEADER_REGION_BYTES) {
-        rc = FTK_FAIL(FTK_FOREIGN, "%s has only %llu bytes: not a kiln database, or cut",
+        rc = FTK_FAIL(FTK_FOREIGN, "%s has only %llu bytes: truncated, or not a kiln database",
                       file->path, (unsigned long long)size);
         goto out;
     }
@@ -353,8 +353,8 @@ find(struct ftk_file *file, struct found *found, const uint8_t **newest_out, uns
     if (found->number[other][0] == 0 && found->number[other][1] == 0 &&
         !(newest == 1 && is_zero(found_block(found, other, 1), HEADER_BLOCK_BYTES)))
         rc = FTK_FAIL(FTK_CORRUPT,
-                      "%s: both copies of header slot %u are damaged; checkpoint %llu is whole but "
-                      "may not be the last",
+                      "%s: both copies of header slot %u are damaged; checkpoint %llu is intact "
+                      "but may not be the latest",
                       file->path, other, (unsigned long long)newest);
 out:
     return rc;
@@ -371,8 +371,8 @@ header_read(struct ftk_file *file, struct header *header_out, bool *whole_out)
     FTK_TRY(find(file, &found, &newest, &slot));
     FTK_TRY(decode(newest, header_out));
     if (header_out->checkpoint % HEADER_SLOTS != slot)
-        rc = FTK_FAIL(FTK_CORRUPT, "%s: header of checkpoint %llu in slot %u", file->path,
-                      (unsigned long long)header_out->checkpoint, slot);
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: the header of checkpoint %llu is in the wrong slot, %u",
+                      file->path, (unsigned long long)header_out->checkpoint, slot);
     *whole_out = true;
     for (unsigned i = 0; i < HEADER_SLOTS * HEADER_COPIES; i++)
         *whole_out &= !copy_is_behind(&found, i / HEADER_COPIES, i % HEADER_COPIES);
@@ -395,8 +395,8 @@ header_settle(struct ftk_file *file, const struct ftk_log *log, const struct hea
     encode(header, block);
     if (memcmp(block, newest, HEADER_BLOCK_BYTES) != 0) {
         rc = FTK_FAIL(FTK_IO,
-                      "%s: the header is not what it was a moment ago: what a failed process left "
-                      "was lost meanwhile, open again",
+                      "%s: the header changed during the open: unsynced writes of a failed "
+                      "process were lost; open the database again",
                       file->path);
         goto out;
     }
@@ -404,7 +404,7 @@ header_settle(struct ftk_file *file, const struct ftk_log *log, const struct hea
     FTK_TRY(copies_write(file, &found, true));
     for (unsigned i = 0; i < HEADER_SLOTS * HEADER_COPIES; i++)
         if (copy_is_behind(&found, i / HEADER_COPIES, i % HEADER_COPIES))
-            ftk_log(log, FTK_LOG_WARNING, "%s: header slot %u copy %u repaired from its twin",
+            ftk_log(log, FTK_LOG_WARNING, "%s: header slot %u copy %u repaired from the other copy",
                     file->path, i / HEADER_COPIES, i % HEADER_COPIES);
 out:
     ftk_free(found.blocks);

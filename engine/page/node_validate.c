@@ -85,14 +85,14 @@ validate_header(const uint8_t *page, uint32_t bytes, uint64_t id)
     if ((page[PAGE_FLAGS] & ~PAGE_FLAGS_KNOWN) != 0)
         return bad(id, "unknown flags");
     if ((type == PAGE_LEAF) != (page[PAGE_LEVEL] == 0))
-        return bad(id, "level does not fit the type");
+        return bad(id, "level does not match the page type");
     if (page[PAGE_HEAD_BYTES] != 4 && page[PAGE_HEAD_BYTES] != 2)
         return bad(id, "head size is neither 2 nor 4");
     if (count > node_capacity(page) || (type == PAGE_INNER && count == 0))
-        return bad(id, "impossible number of entries");
+        return bad(id, "invalid number of entries");
     if (node_prefix_bytes(page) > NODE_KEY_MAX ||
         node_heads_at(page) != node_heads_at_for(node_prefix_bytes(page)))
-        return bad(id, "impossible prefix");
+        return bad(id, "invalid prefix");
     if (node_arrays_end(page) + node_heap_bytes(page) > bytes)
         return bad(id, "slots and heap overlap");
     return FTK_OK;
@@ -176,7 +176,7 @@ entries_fault(const uint8_t *page, uint32_t bytes, struct body_form form, bool o
         if (i >= first && prefix + key.size == 0)
             return "empty key";
         if (form.fixed != 0 && page_ref_is_none(page_ref_get(page + from)))
-            return "reference to no page";
+            return "invalid child page reference";
         if (ordered && i > first && !is_above(&before, &key, head_bytes, page + bytes))
             return "keys are not in ascending order";
     }

@@ -98,7 +98,7 @@ replay_behind(void *context)
 
     ftk_mutex_lock(&early->mutex); /* early_begin has it until the state is set */
     ftk_mutex_unlock(&early->mutex);
-    ftk_log(&db->log_to, FTK_LOG_INFO, "%s: the log is replayed behind the open", db->path);
+    ftk_log(&db->log_to, FTK_LOG_INFO, "%s: replaying the log in the background", db->path);
     rc = recovery_run(db);
     serving_end(early);
     rc = replay_again(db, rc);

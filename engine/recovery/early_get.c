@@ -35,7 +35,7 @@ whole_choose(void *context, uint64_t size, struct value_part *part_out)
     ftk_status rc;
 
     if (size > cache_limit() / VALUE_CACHE_PART || total + size > COPIES_BYTES_MAX)
-        return FTK_ANSWER(FTK_TOOBIG, "too much for an early transaction");
+        return FTK_ANSWER(FTK_TOOBIG, "the value is too large to read until log replay ends");
     FTK_TRY(ftk_alloc(sizeof(*value) + size, (void **)&value));
     *value =
         (struct early_value){.older = early->values, .total_bytes = total + size, .size = size};

@@ -243,7 +243,7 @@ struct reading {
 static ftk_status
 unexpected(void)
 {
-    return FTK_FAIL(FTK_CORRUPT, "the log does not have the operation that belongs here");
+    return FTK_FAIL(FTK_CORRUPT, "the log lacks the expected operation");
 }
 
 /* offset: of the first operation that is wanted; 0: the record's first. */
@@ -312,7 +312,7 @@ op_find(const struct log_index *index, struct reading *reading, kiln_coll coll, 
             memcmp(op->key, key.data, key.size) == 0)
             goto out;
     }
-    rc = FTK_ANSWER(FTK_NOTFOUND, "the log does not have it");
+    rc = FTK_ANSWER(FTK_NOTFOUND, "the key is not in the log");
 out:
     return rc;
 }
@@ -356,7 +356,7 @@ value_copy(struct reading *reading, struct value_part part)
 
     FTK_ASSERT(part.offset <= op->value_size && part.bytes <= op->value_size - part.offset);
     if (part.bytes > 0 && part.offset > SKIP_BYTES_MAX)
-        return FTK_ANSWER(FTK_TOOBIG, "too far into a value of the log");
+        return FTK_ANSWER(FTK_TOOBIG, "the offset is too far into a logged value");
     while (part.bytes > 0) {
         uint64_t skipped, bytes;
         if (large)
@@ -393,7 +393,7 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
     if (!found) {
         *verdict_out = emptied != 0 ? LOG_ABSENT : LOG_UNCHANGED;
     } else if (reading.op.op == OP_SPLICE) {
-        rc = FTK_ANSWER(FTK_STATE, "the log has only a change of the value");
+        rc = FTK_ANSWER(FTK_STATE, "the log has only a partial update of the value");
     } else if (reading.op.op != OP_DELETE) {
         *verdict_out = LOG_PRESENT;
         FTK_TRY(lookup->choose(lookup->context, reading.op.value_size, &part));

@@ -98,7 +98,7 @@ op_change(struct replay *replay, const struct log_operation *op, uint64_t lsn)
         return malformed(lsn, "delete is malformed");
     if (op->op == OP_PUT &&
         (!key_fits(op) || value_is_large(replay->db, op->key_size, op->value_size)))
-        return malformed(lsn, "put of an impossible size");
+        return malformed(lsn, "put has an invalid size");
     if (replay->db->replay_spares && !recovery_batch_ascends(replay->batch, op))
         rc = apply_gathered(replay);
     return rc == FTK_OK ? recovery_batch_add(replay->batch, replay->txn, op) : rc;
@@ -109,7 +109,7 @@ static ftk_status
 absent_check(ftk_status found, uint64_t lsn)
 {
     if (found == FTK_OK)
-        return malformed(lsn, "collection is made a second time");
+        return malformed(lsn, "collection is created twice");
     return found == FTK_NOTFOUND ? FTK_OK : found;
 }
 
@@ -259,11 +259,11 @@ op_chunk(struct replay *replay, const struct log_operation *op, uint64_t lsn)
     const uint8_t *data = op->value;
 
     if (!replay->large_open)
-        return malformed(lsn, "piece of no large value");
+        return malformed(lsn, "value piece outside a large value");
     while (size > 0) {
         size_t n = size < replay->large_left ? (size_t)size : replay->large_left;
         if (n == 0)
-            return malformed(lsn, "large value is longer than it said");
+            return malformed(lsn, "large value is longer than its declared size");
         memcpy(replay->large_to, data, n);
         replay->large_to += n;
         replay->large_left -= n;
@@ -307,7 +307,7 @@ op_savepoint(struct replay *replay, enum log_op op, uint64_t lsn)
     else if (op == OP_RELEASE && replay->savepoints > 0)
         replay->savepoints--;
     else
-        return malformed(lsn, "end of no savepoint");
+        return malformed(lsn, "savepoint end without a savepoint");
     return FTK_OK;
 }
 
@@ -319,7 +319,7 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
          (!replay->large_open && (op->op == OP_SAVEPOINT || op->op == OP_RELEASE))))
         return stream_savepoint(replay, op->op);
     if (replay->large_open && op->op != OP_CHUNK)
-        return malformed(lsn, "large value is shorter than it said");
+        return malformed(lsn, "large value is shorter than its declared size");
     switch (op->op) {
     case OP_PUT: return op_change(replay, op, lsn);
     case OP_DELETE: return op_change(replay, op, lsn);
@@ -427,7 +427,7 @@ replay_record(struct replay *replay, const struct rfl_record *record)
     ftk_status rc = FTK_OK;
 
     if (ops == NULL || id == 0 || (record->kind != LOG_FRAGMENT && record->kind != LOG_COMMIT))
-        return malformed(record->lsn, "not a transaction's record");
+        return malformed(record->lsn, "not a transaction record");
     if (id > replay->id_max)
         replay->id_max = id;
     if (replay->large_id != 0 && replay->large_id != id)
@@ -490,7 +490,7 @@ misfit(ftk_status rc, uint64_t lsn)
     if (rc != FTK_NOTFOUND && rc != FTK_EXISTS && rc != FTK_STATE && rc != FTK_INVALID &&
         rc != FTK_TOOBIG)
         return rc;
-    return FTK_FAIL(FTK_CORRUPT, "the log up to LSN %llu does not fit the database: %s",
+    return FTK_FAIL(FTK_CORRUPT, "the log up to LSN %llu does not match the database: %s",
                     (unsigned long long)lsn, ftk_status_text(rc));
 }
 

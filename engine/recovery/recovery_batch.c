@@ -124,9 +124,7 @@ ordered_apply(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
                    : single_apply(txn, tree, keys[at], values[at]);
     }
     if (rc == FTK_NOTFOUND)
-        return FTK_FAIL(FTK_CORRUPT,
-                        "the log has a delete of a key that is not there, in "
-                        "collection %u",
+        return FTK_FAIL(FTK_CORRUPT, "the log deletes a key that does not exist in collection %u",
                         tree->id);
     return rc;
 }

@@ -176,7 +176,7 @@ copy_run(struct copy *copy, const char *path)
     FTK_TRY(draft_begin(&copy->draft, path, &model));
     FTK_TRY(coll_each(copy->txn, coll_copy, copy));
     if (copy->done != copy->total)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s has %llu keys, and its catalog counts %llu", db->path,
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "%s has %llu keys, but its catalog counts %llu", db->path,
                          (unsigned long long)copy->done, (unsigned long long)copy->total));
     FTK_TRY(tell(copy));
     rc = draft_finish(&copy->draft);

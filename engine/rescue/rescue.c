@@ -78,7 +78,7 @@ rescue__coll_make(struct rescue *rescue, kiln_coll coll, uint8_t flags, kiln_sli
         rc = coll_open_internal(txn, name.data, name.size, 0, &other);
     if (rc == FTK_NOTFOUND)
         return coll_create_numbered(txn, coll, flags, name.data, name.size);
-    return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "collection %u is there already", coll);
+    return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "collection %u already exists", coll);
 }
 
 /* A database that was rescued before has such names already. */
@@ -91,7 +91,7 @@ rescue__coll_unplaced(struct rescue *rescue, kiln_coll coll, const char *what, u
     int size = 0;
 
     if (coll == UINT32_MAX)
-        return FTK_FAIL(FTK_NOSPACE, "the database has no number left for another collection");
+        return FTK_FAIL(FTK_NOSPACE, "cannot create a collection: all collection numbers are used");
     for (unsigned again = 0; rc == FTK_OK; again++) {
         size = snprintf(name_out, KILN_COLLECTION_NAME_MAX, RESCUE_UNPLACED "%s.%llu%s%.0u", what,
                         (unsigned long long)number, again > 0 ? "." : "", again);
@@ -214,7 +214,7 @@ kiln_rescue(const char *path, const char *new_path, const kiln_rescue_options *o
     ftk_status rc = FTK_OK;
 
     if (result_inout != NULL && !struct_size_is_set(result_inout->size))
-        return FTK_FAIL(FTK_INVALID, "the size of a kiln_rescue_result is not set");
+        return FTK_FAIL(FTK_INVALID, "kiln_rescue_result.size is not set");
     if (options != NULL)
         rc = struct_options_read(options, "kiln_rescue_options", &known, sizeof(known));
     if (rc == FTK_OK)

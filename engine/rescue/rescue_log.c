@@ -135,11 +135,11 @@ tree_get_for(struct replay *replay, const struct log_operation *op, bool puts,
         FTK_TRY(rescue__coll_unplaced(rescue, op->coll, "log", op->coll, name));
         rescue__loss(rescue,
                      (kiln_loss){.kind = KILN_LOSS_UNPLACED, .coll = op->coll, .name = name},
-                     "what the log puts into a collection whose name is lost");
+                     "logged writes to a collection whose name is lost");
         rc = txn_tree(rescue->draft.txn, op->coll, tree_out);
     }
     if (rc == FTK_OK && ((*tree_out)->flags & CATALOG_KEYS_ONLY))
-        rc = FTK_ANSWER(FTK_NOTFOUND, "an index is built anew");
+        rc = FTK_ANSWER(FTK_NOTFOUND, "indexes are rebuilt, not replayed");
 out:
     return rc;
 }
@@ -310,7 +310,7 @@ rescue__replay(struct rescue *rescue)
 {
     struct replay replay = {.rescue = rescue, .floor = rescue->headed ? 0 : rescue->birth_max};
     uint64_t lsn = rescue->headed ? rescue->header.snapshot.lsn : RFL_SALVAGE_OLDEST;
-    struct ftk_error why = {.text = "the log is damaged, or a crash has cut a record short"};
+    struct ftk_error why = {.text = "the log is damaged, or a crash truncated a record"};
     ftk_status rc = FTK_OK;
 
     if (rescue->closed || (rescue->header.flags & HEADER_EXTERNAL_LOG))

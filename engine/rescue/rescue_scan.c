@@ -138,7 +138,7 @@ static ftk_status
 leaf_find(struct rescue_scan *scan, uint32_t level)
 {
     struct node node = node_at(scan, level);
-    ftk_status rc = level == 0 ? FTK_OK : FTK_ANSWER(FTK_CORRUPT, "no leaf under it is whole");
+    ftk_status rc = level == 0 ? FTK_OK : FTK_ANSWER(FTK_CORRUPT, "no leaf under it is intact");
 
     for (uint32_t pos = 0; rc == FTK_CORRUPT && pos < node_count(node.page) && scan->budget > 0;
          pos++) {
@@ -161,7 +161,7 @@ orphan_get(struct rescue_scan *scan, uint64_t page, uint32_t level, struct orpha
     scan->budget = SEARCH_PAGES;
     FTK_TRY(rescue__page_read(scan->rescue, page, top.page));
     if (node_level(top.page) != level)
-        FTK_TRY(FTK_ANSWER(FTK_CORRUPT, "the page reads otherwise than before"));
+        FTK_TRY(FTK_ANSWER(FTK_CORRUPT, "the page changed between two reads"));
     FTK_TRY(leaf_find(scan, level));
     orphan->birth = node_birth(top.page);
     orphan->ref = page_ref_make(page, orphan->birth);
@@ -287,7 +287,7 @@ catalog_root_find(struct rescue_scan *scan)
     }
     FTK_TRY(orphans_each(scan, MARK_LIVE, 1, catalog_root_weigh, &root));
     FTK_TRY(orphans_each(scan, MARK_UNSURE, 1, catalog_root_weigh, &root));
-    (void)FTK_ANSWER(FTK_CORRUPT, "no header names its root");
+    (void)FTK_ANSWER(FTK_CORRUPT, "no header refers to its root");
     FTK_TRY(rescue__hole_add(rescue, &rescue->catalog, TREE_HEIGHT_MAX, (struct rescue_range){0}));
     if (root.birth > 0)
         rc = rescue__walk(rescue, &rescue->catalog, root.ref, root.level, (struct rescue_range){0});
@@ -318,7 +318,7 @@ witness_find(struct rescue_scan *scan, struct page_ref ref, uint32_t level, stru
 
     if ((mark & (MARK_LEVEL | MARK_REACHED)) != level + 1 || scan->budget == 0 ||
         (level == 0 && !(mark & MARK_LIVE)))
-        return FTK_ANSWER(FTK_CORRUPT, "it is gone");
+        return FTK_ANSWER(FTK_CORRUPT, "the page is no longer part of the tree");
     scan->budget--;
     FTK_TRY(rescue__page_get(rescue, ref, level, node.page));
     if (mark & MARK_LIVE) {
@@ -351,7 +351,7 @@ witness_raise(struct rescue_scan *scan, const struct orphan *orphan, void *conte
         return FTK_OK;
     witness->ref = orphan->ref;
     witness->level = orphan->level;
-    return FTK_ANSWER(FTK_EXISTS, "its root is found");
+    return FTK_ANSWER(FTK_EXISTS, "its root was found");
 }
 
 /* Rule 6. */
@@ -459,7 +459,7 @@ orphan_keep(struct rescue_scan *scan, const struct orphan *orphan, void *context
                              .coll = tree.coll,
                              .name = tree.name,
                              .low = orphan->range.low},
-                 "%llu pairs from page %llu down, %s", (unsigned long long)tree.keys_seen,
+                 "%llu pairs under page %llu, %s", (unsigned long long)tree.keys_seen,
                  (unsigned long long)page,
                  tree.stale ? "which may have been replaced or deleted"
                             : "whose collection is not known");

@@ -25,7 +25,7 @@ rescue__read(struct rescue *rescue, uint64_t page, uint64_t count, uint8_t *memo
     ftk_status rc;
 
     if (page >= rescue->pages || count > rescue->pages - page)
-        return FTK_FAIL(FTK_CORRUPT, "page %llu lies behind the end of the file",
+        return FTK_FAIL(FTK_CORRUPT, "page %llu lies past the end of the file",
                         (unsigned long long)(page < rescue->pages ? rescue->pages : page));
     rc = ftk_file_read(source->data, memory, size, page * source->page_bytes);
     if (rc != FTK_OK) /* a device that is failing may succeed the next time */
@@ -42,7 +42,7 @@ rescue__page_check(const struct rescue *rescue, uint64_t page, const uint8_t *me
         return FTK_FAIL(FTK_CORRUPT, "page %llu fails its checksum", (unsigned long long)page);
     if (memory[PAGE_TYPE] == PAGE_MAP || node_level(memory) >= TREE_HEIGHT_MAX ||
         node_count(memory) == 0)
-        return FTK_FAIL(FTK_CORRUPT, "page %llu is no page of a tree", (unsigned long long)page);
+        return FTK_FAIL(FTK_CORRUPT, "page %llu is not a tree page", (unsigned long long)page);
     return node_validate(memory, rescue->source->page_bytes, page, true);
 }
 
@@ -61,7 +61,7 @@ rescue__page_get(struct rescue *rescue, struct page_ref ref, uint32_t level, uin
 
     if (rc != FTK_OK || tree_page_fits(memory, ref, level))
         return rc;
-    return FTK_FAIL(FTK_CORRUPT, "page %llu is not the version that is meant: a write was lost",
+    return FTK_FAIL(FTK_CORRUPT, "page %llu is not the expected version: a write was lost",
                     (unsigned long long)page_ref_id(ref));
 }
 
@@ -168,8 +168,8 @@ identity_guess(struct rescue *rescue, const struct clues *clues, uint64_t file_b
         FTK_TRY(rescue__step(rescue, PROBE_BYTES));
     }
     rc = FTK_FAIL(FTK_FOREIGN,
-                  "%s has no header, and no page that fits what the rest of the database says: it "
-                  "is not kiln's, or nothing is left of it",
+                  "%s has no header and no recognizable page: it is not a kiln database, or it "
+                  "is completely destroyed",
                   source->data->path);
 out:
     ftk_free(bytes);
@@ -259,7 +259,7 @@ marks_judge(struct rescue *rescue, const struct maps *maps)
     }
     if (rescue->headed && !exact)
         rescue__loss(rescue, (kiln_loss){.kind = KILN_LOSS_NONE},
-                     "the space map is not the one of checkpoint %llu",
+                     "the space map does not belong to checkpoint %llu",
                      (unsigned long long)rescue->header.checkpoint);
 }
 

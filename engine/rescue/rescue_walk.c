@@ -439,8 +439,7 @@ leaf_check(struct node leaf, uint64_t page, struct rescue_range range)
         (range.high.data == NULL ||
          node_compare(leaf, last, range.high.data, (uint32_t)range.high.size) < 0))
         return FTK_OK;
-    return FTK_FAIL(FTK_CORRUPT, "page %llu has keys that do not belong there",
-                    (unsigned long long)page);
+    return FTK_FAIL(FTK_CORRUPT, "page %llu has keys outside its range", (unsigned long long)page);
 }
 
 ftk_status
@@ -458,7 +457,7 @@ rescue__walk(struct rescue *rescue, struct rescue_tree *tree, struct page_ref re
     FTK_TRY(ftk_alloc(node.bytes, (void **)&node.page));
     rc = rescue__page_get(rescue, ref, level, node.page);
     if (rc == FTK_OK && (*mark & MARK_REACHED))
-        rc = FTK_FAIL(FTK_CORRUPT, "page %llu is reached twice", (unsigned long long)page);
+        rc = FTK_FAIL(FTK_CORRUPT, "page %llu is referenced twice", (unsigned long long)page);
     if (rc == FTK_OK && level == 0)
         rc = leaf_check(node, page, range);
     /* What stands in the place of a page that is meant is old, and no scan is to find it. */

@@ -21,8 +21,8 @@ least_check(const struct room *room)
 {
     if (room->least <= room->free_bytes)
         return FTK_OK;
-    return FTK_FAIL(FTK_NOSPACE, "%.150s needs more than the %llu bytes that are free there",
-                    room->path, (unsigned long long)room->free_bytes);
+    return FTK_FAIL(FTK_NOSPACE, "%.150s needs more than the %llu bytes that are free", room->path,
+                    (unsigned long long)room->free_bytes);
 }
 
 ftk_status
@@ -33,9 +33,9 @@ room_init(struct room *room, const char *path, const struct draft_model *model)
 
     *room = (struct room){.path = path, .page_bytes = bytes, .least = HEADER_REGION_BYTES};
     if (path == NULL || *path == 0)
-        return FTK_FAIL(FTK_INVALID, "no path for the new database");
+        return FTK_FAIL(FTK_INVALID, "the path of the new database is missing");
     if (bytes < PAGE_BYTES_MIN || bytes > PAGE_BYTES_MAX || (bytes & (bytes - 1)) != 0)
-        return FTK_FAIL(FTK_INVALID, "pages of %u bytes: it must be a power of two from %d to %d",
+        return FTK_FAIL(FTK_INVALID, "invalid page size %u: must be a power of two from %d to %d",
                         bytes, PAGE_BYTES_MIN, PAGE_BYTES_MAX);
     room->least += model->external_log ? 0 : RFL_SEGMENT_BYTES_MIN;
     rc = new_place_check(draft_disk(model), path, NULL, &room->free_bytes);
@@ -94,8 +94,8 @@ room_warn(const struct room *room, uint64_t bytes, void (*warn)(void *, const ch
 
     if (warn == NULL || room_has(room, bytes))
         return;
-    snprintf(text, sizeof(text), "%.120s may not fit: it may need %llu bytes, and %llu are free",
-             room->path, (unsigned long long)with_beside(room, bytes),
-             (unsigned long long)room->free_bytes);
+    snprintf(text, sizeof(text),
+             "%.120s may not fit: it may need %llu bytes, but only %llu are free", room->path,
+             (unsigned long long)with_beside(room, bytes), (unsigned long long)room->free_bytes);
     warn(context, text);
 }

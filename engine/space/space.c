@@ -600,9 +600,9 @@ space_open(const struct space_options *options, struct space **space_out)
         /* The end may lie behind that of the file, which a close has cut: end_adjust. */
         if (options->pages_end > PAGE_ID_MAX ||
             space__map_page(space, last_group, 1) >= space->pages_file) {
-            rc = FTK_FAIL(FTK_CORRUPT, "data.kdb is cut: %llu pages, and the header says %llu",
-                          (unsigned long long)space->pages_file,
-                          (unsigned long long)options->pages_end);
+            rc = FTK_FAIL(
+                FTK_CORRUPT, "data.kdb is truncated: it has %llu pages, but the header says %llu",
+                (unsigned long long)space->pages_file, (unsigned long long)options->pages_end);
             goto out;
         }
         if (options->pages_end <= space__map_page(space, last_group, 1)) {

@@ -41,7 +41,7 @@ check_bitmaps(const struct space *space)
     uint64_t avail = 0, live = 0;
 
     if (space->pages_end > (uint64_t)space->group_count << space->group_shift)
-        return "ids are given out behind the last group";
+        return "page ids are allocated past the last group";
     for (uint64_t group = 0; group < space->group_count; group++) {
         uint64_t in_group = 0;
         for (uint64_t word = group * group_words; word < (group + 1) * group_words; word++) {
@@ -51,14 +51,14 @@ check_bitmaps(const struct space *space)
             live += (uint64_t)__builtin_popcountll(space->live[word]);
         }
         if (in_group != space->groups[group].avail)
-            return "a group counts its free pages wrongly";
+            return "a group's free page count is wrong";
         for (unsigned copy = 0; copy < 2; copy++)
             if (!space__bit(space->live, space__map_page(space, group, copy)))
                 return "a map page is not live";
         avail += in_group;
     }
     if (avail != space->pages_avail)
-        return "the free pages are counted wrongly";
+        return "the free page count is wrong";
     /* A new file does not count the pages of its headers. */
     if (live < space->pages_live)
         return "fewer pages are live than are counted";
@@ -84,12 +84,12 @@ check_batch(const struct space *space, const struct space_batch *batch, uint64_t
         struct space_extent extent = batch->extents.items[i];
         uint64_t death = batch->deaths != NULL ? batch->deaths[i] : batch->snapshot;
         if (extent.birth >= death)
-            return "a page died before it was born";
+            return "a page was freed before it was allocated";
         if (batch->deaths != NULL && (batch->snapshot < extent.birth || batch->snapshot >= death))
             return "a page is held for a snapshot that never reached it";
         for (uint32_t k = 0; k < space_extent_count(extent); k++, ++*pages)
             if (!is_pending_page(space, space_extent_page(extent) + k))
-                return "a dead page is live, free, or no page of trees";
+                return "a dead page is live, free, or not a tree page";
     }
     return NULL;
 }
@@ -103,7 +103,7 @@ check_pending(const struct space *space)
     for (size_t i = 0; i < space->limbo.count; i++) {
         const struct space_batch *batch = &space->limbo.items[i];
         if (batch->deaths != NULL || (i > 0 && batch[-1].snapshot >= batch->snapshot))
-            return "the dead in limbo are not in the order of their deaths";
+            return "the dead pages in limbo are not in the order in which they were freed";
         fault = check_batch(space, batch, &pages);
         if (fault != NULL)
             return fault;
@@ -120,7 +120,7 @@ check_pending(const struct space *space)
                 return fault;
         }
     }
-    return pages == space->pages_pending ? NULL : "the pages that wait are counted wrongly";
+    return pages == space->pages_pending ? NULL : "the count of waiting pages is wrong";
 }
 
 /* Hot pages are free, and not in `avail`; each is there once: they are marked there meanwhile. */
@@ -139,7 +139,7 @@ check_hot(const struct space *space)
                 space->avail[page / 64] |= UINT64_C(1) << (page % 64);
                 marked++;
             } else {
-                fault = "a hot page is live, free twice, or no page of trees";
+                fault = "a hot page is live, free twice, or not a tree page";
             }
         }
     }
@@ -147,7 +147,7 @@ check_hot(const struct space *space)
         for (size_t i = 0; i < space->hot[lane].count && marked > 0; i++, marked--)
             space->avail[space->hot[lane].pages[i] / 64] &=
                 ~(UINT64_C(1) << (space->hot[lane].pages[i] % 64));
-    return fault != NULL || all == space->hot_count ? fault : "the hot pages are counted wrongly";
+    return fault != NULL || all == space->hot_count ? fault : "the hot page count is wrong";
 }
 
 const char *
@@ -165,7 +165,7 @@ space_check(struct space *space)
     if (fault == NULL)
         fault = check_hot(space);
     if (fault == NULL && space->checkpointing != 0 && space->checkpointing < space->durable)
-        fault = "a checkpoint goes back behind the durable one";
+        fault = "a checkpoint is older than the durable one";
     ftk_mutex_unlock(&space->mutex);
     return fault;
 }

@@ -65,7 +65,7 @@ group_load(struct space *space, uint64_t group, uint64_t checkpoint, uint8_t *pa
     ftk_status rc;
 
     if (first + 2 > space->pages_file)
-        return FTK_FAIL(FTK_CORRUPT, "data.kdb is cut: map pages of group %llu are missing",
+        return FTK_FAIL(FTK_CORRUPT, "data.kdb is truncated: map pages of group %llu are missing",
                         (unsigned long long)group);
     rc = ftk_file_read(space->file, pages, (size_t)2 * space->page_bytes,
                        first << space->page_shift);
@@ -126,17 +126,18 @@ live_check(const struct space *space)
 
     for (uint64_t page = 0; page < space__first_page(space); page++)
         if (!space__bit(space->live, page))
-            return FTK_FAIL(FTK_CORRUPT, "the space map has header page %llu free",
+            return FTK_FAIL(FTK_CORRUPT, "the space map marks header page %llu as free",
                             (unsigned long long)page);
     for (uint64_t group = 0; group < space->group_count; group++)
         for (unsigned copy = 0; copy < 2; copy++)
             if (!space__bit(space->live, space__map_page(space, group, copy)))
-                return FTK_FAIL(FTK_CORRUPT, "the space map of group %llu has itself free",
+                return FTK_FAIL(FTK_CORRUPT,
+                                "the space map of group %llu marks its own pages as free",
                                 (unsigned long long)group);
     for (uint64_t page = space->pages_end; page < end; page++)
         if (space__bit(space->live, page))
             return FTK_FAIL(FTK_CORRUPT,
-                            "the space map has page %llu in use, behind its end at %llu",
+                            "the space map marks page %llu as in use, past its end at %llu",
                             (unsigned long long)page, (unsigned long long)space->pages_end);
     return FTK_OK;
 }
@@ -149,7 +150,7 @@ end_adjust(struct space *space)
 
     while (end > space->pages_file) {
         if (space__bit(space->live, end - 1))
-            return FTK_FAIL(FTK_CORRUPT, "data.kdb is cut: page %llu is missing",
+            return FTK_FAIL(FTK_CORRUPT, "data.kdb is truncated: page %llu is missing",
                             (unsigned long long)end - 1);
         end--;
     }
@@ -167,7 +168,7 @@ space__maps_load(struct space *space, uint64_t checkpoint, uint64_t map_hash)
     for (uint64_t group = 0; group < space->group_count; group++)
         FTK_TRY(group_load(space, group, checkpoint, pages));
     if (space->map_hash != map_hash) {
-        rc = FTK_FAIL(FTK_CORRUPT, "the space map is not the one checkpoint %llu wrote",
+        rc = FTK_FAIL(FTK_CORRUPT, "the space map does not belong to checkpoint %llu",
                       (unsigned long long)checkpoint);
         goto out;
     }

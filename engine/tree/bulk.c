@@ -118,7 +118,7 @@ ftk_status
 bulk_check_order(const struct kiln_bulk *bulk, const void *key, size_t key_size)
 {
     if (bulk->keys > 0 && ftk_bytes_compare(key, key_size, bulk->last, bulk->last_size) <= 0)
-        return FTK_FAIL(FTK_INVALID, "bulk: key %llu is not above the one before it",
+        return FTK_FAIL(FTK_INVALID, "bulk: key %llu is not greater than the previous key",
                         (unsigned long long)bulk->keys);
     return FTK_OK;
 }

@@ -129,7 +129,7 @@ settle(kiln_cursor *cursor)
     if (leaf != cursor->pinned) {
         if (FTK_UNLIKELY(cache_pins_many(cursor->txn->fast, leaf))) {
             cache_leave(cursor->txn->slot);
-            return FTK_FAIL(FTK_NOMEM, "%d cursors and readers are at one page already",
+            return FTK_FAIL(FTK_NOMEM, "too many cursors and readers on one page: the limit is %d",
                             CACHE_PINS_MOST);
         }
         unpin(cursor);
@@ -420,7 +420,7 @@ ftk_status
 cursor_bounds(kiln_cursor *cursor, kiln_slice low, kiln_slice high)
 {
     if (low.size > NODE_KEY_MAX || high.size > NODE_KEY_MAX)
-        return FTK_FAIL(FTK_INVALID, "a bound has up to %d bytes", NODE_KEY_MAX);
+        return FTK_FAIL(FTK_INVALID, "range bound too long: the limit is %d bytes", NODE_KEY_MAX);
     cursor->has_low = low.data != NULL;
     cursor->has_high = high.data != NULL;
     cursor->low_size = (uint32_t)low.size;

@@ -25,7 +25,7 @@ value_source_read(kiln_txn *txn, const struct value_source *source, void *buffer
     before = txn_calls_begin(txn);
     given_up = source->read(source->context, buffer, size);
     txn_calls_end(txn, before);
-    return given_up ? FTK_FAIL(FTK_CANCELED, "the value's source gave up") : FTK_OK;
+    return given_up ? FTK_FAIL(FTK_CANCELED, "the value's read callback failed") : FTK_OK;
 }
 
 static bool
@@ -147,7 +147,7 @@ check_presence(kiln_txn *txn, const struct tree *tree, kiln_slice key, uint32_t 
     }
     if (path.exact == (flags == KILN_PUT_UPDATE))
         return FTK_OK;
-    return path.exact ? FTK_ANSWER(FTK_EXISTS, "the key is there already")
+    return path.exact ? FTK_ANSWER(FTK_EXISTS, "the key already exists")
                       : FTK_ANSWER(FTK_NOTFOUND, "no such key");
 }
 

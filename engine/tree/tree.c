@@ -28,8 +28,8 @@ tree_limit(const kiln_txn *txn, const struct tree *tree, uint64_t root_id)
     if (node_used_bytes(root) + node_cost(root.page, NODE_KEY_MAX, &value) <= root.bytes)
         return FTK_OK; /* whatever splits below finds room in the root */
     return FTK_FAIL(FTK_TOOBIG,
-                    "collection %u: its tree has %d levels and cannot grow: shorter keys or larger "
-                    "pages take fewer",
+                    "collection %u: its tree has reached the limit of %d levels; use shorter "
+                    "keys or larger pages",
                     tree->id, TREE_HEIGHT_MAX);
 }
 
@@ -466,7 +466,7 @@ tree_put(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
         return rc;
     if (path.exact ? flags == KILN_PUT_INSERT : flags == KILN_PUT_UPDATE) {
         txn_leave(txn);
-        return path.exact ? FTK_ANSWER(FTK_EXISTS, "the key is there already")
+        return path.exact ? FTK_ANSWER(FTK_EXISTS, "the key already exists")
                           : FTK_ANSWER(FTK_NOTFOUND, "no such key");
     }
     return put_on_path(txn, tree, &path, key, key_size, value);
@@ -520,7 +520,7 @@ tree_descend_to_large(kiln_txn *txn, const struct tree *tree, kiln_slice key, co
     if (!path_out->exact || !tree_large_at(txn, path_out, found) ||
         memcmp(found, ref, sizeof(found)) != 0) {
         txn_leave(txn);
-        rc = FTK_FAIL(FTK_CORRUPT, "collection %u: a page was read twice, and differs", tree->id);
+        rc = FTK_FAIL(FTK_CORRUPT, "collection %u: a page changed between two reads", tree->id);
     }
 out:
     return rc;
@@ -568,7 +568,7 @@ tree_overwrite(kiln_txn *txn, struct tree *tree, const void *key, size_t key_siz
     leaf = path.depth - 1;
     tree_own_path(txn, tree, &path);
     if (!node_overwrite(tree_node(txn, path.page[leaf]), path.pos[leaf], head, size))
-        rc = FTK_FAIL(FTK_CORRUPT, "the value of a key is shorter than it was written");
+        rc = FTK_FAIL(FTK_CORRUPT, "a value is shorter than its recorded size");
     txn_leave(txn);
     return rc;
 }

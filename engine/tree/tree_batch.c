@@ -408,7 +408,7 @@ put_next(struct batch *batch, size_t i, size_t *count_out)
         return rc;
     }
     if (path->exact ? batch->flags == KILN_PUT_INSERT : batch->flags == KILN_PUT_UPDATE)
-        return path->exact ? FTK_ANSWER(FTK_EXISTS, "the key is there already")
+        return path->exact ? FTK_ANSWER(FTK_EXISTS, "the key already exists")
                            : FTK_ANSWER(FTK_NOTFOUND, "no such key");
     count = !path->exact && batch->pack != NULL ? put_together(batch, i) : 0;
     if (count > 0) {
@@ -626,7 +626,8 @@ tree_batch_order(const kiln_slice *keys, const kiln_slice *values, size_t count,
 
     *ordered_out = NULL;
     if (count > UINT32_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "put_many: %zu keys at a time, which are to be new, or there",
+        return FTK_FAIL(FTK_TOOBIG,
+                        "put_many: %zu keys are too many for one insert-only or update-only call",
                         count);
     FTK_TRY(FTK_NEW_ARRAY(&items, 2 * count));
     FTK_TRY(FTK_NEW_ARRAY(&ordered, 2 * count));

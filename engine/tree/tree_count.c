@@ -57,7 +57,7 @@ outside_subtract(kiln_cursor *cursor, kiln_slice low, kiln_slice high, uint64_t 
     if (high.data != NULL)
         FTK_TRY(leaves_add(cursor, high, open, UINT64_MAX, &outside, &done));
     if (outside > cursor->tree->keys)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u has more than the %llu keys that it says",
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u has more keys than its count of %llu",
                          cursor->tree->id, (unsigned long long)cursor->tree->keys));
     *count_out = cursor->tree->keys - outside;
 out:

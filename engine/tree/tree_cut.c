@@ -139,7 +139,7 @@ tree_clear(kiln_txn *txn, struct tree *tree)
 static ftk_status
 contradiction(const struct cut *cut)
 {
-    return FTK_FAIL(FTK_CORRUPT, "collection %u: its pages and its count contradict each other",
+    return FTK_FAIL(FTK_CORRUPT, "collection %u: its key count does not match its pages",
                     cut->tree->id);
 }
 

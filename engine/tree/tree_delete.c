@@ -244,7 +244,7 @@ tree_delete(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
     bool sparse = entry_remove(txn, tree, &path);
     if (FTK_UNLIKELY(tree->height == 0 && tree->keys != 0)) {
         txn_damage(txn);
-        return FTK_FAIL(FTK_CORRUPT, "collection %u has no key left, and the catalog counts %lld",
+        return FTK_FAIL(FTK_CORRUPT, "collection %u has no keys left, but the catalog counts %lld",
                         tree->id, (long long)tree->keys);
     }
     if (old_large)

@@ -176,7 +176,7 @@ group_use(struct get_group *group, bool *there_out)
         size_t n = 0;
         for (uint32_t i = 0; i < group->count; i++) {
             if (FTK_UNLIKELY(group->page[i] >= txn->fast->pages_max))
-                return FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
+                return FTK_FAIL(FTK_CORRUPT, "invalid reference to page %llu",
                                 (unsigned long long)group->page[i]);
             if (FTK_UNLIKELY(!cache_use(txn->fast, group->page[i])))
                 absent[n++] = group->page[i];
@@ -418,6 +418,6 @@ tree_hold(kiln_txn *txn, kiln_slice value)
         (!lent_find(&txn->reader.lent, value.data, value.size, page, &run) &&
          !cursors_lend(txn, page, &run)) ||
         ((at + value.size - 1) >> txn->fast->page_shift) - run.first >= run.pages)
-        return FTK_FAIL(FTK_INVALID, "hold: not a value that this transaction has lent");
+        return FTK_FAIL(FTK_INVALID, "hold: the value was not borrowed from this transaction");
     return lent_hold(&txn->reader.lent, txn->cache, value.data, value.size, run);
 }

@@ -22,10 +22,10 @@ tree_misfit(const kiln_txn *txn, struct page_ref ref, uint32_t level)
 
     if (node_level(page) == level && page[PAGE_TYPE] == (level == 0 ? PAGE_LEAF : PAGE_INNER))
         return FTK_FAIL(FTK_CORRUPT,
-                        "page %llu was written by transaction %llu, its parent means another "
-                        "version: a write was lost, or an old page put back",
+                        "page %llu was written by transaction %llu, but its parent expects "
+                        "another version: a write was lost, or an old page was restored",
                         id, (unsigned long long)node_birth(page));
-    return FTK_FAIL(FTK_CORRUPT, "page %llu is not a page of level %u as its parent says", id,
+    return FTK_FAIL(FTK_CORRUPT, "page %llu is not of level %u, which its parent expects", id,
                     level);
 }
 
@@ -36,8 +36,7 @@ tree_use_slow(kiln_txn *txn, const struct tree *tree, uint64_t page_id, unsigned
     ftk_status rc;
 
     if (FTK_UNLIKELY(page_id >= txn->fast->pages_max))
-        return FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
-                        (unsigned long long)page_id);
+        return FTK_FAIL(FTK_CORRUPT, "invalid reference to page %llu", (unsigned long long)page_id);
     txn_leave(txn);
     rc = txn_fetch(txn, page_id, fetch_flags, tree_pages_needed(tree));
     txn_enter(txn);
@@ -405,8 +404,7 @@ tree_page_pin(kiln_txn *txn, struct page_ref ref, uint32_t level, unsigned fetch
     ftk_status rc;
 
     if (page >= txn->fast->pages_max)
-        return FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
-                        (unsigned long long)page);
+        return FTK_FAIL(FTK_CORRUPT, "invalid reference to page %llu", (unsigned long long)page);
     rc = txn_fetch(txn, page, fetch_flags, 0);
     if (rc != FTK_OK)
         return rc;
@@ -479,8 +477,7 @@ tree_each_page(kiln_txn *txn, struct page_ref ref, uint32_t level,
 
     FTK_ASSERT(level < TREE_HEIGHT_MAX);
     if (page_id >= txn->fast->pages_max)
-        return FTK_FAIL(FTK_CORRUPT, "reference to page %llu, which cannot be",
-                        (unsigned long long)page_id);
+        return FTK_FAIL(FTK_CORRUPT, "invalid reference to page %llu", (unsigned long long)page_id);
     if (level == 0)
         return each(context, ref, level);
     FTK_TRY(tree_children_take(txn, ref, level, &children, &count));

@@ -107,7 +107,8 @@ value_writer_begin(kiln_txn *txn, struct tree *tree, uint64_t size, struct value
     *writer = (struct value_writer){
         .size = size, .birth = txn->writer.birth, .born = txn->writer.born.list.count};
     if (size > KILN_VALUE_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes", (unsigned long long)size);
+        return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes exceeds KILN_VALUE_MAX",
+                        (unsigned long long)size);
     FTK_ASSERT(size > 0);
     tree->flags &= (uint8_t)~CATALOG_ALL_SMALL; /* the put of its reference makes the tree dirty */
     writer->list_count = (uint32_t)((size + LARGE_PIECE_BYTES - 1) / LARGE_PIECE_BYTES);
@@ -324,7 +325,7 @@ static ftk_status
 run_check(const kiln_txn *txn, const struct value_run *run)
 {
     if (run->first == 0 || !cache_run_fits(txn->fast, run->first, run->pages))
-        return FTK_FAIL(FTK_CORRUPT, "large value at page %llu: cannot be",
+        return FTK_FAIL(FTK_CORRUPT, "invalid reference to a large value at page %llu",
                         (unsigned long long)run->first);
     return FTK_OK;
 }
@@ -470,7 +471,8 @@ value_pin(kiln_txn *txn, const uint8_t *ref, struct lent_run *run_out, kiln_slic
     ftk_status rc;
 
     if (size > LARGE_PIECE_BYTES || size > cache_limit() / 8)
-        return FTK_FAIL(FTK_TOOBIG, "a value of %llu bytes: read it in pieces",
+        return FTK_FAIL(FTK_TOOBIG,
+                        "a value of %llu bytes is too large to borrow: read it in pieces",
                         (unsigned long long)size);
     rc = run_find(txn, ref, 0, &run);
     if (rc == FTK_OK)
@@ -610,7 +612,7 @@ going_add(void *context, const struct value_run *run)
     ftk_status rc;
 
     if (!space_has(txn->db->space, run->first, run->pages))
-        return FTK_FAIL(FTK_CORRUPT, "large value at page %llu: cannot be",
+        return FTK_FAIL(FTK_CORRUPT, "invalid reference to a large value at page %llu",
                         (unsigned long long)run->first);
     rc = space_extents_ensure(going, 1);
     if (rc == FTK_OK)

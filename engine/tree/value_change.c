@@ -60,7 +60,7 @@ old_read(kiln_txn *txn, const struct tree *tree, kiln_slice key, uint64_t offset
     ftk_status rc = size > 0 ? tree_value_read(txn, tree, key, &look) : FTK_OK;
 
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && look.copied != size))
-        return FTK_FAIL(FTK_CORRUPT, "collection %u: a page was read twice, and differs", tree->id);
+        return FTK_FAIL(FTK_CORRUPT, "collection %u: a page changed between two reads", tree->id);
     return rc;
 }
 
@@ -131,10 +131,11 @@ value_splice(kiln_txn *txn, struct tree *tree, struct value_splice splice, uint6
     else if (!old.place.path.exact)
         FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "no such key"));
     if (splice.offset > old.size)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "offset %llu is behind the end of a value of %llu bytes",
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "offset %llu is past the end of a value of %llu bytes",
                          (unsigned long long)splice.offset, (unsigned long long)old.size));
     if (splice.bytes.size > KILN_VALUE_MAX - splice.offset)
-        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the value would have more than %u bytes", KILN_VALUE_MAX));
+        FTK_TRY(
+            FTK_FAIL(FTK_TOOBIG, "the value would exceed the limit of %u bytes", KILN_VALUE_MAX));
     size = splice.offset + splice.bytes.size;
     size = size > old.size ? size : old.size;
     splice.logs_change = old.place.path.exact && splice.bytes.size <= VALUE_PART_BYTES;
@@ -189,7 +190,7 @@ value_swap(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice expected
     FTK_TRY(old_find(txn, tree, key, &old));
     FTK_TRY(old_equals(txn, tree, key, &old, expected, &equal));
     rc = equal ? old_replace(txn, tree, key, &old, desired)
-               : FTK_ANSWER(FTK_CONFLICT, "the key does not have the value that was expected");
+               : FTK_ANSWER(FTK_CONFLICT, "the key does not have the expected value");
 out:
     return rc;
 }
@@ -206,7 +207,8 @@ value_merge(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct value
 
     FTK_TRY(old_find(txn, tree, key, &old));
     if (old.size > merger->size_max)
-        FTK_TRY(FTK_FAIL(merger->too_long, "the value has %llu bytes, and %zu are the most here",
+        FTK_TRY(FTK_FAIL(merger->too_long,
+                         "the value has %llu bytes; the limit for this operation is %zu",
                          (unsigned long long)old.size, merger->size_max));
     if (!old.is_near) {
         FTK_TRY(ftk_alloc(old.size + 1, (void **)&whole));

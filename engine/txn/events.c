@@ -126,7 +126,7 @@ txn_timing_end(kiln_db *db, const struct txn_timing *timing, ftk_status status)
                         .untold = atomic_exchange(&db->events.slow_untold, 0)};
     waits_find(timing, &event, waits, sizeof(waits));
     if (event.untold > 0)
-        snprintf(more, sizeof(more), " (%llu more were not told)",
+        snprintf(more, sizeof(more), " (%llu more were not reported)",
                  (unsigned long long)event.untold);
     event_tell(db, &event, FTK_LOG_WARNING,
                "%s: write transaction %llu%s%s of thread %u took %s until its %s%s%s", db->path,

@@ -14,7 +14,7 @@ db_fail(kiln_db *db, ftk_status status)
         db->error.status = status;
         atomic_store(&db->failed, (int)status);
         event_tell(db, &(kiln_event){.kind = KILN_EVENT_FAILED, .status = (kiln_status)status},
-                   FTK_LOG_ERROR, "%s refuses writes from now on: %s", db->path, db->error.text);
+                   FTK_LOG_ERROR, "%s now refuses writes: %s", db->path, db->error.text);
     }
     ftk_mutex_unlock(&db->error_mutex);
     return status;

@@ -292,19 +292,21 @@ lent_hold(struct txn_lent *lent, struct cache *cache, const void *data, size_t s
         FTK_ASSERT(hold->run.first == run.first);
         FTK_ASSERT(hold->count > 0);
         if (hold->count == UINT32_MAX)
-            return FTK_FAIL(FTK_NOMEM, "hold: %u times already", hold->count);
+            return FTK_FAIL(FTK_NOMEM,
+                            "hold: the value is already held %u times, which is the limit",
+                            hold->count);
         hold->count++;
         return FTK_OK;
     }
     if (run_pinned_often(cache, run))
-        return FTK_FAIL(FTK_NOMEM, "hold: %d times readers hold or look at a page already",
+        return FTK_FAIL(FTK_NOMEM, "hold: a page is already pinned %d times, which is the limit",
                         CACHE_PINS_MOST);
     run_pin(cache, run);
     if (!hold_granted(lent, cache, run.pages)) {
         cache_unpin_run(cache, run.first, run.pages);
         return FTK_FAIL(FTK_NOMEM,
-                        "hold: readers have lent or hold an eighth of the cache limit of %llu "
-                        "bytes, or 2 GiB, which is as much as may be",
+                        "hold: borrowed and held values have reached their limit: an eighth of "
+                        "the %llu-byte cache, at most 2 GiB",
                         (unsigned long long)cache_limit());
     }
     *hold = (struct lent_hold){.data = data, .size = size, .run = run, .count = 1};

@@ -12,12 +12,13 @@ struct_options_read(const void *options, const char *name, void *known, size_t k
     FTK_ASSERT(options != NULL && known_size >= sizeof(size));
     memcpy(&size, options, sizeof(size));
     if (!struct_size_is_set(size))
-        return FTK_FAIL(FTK_INVALID, "%s.size is not set: begin it by its initialiser", name);
+        return FTK_FAIL(FTK_INVALID, "%s.size is not set: call the struct's initializer first",
+                        name);
     for (size_t i = known_size; i < size; i++)
         if (((const uint8_t *)options)[i] != 0)
             return FTK_FAIL(FTK_INVALID,
-                            "%s of %zu bytes asks for what this version of kiln, with "
-                            "%zu, does not know",
+                            "%s of %zu bytes sets members that this version of kiln (%zu bytes) "
+                            "does not support",
                             name, size, known_size);
     memcpy(known, options, size < known_size ? size : known_size);
     memcpy(known, &known_size, sizeof(known_size));

@@ -8,13 +8,13 @@ check_retired(const struct txn_writer *writer)
 {
     for (size_t i = 0; i < writer->dead.count; i++)
         if (writer->dead.items[i].birth >= writer->birth_first)
-            return "a page that the transaction made counts as one of an older snapshot";
+            return "a page that the transaction created is attributed to an older snapshot";
     for (size_t i = 0; i < writer->retired_own.count; i++)
         if (writer->retired_own.items[i].birth < writer->birth_first)
-            return "a page of an older snapshot counts as the transaction's";
+            return "a page of an older snapshot is attributed to the transaction";
     for (size_t i = writer->scope_born; i < writer->born.list.count; i++)
         if (writer->born.list.items[i].birth < writer->birth_floor)
-            return "a page of an outer scope counts as one of this scope";
+            return "a page of an outer scope is attributed to this scope";
     return NULL;
 }
 
@@ -34,16 +34,16 @@ check_savepoints(const struct txn_writer *writer)
             now = writer->savepoints[i];
         if (now.pages.birth_floor < below.pages.birth_floor ||
             now.trees_before < below.trees_before)
-            return "a savepoint's scope begins before the one around it";
+            return "a savepoint's scope begins before its enclosing scope";
         if (now.pages.born < below.pages.born || now.pages.dead < below.pages.dead ||
             now.pages.retired_own < below.pages.retired_own)
-            return "a savepoint's scope has less than the one around it";
+            return "a savepoint's scope has less than its enclosing scope";
         below = now;
     }
     size_t begin = writer->savepoint_count == 0
                        ? 0
                        : writer->savepoints[writer->savepoint_count - 1].pages.born;
-    return writer->scope_born == begin ? NULL : "the present scope does not begin at its savepoint";
+    return writer->scope_born == begin ? NULL : "the current scope does not begin at its savepoint";
 }
 
 const char *
@@ -57,13 +57,14 @@ txn_pages_check(kiln_txn *txn)
         fault = check_retired(writer);
     if (fault == NULL &&
         (writer->birth < writer->birth_floor || writer->birth_floor < writer->birth_first))
-        fault = "births do not grow";
+        fault = "page birth numbers do not increase";
     if (fault == NULL && !txn_born_is_sound(&writer->born, txn->db->space))
-        fault = "a page that the transaction made is free, live, or missing in the index";
+        fault = "a page that the transaction created is free, live, or missing from the index";
     if (fault == NULL && writer->logs && writer->ops_capacity - writer->ops_size < writer->ops_kept)
-        fault = "the log has no room for the ends of the savepoints";
+        fault = "the log has no space for the savepoint end records";
     if (fault == NULL && writer->mark == NULL && writer->ops_kept != writer->savepoint_count)
-        fault = "room is kept in the log for the ends of more or fewer savepoints than there are";
+        fault = "the log space reserved for savepoint end records does not match the number of "
+                "savepoints";
     return fault;
 }
 

@@ -23,8 +23,8 @@ replay_fits(const kiln_txn *txn)
     if (cache_dirty_bytes(txn->cache) < limit / 8 * 7 - (3u << 19))
         return FTK_OK;
     return FTK_FAIL(FTK_NOMEM,
-                    "%s: what its log changes does not fit into a cache of %llu bytes; make it "
-                    "larger, or open for writing",
+                    "%s: the changes in its log do not fit in a cache of %llu bytes; enlarge "
+                    "the cache, or open for writing",
                     txn->db->path, (unsigned long long)limit);
 }
 

@@ -50,11 +50,13 @@ txn_check_ended(const kiln_txn *txn)
 
     if (FTK_UNLIKELY(page != 0) && txn->write) /* others may be in use that nobody has come by */
         return FTK_FAIL(FTK_CORRUPT,
-                        "page %llu is in use but the space map has it free: no more changes",
+                        "page %llu is in use but marked free in the space map: further changes "
+                        "are refused",
                         (unsigned long long)page);
     if (FTK_UNLIKELY(txn->refusal == TXN_DAMAGED))
-        return FTK_FAIL(FTK_CORRUPT, "this transaction met a tree that contradicts itself (check "
-                                     "says where): abort it");
+        return FTK_FAIL(FTK_CORRUPT,
+                        "this transaction found an inconsistent tree: abort it, and run kiln "
+                        "check");
     return FTK_OK;
 }
 
@@ -63,7 +65,7 @@ txn_check_idle(const kiln_txn *txn)
 {
     if (FTK_LIKELY(txn->refusal != TXN_BUSY))
         return FTK_OK;
-    return FTK_FAIL(FTK_STATE, "a function that a call of this transaction calls cannot end it");
+    return FTK_FAIL(FTK_STATE, "cannot end a transaction from inside one of its callbacks");
 }
 
 void
@@ -78,9 +80,8 @@ txn_check_write(kiln_txn *txn)
 {
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     if (FTK_UNLIKELY(!txn->write))
-        return FTK_FAIL(FTK_READONLY, "a read transaction cannot change anything");
+        return FTK_FAIL(FTK_READONLY, "cannot modify the database in a read transaction");
     if (FTK_UNLIKELY(txn->refusal == TXN_BUSY))
-        return FTK_FAIL(FTK_STATE, "a function that a call of this transaction calls cannot change "
-                                   "anything");
+        return FTK_FAIL(FTK_STATE, "cannot modify a transaction from inside one of its callbacks");
     return txn_is_early(txn) ? txn_catch_up(txn) : txn_check_ended(txn);
 }

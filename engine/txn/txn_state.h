@@ -208,7 +208,7 @@ txn_answer(kiln_txn *txn, ftk_status status)
 static inline ftk_status
 txn_would_block(void)
 {
-    return FTK_ANSWER(FTK_WOULDBLOCK, "what is asked for cannot be had without waiting");
+    return FTK_ANSWER(FTK_WOULDBLOCK, "the operation would block");
 }
 
 static inline bool

@@ -66,12 +66,12 @@ changes_that_cannot_be_are_refused(void)
     rig_open(NULL);
     rig_found(0);
     rig_start(1);
-    CLUSTER(1, "waits to be joined", "status %s", ADDRESS(1));
-    CLUSTER(1, "refuses", "remove %s 9", ADDRESS(0));
+    CLUSTER(1, "is not in a cluster yet", "status %s", ADDRESS(1));
+    CLUSTER(1, "refused the change", "remove %s 9", ADDRESS(0));
     CLUSTER(1, "the last voter", "remove %s 1", ADDRESS(0));
-    CLUSTER(1, "refuses", "transfer %s 9", ADDRESS(0));
-    CLUSTER(1, "refuses", "transfer %s", ADDRESS(0));
-    CLUSTER(1, "refuses", "replace %s 9 %s", ADDRESS(0), ADDRESS(1));
+    CLUSTER(1, "refused the change", "transfer %s 9", ADDRESS(0));
+    CLUSTER(1, "refused the change", "transfer %s", ADDRESS(0));
+    CLUSTER(1, "refused the change", "replace %s 9 %s", ADDRESS(0), ADDRESS(1));
     CLUSTER(1, "itself", "replace %s 1 %s", ADDRESS(0), ADDRESS(0));
     CLUSTER(1, ADDRESS(2), "join %s %s", ADDRESS(0), ADDRESS(2));
     CLUSTER(1, rig_node(0)->peer_address, "status %s", rig_node(0)->peer_address);
@@ -101,8 +101,8 @@ password_is_sent_to_every_node(void)
     RIG_SHELL(0, "umask 077; echo 'open %%s sesame' >right; echo barley >wrong");
     rig_found(0);
     rig_start(1);
-    CLUSTER(1, "asks for a password", "status %s", ADDRESS(0));
-    CLUSTER(1, "refuses the password", "status %s --password-file wrong", ADDRESS(0));
+    CLUSTER(1, "requires a password", "status %s", ADDRESS(0));
+    CLUSTER(1, "rejected the password", "status %s --password-file wrong", ADDRESS(0));
     CLUSTER(0, "node 2 at", "join %s %s --password-file right", ADDRESS(0), ADDRESS(1));
     RIG_UNTIL(rig_shell("$KILN cluster status %s --password-file right", ADDRESS(1)) == 0);
     rig_close();

@@ -57,6 +57,6 @@ no_node_runs && [ -z "$(ls stage)" ] || fault "something is left when nobody rea
 mkdir alone
 cp "$kiln" alone/
 PATH=/nowhere alone/kiln cluster demo >out.txt 2>&1 && fault "it succeeds without kilnd"
-grep -q 'kilnd cannot be started' out.txt || fault "it does not say that kilnd is missing"
+grep -q 'cannot start .*kilnd' out.txt || fault "it does not say that kilnd is missing"
 [ -z "$(ls stage)" ] || fault "files are left when kilnd is missing"
 exit $faults

@@ -141,7 +141,7 @@ follower_without_room_for_a_snapshot_says_so_and_waits(void)
         rig_write("SET key%u %b", key, value, sizeof(value));
     RIG_UNTIL(disk_shrink());
     rig_thaw(SMALL);
-    RIG_UNTIL(rig_shell("$KILN cluster status %s | grep 'for a snapshot: give its disk .* more'",
+    RIG_UNTIL(rig_shell("$KILN cluster status %s | grep 'for a snapshot: free .* more'",
                         rig_node(0)->address) == 0);
     CHECK(rig_has_said(SMALL, "waits for room"));
     disk_grow_and_verify();

@@ -35,7 +35,7 @@ cluster_grows_and_shrinks_under_load(void)
         CHECK_HAS(rig_shell_output(), "node 5 at");
     }
     CLUSTER(1, "replace %s 1 %s", ADDRESS(1), ADDRESS(3));
-    CHECK_HAS(rig_shell_output(), "is a member already");
+    CHECK_HAS(rig_shell_output(), "is already a member");
     members_are(5);
     traffic_advance(100);
 
@@ -165,7 +165,7 @@ wiped_node_comes_back_under_a_new_id(void)
     traffic_advance(200);
     CHECK_EQ(rig_view_of(place).id, 0);
     RIG_UNTIL(rig_shell("$KILN cluster status %s", ADDRESS(rig_leader())) == 4);
-    CHECK_HAS(rig_shell_output(), "another node answers there");
+    CHECK_HAS(rig_shell_output(), "a different node responds");
     for (int again = 0; again < 2; again++)
         CLUSTER(0, "replace %s %d %s", ADDRESS(rig_leader()), place + 1, ADDRESS(place));
     CHECK_EQ(rig_view_of(place).id, 4);
@@ -284,7 +284,7 @@ all_move_at_once_and_are_told_of_each_other(void)
     CLUSTER(5, "status %s", ADDRESS(3));
     rig_start(1);
     CLUSTER(1, "locate %s,%s", ADDRESS(3), ADDRESS(1));
-    CHECK_HAS(rig_shell_output(), "is no member");
+    CHECK_HAS(rig_shell_output(), "is not a member");
     rig_kill(1);
     CLUSTER(2, "locate %s", ADDRESS(3));
     for (int again = 0; again < 2; again++)

@@ -144,8 +144,8 @@ open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
         return kiln_open(call->arguments[0], &alone, db_out);
     if (status == KILN_OK && asked != KILN_OK && kiln_stat_get(*db_out, &stat) == KILN_OK)
         utils_complain(call,
-                       "%s: this is the checkpoint of %s ago, without later commits; the process "
-                       "that writes has made no new one: %s",
+                       "%s: reading the checkpoint from %s ago, without later commits; the "
+                       "writing process did not take a new one: %s",
                        call->arguments[0], utils_age_text(age, stat.checkpoint_wall_ns), why);
     return status;
 }

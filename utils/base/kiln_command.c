@@ -157,7 +157,7 @@ int
 utils_json_print(const struct utils_call *call, json_t *value)
 {
     return ftk_json_print(stdout, value, 0) ? UTILS_OK
-                                            : utils_complain(call, "there is no memory for JSON");
+                                            : utils_complain(call, "out of memory for JSON");
 }
 
 int
@@ -176,7 +176,9 @@ utils_change_answer(const struct utils_call *call, const char *name, uint64_t nu
 
     if (result != UTILS_OK || (fflush(stdout) == 0 && !ferror(stdout)))
         return result;
-    return utils_complain(call, "the change is made, but its answer is lost: standard output: %s",
+    return utils_complain(call,
+                          "the change was applied, but its result is lost: "
+                          "standard output: %s",
                           utils_interrupted() ? "interrupted" : strerror(errno));
 }
 
@@ -244,7 +246,7 @@ durability_take(struct utils_call *call)
             call->durability = (kiln_durability)i;
     if (name == NULL || call->durability != KILN_DURABILITY_DEFAULT)
         return true;
-    utils_complain(call, "--durability: \"%s\" is none of full, os, lazy", name);
+    utils_complain(call, "--durability: \"%s\" is not full, os or lazy", name);
     return false;
 }
 
@@ -276,11 +278,12 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
         if (option == '?')
             return utils_usage_fault(
                 call, optopt > 0 && optopt < GETOPT_FIRST
-                          ? "it has no such option, and an argument with a hyphen goes behind --"
-                          : "it has no such option");
+                          ? "no such option; put -- before an argument that begins with a "
+                            "hyphen"
+                          : "no such option");
         option = option == 'h' ? UTILS_HELP : option - GETOPT_FIRST;
         if ((option == UTILS_TYPE || option == UTILS_NULL) && call->values[option] != NULL)
-            return utils_usage_fault(call, "--type and --null each take one list, with commas");
+            return utils_usage_fault(call, "--type and --null each take one comma-separated list");
         call->values[option] = utils_options[option].argument != NULL ? optarg : "";
     }
     if (utils_given(call, UTILS_HELP)) /* only now, for "-hello" begins with -h */
@@ -311,9 +314,9 @@ open_database(const struct utils_call *call, struct utils_session *session)
     kiln_status status;
 
     if (shell != NULL && session->kind == KILN_WRITE && !shell->owns)
-        return utils_complain(call, "this shell only reads");
+        return utils_complain(call, "this shell is read-only");
     if (shell != NULL && session->kind == KILN_WRITE && shell->txn != NULL && !shell->txn_writes)
-        return utils_complain(call, "this transaction only reads");
+        return utils_complain(call, "this transaction is read-only");
     if (shell != NULL && shell->db != NULL) {
         session->db = shell->db;
         session->db_lent = true;

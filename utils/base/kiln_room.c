@@ -115,7 +115,7 @@ utils_room_check(const struct utils_call *call, kiln_db *db, struct utils_need n
     lacking = place_short(places, need.batches, bytes, &room_bytes, &copies);
     if (lacking == NULL)
         return FTK_OK;
-    return FTK_FAIL(FTK_NOSPACE, "%.120s needs at least %s%s, and has room for %s at most",
+    return FTK_FAIL(FTK_NOSPACE, "%.120s needs at least %s%s, but has space for at most %s",
                     lacking->dir, ftk_bytes_text(needed, bytes * copies),
                     copies > 1 ? ", half of it for the log" : "",
                     ftk_bytes_text(there, room_bytes));

@@ -41,13 +41,13 @@ learner_describe(struct run *run, const struct utils_member *member)
     if (!member->connected)
         WAITS(run, "the leader cannot reach node %" PRIu64 " at %s", member->id, member->peer);
     else if (answers && own.lacks_bytes > 0)
-        WAITS(run, "node %" PRIu64 " waits for room for a snapshot: give its disk %s more",
-              member->id, ftk_bytes_text(bytes, own.lacks_bytes));
+        WAITS(run, "node %" PRIu64 " needs disk space for a snapshot: free %s more", member->id,
+              ftk_bytes_text(bytes, own.lacks_bytes));
     else if (answers && own.fetching)
-        WAITS(run, "node %" PRIu64 " fetches a snapshot of %" PRIu64 " keys", member->id,
+        WAITS(run, "node %" PRIu64 " is fetching a snapshot of %" PRIu64 " keys", member->id,
               run->leader.keys);
     else
-        WAITS(run, "node %" PRIu64 " catches up: entry %" PRIu64 " of %" PRIu64, member->id,
+        WAITS(run, "node %" PRIu64 " is catching up: entry %" PRIu64 " of %" PRIu64, member->id,
               member->match, run->leader.last);
 }
 
@@ -66,7 +66,8 @@ join_stage(struct run *run)
     run->id = member->id;
     if (old != NULL && !old->leaving && member->replaces != old->id) {
         WAITS(run,
-              "%s is a member already, node %" PRIu64 "; to be rid of node %" PRIu64 ", remove it",
+              "%s is already a member, node %" PRIu64 "; use kiln cluster remove for node "
+              "%" PRIu64,
               run->change->address, member->id, old->id);
         return IMPOSSIBLE;
     }
@@ -75,7 +76,7 @@ join_stage(struct run *run)
     if (!member->voter)
         learner_describe(run, member);
     else if (old != NULL)
-        WAITS(run, "node %" PRIu64 " votes; node %" PRIu64 " is leaving", member->id, old->id);
+        WAITS(run, "node %" PRIu64 " is a voter; node %" PRIu64 " is leaving", member->id, old->id);
     return member->voter && old == NULL ? THROUGH : UNDER_WAY;
 }
 
@@ -133,15 +134,15 @@ request(struct run *run)
     }
     if (reply->type == REDIS_REPLY_INTEGER) {
         run->id = (uint64_t)reply->integer;
-        WAITS(run, "node %" PRIu64 ", the leader, has begun the change", run->leader.id);
+        WAITS(run, "node %" PRIu64 ", the leader, has started the change", run->leader.id);
     } else if (utils_reply_moved(reply) != NULL) {
         utils_route_prefer(run->route, utils_reply_moved(reply));
         WAITS(run, "the leader has changed");
     } else if (utils_reply_defers(reply) || utils_reply_is(reply, "UNKNOWN")) {
         WAITS(run, "%s", reply->str + strcspn(reply->str, " ") + (strchr(reply->str, ' ') != NULL));
     } else {
-        WAITS(run, "the cluster refuses: %s",
-              utils_reply_is(reply, "ERR ") ? reply->str + 4 : "its answer is no member");
+        WAITS(run, "the cluster refused the change: %s",
+              utils_reply_is(reply, "ERR ") ? reply->str + 4 : "its reply is not a member id");
         if (++run->refusals == REFUSALS_MAX || ftk_clock_ns() >= run->change->deadline_ns)
             rc = FTK_FAIL(FTK_STATE, "%s", run->words);
     }
@@ -180,8 +181,8 @@ joiner_ask(struct run *run)
         return rc;
     if (strcmp(run->joiner.cluster, run->route->cluster) != 0)
         return FTK_FAIL(FTK_STATE,
-                        "%s is a member of another cluster; a new node has an empty directory and "
-                        "is started without --new",
+                        "%s is a member of another cluster; start a new node with an empty "
+                        "directory and without --new",
                         address);
     if (run->joiner.id == run->change->id)
         return FTK_FAIL(FTK_STATE, "%s is node %" PRIu64 " itself", address, run->joiner.id);

@@ -52,7 +52,8 @@ id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
 
     if (text[strspn(text, "0123456789")] == 0 && ftk_number_parse(&rule, text, id_out, words))
         return true;
-    utils_complain(call, "\"%s\" is not the id of a member; kiln cluster status shows them", text);
+    utils_complain(call, "\"%s\" is not the id of a member; kiln cluster status lists the ids",
+                   text);
     return false;
 }
 
@@ -110,7 +111,8 @@ row_ask(const struct job *job, const struct utils_view *view, struct row *row)
     else if (utils_view_ask(&job->route.access, member->client, &row->own) != FTK_OK)
         snprintf(row->error, sizeof(row->error), "%s", ftk_error_last()->text);
     else if (strcmp(row->own.uuid, member->uuid) != 0)
-        snprintf(row->error, sizeof(row->error), "%s: another node answers there", member->client);
+        snprintf(row->error, sizeof(row->error), "%s: a different node responds at this address",
+                 member->client);
 }
 
 /* What keeps a member that answers from doing its part; NULL: nothing. */
@@ -119,13 +121,13 @@ row_trouble(const struct utils_view *view, const struct row *row)
 {
     FTK_ASSERT(row->member != NULL);
     if (row->own.lacks_bytes > 0)
-        return "waits for room for a snapshot";
+        return "needs disk space for a snapshot";
     if (row->own.stalled)
         return "cannot write to its disk";
     if (row->own.fetching)
-        return "fetches a snapshot";
+        return "fetching a snapshot";
     if (utils_view_leads(view) && row->member->id != view->id && !row->member->connected)
-        return "not connected with the leader";
+        return "not connected to the leader";
     return NULL;
 }
 
@@ -146,7 +148,7 @@ row_print(const struct utils_view *view, const struct row *row, int width)
                member->voter ? own->role : "learner", own->term, own->durable, own->applied,
                ftk_count_text(number, own->keys), trouble != NULL ? trouble : "ok");
         if (own->lacks_bytes > 0)
-            printf(": give its disk %s more", ftk_bytes_text(number, own->lacks_bytes));
+            printf(": free %s more", ftk_bytes_text(number, own->lacks_bytes));
     }
     if (member->leaving)
         printf("; leaving");
@@ -253,7 +255,7 @@ utils_cluster_status(const struct utils_call *call)
     if (!utils_given(call, UTILS_JSON))
         table_print(&view, rows);
     else if (!json_print(&view, rows))
-        return utils_complain(call, "there is no memory for JSON");
+        return utils_complain(call, "out of memory for JSON");
     return rc == FTK_OK ? result : UTILS_LEADERLESS;
 }
 
@@ -278,8 +280,8 @@ static int
 unfinished(const struct job *job)
 {
     utils_complain(job->call,
-                   "not through in time (%s); it may still go through, and the "
-                   "same command waits for it again",
+                   "timed out (%s); the change may still complete, and the same command waits "
+                   "for it again",
                    ftk_error_last()->text);
     return UTILS_UNFINISHED;
 }
@@ -414,16 +416,16 @@ utils_cluster_locate(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     if (count < 2 || count > UTILS_MEMBERS_MAX) {
-        utils_complain(call, "name 2 to %d members, with commas between them", UTILS_MEMBERS_MAX);
+        utils_complain(call, "specify 2 to %d members, separated by commas", UTILS_MEMBERS_MAX);
         return UTILS_USAGE;
     }
     for (size_t i = 0; i < count; i++) {
         if (utils_view_ask(&job.route.access, job.route.addresses[i], &views[i]) != FTK_OK)
             return utils_complain(call, "%s", ftk_error_last()->text);
         if (views[i].id == 0)
-            return utils_complain(call, "%s is no member of a cluster", views[i].address);
+            return utils_complain(call, "%s is not a member of a cluster", views[i].address);
         if (strcmp(views[i].cluster, views[0].cluster) != 0)
-            return utils_complain(call, "%s and %s are of different clusters", views[0].address,
+            return utils_complain(call, "%s and %s belong to different clusters", views[0].address,
                                   views[i].address);
     }
     if (moved_tell(&job, views, count) != FTK_OK)

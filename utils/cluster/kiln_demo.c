@@ -261,7 +261,8 @@ leader_await(struct demo *demo, struct utils_view *view_out)
     while (rc == FTK_OK && !leader_serves(demo, view_out))
         rc = pause_until(demo, since_ns, "no leader");
     if (rc == FTK_OK && view_out->id > NODES)
-        rc = FTK_FAIL(FTK_STATE, "node %" PRIu64 " leads, which is not ours", view_out->id);
+        rc = FTK_FAIL(FTK_STATE, "the leader, node %" PRIu64 ", is not part of this demo",
+                      view_out->id);
     return rc;
 }
 
@@ -286,7 +287,7 @@ cluster_form(struct demo *demo)
 {
     ftk_status rc = FTK_OK;
 
-    printf("Three kilnd form a cluster in %s\n\n", demo->dir);
+    printf("Three kilnd nodes form a cluster in %s\n\n", demo->dir);
     for (size_t i = 0; i < NODES; i++) {
         struct utils_local *node = &demo->nodes[demo->node_count++];
         struct utils_change join = {.kind = UTILS_JOIN, .address = node->address};
@@ -301,7 +302,7 @@ cluster_form(struct demo *demo)
         else
             FTK_TRY(utils_change_run(&demo->route, &join, &id));
         printf("  node %" PRIu64 "  %s  process %d  %s\n", id, node->address, (int)node->pid,
-               i == 0 ? "has founded it" : "has joined");
+               i == 0 ? "created the cluster" : "joined");
         FTK_TRY(pause_for(demo, 0));
     }
 out:
@@ -348,7 +349,7 @@ leader_kill(struct demo *demo, size_t *victim_out, uint64_t *gap_ms_out)
         FTK_TRY(pause_until(demo, killed_ns, "no write is acknowledged"));
     *gap_ms_out = (demo->resumed_ns - killed_ns + MS / 2) / MS;
     FTK_TRY(leader_await(demo, &view));
-    tell(demo, "node %" PRIu64 " is the new leader: writes go on after a gap of %" PRIu64 " ms",
+    tell(demo, "node %" PRIu64 " is the new leader: writes resume after a gap of %" PRIu64 " ms",
          view.id, *gap_ms_out);
 out:
     return rc;
@@ -360,7 +361,7 @@ victim_restart(struct demo *demo, size_t victim)
     uint64_t since_ns = ftk_clock_ns(), commit;
     ftk_status rc;
 
-    tell(demo, "node %zu is started again", victim + 1);
+    tell(demo, "node %zu is restarted", victim + 1);
     FTK_TRY(node_start(demo, victim, false));
     FTK_TRY(node_await(demo, victim, &commit));
     tell(demo, "node %zu has caught up, to entry %" PRIu64 ", in %" PRIu64 " ms", victim + 1,
@@ -393,7 +394,7 @@ keys_read_back(redisContext *connection, const struct client *client, size_t fir
     if (reply == NULL)
         return FTK_FAIL(FTK_IO, "MGET: %s", connection->errstr);
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements != count)
-        rc = FTK_FAIL(FTK_IO, "MGET: %s", reply->str != NULL ? reply->str : "a wrong answer");
+        rc = FTK_FAIL(FTK_IO, "MGET: %s", reply->str != NULL ? reply->str : "unexpected reply");
     for (size_t i = 0; i < count && rc == FTK_OK; i++) {
         const redisReply *got = reply->element[i];
 
@@ -437,8 +438,8 @@ prove(struct demo *demo, uint64_t gap_ms)
     bool whole = acknowledged > 0, equal = true;
     ftk_status rc = FTK_OK;
 
-    printf("\n%s writes were acknowledged; %s got no answer, and may or may not be there.\n"
-           "Each acknowledged one is read back from each node's own copy (READONLY).\n\n",
+    printf("\n%s writes were acknowledged; %s got no reply, so their outcome is unknown.\n"
+           "Each acknowledged write is read back from each node's own copy (READONLY).\n\n",
            ftk_count_text(texts[0], acknowledged), ftk_count_text(texts[1], demo->in_doubt));
     for (size_t i = 0; i < NODES; i++) {
         FTK_TRY(node_read_back(demo, i, &found, &digests[i]));
@@ -514,7 +515,7 @@ utils_cluster_demo(const struct utils_call *call)
     snprintf(demo->dir, sizeof(demo->dir), "%s/kiln-demo-XXXXXX", parent);
     if (mkdtemp(demo->dir) == NULL) {
         result =
-            utils_complain(call, "no directory can be made in %s: %s", parent, strerror(errno));
+            utils_complain(call, "cannot create a directory in %s: %s", parent, strerror(errno));
     } else {
         if (play(demo) != FTK_OK)
             result = utils_complain(call, "%s", ftk_error_last()->text);

@@ -109,7 +109,7 @@ utils_spawn(const char *const *arguments, const char *output, int network, pid_t
         close(report[0]);
     }
     if (reason != 0)
-        return FTK_FAIL_OS(FTK_IO, reason, "%s cannot be started", arguments[0]);
+        return FTK_FAIL_OS(FTK_IO, reason, "cannot start %s", arguments[0]);
     *pid_out = pid;
     return FTK_OK;
 }
@@ -170,7 +170,7 @@ last_words(const struct utils_local *node)
             line[strcspn(line, "\n")] = 0;
         fclose(file);
     }
-    return FTK_FAIL(FTK_FAILED, "kilnd has ended with status %d: %s", node->ended, line);
+    return FTK_FAIL(FTK_FAILED, "kilnd exited with status %d: %s", node->ended, line);
 }
 
 ftk_status
@@ -184,7 +184,7 @@ utils_local_await(struct utils_local *node, uint64_t wait_ms)
         if (!utils_local_runs(node))
             return last_words(node);
         if (ftk_clock_ns() > deadline_ns)
-            return FTK_FAIL(FTK_TIMEOUT, "kilnd does not answer at %s", node->address);
+            return FTK_FAIL(FTK_TIMEOUT, "kilnd does not respond at %s", node->address);
         ftk_clock_sleep_ns(5000000);
     }
     freeReplyObject(reply);
@@ -204,6 +204,6 @@ ftk_status
 utils_tree_remove(const char *path)
 {
     if (nftw(path, entry_remove, 8, FTW_DEPTH | FTW_PHYS) != 0)
-        return FTK_FAIL_OS(FTK_IO, errno, "%s cannot be removed", path);
+        return FTK_FAIL_OS(FTK_IO, errno, "cannot remove %s", path);
     return FTK_OK;
 }

@@ -37,7 +37,8 @@ silence(const redisContext *connection, const char *address)
 {
     bool late = connection->err == REDIS_ERR_IO && errno == EAGAIN;
 
-    return FTK_FAIL(FTK_IO, "%s: %s", address, late ? "no answer in time" : connection->errstr);
+    return FTK_FAIL(FTK_IO, "%s: %s", address,
+                    late ? "timed out waiting for a reply" : connection->errstr);
 }
 
 static ftk_status
@@ -68,9 +69,9 @@ call(redisContext *connection, const char *address, int type, redisReply **reply
         return rc;
     }
     if (utils_reply_is(reply, "NOAUTH"))
-        rc = FTK_FAIL(FTK_INVALID, "%s asks for a password: see --password-file", address);
+        rc = FTK_FAIL(FTK_INVALID, "%s requires a password: see --password-file", address);
     else if (utils_reply_is(reply, "WRONGPASS"))
-        rc = FTK_FAIL(FTK_INVALID, "%s refuses the password", address);
+        rc = FTK_FAIL(FTK_INVALID, "%s rejected the password", address);
     else if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
         rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);
     else if (reply->type != REDIS_REPLY_ERROR || utils_reply_is(reply, "ERR unknown command"))
@@ -95,7 +96,7 @@ utils_connect(const struct utils_access *access, const char *address, redisConte
     FTK_TRY(utils_address_split(address, host, &port));
     connection = redisConnectWithTimeout(host, port, wait);
     if (connection == NULL)
-        FTK_TRY(FTK_FAIL(FTK_NOMEM, "no memory for a connection"));
+        FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for a connection"));
     if (connection->err != 0 || redisSetTimeout(connection, wait) != REDIS_OK)
         FTK_TRY(silence(connection, address));
     fcntl(connection->fd, F_SETFD, FD_CLOEXEC);
@@ -259,7 +260,7 @@ utils_digest_ask(const struct utils_access *access, const char *address,
     FTK_TRY(call(connection, address, REDIS_REPLY_STATUS, &mode, "READONLY"));
     FTK_TRY(call(connection, address, REDIS_REPLY_ARRAY, &reply, "KILN.DIGEST"));
     if (reply->elements < 3 || reply->element[2]->type != REDIS_REPLY_STRING)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s: the answer to KILN.DIGEST is no digest", address));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "%s: the reply to KILN.DIGEST is not a digest", address));
     digest->applied = (uint64_t)reply->element[0]->integer;
     digest->keys = (uint64_t)reply->element[1]->integer;
     snprintf(digest->hash, sizeof(digest->hash), "%s", reply->element[2]->str);
@@ -304,7 +305,8 @@ route_ask(struct utils_route *route, struct utils_view *view)
     if (rc != FTK_OK)
         return rc;
     if (view->id == 0)
-        return FTK_FAIL(FTK_INVALID, "%s is in no cluster: it waits to be joined", address);
+        return FTK_FAIL(FTK_INVALID, "%s is not in a cluster yet: add it with kiln cluster join",
+                        address);
     if (route->cluster[0] == 0)
         memcpy(route->cluster, view->cluster, sizeof(route->cluster));
     if (strcmp(route->cluster, view->cluster) != 0)

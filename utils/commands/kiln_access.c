@@ -33,7 +33,7 @@ access_fail(const struct utils_call *call, kiln_status status)
     if (status == KILN_NOTFOUND)
         return utils_complain(call, "no such key");
     if (status == KILN_EXISTS)
-        return utils_complain(call, "the key is there already");
+        return utils_complain(call, "the key already exists");
     return utils_fail(call, status, call->arguments[0]);
 }
 
@@ -78,7 +78,7 @@ utils_get(const struct utils_call *call)
     int result = argument_bytes(call, 2, &key);
 
     if (json && utils_given(call, UTILS_RAW))
-        return utils_usage_fault(call, "--raw and --json do not go together");
+        return utils_usage_fault(call, "--raw and --json cannot be combined");
     if (result != UTILS_OK || (!json && utils_get_by_owner(call, key, &result)))
         return result;
     result = utils_begin(call, KILN_READ, &session);
@@ -177,11 +177,13 @@ put_source(const struct utils_call *call, const struct utils_session *session, k
         return access_fail(call, utils_interrupt_status());
     if (status == KILN_CANCELED)
         return utils_complain(call, "%s: %s", call->values[UTILS_FILE],
-                              ferror(source->in) ? strerror(errno) : "it became shorter meanwhile");
+                              ferror(source->in) ? strerror(errno)
+                                                 : "the file shrank while it was read");
     if (status != KILN_OK)
         return access_fail(call, status);
     if (getc(source->in) != EOF)
-        return utils_complain(call, "%s: it became longer meanwhile", call->values[UTILS_FILE]);
+        return utils_complain(call, "%s: the file grew while it was read",
+                              call->values[UTILS_FILE]);
     return UTILS_OK;
 }
 
@@ -225,7 +227,7 @@ utils_put(const struct utils_call *call)
     int result;
 
     if ((call->argument_count == 4) == (call->values[UTILS_FILE] != NULL)) {
-        utils_complain(call, "either VALUE or --file FILE");
+        utils_complain(call, "specify either VALUE or --file FILE");
         return UTILS_USAGE;
     }
     result = argument_bytes(call, 2, &key);
@@ -255,7 +257,7 @@ utils_delete(const struct utils_call *call)
     int result;
 
     if (ranged == (call->argument_count == 3)) {
-        utils_complain(call, "either KEY, or a range by --from, --to or --prefix");
+        utils_complain(call, "specify either KEY, or a range with --from, --to or --prefix");
         return UTILS_USAGE;
     }
     if (ranged)

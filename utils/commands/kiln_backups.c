@@ -108,9 +108,10 @@ sources_open(struct run *run, const char *const *names, size_t count)
             continue;
         }
         if (input && run->call->shell != NULL)
-            return utils_usage_fault(run->call, "standard input is the shell's");
+            return utils_usage_fault(run->call,
+                                     "cannot read a backup from standard input inside the shell");
         if (input && input_taken)
-            return utils_usage_fault(run->call, "standard input is one backup");
+            return utils_usage_fault(run->call, "only one backup can come from standard input");
         input_taken |= input;
         run->descriptors[run->count] = input ? dup(STDIN_FILENO) : open(name, O_RDONLY | O_CLOEXEC);
         if (run->descriptors[run->count] < 0)
@@ -215,8 +216,8 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
     if (strcmp(call->arguments[1], "-") != 0)
         options->path = call->arguments[1];
     else if (isatty(STDOUT_FILENO) || utils_given(call, UTILS_JSON))
-        return utils_usage_fault(call,
-                                 "a backup on standard output is not for a terminal, nor for JSON");
+        return utils_usage_fault(call, "a backup to standard output cannot go to a terminal or be "
+                                       "combined with --json");
     else
         options->descriptor = STDOUT_FILENO;
     if (!utils_given(call, UTILS_SINCE))
@@ -239,10 +240,12 @@ archive_warn(const struct utils_call *call, kiln_db *db)
         (utils_sample_take(call, &sample) != KILN_OK || !sample.report.alive))
         return;
     if (sample.report.archive_failure_text[0] != 0)
-        utils_complain(call, "warning: archiving fails, and %" PRIu64 " log segments wait: %s",
+        utils_complain(call,
+                       "warning: archiving is failing, and %" PRIu64 " log segments are "
+                       "waiting: %s",
                        sample.stat.archive_waiting, sample.report.archive_failure_text);
     else if (sample.stat.archive_waiting > 1) /* one is usual just after a checkpoint */
-        utils_complain(call, "warning: %" PRIu64 " log segments wait to be archived",
+        utils_complain(call, "warning: %" PRIu64 " log segments are waiting to be archived",
                        sample.stat.archive_waiting);
 }
 
@@ -302,7 +305,7 @@ utils_backup_prune(const struct utils_call *call)
     int result;
 
     if (archive == NULL)
-        return utils_usage_fault(call, "--archive says what is pruned");
+        return utils_usage_fault(call, "--archive is required: it names the directory to prune");
     result = manifest_get(call, call->arguments[0], &backup);
     if (result != UTILS_OK)
         return result;
@@ -317,8 +320,8 @@ utils_backup_prune(const struct utils_call *call)
         return utils_json_print(call,
                                 json_pack("{so so sb}", "removed", ftk_json_count(report.removed),
                                           "kept", ftk_json_count(report.kept), "dry_run", dry));
-    printf("%s: of the segments of that database %" PRIu64 " %s removed, and %" PRIu64 " kept\n",
-           archive, report.removed, dry ? "would be" : "are", report.kept);
+    printf("%s: segments of that database: %" PRIu64 " %s removed, and %" PRIu64 " kept\n", archive,
+           report.removed, dry ? "would be" : "are", report.kept);
     return UTILS_OK;
 }
 
@@ -346,7 +349,7 @@ target_take(const struct utils_call *call, kiln_restore_options *options)
     const char *time = call->values[UTILS_TO_TIME];
 
     if (time != NULL && utils_given(call, UTILS_TO_TXN))
-        return utils_usage_fault(call, "there is one target");
+        return utils_usage_fault(call, "--to-time and --to-txn cannot be combined");
     if (utils_given(call, UTILS_TO_TXN))
         options->target = KILN_RESTORE_TXN;
     if (!utils_number(call, UTILS_TO_TXN, (struct ftk_number_rule){FTK_NUMBER_COUNT, 0, INT64_MAX},
@@ -368,8 +371,9 @@ warnings_show(const struct utils_call *call, const kiln_restore_report *report)
 
     if (report->clock_back_ns > 0)
         utils_complain(call,
-                       "warning: the writer's clock went back by %s before transaction %" PRIu64
-                       "; a time means its first passing, and --to-txn is exact",
+                       "warning: the writer's clock went back by %s before transaction "
+                       "%" PRIu64 "; a repeated time means its first occurrence, and --to-txn "
+                       "is exact",
                        ftk_latency_text(step, report->clock_back_ns), report->clock_back_txn_id);
     if (report->clock_jump_ns > 0)
         utils_complain(call,
@@ -383,7 +387,7 @@ histories_show(const kiln_restore_report *report)
 {
     if (report->other_histories > 0)
         printf("note:     the log also has another history of this database, which was not "
-               "replayed: the database was put back from a copy, or a copy archives here\n");
+               "replayed: the database was restored from a copy, or a copy archives here\n");
     if (report->restored_segments > 0)
         printf("note:     the archive has %" PRIu64 " segments of another database that was "
                "restored from this one; its commits need a backup of that database\n",
@@ -427,8 +431,8 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
                result, report->txn_id, time_text(time, report->txn_ns), report->commits,
                ftk_bytes_text(bytes, report->log_bytes));
     if (result != NULL && !complete)
-        printf("note:     commits later than transaction %" PRIu64 " at %s are not in what was "
-               "given; whether there were any, only the database's own log shows (--lost-log)\n",
+        printf("note:     the input has no commits later than transaction %" PRIu64 " at %s; "
+               "only the database's own log (--lost-log) can show whether there were any\n",
                report->txn_id, time_text(time, report->txn_ns));
     histories_show(report);
     return UTILS_OK;

@@ -220,7 +220,7 @@ utils_drop(const struct utils_call *call)
     FTK_TRY(alter(call, session.txn, call->arguments + 1));
     rc = utils_txn_commit(&session);
     if (rc == FTK_OK && session.lent == NULL && !utils_given(call, UTILS_BACKGROUND)) {
-        what = "it is dropped, and tasks are left";
+        what = "dropped, but its background tasks did not finish";
         rc = utils_tasks_wait(session.db, UINT32_MAX);
     }
 out:

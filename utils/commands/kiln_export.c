@@ -279,7 +279,7 @@ record_write(void *context, const struct utils_met *met, struct ftk_buffer *out)
     const struct export *export = context;
 
     if (met->id <= met->id_before)
-        return FTK_FAIL(FTK_CORRUPT, "the ids of a container do not ascend");
+        return FTK_FAIL(FTK_CORRUPT, "the ids of a container are not in ascending order");
     ftk_buffer_varint(out, met->id - met->id_before);
     if (export->versions)
         ftk_buffer_varint(out, kiln_record_version(met->record));
@@ -406,7 +406,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     FTK_TRY(numbers_visit(&export, &export.numbers.indexes, index_write));
     if (export.done != export.total)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT,
-                         "the database counts %llu pairs, records and indexes, and has %llu",
+                         "the database counts %llu pairs, records and indexes, but contains %llu",
                          (unsigned long long)export.total, (unsigned long long)export.done));
     number_write(&export, EXPORT_END);
     FTK_TRY(utils_frames_write_end(&export.frames));
@@ -430,7 +430,7 @@ utils_export(const struct utils_call *call)
     if (!utils_threads_take(call, &threads))
         return UTILS_USAGE;
     if (isatty(STDOUT_FILENO)) {
-        utils_complain(call, "an export is no text: send it to a file or into a pipe");
+        utils_complain(call, "an export is binary: redirect it to a file or a pipe");
         return UTILS_USAGE;
     }
     result = utils_begin_database(call, KILN_READ, &session);

@@ -168,7 +168,7 @@ collection_read(struct import *import, const char *name)
         utils_frames_read(&import->frames, own, key.size);
         key.data = own;
         if (ftk_bytes_compare(before.data, before.size, key.data, key.size) >= 0)
-            FTK_TRY(utils_frames_malformed(&import->frames, "keys do not ascend"));
+            FTK_TRY(utils_frames_malformed(&import->frames, "keys are not in ascending order"));
         FTK_TRY(value_put(import, coll, key));
         step(import);
     }
@@ -251,7 +251,7 @@ container_read(struct import *import, const char *name)
     ftk_status rc = kiln_container_find(import->txn, name, &container);
 
     if (rc != FTK_NOTFOUND)
-        return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' is there already", name);
+        return rc != FTK_OK ? rc : FTK_FAIL(FTK_EXISTS, "container '%s' already exists", name);
     FTK_TRY(kiln_container_define(import->txn, name, &container));
     FTK_TRY(known_add(&import->containers, container, 0));
     FTK_TRY(local_fields_read(import, container));
@@ -431,7 +431,7 @@ entries_read(struct import *import)
         FTK_TRY(entry_readers[kind](import, name));
     }
     if (import->done != import->total)
-        utils_frames_malformed(&import->frames, "it does not hold as much as it says");
+        utils_frames_malformed(&import->frames, "its contents do not match its declared count");
     rc = utils_frames_read_end(&import->frames);
 out:
     return rc;
@@ -467,7 +467,7 @@ utils_import(const struct utils_call *call)
     int result;
 
     if (isatty(STDIN_FILENO)) {
-        utils_complain(call, "the export is read from standard input, which is a terminal");
+        utils_complain(call, "cannot read an export from a terminal: redirect standard input");
         return UTILS_USAGE;
     }
     result = utils_begin_database(call, KILN_WRITE, &session);
@@ -478,9 +478,11 @@ utils_import(const struct utils_call *call)
         status = utils_export_read(session.txn, stdin, &progress, &count);
     utils_progress_end(&progress);
     if (status == FTK_OK && (status = utils_txn_commit(&session)) == FTK_FAILED)
-        result = utils_fail(call, status, "all is imported or nothing, as the next open will show");
+        result = utils_fail(call, status,
+                            "the import is either complete or absent; the next open will show "
+                            "which");
     else if (status != FTK_OK)
-        result = utils_fail(call, status, "nothing is imported");
+        result = utils_fail(call, status, "nothing was imported");
     result = utils_end(call, &session, result);
     return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
 }

@@ -272,7 +272,7 @@ list_all(struct list *list)
         kind_end(list, &all, kinds[k].key);
     }
     if (list->json && !ftk_json_print(stdout, json_incref(all), 0))
-        rc = FTK_FAIL(FTK_NOMEM, "there is no memory for JSON");
+        rc = FTK_FAIL(FTK_NOMEM, "out of memory for JSON");
 out:
     json_decref(all);
     json_decref(list->objects);
@@ -293,7 +293,7 @@ utils_list(const struct utils_call *call)
     int result;
 
     if (list.json && list.human) {
-        utils_complain(call, "either --json or --human");
+        utils_complain(call, "--json and --human cannot be combined");
         return UTILS_USAGE;
     }
     result = utils_begin_database(call, KILN_READ, &session);

@@ -48,7 +48,8 @@ lines_print(void *context, struct ftk_span bytes, uint64_t count)
         fwrite(bytes.bytes, 1, bytes.size, stdout);
     if (dump->total > 0)
         utils_progress_show(&dump->progress, dump->done += count, dump->total);
-    return ferror(stdout) ? FTK_ANSWER(FTK_IO, "the output has failed") : utils_interrupt_status();
+    return ferror(stdout) ? FTK_ANSWER(FTK_IO, "cannot write the output")
+                          : utils_interrupt_status();
 }
 
 static ftk_status

@@ -31,7 +31,7 @@ tell(const struct utils_call *call, kiln_db *db, bool may_lack)
            (unsigned long long)stat.txn_id, (unsigned long long)stat.recovered_txns,
            !may_lack ? "nothing is lost"
            : utils_given(call, UTILS_WITHOUT_LOG)
-               ? "commits that were in the log alone, if there were any, are lost"
+               ? "any commits that were only in the log are lost"
                : "the commits in the damaged end of the log are lost");
     return UTILS_OK;
 }
@@ -48,7 +48,7 @@ utils_recover(const struct utils_call *call)
     int result = UTILS_OK;
 
     if (moved && call->values[UTILS_RFL_DIR] == NULL)
-        return utils_usage_fault(call, "--log-moved goes with --rfl-dir, where the log is");
+        return utils_usage_fault(call, "--log-moved needs --rfl-dir, the log's new location");
     status = recover_open(call, flags, &db);
     if (status == KILN_CORRUPT && accepts) { /* the first open shows whether there is a loss */
         may_lack = true;

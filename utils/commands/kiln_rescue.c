@@ -114,7 +114,7 @@ loss_write(void *context, const kiln_loss *loss)
         printf("%s %llu to ", loss->kind == KILN_LOSS_RECORDS ? "ids" : "numbers", first);
         printf(last == UINT64_MAX ? "the last" : "%llu", last);
     } else if (loss->kind == KILN_LOSS_COMMITS) {
-        printf("from LSN %llu on, with %llu whole commits behind the break", first, count);
+        printf("from LSN %llu on, with %llu intact commits after the gap", first, count);
     } else {
         printf("%s\n", loss->text);
         return;
@@ -222,6 +222,7 @@ utils_rescue(const struct utils_call *call)
         return utils_fail(call, status, call->arguments[0]);
     result_write(call, &report, &result);
     if (report.failed)
-        return utils_complain(call, "%s is made, but the report is not whole", call->arguments[1]);
+        return utils_complain(call, "%s was created, but the report is incomplete",
+                              call->arguments[1]);
     return result.losses == 0 ? UTILS_OK : UTILS_LOSSES;
 }

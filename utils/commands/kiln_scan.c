@@ -36,7 +36,7 @@ bound_read(const struct utils_call *call, enum utils_option option, kiln_key *ke
         return true;
     key->size = strlen(text);
     if (key->size > (hex ? sizeof(copy) : KILN_KEY_MAX)) {
-        utils_complain(call, "a bound or a prefix has up to %d bytes", KILN_KEY_MAX);
+        utils_complain(call, "bound or prefix too long: the limit is %d bytes", KILN_KEY_MAX);
         return false;
     }
     memcpy(copy, text, key->size);
@@ -68,7 +68,8 @@ range_read(const struct utils_call *call, struct range *range)
         !bound_read(call, UTILS_PREFIX, &range->prefix, &prefix))
         return false;
     if (is_below(range->high, range->low)) {
-        utils_complain(call, "--from is above --to; they are the same in both directions");
+        utils_complain(call, "--from is greater than --to; --from is the lower bound even with "
+                             "--reverse");
         return false;
     }
     if (range->low.data == NULL || is_below(range->low, prefix))
@@ -230,7 +231,7 @@ count_take(const struct utils_call *call, const struct utils_session *session,
 {
     if (session->container != 0 && (range->low.data != NULL || range->high.data != NULL))
         return FTK_FAIL(FTK_INVALID,
-                        "'%s' is a container, which has no keys; kiln index count takes a range",
+                        "'%s' is a container and has no keys; use kiln index count for a range",
                         call->arguments[1]);
     if (session->container != 0)
         return kiln_container_count(session->txn, session->container, count_out);
@@ -264,7 +265,8 @@ utils_delete_range(const struct utils_call *call)
     if (!range_read(call, &range))
         return UTILS_USAGE;
     if (range.low.size == 0 && range.high.data == NULL) { /* an unset variable of a script, say */
-        utils_complain(call, "that is every key; kiln collection clear deletes them");
+        utils_complain(call,
+                       "the range covers every key; use kiln collection clear to delete them all");
         return UTILS_USAGE;
     }
     result = utils_begin(call, KILN_WRITE, &session);

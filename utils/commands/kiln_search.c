@@ -159,9 +159,9 @@ token_write(struct search *search, kiln_index_cursor *cursor)
     FTK_TRY(cursor_step(search, cursor, &id, &container, values));
     search->after[utils_put_hex(search->after, position, size)] = 0;
     if (!utils_given(search->call, UTILS_JSON))
-        utils_complain(search->call, "there is more: --after %s", search->after);
+        utils_complain(search->call, "more results: --after %s", search->after);
     else if (!ftk_json_print(stdout, json_pack("{ss}", "$after", search->after), JSON_COMPACT))
-        rc = FTK_FAIL(FTK_NOMEM, "there is no memory for JSON");
+        rc = FTK_FAIL(FTK_NOMEM, "out of memory for JSON");
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
@@ -263,11 +263,11 @@ options_take(const struct utils_call *call, struct search *search)
     if (!utils_output_options(call, &search->output))
         return UTILS_USAGE;
     if (utils_given(call, UTILS_TO) && utils_given(call, UTILS_THROUGH))
-        return utils_usage_fault(call, "either --to or --through");
+        return utils_usage_fault(call, "--to and --through cannot be combined");
     if (after != NULL && (strlen(after) >= sizeof(search->after) ||
                           !utils_read_hex(memcpy(search->after, after, strlen(after)),
                                           strlen(after), &search->after_size)))
-        return utils_usage_fault(call, "--after takes what a search with --limit has said");
+        return utils_usage_fault(call, "--after needs the token printed by a search with --limit");
     return utils_number(call, UTILS_LIMIT, limit, &search->limit) ? UTILS_OK : UTILS_USAGE;
 }
 

@@ -201,7 +201,7 @@ sheet_end(const struct utils_call *call, struct sheet *sheet, size_t json_flags)
         lines_write(sheet->all, "");
     }
     json_decref(sheet->all);
-    return sheet->failed ? utils_complain(call, "there is no memory for the output") : UTILS_OK;
+    return sheet->failed ? utils_complain(call, "out of memory for the output") : UTILS_OK;
 }
 
 int
@@ -250,7 +250,9 @@ stat_database(const struct utils_call *call)
         if (status == KILN_NOTFOUND || (status == KILN_OK && !of_owner)) {
             status = sample_by_open(call, KILN_SECONDARY, &sample);
             if (status == KILN_OK)
-                utils_complain(call, "%s: who writes has no status page: this is of the checkpoint",
+                utils_complain(call,
+                               "%s: the writing process has no status page; showing the last "
+                               "checkpoint",
                                call->arguments[0]);
         }
     }

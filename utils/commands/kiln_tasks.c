@@ -69,7 +69,7 @@ status_write(kiln_txn *txn, struct status *status)
                                         json_pack("{sO so}", "indexes", status->objects, "tasks",
                                                   ftk_json_count(tasks)),
                                         JSON_COMPACT))
-        rc = FTK_FAIL(FTK_NOMEM, "no memory for the output");
+        rc = FTK_FAIL(FTK_NOMEM, "out of memory for the output");
     else if (!status->json && status->name == NULL && tasks > 0)
         printf("tasks left: %" PRIu64 "\n", tasks);
 out:
@@ -180,7 +180,8 @@ wait_pause(const struct wait *wait)
     uint64_t pause_ms = (ftk_clock_ns() - wait->start_ns) / 1000000 / 4, slept_ms = 0;
 
     if (left_ms(wait) == 0)
-        return FTK_FAIL(FTK_TIMEOUT, "the work is not done yet, and is left to who has it open");
+        return FTK_FAIL(FTK_TIMEOUT,
+                        "timed out; the process that has the database open continues the work");
     do {
         ftk_clock_sleep_ns(SLICE_MS * UINT64_C(1000000));
         slept_ms += SLICE_MS;

@@ -75,7 +75,7 @@ sample_next(struct top *top)
     top->now = next;
     if (!next.report.alive) {
         top->status = KILN_NOTFOUND;
-        snprintf(top->why, sizeof(top->why), "process %u has ended without closing the database",
+        snprintf(top->why, sizeof(top->why), "process %u exited without closing the database",
                  next.report.pid);
     }
 }
@@ -130,7 +130,7 @@ owner_draw(struct top *top)
 
     row_draw(top, "kiln top", "%s (q ends)", top->call->arguments[0]);
     if (top->status != KILN_OK)
-        row_draw(top, "NO OWNER", "%s; below is what was last", top->why);
+        row_draw(top, "NO OWNER", "%s; showing the last known state", top->why);
     else
         row_draw(top, "owner", "%s, process %u, kiln %s, open for %s", report->program, report->pid,
                  report->version, utils_age_text(TEXT, report->opened_ns));
@@ -160,7 +160,7 @@ work_draw(struct top *top)
              BYTES(stat->cache_limit_bytes), BYTES(stat->cache_dirty_bytes));
     row_draw(top, "", "%.1f%% hits, %s misses/s, %s evictions/s", hit_percent(top),
              COUNT(RATE(cache_misses)), COUNT(RATE(cache_evictions)));
-    row_draw(top, "device", "reads %s, writes %s, %u under way",
+    row_draw(top, "device", "reads %s, writes %s, %u in flight",
              ftk_rate_text(TEXT, RATE(io_read_bytes)), ftk_rate_text(TEXT, RATE(io_write_bytes)),
              stat->io_pending);
     row_draw(top, "file", "%s, %s free, %s dead and not free yet", BYTES(stat->file_bytes),

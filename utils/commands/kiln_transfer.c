@@ -173,8 +173,8 @@ load_fail(const struct load *load, const char *words)
 {
     if (load->in_doubt > 0)
         return utils_complain(load->call,
-                              "line %llu: %s; %llu lines are committed, and the %llu behind them "
-                              "are all there or none of them",
+                              "line %llu: %s; %llu lines are committed, and the next %llu are "
+                              "either all committed or all absent",
                               (unsigned long long)load->line, words,
                               (unsigned long long)load->committed,
                               (unsigned long long)load->in_doubt);
@@ -189,7 +189,7 @@ load_status(const struct load *load, kiln_status status)
     const kiln_error *error = kiln_error_last();
 
     if (status == KILN_EXISTS)
-        return load_fail(load, "the key is there already");
+        return load_fail(load, "the key already exists");
     return load_fail(load, error->status == status ? error->text : kiln_status_text(status));
 }
 
@@ -212,9 +212,9 @@ load_begin_mark(struct load *load, const char *line, size_t size)
     if (is(line, size, MARK_BEGIN MARK_VERSION "hex"))
         load->hex = true;
     else if (!is(line, size, MARK_BEGIN MARK_VERSION "escaped"))
-        return load_fail(load, "a dump of a kind that this version does not read");
+        return load_fail(load, "this version does not support the dump's format");
     else if (load->hex)
-        return load_fail(load, "the dump is escaped, not hexadecimal: without --hex");
+        return load_fail(load, "the dump is escaped, not hexadecimal: omit --hex");
     load->marked = true;
     if (!utils_given(load->call, UTILS_MAX_RECORD)) /* every dump can be loaded */
         load->line_bytes_max = UTILS_ESCAPED_MAX * ((uint64_t)KILN_KEY_MAX + KILN_VALUE_MAX) + 1;
@@ -230,7 +230,7 @@ load_end_mark(struct load *load, const char *line, size_t size, bool whole)
     snprintf(wanted, sizeof(wanted), MARK_END "%" PRIu64 " %016" PRIx64, load->contents.count,
              load->contents.sum);
     if (!whole || !is(line, size, wanted))
-        return load_fail(load, "the dump is not what was written: its end mark differs");
+        return load_fail(load, "the dump is damaged: its end marker does not match its contents");
     load->ended = true;
     return UTILS_OK;
 }
@@ -250,7 +250,8 @@ load_item(struct load *load, char *line, size_t size, char *tab)
     if (!decode(line, (size_t)(tab - line), &key_size) ||
         !decode(tab + 1, size - (size_t)(tab + 1 - line), &value_size))
         return load_fail(load, load->hex ? "not pairs of hexadecimal digits"
-                                         : "a backslash is followed by none of \\ t n r xHH");
+                                         : "invalid escape: a backslash must be followed by \\, "
+                                           "t, n, r or xHH");
     contents_add(&load->contents, line, key_size);
     contents_add(&load->contents, tab + 1, value_size);
     load->contents.count++;
@@ -268,10 +269,10 @@ load_line(struct load *load, char *line, size_t size, bool whole)
     if (strspn(line, " ") == size || strspn(line, "\t") == size)
         return UTILS_OK;
     if (load->ended)
-        return load_fail(load, "there is more behind the end of the dump");
+        return load_fail(load, "unexpected data after the end of the dump");
     tab = memchr(line, '\t', size);
     if (tab != NULL && load->marked && !whole)
-        return load_fail(load, "the dump is cut: it ends inside this line");
+        return load_fail(load, "the dump is truncated inside this line");
     if (tab != NULL)
         return load_item(load, line, size, tab);
     if (load->line == 1 && begins_with(line, size, MARK_BEGIN))
@@ -388,7 +389,7 @@ load_all(struct load *load)
         utils_progress_of_input(&progress, load->line, true);
     utils_progress_end(&progress);
     if (result == UTILS_OK && load->marked && !load->ended)
-        result = load_fail(load, "the dump is cut: its end mark is missing");
+        result = load_fail(load, "the dump is truncated: its end marker is missing");
     return result;
 }
 

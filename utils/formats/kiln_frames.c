@@ -132,9 +132,9 @@ file_read(struct utils_frames *frames, void *bytes_out, size_t size)
     if (count != size && ferror(frames->file))
         file_fail(frames, "read");
     else if (count != size)
-        frames->status = FTK_FAIL(
-            FTK_CORRUPT, "the export is cut: it ends after %" PRIu64 " bytes without its end mark",
-            frames->offset + count);
+        frames->status =
+            FTK_FAIL(FTK_CORRUPT, "the export is truncated: no end marker after %" PRIu64 " bytes",
+                     frames->offset + count);
     frames->offset += count;
     return frames->status == FTK_OK;
 }
@@ -156,8 +156,7 @@ frame_read(struct utils_frames *frames)
     if (size > EXPORT_FRAME_BYTES_MAX ||
         checksum_next(frames, size) != ftk_get_le64(frame.checksum))
         frames->status = FTK_FAIL(
-            FTK_CORRUPT,
-            "the export is damaged: the frame at byte %" PRIu64 " is not what was written", offset);
+            FTK_CORRUPT, "the export is damaged: the frame at byte %" PRIu64 " is corrupt", offset);
     else
         frames->size = size;
 }
@@ -173,11 +172,10 @@ utils_frames_read_begin(struct utils_frames *frames, FILE *in)
     frames->checksum = ftk_checksum(&header, sizeof(header), 0);
     frames->version = ftk_get_le32(header.version);
     if (memcmp(header.magic, EXPORT_MAGIC, sizeof(header.magic)) != 0)
-        frames->status = FTK_FAIL(FTK_FOREIGN, "this is not what kiln export writes");
+        frames->status = FTK_FAIL(FTK_FOREIGN, "the input is not a kiln export");
     else if (frames->version < EXPORT_VERSION_FIRST || frames->version > EXPORT_VERSION ||
              ftk_get_le32(header.reserved_12) != 0)
-        frames->status =
-            FTK_FAIL(FTK_VERSION, "the export is of a kind that this version does not read");
+        frames->status = FTK_FAIL(FTK_VERSION, "this version does not support the export's format");
 }
 
 ftk_status
@@ -198,7 +196,7 @@ part_take(struct utils_frames *frames, size_t size)
     if (frames->position == frames->size) {
         frame_read(frames);
         if (frames->size == 0)
-            utils_frames_malformed(frames, "the end mark comes too early");
+            utils_frames_malformed(frames, "the end marker comes too early");
     }
     if (frames->status != FTK_OK)
         return (kiln_slice){"", 0};
@@ -246,7 +244,7 @@ utils_frames_read_number(struct utils_frames *frames, uint64_t max)
             utils_frames_read(frames, &bytes[size], 1);
     } while (bytes[size++] >= 0x80 && size < sizeof(bytes));
     if (ftk_varint_get(bytes, bytes + size, &number) == NULL || number > max)
-        utils_frames_malformed(frames, "a number is out of its range");
+        utils_frames_malformed(frames, "a number is out of range");
     return frames->status == FTK_OK ? number : 0;
 }
 
@@ -275,9 +273,9 @@ utils_frames_read_end(struct utils_frames *frames)
     if (frames->position == frames->size)
         frame_read(frames);
     if (frames->size != 0)
-        return utils_frames_malformed(frames, "there is more behind its last entry");
+        return utils_frames_malformed(frames, "unexpected data after its last entry");
     if (frames->status == FTK_OK && getc(frames->file) != EOF)
-        return utils_frames_malformed(frames, "there is more behind its end mark");
+        return utils_frames_malformed(frames, "unexpected data after its end marker");
     if (frames->status == FTK_OK && ferror(frames->file))
         file_fail(frames, "read");
     return frames->status;

@@ -46,14 +46,15 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
     else if (human || (!json && isatty(STDOUT_FILENO)))
         output->form = UTILS_FORM_TABLE;
     if (csv + json + human > 1)
-        fault = "give only one of --csv, --json and --human";
+        fault = "specify only one of --csv, --json and --human";
     else if (!csv && (separator != NULL || output->types || output->escape_formulas))
-        fault = "--separator, --types and --escape-formulas go with --csv";
+        fault = "--separator, --types and --escape-formulas need --csv";
     if (separator == NULL || strcmp(separator, "tab") == 0)
         separator = separator == NULL ? "," : "\t";
     output->separator = separator[0];
     if (strlen(separator) != 1 || (separator[0] & 0x80) != 0 || strchr("\"\r\n", separator[0]))
-        fault = "--separator: \"tab\", or one ASCII character that is not a quote or a line end";
+        fault =
+            "--separator must be \"tab\", or one ASCII character other than a quote or a line end";
     if (fault != NULL)
         utils_complain(call, "%s", fault);
     return fault == NULL;
@@ -253,7 +254,7 @@ listed_add(struct utils_output *output, kiln_txn *txn, kiln_container container,
     if (declared != 0)
         *colon = 0;
     if ((wanted.name = utils_key_name(key)) == NULL)
-        return FTK_FAIL(FTK_INVALID, "a field called %s is written $%s", key, key);
+        return FTK_FAIL(FTK_INVALID, "write a field named %s as $%s", key, key);
     rc = kiln_container_field_find(txn, container, wanted.name, NULL, &wanted.type);
     if (rc == FTK_NOTFOUND && container == 0)
         rc = kiln_field_each(txn, local_match, &wanted);

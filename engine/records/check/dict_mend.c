@@ -290,7 +290,7 @@ row_look(struct mend *mend, int kind, uint32_t number)
         tell(mend,
              (kiln_loss){
                  .kind = KILN_LOSS_RECORDS, .container = number, .first = 1, .last = UINT64_MAX},
-             "the catalog has lost its collection");
+             "its collection is missing from the catalog");
     return rc == FTK_EXISTS ? FTK_OK : rc;
 }
 

@@ -203,7 +203,7 @@ entry_check(struct check *check, const uint8_t *key, size_t key_bytes, struct in
     if (rc == FTK_NOTFOUND || (rc == FTK_OK && !met))
         report(check, "index '%s': an entry for record %llu of container %u, which %s",
                check->index->name, (unsigned long long)id, container,
-               rc == FTK_OK ? "has no such values" : "is not there");
+               rc == FTK_OK ? "has no such values" : "does not exist");
     if (rc == FTK_CORRUPT || rc == FTK_CONSTRAINT)
         report(check, "%s", ftk_error_last()->text);
     return rc == FTK_NOTFOUND || rc == FTK_CORRUPT || rc == FTK_CONSTRAINT ? FTK_OK : rc;
@@ -223,7 +223,7 @@ index_walk(struct check *check)
         FTK_TRY(check->calls->step(check->calls->context, 1));
         FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
         if (key.size > sizeof(copy)) {
-            report(check, "index '%s': key of %zu bytes", check->index->name, key.size);
+            report(check, "index '%s': invalid key of %zu bytes", check->index->name, key.size);
             continue;
         }
         memcpy(copy, key.data, key.size);
@@ -271,12 +271,12 @@ index_check(struct check *check, const struct dict_index *index)
     if (count == check->expected[index->position])
         goto out;
     if (check->cut) { /* each entry would only meet the same pages again */
-        report(check, "index '%s': not compared in whole, for some records cannot be read",
+        report(check, "index '%s': not fully checked because some records cannot be read",
                index->name);
         goto out;
     }
     check->calls->more(check->calls->context, count);
-    report(check, "index '%s': %llu entries, the records have %llu", index->name,
+    report(check, "index '%s': has %llu entries, but its records need %llu", index->name,
            (unsigned long long)count, (unsigned long long)check->expected[index->position]);
     rc = index_walk(check);
 out:
@@ -297,7 +297,7 @@ built_each(void *context, uint64_t id, const struct kiln_record *record)
     ftk_status rc;
 
     if (check->container->number == check->task.container && id > check->task.id)
-        return FTK_ANSWER(FTK_NOTFOUND, "the build has not come so far");
+        return FTK_ANSWER(FTK_NOTFOUND, "the index build has not reached this record");
     FTK_TRY(check->calls->step(check->calls->context, 0));
     FTK_TRY(index_scan_stored(&state->scan, state->dict, plan, record));
     FTK_TRY(index_required_check(&state->scan, state->dict, use));
@@ -487,6 +487,6 @@ records_check(kiln_txn *read_txn, const struct extension_check_calls *calls)
     if (rc == FTK_OK)
         rc = parts_check(&check);
     if (rc == FTK_OK && check.found)
-        rc = FTK_FAIL(FTK_CORRUPT, "records and indexes do not agree with each other");
+        rc = FTK_FAIL(FTK_CORRUPT, "records and indexes are inconsistent");
     return rc;
 }

@@ -150,7 +150,7 @@ part_keep(struct mend *mend, const struct dict_container *container, kiln_coll c
     kiln_loss loss = {.kind = KILN_LOSS_UNPLACED,
                       .name = name,
                       .container = container->number,
-                      .text = "parts of large records that are not whole, by id and number"};
+                      .text = "parts of incomplete large records, by id and part number"};
     size_t bytes = 0;
     ftk_status rc;
 

@@ -206,7 +206,7 @@ index_part(struct summer *summer, const struct dict_index *index)
         FTK_TRY(step(summer));
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
         if (value.size != 0 || key.size > KILN_KEY_MAX) {
-            rc = FTK_ANSWER(FTK_CORRUPT, "no entry of an index");
+            rc = FTK_ANSWER(FTK_CORRUPT, "not a valid index entry");
             goto out;
         }
         key_add(summer, sum, key.data, key.size);

@@ -24,7 +24,8 @@ static ftk_status
 key_check(const kiln_key *key)
 {
     if (key->size > KILN_KEY_MAX)
-        return FTK_FAIL(FTK_INVALID, "key: its size is %zu; begin it by kiln_key_clear", key->size);
+        return FTK_FAIL(FTK_INVALID, "key: invalid size %zu; initialize it with kiln_key_clear",
+                        key->size);
     return FTK_OK;
 }
 
@@ -123,7 +124,7 @@ kiln_key_text(kiln_key *key, const char *text, size_t text_size, uint32_t flags)
     size_t good = readable ? record_utf8_check(text, text_size) : text_size;
 
     if (good != text_size)
-        return FTK_FAIL(FTK_INVALID, "key: the text is no UTF-8 at byte %zu", good);
+        return FTK_FAIL(FTK_INVALID, "key: the text is invalid UTF-8 at byte %zu", good);
     return append_bytes(key, text, text_size, flags, true);
 }
 
@@ -149,7 +150,7 @@ kiln_key_prefix_end(const kiln_key *key, kiln_key *end_out)
         return rc;
     size = ftk_bytes_prefix_end(key->data, key->size, end_out->data);
     if (size == 0)
-        return FTK_ANSWER(FTK_NOTFOUND, "no key is above all with this prefix");
+        return FTK_ANSWER(FTK_NOTFOUND, "no key sorts after all keys with this prefix");
     end_out->size = size;
     return KILN_OK;
 }
@@ -160,7 +161,7 @@ static ftk_status
 rest_check(const kiln_slice *rest, uint32_t flags)
 {
     if (rest->data == NULL && rest->size > 0)
-        return FTK_FAIL(FTK_INVALID, "key: %zu bytes at NULL", rest->size);
+        return FTK_FAIL(FTK_INVALID, "key: data is NULL, but its size is %zu", rest->size);
     if (rest->size == 0)
         return FTK_ANSWER(FTK_NOTFOUND, "the key has no further part");
     return flags_check(flags);
@@ -169,7 +170,7 @@ rest_check(const kiln_slice *rest, uint32_t flags)
 static ftk_status
 misread(const char *what)
 {
-    return FTK_FAIL(FTK_INVALID, "key: the next part is no %s", what);
+    return FTK_FAIL(FTK_INVALID, "key: the next part is not of type %s", what);
 }
 
 static void
@@ -278,7 +279,7 @@ bytes_read(kiln_slice *rest, uint32_t flags, kiln_type type, void *buffer, size_
     if (rc != FTK_OK)
         return rc;
     if (part.text_bytes > (buffer != NULL ? buffer_size : 0))
-        return FTK_FAIL(FTK_TRUNCATED, "key: a part of %zu bytes, and room for %zu",
+        return FTK_FAIL(FTK_TRUNCATED, "key: the part has %zu bytes, but the buffer has %zu",
                         part.text_bytes, buffer != NULL ? buffer_size : 0);
     if (part.text_bytes > 0)
         memcpy(buffer, text, part.text_bytes);

@@ -158,7 +158,7 @@ items_append(struct kiln_record *record, const kiln_item *items, size_t count, k
 
     for (const kiln_item *item = items; count > 0; item++, count--) {
         if (item->depth > record->depth - base)
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "item %zu: depth %u, and %u groups are around it",
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "item %zu: depth is %u, but only %u groups are open",
                              (size_t)(item - items), item->depth, record->depth - base));
         FTK_TRY(groups_end(record, base + item->depth));
         FTK_TRY(
@@ -248,10 +248,11 @@ static ftk_status
 path_check(const kiln_step *path, uint32_t count, uint32_t least, bool every)
 {
     if (count < least || count > KILN_RECORD_DEPTH_MAX + 1 || (path == NULL && count > 0))
-        return FTK_FAIL(FTK_INVALID, "a path of %u steps, or NULL", count);
+        return FTK_FAIL(FTK_INVALID, "the path is NULL or has an invalid length of %u steps",
+                        count);
     for (uint32_t i = 0; i < count; i++) {
         if (path[i].field == 0)
-            return FTK_FAIL(FTK_INVALID, "step %u of the path: field number 0", i);
+            return FTK_FAIL(FTK_INVALID, "step %u of the path: field number 0 is invalid", i);
         if (path[i].nth == KILN_EVERY && !(every && i == count - 1))
             return FTK_FAIL(FTK_INVALID, "step %u of the path cannot be KILN_EVERY", i);
     }
@@ -271,7 +272,7 @@ place_enter(const struct kiln_record *record, struct place *place)
     const struct record_item *item = &record->items[place->first];
 
     if (item->type != KILN_GROUP)
-        return FTK_FAIL(FTK_INVALID, "field %u is no group", item->field);
+        return FTK_FAIL(FTK_INVALID, "field %u is not a group", item->field);
     FTK_ASSERT(place->depth < KILN_RECORD_DEPTH_MAX && item->depth == place->depth);
     place->groups[place->depth++] = place->first++;
     return FTK_OK;
@@ -453,16 +454,16 @@ edit_check(const kiln_edit *edit)
     ftk_status rc;
 
     if (edit->kind < KILN_EDIT_SET || edit->kind > KILN_EDIT_INCREMENT)
-        return FTK_FAIL(FTK_INVALID, "there is no edit of kind %u", edit->kind);
+        return FTK_FAIL(FTK_INVALID, "unknown edit kind %u", edit->kind);
     if (edit->reserved[0] != 0 || edit->reserved[1] != 0)
         return FTK_FAIL(FTK_INVALID, "an edit's reserved bytes are not zero");
     if (edit->item_count > 0 && (edit->items == NULL || edit->record != NULL))
-        return FTK_FAIL(FTK_INVALID, "an edit's items are NULL, or it has a record too");
+        return FTK_FAIL(FTK_INVALID, "an edit's items are NULL, or it has both items and a record");
     if (edit->kind == KILN_EDIT_REMOVE && (edit->item_count > 0 || edit->record != NULL))
-        return FTK_FAIL(FTK_INVALID, "a removal has no values");
+        return FTK_FAIL(FTK_INVALID, "a removal takes no values");
     if (edit->kind == KILN_EDIT_INCREMENT &&
         (edit->item_count != 1 || edit->items[0].type != KILN_INT))
-        return FTK_FAIL(FTK_INVALID, "an increment has one item, of type KILN_INT");
+        return FTK_FAIL(FTK_INVALID, "an increment needs exactly one item, of type KILN_INT");
     rc = path_check(edit->path, edit->path_count, edit->kind != KILN_EDIT_APPEND, every);
     return rc != FTK_OK || edit->record == NULL ? rc : record_closed_check(edit->record);
 }
@@ -500,8 +501,9 @@ values_build(const kiln_edit *edit, const struct place *place, struct kiln_recor
         FTK_TRY(items_append(values, edit->items, edit->item_count, field));
     for (uint32_t i = depth; i < values->item_count && field != 0; i++)
         if (values->items[i].depth == depth && values->items[i].field != field)
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "the path ends in field %u, a value is of field %u",
-                             field, values->items[i].field));
+            FTK_TRY(FTK_FAIL(FTK_INVALID,
+                             "the path ends in field %u, but a value belongs to field %u", field,
+                             values->items[i].field));
     rc = groups_end(values, 0);
 out:
     return rc;
@@ -518,7 +520,7 @@ sum_build(const struct kiln_record *record, const struct record_item *item,
         return FTK_FAIL(FTK_INVALID, "field %u is not of type KILN_INT", item->field);
     if (__builtin_add_overflow(record_item_int(record, item),
                                record_item_int(values, &values->items[0]), &sum))
-        return FTK_FAIL(FTK_TOOBIG, "field %u: the sum does not fit 64 bits", item->field);
+        return FTK_FAIL(FTK_TOOBIG, "field %u: the sum would overflow 64 bits", item->field);
     kiln_record_clear(values);
     return kiln_record_int(values, item->field, sum);
 }

@@ -239,7 +239,7 @@ name_add(struct dict *dict, struct name_key key, const char *text, uint32_t numb
     struct dict_name *next = dict_map_get(&dict->names, map_key(model.hash, model.container));
 
     if (other != 0)
-        return FTK_FAIL(FTK_CORRUPT, "dictionary: name '%.*s' is there twice, as %u and %u",
+        return FTK_FAIL(FTK_CORRUPT, "dictionary: name '%.*s' appears twice, as %u and %u",
                         (int)model.name_bytes, text, other, number);
     if (next != NULL)
         dict_entry_retain(&next->entry);

@@ -118,7 +118,7 @@ name_take(struct row_reader *reader, const char *kind, uint8_t name_bytes, const
         return row_fail(reader, kind, "malformed name");
     *name_out = (const char *)reader->at;
     if (!dict_name_is_good(*name_out, name_bytes))
-        return row_fail(reader, kind, "name is no UTF-8 text");
+        return row_fail(reader, kind, "name is not valid UTF-8");
     reader->at += name_bytes;
     return FTK_OK;
 }
@@ -402,7 +402,7 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     if (key_bytes == 1 && key[0] == DICT_KIND_HEADER)
         return FTK_OK;
     if (key_bytes != 5)
-        return FTK_FAIL(FTK_CORRUPT, "dictionary: key of %zu bytes", key_bytes);
+        return FTK_FAIL(FTK_CORRUPT, "dictionary: invalid key of %zu bytes", key_bytes);
     reader->kind = key[0];
     reader->number = ftk_get_be32(key + 1);
     if (reader->number == 0)
@@ -415,7 +415,7 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     case DICT_KIND_FIELD: return field_row(reader);
     case DICT_KIND_INDEX: return index_row(reader);
     case DICT_KIND_SETTINGS: return settings_row(reader);
-    default: return FTK_FAIL(FTK_CORRUPT, "dictionary: row of kind %u", key[0]);
+    default: return FTK_FAIL(FTK_CORRUPT, "dictionary: unknown row kind %u", key[0]);
     }
 }
 
@@ -452,7 +452,7 @@ dict_load_or_blame(kiln_txn *txn, kiln_coll coll, uint8_t key_out[5], struct dic
     for (rc = kiln_cursor_first(cursor); rc == FTK_OK; rc = kiln_cursor_next(cursor)) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
         if (value.size > sizeof(copy) || key.size > sizeof(key_copy)) {
-            rc = FTK_FAIL(FTK_CORRUPT, "dictionary: row of %zu bytes", value.size);
+            rc = FTK_FAIL(FTK_CORRUPT, "dictionary: invalid row of %zu bytes", value.size);
             goto out;
         }
         /* Reading a row opens collections: other calls on the transaction end the borrowing. */

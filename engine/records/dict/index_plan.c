@@ -35,7 +35,8 @@ edge_of(struct index_plan *plan, uint32_t node, uint32_t field, struct index_pla
 
     if (edge == 0) {
         if (plan->edge_count == INDEX_EDGES_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "indexes of one container look at more than %d places",
+            return FTK_FAIL(FTK_TOOBIG,
+                            "the indexes of one container exceed the limit of %d field paths",
                             INDEX_EDGES_MAX);
         edge = ++plan->edge_count;
         memset(&plan->edges[edge], 0, sizeof(plan->edges[edge]));

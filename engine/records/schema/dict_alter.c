@@ -111,7 +111,7 @@ rename_one(kiln_txn *txn, int kind, uint32_t number, const char *name)
                      number) == NULL)
         rc = FTK_FAIL(FTK_NOTFOUND, "there is no %s %u", what, number);
     else if (other != 0 && other != number)
-        rc = FTK_FAIL(FTK_EXISTS, "another %s is called '%s'", what, own);
+        rc = FTK_FAIL(FTK_EXISTS, "another %s is already named '%s'", what, own);
     else if (other == 0 && kind == DICT_KIND_FIELD)
         rc = dict_field_rename_check(wanted.state, number, own);
     if (rc == FTK_OK && other == 0)

@@ -100,7 +100,7 @@ number_take(struct records_txn *state, int kind, const char *what, uint32_t *num
         (kind != DICT_KIND_FIELD || dict->field_gaps + (*taken - next) <= DICT_FIELD_GAPS_MAX))
         next = *taken;
     if (next == UINT32_MAX)
-        return FTK_FAIL(FTK_NOSPACE, "the dictionary has no number left for another %s", what);
+        return FTK_FAIL(FTK_NOSPACE, "cannot define another %s: all numbers are used", what);
     FTK_ASSERT(next >= 1 && dict->field_gaps <= DICT_FIELD_GAPS_MAX);
     *taken = next + 1;
     *number_out = next;

@@ -30,7 +30,7 @@ info_give(const void *known, size_t least_size, void *info)
     memcpy(&known_size, known, sizeof(known_size));
     FTK_ASSERT(known_size >= least_size);
     if (size < least_size || size > INFO_BYTES_MAX)
-        return FTK_FAIL(FTK_INVALID, "the size of the description is not set");
+        return FTK_FAIL(FTK_INVALID, "the size member of the info struct is not set");
     if (size > known_size)
         size = known_size;
     memcpy(info, known, size);
@@ -263,7 +263,7 @@ list_all(kiln_txn *txn, const struct listing *listing)
     if (stop == 0)
         return rc;
     extension_enter(txn);
-    return extension_answer(txn, FTK_FAIL(FTK_CANCELED, "the program's function asked to stop"));
+    return extension_answer(txn, FTK_FAIL(FTK_CANCELED, "stopped by the callback"));
 }
 
 kiln_status

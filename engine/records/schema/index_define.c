@@ -18,7 +18,7 @@ part_check(const struct dict *dict, uint32_t container, const kiln_index_part *p
     if ((part->flags & ~(uint32_t)(KILN_DESCENDING | KILN_REQUIRED)) != 0)
         return FTK_FAIL(FTK_INVALID, "part %u: unknown flags 0x%x", number, part->flags);
     if (part->path_count > KILN_RECORD_DEPTH_MAX || (part->path == NULL && part->path_count > 0))
-        return FTK_FAIL(FTK_INVALID, "part %u: a path of %u groups, or NULL", number,
+        return FTK_FAIL(FTK_INVALID, "part %u: the path of %u groups is too long or NULL", number,
                         part->path_count);
     for (uint32_t i = 0; i <= part->path_count; i++) {
         field = i < part->path_count ? part->path[i] : part->field;
@@ -141,7 +141,7 @@ index_new(struct records_txn *state, struct dict_index *model, kiln_index *index
     ftk_status rc;
 
     if (state->dict->index_map.count == INDEX_COUNT_MAX)
-        return FTK_FAIL(FTK_NOSPACE, "there are %d indexes already", INDEX_COUNT_MAX);
+        return FTK_FAIL(FTK_NOSPACE, "too many indexes: the limit is %d", INDEX_COUNT_MAX);
     rc = records_define(state, model->state == DICT_INDEX_READY ? define : define_for_later,
                         &wanted);
     if (rc == FTK_OK)
@@ -175,7 +175,8 @@ kiln_index_define(kiln_txn *txn, const kiln_index_options *options, kiln_index *
     if (number == 0)
         rc = index_new(state, &model, index_out);
     else if (!same_meaning(dict_index_of(state->dict, number), &model))
-        rc = FTK_FAIL(FTK_EXISTS, "index '%s' is there with another meaning", model.name);
+        rc = FTK_FAIL(FTK_EXISTS, "index '%s' already exists with a different definition",
+                      model.name);
     else if (model.state != DICT_INDEX_READY ||
              (rc = records_index(state, number, &found)) == FTK_OK)
         *index_out = number;

@@ -92,7 +92,7 @@ index_look(kiln_db *db, void *context, bool *done_out)
         waiter->progress(waiter->context, *done_out ? waiter->total : info.records_done,
                          waiter->total) != 0 &&
         !*done_out)
-        return FTK_FAIL(FTK_CANCELED, "the program's function asked to stop");
+        return FTK_FAIL(FTK_CANCELED, "stopped by the callback");
     return FTK_OK;
 }
 

@@ -116,7 +116,7 @@ keys_delete(kiln_txn *txn, kiln_coll coll, uint32_t count)
     cursor = NULL;
     FTK_TRY(extension_delete_range(txn, coll, NULL, &high, &deleted));
     if (deleted == 0)
-        rc = FTK_FAIL(FTK_CORRUPT, "collection %u counts keys that it does not have", coll);
+        rc = FTK_FAIL(FTK_CORRUPT, "collection %u has fewer keys than its count says", coll);
 out:
     kiln_cursor_close(cursor);
     return rc;

@@ -304,7 +304,7 @@ entry_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
     ftk_status rc;
 
     if (FTK_UNLIKELY(key.size > KILN_KEY_MAX))
-        return FTK_FAIL(FTK_CORRUPT, "index '%s': key of %zu bytes", index->name, key.size);
+        return FTK_FAIL(FTK_CORRUPT, "index '%s': invalid key of %zu bytes", index->name, key.size);
     for (uint32_t i = 0; i < index->part_count; i++) {
         const struct dict_part *defined = &index->parts[i];
         from = keycode_part_get(from, end, (kiln_type)defined->type,

@@ -163,7 +163,7 @@ entries_read(const kiln_index_entries *asked, kiln_index_entries *entries)
     FTK_TRY(extension_options_read(asked, "kiln_index_entries", entries, sizeof(*entries)));
     if (entries->capacity == 0 || entries->value_count > KILN_INDEX_PARTS_MAX ||
         entries->reserved != 0)
-        rc = FTK_FAIL(FTK_INVALID, "entries: capacity %zu, value_count %u, reserved %u",
+        rc = FTK_FAIL(FTK_INVALID, "entries: invalid capacity %zu, value_count %u or reserved %u",
                       entries->capacity, entries->value_count, entries->reserved);
     if (entries->values == NULL)
         entries->value_count = 0;

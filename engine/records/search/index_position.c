@@ -33,7 +33,8 @@ kiln_index_cursor_position(kiln_index_cursor *cursor, void *buffer, size_t buffe
     *size_out = sizeof(*head) + cursor->place.key.size;
     if (buffer == NULL || buffer_size < *size_out)
         return extension_answer(cursor->txn,
-                                FTK_FAIL(FTK_TRUNCATED, "a position of %zu bytes, and room for %zu",
+                                FTK_FAIL(FTK_TRUNCATED,
+                                         "the position needs %zu bytes, but the buffer has %zu",
                                          *size_out, buffer == NULL ? 0 : buffer_size));
     head->form = INDEX_POSITION_FORM;
     head->side = (uint8_t)cursor->place.side;
@@ -47,15 +48,16 @@ static ftk_status
 position_check(const struct index_position_head *head, size_t size, kiln_index index)
 {
     if (head == NULL || size < sizeof(*head) || size > sizeof(*head) + KILN_KEY_MAX)
-        return FTK_FAIL(FTK_INVALID, "no position has %zu bytes, or is NULL", size);
+        return FTK_FAIL(FTK_INVALID, "the position is NULL or has an invalid size of %zu bytes",
+                        size);
     if (ftk_get_le32(head->checksum) != position_checksum((const uint8_t *)head, size))
         return FTK_FAIL(FTK_INVALID, "the position is damaged: its checksum is wrong");
     if (head->form != INDEX_POSITION_FORM || head->side > PLACE_BEHIND ||
         (head->side == PLACE_NONE && size > sizeof(*head)))
-        return FTK_FAIL(FTK_INVALID, "a position of form %u with side %u is not known", head->form,
+        return FTK_FAIL(FTK_INVALID, "unknown position format %u or side %u", head->form,
                         head->side);
     if (ftk_get_le32(head->index) != index)
-        return FTK_FAIL(FTK_INVALID, "the position is one of index %u, the cursor of index %u",
+        return FTK_FAIL(FTK_INVALID, "the position belongs to index %u, but the cursor to index %u",
                         ftk_get_le32(head->index), index);
     return FTK_OK;
 }

@@ -29,7 +29,7 @@ text_measure(kiln_slice text, const char *what, size_t *bytes_inout)
     if (text.data == NULL && text.size > 0)
         return FTK_FAIL(FTK_INVALID, "%s: a text of %zu bytes is NULL", what, text.size);
     if (text.size > RECORD_BYTES_MAX)
-        return FTK_FAIL(FTK_INVALID, "%s: a text of %zu bytes, longer than any record", what,
+        return FTK_FAIL(FTK_INVALID, "%s: a text of %zu bytes exceeds the record size limit", what,
                         text.size);
     *bytes_inout += text.size;
     return FTK_OK;
@@ -42,8 +42,9 @@ values_measure(const kiln_item *values, uint32_t count, const char *what, size_t
     ftk_status rc = FTK_OK;
 
     if (count > KILN_INDEX_PARTS_MAX || (values == NULL && count > 0))
-        return FTK_FAIL(FTK_INVALID, "%s: %u values are more than an index has parts, or NULL",
-                        what, count);
+        return FTK_FAIL(FTK_INVALID,
+                        "%s: the %u values are NULL or exceed the limit of index parts", what,
+                        count);
     for (uint32_t i = 0; i < count && rc == FTK_OK; i++)
         if (index_type_has_text(values[i].type))
             rc = text_measure(values[i].data, what, bytes_inout);
@@ -87,7 +88,7 @@ index_range_copy(struct index_range *range, const kiln_index_range *asked)
         FTK_TRY(extension_options_read(asked, "kiln_index_range", own, sizeof(*own)));
     if ((own->flags & ~(uint32_t)(KILN_LOW_EXCLUSIVE | KILN_HIGH_EXCLUSIVE)) != 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "range: unknown flags 0x%x", own->flags));
-    FTK_TRY(values_measure(own->equal, own->equal_count, "values searched", &bytes));
+    FTK_TRY(values_measure(own->equal, own->equal_count, "search values", &bytes));
     FTK_TRY(values_measure(own->low, own->low_count, "low", &bytes));
     FTK_TRY(values_measure(own->high, own->high_count, "high", &bytes));
     FTK_TRY(text_measure(own->prefix, "prefix", &bytes));
@@ -131,11 +132,13 @@ values_check(const struct dict_index *index, uint32_t first, const kiln_item *va
                         index->name, index->part_count, first + count);
     for (uint32_t i = 0, part = first; i < count; i++, part++) {
         if (values[i].type != 0 && values[i].type != (kiln_type)index->parts[part].type)
-            return FTK_FAIL(FTK_INVALID, "index '%s': value %u is of type %d, the field of type %d",
+            return FTK_FAIL(FTK_INVALID,
+                            "index '%s': value %u has type %d, but the field has type %d",
                             index->name, part, (int)values[i].type, index->parts[part].type);
         if (bound && is_descending(index, part) != is_descending(index, first))
             return FTK_FAIL(FTK_INVALID,
-                            "index '%s': a bound over parts %u and %u, of which one is descending",
+                            "index '%s': a bound cannot span parts %u and %u, because one is "
+                            "descending",
                             index->name, first, part);
     }
     return FTK_OK;
@@ -152,7 +155,8 @@ asked_check(const kiln_index_range *asked, const struct dict_index *index)
     FTK_TRY(values_check(index, part, asked->high, asked->high_count, true));
     if (asked->prefix.data != NULL &&
         (part == index->part_count || !index_type_has_text((kiln_type)index->parts[part].type)))
-        rc = FTK_FAIL(FTK_INVALID, "index '%s': a prefix, but it has no part %u of text or bytes",
+        rc = FTK_FAIL(FTK_INVALID,
+                      "index '%s': a prefix search needs a part %u of type text or bytes",
                       index->name, part);
 out:
     return rc;

@@ -55,7 +55,7 @@ stored_read(kiln_record_cursor *cursor, struct record_move *move, bool steps)
     if (move->backward && move->id == 0) /* row 0 is no record */
         FTK_TRY(end_answer());
     if (FTK_UNLIKELY(move->backward ? move->id > move->from : move->id < move->from))
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "container '%s': record %llu comes behind its place",
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "container '%s': record %llu is out of order",
                          move->container->name, (unsigned long long)move->id));
     if (move->record != NULL)
         FTK_TRY(records_cursor_read(move->state, move->container, cursor->below, &move->id,

@@ -32,7 +32,7 @@ out:
 static ftk_status
 id_check(uint64_t id)
 {
-    return id != 0 ? FTK_OK : FTK_FAIL(FTK_INVALID, "no record has id 0");
+    return id != 0 ? FTK_OK : FTK_FAIL(FTK_INVALID, "record id 0 is invalid");
 }
 
 kiln_status
@@ -64,15 +64,15 @@ key_values(struct records_txn *state, const struct dict_container *container,
     ftk_status rc;
 
     if (use == NULL || (index->flags & KILN_UNIQUE) == 0)
-        return FTK_FAIL(FTK_INVALID, "index '%s' is no unique index of container '%s'", index->name,
-                        container->name);
+        return FTK_FAIL(FTK_INVALID, "index '%s' is not a unique index of container '%s'",
+                        index->name, container->name);
     FTK_TRY(index_scan_values(&state->scan, state->dict, plan, record));
     for (uint32_t p = 0; p < index->part_count; p++) {
         const struct index_slot *slot = &state->scan.slots[use->slots[p]];
         if (slot->count != 1)
             FTK_TRY(FTK_FAIL(FTK_CONSTRAINT,
-                             "index '%.80s': the record has %u values of field '%.80s', "
-                             "and one is needed",
+                             "index '%.80s': the record has %u values of field '%.80s', but "
+                             "needs exactly one",
                              index->name, slot->count,
                              dict_field_name(state->dict, index->parts[p].field)));
         record_item_value(record, &record->items[slot->first], &values_out[p]);
@@ -97,7 +97,8 @@ holder_find(struct records_txn *state, const struct dict_container *container,
     move.text = cursor->text;
     while ((rc = index_cursor_move(cursor, &move)) == FTK_OK) {
         if (move.container != container->number)
-            FTK_TRY(FTK_FAIL(FTK_EXISTS, "index '%s': record %llu of container %u has the values",
+            FTK_TRY(FTK_FAIL(FTK_EXISTS,
+                             "index '%s': record %llu of container %u already has these values",
                              index->name, (unsigned long long)move.id, move.container));
         if (*id_out != 0)
             FTK_TRY(index_conflict_fail(index, (uint64_t[]){*id_out, move.id}));

@@ -65,7 +65,7 @@ type_fail(const struct dict *dict, const struct record_item *item)
 
     if (name == NULL)
         return FTK_FAIL(FTK_CONSTRAINT, "field %u is not in the dictionary", item->field);
-    return FTK_FAIL(FTK_CONSTRAINT, "field '%.80s' is of type %s, the record has %s", name,
+    return FTK_FAIL(FTK_CONSTRAINT, "field '%.80s' is of type %s, but the record has %s", name,
                     dict_type_name(dict->types.types[item->field]), dict_type_name(item->type));
 }
 
@@ -77,7 +77,7 @@ index_required_check(const struct index_scan *scan, const struct dict *dict,
         const struct dict_part *part = &use->index->parts[p];
         if ((part->flags & KILN_REQUIRED) != 0 && scan->slots[use->slots[p]].count == 0)
             return FTK_FAIL(FTK_CONSTRAINT,
-                            "index '%.80s' requires field '%.80s', the record lacks it",
+                            "index '%.80s' requires field '%.80s', which the record lacks",
                             use->index->name, dict_field_name(dict, part->field));
     }
     return FTK_OK;
@@ -267,7 +267,8 @@ index_values_get(const struct dict_index *index, const uint8_t *key, size_t key_
 
     *flags = 0;
     if (key_bytes > sizeof(text))
-        return FTK_FAIL(FTK_CORRUPT, "index '%s': key of %zu bytes", index->name, key_bytes);
+        return FTK_FAIL(FTK_CORRUPT, "index '%s': invalid key of %zu bytes", index->name,
+                        key_bytes);
     for (uint32_t i = 0; i < index->part_count; i++) {
         from = keycode_part_get(from, key + key_bytes, (kiln_type)index->parts[i].type,
                                 (index->parts[i].flags & KILN_DESCENDING) != 0, text, &part);
@@ -327,7 +328,7 @@ batch_grow(struct index_batch *batch, size_t key_bytes)
     while (keys_capacity - batch->keys_bytes < key_bytes)
         keys_capacity *= 2;
     if (keys_capacity > UINT32_MAX) {
-        rc = FTK_FAIL(FTK_TOOBIG, "index changes of one record of more than 4 GiB");
+        rc = FTK_FAIL(FTK_TOOBIG, "the index changes of one record exceed the limit of 4 GiB");
         goto out;
     }
     if (keys_capacity != batch->keys_capacity) {

@@ -96,8 +96,9 @@ index_whole_read(struct index_whole *whole, struct records_txn *state,
     FTK_TRY(index_scan_stored(&whole->scan, state->dict, plan, &whole->record));
     use = index_plan_use_of(plan, index);
     if (use == NULL) {
-        rc = FTK_FAIL(FTK_CORRUPT, "index '%s' has an entry of container '%s'", index->name,
-                      container->name);
+        rc = FTK_FAIL(FTK_CORRUPT,
+                      "index '%s' has an entry for container '%s', which it does not cover",
+                      index->name, container->name);
         goto out;
     }
     FTK_TRY(values_learn(whole, index, use));

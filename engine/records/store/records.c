@@ -67,7 +67,7 @@ high_read(struct records_txn *state, const struct dict_container *container, uin
     if (rc == FTK_OK) {
         FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
         if (key.size != 8) {
-            rc = FTK_FAIL(FTK_CORRUPT, "container '%s': key of %zu bytes", container->name,
+            rc = FTK_FAIL(FTK_CORRUPT, "container '%s': invalid key of %zu bytes", container->name,
                           key.size);
             goto out;
         }
@@ -355,7 +355,7 @@ records_add(struct records_txn *state, const struct dict_container *container,
     if (id == 0) {
         id = gather->high > gather->floor ? gather->high : gather->floor;
         if (id == UINT64_MAX) {
-            rc = FTK_FAIL(FTK_NOSPACE, "container '%s' has no id left", container->name);
+            rc = FTK_FAIL(FTK_NOSPACE, "container '%s': all record ids are used", container->name);
             goto out;
         }
         id++;
@@ -518,7 +518,7 @@ remove_record(struct records_txn *state, const struct dict_container *container,
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
     if (id > gather->high) { /* the record was read */
-        rc = FTK_FAIL(FTK_CORRUPT, "container '%s': record %llu lies behind the last one",
+        rc = FTK_FAIL(FTK_CORRUPT, "container '%s': record %llu is past the highest recorded id",
                       container->name, (unsigned long long)id);
         goto out;
     }
@@ -569,7 +569,7 @@ kiln_record_get(kiln_txn *txn, kiln_container container, uint64_t id, kiln_recor
     kiln_record_clear(record);
     FTK_TRY(records_enter(txn, &state));
     FTK_TRY(records_container(state, container, &found));
-    rc = id == 0 ? FTK_ANSWER(FTK_NOTFOUND, "no record has id 0")
+    rc = id == 0 ? FTK_ANSWER(FTK_NOTFOUND, "record id 0 is invalid")
                  : records_read(state, found, id, record);
     if (rc == FTK_NOTFOUND)
         rc = records_absent_fail(found, id);

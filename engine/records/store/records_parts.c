@@ -44,7 +44,7 @@ records_part_read(struct records_txn *state, const struct dict_container *contai
         rc = part_fail(container, id, part->number, "is missing");
     else if (rc == FTK_OK && (*bytes_inout == start ||
                               !record_part_fits(part, record->body + start, *bytes_inout - start)))
-        rc = part_fail(container, id, part->number, "is not what the directory says");
+        rc = part_fail(container, id, part->number, "does not match the directory");
 out:
     return rc;
 }
@@ -201,7 +201,8 @@ census_end(const struct dict_container *container, const struct census *census,
 {
     if (census->found == census->named)
         return;
-    (void)FTK_FAIL(FTK_CORRUPT, "container '%s', record %llu: %llu parts are stored, it has %llu",
+    (void)FTK_FAIL(FTK_CORRUPT,
+                   "container '%s', record %llu: %llu parts are stored, but %llu are expected",
                    container->name, (unsigned long long)census->id,
                    (unsigned long long)census->found, (unsigned long long)census->named);
     fault(context);

@@ -32,14 +32,14 @@ records_value_read(struct records_txn *state, kiln_coll coll, kiln_slice key,
     FTK_ASSERT(start <= record->body_capacity);
     FTK_TRY(kiln_value_size(state->txn, coll, key.data, key.size, &bytes));
     if (bytes > RECORD_BYTES_MAX - start)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: record of %llu bytes", coll,
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: invalid record size of %llu bytes", coll,
                          (unsigned long long)(start + bytes)));
     FTK_TRY(record_body_room(record, start + (size_t)bytes));
     for (; done < bytes; done += part) {
         FTK_TRY(kiln_value_read(state->txn, coll, key.data, key.size, done,
                                 record->body + start + done, (size_t)bytes - done, &part));
         if (part == 0)
-            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: short value", coll));
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: truncated value", coll));
     }
     *bytes_inout = start + done;
 out:
@@ -221,7 +221,8 @@ records_cursor_read(struct records_txn *state, const struct dict_container *cont
     if (rc != FTK_OK)
         return rc;
     if (key.size != 8)
-        return FTK_FAIL(FTK_CORRUPT, "container '%s': key of %zu bytes", container->name, key.size);
+        return FTK_FAIL(FTK_CORRUPT, "container '%s': invalid key of %zu bytes", container->name,
+                        key.size);
     memcpy(copy, key.data, sizeof(copy));
     *id_out = ftk_get_be64(copy);
     if (record == NULL)

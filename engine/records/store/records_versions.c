@@ -92,7 +92,8 @@ records_version_next(const struct dict_container *container, uint64_t version, u
 {
     *next_out = container->versions ? version + 1 : 0;
     if (version == UINT64_MAX)
-        return FTK_FAIL(FTK_NOSPACE, "container '%s': no version is left", container->name);
+        return FTK_FAIL(FTK_NOSPACE, "container '%s': all version numbers are used",
+                        container->name);
     return FTK_OK;
 }
 

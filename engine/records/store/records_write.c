@@ -72,7 +72,7 @@ records_value_write(struct records_txn *state, const struct dict_container *cont
     ftk_put_be64(key, id);
     rc = extension_put(state->txn, container->coll, (kiln_slice){key, sizeof(key)}, value, flags);
     if (rc == FTK_EXISTS)
-        rc = FTK_FAIL(FTK_EXISTS, "container '%s' has a record %llu", container->name,
+        rc = FTK_FAIL(FTK_EXISTS, "container '%s' already has a record %llu", container->name,
                       (unsigned long long)id);
     return rc == FTK_NOTFOUND ? records_absent_fail(container, id) : rc;
 }

@@ -64,8 +64,8 @@ build_take(struct job *job, struct records_txn *state, const struct dict_contain
     while (use < plan->uses + plan->use_count && use->index->number != job->task.number)
         use++;
     if (use == plan->uses + plan->use_count)
-        return FTK_FAIL(FTK_CORRUPT, "tasks: index %u is not of container '%s'", job->task.number,
-                        container->name);
+        return FTK_FAIL(FTK_CORRUPT, "tasks: index %u does not belong to container '%s'",
+                        job->task.number, container->name);
     FTK_TRY(index_scan_stored(&state->scan, state->dict, plan, &job->record));
     FTK_TRY(index_required_check(&state->scan, state->dict, use));
     FTK_TRY(index_keys_push(&job->keys, &state->scan, use, container->number, id, 0));

@@ -21,7 +21,7 @@ run 2 12x
 run 2 --verify --db none
 says err.txt "none: there is no database to verify"
 run 2 --resume --db none
-says err.txt "none: there is no database to go on with"
+says err.txt "none: there is no database to resume"
 [ -e none ] && fault "a refused command made a database"
 
 # a load without a terminal: lines and a summary, no control characters
@@ -44,7 +44,7 @@ says report.html "</html>"
 
 # a database in the way
 run 2 1000 --db d
-says err.txt "d: a database is there already"
+says err.txt "d: a database already exists"
 run 2 1000 --db d --verify
 says err.txt "--verify without COUNT checks it"
 run 0 --verify --db d
@@ -64,15 +64,16 @@ done
 for other in "2000" "--seed 2" "--order random" "--ids given" "--index age"; do
     # shellcheck disable=SC2086 # words on purpose
     run 1 --resume --db d $other
-    says err.txt "was made with"
+    says err.txt "was created with"
 done
 run 0 --resume --db d 1000 --seed 1 --order sequential --ids auto --index name --verify
 
 # what a refused --resume says
 run 1 --resume --db d 2000
-says err.txt "was made with COUNT 1,000, this command says 2,000"
+says err.txt "was created with COUNT 1,000, but this command says 2,000"
 [ "$(wc -l <err.txt)" -eq 1 ] && [ ! -s out.txt ] || fault "a refusal says more than why: $(cat err.txt out.txt)"
-says err.txt "there is: 1,000 of 1,000 objects, --order sequential --ids auto --index name --seed 1, 0 rounds"
+says err.txt \
+    "contains: 1,000 of 1,000 objects, --order sequential --ids auto --index name --seed 1, 0 rounds"
 mkdir bare
 run 2 --resume --db bare
 says err.txt "the directory has no data.kdb"
@@ -81,7 +82,7 @@ run 2 --resume --db plain
 says err.txt "it is not a directory"
 "$KILN_BUILD/bin/kiln" put --create other 'towns by name' k v
 run 1 --resume --db other
-says err.txt "was not made by gigatest: it has the collections towns by name"
+says err.txt "was not created by gigatest: it has the collections towns by name"
 [ "$(wc -l <err.txt)" -eq 1 ] && [ ! -s out.txt ] || fault "a refusal says more than why: $(cat err.txt out.txt)"
 
 # --overwrite removes no file that is not kiln's, no open database, no log of another one
@@ -184,12 +185,12 @@ says err.txt "cannot write /no/such/place: No such file"
 
 # no report takes another one's place, nor a file of a database
 run 1 --verify --db two --quiet --json same --html same
-says err.txt "the same place"
+says err.txt "the same file"
 run 1 --verify --db two --json - --html -
-says err.txt "the same place"
+says err.txt "the same file"
 for file in two/data.kdb two/lock two/rfl/*.rfl; do
     run 1 --verify --db two --quiet --json "$file"
-    says err.txt "a file of a database"
+    says err.txt "is a database file"
 done
 run 0 --verify --db two --quiet
 

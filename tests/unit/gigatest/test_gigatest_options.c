@@ -80,7 +80,7 @@ wrong_words_get_one_clear_line(void)
         {"ten", "COUNT: \"ten\" is not a count"},
         {"0", "COUNT: \"0\" is not between 1 and"},
         {"1 2", "\"2\" is a second"},
-        {"--txn", "--txn wants an argument: N"},
+        {"--txn", "--txn needs an argument: N"},
         {"--txn 0", "--txn: \"0\" is not between"},
         {"--txn -5", "--txn: \"-5\" is not a count"},
         {"--cache 1k", "--cache: \"1k\" is not between 4.00 MiB"},
@@ -98,10 +98,10 @@ wrong_words_get_one_clear_line(void)
         {"--seed 12x", "--seed: \"12x\" is not a number"},
         {"--checkpoint-interval soon", "is not a time"},
         {"--verify=yes", "--verify takes no argument"},
-        {"--resume --overwrite", "do not go together"},
-        {"--keep --remove", "do not go together"},
-        {"--ids scattered --order random", "do not go together"},
-        {"--db=", "--db: no directory"},
+        {"--resume --overwrite", "cannot be combined"},
+        {"--keep --remove", "cannot be combined"},
+        {"--ids scattered --order random", "cannot be combined"},
+        {"--db=", "--db: the directory name is empty"},
     };
 
     for (size_t i = 0; i < sizeof(wrong) / sizeof(*wrong); i++) {

@@ -40,7 +40,7 @@ says err.txt "257 rounds"
 [ ! -e rounds ] || fault "a refused command made a database"
 run 0 10 --db rounds --quiet --mixed 2550 --verify
 run 1 --resume --db rounds --update 5 --delete 5
-says err.txt "has seen 255"
+says err.txt "has had 255"
 [ "$(wc -l <err.txt)" -eq 1 ] || fault "a refusal says more than why: $(cat err.txt)"
 run 0 --resume --db rounds --quiet --update 10 --verify
 run 1 --resume --db rounds --quiet --update 1

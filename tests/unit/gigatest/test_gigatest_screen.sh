@@ -41,7 +41,7 @@ screen "q or ESC: stop"
 "${tmux[@]}" send-keys c r x
 screen "objects per second over time"
 "${tmux[@]}" send-keys '?'
-screen "draw the screen anew"
+screen "redraw the screen"
 "${tmux[@]}" send-keys h
 screen "Per second now"
 "${tmux[@]}" resize-window -x 80 -y 24

@@ -381,7 +381,7 @@ anchor_of_a_newer_format_is_refused(void)
     ftk_put_le32(slot + RFL_ANCHOR_VERSION, RFL_ANCHOR_FORMAT_VERSION + 1);
     ftk_put_le64(slot + RFL_ANCHOR_CHECKSUM, ftk_checksum(slot, RFL_ANCHOR_CHECKSUM, 0));
     REQUIRE(simdisk_poke(disk, ANCHOR, 0, slot, sizeof(slot)));
-    refusal_check(FTK_VERSION, "newer");
+    refusal_check(FTK_VERSION, "the newest supported is");
     end();
 }
 
@@ -465,14 +465,14 @@ impossible_records_are_damage(void)
         uint8_t kind;
         const char *words;
     } forged[] = {
-        {append_of(1, 16, 1, 1), 16, 0, "cannot follow"},
-        {append_of(1, 5, 1, 1), 5, 0, "cannot follow"},
-        {state_of(1, 5, pattern(0, 1)), 14, 0, "cannot follow"},
-        {state_of(1, 6, pattern(0, 1)), 13, 0, "cannot follow"},
+        {append_of(1, 16, 1, 1), 16, 0, "out of sequence"},
+        {append_of(1, 5, 1, 1), 5, 0, "out of sequence"},
+        {state_of(1, 5, pattern(0, 1)), 14, 0, "out of sequence"},
+        {state_of(1, 6, pattern(0, 1)), 13, 0, "out of sequence"},
         {append_of(2, 3, 1, 1), 3, 0, "entries 1 to 2 of stream 2 are missing"},
         {state_of(2, 4, pattern(0, 1)), 8, 0, "entries 4 to 8 of stream 2 are missing"},
-        {state_of(1, 6, pattern(0, 1)), 14, RFL_KIND_RESET, "no change of a stream"},
-        {append_of(1, 15, 1, 1), 15, 4, "no change of a stream"},
+        {state_of(1, 6, pattern(0, 1)), 14, RFL_KIND_RESET, "not a stream record"},
+        {append_of(1, 15, 1, 1), 15, 4, "not a stream record"},
     };
 
     for (size_t i = 0; i < sizeof(forged) / sizeof(forged[0]); i++) {

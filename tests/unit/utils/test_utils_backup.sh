@@ -37,7 +37,7 @@ says err.txt FOREIGN
 
 run 0 backup verify full more
 says out.txt "verified: transaction $txn"
-says out.txt "commits later than transaction $txn at $time are not in what was given"
+says out.txt "the input has no commits later than transaction $txn at $time;"
 run 1 backup verify manifest
 says err.txt "is cut"
 run 1 backup verify more full
@@ -68,10 +68,10 @@ done
 for zoned in "2001-01-01 01:00:00+01" 2001-01-01T01:00:00+0100 2001-01-01T01:00:00,123456789+01:00 \
     978307200000000 978307200000000000; do
     run 1 restore new full more --to-time "$zoned"
-    says err.txt "take an earlier one"
+    says err.txt "use an earlier backup"
 done
 run 1 restore new full more --to-time 2001-01-01T00:00:00Z
-says err.txt "take an earlier one"
+says err.txt "use an earlier backup"
 says out.txt "backups:  transaction $txn at $time"
 run 0 restore new full more --to-txn "$txn" --json
 says out.txt '"ok": true, "complete": true'

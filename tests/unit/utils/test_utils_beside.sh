@@ -101,7 +101,7 @@ if [ "$(id -u)" -eq 0 ] && setpriv --reuid 65534 --regid 65534 --clear-groups "$
     says out.txt '^owner.source  *page'
     run 0 dump db c
     lacks out.txt four
-    says err.txt 'checkpoint of .* ago.*Permission denied'
+    says err.txt 'checkpoint from .* ago.*Permission denied'
     run 1 checkpoint db
     run 1 compact db
     as=()
@@ -114,7 +114,7 @@ run 0 stat db --timeout 50ms
 says out.txt '^owner.source  *page'
 run 0 dump db c --timeout 50ms
 says out.txt three
-says err.txt 'checkpoint of .* ago.*has not answered'
+says err.txt 'checkpoint from .* ago.*did not answer'
 run 1 checkpoint db --timeout 50ms
 says err.txt TIMEOUT
 kill -CONT $owner
@@ -124,7 +124,7 @@ kill -9 $owner
 wait $owner 2>/dev/null
 trap - EXIT
 run 1 top db
-says err.txt "process $owner has ended without closing"
+says err.txt "process $owner exited without closing"
 run 0 get db c four
 run 0 checkpoint db
 [ ! -e db/data.kdb.socket ] && [ ! -e db/data.kdb.status ] || fault "a close leaves files"

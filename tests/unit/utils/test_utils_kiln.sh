@@ -134,7 +134,7 @@ printf 'x\\q\t1\n' >in.txt
 run 1 load db lines
 printf 'b\t9\n' >in.txt
 run 1 load db lines --insert
-says err.txt 'line 1: the key is there already'
+says err.txt 'line 1: the key already exists'
 printf 'last\tline' >in.txt
 run 0 load db lines
 : >in.txt
@@ -165,17 +165,17 @@ for less in 1 2 5 17 18 30 40 1000 $((bytes - 25)) $((bytes - 22)); do
     damaged 'line '
 done
 head -n -1 dump.txt >in.txt
-damaged 'its end mark is missing'
+damaged 'its end marker is missing'
 sed 3d dump.txt >in.txt # a line less
-damaged 'its end mark differs'
+damaged 'its end marker does not match'
 sed '5{h;d};6G' dump.txt >in.txt # two lines exchanged
-damaged 'its end mark differs'
+damaged 'its end marker does not match'
 sed 's/value 77/value 78/' dump.txt >in.txt
-damaged 'its end mark differs'
+damaged 'its end marker does not match'
 cat dump.txt dump.txt >in.txt
-damaged 'there is more behind the end'
+damaged 'unexpected data after the end'
 sed '1s/1/2/' dump.txt >in.txt
-damaged 'a kind that this version does not read'
+damaged 'this version does not support'
 sed 1d dump.txt >in.txt # a mark at its end alone
 damaged 'there is no tab'
 sed '1s/escaped/hex/' dump.txt >in.txt
@@ -185,7 +185,7 @@ run 1 load cut c --create --hex
 says err.txt 'the dump is escaped'
 head -n 200 dump.txt >in.txt
 run 1 load parts c --create --batch 50
-says err.txt 'its end mark is missing; 150 lines are committed'
+says err.txt 'its end marker is missing; 150 lines are committed'
 for whole in dump.txt dumphex.txt; do # the dump says what it is
     rm -rf whole
     cp $whole in.txt
@@ -266,7 +266,7 @@ cmp -s middle out.txt || fault "the rest of a regular file was changed"
 run 1 put few c dir --file .
 says err.txt 'directory'
 run 1 put few c fifo --file middle --insert
-prints err.txt 'kiln put: the key is there already'
+prints err.txt 'kiln put: the key already exists'
 run 0 put few c big2 --file middle --insert
 run 0 get few c big2 --raw
 cmp -s middle out.txt || fault "put --insert --file changed a value"
@@ -393,7 +393,7 @@ kill -9 $pid
 wait $pid 2>/dev/null
 exec 9>&-
 run 1 check big --cache 4M
-says err.txt 'does not fit into a cache'
+says err.txt 'do not fit in a cache'
 run 0 check big
 
 # ---- one transaction, several times larger than the cache, its pages changed again and again

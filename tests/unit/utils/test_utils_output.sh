@@ -33,7 +33,7 @@ csv_is $'$id,id,title,tag,tag,box\n1,7,東京物語,a,b,"{""n"":1}"\n3,9," a\tb"
 [ -s err.txt ] && fault "a warning without a formula"
 run 0 index search db by_id --keys --csv --limit 2
 csv_is $'$id,id\n2,-120\n1,7'
-says err.txt 'there is more'
+says err.txt 'more results'
 run 0 record dump db films --human
 prints out.txt '$id    id  title     tag   box
 ---  ----  --------  ----  -------

@@ -123,7 +123,7 @@ says err.txt '100 %'
 cp out.txt whole.bin
 head -c 2000000 whole.bin >in.txt
 run 1 import copy --create
-says err.txt 'nothing is imported: the export is cut'
+says err.txt 'nothing was imported: the export is truncated'
 run 0 list copy
 [ -s out.txt ] && fault "an import that failed has left something"
 cp whole.bin in.txt

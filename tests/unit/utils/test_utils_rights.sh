@@ -40,7 +40,7 @@ chmod -R a+rX,a-w copied
 if "${as[@]}" "$kiln" list copied >/dev/null 2>&1; then
     echo 'get c key' | "${as[@]}" "$kiln" shell copied >out.txt 2>err.txt
     prints out.txt value
-    says err.txt "may not write"
+    says err.txt "no permission to write"
 fi
 chmod -R u+w copied
 

@@ -42,12 +42,12 @@ prints out.txt 2500
 run 0 export pairs
 mv out.txt in.txt
 refused import disk/db --create
-says err.txt "nothing is imported"
+says err.txt "nothing was imported"
 
 # ---- a pipe is not judged: it fails half way, and leaves the database as it was
 run 0 put disk/db old key value --create
 cat in.txt | "$kiln" import disk/db 2>err.txt && fault "it has fitted after all"
-says err.txt "nothing is imported"
+says err.txt "nothing was imported"
 says err.txt NOSPACE
 run 0 list disk/db
 prints out.txt $'1\told'

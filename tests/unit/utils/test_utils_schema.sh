@@ -56,7 +56,7 @@ owner_begin load watched pairs --create
 run 0 index wait watched by_n
 run 1 index wait watched absent
 run 3 index wait watched late --timeout 300ms
-says err.txt "not done yet"
+says err.txt "continues the work"
 run 3 index wait watched --timeout 100ms
 "$kiln" index wait watched late --progress 2>watch.txt 9>&- &
 watcher=$!

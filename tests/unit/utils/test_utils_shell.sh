@@ -79,7 +79,7 @@ prints out.txt 1
 says err.txt "not committed"
 run 1 get db c never
 script 1 db --read-only <<<'put c never 1'
-says err.txt "only reads"
+says err.txt "is read-only"
 
 # ---- every command that the shell offers runs in it, on the shell's database
 cat >all.txt <<'END'

@@ -29,7 +29,7 @@ has --file
 run 0 put db c k whole
 printf '#kiln dump 1 escaped\na\t1\nk\twh' >in.txt
 run 1 load db c --batch 1
-says err.txt 'line 3: the dump is cut'
+says err.txt 'line 3: the dump is truncated'
 says err.txt '1 lines are committed'
 has whole
 
@@ -62,7 +62,7 @@ for words in 'delete db c --prefix a <empty.txt' 'load db c <empty.txt' 'import 
     # shellcheck disable=SC2086
     "$kiln" ${words% <*} <"${words#*<}" >/dev/full 2>err.txt && fault "kiln $words succeeds"
     prints <(sed 's/^[^:]*: //' err.txt) \
-        'the change is made, but its answer is lost: standard output: No space left on device'
+        'the change was applied, but its result is lost: standard output: No space left on device'
 done
 
 [ "$faults" -eq 0 ]

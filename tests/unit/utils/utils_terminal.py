@@ -165,7 +165,7 @@ def a_second_shell_reads_beside_the_first():
     reader.ask("get capitals Chad", b"one", prompt=b"kiln*> ")
     reader.ask("commit")
     reader.ask("get capitals Chad", b"two")
-    reader.ask("put capitals Chad three", b"only reads")
+    reader.ask("put capitals Chad three", b"is read-only")
     assert (writer.end(), reader.end()) == (0, 0)
 
 

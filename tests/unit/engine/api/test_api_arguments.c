@@ -137,7 +137,7 @@ later_of(const void *options, size_t size, bool asks)
     return later;
 }
 
-static const char *unknown = "does not know";
+static const char *unknown = "does not support";
 
 static void
 options_of_other_headers_open_a_database(void)

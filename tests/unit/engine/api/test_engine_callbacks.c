@@ -63,7 +63,7 @@ end(void)
 #define REFUSED(call)                                                                              \
     do {                                                                                           \
         STATUS((call), KILN_STATE);                                                                \
-        CHECK_HAS(kiln_error_last()->text, "a function that a call of this transaction calls");    \
+        CHECK_HAS(kiln_error_last()->text, "a transaction from inside one of its callbacks");      \
         CHECK_EQ(kiln_txn_error(txn)->status, KILN_STATE);                                         \
     } while (0)
 
@@ -527,7 +527,7 @@ archive(void *context, const char *path)
     atomic_fetch_add(&archived, 1);
     kiln_stat_init(&stat);
     if (kiln_txn_begin(db, KILN_READ, &other) != KILN_STATE || other != NULL ||
-        strstr(kiln_error_last()->text, "its archive function") == NULL ||
+        strstr(kiln_error_last()->text, "its archive callback") == NULL ||
         kiln_txn_begin(db, KILN_WRITE, &other) != KILN_STATE || kiln_checkpoint(db) != KILN_STATE ||
         kiln_check(db, NULL) != KILN_STATE || kiln_close(db) != KILN_STATE ||
         kiln_stat_get(db, &stat) != KILN_OK)

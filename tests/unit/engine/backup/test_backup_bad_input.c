@@ -168,8 +168,8 @@ chain_must_be_whole_and_in_order(void)
     REQUIRE_OK(kiln_close(other.db));
     refused(CHAIN("/one", "/two"), FTK_INVALID, "a full backup must come first");
     refused(CHAIN("/full", "/two"), FTK_INVALID, "needs the backup of");
-    refused(CHAIN("/full", "/one", "/two", "/one"), FTK_INVALID, "the oldest comes first");
-    refused(CHAIN("/full", "/full"), FTK_INVALID, "can only come first");
+    refused(CHAIN("/full", "/one", "/two", "/one"), FTK_INVALID, "list the oldest backup first");
+    refused(CHAIN("/full", "/full"), FTK_INVALID, "must be listed first");
     refused(CHAIN("/foreign", "/one"), FTK_FOREIGN, "different databases");
     CHECK_OK(backup_restore(NULL, CHAIN("/two"), &shop.environment, &report));
     CHECK_EQ(restored(CHAIN("/full", "/one", "/same", "/two")), shop_digest(&shop));
@@ -354,7 +354,7 @@ dry_run_knows_the_places_that_will_not_do(void)
     options.rfl_dir = "/archive/log";
     refused(&options, FTK_READONLY, "read-only");
     options.rfl_dir = "/nowhere/log";
-    refused(&options, FTK_NOTFOUND, "no directory /nowhere");
+    refused(&options, FTK_NOTFOUND, "directory /nowhere does not exist");
     options.rfl_dir = "/new/log";
     options.flags = 0;
     CHECK_EQ(restored(&options), shop_digest(&shop));
@@ -382,12 +382,12 @@ target_that_cannot_be_shown_is_refused(void)
     options.lost_rfl_dir = "/db/rfl";
     options.target = KILN_RESTORE_TIME;
     options.target_value = between_ns;
-    refused(&options, FTK_NOTFOUND, "have no time");
+    refused(&options, FTK_NOTFOUND, "have no timestamps");
     options.target_value = info.checkpoint_ns - 1;
-    refused(&options, FTK_NOTFOUND, "take an earlier one");
+    refused(&options, FTK_NOTFOUND, "use an earlier backup");
     options.target = KILN_RESTORE_TXN;
     options.target_value = shop_txn_id(&shop) + 1;
-    refused(&options, FTK_NOTFOUND, "give more log");
+    refused(&options, FTK_NOTFOUND, "provide more log");
     options.target_value--;
     options.flags = KILN_RESTORE_DRY_RUN;
     REQUIRE_OK(backup_restore("/dry", &options, &shop.environment, &report));

@@ -199,7 +199,7 @@ it_can_be_given_up(void)
     kept = segments(db);
     OK(kiln_close(db));
     CHECK_STATUS(engine_try_open(disk, &options, &db), FTK_INVALID);
-    CHECK_HAS(ftk_error_last()->text, "given up");
+    CHECK_HAS(ftk_error_last()->text, "KILN_NO_ARCHIVE cannot be combined");
     db = open_as(disk, KILN_NO_ARCHIVE, false);
     work(db);
     CHECK(segments(db) < kept);

@@ -75,12 +75,12 @@ static void
 a_broken_page_dies(void)
 {
     PAGE_DIES(PAGE_TYPE, 7, "neither a leaf nor an inner page");
-    PAGE_DIES(PAGE_LEVEL, 3 | 4 << 8, "level does not fit the type");
-    PAGE_DIES(PAGE_COUNT, 5000, "impossible number of entries");
+    PAGE_DIES(PAGE_LEVEL, 3 | 4 << 8, "level does not match the page type");
+    PAGE_DIES(PAGE_COUNT, 5000, "invalid number of entries");
     PAGE_DIES(PAGE_COUNT, 19, "entries do not add up");
     PAGE_DIES(PAGE_HEAP_BYTES, PAGE_BYTES_MIN, "slots and heap overlap");
     PAGE_DIES(PAGE_GARBAGE_BYTES, 5, "entries do not add up");
-    PAGE_DIES(PAGE_PREFIX_BYTES, 5000, "impossible prefix");
+    PAGE_DIES(PAGE_PREFIX_BYTES, 5000, "invalid prefix");
 }
 
 /* ---- space ----------------------------------------------------------------------------------- */
@@ -168,13 +168,13 @@ a_broken_space_map_dies(void)
     begin();
     REQUIRE(db->space->limbo.count > 0);
     CHECK_DIES(live_and_free, NULL, "both live and free");
-    CHECK_DIES(free_page_lost, NULL, "free pages are counted wrongly");
-    CHECK_DIES(group_miscounts, NULL, "a group counts its free pages wrongly");
-    CHECK_DIES(ids_beyond_the_groups, NULL, "behind the last group");
-    CHECK_DIES(dead_before_it_was_born, NULL, "died before it was born");
+    CHECK_DIES(free_page_lost, NULL, "the free page count is wrong");
+    CHECK_DIES(group_miscounts, NULL, "a group's free page count is wrong");
+    CHECK_DIES(ids_beyond_the_groups, NULL, "past the last group");
+    CHECK_DIES(dead_before_it_was_born, NULL, "freed before it was allocated");
     CHECK_DIES(dead_page_lives, NULL, "a dead page is live");
-    CHECK_DIES(pending_miscounted, NULL, "pages that wait are counted wrongly");
-    CHECK_DIES(checkpoint_goes_back, NULL, "goes back behind the durable one");
+    CHECK_DIES(pending_miscounted, NULL, "count of waiting pages is wrong");
+    CHECK_DIES(checkpoint_goes_back, NULL, "is older than the durable one");
     look_at_space();
     end();
 }
@@ -367,13 +367,13 @@ broken_page_accounts_die(void)
     OK(engine_series(txn, coll, 0, KEYS, 70));
     look_at_pages();
     REQUIRE(txn->writer.dead.count > 0 && txn->writer.retired_own.count > 0);
-    CHECK_DIES(own_page_dead_as_older, NULL, "counts as one of an older snapshot");
-    CHECK_DIES(older_page_retired_as_own, NULL, "counts as the transaction's");
+    CHECK_DIES(own_page_dead_as_older, NULL, "attributed to an older snapshot");
+    CHECK_DIES(older_page_retired_as_own, NULL, "attributed to the transaction");
     CHECK_DIES(page_of_outer_scope, NULL, "scope");
-    CHECK_DIES(births_go_back, NULL, "births do not grow");
-    CHECK_DIES(page_missing_in_the_index, NULL, "missing in the index");
-    CHECK_DIES(no_room_for_the_ends, NULL, "no room for the ends");
-    CHECK_DIES(ends_miscounted, NULL, "more or fewer savepoints");
+    CHECK_DIES(births_go_back, NULL, "birth numbers do not increase");
+    CHECK_DIES(page_missing_in_the_index, NULL, "missing from the index");
+    CHECK_DIES(no_room_for_the_ends, NULL, "no space for the savepoint end records");
+    CHECK_DIES(ends_miscounted, NULL, "does not match the number of savepoints");
     look_at_pages();
     OK(kiln_txn_commit(txn));
     end();

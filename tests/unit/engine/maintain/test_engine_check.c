@@ -107,7 +107,7 @@ missing_entry_is_a_wrong_count(void)
     id = page_find(PAGE_LEAF, 1, page);
     node_remove((struct node){page, PAGE}, 2);
     forge_write(&forge, id, page);
-    expect("keys, the catalog says");
+    expect("keys, but the catalog says");
 }
 
 static void
@@ -120,7 +120,7 @@ two_parents_of_a_page_are_noticed(void)
     id = page_find(PAGE_INNER, 0, page);
     node_set_child((struct node){page, PAGE}, 2, node_child(page, 3));
     forge_write(&forge, id, page);
-    expect("is reached twice");
+    expect("is referenced twice");
 }
 
 /* No rot makes this with a right checksum; a writer that goes over it must come through. */
@@ -215,7 +215,7 @@ page_in_use_but_free_in_the_map_is_noticed(void)
     uint8_t page[PAGE];
 
     make();
-    map(page_find(PAGE_LEAF, 1, page), false, "is in use but the space map has it free");
+    map(page_find(PAGE_LEAF, 1, page), false, "is in use but marked free in the space map");
 }
 
 static void
@@ -238,7 +238,7 @@ page_that_nothing_reaches_is_noticed(void)
         newest = ftk_get_le64(maps[1] + MAP_CHECKPOINT) > ftk_get_le64(maps[0] + MAP_CHECKPOINT);
         if (maps[newest][MAP_BITS + page / 8] >> page % 8 & 1)
             continue;
-        map(page, true, "is in the space map but nothing reaches it");
+        map(page, true, "is allocated in the space map but not referenced");
         return;
     }
 }
@@ -302,7 +302,7 @@ collection_whose_number_is_still_to_come_is_noticed(void)
 
     make();
     forge_headers(&forge, number_set, &next);
-    expect("its number is still to be given out, from 1 on");
+    expect("its number is not allocated yet; the next number is 1");
 }
 
 TEST_MAIN("engine_check", TEST(page_that_was_damaged_in_memory_is_found),

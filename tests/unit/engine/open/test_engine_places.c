@@ -423,7 +423,7 @@ file_put_in_the_place_of_a_spare_is_not_written(void)
     for (uint64_t end = round + 200; round < end && rc == KILN_OK; round++)
         rc = place_round(db, round);
     CHECK(rc != KILN_OK);
-    CHECK_HAS(kiln_error_last()->text, "another file has taken the place");
+    CHECK_HAS(kiln_error_last()->text, "file was replaced by another");
     (void)kiln_close(db);
     ftk_file_close(file);
     REQUIRE_OK(ftk_file_open(base, name, FTK_OPEN_READ_ONLY, &file)); /* its name is its own */
@@ -450,7 +450,7 @@ file_put_in_the_way_of_a_segment_is_not_replaced(void)
     for (uint64_t round = 0; round < 200 && rc == KILN_OK; round++)
         rc = place_round(db, round);
     CHECK(rc != KILN_OK);
-    CHECK_HAS(kiln_error_last()->text, "not the log's");
+    CHECK_HAS(kiln_error_last()->text, "does not belong to the log");
     (void)kiln_close(db);
     CHECK_OK(ftk_file_size(file, &size));
     CHECK_EQ(size, 8);

@@ -387,7 +387,7 @@ an_open_at_the_limit_of_descriptors_leaves_nothing(void)
             if (!opened)
                 CHECK_HAS(kiln_error_last()->text, "no file descriptor is free");
             else if (open_as(path_db, 0, &second) == KILN_INUSE) /* and by whom could not be read */
-                CHECK_HAS(kiln_error_last()->text, "somebody has it open");
+                CHECK_HAS(kiln_error_last()->text, "it is already in use");
             else
                 CHECK_HAS(kiln_error_last()->text, "no file descriptor is free");
             REQUIRE(setrlimit(RLIMIT_NOFILE, &limit) == 0);

@@ -271,7 +271,7 @@ page_of_a_transaction_to_come_is_corrupt(void)
     id = leaf_of(1000, page);
     ftk_put_le64(page + PAGE_BIRTH, node_birth(page) | UINT64_C(1) << 50);
     forge_write(&forge, id, page);
-    get_and_expect(1000, "which never was");
+    get_and_expect(1000, "invalid transaction number");
 }
 
 static void
@@ -284,7 +284,7 @@ reference_to_no_page_is_corrupt(void)
     id = series_root(page);
     page_ref_put(page + (node_body(page, 1) - page), (struct page_ref){0});
     forge_write(&forge, id, page);
-    get_and_expect(1000, "reference to no page");
+    get_and_expect(1000, "invalid child page reference");
 }
 
 static void
@@ -333,7 +333,7 @@ keys_in_another_leaf_end_the_transaction_that_splits_it(void)
     else
         kiln_txn_abort(txn);
     STATUS(rc, KILN_CORRUPT);
-    CHECK_HAS(kiln_error_last()->text, "contradicts itself");
+    CHECK_HAS(kiln_error_last()->text, "inconsistent tree");
     db_abandon(db);
     simdisk_free(disk);
 }
@@ -505,7 +505,7 @@ a_run_over_pages_in_use_ends_all_changes(void)
         kiln_txn_abort(txn);
         txn = engine_begin(db, KILN_WRITE);
         STATUS(kiln_put(txn, coll, "k", 1, large, round == 0 ? sizeof large : 1, 0), KILN_CORRUPT);
-        CHECK_HAS(kiln_txn_error(txn)->text, "the space map has it free");
+        CHECK_HAS(kiln_txn_error(txn)->text, "marked free in the space map");
         kiln_txn_abort(txn);
     }
     end(db, NULL);
@@ -516,7 +516,7 @@ map_that_has_a_header_free_is_corrupt(void)
 {
     make();
     map_set(3, false);
-    open_and_expect("header page 3 free");
+    open_and_expect("header page 3 as free");
 }
 
 static void
@@ -524,7 +524,7 @@ map_that_has_itself_free_is_corrupt(void)
 {
     make();
     map_set(HEADER_REGION_BYTES / PAGE + 1, false);
-    open_and_expect("has itself free");
+    open_and_expect("marks its own pages as free");
 }
 
 static void
@@ -532,7 +532,7 @@ map_with_a_page_behind_its_end_is_corrupt(void)
 {
     make();
     map_set(15000, true);
-    open_and_expect("page 15000 in use, behind its end");
+    open_and_expect("page 15000 as in use, past its end");
 }
 
 static void
@@ -599,7 +599,7 @@ records_that_come_again_end_a_cursor(void)
         last = id;
     }
     STATUS(rc, KILN_CORRUPT);
-    CHECK_HAS(kiln_txn_error(txn)->text, "comes behind its place");
+    CHECK_HAS(kiln_txn_error(txn)->text, "is out of order");
     kiln_record_cursor_close(cursor);
     kiln_record_free(record);
     end(db, txn);
@@ -620,7 +620,7 @@ record_behind_the_last_one_cannot_be_deleted(void)
     OK(kiln_record_new(&record));
     OK(kiln_record_get(txn, containers[2], RECORDS / 2, record));
     STATUS(kiln_record_delete(txn, containers[2], RECORDS / 2), KILN_CORRUPT);
-    CHECK_HAS(kiln_txn_error(txn)->text, "lies behind the last one");
+    CHECK_HAS(kiln_txn_error(txn)->text, "is past the highest recorded id");
     kiln_record_free(record);
     end(db, txn);
 }
@@ -641,7 +641,7 @@ header_of_the_last_number_is_corrupt(void)
         unsigned at = fields[i];
         make();
         forge_headers(&forge, header_last_set, &at);
-        open_and_expect("impossible number");
+        open_and_expect("invalid transaction or checkpoint number");
     }
 }
 

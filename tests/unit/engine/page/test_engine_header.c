@@ -108,7 +108,7 @@ static void
 count_warning(void *context, enum ftk_log_level level, const char *text)
 {
     CHECK_EQ(level, FTK_LOG_WARNING);
-    CHECK_HAS(text, "repaired from its twin");
+    CHECK_HAS(text, "repaired from the other copy");
     ++*(unsigned *)context;
 }
 
@@ -358,9 +358,9 @@ static const struct field {
     {"catalog", HEADER_CATALOG_ROOT, 8, 0, FTK_CORRUPT},               /* with a height */
     {"catalog", HEADER_CATALOG_ROOT, 8, PAGE_ID_MAX + 1, FTK_CORRUPT}, /* a birth, no page */
     {"catalog", HEADER_PAGES_END, 8, PAGE_ID_MAX + 1, FTK_CORRUPT},
-    {"place of the log", HEADER_LOG_DIR_BYTES, 4, 1, FTK_CORRUPT}, /* without the flag */
-    {"place of the log", HEADER_LOG_DIR_BYTES, 4, HEADER_LOG_DIR_MAX + 1, FTK_CORRUPT},
-    {"place of the log", HEADER_LOG_DIR, 4, 'x', FTK_CORRUPT}, /* bytes behind its end */
+    {"log location", HEADER_LOG_DIR_BYTES, 4, 1, FTK_CORRUPT}, /* without the flag */
+    {"log location", HEADER_LOG_DIR_BYTES, 4, HEADER_LOG_DIR_MAX + 1, FTK_CORRUPT},
+    {"log location", HEADER_LOG_DIR, 4, 'x', FTK_CORRUPT}, /* bytes behind its end */
     {"ancestors", HEADER_ANCESTOR_COUNT, 4, HEADER_ANCESTORS_MAX + 1, FTK_CORRUPT},
     {"ancestors", HEADER_RESERVED - 4, 4, 1, FTK_CORRUPT},
     {"reserved", HEADER_RESERVED, 4, 1, FTK_CORRUPT},
@@ -446,7 +446,7 @@ header_in_the_wrong_slot_is_refused(void)
         block_of(&headers[n + 1], block);
         REQUIRE(simdisk_poke(disk, PATH, block_at(n % 2, 0), block, sizeof block));
         CHECK_STATUS(read_header(disk, true, &repaired, &got), FTK_CORRUPT);
-        CHECK_HAS(ftk_error_last()->text, "in slot");
+        CHECK_HAS(ftk_error_last()->text, "in the wrong slot");
         CHECK_EQ(repaired, 0);
         simdisk_free(disk);
     }

@@ -593,7 +593,7 @@ damaged_and_foreign_positions_are_refused(void)
     OK(kiln_index_cursor_open_range(m.txn, index_on(m.txn, "other", 0, &m.parts[0].field, 1, 0),
                                     NULL, &other));
     STATUS(kiln_index_cursor_resume(other, position, size), FTK_INVALID);
-    CHECK_HAS(kiln_txn_error(m.txn)->text, "one of index");
+    CHECK_HAS(kiln_txn_error(m.txn)->text, "belongs to index");
     kiln_index_cursor_close(other);
     step_move(1);
     model_end();

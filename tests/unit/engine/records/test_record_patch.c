@@ -559,14 +559,15 @@ errors_name_their_fields(void)
         STATUS(patch_one(world, ids[i], KILN_EDIT_REMOVE, (kiln_step){99, 0}, NULL), KILN_NOTFOUND);
         CHECK_HAS(kiln_error_last()->text, "of field 99");
         STATUS(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){17, 0}, &other), KILN_INVALID);
-        CHECK_HAS(kiln_error_last()->text, "ends in field 'f17', a value is of field 'f13'");
+        CHECK_HAS(kiln_error_last()->text,
+                  "ends in field 'f17', but a value belongs to field 'f13'");
         STATUS(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){TEXT, 0}, &text), KILN_INVALID);
         CHECK_HAS(kiln_error_last()->text, "field 'f2': no UTF-8");
         OK(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){17, 0}, &most));
     }
     OK(kiln_field_rename(world->txn, 17, memset(name, 'n', KILN_NAME_MAX)));
     STATUS(patch_one(world, ids[0], KILN_EDIT_INCREMENT, (kiln_step){17, 0}, &most), KILN_TOOBIG);
-    CHECK_HAS(kiln_error_last()->text, "nnn': the sum does not fit 64 bits");
+    CHECK_HAS(kiln_error_last()->text, "nnn': the sum would overflow 64 bits");
     world_free(world);
 }
 
@@ -646,9 +647,9 @@ damaged_parts_are_named(void)
         uint64_t id, number;
         const char *value, *words;
     } damages[] = {{1, 2, NULL, "part 2 is missing"},
-                   {1, 1, "\x11\x02", "part 1 is not what the directory says"},
-                   {1, 3, "\x11\x02", "3 parts are stored, it has 2"},
-                   {7, 1, "\x11\x02", "record 7: 1 parts are stored, it has 0"},
+                   {1, 1, "\x11\x02", "part 1 does not match the directory"},
+                   {1, 3, "\x11\x02", "3 parts are stored, but 2 are expected"},
+                   {7, 1, "\x11\x02", "record 7: 1 parts are stored, but 0 are expected"},
                    {0, 0, "\x11\x02", "malformed key of a part"}};
 
     for (size_t i = 0; i < sizeof damages / sizeof damages[0]; i++) {

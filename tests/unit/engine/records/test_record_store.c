@@ -84,7 +84,7 @@ wrong_records_are_refused_and_leave_nothing(void)
     OK(kiln_record_new(&record));
     OK(kiln_record_int(record, people.last, 5));
     STATUS(kiln_record_add(txn, people.container, record, &id), FTK_CONSTRAINT);
-    CHECK_HAS(ftk_error_last()->text, "of type text, the record has int");
+    CHECK_HAS(ftk_error_last()->text, "of type text, but the record has int");
     kiln_record_clear(record);
     OK(kiln_record_text(record, people.last, "x", 1));
     OK(kiln_record_int(record, 4711, 5));

@@ -13,7 +13,7 @@
 #include "tests/unit/engine/engine_testing.h"
 
 enum { COLLS = 3, KEYS = 150, DEPTH = 3, VALUE_MAX = 700000 };
-#define AT_START "behind the open"
+#define AT_START "in the background"
 #define AT_END "recovered"
 
 struct model {

@@ -541,7 +541,7 @@ a_database_is_not_closed_under_a_call_that_waits(void)
             ftk_clock_sleep_ns(100000);
         CHECK(atomic_load(&asking.inside));
         STATUS(kiln_close(asking.db), KILN_STATE);
-        CHECK_HAS(kiln_db_error(asking.db)->text, "under way");
+        CHECK_HAS(kiln_db_error(asking.db)->text, "still active");
         atomic_store(&asking.go_on, true);
         ftk_thread_join(&thread);
         STATUS(asking.status, KILN_OK);
