@@ -12,7 +12,8 @@ catalog_name_check(const char *name)
     size_t size = name != NULL ? strspn(name, allowed) : 0;
 
     if (size == 0 || size > CATALOG_NAME_MAX || name[size] != '\0')
-        return FTK_FAIL(FTK_INVALID, "a database name has 1 to %d letters, digits, '_' and '-'",
+        return FTK_FAIL(FTK_INVALID,
+                        "a database name must have 1 to %d letters, digits, '_' or '-'",
                         CATALOG_NAME_MAX);
     return FTK_OK;
 }

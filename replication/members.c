@@ -128,5 +128,5 @@ members_decode(struct ftk_span bytes, struct members *members_out)
     if (sound && ftk_reader_ended(&reader) && members_voters(members_out) > 0)
         return FTK_OK;
     memset(members_out, 0, sizeof(*members_out));
-    return FTK_FAIL(FTK_CORRUPT, "%zu bytes are not a configuration", bytes.size);
+    return FTK_FAIL(FTK_CORRUPT, "malformed configuration of %zu bytes", bytes.size);
 }

@@ -68,10 +68,10 @@ open_step(struct call *call, struct node *node)
         return rc;
     open->listed = entry.nonce == open->wish.nonce;
     if (!open->listed && (open->flags & KILN_EXCLUSIVE))
-        return FTK_FAIL(FTK_EXISTS, "database %s exists", entry.name);
+        return FTK_FAIL(FTK_EXISTS, "database %s already exists", entry.name);
     node_group_status(node, entry.id, &status);
     if (open->listed && (status.role == NODE_LEADER ? !status.writable : status.leader == 0))
-        return FTK_FAIL(FTK_WOULDBLOCK, "database %s is created, and has no quorum yet",
+        return FTK_FAIL(FTK_WOULDBLOCK, "database %s was created, but has no quorum yet",
                         entry.name);
     return databases_acquire(call->owner->host.databases, entry.id, &open->db);
 }
@@ -84,8 +84,10 @@ kiln_node_db(kiln_node *node, const char *name, uint32_t flags, kiln_db **db_out
 
     if (rc == FTK_OK && flags != 0 && flags != KILN_CREATE &&
         flags != (KILN_CREATE | KILN_EXCLUSIVE))
-        rc =
-            FTK_FAIL(FTK_INVALID, "flags %#x: only KILN_CREATE, and with it KILN_EXCLUSIVE", flags);
+        rc = FTK_FAIL(FTK_INVALID,
+                      "invalid flags %#x: only KILN_CREATE, optionally with KILN_EXCLUSIVE, is "
+                      "allowed",
+                      flags);
     if (rc == FTK_OK)
         rc = call_run(node, &open.call, node->options.timeout_ms);
     *db_out = open.db;
@@ -101,7 +103,7 @@ absent_step(struct call *call, struct node *node)
 
     (void)node;
     if (rc == FTK_OK)
-        return FTK_FAIL(FTK_EXISTS, "database %s exists", name);
+        return FTK_FAIL(FTK_EXISTS, "database %s already exists", name);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
 
@@ -195,7 +197,8 @@ kiln_node_db_next(kiln_node *node, const char *after, char *buffer, size_t buffe
     snprintf(next.wish.name, sizeof(next.wish.name), "%s", after != NULL ? after : "");
     rc = call_run(node, &next.call, 0);
     if (rc == FTK_OK && strlen(next.wish.name) >= buffer_size)
-        rc = FTK_FAIL(FTK_TRUNCATED, "the name needs %zu bytes", strlen(next.wish.name) + 1);
+        rc = FTK_FAIL(FTK_TRUNCATED, "the name needs a buffer of %zu bytes",
+                      strlen(next.wish.name) + 1);
     if (rc == FTK_OK)
         memcpy(buffer, next.wish.name, strlen(next.wish.name) + 1);
     return rc;

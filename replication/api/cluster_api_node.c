@@ -175,7 +175,8 @@ owner_turn(void *context)
 static const char *
 owner_stop_reason(void *context)
 {
-    return atomic_load(&((kiln_node *)context)->closing) ? "the program closes the node" : NULL;
+    return atomic_load(&((kiln_node *)context)->closing) ? "the application is closing the node"
+                                                         : NULL;
 }
 
 static void
@@ -331,7 +332,7 @@ kiln_node_open(const char *path, const kiln_node_options *options, kiln_node **n
     }
     owner->bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (owner->bell < 0)
-        FTK_TRY(FTK_FAIL_OS(FTK_NOMEM, errno, "cannot make an eventfd: %s", strerror(errno)));
+        FTK_TRY(FTK_FAIL_OS(FTK_NOMEM, errno, "cannot create an eventfd: %s", strerror(errno)));
     FTK_TRY(node_start(owner, path));
     *node_out = owner;
     owner = NULL;

@@ -39,7 +39,7 @@ directory_make(const char *path)
     ftk_status rc;
 
     if (mkdir(path, S_IRWXU) != 0 && errno != EEXIST)
-        return FTK_FAIL_OS(ftk_status_of_errno(errno), errno, "cannot make the directory %s: %s",
+        return FTK_FAIL_OS(ftk_status_of_errno(errno), errno, "cannot create the directory %s: %s",
                            path, strerror(errno));
     FTK_TRY(ftk_dir_open(ftk_disk_native(), path, &dir));
     if (access(path, R_OK | W_OK | X_OK) != 0)

@@ -54,7 +54,7 @@ phase_advance(struct host *host, uint64_t now_ms)
         kilnd_net_mute_clients(host->net);
         phase_enter(host, HOST_DRAINING, now_ms + DRAIN_MS);
     } else if (now_ms >= host->phase_end_ms) {
-        ftk_log(host->options.log, FTK_LOG_WARNING, "stopping though the node is not idle");
+        ftk_log(host->options.log, FTK_LOG_WARNING, "stopping although the node is not idle");
         phase_enter(host, HOST_STOPPED, 0);
     }
     return host->phase != before;
@@ -139,7 +139,7 @@ host__loop_open(struct host *host)
             uv_loop_close(&host->loop);
     }
     if (error != 0)
-        return FTK_FAIL(FTK_NOMEM, "cannot make the event loop: %s", uv_strerror(error));
+        return FTK_FAIL(FTK_NOMEM, "cannot create the event loop: %s", uv_strerror(error));
     uv_prepare_init(&host->loop, &host->before_sleep);
     uv_timer_init(&host->loop, &host->alarm);
     host->before_sleep.data = host->bell_poll.data = host;

@@ -76,7 +76,7 @@ listeners_rest(struct kilnd_net *net, int os_errno)
     uint64_t now_ms = net__now_ms();
 
     if (now_ms >= net->complain_ms) {
-        ftk_log(net->options.log, FTK_LOG_WARNING, "new connections have to wait: %s",
+        ftk_log(net->options.log, FTK_LOG_WARNING, "cannot accept new connections for now: %s",
                 strerror(os_errno));
         net->complain_ms = now_ms + COMPLAIN_MS;
     }

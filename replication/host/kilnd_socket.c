@@ -281,7 +281,7 @@ input_end(struct kilnd_socket *socket)
         if (kilnd_socket_queued(socket) == 0)
             socket_drop(socket);
     } else if (socket->service->clients) {
-        socket->service->ended(socket->owner, false, "closed by the other end");
+        socket->service->ended(socket->owner, false, "closed by the peer");
     } else {
         net__socket_fail(socket, UV_EOF);
     }
@@ -418,7 +418,7 @@ net__sockets_round(struct kilnd_net *net, uint64_t now_ms)
     while ((socket = net->failed.first) != NULL) {
         list_leave(socket);
         socket->service->ended(socket->owner, true,
-                               socket->error == UV_EOF ? "closed by the other end"
+                               socket->error == UV_EOF ? "closed by the peer"
                                                        : uv_strerror(socket->error));
     }
     while ((socket = net->lingering.first) != NULL && socket->until_ms <= now_ms)

@@ -78,7 +78,7 @@ static const char *
 stop_reason(void *context)
 {
     const struct kilnd *kilnd = context;
-    const char *reason = kilnd->stop_asked ? "asked by a client" : kilnd_system_stop_signal();
+    const char *reason = kilnd->stop_asked ? "requested by a client" : kilnd_system_stop_signal();
 
     if (reason != NULL)
         kilnd_system_notify("STOPPING=1");
@@ -115,12 +115,12 @@ host_begin(struct kilnd *kilnd)
         kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
     if (exposed && kilnd->password[0] == '\0')
         ftk_log(&kilnd->log, FTK_LOG_WARNING,
-                "no password is set: whoever reaches %s can read and change all data "
-                "(see --password-file)",
+                "no password is set: anyone who can reach %s can read and change all data (see "
+                "--password-file)",
                 text(kilnd, KILND_LISTEN));
     rc = host_start(&kilnd->host);
     if (rc == FTK_EXISTS && options.node.found)
-        rc = FTK_FAIL(rc, "%s belongs to a cluster already: start without --new", options.dir);
+        rc = FTK_FAIL(rc, "%s already belongs to a cluster: start without --new", options.dir);
 out:
     return rc;
 }
@@ -151,13 +151,13 @@ serve(struct kilnd *kilnd)
     bool no_member = false;
     ftk_status rc;
 
-    ftk_log(&kilnd->log, FTK_LOG_INFO, "kilnd %s starts as process %ld on the directory %s",
+    ftk_log(&kilnd->log, FTK_LOG_INFO, "kilnd %s starting as process %ld in the directory %s",
             kiln_version(), (long)getpid(), text(kilnd, KILND_DIR));
     rc = host_begin(kilnd);
     no_member = rc == FTK_STATE;
     FTK_TRY(rc);
     FTK_TRY(server_start(kilnd));
-    ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and of peers on %s",
+    ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and from peers on %s",
             text(kilnd, KILND_LISTEN), text(kilnd, KILND_PEER_LISTEN));
     kilnd_system_notify("READY=1");
     host_run(&kilnd->host);
@@ -170,7 +170,7 @@ serve(struct kilnd *kilnd)
 out:
     if (rc != FTK_OK)
         ftk_log(&kilnd->log, FTK_LOG_ERROR, "%s: %s",
-                kilnd->host.phase == HOST_STOPPED ? "cannot go on" : "cannot start",
+                kilnd->host.phase == HOST_STOPPED ? "cannot continue" : "cannot start",
                 ftk_error_last()->text);
     return rc == FTK_OK ? EXIT_STOPPED : no_member ? EXIT_NO_MEMBER : EXIT_FAILED;
 }

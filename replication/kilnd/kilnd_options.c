@@ -31,42 +31,42 @@ struct row {
 /* clang-format off */
 static const struct row rows[KILND_OPTIONS] = {
     [KILND_DIR] = {"dir", PATH, "DIR", NULL,
-        "where the node keeps its data; made when it is missing", {0}},
+        "data directory; created if it is missing", {0}},
     [KILND_LISTEN] = {"listen", ADDRESS, "HOST:PORT", "127.0.0.1:7379",
-        "where clients connect", {0}},
+        "address for client connections", {0}},
     [KILND_PEER_LISTEN] = {"peer-listen", ADDRESS, "HOST:PORT", NULL,
-        "where other nodes connect (the host of listen, its port + 10000)", {0}},
+        "address for peer connections (the host of listen, its port + 10000)", {0}},
     [KILND_ANNOUNCE] = {"announce", ADDRESS, "HOST:PORT", NULL,
-        "the address to which clients are sent (listen)", {0}},
+        "address to which clients are redirected (listen)", {0}},
     [KILND_PEER_ANNOUNCE] = {"peer-announce", ADDRESS, "HOST:PORT", NULL,
-        "the address that other nodes dial (peer-listen)", {0}},
+        "address that other nodes connect to (peer-listen)", {0}},
     [KILND_CACHE] = {"cache", NUMBER, "SIZE", "256m",
-        "memory for pages of the database", {FTK_NUMBER_SIZE, 8 << 20, UINT64_C(1) << 44}},
+        "page cache size", {FTK_NUMBER_SIZE, 8 << 20, UINT64_C(1) << 44}},
     [KILND_HEARTBEAT] = {"heartbeat", NUMBER, "TIME", "50ms",
-        "between a leader's signs of life", {FTK_NUMBER_TIME, 1, 60000}},
+        "interval between the leader's heartbeats", {FTK_NUMBER_TIME, 1, 60000}},
     [KILND_ELECTION] = {"election", NUMBER, "TIME", "300ms",
-        "without one before an election begins", {FTK_NUMBER_TIME, 10, 600000}},
+        "time without a heartbeat before an election", {FTK_NUMBER_TIME, 10, 600000}},
     [KILND_LOG_MAX] = {"log-max", NUMBER, "SIZE", "1g",
-        "of the log that is kept for members that lag", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 44}},
+        "log size retained for lagging members", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 44}},
     [KILND_SNAPSHOT_RATE] = {"snapshot-rate", NUMBER, "SIZE", "64m",
-        "of a snapshot that is served in a second", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 40}},
+        "snapshot bytes sent per second", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 40}},
     [KILND_PASSWORD_FILE] = {"password-file", PATH, "FILE", NULL,
-        "its first line is the password that clients must give", {0}},
+        "file whose first line is the client password", {0}},
     [KILND_CROSS_SLOT] = {"cross-slot", CHOICE, "no|yes", "no",
         "allow keys of several hash slots in one command", {0}},
     [KILND_CLIENTS_MAX] = {"clients-max", NUMBER, "N", "10000",
-        "connections of clients", {FTK_NUMBER_COUNT, 1, 1000000}},
+        "maximum number of client connections", {FTK_NUMBER_COUNT, 1, 1000000}},
     [KILND_READ_THREADS] = {"read-threads", NUMBER, "N", "4",
-        "threads that answer reads", {FTK_NUMBER_COUNT, 1, 256}},
+        "threads that serve reads", {FTK_NUMBER_COUNT, 1, 256}},
     /* In the order of enum ftk_log_level. */
     [KILND_LOG_LEVEL] = {"log-level", CHOICE, "error|warning|info|debug", "info",
-        "what is written to stderr", {0}},
+        "level of the messages written to stderr", {0}},
     [KILND_CONFIG] = {"config", PATH, "FILE", NULL,
-        "read the options above from lines \"name value\"; the command line wins", {0}},
+        "read the options above from \"name value\" lines; the command line overrides them", {0}},
     [KILND_NEW] = {"new", FLAG, "", NULL,
-        "found a cluster of this one node; else a new node waits to be joined", {0}},
-    [KILND_HELP] = {"help", FLAG, "", NULL, "show this text", {0}},
-    [KILND_VERSION] = {"version", FLAG, "", NULL, "show the version", {0}},
+        "create a new one-node cluster; without it, a new node waits to be added", {0}},
+    [KILND_HELP] = {"help", FLAG, "", NULL, "print this help", {0}},
+    [KILND_VERSION] = {"version", FLAG, "", NULL, "print the version", {0}},
 };
 /* clang-format on */
 
@@ -293,7 +293,7 @@ line_take(struct kilnd_options *options, const char *path, unsigned number, stru
     if (option >= KILND_SETTINGS)
         return FTK_FAIL(FTK_INVALID, "%s%s is for the command line only", where, rows[option].name);
     if (seen[option] != 0)
-        return FTK_FAIL(FTK_INVALID, "%s%s was given in line %u already", where, rows[option].name,
+        return FTK_FAIL(FTK_INVALID, "%s%s was already given in line %u", where, rows[option].name,
                         seen[option]);
     seen[option] = number;
     if ((fault = value_extract(line + size, &value)) != NULL)
@@ -357,8 +357,7 @@ announced_check(const struct kilnd_options *options, enum kilnd_option option)
     struct kilnd_address address = address_of(options, option);
 
     if (kilnd_address_is_wildcard(&address))
-        return FTK_FAIL(FTK_INVALID,
-                        "nobody can connect to %s: say with --%s how this node is reached",
+        return FTK_FAIL(FTK_INVALID, "%s is not an address that others can connect to: set --%s",
                         options->at[option].text, rows[option].name);
     return FTK_OK;
 }
@@ -372,7 +371,7 @@ kilnd_options_finish(struct kilnd_options *options)
     ftk_status rc;
 
     if (options->at[KILND_DIR].text[0] == '\0')
-        return FTK_FAIL(FTK_INVALID, "--dir is needed");
+        return FTK_FAIL(FTK_INVALID, "--dir is required");
     if (options->at[KILND_ELECTION].number < 2 * options->at[KILND_HEARTBEAT].number)
         return FTK_FAIL(FTK_INVALID,
                         "--election (%.20s) must be at least twice --heartbeat (%.20s)",
@@ -427,5 +426,5 @@ kilnd_options_help(struct ftk_buffer *text)
         ftk_buffer_printf(text, "\n");
     }
     ftk_buffer_printf(text,
-                      "\nDefaults stand in parentheses.  SIZE: 512k, 64m, 2g.  TIME: 50ms, 2s.\n");
+                      "\nDefaults are in parentheses.  SIZE: 512k, 64m, 2g.  TIME: 50ms, 2s.\n");
 }

@@ -46,7 +46,7 @@ kilnd_system_begin(int *bell_out)
     }
     *bell_out = bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (bell < 0)
-        return FTK_FAIL_OS(FTK_NOMEM, errno, "cannot make an eventfd: %s", strerror(errno));
+        return FTK_FAIL_OS(FTK_NOMEM, errno, "cannot create an eventfd: %s", strerror(errno));
     umask(S_IRWXG | S_IRWXO);
     sigaction(SIGHUP, &ignore, NULL); /* systemd would take that end for a wanted one */
     sigaction(SIGPIPE, &ignore, NULL);

@@ -166,8 +166,9 @@ entry_apply(struct run *run, const struct machine_entry *entry)
     if (run->view.rc != FTK_OK)
         return;
     if (entry->index != head->index + 1) {
-        run->view.rc = FTK_FAIL(FTK_INVALID, "shard %u is at %" PRIu64 " and gets entry %" PRIu64,
-                                entry->shard, head->index, entry->index);
+        run->view.rc =
+            FTK_FAIL(FTK_INVALID, "shard %u is at entry %" PRIu64 " but received entry %" PRIu64,
+                     entry->shard, head->index, entry->index);
         return;
     }
     if (entry->term != head->term && head->stages > 0)
@@ -283,7 +284,7 @@ machine_read_nowait(struct machine *machine, uint32_t shard, uint64_t wall_ms,
     for (size_t n = 0; n < count; n++)
         bytes += reads[n].request.size;
     if (bytes > NOWAIT_BYTES)
-        return FTK_ANSWER(FTK_WOULDBLOCK, "the reads are many");
+        return FTK_ANSWER(FTK_WOULDBLOCK, "too many reads for one batch");
     run_init(&run, machine, false);
     view__begin_nowait(&run.view, machine->store, NOWAIT_WORK);
     reads_begin(&run, machine, shard, wall_ms);

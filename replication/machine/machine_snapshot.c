@@ -175,7 +175,7 @@ machine_export_next(struct machine_export *export, size_t bytes_aim, struct ftk_
 
     *last_out = false;
     if (export->table == TABLES)
-        return FTK_FAIL(FTK_STATE, "the last chunk of the snapshot has been given out");
+        return FTK_FAIL(FTK_STATE, "the last chunk of the snapshot was already read");
     ftk_buffer_add(chunk, (uint8_t[]){MACHINE_VERSION, 0}, 2);
     ftk_buffer_u64(chunk, next->number);
     head__encode(&next->head, head);
@@ -370,7 +370,7 @@ machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span ch
     import_load(&import, machine, shard, true);
     if (chunk.size < SNAPSHOT_HEADER_BYTES + SNAPSHOT_CHECKSUM_BYTES ||
         chunk.size > MACHINE_CHUNK_MAX) {
-        import_refuse(&import, "no chunk has this size");
+        import_refuse(&import, "invalid chunk size");
         return view__abort(&import.view);
     }
     reader.left = (struct ftk_span){chunk.bytes, chunk.size - SNAPSHOT_CHECKSUM_BYTES};
@@ -382,10 +382,10 @@ machine_import_chunk(struct machine *machine, uint32_t shard, struct ftk_span ch
     else if (version != MACHINE_VERSION || last > 1)
         import_refuse(&import, "its version or flags are unknown");
     else if (ftk_reader_u64(&reader) != import.mark.chunks)
-        import_refuse(&import, "another chunk has come");
+        import_refuse(&import, "a chunk arrived out of sequence");
     else if (ftk_get_le64(chunk.bytes + chunk.size - SNAPSHOT_CHECKSUM_BYTES) !=
              import.mark.checksum)
-        import_refuse(&import, "its checksum is wrong, or it is of another snapshot");
+        import_refuse(&import, "its checksum is wrong, or it belongs to another snapshot");
     else if (import.mark.chunks == 0 && !head_read(&reader, &import.mark.head))
         import_refuse(&import, "the head is malformed");
     import_items(&import, &reader);
@@ -402,11 +402,11 @@ machine_import_end(struct machine *machine, uint32_t shard)
 
     import_load(&import, machine, shard, true);
     if (!import.mark.ended)
-        import_refuse(&import, "the last chunk has not come");
+        import_refuse(&import, "the last chunk is missing");
     else if (table__count(view, TABLE_KEYS) != import.mark.head.keys ||
              table__count(view, TABLE_DUE) != import.mark.head.keys_expiring ||
              table__count(view, TABLE_STAGES) != import.mark.head.stages)
-        import_refuse(&import, "the head counts other items than have come");
+        import_refuse(&import, "the item count in the head does not match the items received");
     view__head_save(view, &import.mark.head);
     table__remove(view, TABLES, SPAN(import.key));
     view__turn(view, shard, !view->generation);

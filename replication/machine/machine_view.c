@@ -28,7 +28,7 @@ bool
 view__spend(struct view *view, uint64_t work)
 {
     if (view->nowait && view->rc == FTK_OK && work > view->nowait_work)
-        view->rc = FTK_ANSWER(FTK_WOULDBLOCK, "the reads are more than a moment's work");
+        view->rc = FTK_ANSWER(FTK_WOULDBLOCK, "the reads are too expensive to run inline");
     machine__lower(&view->nowait_work, work);
     return view->rc == FTK_OK;
 }

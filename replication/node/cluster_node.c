@@ -295,7 +295,7 @@ room_turn(struct node *node)
     node->cramped_ms = node->now_ms + CRAMPED_MS;
     node->cramped = host->is_cramped(host->context);
     if (node->cramped)
-        node__complain(node, "the disk is nearly full: delete keys, or make it larger");
+        node__complain(node, "the disk is nearly full: delete keys, or enlarge the disk");
 }
 
 static void
@@ -357,7 +357,8 @@ options_take(struct node *node, const struct node_options *given)
     if (o->groups > NODE_GROUPS_MAX)
         return FTK_FAIL(FTK_INVALID, "a node has at most %d groups", NODE_GROUPS_MAX);
     if (o->election_ms / 2 < o->heartbeat_ms || o->election_ms > 600000)
-        return FTK_FAIL(FTK_INVALID, "the election time is two heartbeats to ten minutes");
+        return FTK_FAIL(FTK_INVALID,
+                        "the election timeout must be between two heartbeats and ten minutes");
     if (!members_address_is_sound(o->peer_address) || !members_address_is_sound(o->client_address))
         return FTK_FAIL(FTK_INVALID, "\"%s\" or \"%s\" is not HOST:PORT", o->peer_address,
                         o->client_address);

@@ -81,7 +81,7 @@ frame_decode(struct ftk_span bytes, struct frame *frame_out)
         reader.failed |= frame_out->group <= FRAME_GROUP_WIDE;
     }
     if (kind == 0 || kind >= FRAME_KIND_END)
-        return FTK_FAIL(FTK_CORRUPT, "a frame is of the unknown kind %u", kind);
+        return FTK_FAIL(FTK_CORRUPT, "a frame has the unknown kind %u", kind);
     frame_out->kind = kind;
     shape = &shapes[kind];
     for (const uint8_t *offset = shape->numbers; *offset != 0; offset++)

@@ -119,8 +119,8 @@ entry_append(struct group *group, struct rfl_entry entry, const struct members *
     FTK_ASSERT(entry.index > group->commit && entry.index <= log->last + 1);
     if (entry.index <= log->last) {
         ftk_log(node->options.log, FTK_LOG_INFO,
-                "entries %" PRIu64 " to %" PRIu64
-                " were not committed, and give way to the leader's",
+                "entries %" PRIu64 " to %" PRIu64 " were not committed, and are replaced by the "
+                "leader's",
                 entry.index, log->last);
         group_log_cut(log, entry.index);
         /* What a write under way makes durable there is not what the log has now. */
@@ -150,9 +150,9 @@ group_lead_end(struct group *group)
         return;
     ftk_log(group->node->options.log, FTK_LOG_INFO, "no longer leads group %" PRIu32 ": %s",
             group->id,
-            group->transfer.asked                                 ? "it has handed over"
+            group->transfer.asked                                 ? "leadership was transferred"
             : consensus_term(group->consensus) > group->lead_term ? "there is a later term"
-                                                                  : "no majority answers");
+                                                                  : "no quorum responds");
     group->lead_term = 0;
     feeds_close(group);
     writes_lead_ended(group);
@@ -321,7 +321,7 @@ entries_judge(const struct group *group, const struct frame *append,
         if (members_decode(entry.bytes, members) != FTK_OK)
             return FTK_ANSWER(FTK_CORRUPT, "a configuration is malformed");
         if (memcmp(members->cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES) != 0)
-            return FTK_ANSWER(FTK_CORRUPT, "a configuration is of another cluster");
+            return FTK_ANSWER(FTK_CORRUPT, "a configuration belongs to another cluster");
         message->members = members;
     }
     return FTK_OK;

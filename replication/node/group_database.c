@@ -135,7 +135,7 @@ database_job_ended(struct job *job, bool changed)
     if (database->full || (!changed && job->status == FTK_WOULDBLOCK)) {
         database->retry_ms = node->now_ms + (database->full ? RETRY_MS : LOCK_RETRY_MS);
         if (database->full || node->now_ms > database->moved_ms + REQUEST_WAIT_MS)
-            node__complain(node, "database %s cannot be changed, and waits: %s",
+            node__complain(node, "cannot write to database %s, will retry: %s",
                            database->entry.name, job->error.text);
         return false;
     }
@@ -263,7 +263,7 @@ save_done(struct job *job)
     if (job->status == FTK_IN_DOUBT || job->status == FTK_NOSPACE || job->status == FTK_NOMEM) {
         group->database.save_retry_ms = node->now_ms + RETRY_MS;
         if (job->status != FTK_IN_DOUBT)
-            node__complain(node, "database %s waits for a checkpoint: %s",
+            node__complain(node, "database %s is waiting for a checkpoint: %s",
                            group->database.entry.name, job->error.text);
     } else if (node__check(node, job->status)) {
         node->counts.checkpoints++;

@@ -69,8 +69,9 @@ transfer_begin(struct group *group, uint32_t to, const char *reason)
         .to = to,
         .until_ms = until_ms,
         .again_ms = until_ms + (node->retiring ? 0 : AGAIN_ELECTIONS * node->options.election_ms)};
-    ftk_log(node->options.log, FTK_LOG_INFO, "hands group %" PRIu32 " over to node %" PRIu32 ": %s",
-            group->id, to, reason);
+    ftk_log(node->options.log, FTK_LOG_INFO,
+            "transferring leadership of group %" PRIu32 " to node %" PRIu32 ": %s", group->id, to,
+            reason);
 }
 
 /* The successor is asked when it has all entries and they are committed: no write is in doubt. */
@@ -232,7 +233,7 @@ member_advance(struct group *group, struct members *members, struct member *memb
         if (member_of(members, member->replaces) != NULL)
             member_of(members, member->replaces)->leaving = true;
         member->replaces = 0;
-        return "takes the place of the one that it replaces";
+        return "takes over from the member that it replaces";
     }
     return addresses_renew(group, member) ? "has new addresses" : NULL;
 }
@@ -283,9 +284,9 @@ members_turn(struct group *group, bool beat)
 
     if (group->transfer.to == 0 && (beat || node->retiring) &&
         node->now_ms >= group->transfer.again_ms) {
-        const char *reason = node->retiring                        ? "this node stops"
+        const char *reason = node->retiring                        ? "this node is stopping"
                              : node__is_stalled(node)              ? "this node cannot write"
-                             : is_leaving(node, node->identity.id) ? "this node leaves"
+                             : is_leaving(node, node->identity.id) ? "this node is leaving"
                                                                    : NULL;
 
         if (reason != NULL && successor(group) != 0)
@@ -305,7 +306,7 @@ members_turn(struct group *group, bool beat)
 static ftk_status
 change_wait(void)
 {
-    return FTK_ANSWER(FTK_INUSE, "another change of the members or of the lead is under way");
+    return FTK_ANSWER(FTK_INUSE, "another membership change or leadership transfer is in progress");
 }
 
 static ftk_status
@@ -398,9 +399,9 @@ remove_begin(struct group *group, uint32_t id)
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is the last voter", id);
     if (!can_spare(group, id, true))
         return FTK_FAIL(FTK_STATE,
-                        "without node %" PRIu32 " no majority of the voters would answer", id);
+                        "without node %" PRIu32 " no quorum of voters would be reachable", id);
     member->leaving = true;
-    change_propose(group, &members, id, "is to leave");
+    change_propose(group, &members, id, "is marked for removal");
     return FTK_OK;
 }
 
@@ -425,8 +426,8 @@ transfer_wish(struct group *group, uint32_t *id)
     if (!members_is_voter(group_members(group), *id) || is_leaving(group->node, *id))
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a learner, or is leaving", *id);
     if (!feed_is_alive(group, feed) || feed->stalled)
-        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " does not answer, or cannot write", *id);
-    transfer_begin(group, *id, "an operator has asked");
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " does not respond, or cannot write", *id);
+    transfer_begin(group, *id, "requested by an operator");
     return FTK_OK;
 }
 

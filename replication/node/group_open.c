@@ -139,7 +139,7 @@ members_take(const struct group *group, struct ftk_span bytes, struct members *m
 
     if (rc == FTK_OK &&
         memcmp(members_out->cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES) != 0)
-        rc = FTK_FAIL(FTK_FOREIGN, "the node's database and its log are of different clusters");
+        rc = FTK_FAIL(FTK_FOREIGN, "the node's database and its log belong to different clusters");
     return rc;
 }
 
@@ -156,7 +156,7 @@ entry_recover(struct group *group, uint64_t index, uint64_t term_max)
 
     if (group->log.base == 0 || found.term < group_log_term(&group->log, index - 1) ||
         found.term > term_max || !group_knows_entry(group, found.type))
-        return FTK_FAIL(FTK_CORRUPT, "entry %" PRIu64 " of group %" PRIu32 " is out of place",
+        return FTK_FAIL(FTK_CORRUPT, "entry %" PRIu64 " of group %" PRIu32 " is out of sequence",
                         index, group->id);
     if (found.type == MACHINE_NOTE) {
         FTK_TRY(log_load(group->node, group->stream, index, 1, &note));
@@ -227,7 +227,7 @@ loss_tell(const struct group *group, const struct members *members)
     if (group->applied.index > 1 && members_voters(members) == 1 &&
         members_is_voter(members, group->node->identity.id))
         ftk_log(group->node->options.log, FTK_LOG_ERROR,
-                "the log is older than the database, or has lost its end: what was written behind "
+                "the log is older than the database, or has lost its end: everything after "
                 "entry %" PRIu64 " is lost",
                 group->applied.index);
 }
@@ -244,8 +244,8 @@ group_resume(struct group *group, struct ballot ballot)
     FTK_TRY(group->machine.ops->position(group->machine.state, group->id, at, &note));
     if (at->index < group->log.base)
         FTK_TRY(FTK_FAIL(FTK_CORRUPT,
-                         "the database is older than the log: it has the entries up to %" PRIu64
-                         ", and the log those behind %" PRIu64 "; replace this node",
+                         "the database is older than the log: it has the entries up to "
+                         "%" PRIu64 ", but the log starts after %" PRIu64 "; replace this node",
                          at->index, group->log.base));
     if (at->index > 0)
         FTK_TRY(members_take(group, ftk_buffer_span(&note), &members));

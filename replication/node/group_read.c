@@ -102,7 +102,7 @@ read_done(struct job *job)
     const void *client;
 
     if (job->status != FTK_OK)
-        node__complain(job->node, "a read has failed: %s", job->error.text);
+        node__complain(job->node, "a read failed: %s", job->error.text);
     if (job->status != FTK_OK || read->count == 0) {
         node__finish_all(job->node, &read->requests,
                          job->status == FTK_OK ? NODE_DONE : NODE_FAILED);

@@ -136,7 +136,7 @@ serving_asked(struct group *group, uint32_t peer, const struct frame *fetch)
                                     .index = group->applied.index};
         node->servings = serving;
         ftk_log(node->options.log, FTK_LOG_INFO,
-                "serves node %" PRIu32 " a snapshot of group %" PRIu32, peer, group->id);
+                "sending node %" PRIu32 " a snapshot of group %" PRIu32, peer, group->id);
     }
     serving->asked_ms = node->now_ms;
     if (fetch->number >= serving->wanted) {
@@ -183,7 +183,7 @@ export_done(struct job *job)
 
     serving->busy = false;
     if (job->status != FTK_OK) {
-        node__complain(node, "a snapshot cannot be read: %s", job->error.text);
+        node__complain(node, "cannot read a snapshot: %s", job->error.text);
         serving->dropped = true;
         return;
     }
@@ -369,7 +369,7 @@ fetch_give_up(struct group *group, const char *reason)
     struct fetch *fetch = &group->fetch;
 
     ftk_log(group->node->options.log, FTK_LOG_WARNING,
-            "gives up the snapshot of group %" PRIu32 ": %s", group->id, reason);
+            "abandoning the snapshot of group %" PRIu32 ": %s", group->id, reason);
     fetch_close(group);
     fetch->state = FETCH_DISCARDING;
 }
@@ -405,8 +405,9 @@ room_suffices(struct group *group, uint64_t index, uint64_t offered_bytes, uint6
     }
     if (shortage->lacks_bytes == 0)
         ftk_log(group->node->options.log, FTK_LOG_WARNING,
-                "waits for room: it needs a snapshot of group %" PRIu32 ", of up to %s beside its "
-                "old data, and the disk has %s; give it %s more, or empty this node and replace it",
+                "waiting for disk space: a snapshot of group %" PRIu32 " needs up to %s in "
+                "addition to the old data, but the disk has %s; free %s more, or empty this "
+                "node and replace it",
                 group->id, ftk_bytes_text(texts[0], needed), ftk_bytes_text(texts[1], room_bytes),
                 ftk_bytes_text(texts[2], needed - room_bytes));
     shortage->lacks_bytes = needed - room_bytes;
@@ -446,15 +447,14 @@ fetch_begin(struct group *group, uint32_t peer, const struct frame *offer)
     space = space_of(node);
     if (fetch->state == FETCH_INTERRUPTED) {
         ftk_log(node->options.log, FTK_LOG_INFO,
-                "goes on with the snapshot of group %" PRIu32 " behind its first %" PRIu64
-                " chunks",
+                "resuming the snapshot of group %" PRIu32 " after its first %" PRIu64 " chunks",
                 group->id, fetch->received);
     } else if (room_suffices(group, offer->index, offered_bytes, space.room_bytes)) {
         fetch_close(group);
         *fetch = (struct fetch){0};
         ftk_log(node->options.log, FTK_LOG_INFO,
-                "fetches a snapshot of group %" PRIu32 " from node %" PRIu32
-                ", whose log begins behind entry %" PRIu64,
+                "fetching a snapshot of group %" PRIu32 " from node %" PRIu32 ", whose log "
+                "begins after entry %" PRIu64,
                 group->id, peer, offer->index);
     } else {
         return;
@@ -478,7 +478,7 @@ fetch_receive(struct group *group, uint32_t peer, const struct frame *frame)
         peer != fetch->source || frame->snapshot != fetch->snapshot)
         return;
     if (frame->kind == FRAME_GONE) {
-        fetch_give_up(group, "its source has let it go");
+        fetch_give_up(group, "its source has released it");
     } else if (frame->number == fetch->received &&
                fetch->received - fetch->taken < 2 * (uint64_t)window_of(group) - 1 &&
                payload_new(frame->bytes, &fetch->chunks[fetch->received % FETCH_CHUNKS]) ==
@@ -524,7 +524,8 @@ import_installed(struct group *group, const struct import_job *import)
     const struct machine_position *at = &import->position;
 
     if (at->index != fetch->index || at->term == 0 || at->term > CONSENSUS_NUMBER_MAX) {
-        node__check(group->node, FTK_FAIL(FTK_CORRUPT, "a snapshot is not the one announced"));
+        node__check(group->node,
+                    FTK_FAIL(FTK_CORRUPT, "the snapshot is not the one that was announced"));
         return;
     }
     fetch->state = FETCH_SETTLING;
@@ -617,7 +618,7 @@ fetch_ask(struct group *group)
                                : DESERT_ELECTIONS * node->options.election_ms;
 
     if (peer == NULL || (!fetch->importing && node__due(node, fetch->progress_ms + patience_ms))) {
-        fetch_give_up(group, "its source does not answer");
+        fetch_give_up(group, "its source does not respond");
         return;
     }
     links_want_bulk(node, peer);
@@ -645,7 +646,7 @@ fetch_turn(struct group *group)
         fetch_give_up(group, "the log has caught up");
     if (fetch->state == FETCH_INTERRUPTED &&
         node__due(group->node, fetch->progress_ms + PATIENCE_MS))
-        fetch_give_up(group, "nobody offers the rest");
+        fetch_give_up(group, "no node offers the remaining chunks");
     if (fetch->state == FETCH_RUNNING && !fetch->last &&
         fetch->received - fetch->taken < window_of(group))
         fetch_ask(group);

@@ -72,9 +72,9 @@ apply_ended(struct job *job, bool changed)
     node->apply_busy = false;
     if (passes) {
         node->apply_retry_ms = node->now_ms + RETRY_MS;
-        node__complain(node, "the database cannot be changed, and waits: %s", job->error.text);
+        node__complain(node, "cannot write to the database, will retry: %s", job->error.text);
     } else if (node__check(node, job->status) && node->apply_full) {
-        ftk_log(node->options.log, FTK_LOG_INFO, "the database can be changed again");
+        ftk_log(node->options.log, FTK_LOG_INFO, "the database is writable again");
     }
     node->apply_full = passes;
     return job->status == FTK_OK;
@@ -308,7 +308,7 @@ checkpoint_done(struct job *job)
     node->checkpoint_full = job->status == FTK_NOSPACE || job->status == FTK_NOMEM;
     if (node->checkpoint_full) {
         node->checkpoint_retry_ms = node->now_ms + RETRY_MS;
-        node__complain(node, "no checkpoint can be written, and it waits: %s", job->error.text);
+        node__complain(node, "cannot write a checkpoint, will retry: %s", job->error.text);
     } else if (node__check(node, job->status)) {
         node->counts.checkpoints++;
         EACH_SHARD (node, group)

@@ -316,7 +316,8 @@ change_check(struct node *node)
     if (node->stopped || first->lead_term == 0)
         return FTK_ANSWER(FTK_INUSE, "this node is not the leader");
     if (!node_catalog_is_current(node) || !writes_may_propose(first) || node->log_full)
-        return FTK_ANSWER(FTK_INUSE, "another change of the catalog or of the lead is in progress");
+        return FTK_ANSWER(FTK_INUSE,
+                          "another catalog change or leadership transfer is in progress");
     return FTK_OK;
 }
 
@@ -344,8 +345,8 @@ members_support_check(struct node *node)
             continue;
         if (peer == NULL || peer->version == 0)
             return FTK_FAIL(FTK_INUSE,
-                            "the first database needs cluster version %d, and node %" PRIu32
-                            " at %s has not answered; start or remove it",
+                            "the first database needs cluster version %d, but node %" PRIu32 " "
+                            "at %s has not responded; start or remove it",
                             CATALOG_VERSION, member->id, member->peer_address);
         return FTK_FAIL(FTK_VERSION,
                         "databases need cluster version %d, and node %" PRIu32
@@ -373,7 +374,7 @@ members_choose(const struct node *node, const struct catalog_database *entry,
     }
     members.count = count;
     if (members_voters(&members) == 0)
-        return FTK_ANSWER(FTK_INUSE, "the node that founds the database is not a voter");
+        return FTK_ANSWER(FTK_INUSE, "the node that creates the database is not a voter");
     members_encode(&members, bytes);
     return ftk_buffer_status(bytes);
 }
@@ -388,7 +389,7 @@ create_propose(struct node *node, const struct catalog_database *wish, uint32_t 
     FTK_TRY(catalog_name_check(wish->name));
     FTK_TRY(change_check(node));
     if (catalog_find(node_catalog(node), wish->name, &entry))
-        FTK_TRY(FTK_FAIL(FTK_EXISTS, "database %s exists", wish->name));
+        FTK_TRY(FTK_FAIL(FTK_EXISTS, "database %s already exists", wish->name));
     FTK_TRY(members_support_check(node));
     entry = *wish;
     entry.founder = founder;

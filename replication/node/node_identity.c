@@ -17,7 +17,7 @@
 /* The format of the record is the cluster version, so an older build refuses the directory. */
 enum { IS_FOUNDER = 1, IS_OLD_COPY = 2, REMEMBER_MS = 5000 };
 
-#define OLD_COPY_ADVICE "empty its directory, start it, and let it replace its former self"
+#define OLD_COPY_ADVICE "empty its directory, start it, and add it with kiln cluster replace"
 
 static void
 uuid_draw(struct node *node, uint8_t uuid[MEMBERS_UUID_BYTES])
@@ -79,7 +79,7 @@ identity_decode(struct node *node, struct ftk_span record)
     uint32_t groups = ftk_reader_u8(&reader);
 
     if (format == 0 || format > CATALOG_VERSION)
-        return FTK_FAIL(FTK_VERSION, "the node's record has the format %u", format);
+        return FTK_FAIL(FTK_VERSION, "the node's record has the unsupported format %u", format);
     self->version = format;
     self->founder = flags & IS_FOUNDER;
     self->old_copy = flags & IS_OLD_COPY;
@@ -127,7 +127,7 @@ identity_admit(struct node *node)
                       self->id);
     else if (self->id != 0 && node->options.found)
         rc = FTK_FAIL(FTK_EXISTS,
-                      "this is node %" PRIu32 " of a cluster already, and founds no other",
+                      "this is already node %" PRIu32 " of a cluster, and cannot create another",
                       self->id);
 out:
     return rc;
@@ -206,18 +206,20 @@ addressee_judge(struct node *node, const struct frame_hello *hello)
     struct identity *self = &node->identity;
 
     if (self->id != 0 && !uuid_same(hello->cluster, self->cluster))
-        return FTK_FAIL(FTK_FOREIGN, "%s is of cluster %08" PRIx32 " and %s of cluster %08" PRIx32,
+        return FTK_FAIL(FTK_FOREIGN,
+                        "%s belongs to cluster %08" PRIx32 " and %s to cluster %08" PRIx32,
                         hello->peer_address, ftk_get_be32(hello->cluster), node->peer_address,
                         ftk_get_be32(self->cluster));
     if (self->id != 0 && hello->to_id != self->id)
         return FTK_FAIL(FTK_FOREIGN,
-                        "%s is node %" PRIu32 ", not node %" PRIu32 "; if that has moved and does "
-                        "not find the others, use kiln cluster locate; if it is lost, replace it",
+                        "%s is node %" PRIu32 ", not node %" PRIu32 "; if that node has moved "
+                        "and cannot find the others, use kiln cluster locate; if it is lost, "
+                        "replace it",
                         node->peer_address, self->id, hello->to_id);
     if (!uuid_same(hello->to_uuid, self->uuid))
         return FTK_FAIL(FTK_FOREIGN,
-                        "%s is not node %" PRIu32 ", but has another directory; an id is not given "
-                        "twice, so if that of node %" PRIu32 " is lost, replace it",
+                        "%s is not node %" PRIu32 ": it has another directory; ids are never "
+                        "reused, so if the directory of node %" PRIu32 " is lost, replace it",
                         node->peer_address, hello->to_id, hello->to_id);
     if (hello->groups != node->options.groups)
         return FTK_FAIL(FTK_INVALID, "%s has %" PRIu32 " groups and %s has %" PRIu32,
@@ -227,7 +229,7 @@ addressee_judge(struct node *node, const struct frame_hello *hello)
         self->id = hello->to_id;
         memcpy(self->cluster, hello->cluster, MEMBERS_UUID_BYTES);
         node->identity_write = identity_save(node);
-        ftk_log(node->options.log, FTK_LOG_INFO, "joins cluster %08" PRIx32 " as node %" PRIu32,
+        ftk_log(node->options.log, FTK_LOG_INFO, "joining cluster %08" PRIx32 " as node %" PRIu32,
                 ftk_get_be32(self->cluster), self->id);
         EACH_GROUP (node, group)
             group_join(group);
@@ -298,13 +300,13 @@ identity_judge(struct node *node, const struct frame_hello *hello, enum frame_re
         FTK_FAIL(FTK_STATE, "node %" PRIu32 " was removed from the cluster", hello->id);
     } else if ((member != NULL && !uuid_same(member->uuid, hello->uuid)) ||
                (peer != NULL && !uuid_same(peer->uuid, hello->uuid))) {
-        FTK_FAIL(FTK_FOREIGN, "%s calls itself node %" PRIu32 ", which has another directory",
+        FTK_FAIL(FTK_FOREIGN, "%s claims to be node %" PRIu32 ", which has another directory",
                  hello->peer_address, hello->id);
     } else if (peer != NULL && has_forgotten(&peer->seen, hello)) {
         *reason_out = FRAME_OLD_COPY;
         FTK_FAIL(FTK_STATE,
-                 "node %" PRIu32 " at %s runs on an old copy of its directory: it has lost some of "
-                 "what it had in its start number %" PRIu64,
+                 "node %" PRIu32 " at %s runs on an old copy of its directory: it has lost data "
+                 "that it had in its run number %" PRIu64,
                  hello->id, hello->peer_address, peer->seen.starts);
     } else if ((peer = peer_add(node, hello->id)) == NULL) {
         FTK_FAIL(FTK_TOOBIG, "%s knows too many nodes", node->peer_address);
@@ -321,18 +323,18 @@ identity_refused(struct node *node, uint32_t by, enum frame_reason reason)
     struct identity *self = &node->identity;
 
     if (reason == FRAME_REMOVED) {
-        node__check(node,
-                    FTK_FAIL(FTK_STATE,
-                             "node %" PRIu32 " was removed from the cluster, says node %" PRIu32,
-                             self->id, by));
+        node__check(node, FTK_FAIL(FTK_STATE,
+                                   "node %" PRIu32
+                                   " was removed from the cluster, according to node %" PRIu32,
+                                   self->id, by));
     } else if (reason == FRAME_OLD_COPY) {
         self->old_copy = true;
         node->identity_write = identity_save(node);
         self->old_copy = !node->stopped;
         node__check(node,
                     FTK_FAIL(FTK_STATE,
-                             "node %" PRIu32 " runs on an old copy of its directory, says node "
-                             "%" PRIu32 ": " OLD_COPY_ADVICE,
+                             "node %" PRIu32 " runs on an old copy of its directory, according "
+                             "to node %" PRIu32 ": " OLD_COPY_ADVICE,
                              self->id, by));
     }
 }

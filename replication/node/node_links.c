@@ -120,7 +120,7 @@ link_refuse(struct node_link *link, enum frame_reason reason)
 
     refuse.bytes = (struct ftk_span){(const uint8_t *)words, strlen(words)};
     frame_add(link, &refuse);
-    node__complain(link->node, "refuses a link: %s", words);
+    node__complain(link->node, "refused a peer connection: %s", words);
     link->node->counts.links_refused++;
     if (link->peer != NULL)
         link->peer->dial_ms =
@@ -230,7 +230,7 @@ link_establish(struct node_link *link, struct peer *peer)
     if (*place != NULL)
         link_end(*place);
     else if (!link->bulk && peer->wanted)
-        ftk_log(node->options.log, FTK_LOG_INFO, "connected with node %" PRIu32 " at %s", peer->id,
+        ftk_log(node->options.log, FTK_LOG_INFO, "connected to node %" PRIu32 " at %s", peer->id,
                 peer->peer_address);
     if (link->dialed)
         *(link->bulk ? &peer->bulk_dialing : &peer->dialing) = NULL;
@@ -266,7 +266,8 @@ hello_receive(struct node_link *link, const struct frame *frame)
 
     if (frame->version_min > FRAME_VERSION_MAX || frame->version_max < link->node->identity.version)
         return FTK_FAIL(FTK_VERSION,
-                        "%s speaks the versions %d to %d, the other %" PRIu64 " to %" PRIu64,
+                        "%s supports protocol versions %d to %d, the other node %" PRIu64
+                        " to %" PRIu64,
                         link->node->peer_address, (int)link->node->identity.version,
                         FRAME_VERSION_MAX, frame->version_min, frame->version_max);
     rc = frame_hello_decode(frame->bytes, &hello);
@@ -274,7 +275,7 @@ hello_receive(struct node_link *link, const struct frame *frame)
         return rc;
     if (link->dialed && (link->identifies || link->hello_owed || hello.id != link->peer->id ||
                          hello.bulk != link->bulk))
-        return FTK_ANSWER(FTK_CORRUPT, "a greeting is not the answer to ours");
+        return FTK_ANSWER(FTK_CORRUPT, "the peer's greeting does not match this node's");
     if (identity_is_late(link->node, &hello)) {
         link_end(link);
         return FTK_OK;
@@ -309,7 +310,7 @@ node_identify(struct node *node, const char *peer_address, struct member *member
     }
     node->identify.wanted = !node->identify.answered;
     if (node->identify.wanted)
-        return FTK_FAIL(FTK_WOULDBLOCK, "no node that waits to be joined answers at %s",
+        return FTK_FAIL(FTK_WOULDBLOCK, "no node that is waiting to join responds at %s",
                         peer_address);
     *member_out = node->identify.member;
     memset(&node->identify, 0, sizeof(node->identify));
@@ -404,7 +405,7 @@ frame_receive(struct node_link *link, struct ftk_span bytes)
         (frame.group > node->options.groups && frame.group < CATALOG_ID_FIRST) ||
         (frame.kind != FRAME_PING &&
          link->bulk != (frame.kind >= FRAME_FETCH && frame.kind <= FRAME_GONE)))
-        return FTK_FAIL(FTK_CORRUPT, "a frame of kind %d is out of place", frame.kind);
+        return FTK_FAIL(FTK_CORRUPT, "unexpected frame of kind %d", frame.kind);
     identity_note_position(node, link->peer, frame.position);
     group = group_find(node, frame.group);
     if (group == NULL || group->consensus == NULL) /* a ping, or a database that is not open */
@@ -424,7 +425,7 @@ frames_receive(struct node_link *link, struct ftk_span bytes)
 
         if (size < FRAME_HEADER_BYTES ||
             size > (link->state == LINK_UP ? FRAME_BYTES_MAX : FRAME_GREETING_MAX))
-            rc = FTK_ANSWER(FTK_CORRUPT, "what came is not a frame of kiln's nodes");
+            rc = FTK_ANSWER(FTK_CORRUPT, "the data received is not a kiln peer frame");
         else if (size > bytes.size - done)
             return done;
         else
@@ -456,7 +457,7 @@ node_link_receive(struct node_link *link, struct ftk_span bytes)
             ftk_buffer_consume(&link->in, frames_receive(link, ftk_buffer_span(&link->in)));
     }
     if (link->in.failed)
-        link_lose(link, "no memory for a frame");
+        link_lose(link, "out of memory for a frame");
 }
 
 /* ---- the turn ---- */
@@ -528,7 +529,7 @@ node_locate(struct node *node, uint32_t id, const char *peer_address)
     if (peer->link != NULL || strcmp(peer->peer_address, peer_address) == 0)
         return FTK_OK;
     node__clock(node);
-    ftk_log(node->options.log, FTK_LOG_INFO, "is told that node %" PRIu32 " is at %s", id,
+    ftk_log(node->options.log, FTK_LOG_INFO, "learned that node %" PRIu32 " is at %s", id,
             peer_address);
     snprintf(peer->peer_address, sizeof(peer->peer_address), "%s", peer_address);
     peer->announced = true;
@@ -586,7 +587,7 @@ links_turn(struct node *node)
         if (link->hello_owed && node->writes_done >= node->identity_write)
             hello_send(link);
         if (node__due(node, link->heard_ms + silence_ms))
-            link_lose(link, "it is silent");
+            link_lose(link, "it stopped responding");
         else if (link->bulk && link->dialed && node__due(node, link->wanted_ms + silence_ms))
             link_end(link);
         else if (link_is_ready(link) && node__due(node, link->sent_ms + node->options.election_ms))
@@ -602,7 +603,7 @@ links_flush(struct node *node)
 
     for (struct node_link **place = &node->links, *link; (link = *place) != NULL;) {
         if (link->out.failed) {
-            link_lose(link, "no memory for a frame");
+            link_lose(link, "out of memory for a frame");
         } else if (link->out.size > 0) {
             host->send(host->context, link->socket, ftk_buffer_span(&link->out));
             link->queued = host->queued(host->context, link->socket);

@@ -162,14 +162,14 @@ write_done(struct job *job)
         if (!passes)
             node__check(node, job->status);
         else if (!node->log_full) /* each try names another file */
-            node__complain(node, "the log cannot be written, and waits: %s", job->error.text);
+            node__complain(node, "cannot write the log, will retry: %s", job->error.text);
         node->log_full = true;
         node->writing.done += write->done;
         node->log_retry_ms = passes ? node->now_ms + RETRY_MS : NEVER;
         return;
     }
     if (node->log_full)
-        ftk_log(node->options.log, FTK_LOG_INFO, "the log can be written again");
+        ftk_log(node->options.log, FTK_LOG_INFO, "the log is writable again");
     node->log_full = false;
     write_end(node, write->position);
     EACH_GROUP (node, group) {

@@ -144,7 +144,7 @@ server__cut(struct session *session, const char *reason)
     if (session->state >= SESSION_CUT)
         return;
     if (reason != NULL)
-        ftk_log(session->server->options.log, FTK_LOG_WARNING, "client %s is cut off: %s",
+        ftk_log(session->server->options.log, FTK_LOG_WARNING, "client %s was disconnected: %s",
                 session->address, reason);
     session->state = SESSION_CUT;
     server__account(session);
@@ -183,8 +183,7 @@ evict(struct server *server)
             if (eviction_weight(session) > largest / 2 &&
                 server->held_bytes > bytes_max - bytes_max / 8) {
                 server->counts.evicted++;
-                server__cut(session,
-                            "the clients hold too much memory, and it is among the largest");
+                server__cut(session, "clients use too much memory, and it is among the largest");
             }
         }
     }
@@ -242,7 +241,7 @@ session_receive(struct session *session, struct ftk_span bytes)
     ftk_buffer_add(&session->input, bytes.bytes, bytes.size);
     session->received_bytes += bytes.size;
     if (session->input.failed)
-        server__cut(session, "there is no memory for its input");
+        server__cut(session, "out of memory for its input");
     server__account(session);
     server__ready(session);
 }
@@ -318,7 +317,7 @@ watch_output(struct session *session)
     session->queued = queued;
     if (queued > 0 && server->now_ms - session->taken_ms >= server->options.stall_ms_max) {
         server->counts.stalled++;
-        server__cut(session, "it takes none of its replies");
+        server__cut(session, "it does not read its replies");
     }
 }
 
@@ -334,7 +333,7 @@ watch_stages(struct session *session)
         session->active_ms = server->now_ms;
     } else if (server->now_ms - session->active_ms >= server->options.stall_ms_max) {
         server->counts.stalled++;
-        server__cut(session, "it does not go on with its large request");
+        server__cut(session, "it stalled in the middle of a large request");
     }
 }
 

@@ -33,7 +33,7 @@ call_new(struct session *session, enum call_kind kind)
         server->spare_count--;
         bytes = call->bytes;
     } else if (FTK_NEW(&call) != FTK_OK) {
-        server__cut(session, "there is no memory for its request");
+        server__cut(session, "out of memory for its request");
         return NULL;
     }
     *call = (struct call){.session = session, .kind = kind, .bytes = bytes};
@@ -167,7 +167,7 @@ server__reply(struct session *session, const struct ftk_buffer *reply)
     ftk_buffer_add(&call->bytes, reply->bytes, reply->size);
     charge(call);
     if (reply->failed || call->bytes.failed)
-        server__cut(session, "there is no memory for its reply");
+        server__cut(session, "out of memory for its reply");
 }
 
 void
@@ -178,7 +178,7 @@ server__gathered_give(struct session *session)
     size_t size = left < SERVER_STEP_BYTES ? left : SERVER_STEP_BYTES;
 
     if (gathered->failed) {
-        server__cut(session, "there is no memory for its reply");
+        server__cut(session, "out of memory for its reply");
         return;
     }
     server__reply(session, &(struct ftk_buffer){.bytes = gathered->bytes + session->gathered_given,
@@ -280,7 +280,7 @@ server__stage_begin(struct session *session, uint32_t group)
     session->stage.number = ftk_random_next(&session->server->random) | 1;
     ftk_buffer_add(&session->stages, &session->stage, sizeof(session->stage));
     if (session->stages.failed)
-        server__cut(session, "there is no memory for its request");
+        server__cut(session, "out of memory for its request");
 }
 
 void
@@ -397,7 +397,7 @@ word_outcome(struct call *call)
         redirect(call);
     server->work--;
     if (call->request.reply.bytes.failed)
-        server__cut(call->session, "there is no memory for its reply");
+        server__cut(call->session, "out of memory for its reply");
 }
 
 /* The call is over, with the reply that it has now.  `refused`: it has had no effect. */
@@ -421,7 +421,7 @@ conclude(struct call *call, bool refused)
         server__stages_drop(session);
     }
     if (call->request.reply.bytes.failed)
-        server__cut(session, "there is no memory for its reply");
+        server__cut(session, "out of memory for its reply");
     if (call->silent)
         machine_reply_release(&call->request.reply);
     if (call->bytes.capacity > SPARE_BYTES_MAX)
@@ -612,7 +612,7 @@ server__submit(struct session *session)
         return true;
     }
     if (call->bytes.failed) {
-        server__cut(session, "there is no memory for its request");
+        server__cut(session, "out of memory for its request");
         return false;
     }
     if (!choose_kind(call)) {
@@ -742,7 +742,7 @@ server__deliver(struct session *session)
             silence(session);
     }
     if (server->output.failed)
-        server__cut(session, "there is no memory for its replies");
+        server__cut(session, "out of memory for its replies");
     if (session->state >= SESSION_CUT)
         return false;
     send_bytes(session, ftk_buffer_span(&server->output));

@@ -167,7 +167,7 @@ label_set(struct command *command, char **label, struct ftk_span text)
     if (ftk_zalloc(text.size + 1, (void **)label) == FTK_OK)
         memcpy(*label, text.bytes, text.size);
     else
-        server__cut(command->session, "there is no memory for its name");
+        server__cut(command->session, "out of memory for its name");
 }
 
 void

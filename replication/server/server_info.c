@@ -445,7 +445,7 @@ server__shutdown(struct command *command)
     } else if (abort) {
         resp_error(command->out, "ERR No shutdown in progress.");
     } else {
-        ftk_log(command->server->options.log, FTK_LOG_INFO, "client %s has asked for a shutdown",
+        ftk_log(command->server->options.log, FTK_LOG_INFO, "client %s requested a shutdown",
                 command->session->address);
         host->shutdown(host->context);
         server__end(command->session);

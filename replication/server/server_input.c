@@ -47,7 +47,7 @@ list_arguments(struct command *command, size_t count)
     ftk_buffer_clear(memory);
     arguments = (void *)ftk_buffer_reserve(memory, count * sizeof(*arguments));
     if (arguments == NULL) {
-        server__cut(command->session, "there is no memory for its request");
+        server__cut(command->session, "out of memory for its request");
         return false;
     }
     for (size_t n = 0; n < count; n++)
@@ -132,7 +132,7 @@ reject_unknown(struct command *command)
     if (server__is(command->arguments[0].bytes, "post") ||
         server__is(command->arguments[0].bytes, "host:")) {
         command->server->counts.protocol_errors++;
-        server__cut(command->session, "it speaks HTTP, as a web page does that attacks this port");
+        server__cut(command->session, "it sent HTTP, which suggests an attack from a web page");
         return;
     }
     for (size_t n = 1; n < command->count && size < 128; n++) {

@@ -161,7 +161,7 @@ static void
 count_queued(struct command *command)
 {
     if (command->session->transaction.commands.failed)
-        server__cut(command->session, "there is no memory for its transaction");
+        server__cut(command->session, "out of memory for its transaction");
     command->session->transaction.count++;
     resp_status(command->out, "QUEUED");
 }
@@ -290,7 +290,7 @@ add_queued(struct command *exec, struct ftk_buffer *request)
             ftk_buffer_add(&exec->session->gathered, reply.bytes, reply.size);
     }
     if (memory.failed || reply.failed)
-        server__cut(exec->session, "there is no memory for its transaction");
+        server__cut(exec->session, "out of memory for its transaction");
     transaction->commands_added += left - reader.left.size;
     exec->server->work -= (int64_t)((left - reader.left.size) >> 10);
     ftk_buffer_release(&memory);

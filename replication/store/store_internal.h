@@ -14,7 +14,7 @@ store__check_name(const char *name)
     size_t size = strlen(name);
 
     if (size == 0 || size > STORE_NAME_MAX || name[0] == 1 || strcmp(name, STORE_EMPTY_KEYS) == 0)
-        return FTK_FAIL(FTK_INVALID, "no collection can have this name of %zu bytes", size);
+        return FTK_FAIL(FTK_INVALID, "invalid collection name of %zu bytes", size);
     return FTK_OK;
 }
 
@@ -24,9 +24,10 @@ store__check_items(const struct ftk_span *keys, const struct ftk_span *values, s
 {
     for (size_t i = 0; i < count; i++) {
         if (keys[i].size > STORE_KEY_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "a key of %zu bytes", keys[i].size);
+            return FTK_FAIL(FTK_TOOBIG, "invalid key size of %zu bytes", keys[i].size);
         if (values != NULL && values[i].size > STORE_VALUE_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes", values[i].size);
+            return FTK_FAIL(FTK_TOOBIG, "a value of %zu bytes exceeds KILN_VALUE_MAX",
+                            values[i].size);
     }
     return FTK_OK;
 }

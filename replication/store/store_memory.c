@@ -151,7 +151,7 @@ memory_commit(struct store_txn *base, uint64_t applied)
     FTK_ASSERT(txn->write && txn->saved == NULL);
     txn->state->applied = applied;
     txn_end(txn, keep);
-    return keep ? FTK_OK : FTK_FAIL(FTK_INVALID, "applied index would go down");
+    return keep ? FTK_OK : FTK_FAIL(FTK_INVALID, "the applied index must not decrease");
 }
 
 static void
@@ -239,7 +239,7 @@ coll_find(struct store_txn *base, uint32_t number, bool write, struct coll **col
 
     *coll_out = NULL;
     if (write && !txn->write)
-        return FTK_FAIL(FTK_READONLY, "the transaction only reads");
+        return FTK_FAIL(FTK_READONLY, "the transaction is read-only");
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
 
@@ -270,7 +270,7 @@ coll_make(struct memory_txn *txn, struct ftk_span name, uint32_t *coll_out)
     bool added;
 
     if (number == 0)
-        return FTK_FAIL(FTK_NOSPACE, "all numbers of collections are used up");
+        return FTK_FAIL(FTK_NOSPACE, "all collection numbers are used");
     if (txn->state->count == txn->state->capacity)
         FTK_TRY(state_copy(&txn->state));
     ftk_put_le32(bytes, number);
@@ -298,7 +298,7 @@ memory_open(struct store_txn *base, const char *name, bool create, uint32_t *col
     else if (!create)
         rc = FTK_ANSWER(FTK_NOTFOUND, "no such collection");
     else if (!txn->write)
-        rc = FTK_FAIL(FTK_READONLY, "the transaction only reads");
+        rc = FTK_FAIL(FTK_READONLY, "the transaction is read-only");
     else
         rc = coll_make(txn, key, coll_out);
 out:

@@ -340,11 +340,11 @@ wrong_greetings_are_told_why(void)
 
     attack_begin(&attack, true);
     hello = hello_of_stranger(&attack, false);
-    greeting_is_refused(&attack, hello, FRAME_VERSION_MAX + 1, "speaks the versions");
+    greeting_is_refused(&attack, hello, FRAME_VERSION_MAX + 1, "supports protocol versions");
     hello.id = hello.to_id % 3 + 1;
     greeting_is_refused(&attack, hello, FRAME_VERSION_MAX, "has another directory");
     hello.cluster[0] ^= 1;
-    greeting_is_refused(&attack, hello, FRAME_VERSION_MAX, "is of cluster");
+    greeting_is_refused(&attack, hello, FRAME_VERSION_MAX, "belongs to cluster");
     attack_end(&attack);
 }
 

@@ -143,7 +143,7 @@ follower_without_room_for_a_snapshot_says_so_and_waits(void)
     rig_thaw(SMALL);
     RIG_UNTIL(rig_shell("$KILN cluster status %s | grep 'for a snapshot: free .* more'",
                         rig_node(0)->address) == 0);
-    CHECK(rig_has_said(SMALL, "waits for room"));
+    CHECK(rig_has_said(SMALL, "waiting for disk space"));
     disk_grow_and_verify();
 }
 

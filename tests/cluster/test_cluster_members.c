@@ -251,8 +251,8 @@ node_of_another_cluster_is_refused(void)
     rig_kill(2);
     RIG_SHELL(0, "mv node2 ours");
     rig_found(2);
-    RIG_UNTIL(rig_has_said(2, "is of cluster"));
-    RIG_UNTIL(rig_has_said(0, "is of cluster") || rig_has_said(1, "is of cluster"));
+    RIG_UNTIL(rig_has_said(2, "belongs to cluster"));
+    RIG_UNTIL(rig_has_said(0, "belongs to cluster") || rig_has_said(1, "belongs to cluster"));
     CLUSTER(1, "join %s %s", ADDRESS(0), ADDRESS(2));
     CHECK_HAS(rig_shell_output(), "another cluster");
     CHECK_EQ(rig_view_of(2).keys, 0);

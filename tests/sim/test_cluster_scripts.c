@@ -333,7 +333,7 @@ outgrow_the_disks(uint32_t nodes)
         REQUIRE_MSG(refused < 2, "%s", failure_of(sim)); /* once, for the lead is handed over */
         count++;
     }
-    CHECK_HAS(said_by(H(0)), "the log can be written again");
+    CHECK_HAS(said_by(H(0)), "the log is writable again");
     for (uint32_t i = 0; i < nodes; i++) {
         sim_host_halt(H(i), SIM_POWER);
         sim_host_start(H(i));
@@ -499,7 +499,7 @@ a_fetch_goes_on_behind_what_a_checkpoint_had(void)
     }
     sim_host_start(H(2));
     AWAIT(sim, the_third_is_level);
-    CHECK_HAS(said_by(H(2)), "goes on with the snapshot");
+    CHECK_HAS(said_by(H(2)), "resuming the snapshot");
     CHECK_EQ(script.first_chunks, 1);
     CHECK(script.chunks < BALLAST_CHUNKS + 16);
     end_level(sim);
@@ -516,7 +516,7 @@ a_fetch_begins_anew_when_its_source_has_let_go(void)
     sim_run_for(sim, 31 * SIM_SECOND);
     sim_host_start(H(2));
     AWAIT(sim, the_third_is_level);
-    CHECK_HAS(said_by(H(2)), "its source has let it go");
+    CHECK_HAS(said_by(H(2)), "its source has released it");
     CHECK_EQ(script.first_chunks, 2);
     end_level(sim);
 }
@@ -561,8 +561,8 @@ wait_for_room(uint64_t room_bytes, uint64_t tries)
     simdisk_capacity(H(2)->disk, capacity);
     sim_run_for(sim, 60 * SIM_SECOND);
     CHECK_EQ(script.first_chunks, tries);
-    said = strstr(said_by(H(2)), "waits for room");
-    CHECK(said != NULL && strstr(said + 1, "waits for room") == NULL);
+    said = strstr(said_by(H(2)), "waiting for disk space");
+    CHECK(said != NULL && strstr(said + 1, "waiting for disk space") == NULL);
     CHECK(!status_of(H(2)).fetching && status_of(H(2)).lacks_bytes > 0);
     simdisk_capacity(H(2)->disk, capacity + status_of(H(2)).lacks_bytes);
     AWAIT(sim, the_third_is_level);
@@ -614,7 +614,7 @@ a_node_of_another_cluster_is_refused(void)
     sim_host_wipe(H(2));
     H(2)->stranger = H(2)->founder = true;
     sim_host_start(H(2));
-    check_both_say(sim, "h0:1 is of cluster");
+    check_both_say(sim, "h0:1 belongs to cluster");
     CHECK_EQ(status_of(H(2)).members->count, 1);
     replace_the_third(sim);
 }
@@ -676,7 +676,7 @@ a_version_out_of_range_is_refused(void)
 
     script.from_the_future = BIT(2);
     sim_host_end(H(2), SIM_EXIT, 1);
-    check_both_say(sim, "the other 90 to 99");
+    check_both_say(sim, "the other node 90 to 99");
     end(sim);
 }
 

@@ -59,7 +59,7 @@ defaults_stay_on_loopback(void)
 static void
 wrong_arguments_are_named(void)
 {
-    REFUSED(load(WORDS("--new")), "--dir is needed");
+    REFUSED(load(WORDS("--new")), "--dir is required");
     REFUSED(load(WORDS("--dir")), "--dir needs a value");
     REFUSED(load(WORDS("--dir", "--new")), "--dir needs a value");
     REFUSED(load(WORDS("--dir=")), "--dir needs a value");
@@ -127,7 +127,7 @@ static void
 errors_of_a_file_name_their_line(void)
 {
     REFUSED(lines("\n\ncolour red"), "f:3: \"colour\" is not an option");
-    REFUSED(lines("dir a\ndir b"), "f:2: dir was given in line 1");
+    REFUSED(lines("dir a\ndir b"), "f:2: dir was already given in line 1");
     REFUSED(lines("dir # none"), "f:1: dir needs a value");
     REFUSED(lines("\ncache much"), "f:2: cache: ");
     REFUSED(lines("new"), "f:1: new is for the command line only");

@@ -69,7 +69,7 @@ refused() {
 # ---- usage
 "$kilnd" --version | grep -qx 'kilnd [0-9.]*' || fault "--version"
 "$kilnd" --help | grep -q -e '--peer-listen HOST:PORT' || fault "--help"
-refused 2 '--dir is needed'
+refused 2 '--dir is required'
 refused 2 'is not an option' --dir never --colour red
 refused 2 '--announce' --dir never --listen 0.0.0.0:7379
 printf '# a comment\ncache little\n' >bad.conf
@@ -95,7 +95,7 @@ refused 1 'the directory node is in use' --dir node --listen "127.0.0.1:$port"
 refused 1 "cannot listen on 127.0.0.1:$taken" --dir never --new --listen "127.0.0.1:$taken"
 refused 1 "cannot listen on 127.0.0.1:$taken" --dir never --new --listen "127.0.0.1:$port" \
     --peer-listen "127.0.0.1:$taken"
-refused 1 'cannot make the directory' --dir never/below --listen "127.0.0.1:$port"
+refused 1 'cannot create the directory' --dir never/below --listen "127.0.0.1:$port"
 [ ! -e never ] || fault "a start that was refused has left a directory"
 port=$taken
 stop
