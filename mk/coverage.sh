@@ -20,6 +20,6 @@ done | awk '
             all += best[file]; hit += share[file] * best[file] / 100
         }
         close("sort -k 4")
-        if (all) printf "%6.1f %%  %6d  lines reached in all\n", 100 * hit / all, all
+        if (all) printf "%6.1f %%  %6d  lines covered in total\n", 100 * hit / all, all
         else { print "coverage: no data below " ARGV[1]; exit 1 }
     }'

@@ -17,8 +17,8 @@ if command -v dpkg-query >/dev/null 2>&1; then
     done
 else
     echo "deps: this is not a Debian system (no dpkg-query)." >&2
-    echo "deps: kiln needs what these Debian packages hold: $*" >&2
-    echo "deps: going on; the build stops at the first one that is not there." >&2
+    echo "deps: install the equivalents of these Debian packages: $*" >&2
+    echo "deps: continuing; the build stops at the first one that is missing." >&2
     exit 0
 fi
 [ -z "$missing" ] && exit 0
@@ -27,7 +27,7 @@ as_root=
 if [ "$(id -u)" -ne 0 ]; then
     if ! command -v sudo >/dev/null 2>&1; then
         echo "deps: missing:$missing" >&2
-        echo "deps: neither root nor sudo here; as root run: apt-get install$missing" >&2
+        echo "deps: not root, and sudo is not available; as root, run: apt-get install$missing" >&2
         exit 1
     fi
     as_root=sudo
