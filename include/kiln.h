@@ -350,8 +350,9 @@ KILN_API kiln_status kiln_refresh(kiln_db *db);
 KILN_API const char *kiln_rfl_dir(const kiln_db *db);
 
 /* The memory limit of all page caches of this process together; takes effect at once, shrinking
- * happens as fast as pages can be cleaned.  Default: a quarter of the machine's memory, at least
- * 64 MiB.  At least 4 MiB (KILN_INVALID), and to open a database 96 of its pages.  Transactions of
+ * happens as fast as pages can be cleaned.  The default is a quarter of the smallest of the
+ * machine's memory, the cgroup limits, RLIMIT_AS and RLIMIT_DATA.
+ * At least 4 MiB (KILN_INVALID), and to open a database 96 of its pages.  Transactions of
  * several databases share it, each of any size; count about 24 pages for each that writes.
  * An open write transaction cleans its pages only in its own calls: while one rests with more than
  * a lowered limit, calls of others that need a page answer KILN_NOMEM after some seconds. */

@@ -27,7 +27,9 @@ struct free_stack {
     _Alignas(LINE_BYTES) uint64_t top;
 };
 
-struct handle_slot *cursor_handle_chunks[HANDLE_SLOTS_MAX / HANDLE_CHUNK_SLOTS];
+_Alignas(LINE_BYTES) struct handle_slot cursor_handle_first[HANDLE_CHUNK_SLOTS];
+struct handle_slot *cursor_handle_chunks[HANDLE_SLOTS_MAX / HANDLE_CHUNK_SLOTS] = {
+    cursor_handle_first};
 kiln_cursor cursor_ended = {.renewed = true};
 
 static struct free_stack stacks[1 << STACK_BITS];

@@ -33,6 +33,9 @@ struct handle_slot {
     kiln_cursor *cursor; /* while it is in use */
 };
 extern struct handle_slot *cursor_handle_chunks[HANDLE_SLOTS_MAX / HANDLE_CHUNK_SLOTS];
+/* The first chunk is static, so that resolving one of its handles takes a single dependent load. */
+extern struct handle_slot cursor_handle_first[HANDLE_CHUNK_SLOTS]
+    __attribute__((visibility("hidden")));
 /* What a stale handle resolves to: a cursor without a transaction.  It is never written. */
 extern kiln_cursor cursor_ended;
 
@@ -55,11 +58,14 @@ cursor_handle_slot(uint64_t number)
 static inline kiln_cursor *
 cursor_resolve(const kiln_cursor *handle)
 {
-    const struct handle_slot *slot = cursor_handle_slot((uintptr_t)handle);
+    uintptr_t number = (uintptr_t)handle;
+    const struct handle_slot *slot = &cursor_handle_first[number % HANDLE_CHUNK_SLOTS];
 
-    return FTK_LIKELY(__atomic_load_n(&slot->state, __ATOMIC_RELAXED) == (uintptr_t)handle)
-               ? slot->cursor
-               : &cursor_ended;
+    /* The state includes the whole index, so a handle of another chunk cannot match here. */
+    if (FTK_LIKELY(__atomic_load_n(&slot->state, __ATOMIC_RELAXED) == number))
+        return slot->cursor;
+    slot = cursor_handle_slot(number);
+    return __atomic_load_n(&slot->state, __ATOMIC_RELAXED) == number ? slot->cursor : &cursor_ended;
 }
 
 #endif

@@ -348,7 +348,8 @@ records_add(struct records_txn *state, const struct dict_container *container,
     FTK_TRY(gather_begin(state, container)); /* first: it may release state->record_new */
     if (FTK_UNLIKELY(container->defaults.size > 0) && restored == NULL)
         FTK_TRY(records_defaults_add(state, container, &record));
-    FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
+    if (FTK_UNLIKELY(state->dict->local_count > 0))
+        FTK_TRY(dict_record_scope_check(state->dict, container->number, record));
     FTK_TRY(index_scan(&state->scan, state->dict, plan, record));
     if (!gather->known)
         FTK_TRY(gather_learn(state, container, gather));
