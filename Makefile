@@ -5,12 +5,12 @@
 #   make test         install what the build needs, build, run every test
 #   make help         all targets
 #
-# Variables: BUILD (build), CC, OPT (-O3 -g), NATIVE=1 (-march=native), WERROR=1, JOBS, PREFIX, DESTDIR,
+# Variables: BUILD (build), CC, OPT (-O3 -g -fno-plt), NATIVE=1 (-march=native), WERROR=1, JOBS, PREFIX, DESTDIR,
 # V=1 (show the commands).
 
 BUILD  ?= build
 PREFIX ?= /usr/local
-OPT    ?= -O3 -g
+OPT    ?= -O3 -g -fno-plt
 ifneq ($(words $(BUILD)),1)
 $(error BUILD='$(BUILD)': it must be one path without blanks, where make splits names; it may be relative)
 endif

@@ -5,7 +5,8 @@ LIB_STATIC   := $(BUILD)/lib/libkiln.a
 LIB_SHARED   := $(BUILD)/lib/libkiln.so.$(VERSION)
 LIB_SONAME   := libkiln.so.$(SOVERSION)
 # dlclose must not unmap the library: its threads and thread-exit handlers may still run.
-LIB_LINK     := -Wl,-z,nodelete
+# The records layer calls the library's own public functions, and does so directly.
+LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
 INTERNAL     := $(BUILD)/internal/libkiln.a
 INTERNAL_AUX := $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft

@@ -565,20 +565,13 @@ step_end(kiln_cursor *cursor, bool forward, ftk_status rc)
     return check_bounds(cursor, rc);
 }
 
-ftk_status
-cursor_next(kiln_cursor *cursor)
+/* Not inlined, so that the common step in cursor_next saves no registers. */
+static __attribute__((noinline)) ftk_status
+next_slow(kiln_cursor *cursor)
 {
     bool at;
     ftk_status rc;
 
-    if (FTK_LIKELY(cursor->plain)) {
-        uint32_t *pos = leaf_pos(cursor);
-        if (FTK_LIKELY(*pos + 1 < cursor->leaf_count && cursor->held_first == 0)) {
-            ++*pos;
-            look_ahead(cursor);
-            return FTK_OK;
-        }
-    }
     if (!cursor->positioned)
         return cursor_first(cursor);
     if (cursor->sought)
@@ -598,6 +591,20 @@ cursor_next(kiln_cursor *cursor)
     if (rc == FTK_OK)
         look_ahead(cursor);
     return rc;
+}
+
+ftk_status
+cursor_next(kiln_cursor *cursor)
+{
+    if (FTK_LIKELY(cursor->plain)) {
+        uint32_t *pos = leaf_pos(cursor);
+        if (FTK_LIKELY(*pos + 1 < cursor->leaf_count && cursor->held_first == 0)) {
+            ++*pos;
+            look_ahead(cursor);
+            return FTK_OK;
+        }
+    }
+    return next_slow(cursor);
 }
 
 ftk_status

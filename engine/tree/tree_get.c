@@ -151,6 +151,7 @@ struct get_group {
     uint32_t count;
     struct page_ref ref[GROUP];
     uint64_t page[GROUP]; /* its id */
+    struct node node[GROUP]; /* valid from group_search until the epoch is left */
     uint32_t pos[GROUP];
     bool exact[GROUP];
 };
@@ -218,10 +219,9 @@ group_search(struct get_group *group, uint32_t level)
 
     for (uint32_t i = 0; i < group->count; i++) {
         const kiln_slice *key = &group->keys[i];
-        struct node node = tree_node(txn, group->page[i]);
-        ftk_status rc = tree_check_page(txn, group->ref[i], level);
-        if (rc != FTK_OK)
-            return rc;
+        struct node node = group->node[i] = tree_node(txn, group->page[i]);
+        if (FTK_UNLIKELY(!tree_page_fits(node.page, group->ref[i], level)))
+            return tree_misfit(txn, group->ref[i], level);
         if (level > 0) {
             group->pos[i] = node_child_pos(node, key->data, (uint32_t)key->size);
             FTK_PREFETCH(node_body(node.page, group->pos[i]));
@@ -255,7 +255,7 @@ group_walk(struct get_group *group, bool *there_out)
             return rc;
         for (uint32_t i = 0; i < group->count; i++) {
             const kiln_slice *key = &group->keys[i];
-            struct node node = tree_node(txn, group->page[i]);
+            struct node node = group->node[i];
             if (level > 0) {
                 group_enter(group, i, node_child(node.page, group->pos[i]));
                 if (group->page[i] < txn->fast->pages_max)
