@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/db/api_lent.h -- arguments of a call that the transaction has lent (README, rule 4).
+ * engine/db/api_lent.h -- arguments of a call that the transaction has lent
+ * (engine/api/README.md, rule 4).
  *
  * They lie in pages that the call may change in place, copy, or let go before it has read them.
  */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/maintain/compact.c -- the file is given back: engine/db/README.md, "Compaction". */
+/* engine/maintain/compact.c -- online compaction: engine/maintain/README.md, "Compaction". */
 #include "engine/maintain/compact.h"
 
 #include "engine/db/early_hooks.h"

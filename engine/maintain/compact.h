@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/maintain/compact.h -- the file is given back: engine/db/README.md, "Compaction". */
+/* engine/maintain/compact.h -- online compaction: engine/maintain/README.md, "Compaction". */
 #ifndef ENGINE_COMPACT_H
 #define ENGINE_COMPACT_H
 

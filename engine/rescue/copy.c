@@ -137,7 +137,7 @@ out:
     return rc;
 }
 
-/* README.md, "Room".  Each collection has a page of its own, and may have a root above it. */
+/* README.md, "Free space".  Each collection has a page of its own, and may have a root above it. */
 static ftk_status
 copy_fits(struct copy *copy, const char *path, const struct draft_model *model)
 {

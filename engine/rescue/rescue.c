@@ -113,7 +113,7 @@ header_walk(struct rescue *rescue)
                         snapshot->catalog_height - 1, (struct rescue_range){0});
 }
 
-/* README.md, "Room".  The trial is a rescue of its own, which tells of no loss. */
+/* README.md, "Free space".  The trial is a rescue of its own, which tells of no loss. */
 static ftk_status
 rescue_fits(struct rescue *rescue, const char *new_path, const struct draft_model *model)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/rescue/room.h -- will a draft fit where it is to be?  Rules: engine/rescue/README.md,
- * "Room".
+ * "Free space".
  */
 #ifndef ENGINE_ROOM_H
 #define ENGINE_ROOM_H

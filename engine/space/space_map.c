@@ -75,7 +75,7 @@ group_load(struct space *space, uint64_t group, uint64_t checkpoint, uint8_t *pa
         const uint8_t *page = pages + (size_t)copy * space->page_bytes;
         uint64_t number = ftk_get_le64(page + MAP_CHECKPOINT);
         /* Of a checkpoint that never got its header, or what reads as none and may be that on the
-         * device (engine/db/README.md, rule 6): write over it before a header has its number. */
+         * device (engine/open/README.md, rule 6): overwrite it before a header has its number. */
         if (!map_page_ok(space, page, group, first + copy) || number > checkpoint) {
             stale = true;
             continue;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * engine/records/store/task.h -- tasks: work that a commit leaves for later, and the job that does
- * it. Rules 13 to 16 of README.md; bytes: records_format.h, 7.
+ * it. Rules 13 to 16: engine/records/README.md.  Bytes: records_format.h, 7.
  *
  * The job takes the tasks in turn, one *run* of each.  Every step has one transaction:
  *

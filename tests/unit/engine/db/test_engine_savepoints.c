@@ -181,7 +181,7 @@ many_scopes_one_after_the_other_take_the_pages_of_one(void)
         cost_is_of_one(&costs[i]);
 }
 
-/* Each used to copy what every open collection was. */
+/* A savepoint must not copy the state of every open collection. */
 static void
 a_savepoint_costs_the_same_with_many_collections_open(void)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/engine/txn/test_engine_taken_back.c -- a call that fails half way takes its half back:
- * rule 5 of engine/txn/README.md, and rule 4 of engine/records/README.md.
+ * rule 5 of engine/txn/README.md, and rule 4 of engine/records/store/README.md.
  *
  * The table has calls of many steps, most of them with more operations than stay in memory, so that
  * a part is in the log when they fail: tests/unit/engine/engine_shortages.h says what is asked of
