@@ -5,6 +5,12 @@
 
 #include <stddef.h>
 
+/* Borrowed text, which need not be terminated. */
+struct ftk_text {
+    const char *bytes;
+    size_t size;
+};
+
 /* Bytes of the UTF-8 character at `at`, in a terminated text; 0: there is none. */
 size_t ftk_utf8_bytes(const char *at);
 

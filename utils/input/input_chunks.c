@@ -28,7 +28,7 @@ enum {
 /* ---- places and errors ----------------------------------------------------------------------- */
 
 struct input_place
-input__advance(struct input_place place, struct input_text text, char line_end)
+input__advance(struct input_place place, struct ftk_text text, char line_end)
 {
     const char *at = text.bytes, *end = at + text.size, *next;
 
@@ -43,7 +43,7 @@ struct input_place
 input__locate(struct utils_input *input, size_t offset)
 {
     const struct input_chunk *chunk = &input->chunks[input->current];
-    struct input_text text;
+    struct ftk_text text;
 
     offset = offset < chunk->text.size ? offset : chunk->text.size;
     if (input->cursor_offset == 0 || offset < input->cursor_offset) {
@@ -51,8 +51,8 @@ input__locate(struct utils_input *input, size_t offset)
         input->cursor_offset = 0;
     }
     if (offset > input->cursor_offset) {
-        text = (struct input_text){(const char *)chunk->text.bytes + input->cursor_offset,
-                                   offset - input->cursor_offset};
+        text = (struct ftk_text){(const char *)chunk->text.bytes + input->cursor_offset,
+                                 offset - input->cursor_offset};
         input->cursor = input__advance(input->cursor, text, input->dialect.line_end);
         input->cursor_offset = offset;
     }
@@ -85,7 +85,7 @@ input__too_long(const struct utils_input *input, ftk_status status)
  * Greek and East Asian encodings fail the first test, and Mac Roman and most of ISO 8859-2 the
  * second. */
 static bool
-looks_western(struct input_text text)
+looks_western(struct ftk_text text)
 {
     const uint8_t *bytes = (const uint8_t *)text.bytes;
     size_t run = 0;
@@ -120,7 +120,7 @@ is_ascii(const void *text, size_t size)
 }
 
 ftk_status
-input__not_utf8(struct utils_input *input, struct input_text text, size_t offset)
+input__not_utf8(struct utils_input *input, struct ftk_text text, size_t offset)
 {
     input->western = !input->non_ascii && is_ascii(text.bytes, offset) && looks_western(text);
     return FTK_FAIL(FTK_INVALID,
@@ -131,11 +131,11 @@ input__not_utf8(struct utils_input *input, struct input_text text, size_t offset
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-struct input_text
+struct ftk_text
 input__pending(const struct utils_input *input)
 {
-    return (struct input_text){(const char *)input->pending.bytes + input->taken,
-                               input->pending.size - input->taken};
+    return (struct ftk_text){(const char *)input->pending.bytes + input->taken,
+                             input->pending.size - input->taken};
 }
 
 ftk_status
@@ -168,7 +168,7 @@ input__fill(struct utils_input *input, size_t size, bool once)
 void
 input__skip(struct utils_input *input, size_t size)
 {
-    struct input_text text = {input__pending(input).bytes, size};
+    struct ftk_text text = {input__pending(input).bytes, size};
 
     input->body_place = input__advance(input->body_place, text, input->dialect.line_end);
     input->body_offset += size;
@@ -185,7 +185,7 @@ records_read(struct utils_input *input, size_t *size_out, bool *last_out)
     ftk_status rc = prompt ? FTK_OK : input__fill(input, window, false);
 
     for (;;) {
-        struct input_text text = input__pending(input);
+        struct ftk_text text = input__pending(input);
         bool all = text.size <= window;
 
         *size_out = input->pending.failed ? 0 : text.size;
@@ -284,7 +284,7 @@ static void
 chunk_run(void *context)
 {
     struct input_chunk *chunk = context;
-    const struct input_text text = {chunk->at, chunk->text.size};
+    const struct ftk_text text = {chunk->at, chunk->text.size};
 
     chunk->valid_size = ftk_utf8_prefix(text.bytes, text.size);
     chunk->span = input__advance((struct input_place){1, 1}, text, chunk->input->dialect.line_end);
@@ -403,7 +403,7 @@ static ftk_status
 chunk_status(struct utils_input *input, const struct input_chunk *chunk)
 {
     const struct ftk_error *error = chunk->error.status != FTK_OK ? &chunk->error : &chunk->failure;
-    const struct input_text text = {(const char *)chunk->text.bytes, chunk->text.size};
+    const struct ftk_text text = {(const char *)chunk->text.bytes, chunk->text.size};
     size_t offset;
     ftk_status rc = error->status;
 

@@ -43,7 +43,7 @@ quote_close(char quote, const char *at, const char *end, bool *escaped_out)
 }
 
 size_t
-input__csv_cut(const struct input_dialect *dialect, struct input_text text)
+input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 {
     const char *at = text.bytes, *end = at + text.size, *cut = at;
     bool escaped;
@@ -95,7 +95,7 @@ cell_take(const struct input_dialect *dialect, const char *at, const char *end,
         for (last = at; last > first && is_blank(dialect, last[-1]) && dialect->trim;)
             last--;
     }
-    cell->text = (struct input_text){first, (size_t)(last - first)};
+    cell->text = (struct ftk_text){first, (size_t)(last - first)};
     return at;
 }
 
@@ -145,7 +145,7 @@ input__csv_split(const struct input_dialect *dialect, const char *end, struct in
     return FTK_OK;
 }
 
-struct input_text
+struct ftk_text
 input__cell_text(const struct input_dialect *dialect, const struct input_cell *cell,
                  struct ftk_buffer *buffer)
 {
@@ -160,7 +160,7 @@ input__cell_text(const struct input_dialect *dialect, const struct input_cell *c
         to[size++] = cell->text.bytes[i];
         i += cell->text.bytes[i] == dialect->quote;
     }
-    return (struct input_text){to != NULL ? to : "", size};
+    return (struct ftk_text){to != NULL ? to : "", size};
 }
 
 /* ---- records --------------------------------------------------------------------------------- */
@@ -189,13 +189,13 @@ row_is_empty(const struct utils_input *input, const struct input_split *split)
     return true;
 }
 
-static struct input_text
-blanks_trim(struct input_text text)
+static struct ftk_text
+blanks_trim(struct ftk_text text)
 {
     while (text.size > 0 && text.bytes[text.size - 1] == ' ')
         text.size--;
     while (text.size > 0 && text.bytes[0] == ' ')
-        text = (struct input_text){text.bytes + 1, text.size - 1};
+        text = (struct ftk_text){text.bytes + 1, text.size - 1};
     return text;
 }
 
@@ -204,7 +204,7 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
 {
     const struct utils_input *input = chunk->input;
     struct input_field *field = input__field(&chunk->fields, index);
-    struct input_text value = cell->text;
+    struct ftk_text value = cell->text;
 
     if (FTK_UNLIKELY(cell->escaped)) {
         value = input__cell_text(&input->dialect, cell, &chunk->unescaped);

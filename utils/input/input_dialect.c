@@ -34,7 +34,7 @@ struct head {
 static const char *
 text_end(const struct utils_input *input)
 {
-    struct input_text text = input__pending(input);
+    struct ftk_text text = input__pending(input);
 
     return text.bytes + text.size;
 }
@@ -42,7 +42,7 @@ text_end(const struct utils_input *input)
 /* ---- separator ------------------------------------------------------------------------------- */
 
 static bool
-is_typed(const struct utils_input *input, struct input_text value)
+is_typed(const struct utils_input *input, struct ftk_text value)
 {
     uint32_t saw = 0;
 
@@ -53,7 +53,7 @@ static void
 rows_take(struct head *head, const struct input_dialect *dialect, struct trial *trial)
 {
     const char *end = text_end(head->input), *next;
-    const struct input_text *first = &head->split.cells[0].text;
+    const struct ftk_text *first = &head->split.cells[0].text;
     bool after_blank = false;
 
     head->split.at = input__pending(head->input).bytes;
@@ -195,7 +195,7 @@ separator_detect(struct head *head, size_t width, char *separator_out)
 static char
 separator_line_take(struct utils_input *input)
 {
-    struct input_text text = input__pending(input);
+    struct ftk_text text = input__pending(input);
     size_t quotes = text.bytes[0] == '"', size = 5 + 2 * quotes;
     char separator;
 
@@ -214,7 +214,7 @@ static void
 titles_skip(struct head *head, bool has_header)
 {
     struct utils_input *input = head->input;
-    struct input_text text = input__pending(input);
+    struct ftk_text text = input__pending(input);
     char shown[INPUT_SHOWN_MAX];
     struct trial trial;
     size_t count;
@@ -226,7 +226,7 @@ titles_skip(struct head *head, bool has_header)
     if (count == 0 && trial.width == 0 && !input->options.infer)
         return; /* a single column, whose name may be a space */
     input__skip(input, (size_t)(trial.rows[count].start - text.bytes));
-    text = (struct input_text){trial.rows[0].start, strcspn(trial.rows[0].start, "\r\n")};
+    text = (struct ftk_text){trial.rows[0].start, strcspn(trial.rows[0].start, "\r\n")};
     if (count > 0)
         ftk_buffer_printf(&input->notes,
                           "the header is line %" PRIu64 ", and \"%s\" is skipped as a title; "
@@ -241,7 +241,7 @@ static ftk_status
 name_take(struct head *head, const struct input_dialect *dialect, const struct input_cell *cell,
           kiln_type *type_out)
 {
-    struct input_text text = input__cell_text(dialect, cell, &head->cell);
+    struct ftk_text text = input__cell_text(dialect, cell, &head->cell);
     struct ftk_buffer *name = &head->name;
     const char *colon = memrchr(text.bytes, ':', text.size);
     bool gap = false;
@@ -269,17 +269,17 @@ name_take(struct head *head, const struct input_dialect *dialect, const struct i
     return ftk_buffer_status(head->cell.failed ? &head->cell : name);
 }
 
-static struct input_text
+static struct ftk_text
 name_text(const struct head *head)
 {
-    return (struct input_text){(const char *)head->name.bytes, head->name.size};
+    return (struct ftk_text){(const char *)head->name.bytes, head->name.size};
 }
 
 /* Whether the name belongs to an earlier column, or stands in a cell from `column` on. */
 static bool
 name_is_taken(const struct head *head, size_t column)
 {
-    struct input_text name = name_text(head);
+    struct ftk_text name = name_text(head);
     uint32_t index;
 
     for (size_t i = column; i < head->split.count && !head->input->options.no_header; i++)
@@ -350,10 +350,10 @@ out:
 
 /* Split one row of `text`.  *place follows it to an error. */
 static ftk_status
-row_split(struct head *head, const struct input_dialect *dialect, struct input_text text,
+row_split(struct head *head, const struct input_dialect *dialect, struct ftk_text text,
           struct input_place *place)
 {
-    struct input_text row = {text.bytes, 0};
+    struct ftk_text row = {text.bytes, 0};
     ftk_status rc;
 
     head->split.at = text.bytes;
@@ -378,7 +378,7 @@ columns_add(struct head *head, const struct input_dialect *dialect, struct input
     for (size_t i = 0; i < head->split.count; i++) {
         const struct input_cell *cell = &head->split.cells[i];
 
-        *place = input__advance(*place, (struct input_text){at, (size_t)(cell->start - at)},
+        *place = input__advance(*place, (struct ftk_text){at, (size_t)(cell->start - at)},
                                 dialect->line_end);
         at = cell->start;
         ftk_buffer_clear(&head->name);
@@ -394,8 +394,7 @@ static ftk_status
 list_read(struct head *head)
 {
     struct input_dialect dialect = {.quote = '"', .line_end = '\n'};
-    const struct input_text list = {head->input->options.fields,
-                                    strlen(head->input->options.fields)};
+    const struct ftk_text list = {head->input->options.fields, strlen(head->input->options.fields)};
     struct input_place place = {1, 1};
     ftk_status rc;
 
@@ -414,7 +413,7 @@ listed_header_skip(struct head *head)
 {
     struct utils_input *input = head->input;
     const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
-    struct input_text text = input__pending(input);
+    struct ftk_text text = input__pending(input);
     struct input_place place = input->body_place;
     kiln_type type;
     bool same = !input->options.skip_given &&
@@ -422,7 +421,7 @@ listed_header_skip(struct head *head)
                 head->split.count == input->columns.size / sizeof(*columns);
 
     for (size_t i = 0; same && i < head->split.count; i++) {
-        struct input_text key =
+        struct ftk_text key =
             input__field_key(&input->fields, input__field(&input->fields, columns[i]));
 
         same = name_take(head, &input->dialect, &head->split.cells[i], &type) == FTK_OK &&
@@ -464,7 +463,7 @@ static ftk_status
 header_read(struct head *head)
 {
     struct utils_input *input = head->input;
-    struct input_text text = input__pending(input), row = text;
+    struct ftk_text text = input__pending(input), row = text;
     struct input_place place = input->body_place;
     size_t valid, typed = 0;
     ftk_status rc;

@@ -47,14 +47,14 @@ input__field_name(const struct input_fields *fields, const struct input_field *f
 
 /* The slot that has the key, or else the free one for it. */
 static uint32_t *
-slot_find(const struct input_fields *fields, struct input_text key)
+slot_find(const struct input_fields *fields, struct ftk_text key)
 {
     uint32_t *slots = (uint32_t *)(void *)fields->slots.bytes;
     size_t mask = fields->slots.size / sizeof(*slots) - 1;
     size_t at = (size_t)ftk_checksum(key.bytes, key.size, 0) & mask;
 
     for (; slots[at] != 0; at = (at + 1) & mask) {
-        struct input_text other = input__field_key(fields, input__field(fields, slots[at] - 1));
+        struct ftk_text other = input__field_key(fields, input__field(fields, slots[at] - 1));
 
         if (other.size == key.size && memcmp(other.bytes, key.bytes, key.size) == 0)
             break;
@@ -63,7 +63,7 @@ slot_find(const struct input_fields *fields, struct input_text key)
 }
 
 bool
-input__field_find(const struct input_fields *fields, struct input_text key, uint32_t *index_out)
+input__field_find(const struct input_fields *fields, struct ftk_text key, uint32_t *index_out)
 {
     *index_out = (fields->slots.size > 0 ? *slot_find(fields, key) : 0) - 1;
     return *index_out != UINT32_MAX;
@@ -88,7 +88,7 @@ slots_grow(struct input_fields *fields)
 }
 
 ftk_status
-input__field_add(struct input_fields *fields, struct input_text key, uint32_t *index_out)
+input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *index_out)
 {
     struct input_field field = {.key_offset = (uint32_t)fields->keys.size,
                                 .key_size = (uint32_t)key.size,
@@ -162,8 +162,7 @@ input__fields_release(struct input_fields *fields)
 /* ---- evidence -------------------------------------------------------------------------------- */
 
 static void
-example_keep(const struct input_chunk *chunk, struct input_text value,
-             struct input_example *example)
+example_keep(const struct input_chunk *chunk, struct ftk_text value, struct input_example *example)
 {
     example->size = value.size < INPUT_EXAMPLE_MAX ? value.size : INPUT_EXAMPLE_MAX;
     memcpy(example->text, value.bytes, example->size);
@@ -171,7 +170,7 @@ example_keep(const struct input_chunk *chunk, struct input_text value,
 }
 
 void
-input__observe(struct input_chunk *chunk, struct input_field *field, struct input_text value,
+input__observe(struct input_chunk *chunk, struct input_field *field, struct ftk_text value,
                uint32_t allowed)
 {
     struct input_evidence *evidence = &field->evidence;
@@ -235,7 +234,7 @@ out:
 /* ---- values ---------------------------------------------------------------------------------- */
 
 ftk_status
-input__append(struct input_chunk *chunk, struct input_field *field, struct input_text value)
+input__append(struct input_chunk *chunk, struct input_field *field, struct ftk_text value)
 {
     kiln_item item;
 

@@ -6,21 +6,18 @@
 #include <sys/types.h>
 
 #include "ftk/datetime.h"
+#include "ftk/decimal.h"
+#include "ftk/json_scan.h"
 #include "ftk/text_decode.h"
 #include "ftk/thread.h"
 #include "utils/input/kiln_input.h"
 
 enum {
-    INPUT_FIELDS_MAX = 32768, /* columns of CSV, and distinct keys of JSON */
-    INPUT_CHUNKS_MAX = 4,     /* with three threads that parse, the writer is the slowest */
-    INPUT_PADDING = 8,        /* zero bytes after all text that is parsed */
+    INPUT_FIELDS_MAX = 32768,         /* columns of CSV, and distinct keys of JSON */
+    INPUT_CHUNKS_MAX = 4,             /* with three threads that parse, the writer is the slowest */
+    INPUT_PADDING = FTK_JSON_PADDING, /* zero bytes after all text that is parsed */
     INPUT_EXAMPLE_MAX = 64,
     INPUT_SHOWN_MAX = 4 * 32 + 4,
-};
-
-struct input_text {
-    const char *bytes;
-    size_t size;
 };
 
 struct input_place {
@@ -29,15 +26,13 @@ struct input_place {
 
 /* ---- values (input_values.c) ----------------------------------------------------------------- */
 
-/* How numbers are written: 1234.5, 1,234.5 or 1.234,5.  Digit grouping is optional. */
-enum input_style { INPUT_PLAIN, INPUT_POINT, INPUT_COMMA, INPUT_STYLE_COUNT };
-
 /* Readings: the ways to read a value without loss.  A value with none is text. */
 #define INPUT_AS_INT(style) (1u << 2 * (style))
 #define INPUT_AS_DOUBLE(style) (2u << 2 * (style))
 #define INPUT_AS_NUMBER(style) (3u << 2 * (style))
 enum {
     INPUT_AS_ANY_NUMBER = 0x3f,
+    INPUT_AS_ANY_DOUBLE = 0x2a,
     INPUT_AS_BOOL = 1 << 6,
     INPUT_AS_DATE = 1 << 7,
     INPUT_AS_DAY_FIRST = 1 << 8,
@@ -94,7 +89,7 @@ struct input_field {
     bool column;      /* of CSV */
     bool required;    /* bind it even if it has no value */
     bool defined;     /* by this load */
-    enum input_style style;
+    enum ftk_decimal_style style;
     enum ftk_date_order order;
 
     size_t offset; /* of the first occurrence in the chunk; merging turns it into `place` */
@@ -110,19 +105,19 @@ struct input_dates {
 };
 
 ftk_status input__dates_choose(const char *format, struct input_dates *dates_out);
-bool input__is_null(const struct utils_input *input, struct input_text value);
+bool input__is_null(const struct utils_input *input, struct ftk_text value);
 /* Those of the `wanted` readings that fit the value.  Adds to *saw. */
-uint32_t input__readings(const struct utils_input *input, struct input_text value, uint32_t wanted,
+uint32_t input__readings(const struct utils_input *input, struct ftk_text value, uint32_t wanted,
                          uint32_t *saw);
 /* Convert a value to the field's type, which is no group.  item_out->data is borrowed from the
  * value or from `scratch`.  Returns false if the value does not fit. */
 bool input__convert(const struct utils_input *input, struct input_field *field,
-                    struct input_text value, struct ftk_buffer *scratch, kiln_item *item_out);
+                    struct ftk_text value, struct ftk_buffer *scratch, kiln_item *item_out);
 /* The error for a value that does not fit. */
 ftk_status input__misfit(const struct utils_input *input, const struct input_field *field,
-                         const char *name, struct input_text value);
+                         const char *name, struct ftk_text value);
 /* The start of a value, escaped for a message.  Returns `shown`. */
-const char *input__show(char shown[INPUT_SHOWN_MAX], struct input_text value);
+const char *input__show(char shown[INPUT_SHOWN_MAX], struct ftk_text value);
 
 /* ---- the table of fields (input_fields.c) ---------------------------------------------------- */
 
@@ -145,20 +140,17 @@ input__field(const struct input_fields *fields, uint32_t index)
     return (struct input_field *)(void *)fields->entries.bytes + index;
 }
 
-static inline struct input_text
+static inline struct ftk_text
 input__field_key(const struct input_fields *fields, const struct input_field *field)
 {
-    return (struct input_text){(const char *)fields->keys.bytes + field->key_offset,
-                               field->key_size};
+    return (struct ftk_text){(const char *)fields->keys.bytes + field->key_offset, field->key_size};
 }
 
 /* The name in the dictionary: "$$id" is the key of the field "$id". */
 const char *input__field_name(const struct input_fields *fields, const struct input_field *field);
-bool input__field_find(const struct input_fields *fields, struct input_text key,
-                       uint32_t *index_out);
+bool input__field_find(const struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
 /* Find a key or add it.  Returns FTK_INVALID or FTK_TOOBIG if no field can have it. */
-ftk_status input__field_add(struct input_fields *fields, struct input_text key,
-                            uint32_t *index_out);
+ftk_status input__field_add(struct input_fields *fields, struct ftk_text key, uint32_t *index_out);
 ftk_status input__fields_copy(struct input_fields *to, const struct input_fields *from);
 void input__evidence_clear(struct input_fields *fields);
 void input__fields_release(struct input_fields *fields);
@@ -198,27 +190,27 @@ struct input_chunk {
 };
 
 /* Classify a value of a field in a survey.  `allowed`: the readings that its syntax permits. */
-void input__observe(struct input_chunk *chunk, struct input_field *field, struct input_text value,
+void input__observe(struct input_chunk *chunk, struct input_field *field, struct ftk_text value,
                     uint32_t allowed);
 /* Append a value to chunk->record.  Returns FTK_WOULDBLOCK if the field is not bound. */
 ftk_status input__append(struct input_chunk *chunk, struct input_field *field,
-                         struct input_text value);
+                         struct ftk_text value);
 /* Add the chunk's evidence to the reader's. */
 ftk_status input__evidence_merge(struct utils_input *input, struct input_chunk *chunk);
 
 /* Read until `size` bytes are pending or the input ends.  With `once`, one read is enough. */
 ftk_status input__fill(struct utils_input *input, size_t size, bool once);
-struct input_text input__pending(const struct utils_input *input);
+struct ftk_text input__pending(const struct utils_input *input);
 /* Pass over pending text that precedes the records. */
 void input__skip(struct utils_input *input, size_t size);
-struct input_place input__advance(struct input_place place, struct input_text text, char line_end);
+struct input_place input__advance(struct input_place place, struct ftk_text text, char line_end);
 /* The place of an offset in the chunk that the caller's thread is consuming. */
 struct input_place input__locate(struct utils_input *input, size_t offset);
 /* Put a place before the message of the last error. */
 ftk_status input__fail_at(ftk_status status, struct input_place place);
 ftk_status input__too_long(const struct utils_input *input, ftk_status status);
 /* The error for text that is not UTF-8 at `offset`. */
-ftk_status input__not_utf8(struct utils_input *input, struct input_text text, size_t offset);
+ftk_status input__not_utf8(struct utils_input *input, struct ftk_text text, size_t offset);
 
 ftk_status input__survey(struct utils_input *input);
 /* Stop all threads, and go back to the first record. */
@@ -234,7 +226,7 @@ struct input_dialect {
 };
 
 struct input_cell {
-    struct input_text text; /* without its quotes */
+    struct ftk_text text; /* without its quotes */
     const char *start;
     bool quoted, escaped; /* escaped: the text has doubled quotes */
 };
@@ -252,45 +244,26 @@ void input__dialect_set(struct input_dialect *dialect, char separator);
 ftk_status input__csv_split(const struct input_dialect *dialect, const char *end,
                             struct input_split *split);
 /* The text of a cell, borrowed from the input or from `buffer`, which may fail. */
-struct input_text input__cell_text(const struct input_dialect *dialect,
-                                   const struct input_cell *cell, struct ftk_buffer *buffer);
+struct ftk_text input__cell_text(const struct input_dialect *dialect, const struct input_cell *cell,
+                                 struct ftk_buffer *buffer);
 /* Detect the dialect, and consume the title rows and the header. */
 ftk_status input__csv_begin(struct utils_input *input);
 /* The size of the whole records at the start of `text`. */
-size_t input__csv_cut(const struct input_dialect *dialect, struct input_text text);
+size_t input__csv_cut(const struct input_dialect *dialect, struct ftk_text text);
 /* Parse one record.  chunk->start is NULL afterwards if the chunk had no more. */
 ftk_status input__csv_record(struct input_chunk *chunk);
 
 /* ---- JSON (input_json.c, input_json_tokens.c) ------------------------------------------------ */
 
-struct input_json {
-    const char *at, *end; /* after an error `at` is its place */
-};
-
-static inline char
-input__json_peek(struct input_json *json)
-{
-    while (*json->at <= ' ' &&
-           (*json->at == ' ' || *json->at == '\n' || *json->at == '\r' || *json->at == '\t'))
-        json->at++;
-    return *json->at;
-}
-
-ftk_status input__json_expected(const struct input_json *json, const char *what);
-/* The string at `at`, borrowed from the input or from `buffer`. */
-ftk_status input__json_string(struct input_json *json, struct ftk_buffer *buffer,
-                              struct input_text *text_out);
-/* A number, true, false or null; also NaN and Infinity, which Python writes. */
-ftk_status input__json_literal(struct input_json *json, struct input_text *text_out);
 /* Validate any value and pass over it. */
-ftk_status input__json_skip(struct input_json *json, struct ftk_buffer *buffer);
+ftk_status input__json_skip(struct ftk_json_scan *json, struct ftk_buffer *buffer);
 /* A valid value without the white space between its tokens. */
-struct input_text input__json_compact(struct input_text value, struct ftk_buffer *buffer);
+struct ftk_text input__json_compact(struct ftk_text value, struct ftk_buffer *buffer);
 ftk_status input__json_begin(struct utils_input *input);
-size_t input__json_cut(struct utils_input *input, struct input_text text);
+size_t input__json_cut(struct utils_input *input, struct ftk_text text);
 ftk_status input__json_record(struct input_chunk *chunk);
 /* Parse a cell of CSV as the group of a field. */
-ftk_status input__json_group(struct input_chunk *chunk, uint32_t index, struct input_text text);
+ftk_status input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text text);
 
 /* ---- types (input_types.c) ------------------------------------------------------------------- */
 

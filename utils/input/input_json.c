@@ -13,7 +13,7 @@
 #define TRAILING_COMMA "this is not JSON: a trailing comma precedes this bracket"
 
 struct parser {
-    struct input_json json;
+    struct ftk_json_scan json;
     struct input_chunk *chunk;
     const char *key;   /* of the member in hand: the place of an error that is not about syntax */
     uint32_t depth;    /* of groups */
@@ -68,7 +68,7 @@ key_predict(struct parser *parser, uint32_t *index_out)
     uint32_t successor = parser->previous != 0 ? field_at(parser, parser->previous - 1)->successor
                                                : input__field_count(&parser->chunk->fields) > 0;
     const char *at = parser->json.at + 1;
-    struct input_text key;
+    struct ftk_text key;
 
     if (successor == 0 || !field_at(parser, successor - 1)->plain)
         return false;
@@ -85,10 +85,10 @@ static ftk_status
 key_look_up(struct parser *parser, uint32_t *index_out)
 {
     struct input_chunk *chunk = parser->chunk;
-    struct input_text key;
+    struct ftk_text key;
     ftk_status rc;
 
-    FTK_TRY(input__json_string(&parser->json, &chunk->unescaped, &key));
+    FTK_TRY(ftk_json_string(&parser->json, &chunk->unescaped, &key));
     FTK_TRY(at_key(parser, input__field_add(&chunk->fields, key, index_out)));
     if (field_at(parser, *index_out)->offset == 0)
         field_at(parser, *index_out)->offset =
@@ -107,16 +107,15 @@ key_read(struct parser *parser, uint32_t *index_out)
     ftk_status rc = FTK_OK;
 
     *index_out = 0;
-    if (input__json_peek(&parser->json) != '"')
-        return *parser->json.at == '}'
-                   ? FTK_FAIL(FTK_INVALID, TRAILING_COMMA)
-                   : input__json_expected(&parser->json, "a key in double quotes");
+    if (ftk_json_peek(&parser->json) != '"')
+        return *parser->json.at == '}' ? FTK_FAIL(FTK_INVALID, TRAILING_COMMA)
+                                       : ftk_json_expected(&parser->json, "a key in double quotes");
     parser->key = parser->json.at;
     if (!key_predict(parser, index_out))
         FTK_TRY(key_look_up(parser, index_out));
     parser->previous = *index_out + 1;
-    if (input__json_peek(&parser->json) != ':')
-        FTK_TRY(input__json_expected(&parser->json, "':'"));
+    if (ftk_json_peek(&parser->json) != ':')
+        FTK_TRY(ftk_json_expected(&parser->json, "':'"));
     parser->json.at++;
 out:
     return rc;
@@ -125,15 +124,15 @@ out:
 /* ---- values ---------------------------------------------------------------------------------- */
 
 static inline ftk_status
-token_read(struct parser *parser, char first, struct input_text *text_out)
+token_read(struct parser *parser, char first, struct ftk_text *text_out)
 {
-    return first == '"' ? input__json_string(&parser->json, &parser->chunk->unescaped, text_out)
-                        : input__json_literal(&parser->json, text_out);
+    return first == '"' ? ftk_json_string(&parser->json, &parser->chunk->unescaped, text_out)
+                        : ftk_json_literal(&parser->json, text_out);
 }
 
 /* A string is never inferred to be a number, and in a dump, which has "$id", not a date either. */
 static inline void
-scalar_observe(struct input_chunk *chunk, struct input_field *field, struct input_text text,
+scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_text text,
                bool string)
 {
     bool dates = chunk->input->options.infer && chunk->id == 0;
@@ -144,7 +143,7 @@ scalar_observe(struct input_chunk *chunk, struct input_field *field, struct inpu
     }
     field->evidence.saw |= string ? INPUT_SAW_TEXT : INPUT_SAW_LITERAL;
     input__observe(chunk, field, text,
-                   !string ? INPUT_AS_NUMBER(INPUT_PLAIN) | INPUT_AS_BOOL
+                   !string ? INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN) | INPUT_AS_BOOL
                    : dates ? INPUT_AS_ANY_DATE
                            : 0);
 }
@@ -154,7 +153,7 @@ scalar_read(struct parser *parser, uint32_t index, char first, bool element)
 {
     struct input_chunk *chunk = parser->chunk;
     struct input_field *field = field_at(parser, index), plain;
-    struct input_text text = {"", 0};
+    struct ftk_text text = {"", 0};
     ftk_status rc = token_read(parser, first, &text);
 
     if (rc != FTK_OK)
@@ -172,9 +171,10 @@ scalar_read(struct parser *parser, uint32_t index, char first, bool element)
         return FTK_OK;
     if (first != '"' && FTK_UNLIKELY(field->type == KILN_BYTES))
         return shape_refuse(parser, field, "this value");
-    if (first != '"' && FTK_UNLIKELY(field->style != INPUT_PLAIN)) { /* --decimal is for strings */
+    if (first != '"' &&
+        FTK_UNLIKELY(field->style != FTK_DECIMAL_PLAIN)) { /* --decimal is for strings */
         plain = *field;
-        plain.style = INPUT_PLAIN;
+        plain.style = FTK_DECIMAL_PLAIN;
         field = &plain;
     }
     return at_key(parser, input__append(chunk, field, text));
@@ -186,13 +186,13 @@ tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
 {
     struct input_chunk *chunk = parser->chunk;
     struct input_field *field = field_at(parser, index);
-    struct input_text text = {"", 0};
+    struct ftk_text text = {"", 0};
     kiln_item item;
     ftk_status rc;
 
-    FTK_TRY(token_read(parser, input__json_peek(&parser->json), &text));
-    if (input__json_peek(&parser->json) != '}')
-        FTK_TRY(input__json_expected(&parser->json, "'}' after a typed value"));
+    FTK_TRY(token_read(parser, ftk_json_peek(&parser->json), &text));
+    if (ftk_json_peek(&parser->json) != '}')
+        FTK_TRY(ftk_json_expected(&parser->json, "'}' after a typed value"));
     parser->json.at++;
     if (chunk->record == NULL) {
         field->evidence.saw |= INPUT_SAW_LITERAL;
@@ -243,7 +243,7 @@ braces_read(struct parser *parser, uint32_t index)
     uint32_t first;
 
     ahead.json.at++;
-    if (input__json_peek(&ahead.json) != '"' || ahead.json.at[1] != '$' ||
+    if (ftk_json_peek(&ahead.json) != '"' || ahead.json.at[1] != '$' ||
         key_read(&ahead, &first) != FTK_OK || field_at(parser, first)->kind != INPUT_KEY_TAG)
         return group_read(parser, index);
     parser->json = ahead.json;
@@ -255,7 +255,7 @@ static ftk_status
 text_read(struct parser *parser, uint32_t index)
 {
     struct input_chunk *chunk = parser->chunk;
-    struct input_text text = {parser->json.at, 0};
+    struct ftk_text text = {parser->json.at, 0};
     ftk_status rc;
 
     FTK_TRY(input__json_skip(&parser->json, &chunk->unescaped));
@@ -273,7 +273,7 @@ out:
 static ftk_status
 element_read(struct parser *parser, uint32_t index)
 {
-    char first = input__json_peek(&parser->json);
+    char first = ftk_json_peek(&parser->json);
 
     if (first == ']')
         return FTK_FAIL(FTK_INVALID, TRAILING_COMMA);
@@ -292,7 +292,7 @@ static ftk_status
 run_read(struct parser *parser, uint32_t index)
 {
     (void)index;
-    if (input__json_peek(&parser->json) != '{')
+    if (ftk_json_peek(&parser->json) != '{')
         return FTK_FAIL(FTK_INVALID, "$items is an array of objects");
     return object_read(parser, OBJECT_RUN);
 }
@@ -300,16 +300,16 @@ run_read(struct parser *parser, uint32_t index)
 static ftk_status
 array_read(struct parser *parser, uint32_t index, ftk_status (*read)(struct parser *, uint32_t))
 {
-    struct input_json *json = &parser->json;
+    struct ftk_json_scan *json = &parser->json;
     ftk_status rc = FTK_OK;
 
     json->at++;
-    for (bool more = input__json_peek(json) != ']'; more; json->at += more) {
+    for (bool more = ftk_json_peek(json) != ']'; more; json->at += more) {
         FTK_TRY(read(parser, index));
-        more = input__json_peek(json) == ',';
+        more = ftk_json_peek(json) == ',';
     }
     if (*json->at != ']')
-        FTK_TRY(input__json_expected(json, "',' or ']'"));
+        FTK_TRY(ftk_json_expected(json, "',' or ']'"));
     json->at++;
 out:
     return rc;
@@ -321,7 +321,7 @@ special_read(struct parser *parser, uint32_t index, enum object_kind kind, char 
 {
     const struct input_field *field = field_at(parser, index);
     const char *key = input__field_key(&parser->chunk->fields, field).bytes;
-    struct input_text text = {"", 0};
+    struct ftk_text text = {"", 0};
     uint64_t version;
     ftk_status rc;
 
@@ -363,7 +363,7 @@ member_read(struct parser *parser, uint64_t object, enum object_kind kind)
         ftk_buffer_add(&parser->chunk->shadowed, &shadowed, sizeof(shadowed));
     }
     field->object = object;
-    first = input__json_peek(&parser->json);
+    first = ftk_json_peek(&parser->json);
     if (FTK_UNLIKELY(field->kind != INPUT_KEY_FIELD))
         return special_read(parser, index, kind, first);
     if (first != '{' && first != '[')
@@ -377,19 +377,19 @@ static ftk_status
 object_read(struct parser *parser, enum object_kind kind)
 {
     struct ftk_buffer *stack = &parser->chunk->shadowed;
-    struct input_json *json = &parser->json;
+    struct ftk_json_scan *json = &parser->json;
     uint64_t object = ++parser->chunk->objects;
     size_t stack_size = stack->size;
     struct shadowed shadowed;
     ftk_status rc = FTK_OK;
 
     json->at++;
-    for (bool more = input__json_peek(json) != '}'; more; json->at += more) {
+    for (bool more = ftk_json_peek(json) != '}'; more; json->at += more) {
         FTK_TRY(member_read(parser, object, kind));
-        more = input__json_peek(json) == ',';
+        more = ftk_json_peek(json) == ',';
     }
     if (*json->at != '}')
-        FTK_TRY(input__json_expected(json, "',' or '}'"));
+        FTK_TRY(ftk_json_expected(json, "',' or '}'"));
     json->at++;
     rc = stack->failed ? ftk_buffer_status(stack) : FTK_OK;
 out:
@@ -403,16 +403,16 @@ out:
 
 /* Move to the next element of the top-level array.  *more_out is false if the chunk has none. */
 static ftk_status
-element_seek(struct input_chunk *chunk, struct input_json *json, bool *more_out)
+element_seek(struct input_chunk *chunk, struct ftk_json_scan *json, bool *more_out)
 {
     bool first = chunk->first && json->at == (const char *)chunk->text.bytes;
     bool closed = chunk->after_array;
-    char next = input__json_peek(json);
+    char next = ftk_json_peek(json);
 
     *more_out = false;
     if (next == ']' && !closed) {
         json->at++;
-        input__json_peek(json);
+        ftk_json_peek(json);
         closed = true;
     }
     if (closed && chunk->input->options.member != NULL)
@@ -420,9 +420,9 @@ element_seek(struct input_chunk *chunk, struct input_json *json, bool *more_out)
     if (json->at == json->end && (closed || !chunk->last))
         return FTK_OK;
     if (closed)
-        return input__json_expected(json, "nothing after the array");
+        return ftk_json_expected(json, "nothing after the array");
     if (!first && next != ',')
-        return input__json_expected(json, "',' or ']'");
+        return ftk_json_expected(json, "',' or ']'");
     json->at += !first;
     *more_out = true;
     return FTK_OK;
@@ -439,7 +439,7 @@ input__json_record(struct input_chunk *chunk)
     chunk->start = NULL;
     if (array)
         FTK_TRY(element_seek(chunk, &parser.json, &more));
-    first = input__json_peek(&parser.json);
+    first = ftk_json_peek(&parser.json);
     if (!more || (!array && parser.json.at == chunk->end))
         goto out;
     chunk->start = parser.json.at;
@@ -451,14 +451,14 @@ input__json_record(struct input_chunk *chunk)
     else if (first == ']' && array)
         rc = FTK_FAIL(FTK_INVALID, TRAILING_COMMA);
     else
-        rc = input__json_expected(&parser.json, "'{', because a record is a JSON object,");
+        rc = ftk_json_expected(&parser.json, "'{', because a record is a JSON object,");
 out:
     chunk->at = chunk->fault = parser.json.at;
     return rc;
 }
 
 ftk_status
-input__json_group(struct input_chunk *chunk, uint32_t index, struct input_text text)
+input__json_group(struct input_chunk *chunk, uint32_t index, struct ftk_text text)
 {
     static const char padding[INPUT_PADDING];
     struct parser parser = {.chunk = chunk, .in_cell = true};
@@ -469,15 +469,15 @@ input__json_group(struct input_chunk *chunk, uint32_t index, struct input_text t
     ftk_buffer_add(&chunk->group, padding, sizeof(padding));
     FTK_TRY(ftk_buffer_status(&chunk->group));
     parser.key = (const char *)chunk->group.bytes;
-    parser.json = (struct input_json){parser.key, parser.key + text.size};
-    if (input__json_peek(&parser.json) != '{')
+    parser.json = (struct ftk_json_scan){parser.key, parser.key + text.size};
+    if (ftk_json_peek(&parser.json) != '{')
         FTK_TRY(FTK_FAIL(FTK_INVALID,
                          "field '%.60s' is of type group, and a group is a JSON object",
                          input__field_name(&chunk->fields, field_at(&parser, index))));
     FTK_TRY(group_read(&parser, index));
-    input__json_peek(&parser.json);
+    ftk_json_peek(&parser.json);
     if (parser.json.at != parser.json.end)
-        rc = input__json_expected(&parser.json, "the end of the cell");
+        rc = ftk_json_expected(&parser.json, "the end of the cell");
 out:
     return rc;
 }

@@ -23,8 +23,9 @@ field_detail(const struct input_field *field)
 
     if (field->json)
         return "JSON";
-    if (number && field->style != INPUT_PLAIN)
-        return field->style == INPUT_COMMA ? "decimal comma" : "decimal point, grouped digits";
+    if (number && field->style != FTK_DECIMAL_PLAIN)
+        return field->style == FTK_DECIMAL_COMMA ? "decimal comma"
+                                                 : "decimal point, grouped digits";
     if (field->type == KILN_DATETIME && field->order != FTK_DATE_UNAMBIGUOUS)
         return field->order == FTK_DATE_DAY_FIRST ? "day first" : "month first";
     return NULL;
@@ -76,7 +77,7 @@ utils_input_report_json(const struct utils_input *input)
 static const char *
 example_show(char shown[INPUT_SHOWN_MAX], const struct input_example *example)
 {
-    return input__show(shown, (struct input_text){example->text, example->size});
+    return input__show(shown, (struct ftk_text){example->text, example->size});
 }
 
 /* Three short numbers with the same mark between them, such as 29.02.24, and no fourth. */

@@ -14,7 +14,7 @@ enum {
 
 /* One NAME:TYPE of --type. */
 static ftk_status
-type_declare(struct utils_input *input, struct input_text name, struct input_text type_name)
+type_declare(struct utils_input *input, struct ftk_text name, struct ftk_text type_name)
 {
     bool json = type_name.size == 4 && memcmp(type_name.bytes, "json", 4) == 0;
     kiln_type type = json ? KILN_TEXT : utils_type_find(type_name.bytes, type_name.size);
@@ -59,8 +59,8 @@ input__types_declare(struct utils_input *input)
             FTK_TRY(FTK_FAIL(FTK_INVALID, "the list has the form NAME:TYPE,..."));
         end = strchrnul(colon, ',');
         colon = memrchr(at, ':', (size_t)(end - at));
-        FTK_TRY(type_declare(input, (struct input_text){at, (size_t)(colon - at)},
-                             (struct input_text){colon + 1, (size_t)(end - colon) - 1}));
+        FTK_TRY(type_declare(input, (struct ftk_text){at, (size_t)(colon - at)},
+                             (struct ftk_text){colon + 1, (size_t)(end - colon) - 1}));
     }
 out:
     return utils_error_at(rc, "--type");
@@ -85,22 +85,22 @@ input__json_fields_mark(struct utils_input *input)
 
 /* ---- inference ------------------------------------------------------------------------------- */
 
-/* The style that reads all numbers of a field, or INPUT_STYLE_COUNT if none or several do.  Without
+/* The style that reads all numbers of a field, or FTK_DECIMAL_STYLE_COUNT if none or several do.  Without
  * --decimal, a grouping mark alone proves nothing: 192.168.100.200 is no number. */
-static enum input_style
+static enum ftk_decimal_style
 style_infer(const struct utils_input *input, const struct input_field *field)
 {
     uint32_t numbers = field->evidence.readings & INPUT_AS_ANY_NUMBER;
 
     if (input->options.decimal != 0 && (field->evidence.saw & INPUT_SAW_TEXT) != 0)
-        return input->options.decimal == ',' ? INPUT_COMMA : INPUT_POINT;
-    if ((numbers & INPUT_AS_NUMBER(INPUT_PLAIN)) != 0)
-        return INPUT_PLAIN;
-    if (numbers == INPUT_AS_DOUBLE(INPUT_POINT))
-        return INPUT_POINT;
-    if (numbers == INPUT_AS_DOUBLE(INPUT_COMMA) && input->dialect.separator == ';')
-        return INPUT_COMMA;
-    return INPUT_STYLE_COUNT;
+        return input->options.decimal == ',' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT;
+    if ((numbers & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN)) != 0)
+        return FTK_DECIMAL_PLAIN;
+    if (numbers == INPUT_AS_DOUBLE(FTK_DECIMAL_POINT))
+        return FTK_DECIMAL_POINT;
+    if (numbers == INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA) && input->dialect.separator == ';')
+        return FTK_DECIMAL_COMMA;
+    return FTK_DECIMAL_STYLE_COUNT;
 }
 
 bool
@@ -109,8 +109,8 @@ input__point_is_doubtful(const struct utils_input *input, const struct input_fie
     uint32_t readings = field->evidence.readings;
 
     return input->dialect.separator == ';' && input->options.decimal == 0 && !input->dumped &&
-           (readings & INPUT_AS_NUMBER(INPUT_PLAIN)) == INPUT_AS_DOUBLE(INPUT_PLAIN) &&
-           (readings & INPUT_AS_INT(INPUT_COMMA)) != 0;
+           (readings & INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN)) == INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) &&
+           (readings & INPUT_AS_INT(FTK_DECIMAL_COMMA)) != 0;
 }
 
 /* The order of day and month is taken only if some value rules out the other one. */
@@ -128,7 +128,7 @@ kiln_type
 input__type_infer(const struct utils_input *input, const struct input_field *field)
 {
     const struct input_evidence *evidence = &field->evidence;
-    enum input_style style = style_infer(input, field);
+    enum ftk_decimal_style style = style_infer(input, field);
     uint32_t readings = evidence->readings;
 
     if (field->json)
@@ -142,9 +142,9 @@ input__type_infer(const struct utils_input *input, const struct input_field *fie
         return KILN_TEXT;
     if ((readings & INPUT_AS_DATE) != 0 && input->dates.pattern != NULL)
         return KILN_DATETIME;
-    if (style != INPUT_STYLE_COUNT && (readings & INPUT_AS_INT(style)) != 0)
+    if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_INT(style)) != 0)
         return KILN_INT;
-    if (style != INPUT_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
+    if (style != FTK_DECIMAL_STYLE_COUNT && (readings & INPUT_AS_DOUBLE(style)) != 0 &&
         (evidence->saw & (INPUT_SAW_DIGITS | INPUT_SAW_LITERAL)) != 0 &&
         !input__point_is_doubtful(input, field))
         return KILN_DOUBLE;
@@ -187,7 +187,7 @@ type_suits(const struct utils_input *input, const struct input_field *field, kil
         return false;
     trial.type = type;
     for (size_t i = 0; i < 2 && suits; i++) {
-        const struct input_text value = {examples[i]->text, examples[i]->size};
+        const struct ftk_text value = {examples[i]->text, examples[i]->size};
 
         suits = value.size == 0 || input__convert(input, &trial, value, &scratch, &item);
     }
@@ -232,12 +232,12 @@ field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *fiel
 static ftk_status
 field_bind(struct utils_input *input, kiln_txn *txn, struct input_field *field)
 {
-    enum input_style style = style_infer(input, field);
+    enum ftk_decimal_style style = style_infer(input, field);
     kiln_type wanted = input__type_infer(input, field);
     char shown[INPUT_SHOWN_MAX];
     ftk_status rc;
 
-    field->style = style != INPUT_STYLE_COUNT ? style : INPUT_PLAIN;
+    field->style = style != FTK_DECIMAL_STYLE_COUNT ? style : FTK_DECIMAL_PLAIN;
     field->order = order_infer(input, field);
     if (!field->declared && input->default_type != 0 && wanted != KILN_GROUP) {
         field->declared = true;

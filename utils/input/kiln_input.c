@@ -10,14 +10,14 @@
 enum { HEAD_BYTES = 256 << 10 }; /* from which the format and the dialect are detected */
 
 static bool
-starts_with(struct input_text text, const char *bytes)
+starts_with(struct ftk_text text, const char *bytes)
 {
     return text.size >= strlen(bytes) && memcmp(text.bytes, bytes, strlen(bytes)) == 0;
 }
 
 /* Files that people mistake for CSV. */
 static ftk_status
-foreign_refuse(struct input_text text)
+foreign_refuse(struct ftk_text text)
 {
     static const struct {
         const char *start, *what;
@@ -71,7 +71,7 @@ is_csv(const struct utils_input *input)
 
 /* Lines end in CR if the first line end outside of quotes is a CR that no LF follows. */
 static char
-line_end_detect(struct input_text text)
+line_end_detect(struct ftk_text text)
 {
     bool quoted = false;
 
@@ -91,7 +91,7 @@ static ftk_status
 head_read(struct utils_input *input)
 {
     uint64_t batch = input->options.batch, lines = 0;
-    struct input_text text = {"", 0};
+    struct ftk_text text = {"", 0};
     ftk_status rc = FTK_OK;
 
     do {
@@ -111,7 +111,7 @@ lines_skip(struct utils_input *input)
     ftk_status rc = FTK_OK;
 
     while (input->body_place.line <= input->options.skip && input__pending(input).size > 0) {
-        struct input_text text = input__pending(input);
+        struct ftk_text text = input__pending(input);
         const char *end = memchr(text.bytes, input->dialect.line_end, text.size);
 
         input__skip(input, end != NULL ? (size_t)(end - text.bytes) + 1 : text.size);
@@ -154,8 +154,9 @@ state_init(struct utils_input *input, int fd, off_t start, struct utils_input_op
                                                                    : INPUT_CHUNKS_MAX;
     input->readings = INPUT_AS_ANYTHING;
     if (options.decimal != 0)
-        input->readings = (INPUT_AS_ANYTHING & ~INPUT_AS_ANY_NUMBER) |
-                          INPUT_AS_NUMBER(options.decimal == ',' ? INPUT_COMMA : INPUT_POINT);
+        input->readings =
+            (INPUT_AS_ANYTHING & ~INPUT_AS_ANY_NUMBER) |
+            INPUT_AS_NUMBER(options.decimal == ',' ? FTK_DECIMAL_COMMA : FTK_DECIMAL_POINT);
 }
 
 static ftk_status

@@ -47,8 +47,6 @@ void json__text_put(struct json_out *out, const kiln_item *item);
 /* Format a finite number with the fewest of 15, 16 or 17 digits that identify it. */
 enum { JSON_DOUBLE_BYTES = 32 };
 size_t json__double_format(char text[JSON_DOUBLE_BYTES], double number);
-/* Does `number`, printed with as many significant digits, give these decimal digits again? */
-bool json__double_keeps_digits(double number, const char *digits, size_t count);
 
 const char *json__type_name(kiln_type type);
 /* The key of a tagged value, such as "$bytes"; NULL if the type has none.  And the reverse. */
@@ -56,30 +54,5 @@ const char *json__tag_of(kiln_type type);
 kiln_type json__tag_type(const char *key);
 /* Is this a reserved key, such as "$id", with any number of further dollar signs before it? */
 bool json__key_is_special(const char *key);
-
-/* ---- json_scan.c: the tokens of RFC 8259 ----------------------------------------------------- */
-
-/* After an error, `at` is where the error is. */
-struct json_scan {
-    const char *at, *end;
-    struct ftk_buffer unescaped;
-};
-
-enum json_kind { JSON_IS_NULL, JSON_IS_BOOL, JSON_IS_WHOLE, JSON_IS_REAL, JSON_IS_STRING };
-
-struct json_scalar {
-    enum json_kind kind;
-    const char *text; /* the literal, or the string's value; valid until the next string is read */
-    size_t size;
-};
-
-/* Skip white space and return the next character; 0 at the end. */
-char json__peek(struct json_scan *scan);
-/* Consume this character if it is next. */
-bool json__accept(struct json_scan *scan, char character);
-/* Returns FTK_INVALID, with a message that says what was expected. */
-ftk_status json__expected(const struct json_scan *scan, const char *what);
-/* Read any value but an object or an array. */
-ftk_status json__scalar(struct json_scan *scan, struct json_scalar *scalar_out);
 
 #endif

@@ -4,12 +4,22 @@
  *
  * The recursion is bounded: every object but a run of "$items" opens a group of the record.
  */
-#include <math.h>
 #include <stdlib.h>
 
+#include "engine/records/codec/record_utf8.h"
 #include "engine/records/json/json_internal.h"
 #include "engine/records/store/records_state.h"
 #include "ftk/checksum.h"
+#include "ftk/decimal.h"
+#include "ftk/json_scan.h"
+
+enum json_kind { JSON_IS_NULL, JSON_IS_BOOL, JSON_IS_WHOLE, JSON_IS_REAL, JSON_IS_STRING };
+
+struct json_scalar {
+    enum json_kind kind;
+    const char *text; /* the literal, or the string's value; valid until the next string is read */
+    size_t size;
+};
 
 struct key {
     char text[KILN_NAME_MAX + 2]; /* a name, perhaps after one more dollar sign */
@@ -25,12 +35,13 @@ struct key_seen {
 enum object_kind { OBJECT_RECORD, OBJECT_GROUP, OBJECT_RUN };
 
 struct reader {
-    struct json_scan scan;
+    struct ftk_json_scan scan;
     struct records_txn *state;
     struct kiln_record *record;
     kiln_json_reading reading;
     struct ftk_buffer seen; /* struct key_seen: the keys of the open objects */
-    struct ftk_buffer scratch;
+    struct ftk_buffer text; /* the input, with padding */
+    struct ftk_buffer unescaped, scratch;
 };
 
 /* A value that is no group, and the type that it has by itself. */
@@ -47,6 +58,38 @@ fail_at(struct reader *reader, const struct key *key, ftk_status status)
     if (status != FTK_OK)
         reader->scan.at = key->place;
     return status;
+}
+
+/* ---- tokens ---------------------------------------------------------------------------------- */
+
+/* Consume this character if it is next. */
+static bool
+mark_accept(struct ftk_json_scan *scan, char character)
+{
+    bool found = ftk_json_peek(scan) == character;
+
+    scan->at += found;
+    return found;
+}
+
+/* Read any value but an object or an array. */
+static ftk_status
+scalar_read(struct reader *reader, struct json_scalar *scalar_out)
+{
+    char first = ftk_json_peek(&reader->scan);
+    struct ftk_text text = {"", 0};
+    ftk_status rc = first == '"' ? ftk_json_string(&reader->scan, &reader->unescaped, &text)
+                                 : ftk_json_literal(&reader->scan, &text);
+
+    *scalar_out = (struct json_scalar){JSON_IS_STRING, text.bytes, text.size};
+    if (first == 'n')
+        scalar_out->kind = JSON_IS_NULL;
+    else if (first == 't' || first == 'f')
+        scalar_out->kind = JSON_IS_BOOL;
+    else if (first != '"')
+        scalar_out->kind =
+            strspn(text.bytes, "-0123456789") >= text.size ? JSON_IS_WHOLE : JSON_IS_REAL;
+    return rc;
 }
 
 /* ---- values ---------------------------------------------------------------------------------- */
@@ -68,15 +111,13 @@ text_convert(struct reader *reader, const struct json_scalar *scalar, kiln_type 
 static bool
 number_is_faithful(const struct json_scalar *scalar, const kiln_item *item)
 {
-    const char *digits = scalar->text + (scalar->text[0] == '-' || scalar->text[0] == '+');
-    size_t count = scalar->size - (size_t)(digits - scalar->text), whole = 0;
+    const struct ftk_text text = {scalar->text, scalar->size};
+    struct ftk_decimal number;
 
-    while (whole < count && digits[whole] >= '0' && digits[whole] <= '9')
-        whole++;
-    if (whole > 1 && digits[0] == '0')
-        return false;
-    return item->type == KILN_INT || whole < count || count <= 15 ||
-           json__double_keeps_digits(item->real, digits, count);
+    if (!ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number))
+        return true; /* NaN, infinity, or a very long fraction */
+    return !number.padded && (item->type == KILN_INT || !number.whole || text.size <= 15 ||
+                              ftk_decimal_is_double(text, item->real));
 }
 
 static ftk_status
@@ -108,31 +149,32 @@ value_convert(struct reader *reader, const char *name, const struct value *value
               kiln_item *item_out)
 {
     const struct json_scalar *scalar = &value->scalar;
-    bool real_as_int = scalar->kind == JSON_IS_REAL && type == KILN_INT;
+    struct ftk_decimal number;
     struct ftk_error error;
     ftk_status rc;
 
     if (!is_convertible(value, type))
         return mismatch(name, type, value->tagged ? "value" : json__type_name(value->type));
-    rc = text_convert(reader, scalar, real_as_int ? KILN_DOUBLE : type, item_out);
+    if (scalar->kind == JSON_IS_REAL && type == KILN_INT) {
+        const struct ftk_text text = {scalar->text, scalar->size};
+
+        *item_out = (kiln_item){.type = KILN_INT};
+        return ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number) &&
+                       ftk_decimal_to_int(&number, 0, &item_out->integer)
+                   ? FTK_OK
+                   : mismatch(name, type, "double");
+    }
+    rc = text_convert(reader, scalar, type, item_out);
     if (rc != FTK_OK) {
         ftk_error_copy(&error, rc);
         return FTK_FAIL(rc, "field '%s': %s", name, error.text);
     }
-    if (real_as_int) {
-        double real = item_out->real;
-
-        if (fabs(real) > (double)JSON_INTEGER_SAFE || real != floor(real))
-            return mismatch(name, type, "double");
-        *item_out = (kiln_item){.type = KILN_INT, .integer = (int64_t)real};
-    } else if ((type == KILN_INT || type == KILN_DOUBLE) && !value->tagged &&
-               !number_is_faithful(scalar, item_out)) {
+    if ((type == KILN_INT || type == KILN_DOUBLE) && !value->tagged &&
+        !number_is_faithful(scalar, item_out)) {
         return FTK_FAIL(FTK_INVALID, "field '%s' is of type %s, which cannot hold %.*s unchanged",
                         name, json__type_name(type), scalar->size < 40 ? (int)scalar->size : 40,
                         scalar->text);
     }
-    if (scalar->kind == JSON_IS_WHOLE && item_out->real == 0)
-        item_out->real = 0; /* -0 is an int, and so is zero */
     return FTK_OK;
 }
 
@@ -231,13 +273,14 @@ out:
 static ftk_status
 key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
 {
-    struct json_scan *scan = &reader->scan;
+    struct ftk_json_scan *scan = &reader->scan;
     struct json_scalar string;
     ftk_status rc;
 
-    FTK_TRY(json__peek(scan) == '"' ? FTK_OK : json__expected(scan, "a key in double quotes"));
+    FTK_TRY(ftk_json_peek(scan) == '"' ? FTK_OK
+                                       : ftk_json_expected(scan, "a key in double quotes"));
     key->place = scan->at;
-    FTK_TRY(json__scalar(scan, &string));
+    FTK_TRY(scalar_read(reader, &string));
     *hash_out = ftk_checksum(string.text, string.size, 0);
     if (string.size >= sizeof(key->text) || memchr(string.text, 0, string.size) != NULL)
         string.size = 0; /* no field has such a name, nor the empty one */
@@ -246,7 +289,7 @@ key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
     key->name = key->text;
     if (json__key_is_special(key->text))
         key->name = key->text[1] == '$' ? key->text + 1 : NULL;
-    FTK_TRY(json__accept(scan, ':') ? FTK_OK : json__expected(scan, "':'"));
+    FTK_TRY(mark_accept(scan, ':') ? FTK_OK : ftk_json_expected(scan, "':'"));
 out:
     return rc;
 }
@@ -295,19 +338,19 @@ static ftk_status members_read(struct reader *reader, enum object_kind kind);
 static ftk_status
 tagged_read(struct reader *reader, struct value *value)
 {
-    struct json_scan *scan = &reader->scan;
+    struct ftk_json_scan *scan = &reader->scan;
     const char *start = scan->at;
     struct key key;
     uint64_t hash;
     ftk_status rc = FTK_OK;
 
-    if (json__peek(scan) != '"')
+    if (ftk_json_peek(scan) != '"')
         return rc;
     FTK_TRY(key_read(reader, &key, &hash));
     value->type = json__tag_type(key.text);
-    if (value->type != 0 && json__peek(scan) != '{' && json__peek(scan) != '[') {
-        FTK_TRY(json__scalar(scan, &value->scalar));
-        value->tagged = json__accept(scan, '}');
+    if (value->type != 0 && ftk_json_peek(scan) != '{' && ftk_json_peek(scan) != '[') {
+        FTK_TRY(scalar_read(reader, &value->scalar));
+        value->tagged = mark_accept(scan, '}');
     }
     if (!value->tagged)
         scan->at = start;
@@ -338,10 +381,10 @@ occurrence_read(struct reader *reader, const struct key *key, bool in_array)
     struct value value = {.tagged = false};
     ftk_status rc;
 
-    if (json__peek(&reader->scan) == '[')
+    if (ftk_json_peek(&reader->scan) == '[')
         return fail_at(reader, key,
                        FTK_FAIL(FTK_INVALID, "an array in an array has no place in a record"));
-    if (json__accept(&reader->scan, '{')) {
+    if (mark_accept(&reader->scan, '{')) {
         FTK_TRY(tagged_read(reader, &value));
         if (!value.tagged) {
             FTK_TRY(fail_at(reader, key, group_begin(reader, key->name)));
@@ -350,7 +393,7 @@ occurrence_read(struct reader *reader, const struct key *key, bool in_array)
             goto out;
         }
     } else {
-        FTK_TRY(json__scalar(&reader->scan, &value.scalar));
+        FTK_TRY(scalar_read(reader, &value.scalar));
         value.type = scalar_type(&value.scalar);
     }
     if (value.scalar.kind == JSON_IS_NULL && !value.tagged)
@@ -371,19 +414,19 @@ runs_refuse(struct reader *reader, const struct key *key)
 static ftk_status
 elements_read(struct reader *reader, const struct key *key)
 {
-    struct json_scan *scan = &reader->scan;
+    struct ftk_json_scan *scan = &reader->scan;
     ftk_status rc = FTK_OK;
 
-    if (json__accept(scan, ']'))
+    if (mark_accept(scan, ']'))
         return rc;
     do {
         if (key->name != NULL)
             FTK_TRY(occurrence_read(reader, key, true));
         else
-            FTK_TRY(json__accept(scan, '{') ? members_read(reader, OBJECT_RUN)
-                                            : runs_refuse(reader, key));
-    } while (json__accept(scan, ','));
-    FTK_TRY(json__accept(scan, ']') ? FTK_OK : json__expected(scan, "',' or ']'"));
+            FTK_TRY(mark_accept(scan, '{') ? members_read(reader, OBJECT_RUN)
+                                           : runs_refuse(reader, key));
+    } while (mark_accept(scan, ','));
+    FTK_TRY(mark_accept(scan, ']') ? FTK_OK : ftk_json_expected(scan, "',' or ']'"));
 out:
     return rc;
 }
@@ -393,8 +436,8 @@ static ftk_status
 count_read(struct reader *reader, const struct key *key, uint64_t *count_out)
 {
     struct json_scalar scalar = {.size = 0};
-    char next = json__peek(&reader->scan);
-    ftk_status rc = next == '{' || next == '[' ? FTK_OK : json__scalar(&reader->scan, &scalar);
+    char next = ftk_json_peek(&reader->scan);
+    ftk_status rc = next == '{' || next == '[' ? FTK_OK : scalar_read(reader, &scalar);
     bool good = true;
 
     if (rc != FTK_OK)
@@ -414,15 +457,15 @@ static ftk_status
 member_read(struct reader *reader, const struct key *key, enum object_kind kind)
 {
     if (key->name != NULL)
-        return json__accept(&reader->scan, '[') ? elements_read(reader, key)
-                                                : occurrence_read(reader, key, false);
+        return mark_accept(&reader->scan, '[') ? elements_read(reader, key)
+                                               : occurrence_read(reader, key, false);
     if (kind == OBJECT_RECORD && strcmp(key->text, JSON_KEY_ID) == 0)
         return count_read(reader, key, &reader->reading.id);
     if (kind == OBJECT_RECORD && strcmp(key->text, JSON_KEY_VERSION) == 0)
         return count_read(reader, key, &reader->reading.version);
     if (kind != OBJECT_RUN && strcmp(key->text, JSON_KEY_ITEMS) == 0)
-        return json__accept(&reader->scan, '[') ? elements_read(reader, key)
-                                                : runs_refuse(reader, key);
+        return mark_accept(&reader->scan, '[') ? elements_read(reader, key)
+                                               : runs_refuse(reader, key);
     return fail_at(reader, key,
                    FTK_FAIL(FTK_INVALID,
                             "%s has no place here; a field of that name is written $%s", key->text,
@@ -433,21 +476,21 @@ member_read(struct reader *reader, const struct key *key, enum object_kind kind)
 static ftk_status
 members_read(struct reader *reader, enum object_kind kind)
 {
-    struct json_scan *scan = &reader->scan;
+    struct ftk_json_scan *scan = &reader->scan;
     size_t offset = reader->seen.size;
     struct key_seen seen;
     struct key key;
     ftk_status rc = FTK_OK;
 
-    if (json__accept(scan, '}'))
+    if (mark_accept(scan, '}'))
         return rc;
     do {
         FTK_TRY(key_read(reader, &key, &seen.hash));
         seen.place = key.place;
         ftk_buffer_add(&reader->seen, &seen, sizeof(seen));
         FTK_TRY(member_read(reader, &key, kind));
-    } while (json__accept(scan, ','));
-    FTK_TRY(json__accept(scan, '}') ? FTK_OK : json__expected(scan, "',' or '}'"));
+    } while (mark_accept(scan, ','));
+    FTK_TRY(mark_accept(scan, '}') ? FTK_OK : ftk_json_expected(scan, "',' or '}'"));
     FTK_TRY(keys_check(reader, offset));
 out:
     return rc;
@@ -455,42 +498,61 @@ out:
 
 /* ---- the call -------------------------------------------------------------------------------- */
 
+/* Start to scan a padded copy of the input. */
+static ftk_status
+text_take(struct reader *reader, const char *json, size_t size)
+{
+    size_t valid = record_utf8_check(json, size);
+    char *copy = (char *)ftk_buffer_reserve(&reader->text, size + FTK_JSON_PADDING);
+
+    if (copy == NULL)
+        return ftk_buffer_status(&reader->text);
+    memcpy(copy, json, size);
+    memset(copy + size, 0, FTK_JSON_PADDING);
+    reader->scan = (struct ftk_json_scan){copy, copy + size};
+    if (valid == size)
+        return FTK_OK;
+    reader->scan.at += valid;
+    return FTK_FAIL(FTK_INVALID, "byte 0x%02x is not UTF-8, the encoding of JSON",
+                    (uint8_t)json[valid]);
+}
+
 static ftk_status
 document_read(struct reader *reader)
 {
     bool append = (reader->reading.flags & KILN_JSON_APPEND) != 0;
-    struct json_scan *scan = &reader->scan;
+    struct ftk_json_scan *scan = &reader->scan;
     struct json_scalar scalar;
     ftk_status rc;
 
     if (!append)
         kiln_record_clear(reader->record);
-    if (!json__accept(scan, '{')) {
+    if (!mark_accept(scan, '{')) {
         const char *start = scan->at;
 
-        if (json__peek(scan) != '[')
-            FTK_TRY(json__scalar(scan, &scalar));
+        if (ftk_json_peek(scan) != '[')
+            FTK_TRY(scalar_read(reader, &scalar));
         scan->at = start;
         FTK_TRY(FTK_FAIL(FTK_INVALID, "a %s is a JSON object", append ? "group" : "record"));
     }
     FTK_TRY(members_read(reader, append ? OBJECT_GROUP : OBJECT_RECORD));
-    (void)json__peek(scan);
+    (void)ftk_json_peek(scan);
     if (scan->at != scan->end)
-        rc = json__expected(scan, "nothing after the object");
+        rc = ftk_json_expected(scan, "nothing after the object");
 out:
     return rc;
 }
 
 /* Report the results; after an error, also the line and column of scan.at. */
 static void
-reading_give(const struct reader *reader, const char *json, ftk_status status,
-             kiln_json_reading *reading)
+reading_give(const struct reader *reader, ftk_status status, kiln_json_reading *reading)
 {
     reading->id = reader->reading.id;
     reading->version = reader->reading.version;
     reading->array_nulls = reader->reading.array_nulls;
     reading->line = reading->column = 1;
-    for (const char *at = json; status != FTK_OK && at < reader->scan.at; at++) {
+    for (const char *at = (const char *)reader->text.bytes;
+         status != FTK_OK && reader->scan.at != NULL && at < reader->scan.at; at++) {
         reading->line += *at == '\n';
         reading->column = *at == '\n' ? 1 : reading->column + ((*at & 0xc0) != 0x80);
     }
@@ -513,18 +575,18 @@ kiln_record_from_json(kiln_txn *txn, const char *json, size_t json_size,
         reader.reading.container = reading_inout->container;
         reader.reading.flags = reading_inout->flags;
     }
-    reader.scan.at = text;
-    reader.scan.end = text + json_size;
     if ((reader.reading.flags & ~(uint32_t)(KILN_JSON_DEFINE | KILN_JSON_APPEND)) != 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "unknown flags 0x%x", reader.reading.flags));
     FTK_TRY(records_enter(txn, &reader.state));
     if (reader.reading.container != 0)
         FTK_TRY(records_container(reader.state, reader.reading.container, &container));
+    FTK_TRY(text_take(&reader, text, json_size));
     FTK_TRY(document_read(&reader));
 out:
     if (reading_inout != NULL)
-        reading_give(&reader, text, rc, reading_inout);
-    ftk_buffer_release(&reader.scan.unescaped);
+        reading_give(&reader, rc, reading_inout);
+    ftk_buffer_release(&reader.text);
+    ftk_buffer_release(&reader.unescaped);
     ftk_buffer_release(&reader.seen);
     ftk_buffer_release(&reader.scratch);
     return extension_answer(txn, rc);

@@ -136,22 +136,6 @@ json__double_format(char text[JSON_DOUBLE_BYTES], double number)
     return (size_t)size;
 }
 
-bool
-json__double_keeps_digits(double number, const char *digits, size_t count)
-{
-    char text[320]; /* a whole double has at most 309 digits */
-    locale_t before;
-
-    while (count > 1 && digits[count - 1] == '0')
-        count--;
-    if (count > 309)
-        return false;
-    before = locale_use_c();
-    snprintf(text, sizeof(text), "%#.*e", (int)count - 1, fabs(number));
-    locale_restore(before);
-    return text[0] == digits[0] && memcmp(text + 2, digits + 1, count - 1) == 0;
-}
-
 static void
 double_put(struct json_out *out, double number)
 {

@@ -134,5 +134,75 @@ refused_memory_is_an_error(void)
     ftk_buffer_release(&text);
 }
 
+/* kiln_record_from_json on the lines of a text, with the checksum of input_read_all. */
+static struct input_result
+library_read(const char *const *lines, size_t count)
+{
+    kiln_json_reading reading = {.size = sizeof(reading), .flags = KILN_JSON_DEFINE};
+    struct input_result result = {.status = FTK_OK};
+    kiln_txn *txn = transfer_fuzz_begin();
+    kiln_record *record;
+
+    FTK_ASSERT(kiln_record_new(&record) == KILN_OK);
+    for (size_t i = 0; i < count && result.status == FTK_OK; i++) {
+        result.status =
+            (ftk_status)kiln_record_from_json(txn, lines[i], strlen(lines[i]), &reading, record);
+        if (result.status == FTK_OK)
+            result.sum = input_sum_add(result.sum, txn, record, 0);
+    }
+    kiln_record_free(record);
+    kiln_txn_abort(txn);
+    return result;
+}
+
+/* Each number is read into an int field, a double field and a new field. */
+static void
+the_loader_and_the_library_agree_on_numbers(void)
+{
+    static const char *const numbers[] = {"-0",
+                                          "-0.0",
+                                          "1e-400",
+                                          "1e400",
+                                          "2.0",
+                                          "1e2",
+                                          "1.0000000000000000001",
+                                          "9007199254740993",
+                                          "9007199254740993.0",
+                                          "9223372036854775807",
+                                          "-9223372036854775808",
+                                          "9223372036854775808",
+                                          "18446744073709551615",
+                                          "18446744073709551616",
+                                          "-123456789012345680000",
+                                          "NaN",
+                                          "-Infinity",
+                                          "\"007\"",
+                                          "\"-0\""};
+    static const char *const firsts[] = {"{\"n\":{\"$int\":1}}", "{\"n\":{\"$double\":1}}", "{}"};
+    struct ftk_buffer text = {0};
+    size_t refused = 0;
+
+    for (size_t i = 0; i < 3 * sizeof(numbers) / sizeof(numbers[0]); i++) {
+        struct input_result library, loader;
+        char line[64];
+
+        snprintf(line, sizeof(line), "{\"n\":%s}", numbers[i / 3]);
+        library = library_read((const char *const[]){firsts[i % 3], line}, 2);
+        ftk_buffer_clear(&text);
+        ftk_buffer_printf(&text, "%s\n%s\n", firsts[i % 3], line);
+        loader = read_text(&text, (struct utils_input_options){.infer = true});
+        refused += library.status != FTK_OK;
+        if (library.status == FTK_OK)
+            CHECK_MSG(loader.status == FTK_OK && loader.sum == library.sum, "%s %s", firsts[i % 3],
+                      line);
+        else /* the loader stores a number that fits no new field as text */
+            CHECK_MSG(loader.status == (i % 3 == 2 ? FTK_OK : FTK_INVALID), "%s %s", firsts[i % 3],
+                      line);
+    }
+    CHECK(refused > 0);
+    ftk_buffer_release(&text);
+}
+
 TEST_MAIN("utils_input", TEST(formats_threads_and_chunks_give_the_same_records),
-          TEST(doubles_are_those_of_strtod), TEST(refused_memory_is_an_error))
+          TEST(doubles_are_those_of_strtod), TEST(refused_memory_is_an_error),
+          TEST(the_loader_and_the_library_agree_on_numbers))
