@@ -199,6 +199,29 @@ blanks_trim(struct ftk_text text)
     return text;
 }
 
+/* A new field of a dump gets a type only if the next dump would have the same cells. */
+static void
+cell_observe(struct input_chunk *chunk, struct input_field *field, const struct input_cell *cell,
+             struct ftk_text value)
+{
+    const struct utils_input *input = chunk->input;
+    uint32_t allowed = input->readings;
+
+    field->evidence.saw |= value.size > 0 ? INPUT_SAW_TEXT : INPUT_SAW_EMPTY;
+    if (FTK_UNLIKELY(cell->quoted) && input->dialect.separator == '\t' &&
+        memchr(value.bytes, '\t', value.size) != NULL &&
+        memchr(value.bytes, input->dialect.line_end, value.size) != NULL)
+        field->evidence.saw |= INPUT_SAW_QUOTED_ROWS;
+    if (FTK_UNLIKELY(input->dumped) && input->options.infer && !field->declared &&
+        input->options.decimal == 0 && input->options.date_format == NULL) {
+        allowed = input__dump_readings(cell->text, field->evidence.readings, &chunk->scratch);
+        value = cell->text;
+    } else if (value.size == 0) {
+        return;
+    }
+    input__observe(chunk, field, value, allowed);
+}
+
 static inline ftk_status
 cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *cell)
 {
@@ -221,10 +244,8 @@ cell_read(struct input_chunk *chunk, uint32_t index, const struct input_cell *ce
     if (FTK_UNLIKELY(field->type == KILN_GROUP))
         return value.size > 0 ? input__json_group(chunk, index, value) : FTK_OK;
     if (chunk->record == NULL) {
-        field->evidence.saw |= value.size > 0 ? INPUT_SAW_TEXT : INPUT_SAW_EMPTY;
-        if (value.size > 0)
-            input__observe(chunk, field, value, input->readings);
-        return FTK_OK;
+        cell_observe(chunk, field, cell, value);
+        return ftk_buffer_status(&chunk->scratch);
     }
     if (value.size == 0 && field->type != KILN_TEXT && field->type != KILN_BYTES)
         return FTK_OK;

@@ -143,13 +143,28 @@ titles_count(const struct trial *trial)
     return header;
 }
 
+/* Whether the rows are a table as they are: a name for each column, and that many cells in all. */
+static bool
+trial_is_regular(const struct trial *trial)
+{
+    for (size_t i = 0; i < trial->row_count; i++)
+        if (trial->rows[i].count != trial->rows[0].filled)
+            return false;
+    return true;
+}
+
 /* With a list of fields the width is known, and there is no header to compare. */
 static bool
-trial_is_plausible(const struct trial *trial, size_t width)
+trial_is_plausible(const struct trial *trial, size_t width, bool one_column)
 {
+    size_t titles;
+
     if (width != 0)
         return trial->width == width || (width > 1 && trial->width == width + 1);
-    return trial->score > 0 && (trial->rows[0].count > 1 || titles_count(trial) > 0);
+    if (trial->score == 0 || trial->rows[0].count > 1)
+        return trial->score > 0;
+    titles = titles_count(trial);
+    return titles > 0 && (!one_column || trial->rows[titles].after_blank);
 }
 
 static ftk_status
@@ -159,10 +174,14 @@ separator_detect(struct head *head, size_t width, char *separator_out)
     char best = 0, rival = 0, doubtful = 0;
     struct trial trial;
     size_t score = 0;
+    bool one_column;
 
+    /* A script's single column may hold separators, so its header is not taken for a title. */
+    trial_run(head, ',', &trial);
+    one_column = !input->options.infer && trial.width == 0;
     for (const char *candidate = "\t,;|"; *candidate != 0; candidate++) {
         trial_run(head, *candidate, &trial);
-        if (!trial_is_plausible(&trial, width)) {
+        if (!trial_is_plausible(&trial, width, one_column)) {
             if (width == 0 && trial.score > 1 && 2 * trial.score > trial.row_count)
                 doubtful = *candidate;
         } else if (*candidate == ',' && !input->options.infer && trial.score == trial.row_count) {
@@ -222,7 +241,9 @@ titles_skip(struct head *head, bool has_header)
     trial_run(head, input->dialect.separator, &trial);
     if (!has_header || trial.row_count == 0)
         return;
-    count = input->options.skip_given ? 0 : titles_count(&trial);
+    count = input->options.skip_given || (!input->options.infer && trial_is_regular(&trial))
+                ? 0
+                : titles_count(&trial);
     if (count == 0 && trial.width == 0 && !input->options.infer)
         return; /* a single column, whose name may be a space */
     input__skip(input, (size_t)(trial.rows[count].start - text.bytes));

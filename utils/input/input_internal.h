@@ -54,7 +54,8 @@ enum {
     INPUT_SAW_EMPTY = 1 << 8, /* a quoted empty cell */
     INPUT_SAW_ZEROS_DROPPED = 1 << 9,
     INPUT_SAW_LONG_DECIMAL = 1 << 10,
-    INPUT_SAW_TOTAL = 1 << 11, /* the word, at the start of the last row */
+    INPUT_SAW_TOTAL = 1 << 11,       /* the word, at the start of the last row */
+    INPUT_SAW_QUOTED_ROWS = 1 << 12, /* a quoted cell of TSV with a tab and a line end */
 };
 
 struct input_example {
@@ -109,6 +110,8 @@ bool input__is_null(const struct utils_input *input, struct ftk_text value);
 /* Those of the `wanted` readings that fit the value.  Adds to *saw. */
 uint32_t input__readings(const struct utils_input *input, struct ftk_text value, uint32_t wanted,
                          uint32_t *saw);
+/* Those of the `wanted` readings under which a dump writes the value exactly like this. */
+uint32_t input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *scratch);
 /* Convert a value to the field's type, which is no group.  item_out->data is borrowed from the
  * value or from `scratch`.  Returns false if the value does not fit. */
 bool input__convert(const struct utils_input *input, struct input_field *field,

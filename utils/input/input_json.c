@@ -136,12 +136,16 @@ scalar_observe(struct input_chunk *chunk, struct input_field *field, struct ftk_
                bool string)
 {
     bool dates = chunk->input->options.infer && chunk->id == 0;
+    struct ftk_decimal number;
 
     if (string && text.size == 0 && dates) {
         field->evidence.saw |= INPUT_SAW_EMPTY;
         return;
     }
     field->evidence.saw |= string ? INPUT_SAW_TEXT : INPUT_SAW_LITERAL;
+    if (string && text.size == 8 && chunk->input->dates.pattern == NULL &&
+        ftk_decimal_scan(text, FTK_DECIMAL_PLAIN, &number))
+        dates = false; /* "20240229" may as well be a code */
     input__observe(chunk, field, text,
                    !string ? INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN) | INPUT_AS_BOOL
                    : dates ? INPUT_AS_ANY_DATE
@@ -180,7 +184,7 @@ scalar_read(struct parser *parser, uint32_t index, char first, bool element)
     return at_key(parser, input__append(chunk, field, text));
 }
 
-/* The rest of {"$bytes": "00ff"}, after the colon.  It is read in the exact form of a dump. */
+/* The rest of {"$bytes": "00ff"}, after the colon. */
 static ftk_status
 tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
 {
@@ -201,6 +205,10 @@ tagged_read(struct parser *parser, uint32_t index, kiln_type tag)
     }
     if (field->field == 0 || field->type != tag)
         FTK_TRY(shape_refuse(parser, field, "this value"));
+    if (tag == KILN_DATETIME) { /* --date-format applies */
+        rc = at_key(parser, input__append(chunk, field, text));
+        goto out;
+    }
     rc = utils_value_read(tag, text.bytes, text.size, &chunk->scratch, &item);
     if (rc == FTK_OK)
         rc = utils_value_append(chunk->record, field->field, &item);
@@ -336,7 +344,7 @@ special_read(struct parser *parser, uint32_t index, enum object_kind kind, char 
     FTK_TRY(token_read(parser, first, &text));
     rc = utils_id_read(text.bytes, text.size,
                        field->kind == INPUT_KEY_ID ? &parser->chunk->id : &version);
-    rc = at_key(parser, utils_error_at(rc, "%s", key));
+    rc = at_key(parser, utils_error_at(rc, "%s (a field of that name is written $%s)", key, key));
 out:
     return rc;
 }
@@ -450,6 +458,10 @@ input__json_record(struct input_chunk *chunk)
                       "a record is a JSON object; use --csv for CSV, or --skip for a comment");
     else if (first == ']' && array)
         rc = FTK_FAIL(FTK_INVALID, TRAILING_COMMA);
+    else if (array && chunk->first && chunk->records == 0 && first != 0)
+        rc = FTK_FAIL(
+            FTK_INVALID,
+            "a record is a JSON object, and this array holds other values; jq 'map({value: .})' wraps them");
     else
         rc = ftk_json_expected(&parser.json, "'{', because a record is a JSON object,");
 out:

@@ -131,7 +131,10 @@ text_note(const struct utils_input *input, const struct input_field *field, cons
                 "note: '%s' is text because of \"%s\" in line %" PRIu64 "; see --null and "
                 "--type\n",
                 name, example_show(shown, &evidence->odd), evidence->odd.line);
-    } else if (resembles_date(&evidence->first)) {
+    } else if (evidence->odd.size > 0 && (evidence->saw & INPUT_SAW_TEXT) == 0) {
+        fprintf(out, "note: '%s' is text, because no other type holds %s unchanged; see --type\n",
+                name, example_show(shown, &evidence->odd));
+    } else if (!input->dumped && resembles_date(&evidence->first)) {
         fprintf(out,
                 "note: '%s' is text; if \"%s\" is a date, give its pattern with "
                 "--date-format\n",
@@ -157,6 +160,11 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
         return;
     if ((evidence->saw & INPUT_SAW_TOTAL) != 0 && !input->dumped)
         fputs("note: the last row may be a total, and is loaded like the others\n", out);
+    if ((evidence->saw & INPUT_SAW_QUOTED_ROWS) != 0 && !input->dumped)
+        fprintf(
+            out,
+            "note: a quoted cell of '%s' spans lines and contains tabs; if those are rows, use --quote none\n",
+            name);
     if ((evidence->saw & INPUT_SAW_ZEROS_DROPPED) != 0)
         fprintf(out, "note: '%s' is a number, so its leading zeros are dropped\n", name);
     if ((evidence->saw & INPUT_SAW_RECORD_ARRAY) != 0 && input->surveyed == 1 && !input->sampled &&
@@ -188,7 +196,7 @@ void
 utils_input_notes(const struct utils_input *input, FILE *out)
 {
     const char *notes = (const char *)input->notes.bytes, *end;
-    bool has_dates = false;
+    bool has_dates = false, inferred = false;
 
     if (input->encoding_guessed)
         fputs("note: the input is not UTF-8, and is read as Windows-1252; if letters look wrong, "
@@ -202,8 +210,13 @@ utils_input_notes(const struct utils_input *input, FILE *out)
         const struct input_field *field = input__field(&input->fields, i);
 
         has_dates |= field->field != 0 && field->type == KILN_DATETIME;
+        inferred |= field->column && field->defined && !field->declared;
         field_notes(input, field, out);
     }
+    if (inferred && input->dumped && input->options.infer)
+        fputs(
+            "note: the file looks like a dump without types, so a column is text unless its cells are written as kiln writes them; dump it with --types, or use --type\n",
+            out);
     if (input->options.date_format != NULL && !has_dates)
         fputs("note: --date-format is not used, because no field is a date-time; see --type\n",
               out);

@@ -229,6 +229,17 @@ field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *fiel
     return FTK_OK;
 }
 
+/* On standard input the first JSON value sets the type if it holds the others, such as 1 and 2.0. */
+static bool
+starts_as_int(const struct utils_input *input, const struct input_field *field)
+{
+    const struct ftk_text first = {field->evidence.first.text, field->evidence.first.size};
+    uint32_t saw = field->evidence.saw;
+
+    return field->evidence.tag == 0 && (saw & INPUT_SAW_FRACTION) == 0 &&
+           input__readings(input, first, INPUT_AS_INT(FTK_DECIMAL_PLAIN), &saw) != 0;
+}
+
 static ftk_status
 field_bind(struct utils_input *input, kiln_txn *txn, struct input_field *field)
 {
@@ -247,6 +258,8 @@ field_bind(struct utils_input *input, kiln_txn *txn, struct input_field *field)
         wanted = field->type;
     else if (field->column && !input->options.infer)
         wanted = KILN_TEXT;
+    else if (wanted == KILN_DOUBLE && !input->options.infer && starts_as_int(input, field))
+        wanted = KILN_INT;
     rc = field_resolve(input, txn, field, wanted);
     if (rc == FTK_INVALID && !field->declared)
         rc = utils_error_at(rc, "\"%s\"",

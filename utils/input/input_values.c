@@ -126,10 +126,10 @@ number_readings(struct ftk_text value, bool json, uint32_t wanted, uint32_t *saw
             readings |= found << 2 * FTK_DECIMAL_POINT |
                         (number.whole ? found << 2 * FTK_DECIMAL_COMMA : 0);
     }
-    if (readings == 0 && is_nan_or_infinity(value))
-        return INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN) | INPUT_AS_DOUBLE(FTK_DECIMAL_POINT) |
-               INPUT_AS_DOUBLE(FTK_DECIMAL_COMMA);
-    return readings;
+    if (readings != 0 || !is_nan_or_infinity(value))
+        return readings;
+    *saw |= INPUT_SAW_FRACTION;
+    return INPUT_AS_ANY_DOUBLE;
 }
 
 /* ---- dates ----------------------------------------------------------------------------------- */
@@ -263,6 +263,37 @@ input__readings(const struct utils_input *input, struct ftk_text value, uint32_t
     return readings & wanted;
 }
 
+uint32_t
+input__dump_readings(struct ftk_text value, uint32_t wanted, struct ftk_buffer *scratch)
+{
+    static const struct {
+        kiln_type type;
+        uint32_t reading;
+    } types[] = {{KILN_INT, INPUT_AS_INT(FTK_DECIMAL_PLAIN)},
+                 {KILN_DOUBLE, INPUT_AS_DOUBLE(FTK_DECIMAL_PLAIN)},
+                 {KILN_BOOL, INPUT_AS_BOOL},
+                 {KILN_DATETIME, INPUT_AS_ANY_DATE}};
+    enum { EXACT_DIGITS = 15 }; /* a shorter int is written like its double */
+    uint32_t readings = 0;
+    char written[INPUT_EXAMPLE_MAX];
+    kiln_item item;
+    size_t size;
+
+    for (size_t i = 0; i < sizeof(types) / sizeof(types[0]) && value.size < sizeof(written); i++) {
+        if ((wanted & types[i].reading) == 0 ||
+            utils_value_read(types[i].type, value.bytes, value.size, scratch, &item) != FTK_OK ||
+            kiln_item_to_text(&item, written, sizeof(written), &size) != KILN_OK ||
+            size != value.size || memcmp(written, value.bytes, size) != 0)
+            continue;
+        readings |= types[i].reading;
+        if (types[i].type != KILN_INT)
+            break;
+        if (size <= EXACT_DIGITS)
+            return INPUT_AS_NUMBER(FTK_DECIMAL_PLAIN);
+    }
+    return readings;
+}
+
 /* Unless the user has declared the type, no conversion may drop a leading zero or round an
  * integer.  CSV on standard input has always dropped the zeros, so there it is only noted. */
 static bool
@@ -334,7 +365,7 @@ misfit_reason(const struct utils_input *input, const struct input_field *field,
         if (input->options.date_format != NULL)
             return "is not a date-time in this --date-format";
         if (numeric)
-            return "is not a date-time without a unit: --date-format excel, unix or unix-ms";
+            return "is not a date-time without a unit: --date-format excel, unix, unix-ms or unix-us";
         if (ftk_datetime_parse(value.bytes, value.size, FTK_DATE_DAY_FIRST, &time) ||
             ftk_datetime_parse(value.bytes, value.size, FTK_DATE_MONTH_FIRST, &time))
             return "needs the order of day and month: --date-format dmy or mdy";

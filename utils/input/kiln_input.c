@@ -122,6 +122,19 @@ out:
     return rc;
 }
 
+/* A dump must load back, so its default limit is the longest text of a record: 1 GiB, with each
+ * byte written as an escape of six. */
+static void
+limit_choose(struct utils_input *input)
+{
+    const uint64_t dump_max = SIZE_MAX > UINT32_MAX ? UINT64_C(8) << 30 : SIZE_MAX / 8;
+    struct ftk_text text = input__pending(input);
+    bool dump = starts_with(text, "{\"$id\":") || starts_with(text, "$id");
+
+    if (input->options.record_bytes_max == 0)
+        input->options.record_bytes_max = dump ? dump_max : UTILS_INPUT_RECORD_BYTES_DEFAULT;
+}
+
 static void
 state_release(struct utils_input *input)
 {
@@ -145,8 +158,6 @@ state_init(struct utils_input *input, int fd, off_t start, struct utils_input_op
         input->fd_bytes = info.st_size > start ? (uint64_t)(info.st_size - start) : 0;
         options.batch = 0;
     }
-    if (options.record_bytes_max == 0)
-        options.record_bytes_max = UTILS_INPUT_RECORD_BYTES_DEFAULT;
     input->options = options;
     input->body_place = (struct input_place){1, 1};
     input->chunk_count = options.threads < 2 || options.batch != 0 ? 1
@@ -167,7 +178,9 @@ input_begin(struct utils_input *input)
     FTK_TRY(input__dates_choose(input->options.date_format, &input->dates));
     FTK_TRY(ftk_decoder_open(&input->decoder, input->fd, input->options.encoding));
     FTK_TRY(head_read(input));
-    FTK_TRY(foreign_refuse(input__pending(input)));
+    if (input->options.infer || input->options.fields == NULL) /* a script's rows start anyhow */
+        FTK_TRY(foreign_refuse(input__pending(input)));
+    limit_choose(input);
     FTK_TRY(lines_skip(input));
     FTK_TRY(is_csv(input) ? input__csv_begin(input) : input__json_begin(input));
     FTK_TRY(ftk_buffer_status(&input->notes));

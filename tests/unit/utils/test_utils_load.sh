@@ -94,6 +94,12 @@ gives 'a;b\n1,234;1.234\n' '{"a":"1,234","b":"1.234"}'
 says notes.txt --decimal
 gives 'a;b\n1,234;1.234\n' '{"a":1.234,"b":1234}' --decimal comma
 gives 'a,b\n007,1\n' '{"a":7,"b":"1"}' --type 'a:int,*:text'
+gives '{"a":"20240229","b":18446744073709551615}' '{"a":"20240229","b":"18446744073709551615"}'
+says notes.txt "'b' is text"
+gives 'a\tb\n"x\t1\ny"\t2\n' '{"a":"x\t1\ny","b":2}'
+says notes.txt '--quote none'
+refused '["x"]' 'holds other values'
+refused '{"$id":"x"}' '$$id'
 refused 'a\n1.5\n' 'is not a whole number' --type a:int
 
 # ---- dates
@@ -145,6 +151,40 @@ printf 'a\t1\n\t\nb\t2\t3\n' >in.txt
 run 0 load db pairs --create
 prints out.txt 2
 says err.txt 'line 3 has a second tab'
+
+# input_gives TEXT RECORDS OPTION... -- the same as gives, on standard input
+input_gives() {
+    printf "$1" >in.txt
+    rm -rf script
+    run 0 record load script c --create "${@:3}"
+    cp err.txt notes.txt
+    run 0 record dump script c
+    [ "$(sed -E 's/"\$id":[0-9]+,?//' out.txt | tr -d '\n')" = "$2" ] || fault "$1: $(cat out.txt)"
+}
+
+# A valid table with commas, or of one column, loses no row as a title.
+input_gives 'cmd\na|b|c\nd|e|f\n' '{"cmd":"a|b|c"}{"cmd":"d|e|f"}' --csv
+says notes.txt --skip
+input_gives '#id,n\n#a,x\nb,y\nc,z\n' '{"#id":"#a","n":"x"}{"#id":"b","n":"y"}{"#id":"c","n":"z"}' --csv
+input_gives 'Stock\n\na;b\nx;y\n' '{"a":"x","b":"y"}' --csv
+input_gives '<?xml\n' '{"w":"<?xml"}' --csv --fields w
+input_gives '{"a":1,"b":1,"c":1}{"a":2.0,"b":2.5,"c":NaN}' \
+    '{"a":1,"b":1.0,"c":1.0}{"a":2,"b":2.5,"c":{"$double":"NaN"}}'
+input_gives '{"d":{"$datetime":5}}' '{"d":{"$datetime":"1970-01-01T00:00:00.000005Z"}}' \
+    --date-format unix-us
+
+# ---- dumps: one without types keeps its cells, and a large record needs no option
+printf '$id,a,b,c,d,e,f,g,h,i\r\n1,1.10," 12",2024-02-29,TRUE,-0,"",7,true,2024-02-29T00:00:00Z\r\n' >f
+printf '2,1,1,,,1,1,8,false,\r\n' >>f
+run 0 record load dumps c f
+says err.txt 'dump it with --types'
+says err.txt 'g: int'
+says err.txt 'i: datetime'
+run 0 record dump dumps c --csv
+cmp -s f out.txt || fault "a dump has changed: $(cat out.txt)"
+large() { printf "$1"; head -c 65M /dev/zero | tr '\0' x; printf "$2"; }
+large '{"$id":1,"a":"' '"}\n' | "$kiln" record load none c - --dry-run >out.txt 2>err.txt ||
+    fault "$(cat err.txt)"
 
 # ---- a type that changes late: a file is read right, and a pipe is refused whole
 late() { echo n,pad; yes "1,$(printf '%0999d' 0)" | head -n 18000; echo 1.5,x; }
