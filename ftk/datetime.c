@@ -81,20 +81,21 @@ digits_ahead(const struct scan *scan)
     return (size_t)(at - scan->at);
 }
 
-static bool
+static inline bool
 number_take(struct scan *scan, int digits_min, int digits_max, int *number_out)
 {
+    const char *at = scan->at;
     int digits = 0, number = 0;
 
-    for (; digits < digits_max && scan->at < scan->end && *scan->at >= '0' && *scan->at <= '9';
-         digits++)
-        number = number * 10 + (*scan->at++ - '0');
+    for (; digits < digits_max && at < scan->end && *at >= '0' && *at <= '9'; digits++)
+        number = number * 10 + (*at++ - '0');
+    scan->at = at;
     *number_out = number;
     return digits >= digits_min;
 }
 
 /* Take one character if it is in `set`. */
-static bool
+static inline bool
 mark_take(struct scan *scan, const char *set)
 {
     for (; scan->at < scan->end && *set != 0; set++) {

@@ -233,6 +233,8 @@ row_prepare(struct input_chunk *chunk)
         FTK_TRY(ftk_buffer_status(&chunk->rows));
     }
     row = row_at(chunk, chunk->row_count);
+    if (chunk->row_count + 2 < chunk->rows.size / sizeof(empty))
+        FTK_PREFETCH(row[2].record);
     if (row->record == NULL)
         FTK_TRY(kiln_record_new(&row->record));
     kiln_record_clear(row->record);
@@ -584,8 +586,12 @@ utils_input_next(struct utils_input *input, kiln_txn *txn, const kiln_record **r
         chunk = &input->chunks[input->current];
     }
     row = row_at(chunk, chunk->rows_given++);
-    if (chunk->row_count - chunk->rows_given > 8) /* another processor has written them */
+    if (chunk->row_count - chunk->rows_given > 8) { /* another processor has written them */
+        kiln_walk ahead;
+
         FTK_PREFETCH(row[8].record);
+        kiln_walk_begin(&ahead, row[3].record); /* prefetches its contents */
+    }
     *record_out = row->record;
     *id_out = row->id;
 out:

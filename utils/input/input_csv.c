@@ -5,15 +5,6 @@
 #include "utils/formats/kiln_value.h"
 #include "utils/input/input_internal.h"
 
-void
-input__dialect_set(struct input_dialect *dialect, char separator)
-{
-    dialect->separator = separator;
-    memset(dialect->stops, 0, sizeof(dialect->stops));
-    dialect->stops[0] = dialect->stops['\r'] = dialect->stops['\n'] = true;
-    dialect->stops[(uint8_t)separator] = true;
-}
-
 static inline bool
 is_blank(const struct input_dialect *dialect, char c)
 {
@@ -66,6 +57,29 @@ input__csv_cut(const struct input_dialect *dialect, struct ftk_text text)
 
 /* ---- splitting ------------------------------------------------------------------------------- */
 
+/* The end of an unquoted cell.  Eight bytes at a time are searched for the separator and for the
+ * bytes up to CR, which include LF and the padding. */
+static inline const char *
+plain_end(char separator, const char *at, const char *end)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+
+    for (;;) {
+        uint64_t word = ftk_get_le64((const uint8_t *)at);
+        uint64_t stops = ((word ^ ones * (uint8_t)separator) - ones) | (word - ones * ('\r' + 1));
+
+        stops &= ~word & ones * 0x80;
+        if (stops == 0) {
+            at += 8;
+            continue;
+        }
+        at += __builtin_ctzll(stops) / 8;
+        if (*at == separator || *at == '\n' || *at == '\r' || at == end)
+            return at;
+        at++;
+    }
+}
+
 /* Returns the end of the cell, or NULL if its quote is never closed. */
 static inline const char *
 cell_take(const struct input_dialect *dialect, const char *at, const char *end,
@@ -86,12 +100,7 @@ cell_take(const struct input_dialect *dialect, const char *at, const char *end,
         for (at = last + 1; is_blank(dialect, *at);)
             at++;
     } else {
-        for (;; at++) {
-            while (!dialect->stops[(uint8_t)*at])
-                at++;
-            if (*at != 0 || at == end)
-                break;
-        }
+        at = plain_end(dialect->separator, at, end);
         for (last = at; last > first && is_blank(dialect, last[-1]) && dialect->trim;)
             last--;
     }

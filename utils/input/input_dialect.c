@@ -86,7 +86,7 @@ trial_run(struct head *head, char separator, struct trial *trial)
     struct input_dialect dialect = head->input->dialect;
 
     *trial = (struct trial){.separator = separator};
-    input__dialect_set(&dialect, separator);
+    dialect.separator = separator;
     dialect.trim = true;
     rows_take(head, &dialect, trial);
     for (size_t i = 0; i < trial->row_count; i++) {
@@ -414,17 +414,23 @@ out:
 static ftk_status
 list_read(struct head *head)
 {
-    struct input_dialect dialect = {.quote = '"', .line_end = '\n'};
-    const struct ftk_text list = {head->input->options.fields, strlen(head->input->options.fields)};
+    static const char padding[INPUT_PADDING];
+    struct ftk_buffer padded = {0};
+    struct input_dialect dialect = {.separator = ',', .quote = '"', .line_end = '\n'};
+    struct ftk_text list = {head->input->options.fields, strlen(head->input->options.fields)};
     struct input_place place = {1, 1};
     ftk_status rc;
 
-    input__dialect_set(&dialect, ',');
+    ftk_buffer_add(&padded, list.bytes, list.size);
+    ftk_buffer_add(&padded, padding, sizeof(padding));
+    FTK_TRY(ftk_buffer_status(&padded));
+    list.bytes = (const char *)padded.bytes;
     FTK_TRY(row_split(head, &dialect, list, &place));
     if (head->split.at != list.bytes + list.size)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "the list of fields is one line"));
     FTK_TRY(columns_add(head, &dialect, &place));
 out:
+    ftk_buffer_release(&padded);
     return utils_error_at(rc, "--fields");
 }
 
@@ -538,7 +544,7 @@ input__csv_begin(struct utils_input *input)
         separator = options->separator;
     if (separator == 0)
         FTK_TRY(separator_detect(&head, input->columns.size / sizeof(uint32_t), &separator));
-    input__dialect_set(&input->dialect, separator);
+    input->dialect.separator = separator;
     titles_skip(&head, options->fields == NULL && !options->no_header);
     if (options->fields != NULL)
         listed_header_skip(&head);

@@ -225,7 +225,6 @@ void input__chunks_release(struct utils_input *input);
 struct input_dialect {
     char separator, quote, line_end;
     bool trim;
-    bool stops[256]; /* the bytes that can end an unquoted cell */
 };
 
 struct input_cell {
@@ -243,7 +242,6 @@ struct input_split {
     const char *at;       /* the next row, or the error */
 };
 
-void input__dialect_set(struct input_dialect *dialect, char separator);
 ftk_status input__csv_split(const struct input_dialect *dialect, const char *end,
                             struct input_split *split);
 /* The text of a cell, borrowed from the input or from `buffer`, which may fail. */

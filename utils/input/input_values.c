@@ -86,6 +86,12 @@ is_word(struct ftk_text value, const char *word)
     return value.size == strlen(word) && strncasecmp(value.bytes, word, value.size) == 0;
 }
 
+static inline bool
+is_bool(struct ftk_text value)
+{
+    return is_word(value, value.size == 4 ? "true" : "false");
+}
+
 static bool
 is_nan_or_infinity(struct ftk_text value)
 {
@@ -256,7 +262,7 @@ input__readings(const struct utils_input *input, struct ftk_text value, uint32_t
 
     if ((wanted & INPUT_AS_ANY_NUMBER) != 0)
         readings |= number_readings(value, input->format != INPUT_CSV, wanted, saw);
-    if ((wanted & INPUT_AS_BOOL) != 0 && (is_word(value, "true") || is_word(value, "false")))
+    if ((wanted & INPUT_AS_BOOL) != 0 && is_bool(value))
         readings |= INPUT_AS_BOOL;
     if ((wanted & INPUT_AS_ANY_DATE) != 0)
         readings |= date_readings(&input->dates, value);
@@ -329,6 +335,10 @@ input__convert(const struct utils_input *input, struct input_field *field, struc
     item_out->type = field->type;
     if (field->type == KILN_DATETIME)
         return date_read(&input->dates, field, value, &item_out->integer);
+    if (field->type == KILN_BOOL && is_bool(value)) {
+        item_out->integer = value.size == 4;
+        return true;
+    }
     if (field->type == KILN_INT || field->type == KILN_DOUBLE) {
         if (ftk_decimal_scan(value, field->style, &number))
             return number_convert(input, field, value, &number, item_out);

@@ -51,10 +51,27 @@ kiln_record_free(kiln_record *record)
     }
 }
 
+/* Prefetch the start of the items and of the body.  A bulk load cycles through more records than
+ * the processor's cache holds. */
+static inline void
+contents_prefetch(const struct kiln_record *record)
+{
+    enum { LINE_BYTES = 64 };
+
+    if (record->item_capacity * sizeof(*record->items) > LINE_BYTES &&
+        record->body_capacity > LINE_BYTES) {
+        FTK_PREFETCH(record->items);
+        FTK_PREFETCH((const uint8_t *)record->items + LINE_BYTES);
+        FTK_PREFETCH(record->body);
+        FTK_PREFETCH(record->body + LINE_BYTES);
+    }
+}
+
 void
 kiln_record_clear(kiln_record *record)
 {
     if (record != NULL) {
+        contents_prefetch(record);
         record->body_bytes = 0;
         record->item_count = 0;
         record->depth = 0;
@@ -360,6 +377,8 @@ record_item_value(const struct kiln_record *record, const struct record_item *it
 void
 kiln_walk_begin(kiln_walk *walk, const kiln_record *record)
 {
+    if (record != NULL)
+        contents_prefetch(record);
     if (walk != NULL) {
         walk->record = record;
         walk->position = 0;
