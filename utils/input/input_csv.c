@@ -281,6 +281,7 @@ input__csv_record(struct input_chunk *chunk)
 {
     const struct utils_input *input = chunk->input;
     const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
+    const uint32_t *order = (const uint32_t *)(const void *)input->order.bytes;
     struct input_split split = {.capacity = input->columns.size / sizeof(*columns),
                                 .at = chunk->at};
     size_t cells_bytes = (split.capacity + 1) * sizeof(*split.cells);
@@ -304,7 +305,11 @@ input__csv_record(struct input_chunk *chunk)
     if (chunk->last && chunk->at + strspn(chunk->at, "\r\n") == chunk->end &&
         strncasecmp(split.cells[0].text.bytes, "total", 5) == 0)
         input__field(&chunk->fields, columns[0])->evidence.saw |= INPUT_SAW_TOTAL;
-    for (size_t i = 0; i < split.count && i < split.capacity && rc == FTK_OK; i++) {
+    for (size_t n = 0; n < split.capacity && rc == FTK_OK; n++) {
+        size_t i = order[n];
+
+        if (i >= split.count)
+            continue;
         chunk->fault = split.cells[i].start;
         if (split.cells[i].text.size > 0 || split.cells[i].quoted)
             rc = cell_read(chunk, columns[i], &split.cells[i]);

@@ -6,6 +6,7 @@
  * above one, and its score is the number of rows that have this width.  The highest score wins.
  */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "utils/formats/kiln_value.h"
@@ -520,6 +521,32 @@ out:
     return input__fail_at(rc, place);
 }
 
+static int
+key_compare(const void *a, const void *b)
+{
+    return (*(const uint32_t *)a > *(const uint32_t *)b) -
+           (*(const uint32_t *)a < *(const uint32_t *)b);
+}
+
+/* A dump adds a column at the end when a later record repeats a field more often.  Reading the
+ * columns of one field together keeps an array an array. */
+static ftk_status
+order_choose(struct utils_input *input)
+{
+    const uint32_t *columns = (const uint32_t *)(const void *)input->columns.bytes;
+    uint32_t count = (uint32_t)(input->columns.size / sizeof(*columns));
+    uint32_t *order = (uint32_t *)(void *)ftk_buffer_reserve(&input->order, input->columns.size);
+
+    if (order == NULL)
+        return ftk_buffer_status(&input->order);
+    for (uint32_t i = 0; i < count; i++)
+        order[i] = (input->dumped ? columns[i] * INPUT_FIELDS_MAX : 0) + i;
+    qsort(order, count, sizeof(*order), key_compare);
+    for (uint32_t i = 0; i < count; i++)
+        order[i] %= INPUT_FIELDS_MAX;
+    return FTK_OK;
+}
+
 ftk_status
 input__csv_begin(struct utils_input *input)
 {
@@ -549,7 +576,8 @@ input__csv_begin(struct utils_input *input)
     if (options->fields != NULL)
         listed_header_skip(&head);
     else
-        rc = header_read(&head);
+        FTK_TRY(header_read(&head));
+    rc = order_choose(input);
 out:
     ftk_buffer_release(&head.cells);
     ftk_buffer_release(&head.cell);

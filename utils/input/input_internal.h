@@ -293,6 +293,7 @@ struct utils_input {
     struct input_dates dates;
     uint32_t readings;         /* that the options allow */
     struct ftk_buffer columns; /* of uint32_t: the field of each column */
+    struct ftk_buffer order;   /* of uint32_t: the columns, in the order of a record's values */
     size_t columns_min;        /* later ones have no name and may be missing */
     bool dumped;               /* kiln wrote the CSV, so cells are taken as they are */
     bool sampled;              /* the survey has not seen all of the input */

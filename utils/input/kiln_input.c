@@ -143,6 +143,7 @@ state_release(struct utils_input *input)
     ftk_decoder_release(&input->decoder);
     ftk_buffer_release(&input->pending);
     ftk_buffer_release(&input->columns);
+    ftk_buffer_release(&input->order);
     ftk_buffer_release(&input->notes);
 }
 

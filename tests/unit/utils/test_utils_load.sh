@@ -182,6 +182,7 @@ says err.txt 'g: int'
 says err.txt 'i: datetime'
 run 0 record dump dumps c --csv
 cmp -s f out.txt || fault "a dump has changed: $(cat out.txt)"
+gives '$id,a,b,a\n1,x,y,\n2,x,y,z\n' '{"a":"x","b":"y"}{"a":["x","z"],"b":"y"}'
 large() { printf "$1"; head -c 65M /dev/zero | tr '\0' x; printf "$2"; }
 large '{"$id":1,"a":"' '"}\n' | "$kiln" record load none c - --dry-run >out.txt 2>err.txt ||
     fault "$(cat err.txt)"
