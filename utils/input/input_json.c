@@ -459,9 +459,8 @@ input__json_record(struct input_chunk *chunk)
     else if (first == ']' && array)
         rc = FTK_FAIL(FTK_INVALID, TRAILING_COMMA);
     else if (array && chunk->first && chunk->records == 0 && first != 0)
-        rc = FTK_FAIL(
-            FTK_INVALID,
-            "a record is a JSON object, and this array holds other values; jq 'map({value: .})' wraps them");
+        rc = FTK_FAIL(FTK_INVALID, "a record is a JSON object, and this array holds other values; "
+                                   "jq 'map({value: .})' wraps them");
     else
         rc = ftk_json_expected(&parser.json, "'{', because a record is a JSON object,");
 out:

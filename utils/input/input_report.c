@@ -89,7 +89,7 @@ resembles_date(const struct input_example *example)
 
     memcpy(text, example->text, example->size);
     return sscanf(text, "%*4[0-9]%c%*2[0-9]%c%*4[0-9]%n", &marks[0], &marks[1], &size) == 2 &&
-           size >= 6 && marks[0] == marks[1] && memchr("./-", marks[0], 3) != NULL &&
+           size >= 6 && marks[0] == marks[1] && strchr("./-", marks[0]) != NULL &&
            strchr(" T", text[size]) != NULL;
 }
 
@@ -161,10 +161,10 @@ field_notes(const struct utils_input *input, const struct input_field *field, FI
     if ((evidence->saw & INPUT_SAW_TOTAL) != 0 && !input->dumped)
         fputs("note: the last row may be a total, and is loaded like the others\n", out);
     if ((evidence->saw & INPUT_SAW_QUOTED_ROWS) != 0 && !input->dumped)
-        fprintf(
-            out,
-            "note: a quoted cell of '%s' spans lines and contains tabs; if those are rows, use --quote none\n",
-            name);
+        fprintf(out,
+                "note: a quoted cell of '%s' spans lines and contains tabs; "
+                "if those are rows, use --quote none\n",
+                name);
     if ((evidence->saw & INPUT_SAW_ZEROS_DROPPED) != 0)
         fprintf(out, "note: '%s' is a number, so its leading zeros are dropped\n", name);
     if ((evidence->saw & INPUT_SAW_RECORD_ARRAY) != 0 && input->surveyed == 1 && !input->sampled &&
@@ -214,9 +214,10 @@ utils_input_notes(const struct utils_input *input, FILE *out)
         field_notes(input, field, out);
     }
     if (inferred && input->dumped && input->options.infer)
-        fputs(
-            "note: the file looks like a dump without types, so a column is text unless its cells are written as kiln writes them; dump it with --types, or use --type\n",
-            out);
+        fputs("note: the file looks like a dump without types, so a column is text unless "
+              "its cells are written as kiln writes them; "
+              "dump it with --types, or use --type\n",
+              out);
     if (input->options.date_format != NULL && !has_dates)
         fputs("note: --date-format is not used, because no field is a date-time; see --type\n",
               out);

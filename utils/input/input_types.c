@@ -85,8 +85,8 @@ input__json_fields_mark(struct utils_input *input)
 
 /* ---- inference ------------------------------------------------------------------------------- */
 
-/* The style that reads all numbers of a field, or FTK_DECIMAL_STYLE_COUNT if none or several do.  Without
- * --decimal, a grouping mark alone proves nothing: 192.168.100.200 is no number. */
+/* The style that reads all numbers of a field, or FTK_DECIMAL_STYLE_COUNT if none or several do.
+ * Without --decimal, a grouping mark alone proves nothing: 192.168.100.200 is no number. */
 static enum ftk_decimal_style
 style_infer(const struct utils_input *input, const struct input_field *field)
 {
@@ -229,7 +229,7 @@ field_resolve(struct utils_input *input, kiln_txn *txn, struct input_field *fiel
     return FTK_OK;
 }
 
-/* On standard input the first JSON value sets the type if it holds the others, such as 1 and 2.0. */
+/* On standard input the first JSON value sets the type if it holds the others: 1 and 2.0. */
 static bool
 starts_as_int(const struct utils_input *input, const struct input_field *field)
 {

@@ -375,7 +375,8 @@ misfit_reason(const struct utils_input *input, const struct input_field *field,
         if (input->options.date_format != NULL)
             return "is not a date-time in this --date-format";
         if (numeric)
-            return "is not a date-time without a unit: --date-format excel, unix, unix-ms or unix-us";
+            return "is not a date-time without a unit: --date-format excel, unix, unix-ms "
+                   "or unix-us";
         if (ftk_datetime_parse(value.bytes, value.size, FTK_DATE_DAY_FIRST, &time) ||
             ftk_datetime_parse(value.bytes, value.size, FTK_DATE_MONTH_FIRST, &time))
             return "needs the order of day and month: --date-format dmy or mdy";

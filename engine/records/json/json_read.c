@@ -287,7 +287,7 @@ key_read(struct reader *reader, struct key *key, uint64_t *hash_out)
     memcpy(key->text, string.text, string.size);
     key->text[string.size] = 0;
     key->name = key->text;
-    if (json__key_is_special(key->text))
+    if (string.size > 0 && json__key_is_special(key->text))
         key->name = key->text[1] == '$' ? key->text + 1 : NULL;
     FTK_TRY(mark_accept(scan, ':') ? FTK_OK : ftk_json_expected(scan, "':'"));
 out:
