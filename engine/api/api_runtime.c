@@ -43,26 +43,8 @@ kiln_interrupt_set(int (*interrupted)(void *context), void *context)
 
 struct call {
     struct group *group;
-    uint32_t kind, tag;
-    void *arguments[3];
+    struct binding_call what;
 };
-
-static kiln_status
-call_make(const struct call *call)
-{
-    void *const *argument = call->arguments;
-
-    switch (call->kind) {
-    case KILN_CALL_BEGIN: return kiln_txn_begin_with(argument[0], argument[1], argument[2]);
-    case KILN_CALL_COMMIT: return kiln_txn_commit(argument[0]);
-    case KILN_CALL_CHECKPOINT: return kiln_checkpoint(argument[0]);
-    case KILN_CALL_COMPACT: return kiln_compact(argument[0], NULL, NULL);
-    case KILN_CALL_BACKUP: return kiln_backup(argument[0], argument[1], argument[2]);
-    default: break;
-    }
-    return kiln_index_wait(argument[0], (uint32_t)(uintptr_t)argument[1],
-                           (uint32_t)(uintptr_t)argument[2], NULL, NULL);
-}
 
 static void *
 call_run(void *context)
@@ -70,7 +52,8 @@ call_run(void *context)
     struct call *call = context;
     struct group *group = call->group;
 
-    ftk_cancel_reply(group->cancel, call->tag, (uint32_t)call_make(call));
+    ftk_cancel_reply(group->cancel, call->what.tag,
+                     (uint32_t)call->what.run(call->what.kind, call->what.arguments));
     ftk_free(call);
     ftk_mutex_lock(&group->mutex);
     if (--group->calls == 0)
@@ -80,8 +63,8 @@ call_run(void *context)
 }
 
 /* The thread works for the program, so it is not an ftk_thread: its waits count as stalls. */
-kiln_status
-kiln_thread_call(int socket, uint32_t call, uint32_t tag, void *first, void *second, void *third)
+ftk_status
+binding_call_start(int socket, struct binding_call what)
 {
     struct group *group = current;
     struct call *started = NULL;
@@ -93,10 +76,8 @@ kiln_thread_call(int socket, uint32_t call, uint32_t tag, void *first, void *sec
     if (group == NULL || group->forks != ftk_forks())
         return FTK_FAIL(FTK_INVALID, "socket %d is not from this thread's kiln_thread_bind",
                         socket);
-    if (call < KILN_CALL_BEGIN || call > KILN_CALL_BACKUP)
-        return FTK_FAIL(FTK_INVALID, "unknown call %u", call);
     FTK_TRY(FTK_NEW(&started));
-    *started = (struct call){group, call, tag, {first, second, third}};
+    *started = (struct call){group, what};
     ftk_mutex_lock(&group->mutex);
     if (pthread_create(&thread, NULL, call_run, started) == 0) {
         (void)pthread_detach(thread);

@@ -16,4 +16,12 @@ ftk_status binding_txn_add(kiln_txn *txn);
 /* Called before a commit or an abort. */
 void binding_txn_remove(kiln_txn *txn);
 
+struct binding_call {
+    kiln_status (*run)(uint32_t kind, void *const arguments[3]);
+    uint32_t kind, tag;
+    void *arguments[3];
+};
+/* Run it on a new thread, which replies on the socket.  errors: FTK_INVALID, FTK_NOMEM. */
+ftk_status binding_call_start(int socket, struct binding_call what);
+
 #endif
