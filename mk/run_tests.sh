@@ -70,7 +70,7 @@ run_one() {
         case $test in *.sh) command=(bash "$test") ;; *) command=(${KILN_TEST_WRAP:-} "$test") ;; esac
         exec 9> >(exec bash "$KILN_SRC/mk/watch_test.sh" "$dir" "$KILN_TEST_TIMEOUT" >/dev/null 2>&1)
         watcher=$!
-        (cd "$dir/tmp" && echo $BASHPID >"$dir/session" && TMPDIR=$dir/tmp exec setsid "${command[@]}") \
+        (cd "$dir/tmp" && echo $BASHPID >"$dir/session" && TMPDIR=$dir/tmp exec setsid env --default-signal "${command[@]}") \
             >"$output" 2>&1 </dev/null 9>&-
         status=$?
         exec 9>&-

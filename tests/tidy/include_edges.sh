@@ -12,9 +12,8 @@ headers=$(ls "$root/include" 2>/dev/null | tr '\n' ' ')
 
 for folder in $folders; do
     [ -d "$root/$folder" ] && find "$root/$folder" -type f \( -name '*.c' -o -name '*.h' -o -name '*.cc' \)
-done | sort | while read -r file; do
-    grep -n '^[ 	]*#[ 	]*include' "$file" | sed "s|^|${file#"$root/"}:|"
-done | awk -v edges="$edges" -v headers="$headers" '
+done | sort | cut -c "$((${#root} + 2))-" |
+    (cd "$root" && xargs -r -d '\n' grep -H -n '^[ 	]*#[ 	]*include') | awk -v edges="$edges" -v headers="$headers" '
     function wrong(text) { printf "%s:%s: %s\n", path, line, text; bad = 1 }
     # The deepest listed folder that contains a path; its first part if there is none.
     function place(name) {

@@ -68,14 +68,15 @@ constants() {
 
 # check DOCUMENT
 check() {
-    local bad=0 name
+    local bad=0 name text
+    text=$(<"$1")
     assertions "$1" >document.c
     [ "$(grep -c '^static_assert' document.c)" -ge 100 ] || { echo "few assertions: is the document whole?"; bad=1; }
     "${KILN_CC:-gcc}" -std=c11 -fsyntax-only -I"$KILN_SRC" -I"$KILN_SRC/include" document.c 2>compile.txt ||
         { grep error compile.txt | head; bad=1; }
     gaps "$1" | grep . && bad=1
     for name in $(constants); do
-        grep -q "\`$name\`" "$1" || { echo "$name is not in the document"; bad=1; }
+        [[ $text == *"\`$name\`"* ]] || { echo "$name is not in the document"; bad=1; }
     done
     return $bad
 }

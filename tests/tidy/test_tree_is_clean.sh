@@ -24,29 +24,16 @@ check() {
     # Written in pieces, so that this file does not hold what it looks for.
     local machine='(^|[^A-Za-z0-9_.)}*$-])/(wo''rk|ro''ot|ho''me/[a-z]+)/'
     files "$root" >list.txt
-    while IFS= read -r file; do
-        case $file in
-        */corpus/* | */golden/* | *.png | *.kdb | *.gz) continue ;;
-        esac
-        if grep -n -I -E "$machine" "$root/$file" | head -n 3 | sed "s|^|$file: a path of some machine: |" | grep .; then
-            bad=1
-        fi
-        case $file in
-        LICENSE) continue ;;
-        *.c | *.h | *.cc)
-            if grep -n "$(printf '\t')" "$root/$file" | head -n 3 | sed "s|^|$file: a tab: |" | grep .; then
-                bad=1
-            fi
-            ;;
-        esac
-        if grep -n -I '[[:blank:]]$' "$root/$file" | head -n 3 | sed "s|^|$file: blanks at the end: |" | grep .; then
-            bad=1
-        fi
-        if [ -s "$root/$file" ] && [ -n "$(tail -c 1 "$root/$file")" ] && grep -qI . "$root/$file"; then
-            echo "$file: no newline at the end"
-            bad=1
-        fi
-    done <list.txt
+    grep -v -E '/(corpus|golden)/|\.(png|kdb|gz)$' list.txt | (cd "$root" && MACHINE=$machine perl -ne '
+        chomp(my $file = $_);
+        open(my $in, "<", $file) or die "$file: $!";
+        my $text = do { local $/; <$in> };
+        next if $text eq "" || $text =~ /\0/;
+        print "$file: a path of some machine\n" if $text =~ /$ENV{MACHINE}/m;
+        next if $file eq "LICENSE";
+        print "$file: a tab\n" if $file =~ /\.(c|h|cc)$/ && $text =~ /\t/;
+        print "$file: blanks at the end of a line\n" if $text =~ /[ \t]$/m;
+        print "$file: no newline at the end\n" if $text !~ /\n\z/;' 2>&1) | grep . && bad=1
     duplicates=$(grep -v -E '/(corpus|golden)/' list.txt | sed 's|.*/||' |
         grep -v -x -E 'README\.md|Makefile|\.gitignore|package\.json|pyproject\.toml' | sort | uniq -d)
     for file in $duplicates; do
