@@ -352,7 +352,7 @@ column_add(struct head *head, kiln_type type, struct input_place place)
     FTK_TRY(input__field_add(&input->fields, name_text(head), &index));
     field = input__field(&input->fields, index);
     if (field->kind != INPUT_KEY_FIELD && (field->kind != INPUT_KEY_ID || type != 0))
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "a field called %s is written $%s",
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "write a field named %s as $%s",
                          input__field_key(&input->fields, field).bytes,
                          input__field_key(&input->fields, field).bytes));
     if (type != 0 && field->declared && field->type != type)

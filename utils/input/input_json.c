@@ -338,8 +338,7 @@ special_read(struct parser *parser, uint32_t index, enum object_kind kind, char 
                             : FTK_FAIL(FTK_INVALID, "$items is an array of objects");
     if (kind != OBJECT_RECORD || field->kind == INPUT_KEY_TAG)
         return at_key(parser, FTK_FAIL(FTK_INVALID,
-                                       "%s has no place here; a field of that name is "
-                                       "written $%s",
+                                       "%s is not allowed here; write a field of that name as $%s",
                                        key, key));
     FTK_TRY(token_read(parser, first, &text));
     rc = utils_id_read(text.bytes, text.size,

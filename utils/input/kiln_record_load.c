@@ -115,8 +115,9 @@ options_take(struct load *load, const char *path)
         .progress = progress_show,
         .context = load};
     if (options->csv ? options->member != NULL : of_csv) {
-        utils_complain(call, "--fields, --separator, --quote and --no-header go with --csv, and "
-                             "--member with JSON");
+        utils_complain(call,
+                       "--fields, --separator, --quote and --no-header need --csv, and --member "
+                       "needs JSON");
         return false;
     }
     return character_take(call, UTILS_SEPARATOR, &options->separator) &&
@@ -136,7 +137,7 @@ batch_commit(struct load *load)
     ftk_status rc = utils_txn_commit(&load->session);
 
     if (rc == FTK_FAILED)
-        return utils_error_at(rc, "the next %" PRIu64 " are all there or none of them",
+        return utils_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
                               load->done - load->committed);
     if (rc != FTK_OK)
         return rc;

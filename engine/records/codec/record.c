@@ -113,7 +113,7 @@ record_items_room(struct kiln_record *record, size_t count)
     if (count <= record->item_capacity)
         return FTK_OK;
     if (count > RECORD_ITEMS_MAX)
-        return FTK_FAIL(FTK_TOOBIG, "record of more than %u fields", RECORD_ITEMS_MAX);
+        return FTK_FAIL(FTK_TOOBIG, "the record exceeds the limit of %u fields", RECORD_ITEMS_MAX);
     while (capacity < count)
         capacity *= 2;
     rc = ftk_realloc(&items, capacity * sizeof(*record->items));
@@ -144,9 +144,10 @@ append_refuse(const struct kiln_record *record, kiln_field field, const void *da
     if (record == NULL)
         return FTK_FAIL(FTK_INVALID, "record is NULL");
     if (field == 0)
-        return FTK_FAIL(FTK_INVALID, "field number 0");
+        return FTK_FAIL(FTK_INVALID, "field number 0 is invalid");
     if (data == NULL && data_bytes > 0)
-        return FTK_FAIL(FTK_INVALID, "field %u: data is NULL, its size is %zu", field, data_bytes);
+        return FTK_FAIL(FTK_INVALID, "field %u: data is NULL, but its size is %zu", field,
+                        data_bytes);
     return FTK_FAIL(FTK_TOOBIG, "field %u: record of %zu bytes and %zu more; the limit is %u",
                     field, record->body_bytes, data_bytes, RECORD_BYTES_MAX);
 }
@@ -208,7 +209,8 @@ kiln_record_text(kiln_record *record, kiln_field field, const char *text, size_t
     if (FTK_LIKELY(text != NULL) && FTK_UNLIKELY(!record_utf8_is_ascii(text, text_size))) {
         good = record_utf8_check(text, text_size);
         if (good != text_size)
-            return FTK_FAIL(FTK_INVALID, "field %u: no UTF-8 at byte %zu of the text", field, good);
+            return FTK_FAIL(FTK_INVALID, "field %u: invalid UTF-8 at byte %zu of the text", field,
+                            good);
     }
     return append(record, field, KILN_TEXT, text, text_size);
 }
@@ -576,7 +578,7 @@ items_decode(struct kiln_record *record, const struct record_types *types, size_
                            : decode_fail(record, item->offset, "not in the dictionary",
                                          item->field);
             if (!payload_is_good(from, item->bytes, item->type, group))
-                return decode_fail(record, item->offset, "payload does not fit the type",
+                return decode_fail(record, item->offset, "payload does not match the type",
                                    item->field);
         } else if (group) {
             item->type = KILN_GROUP;
@@ -639,7 +641,7 @@ record_check_texts(const struct kiln_record *record)
             continue;
         good = record_utf8_check(record->body + item->offset, item->bytes);
         if (good != item->bytes)
-            return FTK_FAIL(FTK_CORRUPT, "record body, byte %zu: no UTF-8 (field %u)",
+            return FTK_FAIL(FTK_CORRUPT, "record body, byte %zu: invalid UTF-8 (field %u)",
                             item->offset + good, item->field);
     }
     return FTK_OK;

@@ -383,7 +383,7 @@ occurrence_read(struct reader *reader, const struct key *key, bool in_array)
 
     if (ftk_json_peek(&reader->scan) == '[')
         return fail_at(reader, key,
-                       FTK_FAIL(FTK_INVALID, "an array in an array has no place in a record"));
+                       FTK_FAIL(FTK_INVALID, "an array in an array cannot be stored in a record"));
     if (mark_accept(&reader->scan, '{')) {
         FTK_TRY(tagged_read(reader, &value));
         if (!value.tagged) {
@@ -407,7 +407,8 @@ out:
 static ftk_status
 runs_refuse(struct reader *reader, const struct key *key)
 {
-    return fail_at(reader, key, FTK_FAIL(FTK_INVALID, JSON_KEY_ITEMS " is an array of objects"));
+    return fail_at(reader, key,
+                   FTK_FAIL(FTK_INVALID, JSON_KEY_ITEMS " must be an array of objects"));
 }
 
 /* After an opening bracket: the occurrences of a field, or the runs of "$items". */
@@ -450,7 +451,7 @@ count_read(struct reader *reader, const struct key *key, uint64_t *count_out)
     if (good && *count_out != 0)
         return FTK_OK;
     return fail_at(reader, key,
-                   FTK_FAIL(FTK_INVALID, "%s is a whole number from 1 to 2^64-1", key->text));
+                   FTK_FAIL(FTK_INVALID, "%s must be an integer from 1 to 2^64-1", key->text));
 }
 
 static ftk_status
@@ -468,7 +469,7 @@ member_read(struct reader *reader, const struct key *key, enum object_kind kind)
                                                : runs_refuse(reader, key);
     return fail_at(reader, key,
                    FTK_FAIL(FTK_INVALID,
-                            "%s has no place here; a field of that name is written $%s", key->text,
+                            "%s is not allowed here; write a field of that name as $%s", key->text,
                             key->text));
 }
 
@@ -533,7 +534,7 @@ document_read(struct reader *reader)
         if (ftk_json_peek(scan) != '[')
             FTK_TRY(scalar_read(reader, &scalar));
         scan->at = start;
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "a %s is a JSON object", append ? "group" : "record"));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a %s must be a JSON object", append ? "group" : "record"));
     }
     FTK_TRY(members_read(reader, append ? OBJECT_GROUP : OBJECT_RECORD));
     (void)ftk_json_peek(scan);

@@ -204,7 +204,7 @@ kiln_item_to_text(const kiln_item *item, char *buffer, size_t buffer_size, size_
     if (rc != FTK_OK)
         return rc;
     if (item == NULL || item->type < KILN_TEXT || item->type >= KILN_GROUP)
-        return FTK_FAIL(FTK_INVALID, "the item is NULL, a group, or of no type");
+        return FTK_FAIL(FTK_INVALID, "the item is NULL, a group, or of an unknown type");
     json__text_put(&out, item);
     return json__out_end(&out, size_out);
 }
@@ -284,7 +284,7 @@ static ftk_status
 value_refuse(kiln_type type, const char *text, size_t size)
 {
     static const char *const wanted[] = {
-        [KILN_INT] = "a whole number of 64 bits",
+        [KILN_INT] = "a 64-bit integer",
         [KILN_DOUBLE] = "a number such as 1.5e-3, NaN or -Infinity",
         [KILN_BOOL] = "true or false",
         [KILN_BYTES] = "pairs of hexadecimal digits",

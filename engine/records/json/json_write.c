@@ -97,7 +97,7 @@ kiln_item_to_json(const kiln_item *item, char *buffer, size_t buffer_size, size_
     if (rc != FTK_OK)
         return rc;
     if (item == NULL || (uint32_t)item->type >= KILN_GROUP)
-        return FTK_FAIL(FTK_INVALID, "the item is NULL, a group, or of no type");
+        return FTK_FAIL(FTK_INVALID, "the item is NULL, a group, or of an unknown type");
     item_put(&out, item);
     return json__out_end(&out, size_out);
 }

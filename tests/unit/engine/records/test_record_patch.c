@@ -562,7 +562,7 @@ errors_name_their_fields(void)
         CHECK_HAS(kiln_error_last()->text,
                   "ends in field 'f17', but a value belongs to field 'f13'");
         STATUS(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){TEXT, 0}, &text), KILN_INVALID);
-        CHECK_HAS(kiln_error_last()->text, "field 'f2': no UTF-8");
+        CHECK_HAS(kiln_error_last()->text, "field 'f2': invalid UTF-8");
         OK(patch_one(world, ids[i], KILN_EDIT_SET, (kiln_step){17, 0}, &most));
     }
     OK(kiln_field_rename(world->txn, 17, memset(name, 'n', KILN_NAME_MAX)));
