@@ -235,7 +235,7 @@ static ftk_status
 value_append(struct reader *reader, const char *name, const struct value *value)
 {
     kiln_field field;
-    kiln_item item;
+    kiln_item item = {.type = 0};
     ftk_status rc;
 
     FTK_TRY(field_find(reader, name, value->type, &field));
