@@ -136,6 +136,9 @@ struct cache_fast {
     _Atomic uint64_t *epoch_now; /* the global epoch, >= 1 */
     _Atomic uint64_t pages_max;  /* page ids below this have an entry; it only grows */
     _Atomic uintptr_t low, high; /* all pages lie between these addresses, among other mappings */
+    /* The origin of the entries' chunk, for each CACHE_CHUNK_PAGES_MIN ids.  Every descent reads
+     * it, and a shift is quicker than cache_chunk. */
+    _Atomic(const uintptr_t *) entry_origins;
     struct cache_table entries;
 };
 
@@ -155,8 +158,10 @@ cache_table_at(const struct cache_table *table, uint64_t page_id, uint64_t offse
 static inline struct cache_entry *
 cache_entry(const struct cache_fast *fast, uint64_t page_id)
 {
-    return (struct cache_entry *)cache_table_at(&fast->entries, page_id,
-                                                page_id * sizeof(struct cache_entry));
+    const uintptr_t *origins = atomic_load_explicit(&fast->entry_origins, memory_order_acquire);
+
+    return (struct cache_entry *)(origins[page_id / CACHE_CHUNK_PAGES_MIN] +
+                                  page_id * sizeof(struct cache_entry));
 }
 
 /* The same for any page id: those from pages_max on share an entry that is always ABSENT. */

@@ -44,6 +44,15 @@ shape_bytes(const struct shape *shape, uint64_t ids)
     return (ids / shape->ids * shape->bytes + TABLE_ALIGN - 1) / TABLE_ALIGN * TABLE_ALIGN;
 }
 
+/* Each chunk has a new, longer copy of entry_origins.  The older ones stay for their readers. */
+static void
+origins_publish(struct cache *cache, uintptr_t *origins)
+{
+    for (uint64_t id = 0; id < cache->tables.end; id += CACHE_CHUNK_PAGES_MIN)
+        origins[id / CACHE_CHUNK_PAGES_MIN] = cache->fast.entries.origins[cache_chunk(id)];
+    atomic_store_explicit(&cache->fast.entry_origins, origins, memory_order_release);
+}
+
 static ftk_status
 chunk_add(struct cache *cache)
 {
@@ -56,6 +65,7 @@ chunk_add(struct cache *cache)
     shapes_list(cache, shapes);
     for (size_t i = 0; i < TABLES; i++)
         bytes += shape_bytes(&shapes[i], ids);
+    bytes += (first + ids) / CACHE_CHUNK_PAGES_MIN * sizeof(uintptr_t);
     if (ftk_region_reserve(bytes, &memory) != FTK_OK)
         return FTK_FAIL(FTK_NOMEM,
                         "%s: cannot map %llu bytes for the page table: out of memory or address "
@@ -69,6 +79,7 @@ chunk_add(struct cache *cache)
         at += shape_bytes(&shapes[i], ids);
     }
     cache->tables.end = first + ids;
+    origins_publish(cache, (uintptr_t *)at);
     return FTK_OK;
 }
 
