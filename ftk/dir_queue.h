@@ -2,9 +2,12 @@
 /*
  * ftk/dir_queue.h -- a first-in, first-out queue of processes that wait for a directory.
  *
- * Each waiter holds a ticket: a mark (ftk/disk.h) on the directory itself, one above the highest
- * mark that it found.  The waiter with the lowest ticket is first.  The kernel clears the marks of
- * a process that dies, and marks need no write permission.
+ * Each waiter holds a ticket, one above the highest that it found, and shows it by a mark
+ * (ftk/disk.h) on the directory itself.  The waiter with the lowest ticket is first.  The kernel
+ * clears the marks of a process that dies, and marks need no write permission.
+ *
+ * A mark also contains the time, and ftk_dir_queue_is_first renews it.  Others ignore it after two
+ * to five seconds, so a stopped process does not block the queue.
  *
  * The queue only orders waiters; a lock must still exclude them.  So two waiters that arrive
  * together may share a ticket, and a waiter that cannot join counts as first.

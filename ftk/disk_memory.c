@@ -15,6 +15,7 @@
 
 #include "ftk/disk_internal.h"
 #include "ftk/mem.h"
+#include "ftk/mem_limit.h"
 #include "ftk/thread.h"
 
 enum { NAME_BYTES = 64 };
@@ -557,6 +558,7 @@ ftk_status
 ftk_disk_memory_open(uint64_t capacity, struct ftk_disk **disk_out)
 {
     uint64_t machine = ftk_machine_bytes() != 0 ? ftk_machine_bytes() : UINT64_C(1) << 30;
+    uint64_t mappable = ftk_machine_mappable_bytes() / 4; /* two files, the cache, the program */
     struct memory_disk *disk;
     ftk_status rc = FTK_NEW(&disk);
 
@@ -566,7 +568,7 @@ ftk_disk_memory_open(uint64_t capacity, struct ftk_disk **disk_out)
     disk->base.ops = &memory_ops;
     disk->page_bytes = (size_t)sysconf(_SC_PAGESIZE);
     if (capacity == 0)
-        capacity = machine / 2;
+        capacity = machine / 2 < mappable ? machine / 2 : mappable;
     if (capacity > 4 * machine) /* each file takes as much address space */
         capacity = 4 * machine;
     disk->capacity = capacity & ~(uint64_t)(disk->page_bytes - 1);

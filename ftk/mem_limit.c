@@ -168,16 +168,25 @@ ftk_machine_cgroup_bytes(const char *root)
 }
 
 uint64_t
-ftk_machine_usable_bytes(void)
+ftk_machine_mappable_bytes(void)
 {
-    uint64_t bytes = ftk_machine_cgroup_bytes(""), physical = ftk_machine_bytes();
+    uint64_t bytes = UINT64_MAX;
     struct rlimit limit;
 
-    if (physical != 0 && physical < bytes)
-        bytes = physical;
-    if (getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur < bytes)
+    if (getrlimit(RLIMIT_AS, &limit) == 0)
         bytes = limit.rlim_cur;
     if (getrlimit(RLIMIT_DATA, &limit) == 0 && limit.rlim_cur < bytes)
         bytes = limit.rlim_cur;
     return bytes;
+}
+
+uint64_t
+ftk_machine_usable_bytes(void)
+{
+    uint64_t bytes = ftk_machine_cgroup_bytes(""), physical = ftk_machine_bytes();
+    uint64_t mappable = ftk_machine_mappable_bytes();
+
+    if (physical != 0 && physical < bytes)
+        bytes = physical;
+    return mappable < bytes ? mappable : bytes;
 }

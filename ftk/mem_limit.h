@@ -12,6 +12,9 @@
  */
 uint64_t ftk_machine_cgroup_bytes(const char *root);
 
+/* The smaller of RLIMIT_AS and RLIMIT_DATA.  Returns UINT64_MAX if neither is set. */
+uint64_t ftk_machine_mappable_bytes(void);
+
 /* The smallest of physical memory, the control group's limit, RLIMIT_AS and RLIMIT_DATA.  Returns
  * UINT64_MAX if none of them is known. */
 uint64_t ftk_machine_usable_bytes(void);

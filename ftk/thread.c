@@ -130,18 +130,15 @@ thread_main(void *argument)
     return NULL;
 }
 
-/* The default stack size is 8 MiB with glibc, too much address space for a process with many
- * databases, and 128 KiB with musl, too little. */
 static int
-thread_create(pthread_t *thread, struct thread_start *start)
+thread_create(pthread_t *thread, struct thread_start *start, size_t stack_bytes)
 {
-    enum { STACK_BYTES = 1 << 20 };
     pthread_attr_t attributes;
     int err = pthread_attr_init(&attributes);
 
     if (err != 0)
         return err;
-    err = pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    err = pthread_attr_setstacksize(&attributes, stack_bytes);
     if (err == 0)
         err = pthread_create(thread, &attributes, thread_main, start);
     pthread_attr_destroy(&attributes);
@@ -151,6 +148,13 @@ thread_create(pthread_t *thread, struct thread_start *start)
 
 ftk_status
 ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *), void *context)
+{
+    return ftk_thread_start_sized(thread, name, FTK_STACK_BYTES, run, context);
+}
+
+ftk_status
+ftk_thread_start_sized(struct ftk_thread *thread, const char *name, size_t stack_bytes,
+                       void (*run)(void *), void *context)
 {
     struct thread_start *start = NULL;
     sigset_t all, before;
@@ -169,7 +173,8 @@ ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *
     for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++)
         sigdelset(&all, own[i]);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int err = ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start);
+    int err =
+        ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start, stack_bytes);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (err != 0) {
         ftk_free(start);

@@ -48,6 +48,12 @@ void ftk_cond_broadcast(struct ftk_cond *cond);
  * name: up to 15 bytes, shown by the operating system.  errors: FTK_NOMEM. */
 ftk_status ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *),
                             void *context);
+/* The C library's default stack is 8 MiB with glibc, too much address space for a process with many
+ * databases, and 128 KiB with musl, too little.  So a thread gets FTK_STACK_BYTES, unless it runs
+ * callbacks that do real work for the program. */
+enum { FTK_STACK_BYTES = 1 << 20, FTK_STACK_BYTES_PROGRAM = 8 << 20 };
+ftk_status ftk_thread_start_sized(struct ftk_thread *thread, const char *name, size_t stack_bytes,
+                                  void (*run)(void *), void *context);
 void ftk_thread_join(struct ftk_thread *thread); /* nothing when it is not running */
 void ftk_thread_yield(void);
 

@@ -20,15 +20,18 @@ extern "C" {
  * Calls that have no progress callback of their own poll `interrupted` about ten times a second
  * while they wait or work for long.  If it returns nonzero, the call returns KILN_CANCELED.  It is
  * polled by:
- *   - kiln_open, while it waits for another process (wait_ms) or replays the log itself
+ *   - kiln_open, while it waits for another process (wait_ms), replays the log itself or converts
+ *     a database of format 1
  *   - every wait for the writer lock; the caller keeps its place in the queue
  *   - kiln_checkpoint, kiln_backup and kiln_archive_now, while they wait for a checkpoint; the
  *     checkpoint continues in the background
  *   - kiln_index_define, while it builds the index; the index is then not defined
+ *   - kiln_index_wait and kiln_tasks_wait
  * A commit and a close are never interrupted.
  *
  * The callback runs on the calling thread with no lock of kiln held.  It may call kiln, except on
- * the transaction of the interrupted call.  Those nested calls do not poll it.
+ * the transaction of the interrupted call.  Those nested calls do not poll it, and kiln_close of
+ * the call's database returns KILN_STATE.
  */
 KILN_API void kiln_interrupt_set(int (*interrupted)(void *context), void *context);
 
@@ -40,8 +43,8 @@ KILN_API void kiln_interrupt_set(int (*interrupted)(void *context), void *contex
  *
  * *cancel_out receives a socket, which the caller owns.  Once it is closed or written to, these
  * calls on the bound databases return KILN_CANCELED in every thread: kiln_backup, kiln_compact, and
- * waits for the writer lock or for a checkpoint.  This suits a runtime that closes the descriptors
- * of a terminated thread but runs no more of its code.
+ * waits for the writer lock, a checkpoint or a task.  This suits a runtime that closes the
+ * descriptors of a terminated thread but runs no more of its code.
  *
  * A second call by the same thread starts another group of databases with its own socket.
  *

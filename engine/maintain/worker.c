@@ -284,8 +284,10 @@ advance(kiln_db *db, uint64_t deadline_ns, uint64_t errors)
 {
     uint64_t now_ns = ftk_clock_ns(), until_ns = now_ns + LOOK_NS, left_ms;
     bool more;
-    ftk_status rc = FTK_OK;
+    ftk_status rc = db_check_interrupted(db);
 
+    if (rc != FTK_OK)
+        return rc;
     if (db->read_only)
         return FTK_FAIL(FTK_READONLY, "the database is open read-only: its tasks rest");
     if (now_ns >= deadline_ns)

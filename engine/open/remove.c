@@ -73,8 +73,7 @@ is_nothing(ftk_status rc)
 static ftk_status
 hints_remove(const kiln_db *db)
 {
-    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE,
-                                        DATA_FILE_REPLACED};
+    static const char *const names[] = {WARM_FILE, HISTORY_FILE, STATUS_FILE, CONTROL_FILE};
 
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         ftk_status rc = ftk_dir_remove(db->dir, names[i]);
@@ -229,7 +228,7 @@ find(kiln_db *db, const char **name_out)
     struct ftk_file *file;
     struct header header;
     bool unmade = true;
-    ftk_status rc = ftk_dir_identify(db->dir, DATA_FILE, &found);
+    ftk_status rc = upgrade_data_exists(db);
 
     *name_out = DATA_FILE;
     if (rc != FTK_NOTFOUND)
@@ -280,6 +279,7 @@ remove_all(kiln_db *db)
     FTK_TRY(ftk_dir_open(db->disk, db->path, &db->dir));
     FTK_TRY(find(db, &name)); /* where none is no file is made */
     FTK_TRY(db_lock(db));
+    FTK_TRY(upgrade_settle(db));
     FTK_TRY(find(db, &name)); /* nobody changes it from here on */
     FTK_TRY(data_remove(db, name));
     if (!db->read_only)

@@ -8,6 +8,7 @@
 #include "engine/open/log_place.h"
 #include "engine/open/open.h"
 #include "ftk/disk_memory.h"
+#include "ftk/mem_limit.h"
 
 /* The database of format 1. */
 struct source {
@@ -53,7 +54,7 @@ source_log_open(const kiln_db *db, struct source *source)
     rc = rfl_open(&options, false, source->header.snapshot.lsn, &source->log);
     if (rc != FTK_NOTFOUND)
         return rc;
-    if (db->options.flags & KILN_ACCEPT_LOSS)
+    if ((db->options.flags & KILN_WITHOUT_LOG) && (db->options.flags & KILN_ACCEPT_LOSS))
         return FTK_OK;
     return FTK_FAIL(FTK_CORRUPT,
                     "no log in %.40s: name its directory (--rfl-dir), or give up the commits that "
@@ -101,11 +102,12 @@ target_fill(kiln_db *db, kiln_db *target, const struct source *source)
 static ftk_status
 convert_in_memory(kiln_db *db, const struct source *source)
 {
+    const uint64_t asked = db->options.memory_bytes_max;
     struct ftk_disk *disk = NULL;
     kiln_db *target = NULL;
     ftk_status rc;
 
-    FTK_TRY(ftk_disk_memory_open(db->options.memory_bytes_max, &disk));
+    FTK_TRY(ftk_disk_memory_open(asked != 0 ? asked : ftk_machine_usable_bytes() / 4, &disk));
     FTK_TRY(target_new(db, source, &target));
     target->disk = disk;
     FTK_TRY(ftk_dir_open(disk, db->path, &target->dir));
@@ -305,4 +307,25 @@ upgrade_end(kiln_db *db)
     ftk_status rc = remove_if_present(db, DATA_FILE_REPLACED);
 
     return rc != FTK_OK ? rc : ftk_dir_sync(db->dir);
+}
+
+ftk_status
+upgrade_settle(kiln_db *db)
+{
+    struct ftk_file *data = NULL;
+    struct header old;
+    bool pending;
+    ftk_status rc = upgrade_resume(db, &pending);
+
+    if (rc != FTK_OK || db->read_only)
+        return rc;
+    if (pending)
+        return upgrade_end(db);
+    rc = ftk_file_open_in(db->dir, DATA_FILE, FTK_OPEN_READ_ONLY, &data);
+    if (rc == FTK_OK)
+        rc = format1_header_read(data, &old);
+    ftk_file_close(data);
+    if (rc == FTK_OK)
+        return remove_if_present(db, DATA_FILE_NEW);
+    return rc == FTK_NOMEM || rc == FTK_IO ? rc : FTK_OK; /* it is not of format 1 */
 }

@@ -38,6 +38,8 @@ ftk_status upgrade_resume(kiln_db *db, bool *pending_out);
 ftk_status upgrade_data_exists(const kiln_db *db);
 /* Step 6. */
 ftk_status upgrade_end(kiln_db *db);
+/* Before a removal: finish an interrupted conversion, or discard it if it is before step 2. */
+ftk_status upgrade_settle(kiln_db *db);
 
 /* engine/open/upgrade_fill.c: step 1, in `target`, which has its directory and its lock.  `old` is
  * the header of target->model, the old data file.  `log` may be NULL. */

@@ -7,6 +7,7 @@
 #include "engine/open/open.h"
 #include "engine/open/upgrade.h"
 #include "engine/recovery/recovery.h"
+#include "ftk/interrupt.h"
 
 enum { TXN_BYTES = 32 << 20 };
 
@@ -28,6 +29,8 @@ progress_report(const struct fill *fill, uint64_t pages)
     const kiln_options *options = fill->options;
     uint64_t page_bytes = fill->old->page_bytes;
 
+    if (ftk_interrupt_check() != FTK_OK)
+        return FTK_FAIL(FTK_CANCELED, "the conversion was interrupted");
     if (options->progress == NULL ||
         options->progress(options->progress_context, pages * page_bytes,
                           fill->old->pages_end * page_bytes) == 0)

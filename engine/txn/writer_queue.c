@@ -18,7 +18,12 @@ db_check_interrupted(kiln_db *db)
 {
     ftk_status rc = db_check_canceled(db);
 
-    return rc != FTK_OK ? rc : ftk_interrupt_check();
+    if (rc != FTK_OK)
+        return rc;
+    atomic_fetch_add(&db->open_txns, 1); /* the callback must not close the database */
+    rc = ftk_interrupt_check();
+    atomic_fetch_sub(&db->open_txns, 1);
+    return rc;
 }
 
 static bool

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "ftk/dir_queue.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { WAITERS = 4, PATIENCE_MS = 120000 };
@@ -88,6 +89,32 @@ waiting_opens_are_served_in_order(void)
         pthread_join(waiters[i].thread, NULL);
         CHECK_EQ(waiters[i].place, i);
     }
+}
+
+static int
+interrupt_when_late(void *deadline_ns)
+{
+    return ftk_clock_ns() > *(uint64_t *)deadline_ns;
+}
+
+/* A ticket that nobody renews is what a process leaves that was stopped while it waited. */
+static void
+a_stopped_waiter_does_not_block_the_others(void)
+{
+    uint64_t deadline_ns = ftk_clock_ns() + PATIENCE_MS * UINT64_C(1000000) / 4;
+    struct ftk_dir_queue *stopped;
+    kiln_db *db;
+
+    OK(kiln_close(open_db("stopped", 0)));
+    stopped = ftk_dir_queue_join("stopped");
+    REQUIRE(stopped != NULL);
+    kiln_interrupt_set(interrupt_when_late, &deadline_ns);
+    db = open_db("stopped", UINT32_MAX);
+    kiln_interrupt_set(NULL, NULL);
+    CHECK(db != NULL);
+    OK(kiln_close(db));
+    CHECK(ftk_dir_queue_is_first(stopped));
+    ftk_dir_queue_leave(stopped);
 }
 
 static void
@@ -176,6 +203,29 @@ write_inside_callback(void *context)
         kiln_txn_abort(engine_begin(handover->db, KILN_WRITE));
     }
     return 0;
+}
+
+static int
+close_inside_callback(void *context)
+{
+    struct handover *handover = context;
+
+    kiln_txn_abort(handover->held);
+    REQUIRE(kiln_close(handover->db) == KILN_STATE);
+    return 1;
+}
+
+static void
+a_callback_cannot_close_the_database_of_the_waiting_call(void)
+{
+    struct handover handover = {.db = open_db("closing", 0)};
+    kiln_txn *txn;
+
+    handover.held = engine_begin(handover.db, KILN_WRITE);
+    kiln_interrupt_set(close_inside_callback, &handover);
+    STATUS(kiln_txn_begin(handover.db, KILN_WRITE, &txn), KILN_CANCELED);
+    kiln_interrupt_set(NULL, NULL);
+    OK(kiln_close(handover.db));
 }
 
 /* Another writer joins the queue during the first poll; a later poll releases the lock. */
@@ -287,7 +337,53 @@ a_bound_database_ends_with_its_thread(void)
     OK(kiln_close(db));
 }
 
-TEST_MAIN("runtime", TEST(waiting_opens_are_served_in_order), TEST(an_interrupt_ends_each_wait),
+/* With KILN_MANUAL_TASKS nothing builds the index until a call waits for it. */
+static void *
+wait_for_an_index(void *context)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE | KILN_MANUAL_TASKS};
+    kiln_index_options index = KILN_INDEX_OPTIONS_INIT;
+    kiln_index_part part = {0};
+    kiln_record *record;
+    kiln_index number;
+    uint64_t id = 0;
+    kiln_txn *txn;
+    kiln_db *db;
+    int cancel;
+
+    OK(kiln_thread_bind(&cancel));
+    OK(kiln_open("building", &options, &db));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_field_define(txn, "name", KILN_TEXT, &part.field));
+    OK(kiln_container_define(txn, "people", &index.container));
+    OK(kiln_record_new(&record));
+    OK(kiln_record_add(txn, index.container, record, &id));
+    kiln_record_free(record);
+    index.name = "by_name";
+    index.parts = &part;
+    index.part_count = 1;
+    index.flags = KILN_BACKGROUND;
+    OK(kiln_index_define(txn, &index, &number));
+    OK(kiln_txn_commit(txn));
+    close(cancel);
+    STATUS(kiln_index_wait(db, number, PATIENCE_MS, NULL, NULL), KILN_CANCELED);
+    return context;
+}
+
+/* Otherwise the thread's exit waits for the build, which may wait for the thread's transaction. */
+static void
+a_wait_for_an_index_is_canceled_too(void)
+{
+    pthread_t thread;
+
+    REQUIRE(pthread_create(&thread, NULL, wait_for_an_index, NULL) == 0);
+    pthread_join(thread, NULL);
+}
+
+TEST_MAIN("runtime", TEST(a_stopped_waiter_does_not_block_the_others),
+          TEST(a_callback_cannot_close_the_database_of_the_waiting_call),
+          TEST(a_wait_for_an_index_is_canceled_too), TEST(waiting_opens_are_served_in_order),
+          TEST(an_interrupt_ends_each_wait),
           TEST(an_interrupt_ends_an_index_build_and_the_wait_for_a_checkpoint),
           TEST(a_polling_writer_keeps_its_place_and_may_write),
           TEST(a_bound_database_ends_with_its_thread))

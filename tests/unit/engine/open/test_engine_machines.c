@@ -359,7 +359,71 @@ many_small_databases_stay_open(void)
     in_child(open_many);
 }
 
-TEST_MAIN("engine_machines", TEST(evicted_values_return_their_memory),
+static void
+open_in_memory(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE | KILN_MEMORY};
+    kiln_db *db;
+
+    limit_set(RLIMIT_AS, status_of("VmSize:") + 512 * MIB);
+    MUST_DO(kiln_open(NULL, &options, &db));
+    MUST_DO(kiln_checkpoint(db));
+    MUST_DO(kiln_close(db));
+}
+
+static void
+a_database_in_memory_fits_the_address_space(void)
+{
+    in_child(open_in_memory);
+}
+
+/* A copy loop with its buffer on the stack. */
+static kiln_status
+archive_with_large_buffer(void *calls, const char *path)
+{
+    volatile char buffer[2 * MIB];
+
+    for (size_t at = sizeof(buffer); at > 0; at -= 1024)
+        buffer[at - 1] = *path;
+    ++*(_Atomic int *)calls;
+    return KILN_OK;
+}
+
+static void
+archive_a_segment(void)
+{
+    static _Atomic int calls;
+    static char value[MIB];
+    kiln_options options = {.size = sizeof(options),
+                            .flags = KILN_CREATE,
+                            .rfl_segment_bytes = 2 * MIB,
+                            .archive = archive_with_large_buffer,
+                            .archive_context = &calls};
+    kiln_coll coll;
+    kiln_txn *txn;
+    kiln_db *db;
+
+    MUST_DO(kiln_open(test_path("archived"), &options, &db));
+    MUST_DO(kiln_txn_begin(db, KILN_WRITE, &txn));
+    MUST_DO(kiln_coll_open(txn, "c", KILN_COLL_CREATE, &coll));
+    for (int i = 0; i < 5; i++)
+        MUST_DO(kiln_put(txn, coll, &i, sizeof(i), value, sizeof(value), 0));
+    MUST_DO(kiln_txn_commit(txn));
+    MUST_DO(kiln_checkpoint(db)); /* kiln_archive_now could call it on this thread */
+    for (int ms = 0; ms < 120000 && calls == 0; ms++)
+        usleep(1000);
+    MUST(calls > 0);
+    MUST_DO(kiln_close(db));
+}
+
+static void
+an_archive_callback_has_a_large_stack(void)
+{
+    in_child(archive_a_segment);
+}
+
+TEST_MAIN("engine_machines", TEST(a_database_in_memory_fits_the_address_space),
+          TEST(an_archive_callback_has_a_large_stack), TEST(evicted_values_return_their_memory),
           TEST(locked_memory_is_evicted_too),
           TEST(mappings_and_core_dumps_follow_the_database_not_the_disk),
           TEST(a_database_may_exceed_the_address_space),

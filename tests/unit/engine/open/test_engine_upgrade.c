@@ -230,6 +230,13 @@ cancel(void *context, uint64_t done, uint64_t total)
     return done == total;
 }
 
+static int
+interrupt(void *context)
+{
+    (void)context;
+    return 1;
+}
+
 static void
 a_conversion_that_cannot_finish_changes_nothing(void)
 {
@@ -247,6 +254,10 @@ a_conversion_that_cannot_finish_changes_nothing(void)
     simdisk_capacity(disk, 0);
     options.progress = cancel;
     is_refused(disk, &options, FTK_CANCELED, "unchanged");
+    options.progress = NULL;
+    kiln_interrupt_set(interrupt, NULL);
+    is_refused(disk, &options, FTK_CANCELED, "conversion was interrupted");
+    kiln_interrupt_set(NULL, NULL);
     everything_is_there(disk, false, false);
 }
 
@@ -314,6 +325,9 @@ a_log_in_another_directory_must_be_named_once(void)
     kiln_db *db;
 
     is_refused(disk, &options, FTK_CORRUPT, "--rfl-dir");
+    options.flags = KILN_ACCEPT_LOSS; /* alone, it gives up only the damaged end of a log */
+    is_refused(disk, &options, FTK_CORRUPT, "--rfl-dir");
+    options.flags = 0;
     options.rfl_dir = "/log";
     OK(engine_try_open(disk, &options, &db));
     OK(kiln_close(db));
@@ -357,8 +371,41 @@ it_can_be_removed_without_a_conversion(void)
     simdisk_free(disk);
 }
 
-TEST_MAIN("engine_upgrade", TEST(it_can_be_removed_without_a_conversion),
-          TEST(a_read_only_open_converts_in_memory),
+static void
+remove_here(void *removals, struct simdisk *running, uint64_t step)
+{
+    struct db_environment environment = {.manual = true};
+    kiln_options options = engine_options(0);
+    struct simdisk *disk;
+
+    if (!exists(running, "/db/rfl/0000000000000001.rfl") ||
+        (!exists(running, "/db/" DATA_FILE_REPLACED) && step % 8 != 0))
+        return;
+    disk = simdisk_clone(running, step);
+    simdisk_kill(disk, step);
+    environment.disk = simdisk_disk(disk);
+    OK(db_remove("/db", &options, &environment));
+    CHECK(!exists(disk, "/db/" DATA_FILE) && !exists(disk, "/db/" DATA_FILE_NEW));
+    CHECK(!exists(disk, "/db/" DATA_FILE_REPLACED));
+    CHECK(!exists(disk, "/db/rfl/0000000000000001.rfl"));
+    simdisk_free(disk);
+    ++*(unsigned *)removals;
+}
+
+static void
+it_can_be_removed_after_an_interrupted_conversion(void)
+{
+    struct simdisk *disk = simulated("killed", "/db/rfl");
+    unsigned removals = 0;
+
+    simdisk_hook(disk, remove_here, &removals);
+    CHECK(convert_and_commit(disk));
+    CHECK(removals >= 4);
+    simdisk_free(disk);
+}
+
+TEST_MAIN("engine_upgrade", TEST(it_can_be_removed_after_an_interrupted_conversion),
+          TEST(it_can_be_removed_without_a_conversion), TEST(a_read_only_open_converts_in_memory),
           TEST(a_log_in_another_directory_must_be_named_once),
           TEST(the_new_file_keeps_the_permissions), TEST(damage_is_refused_or_harmless),
           TEST(a_crash_at_any_point_loses_nothing), TEST(a_failure_of_any_operation_loses_nothing),
