@@ -74,6 +74,7 @@ struct rfl_options {
     bool *begun;     /* may be NULL; else set: a new log has got its name, though the open may have
                     failed after that */
     bool *tail_lost; /* may be NULL; else set if the log ends before its watermark */
+    bool *is_short;  /* may be NULL; else set if the log ends before lsn_start */
     /* May be NULL.  While the open looks for the end it shows the owner's records from lsn_start
      * on, in order, each borrowed for the call.  If it succeeds, they are those of a reader. */
     void (*seen)(void *context, const struct rfl_record *record);

@@ -601,6 +601,8 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
         rc = end_find(log, options, lsn_start, end);
     if (rc != FTK_OK)
         return rc;
+    if (options->is_short != NULL)
+        *options->is_short = end->is_short;
     if (!end->is_short) {
         if (options->tail_lost != NULL)
             *options->tail_lost = end->lsn < log->lsn_watermark;

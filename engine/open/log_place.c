@@ -244,16 +244,22 @@ log_options(kiln_db *db)
     return options;
 }
 
+/* What an open has found, also when it fails: see struct rfl_options. */
+struct log_findings {
+    bool begun, tail_lost, is_short;
+};
+
 static ftk_status
-log_try(kiln_db *db, bool create, uint64_t lsn_start, bool *begun_out)
+log_try(kiln_db *db, bool create, uint64_t lsn_start, struct log_findings *found_out)
 {
     struct rfl_options options = log_options(db);
-    bool tail_lost = false;
     ftk_status rc;
 
-    options.begun = begun_out;
+    *found_out = (struct log_findings){0};
+    options.begun = &found_out->begun;
+    options.tail_lost = &found_out->tail_lost;
+    options.is_short = &found_out->is_short;
     options.salt_start = db->history.log_salt;
-    options.tail_lost = &tail_lost;
     options.accept_loss =
         (db->options.flags & (KILN_ACCEPT_LOSS | KILN_WITHOUT_LOG)) == KILN_ACCEPT_LOSS;
     options.seen = create ? NULL : early_record_seen;
@@ -263,11 +269,6 @@ log_try(kiln_db *db, bool create, uint64_t lsn_start, bool *begun_out)
     if (!(db->options.flags & KILN_LOG_MOVED) && !(create && lsn_start == 0))
         FTK_TRY(log_fences_read(db, options.fences));
     rc = rfl_open(&options, create, lsn_start, &db->log);
-    if (rc == FTK_CORRUPT && tail_lost) {
-        struct ftk_error why = *ftk_error_last();
-        rc = FTK_FAIL(rc, "%.170s; to open without the lost commits: kiln recover --accept-loss",
-                      why.text);
-    }
 out:
     return rc;
 }
@@ -387,7 +388,8 @@ log_is_used(const kiln_db *db)
 ftk_status
 log_make(kiln_db *db)
 {
-    ftk_status rc = log_try(db, true, 0, NULL);
+    struct log_findings found;
+    ftk_status rc = log_try(db, true, 0, &found);
 
     if (rc == FTK_CORRUPT) /* it does not go back to its beginning */
         return log_is_used(db);
@@ -427,7 +429,7 @@ static ftk_status
 log_replace(kiln_db *db, const struct header *header, bool clean)
 {
     struct rfl_options options = log_options(db);
-    bool begun = false;
+    struct log_findings found = {0};
     ftk_status rc;
 
     ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: goes on without its log; %s", db->path,
@@ -444,29 +446,44 @@ log_replace(kiln_db *db, const struct header *header, bool clean)
     db->newest.lsn += LOG_GAP;
     rc = checkpointer_run(db->checkpointer, true);
     if (rc == FTK_OK)
-        rc = log_try(db, true, db->newest.lsn, &begun);
-    if (rc != FTK_OK && !begun) /* else the next open finds it */
+        rc = log_try(db, true, db->newest.lsn, &found);
+    if (rc != FTK_OK && !found.begun) /* else the next open finds it */
         replace_undo(db, header);
     return rc;
 }
 
-/* A log that cannot be used, of a database that has everything without it. */
+/* The last error is that of a damaged log.  Add the remedy. */
 static ftk_status
-needless_log(const kiln_db *db)
+damage_explain(kiln_db *db, const struct log_findings *found)
 {
     struct ftk_error why = *ftk_error_last();
+    bool clean;
 
-    return FTK_FAIL(why.status,
-                    "%.120s. %.40s was closed, and needs it no more unless it is an older copy: "
-                    "kiln recover --rfl-dir NEWDIR --log-moved --without-log begins another",
-                    why.text, db->path);
+    if (log_was_closed(db, &clean) == FTK_OK && clean)
+        return FTK_FAIL(
+            FTK_CORRUPT,
+            "%.120s. %.40s was closed, and needs it no more unless it is an older copy: "
+            "kiln recover --rfl-dir NEWDIR --log-moved --without-log begins another",
+            why.text, db->path);
+    if (found->tail_lost)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "%.170s; to open without the lost commits: kiln recover --accept-loss",
+                        why.text);
+    if (found->is_short)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "%.120s: it is damaged or old; to open at the last checkpoint, move it "
+                        "away and run kiln recover --without-log --accept-loss",
+                        why.text);
+    ftk_error_set(&why);
+    return FTK_CORRUPT;
 }
 
 ftk_status
 log_open(kiln_db *db, const struct header *header)
 {
     bool accepted = (db->options.flags & KILN_ACCEPT_LOSS) != 0;
-    ftk_status rc = log_try(db, false, db->newest.lsn, NULL);
+    struct log_findings found;
+    ftk_status rc = log_try(db, false, db->newest.lsn, &found);
     bool clean;
 
     if (rc == FTK_STATE)
@@ -474,12 +491,8 @@ log_open(kiln_db *db, const struct header *header)
     if (rc == FTK_OK && (db->options.flags & KILN_WITHOUT_LOG) != 0)
         rc = FTK_FAIL(FTK_EXISTS, "%s: its log is there; open it with that, or move it away",
                       db->path);
-    if (rc == FTK_CORRUPT) {
-        struct ftk_error why = *ftk_error_last();
-        if (log_was_closed(db, &clean) == FTK_OK && clean)
-            return needless_log(db);
-        ftk_error_set(&why);
-    }
+    if (rc == FTK_CORRUPT)
+        return damage_explain(db, &found);
     if (rc == FTK_NOTFOUND) {
         rc = log_was_closed(db, &clean);
         if (rc != FTK_OK && !accepted)
