@@ -30,11 +30,29 @@ class BackupInfo:
 
 @dataclass(frozen=True)
 class RestoreReport:
-    """The last commit of the result, the earliest and latest within reach, and those replayed."""
+    """The last commit of the result, the earliest and latest within reach, and those replayed.
+
+    time: of the last commit of the result, or None if the log does not record it.
+    other_histories: not 0 if the log also has histories that were not replayed.
+    restored_segments: archived segments of databases that were restored from this one.
+    clock_back, clock_jump: the largest steps of the writer's clock in the log that was read.
+    clock_back_txn_id, clock_jump_txn_id: the first commit after each step, or 0.
+    """
     txn_id: int
     first_txn_id: int
     last_txn_id: int
     commits: int
+    time: datetime | None = None
+    other_histories: int = 0
+    restored_segments: int = 0
+    clock_back: timedelta = timedelta(0)
+    clock_back_txn_id: int = 0
+    clock_jump: timedelta = timedelta(0)
+    clock_jump_txn_id: int = 0
+
+
+def _duration(ns: int) -> timedelta:
+    return timedelta(microseconds=ns // 1000)
 
 
 def _manifest(path: Path) -> c.kiln_backup_info:
@@ -46,8 +64,7 @@ def _manifest(path: Path) -> c.kiln_backup_info:
 def _described(info: c.kiln_backup_info) -> BackupInfo:
     return BackupInfo(info.txn_id, bool(info.flags & c.KILN_BACKUP_INCREMENTAL),
                       bool(info.flags & c.KILN_BACKUP_COMPRESSED),
-                      EPOCH + timedelta(microseconds=info.begun_ns // 1000), info.database_bytes,
-                      info.stream_bytes)
+                      EPOCH + _duration(info.begun_ns), info.database_bytes, info.stream_bytes)
 
 
 def backup_info(path: Path) -> BackupInfo:
@@ -108,7 +125,11 @@ def _restore(path: bytes | None, backups: Source | Sequence[Source],
         callbacks.check(lib.kiln_backup_verify(ct.byref(options), ct.byref(report)))
     else:
         callbacks.check(lib.kiln_restore(path, ct.byref(options), ct.byref(report)))
-    return RestoreReport(report.txn_id, report.first_txn_id, report.last_txn_id, report.commits)
+    return RestoreReport(report.txn_id, report.first_txn_id, report.last_txn_id, report.commits,
+                         EPOCH + _duration(report.txn_ns) if report.txn_ns else None,
+                         report.other_histories, report.restored_segments,
+                         _duration(report.clock_back_ns), report.clock_back_txn_id,
+                         _duration(report.clock_jump_ns), report.clock_jump_txn_id)
 
 
 def restore(path: Path, backups: Source | Sequence[Source], *, archive_dir: Path | None = None,
@@ -126,7 +147,7 @@ def restore(path: Path, backups: Source | Sequence[Source], *, archive_dir: Path
                     rfl_dir=as_path(rfl_dir))
     if isinstance(until, datetime):
         options.target = c.KILN_RESTORE_TIME
-        options.target_value = unsigned(microseconds(until) * 1000)
+        options.target_value = unsigned(microseconds(until) * 1000 + 999)  # to its last ns
     elif until is not None:
         options.target, options.target_value = c.KILN_RESTORE_TXN, unsigned(until)
     return _restore(as_path(path) or b"", backups, options, progress)

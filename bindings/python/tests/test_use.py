@@ -5,6 +5,7 @@ import inspect
 import io
 import logging
 import math
+import shutil
 from array import array
 from datetime import datetime, timedelta, timezone
 from itertools import islice
@@ -317,6 +318,22 @@ class Care(Case):
             self.assertRaises(kiln.ReadOnlyError, db.write)
         kiln.remove("copy")
         self.assertRaises(kiln.NotFoundError, kiln.open, "copy", create=False)
+
+    def test_report_of_a_restore_after_a_copy_was_put_back(self):
+        with kiln.open("db", archive_dir="archive") as db:
+            db.backup("full")
+        shutil.copytree("db", "snapshot")
+        for path, count in ("db", 10), ("snapshot", 5):
+            with kiln.open(path, archive_dir="archive") as db:
+                self.filled(db, count)
+                db.archive_now()
+        report = kiln.verify_backup("full", archive_dir="archive")
+        self.assertEqual((report.other_histories, report.restored_segments), (1, 0))
+        self.assertEqual(bool(report.clock_back), report.clock_back_txn_id != 0)
+        again = kiln.restore("copy", "full", archive_dir="archive", until=report.time)
+        self.assertEqual(again.txn_id, report.txn_id)
+        with kiln.open("copy") as db, db.read() as txn:
+            self.assertEqual(len(txn.collection("c")), 5)
 
     def test_messages_and_events(self):
         events = []
