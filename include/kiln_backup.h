@@ -41,6 +41,7 @@ typedef struct kiln_backup_info {
     uint64_t saved_bytes;    /* of the pages that it holds */
     uint64_t stream_bytes;   /* of the backup itself */
     uint64_t log_position;   /* a restore from it needs the log from here on */
+    uint64_t log_history;    /* identifies the log's history at log_position; 0: not known */
 } kiln_backup_info;
 static inline void kiln_backup_info_init(kiln_backup_info *info) { KILN_SIZED(info); }
 

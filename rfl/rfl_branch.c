@@ -12,6 +12,7 @@
 
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
+#include "rfl/rfl_view.h"
 
 ftk_status
 rfl__segment_header_read(struct ftk_file *file, struct rfl__segment_header *header_out)
@@ -44,6 +45,7 @@ rfl__tree_add(struct rfl__tree *tree, const struct ftk_dir *dir, struct ftk_file
 {
     struct rfl__node node = {.created_ns = header->created_ns,
                              .archived = archived,
+                             .is_repeat = rfl_archive_name_is_extended(rfl__file_name(file->path)),
                              .lsn_reached = rfl__header_lsn_end(header)};
     ftk_status rc;
 
@@ -214,6 +216,7 @@ parents_find(struct rfl__node *nodes, size_t count)
 
     for (size_t i = 0; i < count; i++) {
         struct rfl__node *node = &nodes[i], *parent = parent_find(nodes, i, span_max);
+        const bool has_open = node->active_ns != 0; /* then the clock of earlier opens is ignored */
 
         if (node->segment->lsn_end - node->segment->lsn_begin > span_max)
             span_max = node->segment->lsn_end - node->segment->lsn_begin;
@@ -226,7 +229,8 @@ parents_find(struct rfl__node *nodes, size_t count)
         parent->has_child = true;
         node->reachable = parent->reachable;
         node->diverges = parent->diverges;
-        if (node->active_ns < parent->active_ns)
+        node->is_repeat |= parent->is_repeat;
+        if (!has_open && node->active_ns < parent->active_ns)
             node->active_ns = parent->active_ns;
         if (!is_complete(parent))
             node->lsn_reached = parent->lsn_reached;
@@ -248,8 +252,42 @@ nodes_sort(struct rfl__node *nodes, size_t count)
     return irregular;
 }
 
+/* Follow the salts backwards from the start.  The records of one open form one line, so a segment
+ * that ends with the salt at a later LSN precedes that LSN, also across a gap. */
+static ftk_status
+predecessors_find(const struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start)
+{
+    size_t count;
+    struct rfl__node *nodes = rfl__tree_nodes(tree, &count);
+    uint64_t lsn = lsn_start;
+    uint32_t salt = salt_start;
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = count; i-- > 0 && salt != 0;) {
+        struct rfl__node *node = &nodes[i];
+
+        if (node->segment->lsn_end > lsn_start) {
+            uint32_t salt_found = 0;
+            enum passage passage;
+
+            FTK_TRY(node_probe(tree, node, lsn_start, &salt_found, &passage));
+            node->precedes = passage == PASSES && salt_found == salt_start;
+            node->diverges = passage != ENDS_BEFORE && !node->precedes;
+        } else {
+            node->precedes =
+                node->segment->lsn_end <= lsn && is_complete(node) && node->salt_out == salt;
+        }
+        if (node->precedes && node->segment->lsn_records <= lsn) {
+            lsn = node->segment->lsn_records;
+            salt = node->salt_in;
+        }
+    }
+out:
+    return rc;
+}
+
 ftk_status
-rfl__tree_link(struct rfl__tree *tree)
+rfl__tree_link(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start)
 {
     size_t count;
     struct rfl__node *nodes = rfl__tree_nodes(tree, &count);
@@ -258,6 +296,7 @@ rfl__tree_link(struct rfl__tree *tree)
     (void)nodes_sort(nodes, count);
     for (size_t i = 0; i < count; i++)
         FTK_TRY(node_read(tree, &nodes[i], nodes[i].segment->lsn_records, UINT64_MAX));
+    FTK_TRY(predecessors_find(tree, lsn_start, salt_start));
     parents_find(nodes, count);
 out:
     return rc;

@@ -20,15 +20,17 @@
 struct rfl__node {
     struct rfl__segment *segment;
     uint64_t created_ns;
-    bool archived; /* false: it is in the log's own directory */
+    bool archived;  /* false: it is in the log's own directory */
+    bool is_repeat; /* another history archived its number first, or that of one of its ancestors */
     /* The rest is set by rfl__tree_link or rfl__tree_branches.  A salt of 0 is not known. */
     struct rfl__node *parent;
     uint32_t salt_in, salt_out; /* before its first record; at lsn_reached */
     uint64_t lsn_reached;       /* the chain of records ends here */
     uint64_t lsn_root;          /* where its oldest ancestor begins */
-    uint64_t active_ns;         /* when its history last began an open or a segment, up to here */
-    bool reachable;             /* it is on a branch */
-    bool diverges;              /* it covers the start, but with records of another history */
+    uint64_t active_ns; /* when its last open began, or that open's last segment up to here */
+    bool reachable;     /* it is on a branch */
+    bool diverges;      /* it covers the start, but with records of another history */
+    bool precedes;      /* rfl__tree_link: the salts prove that it leads to the start */
     bool has_child;
 };
 
@@ -57,12 +59,16 @@ ftk_status rfl__tree_add(struct rfl__tree *tree, const struct ftk_dir *dir, stru
                          const struct rfl__segment_header *header, bool archived);
 void rfl__tree_release(struct rfl__tree *tree);
 
-/* Read every segment, sort the nodes by LSN and find their parents.  errors: FTK_NOMEM, FTK_IO. */
-ftk_status rfl__tree_link(struct rfl__tree *tree);
+/*
+ * Read every segment, sort the nodes by LSN and find their parents.  Unless salt_start is 0, also
+ * find the segments that precede the start or diverge from it.  None may begin after it.
+ * errors: FTK_NOMEM, FTK_IO.
+ */
+ftk_status rfl__tree_link(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start);
 
 /*
- * The same, and find the branches that pass through lsn_start with salt_start.  Every segment must
- * end after lsn_start.  If they form one row, only the first one is read.
+ * Link the nodes and find the branches that pass through lsn_start with salt_start.  Every segment
+ * must end after lsn_start.  If they form one row, only the first one is read.
  * errors: FTK_NOMEM, FTK_IO; FTK_FOREIGN: salt_start is 0, and several histories have that LSN.
  */
 ftk_status rfl__tree_branches(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start);

@@ -6,7 +6,7 @@
 struct pruning {
     const struct rfl_prune_options *options;
     struct ftk_dir *dir;
-    struct rfl__tree tree; /* the owner's segments that end at or before lsn_start */
+    struct rfl__tree tree; /* the owner's segments that begin at or before lsn_start */
     uint64_t owned;        /* all of the owner's segments */
     uint64_t lsn_end_max;
 };
@@ -32,7 +32,7 @@ owned_note(void *context, const char *name)
     pruning->owned++;
     if (rfl__header_lsn_end(&header) > pruning->lsn_end_max)
         pruning->lsn_end_max = rfl__header_lsn_end(&header);
-    if (rfl__header_lsn_end(&header) <= pruning->options->lsn_start)
+    if (header.lsn_records <= pruning->options->lsn_start)
         rc = rfl__tree_add(&pruning->tree, pruning->dir, file, &header, true);
 out:
     ftk_file_close(file);
@@ -41,19 +41,34 @@ out:
     return rc;
 }
 
+/* placed: the archive shows which of its histories, if any, the start belongs to. */
+static bool
+is_obsolete(const struct pruning *pruning, const struct rfl__node *node, bool placed)
+{
+    const uint64_t lsn_end = node->segment->lsn_end;
+
+    if (lsn_end > pruning->options->lsn_start || lsn_end == pruning->lsn_end_max)
+        return false;
+    if (node->precedes)
+        return true;
+    return node->active_ns <= pruning->options->start_ns && !(placed && node->is_repeat);
+}
+
 static ftk_status
 owned_remove(const struct pruning *pruning, struct rfl_pruned *pruned)
 {
     const struct rfl_prune_options *options = pruning->options;
     size_t count;
     const struct rfl__node *nodes = rfl__tree_nodes(&pruning->tree, &count);
+    bool placed = false;
 
+    for (size_t i = 0; i < count; i++)
+        placed |= nodes[i].precedes || nodes[i].diverges;
     for (size_t i = 0; i < count; i++) {
         const char *name = rfl__file_name(nodes[i].segment->path);
         ftk_status rc;
 
-        if (nodes[i].segment->lsn_end == pruning->lsn_end_max ||
-            nodes[i].active_ns > options->start_ns)
+        if (!is_obsolete(pruning, &nodes[i], placed))
             continue;
         rc = options->dry_run ? FTK_OK : ftk_dir_remove(pruning->dir, name);
         if (rc != FTK_OK && rc != FTK_NOTFOUND) /* NOTFOUND: a concurrent pruning removed it */
@@ -81,7 +96,7 @@ rfl_archive_prune(const struct rfl_prune_options *options, struct rfl_pruned *pr
     FTK_TRY(ftk_dir_open(options->disk, options->dir, &pruning.dir));
     FTK_TRY(ftk_dir_list(pruning.dir, owned_note, &pruning));
     pruned_out->kept = pruning.owned;
-    FTK_TRY(rfl__tree_link(&pruning.tree));
+    FTK_TRY(rfl__tree_link(&pruning.tree, options->lsn_start, options->salt_start));
     rc = owned_remove(&pruning, pruned_out);
 out:
     rfl__tree_release(&pruning.tree);

@@ -93,6 +93,14 @@ rfl_archive_name_extend(char name_inout[RFL_ARCHIVE_NAME_BYTES], uint64_t checks
              "-%016" PRIx64 RFL_SEGMENT_SUFFIX, checksum);
 }
 
+bool
+rfl_archive_name_is_extended(const char *name)
+{
+    uint64_t number;
+
+    return name_parse(name, &number) == RFL_ARCHIVE_NAME_BYTES - 1;
+}
+
 /* Rule 4. */
 static void
 shown_note(struct rfl_view *view, const char *name, uint64_t number)
@@ -218,7 +226,8 @@ rfl_view_describe(const struct rfl_view *view)
 }
 
 /* Rule 1.  A segment that has no ancestor up to the branch's end may be its continuation,
- * unless it is archived and older than the tip: then it is left from an abandoned history. */
+ * unless it is archived and older than the tip: then it is left from an abandoned history.  One
+ * that continues the tip's open is not older, whatever the clock says. */
 void
 rfl_view_select(struct rfl_view *view, size_t branch)
 {
@@ -240,7 +249,7 @@ rfl_view_select(struct rfl_view *view, size_t branch)
     view->own_diverges = view->own_is_short = view->has_others = false;
     for (size_t i = count; i-- > 0;) {
         const struct rfl__node *node = &nodes[i];
-        const bool older = tip != NULL && node->archived &&
+        const bool older = tip != NULL && node->archived && node->salt_in != tip->salt_out &&
                            node->created_ns < (tip->archived ? tip->created_ns : tip->active_ns);
 
         if (node->reachable)
@@ -360,8 +369,12 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
                         "the log has a gap: %.120s ends before LSN %" PRIu64
                         ", so its newest segments are missing",
                         view->own->path, view->lsn_start);
-    if (last != NULL && (view->number_behind != 0 ||
-                         (view->own != NULL && (last->dir == view->archive || scan->filled))))
+    if (last != NULL && view->number_behind == 0 && view->own != NULL && last->dir == view->archive)
+        return FTK_FAIL(FTK_CORRUPT,
+                        "the log has a gap: segment %016" PRIx64 " is missing, or %.80s is an "
+                        "older copy of the log: then restore from it or from the archive, not both",
+                        last->number + 1, view->own->path);
+    if (last != NULL && (view->number_behind != 0 || (view->own != NULL && scan->filled)))
         return FTK_FAIL(FTK_CORRUPT, "the log has a gap: segment %016" PRIx64 " is missing",
                         last->number + 1);
     if (last == NULL && view->number_shown > view->number_last) /* no header tells its number */

@@ -59,6 +59,7 @@ struct rfl_log *rfl_view_log(struct rfl_view *view, uint64_t lsn_end);
 enum { RFL_ARCHIVE_NAME_BYTES = 32 + 2 * (1 + 16) + sizeof(".rfl") };
 ftk_status rfl_archive_name(struct ftk_file *segment, char name_out[RFL_ARCHIVE_NAME_BYTES]);
 void rfl_archive_name_extend(char name_inout[RFL_ARCHIVE_NAME_BYTES], uint64_t checksum);
+bool rfl_archive_name_is_extended(const char *name);
 /* Who copies a segment under that name and more letters sets this mark of the file meanwhile. */
 enum { RFL_ARCHIVE_MARK = 1 };
 
@@ -67,7 +68,8 @@ struct rfl_prune_options {
     const char *dir;
     uint8_t identity[16];
     uint64_t lsn_start;
-    uint64_t start_ns; /* wall clock when the log was at lsn_start, or later */
+    uint32_t salt_start; /* rfl_salt_at(lsn_start); 0: not known */
+    uint64_t start_ns;   /* wall clock when the log was at lsn_start, or later */
     bool dry_run;
     int (*removed)(void *context, const char *name); /* not 0: cancel; may be NULL */
     void *context;
@@ -79,9 +81,13 @@ struct rfl_pruned {
  * Remove from an archive the owner's segments that a view from lsn_start on passes over, the oldest
  * first.  His newest one stays: it shows a view that the archive is his, and one from further back
  * that there is a gap; and it is the one that a log may offer again (README.md, invariant 11).
- * A segment that an open after start_ns wrote to stays too.  It is of a history that began from an
- * older copy, and later backups need it.  To find those, every segment is read before it is
- * removed. errors: FTK_NOTFOUND, FTK_INVALID (the directory is a log's own), FTK_CANCELED,
+ *
+ * A history that began later from an older copy has such segments too, and later backups need them.
+ * So every segment is read first.  One that the salts do not prove to precede the start stays if:
+ *   - an open wrote to it after start_ns; or
+ *   - its history was archived second (an extended name).  This holds whatever the clock did.
+ *
+ * errors: FTK_NOTFOUND, FTK_INVALID (the directory is a log's own), FTK_CANCELED,
  * FTK_READONLY, FTK_IO, FTK_NOMEM.  *pruned_out counts what was done before.
  */
 ftk_status rfl_archive_prune(const struct rfl_prune_options *options,

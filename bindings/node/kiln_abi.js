@@ -58,7 +58,7 @@ const declarations = {
         u32 compression threads u64 bytes_per_second`,
     kiln_backup_info: `u64 size u32 flags page_bytes u8 identity[16] u64 file_number txn_id
         since_txn_id checkpoint_ns begun_ns database_bytes used_bytes saved_bytes stream_bytes
-        log_position`,
+        log_position log_history`,
     kiln_stat: `u64 size u32 page_bytes u64 file_bytes file_pages_free cache_limit_bytes
         cache_used_bytes cache_process_bytes cache_dirty_bytes cache_misses cache_evictions
         checkpoints checkpoint_bytes checkpoint_ns checkpoint_last_bytes checkpoint_last_ns

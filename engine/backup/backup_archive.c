@@ -178,6 +178,7 @@ backup_prune(struct ftk_disk *disk, const char *dir, const kiln_prune_options *g
     FTK_TRY(prune_options_take(&options, &backup, given));
     memcpy(prune.identity, backup.identity, sizeof(prune.identity));
     prune.lsn_start = backup.log_position;
+    prune.salt_start = (uint32_t)backup.log_history;
     prune.start_ns = backup.checkpoint_ns;
     prune.dry_run = (options.flags & KILN_PRUNE_DRY_RUN) != 0;
     prune.removed = options.removed;

@@ -90,7 +90,8 @@ backup__manifest_show(const struct backup_manifest *manifest, kiln_backup_info *
         .begun_ns = manifest->begun_ns,
         .database_bytes = header->pages_end * header->page_bytes,
         .used_bytes = manifest->pages_used * header->page_bytes,
-        .log_position = header->snapshot.lsn};
+        .log_position = header->snapshot.lsn,
+        .log_history = header->history.log_salt};
     memcpy(info_out->identity, header->identity, sizeof(info_out->identity));
 }
 

@@ -124,6 +124,7 @@ class kiln_backup_info(ct.Structure):
         ("saved_bytes", ct.c_uint64),
         ("stream_bytes", ct.c_uint64),
         ("log_position", ct.c_uint64),
+        ("log_history", ct.c_uint64),
     ]
 
 

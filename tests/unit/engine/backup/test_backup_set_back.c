@@ -10,6 +10,8 @@
 
 enum { STEPS = 120, STATES_MAX = 2 * STEPS + 2, COPIES = 3, NAMES_MAX = 256, NAME_BYTES = 96 };
 
+#define DAY_NS (UINT64_C(86400) * 1000000000)
+
 static struct shop shop;
 static uint64_t wall_ns, steady_ns;
 
@@ -337,10 +339,11 @@ a_base_outlasts_more_opens_than_the_header_lists(void)
 }
 
 static void
-pruning_by_an_abandoned_backup_keeps_the_live_history(void)
+prune_by_an_abandoned_backup(uint64_t clock_back_ns)
 {
     static struct copy copy;
     kiln_backup_info undone;
+    uint64_t last_id;
 
     begin("/archive");
     shop_commit(&shop, 10);
@@ -349,15 +352,124 @@ pruning_by_an_abandoned_backup_keeps_the_live_history(void)
         commit_and_archive();
     undone = shop_backup(&shop, "/undone", NULL, 0);
     commit_and_archive();
+    wall_ns -= clock_back_ns;
     set_back(&copy);
     shop_commit(&shop, 10);
     shop_backup(&shop, "/wanted", NULL, 0);
     for (int i = 0; i < 3; i++)
         commit_and_archive();
+    last_id = shop_txn_id(&shop);
     CHECK_EQ(prune(&undone), 4);
     CHECK_EQ(prune(&undone), 0);
-    CHECK_RESTORES(from("/wanted", "/db/rfl", 0, 0), shop_digest(&shop));
+    CHECK_RESTORES(from("/wanted", NULL, KILN_RESTORE_TXN, last_id), shop_digest(&shop));
+    if (clock_back_ns == 0) { /* else the abandoned segments may be later log, past a gap */
+        CHECK_RESTORES(from("/wanted", "/db/rfl", 0, 0), shop_digest(&shop));
+        CHECK_RESTORES(from("/wanted", NULL, 0, 0), shop_digest(&shop));
+    }
+    end();
+}
+
+static void
+pruning_by_an_abandoned_backup_keeps_the_live_history(void)
+{
+    prune_by_an_abandoned_backup(0);
+    prune_by_an_abandoned_backup(DAY_NS); /* a virtual machine is put back with its clock */
+}
+
+static void
+pruning_by_the_live_history_removes_the_abandoned_one(void)
+{
+    static struct copy copy;
+    kiln_backup_info wanted;
+
+    begin("/archive");
+    copy_make(&copy, 0, true);
+    commit_and_archive();
+    commit_and_archive();
+    set_back(&copy);
+    for (int i = 0; i < 3; i++)
+        commit_and_archive();
+    wanted = shop_backup(&shop, "/wanted", NULL, 0);
+    commit_and_archive();
+    CHECK_EQ(prune(&wanted), 2 + 3);
     CHECK_RESTORES(from("/wanted", NULL, 0, 0), shop_digest(&shop));
+    end();
+}
+
+static void
+a_clock_that_was_once_ahead_affects_neither_pruning_nor_the_choice_of_a_history(void)
+{
+    static struct copy copy;
+    kiln_backup_info last;
+
+    begin("/archive");
+    shop_backup(&shop, "/first", NULL, 0);
+    wall_ns += DAY_NS;
+    reopen();
+    commit_and_archive();
+    wall_ns -= DAY_NS;
+    for (int i = 0; i < 3; i++)
+        commit_and_archive();
+    last = shop_backup(&shop, "/last", NULL, 0);
+    copy_make(&copy, 0, true);
+    for (int i = 0; i < 3; i++)
+        commit_and_archive();
+    set_back(&copy);
+    commit_and_archive();
+    CHECK_RESTORES(from("/first", NULL, 0, 0), shop_digest(&shop));
+    CHECK_EQ(prune(&last), 4);
+    CHECK_RESTORES(from("/last", NULL, 0, 0), shop_digest(&shop));
+    end();
+}
+
+static int
+name_compare(const void *left, const void *right)
+{
+    return strcmp(left, right);
+}
+
+static void
+a_gap_is_refused_although_the_clock_went_back_in_it(void)
+{
+    static struct names names;
+    struct ftk_dir *archive;
+    uint64_t ignored;
+
+    begin("/archive");
+    shop_backup(&shop, "/backup", NULL, 0);
+    for (int i = 0; i < 4; i++) {
+        wall_ns -= DAY_NS;
+        commit_and_archive();
+    }
+    archive = dir_list("/archive", &names);
+    REQUIRE(names.count == 4);
+    qsort(names.all, names.count, NAME_BYTES, name_compare);
+    REQUIRE_OK(ftk_dir_remove(archive, names.all[1]));
+    ftk_dir_close(archive);
+    CHECK_STATUS(restore(from("/backup", NULL, 0, 0), &ignored), FTK_CORRUPT);
+    CHECK_HAS(ftk_error_last()->text, "gap");
+    end();
+}
+
+/* Such a log cannot be told from a stale copy of the log, so the error names both choices. */
+static void
+a_lost_log_that_ends_before_the_archive_is_refused_with_the_reason(void)
+{
+    static struct copy copy;
+    kiln_restore_options options = from("/backup", "/copy0/rfl", 0, 0);
+    uint64_t at_copy, ignored;
+
+    begin("/archive");
+    shop_backup(&shop, "/backup", NULL, 0);
+    shop_commit(&shop, 10);
+    at_copy = shop_digest(&shop);
+    copy_make(&copy, 0, true);
+    commit_and_archive();
+    commit_and_archive();
+    CHECK_STATUS(restore(options, &ignored), FTK_CORRUPT);
+    CHECK_HAS(ftk_error_last()->text, "older copy");
+    options.archive_dir = NULL;
+    CHECK_RESTORES(options, at_copy);
     end();
 }
 
@@ -669,6 +781,10 @@ TEST_MAIN("backup_set_back", TEST(each_history_is_archived_and_restored_by_itsel
           TEST(an_abandoned_backup_is_no_base_and_no_link),
           TEST(a_base_outlasts_more_opens_than_the_header_lists),
           TEST(pruning_by_an_abandoned_backup_keeps_the_live_history),
+          TEST(pruning_by_the_live_history_removes_the_abandoned_one),
+          TEST(a_clock_that_was_once_ahead_affects_neither_pruning_nor_the_choice_of_a_history),
+          TEST(a_gap_is_refused_although_the_clock_went_back_in_it),
+          TEST(a_lost_log_that_ends_before_the_archive_is_refused_with_the_reason),
           TEST(a_data_file_does_not_open_with_the_log_of_another_history),
           TEST(the_report_shows_a_database_that_was_restored_from_this_one),
           TEST(the_end_of_the_log_is_reached_by_its_time_or_with_the_lost_log),
