@@ -79,7 +79,7 @@ node_find(const struct memory_disk *disk, const char *name, struct memory_node *
     for (*node_out = disk->nodes; *node_out != NULL; *node_out = (*node_out)->next)
         if (*name != 0 && strcmp((*node_out)->name, name) == 0)
             return FTK_OK;
-    return FTK_FAIL(FTK_NOTFOUND, "there is no %s in memory", name);
+    return FTK_FAIL(FTK_NOTFOUND, "in-memory file %s does not exist", name);
 }
 
 static ftk_status
@@ -88,9 +88,9 @@ name_check(const struct memory_disk *disk, const char *name)
     struct memory_node *node;
 
     if (*name == 0 || strlen(name) >= NAME_BYTES || strchr(name, '/') != NULL)
-        return FTK_FAIL(FTK_INVALID, "a file in memory cannot be called \"%s\"", name);
+        return FTK_FAIL(FTK_INVALID, "invalid name for an in-memory file: \"%s\"", name);
     if (node_find(disk, name, &node) == FTK_OK)
-        return FTK_FAIL(FTK_EXISTS, "there is a %s in memory already", name);
+        return FTK_FAIL(FTK_EXISTS, "in-memory file %s already exists", name);
     return FTK_OK;
 }
 
@@ -185,7 +185,8 @@ memory_mkdir(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path)
 {
     (void)disk;
     (void)dir;
-    return FTK_FAIL(FTK_EXISTS, "%s: there is one directory in memory", path);
+    return FTK_FAIL(FTK_EXISTS, "cannot create %s: an in-memory database has only one directory",
+                    path);
 }
 
 static ftk_status
@@ -365,7 +366,7 @@ resize(struct ftk_file *file, uint64_t size, bool may_cut)
     if (((struct memory_file *)file)->read_only) {
         rc = FTK_FAIL(FTK_READONLY, "%s is open read-only", file->path);
     } else if (size > node->size && size - node->size > disk->capacity - disk->used) {
-        rc = FTK_FAIL(FTK_NOSPACE, "%s may take no more than %llu bytes of memory", file->path,
+        rc = FTK_FAIL(FTK_NOSPACE, "%s would exceed its memory limit of %llu bytes", file->path,
                       (unsigned long long)disk->capacity);
     } else if (size > node->size) {
         disk->used += size - node->size;

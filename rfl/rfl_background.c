@@ -336,7 +336,7 @@ static void
 shortage_tell(struct rfl_log *log, ftk_status prepared)
 {
     if (prepared != FTK_OK && !log->shortage_told)
-        ftk_log(log->messages, FTK_LOG_WARNING, "%s: no log segment could be prepared ahead: %s",
+        ftk_log(log->messages, FTK_LOG_WARNING, "%s: cannot preallocate a log segment: %s",
                 log->dir, ftk_error_last()->text);
     log->shortage_told = prepared != FTK_OK || (log->shortage_told && rfl__disk_is_tight(log));
 }

@@ -150,7 +150,7 @@ run(void *context)
         }
         pause_ns = rc == FTK_OK ? (more ? pause_after(&step) : 0) : retry_ns;
         if (rc != FTK_OK && rc != FTK_CANCELED)
-            ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a task is held up: %s", db->path,
+            ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a background task is blocked: %s", db->path,
                     ftk_error_last()->text);
         ftk_mutex_lock(&worker->mutex);
         if (rc != FTK_OK && rc != FTK_CANCELED) {
@@ -229,7 +229,7 @@ caller_step(kiln_db *db, uint32_t work, uint32_t timeout_ms, bool *more_out)
     worker->busy = true;
     ftk_mutex_unlock(&worker->mutex);
     if (busy)
-        return FTK_ANSWER(FTK_WOULDBLOCK, "another step is under way");
+        return FTK_ANSWER(FTK_WOULDBLOCK, "another task step is in progress");
     rc = db_extension_records.step(db, &step, work, &worker->job, more_out);
     ftk_mutex_lock(&worker->mutex);
     worker->busy = false;
@@ -244,13 +244,14 @@ extension_tasks_step(kiln_db *db, uint32_t work, bool *more_out)
     ftk_status rc = db_check_caller(db);
 
     if (rc == FTK_OK && worker_has_thread(db))
-        rc = FTK_FAIL(FTK_STATE, "a thread does the tasks: open with KILN_MANUAL_TASKS");
+        rc = FTK_FAIL(FTK_STATE, "tasks run on a background thread; to step them, open with "
+                                 "KILN_MANUAL_TASKS");
     if (rc != FTK_OK)
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);
     rc = caller_step(db, work == 0 ? WORK_DEFAULT : work, UINT32_MAX, more_out);
     if (rc == FTK_WOULDBLOCK)
-        rc = FTK_FAIL(FTK_STATE, "another step is under way");
+        rc = FTK_FAIL(FTK_STATE, "another task step is in progress");
     rc = db_answer(db, rc);
     atomic_fetch_sub(&db->open_txns, 1);
     return rc;
@@ -289,9 +290,9 @@ advance(kiln_db *db, uint64_t deadline_ns, uint64_t errors)
     if (rc != FTK_OK)
         return rc;
     if (db->read_only)
-        return FTK_FAIL(FTK_READONLY, "the database is open read-only: its tasks rest");
+        return FTK_FAIL(FTK_READONLY, "the database is open read-only: its tasks are paused");
     if (now_ns >= deadline_ns)
-        return FTK_FAIL(FTK_TIMEOUT, "the task has not ended in time");
+        return FTK_FAIL(FTK_TIMEOUT, "timed out waiting for the task");
     if (db->sink != NULL && !db->manual && db->sink->ops->admit(db, NULL) != FTK_OK) {
         ftk_clock_sleep_ns(SLICE_NS_MIN); /* the leader does the work */
         return FTK_OK;
@@ -351,8 +352,9 @@ worker_begin(kiln_db *db)
     some = some && wake(db) != FTK_OK;
     ftk_mutex_unlock(&db->worker.mutex);
     if (some)
-        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: tasks rest until one is made or waited for: %s",
-                db->path, ftk_error_last()->text);
+        ftk_log(&db->log_to, FTK_LOG_WARNING,
+                "%s: background tasks are paused until one is created or waited for: %s", db->path,
+                ftk_error_last()->text);
 }
 
 void

@@ -97,7 +97,7 @@ dir_check(const struct ftk_dir *dir, struct ftk_file **left_out)
     ftk_status rc = ftk_dir_identify(dir, DATA_FILE, &data);
 
     if (rc == FTK_OK)
-        return FTK_FAIL(FTK_EXISTS, "there is a database in %.200s", dir->path);
+        return FTK_FAIL(FTK_EXISTS, "a database already exists in %.200s", dir->path);
     if (rc == FTK_NOTFOUND)
         rc = ftk_file_open_in(dir, DATA_FILE_NEW, FTK_OPEN_READ_ONLY, left_out);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;

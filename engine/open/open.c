@@ -587,7 +587,7 @@ open_data(kiln_db *db)
         rc = create(db);
     } else if (rc == FTK_OK) {
         rc = db->options.flags & KILN_EXCLUSIVE
-                 ? FTK_FAIL(FTK_EXISTS, "there is a database in %s", db->path)
+                 ? FTK_FAIL(FTK_EXISTS, "a database already exists in %s", db->path)
                  : data_lock(db);
         if (rc == FTK_OK && !db->read_only)
             rc = creation_forget(db);

@@ -50,7 +50,7 @@ data_claim(const kiln_db *db, const char *name, struct ftk_file **file_out, stru
     FTK_TRY(ftk_file_open_in(db->dir, name, flags, file_out));
     FTK_TRY(ftk_file_lock(*file_out, true));
     if (ftk_file_is_marked(*file_out, 0, INT64_MAX))
-        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s: somebody reads it", (*file_out)->path));
+        FTK_TRY(FTK_FAIL(FTK_INUSE, "%s is in use by a reader", (*file_out)->path));
     rc = header_read(*file_out, header, &whole);
     if (rc == FTK_VERSION)
         rc = format1_claim(*file_out, header);
@@ -90,7 +90,7 @@ rest_remove(kiln_db *db, const struct header *header, const char *name, struct r
     ftk_status rc = log_remove(db, header, removal);
 
     if (rc == FTK_FOREIGN) {
-        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a log stays: %s", db->path,
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: a log was not removed: %s", db->path,
                 ftk_error_last()->text);
         rc = FTK_OK;
     }
@@ -110,7 +110,7 @@ db_removal_check(const kiln_db *db)
     ftk_file_close(file);
     if (rc == FTK_OK)
         return FTK_FAIL(FTK_EXISTS,
-                        "%s: a removal was interrupted here, and must end first: kiln_remove, or "
+                        "%s: a removal was interrupted; complete it first with kiln_remove or "
                         "gigatest --overwrite",
                         db->path);
     return is_nothing(rc) ? FTK_OK : rc;
@@ -143,7 +143,8 @@ left_over_remove(const kiln_db *db, const struct header *header)
             return rc;
     }
     return FTK_FAIL(FTK_FOREIGN,
-                    "%s/" DATA_FILE_REMOVED " is not what a removal has left: move it away",
+                    "%s/" DATA_FILE_REMOVED
+                    " is not left over from an interrupted removal: move it away",
                     db->path);
 }
 

@@ -159,7 +159,8 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
         } else if (!ftk_cond_wait_until(&wait.cond, &db->queue_mutex, deadline) && !wait.granted &&
                    !is_first_of_program(db, &wait)) {
             queue_remove(db, &wait);
-            rc = FTK_FAIL(FTK_TIMEOUT, "no write transaction within %u ms", timeout_ms);
+            rc = FTK_FAIL(FTK_TIMEOUT, "timed out after %u ms waiting for the writer lock",
+                          timeout_ms);
             break;
         }
     }

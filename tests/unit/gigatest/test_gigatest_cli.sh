@@ -128,13 +128,13 @@ run 0 --verify --db far --rfl-dir farlog --remove --quiet
 run 0 1000 --db far --rfl-dir farlog --quiet
 run 0 1000 --db far --overwrite --rfl-dir farlog --quiet
 run 0 1000 --db far --overwrite --rfl-dir farlog2 --quiet
-says err.txt "a log stays"
+says err.txt "a log was not removed"
 ls farlog/*.rfl >/dev/null 2>&1 || fault "--overwrite removed a log that was not named"
 dd if=/dev/zero of=far/data.kdb bs=4096 seek=16 count=40 conv=notrunc status=none # damaged
 run 0 1000 --db far --overwrite --rfl-dir farlog2 --quiet
 cp -a far copy
 run 0 --verify --db copy --remove --quiet
-says err.txt "a log stays"
+says err.txt "a log was not removed"
 ls farlog2/*.rfl >/dev/null 2>&1 || fault "--remove of a copy took its original's log"
 # a directory that was given to another database keeps its log, and a link to one keeps working
 run 0 1000 --db giver --rfl-dir shared --quiet
@@ -142,7 +142,7 @@ mkdir away && mv shared/* away/
 run 0 1000 --db taker --rfl-dir shared --quiet
 run 2 1000 --db giver --overwrite --rfl-dir shared --quiet
 run 0 1000 --db giver --overwrite --quiet
-says err.txt "a log stays"
+says err.txt "a log was not removed"
 run 0 --verify --db taker --quiet
 mkdir -p disk2/log && ln -s disk2/log link
 run 0 1000 --db linked --rfl-dir link --quiet

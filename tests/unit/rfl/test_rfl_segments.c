@@ -265,7 +265,7 @@ message(void *context, enum ftk_log_level level, const char *text)
     bool locked = false;
 
     (void)context;
-    if (level != FTK_LOG_WARNING || strstr(text, "prepared ahead") == NULL)
+    if (level != FTK_LOG_WARNING || strstr(text, "cannot preallocate") == NULL)
         return;
     while (!locked && ftk_clock_ns() < deadline)
         locked = ftk_mutex_try_lock(&log_->mutex);

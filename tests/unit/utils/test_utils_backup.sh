@@ -57,7 +57,7 @@ if "${unprivileged[@]}" sh -c '! mkdir shut/probe' 2>/dev/null; then
     done
 fi
 run 1 restore db full
-says err.txt "there is a database in db"
+says err.txt "a database already exists in db"
 run 2 restore new full --to-time yesterday
 run 2 restore new full --to-time "$time" --to-txn 1
 run 2 restore new - -

@@ -243,7 +243,7 @@ a_conversion_that_cannot_finish_changes_nothing(void)
     struct simdisk *disk = simulated("killed", "/db/rfl");
     kiln_options options = engine_options(KILN_CREATE | KILN_EXCLUSIVE);
 
-    is_refused(disk, &options, FTK_EXISTS, "there is a database");
+    is_refused(disk, &options, FTK_EXISTS, "a database already exists");
     options.flags = KILN_EXTERNAL_LOG;
     is_refused(disk, &options, FTK_INVALID, "without an external log");
     options.flags = KILN_SECONDARY;
