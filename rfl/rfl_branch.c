@@ -327,8 +327,9 @@ roots_find(struct rfl__tree *tree, uint64_t lsn_start, uint32_t salt_start)
             continue;
         if (!salts_agree(salt, salt_seen))
             FTK_TRY(FTK_FAIL(FTK_FOREIGN,
-                             "several histories have LSN %" PRIu64 ", and the backup is too old to "
-                             "name its own: move away the log of the others, such as %.100s",
+                             "several histories contain LSN %" PRIu64 ", and the backup is too "
+                             "old to identify its own: move away the logs of the others, such "
+                             "as %.100s",
                              lsn_start, nodes[i].segment->path));
         nodes[i].salt_out = salt;
         salt_seen = salt != 0 ? salt : salt_seen;

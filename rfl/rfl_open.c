@@ -42,8 +42,8 @@ static ftk_status
 damaged(const struct rfl__segment *segment, uint64_t lsn)
 {
     return FTK_FAIL(FTK_CORRUPT,
-                    "%s: damaged log record at offset %" PRIu64 " (LSN %" PRIu64
-                    "): records behind it say that it was durable",
+                    "%s: damaged log record at offset %" PRIu64 " (LSN %" PRIu64 "): later "
+                    "records show that it was durable",
                     segment->path, rfl__offset(segment, lsn), lsn);
 }
 
@@ -60,7 +60,7 @@ missing_check(const struct rfl__scan *scan)
         return FTK_OK;
     return FTK_FAIL(FTK_CORRUPT,
                     "%s: log segment %016" PRIx64 RFL_SEGMENT_SUFFIX
-                    " is missing: the one before says that the log goes on there",
+                    " is missing: the previous segment says that the log continues there",
                     scan->log->dir, segment->number + 1);
 }
 
@@ -177,7 +177,8 @@ end_find(struct rfl_log *log, const struct rfl_options *options, uint64_t lsn_st
 
     end->lsn_sure = lsn_start;
     if (lsn_start < segment->lsn_records)
-        return FTK_FAIL(FTK_CORRUPT, "%s: the log begins at LSN %" PRIu64 ", needed from %" PRIu64,
+        return FTK_FAIL(FTK_CORRUPT,
+                        "%s: the log begins at LSN %" PRIu64 ", but is needed from LSN %" PRIu64,
                         log->dir, segment->lsn_records, lsn_start);
     while (segment->next != NULL && lsn_start >= segment->lsn_end)
         segment = segment->next;
@@ -274,7 +275,7 @@ log_begin_anew(struct rfl_log *log, uint64_t lsn_start, struct end *end)
     ftk_status rc;
 
     ftk_log(log->messages, FTK_LOG_WARNING,
-            "%s: the log ends at LSN %" PRIu64 " and is begun anew at %" PRIu64, log->dir, end->lsn,
+            "%s: the log ends at LSN %" PRIu64 " and restarts at LSN %" PRIu64, log->dir, end->lsn,
             lsn_start);
     rc = rfl__watermark_lower(log, lsn_start);
     if (rc == FTK_OK)
@@ -417,8 +418,8 @@ rewritten_check(struct rfl_log *log, const struct end *end)
     FTK_TRY(chain_follow(&scan, end->lsn, NULL, &chain));
     if (scan.lsn != end->lsn || scan.salt != end->salt)
         rc = FTK_FAIL(FTK_IO,
-                      "%s: the log had been read to LSN %" PRIu64 " and now ends at %" PRIu64
-                      ": what a failed process left was lost meanwhile, open again",
+                      "%s: the log was read to LSN %" PRIu64 " but now ends at %" PRIu64 ": "
+                      "unsynced writes of a failed process were lost; open the database again",
                       log->dir, end->lsn, scan.lsn);
 out:
     rfl__scan_release(&scan);
@@ -592,8 +593,7 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
     }
     if (rc == FTK_NOTFOUND && log->home != NULL && create && !log->read_only) {
         if (lsn_start > 0 && !options->allow_short)
-            return FTK_FAIL(FTK_CORRUPT,
-                            "%s: holds no log, one that reaches LSN %" PRIu64 " is needed",
+            return FTK_FAIL(FTK_CORRUPT, "%s: no log found; it is needed up to LSN %" PRIu64,
                             log->dir, lsn_start);
         return log_create(log, options, lsn_start, end);
     }
@@ -610,7 +610,8 @@ log_find(struct rfl_log *log, const struct rfl_options *options, bool create, ui
     }
     if (options->allow_short && !log->read_only)
         return log_begin_anew(log, lsn_start, end);
-    return FTK_FAIL(FTK_CORRUPT, "%s: the log ends at LSN %" PRIu64 ", needed to %" PRIu64,
+    return FTK_FAIL(FTK_CORRUPT,
+                    "%s: the log ends at LSN %" PRIu64 ", but is needed up to LSN %" PRIu64,
                     log->dir, end->lsn, lsn_start);
 }
 
@@ -625,7 +626,7 @@ rfl_make_room(const struct rfl_options *options)
     FTK_TRY(rfl__home_open(log, options, true));
     rc = rfl__segments_load(log, 0);
     if (rc == FTK_OK)
-        rc = FTK_FAIL(FTK_EXISTS, "%s: there is a log", log->dir);
+        rc = FTK_FAIL(FTK_EXISTS, "%s: a log already exists", log->dir);
     else if (rc == FTK_NOTFOUND)
         rc = rfl__segment_first_room(log);
     if (rc == FTK_OK)
@@ -647,7 +648,7 @@ rfl_open(const struct rfl_options *options, bool create, uint64_t lsn_start,
     if (lsn_start % 8 != 0 || lsn_start > INT64_MAX ||
         (options->segment_bytes != 0 && (options->segment_bytes < RFL_SEGMENT_BYTES_MIN ||
                                          options->segment_bytes % RFL_BLOCK != 0)))
-        return FTK_FAIL(FTK_INVALID, "%s: impossible log options", options->dir);
+        return FTK_FAIL(FTK_INVALID, "%s: invalid log options", options->dir);
     FTK_TRY(rfl__log_new(options, &log));
     FTK_TRY(log_find(log, options, create, lsn_start, &end));
     log->salt = end.salt;

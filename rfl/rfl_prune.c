@@ -21,7 +21,7 @@ owned_note(void *context, const char *name)
     ftk_status rc;
 
     if (strcmp(name, RFL_LOCK_NAME) == 0)
-        return FTK_FAIL(FTK_INVALID, "%.200s is the directory of a log, and no archive",
+        return FTK_FAIL(FTK_INVALID, "%.200s is a log directory, not an archive",
                         pruning->dir->path);
     if (!rfl__is_segment_name(name))
         return FTK_OK;
@@ -76,7 +76,7 @@ owned_remove(const struct pruning *pruning, struct rfl_pruned *pruned)
         pruned->kept--;
         pruned->removed++;
         if (options->removed != NULL && options->removed(options->context, name) != 0)
-            return FTK_FAIL(FTK_CANCELED, "the pruning was canceled");
+            return FTK_FAIL(FTK_CANCELED, "pruning was canceled");
     }
     return pruned->removed > 0 && !options->dry_run ? ftk_dir_sync(pruning->dir) : FTK_OK;
 }

@@ -283,7 +283,8 @@ rfl_view_open(const struct rfl_view_options *options, struct rfl_view **view_out
     rc = dir_look(&listing, options->log_dir, &view->own);
     if (rc == FTK_OK && options->log_dir != NULL && listing.ours == 0 &&
         view->nameless.status == FTK_OK) /* a log always has a segment */
-        rc = FTK_FAIL(FTK_NOTFOUND, "%s has no segment of a log: name the directory with the *%s",
+        rc = FTK_FAIL(FTK_NOTFOUND,
+                      "%s has no log segments: specify the directory that contains the *%s",
                       options->log_dir, RFL_SEGMENT_SUFFIX);
     if (rc == FTK_OK)
         rc = dir_look(&listing, options->archive_dir, &view->archive);
@@ -316,8 +317,8 @@ static ftk_status
 enter(struct rfl__scan *scan, struct rfl__segment *segment, uint64_t lsn)
 {
     if (segment->bytes < rfl__offset(segment, segment->lsn_end))
-        return FTK_FAIL(FTK_CORRUPT, "%s is cut: it has %" PRIu64 " bytes", segment->path,
-                        segment->bytes);
+        return FTK_FAIL(FTK_CORRUPT, "%s is truncated: it has only %" PRIu64 " bytes",
+                        segment->path, segment->bytes);
     return rfl__scan_enter(scan, segment, lsn);
 }
 
@@ -355,13 +356,13 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
     }
     if (view->own_diverges)
         return FTK_FAIL(FTK_FOREIGN,
-                        "the log in %.120s is of another history than the backup: the database was "
-                        "put back from an older copy",
+                        "the log in %.120s belongs to another history than the backup: the "
+                        "database was restored from an older copy",
                         view->own->path);
     if (last == NULL && view->number_behind != 0)
         return FTK_FAIL(FTK_CORRUPT,
-                        "the log has a gap: the segment with LSN %" PRIu64
-                        " is missing, and the next one that is there has number %016" PRIx64,
+                        "the log has a gap: the segment with LSN %" PRIu64 " is missing, and "
+                        "the next available segment is %016" PRIx64,
                         view->lsn_start, view->number_behind);
     if (view->own_is_short ||
         (last == NULL && view->own != NULL && view->own_end < view->lsn_start))
@@ -379,13 +380,13 @@ end_judge(const struct rfl_view *view, const struct rfl__scan *scan)
                         last->number + 1);
     if (last == NULL && view->number_shown > view->number_last) /* no header tells its number */
         return FTK_FAIL(FTK_CORRUPT,
-                        "the log goes on, but the segment with LSN %" PRIu64
-                        " is missing: %s is not read, since it is not whole or has another form",
+                        "the log continues, but the segment with LSN %" PRIu64 " is missing: %s "
+                        "is skipped because it is incomplete or has another format",
                         view->lsn_start, view->name_shown);
     if (view->number_shown > view->number_last)
         return FTK_FAIL(FTK_CORRUPT,
-                        "the log goes on, but segment %016" PRIx64
-                        " is missing: %s is not read, since it is not whole or has another form",
+                        "the log continues, but segment %016" PRIx64 " is missing: %s is "
+                        "skipped because it is incomplete or has another format",
                         view->number_last + 1, view->name_shown);
     return FTK_OK;
 }

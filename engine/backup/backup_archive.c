@@ -81,7 +81,8 @@ segment_store(struct ftk_file *segment, uint64_t size, struct ftk_dir *archive, 
     if (same) /* its bytes were durable before it had the name, which may not be */
         rc = ftk_dir_sync(archive);
     else
-        rc = FTK_FAIL(FTK_EXISTS, "%.190s has other bytes than the segment: move it away", path);
+        rc = FTK_FAIL(FTK_EXISTS,
+                      "%.190s already exists and differs from the segment: move it away", path);
 out:
     ftk_free(path);
     return rc;
@@ -112,7 +113,7 @@ backup_archive(struct ftk_disk *disk, const char *dir, const char *path)
     ftk_status rc;
 
     if (dir == NULL || *dir == 0 || path == NULL)
-        return FTK_FAIL(FTK_INVALID, "an archive needs a directory and a segment");
+        return FTK_FAIL(FTK_INVALID, "archiving needs a directory and a segment");
     rc = disk->ops->mkdir(disk, NULL, dir);
     if (rc != FTK_OK && rc != FTK_EXISTS)
         return rc;
@@ -152,7 +153,8 @@ prune_options_take(kiln_prune_options *options, kiln_backup_info *backup,
     if (given != NULL)
         FTK_TRY(struct_options_read(given, "kiln_prune_options", options, sizeof(*options)));
     if (options->backup == NULL || (options->flags & ~(uint32_t)KILN_PRUNE_DRY_RUN) != 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "no backup is named, or unknown flags %#x", options->flags));
+        FTK_TRY(
+            FTK_FAIL(FTK_INVALID, "no backup is specified, or unknown flags %#x", options->flags));
     FTK_TRY(struct_options_read(options->backup, "kiln_backup_info", backup, sizeof(*backup)));
     if (backup->flags & KILN_BACKUP_EXTERNAL_LOG)
         rc = FTK_FAIL(FTK_INVALID, "the backup is of a database that has no log of its own");
@@ -174,7 +176,7 @@ backup_prune(struct ftk_disk *disk, const char *dir, const kiln_prune_options *g
     if (rc != FTK_OK)
         return rc;
     if (dir == NULL || *dir == 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "no archive is named"));
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "no archive is specified"));
     FTK_TRY(prune_options_take(&options, &backup, given));
     memcpy(prune.identity, backup.identity, sizeof(prune.identity));
     prune.lsn_start = backup.log_position;
@@ -262,7 +264,7 @@ kiln_archive_now(kiln_db *db)
     if (rc == FTK_OK && db->read_only)
         rc = FTK_FAIL(FTK_READONLY, "the database is open read-only");
     if (rc == FTK_OK && (db->options.archive == NULL || db->log == NULL))
-        rc = FTK_FAIL(FTK_STATE, "%s was opened without a log or an archive function", db->path);
+        rc = FTK_FAIL(FTK_STATE, "%s was opened without a log or an archive callback", db->path);
     if (rc != FTK_OK)
         return db_answer(db, rc);
     atomic_fetch_add(&db->open_txns, 1);

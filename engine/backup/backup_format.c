@@ -45,10 +45,10 @@ backup__manifest_decode(const uint8_t *bytes, size_t size, const char *name,
     if (size < MANIFEST_VERSION || memcmp(bytes, BACKUP_MAGIC, MANIFEST_VERSION) != 0)
         return FTK_FAIL(FTK_FOREIGN, "%s is not a kiln backup", name);
     if (size < MANIFEST_BYTES)
-        return FTK_FAIL(FTK_CORRUPT, "%s is cut: it ends inside its manifest", name);
+        return FTK_FAIL(FTK_CORRUPT, "%s is truncated: it ends inside its manifest", name);
     version = ftk_get_le32(bytes + MANIFEST_VERSION);
     if (version < BACKUP_VERSION_OLDEST || version > BACKUP_VERSION)
-        return FTK_FAIL(FTK_VERSION, "%s is a backup of version %u, this build reads %u to %u",
+        return FTK_FAIL(FTK_VERSION, "%s has backup format version %u; this build reads %u to %u",
                         name, version, BACKUP_VERSION_OLDEST, BACKUP_VERSION);
     manifest->checksum = ftk_get_le64(bytes + MANIFEST_CHECKSUM);
     if (manifest->checksum != ftk_checksum(bytes, MANIFEST_CHECKSUM, 0))
@@ -68,7 +68,7 @@ backup__manifest_decode(const uint8_t *bytes, size_t size, const char *name,
         !end_can_be(&manifest->header) || manifest->pages_used >= manifest->header.pages_end ||
         manifest->header.snapshot.lsn % 8 != 0 ||
         manifest->since > (manifest->flags & BACKUP_INCREMENTAL ? manifest->header.snapshot.id : 0))
-        return FTK_FAIL(FTK_CORRUPT, "%s: the manifest has impossible numbers", name);
+        return FTK_FAIL(FTK_CORRUPT, "%s: the manifest has invalid values", name);
     return FTK_OK;
 }
 

@@ -23,8 +23,9 @@ some_read(struct backup_in *in, void *bytes, size_t size, size_t *read_out)
         return ftk_descriptor_read(options->descriptor, bytes, size, read_out);
     rc = (ftk_status)options->read(options->context, in->index, bytes, size, read_out);
     if (rc == FTK_OK && *read_out > size)
-        return FTK_FAIL(FTK_INVALID, "the function that reads %s gave too much", in->name);
-    return rc == FTK_OK ? rc : FTK_FAIL(rc, "the function that reads %s has failed", in->name);
+        return FTK_FAIL(FTK_INVALID, "the read callback for %s returned more bytes than requested",
+                        in->name);
+    return rc == FTK_OK ? rc : FTK_FAIL(rc, "the read callback for %s failed", in->name);
 }
 
 /* Fewer only at the end of the stream. */
@@ -50,8 +51,8 @@ exact_read(struct backup_in *in, uint8_t *bytes, size_t size)
 
     if (rc != FTK_OK || got == size)
         return rc;
-    return FTK_FAIL(FTK_CORRUPT, "%s is cut: it ends behind %llu bytes, without its end mark",
-                    in->name, (unsigned long long)in->read_bytes);
+    return FTK_FAIL(FTK_CORRUPT, "%s is truncated: no end marker after %llu bytes", in->name,
+                    (unsigned long long)in->read_bytes);
 }
 
 ftk_status
@@ -110,7 +111,7 @@ unpack(struct backup_in *in, uint32_t stored_bytes, uint32_t plain_bytes)
         (void)inflateEnd(&stream);
     }
     if (result == Z_MEM_ERROR)
-        return FTK_FAIL(FTK_NOMEM, "no memory to decompress %s", in->name);
+        return FTK_FAIL(FTK_NOMEM, "out of memory to decompress %s", in->name);
     if (result != Z_STREAM_END || stream.avail_in != 0 || stream.avail_out != 0)
         return backup__in_malformed(in, "a frame cannot be decompressed");
     return FTK_OK;
@@ -131,7 +132,7 @@ frame_next(struct backup_in *in)
     stored_bytes = ftk_get_le32(head + FRAME_STORED_BYTES);
     plain_bytes = ftk_get_le32(head + FRAME_PLAIN_BYTES);
     if (stored_bytes == 0 || stored_bytes > plain_bytes || plain_bytes > FRAME_PLAIN_MAX)
-        FTK_TRY(backup__in_malformed(in, "a frame of an impossible size"));
+        FTK_TRY(backup__in_malformed(in, "a frame has an invalid size"));
     stored = stored_bytes < plain_bytes ? in->stored : in->plain;
     FTK_TRY(exact_read(in, stored, stored_bytes));
     in->checksum = backup__frame_checksum(head, stored, in->checksum);
@@ -188,7 +189,7 @@ backup__in_end(struct backup_in *in)
 
     if (rc != FTK_OK || (got == 0 && in->at == in->size))
         return rc;
-    return backup__in_malformed(in, "there is something behind the end mark");
+    return backup__in_malformed(in, "unexpected data after the end marker");
 }
 
 kiln_status

@@ -68,7 +68,7 @@ place_take(kiln_db *db, const char *path)
     else if (strncmp(at, own, own_size) == 0 && at[own_size] == '/')
         place = at + own_size + 1;
     if (strlen(place) > HEADER_LOG_DIR_MAX) {
-        rc = FTK_FAIL(FTK_TOOBIG, "a log's directory is remembered in %d bytes, %.150s has more",
+        rc = FTK_FAIL(FTK_TOOBIG, "the log directory's path exceeds the limit of %d bytes: %.150s",
                       HEADER_LOG_DIR_MAX, at);
         goto out;
     }
@@ -107,8 +107,8 @@ log_place_is_free(kiln_db *db)
     if (rc == FTK_OK && there)
         rc = FTK_FAIL(
             FTK_FOREIGN,
-            "%.150s has a log already, of another database or of one whose data.kdb is gone: move "
-            "its files away, or remove them if nobody needs them",
+            "%.150s already has a log, of another database or of one whose data.kdb is lost: "
+            "move its files away, or remove them if they are not needed",
             path != NULL ? db->rfl_path : LOG_DIR);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
 }
@@ -186,7 +186,7 @@ archive_note(kiln_db *db, ftk_status rc, struct ftk_error *error_out)
 {
     *error_out = (struct ftk_error){0};
     if (rc != FTK_OK && ftk_error_last()->status != rc)
-        (void)FTK_FAIL(rc, "the archive function returned \"%s\"", ftk_status_text(rc));
+        (void)FTK_FAIL(rc, "the archive callback returned \"%s\"", ftk_status_text(rc));
     if (rc != FTK_OK)
         ftk_error_copy(error_out, rc);
     ftk_mutex_lock(&db->error_mutex);
@@ -332,7 +332,7 @@ log_remove(kiln_db *db, const struct header *header, struct rfl_removal *removal
         FTK_TRY(place_take(db, db->rfl_path));
     FTK_TRY(place_goes(db, &goes));
     if (!goes) {
-        rc = FTK_FAIL(FTK_FOREIGN, "%s is not in the database's directory, and was not named",
+        rc = FTK_FAIL(FTK_FOREIGN, "%s is outside the database directory and was not specified",
                       place_name(db));
         goto out;
     }
@@ -370,9 +370,8 @@ log_is_another(const kiln_db *db)
 {
     return FTK_FAIL(
         FTK_FOREIGN,
-        "the log in %.50s was last used by a copy of %.40s, or is an old one: kiln recover "
-        "--rfl-dir DIR --log-moved takes it as it is; with --without-log too, another begins "
-        "in a new DIR",
+        "the log in %.50s is old, or was last used by a copy of %.40s: kiln recover --rfl-dir "
+        "DIR --log-moved accepts it; add --without-log to start a new log in a new DIR",
         db->rfl_path, db->path);
 }
 
@@ -380,8 +379,8 @@ static ftk_status
 log_is_used(const kiln_db *db)
 {
     return FTK_FAIL(FTK_FOREIGN,
-                    "the log in %.120s has commits, and %.40s is only being made: a copy of it "
-                    "was made before, or its data.kdb is lost",
+                    "the log in %.120s has commits, but %.40s is still being created: it was "
+                    "copied earlier, or its data.kdb is lost",
                     db->rfl_path, db->path);
 }
 
@@ -432,12 +431,12 @@ log_replace(kiln_db *db, const struct header *header, bool clean)
     struct log_findings found = {0};
     ftk_status rc;
 
-    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: goes on without its log; %s", db->path,
-            clean ? "nothing is lost" : "commits since the last checkpoint are");
+    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: continuing without its log; %s", db->path,
+            clean ? "nothing is lost" : "commits since the last checkpoint are lost");
     if (db->read_only)
         return FTK_OK;
     if (db->newest.lsn > INT64_MAX - 2 * LOG_GAP)
-        return FTK_FAIL(FTK_NOSPACE, "%s: log positions are used up", db->path);
+        return FTK_FAIL(FTK_NOSPACE, "%s: log sequence numbers are exhausted", db->path);
     rc = rfl_make_room(&options);
     if (rc == FTK_OK)
         rc = close_note_weaken(db);
@@ -462,8 +461,8 @@ damage_explain(kiln_db *db, const struct log_findings *found)
     if (log_was_closed(db, &clean) == FTK_OK && clean)
         return FTK_FAIL(
             FTK_CORRUPT,
-            "%.120s. %.40s was closed, and needs it no more unless it is an older copy: "
-            "kiln recover --rfl-dir NEWDIR --log-moved --without-log begins another",
+            "%.120s. %.40s was closed and needs no log unless it is an older copy: kiln recover "
+            "--rfl-dir NEWDIR --log-moved --without-log starts a new one",
             why.text, db->path);
     if (found->tail_lost)
         return FTK_FAIL(FTK_CORRUPT,
@@ -489,7 +488,7 @@ log_open(kiln_db *db, const struct header *header)
     if (rc == FTK_STATE)
         return log_is_another(db);
     if (rc == FTK_OK && (db->options.flags & KILN_WITHOUT_LOG) != 0)
-        rc = FTK_FAIL(FTK_EXISTS, "%s: its log is there; open it with that, or move it away",
+        rc = FTK_FAIL(FTK_EXISTS, "%s: its log exists; open it with the log, or move the log away",
                       db->path);
     if (rc == FTK_CORRUPT)
         return damage_explain(db, &found);
@@ -500,13 +499,12 @@ log_open(kiln_db *db, const struct header *header)
         if ((db->options.flags & KILN_WITHOUT_LOG) != 0 && (clean || accepted))
             return log_replace(db, header, clean);
         rc = FTK_FAIL(FTK_CORRUPT,
-                      clean
-                          ? "no log in %.60s: put it back, say where it is (kiln recover --rfl-dir "
-                            "DIR --log-moved), or begin another (kiln recover --without-log): "
-                            "nothing is lost by that"
-                          : "no log in %.60s: put it back, say where it is (kiln recover --rfl-dir "
-                            "DIR --log-moved), or lose the commits that it alone has (kiln recover "
-                            "--without-log --accept-loss)",
+                      clean ? "no log in %.60s: restore it, give its location (kiln recover "
+                              "--rfl-dir DIR --log-moved), or start a new one (kiln recover "
+                              "--without-log); nothing is lost either way"
+                            : "no log in %.60s: restore it, give its location (kiln recover "
+                              "--rfl-dir DIR --log-moved), or lose the commits that only it has "
+                              "(kiln recover --without-log --accept-loss)",
                       db->rfl_path);
     }
     return rc;

@@ -248,7 +248,7 @@ pages_dropped_during_an_open_are_noticed(void)
     hook_writes = simdisk_count(disk, SIMDISK_WRITE);
     simdisk_hook(disk, forget_a_page, NULL);
     CHECK_STATUS(rfl_open(&options, false, 0, &none), FTK_IO);
-    CHECK_HAS(ftk_error_last()->text, "open again");
+    CHECK_HAS(ftk_error_last()->text, "open the database again");
     simdisk_hook(disk, NULL, NULL);
     go_on(1);
     end();

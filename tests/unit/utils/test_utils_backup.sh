@@ -31,7 +31,7 @@ time=$(python3 -c 'import json; print(json.load(open("out.txt"))["time"])')
 "$kiln" backup db again --since <(cat full) | grep -q incremental || fault "--since a pipe"
 "$kiln" backup db again2 --since - <full | grep -q incremental || fault "--since standard input"
 run 1 backup info <(head -c 4000 full)
-says err.txt "is cut"
+says err.txt "is truncated"
 run 1 backup info -
 says err.txt FOREIGN
 
@@ -39,7 +39,7 @@ run 0 backup verify full more
 says out.txt "verified: transaction $txn"
 says out.txt "the input has no commits later than transaction $txn at $time;"
 run 1 backup verify manifest
-says err.txt "is cut"
+says err.txt "is truncated"
 run 1 backup verify more full
 run 1 backup info db/data.kdb
 says err.txt FOREIGN
@@ -81,7 +81,7 @@ same piped
 
 # The directory of the database in the place of that of its log: its commits would be left out.
 run 1 restore nolog full --lost-log db
-says err.txt "has no segment"
+says err.txt "has no log segments"
 
 # A close ends the segment of a small database and lets it go, so each round leaves one to be kept.
 mkdir archive
@@ -94,7 +94,7 @@ run 0 backup busy busy.backup
 count=$(ls archive | wc -l)
 run 2 backup prune busy.backup
 run 1 backup prune busy.backup --archive busy/rfl
-says err.txt "no archive"
+says err.txt "not an archive"
 run 0 backup prune full --archive archive --json
 says out.txt '"removed": 0, "kept": 0'
 run 0 backup prune busy.backup --archive archive --dry-run
@@ -110,7 +110,7 @@ for suffix in .rfl .rfl.gz; do
     run 0 backup verify busy.backup --archive links
     ln -s nowhere "links/$identity-00000000000000ff$suffix"
     run 1 backup verify busy.backup --archive links
-    says err.txt "ff$suffix is not read"
+    says err.txt "ff$suffix is skipped"
     says err.txt "the segment with LSN"
     rm links/*
 done

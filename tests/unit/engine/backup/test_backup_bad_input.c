@@ -126,10 +126,10 @@ flipped_cut_and_foreign_backups_are_refused(void)
             REQUIRE(simdisk_flip(sim, path, at, 1u << i % 8));
         }
         file_cut(path, size + 1);
-        refused(&options, FTK_CORRUPT, "behind the end mark");
+        refused(&options, FTK_CORRUPT, "after the end marker");
         for (uint64_t cut = 1; cut < size - 8; cut *= 2) { /* 18: the last frame, exactly */
             file_cut(path, size - cut);
-            refused(&options, FTK_CORRUPT, "is cut");
+            refused(&options, FTK_CORRUPT, "is truncated");
         }
     }
     REQUIRE(simdisk_flip(sim, path, MANIFEST_VERSION, 1));
@@ -253,7 +253,7 @@ gap_or_damage_in_the_archive_is_told(void)
     REQUIRE(simdisk_flip(sim, path, 5000, 1));
     refused(&options, FTK_CORRUPT, "damaged log record");
     file_cut(path, 100000);
-    refused(&options, FTK_CORRUPT, "is cut");
+    refused(&options, FTK_CORRUPT, "is truncated");
     REQUIRE(simdisk_flip(sim, path, 40, 1)); /* now nothing tells where it belongs */
     refused(&options, FTK_CORRUPT, "header fails its checksum");
     options.target = KILN_RESTORE_TXN;
@@ -303,7 +303,7 @@ log_that_is_known_to_go_on_is_refused(void)
     segment_path(path, 2);
     snprintf(aside, sizeof(aside), "%s.partial", path);
     file_rename(path, aside);
-    refused(&options, FTK_CORRUPT, ".rfl.partial is not read");
+    refused(&options, FTK_CORRUPT, ".rfl.partial is skipped");
     options.target = KILN_RESTORE_TXN;
     options.target_value = report.last_txn_id;
     CHECK_EQ(restored(&options), digest);

@@ -301,7 +301,7 @@ two_databases_cannot_share_a_log_directory(void)
     OK(kiln_open(one_path, &options, &one));
     place_rounds(one, 0, 20); /* it has spare files by now */
     STATUS(kiln_open(two_path, &options, &two), KILN_FOREIGN);
-    CHECK_HAS(kiln_error_last()->text, "has a log already, of another database");
+    CHECK_HAS(kiln_error_last()->text, "already has a log, of another database");
     snprintf(begun, sizeof begun, "%s/data.kdb.new", two_path);
     CHECK(access(begun, F_OK) != 0); /* it was refused before anything was made */
     place_rounds(one, 20, ROUNDS);   /* none of them was taken away */
