@@ -91,7 +91,7 @@ fill(kiln_txn *txn, int mib)
     ftk_status rc;
 
     FTK_TRY(kiln_coll_open(txn, "filler", KILN_COLL_CREATE, &coll));
-    for (uint32_t i = 0; i < (uint32_t)mib * MIB / sizeof(value); i++)
+    for (uint32_t i = 0; i < (size_t)mib * MIB / sizeof(value); i++)
         FTK_TRY(kiln_put(txn, coll, (uint32_t[]){i * 2654435761u, (uint32_t)mib}, 8, value,
                          sizeof(value), 0));
 out:
@@ -479,7 +479,7 @@ counter_run(void *context)
     struct counter *counter = context;
 
     while (!*counter->ending && counter->fault == KILN_OK) {
-        kiln_token token;
+        kiln_token token = {0};
         kiln_txn *txn;
         kiln_status status = kiln_txn_begin(counter->db, KILN_WRITE, &txn);
 
