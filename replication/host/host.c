@@ -51,6 +51,31 @@ out:
     return rc;
 }
 
+/* A node would ignore an embedded database in its directory, and appear to have lost the data.
+ * A node that already lives there keeps working. */
+static ftk_status
+directory_check(const struct host *host, const char *db_path)
+{
+    char *data_path = NULL;
+    ftk_status rc;
+
+    FTK_TRY(ftk_path_join(host->dir, "data.kdb", &data_path));
+    if (access(data_path, F_OK) != 0)
+        goto out;
+    if (access(db_path, F_OK) == 0)
+        ftk_log(host->options.log, FTK_LOG_WARNING,
+                "the directory %s also holds an embedded database, which this node does not serve",
+                host->dir);
+    else
+        rc = FTK_FAIL(FTK_INVALID,
+                      "the directory %s holds an embedded database, which a node cannot serve: "
+                      "give the node a directory of its own",
+                      host->dir);
+out:
+    ftk_free(data_path);
+    return rc;
+}
+
 static void
 engine_log(void *context, kiln_log_level level, const char *words)
 {
@@ -84,6 +109,7 @@ directory_open(struct host *host)
     engine_log_set(host, &options);
     FTK_TRY(ftk_path_join(host->dir, "db", &db_path));
     FTK_TRY(ftk_path_join(host->dir, "log", &log_path));
+    FTK_TRY(directory_check(host, db_path));
     FTK_TRY(directory_make(host->dir));
     rc = kiln_open(db_path, &options, &host->db);
     if (rc == FTK_INUSE)

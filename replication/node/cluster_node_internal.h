@@ -174,6 +174,21 @@ struct transfer {
     uint64_t until_ms, again_ms;
 };
 
+/* A shard's time while the leader advances it by the monotonic clock (group_clock.c). */
+struct group_clock {
+    uint64_t term;              /* in which this node last found that time ahead */
+    uint64_t base_ms, since_ms; /* the shard's time at a monotonic time; base 0: not advancing */
+};
+
+/* A leader's log write, timed against its followers (group_disk.c). */
+struct disk_watch {
+    uint64_t term;
+    uint64_t index;        /* the last entry of the write; 0: none is being timed */
+    uint64_t since_ms;     /* when the write began */
+    uint64_t followers_ms; /* when a quorum of followers had that entry; NEVER: not yet */
+    uint32_t late_writes;  /* in a row */
+};
+
 /* What only the group of a database has. */
 struct group_database {
     struct catalog_database entry;
@@ -219,6 +234,8 @@ struct group {
     struct feed feeds[MEMBERS_MAX];
     uint32_t feed_count;
     struct transfer transfer;
+    struct group_clock clock;
+    struct disk_watch disk;
 
     struct queue proposals; /* writes that are in no entry yet */
     uint64_t proposal_bytes, entry_ms;
@@ -434,9 +451,18 @@ void feeds_close(struct group *group);
 void feed_answered(struct group *group, uint32_t id, const struct frame *appended);
 bool feeds_lag(const struct group *group); /* a member that could catch up is behind */
 /* The node's clock; a leader's as far as a majority of the voters bears it out. */
+uint64_t feeds_quorum_wall_ms(const struct group *group);
+/* The time for entries and reads: the later of that clock and clock_floor_ms. */
 uint64_t feeds_wall_ms(const struct group *group);
 void feeds_beat(struct group *group);
 void feeds_turn(struct group *group);
+
+/* group_clock.c */
+uint64_t clock_floor_ms(const struct group *group); /* 0: the wall clocks alone set the time */
+void clock_beat(struct group *group);               /* at each heartbeat of a leader */
+
+/* group_disk.c: at each turn of a leader.  true: a write has just shown that its disk is slow. */
+bool disk_turn(struct group *group);
 
 /* group_write.c */
 bool writes_submit(struct group *group, struct node_request *request);

@@ -492,8 +492,10 @@ group_turn(struct group *group)
 {
     bool beat = group->consensus != NULL && timer_turn(group) && group->lead_term != 0;
 
-    if (beat && !group->node->stopped)
+    if (beat && !group->node->stopped) {
         feeds_beat(group);
+        clock_beat(group);
+    }
     if (group->lead_term != 0 && !group->node->stopped)
         members_turn(group, beat);
     if (group_is_database(group) && !group->node->stopped)

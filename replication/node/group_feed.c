@@ -145,7 +145,7 @@ feeds_lag(const struct group *group)
 
 /* The shard's clock never goes back, so a single clock that jumps ahead must not move it. */
 uint64_t
-feeds_wall_ms(const struct group *group)
+feeds_quorum_wall_ms(const struct group *group)
 {
     const struct node *node = group->node;
     const struct members *members = group_members(group);
@@ -162,6 +162,12 @@ feeds_wall_ms(const struct group *group)
     }
     qsort(clocks, count, sizeof(clocks[0]), ftk_u64_order);
     return min_u64(own, clocks[count > majority ? count - majority : 0]);
+}
+
+uint64_t
+feeds_wall_ms(const struct group *group)
+{
+    return max_u64(feeds_quorum_wall_ms(group), clock_floor_ms(group));
 }
 
 void

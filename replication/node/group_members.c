@@ -281,12 +281,15 @@ void
 members_turn(struct group *group, bool beat)
 {
     struct node *node = group->node;
+    bool slow = disk_turn(group);
 
-    if (group->transfer.to == 0 && (beat || node->retiring) &&
+    /* A slow disk is acted on between two writes, so that the transfer waits for neither. */
+    if (group->transfer.to == 0 && (beat || slow || node->retiring) &&
         node->now_ms >= group->transfer.again_ms) {
         const char *reason = node->retiring                        ? "this node is stopping"
                              : node__is_stalled(node)              ? "this node cannot write"
                              : is_leaving(node, node->identity.id) ? "this node is leaving"
+                             : slow                                ? "this node's disk is slow"
                                                                    : NULL;
 
         if (reason != NULL && successor(group) != 0)

@@ -412,6 +412,12 @@ release_turn(struct group *group)
 
         if (weight / SERVING_BUDGETS <= budget)
             forced = min_u64(forced, servings_oldest(group));
+        if (min_u64(forced, safe) > servings_oldest(group))
+            node__complain(node,
+                           "a member of group %" PRIu32 " needs another snapshot: more than %d "
+                           "times the log's limit was written before it caught up; raise "
+                           "--log-max or --snapshot-rate, or write less",
+                           group->id, SERVING_BUDGETS);
         index = max_u64(index, forced);
     }
     if (index < safe && group_log_weight(log, log->base, index) <= budget / RELEASE_SHARE)

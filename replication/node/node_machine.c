@@ -73,8 +73,7 @@ import_left(void *state, uint32_t group, struct machine_import *left_out,
     return machine_import_left(state, group, left_out, bookmark_out);
 }
 
-/* A source of frame version 1 sends one chunk for each request, hence the window of 1. */
-const struct node_machine_ops node_redis_machine = {.snapshot_window = 1,
+const struct node_machine_ops node_redis_machine = {.snapshot_window = 16,
                                                     .position = position,
                                                     .apply = apply,
                                                     .checkpoint = checkpoint,
