@@ -422,7 +422,7 @@ static inline void kiln_txn_options_init(kiln_txn_options *options)
 
 /*
  * Begin a transaction.  Writers: one at a time, first come first served.  Readers: any number, they
- * see the newest commit and keep seeing it, take no lock and block no one.
+ * see the newest commit and keep seeing it.  They never take the writer lock, only brief mutexes.
  * errors: KILN_TIMEOUT, KILN_READONLY, KILN_FAILED, KILN_NOMEM, KILN_WOULDBLOCK.
  */
 KILN_API kiln_status kiln_txn_begin(kiln_db *db, uint32_t kind, kiln_txn **txn_out);

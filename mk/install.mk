@@ -61,8 +61,10 @@ install: all
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
 	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then $(LDCONFIG) || true; fi
 	@if [ -z '$(DESTDIR)' ] && [ "$$(pkg-config --variable=libdir kiln 2>/dev/null)" != '$(LIBDIR)' ]; then \
-	    echo 'pkg-config does not search this prefix.  Build programs with:'; \
-	    echo '    cc program.c $$(pkg-config --cflags --libs $(LIBDIR)/pkgconfig/kiln.pc)'; fi
+	    echo 'To use kiln from this prefix, run these lines or add them to your shell profile:'; \
+	    echo '    export PATH="$(BINDIR):$$PATH"'; \
+	    echo '    export PKG_CONFIG_PATH="$(LIBDIR)/pkgconfig$${PKG_CONFIG_PATH:+:$$PKG_CONFIG_PATH}"'; \
+	    echo '    export PYTHONPATH="$(PYTHONDIR)$${PYTHONPATH:+:$$PYTHONPATH}"'; fi
 
 uninstall:
 	rm -f $(HEADERS:include/%='$(DESTDIR)$(INCLUDEDIR)/%') '$(DESTDIR)$(LIBDIR)/libkiln.a' \
