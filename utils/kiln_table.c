@@ -12,7 +12,7 @@
 #define VALUES "[VALUE ...] [--from KEY] [--to KEY | --through KEY] [--prefix KEY]"
 
 const struct utils_command utils_commands[] = {
-    {.name = "Looking"},
+    {.name = "Inspection"},
     {"list", "DIR [--json | --human]", "List the collections, containers, indexes and fields.", 1,
      1, LOCAL "json human", utils_list, 0},
     {"stat", "DIR [COLLECTION|CONTAINER] [--json]",
@@ -79,7 +79,7 @@ const struct utils_command utils_commands[] = {
      "Print the number of index entries that match a search.", 2, 2 + KILN_INDEX_PARTS_MAX,
      LOCAL "from to through prefix estimate json", utils_index_count, 0},
 
-    {.name = "Dictionary"},
+    {.name = "Schema"},
     {"container define", "DIR CONTAINER [--create] [--versions] [--defaults JSON]",
      "Define a container of records, or change its settings.", 2, 2,
      LOCAL "create versions defaults", utils_container_define, 0},
@@ -111,7 +111,7 @@ const struct utils_command utils_commands[] = {
     {"index resume", "DIR INDEX", "Resume a paused index build, or restart a failed one.", 2, 2,
      LOCAL, utils_alter, 0},
 
-    {.name = "Import and export"},
+    {.name = "Transfer"},
     {"dump", "DIR COLLECTION [--hex]", "Print all keys and values in the format that load reads.",
      2, 2, LOCAL "hex", utils_dump, 0},
     {"load", "DIR COLLECTION [--create] [--insert] [--hex] [--batch N]",
@@ -149,7 +149,7 @@ const struct utils_command utils_commands[] = {
      INT_MAX, "cache rfl-dir archive lost-log to-time to-txn dry-run progress json", utils_restore,
      UTILS_NOT_IN_SHELL},
 
-    {.name = "Care"},
+    {.name = "Maintenance"},
     {"checkpoint", "DIR",
      "Write all commits to data.kdb, even if another process has the database open.", 1, 1, LOCAL,
      utils_checkpoint, UTILS_NOT_IN_TXN},

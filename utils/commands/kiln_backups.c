@@ -320,8 +320,8 @@ utils_backup_prune(const struct utils_call *call)
         return utils_json_print(call,
                                 json_pack("{so so sb}", "removed", ftk_json_count(report.removed),
                                           "kept", ftk_json_count(report.kept), "dry_run", dry));
-    printf("%s: segments of that database: %" PRIu64 " %s removed, and %" PRIu64 " kept\n", archive,
-           report.removed, dry ? "would be" : "are", report.kept);
+    printf("%s: log segments: %" PRIu64 " %sremoved, %" PRIu64 " kept\n", archive, report.removed,
+           dry ? "would be " : "", report.kept);
     return UTILS_OK;
 }
 
@@ -421,19 +421,20 @@ report_show(const struct utils_call *call, const kiln_restore_report *report, co
                       ftk_json_count(report->restored_segments), "clock_back_ns",
                       ftk_json_count(report->clock_back_ns), "clock_jump_ns",
                       ftk_json_count(report->clock_jump_ns)));
-    printf("backups:  transaction %" PRIu64 " at %s, a file of %s\n", report->first_txn_id,
+    printf("backups:  transaction %" PRIu64 " at %s, database size %s\n", report->first_txn_id,
            time_text(time, report->first_ns), ftk_bytes_text(bytes, report->database_bytes));
     if (utils_given(call, UTILS_ARCHIVE) || utils_given(call, UTILS_LOST_LOG))
         printf("log:      read up to transaction %" PRIu64 " at %s\n", report->last_txn_id,
                time_text(time, report->last_ns));
     if (result != NULL)
-        printf("%-9s transaction %" PRIu64 " at %s, with %" PRIu64 " commits in %s of log\n",
+        printf("%-9s transaction %" PRIu64 " at %s, with %" PRIu64 " commit%s from %s of log\n",
                result, report->txn_id, time_text(time, report->txn_ns), report->commits,
-               ftk_bytes_text(bytes, report->log_bytes));
+               report->commits == 1 ? "" : "s", ftk_bytes_text(bytes, report->log_bytes));
     if (result != NULL && !complete)
         printf("note:     the input has no commits later than transaction %" PRIu64 " at %s; "
-               "only the database's own log (--lost-log) can show whether there were any\n",
-               report->txn_id, time_text(time, report->txn_ns));
+               "to include later ones, add %sthe database's log directory (--lost-log)\n",
+               report->txn_id, time_text(time, report->txn_ns),
+               utils_given(call, UTILS_ARCHIVE) ? "" : "the archive (--archive) or ");
     histories_show(report);
     return UTILS_OK;
 }

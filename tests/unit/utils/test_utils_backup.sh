@@ -98,7 +98,7 @@ says err.txt "not an archive"
 run 0 backup prune full --archive archive --json
 says out.txt '"removed": 0, "kept": 0'
 run 0 backup prune busy.backup --archive archive --dry-run
-says out.txt "$((count - 1)) would be removed, and 1 kept"
+says out.txt "$((count - 1)) would be removed, 1 kept"
 [ "$count" -gt 1 ] && [ "$(ls archive | wc -l)" = "$count" ] || fault "a dry run of $count segments"
 run 0 backup prune <(cat busy.backup) --archive archive
 [ "$(ls archive)" = "$(cd busy/rfl && ls ./*.rfl | tail -n 1 | cut -c 3-)" ] || fault "what is pruned"
