@@ -164,6 +164,18 @@ host_shutdown(void *context)
     ((struct kilnd *)context)->stop_asked = true;
 }
 
+static ftk_status
+host_database(void *context, uint32_t id, kiln_db **db_out)
+{
+    return databases_acquire(((struct kilnd *)context)->host.databases, id, db_out);
+}
+
+static ftk_status
+host_submit(void *context, struct node_job *job)
+{
+    return kilnd_workers_submit(&((struct kilnd *)context)->workers, job);
+}
+
 struct server_host
 kilnd__server_host(struct kilnd *kilnd)
 {
@@ -177,5 +189,7 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .info = host_info,
                                 .setting = host_setting,
                                 .reset_counts = host_reset_counts,
-                                .shutdown = host_shutdown};
+                                .shutdown = host_shutdown,
+                                .database = host_database,
+                                .submit = host_submit};
 }

@@ -5,6 +5,7 @@
 
 #include "replication/host/host.h"
 #include "replication/kilnd/kilnd_options.h"
+#include "replication/kilnd/kilnd_workers.h"
 #include "replication/server/server.h"
 
 struct kilnd {
@@ -18,6 +19,7 @@ struct kilnd {
     struct host host;
     struct kilnd_service clients;
     struct server *server;
+    struct kilnd_workers workers;
 };
 
 /* kilnd_host.c */

@@ -71,7 +71,10 @@ descriptors_share(struct kilnd *kilnd, uint32_t *lingering_max_out)
 static uint64_t
 turn(void *context)
 {
-    return server_turn(((struct kilnd *)context)->server);
+    struct kilnd *kilnd = context;
+
+    kilnd_workers_finish(&kilnd->workers);
+    return server_turn(kilnd->server);
 }
 
 static const char *
@@ -189,8 +192,10 @@ run(struct kilnd *kilnd)
     }
     kilnd->log =
         (struct ftk_log){kilnd_log_write, log, (enum ftk_log_level)number(kilnd, KILND_LOG_LEVEL)};
+    kilnd_workers_init(&kilnd->workers, kilnd->bell);
     code = serve(kilnd);
     host_stop(&kilnd->host, "the node has stopped");
+    kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
     if (host_close(&kilnd->host, &stuck) != FTK_OK && code == EXIT_STOPPED)
         code = EXIT_FAILED;

@@ -13,7 +13,9 @@
 #include "ftk/buffer.h"
 #include "ftk/log.h"
 
+struct kiln_db;
 struct node;
+struct node_job;
 struct server;  /* opaque: server_open to server_close */
 struct session; /* opaque: one client's connection */
 
@@ -34,6 +36,11 @@ struct server_host {
     bool (*setting)(void *context, size_t n, const char **name_out, const char **value_out);
     void (*reset_counts)(void *context); /* those of its lines of INFO, for CONFIG RESETSTAT */
     void (*shutdown)(void *context);     /* a client has asked for a graceful stop */
+    /* Named databases; both are NULL if the host has none.  `database` returns a handle for
+     * kiln_close.  `submit` runs a job on a thread that may wait for a quorum, and its `done` on
+     * the loop, before a turn.  Every submitted job has run before server_close. */
+    ftk_status (*database)(void *context, uint32_t id, struct kiln_db **db_out);
+    ftk_status (*submit)(void *context, struct node_job *job);
 };
 
 /* A number that is 0 gets the default. */

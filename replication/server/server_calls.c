@@ -122,6 +122,44 @@ server__call(struct command *command, enum call_kind kind, struct route route)
     return call;
 }
 
+struct call *
+server__own_call_begin(struct command *command, struct ftk_buffer bytes)
+{
+    struct session *session = command->session;
+    struct call *call = call_new(session, CALL_READ);
+
+    if (call == NULL)
+        return NULL;
+    ftk_buffer_release(&call->bytes);
+    call->bytes = bytes;
+    call->resp3 = session->resp3;
+    call->silent = command->silent;
+    charge(call);
+    enqueue(call);
+    call->under_way = session->alone = true;
+    session->under_way++;
+    session->server->under_way++;
+    return call;
+}
+
+void
+server__own_call_end(struct call *call)
+{
+    struct session *session = call->session;
+
+    call->under_way = session->alone = false;
+    session->under_way--;
+    session->server->under_way--;
+    ftk_buffer_release(&call->bytes);
+    if (call->request.reply.bytes.failed)
+        server__cut(session, "out of memory for its reply");
+    if (call->silent)
+        machine_reply_release(&call->request.reply);
+    charge(call);
+    server__account(session);
+    server__ready(session);
+}
+
 void
 server__call_cancel(struct session *session)
 {

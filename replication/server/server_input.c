@@ -319,7 +319,7 @@ run_local(struct command *command, const struct local_command *found)
         reject(command, "ERR", "request is too large");
         return;
     }
-    if (command->count > FIRST_ARGUMENTS && !list_arguments(command, command->count))
+    if (resp_count(&session->parser) > FIRST_ARGUMENTS && !list_arguments(command, command->count))
         return;
     command->server->work -= (int64_t)(bytes >> 8);
     if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
@@ -339,19 +339,21 @@ static bool
 take_request_id(struct command *command, const struct local_command *once)
 {
     const struct request_argument *arguments = command->arguments;
+    const struct local_command *local;
     int64_t sequence;
     bool is_exec;
 
     if (!admit(command, once->name, once->arity, true))
         return false;
     is_exec = server__is(arguments[SERVER_ONCE_ARGUMENTS].bytes, "exec");
+    local = server__local_find(arguments[SERVER_ONCE_ARGUMENTS].bytes);
     if (arguments[1].bytes.size == 0 || arguments[1].bytes.size > REQUEST_CLIENT_MAX) {
         reject(command, "ERR", "the client of a request id has 1 to %u bytes", REQUEST_CLIENT_MAX);
     } else if (!resp_number(arguments[2].bytes, &sequence) || sequence < 0) {
         reject(command, "ERR", "value is not an integer or out of range");
     } else if (!is_exec && command->session->transaction.open) {
         reject(command, "ERR", "in a transaction only EXEC takes a request id");
-    } else if (!is_exec && server__local_find(arguments[SERVER_ONCE_ARGUMENTS].bytes) != NULL) {
+    } else if (!is_exec && local != NULL && !(local->flags & LOCAL_ONCE)) {
         reject(command, "ERR", "this command takes no request id");
     } else {
         command->head.client = arguments[1].bytes;

@@ -106,6 +106,8 @@ struct progress {
     size_t added, offset; /* arguments that are in the request, and bytes of the next */
     int64_t killed;       /* by CLIENT KILL, which takes steps too */
     bool killed_itself;
+    uint64_t database; /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
+    uint64_t ask_ms;   /* when that change is proposed again */
 };
 
 struct session {
@@ -198,6 +200,7 @@ struct server {
     uint64_t under_way; /* calls of all sessions */
     uint64_t reads;     /* calls of the kind CALL_READ that are under way */
     uint64_t id_last, held_bytes;
+    uint64_t batch_bytes; /* of the batches in flight */
     struct server_counts counts;
 
     struct call *spare; /* for use again */
@@ -237,6 +240,7 @@ enum { /* local_command.flags; the first are those that COMMAND tells, in its or
        LOCAL_CONTAINER = 1 << 12,  /* its subcommands follow it in the table */
        LOCAL_PREFIX = 1 << 13,     /* another command follows its arguments */
        LOCAL_CONNECTION = 1 << 14, /* of the category @connection, though not of that group */
+       LOCAL_ONCE = 1 << 15,       /* it takes a request id */
 };
 
 /* A command that the server carries out itself. */
@@ -274,6 +278,10 @@ bool server__arity_fits(int arity, size_t count);
 
 /* It becomes session.next, with the head of a request in its bytes.  NULL: the session is cut. */
 struct call *server__call(struct command *command, enum call_kind kind, struct route route);
+/* A call that the caller runs itself, alone in its session, and whose reply it writes.  It takes
+ * over `bytes`, unless it returns NULL: the session is cut. */
+struct call *server__own_call_begin(struct command *command, struct ftk_buffer bytes);
+void server__own_call_end(struct call *call);
 void server__call_cancel(struct session *session); /* of session.next and session.unfinished */
 void server__reply(struct session *session, const struct ftk_buffer *reply);
 void server__gathered_give(struct session *session); /* a step; the last one ends session.giving */
@@ -401,6 +409,12 @@ void server__cluster_countkeysinslot(struct command *command);
 void server__cluster_getkeysinslot(struct command *command);
 void server__role(struct command *command);
 void server__wait(struct command *command);
+
+/* server_databases.c */
+void server__db_create(struct command *command);
+void server__db_drop(struct command *command);
+void server__db_list(struct command *command);
+void server__batch(struct command *command);
 
 /* server_kiln.c */
 void server__kiln_node(struct command *command);

@@ -232,6 +232,9 @@ int utils_cluster_remove(const struct utils_call *call);
 int utils_cluster_replace(const struct utils_call *call);
 int utils_cluster_transfer(const struct utils_call *call);
 int utils_cluster_locate(const struct utils_call *call);
+int utils_cluster_create(const struct utils_call *call);
+int utils_cluster_list(const struct utils_call *call);
+int utils_cluster_drop(const struct utils_call *call);
 int utils_cluster_demo(const struct utils_call *call);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * utils/cluster/kiln_cluster.c -- kiln cluster status, join, remove, replace, transfer and locate.
+ * utils/cluster/kiln_cluster.c -- kiln cluster: status, changes of members, and databases.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -363,6 +363,87 @@ int
 utils_cluster_transfer(const struct utils_call *call)
 {
     return change_of_id(call, (struct utils_change){.kind = UTILS_TRANSFER});
+}
+
+/* ---- databases ------------------------------------------------------------------------------ */
+
+/* Send KILN.DB to the leader, and again while it has had no effect.  Returns an exit status. */
+static int
+database_ask(const struct utils_call *call, const char *verb, redisReply **reply_out)
+{
+    const char *format = call->argument_count > 1 ? "KILN.DB %s %s" : "KILN.DB %s";
+    const char *name = call->arguments[call->argument_count - 1];
+    struct utils_view leader;
+    struct job job;
+    int result = job_begin(call, &job);
+
+    while (result == UTILS_OK) {
+        struct utils_access access = job.route.access;
+        ftk_status rc = utils_route_leader(&job.route, &leader);
+
+        access.wait_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
+        if (rc == FTK_OK)
+            rc = utils_ask(&access, leader.address, reply_out, format, verb, name);
+        if (rc != FTK_OK && rc != FTK_NOTFOUND)
+            return utils_complain(call, "%s", ftk_error_last()->text);
+        if (rc == FTK_OK && (*reply_out)->type != REDIS_REPLY_ERROR)
+            break;
+        if (rc == FTK_OK) {
+            if (!utils_reply_defers(*reply_out) && !utils_reply_is(*reply_out, "NOTLEADER"))
+                result = utils_complain(call, "%s", (*reply_out)->str);
+            freeReplyObject(*reply_out);
+        }
+        *reply_out = NULL;
+        if (result == UTILS_OK && ftk_clock_ns() >= job.deadline_ns) {
+            utils_complain(call, "timed out waiting for a leader; nothing was changed");
+            return UTILS_LEADERLESS;
+        }
+        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+    }
+    return result;
+}
+
+static int
+database_change(const struct utils_call *call, const char *verb, const char *done)
+{
+    redisReply *reply = NULL;
+    int result = database_ask(call, verb, &reply);
+
+    if (result == UTILS_OK)
+        printf("database %s is %s\n", call->arguments[1], done);
+    freeReplyObject(reply);
+    return result;
+}
+
+int
+utils_cluster_create(const struct utils_call *call)
+{
+    return database_change(call, "CREATE", "created");
+}
+
+int
+utils_cluster_drop(const struct utils_call *call)
+{
+    return database_change(call, "DROP", "dropped");
+}
+
+int
+utils_cluster_list(const struct utils_call *call)
+{
+    redisReply *reply = NULL;
+    int result = database_ask(call, "LIST", &reply);
+
+    for (size_t i = 0; result == UTILS_OK && reply != NULL && i < reply->elements; i++) {
+        const redisReply *row = reply->element[i];
+
+        if (row->elements < 2 || row->element[0]->str == NULL)
+            result = utils_complain(call, "the reply is not a list of databases");
+        else
+            printf("%s\t%s\n", row->element[0]->str,
+                   row->element[1]->str != NULL ? row->element[1]->str : "-");
+    }
+    freeReplyObject(reply);
+    return result;
 }
 
 /* ---- locate --------------------------------------------------------------------------------- */

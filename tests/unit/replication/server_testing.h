@@ -85,6 +85,44 @@ node_change(struct node *node, const struct node_change *change, uint32_t *id_ou
     return node->change_status == FTK_OK ? FTK_OK : FTK_FAIL(node->change_status, "a reason");
 }
 
+/* The mock node has no databases. */
+struct ftk_span
+node_catalog(const struct node *node)
+{
+    (void)node;
+    return (struct ftk_span){0};
+}
+
+bool
+node_catalog_is_current(const struct node *node)
+{
+    (void)node;
+    return true;
+}
+
+bool
+node_has_group(const struct node *node, uint32_t group)
+{
+    (void)node;
+    return group == 1;
+}
+
+ftk_status
+node_database_create(struct node *node, const struct catalog_database *wish)
+{
+    (void)node;
+    (void)wish;
+    return FTK_UNSUPPORTED;
+}
+
+ftk_status
+node_database_drop(struct node *node, uint32_t id)
+{
+    (void)node;
+    (void)id;
+    return FTK_UNSUPPORTED;
+}
+
 ftk_status
 node_locate(struct node *node, uint32_t id, const char *peer_address)
 {

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/kilnd/kilnd_workers.h -- the threads that run clients' transactions.  They are not
+ * the node's lanes, because a commit waits for jobs of those lanes.  The loop makes all calls.
+ */
+#ifndef REPLICATION_KILND_WORKERS_H
+#define REPLICATION_KILND_WORKERS_H
+
+#include "ftk/thread.h"
+#include "replication/host/host.h"
+
+#define KILND_WORKERS_MAX 32
+
+struct kilnd_workers {
+    int bell;
+    struct ftk_thread threads[KILND_WORKERS_MAX]; /* started on demand */
+    size_t started, in_flight;
+
+    struct ftk_mutex mutex; /* guards the rest */
+    struct ftk_cond wake;
+    struct node_job *first, *last, *finished;
+    size_t finished_count;
+    bool closing;
+};
+
+void kilnd_workers_init(struct kilnd_workers *workers, int bell);
+/* errors: there is no thread, and none can be started. */
+ftk_status kilnd_workers_submit(struct kilnd_workers *workers, struct node_job *job);
+/* Call `done` of the jobs that have run. */
+void kilnd_workers_finish(struct kilnd_workers *workers);
+/* After host_stop.  The remaining jobs run, to release what they hold; `done` is not called. */
+void kilnd_workers_close(struct kilnd_workers *workers);
+
+#endif

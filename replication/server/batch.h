@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/batch.h -- a batch: operations on the records of one database that run as one
+ * transaction.  The operations are listed in docs/commands.md.  Only kiln.h is used, so a batch
+ * runs on any thread and on any database.
+ */
+#ifndef REPLICATION_BATCH_H
+#define REPLICATION_BATCH_H
+
+#include "kiln.h"
+#include "replication/resp/resp_write.h"
+
+enum {
+    BATCH_REPLY_MAX = 8 << 20,
+    BATCH_KEPT_REPLY_MAX = 64 << 10, /* of a batch with a request id */
+    BATCH_CLIENTS_MAX = 16384,       /* whose last request a database remembers */
+    BATCH_CLIENT_MAX = 64,           /* bytes of a client's name */
+};
+
+/* All spans are borrowed. */
+struct batch {
+    const struct ftk_span *arguments; /* each operation's name, then its arguments */
+    size_t count;
+    struct ftk_span client; /* with `sequence`, the request id; empty: none */
+    uint64_t sequence;
+    bool writes; /* set by batch_check */
+};
+
+/* Check names and argument counts.  Returns false after writing the error reply. */
+bool batch_check(struct batch *batch, struct resp_out out);
+/* Run a checked batch, and write its one reply to an empty buffer.  It waits for the commit. */
+void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
+
+/* ---- for batch_operations.c ---- */
+
+struct batch_step {
+    kiln_txn *txn;
+    const struct ftk_span *arguments; /* of the operation, without its name */
+    kiln_container container;         /* with BATCH_CONTAINER */
+    uint64_t id;                      /* with BATCH_ID */
+    kiln_record *records[3];          /* scratch */
+    struct ftk_buffer items, text;    /* scratch */
+    struct resp_out out;
+};
+
+enum { /* batch_operation.flags */
+       BATCH_WRITES = 1,
+       BATCH_CONTAINER = 2, /* the first argument names a container */
+       BATCH_ID = 4,        /* the second is the id of a record */
+};
+
+struct batch_operation {
+    const char *name;
+    size_t arity; /* without the name */
+    unsigned flags;
+    ftk_status (*run)(struct batch_step *step);
+};
+
+const struct batch_operation *batch_operation_find(struct ftk_span name); /* NULL: unknown */
+ftk_status batch_operation_run(const struct batch_operation *operation, struct batch_step *step);
+
+#endif

@@ -1,0 +1,363 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_databases.c -- KILN.DB and KILN.TXN: named databases.
+ *
+ * A batch is a call that runs alone in its session.  A linearizable read first passes the node's
+ * read barrier.  Then a thread of the host runs the transaction and writes the reply.
+ */
+#include <string.h>
+
+#include "replication/server/batch.h"
+#include "replication/server/server_internal.h"
+
+enum {
+    QUEUE_BYTES_MAX = 64 << 20, /* of the batches in flight, also those of closed sessions */
+    CHANGE_MS = 30000,          /* for a change of the catalog */
+    ASK_MS = 50,                /* between proposals of that change */
+};
+
+_Static_assert(BATCH_CLIENT_MAX == REQUEST_CLIENT_MAX, "KILN.ONCE checks the client's length");
+
+/* It lies in its call's bytes, followed by the arguments' bytes, so it is freed with the call. */
+struct hosted {
+    struct node_job job; /* first */
+    struct call *call;
+    struct batch batch;
+    kiln_db *db;
+    struct ftk_span arguments[];
+};
+
+/* ---- finding a database and its leader ---- */
+
+/* Not MOVED: a database has no hash slot, and its leader need not lead the Redis data. */
+static void
+not_leader(struct server *server, struct resp_out out, uint32_t group)
+{
+    struct node_group_status status;
+    const struct member *leader = NULL;
+
+    if (node_has_group(server->options.node, group))
+        leader = server__group(server, group, &status);
+    if (leader == NULL)
+        resp_error(out, "CLUSTERDOWN No leader is known");
+    else if (leader->id == server->id)
+        resp_error(out, "TRYAGAIN The leader is changing");
+    else
+        resp_error(out, "NOTLEADER %s", leader->client_address);
+}
+
+/* These three write the error when they return false. */
+static bool
+name_take(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1])
+{
+    struct ftk_span text = command->arguments[n].bytes;
+    const struct server *server = command->server;
+
+    name[0] = 0;
+    if (text.size > 0 && text.size <= CATALOG_NAME_MAX && !memchr(text.bytes, 0, text.size)) {
+        memcpy(name, text.bytes, text.size);
+        name[text.size] = 0;
+    }
+    if (server->options.host.database == NULL)
+        resp_error(command->out, "ERR this node hosts no databases");
+    else if (catalog_name_check(name) != FTK_OK)
+        resp_error(command->out, "INVALID %s", ftk_error_last()->text);
+    else if (server->id == 0 || node_failure(server->options.node) != NULL)
+        resp_error(command->out, "CLUSTERDOWN This node is not a working member of a cluster");
+    else
+        return true;
+    return false;
+}
+
+static bool
+leads_catalog(struct command *command)
+{
+    struct server *server = command->server;
+
+    if (node_leader(server->options.node, 1) != server->id)
+        not_leader(server, command->out, 1);
+    else if (!node_catalog_is_current(server->options.node))
+        resp_error(command->out, "TRYAGAIN The list of databases is changing");
+    else
+        return true;
+    return false;
+}
+
+/* Only the cluster's leader reports a missing database, because another node's catalog may lag. */
+static bool
+database_find(struct command *command, const char *name, struct catalog_database *entry_out)
+{
+    if (catalog_find(node_catalog(command->server->options.node), name, entry_out))
+        return true;
+    if (leads_catalog(command))
+        resp_error(command->out, "NOTFOUND there is no database %s", name);
+    return false;
+}
+
+/* ---- KILN.DB ---- */
+
+static bool
+change_may_ask(struct command *command)
+{
+    struct progress *progress = &command->session->progress;
+    bool due = command->server->now_ms >= progress->ask_ms;
+
+    if (due)
+        progress->ask_ms = command->server->now_ms + ASK_MS;
+    command->server->submitted |= due;
+    return due;
+}
+
+/* The command runs again later, unless `status`, that of its proposal, is final or time is up. */
+static void
+change_wait(struct command *command, ftk_status status)
+{
+    struct session *session = command->session;
+
+    if (!session->waiting)
+        session->wait_ms = command->server->now_ms;
+    if (status != FTK_OK && status != FTK_INUSE)
+        resp_error(command->out, "%s %s", kiln_status_name(status), ftk_error_last()->text);
+    else if (command->server->now_ms - session->wait_ms >= CHANGE_MS)
+        resp_error(command->out, "UNKNOWN The cluster has not confirmed the change in time");
+    else
+        command->again = true;
+}
+
+static void
+create_step(struct command *command)
+{
+    struct server *server = command->server;
+    struct progress *progress = &command->session->progress;
+    struct node *node = server->options.node;
+    struct catalog_database wish = {0}, entry;
+    struct node_group_status status;
+
+    if (!name_take(command, 2, wish.name) || (progress->database == 0 && !leads_catalog(command)))
+        return;
+    if (progress->database == 0)
+        progress->database = ftk_random_next(&server->random) | 1;
+    wish.nonce = progress->database;
+    if (!catalog_find(node_catalog(node), wish.name, &entry)) {
+        change_wait(command, change_may_ask(command) ? node_database_create(node, &wish) : FTK_OK);
+        return;
+    }
+    node_group_status(node, entry.id, &status);
+    if (entry.nonce != wish.nonce)
+        resp_error(command->out, "EXISTS database %s already exists", wish.name);
+    else if (status.role == NODE_LEADER ? !status.writable : status.leader == 0)
+        change_wait(command, FTK_OK);
+    else
+        resp_status(command->out, "OK");
+}
+
+static void
+drop_step(struct command *command)
+{
+    struct progress *progress = &command->session->progress;
+    struct node *node = command->server->options.node;
+    struct catalog_database entry;
+    char name[CATALOG_NAME_MAX + 1];
+    uint32_t id;
+
+    if (!name_take(command, 2, name))
+        return;
+    if (progress->database == 0) {
+        if (!leads_catalog(command) || !database_find(command, name, &entry))
+            return;
+        progress->database = entry.id;
+    }
+    id = (uint32_t)progress->database;
+    if (node_has_group(node, id))
+        change_wait(command, change_may_ask(command) ? node_database_drop(node, id) : FTK_OK);
+    else
+        resp_status(command->out, "OK");
+}
+
+void
+server__db_create(struct command *command)
+{
+    create_step(command);
+    command->session->waiting = command->again;
+}
+
+void
+server__db_drop(struct command *command)
+{
+    drop_step(command);
+    command->session->waiting = command->again;
+}
+
+void
+server__db_list(struct command *command)
+{
+    struct ftk_reader reader = catalog_begin(node_catalog(command->server->options.node));
+    struct ftk_buffer elements = {0};
+    struct resp_out out = {&elements, command->out.resp3};
+    struct catalog_database entry;
+    size_t count = 0;
+
+    for (; catalog_next(&reader, &entry); count++) {
+        struct node_group_status status;
+        const struct member *leader = server__group(command->server, entry.id, &status);
+
+        resp_array(out, 2);
+        resp_text(out, entry.name);
+        if (leader != NULL)
+            resp_text(out, leader->client_address);
+        else
+            resp_null(out);
+    }
+    resp_array(command->out, count);
+    server__elements(command, &elements);
+}
+
+/* ---- KILN.TXN ---- */
+
+static struct resp_out
+reply_of(struct call *call)
+{
+    return (struct resp_out){&call->request.reply.bytes, call->resp3};
+}
+
+static void
+hosted_run(struct node_job *job)
+{
+    struct hosted *hosted = (struct hosted *)(void *)job;
+
+    batch_run(&hosted->batch, hosted->db, reply_of(hosted->call));
+    (void)kiln_close(hosted->db); /* it only releases the handle */
+}
+
+static void
+hosted_end(struct call *call)
+{
+    call->session->server->batch_bytes -= call->bytes.capacity;
+    server__own_call_end(call);
+}
+
+static void
+hosted_done(struct node_job *job)
+{
+    hosted_end(((struct hosted *)(void *)job)->call);
+}
+
+static void
+hosted_start(struct call *call)
+{
+    const struct server_host *host = &call->session->server->options.host;
+    struct hosted *hosted = (struct hosted *)(void *)call->bytes.bytes;
+    ftk_status rc = host->database(host->context, call->request.group, &hosted->db);
+
+    if (rc == FTK_OK && host->submit(host->context, &hosted->job) == FTK_OK)
+        return;
+    resp_error(reply_of(call), "TRYAGAIN %s", ftk_error_last()->text);
+    if (hosted->db != NULL)
+        (void)kiln_close(hosted->db);
+    hosted_end(call);
+}
+
+static void
+barrier_done(struct node_request *request)
+{
+    struct call *call = (struct call *)(void *)request;
+
+    if (request->outcome == NODE_DONE) {
+        hosted_start(call);
+    } else {
+        not_leader(call->session->server, reply_of(call), request->group);
+        hosted_end(call);
+    }
+}
+
+static struct ftk_span
+span_copy(struct ftk_buffer *buffer, struct ftk_span span)
+{
+    struct ftk_span copy = {buffer->bytes + buffer->size, span.size};
+
+    ftk_buffer_add(buffer, span.bytes, span.size);
+    return copy;
+}
+
+/* Copy the batch, which must outlive the session's input.  NULL: out of memory. */
+static struct hosted *
+hosted_build(const struct command *command, struct ftk_buffer *bytes)
+{
+    size_t count = command->count - 2;
+    size_t head = sizeof(struct hosted) + count * sizeof(struct ftk_span);
+    size_t size = head + command->head.client.size;
+    struct hosted *hosted;
+
+    for (size_t n = 0; n < count; n++)
+        size += command->arguments[2 + n].bytes.size;
+    if ((hosted = (void *)ftk_buffer_reserve(bytes, size)) == NULL)
+        return NULL;
+    bytes->size = head;
+    *hosted = (struct hosted){.job = {.run = hosted_run, .done = hosted_done}};
+    hosted->batch = (struct batch){.arguments = hosted->arguments,
+                                   .count = count,
+                                   .client = span_copy(bytes, command->head.client),
+                                   .sequence = command->head.sequence};
+    for (size_t n = 0; n < count; n++)
+        hosted->arguments[n] = span_copy(bytes, command->arguments[2 + n].bytes);
+    return hosted;
+}
+
+/* Returns false after writing the error. */
+static bool
+batch_admit(struct command *command, uint32_t group, bool writes, size_t bytes)
+{
+    struct server *server = command->server;
+    struct node_group_status status;
+    bool serves;
+
+    node_group_status(server->options.node, group, &status);
+    if (writes)
+        serves = status.writable;
+    else if (command->session->read_only)
+        serves = status.stale_ms <= server->options.stale_ms_max;
+    else
+        serves = status.role == NODE_LEADER;
+    if (!serves)
+        not_leader(server, command->out, group);
+    else if (server->batch_bytes + bytes > QUEUE_BYTES_MAX)
+        resp_error(command->out, "TRYAGAIN Too many batches are waiting");
+    else
+        return true;
+    return false;
+}
+
+void
+server__batch(struct command *command)
+{
+    struct server *server = command->server;
+    char name[CATALOG_NAME_MAX + 1];
+    struct catalog_database entry;
+    struct ftk_buffer bytes = {0};
+    struct hosted *hosted;
+    struct call *call = NULL;
+
+    if (!name_take(command, 1, name) || !database_find(command, name, &entry))
+        return;
+    if ((hosted = hosted_build(command, &bytes)) == NULL)
+        resp_error(command->out, "NOMEM out of memory for the batch");
+    else if (batch_check(&hosted->batch, command->out) &&
+             batch_admit(command, entry.id, hosted->batch.writes, bytes.capacity))
+        call = server__own_call_begin(command, bytes);
+    if (call == NULL) {
+        ftk_buffer_release(&bytes);
+        return;
+    }
+    hosted->call = call;
+    server->batch_bytes += bytes.capacity;
+    call->request = (struct node_request){
+        .kind = NODE_READ, .group = entry.id, .done = barrier_done, .client = command->session};
+    if (hosted->batch.writes || command->session->read_only) {
+        hosted_start(call);
+    } else if (node_submit(server->options.node, &call->request)) {
+        server->submitted = true;
+    } else {
+        resp_error(reply_of(call), "TRYAGAIN The node has too much to do");
+        hosted_end(call);
+    }
+}

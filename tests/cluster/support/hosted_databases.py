@@ -1,0 +1,177 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Named databases on three kilnd processes, through RESP and the kiln command."""
+import json
+import socket
+import struct
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+BIN = sys.argv[1]
+NODES: dict[str, "subprocess.Popen[bytes]"] = {}
+
+
+class Client:
+    """One connection.  An error reply is a str that begins with '-'."""
+
+    def __init__(self, address: str) -> None:
+        with socket.create_connection(("127.0.0.1", int(address.split(":")[1])), 60) as link:
+            self.file = link.makefile("rwb")
+
+    def send(self, *words: object) -> None:
+        parts = [w if isinstance(w, bytes) else str(w).encode() for w in words]
+        self.file.write(b"*%d\r\n" % len(parts))
+        self.file.write(b"".join(b"$%d\r\n%s\r\n" % (len(p), p) for p in parts))
+        self.file.flush()
+
+    def read(self) -> Any:
+        line = self.file.readline()[:-2].decode()
+        if line[0] == "*":
+            return [self.read() for _ in range(int(line[1:]))]
+        if line[0] == "$":
+            return None if line == "$-1" else self.file.read(int(line[1:]) + 2)[:-2]
+        return int(line[1:]) if line[0] == ":" else line.lstrip("+")
+
+    def ask(self, *words: object) -> Any:
+        self.send(*words)
+        return self.read()
+
+
+def free_address() -> str:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return "127.0.0.1:%d" % probe.getsockname()[1]
+
+
+def start(*options: str) -> str:
+    for _ in range(5):  # another process may take the port first
+        address = free_address()
+        NODES[address] = subprocess.Popen(
+            [BIN + "/kilnd", "--dir", "node" + address[10:], "--listen", address,
+             "--peer-listen", free_address(), *options])
+        for _ in range(3000):
+            if NODES[address].poll() is not None:
+                break
+            try:
+                Client(address).ask("PING")
+                return address
+            except OSError:
+                time.sleep(0.02)
+        NODES.pop(address).kill()
+    raise AssertionError("kilnd does not start")
+
+
+def kiln(verb: str, *words: str) -> "subprocess.CompletedProcess[str]":
+    return subprocess.run([BIN + "/kiln", "cluster", verb, ",".join(NODES), *words],
+                          capture_output=True, text=True, timeout=120)
+
+
+def on_leader(*words: object) -> Any:
+    for attempt in range(3000):
+        reply = Client(list(NODES)[attempt % len(NODES)]).ask(*words)
+        if not str(reply).startswith(("-NOTLEADER", "-TRYAGAIN", "-CLUSTERDOWN", "-UNKNOWN")):
+            return reply
+        time.sleep(0.01)
+    raise AssertionError("no leader")
+
+
+def batch(*words: object, once: tuple[str, int] | None = None) -> Any:
+    """Every batch has a request id, so that it can be repeated if the leader changes."""
+    return on_leader("KILN.ONCE", *(once or (time.monotonic_ns(), 0)), "KILN.TXN", "shop", *words)
+
+
+def expect(got: Any, wanted: Any) -> None:
+    fits = str(got).startswith(wanted) if isinstance(wanted, str) else got == wanted
+    assert fits, (got, wanted)
+
+
+def ids(records: list[bytes]) -> list[int]:
+    return [json.loads(record)["$id"] for record in records]
+
+
+def check_records() -> None:
+    name, age = batch("FIELD", "name", "text", "FIELD", "age", "int")
+    expect(batch("CONTAINER", "p", "VERSIONS", "p", "UNIQUE", "p", "by_name", "name",
+                 "INDEX", "p", "by_age", "-age"), ["OK"] * 4)
+    expect(batch("ADD", "p", '{"name":"Ada","age":36}', "PUT", "p", 2, '{"name":"Bo"}'), [1, 1])
+    expect(batch("EXPECT", "p", 2, 1, "PATCH", "p", 2, '{"age":7,"tags":["a","b"]}'), ["OK", 2])
+    expect(batch("GET", "p", 2, "GET", "p", 9),
+           [b'{"$id":2,"$version":2,"name":"Bo","age":7,"tags":["a","b"]}', None])
+    expect(batch("DELETE", "p", 1, "EXPECT", "p", 2, 1), "-CONFLICT operation 2 (EXPECT)")
+    expect(batch("DELETE", "p", 1, "PUT", "p", 3, '{"name":"Bo"}'), "-EXISTS")
+    expect(batch("UNSET", "p", 2, "tags", "EXPECT", "p", 1, "present"), [3, "OK"])
+    rows = b"".join(bytes([10 + n, 2, name, 1, 0, 1, 97 + n, age, 2, 0]) + struct.pack("<q", n)
+                    for n in range(5))
+    expect(batch("LOAD", "p", rows[:-1]), "-INVALID")
+    expect(batch("LOAD", "p", rows, "COUNT", "p"), [5, 7])
+    search = ("SEARCH", "by_age", "{}", '{"age":2}', '{"age":7}', 3)
+    position, page = batch(*search, "")[0]
+    expect(ids(page), [2, 14, 13])
+    position, page = batch(*search, position)[0]
+    expect((position, ids(page)), (b"", [12]))
+    expect(ids(batch("SEARCH", "by_name", '{"name":"Ada"}', "{}", "{}", 9, "")[0][1]), [1])
+    expect(batch("SEARCH", "by_name", '{"age":1}', "{}", "{}", 9, ""), "-INVALID")
+    expect(batch("ENTRIES", "by_age", "{}", "{}", "{}", 2, "")[0][1], [b"[1,36]", b"[2,7]"])
+    expect(ids(batch("SCAN", "p", 2, 2)[0]), [2, 10])
+
+
+def check_limits() -> None:
+    expect(batch("GET", "p"), "-ERR GET needs 2")
+    expect(batch("FLY"), "-ERR unknown operation")
+    expect(batch("GET", "none", 1), "-NOTFOUND")
+    expect(batch("ADD", "p", "x" * (3 << 20)), "-ERR request is too large")
+    expect(batch("PUT", "p", 99, '{"text":"%s"}' % ("x" * (1 << 20))), [1])
+    expect(batch(*["GET", "p", 99] * 9), "-TOOBIG")
+    expect(batch("DELETE", "p", 99, *["COUNT", "p"] * 21), [1] + [7] * 21)
+    expect(on_leader("KILN.TXN", "other", "COUNT", "p"), "-NOTFOUND there is no database")
+
+
+def check_failover() -> None:
+    with ThreadPoolExecutor(40) as pool:
+        added = pool.map(lambda n: batch("ADD", "p", "{}", once=("c%d" % n, 5))[0], range(80))
+        expect(len(set(added)), 80)
+    first = batch("ADD", "p", "{}", once=("me", 1))
+    leader = kiln("list").stdout.split()[1]
+    follower = Client(next(address for address in NODES if address != leader))
+    refusal = follower.ask("KILN.TXN", "shop", "DELETE", "p", 999)
+    assert refusal == [0] or refusal.startswith(("-NOTLEADER 127.0.0.1:", "-CLUSTERDOWN")), refusal
+    NODES[leader].kill()
+    NODES.pop(leader).wait()
+    expect(batch("ADD", "p", "{}", once=("me", 1)), first)
+    expect(batch("ADD", "p", "{}", once=("me", 0)), "-STATE")
+    expect(batch("COUNT", "p"), [88])
+    for address in NODES:
+        client = Client(address)
+        client.ask("READONLY")
+        for _ in range(3000):
+            if client.ask("KILN.TXN", "shop", "COUNT", "p") == [88]:
+                break
+            time.sleep(0.01)
+        else:
+            raise AssertionError(address + " does not catch up")
+
+
+def main() -> None:
+    start("--new")
+    expect(kiln("join", start(), start()).returncode, 0)
+    expect(kiln("create", "shop").stdout, "database shop is created")
+    assert "already exists" in kiln("create", "shop").stderr
+    assert kiln("create", "a/b").returncode != 0
+    check_records()
+    check_limits()
+    check_failover()
+    expect(kiln("drop", "shop").stdout, "database shop is dropped")
+    assert "no database shop" in kiln("drop", "shop").stderr
+    assert kiln("list").stdout == ""
+    for node in NODES.values():
+        node.terminate()
+        expect(node.wait(60), 0)
+
+
+try:
+    main()
+finally:
+    for process in NODES.values():
+        process.kill()
