@@ -31,7 +31,7 @@ lock_wait_ms(const struct changes *changes)
 
 /* Caches of the records layer may describe transactions that never committed. */
 ftk_status
-changes__disown(struct changes *changes)
+changes__disown(struct changes *changes, enum commit_state outcome)
 {
     kiln_db *db = changes->db;
     ftk_status rc;
@@ -41,7 +41,7 @@ changes__disown(struct changes *changes)
     rc = lock_status(db_writer_lock(db, lock_wait_ms(changes)));
     if (rc != FTK_OK)
         return rc;
-    rc = changes__fall_back(changes);
+    rc = changes__fall_back(changes, outcome);
     if (rc == FTK_OK) {
         db_extension_records.db_forget(__atomic_load_n(&db->extension, __ATOMIC_ACQUIRE));
         db->worker.job_stale = true;
@@ -215,7 +215,7 @@ changes_apply(struct changes *changes, struct changes_cursor *cursor, uint64_t t
     if (term != cursor->term)
         unfinished_abort(changes, cursor);
     if (term != changes->own_term)
-        FTK_TRY(changes__disown(changes));
+        FTK_TRY(changes__disown(changes, COMMIT_LOST));
     cursor->term = term;
     while (reader.left.size > 0)
         FTK_TRY(piece_next(changes, cursor, &reader));

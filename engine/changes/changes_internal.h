@@ -20,7 +20,12 @@ struct pieces {
     size_t bytes;
 };
 
-enum commit_state { COMMIT_PENDING, COMMIT_PUBLISHED, COMMIT_LOST };
+enum commit_state {
+    COMMIT_PENDING,
+    COMMIT_PUBLISHED,
+    COMMIT_LOST,    /* undone, and an entry of a later term proves that it never takes effect */
+    COMMIT_UNKNOWN, /* undone without that proof: a snapshot or a later entry may contain it */
+};
 
 /* Freed by whichever comes last: the thread that waits for it, or the one that resolves it. */
 struct db_commit {
@@ -64,13 +69,13 @@ extern const struct db_sink_ops changes__sink_ops;
 /* Transactions up to `sequence` are committed: publish their snapshots. */
 void changes__publish(struct changes *changes, uint64_t sequence);
 /* Under the writer lock: undo all commits that are not published.  errors: FTK_NOMEM. */
-ftk_status changes__fall_back(struct changes *changes);
-/* Report all unpublished commits as lost, and free them. */
-void changes__pending_lose(struct changes *changes);
+ftk_status changes__fall_back(struct changes *changes, enum commit_state outcome);
+/* Report this outcome for all unpublished commits, and free them. */
+void changes__pending_end(struct changes *changes, enum commit_state outcome);
 
 /* changes_in.c */
 /* Take the writer lock for a moment, and fall back if this replica has been the leader. */
-ftk_status changes__disown(struct changes *changes);
+ftk_status changes__disown(struct changes *changes, enum commit_state outcome);
 ftk_status changes__txn_begin(struct changes *changes);  /* sets `txn`, unless it is set */
 ftk_status changes__txn_commit(struct changes *changes); /* commits it at `applied` */
 

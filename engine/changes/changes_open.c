@@ -14,7 +14,7 @@ changes_free(struct changes *changes)
 {
     if (changes == NULL)
         return;
-    changes__pending_lose(changes);
+    changes__pending_end(changes, COMMIT_UNKNOWN);
     recovery_stream_close(changes->replay);
     ftk_buffer_release(&changes->record);
     ftk_cond_release(&changes->changed);
@@ -67,7 +67,7 @@ changes_close(struct changes *changes, bool checkpoint)
     worker_stop(db);
     if (atomic_load(&db->open_txns) > 0)
         return FTK_FAIL(FTK_STATE, "%.150s cannot be closed: a transaction is open", db->path);
-    if (checkpoint && (rc = changes__disown(changes)) == FTK_OK)
+    if (checkpoint && (rc = changes__disown(changes, COMMIT_UNKNOWN)) == FTK_OK)
         rc = db_close(db);
     else
         db_abandon(db);
@@ -203,7 +203,7 @@ changes_replace(struct changes *changes, const char *path)
 
     options.flags = KILN_OPEN_READONLY | KILN_NO_WARM;
     changes_rewind(changes);
-    FTK_TRY(changes__disown(changes));
+    FTK_TRY(changes__disown(changes, COMMIT_UNKNOWN));
     FTK_TRY(db_open(path, &options, &environment, &source));
     FTK_TRY(txn_begin_published(source, &from));
     if (from->snapshot.applied > changes_published(changes))

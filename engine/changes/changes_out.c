@@ -376,7 +376,7 @@ sink_wait(kiln_db *db, struct db_commit *commit)
     } while (await(changes, &commit->changed, deadline_ns));
     if (commit->state == COMMIT_LOST)
         rc = refuse(changes);
-    else if (commit->state == COMMIT_PENDING)
+    else if (commit->state != COMMIT_PUBLISHED)
         rc = FTK_FAIL(FTK_IN_DOUBT,
                       "leadership was lost before commit %" PRIu64 " of term %" PRIu64
                       " was confirmed; it may or may not take effect (see kiln_token_wait)",
@@ -410,11 +410,11 @@ changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out)
 /* ---- the fall-back ---- */
 
 void
-changes__pending_lose(struct changes *changes)
+changes__pending_end(struct changes *changes, enum commit_state outcome)
 {
     ftk_mutex_lock(&changes->mutex);
     while (changes->pending != NULL)
-        pending_resolve_first(changes, COMMIT_LOST);
+        pending_resolve_first(changes, outcome);
     ftk_cond_broadcast(&changes->changed);
     ftk_mutex_unlock(&changes->mutex);
 }
@@ -439,7 +439,7 @@ fall_back_install(void *context)
 
 /* Only the caller changes the list: it has the writer lock, and it is the thread that publishes. */
 ftk_status
-changes__fall_back(struct changes *changes)
+changes__fall_back(struct changes *changes, enum commit_state outcome)
 {
     struct fall_back back = {.changes = changes};
     struct space_extents born = {0};
@@ -460,7 +460,7 @@ changes__fall_back(struct changes *changes)
     back.snapshot.coll_next = db->coll_next;
     space_revert(db->space, back.published_id, &born, back.snapshot.id, fall_back_install, &back);
     db_publish(db, &back.snapshot);
-    changes__pending_lose(changes);
+    changes__pending_end(changes, outcome);
 out:
     space_extents_release(&born);
     return rc;

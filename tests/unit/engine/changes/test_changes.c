@@ -23,11 +23,24 @@ struct replica {
 static struct simdisk *disk;
 static struct replica replicas[2];
 static uint8_t value[40000];
+static void (*while_waiting)(void); /* runs once, when a commit waits for its outcome */
 
 static void
 nothing(void *context)
 {
     (void)context;
+}
+
+static bool
+pump(void *context)
+{
+    void (*event)(void) = while_waiting;
+
+    (void)context;
+    while_waiting = NULL;
+    if (event != NULL)
+        event();
+    return event != NULL;
 }
 
 static void
@@ -36,7 +49,8 @@ replica_open(struct replica *replica)
     struct changes_options options = {.place = {simdisk_disk(disk), true},
                                       .database = {sizeof(kiln_options), KILN_CREATE},
                                       .wake = nothing,
-                                      .release = nothing};
+                                      .release = nothing,
+                                      .pump = pump};
 
     REQUIRE_OK(changes_open(replica->path, &options, &replica->changes));
 }
@@ -243,6 +257,38 @@ snapshot_replaces_the_contents_without_threads(void)
     replicas_close();
 }
 
+/* Only the follower learns that the entries are committed.  The leader gets them as a snapshot. */
+static void
+leader_receives_a_snapshot(void)
+{
+    struct changes *old = replicas[0].changes, *next = replicas[1].changes;
+    struct ftk_buffer entry = {0};
+
+    for (; changes_take(old, &entry); ftk_buffer_clear(&entry))
+        REQUIRE_OK(changes_apply(next, &replicas[1].cursor, 1, ftk_buffer_span(&entry)));
+    ftk_buffer_release(&entry);
+    REQUIRE_OK(changes_apply_end(next));
+    changes_follow(old, "not the leader");
+    REQUIRE_OK(
+        changes_copy("/c", &(struct changes_place){simdisk_disk(disk), true}, changes_db(next)));
+    REQUIRE_OK(changes_replace(old, "/c"));
+}
+
+static void
+commit_that_arrives_in_a_snapshot_is_not_reported_as_lost(void)
+{
+    struct ftk_random random = test_random();
+    struct model model = {0};
+
+    replicas_open();
+    while_waiting = leader_receives_a_snapshot;
+    write_some(elect(0, 1), &model, &random); /* requires KILN_IN_DOUBT */
+    CHECK_EQ(changes_published(replicas[0].changes), 1);
+    replica_check(&replicas[0], &model);
+    CHECK_OK(kiln_check(changes_db(replicas[0].changes), NULL));
+    replicas_close();
+}
+
 static ftk_status
 entry_try(const uint8_t *bytes, size_t size)
 {
@@ -271,4 +317,5 @@ unknown_entry_is_refused_and_not_skipped(void)
 TEST_MAIN("changes", TEST(lost_commits_leave_no_trace),
           TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
+          TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),
           TEST(unknown_entry_is_refused_and_not_skipped))
