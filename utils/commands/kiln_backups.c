@@ -226,18 +226,35 @@ backup_options(const struct utils_call *call, kiln_backup_options *options, kiln
     return manifest_get(call, call->values[UTILS_SINCE], since);
 }
 
+/* A secondary does not read the log, so the numbers come from the owner or a read-only open. */
+static bool
+archive_sample(const struct utils_call *call, kiln_db *db, struct utils_sample *sample)
+{
+    kiln_db *reader = NULL;
+    kiln_status status;
+
+    kiln_report_init(&sample->report);
+    kiln_stat_init(&sample->stat);
+    if (kiln_report_get(db, &sample->report, &sample->stat) != KILN_OK)
+        return false;
+    if (sample->stat.rfl_disk_bytes != 0) /* `db` has the log */
+        return true;
+    status = utils_open_at_once(call, KILN_OPEN_READONLY, &reader);
+    if (status == KILN_INUSE)
+        return utils_sample_take(call, sample) == KILN_OK && sample->report.alive;
+    if (status == KILN_OK)
+        status = kiln_report_get(reader, &sample->report, &sample->stat);
+    (void)kiln_close(reader); /* it has written nothing */
+    return status == KILN_OK;
+}
+
 /* The backup is good, but without archived log it leads to no later commit. */
 static void
 archive_warn(const struct utils_call *call, kiln_db *db)
 {
     struct utils_sample sample;
 
-    kiln_report_init(&sample.report);
-    kiln_stat_init(&sample.stat);
-    if (kiln_report_get(db, &sample.report, &sample.stat) != KILN_OK)
-        return;
-    if (sample.stat.archive_waiting == 0 &&
-        (utils_sample_take(call, &sample) != KILN_OK || !sample.report.alive))
+    if (!archive_sample(call, db, &sample))
         return;
     if (sample.report.archive_failure_text[0] != 0)
         utils_complain(call,

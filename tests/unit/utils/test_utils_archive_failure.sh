@@ -61,6 +61,8 @@ stop
 
 run 0 stat db --json
 says out.txt '"archive_waiting": 2'
+run 0 backup db closed.backup
+says err.txt "warning: 2 log segments are waiting to be archived"
 
 rm vault
 mkdir vault
@@ -70,5 +72,7 @@ stat_until '"archive_waiting": 0'
 run 0 backup db repaired.backup
 [ ! -s err.txt ] || fault "a warning after the repair: $(cat err.txt)"
 stop
+run 0 backup db repaired_and_closed.backup
+[ ! -s err.txt ] || fault "a warning after the repair and a close: $(cat err.txt)"
 run 0 backup verify running.backup --archive vault/archive
 [ "$faults" -eq 0 ]
