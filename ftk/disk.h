@@ -134,6 +134,8 @@ struct ftk_disk_ops {
     /* What a name stands for, without opening it. */
     ftk_status (*identify)(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path,
                            struct ftk_identity *identity_out);
+    /* Is the name a symbolic link?  NULL where there are none. */
+    ftk_status (*is_link)(const struct ftk_dir *dir, const char *path, bool *link_out);
     ftk_status (*open)(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path,
                        unsigned flags, struct ftk_file **file_out);
     void (*close)(struct ftk_file *file);
@@ -274,6 +276,13 @@ static inline ftk_status
 ftk_dir_identify(const struct ftk_dir *dir, const char *name, struct ftk_identity *identity_out)
 {
     return dir->disk->ops->identify(dir->disk, dir, name, identity_out);
+}
+
+static inline ftk_status
+ftk_dir_is_link(const struct ftk_dir *dir, const char *name, bool *link_out)
+{
+    *link_out = false;
+    return dir->disk->ops->is_link == NULL ? FTK_OK : dir->disk->ops->is_link(dir, name, link_out);
 }
 
 static inline bool

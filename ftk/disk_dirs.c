@@ -443,6 +443,18 @@ ftk__native_identify(struct ftk_disk *disk, const struct ftk_dir *dir, const cha
 }
 
 ftk_status
+ftk__native_is_link(const struct ftk_dir *dir, const char *path, bool *link_out)
+{
+    struct stat about;
+
+    *link_out = false;
+    if (fstatat(dir_fd(dir), path, &about, AT_SYMLINK_NOFOLLOW) != 0)
+        return path_failed("stat", dir, path, errno);
+    *link_out = S_ISLNK(about.st_mode);
+    return FTK_OK;
+}
+
+ftk_status
 ftk_path_join(const char *dir, const char *name, char **path_out)
 {
     size_t dir_size = strlen(dir);

@@ -90,6 +90,7 @@ ftk_status ftk__native_rename(struct ftk_disk *disk, const struct ftk_dir *dir, 
                               const char *to);
 ftk_status ftk__native_remove(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path);
 ftk_status ftk__native_mkdir(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path);
+ftk_status ftk__native_is_link(const struct ftk_dir *dir, const char *path, bool *link_out);
 ftk_status ftk__native_identify(struct ftk_disk *disk, const struct ftk_dir *dir, const char *path,
                                 struct ftk_identity *identity_out);
 /* "dir/path", or path where there is no directory or the path is absolute: for messages.  Owned. */

@@ -513,6 +513,7 @@ ftk_disk_native(void)
         .remove = ftk__native_remove,
         .mkdir = ftk__native_mkdir,
         .identify = ftk__native_identify,
+        .is_link = ftk__native_is_link,
         .aio_open = native_aio_open,
         .aio_close = native_aio_close,
         .aio_submit = native_aio_submit,

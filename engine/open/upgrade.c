@@ -170,17 +170,34 @@ out:
     return rc;
 }
 
+/* The renames would replace the link, and so move the data to the disk of the directory. */
+static ftk_status
+link_refuse(const kiln_db *db)
+{
+    bool link;
+    ftk_status rc = ftk_dir_is_link(db->dir, DATA_FILE, &link);
+
+    if (rc != FTK_OK || !link)
+        return rc;
+    return FTK_FAIL(FTK_UNSUPPORTED,
+                    DATA_FILE " is a symbolic link; move the directory to the disk of the link's "
+                              "target, replace the link with that file, and open it there");
+}
+
 static ftk_status
 convert(kiln_db *db, struct source *source)
 {
-    ftk_status rc = db_has_log(db) ? source_log_open(db, source) : FTK_OK;
+    ftk_status rc = db->read_only ? FTK_OK : link_refuse(db);
     struct ftk_error why;
 
-    ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: converting from data format 1%s", db->path,
-            db->read_only ? " in memory; an open for writing converts it permanently"
-                          : "; a new log replaces the old one");
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && db_has_log(db))
+        rc = source_log_open(db, source);
+    if (rc == FTK_OK) {
+        ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: converting from data format 1%s", db->path,
+                db->read_only ? " in memory; an open for writing converts it permanently"
+                              : "; a new log replaces the old one");
         rc = db->read_only ? convert_in_memory(db, source) : convert_on_disk(db, source);
+    }
     if (rc == FTK_OK)
         return rc;
     why = *ftk_error_last();

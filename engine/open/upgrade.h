@@ -29,7 +29,8 @@
  * Steps 1 to 4, for a locked database whose header is FTK_VERSION.  On success db->data and
  * db->bufs are closed, and data.kdb in db->dir has the current format.
  * *pending_out: step 6 is due.
- * errors: FTK_VERSION (it is not of format 1), and those of kiln_open.
+ * errors: FTK_VERSION (it is not of format 1), FTK_UNSUPPORTED (data.kdb is a symbolic link), and
+ * those of kiln_open.
  */
 ftk_status upgrade_begin(kiln_db *db, bool *pending_out);
 /* Steps 3 and 4, if an earlier open stopped after step 2.  A read-only open gets FTK_VERSION. */

@@ -10,6 +10,7 @@
 #include <glob.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "engine/open/upgrade.h"
 #include "ftk/checksum.h"
@@ -359,6 +360,42 @@ the_new_file_keeps_the_permissions(void)
 }
 
 static void
+verify_on_disk(const char *path, uint32_t flags)
+{
+    kiln_options options = {.size = sizeof(options), .flags = flags};
+    kiln_db *db;
+
+    OK(kiln_open(path, &options, &db));
+    stored_verify(db);
+    OK(kiln_close(db));
+}
+
+static void
+a_linked_data_file_is_refused_with_a_remedy(void)
+{
+    char name[700], target[700];
+    struct stat file;
+    kiln_db *db;
+
+    unpack("killed");
+    (void)snprintf(name, sizeof(name), "%s", test_path("killed/data.kdb"));
+    (void)snprintf(target, sizeof(target), "%s", test_path("elsewhere.kdb"));
+    REQUIRE(rename(name, target) == 0 && symlink("../elsewhere.kdb", name) == 0);
+    CHECK_STATUS(kiln_open(test_path("killed"), NULL, &db), KILN_UNSUPPORTED);
+    CHECK(strstr(kiln_error_last()->text, "symbolic link") != NULL);
+    CHECK(strstr(kiln_error_last()->text, "open it there") != NULL);
+    CHECK(lstat(name, &file) == 0 && S_ISLNK(file.st_mode));
+    CHECK(lstat(test_path("killed/" DATA_FILE_NEW), &file) != 0);
+    verify_on_disk(test_path("killed"), KILN_OPEN_READONLY);
+
+    REQUIRE(rename(target, name) == 0);
+    verify_on_disk(test_path("killed"), 0);
+    REQUIRE(rename(name, target) == 0 && symlink("../elsewhere.kdb", name) == 0);
+    verify_on_disk(test_path("killed"), 0);
+    CHECK(lstat(name, &file) == 0 && S_ISLNK(file.st_mode));
+}
+
+static void
 it_can_be_removed_without_a_conversion(void)
 {
     struct simdisk *disk = simulated("killed", "/log");
@@ -409,4 +446,5 @@ TEST_MAIN("engine_upgrade", TEST(it_can_be_removed_after_an_interrupted_conversi
           TEST(a_log_in_another_directory_must_be_named_once),
           TEST(the_new_file_keeps_the_permissions), TEST(damage_is_refused_or_harmless),
           TEST(a_crash_at_any_point_loses_nothing), TEST(a_failure_of_any_operation_loses_nothing),
-          TEST(a_conversion_that_cannot_finish_changes_nothing))
+          TEST(a_conversion_that_cannot_finish_changes_nothing),
+          TEST(a_linked_data_file_is_refused_with_a_remedy))
