@@ -2,6 +2,7 @@
 /* engine/api/api_db.c -- kiln.h: databases. */
 #include "engine/api/api_internal.h"
 #include "engine/api/api_runtime.h"
+#include "engine/api/api_unbound.h"
 #include "engine/db/txn.h"
 #include "engine/open/log_place.h"
 #include "engine/open/monitor_door.h"
@@ -50,8 +51,8 @@ open_waiting(const char *path, const kiln_options *options, kiln_db **db_out)
     return rc;
 }
 
-kiln_status
-kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
+static ftk_status
+open_as(const char *path, const kiln_options *options, bool may_bind, kiln_db **db_out)
 {
     kiln_options known = KILN_OPTIONS_INIT;
     ftk_status rc = FTK_OK;
@@ -60,13 +61,26 @@ kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
     if (options != NULL)
         rc = struct_options_read(options, "kiln_options", &known, sizeof(known));
     if (rc == FTK_OK)
-        rc = binding_open(open_waiting, path, &known, db_out);
+        rc = may_bind ? binding_open(open_waiting, path, &known, db_out)
+                      : open_waiting(path, &known, db_out);
     if (rc == FTK_OK) {
         (*db_out)->caller_layout = (uint8_t)api_caller_layout(options);
         db_monitor.begin(*db_out);
     }
     FTK_ASSERT((rc == FTK_OK) == (*db_out != NULL));
     return rc;
+}
+
+kiln_status
+kiln_open(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    return open_as(path, options, true, db_out);
+}
+
+kiln_status
+api_open_unbound(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    return open_as(path, options, false, db_out);
 }
 
 kiln_status

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "engine/api/api_unbound.h"
 #include "ftk/random.h"
 #include "replication/host/host_internal.h"
 #include "replication/store/store.h"
@@ -111,7 +112,7 @@ directory_open(struct host *host)
     FTK_TRY(ftk_path_join(host->dir, "log", &log_path));
     FTK_TRY(directory_check(host, db_path));
     FTK_TRY(directory_make(host->dir));
-    rc = kiln_open(db_path, &options, &host->db);
+    rc = api_open_unbound(db_path, &options, &host->db);
     if (rc == FTK_INUSE)
         rc = FTK_FAIL(FTK_INUSE, "the directory %s is in use by another process", host->dir);
     FTK_TRY(rc);

@@ -2,9 +2,11 @@
 /* tests/cluster/test_cluster_databases.c -- replicated databases, through kiln_cluster.h. */
 #include <glob.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "ftk/clock.h"
 #include "ftk/thread.h"
+#include "kiln_runtime.h"
 #include "tests/cluster/support/embedded.h"
 
 enum { TRIES = 20, MIB = 1 << 20 };
@@ -641,6 +643,30 @@ embedded_database_and_backup_found_a_database(void)
     embedded_close();
 }
 
+static void
+found_on_a_bound_thread(void *socket_out)
+{
+    CHECK_OK(kiln_thread_bind(socket_out));
+    embedded_found(1);
+}
+
+static void
+node_outlives_the_bound_thread_that_opened_it(void)
+{
+    struct ftk_thread thread;
+    int socket = -1;
+    kiln_db *db;
+
+    embedded_open();
+    REQUIRE_OK(ftk_thread_start(&thread, "founder", found_on_a_bound_thread, &socket));
+    ftk_thread_join(&thread);
+    CHECK(close(socket) == 0);
+    REQUIRE_OK(kiln_node_db(embedded[0].node, "later", KILN_CREATE, &db));
+    CHECK_OK(kiln_close(db));
+    embedded_check_equal(0);
+    embedded_close();
+}
+
 TEST_MAIN("cluster_databases", TEST(records_and_every_operation_reach_all_replicas),
           TEST(follower_names_the_leader_and_reads_after_a_token),
           TEST(deposed_leader_falls_back_while_a_reader_is_open),
@@ -650,4 +676,5 @@ TEST_MAIN("cluster_databases", TEST(records_and_every_operation_reach_all_replic
           TEST(snapshots_serve_a_new_member_and_one_that_lags),
           TEST(concurrent_writers_are_counted_exactly_through_changes_of_leader),
           TEST(databases_are_created_listed_and_dropped_on_any_member),
-          TEST(embedded_database_and_backup_found_a_database))
+          TEST(embedded_database_and_backup_found_a_database),
+          TEST(node_outlives_the_bound_thread_that_opened_it))
