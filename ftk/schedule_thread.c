@@ -178,6 +178,12 @@ ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *
 }
 
 void
+ftk_thread_expect_callbacks(void)
+{
+    /* The scheduler gives all its threads the same stack size. */
+}
+
+void
 ftk_thread_join(struct ftk_thread *thread)
 {
     if (!thread->running)

@@ -130,15 +130,26 @@ thread_main(void *argument)
     return NULL;
 }
 
+static atomic_bool callbacks_expected;
+
+void
+ftk_thread_expect_callbacks(void)
+{
+    atomic_store(&callbacks_expected, true);
+}
+
 static int
-thread_create(pthread_t *thread, struct thread_start *start, size_t stack_bytes)
+thread_create(pthread_t *thread, struct thread_start *start)
 {
     pthread_attr_t attributes;
+    size_t default_bytes = 0;
     int err = pthread_attr_init(&attributes);
 
     if (err != 0)
         return err;
-    err = pthread_attr_setstacksize(&attributes, stack_bytes);
+    (void)pthread_attr_getstacksize(&attributes, &default_bytes);
+    if (!atomic_load(&callbacks_expected) || default_bytes < FTK_STACK_BYTES)
+        err = pthread_attr_setstacksize(&attributes, FTK_STACK_BYTES);
     if (err == 0)
         err = pthread_create(thread, &attributes, thread_main, start);
     pthread_attr_destroy(&attributes);
@@ -148,13 +159,6 @@ thread_create(pthread_t *thread, struct thread_start *start, size_t stack_bytes)
 
 ftk_status
 ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *), void *context)
-{
-    return ftk_thread_start_sized(thread, name, FTK_STACK_BYTES, run, context);
-}
-
-ftk_status
-ftk_thread_start_sized(struct ftk_thread *thread, const char *name, size_t stack_bytes,
-                       void (*run)(void *), void *context)
 {
     struct thread_start *start = NULL;
     sigset_t all, before;
@@ -173,8 +177,7 @@ ftk_thread_start_sized(struct ftk_thread *thread, const char *name, size_t stack
     for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++)
         sigdelset(&all, own[i]);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int err =
-        ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start, stack_bytes);
+    int err = ftk_fault_due(FTK_FAULT_THREAD) ? EAGAIN : thread_create(&thread->os, start);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (err != 0) {
         ftk_free(start);

@@ -48,12 +48,15 @@ void ftk_cond_broadcast(struct ftk_cond *cond);
  * name: up to 15 bytes, shown by the operating system.  errors: FTK_NOMEM. */
 ftk_status ftk_thread_start(struct ftk_thread *thread, const char *name, void (*run)(void *),
                             void *context);
-/* The C library's default stack is 8 MiB with glibc, too much address space for a process with many
- * databases, and 128 KiB with musl, too little.  So a thread gets FTK_STACK_BYTES, unless it runs
- * callbacks that do real work for the program. */
-enum { FTK_STACK_BYTES = 1 << 20, FTK_STACK_BYTES_PROGRAM = 8 << 20 };
-ftk_status ftk_thread_start_sized(struct ftk_thread *thread, const char *name, size_t stack_bytes,
-                                  void (*run)(void *), void *context);
+/*
+ * A thread has FTK_STACK_BYTES of stack, because glibc's usual 8 MiB is too much address space for
+ * a process with many databases.  A callback of the program may need the C library's default, and
+ * almost every thread can report a message or a failure.  So after this call, all new threads of
+ * the process get that default if it is larger.  Call it before starting threads for a database or
+ * a node that has callbacks.
+ */
+void ftk_thread_expect_callbacks(void);
+enum { FTK_STACK_BYTES = 1 << 20 };
 void ftk_thread_join(struct ftk_thread *thread); /* nothing when it is not running */
 void ftk_thread_yield(void);
 

@@ -387,14 +387,13 @@ keeper_run(void *context)
 ftk_status
 rfl__threads_start(struct rfl_log *log)
 {
-    const size_t stack_bytes = log->archive != NULL ? FTK_STACK_BYTES_PROGRAM : FTK_STACK_BYTES;
     ftk_status rc;
 
     if (!log->background)
         return FTK_OK;
     rc = ftk_thread_start(&log->flusher, "rfl-flusher", flusher_run, log);
     if (rc == FTK_OK)
-        rc = ftk_thread_start_sized(&log->keeper, "rfl-keeper", stack_bytes, keeper_run, log);
+        rc = ftk_thread_start(&log->keeper, "rfl-keeper", keeper_run, log);
     return rc;
 }
 

@@ -60,6 +60,13 @@ post_event(void *context, const kiln_event *event)
     post(context, KILN_LOG_INFO, event);
 }
 
+bool
+monitor__reports_to_program(const kiln_options *options)
+{
+    return (options->log != NULL && options->log != post_message) ||
+           (options->event != NULL && options->event != post_event);
+}
+
 kiln_status
 kiln_inbox_new(kiln_options *options_inout, kiln_inbox **inbox_out)
 {

@@ -126,4 +126,6 @@ void monitor__serve(struct monitor *monitor, uint64_t wait_ns);
 /* No job runs.  Answers go out as far as they can without waiting; all clients are closed. */
 void monitor__serve_end(struct monitor *monitor);
 
+bool monitor__reports_to_program(const kiln_options *options); /* see db_monitor_ops */
+
 #endif

@@ -226,5 +226,8 @@ out:
     }
 }
 
-const struct db_monitor_ops db_monitor = {
-    .begin = monitor_begin, .pause = monitor_pause, .resume = monitor_resume, .end = monitor_end};
+const struct db_monitor_ops db_monitor = {.begin = monitor_begin,
+                                          .pause = monitor_pause,
+                                          .resume = monitor_resume,
+                                          .end = monitor_end,
+                                          .reports_to_program = monitor__reports_to_program};

@@ -21,6 +21,8 @@ struct db_monitor_ops {
     void (*resume)(kiln_db *db);
     /* Its threads end, its files go, and db->monitor is NULL. */
     void (*end)(kiln_db *db);
+    /* Is `log` or `event` set to a callback of the program?  Those of an inbox are kiln's own. */
+    bool (*reports_to_program)(const kiln_options *options);
 };
 extern const struct db_monitor_ops db_monitor;
 

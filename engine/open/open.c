@@ -119,6 +119,10 @@ options_resolve(kiln_db *db, const kiln_options *options)
     db->log_to = (struct ftk_log){(void (*)(void *, enum ftk_log_level, const char *))o->log,
                                   o->log_context, (enum ftk_log_level)o->log_level};
     db->stalls.log = &db->log_to;
+    /* The other callbacks run only on the caller's thread. */
+    if (db_monitor.reports_to_program(o) ||
+        (o->archive != NULL && o->archive != kiln_archive_to_dir))
+        ftk_thread_expect_callbacks();
     db->read_only = (o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) != 0;
 }
 

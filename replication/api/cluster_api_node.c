@@ -284,6 +284,7 @@ node_start(kiln_node *owner, const char *path)
     if (given->database != NULL)
         FTK_TRY(extension_options_read(given->database, "kiln_options", &options.database,
                                        sizeof(options.database)));
+    ftk_thread_expect_callbacks(); /* `role` and `log` run on the node's threads */
     FTK_TRY(host_open(&owner->host, &options));
     FTK_TRY(host_start(&owner->host));
     rc = ftk_thread_start(&owner->thread, "kiln-node", loop_run, owner);

@@ -6,6 +6,7 @@
  */
 #include <dirent.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -318,7 +319,7 @@ progress(uint64_t done)
 
 /* Each database gets a thousandth of a 39-bit address space. */
 static void
-open_many(void)
+open_many_with(void (*log)(void *, kiln_log_level, const char *))
 {
     static kiln_db *dbs[1000];
     kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE, .durability = KILN_OS};
@@ -333,6 +334,7 @@ open_many(void)
     limit_set(RLIMIT_NOFILE, 16 * count);
     limit_set(RLIMIT_AS, mapped + (UINT64_C(1) << 39) / 1000 * count);
     options.rfl_segment_bytes = 2 * MIB;
+    options.log = log;
     for (uint64_t i = 0; i < count; i++) {
         snprintf(path, sizeof(path), "%s/db%u", test_dir(), (unsigned)i);
         MUST_DO(kiln_open(path, &options, &dbs[i]));
@@ -351,6 +353,12 @@ open_many(void)
         MUST_DO(kiln_close(dbs[i]));
         progress(i);
     }
+}
+
+static void
+open_many(void)
+{
+    open_many_with(NULL);
 }
 
 static void
@@ -375,6 +383,18 @@ static void
 a_database_in_memory_fits_the_address_space(void)
 {
     in_child(open_in_memory);
+}
+
+/* Make the default independent of the C library and of `ulimit -s`. */
+static void
+default_stack_set(size_t bytes)
+{
+    pthread_attr_t attributes;
+
+    MUST(pthread_attr_init(&attributes) == 0);
+    MUST(pthread_attr_setstacksize(&attributes, bytes) == 0);
+    MUST(pthread_setattr_default_np(&attributes) == 0);
+    MUST(pthread_attr_destroy(&attributes) == 0);
 }
 
 /* A copy loop with its buffer on the stack. */
@@ -403,6 +423,7 @@ archive_a_segment(void)
     kiln_txn *txn;
     kiln_db *db;
 
+    default_stack_set(8 * MIB);
     MUST_DO(kiln_open(test_path("archived"), &options, &db));
     MUST_DO(kiln_txn_begin(db, KILN_WRITE, &txn));
     MUST_DO(kiln_coll_open(txn, "c", KILN_COLL_CREATE, &coll));
@@ -422,6 +443,108 @@ an_archive_callback_has_a_large_stack(void)
     in_child(archive_a_segment);
 }
 
+static pthread_t program_thread;
+static _Atomic int calls_on_other_threads;
+
+static void
+log_with_large_buffer(void *context, kiln_log_level level, const char *text)
+{
+    (void)context;
+    (void)level;
+    if (!pthread_equal(pthread_self(), program_thread))
+        (void)archive_with_large_buffer(&calls_on_other_threads, text);
+}
+
+static void
+event_with_large_buffer(void *context, const kiln_event *event)
+{
+    (void)event;
+    log_with_large_buffer(context, KILN_LOG_INFO, "event");
+}
+
+/* The checkpoint thread reports each checkpoint. */
+static void
+await_a_callback(kiln_options options)
+{
+    kiln_db *db;
+
+    default_stack_set(8 * MIB);
+    program_thread = pthread_self();
+    options.size = sizeof(options);
+    options.flags = KILN_CREATE;
+    options.checkpoint_ms = 10;
+    MUST_DO(kiln_open(test_path(options.log != NULL ? "logged" : "events"), &options, &db));
+    fill(db, "small", 20, SMALL);
+    for (int ms = 0; ms < 120000 && calls_on_other_threads == 0; ms++)
+        usleep(1000);
+    MUST(calls_on_other_threads > 0);
+    MUST_DO(kiln_close(db));
+}
+
+static void
+await_a_message(void)
+{
+    await_a_callback((kiln_options){.log = log_with_large_buffer, .log_level = KILN_LOG_DEBUG});
+}
+
+static void
+await_an_event(void)
+{
+    await_a_callback((kiln_options){.event = event_with_large_buffer});
+}
+
+static void
+log_and_event_callbacks_have_a_large_stack(void)
+{
+    in_child(await_a_message);
+    in_child(await_an_event);
+}
+
+static void
+log_nothing(void *context, kiln_log_level level, const char *text)
+{
+    (void)context;
+    (void)level;
+    (void)text;
+}
+
+static void
+open_many_with_callbacks(void)
+{
+    default_stack_set(8 * MIB);
+    open_many_with(log_nothing);
+}
+
+static void
+many_databases_with_callbacks_stay_open(void)
+{
+    in_child(open_many_with_callbacks);
+}
+
+/* The whole database must take less than one stack of the default size. */
+static void
+open_with_an_inbox(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE};
+    kiln_inbox *inbox;
+    uint64_t before;
+    kiln_db *db;
+
+    default_stack_set(512 * MIB);
+    MUST_DO(kiln_inbox_new(&options, &inbox));
+    before = status_of("VmData:");
+    MUST_DO(kiln_open(test_path("inbox"), &options, &db));
+    MUST(status_of("VmData:") - before < 512 * MIB);
+    MUST_DO(kiln_close(db));
+    kiln_inbox_free(inbox);
+}
+
+static void
+an_inbox_keeps_the_stacks_small(void)
+{
+    in_child(open_with_an_inbox);
+}
+
 TEST_MAIN("engine_machines", TEST(a_database_in_memory_fits_the_address_space),
           TEST(an_archive_callback_has_a_large_stack), TEST(evicted_values_return_their_memory),
           TEST(locked_memory_is_evicted_too),
@@ -429,4 +552,5 @@ TEST_MAIN("engine_machines", TEST(a_database_in_memory_fits_the_address_space),
           TEST(a_database_may_exceed_the_address_space),
           TEST(a_database_may_exceed_the_commit_limit),
           TEST(the_cache_grows_when_the_process_maps_terabytes),
-          TEST(many_small_databases_stay_open))
+          TEST(many_small_databases_stay_open), TEST(many_databases_with_callbacks_stay_open),
+          TEST(log_and_event_callbacks_have_a_large_stack), TEST(an_inbox_keeps_the_stacks_small))
