@@ -43,6 +43,12 @@ await(struct changes *changes, struct ftk_cond *cond, uint64_t deadline_ns)
     return more;
 }
 
+static uint64_t
+doubt_deadline_ns(const struct changes *changes)
+{
+    return ftk_clock_ns() + changes->options.doubt_ms * UINT64_C(1000000);
+}
+
 /* ---- pieces ---- */
 
 static void
@@ -230,7 +236,7 @@ sink_admit(kiln_db *db, kiln_txn *txn)
 
     ftk_mutex_lock(&changes->mutex);
     rc = changes->lead_term != 0 ? FTK_OK : refuse(changes);
-    if (txn != NULL) {
+    if (rc == FTK_OK && txn != NULL) {
         changes->writer_term = changes->lead_term;
         if (txn->writer.durability != KILN_LAZY)
             txn->writer.durability = KILN_FULL;
@@ -372,7 +378,7 @@ sink_wait(kiln_db *db, struct db_commit *commit)
         if (commit->state != COMMIT_PENDING)
             break;
         if (deadline_ns == 0 && changes->lead_term != commit->term && !db->manual)
-            deadline_ns = ftk_clock_ns() + changes->options.doubt_ms * UINT64_C(1000000);
+            deadline_ns = doubt_deadline_ns(changes);
     } while (await(changes, &commit->changed, deadline_ns));
     if (commit->state == COMMIT_LOST)
         rc = refuse(changes);
@@ -468,6 +474,25 @@ out:
 
 /* ---- checkpoints and handles ---- */
 
+/*
+ * The mutex is held.  Wait until the leader publishes snapshot `id`, as long as it publishes
+ * something every doubt_ms.  An unlimited wait could deadlock: the owner may need the waiting
+ * thread to send entries or a snapshot to a member that the quorum depends on.
+ */
+static void
+published_await(struct changes *changes, uint64_t id)
+{
+    uint64_t seen = UINT64_MAX, deadline_ns = 0, published;
+
+    while (changes->lead_term != 0 && (published = db_published_id(changes->db)) < id) {
+        if (published != seen)
+            deadline_ns = doubt_deadline_ns(changes);
+        seen = published;
+        if (!ftk_cond_wait_until(&changes->changed, &changes->mutex, deadline_ns))
+            break;
+    }
+}
+
 static ftk_status
 sink_checkpoint(kiln_db *db, bool pinned)
 {
@@ -476,8 +501,8 @@ sink_checkpoint(kiln_db *db, bool pinned)
     bool allowed;
 
     ftk_mutex_lock(&changes->mutex);
-    while (pinned && !db->manual && changes->lead_term != 0 && db_published_id(db) < id)
-        ftk_cond_wait(&changes->changed, &changes->mutex);
+    if (pinned && !db->manual)
+        published_await(changes, id);
     if (pinned)
         allowed =
             db_published_id(db) >= id && (id == 0 || atomic_load(&changes->lost_checkpoint) != id);

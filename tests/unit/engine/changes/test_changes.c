@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/unit/engine/changes/test_changes.c -- two replicas of a commit stream, in one thread and on
- * a simulated disk.  The test plays the consensus group.
+ * a simulated disk.  The test plays the consensus group.  Cases about time limits use threads.
  */
 #include "engine/changes/changes.h"
 #include "engine/changes/changes_format.h"
+#include "engine/db/txn.h"
+#include "engine/txn/db_sink.h"
+#include "ftk/clock.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"
 
@@ -314,8 +317,89 @@ unknown_entry_is_refused_and_not_skipped(void)
     replicas_close();
 }
 
+/* ---- a leader whose commit never reaches a quorum ---- */
+
+struct stalled {
+    struct changes *changes;
+    struct ftk_thread writer;
+    kiln_txn *txn;
+    kiln_status status; /* of the writer's commit */
+};
+
+static void
+stalled_write(void *context)
+{
+    struct stalled *stalled = context;
+    kiln_coll coll;
+
+    stalled->status = kiln_txn_begin(changes_db(stalled->changes), KILN_WRITE, &stalled->txn);
+    if (stalled->status != KILN_OK)
+        return;
+    (void)kiln_coll_open(stalled->txn, "keys", KILN_COLL_CREATE, &coll);
+    stalled->status = kiln_txn_commit(stalled->txn);
+}
+
+static void
+stalled_open(struct stalled *stalled)
+{
+    struct changes_options options = {
+        .place = {ftk_disk_native(), false},
+        .database = {sizeof(kiln_options), KILN_CREATE | KILN_NO_MONITOR},
+        .doubt_ms = 10,
+        .wake = nothing,
+        .release = nothing};
+
+    REQUIRE_OK(changes_open(test_path("db"), &options, &stalled->changes));
+    changes_lead(stalled->changes, 1);
+    REQUIRE_OK(ftk_thread_start(&stalled->writer, "writer", stalled_write, stalled));
+    for (int ms = 0; ms < 120000 && changes_queued(stalled->changes) == 0; ms++)
+        ftk_clock_sleep_ns(1000000);
+}
+
+static void
+stalled_depose(struct stalled *stalled)
+{
+    changes_follow(stalled->changes, "not the leader");
+    ftk_thread_join(&stalled->writer);
+    CHECK_STATUS(stalled->status, KILN_IN_DOUBT);
+}
+
+/* The node runs checkpoints on the threads that also serve the members that the quorum needs. */
+static void
+checkpoint_gives_up_while_nothing_is_confirmed(void)
+{
+    struct stalled stalled = {0};
+
+    stalled_open(&stalled);
+    CHECK_STATUS(kiln_checkpoint(changes_db(stalled.changes)), KILN_IN_DOUBT);
+    stalled_depose(&stalled);
+    CHECK_OK(changes_close(stalled.changes, true));
+}
+
+/* The first transaction stands for a writer that was waiting for the writer lock when leadership
+ * was lost.  The second is local, as a step of compaction is. */
+static void
+local_commit_gives_up_after_a_writer_was_refused(void)
+{
+    struct stalled stalled = {0};
+    kiln_txn *txn;
+    kiln_db *db;
+
+    stalled_open(&stalled);
+    stalled_depose(&stalled);
+    db = changes_db(stalled.changes);
+    REQUIRE_OK(txn_begin_unlogged(db, UINT32_MAX, &txn));
+    CHECK_STATUS(db->sink->ops->admit(db, txn), KILN_NOT_LEADER);
+    txn_abort(txn);
+    REQUIRE_OK(txn_begin_unlogged(db, UINT32_MAX, &txn));
+    CHECK_STATUS(txn_commit(txn), KILN_IN_DOUBT);
+    CHECK_OK(changes_close(stalled.changes, true));
+}
+
 TEST_MAIN("changes", TEST(lost_commits_leave_no_trace),
           TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
           TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),
-          TEST(unknown_entry_is_refused_and_not_skipped))
+          TEST(unknown_entry_is_refused_and_not_skipped),
+          TEST(checkpoint_gives_up_while_nothing_is_confirmed),
+          TEST(local_commit_gives_up_after_a_writer_was_refused))
