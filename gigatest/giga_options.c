@@ -273,6 +273,7 @@ argument_take(struct parser *parser, enum giga_option id, const char *what, cons
     case GIGA_OPT_DB:
         options->db = text;
         return *text != 0 || wrong(parser, "--db: the directory name is empty");
+    case GIGA_OPT_CLUSTER: return true; /* giga_cluster_main checks it */
     case GIGA_OPT_RFL_DIR:
         options->rfl_dir = text;
         return *text != 0 || wrong(parser, "--rfl-dir: the directory name is empty");

@@ -17,6 +17,7 @@
  */
 #define GIGA_OPTIONS(X)                                                                            \
     X(DB, "db", "DIR", true, "directory of the database (gigatest.db)")                            \
+    X(CLUSTER, "cluster", "ADDRESS", true, "load a cluster of kilnd; --db names its database")     \
     X(RFL_DIR, "rfl-dir", "DIR", true, "write-ahead log directory (inside the database)")          \
     X(TXN, "txn", "N", true, "objects per transaction (100)")                                      \
     X(ORDER, "order", "ORDER", false, "order of the names: sequential or random (sequential)")     \

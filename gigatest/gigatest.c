@@ -10,6 +10,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/number.h"
+#include "gigatest/giga_cluster.h"
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_device.h"
 #include "gigatest/giga_load.h"
@@ -252,6 +253,8 @@ main(int argc, char **argv)
         printf("gigatest %s\n", kiln_version());
         return output_conclude();
     }
+    if (options.given[GIGA_OPT_CLUSTER])
+        return giga_cluster_main(&options);
     exists = giga_database_exists(&options); /* once: somebody may make one from here on */
     reason = refusal(&options, exists);
     if (reason != NULL) {

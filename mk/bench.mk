@@ -77,8 +77,10 @@ demo:
 .PHONY: demo-cluster
 demo-cluster:
 	@$(MAKE) --no-print-directory deps
-	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd
+	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln $(BUILD)/bin/gigatest kilnd
 	@TMPDIR='$(BUILD)' '$(BUILD)/bin/kiln' cluster demo
+	@printf '\nNow the same with indexed records in a replicated database.\n\n'
+	@TMPDIR='$(BUILD)' mk/demo_cluster.sh '$(BUILD)' 200k
 
 # A long load with its report: make big COUNT=1g
 COUNT    ?= 100m

@@ -153,12 +153,35 @@ def check_failover() -> None:
             raise AssertionError(address + " does not catch up")
 
 
+def gigatest(*words: str) -> "subprocess.CompletedProcess[str]":
+    return subprocess.run([BIN + "/gigatest", "--cluster", ",".join(NODES), *words],
+                          capture_output=True, text=True, timeout=240)
+
+
+def check_gigatest() -> None:
+    def change(*words: object) -> None:
+        expect(on_leader("KILN.ONCE", time.monotonic_ns(), 0, "KILN.TXN", "gigatest", *words), "[")
+
+    expect(gigatest("3005", "--txn", "10", "--order", "random", "--verify").returncode, 0)
+    assert "already exists" in gigatest("10").stderr
+    expect(gigatest("--update", "1").returncode, 2)
+    change(*[word for n in range(2901, 2911) for word in ("DELETE", "person", n)])
+    assert "has 2995 of 3005 records" in gigatest("--verify").stderr
+    report = json.loads(gigatest("--resume", "--verify", "--json", "-").stdout)
+    assert report["ok"] and report["members_verified"] == 3 and report["objects_added"] >= 10
+    change("PATCH", "person", 7, '{"age":200}')
+    result = gigatest("--verify")
+    assert result.returncode == 1 and '"age":200' in result.stderr
+    expect(gigatest("5", "--overwrite", "--remove").returncode, 0)
+
+
 def main() -> None:
     start("--new")
     expect(kiln("join", start(), start()).returncode, 0)
     expect(kiln("create", "shop").stdout, "database shop is created")
     assert "already exists" in kiln("create", "shop").stderr
     assert kiln("create", "a/b").returncode != 0
+    check_gigatest()
     check_records()
     check_limits()
     check_failover()
