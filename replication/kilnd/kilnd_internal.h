@@ -4,6 +4,7 @@
 #define REPLICATION_KILND_INTERNAL_H
 
 #include "replication/host/host.h"
+#include "replication/kilnd/kilnd_forward.h"
 #include "replication/kilnd/kilnd_options.h"
 #include "replication/kilnd/kilnd_workers.h"
 #include "replication/server/server.h"
@@ -19,6 +20,7 @@ struct kilnd {
     struct host host;
     struct kilnd_service clients;
     struct server *server;
+    struct kilnd_forward *forward; /* NULL: there is no forwarding port */
     struct kilnd_workers workers;
 };
 

@@ -53,19 +53,31 @@ descriptors_share(struct kilnd *kilnd, uint32_t *lingering_max_out)
 {
     uint64_t limit = kilnd_system_descriptors();
     uint64_t reserve = limit / 4 * 3 < RESERVE_DESCRIPTORS ? limit / 4 * 3 : RESERVE_DESCRIPTORS;
+    /* A forwarded connection takes two descriptors, in addition to its session on the leader. */
+    uint64_t clients = (limit - reserve) / (text(kilnd, KILND_FORWARD_LISTEN)[0] != '\0' ? 3 : 1);
 
     *lingering_max_out = (uint32_t)reserve / RESERVE_LINGERING_PART;
     if (limit < DESCRIPTORS_MIN)
         return FTK_FAIL(FTK_NOMEM, "only %" PRIu64 " files may be open (ulimit -n); %u are needed",
                         limit, DESCRIPTORS_MIN);
-    if (number(kilnd, KILND_CLIENTS_MAX) > limit - reserve) {
+    if (number(kilnd, KILND_CLIENTS_MAX) > clients) {
         ftk_log(&kilnd->log, FTK_LOG_WARNING,
                 "clients-max is lowered to %" PRIu64 ": only %" PRIu64
                 " files may be open (ulimit -n)",
-                limit - reserve, limit);
-        kilnd_options_set_number(&kilnd->options, KILND_CLIENTS_MAX, limit - reserve);
+                clients, limit);
+        kilnd_options_set_number(&kilnd->options, KILND_CLIENTS_MAX, clients);
     }
     return FTK_OK;
+}
+
+/* Returns the earlier of `due_ms` and the forwarding port's deadline. */
+static uint64_t
+forward_turn(struct kilnd *kilnd, uint64_t due_ms)
+{
+    uint64_t own_ms =
+        kilnd->forward != NULL ? kilnd_forward_turn(kilnd->forward, host_now_ms(NULL)) : UINT64_MAX;
+
+    return own_ms < due_ms ? own_ms : due_ms;
 }
 
 static uint64_t
@@ -74,7 +86,7 @@ turn(void *context)
     struct kilnd *kilnd = context;
 
     kilnd_workers_finish(&kilnd->workers);
-    return server_turn(kilnd->server);
+    return forward_turn(kilnd, server_turn(kilnd->server));
 }
 
 static const char *
@@ -86,6 +98,35 @@ stop_reason(void *context)
     if (reason != NULL)
         kilnd_system_notify("STOPPING=1");
     return reason;
+}
+
+static void
+exposure_warn(const struct kilnd *kilnd, enum kilnd_option option, bool exposed)
+{
+    if (exposed && kilnd->password[0] == '\0')
+        ftk_log(&kilnd->log, FTK_LOG_WARNING,
+                "no password is set: anyone who can reach %s can read and change all data (see "
+                "--password-file)",
+                text(kilnd, option));
+}
+
+static ftk_status
+clients_listen(struct kilnd *kilnd)
+{
+    bool exposed;
+    ftk_status rc;
+
+    FTK_TRY(
+        kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
+    exposure_warn(kilnd, KILND_LISTEN, exposed);
+    if (text(kilnd, KILND_FORWARD_LISTEN)[0] == '\0')
+        goto out;
+    FTK_TRY(kilnd_forward_open(&kilnd->host, text(kilnd, KILND_FORWARD_LISTEN),
+                               (uint32_t)number(kilnd, KILND_CLIENTS_MAX), &exposed,
+                               &kilnd->forward));
+    exposure_warn(kilnd, KILND_FORWARD_LISTEN, exposed);
+out:
+    return rc;
 }
 
 static ftk_status
@@ -107,20 +148,13 @@ host_begin(struct kilnd *kilnd)
                  .apply_bytes = number(kilnd, KILND_CACHE) / 256,
                  .snapshot_bytes_per_s = number(kilnd, KILND_SNAPSHOT_RATE)},
         .database = KILN_OPTIONS_INIT};
-    bool exposed;
     ftk_status rc;
 
     options.database.cache_bytes = number(kilnd, KILND_CACHE);
     kilnd__services_init(kilnd);
     FTK_TRY(descriptors_share(kilnd, &options.lingering_max));
     FTK_TRY(host_open(&kilnd->host, &options));
-    FTK_TRY(
-        kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
-    if (exposed && kilnd->password[0] == '\0')
-        ftk_log(&kilnd->log, FTK_LOG_WARNING,
-                "no password is set: anyone who can reach %s can read and change all data (see "
-                "--password-file)",
-                text(kilnd, KILND_LISTEN));
+    FTK_TRY(clients_listen(kilnd));
     rc = host_start(&kilnd->host);
     if (rc == FTK_EXISTS && options.node.found)
         rc = FTK_FAIL(rc, "%s already belongs to a cluster: start without --new", options.dir);
@@ -197,8 +231,10 @@ run(struct kilnd *kilnd)
     host_stop(&kilnd->host, "the node has stopped");
     kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
+    kilnd_forward_stop(kilnd->forward);
     if (host_close(&kilnd->host, &stuck) != FTK_OK && code == EXIT_STOPPED)
         code = EXIT_FAILED;
+    kilnd_forward_free(kilnd->forward);
     if (kilnd->host.phase == HOST_STOPPED)
         ftk_log(&kilnd->log, FTK_LOG_INFO, "stopped");
     if (!kilnd_log_close(log) || stuck)

@@ -34,6 +34,8 @@ static const struct row rows[KILND_OPTIONS] = {
         "data directory; created if it is missing", {0}},
     [KILND_LISTEN] = {"listen", ADDRESS, "HOST:PORT", "127.0.0.1:7379",
         "address for client connections", {0}},
+    [KILND_FORWARD_LISTEN] = {"forward-listen", ADDRESS, "HOST:PORT", NULL,
+        "address for clients without cluster support; relayed to the leader", {0}},
     [KILND_PEER_LISTEN] = {"peer-listen", ADDRESS, "HOST:PORT", NULL,
         "address for peer connections (the host of listen, its port + 10000)", {0}},
     [KILND_ANNOUNCE] = {"announce", ADDRESS, "HOST:PORT", NULL,
