@@ -353,7 +353,9 @@ bool cache__over(void);       /* more is used than the limit, which was lowered,
 void cache__pressure_hook(struct cache *cache, void (*pressure)(void *context), void *context);
 
 void cache__pool_vacate_zones(void);   /* of all caches; outside epochs */
-bool cache__pool_await_cleaning(void); /* briefly; false: no page is becoming clean */
+/* Repeat an attempt that dirty pages may hinder, while pages become clean.  False: gave up. */
+bool cache__pool_retry(bool (*attempt)(struct cache *cache, uint64_t page_id), struct cache *cache,
+                       uint64_t page_id);
 void cache__pool_waste(int64_t bytes); /* cache_zones.c, rule 4 */
 void cache__charge_meta(struct cache *cache, uint64_t page_id);
 /* Only where an eighth of the memory is left then; evicts nothing. */

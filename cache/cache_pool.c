@@ -471,11 +471,16 @@ await_cleaning(struct patience *patience)
 }
 
 bool
-cache__pool_await_cleaning(void)
+cache__pool_retry(bool (*attempt)(struct cache *cache, uint64_t page_id), struct cache *cache,
+                  uint64_t page_id)
 {
-    struct patience patience = {.nap_ns = NAP_NS_MIN, .stuck_ns = STUCK_SOON_NS};
+    struct patience patience = {.nap_ns = NAP_NS_MIN, .stuck_ns = STUCK_NS};
+    uint64_t begin_ns = ftk_clock_ns();
 
-    return await_cleaning(&patience);
+    while (!attempt(cache, page_id))
+        if (ftk_clock_ns() - begin_ns > STUCK_WRITING_NS || !await_cleaning(&patience))
+            return false;
+    return true;
 }
 
 /* By evicting, if need be, but without waiting for pages to become clean. */

@@ -19,10 +19,7 @@
 #include "ftk/area.h"
 #include "ftk/mem.h"
 
-enum {
-    COMMIT_STEP_MAX = 64 << 20,
-    CLEANING_WAITS = 300, /* for dirty pages that keep a zone mapped; each is 10 ms at most */
-};
+enum { COMMIT_STEP_MAX = 64 << 20 };
 
 static uint64_t
 zone_first(const struct cache *cache, uint64_t page_id)
@@ -131,18 +128,19 @@ cache__zone_try_hold(struct cache *cache, uint64_t last_page)
     return hold_try(cache, last_page, true);
 }
 
+static bool
+vacate_and_hold(struct cache *cache, uint64_t last_page)
+{
+    cache__pool_vacate_zones();
+    return hold_try(cache, last_page, false);
+}
+
 ftk_status
 cache__zone_hold(struct cache *cache, uint64_t last_page)
 {
-    unsigned tries = 0;
-
-    if (FTK_LIKELY(hold_try(cache, last_page, true)))
+    if (FTK_LIKELY(hold_try(cache, last_page, true)) ||
+        cache__pool_retry(vacate_and_hold, cache, last_page))
         return FTK_OK;
-    do {
-        cache__pool_vacate_zones();
-        if (hold_try(cache, last_page, false))
-            return FTK_OK;
-    } while (++tries < CLEANING_WAITS && cache__pool_await_cleaning());
     return FTK_FAIL(FTK_NOMEM,
                     "%s: cannot map the large value at page %llu: out of memory or address space "
                     "(see ulimit -v)",
