@@ -137,6 +137,8 @@ struct session {
     uint64_t refused_bytes;  /* writes that end within so many bytes are refused (rule 7) */
     struct resp_parser parser;
     bool too_large;   /* an argument of the command that is arriving was thrown away */
+    bool incomplete;  /* pieces of one of the stages were thrown away */
+    bool giving;      /* `gathered` is being sent */
     bool waiting;     /* in WAIT or INFO, */
     uint64_t wait_ms; /* since then */
     struct progress progress;
@@ -145,14 +147,12 @@ struct session {
     /* The rest of a reply that is made in steps; when its command has ended, it leaves in steps. */
     struct ftk_buffer gathered;
     size_t gathered_given;
-    bool giving;
 
     /* Stages of the request that is being put together, or is under way. */
     struct ftk_buffer stages; /* of struct stage */
     uint64_t staged_bytes;
     struct stage stage; /* the one that is being filled; number 0: its pieces are thrown away */
     uint64_t stage_offset;
-    bool incomplete; /* pieces of one of them were thrown away */
 
     /* Calls. */
     struct call *first, *last; /* in the order of their replies */
@@ -161,8 +161,8 @@ struct session {
     struct call *whole;        /* the same, while it goes into `stage` */
     uint64_t busy_ms;          /* since when the node refuses `next`; UINT64_MAX: it does not */
     uint32_t under_way, reads, writes;
-    uint64_t work; /* the most that its writes under way can be (rule 3) */
     bool alone;
+    uint64_t work;      /* the most that its writes under way can be (rule 3) */
     uint64_t run;       /* the pass in which the reads that are under way were submitted, */
     uint32_t run_group; /* and their group */
     size_t call_bytes, reply_bytes_guess;
