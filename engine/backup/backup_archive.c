@@ -142,6 +142,8 @@ kiln_archive_to_dir(void *dir, const char *path)
     return backup_archive(ftk_disk_native(), dir, path);
 }
 
+kiln_status (*const db_archive_to_dir)(void *dir, const char *path) = kiln_archive_to_dir;
+
 static ftk_status
 prune_options_take(kiln_prune_options *options, kiln_backup_info *backup,
                    const kiln_prune_options *given)

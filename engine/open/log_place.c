@@ -474,7 +474,7 @@ damage_explain(kiln_db *db, const struct log_findings *found)
                         "away and run kiln recover --without-log --accept-loss",
                         why.text);
     ftk_error_set(&why);
-    return FTK_CORRUPT;
+    return why.status;
 }
 
 ftk_status

@@ -121,7 +121,7 @@ options_resolve(kiln_db *db, const kiln_options *options)
     db->stalls.log = &db->log_to;
     /* The other callbacks run only on the caller's thread. */
     if (db_monitor.reports_to_program(o) ||
-        (o->archive != NULL && o->archive != kiln_archive_to_dir))
+        (o->archive != NULL && o->archive != db_archive_to_dir))
         ftk_thread_expect_callbacks();
     db->read_only = (o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) != 0;
 }

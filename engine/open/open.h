@@ -33,6 +33,8 @@ struct db_environment {
 };
 ftk_status db_open(const char *path, const kiln_options *options,
                    const struct db_environment *environment, kiln_db **db_out);
+/* kiln_archive_to_dir, which engine/backup defines. */
+extern kiln_status (*const db_archive_to_dir)(void *dir, const char *path);
 /* Its parts: a database that is nowhere yet, its options checked; the file "lock" in db->dir locked
  * (FTK_INUSE); and whatever it has freed, but the words of what failed before. */
 ftk_status db_new(const char *path, const kiln_options *options,
