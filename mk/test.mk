@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/test.mk -- test programs and `make test`.
 
+# Copying the library's debug information into every test slows the build.  It is
+# kept with DEBUG=1 and under the sanitizers.
+$(BUILD)/tests/%: private LDFLAGS_ALL += $(if $(DEBUG)$(SANITIZE),,-Wl,--strip-debug)
+
 $(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/obj/tests/fuzz/fuzz_%.o $(DRIVER_OBJ) $(INTERNAL) $(INTERNAL_AUX)
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
@@ -74,7 +78,7 @@ test:
 	@sh mk/deps.sh $(DEPS_TEST)
 	@rc=0; $(MAKE) --no-print-directory -k $(PAR) build-tests || rc=$$?; \
 	KILN_TEST_SIZES=$(if $(KILN_TEST_LONG),,mk/test_sizes.txt) \
-	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$$(($(TEST_JOBS) * 2)) mk/run_tests.sh $(TESTS) \
+	KILN_BUILD_RC=$$rc $(RUN_ENV) KILN_TEST_JOBS=$$(($(TEST_JOBS) * 3)) mk/run_tests.sh $(TESTS) \
 	    $(filter-out $(APPLICATIONS),$(EXAMPLES)) $(SHELL_TESTS) $(MORE_TESTS)
 
 # Every test at its full size and with a new seed, then the scripts that are too slow for `make test`.
