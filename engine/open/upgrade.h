@@ -11,7 +11,7 @@
  *   2. data.kdb is renamed to data.kdb.replaced.  This is the commit point.
  *   3. data.kdb.new is renamed to data.kdb.
  *   4. The old log is removed.
- *   5. The open goes on as with KILN_WITHOUT_LOG.  The new log begins at a later position than the
+ *   5. The open continues as with KILN_WITHOUT_LOG. The new log begins at a later position than the
  *      old one ended, so its segments do not take the names of archived ones.
  *   6. data.kdb.replaced is removed, before the program can commit anything.
  *
