@@ -704,6 +704,8 @@ KILN_API kiln_status kiln_cursor_delete(kiln_cursor *cursor);
 
 #include "kiln_ranges.h" /* ranges of indexes, cursors in both directions, counts */
 
+#include "kiln_query.h" /* queries: filter, order, select and group */
+
 #include "kiln_keys.h" /* keys that sort as their values do */
 
 #include "kiln_dictionary.h" /* what the dictionary holds, described */
