@@ -96,6 +96,9 @@ KILN_API kiln_status kiln_node_open(const char *path, const kiln_node_options *o
  */
 KILN_API kiln_status kiln_node_close(kiln_node *node);
 
+/* The last failure of a call that waits for the cluster, in any thread: like kiln_db_error. */
+KILN_API const kiln_error *kiln_node_error(kiln_node *node);
+
 /*
  * Add the new node that listens at `address`, and wait until it votes in every database.  Call it
  * on the cluster's leader (kiln_node_lead).  `replaces` is the id of a member that leaves once the

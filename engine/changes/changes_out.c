@@ -402,7 +402,7 @@ changes_commit(kiln_txn *txn, uint64_t *term_out, uint64_t *sequence_out)
 
     *term_out = *sequence_out = 0;
     if (txn->db->sink == NULL || !txn->write)
-        return txn_commit(txn);
+        return kiln_txn_commit(txn); /* the database may be bound to a thread */
     term = changes_of(txn->db)->writer_term;
     txn->writer.durability = KILN_FULL; /* so that it has a commit record, even with no changes */
     rc = txn_commit(txn);

@@ -91,7 +91,7 @@ kiln_node_db(kiln_node *node, const char *name, uint32_t flags, kiln_db **db_out
     if (rc == FTK_OK)
         rc = call_run(node, &open.call, node->options.timeout_ms);
     *db_out = open.db;
-    return rc;
+    return call_answer(node, rc);
 }
 
 static ftk_status
@@ -125,7 +125,7 @@ seeded_create(kiln_node *node, const char *name, kiln_db *source,
         databases_unseed(node->host.databases, &open.wish);
 out:
     *db_out = open.db;
-    return rc;
+    return call_answer(node, rc);
 }
 
 kiln_status
@@ -171,7 +171,9 @@ kiln_node_db_drop(kiln_node *node, const char *name)
     struct database_call drop = {.call.step = drop_step};
     ftk_status rc = database_call_init(&drop, name);
 
-    return rc != FTK_OK ? rc : call_run(node, &drop.call, node->options.timeout_ms);
+    if (rc != FTK_OK)
+        return call_answer(node, rc);
+    return call_run(node, &drop.call, node->options.timeout_ms);
 }
 
 static ftk_status

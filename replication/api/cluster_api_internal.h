@@ -29,15 +29,18 @@ struct kiln_node {
     struct ftk_thread thread;
     _Atomic bool closing;
 
-    struct ftk_mutex mutex; /* guards `submitted`, `stopped` and each call's `done` */
+    struct ftk_mutex mutex; /* guards `submitted`, the errors and each call's `done` */
     struct call *submitted;
-    struct ftk_error stopped; /* status FTK_OK while the loop runs */
-    struct call *running;     /* the loop's */
-    struct call *identifying; /* the loop's: the call that uses node_identify */
+    struct ftk_error stopped;    /* status FTK_OK while the loop runs */
+    struct ftk_error call_error; /* kiln_node_error */
+    struct call *running;        /* the loop's */
+    struct call *identifying;    /* the loop's: the call that uses node_identify */
 };
 
 /* Run a call on the loop and wait for it.  timeout_ms UINT32_MAX: no limit. */
 ftk_status call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms);
+/* Keep the thread's last error for kiln_node_error, unless status is FTK_OK.  Returns status. */
+ftk_status call_answer(kiln_node *owner, ftk_status status);
 /* FTK_WOULDBLOCK, with the message of the thread's last error. */
 ftk_status call_continue(void);
 /* Limits how often a step repeats a request to another node. */

@@ -118,7 +118,7 @@ kiln_node_add(kiln_node *node, const char *address, uint32_t replaces, uint32_t 
         rc = call_run(node, &add.call, node->options.timeout_ms);
     if (id_out != NULL)
         *id_out = rc == FTK_OK ? add.id : 0;
-    return rc;
+    return call_answer(node, rc);
 }
 
 static ftk_status

@@ -100,7 +100,35 @@ call_run(kiln_node *owner, struct call *call, uint32_t timeout_ms)
     ftk_cond_release(&call->finished);
     if (call->error.status != FTK_OK)
         ftk_error_set(&call->error);
-    return call->error.status;
+    return call_answer(owner, call->error.status);
+}
+
+ftk_status
+call_answer(kiln_node *owner, ftk_status status)
+{
+    if (status != FTK_OK) {
+        ftk_mutex_lock(&owner->mutex);
+        ftk_error_copy(&owner->call_error, status);
+        ftk_mutex_unlock(&owner->mutex);
+    }
+    return status;
+}
+
+const kiln_error *
+kiln_node_error(kiln_node *owner)
+{
+    static _Thread_local struct ftk_error last; /* another thread may fail while it is read */
+    static _Thread_local kiln_error shown;
+
+    ftk_mutex_lock(&owner->mutex);
+    last = owner->call_error;
+    ftk_mutex_unlock(&owner->mutex);
+    shown = (kiln_error){.status = (kiln_status)last.status,
+                         .os_errno = last.os_errno,
+                         .file = last.file,
+                         .line = last.line,
+                         .text = last.text};
+    return &shown;
 }
 
 ftk_status
@@ -183,11 +211,19 @@ static void
 owner_lead(void *context, const char *name, const struct node_leadership *now)
 {
     const kiln_node_options *options = &((kiln_node *)context)->options;
+    const kiln_options *database = &((kiln_node *)context)->host.options.database;
     bool starting = now->self && now->term == 0; /* elected, and not accepting writers yet */
+    const char *leader = now->leader != NULL && !starting ? now->leader->client_address : NULL;
 
     if (options->role != NULL)
-        options->role(options->context, name, now->term != 0 ? KILN_LEADER : KILN_FOLLOWER,
-                      now->leader != NULL && !starting ? now->leader->client_address : NULL);
+        options->role(options->context, name, now->term != 0 ? KILN_LEADER : KILN_FOLLOWER, leader);
+    if (database->event != NULL)
+        database->event(database->event_context,
+                        &(kiln_event){.size = sizeof(kiln_event),
+                                      .kind = KILN_EVENT_LEADER,
+                                      .status = now->term != 0 ? KILN_OK : KILN_NOT_LEADER,
+                                      .text = leader != NULL ? leader : "",
+                                      .name = name});
 }
 
 /* A node that has failed closes its connections at once; its replicas can still be read. */
