@@ -444,10 +444,12 @@ static bool
 options_fit(const struct giga_options *options, struct giga_members *members_out)
 {
     static const enum giga_option supported[] = {
-        GIGA_OPT_CLUSTER, GIGA_OPT_DB,        GIGA_OPT_TXN,     GIGA_OPT_ORDER,    GIGA_OPT_IDS,
-        GIGA_OPT_INDEX,   GIGA_OPT_SEED,      GIGA_OPT_THREADS, GIGA_OPT_VERIFY,   GIGA_OPT_RESUME,
-        GIGA_OPT_REMOVE,  GIGA_OPT_OVERWRITE, GIGA_OPT_KEEP,    GIGA_OPT_INTERVAL, GIGA_OPT_JSON,
-        GIGA_OPT_PLAIN,   GIGA_OPT_QUIET};
+        GIGA_OPT_CLUSTER,  GIGA_OPT_DB,       GIGA_OPT_TXN,           GIGA_OPT_ORDER,
+        GIGA_OPT_IDS,      GIGA_OPT_INDEX,    GIGA_OPT_SEED,          GIGA_OPT_THREADS,
+        GIGA_OPT_VERIFY,   GIGA_OPT_RESUME,   GIGA_OPT_REMOVE,        GIGA_OPT_OVERWRITE,
+        GIGA_OPT_KEEP,     GIGA_OPT_INTERVAL, GIGA_OPT_JSON,          GIGA_OPT_PLAIN,
+        GIGA_OPT_QUIET,    GIGA_OPT_USER,     GIGA_OPT_PASSWORD_FILE, GIGA_OPT_TLS_CA,
+        GIGA_OPT_TLS_CERT, GIGA_OPT_TLS_KEY};
 #define X(id, name, argument, again, help) "--" name,
     static const char *const names[] = {GIGA_OPTIONS(X)};
 #undef X
@@ -469,7 +471,14 @@ static bool
 run(struct cluster *cluster)
 {
     const struct giga_options *options = cluster->options;
+    const struct net_client_options client = {
+        .tls = {options->text[GIGA_OPT_TLS_CA], options->text[GIGA_OPT_TLS_CERT],
+                options->text[GIGA_OPT_TLS_KEY]},
+        .user = options->text[GIGA_OPT_USER],
+        .password_file = options->text[GIGA_OPT_PASSWORD_FILE]};
 
+    if (net_credentials_load(&client, &giga_credentials) != FTK_OK)
+        return fail("cannot start", ftk_error_last()->text);
     if (cluster->names == NULL || cluster->failovers == NULL)
         return fail("cannot start", "out of memory");
     if (!members_learn(cluster) || (options->overwrite && !database_drop(cluster)))

@@ -273,6 +273,11 @@ argument_take(struct parser *parser, enum giga_option id, const char *what, cons
     case GIGA_OPT_DB:
         options->db = text;
         return *text != 0 || wrong(parser, "--db: the directory name is empty");
+    case GIGA_OPT_USER:
+    case GIGA_OPT_PASSWORD_FILE:
+    case GIGA_OPT_TLS_CA:
+    case GIGA_OPT_TLS_CERT:
+    case GIGA_OPT_TLS_KEY:
     case GIGA_OPT_CLUSTER: return true; /* giga_cluster_main checks it */
     case GIGA_OPT_RFL_DIR:
         options->rfl_dir = text;

@@ -18,6 +18,11 @@
 #define GIGA_OPTIONS(X)                                                                            \
     X(DB, "db", "DIR", true, "directory of the database (gigatest.db)")                            \
     X(CLUSTER, "cluster", "ADDRESS", true, "load a cluster of kilnd; --db names its database")     \
+    X(USER, "user", "NAME", true, "authenticate to the cluster as this user")                      \
+    X(PASSWORD_FILE, "password-file", "FILE", true, "file whose first line is the password")       \
+    X(TLS_CA, "tls-ca", "FILE", true, "connect with TLS, and trust this CA certificate")           \
+    X(TLS_CERT, "tls-cert", "FILE", true, "client certificate, for nodes that require one")        \
+    X(TLS_KEY, "tls-key", "FILE", true, "private key of the client certificate")                   \
     X(RFL_DIR, "rfl-dir", "DIR", true, "write-ahead log directory (inside the database)")          \
     X(TXN, "txn", "N", true, "objects per transaction (100)")                                      \
     X(ORDER, "order", "ORDER", false, "order of the names: sequential or random (sequential)")     \

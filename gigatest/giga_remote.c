@@ -8,7 +8,9 @@
 
 #include "ftk/clock.h"
 
-enum { RETRY_MS = 5, CONNECT_S = 2, REPLY_S = 10, MS = 1000000 };
+enum { RETRY_MS = 5, CONNECT_MS = 2000, REPLY_S = 10, MS = 1000000 };
+
+struct net_credentials giga_credentials;
 
 static int
 port_of(const char *address)
@@ -52,26 +54,21 @@ giga_remote_error_is(const struct giga_remote *remote, const char *code)
     return strncmp(remote->error, code, strlen(code)) == 0 && remote->error[strlen(code)] == ' ';
 }
 
-static void
+static ftk_status
 connection_open(struct giga_remote *remote)
 {
-    char host[GIGA_ADDRESS_BYTES];
-    const char *address = remote->address;
-    int brackets;
+    ftk_status rc;
 
-    if (port_of(address) == 0)
+    if (port_of(remote->address) == 0)
         memcpy(remote->address, remote->members->at[remote->next++ % remote->members->count],
                GIGA_ADDRESS_BYTES);
-    brackets = address[0] == '[';
-    snprintf(host, sizeof(host), "%.*s", (int)(strrchr(address, ':') - address) - 2 * brackets,
-             address + brackets);
-    remote->connection =
-        redisConnectWithTimeout(host, port_of(address), (struct timeval){CONNECT_S, 0});
-    if (remote->connection == NULL || remote->connection->err != 0)
-        return;
+    rc = net_connect(&giga_credentials, remote->address, CONNECT_MS, &remote->connection);
+    if (rc != FTK_OK)
+        return rc;
     redisSetTimeout(remote->connection, (struct timeval){REPLY_S, 0});
     if (remote->local)
         freeReplyObject(redisCommand(remote->connection, "READONLY"));
+    return FTK_OK;
 }
 
 /* Returns false if the command is to be sent again. */
@@ -82,16 +79,20 @@ attempt(struct giga_remote *remote, const char *format, va_list arguments)
 
     freeReplyObject(remote->reply);
     remote->reply = NULL;
-    if (remote->connection == NULL)
-        connection_open(remote);
+    if (remote->connection == NULL && connection_open(remote) == FTK_INVALID) {
+        snprintf(remote->error, sizeof(remote->error), "%.399s", ftk_error_last()->text);
+        return true; /* a wrong certificate or password: a retry would fail too */
+    }
     if (remote->connection != NULL && remote->connection->err == 0) {
         remote->reply = redisvCommand(remote->connection, format, arguments);
         remote->repeated |= remote->reply == NULL;
     }
     remote->error[0] = 0;
-    if (remote->reply == NULL)
+    if (remote->connection == NULL)
+        snprintf(remote->error, sizeof(remote->error), "%.399s", ftk_error_last()->text);
+    else if (remote->reply == NULL)
         snprintf(remote->error, sizeof(remote->error), "%s: %s", remote->address,
-                 remote->connection != NULL ? remote->connection->errstr : "out of memory");
+                 remote->connection->errstr);
     else if (remote->reply->type == REDIS_REPLY_ERROR)
         snprintf(remote->error, sizeof(remote->error), "%s", remote->reply->str);
     moved = giga_remote_error_is(remote, "NOTLEADER");
@@ -121,5 +122,7 @@ giga_remote_ask(struct giga_remote *remote, const char *format, ...)
         if (!served)
             ftk_clock_sleep_ns((uint64_t)RETRY_MS * MS);
     } while (!served && ftk_clock_ns() < deadline_ns);
-    return served && remote->reply->type != REDIS_REPLY_ERROR ? remote->reply : NULL;
+    return served && remote->reply != NULL && remote->reply->type != REDIS_REPLY_ERROR
+               ? remote->reply
+               : NULL;
 }

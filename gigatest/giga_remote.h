@@ -3,13 +3,16 @@
 #ifndef GIGATEST_GIGA_REMOTE_H
 #define GIGATEST_GIGA_REMOTE_H
 
-#include <hiredis/hiredis.h>
 #include <stdbool.h>
 #include <stddef.h>
+
+#include "net/net_client.h"
 
 #define GIGA_ADDRESS_BYTES 128
 #define GIGA_MEMBERS_MAX 16
 #define GIGA_PATIENCE_MS 60000
+
+extern struct net_credentials giga_credentials; /* of all connections; set before the first */
 
 struct giga_members {
     size_t count;

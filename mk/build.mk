@@ -7,7 +7,7 @@ LIB_SONAME   := libkiln.so.$(SOVERSION)
 # dlclose must not unmap the library: its threads and thread-exit handlers may still run.
 # The records layer calls the library's own public functions, and does so directly.
 LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
-INTERNAL     := $(BUILD)/internal/libkiln.a
+INTERNAL     := $(BUILD)/internal/libnet.a $(BUILD)/internal/libkiln.a
 INTERNAL_AUX := $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft
 RAFT         := $(RAFT_DIR)/lib/libraft.a
@@ -46,7 +46,7 @@ say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
 
 # Objects are made anew when the flags change.
 FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
-SOURCES_NOW := $(LIB_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
+SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
 $(BUILD)/flags: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
@@ -95,6 +95,7 @@ $(BUILD)/obj/replication/consensus.o: POINTS := -isystem $(RAFT_DIR)/include
 
 # All symbols: for the tests and for our own programs.
 $(BUILD)/internal/libkiln.a: $(LIB_OBJ)
+$(BUILD)/internal/libnet.a: $(NET_OBJ)
 $(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
 $(BUILD)/internal/libutils.a: $(UTILS_OBJ)
 $(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)

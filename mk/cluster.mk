@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/cluster.mk -- libkiln-cluster: all of libkiln, the node without its Redis server, and libraft.
 
-CLUSTER_LIB_OBJ := $(LIB_OBJ) $(filter-out $(BUILD)/obj/replication/server/%,$(REPL_OBJ))
-CLUSTER_LIBS    := $(LIBS) -luv -lcrypto
+CLUSTER_LIB_OBJ := $(LIB_OBJ) $(BUILD)/obj/net/net_tls.o $(filter-out $(BUILD)/obj/replication/server/%,$(REPL_OBJ))
+CLUSTER_LIBS    := $(LIBS) -luv -lssl -lcrypto
 CLUSTER_STATIC  := $(BUILD)/lib/libkiln-cluster.a
 CLUSTER_SHARED  := $(BUILD)/lib/libkiln-cluster.so.$(VERSION)
 CLUSTER_SONAME  := libkiln-cluster.so.$(SOVERSION)

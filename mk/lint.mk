@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/lint.mk -- formatting, static analysis and the compilation database.
 
-ALL_C := $(wildcard $(addsuffix /*.[ch],ftk cache rfl engine/* engine/*/* replication replication/* \
+ALL_C := $(wildcard $(addsuffix /*.[ch],ftk cache rfl net engine/* engine/*/* replication replication/* \
          utils utils/* gigatest include examples tests/unit/* tests/unit/*/* \
          tests/crash tests/crash/native tests/sim tests/fuzz tests/schedules tests/support \
          tests/sim/cluster tests/cluster tests/cluster/support tests/bench/micro tests/bench/peers \

@@ -5,6 +5,7 @@
 
 LIB_SRC     := $(filter-out $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
                $(wildcard ftk/*.c cache/*.c rfl/*.c engine/*/*.c engine/*/*/*.c))
+NET_SRC     := $(wildcard net/*.c)
 UTILS_SRC   := $(wildcard utils/*.c utils/*/*.c)
 GIGA_SRC    := $(wildcard gigatest/*.c)
 KILND_SRC   := $(wildcard replication/kilnd/*.c)
@@ -22,6 +23,7 @@ MICRO_SRCXX := $(wildcard tests/bench/micro/*.cc)
 obj = $(patsubst %,$(BUILD)/obj/%.o,$(basename $(1)))
 
 LIB_OBJ     := $(call obj,$(LIB_SRC))
+NET_OBJ     := $(call obj,$(NET_SRC))
 UTILS_OBJ   := $(call obj,$(UTILS_SRC))
 GIGA_OBJ    := $(call obj,$(GIGA_SRC))
 KILND_OBJ   := $(call obj,$(KILND_SRC))

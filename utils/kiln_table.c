@@ -5,7 +5,7 @@
 #include <limits.h>
 
 #define LOCAL "cache rfl-dir stale timeout wait "
-#define REMOTE "password-file timeout "
+#define REMOTE "user password-file tls-ca tls-cert tls-key timeout "
 #define OUTPUT "fields limit json human csv separator types escape-formulas "
 #define FORM "[--fields LIST] [--limit N] [--json | --human | --csv ...]"
 #define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"

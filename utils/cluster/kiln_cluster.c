@@ -10,7 +10,6 @@
 #include "ftk/clock.h"
 #include "ftk/json.h"
 #include "ftk/number.h"
-#include "ftk/text_file.h"
 #include "utils/base/kiln_command.h"
 #include "utils/cluster/kiln_change.h"
 
@@ -18,13 +17,11 @@ enum {
     ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */
     CHANGE_MS = 5 * 60 * 1000, /* without --timeout */
     LOOK_EVERY_NS = 25 * 1000 * 1000,
-    PASSWORD_MAX = 4096,
 };
 
 struct job {
     const struct utils_call *call;
     struct utils_route route;
-    char password[PASSWORD_MAX];
     uint64_t deadline_ns;
     char shown[FTK_ERROR_TEXT_MAX]; /* the last line of progress */
     uint64_t shown_ns;
@@ -57,17 +54,6 @@ id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
     return false;
 }
 
-static int
-password_read(struct job *job)
-{
-    const char *path = job->call->values[UTILS_PASSWORD_FILE];
-
-    if (ftk_text_file_first_line(path, job->password, PASSWORD_MAX) != FTK_OK)
-        return utils_complain(job->call, "%s", ftk_error_last()->text);
-    job->route.access.password = job->password;
-    return UTILS_OK;
-}
-
 /* The first argument is one address, or several with commas between them. */
 static int
 job_begin(const struct utils_call *call, struct job *job)
@@ -89,7 +75,7 @@ job_begin(const struct utils_call *call, struct job *job)
         utils_route_prefer(&job->route, address);
     }
     job->route.current = 0;
-    return call->values[UTILS_PASSWORD_FILE] != NULL ? password_read(job) : UTILS_OK;
+    return utils_access_take(call, &job->route.access);
 }
 
 /* ---- status --------------------------------------------------------------------------------- */

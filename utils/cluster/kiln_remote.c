@@ -2,43 +2,36 @@
 /* utils/cluster/kiln_remote.c -- the client's side of a cluster. */
 #include "utils/cluster/kiln_remote.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "utils/base/kiln_command.h"
+
 /* ---- connections ---------------------------------------------------------------------------- */
+
+int
+utils_access_take(const struct utils_call *call, struct utils_access *access)
+{
+    static struct net_credentials credentials;
+    const struct net_client_options options = {.tls = {call->values[UTILS_TLS_CA],
+                                                       call->values[UTILS_TLS_CERT],
+                                                       call->values[UTILS_TLS_KEY]},
+                                               .user = call->values[UTILS_USER],
+                                               .password_file = call->values[UTILS_PASSWORD_FILE]};
+
+    net_credentials_release(&credentials);
+    if (net_credentials_load(&options, &credentials) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    access->credentials = &credentials;
+    return UTILS_OK;
+}
 
 ftk_status
 utils_address_split(const char *address, char host[UTILS_ADDRESS_MAX], int *port_out)
 {
-    const char *colon = strrchr(address, ':');
-    size_t size = colon != NULL ? (size_t)(colon - address) : 0;
-    char *end = NULL;
-    long port = size > 0 && colon[1] >= '0' && colon[1] <= '9' ? strtol(colon + 1, &end, 10) : 0;
-
-    *port_out = 0;
-    if (port < 1 || port > 65535 || *end != 0 || strlen(address) >= UTILS_ADDRESS_MAX)
-        return FTK_FAIL(FTK_INVALID, "\"%s\" is not an address such as 127.0.0.1:7379", address);
-    if (size > 2 && address[0] == '[' && address[size - 1] == ']') {
-        address++;
-        size -= 2;
-    }
-    memcpy(host, address, size);
-    host[size] = 0;
-    *port_out = (int)port;
-    return FTK_OK;
-}
-
-static ftk_status
-silence(const redisContext *connection, const char *address)
-{
-    bool late = connection->err == REDIS_ERR_IO && errno == EAGAIN;
-
-    return FTK_FAIL(FTK_IO, "%s: %s", address,
-                    late ? "timed out waiting for a reply" : connection->errstr);
+    return net_address_split(address, host, port_out);
 }
 
 static ftk_status
@@ -46,9 +39,7 @@ call_with(redisContext *connection, const char *address, redisReply **reply_out,
           va_list arguments)
 {
     *reply_out = redisvCommand(connection, format, arguments);
-    if (*reply_out == NULL && connection->err == REDIS_ERR_PROTOCOL)
-        return FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd", address);
-    return *reply_out != NULL ? FTK_OK : silence(connection, address);
+    return *reply_out != NULL ? FTK_OK : net_failure(connection, address);
 }
 
 /* The reply must be of this type. */
@@ -70,8 +61,6 @@ call(redisContext *connection, const char *address, int type, redisReply **reply
     }
     if (utils_reply_is(reply, "NOAUTH"))
         rc = FTK_FAIL(FTK_INVALID, "%s requires a password: see --password-file", address);
-    else if (utils_reply_is(reply, "WRONGPASS"))
-        rc = FTK_FAIL(FTK_INVALID, "%s rejected the password", address);
     else if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
         rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);
     else if (reply->type != REDIS_REPLY_ERROR || utils_reply_is(reply, "ERR unknown command"))
@@ -85,28 +74,14 @@ call(redisContext *connection, const char *address, int type, redisReply **reply
 ftk_status
 utils_connect(const struct utils_access *access, const char *address, redisContext **connection_out)
 {
-    struct timeval wait = {(time_t)(access->wait_ms / 1000), (long)(access->wait_ms % 1000) * 1000};
-    redisContext *connection = NULL;
-    redisReply *reply = NULL;
-    char host[UTILS_ADDRESS_MAX];
-    int port;
-    ftk_status rc;
+    ftk_status rc = net_connect(access->credentials, address, access->wait_ms, connection_out);
 
-    *connection_out = NULL;
-    FTK_TRY(utils_address_split(address, host, &port));
-    connection = redisConnectWithTimeout(host, port, wait);
-    if (connection == NULL)
-        FTK_TRY(FTK_FAIL(FTK_NOMEM, "out of memory for a connection"));
-    if (connection->err != 0 || redisSetTimeout(connection, wait) != REDIS_OK)
-        FTK_TRY(silence(connection, address));
-    fcntl(connection->fd, F_SETFD, FD_CLOEXEC);
-    if (access->password != NULL)
-        FTK_TRY(call(connection, address, REDIS_REPLY_STATUS, &reply, "AUTH %s", access->password));
-    *connection_out = connection;
-    connection = NULL;
-out:
-    freeReplyObject(reply);
-    redisFree(connection);
+    if (rc == FTK_OK && access->password != NULL)
+        rc = net_authenticate(*connection_out, address, NULL, access->password);
+    if (rc != FTK_OK) {
+        redisFree(*connection_out);
+        *connection_out = NULL;
+    }
     return rc;
 }
 

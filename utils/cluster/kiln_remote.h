@@ -10,18 +10,22 @@
 #ifndef UTILS_KILN_REMOTE_H
 #define UTILS_KILN_REMOTE_H
 
-#include <hiredis/hiredis.h>
+#include "net/net_client.h"
 
-#include "ftk/status.h"
-
-#define UTILS_ADDRESS_MAX 128 /* bytes of "host:port", with the terminating zero */
-#define UTILS_UUID_MAX 33     /* 32 hexadecimal digits and the zero */
+#define UTILS_ADDRESS_MAX NET_ADDRESS_MAX
+#define UTILS_UUID_MAX 33 /* 32 hexadecimal digits and the zero */
 #define UTILS_MEMBERS_MAX 16
 
 struct utils_access {
-    const char *password; /* NULL: none is sent */
+    const char *password; /* without TLS or a user; a command calls utils_access_take instead */
     uint64_t wait_ms;     /* for a connection, and for each answer */
+    const struct net_credentials *credentials; /* NULL: none */
 };
+
+struct utils_call;
+/* Set the credentials from the command's options and the environment.  They are valid until the
+ * next call.  Reports errors, and returns an exit status. */
+int utils_access_take(const struct utils_call *call, struct utils_access *access_inout);
 
 /* "host:port" or "[host]:port".  errors: FTK_INVALID. */
 ftk_status utils_address_split(const char *address, char host_out[UTILS_ADDRESS_MAX],
