@@ -166,6 +166,7 @@ operations_run(const struct batch *batch, struct batch_step *step)
 
         step->arguments = batch->arguments + n + 1;
         n += 1 + operation->arity;
+        step->changed |= (operation->flags & BATCH_WRITES) != 0;
         rc = batch_operation_run(operation, step);
         if (rc != FTK_OK) {
             ftk_error_copy(&cause, rc);
@@ -193,64 +194,136 @@ out:
     return rc;
 }
 
-/* A writer may read commits that no quorum has confirmed.  A batch that fails therefore commits an
- * empty transaction, which confirms the state that caused its error. */
-static ftk_status
-writer_finish(const struct batch *batch, struct batch_step *step)
+static void
+error_reply(struct resp_out out, ftk_status status)
 {
+    const char *code = status == FTK_NOT_LEADER ? "TRYAGAIN"
+                       : status == FTK_IN_DOUBT ? "UNKNOWN"
+                                                : kiln_status_name(status);
     struct ftk_error cause;
-    ftk_status rc = changes_make(batch, step), committed;
 
-    if (rc != FTK_OK) {
-        ftk_error_copy(&cause, rc);
-        if (kiln_savepoint_rollback(step->txn) != KILN_OK) {
-            ftk_error_set(&cause);
-            return rc;
-        }
-    }
-    committed = kiln_txn_commit(step->txn);
-    step->txn = NULL;
-    if (rc == FTK_OK)
-        return committed;
-    if (committed == FTK_NOT_LEADER || committed == FTK_IN_DOUBT)
-        return FTK_ANSWER(FTK_NOT_LEADER, "the leader is changing");
-    ftk_error_set(&cause);
+    ftk_error_copy(&cause, status);
+    ftk_buffer_release(out.buffer);
+    resp_error(out, "%s %s", code, cause.text);
+}
+
+static ftk_status
+step_open(struct batch_step *step)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; rc == FTK_OK && i < sizeof(step->records) / sizeof(step->records[0]); i++)
+        rc = kiln_record_new(&step->records[i]);
     return rc;
 }
 
-static const char *
-error_code(ftk_status status)
+static void
+step_close(struct batch_step *step)
 {
-    if (status == FTK_NOT_LEADER)
-        return "TRYAGAIN";
-    return status == FTK_IN_DOUBT ? "UNKNOWN" : kiln_status_name(status);
+    if (step->txn != NULL)
+        kiln_txn_abort(step->txn);
+    for (size_t i = 0; i < sizeof(step->records) / sizeof(step->records[0]); i++)
+        kiln_record_free(step->records[i]);
+    ftk_buffer_release(&step->items);
+    ftk_buffer_release(&step->text);
+}
+
+/*
+ * Begin a transaction and run the batches in it.  A batch that fails after a change is rolled back
+ * if there are `savepoints`.  Otherwise its error is returned, with step->changed set.
+ */
+static ftk_status
+writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step *step,
+            struct batch **rest_out)
+{
+    struct batch *batch = first;
+    ftk_status rc;
+
+    *rest_out = NULL;
+    for (struct batch *each = first; each != NULL; each = each->next) {
+        ftk_buffer_release(each->out.buffer);
+        each->failed = false;
+    }
+    FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &step->txn));
+    for (size_t bytes = 0; batch != NULL && bytes <= BATCH_REPLY_MAX; batch = batch->next) {
+        step->out = batch->out;
+        step->changed = false;
+        if (savepoints)
+            FTK_TRY(kiln_savepoint(step->txn));
+        rc = changes_make(batch, step);
+        if (rc != FTK_OK && step->changed && !savepoints)
+            goto out;
+        batch->failed = rc != FTK_OK;
+        if (batch->failed)
+            error_reply(batch->out, rc);
+        rc = FTK_OK;
+        if (savepoints)
+            FTK_TRY(batch->failed ? kiln_savepoint_rollback(step->txn)
+                                  : kiln_savepoint_release(step->txn));
+        bytes += batch->out.buffer->size;
+    }
+    *rest_out = batch;
+out:
+    return rc;
+}
+
+/*
+ * A savepoint copies pages on every replica, so the first attempt sets none.
+ *
+ * A writer may read commits that no quorum has confirmed.  The transaction therefore commits even if
+ * all batches have failed, which confirms the state that caused their errors.
+ */
+struct batch *
+batch_run_together(struct batch *first, kiln_db *db)
+{
+    struct batch_step step = {0};
+    struct batch *rest = NULL;
+    bool deposed;
+    ftk_status rc;
+
+    FTK_TRY(step_open(&step));
+    rc = writers_try(first, db, false, &step, &rest);
+    if (rc != FTK_OK && step.changed) {
+        kiln_txn_abort(step.txn);
+        step.txn = NULL;
+        rc = writers_try(first, db, true, &step, &rest);
+    }
+    FTK_TRY(rc);
+    rc = kiln_txn_commit(step.txn);
+    step.txn = NULL;
+out:
+    deposed = rc == FTK_NOT_LEADER || rc == FTK_IN_DOUBT;
+    for (struct batch *batch = first; rc != FTK_OK && batch != rest; batch = batch->next) {
+        if (!batch->failed) {
+            error_reply(batch->out, rc);
+        } else if (deposed || batch != first) {
+            ftk_buffer_release(batch->out.buffer);
+            resp_error(batch->out, "TRYAGAIN the state that the batch has read was not committed");
+        }
+    }
+    step_close(&step);
+    return rest;
 }
 
 void
 batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
 {
     struct batch_step step = {.out = out};
-    const size_t records = sizeof(step.records) / sizeof(step.records[0]);
     ftk_status rc;
 
-    for (size_t i = 0; i < records; i++)
-        FTK_TRY(kiln_record_new(&step.records[i]));
-    FTK_TRY(kiln_txn_begin(db, batch->writes ? KILN_WRITE : KILN_READ, &step.txn));
-    if (batch->writes)
-        FTK_TRY(kiln_savepoint(step.txn));
-    rc = batch->writes ? writer_finish(batch, &step) : operations_run(batch, &step);
-out:
-    if (rc != FTK_OK) {
-        struct ftk_error cause;
+    if (batch->writes) {
+        struct batch alone = *batch;
 
-        ftk_error_copy(&cause, rc);
-        ftk_buffer_release(out.buffer);
-        resp_error(out, "%s %s", error_code(rc), cause.text);
+        alone.next = NULL;
+        alone.out = out;
+        (void)batch_run_together(&alone, db);
+        return;
     }
-    if (step.txn != NULL)
-        kiln_txn_abort(step.txn);
-    for (size_t i = 0; i < records; i++)
-        kiln_record_free(step.records[i]);
-    ftk_buffer_release(&step.items);
-    ftk_buffer_release(&step.text);
+    FTK_TRY(step_open(&step));
+    FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
+    rc = operations_run(batch, &step);
+out:
+    if (rc != FTK_OK)
+        error_reply(out, rc);
+    step_close(&step);
 }

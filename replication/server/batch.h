@@ -24,12 +24,23 @@ struct batch {
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;
     bool writes; /* set by batch_check */
+
+    /* For batch_run_together. */
+    struct batch *next;
+    struct resp_out out; /* an empty buffer */
+    bool failed;
 };
 
 /* Check names and argument counts.  Returns false after writing the error reply. */
 bool batch_check(struct batch *batch, struct resp_out out);
 /* Run a checked batch, and write its one reply to an empty buffer.  It waits for the commit. */
 void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
+/*
+ * Run a list of checked, writing batches in one transaction, in order.  Each gets the reply that it
+ * would get alone, and one that fails has no effect.  Once the replies exceed BATCH_REPLY_MAX, no
+ * further batch runs.  Returns the first that has not run, or NULL.
+ */
+struct batch *batch_run_together(struct batch *first, kiln_db *db);
 
 /* ---- for batch_operations.c ---- */
 
@@ -41,6 +52,7 @@ struct batch_step {
     kiln_record *records[3];          /* scratch */
     struct ftk_buffer items, text;    /* scratch */
     struct resp_out out;
+    bool changed; /* the batch has begun an operation that writes */
 };
 
 enum { /* batch_operation.flags */

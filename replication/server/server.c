@@ -484,6 +484,7 @@ server_turn(struct server *server)
     due_ms = turn_node(server);
     pass_of_output(server);
     evict(server);
+    server__batches_start(server);
     server__drops_submit(server);
     if (server->submitted)
         due_ms = turn_node(server);
@@ -566,6 +567,7 @@ server_close(struct server *server)
     machine_reply_release(&server->drop.request.reply);
     ftk_buffer_release(&server->drop.bytes);
     ftk_buffer_release(&server->drops);
+    ftk_buffer_release(&server->batch_queues);
     ftk_buffer_release(&server->arguments);
     ftk_buffer_release(&server->piece);
     ftk_buffer_release(&server->reply);

@@ -4,6 +4,9 @@
  *
  * A batch is a call that runs alone in its session.  A linearizable read first passes the node's
  * read barrier.  Then a thread of the host runs the transaction and writes the reply.
+ *
+ * Writing batches wait in their database's queue.  At the end of a pass they leave it as one *run*:
+ * one job, one transaction and one commit.
  */
 #include <string.h>
 
@@ -14,6 +17,8 @@ enum {
     QUEUE_BYTES_MAX = 64 << 20, /* of the batches in flight, also those of closed sessions */
     CHANGE_MS = 30000,          /* for a change of the catalog */
     ASK_MS = 50,                /* between proposals of that change */
+    RUNS_MAX = 2,               /* per database: one executes while the other waits for a quorum */
+    RUN_BYTES_AIM = 1 << 20,    /* of the batches of a run */
 };
 
 _Static_assert(BATCH_CLIENT_MAX == REQUEST_CLIENT_MAX, "KILN.ONCE checks the client's length");
@@ -24,7 +29,14 @@ struct hosted {
     struct call *call;
     struct batch batch;
     kiln_db *db;
+    struct batch *rest; /* of the run that it leads: the first batch that has not run */
     struct ftk_span arguments[];
+};
+
+/* It is in server.batch_queues while it has batches or runs. */
+struct batch_queue {
+    uint32_t group, runs;
+    struct batch *first, *last;
 };
 
 /* ---- finding a database and its leader ---- */
@@ -220,12 +232,32 @@ reply_of(struct call *call)
     return (struct resp_out){&call->request.reply.bytes, call->resp3};
 }
 
+static struct hosted *
+hosted_of(struct batch *batch)
+{
+    return (struct hosted *)(void *)((char *)batch - offsetof(struct hosted, batch));
+}
+
+static struct batch_queue *
+queue_find(const struct server *server, uint32_t group)
+{
+    struct batch_queue *queues = (void *)server->batch_queues.bytes;
+
+    for (size_t i = 0; i < server->batch_queues.size / sizeof(*queues); i++)
+        if (queues[i].group == group)
+            return &queues[i];
+    return NULL;
+}
+
 static void
 hosted_run(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
 
-    batch_run(&hosted->batch, hosted->db, reply_of(hosted->call));
+    if (hosted->batch.writes)
+        hosted->rest = batch_run_together(&hosted->batch, hosted->db);
+    else
+        batch_run(&hosted->batch, hosted->db, hosted->batch.out);
     (void)kiln_close(hosted->db); /* it only releases the handle */
 }
 
@@ -236,10 +268,30 @@ hosted_end(struct call *call)
     server__own_call_end(call);
 }
 
+/* Batches that have not run return to the front of the queue. */
 static void
 hosted_done(struct node_job *job)
 {
-    hosted_end(((struct hosted *)(void *)job)->call);
+    struct hosted *hosted = (struct hosted *)(void *)job;
+    struct batch *rest = hosted->rest, *last = rest;
+
+    if (hosted->batch.writes) {
+        struct call *call = hosted->call;
+        struct batch_queue *queue = queue_find(call->session->server, call->request.group);
+
+        queue->runs--;
+        while (last != NULL && last->next != NULL)
+            last = last->next;
+        if (last != NULL) {
+            queue->last = queue->first != NULL ? queue->last : last;
+            last->next = queue->first;
+            queue->first = rest;
+        }
+    }
+    for (struct batch *batch = &hosted->batch, *next; batch != rest; batch = next) {
+        next = batch->next;
+        hosted_end(hosted_of(batch)->call);
+    }
 }
 
 static void
@@ -251,10 +303,62 @@ hosted_start(struct call *call)
 
     if (rc == FTK_OK && host->submit(host->context, &hosted->job) == FTK_OK)
         return;
-    resp_error(reply_of(call), "TRYAGAIN %s", ftk_error_last()->text);
+    for (struct batch *batch = &hosted->batch; batch != NULL; batch = batch->next)
+        resp_error(batch->out, "TRYAGAIN %s", ftk_error_last()->text);
     if (hosted->db != NULL)
         (void)kiln_close(hosted->db);
-    hosted_end(call);
+    hosted_done(&hosted->job);
+}
+
+static void
+queue_add(struct server *server, struct hosted *hosted)
+{
+    uint32_t group = hosted->call->request.group;
+    struct batch_queue *queue = queue_find(server, group);
+
+    if (queue == NULL) {
+        struct ftk_buffer *queues = &server->batch_queues;
+
+        if ((queue = (void *)ftk_buffer_reserve(queues, sizeof(*queue))) == NULL) {
+            queues->failed = false;
+            resp_error(hosted->batch.out, "NOMEM out of memory for the batch");
+            hosted_end(hosted->call);
+            return;
+        }
+        queues->size += sizeof(*queue);
+        *queue = (struct batch_queue){.group = group};
+    }
+    *(queue->first != NULL ? &queue->last->next : &queue->first) = &hosted->batch;
+    queue->last = &hosted->batch;
+}
+
+static void
+run_start(struct batch_queue *queue)
+{
+    struct batch *first = queue->first, *last = first;
+
+    for (size_t bytes = 0; last->next != NULL; last = last->next)
+        if ((bytes += hosted_of(last)->call->bytes.size) >= RUN_BYTES_AIM)
+            break;
+    queue->first = last->next;
+    last->next = NULL;
+    queue->runs++;
+    hosted_start(hosted_of(first)->call);
+}
+
+void
+server__batches_start(struct server *server)
+{
+    struct batch_queue *queues = (void *)server->batch_queues.bytes;
+    size_t count = server->batch_queues.size / sizeof(*queues);
+
+    for (size_t i = count; i-- > 0;) {
+        while (queues[i].first != NULL && queues[i].runs < RUNS_MAX)
+            run_start(&queues[i]);
+        if (queues[i].runs == 0)
+            queues[i] = queues[--count];
+    }
+    server->batch_queues.size = count * sizeof(*queues);
 }
 
 static void
@@ -349,10 +453,13 @@ server__batch(struct command *command)
         return;
     }
     hosted->call = call;
+    hosted->batch.out = reply_of(call);
     server->batch_bytes += bytes.capacity;
     call->request = (struct node_request){
         .kind = NODE_READ, .group = entry.id, .done = barrier_done, .client = command->session};
-    if (hosted->batch.writes || command->session->read_only) {
+    if (hosted->batch.writes) {
+        queue_add(server, hosted);
+    } else if (command->session->read_only) {
         hosted_start(call);
     } else if (node_submit(server->options.node, &call->request)) {
         server->submitted = true;

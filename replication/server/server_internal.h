@@ -200,7 +200,8 @@ struct server {
     uint64_t under_way; /* calls of all sessions */
     uint64_t reads;     /* calls of the kind CALL_READ that are under way */
     uint64_t id_last, held_bytes;
-    uint64_t batch_bytes; /* of the batches in flight */
+    uint64_t batch_bytes;           /* of the batches in flight */
+    struct ftk_buffer batch_queues; /* of struct batch_queue */
     struct server_counts counts;
 
     struct call *spare; /* for use again */
@@ -415,6 +416,7 @@ void server__db_create(struct command *command);
 void server__db_drop(struct command *command);
 void server__db_list(struct command *command);
 void server__batch(struct command *command);
+void server__batches_start(struct server *server); /* the writing batches that have gathered */
 
 /* server_kiln.c */
 void server__kiln_node(struct command *command);

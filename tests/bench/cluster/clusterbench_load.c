@@ -2,10 +2,11 @@
 /*
  * tests/bench/cluster/clusterbench_load.c -- the client of kiln and of Redis in clusterbench.py.
  *
- *     clusterbench_load ADDRESS set|set-wait|get|fill CONNECTIONS PIPELINE KEYS
+ *     clusterbench_load ADDRESS set|set-wait|get|fill|record CONNECTIONS PIPELINE KEYS
  *
  * One thread.  Each connection sends PIPELINE requests, and the next ones when all are answered.
  * Keys are drawn by chance; `fill` writes each once and ends, the others run until they are killed.
+ * `record` stores one record in the container "item" of the database "bench".
  * Twenty times a second it prints the monotonic clock, in seconds, and the requests that have
  * succeeded.  Every answer is looked at, and the first that is no success ends it with status 1.
  */
@@ -23,8 +24,8 @@
 
 enum { VALUE_BYTES = 128, KEYS_OF_A_TAG = 1024, EVENTS_MAX = 256, REPORT_MS = 50 };
 
-enum mode { SET, SET_WAIT, GET, FILL, MODES };
-static const char *const mode_names[MODES] = {"set", "set-wait", "get", "fill"};
+enum mode { SET, SET_WAIT, GET, FILL, RECORD, MODES };
+static const char *const mode_names[MODES] = {"set", "set-wait", "get", "fill", "record"};
 
 struct connection {
     redisContext *redis;
@@ -70,12 +71,34 @@ request_add(struct load *load, struct connection *connection, uint64_t number)
 }
 
 static void
+record_add(struct load *load, struct connection *connection, uint64_t number)
+{
+    char id[24], value[VALUE_BYTES], bytes[160 + VALUE_BYTES];
+    int id_size = sprintf(id, "%" PRIu64, number + 1), size;
+
+    for (int i = 0; i < VALUE_BYTES; i += 8) {
+        uint64_t letters = (ftk_random_next(&load->random) & UINT64_C(0x0f0f0f0f0f0f0f0f)) +
+                           UINT64_C(0x6161616161616161);
+
+        memcpy(value + i, &letters, sizeof(letters));
+    }
+    size = sprintf(bytes,
+                   "*6\r\n$8\r\nKILN.TXN\r\n$5\r\nbench\r\n$3\r\nPUT\r\n$4\r\nitem\r\n"
+                   "$%d\r\n%s\r\n$%d\r\n{\"value\":\"%.*s\"}\r\n",
+                   id_size, id, VALUE_BYTES + 12, VALUE_BYTES, value);
+    redisAppendFormattedCommand(connection->redis, bytes, (size_t)size);
+    connection->replies_due++;
+}
+
+static void
 requests_send(struct load *load, struct connection *connection)
 {
     int done = 0;
 
     for (uint64_t i = 0; i < load->pipeline; i++, load->sent++) {
-        if (load->mode != FILL)
+        if (load->mode == RECORD)
+            record_add(load, connection, ftk_random_below(&load->random, load->keys));
+        else if (load->mode != FILL)
             request_add(load, connection, ftk_random_below(&load->random, load->keys));
         else if (load->sent < load->keys)
             request_add(load, connection, load->sent);
@@ -151,7 +174,7 @@ main(int argc, char **argv)
     uint64_t count;
 
     if (argc != 6)
-        die("usage: clusterbench_load ADDRESS set|set-wait|get|fill CONNECTIONS PIPELINE KEYS");
+        die("usage: clusterbench_load ADDRESS set|set-wait|get|fill|record CONNECTIONS PIPELINE KEYS");
     while (load.mode < MODES && strcmp(argv[2], mode_names[load.mode]) != 0)
         load.mode++;
     count = strtoull(argv[3], NULL, 10);

@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/replication/test_server_batches.c -- batches that share a transaction. */
+#include <stdio.h>
+#include <string.h>
+
+#include "replication/server/batch.h"
+#include "tests/support/test.h"
+
+enum { BATCHES_MAX = 8, ARGUMENTS_MAX = 16 };
+
+struct run {
+    struct batch batches[BATCHES_MAX];
+    struct ftk_span arguments[BATCHES_MAX][ARGUMENTS_MAX];
+    struct ftk_buffer replies[BATCHES_MAX];
+    size_t count;
+};
+
+/* The arguments are separated by spaces. */
+static struct batch *
+run_add(struct run *run, const char *text)
+{
+    size_t n = run->count++;
+    struct batch *batch = &run->batches[n];
+
+    *batch = (struct batch){.arguments = run->arguments[n], .out = {&run->replies[n], false}};
+    for (size_t size; *text != 0; text += size + (text[size] == ' ')) {
+        size = strcspn(text, " ");
+        run->arguments[n][batch->count++] = (struct ftk_span){(const uint8_t *)text, size};
+    }
+    CU_ASSERT_FATAL(batch_check(batch, batch->out));
+    if (n > 0)
+        run->batches[n - 1].next = batch;
+    return batch;
+}
+
+static bool
+reply_begins(const struct run *run, size_t n, const char *text)
+{
+    return run->replies[n].size >= strlen(text) &&
+           memcmp(run->replies[n].bytes, text, strlen(text)) == 0;
+}
+
+static void
+run_release(struct run *run)
+{
+    while (run->count > 0)
+        ftk_buffer_release(&run->replies[--run->count]);
+}
+
+static bool
+alone(kiln_db *db, const char *text, const char *reply)
+{
+    struct run run = {0};
+    const struct batch *batch = run_add(&run, text);
+    bool equal;
+
+    batch_run(batch, db, batch->out);
+    equal = reply_begins(&run, 0, reply);
+    run_release(&run);
+    return equal;
+}
+
+static kiln_db *
+db_open(void)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_db *db = NULL;
+
+    options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
+    CU_ASSERT_FATAL(kiln_open("batches", &options, &db) == KILN_OK);
+    CU_ASSERT_FATAL(alone(db, "CONTAINER c FIELD n int UNIQUE c i n PUT c 1 {\"n\":1}", "*4"));
+    return db;
+}
+
+static void
+a_failed_batch_leaves_the_others(void)
+{
+    kiln_db *db = db_open();
+    struct run run = {0};
+
+    run_add(&run, "PUT c 2 {\"n\":2}");
+    run_add(&run, "EXPECT c 2 ABSENT PUT c 3 {\"n\":3}");
+    run_add(&run, "PUT c 4 {\"n\":4,\"new\":1} EXPECT c 9 PRESENT");
+    run_add(&run, "ADD c {\"$id\":5,\"n\":1}"); /* the next batch must not hide the duplicate */
+    run_add(&run, "DELETE c 1");
+    run_add(&run, "EXPECT c 4 ABSENT PUT c 6 {\"n\":4} COUNT c");
+    CU_ASSERT(batch_run_together(run.batches, db) == NULL);
+    CU_ASSERT(reply_begins(&run, 0, "*1\r\n:1\r\n"));
+    CU_ASSERT(reply_begins(&run, 1, "-CONFLICT operation 1"));
+    CU_ASSERT(reply_begins(&run, 2, "-CONFLICT operation 2"));
+    CU_ASSERT(reply_begins(&run, 3, "-"));
+    CU_ASSERT(reply_begins(&run, 4, "*1\r\n:1\r\n"));
+    CU_ASSERT(reply_begins(&run, 5, "*3\r\n+OK\r\n:1\r\n:2\r\n"));
+    CU_ASSERT(alone(db, "COUNT c EXPECT c 2 PRESENT EXPECT c 6 PRESENT", "*3\r\n:2\r\n"));
+    run_release(&run);
+    CU_ASSERT(kiln_close(db) == KILN_OK);
+}
+
+static void
+a_request_id_counts_within_the_run(void)
+{
+    kiln_db *db = db_open();
+    struct run run = {0};
+
+    for (int i = 0; i < 2; i++) {
+        struct batch *batch = run_add(&run, "ADD c {\"n\":2}");
+
+        batch->client = (struct ftk_span){(const uint8_t *)"me", 2};
+        batch->sequence = 7;
+    }
+    CU_ASSERT(batch_run_together(run.batches, db) == NULL);
+    CU_ASSERT(reply_begins(&run, 0, "*1\r\n:2\r\n") && reply_begins(&run, 1, "*1\r\n:2\r\n"));
+    CU_ASSERT(alone(db, "COUNT c", "*1\r\n:2\r\n"));
+    run_release(&run);
+    CU_ASSERT(kiln_close(db) == KILN_OK);
+}
+
+static void
+large_replies_end_the_run(void)
+{
+    enum { TEXT_BYTES = BATCH_REPLY_MAX / 5 };
+    static char put[TEXT_BYTES + 64];
+    kiln_db *db = db_open();
+    struct run run = {0};
+
+    snprintf(put, sizeof(put), "PUT c 2 {\"n\":2,\"t\":\"%0*d\"}", TEXT_BYTES, 0);
+    CU_ASSERT(alone(db, put, "*1"));
+    run_add(&run, "DELETE c 8 GET c 2 GET c 2 GET c 2");
+    run_add(&run, "DELETE c 9 GET c 2 GET c 2 GET c 2");
+    run_add(&run, "DELETE c 1");
+    CU_ASSERT(batch_run_together(run.batches, db) == &run.batches[2]);
+    CU_ASSERT(reply_begins(&run, 1, "*4") && run.replies[2].size == 0);
+    CU_ASSERT(alone(db, "EXPECT c 1 PRESENT", "*1"));
+    run_release(&run);
+    CU_ASSERT(kiln_close(db) == KILN_OK);
+}
+
+TEST_MAIN("server_batches", TEST(a_failed_batch_leaves_the_others),
+          TEST(a_request_id_counts_within_the_run), TEST(large_replies_end_the_run))
