@@ -97,6 +97,11 @@ def main():
             headers.type(name)
     prototypes = [headers.prototype(name) for name in used if name in headers.functions]
     table = ["PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {", *prototypes, "}"]
+    cluster = (HERE.parents[1] / "include" / "kiln_cluster.h").read_text()
+    optional = [f'"{name}"' for name in used
+                if name in headers.functions and re.search(rf"KILN_API [^;(]*\b{name}\(", cluster)]
+    table += ["", "# Only libkiln-cluster has these.",
+              wrapped(f"OPTIONAL = {{{', '.join(optional)}}}")]
     parts = [TOP + "\n" + "\n".join(constants), *headers.declared.values(), "\n".join(table)]
     target.write_text("\n\n\n".join(parts) + "\n")
 

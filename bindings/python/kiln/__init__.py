@@ -12,6 +12,8 @@ README.md is a tutorial; kiln(3) has the contracts of the library below.
 """
 from . import _library
 from ._backup import BackupInfo, RestoreReport, backup_info, prune_archive, restore, verify_backup
+from ._cluster import (GroupInfo, Member, Node, ReplicatedDatabase, ReplicatedTransaction, Token,
+                       open_node)
 from ._collections import Collection, Cursor
 from ._database import Database, Durability, Transaction, cache_limit, open, remove
 from ._dictionary import Group, Record, Type
@@ -19,20 +21,23 @@ from ._events import Event, EventKind
 from ._indexes import Entry, Index, IndexInfo, IndexState, Page, Part, Range
 from ._keys import Descending, KeyFormat, Unsigned
 from ._library import (CanceledError, ConflictError, ConstraintError, CorruptError, DiskError,
-                       Error, ExistsError, FailedError, ForeignError, InUseError, InvalidError,
-                       NoMemoryError, NoSpaceError, NotFoundError, ReadOnlyError, StateError,
-                       TimedOutError, TooBigError, UnsupportedError, VersionError)
+                       Error, ExistsError, FailedError, ForeignError, InDoubtError, InUseError,
+                       InvalidError, NoMemoryError, NoSpaceError, NotFoundError, NotLeaderError,
+                       ReadOnlyError, StateError, TimedOutError, TooBigError, UnsupportedError,
+                       VersionError)
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
 
 __all__ = [
     "BackupInfo", "CanceledError", "Collection", "ConflictError", "ConstraintError", "Container",
     "CorruptError", "Cursor", "Database", "Descending", "DiskError", "Durability", "Entry", "Error",
-    "Event", "EventKind", "ExistsError", "FailedError", "ForeignError", "Group", "InUseError",
-    "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat", "Loss", "LossKind",
-    "NoMemoryError", "NoSpaceError", "NotFoundError", "Page", "Part", "Patch", "Range",
-    "ReadOnlyError", "Record", "RestoreReport", "StateError", "TimedOutError", "TooBigError",
-    "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError", "backup_info",
-    "cache_limit", "open", "prune_archive", "remove", "rescue", "restore", "verify_backup",
+    "Event", "EventKind", "ExistsError", "FailedError", "ForeignError", "Group", "GroupInfo",
+    "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
+    "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node", "NotFoundError",
+    "NotLeaderError", "Page", "Part", "Patch", "Range", "ReadOnlyError", "Record",
+    "ReplicatedDatabase", "ReplicatedTransaction", "RestoreReport", "StateError", "TimedOutError",
+    "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError",
+    "backup_info", "cache_limit", "open", "open_node", "prune_archive", "remove", "rescue",
+    "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())

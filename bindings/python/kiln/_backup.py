@@ -3,7 +3,7 @@
 import ctypes as ct
 import io
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import BinaryIO
@@ -103,8 +103,20 @@ def write_backup(db: ct.c_void_p, options: c.kiln_backup_options, callbacks: Cal
     return _described(info)
 
 
-def _restore(path: bytes | None, backups: Source | Sequence[Source],
-             options: c.kiln_restore_options, progress: Progress | None) -> RestoreReport:
+def restore_options(archive_dir: Path | None, until: datetime | int | None,
+                    **members: object) -> c.kiln_restore_options:
+    options = sized(c.kiln_restore_options, archive_dir=as_path(archive_dir), **members)
+    if isinstance(until, datetime):
+        options.target = c.KILN_RESTORE_TIME
+        options.target_value = unsigned(microseconds(until) * 1000 + 999)  # to its last ns
+    elif until is not None:
+        options.target, options.target_value = c.KILN_RESTORE_TXN, unsigned(until)
+    return options
+
+
+def read_backups(backups: Source | Sequence[Source], options: c.kiln_restore_options,
+                 progress: Progress | None, call: Callable[[], int]) -> None:
+    """Set the sources in `options`, and make the call that reads them."""
     sources = list(backups) if isinstance(backups, (list, tuple)) else [backups]
 
     def read(index: int, target: int, wanted: int, count_out: int) -> None:
@@ -114,17 +126,22 @@ def _restore(path: bytes | None, backups: Source | Sequence[Source],
         ct.memmove(target, piece, len(piece))
         ct.c_size_t.from_address(count_out).value = len(piece)
 
-    callbacks, report = Callbacks(), sized(c.kiln_restore_report)
+    callbacks = Callbacks()
     paths = (ct.c_char_p * len(sources))(*(as_path(source) if isinstance(source, _PATHS) else None
                                            for source in sources))
     options.paths, options.count, options.descriptor = ct.addressof(paths), len(paths), -1
     options.read = callbacks.wrap(c.kiln_restore_options_read, read)
     options.progress = callbacks.wrap(c.kiln_restore_options_progress,
                                       progress or (lambda done, total: None))
-    if path is None:
-        callbacks.check(lib.kiln_backup_verify(ct.byref(options), ct.byref(report)))
-    else:
-        callbacks.check(lib.kiln_restore(path, ct.byref(options), ct.byref(report)))
+    callbacks.check(call())
+
+
+def _restore(path: bytes | None, backups: Source | Sequence[Source],
+             options: c.kiln_restore_options, progress: Progress | None) -> RestoreReport:
+    report = sized(c.kiln_restore_report)
+    read_backups(backups, options, progress, lambda: (
+        lib.kiln_backup_verify(ct.byref(options), ct.byref(report)) if path is None
+        else lib.kiln_restore(path, ct.byref(options), ct.byref(report))))
     return RestoreReport(report.txn_id, report.first_txn_id, report.last_txn_id, report.commits,
                          EPOCH + _duration(report.txn_ns) if report.txn_ns else None,
                          report.other_histories, report.restored_segments,
@@ -142,14 +159,8 @@ def restore(path: Path, backups: Source | Sequence[Source], *, archive_dir: Path
     until: a time, or the id of a transaction; without it, all that there is.
     rfl_dir: where the new log lives.  dry_run: read and verify everything, and make nothing.
     """
-    options = sized(c.kiln_restore_options, flags=c.KILN_RESTORE_DRY_RUN if dry_run else 0,
-                    archive_dir=as_path(archive_dir), lost_rfl_dir=as_path(lost_rfl_dir),
-                    rfl_dir=as_path(rfl_dir))
-    if isinstance(until, datetime):
-        options.target = c.KILN_RESTORE_TIME
-        options.target_value = unsigned(microseconds(until) * 1000 + 999)  # to its last ns
-    elif until is not None:
-        options.target, options.target_value = c.KILN_RESTORE_TXN, unsigned(until)
+    options = restore_options(archive_dir, until, flags=c.KILN_RESTORE_DRY_RUN if dry_run else 0,
+                              lost_rfl_dir=as_path(lost_rfl_dir), rfl_dir=as_path(rfl_dir))
     return _restore(as_path(path) or b"", backups, options, progress)
 
 

@@ -41,6 +41,14 @@ _TUNING = frozenset((
     "space_low_bytes"))
 
 
+def tune(options: c.kiln_options, tuning: dict[str, int], function: str) -> c.kiln_options:
+    for name, value in tuning.items():
+        if name not in _TUNING:
+            raise TypeError(f"{function}() got an unexpected keyword argument {name!r}")
+        setattr(options, name, unsigned(value, 8 * getattr(c.kiln_options, name).size))
+    return options
+
+
 def _await_greenlet_close(place: tuple[int, bytes, bool], wait: float | None) -> float | None:
     """Rule 8 of _handles.py, for a database that this thread has open; return the time left."""
     if isinstance(time.sleep, BuiltinFunctionType):  # not patched: there are no greenlets
@@ -73,10 +81,7 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
         space_low_bytes, as in kiln(3).
     """
     options = sized(c.kiln_options, durability=Durability(durability), rfl_dir=as_path(rfl_dir))
-    for name, value in tuning.items():
-        if name not in _TUNING:
-            raise TypeError(f"open() got an unexpected keyword argument {name!r}")
-        setattr(options, name, unsigned(value, 8 * getattr(c.kiln_options, name).size))
+    tune(options, tuning, "open")
     options.flags = unsigned(flags, 32) | sum(flag for flag, is_set in (
         (c.KILN_MEMORY, path is None), (c.KILN_EXCLUSIVE, exclusive),
         (c.KILN_CREATE, create and not (readonly or secondary)),
@@ -122,9 +127,10 @@ class Database:
     exception in it, or a KeyboardInterrupt, cancels the work and is raised by the method.
     """
 
-    def __init__(self, handle: DbHandle, path: Path | None, inbox: Inbox) -> None:
+    def __init__(self, handle: DbHandle, path: Path | None, inbox: Inbox | None) -> None:
         self._handle, self.path, self._inbox = handle, path, inbox
-        handle.after_close = inbox.end
+        if inbox is not None:
+            handle.after_close = inbox.end
         databases.add(handle)
 
     def __repr__(self) -> str:
@@ -141,7 +147,8 @@ class Database:
         Calls of other threads are waited for, and long ones are canceled.
         """
         self._handle.close()
-        self._inbox.drain()
+        if self._inbox is not None:
+            self._inbox.drain()
 
     def __del__(self) -> None:
         if self._handle in databases:
@@ -178,22 +185,34 @@ class Database:
 
     def _begin(self, options: c.kiln_txn_options, timeout: float | None,
                label: str | None) -> "Transaction":
-        handle = TxnHandle(self._handle, options.kind == c.KILN_WRITE)
-        transaction = Transaction(self, handle)
+        def begin(db: ct.c_void_p, txn: ct.c_void_p, timeout_ms: int) -> int:
+            options.timeout_ms = timeout_ms
+            return int(lib.kiln_txn_begin_with(db, ct.byref(options), ct.byref(txn)))
+
+        write = options.kind == c.KILN_WRITE
+        call = self._handle.long_call if write else self._handle.call
+        return self._begin_with(write, label, begin,
+                                lambda attempt: call(attempt, milliseconds(timeout)))
+
+    def _new_transaction(self, write: bool) -> "Transaction":
+        return Transaction(self, TxnHandle(self._handle, write))
+
+    def _begin_with(self, write: bool, label: str | None,
+                    begin: Callable[[ct.c_void_p, ct.c_void_p, int], int],
+                    run: Callable[[Callable[[ct.c_void_p, int], int]], int]) -> "Transaction":
+        """`run` makes the attempts, as calls of the handle.  Each one calls `begin`."""
+        transaction = self._new_transaction(write)
+        handle = transaction._handle
 
         def attempt(db: ct.c_void_p, timeout_ms: int) -> int:
-            options.timeout_ms = timeout_ms
             try:
-                return int(lib.kiln_txn_begin_with(db, ct.byref(options), ct.byref(handle.pointer)))
+                return begin(db, handle.pointer, timeout_ms)
             finally:
                 if handle.pointer:
                     self._handle.transactions.add(handle)
 
         try:
-            if handle.write:
-                check(self._handle.long_call(attempt, milliseconds(timeout)))
-            else:
-                check(self._handle.call(attempt, 0))
+            check(run(attempt))
             if label is not None:
                 transaction._label(label)
         except BaseException:

@@ -29,6 +29,7 @@ class EventKind(enum.IntEnum):
     FAILED = c.KILN_EVENT_FAILED
     SLOW_TXN = c.KILN_EVENT_SLOW_TXN
     ARCHIVE_FAILED = c.KILN_EVENT_ARCHIVE_FAILED
+    LEADER = c.KILN_EVENT_LEADER
 
 
 @dataclass(frozen=True)

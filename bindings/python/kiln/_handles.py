@@ -73,6 +73,9 @@ class TxnHandle:
         self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
 
+    def commit_pointer(self, pointer: int) -> None:
+        check(lib.kiln_txn_commit(pointer))
+
     def end(self, commit: bool = False) -> None:
         me = threading.get_ident()
         with self.lock:
@@ -83,7 +86,7 @@ class TxnHandle:
                 self.changes += 1
                 pointer, self.pointer.value = self.pointer.value, None
                 if commit and pointer and not self.is_taken:
-                    return check(lib.kiln_txn_commit(pointer))
+                    return self.commit_pointer(pointer)
                 lib.kiln_txn_abort(pointer)
                 if commit:
                     raise StateError(self.ended)
@@ -185,6 +188,9 @@ class DbHandle:
         self.refuse_own_writer()
         self.await_greenlets()
 
+    def close_pointer(self, pointer: int) -> int:
+        return int(lib.kiln_close(pointer))
+
     def close(self, patience: float = float("inf")) -> None:
         me, deadline = threading.get_ident(), time.monotonic() + patience
         if self.pointer and (me in list(self.calls.values())
@@ -200,7 +206,7 @@ class DbHandle:
                         return
                     time.sleep(0.001)
                 pointer, self.pointer.value = self.pointer.value, None
-                status = lib.kiln_close(pointer) if pointer else c.KILN_OK
+                status = self.close_pointer(pointer) if pointer else c.KILN_OK
                 if status == c.KILN_STATE:
                     self.pointer.value = pointer
                 check(status)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The shared library, its errors, and the conversion of arguments."""
+import contextlib
 import ctypes as ct
 import math
 import operator
@@ -20,13 +21,23 @@ FOREVER = 0xFFFFFFFF  # milliseconds
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
-def _load() -> ct.CDLL:
+def _library_name() -> str:
+    """libkiln-cluster contains all of libkiln, and a process can use only one of the two."""
     beside = os.path.join(os.path.dirname(__file__), "libkiln.so")  # in a wheel; or a link
-    name = beside if os.path.exists(beside) else f"libkiln.so.{c.KILN_VERSION_MAJOR}"
-    name = os.environ.get("KILN_LIBRARY") or name
+    if os.path.exists(beside):
+        return beside
+    with contextlib.suppress(OSError):
+        return str(ct.CDLL(f"libkiln-cluster.so.{c.KILN_VERSION_MAJOR}")._name)
+    return f"libkiln.so.{c.KILN_VERSION_MAJOR}"
+
+
+def _load() -> ct.CDLL:
+    name = os.environ.get("KILN_LIBRARY") or _library_name()
     try:
         library = ct.CDLL(name)
         for function, (result, parameters) in c.PROTOTYPES.items():
+            if function in c.OPTIONAL and not hasattr(library, function):
+                continue
             getattr(library, function).restype = result
             getattr(library, function).argtypes = parameters
     except (OSError, AttributeError) as error:
@@ -146,6 +157,17 @@ class ConstraintError(Error):
 class ConflictError(Error):
     """The stored value or version is not the one that the caller expected."""
     status = c.KILN_CONFLICT
+
+
+class NotLeaderError(Error):
+    """Another node leads the database, and nothing was committed.  The message names the leader."""
+    status = c.KILN_NOT_LEADER
+
+
+class InDoubtError(Error):
+    """A replicated commit may or may not take effect: pass `token` to took_effect()."""
+    status = c.KILN_IN_DOUBT
+    token: tuple[int, int] | None = None
 
 
 _ERRORS = {kind.status: kind for kind in Error.__subclasses__()}

@@ -20,6 +20,7 @@ KILN_CORRUPT = 7
 KILN_CREATE = 1
 KILN_CURSOR_SCAN = 1
 KILN_DATETIME = 6
+KILN_DB_NAME_MAX = 63
 KILN_DESCENDING = 1
 KILN_DOUBLE = 3
 KILN_EDIT_APPEND = 4
@@ -34,6 +35,7 @@ KILN_EVENT_ARCHIVE_FAILED = 10
 KILN_EVENT_CHECKPOINT_BEGIN = 1
 KILN_EVENT_CHECKPOINT_END = 2
 KILN_EVENT_FAILED = 8
+KILN_EVENT_LEADER = 11
 KILN_EVENT_READER_OLD = 5
 KILN_EVENT_SLOW_TXN = 9
 KILN_EVENT_SPACE_LOW = 7
@@ -57,9 +59,12 @@ KILN_INDEX_SUSPENDED = 2
 KILN_INT = 2
 KILN_INUSE = 8
 KILN_INVALID = 3
+KILN_IN_DOUBT = 23
 KILN_IO = 5
 KILN_LAST = 0xffffffff
 KILN_LAZY = 3
+KILN_LEADER = 1
+KILN_LEAD_ASK = 1
 KILN_LOG_DEBUG = 3
 KILN_LOG_ERROR = 0
 KILN_LOG_INFO = 2
@@ -76,9 +81,11 @@ KILN_LOSS_VALUE = 2
 KILN_LOW_EXCLUSIVE = 1
 KILN_MEMORY = 8192
 KILN_NAME_MAX = 255
+KILN_NODE_FOUND = 1
 KILN_NOMEM = 4
 KILN_NOSPACE = 6
 KILN_NOTFOUND = 1
+KILN_NOT_LEADER = 22
 KILN_OK = 0
 KILN_OPEN_READONLY = 4
 KILN_OS = 2
@@ -271,6 +278,31 @@ class kiln_field_info(ct.Structure):
     ]
 
 
+class kiln_member(ct.Structure):
+    _fields_ = [
+        ("id", ct.c_uint32),
+        ("voter", ct.c_bool),
+        ("connected", ct.c_bool),
+        ("address", ct.c_char * 128),
+        ("client_address", ct.c_char * 128),
+    ]
+
+
+class kiln_group_info(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("id", ct.c_uint32),
+        ("leader", ct.c_uint32),
+        ("role", ct.c_int),
+        ("cluster_version", ct.c_uint32),
+        ("term", ct.c_uint64),
+        ("lag_ms", ct.c_uint64),
+        ("snapshots", ct.c_uint64),
+        ("member_count", ct.c_uint32),
+        ("members", kiln_member * 16),
+    ]
+
+
 class kiln_index_entries(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
@@ -378,6 +410,32 @@ class kiln_loss(ct.Structure):
         ("last", ct.c_uint64),
         ("count", ct.c_uint64),
         ("text", ct.c_char_p),
+    ]
+
+
+kiln_node_options_role = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_char_p, ct.c_int, ct.c_char_p)
+
+
+kiln_node_options_log = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_int, ct.c_char_p)
+
+
+class kiln_node_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("timeout_ms", ct.c_uint32),
+        ("listen", ct.c_char_p),
+        ("announce", ct.c_char_p),
+        ("client_address", ct.c_char_p),
+        ("heartbeat_ms", ct.c_uint32),
+        ("election_ms", ct.c_uint32),
+        ("log_bytes_max", ct.c_uint64),
+        ("snapshot_bytes_per_second", ct.c_uint64),
+        ("database", ct.c_void_p),
+        ("role", kiln_node_options_role),
+        ("log", kiln_node_options_log),
+        ("context", ct.c_void_p),
+        ("log_level", ct.c_int),
     ]
 
 
@@ -591,6 +649,13 @@ class kiln_step(ct.Structure):
     ]
 
 
+class kiln_token(ct.Structure):
+    _fields_ = [
+        ("term", ct.c_uint64),
+        ("sequence", ct.c_uint64),
+    ]
+
+
 class kiln_txn_options(ct.Structure):
     _fields_ = [
         ("size", ct.c_size_t),
@@ -740,6 +805,17 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_key_read_uint": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
     "kiln_key_text": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_size_t, ct.c_uint32]),
     "kiln_key_uint": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32]),
+    "kiln_node_add": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_node_close": (ct.c_int, [ct.c_void_p]),
+    "kiln_node_db": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_node_db_drop": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
+    "kiln_node_db_import": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_node_db_next": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_size_t]),
+    "kiln_node_db_restore": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_node_info": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
+    "kiln_node_lead": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_uint32]),
+    "kiln_node_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_node_remove": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_put": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p,
         ct.c_size_t, ct.c_uint32]),
@@ -788,9 +864,13 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_token_wait": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32]),
     "kiln_txn_abort": (None, [ct.c_void_p]),
+    "kiln_txn_begin_after": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32, ct.c_void_p]),
+    "kiln_txn_begin_linearizable": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_begin_with": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
     "kiln_txn_commit": (ct.c_int, [ct.c_void_p]),
+    "kiln_txn_commit_token": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_txn_id": (ct.c_uint64, [ct.c_void_p]),
     "kiln_txn_label": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
     "kiln_txn_renew": (ct.c_int, [ct.c_void_p]),
@@ -807,3 +887,9 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_version": (ct.c_char_p, []),
     "kiln_warm": (ct.c_int, [ct.c_void_p, ct.c_uint64, kiln_warm_progress, ct.c_void_p]),
 }
+
+# Only libkiln-cluster has these.
+OPTIONAL = {"kiln_node_add", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
+    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_info",
+    "kiln_node_lead", "kiln_node_open", "kiln_node_remove", "kiln_token_wait",
+    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

@@ -17,7 +17,7 @@ PACKAGE = Path(__file__).resolve().parents[1]
 
 # It is C++ because templates can take a prototype apart.  Each type is printed as shape() does it.
 PROGRAM = r"""
-#include <kiln.h>
+#include <kiln_cluster.h>
 #include <iostream>
 #include <string>
 #include <type_traits>

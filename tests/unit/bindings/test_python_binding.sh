@@ -5,8 +5,9 @@ set -u
 package=$KILN_SRC/bindings/python
 python=/usr/bin/python3
 [ -x "$python" ] || python=python3
-export KILN_LIBRARY=$KILN_BUILD/lib/libkiln.so PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
-[ -f "$KILN_LIBRARY" ] || { echo "libkiln.so has not been built"; exit 1; }
+export KILN_LIBRARY=$KILN_BUILD/lib/libkiln-cluster.so
+export PYTHONPATH=$package PYTHONDONTWRITEBYTECODE=1
+[ -f "$KILN_LIBRARY" ] || { echo "libkiln-cluster.so has not been built"; exit 1; }
 
 case ${KILN_SANITIZE:-} in
 '')

@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Three nodes in one process."""
+import contextlib
+import io
+import os
+import queue
+import socket
+import subprocess
+import sys
+
+import kiln
+from support import Case
+
+
+def free_addresses(count):
+    with contextlib.ExitStack() as stack:
+        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+                   for _ in range(count)]
+        return [f"127.0.0.1:{server.getsockname()[1]}" for server in servers]
+
+
+class Cluster(Case):
+    def start(self, count, **options):
+        self.addresses = free_addresses(count)
+        nodes = [self.enterContext(kiln.open_node(f"node{i}", address, found=i == 0, timeout=120,
+                                                  **options))
+                 for i, address in enumerate(self.addresses)]
+        for address in self.addresses[1:]:
+            self.leading(nodes[0], None, lambda: nodes[0].add(address))
+        return nodes
+
+    def leading(self, node, name, work):
+        """A busy machine may cause an election at any time."""
+        for _ in range(20):
+            node.lead(name, timeout=120)
+            with contextlib.suppress(kiln.NotLeaderError):
+                return work()
+        self.fail("the node does not stay the leader")
+
+    def add_person(self, db, name):
+        def work():
+            with db.write() as txn:
+                txn.container("people", create=True).add({"name": name})
+                txn.define_index("by_name", "people", ["name"], unique=True)
+            return txn.token
+        return self.leading(db.node, db.name, work)
+
+    def names(self, txn):
+        with txn:
+            return [person["name"] for person in txn.index("by_name").range()]
+
+    def test_replicas_follow_and_take_over(self):
+        events = queue.Queue()
+        nodes = self.start(3, on_event=events.put, election_ms=2000)
+        first = nodes[0].database("shop", create=True)
+        token = self.add_person(first, "Bob")
+        second, third = nodes[1].database("shop"), nodes[2].database("shop")
+        self.assertEqual(self.names(second.read(after=tuple(token), timeout=120)), ["Bob"])
+        self.assertTrue(third.took_effect(token, timeout=120))
+        self.assertFalse(third.took_effect((token.term + 7, token.sequence)))
+        self.assertEqual(self.names(first.read(linearizable=True)), ["Bob"])
+        for refused in (second.write, lambda: second.read(linearizable=True)):
+            self.assertRaisesRegex(kiln.NotLeaderError, self.addresses[0], refused)
+        with self.assertRaises(kiln.TimedOutError):
+            second.read(after=(token.term, token.sequence + 100), timeout=0.01)
+        info = nodes[1].info("shop")
+        self.assertEqual((info.is_leader, info.leader.address, len(info.members)),
+                         (False, self.addresses[0], 3))
+
+        reader = first.read()
+        nodes[0].close()
+        self.assertTrue(first.closed)
+        self.assertRaises(kiln.StateError, reader.containers)
+        self.assertRaises(kiln.StateError, nodes[0].databases)
+        token = self.add_person(second, "Ada")
+        self.assertEqual(self.names(third.read(after=token, timeout=120)), ["Ada", "Bob"])
+        while True:
+            event = events.get(timeout=120)
+            if (event.kind, event.status, event.text) == (kiln.EventKind.LEADER, 0,
+                                                          self.addresses[1]):
+                break
+        self.assertEqual(event.name, "shop")
+
+    def test_a_commit_without_a_quorum_is_in_doubt(self):
+        nodes = self.start(2)
+        db = nodes[0].database("shop", create=True)
+        self.add_person(db, "Ada")
+        for _ in range(20):
+            txn = self.leading(nodes[0], "shop", db.write)
+            txn.container("people").add({"name": "Bob"})
+            nodes[1].close()
+            with self.assertRaises((kiln.InDoubtError, kiln.NotLeaderError)) as raised:
+                txn.commit()
+            nodes[1] = self.enterContext(kiln.open_node("node1", self.addresses[1]))
+            if isinstance(raised.exception, kiln.InDoubtError):
+                break
+        self.assertEqual(raised.exception.token, txn.token)
+        later = self.add_person(db, "Cleo")
+        self.assertEqual("Bob" in self.names(db.read(after=later)), db.took_effect(txn.token))
+
+    def test_databases_come_from_embedded_ones_and_from_backups(self):
+        node, = self.start(1)
+        pairs, backup = self.filled(self.db, 100), io.BytesIO()
+        self.db.copy("embedded")
+        with kiln.open("embedded") as source:
+            node.import_database("imported", source).backup(backup)
+        backup.seek(0)
+        with node.restore_database("restored", backup).read() as txn:
+            self.assertEqual(dict(txn.collection("c")), pairs)
+        self.assertEqual(node.databases(), ["imported", "restored"])
+        node.drop_database("imported")
+        self.assertEqual(node.databases(), ["restored"])
+        self.assertRaises(kiln.NotFoundError, node.database, "imported")
+        self.assertRaises(kiln.ExistsError, node.database, "restored", create=True, exclusive=True)
+        self.assertRaises(kiln.InvalidError, node.database, "no blanks", create=True)
+        self.assertRaises(kiln.InUseError, kiln.open_node, "node0", free_addresses(1)[0])
+
+    def test_the_exit_closes_a_node(self):
+        address, = free_addresses(1)
+        subprocess.run([sys.executable, "-c", f"""
+import kiln
+db = kiln.open_node("node", "{address}", found=True).database("shop", create=True)
+with db.write() as txn:
+    txn.collection("c", create=True)[b"k"] = b"v"
+unfinished = db.write()"""], check=True, timeout=120)
+        with kiln.open_node("node", address) as node:
+            node.lead("shop")
+            with node.database("shop").read() as txn:
+                self.assertEqual(dict(txn.collection("c")), {b"k": b"v"})
+
+    def test_a_library_without_replication_is_named(self):
+        library = os.environ["KILN_LIBRARY"].replace("libkiln-cluster", "libkiln")
+        result = subprocess.run([sys.executable, "-c", "import kiln; kiln.open_node('n', 'a:1')"],
+                                env=os.environ | {"KILN_LIBRARY": library}, text=True,
+                                capture_output=True, timeout=120, check=False)
+        self.assertIn("UnsupportedError: the loaded library has no replication", result.stderr)
