@@ -57,7 +57,8 @@ install: all
 	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
 	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'
 	install -m 644 $(PYTHON_FILES) '$(DESTDIR)$(PYTHONDIR)/kiln/'
-	ln -sfr '$(DESTDIR)$(LIBDIR)/$(LIB_SONAME)' '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
+	soname='$(LIB_SONAME)'; [ ! -f '$(CLUSTER_SHARED)' ] || soname='$(CLUSTER_SONAME)'; \
+	ln -sfr '$(DESTDIR)$(LIBDIR)'/$$soname '$(DESTDIR)$(PYTHONDIR)/kiln/libkiln.so'
 	sh docs/man/install_pages.sh install '$(DESTDIR)$(MANDIR)' $(MAN_PAGES)
 	if [ -z '$(DESTDIR)' ] && [ "$$(id -u)" -eq 0 ]; then $(LDCONFIG) || true; fi
 	@if [ -z '$(DESTDIR)' ] && [ "$$(pkg-config --variable=libdir kiln 2>/dev/null)" != '$(LIBDIR)' ]; then \

@@ -12,11 +12,15 @@ print-%:
 	@printf '%s\n' '$(subst ','\'',$(strip $($*)))'
 
 # What a wheel or an npm package contains, copied to BUNDLE_DIR: see packaging/bundle.sh.
+# The library is libkiln-cluster where libraft can be had.
 .PHONY: bundle
 bundle: $(LIB_SHARED) $(PROGRAMS)
 	$(if $(BUNDLE_DIR),,$(error make bundle needs BUNDLE_DIR))
 	$(Q)install -d '$(BUNDLE_DIR)'
-	$(Q)install -s -m 755 $(LIB_SHARED) '$(BUNDLE_DIR)/libkiln.so'
+	$(Q)library='$(CLUSTER_SHARED)'; if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
+	    $(MAKE) --no-print-directory -s "$$library" || exit 1; \
+	else library='$(LIB_SHARED)'; echo 'This package has no replication: it needs libraft.' >&2; fi; \
+	install -s -m 755 "$$library" '$(BUNDLE_DIR)/libkiln.so'
 	$(Q)install -s -m 755 $(PROGRAMS) '$(BUNDLE_DIR)/'
 
 .PHONY: wheel npm deb test-packages

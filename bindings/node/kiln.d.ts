@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // kiln for Node.  Each method is the call of kiln.h with the like name, and has its contract.
 /// <reference types="node" />
+import {EventEmitter} from 'node:events';
 
 /** A string stands for its UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -27,6 +28,8 @@ export class KilnError extends Error {
     readonly status: number;
     /** 0 when the operating system was not involved. */
     readonly errno: number;
+    /** With KILN_IN_DOUBT: pass it to `tookEffect`. */
+    readonly token?: Token;
 }
 
 /** As kiln_options. */
@@ -74,7 +77,7 @@ export type Figures = {readonly [name: string]: Integer};
 export interface Database {
     /** Calls the function with a snapshot, which ends when it returns.  It must not be async. */
     read<T>(work: (txn: Transaction) => T): T;
-    readAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>): Promise<T>;
+    readAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: ReadOptions): Promise<T>;
     /**
      * Calls the function and commits, unless it throws or has ended the transaction.  It must not
      * be async.  KILN_STATE while another write transaction is open or waits for its turn.
@@ -94,6 +97,9 @@ export interface Database {
     backup(path: string, options?: BackupOptions): Promise<Figures>;
     /** Waits for the build of an index that was defined with `background`. */
     indexReady(name: string): Promise<void>;
+
+    /** Finds the outcome of a replicated commit, on any member.  False: it never will. */
+    tookEffect(token: Token, options?: {timeoutMs?: number}): Promise<boolean>;
 
     /** Moves a secondary to the writer's last checkpoint now. */
     refresh(): void;
@@ -120,6 +126,8 @@ export interface Shape {
 export interface Transaction {
     readonly isOpen: boolean;
     readonly id: Integer;
+    /** Identifies the commit of a replicated database, once that has ended. */
+    readonly token: Token | undefined;
     /** The transaction has ended, also when these fail. */
     commit(): void;
     commitAsync(): Promise<void>;
@@ -262,3 +270,82 @@ export class KeyFormat {
     encode(...values: Scalar[]): Buffer;
     decode(key: Uint8Array): Scalar[];
 }
+
+/** Identifies a commit of one replicated database, on every node. */
+export interface Token {
+    term: Integer;
+    sequence: Integer;
+}
+
+/** For a replicated database.  Without them a reader sees the local replica, which may lag. */
+export interface ReadOptions {
+    /** The reader sees every commit that has returned on any node.  Only on the leader. */
+    linearizable?: boolean;
+    /** The reader sees this commit, and waits for it at most `timeoutMs` (default 30000). */
+    after?: Token;
+    timeoutMs?: number;
+}
+
+/** As kiln_node_options. */
+export interface NodeOptions {
+    /** "host:port" for the other nodes. */
+    listen: string;
+    /** Found a new cluster.  Otherwise a new node waits until a cluster adds it. */
+    found?: boolean;
+    announce?: string;
+    clientAddress?: string;
+    timeoutMs?: number;
+    heartbeatMs?: number;
+    electionMs?: number;
+    logBytesMax?: Integer;
+    snapshotBytesPerSecond?: Integer;
+    /** For all databases of the node. */
+    database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes'>;
+}
+
+export interface Member {
+    id: number;
+    voter: boolean;
+    connected: boolean;
+    address: string;
+    clientAddress: string;
+}
+
+export interface GroupInfo {
+    /** Of this node; 0 until it is added. */
+    id: number;
+    isLeader: boolean;
+    leader: Member | undefined;
+    members: Member[];
+    term: Integer;
+    /** The most that the replica can lag, if that is known. */
+    lagMs: number | undefined;
+}
+
+/** A member of a cluster.  It keeps the process alive until it is closed. */
+export interface ClusterNode extends EventEmitter {
+    /** This node's replica.  A writer on a follower is KILN_NOT_LEADER. */
+    database(name: string, options?: {create?: boolean; exclusive?: boolean}): Promise<Database>;
+    importDatabase(name: string, source: Database): Promise<Database>;
+    /** From a full backup, followed by any incremental ones. */
+    restoreDatabase(name: string, ...backups: string[]): Promise<Database>;
+    dropDatabase(name: string): Promise<void>;
+    databases(): string[];
+    /** These two run on the cluster's leader.  `add` returns the new member's id once it votes. */
+    add(address: string, options?: {replaces?: number}): Promise<number>;
+    remove(id: number): Promise<void>;
+    /** These two concern a database, or without a name the cluster. */
+    info(database?: string): GroupInfo;
+    /** Waits until this node leads.  It asks the leader to hand over, unless `ask` is false. */
+    lead(database?: string, options?: {ask?: boolean; timeoutMs?: number}): Promise<void>;
+    /** Waits for pending calls, closes the node's databases, hands over leadership and stops. */
+    close(): Promise<void>;
+
+    on(event: 'leader',
+        listener: (change: {database: string; isLeader: boolean; leader?: string}) => void): this;
+    /** Without a listener, errors and warnings go to process.emitWarning. */
+    on(event: 'log', listener: (level: 'error' | 'warning' | 'info', text: string) => void): this;
+}
+
+/** Starts the node in a directory, which is created if it is missing.  Not in a worker. */
+export function openNode(path: string, options: NodeOptions): ClusterNode;

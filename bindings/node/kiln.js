@@ -3,11 +3,12 @@
 // the contracts in kiln.d.ts.
 'use strict';
 
-const {setTimeout: pause} = require('node:timers/promises');
 const {isPromise} = require('node:util').types;
-const {c, K, Memory, KilnError, scope, textAt, check, found, errorOf, integer, known} =
+const {c, K, Memory, KilnError, scope, textAt, check, found, integer, known} =
     require('./kiln_native.js');
-const {bindThread, startCall, onThreadExit} = require('./kiln_exit.js');
+const {bindThread} = require('./kiln_exit.js');
+const {Connection, commitMustBlock} = require('./kiln_connection.js');
+const {ClusterNode} = require('./kiln_cluster.js');
 const {runWriter, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
@@ -30,132 +31,6 @@ function durabilityOf(name) {
     if (!DURABILITIES.has(name))
         throw new TypeError(`unknown durability ${name}; use full, os or lazy`);
     return DURABILITIES.get(name);
-}
-
-// So many may hold it at once; the others get it in the order in which they asked.
-class Turn {
-    #waiting = [];
-
-    constructor(free) {
-        this.free = free;
-    }
-
-    take() {
-        if (this.free === 0)
-            return new Promise((resolve) => this.#waiting.push(resolve));
-        this.free--;
-        return undefined;
-    }
-
-    give() {
-        if (this.#waiting.length !== 0)
-            this.#waiting.shift()();
-        else
-            this.free++;
-    }
-}
-
-// Rule 4: half of libuv's threads at most do long work.
-const {UV_THREADPOOL_SIZE = '4'} = process.env;
-const POOL_THREADS = Math.max(1, parseInt(UV_THREADPOOL_SIZE, 10) || 1);
-const longWork = new Turn(Math.max(1, POOL_THREADS >> 1));
-
-// The native side of a database (rule 1).
-class Connection {
-    static open = new Set();
-    static #jobs = new Set(); // keeps the memory of calls in the pool from the garbage collector
-    #address;
-    sessions = new Set();
-    pending = new Set(); // promises of asynchronous work
-    inPool = 0; // calls that other threads are making
-    writer = new Turn(1);
-    closers = 0; // calls of closeAsync that wait
-
-    constructor(address) {
-        this.#address = address;
-        Connection.open.add(this);
-    }
-
-    handle() {
-        if (this.#address === 0)
-            throw new KilnError(K.STATE, 'the database is closed');
-        return this.#address;
-    }
-
-    // The database does not close before this promise is settled.
-    track(promise) {
-        const tracked = promise.finally(() => this.pending.delete(tracked));
-        this.pending.add(tracked);
-        return tracked;
-    }
-
-    // Makes a call on a thread of the pool.  `memory` holds what its parameters point to.
-    async offload(memory, call, ...parameters) {
-        let promise;
-        while (!(promise = startCall(call, parameters)))
-            await pause(1);
-        return this.#await(promise, memory);
-    }
-
-    // A commit cannot wait for room, since the next writer may hold up the event loop (rule 3).
-    commit(address) {
-        const promise = startCall(c.txn_commit, [address]);
-        return promise ? this.track(this.#await(promise, null)) : check(c.txn_commit(address));
-    }
-
-    async #await(promise, memory) {
-        const job = {memory};
-        Connection.#jobs.add(job);
-        this.inPool++;
-        try {
-            const status = await promise;
-            if (status !== K.OK)
-                throw errorOf(status, c.db_error(this.handle()));
-        } finally {
-            this.inPool--;
-            Connection.#jobs.delete(job);
-        }
-    }
-
-    offloadLong(memory, call, ...parameters) {
-        const run = async () => {
-            await longWork.take();
-            try {
-                await this.offload(memory, call, this.handle(), ...parameters);
-            } finally {
-                longWork.give();
-            }
-        };
-        return this.track(run());
-    }
-
-    abortAll() {
-        for (const session of this.sessions)
-            session.abort();
-    }
-
-    close() {
-        if (this.pending.size !== 0)
-            throw new KilnError(K.STATE, 'cannot close during asynchronous calls; use closeAsync');
-        if (this.#address === 0)
-            return;
-        this.abortAll();
-        const status = c.close(this.#address);
-        if (status !== K.STATE) {
-            this.#address = 0;
-            Connection.open.delete(this);
-        }
-        check(status);
-    }
-
-    // For the garbage collector and the exit, where nobody is there to take an exception.
-    closeUnasked() {
-        try {
-            this.close();
-        } catch (error) {
-            process.emitWarning(error);
-        }
-    }
 }
 
 // The native side of a transaction, with the cursors and the record that end with it (rule 1).
@@ -205,6 +80,10 @@ class Session {
         }
     }
 
+    commit(offload) {
+        return this.end((address) => this.connection.commit(address, offload, this));
+    }
+
     abort() {
         if (this.isOpen)
             this.end(c.txn_abort);
@@ -245,19 +124,6 @@ const forgottenDatabases = new FinalizationRegistry(async (connection) => {
     connection.closeUnasked();
 });
 
-// A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
-onThreadExit(() => {
-    for (const connection of Connection.open) {
-        connection.abortAll();
-        if (connection.inPool === 0) {
-            connection.pending.clear();
-            connection.closeUnasked();
-        } else {
-            c.checkpoint(connection.handle());
-        }
-    }
-});
-
 // The result of a function that must be done when it returns.
 function synchronous(result, instead) {
     if (typeof result?.then === 'function') {
@@ -285,15 +151,16 @@ class Transaction {
         return c.txn_id(this.#session.handle());
     }
 
+    get token() {
+        return this.#session.token;
+    }
+
     commit() {
-        this.#session.end((address) => check(c.txn_commit(address)));
+        this.#session.commit(false);
     }
 
     async commitAsync() {
-        const {connection} = this.#session;
-        if (POOL_THREADS === 1 && longWork.free === 0) // Rule 4: that thread may wait for us.
-            return this.commit();
-        return this.#session.end((address) => connection.commit(address));
+        return this.#session.commit(!commitMustBlock());
     }
 
     abort() {
@@ -352,7 +219,7 @@ class Transaction {
     }
 }
 
-function openNative(memory, path, options) {
+function nativeOptions(memory, options) {
     known(options,
         [...Object.keys(OPEN_FLAGS), ...Object.keys(OPEN_NUMBERS), 'durability', 'rflDir']);
     const values = {flags: 0, durability: durabilityOf(options.durability)};
@@ -362,18 +229,23 @@ function openNative(memory, path, options) {
         values[member] = integer(options[name] ?? 0, name);
     if (options.rflDir !== undefined)
         values.rfl_dir = memory.name(options.rflDir, 'a path');
-    const db = memory.word();
+    return memory.sized('kiln_options', values);
+}
+
+function openNative(memory, path, options) {
+    const native = nativeOptions(memory, options), db = memory.word();
     bindThread();
-    check(c.open(memory.name(path, 'a path'), memory.sized('kiln_options', values).address,
-        db.address));
+    check(c.open(memory.name(path, 'a path'), native.address, db.address));
     return db.read('ptr');
 }
 
 class Database {
     #connection;
 
-    constructor(path, options = {}) {
-        this.#connection = new Connection(scope((memory) => openNative(memory, path, options)));
+    static connectionOf = (database) => database.#connection;
+
+    constructor(connection) {
+        this.#connection = connection;
         forgottenDatabases.register(this, this.#connection);
     }
 
@@ -381,18 +253,8 @@ class Database {
         this.#connection.close();
     }
 
-    // The work may wait for a writer of beginWrite, which the close would abort in any case.
-    async closeAsync() {
-        const connection = this.#connection;
-        for (const session of connection.sessions) {
-            if (session.writes && !session.scoped)
-                session.abort();
-        }
-        connection.closers++;
-        while (connection.pending.size !== 0)
-            await Promise.allSettled(connection.pending);
-        connection.closers--;
-        connection.close();
+    closeAsync() {
+        return this.#connection.closeAsync();
     }
 
     // A transaction that no scope ends is left to the garbage collector at the latest.
@@ -462,8 +324,11 @@ class Database {
         }
     }
 
-    async readAsync(work) {
-        const txn = this.#begin(K.READ, 0, true);
+    async readAsync(work, options = {}) {
+        const {linearizable, after} = known(options, ['linearizable', 'after', 'timeoutMs']);
+        const txn = linearizable || after !== undefined
+            ? await this.#replica().beginRead(options, (address) => this.#adopt(address, false, true))
+            : this.#begin(K.READ, 0, true);
         try {
             return await work(txn);
         } finally {
@@ -499,6 +364,16 @@ class Database {
             }
         };
         return guardNesting(this.#connection, (verify) => this.#connection.track(run(verify)));
+    }
+
+    #replica() {
+        if (!this.#connection.isReplica)
+            throw new KilnError(K.INVALID, 'the database is not replicated');
+        return this.#connection;
+    }
+
+    async tookEffect(token, options = {}) {
+        return this.#replica().tookEffect(token, known(options, ['timeoutMs']).timeoutMs);
     }
 
     checkpoint() {
@@ -559,8 +434,10 @@ if (Symbol.dispose) {
     Database.prototype[Symbol.dispose] = Database.prototype.close;
 }
 
-const open = (path, options) => new Database(path, options);
-const openMemory = (options = {}) => new Database('memory', {...options, memory: true});
+const open = (path, options = {}) =>
+    new Database(new Connection(scope((memory) => openNative(memory, path, options))));
+const openMemory = (options = {}) => open('memory', {...options, memory: true});
+const openNode = (path, options) => new ClusterNode(path, options, {Database, nativeOptions});
 const version = c.version();
 
-module.exports = {open, openMemory, version, KeyFormat, KilnError};
+module.exports = {open, openMemory, openNode, version, KeyFormat, KilnError};

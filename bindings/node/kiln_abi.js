@@ -3,7 +3,8 @@
 // compare every line of it with the headers.
 //
 // Types: u32, i32, u64 (also size_t), i64, f64, ptr (an address), str (a C string),
-// slice (a kiln_slice by value), void.  Pointers have 64 bits, little-endian.
+// slice and token (a kiln_slice and a kiln_token by value), void.
+// Pointers have 64 bits, little-endian.
 'use strict';
 
 const words = (text) => text.trim().split(/\s+/);
@@ -13,7 +14,7 @@ const SONAME = 'libkiln.so.0';
 // Without their KILN_ prefix.
 const constants = {
     OK: 0, NOTFOUND: 1, EXISTS: 2, INVALID: 3, TIMEOUT: 12, TOOBIG: 13, STATE: 14, TRUNCATED: 18,
-    CONSTRAINT: 19, CONFLICT: 21,
+    CONSTRAINT: 19, CONFLICT: 21, UNSUPPORTED: 17, IN_DOUBT: 23,
     FULL: 1, OS: 2, LAZY: 3,
     CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192,
     READ: 0, WRITE: 1, COLL_CREATE: 1, PUT_REPLACE: 0, PUT_INSERT: 1, ENTRIES_KEYS: 1,
@@ -26,6 +27,8 @@ const constants = {
     INDEX_POSITION_MAX: 1040, BACKUP_URGENT: 2,
     CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
     CALL_BACKUP: 6,
+    NODE_FOUND: 1, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
+    LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
 };
 
 // A type holds for the members that follow it.  A struct that begins with `size` may be longer in
@@ -71,6 +74,16 @@ const declarations = {
         heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
         checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full
         archive_waiting archive_failures`,
+    kiln_event: 'u64 size u32 kind status ptr text name',
+    kiln_restore_options: `u64 size u32 flags target u64 target_value ptr paths u64 count
+        ptr read progress context i32 descriptor`,
+    kiln_node_options: `u64 size u32 flags timeout_ms ptr listen announce client_address
+        u32 heartbeat_ms election_ms u64 log_bytes_max snapshot_bytes_per_second
+        ptr database role log context u32 log_level`,
+    kiln_member: 'u32 id u8 voter connected address[128] client_address[128]',
+    kiln_group_info: `u64 size u32 id leader role cluster_version u64 term lag_ms snapshots
+        u32 member_count members[1056]`,
+    kiln_token: 'u64 term sequence',
 };
 
 // The result, then the parameters; names are without their kiln_ prefix.
@@ -124,6 +137,18 @@ const prototypes = {
     index_cursor_position: 'u32 ptr ptr u64 ptr', index_cursor_resume: 'u32 ptr ptr u64',
 };
 
+// Those that only a node uses.  libkiln-cluster has them all.
+const clusterPrototypes = {
+    node_open: 'u32 ptr ptr ptr', node_close: 'u32 ptr', node_error: 'ptr ptr',
+    node_add: 'u32 ptr ptr u32 ptr', node_remove: 'u32 ptr u32', node_info: 'u32 ptr ptr ptr',
+    node_lead: 'u32 ptr ptr u32 u32', node_db: 'u32 ptr ptr u32 ptr',
+    node_db_import: 'u32 ptr ptr ptr ptr', node_db_restore: 'u32 ptr ptr ptr ptr',
+    node_db_drop: 'u32 ptr ptr', node_db_next: 'u32 ptr ptr ptr u64',
+    txn_commit_token: 'u32 ptr ptr', token_wait: 'u32 ptr token u32',
+    txn_begin_after: 'u32 ptr token u32 ptr', txn_begin_linearizable: 'u32 ptr ptr',
+    inbox_new: 'u32 ptr ptr', inbox_take: 'u32 ptr u32 ptr ptr', inbox_free: 'void ptr',
+};
+
 const WIDTHS = {u8: 1, u32: 4, i32: 4, u64: 8, i64: 8, f64: 8, ptr: 8};
 
 // Places the members as a C compiler does: {bytes, members: {name: {type, offset, bytes, array}}}.
@@ -151,4 +176,5 @@ const mapValues = (object, map) =>
 module.exports = {
     SONAME, constants, mapValues,
     structs: mapValues(declarations, layOut), functions: mapValues(prototypes, words),
+    clusterFunctions: mapValues(clusterPrototypes, words),
 };

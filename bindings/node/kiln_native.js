@@ -9,7 +9,8 @@ const {existsSync} = require('node:fs');
 const {join} = require('node:path');
 const {isUint8Array} = require('node:util').types;
 const koffi = require('koffi');
-const {SONAME, constants: K, structs, functions, mapValues} = require('./kiln_abi.js');
+const {SONAME, constants: K, structs, functions, clusterFunctions, mapValues} =
+    require('./kiln_abi.js');
 
 if (koffi.sizeof('void *') !== 8 || require('node:os').endianness() !== 'LE')
     throw new Error('the Node binding of kiln needs a 64-bit little-endian machine');
@@ -21,12 +22,21 @@ try {
     // Another module has loaded a library already, and the settings are fixed.
 }
 
-// The npm package contains the library.  A copy of this folder alone uses the system's.
+// The npm package contains the library.  A copy of this folder alone uses the system's, and prefers
+// libkiln-cluster, which contains all of libkiln.  `deep` binds it to the libuv and OpenSSL that it
+// was linked with, rather than to Node's own.  It would also bypass a preloaded allocator.
 function load() {
+    const options = {deep: !process.env.LD_PRELOAD};
     const bundled = join(__dirname, 'native', 'libkiln.so');
     const name = process.env.KILN_LIBRARY || (existsSync(bundled) ? bundled : SONAME);
     try {
-        return koffi.load(name);
+        if (name === SONAME)
+            return koffi.load(SONAME.replace('libkiln', 'libkiln-cluster'), options);
+    } catch {
+        // libkiln may be installed alone.
+    }
+    try {
+        return koffi.load(name, options);
     } catch (cause) {
         throw new Error(`cannot load ${name}: ${cause.message}. Install the missing library, ` +
             'or set KILN_LIBRARY to the path of libkiln.so', {cause});
@@ -38,9 +48,22 @@ const slice = koffi.struct({data: 'uintptr_t', size: 'size_t'});
 const TYPES = {
     u8: 'uint8_t', u32: 'uint32_t', i32: 'int32_t', u64: 'uint64_t', i64: 'int64_t', f64: 'double',
     void: 'void', ptr: 'uintptr_t', str: 'const char *', slice,
+    token: koffi.struct({term: 'uint64_t', sequence: 'uint64_t'}),
 };
-const c = mapValues(functions, ([result, ...parameters], name) =>
+const declare = (table) => mapValues(table, ([result, ...parameters], name) =>
     library.func(`kiln_${name}`, TYPES[result], parameters.map((type) => TYPES[type])));
+const c = declare(functions);
+
+// Adds the functions of kiln_cluster.h to `c`.
+function declareCluster() {
+    try {
+        if (c.node_open === undefined)
+            Object.assign(c, declare(clusterFunctions));
+    } catch {
+        throw new KilnError(K.UNSUPPORTED, 'the loaded library has no replication: install ' +
+            'libkiln-cluster, or set KILN_LIBRARY to the path of libkiln-cluster.so');
+    }
+}
 
 // The C library is among those that libkiln needs.  memmove returns its first argument.
 const memmove = library.func('memmove', 'uintptr_t', ['void *', 'uintptr_t', 'size_t']);
@@ -328,5 +351,5 @@ function cancelAtCleanup(key) {
 
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
-    known, isUint8Array, handOver, cancelAtCleanup,
+    known, isUint8Array, handOver, cancelAtCleanup, declareCluster,
 };

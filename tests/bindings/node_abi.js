@@ -2,11 +2,12 @@
 // Prints C++ that compiles only if bindings/node/kiln_abi.js agrees with the headers.
 'use strict';
 
-const {SONAME, constants, structs, functions} = require('../../bindings/node/kiln_abi.js');
+const {SONAME, constants, structs, functions, clusterFunctions} =
+    require('../../bindings/node/kiln_abi.js');
 const {version} = require('../../bindings/node/package.json');
 
 // An integer may differ in its sign only as an enumeration, whose sign is the compiler's choice.
-console.log(`#include <kiln.h>
+console.log(`#include <kiln_cluster.h>
 #include <type_traits>
 using namespace std;
 template <class T, class Int> constexpr bool integer() {
@@ -24,6 +25,7 @@ struct ptr_ { template <class T> static constexpr bool is = is_pointer_v<T>; };
 using u8_ = Like<uint8_t>; using u32_ = Like<uint32_t>; using i32_ = Like<int32_t>;
 using u64_ = Like<uint64_t>; using i64_ = Like<int64_t>; using f64_ = Only<double>;
 using void_ = Only<void>; using str_ = Only<const char *>; using slice_ = Only<kiln_slice>;
+using token_ = Only<kiln_token>;
 template <class Result, class... Wanted, class R, class... P> constexpr bool fits(R (*)(P...)) {
     return Result::template is<R> && (Wanted::template is<P> && ...);
 }`);
@@ -35,7 +37,7 @@ version.split('.').forEach((number, i) =>
     holds(`KILN_VERSION_${['MAJOR', 'MINOR', 'PATCH'][i]} == ${number}`));
 for (const [name, value] of Object.entries(constants))
     holds(`KILN_${name} == ${value}`);
-for (const [name, types] of Object.entries(functions))
+for (const [name, types] of Object.entries({...functions, ...clusterFunctions}))
     holds(`fits<${types.map((type) => `${type}_`)}>(kiln_${name})`);
 for (const [struct, {bytes, members}] of Object.entries(structs)) {
     const grows = members.size?.offset === 0 && struct !== 'kiln_key';

@@ -16,10 +16,11 @@ mkdir node_modules/kiln
 tar -xzf "$(cat packed.txt)" -C node_modules/kiln --strip-components=1
 ln -sfn kiln node_modules/kiln-db # the name in the README
 
-export NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln.so
+export NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln-cluster.so
 node --expose-gc "$source/tests/bindings/node_cases.js"
 node "$source/tests/bindings/node_exits.js"
 node "$source/tests/bindings/node_model.js"
+node "$source/tests/bindings/node_cluster.js"
 
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
     sed 's/^const kiln = require/import kiln = require/' >readme.ts

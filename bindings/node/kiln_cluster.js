@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: Apache-2.0
+// Replicated databases: a node of a cluster inside the program.  The contracts are in kiln.d.ts.
+'use strict';
+
+const {EventEmitter} = require('node:events');
+const {setTimeout: pause} = require('node:timers/promises');
+const {isMainThread} = require('node:worker_threads');
+const {
+    c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, integer, known,
+    declareCluster,
+} = require('./kiln_native.js');
+const {structs} = require('./kiln_abi.js');
+const {bindThread} = require('./kiln_exit.js');
+const {Connection} = require('./kiln_connection.js');
+
+const TEXTS = {listen: 'listen', announce: 'announce', clientAddress: 'client_address'};
+const NUMBERS = {
+    timeoutMs: 'timeout_ms', heartbeatMs: 'heartbeat_ms', electionMs: 'election_ms',
+    logBytesMax: 'log_bytes_max', snapshotBytesPerSecond: 'snapshot_bytes_per_second',
+};
+const LEVELS = {[K.LOG_ERROR]: 'error', [K.LOG_WARNING]: 'warning', [K.LOG_INFO]: 'info'};
+const TIMEOUT_MS = 30000;
+const POLL_MS = 20; // the longest pause between two checks for an event or a result
+
+// Repeats a call that returns KILN_TIMEOUT instead of waiting, so that no pool thread is occupied.
+async function poll(attempt, timeoutMs = TIMEOUT_MS) {
+    const deadline = performance.now() + Number(integer(timeoutMs, 'timeoutMs'));
+    for (let ms = 1; ; ms = Math.min(2 * ms, POLL_MS)) {
+        try {
+            return attempt();
+        } catch (error) {
+            if (error.status !== K.TIMEOUT || performance.now() >= deadline)
+                throw error;
+        }
+        await pause(ms);
+    }
+}
+
+const nativeToken = (token) => ({
+    term: integer(token?.term, 'the term of a token'),
+    sequence: integer(token?.sequence, 'the sequence of a token'),
+});
+
+const structAt = (name, address) =>
+    new Block({buffer: copyOf(address, structs[name].bytes), address}, 0, 0, structs[name]);
+
+class ReplicaConnection extends Connection {
+    isReplica = true;
+
+    constructor(address, node) {
+        super(address);
+        this.node = node;
+        node.replicas.add(this);
+    }
+
+    closeHandle(address) {
+        this.node.replicas.delete(this);
+        return super.closeHandle(address);
+    }
+
+    commit(address, offload, session) {
+        const memory = new Memory(16), token = memory.array('kiln_token', 1);
+        const keep = () => {
+            session.token = token.get('sequence') === 0 ? undefined : token.numbers();
+        };
+        const fail = (error) => {
+            keep();
+            throw error.status === K.IN_DOUBT ? Object.assign(error, {token: session.token}) : error;
+        };
+        try {
+            const promise =
+                this.runCommit(offload, memory, c.txn_commit_token, address, token.address);
+            return promise ? promise.then(keep, fail) : keep();
+        } catch (error) {
+            return fail(error);
+        }
+    }
+
+    // `adopt` gets the new kiln_txn before the database can be closed.
+    async beginRead({linearizable, after, timeoutMs}, adopt) {
+        const memory = new Memory(8), txn = memory.word();
+        if (linearizable && after !== undefined)
+            throw new TypeError('a read takes either linearizable or after, not both');
+        if (linearizable) {
+            const call = this.node.offload(memory, c.txn_begin_linearizable, this.handle(),
+                txn.address);
+            return this.track(call.then(() => adopt(txn.read('ptr'))));
+        }
+        const token = nativeToken(after);
+        return poll(() => {
+            check(c.txn_begin_after(this.handle(), token, 0, txn.address));
+            return adopt(txn.read('ptr'));
+        }, timeoutMs);
+    }
+
+    tookEffect(token, timeoutMs) {
+        const native = nativeToken(token);
+        return poll(() => found(c.token_wait(this.handle(), native, 0)), timeoutMs);
+    }
+
+    closeAtExit() {
+        this.abortAll(); // its node closes it
+    }
+}
+
+class NodeConnection extends Connection {
+    replicas = new Set();
+
+    lastError() {
+        return c.node_error(this.handle());
+    }
+
+    closeHandle(address) {
+        for (const replica of this.replicas)
+            replica.close();
+        return c.node_close(address);
+    }
+
+    // Every acknowledged commit is durable, so a node with calls in the pool is left as it is.
+    closeAtExit() {
+        const owners = [...this.replicas, this];
+        if (owners.every((owner) => owner.inPool === 0)) {
+            owners.forEach((owner) => owner.pending.clear());
+            this.closeUnasked();
+        }
+    }
+}
+
+// Opens the node, with its messages and events going to a new kiln_inbox.
+function openNative(memory, path, options, nativeOptions) {
+    known(options, [...Object.keys(TEXTS), ...Object.keys(NUMBERS), 'found', 'database']);
+    const database = nativeOptions(memory, options.database ?? {}), out = memory.word();
+    const native = memory.sized('kiln_node_options', {
+        flags: options.found ? K.NODE_FOUND : 0, database: database.address, log_level: K.LOG_INFO,
+    });
+    for (const [name, member] of Object.entries(TEXTS)) {
+        if (options[name] !== undefined || name === 'listen')
+            native.set({[member]: memory.name(options[name], name)});
+    }
+    for (const [name, member] of Object.entries(NUMBERS))
+        native.set({[member]: integer(options[name] ?? 0, name)});
+    const directory = memory.name(path, 'a path');
+    check(c.inbox_new(database.address, out.address));
+    const inbox = out.read('ptr');
+    native.set({log: database.get('log'), context: inbox});
+    try {
+        check(c.node_open(directory, native.address, out.address));
+    } catch (error) {
+        c.inbox_free(inbox);
+        throw error;
+    }
+    return {address: out.read('ptr'), inbox};
+}
+
+class ClusterNode extends EventEmitter {
+    #connection;
+    #Database;
+    #inbox;
+    #timer;
+    #closed;
+
+    constructor(path, options, {Database, nativeOptions}) {
+        super();
+        if (!isMainThread)
+            throw new KilnError(K.UNSUPPORTED, 'a node can only be opened on the main thread');
+        declareCluster();
+        bindThread();
+        const {address, inbox} =
+            scope((memory) => openNative(memory, path, options, nativeOptions));
+        this.#connection = new NodeConnection(address);
+        this.#Database = Database;
+        this.#inbox = inbox;
+        this.#timer = setInterval(() => this.#deliver(), POLL_MS);
+    }
+
+    #take(memory) {
+        const event = memory.word(), level = memory.word();
+        if (!unless(K.TIMEOUT, c.inbox_take(this.#inbox, 0, event.address, level.address)))
+            return undefined;
+        const fields = structAt('kiln_event', event.read('ptr'));
+        return {
+            kind: fields.get('kind'), status: fields.get('status'), level: level.read('u32'),
+            text: textAt(fields.get('text')), name: textAt(fields.get('name')),
+        };
+    }
+
+    #deliver() {
+        for (let event; (event = scope((memory) => this.#take(memory)));) {
+            const {kind, status, level, text, name} = event;
+            if (kind === K.EVENT_LEADER) {
+                this.emit('leader',
+                    {database: name, isLeader: status === K.OK, leader: text || undefined});
+            } else if (kind === 0 && !this.emit('log', LEVELS[level], text) && level !== K.LOG_INFO) {
+                process.emitWarning(text, 'KilnWarning');
+            }
+        }
+    }
+
+    #open() {
+        if (this.#closed)
+            throw new KilnError(K.STATE, 'the node is closed');
+        return this.#connection;
+    }
+
+    // Makes a call whose parameters are the node, a name, `parameters` and a kiln_db **.
+    #replica(memory, call, name, ...parameters) {
+        const node = this.#open(), db = memory.word();
+        const done = node.offloadLong(memory, call, memory.name(name), ...parameters, db.address);
+        return node.track(
+            done.then(() => new this.#Database(new ReplicaConnection(db.read('ptr'), node))));
+    }
+
+    async database(name, options = {}) {
+        const {create, exclusive} = known(options, ['create', 'exclusive']);
+        const flags = (create ? K.CREATE : 0) | (exclusive ? K.EXCLUSIVE : 0);
+        return this.#replica(new Memory(), c.node_db, name, flags);
+    }
+
+    async importDatabase(name, source) {
+        const from = this.#Database.connectionOf(source);
+        const done = this.#replica(new Memory(), c.node_db_import, name, from.handle());
+        from.inPool++;
+        return from.track(done.finally(() => from.inPool--));
+    }
+
+    async restoreDatabase(name, ...backups) {
+        const memory = new Memory(), paths = memory.block(8 * backups.length);
+        backups.forEach((path, i) => paths.write('ptr', memory.name(path, 'a path'), 8 * i));
+        const options = memory.sized('kiln_restore_options',
+            {paths: paths.address, count: backups.length, descriptor: -1});
+        return this.#replica(memory, c.node_db_restore, name, options.address);
+    }
+
+    async dropDatabase(name) {
+        const memory = new Memory();
+        await this.#open().offloadLong(memory, c.node_db_drop, memory.name(name));
+    }
+
+    databases() {
+        return scope((memory) => {
+            const name = memory.block(K.DB_NAME_MAX + 1).write('u32', 0), names = [];
+            while (found(c.node_db_next(this.#open().handle(), name.address, name.address,
+                name.size)))
+                names.push(textAt(name.address));
+            return names;
+        });
+    }
+
+    async add(address, options = {}) {
+        const {replaces = 0} = known(options, ['replaces']);
+        const memory = new Memory(), id = memory.word();
+        await this.#open().offloadLong(memory, c.node_add, memory.name(address, 'an address'),
+            memberId(replaces), id.address);
+        return id.read('u32');
+    }
+
+    async remove(id) {
+        await this.#open().offloadLong(null, c.node_remove, memberId(id));
+    }
+
+    info(database) {
+        return scope((memory) => {
+            const name = database === undefined ? 0 : memory.name(database);
+            const info = memory.sized('kiln_group_info');
+            check(c.node_info(this.#open().handle(), name, info.address));
+            const members = Array.from({length: info.get('member_count')}, (_, i) =>
+                memberAt(info.addressOf('members') + i * structs.kiln_member.bytes));
+            const lagMs = info.get('lag_ms');
+            return {
+                id: info.get('id'), isLeader: info.get('role') === K.LEADER,
+                leader: members.find(({id}) => id === info.get('leader')), members,
+                term: info.get('term'), lagMs: typeof lagMs === 'number' ? lagMs : undefined,
+            };
+        });
+    }
+
+    async lead(database, options = {}) {
+        const {ask = true, timeoutMs} = known(options, ['ask', 'timeoutMs']);
+        await poll(() => scope((memory) => {
+            const name = database === undefined ? 0 : memory.name(database);
+            check(c.node_lead(this.#open().handle(), name, ask ? K.LEAD_ASK : 0, 0));
+        }), timeoutMs);
+    }
+
+    close() {
+        const run = async (node) => {
+            await Promise.allSettled(node.pending); // these may open replicas
+            await Promise.all([...node.replicas].map((replica) => replica.closeAsync()));
+            clearInterval(this.#timer);
+            await node.closeAsync();
+            this.#deliver();
+            c.inbox_free(this.#inbox);
+        };
+        return this.#closed ??= run(this.#connection);
+    }
+}
+
+function memberId(id) {
+    if (!Number.isInteger(id) || id < 0 || id > 0xffffffff)
+        throw new RangeError(`${id} is not the id of a member`);
+    return id;
+}
+
+function memberAt(address) {
+    const member = structAt('kiln_member', address);
+    return {
+        id: member.get('id'), voter: member.get('voter') !== 0,
+        connected: member.get('connected') !== 0, address: textAt(member.addressOf('address')),
+        clientAddress: textAt(member.addressOf('client_address')),
+    };
+}
+
+if (Symbol.asyncDispose)
+    ClusterNode.prototype[Symbol.asyncDispose] = ClusterNode.prototype.close;
+
+module.exports = {ClusterNode};

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+// The owner of a database's handle, and its calls in libuv's thread pool.  The numbered rules are
+// in README.md.
+'use strict';
+
+const {setTimeout: pause} = require('node:timers/promises');
+const {c, K, KilnError, check, errorOf} = require('./kiln_native.js');
+const {startCall, onThreadExit} = require('./kiln_exit.js');
+
+// A semaphore that serves its waiters in order.
+class Turn {
+    #waiting = [];
+
+    constructor(free) {
+        this.free = free;
+    }
+
+    take() {
+        if (this.free === 0)
+            return new Promise((resolve) => this.#waiting.push(resolve));
+        this.free--;
+        return undefined;
+    }
+
+    give() {
+        if (this.#waiting.length !== 0)
+            this.#waiting.shift()();
+        else
+            this.free++;
+    }
+}
+
+// Rule 4: half of libuv's threads at most do long work.
+const {UV_THREADPOOL_SIZE = '4'} = process.env;
+const POOL_THREADS = Math.max(1, parseInt(UV_THREADPOOL_SIZE, 10) || 1);
+const longWork = new Turn(Math.max(1, POOL_THREADS >> 1));
+
+// The native side of a database (rule 1).
+class Connection {
+    static open = new Set();
+    static #jobs = new Set(); // keeps the memory of calls in the pool from the garbage collector
+    #address;
+    sessions = new Set();
+    pending = new Set(); // promises of asynchronous work
+    inPool = 0; // calls that other threads are making
+    writer = new Turn(1);
+    closers = 0; // calls of closeAsync that wait
+
+    constructor(address) {
+        this.#address = address;
+        Connection.open.add(this);
+    }
+
+    handle() {
+        if (this.#address === 0)
+            throw new KilnError(K.STATE, 'the database is closed');
+        return this.#address;
+    }
+
+    // The database does not close before this promise is settled.
+    track(promise) {
+        const tracked = promise.finally(() => this.pending.delete(tracked));
+        this.pending.add(tracked);
+        return tracked;
+    }
+
+    // Makes a call on a thread of the pool.  `memory` holds what its parameters point to.
+    async offload(memory, call, ...parameters) {
+        let promise;
+        while (!(promise = startCall(call, parameters)))
+            await pause(1);
+        return this.#await(promise, memory);
+    }
+
+    // Commits on the event loop, or with `offload` in the pool.
+    commit(address, offload) {
+        return this.runCommit(offload, null, c.txn_commit, address);
+    }
+
+    // A commit cannot wait for a free thread: the next writer may block the event loop (rule 3).
+    runCommit(offload, memory, call, ...parameters) {
+        const promise = offload && startCall(call, parameters);
+        return promise ? this.track(this.#await(promise, memory)) : check(call(...parameters));
+    }
+
+    // The kiln_error of a call that has failed in the pool.
+    lastError() {
+        return c.db_error(this.handle());
+    }
+
+    closeHandle(address) {
+        return c.close(address);
+    }
+
+    async #await(promise, memory) {
+        const job = {memory};
+        Connection.#jobs.add(job);
+        this.inPool++;
+        try {
+            const status = await promise;
+            if (status !== K.OK)
+                throw errorOf(status, this.lastError());
+        } finally {
+            this.inPool--;
+            Connection.#jobs.delete(job);
+        }
+    }
+
+    offloadLong(memory, call, ...parameters) {
+        const run = async () => {
+            await longWork.take();
+            try {
+                await this.offload(memory, call, this.handle(), ...parameters);
+            } finally {
+                longWork.give();
+            }
+        };
+        return this.track(run());
+    }
+
+    abortAll() {
+        for (const session of this.sessions)
+            session.abort();
+    }
+
+    close() {
+        if (this.pending.size !== 0)
+            throw new KilnError(K.STATE, 'cannot close during asynchronous calls; use closeAsync');
+        if (this.#address === 0)
+            return;
+        this.abortAll();
+        const status = this.closeHandle(this.#address);
+        if (status !== K.STATE) {
+            this.#address = 0;
+            Connection.open.delete(this);
+        }
+        check(status);
+    }
+
+    async closeAsync() {
+        for (const session of this.sessions) {
+            if (session.writes && !session.scoped)
+                session.abort(); // pending work may wait for it, and the close would abort it
+        }
+        this.closers++;
+        while (this.pending.size !== 0)
+            await Promise.allSettled(this.pending);
+        this.closers--;
+        this.close();
+    }
+
+    // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
+    closeAtExit() {
+        this.abortAll();
+        if (this.inPool === 0) {
+            this.pending.clear();
+            this.closeUnasked();
+        } else {
+            c.checkpoint(this.handle());
+        }
+    }
+
+    // For the garbage collector and the exit, where no caller can catch an exception.
+    closeUnasked() {
+        try {
+            this.close();
+        } catch (error) {
+            process.emitWarning(error);
+        }
+    }
+}
+
+onThreadExit(() => {
+    for (const connection of Connection.open)
+        connection.closeAtExit();
+});
+
+// Rule 4: with one thread in the pool, a long call there may be waiting for this commit.
+const commitMustBlock = () => POOL_THREADS === 1 && longWork.free === 0;
+
+module.exports = {Connection, commitMustBlock};

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Node binding with several nodes in one process.
+'use strict';
+
+const assert = require('node:assert/strict');
+const {execFileSync} = require('node:child_process');
+const {once} = require('node:events');
+const {mkdtempSync, rmSync} = require('node:fs');
+const {createServer} = require('node:net');
+const {tmpdir} = require('node:os');
+const {join} = require('node:path');
+const test = require('node:test');
+const kiln = require('kiln');
+
+const timeoutMs = 120000;
+
+async function freeAddresses(count) {
+    const servers = Array.from({length: count}, () => createServer().listen(0, '127.0.0.1'));
+    await Promise.all(servers.map((server) => once(server, 'listening')));
+    const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
+    await Promise.all(servers.map((server) => once(server.close(), 'close')));
+    return addresses;
+}
+
+async function cluster(context, count, electionMs = 2000) {
+    const folder = mkdtempSync(join(tmpdir(), 'kiln-')), addresses = await freeAddresses(count);
+    const start = (i, found = false) => kiln.openNode(join(folder, `node${i}`),
+        {listen: addresses[i], found, timeoutMs, electionMs}).on('log', () => {});
+    const nodes = addresses.map((_, i) => start(i, i === 0));
+    context.after(async () => {
+        for (const node of nodes)
+            await node.close();
+        rmSync(folder, {recursive: true});
+    });
+    await nodes[0].lead(undefined, {timeoutMs});
+    for (const address of addresses.slice(1))
+        await nodes[0].add(address);
+    return {folder, addresses, nodes, start};
+}
+
+const addPerson = (name) => (txn) => {
+    txn.container('people', {create: true}).add({name});
+    return txn;
+};
+const names = (txn) => [...txn.container('people')].map(([, person]) => person.name);
+
+test('replicas follow and take over', async (context) => {
+    const {addresses, nodes} = await cluster(context, 3);
+    const first = await nodes[0].database('shop', {create: true});
+    await nodes[0].lead('shop', {timeoutMs});
+    const {token} = await first.writeAsync(addPerson('Ada'));
+    const second = await nodes[1].database('shop'), third = await nodes[2].database('shop');
+    assert.deepEqual(await second.readAsync(names, {after: token, timeoutMs}), ['Ada']);
+    assert.equal(await third.tookEffect(token, {timeoutMs}), true);
+    assert.equal(await third.tookEffect({...token, term: token.term + 7}), false);
+    assert.deepEqual(await first.readAsync(names, {linearizable: true}), ['Ada']);
+    const refusal = {code: 'KILN_NOT_LEADER', message: new RegExp(addresses[0])};
+    await assert.rejects(second.writeAsync(addPerson('Eve')), refusal);
+    await assert.rejects(second.readAsync(names, {linearizable: true}), refusal);
+    await assert.rejects(second.readAsync(names, {after: {term: 1, sequence: 99}, timeoutMs: 5}),
+        {code: 'KILN_TIMEOUT'});
+    assert.equal(nodes[1].info('shop').leader.address, addresses[0]);
+    assert.deepEqual(nodes[1].info().members.map(({id}) => id), [1, 2, 3]);
+
+    const led = new Promise((resolve) =>
+        nodes[1].on('leader', (change) => change.isLeader && resolve(change)));
+    const reader = first.beginRead();
+    await nodes[0].close();
+    assert.equal(reader.isOpen, false);
+    assert.throws(() => nodes[0].databases(), {code: 'KILN_STATE'});
+    await nodes[1].lead('shop', {timeoutMs});
+    assert.deepEqual(await led, {database: 'shop', isLeader: true, leader: addresses[1]});
+    const after = second.write(addPerson('Bob')).token;
+    assert.deepEqual(await third.readAsync(names, {after, timeoutMs}), ['Ada', 'Bob']);
+});
+
+test('a commit without a quorum is in doubt', async (context) => {
+    const {nodes, start} = await cluster(context, 2, 1000);
+    const db = await nodes[0].database('shop', {create: true});
+    await nodes[0].lead('shop', {timeoutMs});
+    await db.writeAsync(addPerson('Ada'));
+    const txn = addPerson('Bob')(db.beginWrite());
+    await nodes[1].close();
+    const error = await txn.commitAsync().catch((reason) => reason);
+    assert.equal(error.code, 'KILN_IN_DOUBT');
+    assert.deepEqual(error.token, txn.token);
+    nodes[1] = start(1);
+    await nodes[0].lead('shop', {timeoutMs});
+    await db.writeAsync(addPerson('Cleo'));
+    assert.equal(await db.tookEffect(error.token), db.read(names).includes('Bob'));
+});
+
+test('databases come from embedded ones and from backups', async (context) => {
+    const {folder, nodes: [node]} = await cluster(context, 1);
+    const source = kiln.open(join(folder, 'embedded'), {create: true});
+    assert.equal(source.write(addPerson('Ada')).token, undefined);
+    await assert.rejects(source.readAsync(names, {linearizable: true}), {code: 'KILN_INVALID'});
+    await (await node.importDatabase('imported', source)).backup(join(folder, 'backup'));
+    source.close();
+    const restored = await node.restoreDatabase('restored', join(folder, 'backup'));
+    assert.deepEqual(restored.read(names), ['Ada']);
+    await node.dropDatabase('imported');
+    assert.deepEqual(node.databases(), ['restored']);
+    await assert.rejects(node.database('imported'), {message: 'there is no database imported'});
+    await assert.rejects(node.restoreDatabase('x', join(folder, 'missing')), /missing/);
+    await assert.rejects(node.add('nonsense'), /HOST:PORT/);
+    assert.throws(() => kiln.openNode(join(folder, 'other'), {}), /listen must be a string/);
+});
+
+test('the exit closes a node', async (context) => {
+    const folder = mkdtempSync(join(tmpdir(), 'kiln-')), [listen] = await freeAddresses(1);
+    context.after(() => rmSync(folder, {recursive: true}));
+    execFileSync(process.execPath, ['-e', `(async () => {
+        const node = require('kiln').openNode(process.argv[1], {listen: '${listen}', found: true});
+        const db = await node.database('shop', {create: true});
+        db.write((txn) => txn.container('people', {create: true}).add({name: 'Ada'}));
+        db.beginWrite();
+        process.exit();
+    })()`, join(folder, 'node')], {timeout: timeoutMs});
+    const node = kiln.openNode(join(folder, 'node'), {listen});
+    await node.lead('shop', {timeoutMs});
+    assert.deepEqual((await node.database('shop')).read(names), ['Ada']);
+    await node.close();
+});
