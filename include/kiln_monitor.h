@@ -185,8 +185,8 @@ typedef enum kiln_event_kind {
      * checkpoint: status, name (its path); the text has the cause.  By the thread that called that
      * function, with the same locks.  KILN_LOG_WARNING. */
     KILN_EVENT_ARCHIVE_FAILED = 10,
-    /* The leader of the replicated database `name` has changed (kiln_cluster.h).  status: KILN_OK if
-     * this node leads, else KILN_NOT_LEADER; text: the leader's address, empty while there is none.
+    /* The leader of the replicated database `name` has changed (kiln_cluster.h).  status: KILN_OK
+     * if this node leads, else KILN_NOT_LEADER; text: the leader's address, or empty if none.
      * Raised on the node's thread. */
     KILN_EVENT_LEADER = 11
 } kiln_event_kind;

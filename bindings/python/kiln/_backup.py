@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 from . import _native as c
 from ._library import (EPOCH, Callbacks, InvalidError, Path, Progress, as_bytes, as_path, check,
@@ -115,7 +115,7 @@ def restore_options(archive_dir: Path | None, until: datetime | int | None,
 
 
 def read_backups(backups: Source | Sequence[Source], options: c.kiln_restore_options,
-                 progress: Progress | None, call: Callable[[], int]) -> None:
+                 progress: Progress | None, call: Callable[[], Any]) -> None:
     """Set the sources in `options`, and make the call that reads them."""
     sources = list(backups) if isinstance(backups, (list, tuple)) else [backups]
 

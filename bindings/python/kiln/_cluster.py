@@ -56,12 +56,12 @@ def _native_token(token: tuple[int, int]) -> c.kiln_token:
     return c.kiln_token(unsigned(term), unsigned(sequence))
 
 
-def _wait(attempt: Callable[[int], int], timeout: float | None) -> int:
+def _wait(attempt: Callable[[int], Any], timeout: float | None) -> int:
     """Repeat attempt(timeout_ms) in slices, between which signal handlers run."""
     deadline = math.inf if timeout is None else time.monotonic() + milliseconds(timeout) / 1000
     while True:
         left_ms = milliseconds(max(deadline - time.monotonic(), 0))
-        status = attempt(min(left_ms, _SLICE_MS))
+        status = int(attempt(min(left_ms, _SLICE_MS)))
         if status != c.KILN_TIMEOUT or left_ms <= _SLICE_MS:
             return status
 

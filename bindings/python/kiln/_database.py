@@ -190,9 +190,9 @@ class Database:
             return int(lib.kiln_txn_begin_with(db, ct.byref(options), ct.byref(txn)))
 
         write = options.kind == c.KILN_WRITE
-        call = self._handle.long_call if write else self._handle.call
-        return self._begin_with(write, label, begin,
-                                lambda attempt: call(attempt, milliseconds(timeout)))
+        return self._begin_with(write, label, begin, lambda attempt: (
+            self._handle.long_call(attempt, milliseconds(timeout)) if write
+            else self._handle.call(attempt, 0)))
 
     def _new_transaction(self, write: bool) -> "Transaction":
         return Transaction(self, TxnHandle(self._handle, write))
