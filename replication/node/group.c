@@ -48,6 +48,7 @@ group_may_send(const struct group *group)
     return group->node->writes_done >= group->save_write;
 }
 
+/* A frame with borrowed bytes cannot be held, so it is lost, as any frame may be. */
 void
 group_send(struct group *group, uint32_t to, struct frame frame)
 {
@@ -57,8 +58,7 @@ group_send(struct group *group, uint32_t to, struct frame frame)
     if (group_may_send(group)) {
         if (peer != NULL)
             link_send(peer->link, frame);
-    } else if (group->held_count < HELD_MAX) {
-        FTK_ASSERT(frame.bytes.size == 0);
+    } else if (group->held_count < HELD_MAX && frame.bytes.size == 0) {
         group->held[group->held_count].peer = to;
         group->held[group->held_count++].frame = frame;
     }
