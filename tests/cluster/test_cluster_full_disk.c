@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "tests/cluster/support/ledger.h"
 #include "tests/cluster/support/traffic.h"
 
 enum { SMALL = 1 }; /* the place of the node with that disk */
@@ -246,9 +247,54 @@ data_are_refused_while_no_majority_has_room(void)
     rig_close();
 }
 
+/* The others commit more than the small disk's files have room for.  The node is never restarted. */
+static void
+database_outlives_a_full_disk(int leader)
+{
+    uint64_t acknowledged;
+
+    if (!disk_begin(ROOMY, LEDGER_OPTIONS))
+        return;
+    rig_form();
+    ledger_start();
+    rig_kill(SMALL);
+    ledger_embed(SMALL);
+    ledger_lead(leader);
+    RIG_UNTIL(ledger_leader() == leader && ledger_seen(SMALL) > 0);
+    RIG_UNTIL(disk_shrink());
+    ledger_grow(true);
+    RIG_UNTIL(disk_shrink() && rig_has_said(SMALL, "No space left"));
+    ledger_advance(40);
+    ledger_grow(false);
+    RIG_UNTIL(ledger_leader() != SMALL);
+    acknowledged = ledger_acknowledged();
+    CHECK(ledger_seen(SMALL) > 0 && ledger_seen(SMALL) < acknowledged);
+    RIG_REQUIRE(mount(NULL, rig_node(SMALL)->dir, NULL, MS_REMOUNT, ROOMY) == 0, "no remount");
+    RIG_UNTIL(ledger_seen(SMALL) >= acknowledged);
+    rig_kill(0); /* nothing is committed now without the small disk */
+    ledger_advance(20);
+    rig_start(0);
+    ledger_verify();
+    rig_close();
+}
+
+static void
+database_follower_resumes_when_there_is_room(void)
+{
+    database_outlives_a_full_disk(0);
+}
+
+static void
+database_leader_with_a_full_disk_stops_nobody(void)
+{
+    database_outlives_a_full_disk(SMALL);
+}
+
 TEST_MAIN("cluster_full_disk", TEST(follower_resumes_when_there_is_room),
           TEST(leader_with_a_full_disk_stops_nobody),
           TEST(node_killed_on_a_full_disk_loses_nothing),
           TEST(follower_without_room_for_a_snapshot_says_so_and_waits),
           TEST(who_has_filled_the_disk_can_delete_and_go_on),
-          TEST(data_are_refused_while_no_majority_has_room))
+          TEST(data_are_refused_while_no_majority_has_room),
+          TEST(database_follower_resumes_when_there_is_room),
+          TEST(database_leader_with_a_full_disk_stops_nobody))

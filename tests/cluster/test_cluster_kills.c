@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes are killed, frozen and stopped under load.  KILN_KILL_ROUNDS: of the first case (10). */
+/*
+ * Nodes are killed, frozen and stopped under load.  KILN_KILL_ROUNDS: of the first case (10).
+ * KILN_DATABASE_KILLS: of each kind of node in the last case (2).
+ */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/cluster/support/ledger.h"
 #include "tests/cluster/support/traffic.h"
 
 static int
@@ -151,6 +155,85 @@ judgement_notices_loss(void)
     rig_close();
 }
 
+struct killer {
+    struct ftk_random random;
+    bool embedded[3];
+    uint64_t kills[2]; /* of kilnd, and of embedded nodes */
+};
+
+static void
+killer_kill(struct killer *killer, int place)
+{
+    rig_kill(place);
+    killer->kills[killer->embedded[place]]++;
+}
+
+/* The directory is taken over by either kind of node. */
+static void
+killer_restart(struct killer *killer, int place)
+{
+    killer->embedded[place] = ftk_random_below(&killer->random, 2) == 0;
+    if (killer->embedded[place])
+        ledger_embed(place);
+    else
+        rig_start(place);
+}
+
+static void
+killer_round(struct killer *killer)
+{
+    uint64_t kind = ftk_random_below(&killer->random, 10);
+    int place = (ledger_leader() + (kind == 0)) % 3;
+
+    if (kind == 1) { /* all at once */
+        for (place = 0; place < 3; place++)
+            killer_kill(killer, place);
+        for (place = 0; place < 3; place++)
+            killer_restart(killer, place);
+        return;
+    }
+    if (kind == 2 || kind == 3) { /* its commits are in doubt, and it may learn their outcomes */
+        rig_ways_around("add", place, true, true);
+        ledger_advance(20);
+        ftk_clock_sleep_ns(ftk_random_below(&killer->random, 1500000000));
+        rig_ways_around("del", place, true, true);
+        ftk_clock_sleep_ns(ftk_random_below(&killer->random, 1000000000));
+    }
+    killer_kill(killer, place);
+    ledger_advance(1 + ftk_random_below(&killer->random, kind == 4 ? 2500 : 100));
+    killer_restart(killer, place);
+    if (kind == 4 || kind == 5) { /* while it recovers, or installs a snapshot */
+        ftk_clock_sleep_ns(ftk_random_below(&killer->random, 300000000));
+        killer_kill(killer, place);
+        killer_restart(killer, place);
+    }
+}
+
+static void
+databases_lose_no_transaction_through_kills(void)
+{
+    const char *asked = getenv("KILN_DATABASE_KILLS");
+    uint64_t kills = asked != NULL ? strtoull(asked, NULL, 10) : 2;
+    struct killer killer = {.random = test_random(), .embedded = {true}};
+
+    rig_open(LEDGER_OPTIONS);
+    if (!rig_network_begin())
+        return;
+    rig_form();
+    ledger_start();
+    while (killer.kills[false] < kills || killer.kills[true] < kills) {
+        killer_round(&killer);
+        ledger_advance(1 + ftk_random_below(&killer.random, 100));
+        printf(".");
+        fflush(stdout);
+    }
+    ledger_verify();
+    printf("    kills: %" PRIu64 " of kilnd, %" PRIu64 " of embedded nodes\n", killer.kills[false],
+           killer.kills[true]);
+    rig_close();
+}
+
 TEST_MAIN("cluster_kills", TEST(killed_leaders_lose_nothing),
           TEST(all_nodes_killed_at_once_lose_nothing), TEST(woken_leader_answers_no_stale_read),
-          TEST(graceful_stops_leave_no_outcome_unknown), TEST(judgement_notices_loss))
+          TEST(graceful_stops_leave_no_outcome_unknown), TEST(judgement_notices_loss),
+          TEST(databases_lose_no_transaction_through_kills))

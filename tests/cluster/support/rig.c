@@ -3,6 +3,7 @@
 #include "tests/cluster/support/rig.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -199,6 +200,13 @@ void
 rig_launch(int place)
 {
     node_launch(place, NULL);
+}
+
+void
+rig_adopt(int place, pid_t pid)
+{
+    rig_node(place)->pid = pid;
+    rig.must_run[place] = true;
 }
 
 static void
@@ -466,4 +474,59 @@ rig_not_permitted(const char *what)
 {
     printf("\n    NOT RUN: this system does not permit %s\n", what);
     rig_close();
+}
+
+/* ---- network namespaces ---- */
+
+static bool
+network_make(void)
+{
+    for (int i = 0; i < 3; i++) {
+        if (!rig_unshare(CLONE_NEWNET))
+            return false;
+        rig_node(i)->network = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+        snprintf(rig_node(i)->address, UTILS_ADDRESS_MAX, "10.0.%d.2:7379", i);
+        snprintf(rig_node(i)->peer_address, UTILS_ADDRESS_MAX, "10.0.%d.2:17379", i);
+    }
+    if (!rig_unshare(CLONE_NEWNET) ||
+        rig_shell("ip link set lo up && echo 1 >/proc/sys/net/ipv4/ip_forward && "
+                  "ip rule add to 10.1.0.0 blackhole") != 0)
+        return false;
+    for (int i = 0; i < 3; i++) {
+        if (rig_shell("i=%d there=/proc/%d/fd/%d; set -e\n"
+                      "ip link add name to$i type veth peer name eth0 netns $there\n"
+                      "ip address add 10.0.$i.1/24 dev to$i; ip link set to$i up\n"
+                      "nsenter --net=$there sh -ec \"ip address add 10.0.$i.2/24 dev eth0\n"
+                      "ip link set eth0 up; ip route add default via 10.0.$i.1\"",
+                      i, (int)getpid(), rig_node(i)->network) != 0)
+            return false;
+    }
+    return true;
+}
+
+bool
+rig_network_begin(void)
+{
+    RIG_SHELL(0, "command -v ip && command -v nsenter");
+    if (network_make())
+        return true;
+    rig_not_permitted("routing between network namespaces");
+    return false;
+}
+
+void
+rig_way(const char *verb, int from, int to)
+{
+    RIG_SHELL(0, "ip rule %s from 10.0.%d.2 to 10.0.%d.2 blackhole", verb, from % 3, to % 3);
+}
+
+void
+rig_ways_around(const char *verb, int place, bool outward, bool inward)
+{
+    for (int other = place + 1; other < place + 3; other++) {
+        if (outward)
+            rig_way(verb, place, other);
+        if (inward)
+            rig_way(verb, other, place);
+    }
 }

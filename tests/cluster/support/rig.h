@@ -40,16 +40,17 @@ void rig_pause(uint64_t since_ns, const char *words, const char *file, int line)
 
 /* ---- processes ---- */
 
-void rig_start(int place);   /* and wait until it answers */
-void rig_found(int place);   /* the same with --new */
-void rig_launch(int place);  /* a node that is expected to end by itself: see rig_end */
-void rig_kill(int place);    /* SIGKILL */
-void rig_freeze(int place);  /* SIGSTOP, and it has stopped */
-void rig_thaw(int place);    /* SIGCONT */
-void rig_may_end(int place); /* from now on that is no failure */
-int rig_end(int place);      /* wait for its end; the exit status */
-int rig_stop(int place);     /* SIGTERM and rig_end */
-void rig_wipe(int place);    /* remove its directory */
+void rig_start(int place);            /* and wait until it answers */
+void rig_found(int place);            /* the same with --new */
+void rig_launch(int place);           /* a node that is expected to end by itself: see rig_end */
+void rig_adopt(int place, pid_t pid); /* this child process is the node there */
+void rig_kill(int place);             /* SIGKILL */
+void rig_freeze(int place);           /* SIGSTOP, and it has stopped */
+void rig_thaw(int place);             /* SIGCONT */
+void rig_may_end(int place);          /* from now on that is no failure */
+int rig_end(int place);               /* wait for its end; the exit status */
+int rig_stop(int place);              /* SIGTERM and rig_end */
+void rig_wipe(int place);             /* remove its directory */
 bool rig_has_said(int place, const char *words);
 uint64_t rig_resident_bytes(int place);
 
@@ -86,5 +87,12 @@ const char *rig_shell_output(void); /* of the last one; borrowed */
 bool rig_unshare(int kind);
 /* Say that the case cannot be run here, and close the rig. */
 void rig_not_permitted(const char *what);
+
+/* Before rig_form: each of the first three nodes gets a network namespace, as 10.0.PLACE.2.  This
+ * process moves to a further one, which routes between them.  false: after rig_not_permitted. */
+bool rig_network_begin(void);
+/* The verb "add" makes packets from one place to another vanish, and "del" restores the route. */
+void rig_way(const char *verb, int from, int to);
+void rig_ways_around(const char *verb, int place, bool outward, bool inward);
 
 #endif
