@@ -247,7 +247,7 @@ data_are_refused_while_no_majority_has_room(void)
     rig_close();
 }
 
-/* The others commit more than the small disk's files have room for.  The node is never restarted. */
+/* The others commit more than fits the small disk.  Its node resumes without a restart. */
 static void
 database_outlives_a_full_disk(int leader)
 {

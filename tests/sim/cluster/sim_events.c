@@ -209,6 +209,7 @@ sim_open(const struct sim_plan *plan)
     sim_oracle_open(sim);
     sim_model_open(sim);
     sim_clients_open(sim);
+    sim_database_open(sim);
     sim_operator_open(sim);
     for (uint32_t i = 0; i < SIM_HOSTS; i++)
         sim_host_init(sim, i);
@@ -222,6 +223,7 @@ sim_close(struct sim *sim)
         sim_host_release(&sim->hosts[i]);
     sim_net_release(sim);
     sim_operator_close(sim);
+    sim_database_close(sim);
     sim_clients_close(sim);
     sim_model_close(sim);
     sim_oracle_close(sim);

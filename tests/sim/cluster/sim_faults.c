@@ -19,6 +19,8 @@ a_while(struct sim *sim)
 static uint32_t
 some_group(struct sim *sim)
 {
+    if (sim->plan.database.programs > 0 && !sim_chance(sim, 4))
+        return SIM_DATABASE;
     return 1 + sim_below(sim, sim->plan.node.groups);
 }
 
@@ -105,6 +107,7 @@ strike_disk(struct sim *sim, struct sim_host *host, enum sim_fault fault)
         host->slow_until = sim->now + a_while(sim);
     } else if (fault == SIM_FAULT_FULL_DISK && !host->full && host->node != NULL) {
         SIM_TRACE(sim, host, "has a full disk");
+        sim_database_shrink(host);
         sim_host_fill(host, true);
         sim_after(sim, 2 * a_while(sim), on_disk_freed, host, 0);
     } else if (fault == SIM_FAULT_BAD_DISK && host->disk != NULL) {
@@ -205,16 +208,27 @@ on_aimed(struct sim *sim, void *subject, uint64_t moment)
 }
 
 /* The fault is an event of its own, for the caller is inside the node. */
-void
-sim_aim(struct sim_host *host, enum sim_moment moment)
+static void
+aim(struct sim_host *host, enum sim_moment moment)
 {
     struct sim *sim = host->sim;
     uint64_t soon = 2 * (sim->plan.net_delay + sim->plan.disk_delay);
 
-    if (sim->calm || !sim_chance(sim, sim->plan.aims[moment]))
-        return;
     sim_after(sim, moment == SIM_AT_CANDIDACY || sim_chance(sim, 2) ? 0 : sim_below(sim, soon),
               on_aimed, host, moment);
+}
+
+void
+sim_aim(struct sim_host *host, enum sim_moment moment)
+{
+    if (!host->sim->calm && sim_chance(host->sim, host->sim->plan.aims[moment]))
+        aim(host, moment);
+}
+
+void
+sim_aim_now(struct sim_host *host)
+{
+    aim(host, SIM_AT_COMMIT);
 }
 
 void

@@ -192,6 +192,7 @@ void
 sim_host_fill(struct sim_host *host, bool full)
 {
     host->full = full;
+    host->was_full |= full;
     host->stalled = false;
     if (host->disk != NULL)
         simdisk_capacity(host->disk, full ? simdisk_used(host->disk) + 1 : 0);
@@ -250,6 +251,8 @@ open_process(struct sim_host *host)
                                       .observe = sim_oracle_observe,
                                       .is_cramped = is_cramped,
                                       .space = sim_store_space};
+    if (sim->plan.database.programs > 0)
+        FTK_TRY(sim_database_attach(host, &options.databases));
     options.streams = host->streams;
     options.machine = host->machine;
     options.log = &host->log;
@@ -270,6 +273,7 @@ close_process(struct sim_host *host)
     node_close(host->node);
     host->node = NULL;
     sim_clients_cut_off(host);
+    sim_database_detach(host);
     machine_close(host->machine);
     (void)rfl_streams_close(host->streams);
     sim_store_close(host);
@@ -294,6 +298,7 @@ sim_host_start(struct sim_host *host)
         host->disk = simdisk_new(&(struct simdisk_options){.seed = ftk_random_next(&sim->random)});
     simdisk_hook(host->disk, after_disk_step, host);
     simdisk_hook_reads(host->disk, before_disk_read, host);
+    host->was_full = false;
     sim_host_fill(host, host->full);
     host->life++;
     host->disk_faults = simdisk_failed(host->disk);
@@ -405,7 +410,7 @@ sim_host_wipe(struct sim_host *host)
     host->disk = NULL;
     host->memory = NULL;
     host->id = 0;
-    host->full = host->cramped = host->stranger = false;
+    host->full = host->cramped = host->stranger = host->seeded = false;
     memset(host->uuid, 0, sizeof(host->uuid));
     sim_oracle_forget(host);
 }
@@ -439,7 +444,8 @@ sim_leader(struct sim *sim, uint32_t group)
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
         struct node_group_status status;
 
-        if (host->node == NULL || host->id == 0 || node_leader(host->node, group) != host->id)
+        if (host->node == NULL || host->id == 0 || !node_has_group(host->node, group) ||
+            node_leader(host->node, group) != host->id)
             continue;
         node_group_status(host->node, group, &status);
         if (status.role == NODE_LEADER && status.term > term) {

@@ -12,7 +12,7 @@
 
 #include "tests/sim/cluster/simulator.h"
 
-enum { STACK_BYTES = 1 << 20, GUARD_BYTES = 64 << 10 };
+enum { STACK_BYTES = 1 << 20, GUARD_BYTES = 64 << 10, LANE_PROGRAM = NODE_LANES };
 
 /* It lies above its stack. */
 struct sim_thread {
@@ -66,7 +66,7 @@ on_done(struct sim *sim, void *subject, uint64_t tag)
 static void
 job_ended(struct sim_host *host, struct node_job *job, uint64_t tag)
 {
-    if (sim_host_ends_torn(host))
+    if (sim_host_ends_torn(host) || (tag & 0xff) == LANE_PROGRAM)
         return;
     if (lane_of(tag) == NODE_LANE_LOG)
         sim_oracle_written(host);
@@ -150,22 +150,51 @@ on_go_on(struct sim *sim, void *subject, uint64_t tag)
         job_ended(host, job, tag);
 }
 
+static void
+thread_rest(struct sim *sim, uint64_t delay)
+{
+    struct sim_thread *thread = sim->thread;
+    struct ftk_error error = *ftk_error_last(); /* a true thread has its own */
+
+    sim_after(sim, delay, on_go_on, thread, thread->tag);
+    FTK_ASSERT(swapcontext(&thread->inside, &thread->outside) == 0);
+    ftk_error_set(&error);
+}
+
 void
 sim_job_may_rest(struct sim_host *host, uint32_t lanes)
 {
     struct sim *sim = host->sim;
     struct sim_thread *thread = sim->thread;
-    struct ftk_error error;
 
     if (thread == NULL || !(lanes >> lane_of(thread->tag) & 1) || host->ending ||
         host->torn != NULL || !sim_chance(sim, sim->plan.rest))
         return;
     sim->counters[SIM_RESTS]++;
     SIM_TRACE(sim, host, "a job of lane %d rests", (int)lane_of(thread->tag));
-    sim_after(sim, job_delay(host, lane_of(thread->tag)), on_go_on, thread, thread->tag);
-    error = *ftk_error_last(); /* a true thread has its own */
-    FTK_ASSERT(swapcontext(&thread->inside, &thread->outside) == 0);
-    ftk_error_set(&error);
+    thread_rest(sim, job_delay(host, lane_of(thread->tag)));
+}
+
+bool
+sim_job_pause(struct sim_host *host, uint64_t delay)
+{
+    if (!host->ending && host->torn == NULL)
+        thread_rest(host->sim, delay);
+    return !host->ending && host->torn == NULL;
+}
+
+struct node_job *
+sim_job_current(struct sim *sim)
+{
+    return sim->thread->job;
+}
+
+void
+sim_job_run_now(struct sim_host *host, struct node_job *job)
+{
+    uint64_t tag = host->life << 16 | host->number << 8 | LANE_PROGRAM;
+
+    on_go_on(host->sim, thread_take(host, job, tag), tag);
 }
 
 void

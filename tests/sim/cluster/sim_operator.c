@@ -46,7 +46,7 @@ sim_member_hosts(struct sim *sim)
 static bool
 is_done(struct sim *sim, const struct sim_task *task)
 {
-    for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
+    SIM_EACH_GROUP (sim, group) {
         const struct members *members = sim_members(sim, group);
 
         if (members->count == 0 || members_voters(members) != members->count ||
@@ -66,7 +66,7 @@ ask(struct sim *sim, const struct node_change *change)
         struct sim_host *host = &sim->hosts[(first + i) % SIM_HOSTS];
         ftk_status rc = FTK_OK;
 
-        if (!sim_host_runs(host) || host->id == 0 ||
+        if (!sim_host_runs(host) || host->id == 0 || !node_has_group(host->node, change->group) ||
             node_leader(host->node, change->group) != host->id)
             continue;
         rc = node_change(host->node, change, &id);
@@ -229,7 +229,8 @@ sim_operator_wipe(struct sim *sim)
     struct sim_host *host = NULL;
     uint32_t id = 0;
 
-    if (!sim_operator_idle(sim) || sim_members(sim, 1)->count < 3)
+    if (!sim_operator_idle(sim) || sim_members(sim, 1)->count < 3 ||
+        (sim->plan.database.programs > 0 && !sim_database_is_on_all_members(sim)))
         return;
     id = some_member(sim);
     host = sim_host_of(sim, id);

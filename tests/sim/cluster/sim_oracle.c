@@ -38,6 +38,7 @@ struct replica {
     uint64_t term_min;               /* what it had spoken of when its process began */
     const struct sim_host *vote;
     bool compare, restored, fetching;
+    bool opened; /* by the present process */
 };
 
 struct history {
@@ -48,7 +49,7 @@ struct history {
 };
 
 struct sim_oracle {
-    struct history groups[SIM_GROUPS + 1];
+    struct history groups[SIM_GROUPS + 1]; /* the first is that of the database */
 };
 
 #define BREACH(host, group, format, ...)                                                           \
@@ -57,7 +58,7 @@ struct sim_oracle {
 static struct history *
 history_of(struct sim *sim, uint32_t group)
 {
-    return &sim->oracle->groups[group];
+    return &sim->oracle->groups[group == SIM_DATABASE ? 0 : group];
 }
 
 static struct replica *
@@ -121,6 +122,14 @@ sim_committed(struct sim *sim, uint32_t group)
     const struct entry *entry = history_of(sim, group)->committed;
 
     return entry != NULL ? entry->index : 0;
+}
+
+uint32_t
+sim_group_next(struct sim *sim, uint32_t group)
+{
+    if (group < sim->plan.node.groups)
+        return group + 1;
+    return group != SIM_DATABASE && sim_committed(sim, SIM_DATABASE) > 0 ? SIM_DATABASE : 0;
 }
 
 const struct members *
@@ -230,6 +239,21 @@ judge_commit(struct sim_host *host, uint32_t group, const struct entry *entry)
                entry->index, entry->term);
 }
 
+/* The first entry of the database is in no log: it is the configuration in the catalog. */
+static void
+found_database(struct sim *sim, struct ftk_span catalog)
+{
+    struct node_event event = {.index = 1, .term = 1, .type = MACHINE_NOTE};
+    struct history *history = history_of(sim, SIM_DATABASE);
+    struct catalog_database entry;
+
+    FTK_ASSERT(history->committed == NULL && catalog_find(catalog, "shop", &entry));
+    event.bytes = entry.members;
+    history->committed = add_entry(history, NULL, &event);
+    history->committed->commit_term = 1;
+    level_at(history, 1)->committed = history->committed;
+}
+
 static void
 commit(struct sim *sim, uint32_t group, struct entry *newest)
 {
@@ -246,7 +270,14 @@ commit(struct sim *sim, uint32_t group, struct entry *newest)
 
         sim->counters[SIM_COMMITS]++;
         sim->counters[SIM_INHERITED] += entry->term < newest->term;
-        sim_model_commit(sim, group, index, entry->term, ftk_buffer_span(&entry->bytes));
+        if (entry->type == MACHINE_CATALOG) {
+            found_database(sim, ftk_buffer_span(&entry->bytes));
+            ftk_buffer_clear(&entry->bytes);
+        }
+        if (group == SIM_DATABASE)
+            sim_versions_commit(sim, entry->term, ftk_buffer_span(&entry->bytes));
+        else
+            sim_model_commit(sim, group, index, entry->term, ftk_buffer_span(&entry->bytes));
         ftk_buffer_release(&entry->bytes);
     }
 }
@@ -292,7 +323,7 @@ on_state(struct sim_host *host, const struct node_event *event)
 {
     struct history *history = history_of(host->sim, event->group);
     struct replica *replica = replica_of(host, event->group);
-    bool starts = host->node == NULL;
+    bool starts = event->group == SIM_DATABASE ? !replica->opened : host->node == NULL;
     struct entry *entry = NULL;
 
     if (host->founder)
@@ -302,19 +333,23 @@ on_state(struct sim_host *host, const struct node_event *event)
         BREACH(host, event->group,
                "its state is at entry %" PRIu64 " of term %" PRIu64 ", which is not committed",
                event->index, event->term);
+    /* After an error or a wait for the writer lock, an unfinished transaction is applied again. */
+    if (event->group == SIM_DATABASE && event->kind == NODE_APPLIED &&
+        event->index <= replica->applied)
+        replica->applied = event->index - 1;
     if (event->kind == NODE_APPLIED ? event->index != replica->applied + 1
                                     : !starts && event->index <= replica->applied)
         BREACH(host, event->group, "its state goes from entry %" PRIu64 " to %" PRIu64,
                replica->applied, event->index);
     replica->applied = event->index;
-    replica->compare = true;
+    replica->compare = replica->opened = true;
     replica->restored |= event->kind == NODE_RESTORED;
     if (starts) {
         replica->commit = event->index;
         if (entry != NULL && entry_on_path(history, replica->tip, entry->index) != entry)
             replica->tip = entry;
     } else if (event->kind == NODE_RESTORED) {
-        host->sim->counters[SIM_SNAPSHOTS]++;
+        host->sim->counters[event->group == SIM_DATABASE ? SIM_DB_SNAPSHOTS : SIM_SNAPSHOTS]++;
         sim_aim(host, SIM_AT_INSTALL);
     }
 }
@@ -400,13 +435,14 @@ static struct entry *
 note_held(struct sim_host *host, uint32_t group)
 {
     struct history *history = history_of(host->sim, group);
-    struct rfl_stream_info info = rfl_stream_info(host->streams, group);
+    uint32_t stream = group == SIM_DATABASE ? CATALOG_STREAM_FIRST : group;
+    struct rfl_stream_info info = rfl_stream_info(host->streams, stream);
     uint64_t bit = UINT64_C(1) << host->id % 64;
     struct entry *last = level_at(history, info.first - 1)->committed;
 
     if (info.last >= info.first)
         last = find_entry(history, info.last,
-                          rfl_stream_describe(host->streams, group, info.last).term);
+                          rfl_stream_describe(host->streams, stream, info.last).term);
     if (last == NULL && info.last > 0)
         BREACH(host, group, "its disk has an entry %" PRIu64 " that nobody has made", info.last);
     for (struct entry *at = last; at != NULL && !(at->holders & bit); at = at->previous)
@@ -417,14 +453,18 @@ note_held(struct sim_host *host, uint32_t group)
 void
 sim_oracle_written(struct sim_host *host)
 {
-    for (uint32_t group = 1; group <= host->sim->plan.node.groups && !host->stranger; group++)
+    if (host->stranger)
+        return;
+    SIM_EACH_GROUP (host->sim, group)
         note_held(host, group);
 }
 
 void
 sim_oracle_starting(struct sim_host *host)
 {
-    for (uint32_t group = 1; group <= host->sim->plan.node.groups && !host->stranger; group++) {
+    if (host->stranger)
+        return;
+    SIM_EACH_GROUP (host->sim, group) {
         struct replica *replica = replica_of(host, group);
         const struct entry *durable = replica->durable;
 
@@ -434,6 +474,7 @@ sim_oracle_starting(struct sim_host *host)
             BREACH(host, group, "its disk has lost entry %" PRIu64 ", which was synced",
                    durable->index);
         replica->durable = NULL;
+        replica->opened = false;
         replica->led_term = replica->commit = replica->applied = replica->first = 0;
         replica->term_min = replica->spoken_term;
     }
@@ -477,22 +518,28 @@ check_status(struct sim_host *host, uint32_t group)
     if (status.fetching && (!replica->fetching || sim_chance(sim, 30)))
         sim_aim(host, SIM_AT_FETCH);
     replica->fetching = status.fetching;
-    if (replica->restored || (replica->compare && sim_chance(sim, sim->plan.compare)))
-        sim_model_compare(host, group, replica->restored);
+    if (replica->restored || (replica->compare && sim_chance(sim, sim->plan.compare))) {
+        if (group == SIM_DATABASE)
+            sim_database_compare(host, replica->restored || sim_chance(sim, 4));
+        else
+            sim_model_compare(host, group, replica->restored);
+    }
     replica->compare = replica->restored = false;
 }
 
 void
 sim_oracle_turned(struct sim_host *host)
 {
-    for (uint32_t group = 1; group <= host->sim->plan.node.groups && !host->stranger; group++)
-        check_status(host, group);
+    SIM_EACH_GROUP (host->sim, group) {
+        if (!host->stranger && (group != SIM_DATABASE || replica_of(host, group)->opened))
+            check_status(host, group);
+    }
 }
 
 void
 sim_oracle_forget(struct sim_host *host)
 {
-    for (uint32_t group = 1; group <= SIM_GROUPS; group++)
+    for (uint32_t group = 0; group <= SIM_GROUPS; group++)
         *replica_of(host, group) = (struct replica){0};
 }
 
@@ -505,7 +552,7 @@ sim_oracle_open(struct sim *sim)
 void
 sim_oracle_close(struct sim *sim)
 {
-    for (uint32_t group = 1; group <= SIM_GROUPS; group++) {
+    for (uint32_t group = 0; group <= SIM_GROUPS; group++) {
         struct history *history = history_of(sim, group);
 
         for (uint64_t index = 0; index < history->levels.size / sizeof(struct level); index++) {

@@ -111,6 +111,33 @@ sim_plan_draw(uint64_t seed)
     return plan;
 }
 
+/* Redis requests are few, and the budgets fit the size of a database's entries and snapshots. */
+struct sim_plan
+sim_plan_draw_database(uint64_t seed)
+{
+    struct ftk_random generator, *random = &generator;
+    struct sim_plan plan = sim_plan_draw(seed);
+
+    ftk_random_seed(random, seed ^ 0xdb);
+    plan.kiln = false;
+    plan.nodes = plan.nodes > 5 ? 3 : plan.nodes;
+    plan.node.groups = plan.clients = 1;
+    plan.large = plan.ordered = plan.watches = 0;
+    plan.duration = sim_spread(random, 20, 50) * plan.node.election_ms * SIM_MS;
+    plan.think = plan.duration / 8;
+    plan.compare = 12;
+    plan.database.programs = 2 + (uint32_t)ftk_random_below(random, 5);
+    plan.database.think = plan.duration * plan.database.programs / sim_spread(random, 100, 400);
+    plan.database.large = some_chance(random, 4, 1, 3);
+    plan.database.aim = some_chance(random, 1, 6, 60) * !one_in(random, 4);
+    plan.database.seeded = one_in(random, 6);
+    plan.node.log_bytes_max = some_chance(random, 1, 16u << 10, 512u << 10) * !one_in(random, 4);
+    plan.node.snapshot_chunk_bytes = some_chance(random, 1, 4u << 10, 128u << 10);
+    plan.node.snapshot_bytes_per_s = some_chance(random, 3, 1u << 20, 16u << 20);
+    plan.net_bytes_per_ms += plan.database.large > 0 ? 10000 : 1000;
+    return plan;
+}
+
 /* ---- the end of a run ---- */
 
 static bool
@@ -121,10 +148,10 @@ members_agree(struct sim *sim)
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
         if (!(hosts >> host->number & 1) || host->lost)
             continue;
-        for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
+        SIM_EACH_GROUP (sim, group) {
             struct node_group_status status;
 
-            if (host->node == NULL)
+            if (host->node == NULL || !node_has_group(host->node, group))
                 return false;
             node_group_status(host->node, group, &status);
             if (status.applied.index != sim_committed(sim, group) ||
@@ -139,9 +166,11 @@ static void
 describe_hosts(struct sim *sim)
 {
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
-        for (uint32_t group = 1; host->node != NULL && group <= sim->plan.node.groups; group++) {
+        SIM_EACH_GROUP (sim, group) {
             struct node_group_status at;
 
+            if (host->node == NULL || !node_has_group(host->node, group))
+                continue;
             node_group_status(host->node, group, &at);
             ftk_buffer_printf(
                 &sim->failure,
@@ -158,8 +187,8 @@ describe_hosts(struct sim *sim)
     }
 }
 
-static void
-await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what)
+void
+sim_await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what)
 {
     if (sim_failed(sim) || sim_run_until(sim, holds, PACE, PATIENCE) || sim_failed(sim))
         return;
@@ -175,6 +204,8 @@ lose_host(struct sim *sim, struct sim_host *host)
 
     SIM_TRACE(sim, host, "is lost for good, in way %u", way);
     host->lost = true;
+    if (way == 2)
+        sim_database_shrink(host);
     if (way == 0)
         sim_net_cut(sim, self, SIM_ALL, FOR_GOOD);
     else if (way == 1)
@@ -213,7 +244,7 @@ must_do(struct sim *sim, uint32_t group, struct sim_command command)
 
     while (!sim_failed(sim)) {
         sim_client_do(sim, 0, NULL, group, command);
-        await(sim, sim_clients_idle, "a request is never answered");
+        sim_await(sim, sim_clients_idle, "a request is never answered");
         if (sim_client_result(sim, 0, &result) || sim_failed(sim))
             break;
         if (sim->now > end) {
@@ -255,7 +286,7 @@ try_room(struct sim *sim)
     for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++)
         sim_host_cramp(host, host->lost || sim_chance(sim, 2));
     sim_run_for(sim, 4 * sim->plan.node.election_ms * SIM_MS);
-    await(sim, leaders_know_their_room, "a leader is wrong about the room of its members");
+    sim_await(sim, leaders_know_their_room, "a leader is wrong about the room of its members");
     sim->counters[SIM_FULL_ENDS] += ought_to_be_full(sim);
     for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
         must_do(sim, group, (struct sim_command){SIM_GET, 1, 0, 0});
@@ -277,12 +308,23 @@ compare_replicas(struct sim *sim, uint32_t group)
 
         if (!(hosts >> host->number & 1) || host->lost || sim_failed(sim))
             continue;
+        if (group == SIM_DATABASE) {
+            sim_database_verify(host);
+            continue;
+        }
         sim_model_compare(host, group, true);
         digest = sim_digest(host, group);
         if (first != 0 && digest != first)
             sim_fail(sim, "the digest of group %u on h%u differs", group, host->number);
         sim_mix(sim, first = digest);
     }
+}
+
+static void
+load_stop(struct sim *sim)
+{
+    sim_clients_stop(sim);
+    sim_database_stop(sim);
 }
 
 void
@@ -293,12 +335,14 @@ sim_finish(struct sim *sim)
     sim_faults_heal(sim);
     /* Under load a member never catches up whose snapshot takes longer than the log lasts. */
     if (!sim_run_until(sim, sim_operator_idle, PACE, PATIENCE / 10))
-        sim_clients_stop(sim);
-    await(sim, sim_operator_idle, "a change of members does not end");
+        load_stop(sim);
+    sim_await(sim, sim_operator_idle, "a change of members does not end");
+    if (sim->plan.database.programs > 0)
+        sim_await(sim, sim_database_is_on_all_members, "the database does not reach all members");
     if (sim->plan.loses_minority && !sim_failed(sim))
         lose_minority(sim);
-    sim_clients_stop(sim);
-    await(sim, sim_clients_idle, "a request is never answered");
+    load_stop(sim);
+    sim_await(sim, sim_clients_idle, "a request is never answered");
     if (sim->cramps)
         try_room(sim);
     for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
@@ -306,8 +350,10 @@ sim_finish(struct sim *sim)
         for (uint32_t key = 0; key < (sim->plan.ordered > 0 ? SIM_KEYS : SIM_KEY_ITEM); key++)
             must_do(sim, group, (struct sim_command){SIM_GET, key, 0, 0});
     }
-    await(sim, members_agree, "a member does not catch up");
-    for (uint32_t group = 1; group <= sim->plan.node.groups; group++)
+    if (sim->plan.database.programs > 0)
+        sim_database_serve(sim);
+    sim_await(sim, members_agree, "a member does not catch up");
+    SIM_EACH_GROUP (sim, group)
         compare_replicas(sim, group);
     sim_clients_check(sim);
 }
@@ -345,8 +391,10 @@ play(struct sim *sim)
     sim->counters[SIM_KILN_RUNS] += plan->kiln;
     sim_operator_form(sim);
     if (!plan->early_faults)
-        await(sim, sim_operator_idle, "the cluster is not formed");
+        sim_await(sim, sim_operator_idle, "the cluster is not formed");
     sim_clients_start(sim);
+    if (plan->database.programs > 0)
+        sim_database_start(sim);
     sim_faults_start(sim);
     sim_run_for(sim, plan->duration);
     sim_finish(sim);
@@ -361,7 +409,7 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
     struct sim *sim = sim_open(plan);
     bool passed = false;
 
-    if (drawn.duration == plan->duration)
+    if (drawn.duration == plan->duration || plan->database.programs > 0)
         snprintf(replay, sizeof(replay),
                  "replay: KILN_SIM_SEEDS=%" PRIu64 " KILN_SIM_TRACE=1 %s seeds_\n", plan->seed,
                  program_invocation_name);
@@ -391,7 +439,8 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
 }
 
 #define SIM_COUNTER_TEXT(name, text) text,
-static const char *const counter_texts[] = {SIM_COUNTER_MAP(SIM_COUNTER_TEXT)};
+static const char *const counter_texts[] = {SIM_COUNTER_MAP(SIM_COUNTER_TEXT)
+                                                SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_TEXT)};
 
 void
 sim_totals_print(const struct sim_totals *totals)
@@ -400,12 +449,16 @@ sim_totals_print(const struct sim_totals *totals)
 
     printf("\n%" PRIu64 " runs, %.1f simulated minutes in %.1f s: %.1f minutes a second\n",
            totals->runs, minutes, totals->seconds, minutes / totals->seconds);
-    for (int i = 0; i < SIM_COUNTERS; i++)
-        printf("%12" PRIu64 " %s\n", totals->counters[i], counter_texts[i]);
+    for (int i = 0; i < SIM_COUNTERS; i++) {
+        if (totals->counters[i] > 0)
+            printf("%12" PRIu64 " %s\n", totals->counters[i], counter_texts[i]);
+    }
 }
 
-bool
-sim_campaign(uint64_t first, uint64_t last)
+/* The counters from `counter` up to `counter_end` must not stay 0. */
+static bool
+campaign(uint64_t first, uint64_t last, struct sim_plan (*draw)(uint64_t seed), int counter,
+         int counter_end)
 {
     const char *chosen = getenv("KILN_SIM_SEEDS");
     struct sim_totals totals = {0};
@@ -419,16 +472,28 @@ sim_campaign(uint64_t first, uint64_t last)
             last = strtoull(end + 1, NULL, 10);
     }
     for (uint64_t seed = first; seed <= last && passed; seed++) {
-        struct sim_plan plan = sim_plan_draw(seed);
+        struct sim_plan plan = draw(seed);
 
         passed = sim_run(&plan, &totals);
     }
     if (passed)
         sim_totals_print(&totals);
-    for (int i = 0; i < SIM_COUNTERS && passed && chosen == NULL; i++) {
+    for (int i = counter; i < counter_end && passed && chosen == NULL; i++) {
         passed = totals.counters[i] > 0;
         if (!passed)
             printf("never reached: %s\n", counter_texts[i]);
     }
     return passed;
+}
+
+bool
+sim_campaign(uint64_t first, uint64_t last)
+{
+    return campaign(first, last, sim_plan_draw, 0, SIM_DB_COMMITS);
+}
+
+bool
+sim_database_campaign(uint64_t first, uint64_t last)
+{
+    return campaign(first, last, sim_plan_draw_database, SIM_DB_COMMITS, SIM_COUNTERS);
 }

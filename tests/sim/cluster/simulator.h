@@ -22,6 +22,7 @@
 #define SIM_ALL ((1u << SIM_HOSTS) - 1)
 #define SIM_GROUPS 3
 #define SIM_CLIENTS 8
+#define SIM_DATABASE CATALOG_ID_FIRST /* the group of the replicated database */
 
 /* The keys of a group.  The Redis keys are integers, then one that expires, then one with large
  * values.  Behind them stand the items of one ordered collection after the other. */
@@ -90,8 +91,27 @@ enum {
     X(KILN_RUNS, "runs on kiln databases")                                                         \
     X(MINORITIES, "runs that end without a minority")
 
+/* The same for campaigns with a replicated database. */
+#define SIM_DATABASE_COUNTER_MAP(X)                                                                \
+    X(DB_COMMITS, "acknowledged transactions")                                                     \
+    X(DB_LARGE, "committed transactions of several entries")                                       \
+    X(DB_INTERRUPTED, "such transactions that a new leader aborted")                               \
+    X(DB_ROLLBACKS, "rollbacks to a savepoint")                                                    \
+    X(DB_STEPS, "committed steps of index builds")                                                 \
+    X(DB_REFUSED, "commits refused after a change of leader")                                      \
+    X(DB_KEPT, "lookups of a commit in doubt that took effect")                                    \
+    X(DB_LOST, "lookups of a commit in doubt that was lost")                                       \
+    X(DB_LINEARIZABLE, "linearizable transactions")                                                \
+    X(DB_TOKEN_READS, "reads after a token")                                                       \
+    X(DB_NOSPACE, "calls that met a full disk")                                                    \
+    X(DB_SNAPSHOTS, "snapshots of the database installed")                                         \
+    X(DB_SEEDED, "imported databases")                                                             \
+    X(DB_STATES, "replicas compared with the model")
+
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
-enum sim_counter { SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS };
+enum sim_counter {
+    SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS
+};
 #undef SIM_COUNTER_ENUM
 
 enum sim_fault {
@@ -150,6 +170,13 @@ struct sim_plan {
     uint32_t aims[SIM_MOMENTS];   /* chances */
     bool early_faults;            /* while the cluster is formed */
     bool loses_minority;          /* at the end */
+    struct {
+        uint32_t programs; /* 0: the cluster has no replicated database */
+        uint32_t large;    /* the number of large transactions, at most */
+        uint32_t aim;      /* chance of a fault inside a transaction or an index build */
+        uint64_t think;
+        bool seeded;
+    } database;
 };
 
 /* ---- hosts ---- */
@@ -180,8 +207,10 @@ struct sim_host {
     bool stranger;        /* a script has made it no true member: the oracle looks away */
     bool lost;            /* it is of the minority that stays dead or ill at the end */
     bool powered, full;
-    bool cramped; /* the data have nearly filled its disk */
-    bool stuck;   /* no write of its log ends */
+    bool was_full; /* at some time in the life of its process */
+    bool seeded;   /* its disk has a seed for the database */
+    bool cramped;  /* the data have nearly filled its disk */
+    bool stuck;    /* no write of its log ends */
     uint64_t slow_until, slow_delay;
     uint64_t lane_delay[NODE_LANES]; /* of a script: each job waits so much longer to be run */
     int64_t wall_offset_ms;
@@ -194,6 +223,9 @@ struct sim_host {
     struct machine *machine;
     struct rfl_streams *streams;
     struct node *node;
+    struct databases *databases;
+    struct kiln_db *replica;           /* a handle of the replicated database; or NULL */
+    uint64_t writer_term;              /* in which that accepts writers; or 0 */
     uint64_t answered[SIM_GROUPS + 1]; /* the highest index of a write that it has acknowledged */
     uint64_t disk_faults;              /* that its disk had delivered before it began */
     uint64_t clock_base, clock_permille;
@@ -283,6 +315,7 @@ struct sim {
     struct sim_oracle *oracle;
     struct sim_model *model;
     struct sim_clients *clients;
+    struct sim_database *database;
     struct sim_task *tasks;
     struct sim_thread *thread; /* which runs now; NULL: the queue of events */
 };
@@ -355,6 +388,10 @@ void sim_job_submit(void *context, enum node_lane lane, struct node_job *job);
 /* A job of one of those lanes (a bit for each) may stand still here, while all else goes on.  The
  * caller holds no lock.  On the loop nothing happens. */
 void sim_job_may_rest(struct sim_host *host, uint32_t lanes);
+/* Begin the job of a program now, on its own stack.  Its `done` is not called. */
+void sim_job_run_now(struct sim_host *host, struct node_job *job);
+bool sim_job_pause(struct sim_host *host, uint64_t delay); /* in it; false: the process has ended */
+struct node_job *sim_job_current(struct sim *sim);
 void sim_jobs_end(struct sim_host *host); /* those that rest run to their ends; all are forgotten */
 
 /* ---- sim_store.c ---- */
@@ -386,6 +423,10 @@ void sim_oracle_written(struct sim_host *host);  /* a job of its log has run */
 void sim_oracle_turned(struct sim_host *host);
 void sim_oracle_forget(struct sim_host *host);
 void sim_oracle_frame(struct sim_host *host, struct sim_host *to, struct ftk_span frame);
+/* The shards, then the database once the catalog has it. */
+uint32_t sim_group_next(struct sim *sim, uint32_t group);
+#define SIM_EACH_GROUP(sim, group)                                                                 \
+    for (uint32_t group = 1; (group) != 0; (group) = sim_group_next((sim), (group)))
 uint64_t sim_committed(struct sim *sim, uint32_t group);
 const struct members *sim_members(struct sim *sim, uint32_t group); /* the last committed ones */
 
@@ -429,6 +470,23 @@ void sim_client_do(struct sim *sim, uint32_t client, struct sim_host *host, uint
 bool sim_client_result(struct sim *sim, uint32_t client, int64_t *result_out);
 void sim_clients_check(struct sim *sim); /* all histories */
 
+/* ---- sim_database.c, sim_versions.c ---- */
+
+void sim_database_open(struct sim *sim);
+void sim_database_close(struct sim *sim);
+ftk_status sim_database_attach(struct sim_host *host, struct node_databases *table_out);
+void sim_database_detach(struct sim_host *host);             /* after node_close */
+struct kiln_db *sim_database_replica(struct sim_host *host); /* NULL: it has none yet */
+void sim_database_wake(void *context);                       /* of a host: a turn is due */
+void sim_database_start(struct sim *sim);                    /* create it, and start the programs */
+bool sim_database_is_on_all_members(struct sim *sim);        /* each with its final role */
+void sim_database_stop(struct sim *sim);
+void sim_database_shrink(struct sim_host *host); /* before its disk is filled */
+void sim_database_compare(struct sim_host *host, bool digests);
+void sim_database_serve(struct sim *sim); /* it must commit a transaction and finish its tasks */
+void sim_database_verify(struct sim_host *host); /* all final checks of a replica */
+void sim_versions_commit(struct sim *sim, uint64_t term, struct ftk_span entry);
+
 /* ---- sim_operator.c ---- */
 
 void sim_operator_open(struct sim *sim);
@@ -448,11 +506,15 @@ uint32_t sim_member_hosts(struct sim *sim); /* those of group 1 */
 void sim_faults_start(struct sim *sim);
 void sim_faults_heal(struct sim *sim);
 void sim_aim(struct sim_host *host, enum sim_moment moment);
+void sim_aim_now(struct sim_host *host); /* some fault follows soon, usually on this host */
 
 /* ---- sim_runs.c ---- */
 
 struct sim_plan sim_plan_quiet(uint64_t seed, uint32_t nodes); /* without any fault */
 struct sim_plan sim_plan_draw(uint64_t seed);
+struct sim_plan sim_plan_draw_database(uint64_t seed);
+/* All is healed: fail the run with `what` unless the condition comes to hold. */
+void sim_await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what);
 void sim_finish(struct sim *sim); /* heal, and check all that is checked at the end */
 
 struct sim_totals {
@@ -465,5 +527,6 @@ bool sim_run(const struct sim_plan *plan, struct sim_totals *totals);
 void sim_totals_print(const struct sim_totals *totals);
 /* The seeds first..last, up to one that fails.  false also if something was never reached. */
 bool sim_campaign(uint64_t first, uint64_t last);
+bool sim_database_campaign(uint64_t first, uint64_t last);
 
 #endif

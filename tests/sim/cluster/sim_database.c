@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/sim/cluster/sim_database.c -- the replicated database of a run: its replicas on the hosts,
+ * its creation, and the final checks.
+ */
+#include "tests/sim/cluster/sim_database.h"
+
+#include <inttypes.h>
+
+#include "engine/open/open.h"
+#include "engine/txn/db_state.h"
+#include "replication/database/databases.h"
+
+/* ---- replicas ---- */
+
+static void
+on_wake(struct sim *sim, void *subject, uint64_t life)
+{
+    struct sim_host *host = subject;
+
+    (void)sim;
+    if (host->life == life && host->node != NULL && !sim_host_puts_off(host, on_wake, host, life))
+        sim_host_wake(host);
+}
+
+/* The turn is an event of its own, because the caller is inside the engine. */
+void
+sim_database_wake(void *context)
+{
+    struct sim_host *host = context;
+
+    sim_after(host->sim, 1, on_wake, host, host->life);
+}
+
+static void
+on_lead(void *context, const char *name, const struct node_leadership *leadership)
+{
+    (void)name;
+    ((struct sim_host *)context)->writer_term = leadership->term;
+}
+
+static kiln_options
+engine_options(void)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+
+    options.page_bytes = 4096;
+    options.io_depth = 8;
+    return options;
+}
+
+ftk_status
+sim_database_attach(struct sim_host *host, struct node_databases *table_out)
+{
+    struct databases_options options = {.dir = "/databases",
+                                        .place = {simdisk_disk(host->disk), true},
+                                        .database = engine_options(),
+                                        .log = &host->log,
+                                        .context = host,
+                                        .wake = sim_database_wake,
+                                        .pump = sim_program_pump,
+                                        .lead = on_lead};
+    ftk_status rc = databases_open(&options, &host->databases);
+
+    if (rc == FTK_OK)
+        *table_out = databases_table(host->databases);
+    return rc;
+}
+
+void
+sim_database_detach(struct sim_host *host)
+{
+    (void)kiln_close(host->replica);
+    if (databases_close(host->databases, true) == FTK_STATE)
+        sim_fail(host->sim, "h%u: %s", host->number, ftk_error_last()->text);
+    host->databases = NULL;
+    host->replica = NULL;
+    host->writer_term = 0;
+}
+
+kiln_db *
+sim_database_replica(struct sim_host *host)
+{
+    if (host->replica == NULL && host->node != NULL)
+        (void)databases_acquire(host->databases, SIM_DATABASE, &host->replica);
+    return host->replica;
+}
+
+bool
+sim_database_check(struct sim_host *host, ftk_status status, const char *what)
+{
+    bool explained = host->ending || host->torn != NULL ||
+                     (status == FTK_NOSPACE && host->was_full) ||
+                     (status != FTK_CORRUPT && sim_host_disk_failed(host));
+
+    if (status != FTK_OK)
+        SIM_TRACE(host->sim, host, "%s: %s", what, ftk_error_last()->text);
+    if (status != FTK_OK && !explained)
+        sim_fail(host->sim, "h%u: %s: %s: %s", host->number, what,
+                 kiln_status_name((kiln_status)status), ftk_error_last()->text);
+    return status == FTK_OK;
+}
+
+static ftk_status
+digest_check(struct sim *sim, kiln_txn *txn)
+{
+    struct sim_commit *commit;
+    uint64_t sequence, digest;
+    ftk_status rc;
+
+    FTK_TRY(kiln_txn_applied(txn, &sequence));
+    FTK_TRY(sim_contents_digest(txn, &digest));
+    commit = sim_commit_at(sim, sequence);
+    if (commit->digest != 0 && commit->digest != digest)
+        rc = FTK_FAIL(FTK_CORRUPT, "it differs from another replica at transaction %" PRIu64,
+                      sequence);
+    sim_mix(sim, commit->digest = digest);
+out:
+    return rc;
+}
+
+void
+sim_database_compare(struct sim_host *host, bool digests)
+{
+    kiln_db *db = sim_database_replica(host);
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    if (db == NULL)
+        return;
+    host->sim->counters[SIM_DB_STATES]++;
+    FTK_TRY(kiln_txn_begin(db, KILN_READ, &txn));
+    FTK_TRY(sim_reader_check(host->sim, txn, 0));
+    if (digests)
+        rc = digest_check(host->sim, txn);
+out:
+    (void)sim_database_check(host, rc, "its replica");
+    kiln_txn_abort(txn);
+}
+
+/* A data file grows in steps of 16 MiB, so a full disk would go unnoticed without this. */
+void
+sim_database_shrink(struct sim_host *host)
+{
+    kiln_db *db = host->databases != NULL ? sim_database_replica(host) : NULL;
+    ftk_status rc;
+
+    if (db == NULL || db->queue_busy || host->tear_in > 0)
+        return;
+    rc = kiln_compact(db, NULL, NULL);
+    (void)sim_database_check(host, rc == FTK_IN_DOUBT ? FTK_OK : rc, "a compaction");
+}
+
+/* ---- creation ---- */
+
+/* The seed is an embedded database with one collection. */
+static ftk_status
+seed_write(struct sim_host *host, const struct catalog_database *wish)
+{
+    struct simdisk *disk = simdisk_new(NULL);
+    struct db_environment environment = {
+        .disk = simdisk_disk(disk), .manual = true, .external_log = true};
+    kiln_options options = engine_options();
+    kiln_db *source = NULL;
+    kiln_txn *txn;
+    ftk_status rc;
+
+    options.flags = KILN_CREATE;
+    FTK_ASSERT(db_open("/seed", &options, &environment, &source) == FTK_OK &&
+               kiln_txn_begin(source, KILN_WRITE, &txn) == KILN_OK &&
+               kiln_coll_open(txn, "seed", KILN_COLL_CREATE, &(kiln_coll){0}) == KILN_OK &&
+               kiln_txn_commit(txn) == KILN_OK);
+    databases_unseed(host->databases, wish);
+    rc = databases_seed(host->databases, wish, source, NULL);
+    (void)kiln_close(source);
+    simdisk_free(disk);
+    return rc;
+}
+
+/* Any member is asked, until the catalog has the database. */
+static void
+on_create(struct sim *sim, void *subject, uint64_t tag)
+{
+    struct sim_host *host = &sim->hosts[sim_below(sim, sim->plan.nodes + 2)];
+    struct catalog_database wish = {
+        .name = "shop", .nonce = 1 + host->number, .seeded = sim->plan.database.seeded};
+
+    if (sim_committed(sim, SIM_DATABASE) > 0)
+        return;
+    sim_after(sim, sim_spread(&sim->random, SIM_MS, 50 * SIM_MS), on_create, subject, tag);
+    if (!sim_host_runs(host) || host->id == 0)
+        return;
+    if (wish.seeded && !host->seeded) {
+        host->seeded = sim_database_check(host, seed_write(host, &wish), "its seed") && !host->torn;
+        if (sim_host_ends_torn(host) || !host->seeded)
+            return;
+    }
+    (void)node_database_create(host->node, &wish);
+    sim_host_wake(host);
+}
+
+void
+sim_database_start(struct sim *sim)
+{
+    sim->counters[SIM_DB_SEEDED] += sim->plan.database.seeded;
+    sim_after(sim, 1, on_create, NULL, 0);
+    sim_programs_start(sim);
+}
+
+bool
+sim_database_is_on_all_members(struct sim *sim)
+{
+    const struct members *members = sim_members(sim, SIM_DATABASE), *all = sim_members(sim, 1);
+
+    return members->id_next == all->id_next && members->count == all->count &&
+           members_voters(members) == members_voters(all);
+}
+
+/* ---- the end of a run ---- */
+
+static bool
+programs_are_idle(struct sim *sim)
+{
+    for (uint32_t i = 0; i < SIM_PROGRAMS; i++) {
+        if (sim->database->programs[i].host != NULL)
+            return false;
+    }
+    return true;
+}
+
+static bool
+program_has_succeeded(struct sim *sim, bool steps)
+{
+    const struct sim_program *program = &sim->database->programs[0];
+
+    if (program->host == NULL && program->status != FTK_OK)
+        sim_program_do(sim, steps);
+    return program->host == NULL && program->status == FTK_OK;
+}
+
+static bool
+has_committed(struct sim *sim)
+{
+    return program_has_succeeded(sim, false);
+}
+
+static bool
+has_no_tasks(struct sim *sim)
+{
+    return program_has_succeeded(sim, true);
+}
+
+void
+sim_database_stop(struct sim *sim)
+{
+    sim->database->running = false;
+}
+
+void
+sim_database_serve(struct sim *sim)
+{
+    sim_await(sim, programs_are_idle, "a transaction never ends");
+    sim->database->programs[0].status = FTK_TIMEOUT;
+    sim_await(sim, has_committed, "the database accepts no transaction");
+    sim->database->programs[0].status = FTK_TIMEOUT;
+    sim_await(sim, has_no_tasks, "an index build never ends");
+}
+
+static void
+on_finding(void *context, const char *text)
+{
+    struct sim_host *host = context;
+
+    if (!sim_host_disk_failed(host))
+        sim_fail(host->sim, "h%u: kiln_check: %s", host->number, text);
+}
+
+void
+sim_database_verify(struct sim_host *host)
+{
+    kiln_check_options check = {.size = sizeof(check), .finding = on_finding, .context = host};
+    kiln_db *db = sim_database_replica(host);
+    struct sim *sim = host->sim;
+    kiln_txn *txn = NULL;
+
+    if (db == NULL) {
+        sim_fail(sim, "h%u has no replica", host->number);
+        return;
+    }
+    sim_database_compare(host, true);
+    (void)sim_database_check(
+        host, kiln_txn_begin_after(db, (kiln_token){0, sim->database->committed}, 0, &txn),
+        "a read of the last commit");
+    kiln_txn_abort(txn);
+    for (uint32_t number = 1; number < sim_version_count(sim); number++) {
+        if (sim_version_at(sim, number)->in_doubt)
+            (void)sim_database_check(host, sim_outcome_check(sim, db, number), "a commit in doubt");
+    }
+    (void)sim_database_check(host, kiln_check(db, &check), "kiln_check");
+}
+
+void
+sim_database_open(struct sim *sim)
+{
+    sim->database = sim_new(sizeof(*sim->database));
+    (void)sim_version_at(sim, 0);
+}
+
+void
+sim_database_close(struct sim *sim)
+{
+    ftk_buffer_release(&sim->database->versions);
+    ftk_buffer_release(&sim->database->commits);
+    ftk_free(sim->database);
+}
