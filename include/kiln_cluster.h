@@ -115,11 +115,25 @@ KILN_API kiln_status kiln_node_add(kiln_node *node, const char *address, uint32_
  * when it is this node, or when no quorum would remain. */
 KILN_API kiln_status kiln_node_remove(kiln_node *node, uint32_t id);
 
+/*
+ * A *read replica* is a member that holds every database, but never votes or leads.  Commits do not
+ * wait for it.  These calls add one, turn a read replica into a voter, and turn a voter into a read
+ * replica.  They wait until the member has its role in every database.
+ *
+ * errors: as kiln_node_add; KILN_VERSION (a member must be upgraded first); KILN_STATE also when no
+ * quorum would remain.
+ */
+KILN_API kiln_status kiln_node_add_read_replica(kiln_node *node, const char *address,
+                                                uint32_t *id_out);
+KILN_API kiln_status kiln_node_promote(kiln_node *node, uint32_t id);
+KILN_API kiln_status kiln_node_demote(kiln_node *node, uint32_t id);
+
 typedef struct kiln_member {
     uint32_t id;
-    bool voter;     /* otherwise it is still catching up */
+    bool voter;     /* otherwise it is a read replica, or still catching up */
     bool connected; /* with this node */
     char address[KILN_ADDRESS_BYTES], client_address[KILN_ADDRESS_BYTES];
+    bool read_replica;
 } kiln_member;
 
 typedef struct kiln_group_info {
@@ -127,7 +141,7 @@ typedef struct kiln_group_info {
     uint32_t id;              /* of this node; 0 until it is added */
     uint32_t leader;          /* an id; 0: none is known */
     kiln_role role;           /* of this node */
-    uint32_t cluster_version; /* 1 until the first database is created, then 2 */
+    uint32_t cluster_version; /* 1 until the first database or read replica, then 2 */
     uint64_t term;
     uint64_t lag_ms;          /* at most so old is the replica; UINT64_MAX: unknown */
     uint64_t snapshots;       /* that this node has installed since its start, of all groups */
@@ -144,7 +158,7 @@ KILN_API kiln_status kiln_node_info(kiln_node *node, const char *database,
 enum { KILN_LEAD_ASK = 1 }; /* flag: ask the leader to hand over */
 
 /* Wait until this node leads a database, or with NULL the cluster.  timeout_ms 0xffffffff: forever.
- * errors: KILN_TIMEOUT, KILN_NOTFOUND, KILN_INVALID. */
+ * errors: KILN_TIMEOUT, KILN_NOTFOUND, KILN_INVALID, KILN_STATE (a read replica asks). */
 KILN_API kiln_status kiln_node_lead(kiln_node *node, const char *database, uint32_t flags,
                                     uint32_t timeout_ms);
 
@@ -165,7 +179,8 @@ KILN_API kiln_status kiln_node_db(kiln_node *node, const char *name, uint32_t fl
  * Create a database with the contents of an open database, or of backups as kiln_restore reads
  * them.  The calls return when a quorum of the cluster has a replica.
  *
- * errors: those of kiln_node_db, and of kiln_backup or kiln_restore.
+ * errors: those of kiln_node_db, and of kiln_backup or kiln_restore; KILN_STATE on a read replica.
+ * After KILN_TIMEOUT the database either is created whole, or leaves nothing on disk.
  */
 KILN_API kiln_status kiln_node_db_import(kiln_node *node, const char *name, kiln_db *source,
                                          kiln_db **db_out);

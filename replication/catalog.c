@@ -139,6 +139,14 @@ catalog_add(struct ftk_span catalog, const struct catalog_database *database,
 }
 
 ftk_status
+catalog_empty(struct ftk_buffer *next)
+{
+    ftk_buffer_u8(next, CATALOG_VERSION);
+    ftk_buffer_u32(next, CATALOG_ID_FIRST);
+    return ftk_buffer_status(next);
+}
+
+ftk_status
 catalog_remove(struct ftk_span catalog, uint32_t id, struct ftk_buffer *next)
 {
     struct catalog_database database;

@@ -3,7 +3,7 @@
  * replication/catalog.h -- the cluster version and the list of databases.  The whole catalog is one
  * entry of the first group.  Bytes: docs/wire.md.
  *
- * A cluster has no catalog, and is at version 1, until its first database is created.
+ * A cluster has no catalog, and is at version 1, until it gets a database or a read replica.
  */
 #ifndef REPLICATION_CATALOG_H
 #define REPLICATION_CATALOG_H
@@ -20,7 +20,7 @@
 struct catalog_database {
     uint32_t id;      /* of its group; never given again */
     uint32_t stream;  /* in each node's log; given again after a drop */
-    uint64_t nonce;   /* random; part of the name of its directory */
+    uint64_t nonce;   /* random, part of its directory's name; 0: older than the cluster */
     uint32_t founder; /* the node that created it */
     bool seeded;      /* only the founder has its first contents; otherwise it starts empty */
     char name[CATALOG_NAME_MAX + 1];
@@ -43,6 +43,7 @@ bool catalog_find(struct ftk_span catalog, const char *name, struct catalog_data
  * errors: FTK_TOOBIG, FTK_NOMEM. */
 ftk_status catalog_add(struct ftk_span catalog, const struct catalog_database *database,
                        struct ftk_buffer *next);
+ftk_status catalog_empty(struct ftk_buffer *next); /* it only raises the cluster version */
 ftk_status catalog_remove(struct ftk_span catalog, uint32_t id, struct ftk_buffer *next);
 
 #endif

@@ -2,7 +2,9 @@
 /* replication/members.c -- a group's configuration and its bytes. */
 #include "replication/members.h"
 
-enum { FORMAT = 1, IS_VOTER = 1, IS_LEAVING = 2, PORT_MAX = 65535 };
+enum { FORMAT = 1, PORT_MAX = 65535 };
+/* A member's flags.  The last two need cluster version 2. */
+enum { IS_VOTER = 1, IS_LEAVING = 2, IS_READ_REPLICA = 4, HAS_CAUGHT_UP = 8, FLAGS_KNOWN = 15 };
 
 const struct member *
 members_find(const struct members *members, uint32_t id)
@@ -30,6 +32,14 @@ members_is_voter(const struct members *members, uint32_t id)
     const struct member *member = members_find(members, id);
 
     return member != NULL && member->voter;
+}
+
+bool
+members_is_settled(const struct members *members, uint32_t id, bool read_replica)
+{
+    const struct member *member = members_find(members, id);
+
+    return member != NULL && (read_replica ? !member->voter && member->caught_up : member->voter);
 }
 
 bool
@@ -90,7 +100,9 @@ members_encode(const struct members *members, struct ftk_buffer *buffer)
 
         ftk_buffer_u32(buffer, member->id);
         ftk_buffer_add(buffer, member->uuid, MEMBERS_UUID_BYTES);
-        ftk_buffer_u8(buffer, (member->voter ? IS_VOTER : 0) | (member->leaving ? IS_LEAVING : 0));
+        ftk_buffer_u8(buffer, (member->voter ? IS_VOTER : 0) | (member->leaving ? IS_LEAVING : 0) |
+                                  (member->read_replica ? IS_READ_REPLICA : 0) |
+                                  (member->caught_up ? HAS_CAUGHT_UP : 0));
         ftk_buffer_u32(buffer, member->replaces);
         members_address_encode(member->peer_address, buffer);
         members_address_encode(member->client_address, buffer);
@@ -118,11 +130,13 @@ members_decode(struct ftk_span bytes, struct members *members_out)
         flags = ftk_reader_u8(&reader);
         member->voter = flags & IS_VOTER;
         member->leaving = flags & IS_LEAVING;
+        member->read_replica = flags & IS_READ_REPLICA;
+        member->caught_up = flags & HAS_CAUGHT_UP;
         member->replaces = ftk_reader_u32(&reader);
         members_address_decode(&reader, member->peer_address);
         members_address_decode(&reader, member->client_address);
         sound = member->id > id_before && member->id < members_out->id_next &&
-                member->replaces < member->id && (flags & ~(IS_VOTER | IS_LEAVING)) == 0;
+                member->replaces < member->id && (flags & ~FLAGS_KNOWN) == 0;
         id_before = member->id;
     }
     if (sound && ftk_reader_ended(&reader) && members_voters(members_out) > 0)

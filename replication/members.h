@@ -17,6 +17,8 @@ struct member {
     uint8_t uuid[MEMBERS_UUID_BYTES]; /* of its directory */
     bool voter;                       /* else a learner, which is promoted when it has caught up */
     bool leaving;                     /* it is removed as soon as it can be */
+    bool read_replica;                /* in the first group: it is not to vote in any group */
+    bool caught_up;                   /* a read replica that has caught up with this group */
     uint32_t replaces;                /* this member is to leave when it has become a voter; or 0 */
     char peer_address[MEMBERS_ADDRESS_MAX];
     char client_address[MEMBERS_ADDRESS_MAX];
@@ -32,6 +34,8 @@ struct members {
 const struct member *members_find(const struct members *members, uint32_t id); /* NULL: none */
 uint32_t members_voters(const struct members *members);
 bool members_is_voter(const struct members *members, uint32_t id);
+/* The member has reached its role in this group: voter, or with `read_replica` that role. */
+bool members_is_settled(const struct members *members, uint32_t id, bool read_replica);
 bool members_has_removed(const struct members *members, uint32_t id);
 /* 1 to MEMBERS_ADDRESS_MAX - 1 visible characters, without commas, ending in ":port". */
 bool members_address_is_sound(const char *address);

@@ -239,7 +239,7 @@ record_seen(void *context, const struct rfl_record *record)
 }
 
 static ftk_status
-log_replay(struct rfl_streams *streams, const struct rfl_streams_options *options)
+log_replay(struct rfl_streams *streams, const struct rfl_streams_options *options, bool read_only)
 {
     const struct rfl__anchor *anchor = &streams->anchor;
     struct replay replay = {.streams = streams, .dir = options->dir};
@@ -250,6 +250,7 @@ log_replay(struct rfl_streams *streams, const struct rfl_streams_options *option
         .segment_bytes = options->segment_bytes,
         .buffer_bytes = RFL_BUFFER_BYTES_MIN,
         .background = options->background,
+        .read_only = read_only,
         .fill_always = true,
         .seen = record_seen,
         .seen_context = &replay,
@@ -285,19 +286,12 @@ streams_free(struct rfl_streams *streams, bool sound)
     return rc;
 }
 
-ftk_status
-rfl_streams_open(const struct rfl_streams_options *options, struct rfl_streams **streams_out)
+static ftk_status
+writes_prepare(struct rfl_streams *streams, const struct rfl_streams_options *options)
 {
-    struct rfl_streams *streams = NULL;
-    struct rfl__anchor *anchor;
+    struct rfl__anchor *anchor = &streams->anchor;
     ftk_status rc;
 
-    *streams_out = NULL;
-    FTK_TRY(FTK_NEW(&streams));
-    rfl__index_init(&streams->index);
-    anchor = &streams->anchor;
-    FTK_TRY(rfl__anchor_open(anchor, options->disk, options->dir));
-    FTK_TRY(log_replay(streams, options));
     if (anchor->begun)
         FTK_TRY(rfl__anchor_establish(anchor));
     if (anchor->damaged) {
@@ -307,7 +301,28 @@ rfl_streams_open(const struct rfl_streams_options *options, struct rfl_streams *
     }
     streams->trim_wanted = true;
     FTK_TRY(failure_tell(streams->log, trim(streams)));
-    FTK_TRY(failure_tell(streams->log, rfl__reserve_make(streams->log)));
+    rc = failure_tell(streams->log, rfl__reserve_make(streams->log));
+out:
+    return rc;
+}
+
+static ftk_status
+streams_open(const struct rfl_streams_options *options, bool read_only,
+             struct rfl_streams **streams_out)
+{
+    struct rfl_streams *streams = NULL;
+    struct rfl__anchor *anchor;
+    ftk_status rc;
+
+    *streams_out = NULL;
+    FTK_TRY(FTK_NEW(&streams));
+    rfl__index_init(&streams->index);
+    anchor = &streams->anchor;
+    FTK_TRY(read_only ? rfl__anchor_read(anchor, options->disk, options->dir)
+                      : rfl__anchor_open(anchor, options->disk, options->dir));
+    FTK_TRY(log_replay(streams, options, read_only));
+    if (!read_only)
+        FTK_TRY(writes_prepare(streams, options));
     *streams_out = streams;
     streams = NULL;
 out:
@@ -318,6 +333,19 @@ out:
         ftk_error_set(&why);
     }
     return rc;
+}
+
+ftk_status
+rfl_streams_open(const struct rfl_streams_options *options, struct rfl_streams **streams_out)
+{
+    return streams_open(options, false, streams_out);
+}
+
+ftk_status
+rfl_streams_open_reading(const struct rfl_streams_options *options,
+                         struct rfl_streams **streams_out)
+{
+    return streams_open(options, true, streams_out);
 }
 
 ftk_status

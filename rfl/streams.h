@@ -36,6 +36,9 @@ struct rfl_streams_options {
  */
 ftk_status rfl_streams_open(const struct rfl_streams_options *options,
                             struct rfl_streams **streams_out);
+/* Open a log for reading; nothing is created or repaired.  errors: FTK_NOTFOUND, FTK_INUSE too. */
+ftk_status rfl_streams_open_reading(const struct rfl_streams_options *options,
+                                    struct rfl_streams **streams_out);
 ftk_status rfl_streams_close(struct rfl_streams *streams); /* frees whatever the status; NULL too */
 
 struct rfl_entry {

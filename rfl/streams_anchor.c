@@ -167,6 +167,23 @@ out:
 }
 
 ftk_status
+rfl__anchor_read(struct rfl__anchor *anchor, struct ftk_disk *disk, const char *dir)
+{
+    ftk_status rc;
+
+    *anchor = (struct rfl__anchor){0};
+    FTK_TRY(ftk_dir_open(disk, dir, &anchor->home));
+    FTK_TRY(ftk_file_open_in(anchor->home, RFL_ANCHOR_NAME, FTK_OPEN_LOCKABLE | FTK_OPEN_READ_ONLY,
+                             &anchor->file));
+    FTK_TRY(ftk_file_lock(anchor->file, false));
+    FTK_TRY(slots_read(anchor));
+    if (anchor->slot.sequence == 0)
+        rc = FTK_FAIL(FTK_CORRUPT, "%s: both slots are damaged", anchor->file->path);
+out:
+    return rc;
+}
+
+ftk_status
 rfl__anchor_establish(struct rfl__anchor *anchor)
 {
     ftk_status rc;

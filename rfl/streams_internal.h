@@ -23,6 +23,8 @@ struct rfl__anchor {
  * whatever the status.  errors: FTK_CORRUPT, FTK_VERSION, FTK_INUSE, and those of the disk.
  */
 ftk_status rfl__anchor_open(struct rfl__anchor *anchor, struct ftk_disk *disk, const char *dir);
+/* The same for a reader: the anchor must exist, and its lock is shared. */
+ftk_status rfl__anchor_read(struct rfl__anchor *anchor, struct ftk_disk *disk, const char *dir);
 /* The log of a begun anchor is there: from now on it is missed. */
 ftk_status rfl__anchor_establish(struct rfl__anchor *anchor);
 /* Both slots say lsn_start, durably.  errors: FTK_IO. */

@@ -8,6 +8,7 @@
 #include "engine/open/durable_pin.h"
 #include "engine/open/history.h"
 #include "engine/open/log_place.h"
+#include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
 #include "ftk/mem.h"
@@ -121,6 +122,8 @@ manifest_make(struct take *take)
                                  .begun_ns = ftk_clock_wall_ns(),
                                  .file_number = take->pin.file->identity.inode,
                                  .header = take->pin.header};
+    if ((manifest->header.flags & HEADER_EXTERNAL_LOG) && db_is_replica(take->db))
+        manifest->header.flags &= ~(uint32_t)HEADER_EXTERNAL_LOG;
     if (take->options.since != NULL)
         FTK_TRY(since_check(take));
     FTK_TRY(FTK_NEW_ARRAY(&take->live, words));

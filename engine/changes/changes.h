@@ -16,6 +16,10 @@
 #include "ftk/disk.h"
 #include "kiln.h"
 
+/* The owner keeps a file of this name in a replica's directory.  Backups and copies of a database
+ * that has it are ordinary databases, with a log of their own. */
+#define CHANGES_REPLICA_FILE "position"
+
 struct changes;        /* opaque: changes_open to changes_close */
 struct changes_export; /* opaque: a backup stream that is being read */
 struct changes_import; /* opaque: a backup stream that is being restored */
@@ -93,6 +97,10 @@ void changes_rewind(struct changes *changes); /* drop what is applied and not pu
 
 /* A full backup of the last checkpoint. */
 ftk_status changes_export_open(struct changes *changes, struct changes_export **export_out);
+/* A backup of any database, with these options apart from the destination.  The database and
+ * options->since are borrowed until changes_export_close. */
+ftk_status changes_backup_open(kiln_db *db, const kiln_backup_options *options,
+                               struct changes_export **export_out);
 /* Add its next `bytes` to `chunk`, or fewer at the end. */
 ftk_status changes_export_next(struct changes_export *export, size_t bytes,
                                struct ftk_buffer *chunk, bool *last_out);

@@ -161,8 +161,11 @@ piece_apply(struct changes *changes, const struct piece_view *piece)
     return rc;
 }
 
+/* A sole voter that has lost the end of its log continues from its database, which can be ahead of
+ * that log.  So the stream may skip transactions, but only those that this replica has. */
 static ftk_status
-piece_read(struct ftk_reader *reader, const struct changes_cursor *cursor, struct piece_view *piece)
+piece_read(struct ftk_reader *reader, struct changes_cursor *cursor, uint64_t applied,
+           struct piece_view *piece)
 {
     uint8_t end;
 
@@ -174,6 +177,9 @@ piece_read(struct ftk_reader *reader, const struct changes_cursor *cursor, struc
         piece->flags != PIECE_ABORT)
         return FTK_FAIL(FTK_VERSION, "a committed entry has the unknown flags %#x: upgrade kiln",
                         piece->flags);
+    if ((piece->flags & PIECE_FIRST) && piece->sequence > cursor->sequence + 1 &&
+        piece->sequence - 1 <= applied)
+        cursor->sequence = piece->sequence - 1;
     if (reader->failed || piece->sequence != cursor->sequence + 1 ||
         !(cursor->inside || (piece->flags & PIECE_FIRST)))
         return FTK_FAIL(FTK_CORRUPT,
@@ -189,7 +195,7 @@ piece_next(struct changes *changes, struct changes_cursor *cursor, struct ftk_re
     struct piece_view piece;
     ftk_status rc;
 
-    FTK_TRY(piece_read(reader, cursor, &piece));
+    FTK_TRY(piece_read(reader, cursor, applied, &piece));
     if (piece.flags & (PIECE_FIRST | PIECE_ABORT))
         unfinished_abort(changes, cursor);
     if (changes->own_term == 0 && piece.sequence > applied && piece.flags != PIECE_ABORT)

@@ -26,6 +26,7 @@ struct pipe {
 struct changes_export {
     struct pipe pipe;
     kiln_db *db;
+    kiln_backup_options options;
 };
 
 struct changes_import {
@@ -118,28 +119,43 @@ pipe_read(struct pipe *pipe, void *buffer, size_t size)
 
 /* ---- export ---- */
 
+static int
+export_has_ended(void *context, uint64_t done, uint64_t total)
+{
+    struct pipe *pipe = context;
+    bool ended;
+
+    (void)done;
+    (void)total;
+    ftk_mutex_lock(&pipe->mutex);
+    ended = pipe->ended;
+    ftk_mutex_unlock(&pipe->mutex);
+    return ended;
+}
+
 static void
 export_run(void *context)
 {
     struct changes_export *export = context;
-    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
 
-    options.flags = KILN_BACKUP_NO_CHECKPOINT | KILN_BACKUP_URGENT; /* the owner sets the pace */
-    options.write = pipe_write;
-    options.context = &export->pipe;
-    pipe_end(&export->pipe, kiln_backup(export->db, &options, NULL));
+    pipe_end(&export->pipe, kiln_backup(export->db, &export->options, NULL));
 }
 
 ftk_status
-changes_export_open(struct changes *changes, struct changes_export **export_out)
+changes_backup_open(kiln_db *db, const kiln_backup_options *options,
+                    struct changes_export **export_out)
 {
     struct changes_export *export = NULL;
     ftk_status rc;
 
     *export_out = NULL;
     FTK_TRY(FTK_NEW(&export));
-    export->db = changes->db;
-    pipe_init(&export->pipe, changes->options.place.manual);
+    export->db = db;
+    export->options = *options;
+    export->options.write = pipe_write;
+    export->options.progress = export_has_ended;
+    export->options.context = &export->pipe;
+    pipe_init(&export->pipe, db->manual);
     if (export->pipe.manual)
         export_run(export);
     else
@@ -149,6 +165,15 @@ changes_export_open(struct changes *changes, struct changes_export **export_out)
 out:
     changes_export_close(export);
     return rc;
+}
+
+ftk_status
+changes_export_open(struct changes *changes, struct changes_export **export_out)
+{
+    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+
+    options.flags = KILN_BACKUP_NO_CHECKPOINT | KILN_BACKUP_URGENT; /* the owner sets the pace */
+    return changes_backup_open(changes->db, &options, export_out);
 }
 
 ftk_status

@@ -2,6 +2,7 @@
 /* engine/rescue/copy.c -- kiln_copy: a snapshot is put into a draft, in the order of its keys. */
 #include "engine/rescue/room.h"
 #include "engine/tree/cursor.h"
+#include "engine/txn/db_sink.h"
 
 enum { TELL_BYTES = 1 << 20 };
 
@@ -164,7 +165,8 @@ copy_run(struct copy *copy, const char *path)
     kiln_db *db = copy->txn->db;
     struct draft_model model = {.db = db,
                                 .page_bytes = copy->options.page_bytes,
-                                .external_log = (db->options.flags & KILN_EXTERNAL_LOG) != 0};
+                                .external_log = (db->options.flags & KILN_EXTERNAL_LOG) != 0 &&
+                                                !db_is_replica(db)};
     ftk_status rc;
 
     FTK_TRY(coll_each(copy->txn, coll_count, copy)); /* behind it the reader has its snapshot */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "engine/rescue/rescue_internal.h"
+#include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
 
 enum { TELL_BYTES = 4 << 20 };
@@ -149,7 +150,8 @@ stages_run(struct rescue *rescue, const char *new_path)
     struct extension_mend_calls calls = {loss_tell, mend_step, rescue, false};
     struct draft_model model = {.db = rescue->source,
                                 .page_bytes = rescue->header.page_bytes,
-                                .external_log = (rescue->header.flags & HEADER_EXTERNAL_LOG) != 0,
+                                .external_log = (rescue->header.flags & HEADER_EXTERNAL_LOG) != 0 &&
+                                                !db_is_replica(rescue->source),
                                 .applied = snapshot->applied,
                                 .coll_next = snapshot->coll_next};
     struct rescue_scan *scan = NULL;

@@ -40,4 +40,17 @@ struct db_sink {
     const struct db_sink_ops *ops;
 };
 
+#define DB_REPLICA_FILE "position" /* CHANGES_REPLICA_FILE */
+
+/* Of a database with an external log: it is a replica, running or stopped.  A backup or a copy
+ * leaves the cluster, so it needs a log of its own. */
+static inline bool
+db_is_replica(const kiln_db *db)
+{
+    struct ftk_identity identity;
+
+    return db->sink != NULL ||
+           (db->dir != NULL && ftk_dir_identify(db->dir, DB_REPLICA_FILE, &identity) == FTK_OK);
+}
+
 #endif

@@ -10,7 +10,6 @@ struct database_call {
     struct call call;
     struct catalog_database wish;
     uint32_t flags;
-    bool asked;  /* a change of the catalog may have been proposed */
     bool listed; /* the catalog has this call's database */
     kiln_db *db;
     struct ftk_error reason; /* why the last request was not made */
@@ -41,7 +40,6 @@ change_await(struct database_call *call, struct node *node)
         ftk_status rc = call->wish.id != 0 ? node_database_drop(node, call->wish.id)
                                            : node_database_create(node, &call->wish);
 
-        call->asked |= rc == FTK_OK;
         if (rc == FTK_OK)
             rc = FTK_ANSWER(FTK_INUSE, "the cluster has not confirmed the change of its catalog; "
                                        "see the log of its leader");
@@ -99,15 +97,19 @@ absent_step(struct call *call, struct node *node)
 {
     const char *name = ((struct database_call *)call)->wish.name;
     struct catalog_database entry;
+    struct node_status self;
     ftk_status rc = call_find(call, name, &entry);
 
-    (void)node;
     if (rc == FTK_OK)
         return FTK_FAIL(FTK_EXISTS, "database %s already exists", name);
-    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    if (rc != FTK_NOTFOUND)
+        return rc;
+    node_status(node, &self);
+    if (node_member_status(node, self.id).read_replica)
+        return FTK_ANSWER(FTK_STATE, "a read replica cannot import a database: use a voter");
+    return FTK_OK;
 }
 
-/* The seed stays if the catalog may still get the database, because no other node has it. */
 static ftk_status
 seeded_create(kiln_node *node, const char *name, kiln_db *source,
               const kiln_restore_options *restore, kiln_db **db_out)
@@ -121,7 +123,7 @@ seeded_create(kiln_node *node, const char *name, kiln_db *source,
     FTK_TRY(databases_seed(node->host.databases, &open.wish, source, restore));
     open.call.step = open_step;
     rc = call_run(node, &open.call, node->options.timeout_ms);
-    if (rc != FTK_OK && !open.listed && (!open.asked || rc == FTK_EXISTS))
+    if (rc != FTK_OK && !open.listed)
         databases_unseed(node->host.databases, &open.wish);
 out:
     *db_out = open.db;

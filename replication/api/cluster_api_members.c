@@ -32,31 +32,37 @@ change_begin(struct change_call *change, struct node *node)
     return rc == FTK_INUSE ? call_continue() : rc;
 }
 
-static bool
-votes_in(struct node *node, uint32_t group, uint32_t id)
+static ftk_status
+role_await(struct node *node, uint32_t id)
 {
-    struct node_group_status status;
+    struct node_member_status member = node_member_status(node, id);
 
-    node_group_status(node, group, &status);
-    return members_is_voter(status.members_committed, id);
+    if (member.pending == 0)
+        return FTK_OK;
+    if (member.outrun)
+        return FTK_FAIL(FTK_WOULDBLOCK,
+                        "node %" PRIu32 " cannot catch up, because new writes outrun its "
+                        "snapshots: raise log_bytes_max or snapshot_bytes_per_second, or write "
+                        "less",
+                        id);
+    return FTK_FAIL(FTK_WOULDBLOCK, "node %" PRIu32 " has not caught up yet in %" PRIu32 " groups",
+                    id, member.pending);
 }
 
 static ftk_status
-add_await(const struct change_call *add, struct node *node, const struct members *committed)
+add_await(const struct change_call *add, struct node *node, const struct node_group_status *status)
 {
-    struct ftk_reader reader = catalog_begin(node_catalog(node));
-    struct catalog_database entry;
+    const struct member *wish = &add->change.member;
+    ftk_status rc;
 
-    if (!members_is_voter(committed, add->id))
-        return FTK_FAIL(FTK_WOULDBLOCK, "node %" PRIu32 " has not caught up yet", add->id);
-    while (catalog_next(&reader, &entry)) {
-        if (!votes_in(node, entry.id, add->id))
-            return FTK_FAIL(FTK_WOULDBLOCK, "node %" PRIu32 " has not caught up with %s yet",
-                            add->id, entry.name);
-    }
-    if (members_find(committed, add->change.member.replaces) != NULL)
-        return FTK_ANSWER(FTK_WOULDBLOCK, "the member that is replaced has not left yet");
-    return FTK_OK;
+    if (wish->replaces == 0 &&
+        members_find(status->members, add->id)->read_replica != wish->read_replica)
+        return FTK_FAIL(FTK_STATE, "%s is already node %" PRIu32 ": %s it instead", add->address,
+                        add->id, wish->read_replica ? "demote" : "promote");
+    rc = role_await(node, add->id);
+    if (rc == FTK_OK && members_find(status->members_committed, wish->replaces) != NULL)
+        rc = FTK_ANSWER(FTK_WOULDBLOCK, "the member that is replaced has not left yet");
+    return rc;
 }
 
 /* The id of the member at this address, if an earlier step or call has added it; else 0. */
@@ -79,14 +85,14 @@ static ftk_status
 add_step(struct call *call, struct node *node)
 {
     struct change_call *add = (struct change_call *)call;
-    uint32_t replaces = add->change.member.replaces;
+    struct member wish = add->change.member;
     struct node_group_status status;
     ftk_status rc;
 
     node_group_status(node, 1, &status);
     add->id = added_find(add, &status);
     if (add->id != 0)
-        return add_await(add, node, status.members_committed);
+        return add_await(add, node, &status);
     if (status.role != NODE_LEADER)
         return call_not_leader(node, 1);
     if (!add->identified) {
@@ -98,18 +104,18 @@ add_step(struct call *call, struct node *node)
             return rc;
         call->owner->identifying = NULL;
         add->identified = true;
-        add->change.member.replaces = replaces;
+        add->change.member.replaces = wish.replaces;
+        add->change.member.read_replica = wish.read_replica;
     }
     rc = change_begin(add, node);
     return rc == FTK_OK ? FTK_ANSWER(FTK_WOULDBLOCK, "the change is not committed yet") : rc;
 }
 
-kiln_status
-kiln_node_add(kiln_node *node, const char *address, uint32_t replaces, uint32_t *id_out)
+static ftk_status
+member_add(kiln_node *node, const char *address, struct member wish, uint32_t *id_out)
 {
-    struct change_call add = {.call.step = add_step,
-                              .address = address,
-                              .change = {NODE_JOIN, 1, {.replaces = replaces}}};
+    struct change_call add = {
+        .call.step = add_step, .address = address, .change = {NODE_JOIN, 1, wish}};
     ftk_status rc;
 
     if (address == NULL || !members_address_is_sound(address))
@@ -119,6 +125,59 @@ kiln_node_add(kiln_node *node, const char *address, uint32_t replaces, uint32_t 
     if (id_out != NULL)
         *id_out = rc == FTK_OK ? add.id : 0;
     return call_answer(node, rc);
+}
+
+kiln_status
+kiln_node_add(kiln_node *node, const char *address, uint32_t replaces, uint32_t *id_out)
+{
+    return member_add(node, address, (struct member){.replaces = replaces}, id_out);
+}
+
+kiln_status
+kiln_node_add_read_replica(kiln_node *node, const char *address, uint32_t *id_out)
+{
+    return member_add(node, address, (struct member){.read_replica = true}, id_out);
+}
+
+static ftk_status
+role_step(struct call *call, struct node *node)
+{
+    struct change_call *change = (struct change_call *)call;
+    const struct member *wish = &change->change.member, *member;
+    struct node_group_status status;
+    ftk_status rc;
+
+    node_group_status(node, 1, &status);
+    member = members_find(status.members, wish->id);
+    if (member == NULL || member->read_replica != wish->read_replica) {
+        rc = change_begin(change, node);
+        if (rc != FTK_OK)
+            return rc;
+    }
+    if (node_member_status(node, wish->id).read_replica != wish->read_replica)
+        return FTK_ANSWER(FTK_WOULDBLOCK, "the change is not committed yet");
+    return role_await(node, wish->id);
+}
+
+static ftk_status
+role_change(kiln_node *node, uint32_t id, bool read_replica)
+{
+    struct change_call change = {
+        .call.step = role_step, .change = {NODE_ROLE, 1, {.id = id, .read_replica = read_replica}}};
+
+    return call_run(node, &change.call, node->options.timeout_ms);
+}
+
+kiln_status
+kiln_node_promote(kiln_node *node, uint32_t id)
+{
+    return role_change(node, id, false);
+}
+
+kiln_status
+kiln_node_demote(kiln_node *node, uint32_t id)
+{
+    return role_change(node, id, true);
 }
 
 static ftk_status
@@ -183,6 +242,7 @@ info_step(struct call *call, struct node *node)
 
         info->members[i].id = member->id;
         info->members[i].voter = member->voter;
+        info->members[i].read_replica = node_member_status(node, member->id).read_replica;
         info->members[i].connected = status.progress[i].connected;
         memcpy(info->members[i].address, member->peer_address, KILN_ADDRESS_BYTES);
         memcpy(info->members[i].client_address, member->client_address, KILN_ADDRESS_BYTES);
@@ -214,6 +274,7 @@ lead_step(struct call *call, struct node *node)
     struct group_call *ask = (struct group_call *)call;
     struct node_group_status status;
     struct catalog_database entry;
+    struct node_status self;
     ftk_status rc = call_find(call, ask->name, &entry);
 
     if (rc != FTK_OK)
@@ -221,6 +282,9 @@ lead_step(struct call *call, struct node *node)
     node_group_status(node, entry.id, &status);
     if (is_leader(&status, entry.id))
         return FTK_OK;
+    node_status(node, &self);
+    if (ask->asks && node_member_status(node, self.id).read_replica)
+        return FTK_ANSWER(FTK_STATE, "a read replica cannot lead: promote it first");
     if (ask->asks && call_may_ask(call))
         node_ask_lead(node, entry.id);
     (void)call_not_leader(node, entry.id);

@@ -6,7 +6,7 @@
 #include "ftk/thread.h"
 #include "replication/database/databases.h"
 
-#define POSITION_FILE "position"
+#define POSITION_FILE CHANGES_REPLICA_FILE
 #define STAGING_SUFFIX ".new"
 #define POSITION_NOTE_MAX (MEMBERS_MAX * (27 + 2 * MEMBERS_ADDRESS_MAX) + 22)
 
@@ -31,6 +31,7 @@ struct databases {
     char *dir;
     struct ftk_mutex mutex; /* guards the list, and `handles` and `dropped` of each database */
     struct database *first;
+    struct ftk_mutex seed_mutex; /* held while a seed becomes a database, or is removed */
 };
 
 struct database {

@@ -93,9 +93,9 @@ slot_take(struct database *database, const uint8_t *slot, uint32_t number)
     return FTK_OK;
 }
 
-/* After a failed sync the slot that was read may not be on the device, so it is written again. */
-ftk_status
-position_load(struct database *database)
+/* Sets saved, history and slot. */
+static ftk_status
+slots_read(struct database *database, struct ftk_disk *disk)
 {
     struct ftk_file *file = NULL;
     uint8_t *slot = NULL;
@@ -105,21 +105,46 @@ position_load(struct database *database)
 
     FTK_TRY(ftk_path_join(database->path, POSITION_FILE, &path));
     FTK_TRY(ftk_alloc(SLOT_BYTES, (void **)&slot));
-    FTK_TRY(ftk_file_open(database->set->options.place.disk, path, 0, &file));
+    FTK_TRY(ftk_file_open(disk, path, FTK_OPEN_READ_ONLY, &file));
     FTK_TRY(ftk_file_size(file, &size));
     for (uint32_t i = 0; i < 2 && size >= (i + 1) * (uint64_t)SLOT_BYTES; i++) {
         FTK_TRY(ftk_file_read(file, slot, SLOT_BYTES, i * (uint64_t)SLOT_BYTES));
         FTK_TRY(slot_take(database, slot, i));
     }
-    position_copy(&database->at, &database->saved);
-    position_copy(&database->safe, &database->saved);
-    database->saved.index = 0;
-    rc = position_save(database, &database->safe);
 out:
     ftk_file_close(file);
     ftk_free(slot);
     ftk_free(path);
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* After a failed sync the slot that was read may not be on the device, so it is written again. */
+ftk_status
+position_load(struct database *database)
+{
+    ftk_status rc = slots_read(database, database->set->options.place.disk);
+
+    if (rc != FTK_OK)
+        return rc;
+    position_copy(&database->at, &database->saved);
+    position_copy(&database->safe, &database->saved);
+    database->saved.index = 0;
+    return position_save(database, &database->safe);
+}
+
+ftk_status
+databases_position_read(const char *path, uint32_t id, uint64_t *index_out,
+                        struct changes_cursor *cursor_out)
+{
+    struct database database = {.id = id};
+    ftk_status rc = ftk_strdup(path, &database.path);
+
+    if (rc == FTK_OK)
+        rc = slots_read(&database, ftk_disk_native());
+    *index_out = database.saved.index;
+    *cursor_out = database.saved.cursor;
+    ftk_free(database.path);
+    return rc;
 }
 
 static ftk_status

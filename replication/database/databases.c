@@ -2,7 +2,8 @@
 /*
  * replication/database/databases.c -- the set of a node's databases: directories and handles.
  *
- * A database lives in NAME.NONCE.  It has a state when its position file is valid.
+ * A database lives in NAME.NONCE, or with the nonce 0 in NAME.  It has a state when its position
+ * file is valid.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,14 +11,24 @@
 #include "ftk/mem.h"
 #include "replication/database/database_internal.h"
 
-enum { DIR_NAME_BYTES = CATALOG_NAME_MAX + sizeof(".0123456789abcdef" STAGING_SUFFIX) };
+enum { DIR_NAME_BYTES = DATABASES_DIR_NAME_BYTES, NONCE_DIGITS = 16 };
 
 /* ---- directories ---- */
 
 static void
 dir_name(const struct catalog_database *entry, const char *suffix, char name_out[DIR_NAME_BYTES])
 {
-    snprintf(name_out, DIR_NAME_BYTES, "%s.%016" PRIx64 "%s", entry->name, entry->nonce, suffix);
+    if (entry->nonce == 0)
+        snprintf(name_out, DIR_NAME_BYTES, "%s%s", entry->name, suffix);
+    else
+        snprintf(name_out, DIR_NAME_BYTES, "%s.%016" PRIx64 "%s", entry->name, entry->nonce,
+                 suffix);
+}
+
+void
+databases_dir_name(const struct catalog_database *entry, char name_out[DIR_NAME_BYTES])
+{
+    dir_name(entry, "", name_out);
 }
 
 static ftk_status
@@ -86,26 +97,62 @@ out:
     ftk_error_set(&error);
 }
 
-/* A directory without a position may be the seed of a database that the catalog will soon have. */
+static bool
+has_position_file(const struct ftk_dir *dir, const char *name)
+{
+    char position[DIR_NAME_BYTES + sizeof("/" POSITION_FILE)];
+    struct ftk_identity identity;
+
+    snprintf(position, sizeof(position), "%s/" POSITION_FILE, name);
+    return ftk_dir_identify(dir, position, &identity) == FTK_OK;
+}
+
+/* A staged snapshot, a dropped database, or the seed of an import that did not finish. */
 static bool
 is_garbage(const struct ftk_dir *dir, const char *name, struct ftk_span catalog)
 {
-    char known[DIR_NAME_BYTES], position[DIR_NAME_BYTES + sizeof("/" POSITION_FILE)];
     const char *suffix = strrchr(name, '.');
     struct catalog_database entry;
-    struct ftk_identity identity;
+    char known[DIR_NAME_BYTES];
 
-    if (suffix == NULL || strlen(name) >= DIR_NAME_BYTES)
+    if (strlen(name) >= DIR_NAME_BYTES)
         return false;
-    if (strcmp(suffix, STAGING_SUFFIX) == 0)
+    if (suffix != NULL && strcmp(suffix, STAGING_SUFFIX) == 0)
         return true;
     for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &entry);) {
         dir_name(&entry, "", known);
         if (strcmp(name, known) == 0)
             return false;
     }
-    snprintf(position, sizeof(position), "%s/" POSITION_FILE, name);
-    return ftk_dir_identify(dir, position, &identity) == FTK_OK;
+    if (suffix == NULL)
+        return catalog.size > 0 && has_position_file(dir, name);
+    return strlen(suffix + 1) == NONCE_DIGITS &&
+           strspn(suffix + 1, "0123456789abcdef") == NONCE_DIGITS;
+}
+
+/* Anything but a seed is refused, because the new cluster's sweep might remove it. */
+static ftk_status
+table_seeds(void *context, struct ftk_buffer *names)
+{
+    struct databases *set = context;
+    struct ftk_dir *dir = NULL;
+    ftk_status rc = ftk_dir_open(set->options.place.disk, set->dir, &dir);
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    rc = ftk_dir_list(dir, name_collect, names);
+    for (size_t at = 0; rc == FTK_OK && at < names->size; at = name_after(names, at)) {
+        const char *name = (const char *)names->bytes + at;
+
+        if (catalog_name_check(name) != FTK_OK || !has_position_file(dir, name))
+            rc = FTK_FAIL(FTK_INVALID,
+                          "a new cluster cannot start with databases/%.80s: use kiln cluster "
+                          "recover for a survivor, or kiln restore or copy into the running "
+                          "cluster",
+                          name);
+    }
+    ftk_dir_close(dir);
+    return rc;
 }
 
 static void
@@ -148,15 +195,39 @@ out:
     return rc;
 }
 
+ftk_status
+databases_seed_open(struct databases *set, const struct catalog_database *entry,
+                    struct changes_import **import_out)
+{
+    char *path = NULL;
+    ftk_status rc;
+
+    *import_out = NULL;
+    FTK_TRY(databases__dir_make(set));
+    FTK_TRY(dir_path(set, entry, "", &path));
+    rc = changes_import_open(path, &set->options.place, import_out);
+out:
+    ftk_free(path);
+    return rc;
+}
+
 void
 databases_unseed(struct databases *set, const struct catalog_database *entry)
 {
-    char *path;
+    struct ftk_error error = *ftk_error_last();
+    struct ftk_identity identity;
+    struct ftk_dir *dir = NULL;
+    char *path = NULL;
 
-    if (dir_path(set, entry, "", &path) != FTK_OK)
-        return;
-    databases__dir_remove(set, path);
+    ftk_mutex_lock(&set->seed_mutex);
+    if (dir_path(set, entry, "", &path) == FTK_OK &&
+        ftk_dir_open(set->options.place.disk, path, &dir) == FTK_OK &&
+        ftk_dir_identify(dir, POSITION_FILE, &identity) == FTK_NOTFOUND)
+        databases__dir_remove(set, path);
+    ftk_mutex_unlock(&set->seed_mutex);
+    ftk_dir_close(dir);
     ftk_free(path);
+    ftk_error_set(&error);
 }
 
 /* ---- one database ---- */
@@ -290,6 +361,18 @@ out:
     return rc;
 }
 
+/* Without its seed the replica gets no state, and the node drops the database. */
+static ftk_status
+database_found_seeded(struct database *database, const struct catalog_database *entry)
+{
+    ftk_status rc;
+
+    ftk_mutex_lock(&database->set->seed_mutex);
+    rc = database_found(database, entry);
+    ftk_mutex_unlock(&database->set->seed_mutex);
+    return rc == FTK_NOTFOUND && database->changes == NULL && entry->nonce != 0 ? FTK_OK : rc;
+}
+
 static ftk_status
 database_load(struct database *database, const struct catalog_database *entry, bool founds)
 {
@@ -297,7 +380,8 @@ database_load(struct database *database, const struct catalog_database *entry, b
 
     FTK_TRY(position_load(database));
     if (database->at.index == 0) {
-        rc = founds ? database_found(database, entry) : FTK_OK;
+        if (founds)
+            rc = (entry->seeded ? database_found_seeded : database_found)(database, entry);
         goto out;
     }
     FTK_TRY(database__engine_open(database, false));
@@ -365,6 +449,7 @@ databases_open(const struct databases_options *options, struct databases **set_o
     FTK_TRY(ftk_strdup(options->dir, &set->dir));
     set->options = *options;
     ftk_mutex_init(&set->mutex);
+    ftk_mutex_init(&set->seed_mutex);
     *set_out = set;
     set = NULL;
 out:
@@ -375,7 +460,7 @@ out:
 struct node_databases
 databases_table(struct databases *set)
 {
-    return (struct node_databases){set, table_open, table_drop, table_sweep};
+    return (struct node_databases){set, table_open, table_drop, table_sweep, table_seeds};
 }
 
 void
@@ -405,6 +490,7 @@ databases_close(struct databases *set, bool checkpoint)
     if (set->first != NULL)
         return FTK_ANSWER(FTK_STATE, "a database cannot be closed: a transaction is open");
     ftk_mutex_release(&set->mutex);
+    ftk_mutex_release(&set->seed_mutex);
     ftk_free(set->dir);
     ftk_free(set);
     return rc;

@@ -12,6 +12,8 @@
 #include "ftk/log.h"
 #include "replication/node/node_machine.h"
 
+#define DATABASES_DIR_NAME_BYTES (CATALOG_NAME_MAX + sizeof(".0123456789abcdef.new"))
+
 struct databases; /* opaque: databases_open to databases_close */
 
 struct databases_options {
@@ -45,7 +47,21 @@ size_t databases_handles(struct databases *databases); /* that are not released 
  * `source`, or if that is NULL a restore.  Only name and nonce of the entry are used. */
 ftk_status databases_seed(struct databases *databases, const struct catalog_database *entry,
                           kiln_db *source, const kiln_restore_options *restore);
+/* The same from a backup stream.  The caller ends and closes the import. */
+ftk_status databases_seed_open(struct databases *databases, const struct catalog_database *entry,
+                               struct changes_import **import_out);
+/* Remove the seed, unless it has become a database.  If the catalog gets the database later, the
+ * node drops it. */
 void databases_unseed(struct databases *databases, const struct catalog_database *entry);
+
+/* ---- a stopped node ---- */
+
+void databases_dir_name(const struct catalog_database *entry,
+                        char name_out[DATABASES_DIR_NAME_BYTES]);
+/* The position in the directory `path` of a database.  It writes nothing.  *index_out is 0 if the
+ * replica has no state. */
+ftk_status databases_position_read(const char *path, uint32_t id, uint64_t *index_out,
+                                   struct changes_cursor *cursor_out);
 
 /* ---- handles ---- */
 

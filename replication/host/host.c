@@ -159,6 +159,7 @@ databases_start(struct host *host)
     ftk_status rc;
 
     options.database.cache_bytes = 0;
+    options.database.page_bytes = 0; /* every member must create the same database */
     if (options.database.log == NULL)
         engine_log_set(host, &options.database);
     FTK_TRY(ftk_dir_open(options.place.disk, host->dir, &dir));

@@ -98,6 +98,7 @@ struct node_options {
     const struct ftk_log *log;       /* may be NULL */
     uint64_t seed; /* of all its random numbers, ids too: another one at each start */
     /* Found a cluster whose only member is this node.  FTK_EXISTS when it is a member of one.
+     * It starts with the directory's contents, if there are any (group_found.c).
      * Without it a new node waits until a cluster has it join (node_change). */
     bool found;
     const char *peer_address, *client_address; /* as others reach it */
@@ -189,9 +190,10 @@ uint32_t node_group_of_slot(const struct node *node, uint32_t slot);
 /* ---- members ---- */
 
 enum node_change_kind {
-    NODE_JOIN,     /* member: uuid, addresses, replaces.  A learner may get new ones */
-    NODE_REMOVE,   /* member.id */
+    NODE_JOIN,   /* member: uuid, addresses (a learner may get new ones), replaces, read_replica */
+    NODE_REMOVE, /* member.id */
     NODE_TRANSFER, /* the lead of `group` to member.id; 0: to any voter */
+    NODE_ROLE,     /* member.id becomes a read replica or a voter, as member.read_replica says */
 };
 
 struct node_change {
@@ -205,9 +207,19 @@ struct node_change {
  * committed the cluster carries it through by itself, whoever leads; until node_group_status shows
  * that, ask again, which does no harm.  *id_out: the member that it is about.
  * errors: FTK_READONLY (not the leader), FTK_INUSE (another change is under way: ask again),
- * FTK_NOTFOUND (no such member), FTK_INVALID and FTK_STATE (refused, with the reason).
+ * FTK_NOTFOUND (no such member), FTK_INVALID, FTK_STATE and FTK_VERSION (refused, with the reason).
  */
 ftk_status node_change(struct node *node, const struct node_change *change, uint32_t *id_out);
+
+/* How far a member of the committed configuration is, over all groups, as this node knows it. */
+struct node_member_status {
+    bool read_replica;
+    uint32_t pending; /* groups in which it has not reached its role */
+    bool outrun; /* in a group that this node leads, the log was compacted during its snapshot */
+};
+#define NODE_OUTRUN_ADVICE                                                                         \
+    "its snapshots are outrun by new writes: raise --log-max or --snapshot-rate, or write less"
+struct node_member_status node_member_status(const struct node *node, uint32_t id);
 
 /*
  * On any member, with or without a leader: the member `id` is dialed at this address until it

@@ -114,7 +114,8 @@ struct feed {
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
     bool lacks_base, full, behind, stalled, cramped;
-    bool beat; /* a frame is to go, with entries or without */
+    bool outrun; /* the log was compacted past its snapshot, and it has not caught up since */
+    bool beat;   /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
     uint64_t wall_ms; /* its clock as heard at heard_ms, or the leader's then if that was behind */
     uint64_t round;   /* the last round of reads that it has confirmed */
@@ -423,6 +424,11 @@ void group_restore(struct group *group, const struct machine_position *at,
                    const struct members *members);
 uint64_t group_save(struct group *group); /* the write that has its state record */
 
+/* group_found.c */
+ftk_status found_check(const struct node *node); /* can the directory's contents found a cluster? */
+/* On the founder, while the group's log is empty: create its first state, unless that is done. */
+ftk_status group_found(struct group *group, bool *founded_out);
+
 /* group.c */
 const struct members *group_members(const struct group *group);
 const struct members *group_members_committed(const struct group *group);
@@ -515,6 +521,8 @@ struct group *group_find(const struct node *node, uint32_t id);  /* NULL: none *
 ftk_status catalog_open(struct node *node);                      /* at a start, after the shards */
 void catalog_adopt(struct node *node, struct ftk_buffer *newer); /* a checkpoint has it; moved */
 void catalog_asked(struct node *node, uint32_t peer, const struct frame *frame);
+/* On the leader of group 1.  errors: FTK_INUSE (ask again), FTK_VERSION (a member is too old). */
+ftk_status catalog_version_require(struct node *node);
 void catalog_turn(struct node *node);
 void catalog_close(struct node *node);
 

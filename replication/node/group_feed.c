@@ -111,6 +111,7 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->cramped = appended->flags & FRAME_CRAMPED;
     if (appended->rejected == 0) {
         feed->match = max_u64(feed->match, appended->index);
+        feed->outrun &= feed->match < group->beat_commit;
         if (feed->match >= feed->sent) {
             feed->sent = feed->match;
             feed->probing = feed->lacks_base = false;

@@ -8,6 +8,9 @@
  * entry changes at most one voter (the thesis, 4.1), and none is made before the leader has
  * committed one of its own term.  A leader never removes itself: it hands over first.
  *
+ * A read replica is a member that is marked in group 1.  Every group keeps it as a non-voter, and
+ * demotes it if it votes.  A leader that is marked hands over first.
+ *
  * The other groups follow group 1, which lets a member go only when they have.
  */
 #include <inttypes.h>
@@ -42,6 +45,14 @@ is_leaving(const struct node *node, uint32_t id)
     return member != NULL ? member->leaving : members_has_removed(wished, id);
 }
 
+static bool
+is_read_replica(const struct node *node, uint32_t id)
+{
+    const struct member *member = members_find(group_members_committed(node->groups), id);
+
+    return member != NULL && member->read_replica;
+}
+
 /* ---- the lead ---- */
 
 /* The voter that can take over soonest; 0: none can. */
@@ -53,7 +64,8 @@ successor(const struct group *group)
     for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
         if (members_is_voter(group_members(group), feed->id) && feed_is_alive(group, feed) &&
             !feed->stalled && !feed->full && !feed->lacks_base &&
-            !is_leaving(group->node, feed->id) && (best == NULL || feed->match > best->match))
+            !is_leaving(group->node, feed->id) && !is_read_replica(group->node, feed->id) &&
+            (best == NULL || feed->match > best->match))
             best = feed;
     }
     return best != NULL ? best->id : 0;
@@ -144,7 +156,8 @@ member_of(struct members *members, uint32_t id)
     return member != NULL ? &members->at[member - members->at] : NULL;
 }
 
-/* Would a majority of the voters answer, without this one (and with `all`, those who leave)? */
+/* Would a majority of the voters answer, without this one (and with `all`, without any that is
+ * about to lose its vote)? */
 static bool
 can_spare(struct group *group, uint32_t id, bool all)
 {
@@ -153,7 +166,8 @@ can_spare(struct group *group, uint32_t id, bool all)
 
     for (const struct member *member = members->at; member < members->at + members->count;
          member++) {
-        if (member->voter && member->id != id && !(all && member->leaving)) {
+        if (member->voter && member->id != id &&
+            !(all && (member->leaving || member->read_replica))) {
             voters++;
             alive += is_alive(group, member->id);
         }
@@ -161,15 +175,16 @@ can_spare(struct group *group, uint32_t id, bool all)
     return alive > voters / 2;
 }
 
-/* As far as this node knows, do all groups but the first have it as a voter, or, without `voter`,
+/* As far as this node knows, do all groups but the first have it in its role, or, without `stays`,
  * have they let it go? */
 static bool
-others_agree(const struct node *node, uint32_t id, bool voter)
+others_agree(const struct node *node, uint32_t id, bool stays)
 {
     for (const struct group *other = node->groups->next; other != NULL; other = other->next) {
         const struct members *members = group_members_committed(other);
 
-        if (!(voter ? members_is_voter(members, id) : members_has_removed(members, id)))
+        if (!(stays ? members_is_settled(members, id, is_read_replica(node, id))
+                    : members_has_removed(members, id)))
             return false;
     }
     return true;
@@ -210,11 +225,29 @@ addresses_renew(struct group *group, struct member *member)
     return true;
 }
 
+/* Bring the member nearer to its role, and describe the change; NULL: there is none to make now. */
+static const char *
+role_advance(struct group *group, struct member *member, bool read_replica)
+{
+    if (member->voter) {
+        if (is_self(group, member->id) || !can_spare(group, member->id, false))
+            return NULL;
+    } else if (!has_caught_up(group, member->id)) {
+        return NULL;
+    }
+    member->voter = !read_replica;
+    member->caught_up = read_replica;
+    return read_replica ? "is a read replica" : "has caught up, and becomes a voter";
+}
+
 /* Make the next change that concerns this one of `members`, and say what it is; NULL: none. */
 static const char *
 member_advance(struct group *group, struct members *members, struct member *member)
 {
     struct node *node = group->node;
+    bool read_replica = is_read_replica(node, member->id);
+    bool settled = members_is_settled(members, member->id, read_replica);
+    const char *what;
 
     if (is_leaving(node, member->id)) {
         if (is_self(group, member->id) || !can_spare(group, member->id, false) ||
@@ -225,11 +258,9 @@ member_advance(struct group *group, struct members *members, struct member *memb
                 (size_t)(members->at + members->count - member) * sizeof(*member));
         return "is removed";
     }
-    if (!member->voter && has_caught_up(group, member->id)) {
-        member->voter = true;
-        return "has caught up, and becomes a voter";
-    }
-    if (member->voter && member->replaces != 0 && others_agree(node, member->id, true)) {
+    if (!settled && (what = role_advance(group, member, read_replica)) != NULL)
+        return what;
+    if (settled && member->replaces != 0 && others_agree(node, member->id, true)) {
         if (member_of(members, member->replaces) != NULL)
             member_of(members, member->replaces)->leaving = true;
         member->replaces = 0;
@@ -251,6 +282,7 @@ newcomer_follow(struct group *group, struct members *members)
     if (joins) {
         members->at[members->count] = *member;
         members->at[members->count].voter = false;
+        members->at[members->count].read_replica = members->at[members->count].caught_up = false;
         members->at[members->count++].replaces = 0;
     }
     members->id_next++;
@@ -277,6 +309,21 @@ configuration_advance(struct group *group)
         newcomer_follow(group, &members);
 }
 
+/* Why this node should not lead; NULL: it may. */
+static const char *
+transfer_reason(const struct node *node, bool slow)
+{
+    if (node->retiring)
+        return "this node is stopping";
+    if (node__is_stalled(node))
+        return "this node cannot write";
+    if (is_leaving(node, node->identity.id))
+        return "this node is leaving";
+    if (is_read_replica(node, node->identity.id))
+        return "this node becomes a read replica";
+    return slow ? "this node's disk is slow" : NULL;
+}
+
 void
 members_turn(struct group *group, bool beat)
 {
@@ -286,11 +333,7 @@ members_turn(struct group *group, bool beat)
     /* A slow disk is acted on between two writes, so that the transfer waits for neither. */
     if (group->transfer.to == 0 && (beat || slow || node->retiring) &&
         node->now_ms >= group->transfer.again_ms) {
-        const char *reason = node->retiring                        ? "this node is stopping"
-                             : node__is_stalled(node)              ? "this node cannot write"
-                             : is_leaving(node, node->identity.id) ? "this node is leaving"
-                             : slow                                ? "this node's disk is slow"
-                                                                   : NULL;
+        const char *reason = transfer_reason(node, slow);
 
         if (reason != NULL && successor(group) != 0)
             transfer_begin(group, successor(group), reason);
@@ -332,6 +375,9 @@ join_judge(const struct members *members, const struct member *wish)
                             " has this address; if its directory is lost, replace it",
                             member->id);
     }
+    if (wish->read_replica && wish->replaces != 0 &&
+        !members_find(members, wish->replaces)->read_replica)
+        return FTK_FAIL(FTK_INVALID, "a read replica cannot replace a voter");
     if (members->count == MEMBERS_MAX || members->id_next == UINT32_MAX)
         return FTK_FAIL(FTK_STATE, "a cluster has at most %d members", MEMBERS_MAX);
     return FTK_OK;
@@ -376,11 +422,14 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
         return join_again(group, &members, member, wish);
     }
     rc = may_change(group) ? join_judge(&members, wish) : change_wait();
+    if (rc == FTK_OK && wish->read_replica)
+        rc = catalog_version_require(group->node);
     if (rc != FTK_OK)
         return rc;
     *member = *wish;
     member->id = *id_out = members.id_next++;
-    member->voter = member->leaving = false;
+    member->voter = member->leaving = member->caught_up = false;
+    member->read_replica |= is_read_replica(group->node, wish->replaces);
     members.count++;
     change_propose(group, &members, member->id, "joins as a learner");
     return FTK_OK;
@@ -409,6 +458,35 @@ remove_begin(struct group *group, uint32_t id)
 }
 
 static ftk_status
+role_begin(struct group *group, uint32_t id, bool read_replica)
+{
+    struct members members = *group_members(group);
+    struct member *member = member_of(&members, id);
+    bool busy = member != NULL && (member->leaving || member->replaces != 0);
+    ftk_status rc;
+
+    if (member != NULL && member->read_replica == read_replica)
+        return FTK_OK;
+    if (!may_change(group))
+        return change_wait();
+    if (member == NULL)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, id);
+    for (uint32_t i = 0; i < members.count; i++)
+        busy |= members.at[i].replaces == id;
+    if (busy)
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is part of a removal or replacement", id);
+    if (read_replica && !can_spare(group, id, true))
+        return FTK_FAIL(FTK_STATE,
+                        "without node %" PRIu32 " no quorum of voters would be reachable", id);
+    rc = read_replica ? catalog_version_require(group->node) : FTK_OK;
+    if (rc != FTK_OK)
+        return rc;
+    member->read_replica = read_replica;
+    change_propose(group, &members, id, read_replica ? "is to be demoted" : "is to be promoted");
+    return FTK_OK;
+}
+
+static ftk_status
 transfer_wish(struct group *group, uint32_t *id)
 {
     const struct feed *feed;
@@ -426,6 +504,8 @@ transfer_wish(struct group *group, uint32_t *id)
     feed = feed_find(group, *id);
     if (feed == NULL)
         return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, *id);
+    if (is_read_replica(group->node, *id))
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a read replica; promote it first", *id);
     if (!members_is_voter(group_members(group), *id) || is_leaving(group->node, *id))
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a learner, or is leaving", *id);
     if (!feed_is_alive(group, feed) || feed->stalled)
@@ -474,5 +554,22 @@ node_change(struct node *node, const struct node_change *change, uint32_t *id_ou
         return join_begin(group, &change->member, id_out);
     if (change->kind == NODE_REMOVE)
         return remove_begin(group, change->member.id);
+    if (change->kind == NODE_ROLE)
+        return role_begin(group, change->member.id, change->member.read_replica);
     return transfer_wish(group, id_out);
+}
+
+struct node_member_status
+node_member_status(const struct node *node, uint32_t id)
+{
+    struct node_member_status status = {.read_replica = is_read_replica(node, id)};
+
+    EACH_GROUP (node, group) {
+        const struct feed *feed = feed_find(group, id);
+
+        status.pending +=
+            !members_is_settled(group_members_committed(group), id, status.read_replica);
+        status.outrun |= feed != NULL && feed->outrun;
+    }
+    return status;
 }

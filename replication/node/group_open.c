@@ -197,28 +197,6 @@ out:
     return rc;
 }
 
-/* A group begins with a state at index 1 whose note names the founder, as if from a snapshot. */
-static ftk_status
-group_found(struct group *group)
-{
-    struct node *node = group->node;
-    struct members members = {.id_next = 2, .count = 1, .at = {{.id = 1, .voter = true}}};
-    struct machine_entry entry = {.shard = group->id, .type = MACHINE_NOTE, .index = 1, .term = 1};
-    ftk_status rc;
-
-    memcpy(members.cluster, node->identity.cluster, MEMBERS_UUID_BYTES);
-    memcpy(members.at[0].uuid, node->identity.uuid, MEMBERS_UUID_BYTES);
-    memcpy(members.at[0].peer_address, node->peer_address, MEMBERS_ADDRESS_MAX);
-    memcpy(members.at[0].client_address, node->client_address, MEMBERS_ADDRESS_MAX);
-    ftk_buffer_clear(&node->scratch);
-    members_encode(&members, &node->scratch);
-    FTK_TRY(ftk_buffer_status(&node->scratch));
-    entry.bytes = ftk_buffer_span(&node->scratch);
-    FTK_TRY(machine_apply(node->options.machine, &entry, 1));
-out:
-    return rc;
-}
-
 /* The only voter fetches no snapshot, and has no peer that would notice what it has forgotten.  It
  * starts all the same, for nobody has more than its database. */
 static void
@@ -234,7 +212,7 @@ loss_tell(const struct group *group, const struct members *members)
 
 /* The log is recovered: consensus begins.  A database is opened at its last checkpoint. */
 static ftk_status
-group_resume(struct group *group, struct ballot ballot)
+group_resume(struct group *group, struct ballot ballot, bool founded)
 {
     struct machine_position *at = &group->applied;
     struct ftk_buffer note = {0};
@@ -254,7 +232,8 @@ group_resume(struct group *group, struct ballot ballot)
         FTK_TRY(group->machine.ops->checkpoint(group->machine.state));
     group->commit = group->checkpointed = at->index;
     if (group_log_term(&group->log, at->index) != at->term) {
-        loss_tell(group, &members);
+        if (!founded)
+            loss_tell(group, &members);
         FTK_TRY(log_restart(group, at, &members, &ballot));
     }
     node__observe(group,
@@ -270,15 +249,15 @@ group_open(struct group *group)
 {
     struct node *node = group->node;
     struct ballot ballot;
+    bool founded = false;
     ftk_status rc;
 
     if (node->identity.id == 0)
         return FTK_OK;
     FTK_TRY(log_recover(group, &ballot));
-    FTK_TRY(machine_position(node->options.machine, group->id, &group->applied, NULL));
-    if (node->identity.founder && group->applied.index == 0 && ballot.term == 0)
-        FTK_TRY(group_found(group));
-    rc = group_resume(group, ballot);
+    if (node->identity.founder && ballot.term == 0)
+        FTK_TRY(group_found(group, &founded));
+    rc = group_resume(group, ballot, founded);
 out:
     return rc;
 }
@@ -302,5 +281,5 @@ group_open_database(struct group *group, bool fresh)
         rc = log_recover(group, &ballot);
     else
         group->save_write = record_queue(group, RFL_RESET, ballot);
-    return rc == FTK_OK ? group_resume(group, ballot) : rc;
+    return rc == FTK_OK ? group_resume(group, ballot, false) : rc;
 }

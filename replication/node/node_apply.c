@@ -384,6 +384,19 @@ holds_log_back(struct group *group, uint64_t safe)
            (node->appended - group->held_since) / budgets > node->options.log_bytes_max;
 }
 
+/* The log is about to lose the entries up to `index`, which a snapshot in flight needs. */
+static void
+outrun_report(struct group *group, uint64_t index)
+{
+    for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++)
+        feed->outrun |= feed->match < index && feed_is_alive(group, feed);
+    node__complain(group->node,
+                   "a member of group %" PRIu32 " needs another snapshot: more than %d times the "
+                   "log's limit was written before it caught up; raise --log-max or "
+                   "--snapshot-rate, or write less",
+                   group->id, SERVING_BUDGETS);
+}
+
 void
 release_turn(struct group *group)
 {
@@ -413,11 +426,7 @@ release_turn(struct group *group)
         if (weight / SERVING_BUDGETS <= budget)
             forced = min_u64(forced, servings_oldest(group));
         if (min_u64(forced, safe) > servings_oldest(group))
-            node__complain(node,
-                           "a member of group %" PRIu32 " needs another snapshot: more than %d "
-                           "times the log's limit was written before it caught up; raise "
-                           "--log-max or --snapshot-rate, or write less",
-                           group->id, SERVING_BUDGETS);
+            outrun_report(group, min_u64(forced, safe));
         index = max_u64(index, forced);
     }
     if (index < safe && group_log_weight(log, log->base, index) <= budget / RELEASE_SHARE)

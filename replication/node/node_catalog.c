@@ -95,6 +95,24 @@ open_done(struct job *job)
         consensus_suspect(group->consensus, node->now_ms, (uint32_t)node->options.heartbeat_ms);
 }
 
+/* An import that timed out has removed its seed, and no other node has the contents.  The group has
+ * never run: otherwise it would have a term. */
+static void
+seedless_turn(struct group *group)
+{
+    struct group_database *database = &group->database;
+    struct node *node = group->node;
+
+    if (group->consensus == NULL || !database->entry.seeded ||
+        database->entry.founder != node->identity.id || group->applied.index != 0 ||
+        consensus_term(group->consensus) != 0 || !node__due(node, database->retry_ms))
+        return;
+    node__complain(node, "dropping database %s, because its import was abandoned",
+                   database->entry.name);
+    database->retry_ms = node->now_ms + RETRY_MS;
+    (void)node_database_drop(node, group->id);
+}
+
 static void
 open_turn(struct group *group)
 {
@@ -248,8 +266,6 @@ catalog_open(struct node *node)
     FTK_TRY(machine_catalog(node->options.machine, &node->catalog));
     FTK_TRY(catalog_check(ftk_buffer_span(&node->catalog)));
     version_raise(node);
-    if (node->catalog.size == 0)
-        goto out;
     for (reader = catalog_begin(ftk_buffer_span(&node->catalog)); catalog_next(&reader, &entry);) {
         used[entry.stream] = true;
         FTK_TRY(group_add(node, &entry, &group));
@@ -272,6 +288,7 @@ catalog_turn(struct node *node)
     node->databases_full = false;
     EACH_DATABASE (node, group) {
         open_turn(group);
+        seedless_turn(group);
         node->databases_full |= group->database.full;
     }
     dropped_turn(node);
@@ -331,7 +348,7 @@ change_propose(struct node *node, const struct ftk_buffer *next)
     node->catalog_index = first->log.last;
 }
 
-/* The first database raises the cluster version, which every member must support. */
+/* The first catalog raises the cluster version, which every member must support. */
 static ftk_status
 members_support_check(struct node *node)
 {
@@ -345,15 +362,33 @@ members_support_check(struct node *node)
             continue;
         if (peer == NULL || peer->version == 0)
             return FTK_FAIL(FTK_INUSE,
-                            "the first database needs cluster version %d, but node %" PRIu32 " "
-                            "at %s has not responded; start or remove it",
+                            "databases and read replicas need cluster version %d, but node %" PRIu32
+                            " at %s has not responded; start or remove it",
                             CATALOG_VERSION, member->id, member->peer_address);
         return FTK_FAIL(FTK_VERSION,
-                        "databases need cluster version %d, and node %" PRIu32
+                        "databases and read replicas need cluster version %d, and node %" PRIu32
                         " at %s supports only %" PRIu32 "; upgrade it",
                         CATALOG_VERSION, member->id, member->peer_address, peer->version);
     }
     return FTK_OK;
+}
+
+ftk_status
+catalog_version_require(struct node *node)
+{
+    struct ftk_buffer next = {0};
+    ftk_status rc = FTK_OK;
+
+    if (node->catalog.size > 0)
+        return FTK_OK;
+    FTK_TRY(change_check(node));
+    FTK_TRY(members_support_check(node));
+    FTK_TRY(catalog_empty(&next));
+    change_propose(node, &next);
+    rc = FTK_ANSWER(FTK_INUSE, "the cluster version is being raised");
+out:
+    ftk_buffer_release(&next);
+    return rc;
 }
 
 /* All members of the cluster.  Those without the first contents start as learners. */
@@ -369,6 +404,7 @@ members_choose(const struct node *node, const struct catalog_database *entry,
 
         member.voter &= !entry->seeded || member.id == entry->founder;
         member.replaces = 0;
+        member.read_replica = member.caught_up = false;
         if (!member.leaving)
             members.at[count++] = member;
     }

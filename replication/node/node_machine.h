@@ -64,12 +64,16 @@ extern const struct node_machine_ops node_redis_machine; /* its state is a struc
  * that are open at node_close stay their owner's. */
 struct node_databases {
     void *context;
-    /* With `founds`, a replica without any state starts at index 1 with the first configuration. */
+    /* With `founds`, a replica without any state starts at index 1 with the first configuration.
+     * A seeded one whose seed was removed stays without a state. */
     ftk_status (*open)(void *context, const struct catalog_database *database, bool founds,
                        struct node_machine *machine_out);
     void (*drop)(void *context, struct node_machine machine); /* close it, and remove its files */
     /* At a start: remove the files of databases that have left this catalog. */
     void (*sweep)(void *context, struct ftk_span catalog);
+    /* Before a cluster is founded: add the names of the databases that it starts with, each with a
+     * terminating zero.  Their nonce is 0.  errors: FTK_INVALID (there are other directories). */
+    ftk_status (*seeds)(void *context, struct ftk_buffer *names);
 };
 
 #endif

@@ -2,6 +2,7 @@
 /* tests/cluster/test_cluster_databases.c -- replicated databases, through kiln_cluster.h. */
 #include <glob.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "ftk/clock.h"
@@ -641,6 +642,149 @@ embedded_database_and_backup_found_a_database(void)
     index_check(db, 3005);
     CHECK_OK(kiln_close(db));
     embedded_close();
+    REQUIRE_OK(kiln_restore(test_path("ordinary"), &restore, NULL));
+    REQUIRE_OK(kiln_open(test_path("ordinary"), NULL, &db));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    CHECK(records_add(txn, 1) == KILN_OK && kiln_txn_commit(txn) == KILN_OK);
+    index_check(db, 3006);
+    CHECK_OK(kiln_close(db));
+}
+
+/* On whichever of the first two nodes leads the cluster. */
+static kiln_status
+role_change(kiln_status (*change)(kiln_node *node, uint32_t id), uint32_t id)
+{
+    kiln_status status = KILN_NOT_LEADER;
+
+    for (int tries = 0; tries < 100 * TRIES && status == KILN_NOT_LEADER; tries++) {
+        status = change(embedded[tries % 2].node, id);
+        ftk_clock_sleep_ns(10000000);
+    }
+    return status;
+}
+
+static void
+read_replica_never_votes_until_it_is_promoted(void)
+{
+    kiln_group_info info = {.size = sizeof(info)};
+    uint32_t id;
+    kiln_db *db;
+
+    embedded_open();
+    embedded_found(1);
+    embedded_start(1, 0);
+    REQUIRE_OK(kiln_node_add_read_replica(embedded[0].node, embedded[1].address, &id));
+    REQUIRE_OK(kiln_node_db(embedded[1].node, "shop", 0, &embedded[1].db));
+    CHECK_STATUS(kiln_node_add(embedded[0].node, embedded[1].address, 0, NULL), KILN_STATE);
+    CHECK_STATUS(kiln_node_lead(embedded[1].node, "shop", KILN_LEAD_ASK, 0), KILN_STATE);
+    CHECK_STATUS(kiln_node_demote(embedded[0].node, 1), KILN_STATE);
+    CHECK_STATUS(kiln_node_demote(embedded[0].node, 7), KILN_NOTFOUND);
+    embedded_isolate(1, true); /* a second voter would be needed for each of these */
+    write_on(0, put, 1);
+    REQUIRE_OK(kiln_node_db(embedded[0].node, "later", KILN_CREATE, &db));
+    CHECK_OK(kiln_close(db));
+    embedded_isolate(1, false);
+    embedded_check_equal(0);
+    REQUIRE_OK(kiln_node_info(embedded[0].node, "later", &info));
+    CHECK(info.member_count == 2 && !info.members[1].voter && info.members[1].read_replica);
+    REQUIRE_OK(role_change(kiln_node_promote, id));
+    REQUIRE_OK(role_change(kiln_node_demote, 1));
+    embedded_stop(0);
+    write_on(1, put, 2);
+    embedded_restart(0);
+    embedded_check_equal(1);
+    CHECK(has(embedded[0].db, 1) && has(embedded[0].db, 2));
+    embedded_close();
+}
+
+static size_t
+directories_of(const char *pattern)
+{
+    glob_t found;
+    size_t count = glob(test_path(pattern), 0, NULL, &found) == 0 ? found.gl_pathc : 0;
+
+    globfree(&found);
+    return count;
+}
+
+static int
+follower_isolate(void *isolated_out, uint64_t done, uint64_t total)
+{
+    if (done == total)
+        embedded_isolate(1, *(bool *)isolated_out = true);
+    return 0;
+}
+
+/* The leader has proposed the database, and its longer log wins the next election. */
+static void
+import_that_times_out_leaves_nothing(void)
+{
+    kiln_restore_options restore = KILN_RESTORE_OPTIONS_INIT;
+    kiln_backup_options backup = KILN_BACKUP_OPTIONS_INIT;
+    kiln_status status = KILN_TIMEOUT;
+    bool isolated = false;
+    char path[1024];
+    kiln_db *db;
+
+    embedded_open();
+    embedded_found(2);
+    snprintf(path, sizeof(path), "%s", test_path("backup"));
+    backup.path = path;
+    REQUIRE_OK(kiln_backup(embedded[0].db, &backup, NULL));
+    embedded_stop(0);
+    embedded_options.timeout_ms = 400;
+    embedded_start(0, 0);
+    REQUIRE_OK(kiln_node_lead(embedded[0].node, NULL, KILN_LEAD_ASK, EMBEDDED_WAIT_MS));
+    restore.paths = &backup.path;
+    restore.count = 1;
+    restore.progress = follower_isolate;
+    restore.context = &isolated;
+    for (int tries = 0; tries < TRIES && !isolated; tries++)
+        CHECK_STATUS(kiln_node_db_restore(embedded[0].node, "late", &restore, &db), KILN_TIMEOUT);
+    CHECK_EQ(directories_of("node1/databases/late*"), 0);
+    embedded_isolate(1, false);
+    restore.progress = NULL;
+    for (int tries = 0; tries < 100 * TRIES && status != KILN_OK; tries++) {
+        status = kiln_node_db_restore(embedded[1].node, "late", &restore, &db);
+        ftk_clock_sleep_ns(20000000);
+    }
+    REQUIRE_OK(status);
+    CHECK_OK(kiln_close(db));
+    embedded_close();
+}
+
+static void
+in_first_node(const char *script)
+{
+    char command[2048];
+
+    snprintf(command, sizeof(command), "cd '%s' && %s", test_path("node1"), script);
+    REQUIRE(system(command) == 0); /* NOLINT(cert-env33-c) */
+}
+
+static void
+sole_voter_continues_after_losing_the_end_of_its_log(void)
+{
+    kiln_options large_pages = {.size = sizeof(large_pages), .page_bytes = 65536};
+    kiln_stat stat = {.size = sizeof(stat)};
+
+    embedded_open();
+    embedded_options.database = &large_pages;
+    embedded_found(1);
+    CHECK(kiln_stat_get(embedded[0].db, &stat) == KILN_OK && stat.page_bytes != 65536);
+    write_on(0, put, 1);
+    embedded_stop(0);
+    in_first_node("cp -r log old && cp databases/shop*/position .");
+    embedded_restart(0);
+    write_on(0, put, 2);
+    embedded_stop(0);
+    in_first_node("rm -r log && mv old log && mv position databases/shop*/");
+    embedded_restart(0);
+    write_on(0, put, 3);
+    embedded_add(1);
+    embedded_check_equal(0);
+    CHECK(has(embedded[1].db, 2) && has(embedded[1].db, 3));
+    embedded_close();
 }
 
 static void
@@ -677,4 +821,7 @@ TEST_MAIN("cluster_databases", TEST(records_and_every_operation_reach_all_replic
           TEST(concurrent_writers_are_counted_exactly_through_changes_of_leader),
           TEST(databases_are_created_listed_and_dropped_on_any_member),
           TEST(embedded_database_and_backup_found_a_database),
+          TEST(read_replica_never_votes_until_it_is_promoted),
+          TEST(import_that_times_out_leaves_nothing),
+          TEST(sole_voter_continues_after_losing_the_end_of_its_log),
           TEST(node_outlives_the_bound_thread_that_opened_it))
