@@ -130,7 +130,7 @@ $(BUILD)/lib/libkiln.so: $(LIB_SHARED)
 
 $(BUILD)/bin/kiln: $(UTILS_OBJ) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(INTERNAL)
-$(BUILD)/bin/kilnd: $(KILND_OBJ) $(REPLICATION) $(INTERNAL)
+$(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 	@mkdir -p $(@D)
 	$(call say,LD,$@)

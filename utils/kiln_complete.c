@@ -9,6 +9,7 @@
 
 #include <string.h>
 
+#include "utils/base/kiln_address.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/kiln_table.h"
 
@@ -96,7 +97,8 @@ names_add(const struct utils_shell *shell, const char *dir,
         return;
     }
     options.flags = KILN_SECONDARY | KILN_NO_WARM;
-    if (db == NULL && dir != NULL && kiln_open(dir, &options, &own) == KILN_OK)
+    if (db == NULL && dir != NULL && !utils_is_url(dir) &&
+        kiln_open(dir, &options, &own) == KILN_OK)
         db = own;
     if (db != NULL && kiln_txn_begin(db, KILN_READ, &txn) == KILN_OK) {
         add(txn, choices);

@@ -3,7 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
+#include "utils/base/kiln_address.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_link.h"
 #include "utils/kiln_table.h"
 
 bool
@@ -204,6 +206,25 @@ output_finish(const struct utils_call *call, int result)
                           errno != 0 ? strerror(errno) : "a write failed");
 }
 
+/* With an address in place of DIR, most commands run in kilnd. */
+static int
+command_route(const struct utils_call *call)
+{
+    const struct utils_command *command = call->command;
+    bool served = (command->flags & (UTILS_SERVED_READ | UTILS_SERVED_WRITE)) != 0;
+    bool takes_dir = utils_synopsis(command, true) != utils_synopsis(command, false);
+    bool remote = call->shell != NULL
+                      ? call->shell->link != NULL && (takes_dir || served)
+                      : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
+
+    if (!remote || (command->flags & UTILS_TAKES_ADDRESS) != 0)
+        return command->run(call);
+    if (served)
+        return utils_link_run(call);
+    utils_complain(call, "this command needs a directory, not an address");
+    return UTILS_USAGE;
+}
+
 int
 utils_call_run(const struct utils_call *call)
 {
@@ -217,7 +238,7 @@ utils_call_run(const struct utils_call *call)
     if (utils_given(call, UTILS_HELP))
         utils_help_write(stdout, call->command, call->shell != NULL);
     else
-        result = call->command->run(call);
+        result = command_route(call);
     result = output_finish(call, result);
     utils_guard_end(&guards[0]);
     utils_guard_end(&guards[1]);

@@ -9,6 +9,7 @@
 
 #include "utils/base/kiln_terminal.h"
 #include "utils/kiln_complete.h"
+#include "utils/kiln_table.h"
 #include "utils/kiln_words.h"
 
 enum { HISTORY_LINES = 1000, CHOICES_SHOWN_MAX = 200 };
@@ -31,7 +32,8 @@ prompt_make(EditLine *line)
     if (shell->savepoints > 0)
         snprintf(editor->prompt, sizeof(editor->prompt), "kiln*%u> ", shell->savepoints);
     else
-        snprintf(editor->prompt, sizeof(editor->prompt), shell->txn != NULL ? "kiln*> " : "kiln> ");
+        snprintf(editor->prompt, sizeof(editor->prompt),
+                 utils_shell_in_txn(shell) ? "kiln*> " : "kiln> ");
     return editor->prompt;
 }
 

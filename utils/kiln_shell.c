@@ -7,13 +7,22 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_link.h"
 #include "utils/kiln_editor.h"
 #include "utils/kiln_table.h"
 #include "utils/kiln_words.h"
 
 /* ---- transactions ---------------------------------------------------------------------------- */
+
+bool
+utils_shell_in_txn(const struct utils_shell *shell)
+{
+    return shell->link != NULL ? utils_link_txn(shell->link) != UTILS_LINK_IDLE
+                               : shell->txn != NULL;
+}
 
 /* The transaction is gone. */
 static void
@@ -182,12 +191,13 @@ obstacle(const struct utils_call *call, const struct utils_words *words)
 {
     const char *file = call->values[UTILS_FILE];
     uint32_t flags = call->command->flags;
+    bool in_txn = utils_shell_in_txn(call->shell);
 
     if (utils_given(call, UTILS_HELP))
         return NULL;
-    if ((flags & UTILS_NOT_IN_TXN) != 0 && call->shell->txn != NULL)
+    if ((flags & UTILS_NOT_IN_TXN) != 0 && in_txn)
         return "a transaction is open; commit or abort it first";
-    if ((flags & UTILS_ONLY_IN_TXN) != 0 && call->shell->txn == NULL)
+    if ((flags & UTILS_ONLY_IN_TXN) != 0 && !in_txn)
         return "no transaction is open; see begin";
     if ((flags & UTILS_NAMES_INPUT) != 0 && call->argument_count == call->command->arguments_max) {
         file = call->arguments[call->argument_count - 1];
@@ -335,16 +345,18 @@ utils_shell(const struct utils_call *call)
         (utils_given(call, UTILS_MEMORY) || utils_given(call, UTILS_CREATE)))
         return utils_usage_fault(call, "--read-only needs an existing database");
     shell.dir = call->argument_count == 1 ? call->arguments[0] : memory;
-    result = database_open(&shell);
+    result = utils_is_url(shell.dir) ? utils_link_open(call, &shell.link) : database_open(&shell);
     if (result != UTILS_OK)
         return result;
     utils_interrupt_catch(SIGINT, false);
     result = at_terminal ? terminal_run(&shell) : script_run(&shell);
     utils_interrupt_forget();
-    if (shell.txn != NULL && shell.txn_writes) {
+    if ((shell.txn != NULL && shell.txn_writes) ||
+        (shell.link != NULL && utils_link_txn(shell.link) >= UTILS_LINK_WRITING)) {
         utils_complain(call, "the transaction was not committed; its changes are discarded");
         result = result != UTILS_OK ? result : UTILS_FAILED;
     }
+    utils_link_close(shell.link);
     kiln_txn_abort(shell.txn);
     txn_forget(&shell);
     status = shell.owns ? kiln_close(shell.db) : KILN_OK;

@@ -27,6 +27,9 @@ int utils_words_parse(struct utils_shell *shell, int count, char **words,
 /* Run it.  Output that cannot be written is an error of the command. */
 int utils_call_run(const struct utils_call *call);
 
+/* The shell has a transaction that the user has begun. */
+bool utils_shell_in_txn(const struct utils_shell *shell);
+
 /* The names of all commands, by subject. */
 void utils_overview(FILE *out, bool in_shell);
 

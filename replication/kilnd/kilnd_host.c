@@ -191,5 +191,6 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .reset_counts = host_reset_counts,
                                 .shutdown = host_shutdown,
                                 .database = host_database,
-                                .submit = host_submit};
+                                .submit = host_submit,
+                                .shells = &kilnd_shell_ops};
 }

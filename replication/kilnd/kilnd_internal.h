@@ -6,6 +6,7 @@
 #include "replication/host/host.h"
 #include "replication/kilnd/kilnd_forward.h"
 #include "replication/kilnd/kilnd_options.h"
+#include "replication/kilnd/kilnd_shells.h"
 #include "replication/kilnd/kilnd_workers.h"
 #include "replication/server/server.h"
 
@@ -22,6 +23,7 @@ struct kilnd {
     struct server *server;
     struct kilnd_forward *forward; /* NULL: there is no forwarding port */
     struct kilnd_workers workers;
+    struct kilnd_shells shells;
 };
 
 /* kilnd_host.c */

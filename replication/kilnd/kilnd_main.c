@@ -86,6 +86,7 @@ turn(void *context)
     struct kilnd *kilnd = context;
 
     kilnd_workers_finish(&kilnd->workers);
+    kilnd_shells_turn(&kilnd->shells);
     return forward_turn(kilnd, server_turn(kilnd->server));
 }
 
@@ -227,10 +228,13 @@ run(struct kilnd *kilnd)
     kilnd->log =
         (struct ftk_log){kilnd_log_write, log, (enum ftk_log_level)number(kilnd, KILND_LOG_LEVEL)};
     kilnd_workers_init(&kilnd->workers, kilnd->bell);
+    kilnd->shells =
+        (struct kilnd_shells){&kilnd->host, text(kilnd, KILND_DIR), kilnd->bell, NULL, 0};
     code = serve(kilnd);
     host_stop(&kilnd->host, "the node has stopped");
     kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
+    kilnd_shells_close(&kilnd->shells);
     kilnd_forward_stop(kilnd->forward);
     if (host_close(&kilnd->host, &stuck) != FTK_OK && code == EXIT_STOPPED)
         code = EXIT_FAILED;

@@ -149,6 +149,37 @@ out:
     return rc;
 }
 
+ftk_status
+batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out)
+{
+    struct batch_step step = {.txn = txn, .out = {bytes_out, false}};
+    struct kept kept = {0};
+    ftk_status rc;
+
+    ftk_buffer_clear(bytes_out);
+    rc = kept_find(id, &step, &kept);
+    return rc != FTK_OK ? rc : ftk_buffer_status(bytes_out);
+}
+
+ftk_status
+batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes)
+{
+    struct ftk_buffer reply = {0};
+    struct batch_step step = {.txn = txn, .out = {&reply, false}};
+    struct kept kept = {0};
+    ftk_status rc;
+
+    FTK_TRY(kept_find(id, &step, &kept));
+    ftk_buffer_clear(&reply);
+    ftk_buffer_add(&reply, bytes.bytes, bytes.size);
+    FTK_TRY(ftk_buffer_status(&reply));
+    rc = kept_store(id, &step, &kept);
+out:
+    ftk_buffer_release(&reply);
+    ftk_buffer_release(&step.text);
+    return rc;
+}
+
 /* ---- the transaction ---- */
 
 static ftk_status
@@ -270,8 +301,8 @@ out:
 /*
  * A savepoint copies pages on every replica, so the first attempt sets none.
  *
- * A writer may read commits that no quorum has confirmed.  The transaction therefore commits even if
- * all batches have failed, which confirms the state that caused their errors.
+ * A writer may read commits that no quorum has confirmed.  The transaction therefore commits even
+ * if all batches have failed, which confirms the state that caused their errors.
  */
 struct batch *
 batch_run_together(struct batch *first, kiln_db *db)

@@ -42,6 +42,11 @@ void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
  */
 struct batch *batch_run_together(struct batch *first, kiln_db *db);
 
+/* For a request that is not a batch: read or store the bytes kept under the request id of `id`.
+ * They are empty at first.  errors: FTK_STATE (the client has made a later request). */
+ftk_status batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out);
+ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes);
+
 /* ---- for batch_operations.c ---- */
 
 struct batch_step {

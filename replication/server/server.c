@@ -272,6 +272,7 @@ release_input(struct session *session)
     ftk_buffer_release(&session->gathered);
     session->giving = false;
     walk_move(session, NULL);
+    server__shell_close(session);
     server__transaction_end(session);
 }
 

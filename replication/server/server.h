@@ -16,6 +16,7 @@
 struct kiln_db;
 struct node;
 struct node_job;
+struct server_shell_ops;
 struct server;  /* opaque: server_open to server_close */
 struct session; /* opaque: one client's connection */
 
@@ -41,6 +42,7 @@ struct server_host {
      * the loop, before a turn.  Every submitted job has run before server_close. */
     ftk_status (*database)(void *context, uint32_t id, struct kiln_db **db_out);
     ftk_status (*submit)(void *context, struct node_job *job);
+    const struct server_shell_ops *shells; /* for KILN.SHELL; NULL: it is refused */
 };
 
 /* A number that is 0 gets the default. */

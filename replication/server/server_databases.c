@@ -106,6 +106,15 @@ database_find(struct command *command, const char *name, struct catalog_database
     return false;
 }
 
+uint32_t
+server__database_group(struct command *command, size_t n)
+{
+    char name[CATALOG_NAME_MAX + 1];
+    struct catalog_database entry;
+
+    return name_take(command, n, name) && database_find(command, name, &entry) ? entry.id : 0;
+}
+
 /* ---- KILN.DB ---- */
 
 static bool
@@ -407,9 +416,8 @@ hosted_build(const struct command *command, struct ftk_buffer *bytes)
     return hosted;
 }
 
-/* Returns false after writing the error. */
-static bool
-batch_admit(struct command *command, uint32_t group, bool writes, size_t bytes)
+bool
+server__database_serves(struct command *command, uint32_t group, bool writes)
 {
     struct server *server = command->server;
     struct node_group_status status;
@@ -424,10 +432,18 @@ batch_admit(struct command *command, uint32_t group, bool writes, size_t bytes)
         serves = status.role == NODE_LEADER;
     if (!serves)
         not_leader(server, command->out, group);
-    else if (server->batch_bytes + bytes > QUEUE_BYTES_MAX)
-        resp_error(command->out, "TRYAGAIN Too many batches are waiting");
-    else
+    return serves;
+}
+
+/* Returns false after writing the error. */
+static bool
+batch_admit(struct command *command, uint32_t group, bool writes, size_t bytes)
+{
+    if (!server__database_serves(command, group, writes))
+        return false;
+    if (command->server->batch_bytes + bytes <= QUEUE_BYTES_MAX)
         return true;
+    resp_error(command->out, "TRYAGAIN Too many batches are waiting");
     return false;
 }
 

@@ -108,6 +108,13 @@ struct progress {
     bool killed_itself;
     uint64_t database; /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
     uint64_t ask_ms;   /* when that change is proposed again */
+    bool confirmed;    /* by the read barrier of KILN.SHELL READ */
+};
+
+struct session_shell {
+    struct server_shell *host; /* NULL: there is none */
+    uint32_t group;
+    bool running, in_txn;
 };
 
 struct session {
@@ -143,6 +150,7 @@ struct session {
     uint64_t wait_ms; /* since then */
     struct progress progress;
     struct transaction transaction;
+    struct session_shell shell;
     struct session *walk; /* the last one that its CLIENT LIST or CLIENT KILL has seen */
     /* The rest of a reply that is made in steps; when its command has ended, it leaves in steps. */
     struct ftk_buffer gathered;
@@ -416,7 +424,19 @@ void server__db_create(struct command *command);
 void server__db_drop(struct command *command);
 void server__db_list(struct command *command);
 void server__batch(struct command *command);
+/* The group of the database that argument n names.  0: the error is written. */
+uint32_t server__database_group(struct command *command, size_t n);
+/* May this node serve the session's request?  If not, the error is written. */
+bool server__database_serves(struct command *command, uint32_t group, bool writes);
 void server__batches_start(struct server *server); /* the writing batches that have gathered */
+
+/* server_shell.c */
+void server__shell_input(struct command *command);
+void server__shell_read(struct command *command);
+void server__shell_write(struct command *command);
+void server__shell_more(struct command *command);
+void server__shell_cancel(struct command *command);
+void server__shell_close(struct session *session);
 
 /* server_kiln.c */
 void server__kiln_node(struct command *command);

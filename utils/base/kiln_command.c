@@ -10,7 +10,9 @@
 #include <unistd.h>
 
 #include "ftk/json.h"
+#include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 
 const struct utils_option_row utils_options[UTILS_OPTION_COUNT] = {
@@ -22,12 +24,19 @@ const struct utils_option_row utils_options[UTILS_OPTION_COUNT] = {
 /* What getopt_long returns for an argument; and for option 0, above all characters. */
 enum { GETOPT_ARGUMENT = 1, GETOPT_FIRST = 256 };
 
+static bool
+is_of_connecting(int option)
+{
+    return option == UTILS_USER || option == UTILS_PASSWORD_FILE || option == UTILS_TLS_CA ||
+           option == UTILS_TLS_CERT || option == UTILS_TLS_KEY;
+}
+
 /* They say how the database is opened, which a shell is told once for all its commands. */
 static bool
 is_of_opening(int option)
 {
     return option == UTILS_CACHE || option == UTILS_RFL_DIR || option == UTILS_STALE ||
-           option == UTILS_WAIT || option == UTILS_DURABILITY;
+           option == UTILS_WAIT || option == UTILS_DURABILITY || is_of_connecting(option);
 }
 
 bool
@@ -47,14 +56,20 @@ utils_command_takes(const struct utils_command *command, int option, bool in_she
     return option == UTILS_HELP;
 }
 
-/* Only the command's own, so that an abbreviation is judged among these. */
+/* Only the command's own, so that an abbreviation is judged among these.  The options of a
+ * connection are added only if there is an address. */
 static void
-long_options_make(const struct utils_call *call, struct option *options)
+long_options_make(const struct utils_call *call, int argc, char **argv, struct option *options)
 {
+    bool connects = false;
+
+    for (int i = 1; call->shell == NULL && i < argc; i++)
+        connects |= utils_is_url(argv[i]);
     for (int i = 0; i < UTILS_OPTION_COUNT; i++) {
         int argument = utils_options[i].argument != NULL ? required_argument : no_argument;
 
-        if (utils_command_takes(call->command, i, call->shell != NULL))
+        if (utils_command_takes(call->command, i, call->shell != NULL) ||
+            (connects && is_of_connecting(i)))
             *options++ = (struct option){utils_options[i].name, argument, NULL, GETOPT_FIRST + i};
     }
     *options = (struct option){NULL, 0, NULL, 0};
@@ -116,13 +131,19 @@ utils_help_write(FILE *out, const struct utils_command *command, bool in_shell)
 
 /* ---- messages and answers ------------------------------------------------------------------- */
 
+static bool
+user_is_in_shell(const struct utils_call *call)
+{
+    return call->shell != NULL && !(utils_is_served(call) && call->shell->service->single);
+}
+
 static void
 complaint_begin(const struct utils_call *call)
 {
     const char *name = call->command != NULL ? call->command->name : NULL;
 
     fflush(stdout);
-    if (call->shell == NULL)
+    if (!user_is_in_shell(call))
         fputs(name != NULL ? "kiln " : "kiln: ", stderr);
     else if (call->shell->line > 0)
         fprintf(stderr, "kiln shell: line %" PRIu64 ": ", call->shell->line);
@@ -148,7 +169,7 @@ utils_usage_fault(const struct utils_call *call, const char *words)
 {
     complaint_begin(call);
     fprintf(stderr, "%s%susage: ", words != NULL ? words : "", words != NULL ? "; " : "");
-    utils_synopsis_write(stderr, call->command, call->shell != NULL);
+    utils_synopsis_write(stderr, call->command, user_is_in_shell(call));
     fputc('\n', stderr);
     return UTILS_USAGE;
 }
@@ -257,7 +278,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
     struct option long_options[UTILS_OPTION_COUNT + 1];
     int option, end = 1; /* the arguments are gathered in argv, from 1 up to end */
 
-    long_options_make(call, long_options);
+    long_options_make(call, argc, argv, long_options);
     call->batch = 10000;
     for (int i = 0; call->shell != NULL && i < UTILS_OPTION_COUNT; i++)
         if (is_of_opening(i) || (i == UTILS_TIMEOUT && !call->shell->owns))
@@ -308,7 +329,7 @@ utils_call_parse(struct utils_call *call, int argc, char **argv)
 static int
 open_database(const struct utils_call *call, struct utils_session *session)
 {
-    const struct utils_shell *shell = call->shell;
+    struct utils_shell *shell = call->shell;
     kiln_options options =
         utils_open_options(call, utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0);
     kiln_status status;
@@ -317,7 +338,14 @@ open_database(const struct utils_call *call, struct utils_session *session)
         return utils_complain(call, "this shell is read-only");
     if (shell != NULL && session->kind == KILN_WRITE && shell->txn != NULL && !shell->txn_writes)
         return utils_complain(call, "this transaction is read-only");
+    if (utils_is_served(call) && session->kind == KILN_WRITE && shell->txn == NULL) {
+        if (!shell->service->may_write)
+            return utils_complain(call, "this shell is read-only");
+        if ((status = shell->service->begin(shell->service)) != KILN_OK)
+            return utils_fail(call, status, call->arguments[0]);
+    }
     if (shell != NULL && shell->db != NULL) {
+        session->served = utils_is_served(call) && shell->service->owns_txn ? shell : NULL;
         session->db = shell->db;
         session->db_lent = true;
         session->lent = shell->txn;
@@ -369,6 +397,35 @@ utils_txn_commit(struct utils_session *session)
     else if (session->lent == NULL)
         status = kiln_txn_commit(session->txn);
     session->txn = NULL;
+    return status;
+}
+
+kiln_status
+utils_batch_commit(struct utils_session *session, uint64_t count)
+{
+    struct utils_shell *shell = session->served;
+    kiln_status status = utils_txn_commit(session);
+
+    if (status != KILN_OK || shell == NULL)
+        return status;
+    status = shell->service->commit(shell->service, count);
+    session->lent = shell->txn;
+    return status;
+}
+
+uint64_t
+utils_batch_resumed(const struct utils_session *session)
+{
+    return session->served != NULL ? session->served->service->resumed : 0;
+}
+
+kiln_status
+utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size, kiln_coll *coll_out)
+{
+    kiln_status status = kiln_coll_next(txn, after, name, name_size, coll_out);
+
+    if (status == KILN_OK && utils_thread != NULL && strcmp(name, "kiln.requests") == 0)
+        status = kiln_coll_next(txn, *coll_out, name, name_size, coll_out);
     return status;
 }
 
@@ -427,9 +484,9 @@ utils_end(const struct utils_call *call, struct utils_session *session, int resu
     else
         utils_txn_abort(session);
     if (status != KILN_OK)
-        result = utils_fail(call, status,
-                            session->lent != NULL || status == KILN_CANCELED ? call->arguments[0]
-                                                                             : "commit");
+        result = utils_fail(
+            call, status,
+            utils_in_shell_txn(session) || status == KILN_CANCELED ? call->arguments[0] : "commit");
     status = session->db_lent ? KILN_OK : kiln_close(session->db);
     if (status != KILN_OK && result == UTILS_OK)
         result = utils_fail(call, status, "close");

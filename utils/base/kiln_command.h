@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #include "ftk/number.h"
+#include "ftk/status.h"
 #include "kiln.h"
 
 enum utils_exit {
@@ -52,6 +53,10 @@ enum { /* utils_command.flags */
        UTILS_READS_INPUT = 16,
        UTILS_OWNS_TERMINAL = 32, /* its output goes through no guard (kiln_terminal.h) */
        UTILS_NAMES_INPUT = 64,   /* its optional last argument is a file to read instead */
+       /* With an address in place of DIR: */
+       UTILS_SERVED_READ = 1 << 16,   /* kilnd runs it; it must open no file (kiln_serve.h) */
+       UTILS_SERVED_WRITE = 1 << 17,  /* the same, on the leader and with a request id */
+       UTILS_TAKES_ADDRESS = 1 << 18, /* it runs in this process, and handles the address */
 };
 
 struct utils_command {
@@ -64,6 +69,19 @@ struct utils_command {
     uint32_t flags;
 };
 
+/* What kilnd adds to a shell while it runs a client's command (utils/kiln_serve.h). */
+struct utils_service {
+    bool single; /* the client was given it on the command line, not in a shell */
+    bool may_write;
+    bool owns_txn;    /* the shell's transaction is the server's, not the user's */
+    uint64_t resumed; /* items that earlier attempts of a load have committed */
+    /* Both leave a new write transaction in the shell.  `count` includes the resumed items. */
+    ftk_status (*begin)(struct utils_service *service);
+    ftk_status (*commit)(struct utils_service *service, uint64_t count);
+};
+
+struct utils_link;
+
 /* What a shell keeps between its commands. */
 struct utils_shell {
     const struct utils_call *call; /* the command line that has begun it */
@@ -75,6 +93,8 @@ struct utils_shell {
     uint32_t savepoints; /* those that the user has set */
     uint64_t line;       /* of a script, from 1; 0 at a terminal */
     bool ended;
+    struct utils_link *link;       /* to the database, if DIR is an address */
+    struct utils_service *service; /* in kilnd */
 };
 
 /* A command line, understood. */
@@ -94,6 +114,12 @@ static inline bool
 utils_given(const struct utils_call *call, enum utils_option option)
 {
     return call->values[option] != NULL;
+}
+
+static inline bool
+utils_is_served(const struct utils_call *call)
+{
+    return call->shell != NULL && call->shell->service != NULL;
 }
 
 /* The value of an option as a number; *number_inout stays when the option is not given.  false:
@@ -145,7 +171,15 @@ struct utils_session {
     uint32_t kind;
     bool db_lent;   /* by the shell */
     kiln_txn *lent; /* the shell's, or NULL; in it a savepoint stands for a write transaction */
+    struct utils_shell *served; /* NULL unless `lent` is kilnd's own transaction */
 };
+
+/* The session is inside a transaction that the user has begun. */
+static inline bool
+utils_in_shell_txn(const struct utils_session *session)
+{
+    return session->lent != NULL && session->served == NULL;
+}
 
 /* kind: KILN_READ (as utils_open_reading opens it) or KILN_WRITE.  Reports errors. */
 int utils_begin(const struct utils_call *call, uint32_t kind, struct utils_session *session_out);
@@ -164,6 +198,14 @@ int utils_end_with(const struct utils_call *call, struct utils_session *session,
 kiln_status utils_txn_begin(struct utils_session *session);
 kiln_status utils_txn_commit(struct utils_session *session);
 void utils_txn_abort(struct utils_session *session);
+/* As utils_txn_commit, for a load that has now stored `count` items in all.  After a failover the
+ * load runs again, and must skip as many items as utils_batch_resumed returns. */
+kiln_status utils_batch_commit(struct utils_session *session, uint64_t count);
+uint64_t utils_batch_resumed(const struct utils_session *session);
+
+/* As kiln_coll_next.  In kilnd it skips the collection of request ids. */
+kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size,
+                            kiln_coll *coll_out);
 
 /* As kiln_tasks_wait; Ctrl-C in a shell ends it with KILN_CANCELED. */
 kiln_status utils_tasks_wait(kiln_db *db, uint32_t timeout_ms);

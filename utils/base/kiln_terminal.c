@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "utils/base/kiln_streams.h"
+
 #include "ftk/text.h"
 
 /* ---- the guard ------------------------------------------------------------------------------- */
@@ -123,13 +125,13 @@ utils_interrupt_catch(int number, bool once)
 bool
 utils_interrupted(void)
 {
-    return interrupted;
+    return utils_thread != NULL ? *utils_thread->interrupted : interrupted;
 }
 
 ftk_status
 utils_interrupt_status(void)
 {
-    return interrupted ? FTK_FAIL(FTK_CANCELED, "interrupted") : FTK_OK;
+    return utils_interrupted() ? FTK_FAIL(FTK_CANCELED, "interrupted") : FTK_OK;
 }
 
 void

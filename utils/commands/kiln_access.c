@@ -197,8 +197,9 @@ put_file(const struct utils_call *call, const struct utils_session *session, kil
     if (utils_given(call, UTILS_INSERT) &&
         kiln_value_size(session->txn, session->coll, key.data, key.size, &size) == KILN_OK)
         return access_fail(call, KILN_EXISTS);
-    source.in =
-        strcmp(call->values[UTILS_FILE], "-") == 0 ? stdin : fopen(call->values[UTILS_FILE], "rb");
+    source.in = strcmp(call->values[UTILS_FILE], "-") == 0 || utils_is_served(call)
+                    ? stdin
+                    : fopen(call->values[UTILS_FILE], "rb");
     if (source.in == NULL)
         return utils_complain(call, "%s: %s", call->values[UTILS_FILE], strerror(errno));
     result = put_source(call, session, key, &source);

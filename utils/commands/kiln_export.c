@@ -211,7 +211,7 @@ collections_visit(struct export *export,
     kiln_coll coll = 0;
     ftk_status rc;
 
-    while ((rc = kiln_coll_next(export->txn, coll, name, sizeof(name), &coll)) == FTK_OK)
+    while ((rc = utils_coll_next(export->txn, coll, name, sizeof(name), &coll)) == FTK_OK)
         FTK_TRY(visit(export, coll, name));
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;

@@ -11,6 +11,7 @@
 
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_room.h"
+#include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/commands/kiln_export.h"
 #include "utils/formats/kiln_export_format.h"
@@ -466,7 +467,7 @@ utils_import(const struct utils_call *call)
     ftk_status status;
     int result;
 
-    if (isatty(STDIN_FILENO)) {
+    if (utils_is_terminal(STDIN_FILENO)) {
         utils_complain(call, "cannot read an export from a terminal: redirect standard input");
         return UTILS_USAGE;
     }

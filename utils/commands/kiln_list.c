@@ -95,7 +95,7 @@ collections_list(struct list *list)
     struct row row = {.kind = "collection", .name = name};
     ftk_status rc;
 
-    while ((rc = kiln_coll_next(list->txn, row.coll, name, sizeof(name), &row.coll)) == FTK_OK) {
+    while ((rc = utils_coll_next(list->txn, row.coll, name, sizeof(name), &row.coll)) == FTK_OK) {
         FTK_TRY(kiln_coll_count(list->txn, row.coll, &row.count));
         row.object =
             json_pack("{so so}", "name", ftk_json_text(name), "keys", ftk_json_count(row.count));

@@ -254,7 +254,10 @@ load_item(struct load *load, char *line, size_t size, char *tab)
                                            "t, n, r or xHH");
     contents_add(&load->contents, line, key_size);
     contents_add(&load->contents, tab + 1, value_size);
-    load->contents.count++;
+    if (++load->contents.count <= utils_batch_resumed(load->session)) {
+        load->committed = load->contents.count;
+        return UTILS_OK;
+    }
     status = kiln_put(load->session->txn, load->session->coll, line, key_size, tab + 1, value_size,
                       flags);
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
@@ -286,7 +289,7 @@ load_line(struct load *load, char *line, size_t size, bool whole)
 static int
 load_commit(struct load *load)
 {
-    kiln_status status = utils_txn_commit(load->session);
+    kiln_status status = utils_batch_commit(load->session, load->contents.count);
 
     load->in_doubt = status == KILN_FAILED ? load->contents.count - load->committed : 0;
     if (status == KILN_OK) {
@@ -302,7 +305,7 @@ batch_is_full(const struct load *load)
 {
     return load->contents.count > load->committed &&
            load->contents.count % load->call->batch == 0 &&
-           ((!load->marked && load->session->lent == NULL) ||
+           ((!load->marked && !utils_in_shell_txn(load->session)) ||
             utils_given(load->call, UTILS_BATCH)) &&
            !load->ended;
 }

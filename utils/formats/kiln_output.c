@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "utils/base/kiln_streams.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
 
@@ -43,7 +44,7 @@ utils_output_options(const struct utils_call *call, struct utils_output *output)
                                     .escape_formulas = utils_given(call, UTILS_ESCAPE_FORMULAS)};
     if (csv)
         output->form = UTILS_FORM_CSV;
-    else if (human || (!json && isatty(STDOUT_FILENO)))
+    else if (human || (!json && utils_is_terminal(STDOUT_FILENO)))
         output->form = UTILS_FORM_TABLE;
     if (csv + json + human > 1)
         fault = "specify only one of --csv, --json and --human";

@@ -11,6 +11,7 @@
 #include "ftk/json.h"
 #include "utils/base/kiln_command.h"
 #include "utils/base/kiln_progress.h"
+#include "utils/base/kiln_streams.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/kiln_input.h"
@@ -74,7 +75,7 @@ progress_show(void *context, uint64_t done, uint64_t total)
 {
     struct load *load = context;
 
-    if (!load->progress.wanted && load->options.infer && isatty(STDERR_FILENO))
+    if (!load->progress.wanted && load->options.infer && utils_is_terminal(STDERR_FILENO))
         load->progress.wanted = (total > done ? total : done) >= PROGRESS_BYTES_MIN;
     if (total > 0) {
         utils_progress_show(&load->progress, done, total);
@@ -134,7 +135,7 @@ options_take(struct load *load, const char *path)
 static ftk_status
 batch_commit(struct load *load)
 {
-    ftk_status rc = utils_txn_commit(&load->session);
+    ftk_status rc = utils_batch_commit(&load->session, load->done);
 
     if (rc == FTK_FAILED)
         return utils_error_at(rc, "the next %" PRIu64 " are either all committed or all absent",
@@ -158,6 +159,10 @@ records_store(struct load *load)
         load->done++;
         if (load->dry_run)
             continue;
+        if (load->done <= utils_batch_resumed(&load->session)) {
+            load->committed = load->done;
+            continue;
+        }
         rc = id == 0 || insert
                  ? kiln_record_add(load->session.txn, load->container, record, &id)
                  : kiln_record_upsert(load->session.txn, load->container, id, record, NULL);
@@ -278,7 +283,7 @@ utils_record_load(const struct utils_call *call)
 {
     const char *path = call->argument_count > 2 ? call->arguments[2] : NULL;
     struct load load = {.call = *call, .dry_run = utils_given(call, UTILS_DRY_RUN)};
-    bool named = path != NULL && strcmp(path, "-") != 0;
+    bool named = path != NULL && strcmp(path, "-") != 0 && !utils_is_served(call);
     int fd, result;
 
     if (path != NULL)

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/kilnd/kilnd_shells.h -- the threads that run commands of the kiln program.  Each
+ * shell has its own, because a command waits for its client.  The loop makes all calls.
+ */
+#ifndef REPLICATION_KILND_SHELLS_H
+#define REPLICATION_KILND_SHELLS_H
+
+#include "replication/host/host.h"
+#include "replication/server/server_shell.h"
+
+struct kilnd_shells {
+    struct host *host;
+    const char *dir; /* for temporary files */
+    int bell;
+    struct server_shell *first; /* also those that are closed, until their threads have ended */
+    size_t count;
+};
+
+/* The context of its `open` is a struct kilnd. */
+extern const struct server_shell_ops kilnd_shell_ops;
+
+/* Call in each turn.  It frees closed shells, and ends idle writers on a deposed leader. */
+void kilnd_shells_turn(struct kilnd_shells *shells);
+/* After server_close.  It waits for the threads. */
+void kilnd_shells_close(struct kilnd_shells *shells);
+
+#endif

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_shell.c -- KILN.SHELL: commands of the kiln program.
+ *
+ * A command hands its request to the session's shell, and then runs again until the shell has a
+ * reply.  The shell exists only while it has a request, input or a transaction.
+ */
+#include "replication/server/server_shell.h"
+
+#include <string.h>
+
+#include "replication/server/server_internal.h"
+
+enum { REPLY_MS = 1000 }; /* so that the client can distinguish a slow command from a dead node */
+
+void
+server__shell_close(struct session *session)
+{
+    if (session->shell.host != NULL)
+        session->server->options.host.shells->close(session->shell.host);
+    session->shell = (struct session_shell){0};
+}
+
+static void
+reply_await(struct command *command)
+{
+    struct session *session = command->session;
+    struct server *server = command->server;
+    enum shell_state state;
+
+    if (!session->waiting)
+        session->wait_ms = server->now_ms;
+    state = server->options.host.shells->reply(
+        session->shell.host, server->now_ms - session->wait_ms >= REPLY_MS, command->out);
+    command->again = session->waiting = state == SHELL_SILENT;
+    session->shell.running = state <= SHELL_RUNNING;
+    if (state == SHELL_IN_TXN)
+        session->shell.in_txn = true;
+    if (state == SHELL_ENDED)
+        server__shell_close(session);
+}
+
+static void
+barrier_done(struct node_request *request)
+{
+    struct call *call = (struct call *)(void *)request;
+
+    call->session->progress.confirmed = request->outcome == NODE_DONE;
+    server__own_call_end(call);
+}
+
+/* A linearizable read passes the node's read barrier.  Returns false if it waits or is answered. */
+static bool
+barrier_pass(struct command *command, uint32_t group)
+{
+    struct progress *progress = &command->session->progress;
+    struct call *call;
+
+    if (progress->accepted) {
+        if (!progress->confirmed)
+            resp_error(command->out, "TRYAGAIN The leader is changing");
+        return progress->confirmed;
+    }
+    if ((call = server__own_call_begin(command, (struct ftk_buffer){0})) == NULL)
+        return false;
+    progress->accepted = command->again = call->silent = true;
+    call->request = (struct node_request){
+        .kind = NODE_READ, .group = group, .done = barrier_done, .client = command->session};
+    if (node_submit(command->server->options.node, &call->request)) {
+        command->server->submitted = true;
+    } else {
+        server__own_call_end(call);
+        command->stepping = true;
+    }
+    return false;
+}
+
+/* Returns false if the command waits or is answered. */
+static bool
+shell_prepare(struct command *command, enum shell_kind kind)
+{
+    const struct server_host *host = &command->server->options.host;
+    struct session *session = command->session;
+    struct session_shell *shell = &session->shell;
+    uint32_t group;
+
+    if (host->shells == NULL || shell->running) {
+        resp_error(command->out, shell->running ? "STATE a command is still running"
+                                                : "ERR this node runs no commands");
+        return false;
+    }
+    if ((group = server__database_group(command, 2)) == 0)
+        return false;
+    if (shell->host != NULL && shell->group != group) {
+        resp_error(command->out, "STATE the connection is using another database");
+        return false;
+    }
+    if (shell->in_txn)
+        return true;
+    if (!server__database_serves(command, group, kind != SHELL_READ) ||
+        (kind == SHELL_READ && !session->read_only && !barrier_pass(command, group)))
+        return false;
+    if (shell->host == NULL && host->shells->open(host->context, group, &shell->host) != FTK_OK) {
+        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+        return false;
+    }
+    shell->group = group;
+    return true;
+}
+
+/* Returns false after writing the error. */
+static bool
+request_build(struct command *command, struct shell_request *request)
+{
+    _Static_assert(sizeof(request->client) == REQUEST_CLIENT_MAX, "KILN.ONCE checks the size");
+
+    request->client_size = command->head.client.size;
+    request->sequence = command->head.sequence;
+    if (request->client_size > 0)
+        memcpy(request->client, command->head.client.bytes, request->client_size);
+    for (size_t n = 3; n < command->count; n++, request->count++) {
+        struct ftk_span word = command->arguments[n].bytes;
+
+        ftk_buffer_add(&request->bytes, word.bytes, word.size);
+        if (request->kind == SHELL_INPUT)
+            break;
+        if (word.size > 0 && memchr(word.bytes, 0, word.size) != NULL) {
+            resp_error(command->out, "INVALID a word must not contain a zero byte");
+            return false;
+        }
+        ftk_buffer_u8(&request->bytes, 0);
+    }
+    if (request->bytes.failed)
+        resp_error(command->out, "NOMEM out of memory for the request");
+    return !request->bytes.failed;
+}
+
+static void
+request_run(struct command *command, enum shell_kind kind)
+{
+    struct session *session = command->session;
+    struct shell_request request = {.kind = kind};
+
+    if (!session->waiting) {
+        if (!shell_prepare(command, kind))
+            return;
+        if (!request_build(command, &request)) {
+            ftk_buffer_release(&request.bytes);
+            server__shell_close(session);
+            return;
+        }
+        command->server->options.host.shells->submit(session->shell.host, request);
+    }
+    reply_await(command);
+}
+
+void
+server__shell_input(struct command *command)
+{
+    request_run(command, SHELL_INPUT);
+}
+
+void
+server__shell_read(struct command *command)
+{
+    request_run(command, SHELL_READ);
+}
+
+void
+server__shell_write(struct command *command)
+{
+    request_run(command, SHELL_WRITE);
+}
+
+void
+server__shell_more(struct command *command)
+{
+    if (command->session->shell.running)
+        reply_await(command);
+    else
+        resp_error(command->out, "STATE no command is running");
+}
+
+void
+server__shell_cancel(struct command *command)
+{
+    if (command->session->shell.running)
+        command->server->options.host.shells->cancel(command->session->shell.host);
+    server__shell_more(command);
+}

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_shell.h -- what the host provides for KILN.SHELL.
+ *
+ * A *shell* runs commands of the kiln program on one database, on a thread of the host.  It takes
+ * one request at a time.  The loop makes all calls, and none of them waits.
+ */
+#ifndef REPLICATION_SERVER_SHELL_H
+#define REPLICATION_SERVER_SHELL_H
+
+#include "replication/resp/resp_write.h"
+
+struct server_shell; /* the host's */
+
+enum shell_kind { SHELL_INPUT, SHELL_READ, SHELL_WRITE };
+
+struct shell_request {
+    enum shell_kind kind;
+    struct ftk_buffer bytes; /* the input, or else words that each end with a zero byte */
+    size_t count;            /* of the words */
+    uint8_t client[64];      /* with `sequence`, the request id */
+    size_t client_size;      /* 0: there is none */
+    uint64_t sequence;
+};
+
+enum shell_state {
+    SHELL_SILENT,  /* no reply is written yet */
+    SHELL_RUNNING, /* the reply has a part of the output */
+    SHELL_HOLDING, /* the request has finished, and the shell holds input */
+    SHELL_IN_TXN,  /* it has finished, and a transaction is open */
+    SHELL_ENDED,   /* it has finished or failed, and the shell can be closed */
+};
+
+struct server_shell_ops {
+    ftk_status (*open)(void *context, uint32_t group, struct server_shell **shell_out);
+    void (*submit)(struct server_shell *shell, struct shell_request request); /* moves its bytes */
+    /* Write the reply if the request has finished, much output waits, or the reply is `due`. */
+    enum shell_state (*reply)(struct server_shell *shell, bool due, struct resp_out out);
+    void (*cancel)(struct server_shell *shell); /* interrupts the command */
+    void (*close)(struct server_shell *shell);  /* at any time; it aborts the transaction */
+};
+
+#endif

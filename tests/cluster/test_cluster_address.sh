@@ -1,0 +1,198 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The kiln command with an address: it prints what it prints for a directory, and survives failovers.
+set -u
+# shellcheck source=/dev/null
+. "$(dirname "$(realpath "$0")")/support/nodes.sh"
+kiln=$KILN_BUILD/bin/kiln
+
+for node in 0 1 2; do
+    [ $node = 0 ] && new=(--new) || new=()
+    node_start $node "${new[@]}" --election 2s
+done
+nodes_join 0 1 2
+nodes=kiln://$(address 1),$(address 2),$(address 0)
+
+# ---- the same output ----
+
+printf 'name;age;born\nAda;36;1815-12-10\n"Bo;b";41;1900-01-02\n' >people.csv
+seq 30000 | sed 's/.*/key&\tvalue &/' >pairs.txt
+seq 400000 >large.txt
+cat >script.txt <<'END'
+begin
+put c in-txn 1
+savepoint
+put c undone 1
+rollback
+record put p '{"name":"Ada"}'
+record put p '{"name":"Eve"}'
+get c in-txn
+index wait
+commit
+commit
+begin
+delete c in-txn
+abort
+begin --read-only
+put c no 1
+scan c --keys
+abort
+record load q people.csv
+load c < pairs.txt
+dump c > shell.dump
+count c
+scan
+version
+begin
+put c discarded 1
+END
+
+k() {
+    echo "> $*"
+    "$kiln" "${@/#DB/$db}" 2>&1
+    echo "exit status $?"
+}
+
+commands() {
+    k put DB c key value --create
+    k put DB c key other --insert
+    k put DB c --hex -- 2d00 ff0a
+    k put DB missing key value
+    k put DB c key
+    k put DB big key --file large.txt --create
+    k put DB big key --file absent.txt
+    k get DB big key --raw | cksum
+    k get DB c key
+    k get DB c absent
+    k get DB c --hex zz
+    k scan DB c --json
+    k scan DB c --reverse --limit 1
+    k load DB many --create <pairs.txt
+    { head -n 15000 pairs.txt && echo broken; } | k load DB part --create
+    k count DB part
+    k delete DB many --prefix key2
+    k delete DB many absent
+    "$kiln" dump "$db" many | tee many.dump | cksum
+    k load DB again --create <many.dump
+    head -n 100 many.dump | k load DB cut --create
+    k collection rename DB again twice
+    k collection clear DB part
+    k collection drop DB big
+    k record load DB p people.csv --dry-run
+    k record load DB p people.csv
+    echo '{"name":"Cy","home":{"city":"Oslo"},"tags":["a","b"]}' | k record load DB p --create
+    printf '{"name":"Di"}\n{"name":\n' | k record load DB p --batch 1
+    k container define DB p --versions
+    k field define DB note:text --container p
+    k index define DB by_name p name --unique
+    k index define DB by_city p home.city age:desc --background
+    k index wait DB by_city
+    k index status DB by_city
+    k record put DB p '{"name":"Fay","note":"=1"}' --json
+    k record patch DB p 1 age+=1 'tags[+]=x'
+    k record patch DB p 1 age=1 --if-version 99
+    k record get DB p 1 3 99
+    k record show DB p 3
+    k record delete DB p 2
+    k index search DB by_name --from B --limit 1
+    k index search DB by_city Oslo --human
+    k index count DB by_name
+    k record dump DB p --csv --fields name,age,note --escape-formulas
+    k field rename DB age years
+    k index drop DB by_city
+    k shell DB --keep-going <script.txt
+    cksum shell.dump
+    echo 'put c a b' | k shell DB --read-only
+    k list DB
+    "$kiln" export "$db" | k import DB2 --create
+    k import DB2 <pairs.txt
+    k list DB2 --json
+    k record dump DB2 p
+    k record put DB p '{"name":"Ada"}'
+}
+
+db=dir-db && commands | sed "s|$db|DB|g" >dir.txt
+db=$nodes/shop && commands | sed "s|$db|DB|g" >address.txt
+diff dir.txt address.txt || fail "an address and a directory differ"
+grep -q '"name":"Fay"' address.txt || fail "the commands did not run"
+
+# ---- what is refused ----
+
+says() { # TEXT ARGUMENT...
+    local output
+    ! output=$("$kiln" "${@:2}" 2>&1) && [[ $output = *"$1"* ]] || fail "kiln ${*:2}: $output"
+}
+says 'needs a directory, not an address' compact "$db"
+says '--cache needs a directory' list "$db" --cache 8M
+says 'there is no database absent' list "$nodes/absent"
+says 'must end with /DATABASE' list "$nodes"
+says 'is not HOST:PORT' list kiln://host/shop
+
+leader() { # prints the node that leads shop
+    local node
+    for node in "${!pids[@]}"; do
+        [[ $(ask "$node" kiln.db list) = *shop$'\n'$(address "$node")* ]] && echo "$node" && return
+    done
+    return 1
+}
+served() { ask "$(leader)" kiln.shell write shop "$db" -1 0 "$@"; }
+
+# The server opens no file that a client names.
+served put c file --file "$PWD/pairs.txt" >/dev/null
+[ -z "$("$kiln" get "$db" c file)" ] || fail "the server has read a client's file"
+[[ $(served backup "$PWD/stolen") = *'needs a directory'* && ! -e stolen ]] || fail "backup"
+[[ $(ask "$(leader)" kiln.shell read shop "$db" -1 0 put c a b) = *read-only* ]] || fail "READ writes"
+
+# A repeated request prints the same, and changes nothing.
+once() { ask "$(leader)" kiln.once me 1 kiln.shell write shop "$db" -1 0 record put p '{}'; }
+count=$("$kiln" count "$db" p)
+[ "$(once)" = "$(once)" ] || fail "a repeated request differs"
+[ "$("$kiln" count "$db" p)" = $((count + 1)) ] || fail "a repeated request ran again"
+
+# ---- failovers ----
+
+restart_leader() {
+    local node
+    soon leader >/dev/null
+    node=$(leader)
+    kill -9 "${pids[node]}"
+    wait "${pids[node]}" 2>/dev/null
+    node_start "$node" --election 2s
+}
+has_records() { [ "$("$kiln" count "$db" events 2>/dev/null)" -gt "$1" ] 2>/dev/null; }
+
+# A load from a pipe, through the address of a leader that dies, stores each record once.
+seq 20000 | sed 's/.*/{"n":&}/' |
+    "$kiln" record load "kiln://$(address "$(leader)")/shop" events --create --batch 50 \
+        >load.txt 2>load.log &
+load=$!
+soon has_records 0
+restart_leader
+wait $load || fail "the load failed"
+[ "$(cat load.txt)" = 20000 ] || fail "the load reports $(cat load.txt) records"
+"$kiln" record dump "$db" events --csv --fields n | tr -d '\r' | cmp - <(echo n && seq 20000) ||
+    fail "records are missing or repeated"
+
+# A transaction ends with its leader, and no later command of it takes effect.
+mkfifo lines
+"$kiln" shell "$db" --keep-going <lines >shell.txt 2>&1 &
+shell=$!
+exec 3>lines
+printf 'begin\nput c lost 1\nget c lost\n' >&3
+soon grep -q 1 shell.txt
+restart_leader 3>&-
+printf 'put c lost2 1\nput c lost3 1\ncommit\nput c after 1\n' >&3
+exec 3>&-
+wait $shell && fail "the shell reports no failure"
+[ "$(grep -c 'transaction is lost' shell.txt)" = 3 ] || fail "$(cat shell.txt)"
+[ "$("$kiln" count "$db" c --prefix lost)/$("$kiln" get "$db" c after)" = 0/1 ] || fail "lost writes"
+
+# A node stops cleanly while a client holds a transaction and does not read.
+(echo begin && echo 'dump many' && exec sleep 60) >lines &
+holder=$!
+# shellcheck disable=SC2216
+"$kiln" shell "$db" <lines 2>/dev/null | { head -c 1 >begun.txt && exec sleep 60; } &
+reader=$!
+soon test -s begun.txt
+node_stop "$(leader)"
+kill $holder $reader

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/cluster/kiln_link.h -- runs commands on a replicated database.
+ *
+ * The database's leader executes the command (utils/kiln_serve.h).  A *link* sends it the words and
+ * the input, and prints the output.  It follows the leader, and repeats a command under the same
+ * request id until the outcome is known.
+ */
+#ifndef UTILS_KILN_LINK_H
+#define UTILS_KILN_LINK_H
+
+#include "utils/base/kiln_command.h"
+
+enum utils_link_txn {
+    UTILS_LINK_IDLE,
+    UTILS_LINK_READING,
+    UTILS_LINK_WRITING,
+    UTILS_LINK_LOST, /* it ended with its connection; commands fail until commit or abort */
+};
+
+/* Check that the database at the call's first argument can be reached, for a shell.  With --create,
+ * create it.  Reports errors, and returns an exit status. */
+int utils_link_open(const struct utils_call *call, struct utils_link **link_out);
+void utils_link_close(struct utils_link *link); /* NULL is allowed */
+enum utils_link_txn utils_link_txn(const struct utils_link *link);
+
+/* Run a command through its shell's link, or else through a link of its own. */
+int utils_link_run(const struct utils_call *call);
+
+#endif
