@@ -73,6 +73,9 @@ typedef struct kiln_node_options {
     void (*log)(void *context, kiln_log_level level, const char *text);
     void *context;
     kiln_log_level log_level;
+    /* Paths of PEM files; set all three or none.  With them, nodes use TLS 1.3 and accept only
+     * certificates from this CA.  The certificate must name the host of `announce`. */
+    const char *tls_ca, *tls_cert, *tls_key;
 } kiln_node_options;
 #define KILN_NODE_OPTIONS_INIT {.size = sizeof(kiln_node_options)}
 static inline void kiln_node_options_init(kiln_node_options *options) { KILN_SIZED(options); }
@@ -95,6 +98,15 @@ KILN_API kiln_status kiln_node_open(const char *path, const kiln_node_options *o
  * error the node is freed, and no acknowledged commit is lost.
  */
 KILN_API kiln_status kiln_node_close(kiln_node *node);
+
+/*
+ * Read the TLS files again.  New connections use them.  An open connection is closed if the new CA
+ * does not accept its other end.
+ *
+ * errors: KILN_INVALID (a file is unusable, or the certificate is not valid; the old ones stay in
+ * use), KILN_STATE (the node does not use TLS), KILN_NOMEM.
+ */
+KILN_API kiln_status kiln_node_reload(kiln_node *node);
 
 /* The last failure of a call that waits for the cluster, in any thread: like kiln_db_error. */
 KILN_API const kiln_error *kiln_node_error(kiln_node *node);

@@ -244,7 +244,9 @@ net_authenticate(redisContext *connection, const char *address, const char *user
 
     if (reply == NULL)
         return net_failure(connection, address);
-    if (is_error(reply, "WRONGPASS"))
+    if (is_error(reply, "NOTMEMBER")) /* it has no users yet, and gives its identity to anyone */
+        rc = FTK_OK;
+    else if (is_error(reply, "WRONGPASS"))
         rc = FTK_FAIL(FTK_INVALID, "%s rejected the %spassword", address,
                       user != NULL ? "user or the " : "");
     else if (is_error(reply, "TRYAGAIN") || is_error(reply, "CLUSTERDOWN") ||

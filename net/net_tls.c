@@ -81,26 +81,35 @@ is_for_node(X509 *certificate)
            X509_check_purpose(certificate, X509_PURPOSE_SSL_CLIENT, 0) == 1;
 }
 
+/* Returns X509_V_OK, or why the context's CA does not accept the certificate. */
+static long
+verification(SSL_CTX *context, X509 *certificate, STACK_OF(X509) * chain)
+{
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    long result = X509_V_ERR_OUT_OF_MEM;
+
+    if (check != NULL &&
+        X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), certificate, chain))
+        result = X509_verify_cert(check) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(check);
+    X509_STORE_CTX_free(check);
+    ERR_clear_error();
+    return result;
+}
+
 ftk_status
 net_tls_check_node(SSL_CTX *context)
 {
     X509 *own = SSL_CTX_get0_certificate(context);
-    X509_STORE_CTX *check = X509_STORE_CTX_new();
     STACK_OF(X509) *chain = NULL;
-    ftk_status rc = FTK_OK;
+    long result;
 
     SSL_CTX_get0_chain_certs(context, &chain);
-    if (check == NULL || !X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), own, chain))
-        rc = FTK_FAIL(FTK_NOMEM, "out of memory for checking the TLS certificate");
-    else if (X509_verify_cert(check) != 1)
-        rc = FTK_FAIL(FTK_INVALID, "this node's TLS certificate is not valid: %s",
-                      X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
-    else if (!is_for_node(own))
-        rc = FTK_FAIL(FTK_INVALID, "this node's TLS certificate is not valid: it must allow both "
-                                   "server and client authentication");
-    X509_STORE_CTX_free(check);
-    ERR_clear_error();
-    return rc;
+    result = verification(context, own, chain);
+    if (result == X509_V_OK && is_for_node(own))
+        return FTK_OK;
+    return FTK_FAIL(FTK_INVALID, "this node's TLS certificate is not valid: %s",
+                    result != X509_V_OK ? X509_verify_cert_error_string(result)
+                                        : "it must allow server and client authentication");
 }
 
 bool
@@ -161,6 +170,8 @@ protocol_text(int reason)
         return "the other end refused our certificate: it is not signed by that cluster's CA";
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
         return "the other end refused our certificate: it is not for this role";
+    case SSL_R_TLSV1_ALERT_DECRYPT_ERROR:
+        return "the other end refused our certificate: its signature does not match";
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
         return "the other end refused our certificate: check its host names and dates";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED: return "the other end requires a certificate";
@@ -172,18 +183,36 @@ protocol_text(int reason)
     }
 }
 
+static void
+verification_explain(long result, char reason[NET_TLS_REASON_MAX])
+{
+    const char *text = verification_text(result);
+
+    snprintf(reason, NET_TLS_REASON_MAX, "TLS: the other end's certificate %s%s",
+             text != NULL ? "" : "is not valid: ",
+             text != NULL ? text : X509_verify_cert_error_string(result));
+}
+
+bool
+net_tls_still_trusts(SSL_CTX *context, const SSL *ssl, char reason[NET_TLS_REASON_MAX])
+{
+    X509 *other = SSL_get0_peer_certificate(ssl);
+    long result =
+        other != NULL ? verification(context, other, SSL_get_peer_cert_chain(ssl)) : X509_V_OK;
+
+    if (result != X509_V_OK)
+        verification_explain(result, reason);
+    return result == X509_V_OK;
+}
+
 void
 net_tls_explain(const SSL *ssl, char reason[NET_TLS_REASON_MAX])
 {
     unsigned long error = ERR_peek_error();
-    long result = SSL_get_verify_result(ssl);
-    const char *text = verification_text(result);
+    const char *text;
 
-    if (text != NULL) {
-        snprintf(reason, NET_TLS_REASON_MAX, "TLS: the other end's certificate %s", text);
-    } else if (result != X509_V_OK) {
-        snprintf(reason, NET_TLS_REASON_MAX, "TLS: the other end's certificate is not valid: %s",
-                 X509_verify_cert_error_string(result));
+    if (SSL_get_verify_result(ssl) != X509_V_OK) {
+        verification_explain(SSL_get_verify_result(ssl), reason);
     } else {
         text = ERR_GET_LIB(error) == ERR_LIB_SSL ? protocol_text(ERR_GET_REASON(error)) : NULL;
         snprintf(reason, NET_TLS_REASON_MAX, "TLS: %s", text != NULL ? text : error_text(error));

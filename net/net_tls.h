@@ -22,7 +22,7 @@ struct net_tls_files {
 ftk_status net_tls_context(const struct net_tls_files *files, SSL_CTX **context_out);
 
 /* Check that the context's own CA accepts its certificate as a node's, at this time.
- * errors: FTK_INVALID, FTK_NOMEM. */
+ * errors: FTK_INVALID. */
 ftk_status net_tls_check_node(SSL_CTX *context);
 
 /* Make `ssl` the connecting end, which accepts only a certificate for `host`, a name or an IP
@@ -36,6 +36,9 @@ enum net_tls_accepts {
 };
 /* Make `ssl` the accepting end. */
 void net_tls_accept_from(SSL *ssl, enum net_tls_accepts accepts);
+
+/* Check the certificate that the other end of `ssl` presented, if any, against a newer context. */
+bool net_tls_still_trusts(SSL_CTX *context, const SSL *ssl, char reason_out[NET_TLS_REASON_MAX]);
 
 /* Describe the failure of the last call on `ssl`, and clear the thread's OpenSSL errors. */
 void net_tls_explain(const SSL *ssl, char reason_out[NET_TLS_REASON_MAX]);

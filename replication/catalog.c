@@ -30,12 +30,42 @@ catalog_id_next(struct ftk_span catalog)
     return catalog.size >= HEAD_BYTES ? ftk_get_le32(catalog.bytes + 1) : CATALOG_ID_FIRST;
 }
 
+/* Leaves the reader at the first database, and returns the users. */
+static struct ftk_span
+head_read(struct ftk_span catalog, struct ftk_reader *reader_out)
+{
+    *reader_out = (struct ftk_reader){.left = catalog};
+    ftk_reader_span(reader_out, catalog.size > 0 ? HEAD_BYTES : 0);
+    if (catalog_version(catalog) < CATALOG_VERSION_USERS)
+        return (struct ftk_span){0};
+    return ftk_reader_span(reader_out, ftk_reader_u32(reader_out));
+}
+
+static void
+head_write(uint32_t id_next, struct ftk_span users, struct ftk_buffer *next)
+{
+    ftk_buffer_u8(next, users.size > 0 ? CATALOG_VERSION_USERS : CATALOG_VERSION_DATABASES);
+    ftk_buffer_u32(next, id_next);
+    if (users.size > 0) {
+        ftk_buffer_u32(next, (uint32_t)users.size);
+        ftk_buffer_add(next, users.bytes, users.size);
+    }
+}
+
+struct ftk_span
+catalog_users(struct ftk_span catalog)
+{
+    struct ftk_reader reader;
+
+    return head_read(catalog, &reader);
+}
+
 struct ftk_reader
 catalog_begin(struct ftk_span catalog)
 {
-    struct ftk_reader reader = {.left = catalog};
+    struct ftk_reader reader;
 
-    ftk_reader_span(&reader, catalog.size > 0 ? HEAD_BYTES : 0);
+    head_read(catalog, &reader);
     return reader;
 }
 
@@ -84,9 +114,11 @@ catalog_check(struct ftk_span catalog)
         return FTK_FAIL(FTK_VERSION,
                         "the cluster is at version %u, and this node supports up to %d: upgrade it",
                         catalog_version(catalog), CATALOG_VERSION);
-    reader.failed |= catalog.size > CATALOG_BYTES_MAX ||
-                     catalog_id_next(catalog) < CATALOG_ID_FIRST ||
-                     (catalog.size > 0 && catalog_version(catalog) < 2);
+    reader.failed |=
+        catalog.size > CATALOG_BYTES_MAX || catalog_id_next(catalog) < CATALOG_ID_FIRST ||
+        (catalog.size > 0 && catalog_version(catalog) < 2) ||
+        (catalog_version(catalog) >= CATALOG_VERSION_USERS && catalog_users(catalog).size == 0) ||
+        !users_are_valid(catalog_users(catalog));
     while (catalog_next(&reader, &database)) {
         reader.failed = database.id < id_min || database.id >= catalog_id_next(catalog) ||
                         database.stream < CATALOG_STREAM_FIRST ||
@@ -122,8 +154,7 @@ catalog_add(struct ftk_span catalog, const struct catalog_database *database,
     bool used[CATALOG_STREAM_END + 1] = {false};
 
     added.id = catalog_id_next(catalog);
-    ftk_buffer_u8(next, CATALOG_VERSION);
-    ftk_buffer_u32(next, added.id + 1);
+    head_write(added.id + 1, catalog_users(catalog), next);
     for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &other);) {
         used[other.stream] = true;
         database_encode(&other, next);
@@ -139,10 +170,23 @@ catalog_add(struct ftk_span catalog, const struct catalog_database *database,
 }
 
 ftk_status
-catalog_empty(struct ftk_buffer *next)
+catalog_empty(struct ftk_span catalog, struct ftk_buffer *next)
 {
-    ftk_buffer_u8(next, CATALOG_VERSION);
-    ftk_buffer_u32(next, CATALOG_ID_FIRST);
+    head_write(CATALOG_ID_FIRST, catalog_users(catalog), next);
+    return ftk_buffer_status(next);
+}
+
+ftk_status
+catalog_set_users(struct ftk_span catalog, struct ftk_span users, struct ftk_buffer *next)
+{
+    struct ftk_span databases = catalog_begin(catalog).left;
+
+    FTK_ASSERT(users.size > 0);
+    head_write(catalog_id_next(catalog), users, next);
+    ftk_buffer_add(next, databases.bytes, databases.size);
+    if (next->size > CATALOG_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the catalog is full: users and databases share %u KiB",
+                        CATALOG_BYTES_MAX >> 10);
     return ftk_buffer_status(next);
 }
 
@@ -151,7 +195,7 @@ catalog_remove(struct ftk_span catalog, uint32_t id, struct ftk_buffer *next)
 {
     struct catalog_database database;
 
-    ftk_buffer_add(next, catalog.bytes, HEAD_BYTES);
+    head_write(catalog_id_next(catalog), catalog_users(catalog), next);
     for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &database);) {
         if (database.id != id)
             database_encode(&database, next);

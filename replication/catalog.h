@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/catalog.h -- the cluster version and the list of databases.  The whole catalog is one
- * entry of the first group.  Bytes: docs/wire.md.
+ * replication/catalog.h -- the cluster version, the users and the list of databases.  The whole
+ * catalog is one entry of the first group.  Bytes: docs/wire.md.
  *
  * A cluster has no catalog, and is at version 1, until it gets a database or a read replica.
+ * Its first user raises it to version 3.
  */
 #ifndef REPLICATION_CATALOG_H
 #define REPLICATION_CATALOG_H
 
 #include "replication/members.h"
+#include "replication/users.h"
 
-#define CATALOG_VERSION 2              /* the highest cluster version that this build supports */
+#define CATALOG_VERSION_DATABASES 2
+#define CATALOG_VERSION_USERS 3
+#define CATALOG_VERSION 3              /* the highest cluster version that this build supports */
 #define CATALOG_BYTES_MAX (256u << 10) /* one entry of the log, and one value of the store */
 #define CATALOG_NAME_MAX 63
 #define CATALOG_ID_FIRST 256u    /* the groups of databases are numbered from here */
@@ -33,6 +37,7 @@ ftk_status catalog_name_check(const char *name);
 ftk_status catalog_check(struct ftk_span catalog);
 uint32_t catalog_version(struct ftk_span catalog);
 uint32_t catalog_id_next(struct ftk_span catalog);
+struct ftk_span catalog_users(struct ftk_span catalog); /* the table of users.h; borrowed */
 
 /* Iterate over the databases, in the order of their ids. */
 struct ftk_reader catalog_begin(struct ftk_span catalog);
@@ -43,7 +48,10 @@ bool catalog_find(struct ftk_span catalog, const char *name, struct catalog_data
  * errors: FTK_TOOBIG, FTK_NOMEM. */
 ftk_status catalog_add(struct ftk_span catalog, const struct catalog_database *database,
                        struct ftk_buffer *next);
-ftk_status catalog_empty(struct ftk_buffer *next); /* it only raises the cluster version */
+/* The first catalog of a cluster: it has no database, and keeps only the users of `catalog`. */
+ftk_status catalog_empty(struct ftk_span catalog, struct ftk_buffer *next);
+ftk_status catalog_set_users(struct ftk_span catalog, struct ftk_span users,
+                             struct ftk_buffer *next);
 ftk_status catalog_remove(struct ftk_span catalog, uint32_t id, struct ftk_buffer *next);
 
 #endif

@@ -4,6 +4,8 @@
 
 #include <limits.h>
 
+#include "utils/cluster/kiln_security.h"
+
 #define LOCAL "cache rfl-dir stale timeout wait "
 #define REMOTE "user password-file tls-ca tls-cert tls-key timeout "
 #define OUTPUT "fields limit json human csv separator types escape-formulas "
@@ -189,6 +191,14 @@ const struct utils_command utils_commands[] = {
      REMOTE, utils_cluster_list, UTILS_NOT_IN_SHELL},
     {"cluster drop", "ADDRESS NAME", "Drop a database and its data on all members.", 2, 2, REMOTE,
      utils_cluster_drop, UTILS_NOT_IN_SHELL},
+    {"cluster user", "add|grant|password|remove|list ADDRESS [NAME [DATABASE=RIGHT ...]]",
+     "Manage the users of a cluster; a new password is read from standard input.", 2, INT_MAX,
+     REMOTE, utils_cluster_user, UTILS_NOT_IN_SHELL},
+    {"cluster certs", "DIR [HOST[,HOST...] ...]",
+     "Create a CA, unless DIR has one, and a TLS certificate for each node.", 1, INT_MAX,
+     "client days", utils_cluster_certs, UTILS_NOT_IN_SHELL},
+    {"cluster reload", "ADDRESS", "Make all members read their TLS certificates again.", 1, 1,
+     REMOTE, utils_cluster_reload, UTILS_NOT_IN_SHELL},
     {"cluster demo", "",
      "Run three nodes under load, kill the leader, and verify that nothing is lost.", 0, 0, "",
      utils_cluster_demo, UTILS_NOT_IN_SHELL | UTILS_OWNS_TERMINAL},

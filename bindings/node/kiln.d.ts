@@ -299,6 +299,10 @@ export interface NodeOptions {
     electionMs?: number;
     logBytesMax?: Integer;
     snapshotBytesPerSecond?: Integer;
+    /** Paths of PEM files, for TLS between the nodes.  Give all three or none. */
+    tlsCa?: string;
+    tlsCert?: string;
+    tlsKey?: string;
     /** For all databases of the node. */
     database?: Pick<OpenOptions, 'cacheBytes' | 'pageBytes'>;
 }
@@ -338,6 +342,8 @@ export interface ClusterNode extends EventEmitter {
     info(database?: string): GroupInfo;
     /** Waits until this node leads.  It asks the leader to hand over, unless `ask` is false. */
     lead(database?: string, options?: {ask?: boolean; timeoutMs?: number}): Promise<void>;
+    /** Reads the TLS files again.  After an error the old certificates stay in use. */
+    reload(): Promise<void>;
     /** Waits for pending calls, closes the node's databases, hands over leadership and stops. */
     close(): Promise<void>;
 

@@ -79,7 +79,7 @@ const declarations = {
         ptr read progress context i32 descriptor`,
     kiln_node_options: `u64 size u32 flags timeout_ms ptr listen announce client_address
         u32 heartbeat_ms election_ms u64 log_bytes_max snapshot_bytes_per_second
-        ptr database role log context u32 log_level`,
+        ptr database role log context u32 log_level ptr tls_ca tls_cert tls_key`,
     kiln_member: 'u32 id u8 voter connected address[128] client_address[128]',
     kiln_group_info: `u64 size u32 id leader role cluster_version u64 term lag_ms snapshots
         u32 member_count members[1056]`,
@@ -143,7 +143,7 @@ const clusterPrototypes = {
     node_add: 'u32 ptr ptr u32 ptr', node_remove: 'u32 ptr u32', node_info: 'u32 ptr ptr ptr',
     node_lead: 'u32 ptr ptr u32 u32', node_db: 'u32 ptr ptr u32 ptr',
     node_db_import: 'u32 ptr ptr ptr ptr', node_db_restore: 'u32 ptr ptr ptr ptr',
-    node_db_drop: 'u32 ptr ptr', node_db_next: 'u32 ptr ptr ptr u64',
+    node_db_drop: 'u32 ptr ptr', node_db_next: 'u32 ptr ptr ptr u64', node_reload: 'u32 ptr',
     txn_commit_token: 'u32 ptr ptr', token_wait: 'u32 ptr token u32',
     txn_begin_after: 'u32 ptr token u32 ptr', txn_begin_linearizable: 'u32 ptr ptr',
     inbox_new: 'u32 ptr ptr', inbox_take: 'u32 ptr u32 ptr ptr', inbox_free: 'void ptr',

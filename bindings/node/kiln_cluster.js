@@ -13,7 +13,10 @@ const {structs} = require('./kiln_abi.js');
 const {bindThread} = require('./kiln_exit.js');
 const {Connection} = require('./kiln_connection.js');
 
-const TEXTS = {listen: 'listen', announce: 'announce', clientAddress: 'client_address'};
+const TEXTS = {
+    listen: 'listen', announce: 'announce', clientAddress: 'client_address',
+    tlsCa: 'tls_ca', tlsCert: 'tls_cert', tlsKey: 'tls_key',
+};
 const NUMBERS = {
     timeoutMs: 'timeout_ms', heartbeatMs: 'heartbeat_ms', electionMs: 'election_ms',
     logBytesMax: 'log_bytes_max', snapshotBytesPerSecond: 'snapshot_bytes_per_second',
@@ -256,6 +259,10 @@ class ClusterNode extends EventEmitter {
 
     async remove(id) {
         await this.#open().offloadLong(null, c.node_remove, memberId(id));
+    }
+
+    async reload() {
+        await this.#open().offloadLong(null, c.node_reload);
     }
 
     info(database) {

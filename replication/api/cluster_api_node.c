@@ -305,6 +305,7 @@ node_start(kiln_node *owner, const char *path)
         .bell = owner->bell,
         .dir = path,
         .peer_listen = given->listen,
+        .tls = {given->tls_ca, given->tls_cert, given->tls_key},
         .read_threads = READ_THREADS,
         .lingering_max = LINGERING_MAX,
         .node = {.found = (given->flags & KILN_NODE_FOUND) != 0,
@@ -380,6 +381,12 @@ out:
         ftk_error_set(&error);
     }
     return rc;
+}
+
+kiln_status
+kiln_node_reload(kiln_node *owner)
+{
+    return call_answer(owner, host_tls_reload(&owner->host));
 }
 
 kiln_status

@@ -27,7 +27,8 @@ host_open(struct host *host, const struct host_options *options)
     host->peers = host__peer_service(host);
     FTK_TRY(ftk_strdup(options->dir, &host->dir));
     FTK_TRY(host__loop_open(host));
-    rc = kilnd_net_open(&net, &host->net);
+    FTK_TRY(kilnd_net_open(&net, &host->net));
+    rc = host__tls_open(host);
 out:
     return rc;
 }
@@ -186,11 +187,12 @@ host_start(struct host *host)
     ftk_status rc;
 
     FTK_TRY(kilnd_net_listen(host->net, host->options.peer_listen, &host->peers, &exposed));
-    if (exposed)
-        ftk_log(host->options.log, FTK_LOG_WARNING,
-                "the peer port is not authenticated or encrypted: let only the nodes of the "
-                "cluster reach %s",
-                host->options.peer_listen);
+    if (exposed && !host->peers.tls)
+        ftk_log(
+            host->options.log, FTK_LOG_WARNING,
+            "the peer port is not authenticated or encrypted: anyone who can reach %s can read and "
+            "change all data; set up TLS (kiln cluster certs)",
+            host->options.peer_listen);
     FTK_TRY(kilnd_lanes_open(host->options.read_threads, host->options.bell, &host->lanes));
     FTK_TRY(directory_open(host));
     FTK_TRY(databases_start(host));
@@ -236,6 +238,8 @@ host_close(struct host *host, bool *stuck_out)
         host->store->ops->close(host->store);
     FTK_KEEP_FIRST(close_report(host, "the log", rfl_streams_close(host->streams)));
     FTK_KEEP_FIRST(close_report(host, "the database", kiln_close(host->db)));
+    host__tls_close(host);
+    ftk_buffer_release(&host->tls_required);
     ftk_free(host->dir);
     return rc;
 }

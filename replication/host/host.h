@@ -32,6 +32,7 @@ struct host_options {
     const struct ftk_log *log;
     int bell; /* an eventfd, which stays the owner's; writing to it starts a round */
     const char *dir, *peer_listen;
+    struct net_tls_files tls; /* all NULL: peers do not use TLS */
     uint32_t read_threads, lingering_max;
     /* Of these the host fills in host, streams, machine, databases, log and seed. */
     struct node_options node;
@@ -54,6 +55,8 @@ struct host_counts {
 struct host {
     struct host_options options;
     char *dir;
+    char *tls_ca, *tls_certificate, *tls_key; /* absolute paths; NULL without TLS */
+    struct ftk_buffer tls_required;           /* the frame that refuses a peer without TLS */
 
     uv_loop_t loop;
     bool looping; /* the loop and its three handles are open */
@@ -91,6 +94,10 @@ void host_stop(struct host *host, const char *reason);
 /* *stuck_out: the lookup of a name has not returned, so `host` must not be freed.
  * errors: a file could not be closed cleanly; nothing that was acknowledged is lost by that. */
 ftk_status host_close(struct host *host, bool *stuck_out);
+
+/* Read the TLS files again, and log the result.  Any thread may call it, until host_close.  After an
+ * error the old certificates stay in use.  errors: FTK_STATE (no TLS), FTK_INVALID, FTK_NOMEM. */
+ftk_status host_tls_reload(struct host *host);
 
 /* Parts of node_host that serve a server_host too.  The context is not used. */
 uint64_t host_now_ms(void *context);

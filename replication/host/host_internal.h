@@ -9,6 +9,10 @@
 ftk_status host__loop_open(struct host *host);
 bool host__loop_close(struct host *host); /* it closes the net too; false as for kilnd_net_close */
 
+/* host_tls.c */
+ftk_status host__tls_open(struct host *host);
+void host__tls_close(struct host *host);
+
 /* host_tables.c */
 struct kilnd_service host__peer_service(struct host *host);
 struct node_host host__node_host(struct host *host);

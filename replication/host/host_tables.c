@@ -4,6 +4,7 @@
 
 #include "ftk/clock.h"
 #include "replication/host/host_internal.h"
+#include "replication/node/frame_format.h"
 #include "rfl/streams.h"
 
 /* Kept from the data: five segments of 64 MiB, which a log that is let go may still hold, and
@@ -35,8 +36,19 @@ peer_ended(void *owner, bool failed, const char *reason)
 struct kilnd_service
 host__peer_service(struct host *host)
 {
-    return (struct kilnd_service){
-        .context = host, .accept = peer_accept, .receive = peer_receive, .ended = peer_ended};
+    static const char reason[] = "TLS: this node requires TLS and a certificate";
+    const struct frame refuse = {.kind = FRAME_REFUSE,
+                                 .reason = FRAME_REFUSED,
+                                 .bytes = {(const uint8_t *)reason, sizeof(reason) - 1}};
+
+    frame_end(&host->tls_required, frame_begin(&refuse, &host->tls_required));
+    return (struct kilnd_service){.context = host,
+                                  .accept = peer_accept,
+                                  .receive = peer_receive,
+                                  .ended = peer_ended,
+                                  .tls = host->options.tls.ca != NULL,
+                                  .tls_accepts = NET_TLS_NODES,
+                                  .tls_required = ftk_buffer_span(&host->tls_required)};
 }
 
 uint64_t

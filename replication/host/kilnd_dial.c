@@ -104,6 +104,10 @@ lookup_begin(struct kilnd_socket *socket, const char *text)
 
     if (!kilnd_address_parse(text, &address))
         return UV_EINVAL;
+    if (socket->service->tls)
+        net__tls_begin(socket, address.host);
+    if (socket->state == SOCKET_FAILED)
+        return 0;
     if (FTK_NEW(&socket->dial) != FTK_OK)
         return UV_ENOMEM;
     socket->dial->waiter.socket = socket;

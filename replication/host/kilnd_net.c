@@ -19,6 +19,7 @@
 #define ROUND_WRITE_BYTES (2u << 20)
 #define CLIENT_READ_BYTES (64u << 10) /* of one read */
 #define ROUND_ACCEPTS_MAX 32          /* of one listener */
+#define ROUND_HANDSHAKE_STEPS 8       /* of one poller */
 #define BACKLOG 65535                 /* the system lowers it to its own limit */
 #define REST_MS 100                   /* of the listeners, when there are no descriptors */
 #define COMPLAIN_MS 10000
@@ -98,7 +99,11 @@ adopt(struct net_listener *listener, int descriptor, const struct sockaddr_stora
     socket->state = SOCKET_OPEN;
     kilnd_sockaddr_text(name, address);
     socket->descriptor = descriptor;
-    socket->owner = service->accept(service->context, socket, address);
+    socket->unheard = true;
+    if (service->tls)
+        net__tls_begin(socket, NULL);
+    if (socket->state == SOCKET_OPEN)
+        socket->owner = service->accept(service->context, socket, address);
     if (socket->owner != NULL)
         net__socket_watch(socket);
     else
@@ -238,6 +243,7 @@ on_sockets(uv_poll_t *poll, int status, int poll_events)
                           ? share_of(ROUND_CLIENT_READ_BYTES, count, CLIENT_READ_BYTES)
                           : share_of(ROUND_PEER_READ_BYTES, count, NET_READ_BYTES);
     net->write_bytes = share_of(ROUND_WRITE_BYTES, count, NET_WRITE_BYTES);
+    net->handshake_steps = ROUND_HANDSHAKE_STEPS;
     for (int i = 0; i < count; i++)
         net__socket_event(events[i].data.ptr, events[i].events);
 }
@@ -259,6 +265,8 @@ kilnd_net_deadline_ms(const struct kilnd_net *net)
 
     if (net->failed.first != NULL)
         return 0;
+    if (net->shaking.first != NULL && net->shaking.first->until_ms < deadline_ms)
+        deadline_ms = net->shaking.first->until_ms;
     if (net->lingering.first != NULL && net->lingering.first->until_ms < deadline_ms)
         return net->lingering.first->until_ms;
     return deadline_ms;
@@ -337,6 +345,7 @@ kilnd_net_close(struct kilnd_net *net, uint32_t wait_ms)
     }
     if (net->held > 0)
         return false;
+    net__tls_close(net);
     net__names_close(net);
     for (struct net_poller *at = net->pollers; at < net->pollers + net->poller_count; at++) {
         uv_close((uv_handle_t *)&at->poll, NULL);

@@ -13,6 +13,7 @@
 
 #include "ftk/buffer.h"
 #include "ftk/log.h"
+#include "net/net_tls.h"
 
 struct kilnd_net;    /* opaque: kilnd_net_open to kilnd_net_close */
 struct kilnd_socket; /* opaque */
@@ -29,6 +30,10 @@ struct kilnd_service {
     /* Clients share a bound on what is read in a round, and may end their input and still be
      * answered.  Of a peer, the end of input is a failure. */
     bool clients;
+    /* With `tls`, nothing passes in either direction until the handshake has succeeded. */
+    bool tls;
+    enum net_tls_accepts tls_accepts;
+    struct ftk_span tls_required; /* the reply to a connection that does not use TLS */
 };
 
 struct kilnd_net_options {
@@ -54,6 +59,9 @@ bool kilnd_net_close(struct kilnd_net *net, uint32_t wait_ms); /* NULL is fine *
  */
 ftk_status kilnd_net_listen(struct kilnd_net *net, const char *address,
                             const struct kilnd_service *service, bool *exposed_out);
+/* Use this context, which is moved, for services with `tls`.  Unlike the other calls, any thread
+ * may make it.  An open connection fails if the new CA does not accept its other end. */
+void kilnd_net_tls_set(struct kilnd_net *net, SSL_CTX *context);
 /* From now on nothing is accepted or received from clients. */
 void kilnd_net_mute_clients(struct kilnd_net *net);
 

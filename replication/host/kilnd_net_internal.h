@@ -3,11 +3,16 @@
 #ifndef REPLICATION_KILND_NET_INTERNAL_H
 #define REPLICATION_KILND_NET_INTERNAL_H
 
+#include <openssl/bio.h>
+#include <stdatomic.h>
+
 #include "replication/host/kilnd_address.h"
 #include "replication/host/kilnd_net.h"
 
 #define NET_READ_BYTES (256u << 10)  /* of one read */
 #define NET_WRITE_BYTES (512u << 10) /* of a socket's queue that are sent in a round */
+#define NET_RECORD_BYTES (17u << 10) /* more than a TLS record */
+#define NET_COMPLAINTS 8
 #define NET_LISTENERS_MAX 16
 #define NET_ADDRESSES_MAX 16 /* of one name */
 
@@ -35,12 +40,16 @@ struct kilnd_socket {
     const struct kilnd_service *service;
     void *owner;
     enum socket_state state;
-    int descriptor;    /* -1: none */
-    uint32_t events;   /* that its poller waits for */
-    bool paused;       /* by the owner, or because clients are muted */
-    bool input_ended;  /* the other end has sent all */
-    int error;         /* FAILED: why, as libuv numbers it */
-    uint64_t until_ms; /* LINGERING */
+    int descriptor;      /* -1: none */
+    uint32_t events;     /* that its poller waits for */
+    bool paused;         /* by the owner, or because clients are muted */
+    bool input_ended;    /* the other end has sent all */
+    int error;           /* FAILED: why, as libuv numbers it */
+    char *reason;        /* FAILED: a better explanation, or NULL */
+    bool unheard;        /* it was accepted, and has received nothing yet */
+    bool output_ended;   /* TLS has sent its close_notify */
+    uint64_t until_ms;   /* LINGERING, or in a handshake */
+    struct net_tls *tls; /* NULL: it does not use TLS, or has failed */
     struct net_block *output, *output_last;
     size_t queued;            /* bytes in them that the system has not taken */
     struct net_dial *dial;    /* DIALING */
@@ -83,6 +92,11 @@ struct net_poller {
     int descriptor;
 };
 
+struct net_complaint {
+    uint64_t until_ms;
+    char reason[NET_TLS_REASON_MAX];
+};
+
 struct kilnd_net {
     struct kilnd_net_options options;
     struct net_poller pollers[2]; /* by kilnd_service.clients */
@@ -102,10 +116,25 @@ struct kilnd_net {
     uint64_t resume_ms;   /* the listeners rest until then; 0: they do not */
     uint64_t complain_ms; /* no log line about that before */
     uint8_t input[NET_READ_BYTES];
+
+    SSL_CTX *tls;
+    SSL_CTX *_Atomic tls_next; /* from kilnd_net_tls_set, until the loop takes it */
+    uint64_t tls_generation;   /* counts the contexts */
+    BIO_METHOD *bio_method;
+    struct socket_list shaking; /* in a handshake; by until_ms */
+    uint32_t handshake_steps;   /* that the present poller may still make */
+    struct net_complaint complaints[NET_COMPLAINTS];
+    struct ftk_span sealed_input;    /* the part of `input` that OpenSSL has not taken */
+    struct ftk_buffer sealed_output; /* empty between calls */
+    uint8_t plain[NET_READ_BYTES + NET_RECORD_BYTES]; /* `input`, decrypted */
 };
 
 /* kilnd_socket.c */
 uint64_t net__now_ms(void);
+void net__list_add(struct socket_list *list, struct kilnd_socket *socket);
+void net__list_leave(struct kilnd_socket *socket);
+void net__socket_put(struct kilnd_socket *socket, struct ftk_span bytes); /* send or queue as is */
+void net__socket_drained(struct kilnd_socket *socket);                    /* it has sent all */
 /* DIALING, without a descriptor.  NULL: no memory. */
 struct kilnd_socket *net__socket_new(struct kilnd_net *net, const struct kilnd_service *service);
 void net__socket_detach(struct kilnd_socket *socket); /* close the descriptor */
@@ -116,6 +145,21 @@ void net__socket_fail(struct kilnd_socket *socket, int error);
 void net__sockets_round(struct kilnd_net *net, uint64_t now_ms);
 /* Free the lingering sockets whose bytes have all arrived, or all. */
 void net__sockets_sweep(struct kilnd_net *net, bool all);
+
+/* kilnd_tls.c.  Any of those that take a socket may make it fail, which frees socket->tls. */
+void net__tls_begin(struct kilnd_socket *socket, const char *host); /* NULL: the accepting end */
+bool net__tls_is_shaking(const struct kilnd_socket *socket);
+void net__tls_expire(struct kilnd_socket *socket); /* its handshake takes too long */
+/* Refuse an accepted socket whose other end uses TLS while it does not, or the reverse. */
+bool net__tls_first_bytes_fit(struct kilnd_socket *socket, struct ftk_span bytes);
+/* Returns the plaintext, borrowed until the next call.  *ended_out: a close_notify follows it. */
+struct ftk_span net__tls_receive(struct kilnd_socket *socket, struct ftk_span sealed,
+                                 bool *ended_out);
+void net__tls_send(struct kilnd_socket *socket, struct ftk_span bytes);
+size_t net__tls_held(const struct kilnd_socket *socket); /* bytes that wait for the handshake */
+void net__tls_shut_down(struct kilnd_socket *socket);
+void net__tls_end(struct kilnd_socket *socket);
+void net__tls_close(struct kilnd_net *net);
 
 /* kilnd_dial.c */
 bool net__dial_connected(struct kilnd_socket *socket); /* its descriptor has an event */

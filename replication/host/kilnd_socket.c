@@ -26,7 +26,7 @@ net__now_ms(void)
     return ftk_clock_ns() / 1000000;
 }
 
-/* ---- the wire: every byte of a connection passes here, so this is where TLS belongs ---------- */
+/* ---- the wire ---- */
 
 /* Bytes that were read into net->input, UV_EOF, UV_EAGAIN, or another error of libuv. */
 static ssize_t
@@ -49,13 +49,15 @@ wire_write(struct kilnd_socket *socket, struct ftk_span bytes)
 static void
 wire_end(struct kilnd_socket *socket)
 {
+    if (socket->tls != NULL)
+        net__tls_shut_down(socket);
     shutdown(socket->descriptor, SHUT_WR);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-static void
-list_add(struct socket_list *list, struct kilnd_socket *socket)
+void
+net__list_add(struct socket_list *list, struct kilnd_socket *socket)
 {
     FTK_ASSERT(socket->list == NULL);
     socket->list = list;
@@ -66,8 +68,8 @@ list_add(struct socket_list *list, struct kilnd_socket *socket)
     list->count++;
 }
 
-static void
-list_leave(struct kilnd_socket *socket)
+void
+net__list_leave(struct kilnd_socket *socket)
 {
     struct socket_list *list = socket->list;
 
@@ -100,6 +102,7 @@ gone_free(struct kilnd_net *net)
         next = socket->next;
         FTK_ASSERT(net->held > 0);
         net->held--;
+        ftk_free(socket->reason);
         ftk_free(socket);
     }
     net->gone = (struct socket_list){0};
@@ -148,8 +151,9 @@ static void
 connection_end(struct kilnd_socket *socket, enum socket_state state)
 {
     socket->state = state;
-    list_leave(socket);
+    net__list_leave(socket);
     net__dial_end(socket);
+    net__tls_end(socket);
     net__socket_detach(socket);
     while (socket->output != NULL)
         block_drop(socket);
@@ -159,7 +163,7 @@ static void
 socket_drop(struct kilnd_socket *socket)
 {
     connection_end(socket, SOCKET_GONE);
-    list_add(&socket->net->gone, socket);
+    net__list_add(&socket->net->gone, socket);
 }
 
 void
@@ -172,7 +176,7 @@ net__socket_fail(struct kilnd_socket *socket, int error)
     }
     connection_end(socket, SOCKET_FAILED);
     socket->error = error;
-    list_add(&socket->net->failed, socket);
+    net__list_add(&socket->net->failed, socket);
 }
 
 /* ---- output ---------------------------------------------------------------------------------- */
@@ -180,7 +184,7 @@ net__socket_fail(struct kilnd_socket *socket, int error)
 size_t
 kilnd_socket_queued(const struct kilnd_socket *socket)
 {
-    return socket->queued;
+    return socket->queued + net__tls_held(socket);
 }
 
 /* A new block has room for an eighth of what is queued already.  false: no memory. */
@@ -206,14 +210,13 @@ output_add(struct kilnd_socket *socket, const uint8_t *bytes, size_t size)
 }
 
 void
-kilnd_socket_send(struct kilnd_socket *socket, struct ftk_span bytes)
+net__socket_put(struct kilnd_socket *socket, struct ftk_span bytes)
 {
     ssize_t done = 0;
 
-    FTK_ASSERT(socket->state < SOCKET_LINGERING);
-    if (socket->state == SOCKET_FAILED || bytes.size == 0)
+    if (bytes.size == 0)
         return;
-    if (socket->state == SOCKET_OPEN && kilnd_socket_queued(socket) == 0)
+    if (socket->state != SOCKET_DIALING && socket->queued == 0)
         done = wire_write(socket, bytes);
     if (done < 0) {
         net__socket_fail(socket, (int)done);
@@ -224,6 +227,16 @@ kilnd_socket_send(struct kilnd_socket *socket, struct ftk_span bytes)
     }
 }
 
+void
+kilnd_socket_send(struct kilnd_socket *socket, struct ftk_span bytes)
+{
+    FTK_ASSERT(socket->state < SOCKET_LINGERING);
+    if (socket->tls != NULL)
+        net__tls_send(socket, bytes);
+    else if (socket->state != SOCKET_FAILED)
+        net__socket_put(socket, bytes);
+}
+
 /* A lingering socket has sent all. */
 static void
 output_end(struct kilnd_socket *socket)
@@ -232,6 +245,15 @@ output_end(struct kilnd_socket *socket)
         socket_drop(socket);
     else
         wire_end(socket);
+}
+
+void
+net__socket_drained(struct kilnd_socket *socket)
+{
+    if (socket->state == SOCKET_LINGERING)
+        output_end(socket);
+    else if (socket->service->drained != NULL)
+        socket->service->drained(socket->owner);
 }
 
 static void
@@ -258,10 +280,8 @@ output_continue(struct kilnd_socket *socket)
             return;
         room -= SEND_COST_BYTES;
     }
-    if (socket->state == SOCKET_LINGERING)
-        output_end(socket);
-    else if (socket->service->drained != NULL)
-        socket->service->drained(socket->owner);
+    if (net__tls_held(socket) == 0)
+        net__socket_drained(socket);
 }
 
 /* ---- input ----------------------------------------------------------------------------------- */
@@ -277,7 +297,9 @@ static void
 input_end(struct kilnd_socket *socket)
 {
     socket->input_ended = true;
-    if (socket->state == SOCKET_LINGERING) {
+    if (net__tls_is_shaking(socket)) {
+        net__socket_fail(socket, UV_EOF);
+    } else if (socket->state == SOCKET_LINGERING) {
         if (kilnd_socket_queued(socket) == 0)
             socket_drop(socket);
     } else if (socket->service->clients) {
@@ -285,6 +307,22 @@ input_end(struct kilnd_socket *socket)
     } else {
         net__socket_fail(socket, UV_EOF);
     }
+}
+
+static void
+input_deliver(struct kilnd_socket *socket, struct ftk_span bytes)
+{
+    bool ended = false;
+
+    if (socket->unheard && !net__tls_first_bytes_fit(socket, bytes))
+        return;
+    socket->unheard = false;
+    if (socket->tls != NULL)
+        bytes = net__tls_receive(socket, bytes, &ended);
+    if (bytes.size > 0 && socket->state == SOCKET_OPEN)
+        socket->service->receive(socket->owner, bytes);
+    if (ended && socket->descriptor >= 0)
+        input_end(socket);
 }
 
 /* One read.  true: it has brought bytes. */
@@ -304,8 +342,8 @@ input_continue(struct kilnd_socket *socket, size_t size)
         input_end(socket);
     else if (done < 0 && done != UV_EAGAIN)
         net__socket_fail(socket, (int)done);
-    else if (done > 0 && socket->state == SOCKET_OPEN)
-        socket->service->receive(socket->owner, (struct ftk_span){net->input, (size_t)done});
+    else if (done > 0)
+        input_deliver(socket, (struct ftk_span){net->input, (size_t)done});
     return done > 0;
 }
 
@@ -333,6 +371,18 @@ on_broken(struct kilnd_socket *socket)
         net__socket_fail(socket, error != 0 ? uv_translate_sys_error(error) : UV_ECONNRESET);
 }
 
+/* A step of a handshake costs up to a millisecond.  A socket that must wait stays ready. */
+static bool
+may_read(struct kilnd_socket *socket)
+{
+    if (!net__tls_is_shaking(socket))
+        return true;
+    if (socket->net->handshake_steps == 0)
+        return false;
+    socket->net->handshake_steps--;
+    return true;
+}
+
 void
 net__socket_event(struct kilnd_socket *socket, uint32_t events)
 {
@@ -342,7 +392,7 @@ net__socket_event(struct kilnd_socket *socket, uint32_t events)
         on_broken(socket);
         return;
     }
-    if ((events & (EPOLLIN | EPOLLHUP)) && input_is_wanted(socket))
+    if ((events & (EPOLLIN | EPOLLHUP)) && input_is_wanted(socket) && may_read(socket))
         input_continue(socket, socket->net->read_bytes);
     if ((events & (EPOLLOUT | EPOLLHUP)) && socket->queued > 0)
         output_continue(socket);
@@ -391,14 +441,16 @@ kilnd_socket_close(struct kilnd_socket *socket, bool flush)
     FTK_ASSERT(socket->state < SOCKET_LINGERING);
     if (socket == &net->nowhere)
         return;
-    if (!flush || socket->state != SOCKET_OPEN) {
+    if (!flush || socket->state != SOCKET_OPEN ||
+        (net__tls_is_shaking(socket) && net__tls_held(socket) == 0)) {
         socket_drop(socket);
         return;
     }
+    net__list_leave(socket);
     socket->state = SOCKET_LINGERING;
     socket->owner = NULL;
     socket->until_ms = net__now_ms() + net->options.linger_ms;
-    list_add(&net->lingering, socket);
+    net__list_add(&net->lingering, socket);
     if (kilnd_socket_queued(socket) == 0)
         output_end(socket);
     net__socket_watch(socket);
@@ -415,11 +467,14 @@ net__sockets_round(struct kilnd_net *net, uint64_t now_ms)
 {
     struct kilnd_socket *socket;
 
+    while ((socket = net->shaking.first) != NULL && socket->until_ms <= now_ms)
+        net__tls_expire(socket);
     while ((socket = net->failed.first) != NULL) {
-        list_leave(socket);
+        net__list_leave(socket);
         socket->service->ended(socket->owner, true,
-                               socket->error == UV_EOF ? "closed by the peer"
-                                                       : uv_strerror(socket->error));
+                               socket->reason != NULL    ? socket->reason
+                               : socket->error == UV_EOF ? "closed by the peer"
+                                                         : uv_strerror(socket->error));
     }
     while ((socket = net->lingering.first) != NULL && socket->until_ms <= now_ms)
         linger_end(socket);

@@ -208,8 +208,8 @@ kilnd_forward_turn(struct kilnd_forward *forward, uint64_t now_ms)
 }
 
 ftk_status
-kilnd_forward_open(struct host *host, const char *address, uint32_t clients_max, bool *exposed_out,
-                   struct kilnd_forward **forward_out)
+kilnd_forward_open(struct host *host, const char *address, const struct kilnd_service *like,
+                   uint32_t clients_max, bool *exposed_out, struct kilnd_forward **forward_out)
 {
     struct kilnd_forward *forward;
     ftk_status rc;
@@ -218,8 +218,12 @@ kilnd_forward_open(struct host *host, const char *address, uint32_t clients_max,
     forward = *forward_out;
     forward->host = host;
     forward->count_max = clients_max;
-    forward->leaders = (struct kilnd_service){
-        .receive = side_receive, .drained = side_drained, .ended = side_ended};
+    forward->leaders = (struct kilnd_service){.receive = side_receive,
+                                              .drained = side_drained,
+                                              .ended = side_ended,
+                                              .tls = like->tls,
+                                              .tls_accepts = like->tls_accepts,
+                                              .tls_required = like->tls_required};
     forward->clients = forward->leaders;
     forward->clients.context = forward;
     forward->clients.accept = client_accept;

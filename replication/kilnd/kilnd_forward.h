@@ -16,10 +16,12 @@ struct kilnd_forward; /* opaque */
 
 /*
  * Listen on `address` for up to `clients_max` connections, each of which needs two descriptors.
+ * They use TLS as those of `like` do, and so does the relay to the leader.
  * *exposed_out is true if the address is not loopback.  Errors: those of kilnd_net_listen.  The
  * caller frees *forward_out after an error too.
  */
-ftk_status kilnd_forward_open(struct host *host, const char *address, uint32_t clients_max,
+ftk_status kilnd_forward_open(struct host *host, const char *address,
+                              const struct kilnd_service *like, uint32_t clients_max,
                               bool *exposed_out, struct kilnd_forward **forward_out);
 
 /* Call after each turn of the node.  Returns when the next call is due; UINT64_MAX: never. */

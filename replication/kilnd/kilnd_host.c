@@ -40,12 +40,19 @@ client_ended(void *owner, bool failed, const char *reason)
 void
 kilnd__services_init(struct kilnd *kilnd)
 {
-    kilnd->clients = (struct kilnd_service){.context = kilnd,
-                                            .accept = client_accept,
-                                            .receive = client_receive,
-                                            .drained = client_drained,
-                                            .ended = client_ended,
-                                            .clients = true};
+    static const char required[] = "-ERR this port requires TLS: see --tls-ca\r\n";
+    uint64_t tls = kilnd->options.at[KILND_TLS_CLIENTS].number;
+
+    kilnd->clients = (struct kilnd_service){
+        .context = kilnd,
+        .accept = client_accept,
+        .receive = client_receive,
+        .drained = client_drained,
+        .ended = client_ended,
+        .clients = true,
+        .tls = tls != KILND_CLIENTS_PLAIN,
+        .tls_accepts = tls == KILND_CLIENTS_MUTUAL ? NET_TLS_CLIENTS : NET_TLS_ANYONE,
+        .tls_required = {(const uint8_t *)required, sizeof(required) - 1}};
 }
 
 static uint64_t
@@ -176,6 +183,41 @@ host_submit(void *context, struct node_job *job)
     return kilnd_workers_submit(&((struct kilnd *)context)->workers, job);
 }
 
+static ftk_status
+host_reload(void *context)
+{
+    return host_tls_reload(&((struct kilnd *)context)->host);
+}
+
+static struct kilnd *
+kilnd_of_reload(struct node_job *job)
+{
+    return (struct kilnd *)(void *)((char *)job - offsetof(struct kilnd, reload));
+}
+
+static void
+reload_run(struct node_job *job)
+{
+    (void)host_reload(kilnd_of_reload(job)); /* it logs the result */
+}
+
+static void
+reload_done(struct node_job *job)
+{
+    kilnd_of_reload(job)->reloading = false;
+}
+
+void
+kilnd__reload_turn(struct kilnd *kilnd)
+{
+    if (kilnd->reloading || !kilnd_system_take_hangup() || !kilnd->host.peers.tls)
+        return;
+    kilnd->reload = (struct node_job){.run = reload_run, .done = reload_done};
+    kilnd->reloading = kilnd_workers_submit(&kilnd->workers, &kilnd->reload) == FTK_OK;
+    if (!kilnd->reloading)
+        ftk_log(&kilnd->log, FTK_LOG_ERROR, "cannot reload: %s", ftk_error_last()->text);
+}
+
 struct server_host
 kilnd__server_host(struct kilnd *kilnd)
 {
@@ -190,6 +232,7 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .setting = host_setting,
                                 .reset_counts = host_reset_counts,
                                 .shutdown = host_shutdown,
+                                .reload = kilnd->host.peers.tls ? host_reload : NULL,
                                 .database = host_database,
                                 .submit = host_submit,
                                 .shells = &kilnd_shell_ops};

@@ -13,10 +13,13 @@
 struct kilnd {
     struct kilnd_options options;
     char password[KILND_VALUE_MAX];
+    const char *exposed; /* a client address that is not loopback, or NULL */
     struct ftk_log log;
     int bell; /* rung by lanes and signals */
 
     bool stop_asked; /* by a client */
+    bool reloading;  /* `reload` is in flight */
+    struct node_job reload;
 
     struct host host;
     struct kilnd_service clients;
@@ -28,6 +31,7 @@ struct kilnd {
 
 /* kilnd_host.c */
 void kilnd__services_init(struct kilnd *kilnd);
+void kilnd__reload_turn(struct kilnd *kilnd); /* after a SIGHUP, reload the certificates */
 
 struct server_host kilnd__server_host(struct kilnd *kilnd);
 

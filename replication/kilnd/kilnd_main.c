@@ -37,6 +37,12 @@ text(const struct kilnd *kilnd, enum kilnd_option option)
     return kilnd->options.at[option].text;
 }
 
+static const char *
+text_or_null(const struct kilnd *kilnd, enum kilnd_option option)
+{
+    return text(kilnd, option)[0] != '\0' ? text(kilnd, option) : NULL;
+}
+
 static uint64_t
 seed_draw(void)
 {
@@ -86,6 +92,7 @@ turn(void *context)
     struct kilnd *kilnd = context;
 
     kilnd_workers_finish(&kilnd->workers);
+    kilnd__reload_turn(kilnd);
     kilnd_shells_turn(&kilnd->shells);
     return forward_turn(kilnd, server_turn(kilnd->server));
 }
@@ -102,13 +109,29 @@ stop_reason(void *context)
 }
 
 static void
-exposure_warn(const struct kilnd *kilnd, enum kilnd_option option, bool exposed)
+exposure_note(struct kilnd *kilnd, enum kilnd_option option, bool exposed)
 {
-    if (exposed && kilnd->password[0] == '\0')
+    if (exposed && kilnd->exposed == NULL)
+        kilnd->exposed = text(kilnd, option);
+    if (exposed && !kilnd->clients.tls)
+        ftk_log(&kilnd->log, FTK_LOG_WARNING,
+                "clients connect to %s without TLS: passwords and data cross the network in clear "
+                "text (see --tls-ca)",
+                text(kilnd, option));
+}
+
+/* Only an open node knows whether the cluster has users. */
+static void
+exposure_warn(const struct kilnd *kilnd)
+{
+    struct ftk_span users = catalog_users(node_catalog(kilnd->host.node));
+
+    if (kilnd->exposed != NULL && kilnd->password[0] == '\0' && users_begin(users).left.size == 0 &&
+        kilnd->clients.tls_accepts == NET_TLS_ANYONE)
         ftk_log(&kilnd->log, FTK_LOG_WARNING,
                 "no password is set: anyone who can reach %s can read and change all data (see "
-                "--password-file)",
-                text(kilnd, option));
+                "--password-file, or add a user)",
+                kilnd->exposed);
 }
 
 static ftk_status
@@ -119,13 +142,13 @@ clients_listen(struct kilnd *kilnd)
 
     FTK_TRY(
         kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
-    exposure_warn(kilnd, KILND_LISTEN, exposed);
+    exposure_note(kilnd, KILND_LISTEN, exposed);
     if (text(kilnd, KILND_FORWARD_LISTEN)[0] == '\0')
         goto out;
-    FTK_TRY(kilnd_forward_open(&kilnd->host, text(kilnd, KILND_FORWARD_LISTEN),
+    FTK_TRY(kilnd_forward_open(&kilnd->host, text(kilnd, KILND_FORWARD_LISTEN), &kilnd->clients,
                                (uint32_t)number(kilnd, KILND_CLIENTS_MAX), &exposed,
                                &kilnd->forward));
-    exposure_warn(kilnd, KILND_FORWARD_LISTEN, exposed);
+    exposure_note(kilnd, KILND_FORWARD_LISTEN, exposed);
 out:
     return rc;
 }
@@ -139,6 +162,8 @@ host_begin(struct kilnd *kilnd)
         .bell = kilnd->bell,
         .dir = text(kilnd, KILND_DIR),
         .peer_listen = text(kilnd, KILND_PEER_LISTEN),
+        .tls = {text_or_null(kilnd, KILND_TLS_CA), text_or_null(kilnd, KILND_TLS_CERT),
+                text_or_null(kilnd, KILND_TLS_KEY)},
         .read_threads = (uint32_t)number(kilnd, KILND_READ_THREADS),
         .node = {.found = number(kilnd, KILND_NEW),
                  .peer_address = text(kilnd, KILND_PEER_ANNOUNCE),
@@ -195,6 +220,7 @@ serve(struct kilnd *kilnd)
     no_member = rc == FTK_STATE;
     FTK_TRY(rc);
     FTK_TRY(server_start(kilnd));
+    exposure_warn(kilnd);
     ftk_log(&kilnd->log, FTK_LOG_INFO, "ready to accept connections on %s, and from peers on %s",
             text(kilnd, KILND_LISTEN), text(kilnd, KILND_PEER_LISTEN));
     kilnd_system_notify("READY=1");

@@ -54,6 +54,15 @@ static const struct row rows[KILND_OPTIONS] = {
         "snapshot bytes sent per second", {FTK_NUMBER_SIZE, 1024, UINT64_C(1) << 40}},
     [KILND_PASSWORD_FILE] = {"password-file", PATH, "FILE", NULL,
         "file whose first line is the client password", {0}},
+    [KILND_TLS_CA] = {"tls-ca", PATH, "FILE", NULL,
+        "use TLS, and accept only certificates from this CA", {0}},
+    [KILND_TLS_CERT] = {"tls-cert", PATH, "FILE", NULL,
+        "this node's certificate, which names its hosts", {0}},
+    [KILND_TLS_KEY] = {"tls-key", PATH, "FILE", NULL,
+        "private key of that certificate", {0}},
+    /* In the order of enum kilnd_tls_clients. */
+    [KILND_TLS_CLIENTS] = {"tls-clients", CHOICE, "no|yes|mutual", NULL,
+        "whether clients use TLS, and with mutual a certificate too (yes with tls-ca)", {0}},
     [KILND_CROSS_SLOT] = {"cross-slot", CHOICE, "no|yes", "no",
         "allow keys of several hash slots in one command", {0}},
     [KILND_CLIENTS_MAX] = {"clients-max", NUMBER, "N", "10000",
@@ -364,6 +373,19 @@ announced_check(const struct kilnd_options *options, enum kilnd_option option)
     return FTK_OK;
 }
 
+static ftk_status
+tls_finish(struct kilnd_options *options)
+{
+    const struct kilnd_value *at = options->at;
+    bool tls = at[KILND_TLS_CA].text[0] != '\0';
+
+    if ((at[KILND_TLS_CERT].text[0] != '\0') != tls || (at[KILND_TLS_KEY].text[0] != '\0') != tls)
+        return FTK_FAIL(FTK_INVALID, "--tls-ca, --tls-cert and --tls-key must be given together");
+    if (!tls && at[KILND_TLS_CLIENTS].number != KILND_CLIENTS_PLAIN)
+        return FTK_FAIL(FTK_INVALID, "--tls-clients needs --tls-ca, --tls-cert and --tls-key");
+    return option_take(options, KILND_TLS_CLIENTS, tls ? "yes" : "no", KILND_BY_DEFAULT, "");
+}
+
 ftk_status
 kilnd_options_finish(struct kilnd_options *options)
 {
@@ -378,6 +400,7 @@ kilnd_options_finish(struct kilnd_options *options)
         return FTK_FAIL(FTK_INVALID,
                         "--election (%.20s) must be at least twice --heartbeat (%.20s)",
                         options->at[KILND_ELECTION].text, options->at[KILND_HEARTBEAT].text);
+    FTK_TRY(tls_finish(options));
     FTK_TRY(address_derive(options, KILND_PEER_LISTEN, &listen, port + PEER_PORT_DISTANCE));
     FTK_TRY(address_derive(options, KILND_ANNOUNCE, &listen, port));
     FTK_TRY(announced_check(options, KILND_ANNOUNCE));

@@ -23,6 +23,10 @@ enum kilnd_option {
     KILND_LOG_MAX,
     KILND_SNAPSHOT_RATE,
     KILND_PASSWORD_FILE,
+    KILND_TLS_CA,
+    KILND_TLS_CERT,
+    KILND_TLS_KEY,
+    KILND_TLS_CLIENTS,
     KILND_CROSS_SLOT,
     KILND_CLIENTS_MAX,
     KILND_READ_THREADS,
@@ -37,6 +41,9 @@ enum kilnd_option {
 
 #define KILND_VALUE_MAX 1024u      /* bytes of a value, with its terminating zero */
 #define KILND_FILE_MAX (64u << 10) /* bytes of a configuration file */
+
+/* The values of KILND_TLS_CLIENTS. */
+enum kilnd_tls_clients { KILND_CLIENTS_PLAIN, KILND_CLIENTS_TLS, KILND_CLIENTS_MUTUAL };
 
 enum kilnd_source { KILND_BY_DEFAULT, KILND_BY_FILE, KILND_BY_ARGUMENT };
 

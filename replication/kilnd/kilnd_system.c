@@ -18,6 +18,7 @@
 
 /* A signal handler has no context. */
 static atomic_int stop_signal;
+static atomic_bool hangup;
 static int bell;
 
 /* Not through the loop: the second signal must work while the loop opens or closes the database. */
@@ -32,11 +33,29 @@ on_signal(int number)
     errno = errno_before;
 }
 
+static void
+on_hangup(int number)
+{
+    int errno_before = errno;
+
+    (void)number;
+    atomic_store(&hangup, true);
+    eventfd_write(bell, 1);
+    errno = errno_before;
+}
+
+bool
+kilnd_system_take_hangup(void)
+{
+    return atomic_load_explicit(&hangup, memory_order_relaxed) && atomic_exchange(&hangup, false);
+}
+
 ftk_status
 kilnd_system_begin(int *bell_out)
 {
     struct sigaction ignore = {.sa_handler = SIG_IGN};
     struct sigaction stop = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
+    struct sigaction reload = {.sa_handler = on_hangup, .sa_flags = SA_RESTART};
     sigset_t stops;
 
     /* Else a socket could become stderr, and get the log lines. */
@@ -48,7 +67,7 @@ kilnd_system_begin(int *bell_out)
     if (bell < 0)
         return FTK_FAIL_OS(FTK_NOMEM, errno, "cannot create an eventfd: %s", strerror(errno));
     umask(S_IRWXG | S_IRWXO);
-    sigaction(SIGHUP, &ignore, NULL); /* systemd would take that end for a wanted one */
+    sigaction(SIGHUP, &reload, NULL);
     sigaction(SIGPIPE, &ignore, NULL);
     sigaction(SIGXFSZ, &ignore, NULL);
     sigaction(SIGTERM, &stop, NULL);
@@ -56,6 +75,7 @@ kilnd_system_begin(int *bell_out)
     sigemptyset(&stops);
     sigaddset(&stops, SIGTERM);
     sigaddset(&stops, SIGINT);
+    sigaddset(&stops, SIGHUP);
     pthread_sigmask(SIG_UNBLOCK, &stops, NULL);
     return FTK_OK;
 }

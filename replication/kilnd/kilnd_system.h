@@ -12,6 +12,8 @@
 ftk_status kilnd_system_begin(int *bell_out);
 /* The name of the signal that has asked for a stop, or NULL. */
 const char *kilnd_system_stop_signal(void);
+/* Whether a SIGHUP has arrived since the last call. */
+bool kilnd_system_take_hangup(void);
 
 /* Raise the limit of descriptors as far as is allowed, and return it. */
 uint64_t kilnd_system_descriptors(void);

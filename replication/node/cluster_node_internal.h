@@ -326,6 +326,7 @@ struct node {
     struct ftk_buffer catalog;
     bool catalog_stale, catalog_loading;  /* a newer one is applied; a checkpoint job reads it */
     uint64_t catalog_term, catalog_index; /* of the last one that this node proposed */
+    uint64_t version_greeted;             /* the highest cluster version in an accepted greeting */
 
     struct {
         char address[MEMBERS_ADDRESS_MAX];

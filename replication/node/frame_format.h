@@ -20,7 +20,8 @@
 #include "replication/members.h"
 
 #define FRAME_VERSION_MIN 1
-#define FRAME_VERSION_MAX 2 /* version 2 adds the groups of databases, and the kinds ASK_* */
+/* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users to the catalog. */
+#define FRAME_VERSION_MAX 3
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */

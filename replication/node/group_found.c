@@ -4,8 +4,8 @@
  *
  * A group begins with a state whose configuration names only the founder, as if from a snapshot.
  * The directory may already have contents, restored from a backup or recovered from a survivor.
- * The founder then keeps the Redis data, and replaces the old cluster's configuration and catalog
- * in one transaction.  After a crash before that is durable, the next start does it again.
+ * The founder then keeps the Redis data and the users, and replaces the old cluster's configuration
+ * and catalog in one transaction.  After a crash before that is durable, the next start repeats it.
  */
 #include "replication/node/cluster_node_internal.h"
 
@@ -30,7 +30,7 @@ catalog_make(const struct node *node, struct ftk_span members, struct ftk_buffer
     FTK_TRY(machine_catalog(node->options.machine, &before));
     FTK_TRY(catalog_check(ftk_buffer_span(&before)));
     if (before.size > 0)
-        FTK_TRY(catalog_empty(catalog));
+        FTK_TRY(catalog_empty(ftk_buffer_span(&before), catalog));
     for (size_t at = 0; at < names.size; at += strlen(entry.name) + 1) {
         memcpy(entry.name, names.bytes + at, strlen((const char *)names.bytes + at) + 1);
         ftk_buffer_release(&before);

@@ -348,29 +348,54 @@ change_propose(struct node *node, const struct ftk_buffer *next)
     node->catalog_index = first->log.last;
 }
 
-/* The first catalog raises the cluster version, which every member must support. */
+/* The cluster version is raised only if every member supports the new one. */
 static ftk_status
-members_support_check(struct node *node)
+members_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
+    const char *what = version == CATALOG_VERSION_USERS ? "users" : "databases and read replicas";
 
-    for (uint32_t i = 0; node->catalog.size == 0 && i < members->count; i++) {
+    for (uint32_t i = 0; catalog_version(node_catalog(node)) < version && i < members->count; i++) {
         const struct member *member = &members->at[i];
         const struct peer *peer = peer_find(node, member->id);
 
-        if (member->id == node->identity.id || (peer != NULL && peer->version >= CATALOG_VERSION))
+        if (member->id == node->identity.id || (peer != NULL && peer->version >= version))
             continue;
         if (peer == NULL || peer->version == 0)
             return FTK_FAIL(FTK_INUSE,
-                            "databases and read replicas need cluster version %d, but node %" PRIu32
+                            "%s need cluster version %" PRIu32 ", but node %" PRIu32
                             " at %s has not responded; start or remove it",
-                            CATALOG_VERSION, member->id, member->peer_address);
+                            what, version, member->id, member->peer_address);
         return FTK_FAIL(FTK_VERSION,
-                        "databases and read replicas need cluster version %d, and node %" PRIu32
+                        "%s need cluster version %" PRIu32 ", and node %" PRIu32
                         " at %s supports only %" PRIu32 "; upgrade it",
-                        CATALOG_VERSION, member->id, member->peer_address, peer->version);
+                        what, version, member->id, member->peer_address, peer->version);
     }
     return FTK_OK;
+}
+
+bool
+node_knows_users(const struct node *node)
+{
+    return node->version_greeted < CATALOG_VERSION_USERS ||
+           catalog_version(node_catalog(node)) >= CATALOG_VERSION_USERS;
+}
+
+ftk_status
+node_users_set(struct node *node, struct ftk_span users)
+{
+    struct ftk_buffer next = {0};
+    ftk_status rc;
+
+    FTK_ASSERT(users_are_valid(users));
+    node__clock(node);
+    FTK_TRY(change_check(node));
+    FTK_TRY(members_support_check(node, CATALOG_VERSION_USERS));
+    FTK_TRY(catalog_set_users(node_catalog(node), users, &next));
+    change_propose(node, &next);
+out:
+    ftk_buffer_release(&next);
+    return rc;
 }
 
 ftk_status
@@ -382,8 +407,8 @@ catalog_version_require(struct node *node)
     if (node->catalog.size > 0)
         return FTK_OK;
     FTK_TRY(change_check(node));
-    FTK_TRY(members_support_check(node));
-    FTK_TRY(catalog_empty(&next));
+    FTK_TRY(members_support_check(node, CATALOG_VERSION_DATABASES));
+    FTK_TRY(catalog_empty(node_catalog(node), &next));
     change_propose(node, &next);
     rc = FTK_ANSWER(FTK_INUSE, "the cluster version is being raised");
 out:
@@ -426,7 +451,7 @@ create_propose(struct node *node, const struct catalog_database *wish, uint32_t 
     FTK_TRY(change_check(node));
     if (catalog_find(node_catalog(node), wish->name, &entry))
         FTK_TRY(FTK_FAIL(FTK_EXISTS, "database %s already exists", wish->name));
-    FTK_TRY(members_support_check(node));
+    FTK_TRY(members_support_check(node, CATALOG_VERSION_DATABASES));
     entry = *wish;
     entry.founder = founder;
     FTK_TRY(members_choose(node, &entry, &members));
@@ -483,8 +508,8 @@ leader_ask(struct node *node, struct frame frame)
         return FTK_ANSWER(FTK_INUSE, "this node has not been added to a cluster");
     if (peer == NULL || !link_is_ready(peer->link))
         return FTK_ANSWER(FTK_INUSE, "the cluster has no leader");
-    if (peer->version < CATALOG_VERSION)
-        return members_support_check(node);
+    if (peer->version < CATALOG_VERSION_DATABASES)
+        return members_support_check(node, CATALOG_VERSION_DATABASES);
     group_send(node->groups, leader, frame);
     return FTK_OK;
 }

@@ -287,6 +287,7 @@ hello_receive(struct node_link *link, const struct frame *frame)
     }
     link->version = (uint32_t)min_u64(frame->version_max, FRAME_VERSION_MAX);
     peer->version = link->version;
+    link->node->version_greeted = max_u64(link->node->version_greeted, frame->version_min);
     link->bulk = hello.bulk;
     link->starts = hello.starts;
     links_end_of_earlier_run(peer);

@@ -204,7 +204,6 @@ server_accept(struct server *server, void *socket, const char *address)
     session->id = ++server->id_last;
     session->born_ms = server->options.host.now_ms(server->options.host.context);
     session->active_ms = session->taken_ms = session->born_ms;
-    session->authenticated = server->options.password == NULL;
     session->command_last = "NULL";
     session->busy_ms = UINT64_MAX;
     session->reply_bytes_guess = REPLY_BYTES_GUESS;
@@ -299,6 +298,7 @@ free_session(struct session *session)
     link_leave(&session->turn);
     link_leave(&session->all);
     ftk_free(session->name);
+    ftk_free(session->access);
     ftk_free(session->library);
     ftk_free(session->library_version);
     ftk_free(session);

@@ -42,6 +42,8 @@ struct server_host {
      * the loop, before a turn.  Every submitted job has run before server_close. */
     ftk_status (*database)(void *context, uint32_t id, struct kiln_db **db_out);
     ftk_status (*submit)(void *context, struct node_job *job);
+    /* Read the TLS certificates again.  A submitted job calls it.  NULL without TLS. */
+    ftk_status (*reload)(void *context);
     const struct server_shell_ops *shells; /* for KILN.SHELL; NULL: it is refused */
 };
 
@@ -51,7 +53,7 @@ struct server_options {
     struct node *node;         /* stays the caller's */
     const struct ftk_log *log; /* may be NULL */
     uint64_t seed;
-    const char *password;      /* NULL: none is asked for; copied */
+    const char *password;      /* of the default user, or NULL; copied */
     bool cross_slot;           /* keys of one request need only be in one shard, not in one slot */
     uint32_t clients_max;      /* 10,000 */
     uint64_t client_bytes_max; /* of all sessions' input, requests and replies; 256 MiB */

@@ -230,7 +230,7 @@ server__gathered_give(struct session *session)
 
 /* Rule 9.  A session that holds nothing always has room. */
 bool
-server__has_room(const struct session *session)
+server__has_room(struct session *session)
 {
     const struct server *server = session->server;
     uint64_t bytes_max = server->options.client_bytes_max;
@@ -242,7 +242,7 @@ server__has_room(const struct session *session)
         return false;
     if (server->held_bytes > bytes_max - bytes_max / 4)
         return window + session->queued == 0;
-    if (server->held_bytes > bytes_max / 2 || !session->authenticated)
+    if (server->held_bytes > bytes_max / 2 || !server__is_authenticated(session))
         return window + session->queued < SERVER_SHARE_BYTES;
     return window < SERVER_WINDOW_BYTES && window + session->queued <= bytes_max / 8;
 }

@@ -76,7 +76,7 @@ server__reset(struct command *command)
     session->name = NULL;
     session->resp3 = session->read_only = session->no_evict = command->silent = false;
     session->replies = REPLIES_ON;
-    session->authenticated = command->server->options.password == NULL;
+    server__sign_out(session);
     for (uint32_t n = 0; n < command->server->groups; n++)
         session->groups[n].after = session->groups[n].written;
     resp_status(command->out, "RESET");
@@ -98,34 +98,6 @@ server__readwrite(struct command *command)
 
 /* ---- the password ---- */
 
-/* The work depends on the size of the guess alone, and no branch on a byte of either. */
-static bool
-password_matches(const char *password, struct ftk_span guess)
-{
-    size_t size = strlen(password), at = 0;
-    volatile size_t difference = size ^ guess.size;
-
-    for (size_t i = 0; i < guess.size; i++) {
-        difference |= (size_t)(guess.bytes[i] ^ (uint8_t)password[at]);
-        at += at < size;
-    }
-    return difference == 0;
-}
-
-static bool
-authenticate(struct command *command, bool user_is_default, struct ftk_span guess)
-{
-    const char *password = command->server->options.password;
-
-    if (user_is_default && (password == NULL || password_matches(password, guess))) {
-        command->session->authenticated = true;
-        return true;
-    }
-    command->server->counts.authentications_failed++;
-    resp_error(command->out, "WRONGPASS invalid username-password pair or user is disabled.");
-    return false;
-}
-
 void
 server__auth(struct command *command)
 {
@@ -134,8 +106,9 @@ server__auth(struct command *command)
     else if (command->count == 2 && command->server->options.password == NULL)
         resp_error(command->out, "ERR AUTH <password> called without any password configured for "
                                  "the default user. Are you sure your configuration is correct?");
-    else if (authenticate(command, command->count == 2 || equals(argument(command, 1), "default"),
-                          argument(command, command->count - 1)))
+    else if (server__authenticate(
+                 command, command->count == 2 ? users_span("default") : argument(command, 1),
+                 argument(command, command->count - 1)))
         server__ok(command);
 }
 
@@ -206,7 +179,7 @@ server__client_setinfo(struct command *command)
 
 /* ---- HELLO ---- */
 
-/* false: the error is written. */
+/* false: the error is written, or the command runs again. */
 static bool
 hello_options(struct command *command)
 {
@@ -226,10 +199,10 @@ hello_options(struct command *command)
             return false;
         }
     }
-    if (user != 0 && !authenticate(command, equals(argument(command, user), "default"),
-                                   argument(command, user + 1)))
+    if (user != 0 &&
+        !server__authenticate(command, argument(command, user), argument(command, user + 1)))
         return false;
-    if (!command->session->authenticated) {
+    if (!server__is_authenticated(command->session)) {
         resp_error(command->out,
                    "NOAUTH HELLO must be called with the client already authenticated, otherwise "
                    "the HELLO AUTH <user> <pass> option can be used to authenticate the client and "
@@ -346,15 +319,16 @@ describe(const struct session *session, const char *own_address, struct ftk_buff
                       transaction->open ? "x" : "", session->waiting ? "b" : "",
                       session->read_only ? "r" : "", session->no_evict ? "e" : "", plain ? "N" : "",
                       transaction->open ? (int64_t)transaction->count : -1);
-    ftk_buffer_printf(
-        text,
-        " qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=0"
-        " oll=0 omem=%zu tot-mem=%" PRIu64 " events=%s%s cmd=%s user=default redir=-1"
-        " resp=%d",
-        session->input.size - session->input_offset, session->input.capacity - session->input.size,
-        session->parser.bytes.size, transaction->commands.size, session->queued,
-        sizeof(*session) + session->held_bytes, session->paused ? "" : "r",
-        session->queued > 0 ? "w" : "", session->command_last, session->resp3 ? 3 : 2);
+    ftk_buffer_printf(text,
+                      " qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=0"
+                      " oll=0 omem=%zu tot-mem=%" PRIu64 " events=%s%s cmd=%s user=%s redir=-1"
+                      " resp=%d",
+                      session->input.size - session->input_offset,
+                      session->input.capacity - session->input.size, session->parser.bytes.size,
+                      transaction->commands.size, session->queued,
+                      sizeof(*session) + session->held_bytes, session->paused ? "" : "r",
+                      session->queued > 0 ? "w" : "", session->command_last,
+                      server__user_name(session), session->resp3 ? 3 : 2);
     if (session->library != NULL)
         ftk_buffer_printf(text, " lib-name=%s", session->library);
     if (session->library_version != NULL)
@@ -456,6 +430,7 @@ server__client_list(struct command *command)
 }
 
 struct kill_filter {
+    struct ftk_span user;
     int64_t id;              /* 0: any */
     struct ftk_span address; /* no bytes: any */
     bool nobody, spares_caller;
@@ -484,7 +459,9 @@ kill_option(struct command *command, size_t n, struct kill_filter *filter)
         filter->nobody |= !equals(value, own_address(command->server));
         return true;
     } else if (server__is(option, "user")) {
-        if (equals(value, "default"))
+        filter->user = value;
+        if (equals(value, "default") ||
+            users_find(server__users(command->server), value, &(struct user){0}))
             return true;
         resp_error(command->out, "ERR No such user '%.*s'", SERVER_QUOTE(value));
     } else if (server__is(option, "skipme") &&
@@ -518,6 +495,7 @@ server__client_kill(struct command *command)
         if (session->state >= SESSION_CUT ||
             (filter.id != 0 && session->id != (uint64_t)filter.id) ||
             (filter.address.bytes != NULL && !equals(filter.address, session->address)) ||
+            (filter.user.bytes != NULL && !equals(filter.user, server__user_name(session))) ||
             (filter.spares_caller && session == command->session))
             continue;
         ++*killed;

@@ -42,8 +42,8 @@ struct batch_queue {
 /* ---- finding a database and its leader ---- */
 
 /* Not MOVED: a database has no hash slot, and its leader need not lead the Redis data. */
-static void
-not_leader(struct server *server, struct resp_out out, uint32_t group)
+void
+server__not_leader(struct server *server, struct resp_out out, uint32_t group)
 {
     struct node_group_status status;
     const struct member *leader = NULL;
@@ -87,7 +87,7 @@ leads_catalog(struct command *command)
     struct server *server = command->server;
 
     if (node_leader(server->options.node, 1) != server->id)
-        not_leader(server, command->out, 1);
+        server__not_leader(server, command->out, 1);
     else if (!node_catalog_is_current(server->options.node))
         resp_error(command->out, "TRYAGAIN The list of databases is changing");
     else
@@ -218,10 +218,13 @@ server__db_list(struct command *command)
     struct catalog_database entry;
     size_t count = 0;
 
-    for (; catalog_next(&reader, &entry); count++) {
+    while (catalog_next(&reader, &entry)) {
         struct node_group_status status;
         const struct member *leader = server__group(command->server, entry.id, &status);
 
+        if (server__right_on(command->session, users_span(entry.name)) == USERS_NONE)
+            continue;
+        count++;
         resp_array(out, 2);
         resp_text(out, entry.name);
         if (leader != NULL)
@@ -378,7 +381,7 @@ barrier_done(struct node_request *request)
     if (request->outcome == NODE_DONE) {
         hosted_start(call);
     } else {
-        not_leader(call->session->server, reply_of(call), request->group);
+        server__not_leader(call->session->server, reply_of(call), request->group);
         hosted_end(call);
     }
 }
@@ -431,7 +434,7 @@ server__database_serves(struct command *command, uint32_t group, bool writes)
     else
         serves = status.role == NODE_LEADER;
     if (!serves)
-        not_leader(server, command->out, group);
+        server__not_leader(server, command->out, group);
     return serves;
 }
 
@@ -462,6 +465,8 @@ server__batch(struct command *command)
     if ((hosted = hosted_build(command, &bytes)) == NULL)
         resp_error(command->out, "NOMEM out of memory for the batch");
     else if (batch_check(&hosted->batch, command->out) &&
+             server__may(command, users_span(name),
+                         hosted->batch.writes ? USERS_WRITE : USERS_READ) &&
              batch_admit(command, entry.id, hosted->batch.writes, bytes.capacity))
         call = server__own_call_begin(command, bytes);
     if (call == NULL) {

@@ -2,7 +2,7 @@
 /*
  * replication/server/server_input.c -- from a session's bytes to its commands, and from each
  * command to a reply, a place in a transaction, or a call.  The checks come in the order of Redis:
- * name, arity, password, slots, leader.
+ * name, arity, password, rights, slots, leader.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -157,15 +157,16 @@ reject_subcommand(struct command *command, const char *container)
 }
 
 static bool
-admit(struct command *command, const char *name, int arity, bool needs_password)
+admit(struct command *command, const char *name, int arity, enum needs needs)
 {
     struct session *session = command->session;
+    const char *denial;
 
     session->command_last = name;
     if (!server__arity_fits(arity, command->count))
         reject(command, "ERR", "wrong number of arguments for '%s' command", name);
-    else if (needs_password && !session->authenticated)
-        reject(command, "NOAUTH", "Authentication required.");
+    else if (!session->progress.admitted && (denial = server__denial(command, name, needs)) != NULL)
+        reject(command, denial, "%s", ftk_error_last()->text);
     else if (session->too_large)
         reject(command, "ERR", "request is too large");
     else
@@ -300,8 +301,14 @@ step_of_shard(struct command *command, const struct request_command *found)
 static void
 run_of_shard(struct command *command, const struct request_command *found)
 {
-    if (admit(command, found->name, found->arity, true))
-        command->again = command->stepping = !step_of_shard(command, found);
+    enum needs needs = !(found->flags & REQUEST_WRITES)       ? NEEDS_REDIS_READ
+                       : (found->flags & REQUEST_WHOLE_SHARD) ? NEEDS_REDIS_ADMIN
+                                                              : NEEDS_REDIS_WRITE;
+
+    if (!admit(command, found->name, found->arity, needs))
+        return;
+    command->session->progress.admitted = true;
+    command->again = command->stepping = !step_of_shard(command, found);
 }
 
 /* ---- commands of the server ---- */
@@ -313,7 +320,7 @@ run_local(struct command *command, const struct local_command *found)
     const struct transaction *transaction = &session->transaction;
     size_t bytes = session->parser.bytes.size + session->parser.arguments.size;
 
-    if (!admit(command, found->name, found->arity, !(found->flags & LOCAL_NO_AUTH)))
+    if (!admit(command, found->name, found->arity, found->needs))
         return;
     if (bytes > (found->flags & LOCAL_LARGE ? LOCAL_LARGE_BYTES_MAX : LOCAL_BYTES_MAX)) {
         reject(command, "ERR", "request is too large");
@@ -324,6 +331,7 @@ run_local(struct command *command, const struct local_command *found)
     command->server->work -= (int64_t)(bytes >> 8);
     if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
         command->again = !(found->flags & LOCAL_PIPELINED) && session->reads + session->writes > 0;
+        session->progress.admitted = !command->again;
         if (!command->again)
             found->run(command);
     } else if ((found->flags & LOCAL_NO_MULTI) ||
@@ -343,7 +351,7 @@ take_request_id(struct command *command, const struct local_command *once)
     int64_t sequence;
     bool is_exec;
 
-    if (!admit(command, once->name, once->arity, true))
+    if (!admit(command, once->name, once->arity, once->needs))
         return false;
     is_exec = server__is(arguments[SERVER_ONCE_ARGUMENTS].bytes, "exec");
     local = server__local_find(arguments[SERVER_ONCE_ARGUMENTS].bytes);
@@ -464,7 +472,8 @@ begin_large(struct session *session)
         session->too_large |= session->staged_bytes > STAGED_BYTES_MAX;
         server__route_key(session->server, &route, key);
         if (session->too_large || route.crossed || session->incomplete ||
-            session->transaction.spoilt)
+            session->transaction.spoilt ||
+            server__right_on(session, users_span(USERS_REDIS)) < USERS_WRITE)
             session->stage.number = 0;
         else
             server__stage_begin(session, route.group);
@@ -499,7 +508,7 @@ protocol_error(struct session *session)
 static bool
 parse(struct session *session)
 {
-    const struct resp_limits limits = {.guarded = !session->authenticated,
+    const struct resp_limits limits = {.guarded = !server__is_authenticated(session),
                                        .large_bytes = LARGE_BYTES,
                                        .piece_bytes = REQUEST_PIECE_BYTES,
                                        .command_bytes = SERVER_COMMAND_BYTES_MAX};

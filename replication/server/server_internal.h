@@ -12,6 +12,7 @@
 #include "replication/resp/resp_parse.h"
 #include "replication/resp/resp_write.h"
 #include "replication/server/server.h"
+#include "replication/server/server_access.h"
 
 #define SERVER_REDIS_VERSION "7.0.15" /* whose protocol and words these are */
 
@@ -106,9 +107,11 @@ struct progress {
     size_t added, offset; /* arguments that are in the request, and bytes of the next */
     int64_t killed;       /* by CLIENT KILL, which takes steps too */
     bool killed_itself;
-    uint64_t database; /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
-    uint64_t ask_ms;   /* when that change is proposed again */
-    bool confirmed;    /* by the read barrier of KILN.SHELL READ */
+    bool admitted;            /* its rights were checked, once for all its steps */
+    bool slow_done, proposed; /* its slow job has ended; it has proposed a table of users */
+    uint64_t database;        /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
+    uint64_t ask_ms;          /* when that change is proposed again */
+    bool confirmed;           /* by the read barrier of KILN.SHELL READ */
 };
 
 struct session_shell {
@@ -134,7 +137,9 @@ struct session {
     char address[64];
     char *name, *library, *library_version; /* owned, or NULL */
     const char *command_last;
-    bool authenticated, resp3, read_only, no_evict;
+    struct session_access *access; /* owned, or NULL */
+    bool gave_password;            /* that of the default user */
+    bool resp3, read_only, no_evict;
     enum { REPLIES_ON, REPLIES_OFF, REPLIES_SKIP } replies;
 
     /* Input. */
@@ -210,6 +215,7 @@ struct server {
     uint64_t id_last, held_bytes;
     uint64_t batch_bytes;           /* of the batches in flight */
     struct ftk_buffer batch_queues; /* of struct batch_queue */
+    struct server_access access;
     struct server_counts counts;
 
     struct call *spare; /* for use again */
@@ -259,6 +265,7 @@ struct local_command {
     unsigned flags;
     void (*run)(struct command *command); /* NULL: it never runs by itself */
     const char *group, *summary;
+    enum needs needs;
 };
 
 /* ---- server.c ---- */
@@ -294,7 +301,7 @@ void server__own_call_end(struct call *call);
 void server__call_cancel(struct session *session); /* of session.next and session.unfinished */
 void server__reply(struct session *session, const struct ftk_buffer *reply);
 void server__gathered_give(struct session *session); /* a step; the last one ends session.giving */
-bool server__has_room(const struct session *session);
+bool server__has_room(struct session *session);
 bool server__submit(struct session *session);           /* false: session.next has to wait */
 bool server__deliver(struct session *session);          /* true: more could be delivered at once */
 bool server__wants_more(const struct session *session); /* the node is busy; see server__deliver */
@@ -420,6 +427,7 @@ void server__role(struct command *command);
 void server__wait(struct command *command);
 
 /* server_databases.c */
+void server__not_leader(struct server *server, struct resp_out out, uint32_t group);
 void server__db_create(struct command *command);
 void server__db_drop(struct command *command);
 void server__db_list(struct command *command);

@@ -12,6 +12,7 @@ UTILS_OPTION(BACKGROUND, "background", NULL,
              "do not wait; kiln index wait or a program finishes the work")
 UTILS_OPTION(BATCH, "batch", "N", "lines per transaction (10000; all for a dump or records)")
 UTILS_OPTION(CACHE, "cache", "SIZE", "page cache size, at least 4M (a quarter of memory)")
+UTILS_OPTION(CLIENT, "client", "NAME", "also create a certificate for this client")
 UTILS_OPTION(COMPACT, "compact", NULL, "write full pages in key order (every copy does)")
 UTILS_OPTION(COMPRESS, "compress", NULL, "compress with zlib at a fast level")
 UTILS_OPTION(CONTAINER, "container", "CONTAINER", "the field is local to this container")
@@ -19,6 +20,7 @@ UTILS_OPTION(CREATE, "create", NULL, "create a missing database, collection, con
 UTILS_OPTION(CSV, "csv", NULL, "CSV with a header line, instead of JSON lines")
 UTILS_OPTION(DATE_FORMAT, "date-format", "FORMAT",
              "dmy, mdy, excel, unix, unix-ms, or a strptime pattern")
+UTILS_OPTION(DAYS, "days", "N", "the certificates expire after this many days (730)")
 UTILS_OPTION(DECIMAL, "decimal", "MARK", "decimal mark, comma or point; allows grouped digits")
 UTILS_OPTION(DEFAULTS, "defaults", "JSON", "default values for fields that a new record lacks")
 UTILS_OPTION(DRY_RUN, "dry-run", NULL, "read and verify everything, change nothing")

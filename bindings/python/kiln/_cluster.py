@@ -270,6 +270,10 @@ class Node:
         return GroupInfo(info.id, info.role == c.KILN_LEADER, leader, members, info.term,
                          None if info.lag_ms == (1 << 64) - 1 else info.lag_ms / 1000)
 
+    def reload(self) -> None:
+        """Read the TLS files again.  After an error the old certificates stay in use."""
+        check(self._handle.call(lib.kiln_node_reload))
+
     def lead(self, database: str | None = None, *, ask: bool = True,
              timeout: float | None = 30) -> None:
         """Wait until this node leads a database, or without a name the cluster.
@@ -288,6 +292,7 @@ def _optional(text: str | None) -> bytes | None:
 def open_node(path: Path, listen: str, *, found: bool = False, announce: str | None = None,
               client_address: str | None = None, timeout: float = 30, heartbeat_ms: int = 0,
               election_ms: int = 0, log_bytes_max: int = 0, snapshot_bytes_per_second: int = 0,
+              tls_ca: Path | None = None, tls_cert: Path | None = None, tls_key: Path | None = None,
               logger: logging.Logger | None = None,
               on_event: Callable[[Event], object] | None = None, **tuning: int) -> Node:
     """Start the node in a directory, which is created if it is missing.
@@ -295,6 +300,7 @@ def open_node(path: Path, listen: str, *, found: bool = False, announce: str | N
     listen: "host:port" for the other nodes.  announce: the address at which they reach it.
     found: found a new cluster.  Otherwise a new node waits until a cluster adds it.
     client_address: of the program's own service; other nodes report it when this one leads.
+    tls_ca, tls_cert, tls_key: PEM files, for TLS between the nodes.
     on_event: gets the events of all databases, including EventKind.LEADER.
     tuning: for all databases, as in open().  The other arguments are in kiln_cluster(3).
     """
@@ -308,6 +314,8 @@ def open_node(path: Path, listen: str, *, found: bool = False, announce: str | N
         timeout_ms=max(milliseconds(timeout), 1), heartbeat_ms=unsigned(heartbeat_ms, 32),
         election_ms=unsigned(election_ms, 32), log_bytes_max=unsigned(log_bytes_max),
         snapshot_bytes_per_second=unsigned(snapshot_bytes_per_second),
+        tls_ca=tls_ca and as_path(tls_ca), tls_cert=tls_cert and as_path(tls_cert),
+        tls_key=tls_key and as_path(tls_key),
         database=ct.addressof(database))
     watch_forked_child()
     handle = _NodeHandle()

@@ -285,6 +285,7 @@ class kiln_member(ct.Structure):
         ("connected", ct.c_bool),
         ("address", ct.c_char * 128),
         ("client_address", ct.c_char * 128),
+        ("read_replica", ct.c_bool),
     ]
 
 
@@ -436,6 +437,9 @@ class kiln_node_options(ct.Structure):
         ("log", kiln_node_options_log),
         ("context", ct.c_void_p),
         ("log_level", ct.c_int),
+        ("tls_ca", ct.c_char_p),
+        ("tls_cert", ct.c_void_p),
+        ("tls_key", ct.c_void_p),
     ]
 
 
@@ -815,6 +819,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_node_info": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_node_lead": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_uint32]),
     "kiln_node_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_node_reload": (ct.c_int, [ct.c_void_p]),
     "kiln_node_remove": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_put": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t, ct.c_void_p,
@@ -891,5 +896,5 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 # Only libkiln-cluster has these.
 OPTIONAL = {"kiln_node_add", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
     "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_info",
-    "kiln_node_lead", "kiln_node_open", "kiln_node_remove", "kiln_token_wait",
+    "kiln_node_lead", "kiln_node_open", "kiln_node_reload", "kiln_node_remove", "kiln_token_wait",
     "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

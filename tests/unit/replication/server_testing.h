@@ -101,6 +101,21 @@ node_catalog_is_current(const struct node *node)
 }
 
 bool
+node_knows_users(const struct node *node)
+{
+    (void)node;
+    return true;
+}
+
+ftk_status
+node_users_set(struct node *node, struct ftk_span users)
+{
+    (void)node;
+    (void)users;
+    return FTK_UNSUPPORTED;
+}
+
+bool
 node_has_group(const struct node *node, uint32_t group)
 {
     (void)node;

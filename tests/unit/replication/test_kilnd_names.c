@@ -99,7 +99,8 @@ rig_open(void)
 
     memset(&rig, 0, sizeof(rig));
     memset(&resolver, 0, sizeof(resolver));
-    rig.service = (struct kilnd_service){NULL, NULL, on_receive, on_drained, on_ended, false};
+    rig.service =
+        (struct kilnd_service){.receive = on_receive, .drained = on_drained, .ended = on_ended};
     REQUIRE_EQ(uv_loop_init(&rig.loop), 0);
     REQUIRE_OK(kilnd_net_open(&options, &rig.net));
     rig.listener = listener_open(INADDR_LOOPBACK);

@@ -105,7 +105,11 @@ rig_open(const char *host)
     for (size_t i = 0; i < LARGE; i += 1021)
         rig.large[i] = (uint8_t)(i >> 10);
     rig.heap_bytes = ftk_mem_bytes();
-    rig.clients = (struct kilnd_service){NULL, on_accept, on_receive, on_drained, on_ended, true};
+    rig.clients = (struct kilnd_service){.accept = on_accept,
+                                         .receive = on_receive,
+                                         .drained = on_drained,
+                                         .ended = on_ended,
+                                         .clients = true};
     rig.peers = rig.clients;
     rig.peers.clients = false;
     REQUIRE_EQ(uv_loop_init(&rig.loop), 0);

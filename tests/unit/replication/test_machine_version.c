@@ -48,7 +48,7 @@ machine_stops_at_what_it_does_not_know(void)
 static void
 catalog_of_a_later_version_is_refused(void)
 {
-    uint8_t catalog[] = {CATALOG_VERSION, 0, 1, 0, 0};
+    uint8_t catalog[] = {CATALOG_VERSION_DATABASES, 0, 1, 0, 0};
 
     CHECK_OK(catalog_check((struct ftk_span){catalog, sizeof(catalog)}));
     catalog[0]++;

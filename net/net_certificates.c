@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* net/net_certificates.c -- see net_certificates.h. */
+#include "net/net_certificates.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <limits.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ftk/buffer.h"
+
+enum { HOST_MAX = 127, SERIAL_BITS = 127, COMMON_NAME_MAX = 64 };
+#define CLOCK_SLACK_S 3600 /* a certificate is valid on a host whose clock is this far behind */
+#define HOST_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
+
+/* Write the hosts in the syntax of subjectAltName. */
+static ftk_status
+hosts_encode(const char *hosts, struct ftk_buffer *names)
+{
+    for (;; hosts++) {
+        size_t size = strcspn(hosts, ",");
+        uint8_t number[sizeof(struct in6_addr)];
+        char host[HOST_MAX + 1];
+        bool is_number;
+
+        snprintf(host, sizeof(host), "%.*s", (int)size, hosts);
+        is_number = inet_pton(AF_INET, host, number) == 1 || inet_pton(AF_INET6, host, number) == 1;
+        if (size == 0 || size > HOST_MAX || (!is_number && strspn(host, HOST_BYTES) != size))
+            return FTK_FAIL(FTK_INVALID,
+                            "\"%s\" is not a host name or an IP address; give it without a port",
+                            host);
+        hosts += size;
+        ftk_buffer_printf(names, "%s:%s", is_number ? "IP" : "DNS", host);
+        ftk_buffer_u8(names, (uint8_t)*hosts);
+        if (*hosts == 0)
+            return ftk_buffer_status(names);
+    }
+}
+
+ftk_status
+net_hosts_check(const char *hosts)
+{
+    struct ftk_buffer names = {0};
+    ftk_status rc = hosts_encode(hosts, &names);
+
+    ftk_buffer_release(&names);
+    return rc;
+}
+
+static bool
+extend(X509 *certificate, X509 *issuer, int kind, const char *value)
+{
+    X509_EXTENSION *extension;
+    X509V3_CTX context;
+    bool added;
+
+    X509V3_set_ctx(&context, issuer, certificate, NULL, NULL, 0);
+    extension = X509V3_EXT_nconf_nid(NULL, &context, kind, value);
+    added = extension != NULL && X509_add_ext(certificate, extension, -1);
+    X509_EXTENSION_free(extension);
+    return added;
+}
+
+/* `names` is NULL for a client. */
+static bool
+extensions_add(X509 *own, X509 *issuer, const char *names)
+{
+    if (!extend(own, issuer, NID_subject_key_identifier, "hash"))
+        return false;
+    if (own == issuer)
+        return extend(own, issuer, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
+               extend(own, issuer, NID_key_usage, "critical,keyCertSign,cRLSign");
+    return extend(own, issuer, NID_authority_key_identifier, "keyid,issuer") &&
+           extend(own, issuer, NID_basic_constraints, "critical,CA:FALSE") &&
+           extend(own, issuer, NID_key_usage, "critical,digitalSignature") &&
+           extend(own, issuer, NID_ext_key_usage,
+                  names != NULL ? "serverAuth,clientAuth" : "clientAuth") &&
+           (names == NULL || extend(own, issuer, NID_subject_alt_name, names));
+}
+
+static bool
+fields_set(X509 *own, const X509 *issuer, const struct net_subject *subject)
+{
+    BIGNUM *serial = BN_new();
+    bool done = serial != NULL && BN_rand(serial, SERIAL_BITS, BN_RAND_TOP_ONE, 0) &&
+                BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(own)) != NULL &&
+                X509_set_version(own, X509_VERSION_3) &&
+                X509_gmtime_adj(X509_getm_notBefore(own), -CLOCK_SLACK_S) != NULL &&
+                X509_time_adj_ex(X509_getm_notAfter(own), (int)subject->days, 0, NULL) != NULL &&
+                X509_NAME_add_entry_by_NID(X509_get_subject_name(own), NID_commonName, MBSTRING_ASC,
+                                           (const unsigned char *)subject->name,
+                                           (int)strnlen(subject->name, COMMON_NAME_MAX), -1, 0) &&
+                X509_set_issuer_name(own, X509_get_subject_name(issuer));
+
+    BN_free(serial);
+    return done;
+}
+
+ftk_status
+net_identity_create(const struct net_identity *ca, const struct net_subject *subject,
+                    struct net_identity *own)
+{
+    const struct net_identity *issuer = ca != NULL ? ca : own;
+    struct ftk_buffer names = {0};
+    ftk_status rc = FTK_OK;
+
+    *own = (struct net_identity){X509_new(), EVP_EC_gen("P-256")};
+    if (subject->hosts != NULL)
+        FTK_TRY(hosts_encode(subject->hosts, &names));
+    if (own->certificate == NULL || own->key == NULL ||
+        !X509_set_pubkey(own->certificate, own->key) ||
+        !fields_set(own->certificate, issuer->certificate, subject) ||
+        !extensions_add(own->certificate, issuer->certificate, (const char *)names.bytes) ||
+        X509_sign(own->certificate, issuer->key, NULL) <= 0) {
+        const char *reason = ERR_reason_error_string(ERR_get_error());
+
+        rc = FTK_FAIL(FTK_INVALID, "cannot create a certificate for %s: %s", subject->name,
+                      reason != NULL ? reason : "out of memory");
+    }
+out:
+    if (rc != FTK_OK)
+        net_identity_release(own);
+    ftk_buffer_release(&names);
+    return rc;
+}
+
+void
+net_identity_release(struct net_identity *identity)
+{
+    X509_free(identity->certificate);
+    EVP_PKEY_free(identity->key);
+    *identity = (struct net_identity){0};
+}
+
+/* ---- files ---- */
+
+static FILE *
+file_open(const char *stem, const char *suffix, bool *missing_out)
+{
+    char path[PATH_MAX + 8];
+    FILE *file;
+
+    snprintf(path, sizeof(path), "%s%s", stem, suffix);
+    file = fopen(path, "re");
+    *missing_out = file == NULL && errno == ENOENT;
+    return file;
+}
+
+ftk_status
+net_identity_read(const char *stem, struct net_identity *identity)
+{
+    static char no_passphrase[] = "";
+    bool no_certificate, no_key;
+    FILE *certificate = file_open(stem, ".pem", &no_certificate);
+    FILE *key = file_open(stem, ".key", &no_key);
+    ftk_status rc = FTK_OK;
+
+    *identity = (struct net_identity){0};
+    if (certificate != NULL) {
+        identity->certificate = PEM_read_X509(certificate, NULL, NULL, no_passphrase);
+        (void)fclose(certificate);
+    }
+    if (key != NULL) {
+        identity->key = PEM_read_PrivateKey(key, NULL, NULL, no_passphrase);
+        (void)fclose(key);
+    }
+    if (no_certificate && no_key)
+        rc = FTK_FAIL(FTK_NOTFOUND, "%s.pem does not exist", stem);
+    else if (identity->certificate == NULL || identity->key == NULL)
+        rc = FTK_FAIL(FTK_INVALID, "%s.%s is missing, unreadable or not an unencrypted PEM file",
+                      stem, identity->certificate == NULL ? "pem" : "key");
+    else if (!X509_check_private_key(identity->certificate, identity->key))
+        rc = FTK_FAIL(FTK_INVALID, "%s.key does not belong to the certificate", stem);
+    else if (X509_cmp_current_time(X509_get0_notAfter(identity->certificate)) <= 0)
+        rc = FTK_FAIL(FTK_INVALID, "%s.pem has expired", stem);
+    if (rc != FTK_OK)
+        net_identity_release(identity);
+    return rc;
+}
+
+static ftk_status
+file_write(const struct net_identity *identity, const char *stem, bool is_key)
+{
+    char path[PATH_MAX + 8], temporary[PATH_MAX + 16];
+    FILE *file = NULL;
+    int descriptor, error;
+    bool written;
+
+    snprintf(path, sizeof(path), "%s.%s", stem, is_key ? "key" : "pem");
+    snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path);
+    descriptor = mkstemp(temporary);
+    written = descriptor >= 0 && (file = fdopen(descriptor, "w")) != NULL &&
+              (is_key ? PEM_write_PrivateKey(file, identity->key, NULL, NULL, 0, NULL, NULL)
+                      : PEM_write_X509(file, identity->certificate)) &&
+              fflush(file) == 0 && fchmod(descriptor, is_key ? 0600 : 0644) == 0 &&
+              fsync(descriptor) == 0 && rename(temporary, path) == 0;
+    error = errno;
+    if (file != NULL)
+        (void)fclose(file);
+    else if (descriptor >= 0)
+        close(descriptor);
+    if (written)
+        return FTK_OK;
+    if (descriptor >= 0)
+        unlink(temporary);
+    return FTK_FAIL_OS(FTK_IO, error, "cannot write %.150s: %s", path, strerror(error));
+}
+
+ftk_status
+net_identity_write(const struct net_identity *identity, const char *stem)
+{
+    ftk_status rc = file_write(identity, stem, true);
+
+    return rc != FTK_OK ? rc : file_write(identity, stem, false);
+}

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/host/host_tls.c -- a node's certificates: reading them at the start, and again. */
+#include <openssl/ssl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "replication/host/host_internal.h"
+
+/* A reload must not depend on the working directory, and must follow a replaced symbolic link. */
+static ftk_status
+path_keep(const char *path, char **kept_out)
+{
+    char *directory = path[0] != '/' ? getcwd(NULL, 0) : NULL;
+    ftk_status rc =
+        directory != NULL ? ftk_path_join(directory, path, kept_out) : ftk_strdup(path, kept_out);
+
+    free(directory);
+    return rc;
+}
+
+/* An invalid certificate does not prevent a start, because the clock may be what is wrong. */
+ftk_status
+host__tls_open(struct host *host)
+{
+    const struct net_tls_files *files = &host->options.tls;
+    SSL_CTX *context = NULL;
+    ftk_status rc;
+
+    if (files->ca == NULL && files->certificate == NULL && files->key == NULL)
+        return FTK_OK;
+    if (files->ca == NULL || files->certificate == NULL || files->key == NULL)
+        return FTK_ANSWER(FTK_INVALID, "TLS needs a CA certificate, a certificate and a key");
+    FTK_TRY(path_keep(files->ca, &host->tls_ca));
+    FTK_TRY(path_keep(files->certificate, &host->tls_certificate));
+    FTK_TRY(path_keep(files->key, &host->tls_key));
+    FTK_TRY(net_tls_context(files, &context));
+    if (net_tls_check_node(context) != FTK_OK)
+        ftk_log(host->options.log, FTK_LOG_WARNING, "%s; other nodes will refuse it",
+                ftk_error_last()->text);
+    kilnd_net_tls_set(host->net, context);
+out:
+    return rc;
+}
+
+ftk_status
+host_tls_reload(struct host *host)
+{
+    const struct net_tls_files files = {host->tls_ca, host->tls_certificate, host->tls_key};
+    SSL_CTX *context = NULL;
+    struct ftk_error error;
+    ftk_status rc;
+
+    if (files.ca == NULL)
+        return FTK_ANSWER(FTK_STATE, "this node does not use TLS");
+    FTK_TRY(net_tls_context(&files, &context));
+    FTK_TRY(net_tls_check_node(context));
+    kilnd_net_tls_set(host->net, context);
+    ftk_log(host->options.log, FTK_LOG_INFO, "reloaded the TLS certificates");
+out:
+    if (rc != FTK_OK) {
+        ftk_error_copy(&error, rc);
+        SSL_CTX_free(context);
+        ftk_log(host->options.log, FTK_LOG_ERROR, "keeping the old TLS certificates: %s",
+                error.text);
+        ftk_error_set(&error);
+    }
+    return rc;
+}
+
+void
+host__tls_close(struct host *host)
+{
+    ftk_free(host->tls_ca);
+    ftk_free(host->tls_certificate);
+    ftk_free(host->tls_key);
+}
