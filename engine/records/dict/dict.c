@@ -25,6 +25,14 @@ enum { FIELDS_MORE = 64, INDEXES_MORE = 4 };
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
+static uint64_t
+stamp_take(void)
+{
+    static _Atomic uint64_t last;
+
+    return atomic_fetch_add_explicit(&last, 1, memory_order_relaxed) + 1;
+}
+
 ftk_status
 dict_new(struct dict **dict_out)
 {
@@ -34,6 +42,7 @@ dict_new(struct dict **dict_out)
     *dict_out = NULL;
     FTK_TRY(FTK_NEW(&dict));
     atomic_init(&dict->references, 1);
+    dict->stamp = stamp_take();
     dict->field_next = dict->container_next = dict->index_next = 1;
     FTK_TRY(dict_plan(dict, 0));
     *dict_out = dict;
@@ -54,6 +63,7 @@ dict_copy(const struct dict *dict, struct dict **dict_out)
     /* All but the references, which other threads count. */
     memcpy(&copy->version, &dict->version, sizeof(*dict) - offsetof(struct dict, version));
     atomic_init(&copy->references, 1);
+    copy->stamp = stamp_take();
     copy->types_own = NULL;
     copy->dropped_own = NULL;
     copy->indexes = NULL;

@@ -79,6 +79,7 @@ struct dict_settings {
 struct dict {
     _Atomic uint32_t references;
     uint64_t version; /* 0: there is no dictionary yet */
+    uint64_t stamp;   /* no other dictionary of this process has it */
     uint32_t field_next, container_next, index_next;
     uint32_t field_gaps;       /* numbers below field_next that no field has */
     struct record_types types; /* by field number */

@@ -11,6 +11,7 @@
 #include "engine/records/schema/records_schema.h"
 #include "engine/records/store/task.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 
 /* ---- one ------------------------------------------------------------------------------------- */
 
@@ -285,4 +286,14 @@ kiln_index_each(kiln_txn *txn, int (*each)(void *context, const kiln_index_info 
                 void *context)
 {
     return list_all(txn, &(struct listing){.index = each, .context = context});
+}
+
+kiln_status
+kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out)
+{
+    struct records_txn *state = NULL;
+    ftk_status rc = records_enter(txn, &state);
+
+    *stamp_out = rc == FTK_OK && state->dict->version > 0 ? state->dict->stamp : 0;
+    return extension_answer(txn, rc);
 }

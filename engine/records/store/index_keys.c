@@ -291,6 +291,7 @@ index_batch_release(struct index_batch *batch)
 {
     ftk_free(batch->keys);
     ftk_free(batch->changes);
+    ftk_free(batch->slots);
     memset(batch, 0, sizeof(*batch));
 }
 
@@ -299,6 +300,7 @@ index_batch_clear(struct index_batch *batch)
 {
     batch->keys_bytes = 0;
     batch->count = 0;
+    batch->hashed_count = 0;
 }
 
 void
@@ -314,6 +316,7 @@ index_batch_cut(struct index_batch *batch)
     FTK_ASSERT(batch->mark_bytes <= batch->keys_bytes && batch->mark_count <= batch->count);
     batch->keys_bytes = batch->mark_bytes;
     batch->count = batch->mark_count;
+    FTK_ASSERT(batch->hashed_count <= batch->count);
 }
 
 /* Room for one more change with a key of key_bytes. */

@@ -105,6 +105,8 @@ struct index_batch {
     uint32_t count, capacity;
     uint32_t mark_count; /* see index_batch_mark */
     size_t mark_bytes;
+    uint64_t *slots; /* a hash table of the first hashed_count changes: search/records_probe.c */
+    uint32_t slot_count, hashed_count;
 };
 void index_batch_release(struct index_batch *batch);
 void index_batch_clear(struct index_batch *batch);

@@ -151,7 +151,8 @@ gather_bytes(const struct record_gather *gather)
 static size_t
 batch_memory(const struct index_batch *batch)
 {
-    return batch->keys_capacity + batch->capacity * sizeof(struct index_change);
+    return batch->keys_capacity + batch->capacity * sizeof(struct index_change) +
+           batch->slot_count * sizeof(*batch->slots);
 }
 
 static size_t

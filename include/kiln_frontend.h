@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * kiln_frontend.h -- calls of libkiln for layers that run statements, such as SQL.
+ * kiln.h has the conventions, and does not include this header.
+ */
+#ifndef KILN_FRONTEND_H
+#define KILN_FRONTEND_H
+
+#include "kiln.h"
+
+/* clang-format off */ /* laid out by hand */
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/*
+ * The id of the snapshot that a transaction began with, or was last renewed to.  For a reader this
+ * is kiln_txn_id.  If a writer has the same snapshot id as an earlier reader, nothing was committed
+ * between them, so the writer can continue the reader's work.  Returns 0 if recovery has failed.
+ */
+KILN_API uint64_t kiln_txn_snapshot_id(kiln_txn *txn);
+
+/*
+ * A number that identifies the dictionary that the transaction sees.  Within one process, equal
+ * stamps of one database mean equal dictionaries, also across rollbacks and aborts.  Equal
+ * dictionaries may have different stamps.
+ */
+KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
+
+/*
+ * Check whether storing a record would violate a unique index.  Nothing is stored.  The check sees
+ * the transaction's buffered changes and normally leaves them buffered, so it is much cheaper than
+ * kiln_records_flush after each record.
+ *
+ * `id` is the record that this one would replace, whose entries are ignored.  With id 0 the record
+ * is new, and the container's defaults count.  Indexes that are not ready are left to the commit.
+ *
+ * Returns:
+ *   KILN_OK          there is no conflict
+ *   KILN_EXISTS      another record has the values; the message names the index and the values.
+ *                    *other_out is its id, or 0 if it is in another container
+ *   KILN_CONSTRAINT  as for kiln_record_add
+ *   KILN_READONLY    the transaction is a reader
+ */
+KILN_API kiln_status kiln_record_check_unique(kiln_txn *txn, kiln_container container, uint64_t id,
+                                              const kiln_record *record, uint64_t *other_out);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
