@@ -53,6 +53,9 @@ kiln_db *changes_db(const struct changes *changes);
 void *changes_context(const kiln_db *db);
 uint64_t changes_published(const struct changes *changes); /* the sequence that readers see */
 uint64_t changes_data_bytes(const struct changes *changes);
+/* Report the errors that only the program's own calls may have met.  errors: FTK_FAILED (the
+ * database refuses writes for good), FTK_NOSPACE (its file could not grow; reported once). */
+ftk_status changes_health(struct changes *changes);
 
 /* ---- the stream out ---- */
 

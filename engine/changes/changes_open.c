@@ -105,6 +105,16 @@ changes_data_bytes(const struct changes *changes)
     return space.pages_live * changes->db->page_bytes;
 }
 
+ftk_status
+changes_health(struct changes *changes)
+{
+    ftk_status rc = db_check_failed(changes->db);
+
+    if (rc == FTK_OK && space_refusal_take(changes->db->space))
+        rc = FTK_FAIL(FTK_NOSPACE, "%.150s cannot grow: the disk is full", changes->db->path);
+    return rc;
+}
+
 /* ---- replacing the contents ---- */
 
 struct copy {

@@ -144,6 +144,8 @@ void space_reclaim(struct space *space, uint64_t published, const uint64_t *pinn
 bool space_reclaim_due(const struct space *space, uint64_t published);
 /* Few pages are left that can be had without growing the file, and the file cannot grow. */
 bool space_is_full(const struct space *space);
+/* From any thread: has a full disk kept the file from growing since the last call? */
+bool space_refusal_take(struct space *space);
 
 /* For checks, between begin and end (under the mutex): is the page live; is it a header or map
  * page, which no tree reaches? */

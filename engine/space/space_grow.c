@@ -172,8 +172,16 @@ space_grow(struct space *space, uint64_t *bytes_out)
     *bytes_out = added_take(&space->grower);
     if (*bytes_out == 0)
         rc = allocate(space, bytes_out);
+    if (rc == FTK_NOSPACE)
+        atomic_store(&space->refused, true);
     ftk_stall_end(cache_stalls(space->cache), FTK_STALL_GROWTH, since_ns);
     return rc;
+}
+
+bool
+space_refusal_take(struct space *space)
+{
+    return atomic_load(&space->refused) && atomic_exchange(&space->refused, false);
 }
 
 void

@@ -95,8 +95,9 @@ struct space {
     uint64_t run_group;
     uint32_t run_count;
     bool grow_failed;
-    _Atomic bool packs; /* rule 6; it orders nothing, and may end at any moment */
-    uint64_t low_word;  /* no word of `avail` before this one has a free page */
+    _Atomic bool refused; /* the disk had no space to grow; space_refusal_take clears it */
+    _Atomic bool packs;   /* rule 6; it orders nothing, and may end at any moment */
+    uint64_t low_word;    /* no word of `avail` before this one has a free page */
     struct space_grower grower;
     struct space_batches limbo, held;
     uint64_t pages_pending;

@@ -300,6 +300,14 @@ data_bytes(void *state)
     return changes_data_bytes(((struct database *)state)->changes);
 }
 
+static ftk_status
+health(void *state)
+{
+    struct changes *changes = ((struct database *)state)->changes;
+
+    return changes != NULL ? changes_health(changes) : FTK_OK;
+}
+
 /* 48 chunks of 256 KiB in flight are 120 MiB/s over a round trip of 100 ms. */
 const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPSHOT_WINDOW_MAX,
                                                    .position = position_get,
@@ -314,7 +322,8 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .lead = lead,
                                                    .queued = queued,
                                                    .take = take,
-                                                   .data_bytes = data_bytes};
+                                                   .data_bytes = data_bytes,
+                                                   .health = health};
 
 /* ---- the outcome of a commit ---- */
 

@@ -201,6 +201,7 @@ struct group_database {
     bool dropped;
     uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
     uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms;
+    uint64_t full_ms; /* until then it counts as full, because a writer has lacked space */
 };
 
 struct group {

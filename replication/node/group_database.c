@@ -16,6 +16,7 @@ enum {
     LOOP_ENTRIES_MAX = 64,
     TELL_MS = 2, /* without a further entry, after which followers are sent the commit index */
     LOCK_RETRY_MS = 5,     /* while the program holds the writer lock */
+    FULL_ELECTIONS = 10,   /* for which a node counts as full after a writer has lacked space */
     CHECKPOINT_MS = 30000, /* the longest that applied entries stay without a checkpoint */
     CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
 };
@@ -102,6 +103,39 @@ commit_tell(struct group *group)
     group->database.commit_told = group->commit;
     for (uint32_t i = 0; i < group->feed_count; i++)
         group->feeds[i].beat = true;
+}
+
+/* ---- errors of the program's calls ---- */
+
+static bool
+some_voter_has_room(const struct group *group)
+{
+    for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        if (!feed->cramped && members_is_voter(group_members(group), feed->id))
+            return true;
+    }
+    return !group->node->cramped;
+}
+
+/*
+ * The leader's writers meet disk errors in their own threads, and no job of the node does.  A
+ * database that has failed stops the node.  A full disk stalls it for a while, so that it compacts
+ * its log and transfers leadership.  If all disks are nearly full, the leader stays for deletes.
+ */
+static void
+health_turn(struct group *group)
+{
+    struct group_database *database = &group->database;
+    struct node *node = group->node;
+    ftk_status rc = group->machine.ops->health(group->machine.state);
+
+    if (rc != FTK_NOSPACE) {
+        node__check(node, rc);
+    } else if (database->writer_term != 0 && some_voter_has_room(group)) {
+        database->full_ms = node->now_ms + FULL_ELECTIONS * node->options.election_ms;
+        node__complain(node, "cannot write to database %s: %s", database->entry.name,
+                       ftk_error_last()->text);
+    }
 }
 
 /* ---- apply ---- */
@@ -305,7 +339,10 @@ database_turn(struct group *group)
 {
     if (group->consensus == NULL)
         return;
+    health_turn(group);
     database_role_turn(group);
+    if (group->node->stopped)
+        return;
     entries_turn(group);
     propose_turn(group);
     commit_tell(group);

@@ -289,7 +289,7 @@ catalog_turn(struct node *node)
     EACH_DATABASE (node, group) {
         open_turn(group);
         seedless_turn(group);
-        node->databases_full |= group->database.full;
+        node->databases_full |= group->database.full || node->now_ms < group->database.full_ms;
     }
     dropped_turn(node);
 }

@@ -51,6 +51,7 @@ struct node_machine_ops {
     size_t (*queued)(void *state);                       /* bytes that writers have produced */
     bool (*take)(void *state, struct ftk_buffer *entry); /* the next entry of them */
     uint64_t (*data_bytes)(void *state);
+    ftk_status (*health)(void *state); /* changes_health */
 };
 
 struct node_machine {
