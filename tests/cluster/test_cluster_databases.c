@@ -503,6 +503,34 @@ counter_run(void *context)
     }
 }
 
+/* Readers on all nodes.  A linearizable one sees every commit that was counted before it began. */
+static void
+reader_run(void *context)
+{
+    struct counter *reader = context;
+
+    for (uint64_t round = 0; !*reader->ending && reader->fault == KILN_OK; round++) {
+        uint64_t least = round % 2 == 0 ? *reader->committed : 0, records = 0, entries = 0;
+        kiln_container container;
+        kiln_index index;
+        kiln_txn *txn;
+        ftk_status rc;
+
+        ftk_clock_sleep_ns(2000000);
+        FTK_TRY(round % 2 == 0 ? kiln_txn_begin_linearizable(reader->db, &txn)
+                               : kiln_txn_begin_after(reader->db, (kiln_token){0, 1}, 0, &txn));
+        FTK_TRY(kiln_container_find(txn, "orders", &container));
+        FTK_TRY(kiln_container_count(txn, container, &records));
+        FTK_TRY(kiln_index_find(txn, "by_amount", &index));
+        FTK_TRY(kiln_index_count(txn, index, &entries));
+        rc = records == entries && records >= least ? FTK_OK : FTK_CORRUPT;
+out:
+        kiln_txn_abort(txn);
+        if (rc != FTK_NOT_LEADER && rc != FTK_TIMEOUT)
+            reader->fault = (kiln_status)rc;
+    }
+}
+
 static void
 commits_await(const _Atomic uint64_t *committed)
 {
@@ -519,16 +547,17 @@ concurrent_writers_are_counted_exactly_through_changes_of_leader(void)
     struct ftk_random random = test_random();
     _Atomic uint64_t committed = 0;
     _Atomic bool ending = false;
-    struct counter counters[9];
+    struct counter counters[12]; /* the last three read */
 
     embedded_open();
     embedded_options.log_bytes_max = 64 << 10; /* frequent checkpoints, and some snapshots */
     embedded_found(3);
     write_on(0, index_define, 0);
-    for (int i = 0; i < 9; i++) {
+    for (int i = 0; i < 12; i++) {
         counters[i] =
             (struct counter){.db = embedded[i % 3].db, .ending = &ending, .committed = &committed};
-        REQUIRE_OK(ftk_thread_start(&counters[i].thread, "counter", counter_run, &counters[i]));
+        REQUIRE_OK(ftk_thread_start(&counters[i].thread, "counter",
+                                    i < 9 ? counter_run : reader_run, &counters[i]));
     }
     for (uint64_t round = 0; round < test_rounds(6); round++) {
         int n = (int)ftk_random_below(&random, 3);
@@ -540,7 +569,7 @@ concurrent_writers_are_counted_exactly_through_changes_of_leader(void)
         embedded_isolate(n, false);
     }
     ending = true;
-    for (int i = 0; i < 9; i++) {
+    for (int i = 0; i < 12; i++) {
         ftk_thread_join(&counters[i].thread);
         CHECK_OK(counters[i].fault);
     }

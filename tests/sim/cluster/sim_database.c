@@ -11,6 +11,8 @@
 #include "engine/txn/db_state.h"
 #include "replication/database/databases.h"
 
+enum { FULL_TRIES_MAX = 200 }; /* one every 20 ms */
+
 /* ---- replicas ---- */
 
 static void
@@ -29,6 +31,7 @@ sim_database_wake(void *context)
 {
     struct sim_host *host = context;
 
+    ftk_fault_disarm();
     sim_after(host->sim, 1, on_wake, host, host->life);
 }
 
@@ -91,6 +94,7 @@ sim_database_check(struct sim_host *host, ftk_status status, const char *what)
 {
     bool explained = host->ending || host->torn != NULL ||
                      (status == FTK_NOSPACE && host->was_full) ||
+                     (status == FTK_NOMEM && host->short_until != 0) ||
                      (status != FTK_CORRUPT && sim_host_disk_failed(host));
 
     if (status != FTK_OK)
@@ -138,6 +142,13 @@ out:
     kiln_txn_abort(txn);
 }
 
+void
+sim_database_turned(struct sim_host *host)
+{
+    if (host->writer_term != 0 && host->replica != NULL && host->replica->failed != FTK_OK)
+        sim_fail(host->sim, "h%u still leads, although its replica refuses writes", host->number);
+}
+
 /* A data file grows in steps of 16 MiB, so a full disk would go unnoticed without this. */
 void
 sim_database_shrink(struct sim_host *host)
@@ -170,7 +181,6 @@ seed_write(struct sim_host *host, const struct catalog_database *wish)
                kiln_txn_begin(source, KILN_WRITE, &txn) == KILN_OK &&
                kiln_coll_open(txn, "seed", KILN_COLL_CREATE, &(kiln_coll){0}) == KILN_OK &&
                kiln_txn_commit(txn) == KILN_OK);
-    databases_unseed(host->databases, wish);
     rc = databases_seed(host->databases, wish, source, NULL);
     (void)kiln_close(source);
     simdisk_free(disk);
@@ -191,19 +201,31 @@ on_create(struct sim *sim, void *subject, uint64_t tag)
     if (!sim_host_runs(host) || host->id == 0)
         return;
     if (wish.seeded && !host->seeded) {
-        host->seeded = sim_database_check(host, seed_write(host, &wish), "its seed") && !host->torn;
-        if (sim_host_ends_torn(host) || !host->seeded)
-            return;
+        host->seeded = true;
+        (void)sim_database_check(host, seed_write(host, &wish), "its seed");
     }
     (void)node_database_create(host->node, &wish);
     sim_host_wake(host);
 }
 
+static bool
+has_a_replica(struct sim *sim)
+{
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
+        if (sim_database_replica(host) != NULL)
+            return true;
+    }
+    return false;
+}
+
+/* A restart abandons an import that has no replica yet, so faults begin after that. */
 void
 sim_database_start(struct sim *sim)
 {
     sim->counters[SIM_DB_SEEDED] += sim->plan.database.seeded;
     sim_after(sim, 1, on_create, NULL, 0);
+    if (sim->plan.database.seeded)
+        sim_await(sim, has_a_replica, "the database is not imported");
     sim_programs_start(sim);
 }
 
@@ -238,9 +260,15 @@ program_has_succeeded(struct sim *sim, bool steps)
     return program->host == NULL && program->status == FTK_OK;
 }
 
+/* A quorum has space now, so a leader that has none must hand over. */
 static bool
 has_committed(struct sim *sim)
 {
+    const struct sim_program *program = &sim->database->programs[0];
+
+    if (program->host == NULL && program->status == FTK_NOSPACE &&
+        ++sim->database->full_tries > FULL_TRIES_MAX)
+        sim_fail(sim, "a leader with a full disk does not hand over");
     return program_has_succeeded(sim, false);
 }
 

@@ -57,6 +57,7 @@ struct sim_database {
     uint64_t committed;         /* the last sequence */
     uint64_t open_term;         /* of a transaction whose entries are partly committed; or 0 */
     uint32_t large_left;        /* large transactions that the run may still make */
+    uint32_t full_tries;        /* of the last transaction, which met a full disk */
     bool running;               /* programs begin new actions */
     struct sim_program programs[SIM_PROGRAMS];
 };

@@ -20,6 +20,7 @@ struct sim_task {
     uint32_t leaver;         /* an id, or 0 */
     bool alone;              /* no other task begins beside it */
     bool regrets;            /* the joiner is removed again as soon as it is a member */
+    uint32_t promoted;       /* the id of a read replica that is to vote; or 0 */
 };
 
 static void form(struct sim *sim, struct sim_host *host, uint32_t to_form);
@@ -79,6 +80,17 @@ ask(struct sim *sim, const struct node_change *change)
     }
 }
 
+static struct node_change
+join_of(const struct sim_host *joiner, uint32_t replaces)
+{
+    struct node_change change = {.kind = NODE_JOIN, .group = 1, .member.replaces = replaces};
+
+    memcpy(change.member.uuid, joiner->uuid, MEMBERS_UUID_BYTES);
+    snprintf(change.member.peer_address, MEMBERS_ADDRESS_MAX, "%s", joiner->address);
+    snprintf(change.member.client_address, MEMBERS_ADDRESS_MAX, "%s", joiner->address);
+    return change;
+}
+
 static void
 on_poll(struct sim *sim, void *subject, uint64_t tag)
 {
@@ -102,14 +114,11 @@ on_poll(struct sim *sim, void *subject, uint64_t tag)
             form(sim, &sim->hosts[sim->plan.nodes - task->to_form], task->to_form - 1);
         return;
     }
-    if (task->joiner != NULL) {
-        change.kind = NODE_JOIN;
-        change.member = (struct member){.replaces = task->leaver};
-        memcpy(change.member.uuid, task->joiner->uuid, MEMBERS_UUID_BYTES);
-        snprintf(change.member.peer_address, MEMBERS_ADDRESS_MAX, "%s", task->joiner->address);
-        snprintf(change.member.client_address, MEMBERS_ADDRESS_MAX, "%s", task->joiner->address);
-    }
-    if (task->joiner != NULL ? task->joiner->node != NULL : task->leaver != 0)
+    if (task->joiner != NULL)
+        change = join_of(task->joiner, task->leaver);
+    if (task->promoted != 0)
+        change = (struct node_change){.kind = NODE_ROLE, .group = 1, .member.id = task->promoted};
+    if (task->joiner != NULL ? task->joiner->node != NULL : change.member.id != 0)
         ask(sim, &change);
     sim_after(sim, sim_spread(&sim->random, 5 * SIM_MS, 200 * SIM_MS), on_poll, task, 0);
 }
@@ -200,6 +209,42 @@ change_hastily(struct sim *sim, const struct sim_task *first)
         begin(sim, spare_host(sim), sim_chance(sim, 2) ? id : 0);
 }
 
+/* The host joins as a read replica, or is demoted to one.  Later it is promoted or removed. */
+static void
+on_read_replica_poll(struct sim *sim, void *subject, uint64_t tag)
+{
+    struct sim_task *task = subject;
+    const struct member *member = member_on(sim_members(sim, 1), task->joiner);
+    struct node_change change = join_of(task->joiner, 0);
+    bool settled = member != NULL;
+
+    SIM_EACH_GROUP (sim, group)
+        settled = settled && members_is_settled(sim_members(sim, group), member->id, true);
+    if (settled) {
+        sim->counters[SIM_DB_READ_REPLICAS]++;
+        task->joiner = NULL;
+        *(sim_chance(sim, 2) ? &task->promoted : &task->leaver) = member->id;
+        sim_after(sim, sim_spread(&sim->random, SIM_MS, 3 * SIM_SECOND), on_poll, task, 0);
+        return;
+    }
+    if (member != NULL)
+        change = (struct node_change){.kind = NODE_ROLE, .group = 1, .member.id = member->id};
+    change.member.read_replica = true;
+    if (task->joiner->node != NULL)
+        ask(sim, &change);
+    sim_after(sim, sim_spread(&sim->random, 5 * SIM_MS, 200 * SIM_MS), on_read_replica_poll, task,
+              tag);
+}
+
+static void
+read_replica_begin(struct sim *sim, struct sim_host *host)
+{
+    sim_host_start(host);
+    SIM_TRACE(sim, host, "is to become a read replica");
+    sim->tasks[0] = (struct sim_task){.busy = true, .alone = true, .joiner = host};
+    sim_after(sim, 1, on_read_replica_poll, &sim->tasks[0], 0);
+}
+
 void
 sim_operator_change(struct sim *sim)
 {
@@ -209,6 +254,12 @@ sim_operator_change(struct sim *sim)
     if (!sim_operator_idle(sim)) {
         if (!sim->tasks[1].busy)
             change_hastily(sim, &sim->tasks[0]);
+        return;
+    }
+    if (sim->plan.database.programs > 0 && count <= nodes + 1 && sim_chance(sim, 3)) {
+        read_replica_begin(sim, count >= nodes && sim_chance(sim, 2)
+                                    ? sim_host_of(sim, some_member(sim))
+                                    : spare_host(sim));
         return;
     }
     if (count <= nodes + 1 && sim_chance(sim, 3)) {

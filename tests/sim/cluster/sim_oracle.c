@@ -247,7 +247,12 @@ found_database(struct sim *sim, struct ftk_span catalog)
     struct history *history = history_of(sim, SIM_DATABASE);
     struct catalog_database entry;
 
-    FTK_ASSERT(history->committed == NULL && catalog_find(catalog, "shop", &entry));
+    if (history->committed != NULL) {
+        sim_fail(sim, "the catalog changes after the database was created");
+        return;
+    }
+    if (!catalog_find(catalog, "shop", &entry))
+        return;
     event.bytes = entry.members;
     history->committed = add_entry(history, NULL, &event);
     history->committed->commit_term = 1;
@@ -530,6 +535,7 @@ check_status(struct sim_host *host, uint32_t group)
 void
 sim_oracle_turned(struct sim_host *host)
 {
+    sim_database_turned(host);
     SIM_EACH_GROUP (host->sim, group) {
         if (!host->stranger && (group != SIM_DATABASE || replica_of(host, group)->opened))
             check_status(host, group);

@@ -10,7 +10,11 @@
 #include "engine/txn/db_state.h"
 #include "tests/sim/cluster/sim_database.h"
 
-enum { LARGE_BYTES_MIN = 270 << 10, LARGE_BYTES_MAX = 700 << 10 };
+enum {
+    LARGE_BYTES_MIN = 270 << 10,
+    LARGE_BYTES_MAX = 700 << 10,
+    GROWTH_BYTES = 1100 << 10, /* more than is free in a compacted file */
+};
 
 static uint64_t
 election_time(const struct sim *sim)
@@ -53,6 +57,7 @@ sim_program_pump(void *context)
     struct sim *sim = host->sim;
     struct sim_program *program = (struct sim_program *)sim_job_current(sim);
 
+    ftk_fault_disarm();
     if (program->doubt_at == 0 && host->writer_term != program->term)
         program->doubt_at = sim->now + sim_spread(&sim->random, 1, 4 * election_time(sim));
     if (program->doubt_at != 0 && sim->now >= program->doubt_at)
@@ -62,6 +67,16 @@ sim_program_pump(void *context)
 }
 
 /* ---- writers ---- */
+
+/* While its host is short of memory, allocations of the next call may fail.  Then disarm. */
+static void
+shortage_arm(struct sim_program *program)
+{
+    struct sim *sim = program->sim;
+
+    if (program->host->short_until > sim->now && !sim->calm && sim_chance(sim, 3))
+        ftk_fault_arm(FTK_FAULT_ALLOC, sim_spread(&sim->random, 1, 16), 1 + sim_below(sim, 3));
+}
 
 /* Two or three values that do not fit one entry: fragments leave while the transaction is open. */
 static ftk_status
@@ -99,7 +114,10 @@ changes_make(struct sim_program *program, kiln_txn *txn, struct sim_contents *co
         }
         if (sim->database->large_left > 0 && !sim->calm && sim_chance(sim, 30))
             FTK_TRY(large_change(program, txn, contents));
-        FTK_TRY(sim_contents_change(sim, txn, contents));
+        shortage_arm(program);
+        rc = sim_contents_change(sim, txn, contents);
+        ftk_fault_disarm();
+        FTK_TRY(rc);
         FTK_TRY(maybe_pause(program, 6));
         if (depth > 0 && sim_chance(sim, 3)) {
             FTK_TRY(kiln_savepoint_rollback(txn));
@@ -126,7 +144,9 @@ version_commit(struct sim_program *program, kiln_txn *txn, const struct sim_vers
     *sim_version_at(sim, number) = *version;
     if (sim_chance(sim, sim->plan.database.aim * 2))
         sim_aim_now(program->host);
+    shortage_arm(program);
     rc = kiln_txn_commit_token(txn, &token);
+    ftk_fault_disarm();
     SIM_TRACE(sim, program->host, "version %u, transaction %" PRIu64 " of term %" PRIu64 ": %s",
               number, expected.sequence, expected.term, kiln_status_name((kiln_status)rc));
     if (rc != FTK_IN_DOUBT && (rc == FTK_OK) != sim_token_is_committed(sim, expected))
@@ -163,12 +183,14 @@ act_write(struct sim_program *program)
         FTK_TRY(sim_contents_compare(txn, &version.contents));
     FTK_TRY(sim_contents_begin(txn, &version.contents, number));
     FTK_TRY(changes_make(program, txn, &version.contents));
-    if (program->host->full && (!sim->database->running || sim_chance(sim, 3)))
-        FTK_TRY(sim_contents_value_put(txn, &version.contents, 0, LARGE_BYTES_MIN, number));
+    if (program->host->full && (!sim->database->running || sim_chance(sim, 4)))
+        FTK_TRY(sim_contents_value_put(txn, &version.contents, 0, GROWTH_BYTES, number));
     if (!sim->database->running || !sim_chance(sim, 12))
         return version_commit(program, txn, &version);
 out:
+    shortage_arm(program);
     kiln_txn_abort(txn);
+    ftk_fault_disarm();
     return rc;
 }
 

@@ -131,6 +131,7 @@ sim_plan_draw_database(uint64_t seed)
     plan.database.large = some_chance(random, 4, 1, 3);
     plan.database.aim = some_chance(random, 1, 6, 60) * !one_in(random, 4);
     plan.database.seeded = one_in(random, 6);
+    plan.early_faults &= !plan.database.seeded;
     plan.node.log_bytes_max = some_chance(random, 1, 16u << 10, 512u << 10) * !one_in(random, 4);
     plan.node.snapshot_chunk_bytes = some_chance(random, 1, 4u << 10, 128u << 10);
     plan.node.snapshot_bytes_per_s = some_chance(random, 3, 1u << 20, 16u << 20);
@@ -343,6 +344,8 @@ sim_finish(struct sim *sim)
         lose_minority(sim);
     load_stop(sim);
     sim_await(sim, sim_clients_idle, "a request is never answered");
+    if (sim->plan.database.programs > 0)
+        sim_database_serve(sim);
     if (sim->cramps)
         try_room(sim);
     for (uint32_t group = 1; group <= sim->plan.node.groups; group++) {
@@ -350,8 +353,6 @@ sim_finish(struct sim *sim)
         for (uint32_t key = 0; key < (sim->plan.ordered > 0 ? SIM_KEYS : SIM_KEY_ITEM); key++)
             must_do(sim, group, (struct sim_command){SIM_GET, key, 0, 0});
     }
-    if (sim->plan.database.programs > 0)
-        sim_database_serve(sim);
     sim_await(sim, members_agree, "a member does not catch up");
     SIM_EACH_GROUP (sim, group)
         compare_replicas(sim, group);

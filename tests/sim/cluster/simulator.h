@@ -105,6 +105,7 @@ enum {
     X(DB_TOKEN_READS, "reads after a token")                                                       \
     X(DB_NOSPACE, "calls that met a full disk")                                                    \
     X(DB_SNAPSHOTS, "snapshots of the database installed")                                         \
+    X(DB_READ_REPLICAS, "members that became read replicas")                                       \
     X(DB_SEEDED, "imported databases")                                                             \
     X(DB_STATES, "replicas compared with the model")
 
@@ -482,6 +483,7 @@ void sim_database_start(struct sim *sim);                    /* create it, and s
 bool sim_database_is_on_all_members(struct sim *sim);        /* each with its final role */
 void sim_database_stop(struct sim *sim);
 void sim_database_shrink(struct sim_host *host); /* before its disk is filled */
+void sim_database_turned(struct sim_host *host);
 void sim_database_compare(struct sim_host *host, bool digests);
 void sim_database_serve(struct sim *sim); /* it must commit a transaction and finish its tasks */
 void sim_database_verify(struct sim_host *host); /* all final checks of a replica */
