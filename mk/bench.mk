@@ -53,6 +53,19 @@ bench-cluster:
 	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/bin/kiln kilnd $(CLUSTERBENCH_LOAD)
 	@python3 tests/bench/cluster/clusterbench.py --build '$(BUILD)' $(BENCH_ARGS)
 
+# Replicated databases compared with PostgreSQL, Berkeley DB HA and etcd: the same README.
+REPLICABENCH := $(addprefix $(BUILD)/tests/bench/cluster/replicabench_,node peer)
+$(BUILD)/tests/bench/cluster/replicabench_node: $(REPLICATION)
+$(BUILD)/tests/bench/cluster/replicabench_peer: TEST_LDFLAGS += -lpq -ldb
+$(BUILD)/tests/bench/cluster/replicabench_peer: \
+    $(call obj,$(addprefix tests/bench/cluster/replicabench_,bdb postgres))
+.PHONY: bench-replicated
+bench-replicated:
+	@$(MAKE) --no-print-directory deps
+	@sh tests/bench/cluster/clusterbench_peers.sh
+	@$(MAKE) --no-print-directory $(PAR) all $(CLUSTERBENCH_LOAD) $(REPLICABENCH)
+	@python3 -B tests/bench/cluster/replicabench.py --build '$(BUILD)' $(BENCH_ARGS)
+
 # Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
 FIGURES ?=
 .PHONY: figures
@@ -60,7 +73,7 @@ figures:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh $(DEPS_TEST) $(DEPS_PEERS) sqlite3
 	@sh tests/bench/cluster/clusterbench_peers.sh
-	@$(MAKE) --no-print-directory $(PAR) all $(USABLE_PROGRAMS) $(CLUSTERBENCH_LOAD)
+	@$(MAKE) --no-print-directory $(PAR) all $(USABLE_PROGRAMS) $(CLUSTERBENCH_LOAD) $(REPLICABENCH)
 	@$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))'
 	@python3 -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
 

@@ -61,6 +61,7 @@ REPORTS = {
                     "BUILD/tests/bench/usable/usable_delete_range"],
     "cluster": ["tests/bench/cluster/clusterbench.py --build BUILD --rows writes,reads,gaps "
                 "--seconds 1.5 --rounds 2 --kills 5"],
+    "replicated": ["tests/bench/cluster/replicabench.py --build BUILD"],
 }
 
 
