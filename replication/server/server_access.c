@@ -207,7 +207,7 @@ named_authenticate(struct command *command, struct ftk_span name, struct ftk_spa
             resp_error(command->out, "TRYAGAIN %s", session->access->error.text);
             return false;
         }
-        /* A job that succeeds fills the cache.  The password may have changed since. */
+        /* The password may have changed while the job ran. */
         if (!known || session->access->error.status != FTK_OK ||
             memcmp(&session->access->secret, &user.secret, sizeof(user.secret)) != 0)
             return wrong_password(command);

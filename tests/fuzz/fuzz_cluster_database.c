@@ -1,12 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tests/fuzz/fuzz_cluster_database.c -- the decoders of replicated databases.  The first byte
- * chooses a catalog, a position or an entry of a commit stream.
+ * chooses a catalog with its users, a position or an entry of a commit stream.
  */
 #include "ftk/disk_memory.h"
 #include "replication/database/database_internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* It stays valid when a user's right changes, and the change takes effect. */
+static void
+users_try(struct ftk_span catalog)
+{
+    const struct users_grant grant = {users_span("shop"), USERS_ADMIN};
+    struct ftk_buffer grants = {0}, users = {0}, next = {0};
+    struct ftk_reader reader = users_begin(catalog_users(catalog));
+    struct user user, found;
+
+    if (users_next(&reader, &user) && users_grant_set(user.grants, grant, &grants) == FTK_OK) {
+        user.grants = ftk_buffer_span(&grants);
+        if (users_change(catalog_users(catalog), &user, false, &users) == FTK_OK &&
+            users_revision(ftk_buffer_span(&users)) != 0 &&
+            catalog_set_users(catalog, ftk_buffer_span(&users), &next) == FTK_OK) {
+            catalog = ftk_buffer_span(&next);
+            FTK_ASSERT(catalog_check(catalog) == FTK_OK);
+            FTK_ASSERT(users_find(catalog_users(catalog), users_span(user.name), &found));
+            FTK_ASSERT(users_right_on(found.grants, grant.scope) == USERS_ADMIN);
+        }
+    }
+    ftk_buffer_release(&grants);
+    ftk_buffer_release(&users);
+    ftk_buffer_release(&next);
+}
 
 /* A valid catalog stays valid when a database is removed. */
 static void
@@ -16,7 +41,10 @@ catalog_try(struct ftk_span catalog)
     struct catalog_database first;
     struct ftk_buffer next = {0};
 
-    if (catalog_check(catalog) != FTK_OK || !catalog_next(&reader, &first))
+    if (catalog_check(catalog) != FTK_OK)
+        return;
+    users_try(catalog);
+    if (!catalog_next(&reader, &first))
         return;
     FTK_ASSERT(catalog_remove(catalog, first.id, &next) == FTK_OK);
     FTK_ASSERT(catalog_check(ftk_buffer_span(&next)) == FTK_OK && next.size < catalog.size);

@@ -1,0 +1,168 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# kilnd with TLS and users: certificates, rights, forwarding, reloads, and a stored table of users.
+set -u
+# shellcheck source=/dev/null
+. "$(dirname "$(realpath "$0")")/support/nodes.sh"
+
+cli=(--tls --cacert tls/ca.pem --cert tls/client-app.pem --key tls/client-app.key)
+tls=(--tls-ca tls/ca.pem --tls-cert tls/node-127.0.0.1.pem --tls-key tls/node-127.0.0.1.key
+    --tls-clients mutual --election 2s)
+export KILN_TLS_CA=tls/ca.pem KILN_TLS_CERT=tls/client-app.pem KILN_TLS_KEY=tls/client-app.key
+
+ask() { timeout 60 redis-cli "${cli[@]}" -p "${ports[$1]}" "${@:2}" 2>&1; }
+as() { ask "$2" --no-auth-warning --user "$1" --pass "$1-secret" "${@:3}"; } # USER NODE COMMAND...
+kiln_as() { KILN_USER=$1 KILN_PASSWORD=$1-secret "$kiln" "${@:2}"; }
+user_add() { echo "$1-secret" | kiln_as root cluster user add "$(address 0)" "$@"; }
+prints() { [[ $("${@:2}" 2>&1) = *"$1"* ]]; }
+expect() { # TEXT COMMAND...
+    local output
+    output=$("${@:2}" 2>&1)
+    [[ $output = *"$1"* ]] || fail "${*:2}: expected '$1', got '${output:0:400}'"
+}
+member_start() { # like node_start, for a node that answers NOAUTH
+    "$kilnd" --dir "$1" --listen "$(address "$1")" "${@:2}" 2>>"$1.log" &
+    pids[$1]=$!
+    soon prints NOAUTH ask "$1" ping
+}
+
+# ---- certificates ----
+expect 'without a port' "$kiln" cluster certs tls 127.0.0.1:7379
+[ ! -e tls ] || fail "a refused command created the directory"
+"$kiln" cluster certs tls 127.0.0.1,::1 --client app >certs.log || fail "certs"
+"$kiln" cluster certs other 127.0.0.1 --client app >certs.log || fail "other certs"
+[ "$(stat -c %a tls/*.key | sort -u)" = 600 ] || fail "others can read a key"
+expect 'given together' "$kilnd" --dir x --tls-ca tls/ca.pem
+expect 'does not belong' "$kilnd" --dir x "${tls[@]}" --tls-key tls/ca.key
+[ ! -e x ] || fail "a failed start created its directory"
+
+ports[9]=$((4000 + RANDOM % 900))
+while is_listening "${ports[9]}"; do ports[9]=$((ports[9] + 1)); done
+node_start 0 --new "${tls[@]}"
+node_start 1 "${tls[@]}" --forward-listen "$(address 9)"
+nodes_join 0 1
+status=("$kiln" cluster status "$(address 0)")
+url=kiln://$(address 0)/shop
+
+expect 'requires TLS' env KILN_TLS_CA= KILN_TLS_CERT= KILN_TLS_KEY= "${status[@]}"
+expect 'requires a certificate' env KILN_TLS_CERT= KILN_TLS_KEY= "${status[@]}"
+expect "not signed by this cluster's CA" "${status[@]}" --tls-ca other/ca.pem
+expect 'refused our certificate' "${status[@]}" --tls-cert other/client-app.pem --tls-key other/client-app.key
+expect 'does not name the host' "$kiln" cluster status "localhost:${ports[0]}"
+for reason in 'does not use TLS' 'sent no certificate' "not signed by this cluster's CA"; do
+    soon has_logged 0 "$reason"
+done
+
+# ---- users ----
+expect 'one user must have the admin right' ask 0 kiln.user add first secret shop admin
+echo root-secret | "$kiln" cluster user add "$(address 1)" root @all=admin >user.log || fail "root"
+for node in 0 1 9; do expect NOAUTH ask $node get k; done
+expect WRONGPASS ask 0 auth default anything
+expect WRONGPASS ask 1 auth root wrong
+expect WRONGPASS ask 1 auth nobody root-secret
+expect 'is added' user_add reader shop=read @redis=read
+expect 'is added' user_add writer shop=write @redis=write gigatest=admin
+expect 'already exists' user_add reader
+expect 'read, write, admin or none' user_add typo shop=rw
+expect $'reader\tshop=read @redis=read' kiln_as root cluster user list "$(address 0)"
+expect 'one user must have the admin right' kiln_as root cluster user remove "$(address 0)" root
+grep -rqaF -e root-secret -e writer-secret 0 1 ./[01].log && fail "a password is stored"
+
+for name in shop private; do expect created kiln_as root cluster create "$(address 0)" $name; done
+expect OK as writer 9 set k v
+expect v as reader 9 get k
+expect 'user reader needs the write right on @redis' as reader 9 set k w
+expect NOPERM as reader 0 kiln.once client 1 del k
+expect EXECABORT as reader 0 <<<$'multi\nset k w\nexec'
+for command in flushall shutdown 'kiln.db drop shop' 'kiln.txn private count c' 'kiln.user list' \
+    'kiln.user password root x' 'kiln.user grant writer @all admin' 'kiln.cluster remove 2' \
+    kiln.reload 'client kill user root' 'kiln.shell read private a 0 0 list'; do
+    read -ra words <<<"$command"
+    expect NOPERM as writer 0 "${words[@]}"
+done
+prints private as reader 0 kiln.db list && fail "the list names a database without a right"
+kiln_as writer put "$url" c k v --create >put.log 2>&1 || fail "put"
+expect v kiln_as reader get "$url" c k
+expect 'needs the write right on shop' kiln_as reader put "$url" c k w
+expect NOPERM as reader 0 kiln.txn shop container c2
+for words in 'put c k w' 'delete c k' 'collection drop c' 'container define c2' 'load c'; do
+    read -ra words <<<"$words"
+    [ "$(as reader 0 kiln.shell read shop "$url" -1 0 "${words[@]}" | head -n 1)" != 0 ] ||
+        fail "KILN.SHELL READ runs ${words[*]}"
+done
+expect v kiln_as reader get "$url" c k
+
+# A large value crosses three TLS connections, and is not staged for a user who may not write it.
+seq 500000 >large
+expect OK as writer 9 -x set value <large
+as reader 9 get value | head -c -1 | cmp - large || fail "a large value"
+commit() { as root 0 kiln.cluster status | grep -o ' commit=[0-9]*'; }
+before=$(commit)
+expect NOPERM as reader 0 -x set value <large
+[ "$(commit)" = "$before" ] || fail "a refused value went through the log"
+
+# Changes apply to open connections, and to a transaction that is already queued.
+coproc open { as writer 0; }
+say() {
+    echo "$1" >&"${open[1]}"
+    until read -r -t 60 reply <&"${open[0]}" || fail "no reply to $1" && [ -n "$reply" ]; do :; done
+    [[ $reply = "$2"* ]] || fail "$1: $reply"
+}
+say multi OK
+say 'set k late' QUEUED
+expect 'new rights' kiln_as root cluster user grant "$(address 0)" writer @redis=read
+say exec EXECABORT
+say 'get k' v
+expect 'new password' kiln_as writer cluster user password "$(address 0)" writer <<<changed
+say 'get k' NOAUTH
+say 'auth writer writer-secret' WRONGPASS
+say 'auth writer changed' OK
+say 'kiln.user whoami' writer
+
+echo changed >password
+"$KILN_BUILD/bin/gigatest" 2000 --cluster "$(address 0)" --user writer --password-file password \
+    --verify --quiet >gigatest.log 2>&1 || fail "gigatest"
+expect removed kiln_as root cluster user remove "$(address 0)" writer
+say 'get k' NOAUTH
+
+# A new member receives the users, and a restarted one keeps them.
+node_start 2 "${tls[@]}"
+KILN_USER=root KILN_PASSWORD=root-secret nodes_join 0 2
+expect NOAUTH ask 2 ping
+node_stop 2
+echo shared >password
+member_start 2 "${tls[@]}" --password-file password
+expect PONG as reader 2 ping
+expect default ask 2 --no-auth-warning --pass shared kiln.user whoami
+
+# ---- reloads: the CA is replaced in three steps, without a restart ----
+reload() { expect 'node 3 has reloaded' kiln_as root cluster reload "$(address 0)"; }
+cp -r tls old
+echo broken >tls/node-127.0.0.1.pem
+expect 'cannot read the TLS certificate' kiln_as root cluster reload "$(address 0)"
+expect OK as root 9 set k v
+cp old/node-* tls/
+cat other/ca.pem >>tls/ca.pem
+reload
+cp other/node-* other/client-* tls/
+reload
+cp other/ca.pem tls/
+for node in 0 1 2; do kill -HUP "${pids[$node]}"; done
+for node in 0 1 2; do
+    soon prints 'refused our certificate' kiln_as root cluster status "$(address $node)" \
+        --tls-cert old/client-app.pem --tls-key old/client-app.key
+done
+soon prints OK as root 9 set k renewed
+for node in 0 1 2; do node_stop $node; done
+
+# ---- a stored node of format 3, without TLS ----
+cli=()
+mkdir 3
+tar -xzf "$KILN_SRC/tests/golden/node3/node.tar.gz" -C 3 || fail "tar"
+ports[3]=${ports[0]}
+member_start 3
+soon prints hello as reader 3 get greeting
+expect NOPERM as reader 3 set greeting bye
+expect 'reader @redis read shop write root @all admin' echo "$(as root 3 kiln.user list | xargs)"
+expect 'does not use TLS' "$kiln" cluster status "$(address 3)"
+soon has_logged 3 'uses TLS, and this port does not'
