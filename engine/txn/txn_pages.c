@@ -204,7 +204,11 @@ txn_fetch_run(kiln_txn *txn, struct cache_run *run)
     return rc;
 }
 
-/* The disk is full: a checkpoint frees what only the one before it needed. */
+/*
+ * The disk is full: a checkpoint frees what only the one before it needed.  A replica refuses the
+ * checkpoint while commits are unconfirmed.  That frees nothing, and says nothing about the outcome
+ * of this transaction, so the caller goes on to report the full disk.
+ */
 static ftk_status
 reclaim_by_checkpoint(kiln_db *db)
 {
@@ -214,7 +218,7 @@ reclaim_by_checkpoint(kiln_db *db)
     ftk_stall_end(&db->stalls, FTK_STALL_RECLAIM, since_ns);
     if (rc == FTK_OK)
         snapshots_reclaim(db, SIZE_MAX);
-    return rc;
+    return rc == FTK_IN_DOUBT ? FTK_OK : rc;
 }
 
 /* Page ids, if need be after a checkpoint. */

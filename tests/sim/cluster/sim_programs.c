@@ -58,11 +58,11 @@ sim_program_pump(void *context)
     struct sim_program *program = (struct sim_program *)sim_job_current(sim);
 
     ftk_fault_disarm();
+    program->polls++;
     if (program->doubt_at == 0 && host->writer_term != program->term)
         program->doubt_at = sim->now + sim_spread(&sim->random, 1, 4 * election_time(sim));
     if (program->doubt_at != 0 && sim->now >= program->doubt_at)
         return false;
-    program->polls++;
     return pause_for(program, round_trip(sim) + program->polls * program->polls) == FTK_OK;
 }
 
@@ -179,6 +179,8 @@ act_write(struct sim_program *program)
     version.token.sequence++;
     version.contents = sim_version_at(sim, version.parent)->contents;
     (void)sim_version_at(sim, number);
+    SIM_TRACE(sim, program->host, "version %u begins at transaction %" PRIu64 ", version %u",
+              number, version.token.sequence - 1, version.parent);
     if (sim_chance(sim, 4))
         FTK_TRY(sim_contents_compare(txn, &version.contents));
     FTK_TRY(sim_contents_begin(txn, &version.contents, number));
@@ -328,6 +330,9 @@ program_run(struct node_job *job)
     ftk_status rc = program->status = program->act(program);
 
     program->sim->counters[SIM_DB_NOSPACE] += rc == FTK_NOSPACE;
+    if (rc == FTK_IN_DOUBT && program->act == act_write && program->polls == 0)
+        sim_fail(program->sim, "h%u: a writer is in doubt, but has submitted no commit",
+                 program->host->number);
     if (rc != FTK_NOT_LEADER && rc != FTK_IN_DOUBT && rc != FTK_TIMEOUT)
         (void)sim_database_check(program->host, rc, "a program");
     program->host = NULL;

@@ -396,10 +396,38 @@ local_commit_gives_up_after_a_writer_was_refused(void)
     CHECK_OK(changes_close(stalled.changes, true));
 }
 
+/* The checkpoint that would free pages is refused, but this transaction is not in doubt. */
+static void
+full_disk_is_no_doubt_while_a_commit_is_pending(void)
+{
+    struct ftk_random random = test_random();
+    kiln_status status = KILN_OK;
+    struct model model = {0};
+    struct changes *leader;
+    kiln_coll coll;
+    kiln_txn *txn;
+
+    replicas_open();
+    leader = elect(0, 1);
+    write_some(leader, &model, &random);
+    simdisk_capacity(disk, simdisk_used(disk) + 1);
+    REQUIRE_OK(kiln_txn_begin(changes_db(leader), KILN_WRITE, &txn));
+    REQUIRE_OK(kiln_coll_open(txn, "keys", 0, &coll));
+    for (uint32_t key = KEYS; key < KEYS + 2000 && status == KILN_OK; key++)
+        status = kiln_put(txn, coll, &key, sizeof(key), value, sizeof(value), 0);
+    CHECK_STATUS(status, KILN_NOSPACE);
+    kiln_txn_abort(txn);
+    CHECK_STATUS(changes_health(leader), FTK_NOSPACE);
+    CHECK_OK(changes_health(leader));
+    simdisk_capacity(disk, 0);
+    replicas_close();
+}
+
 TEST_MAIN("changes", TEST(lost_commits_leave_no_trace),
           TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
           TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),
           TEST(unknown_entry_is_refused_and_not_skipped),
           TEST(checkpoint_gives_up_while_nothing_is_confirmed),
-          TEST(local_commit_gives_up_after_a_writer_was_refused))
+          TEST(local_commit_gives_up_after_a_writer_was_refused),
+          TEST(full_disk_is_no_doubt_while_a_commit_is_pending))
