@@ -95,8 +95,8 @@ void host_stop(struct host *host, const char *reason);
  * errors: a file could not be closed cleanly; nothing that was acknowledged is lost by that. */
 ftk_status host_close(struct host *host, bool *stuck_out);
 
-/* Read the TLS files again, and log the result.  Any thread may call it, until host_close.  After an
- * error the old certificates stay in use.  errors: FTK_STATE (no TLS), FTK_INVALID, FTK_NOMEM. */
+/* Read the TLS files again, and log the result.  Any thread may call it, until host_close.
+ * errors, after which the old certificates stay in use: FTK_STATE (no TLS), FTK_INVALID. */
 ftk_status host_tls_reload(struct host *host);
 
 /* Parts of node_host that serve a server_host too.  The context is not used. */

@@ -20,7 +20,7 @@
 #include "replication/members.h"
 
 #define FRAME_VERSION_MIN 1
-/* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users to the catalog. */
+/* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users. */
 #define FRAME_VERSION_MAX 3
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u

@@ -3,8 +3,8 @@
  * replication/server/server_slow.c -- password hashes and certificate reloads, off the loop.
  *
  * Jobs run one at a time in the order of arrival, so a flood of wrong passwords takes at most one
- * thread and one hash's memory.  A job is a silent call that runs alone in its session.  The command
- * that began it runs again when it has ended.
+ * thread and one hash's memory.  A job is a silent call that runs alone in its session.  The
+ * command that began it runs again when it has ended.
  */
 #include <openssl/crypto.h>
 #include <openssl/evp.h>

@@ -15,8 +15,8 @@ from typing import Callable
 
 from clusterbench import DEPTHS, MIB, Table, gaps, in_turns, note, number_of
 from clusterbench_systems import Etcd, Failure, Node, run, until
-from replicabench_systems import (PROGRAMS, Berkeley, Distant, Postgres, Replicated, gigatest_rate,
-                                  running)
+from replicabench_systems import (PROGRAMS, Berkeley, Distant, Encrypted, Postgres, Replicated,
+                                  gigatest_rate, running)
 
 Options = argparse.Namespace
 
@@ -52,6 +52,15 @@ def row_load(options: Options, table: Table) -> None:
             for (name, (asked, _)), rates in zip(peers.items(), others):
                 table.add_rates(f"indexed records, {writers} writers", own, name, rates, asked)
             peers.pop("Berkeley DB HA", None)  # it is slow to start, and more writers do not help
+
+
+def row_tls(options: Options, table: Table) -> None:
+    count = scaled(options, 500_000 * options.seconds)
+    with Encrypted(options) as encrypted, Replicated(options) as plain:
+        own, other = zip(*([system.load_rate(count, WRITERS[1]) for system in (encrypted, plain)]
+                           for _ in range(options.rounds)))
+        table.add_rates(f"indexed records with TLS, {WRITERS[1]} writers", own, "without TLS",
+                        other, 0.85)
 
 
 def row_commits(options: Options, table: Table) -> None:
@@ -172,7 +181,7 @@ class Embedding(Replicated):
 
 
 ROWS = {"load": row_load, "commits": row_commits, "reads": row_reads, "failover": row_failover,
-        "join": row_join, "delay": row_delay, "memory": row_memory}
+        "join": row_join, "delay": row_delay, "memory": row_memory, "tls": row_tls}
 
 
 def options_parse() -> Options:

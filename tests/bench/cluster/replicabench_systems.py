@@ -127,6 +127,29 @@ class Replicated(Kiln):
         return gigatest_rate(self.options, count, writers, *self.load_options(), "--remove")
 
 
+class Encrypted(Replicated):
+    """Three kilnd that use TLS with each other and with clients.  Only `load_rate` works."""
+
+    def start(self, node: Node, *more: object) -> None:
+        stem = self.dir + "/node-127.0.0.1"
+        node.start([self.options.build + "/bin/kilnd", "--dir", node.dir, "--listen", node.address,
+                    "--peer-listen", node.peer_address, "--cache", self.options.cache,
+                    "--tls-ca", self.dir + "/ca.pem", "--tls-cert", stem + ".pem",
+                    "--tls-key", stem + ".key", *more])
+        until("kilnd listens", lambda: socket.create_connection(("127.0.0.1", node.port), 10))
+
+    def form(self) -> None:
+        kiln = self.options.build + "/bin/kiln"
+        run([kiln, "cluster", "certs", self.dir, "127.0.0.1"])
+        for node in self.nodes:
+            self.start(node, *(["--new"] if node is self.nodes[0] else []))
+        run([kiln, "cluster", "join", *(node.address for node in self.nodes),
+             "--tls-ca", self.dir + "/ca.pem"])
+
+    def load_options(self) -> list[object]:
+        return [*super().load_options(), "--tls-ca", self.dir + "/ca.pem"]
+
+
 class Distant(Replicated):
     """One node, and one that waits to join.  They reach each other through delaying proxies."""
 
