@@ -94,10 +94,11 @@ ftk_status
 users_grant_set(struct ftk_span grants, struct users_grant grant, struct ftk_buffer *next)
 {
     struct users_grant other;
+    ftk_status rc = users_scope_check(grant.scope);
     size_t count = 0;
 
-    if (users_scope_check(grant.scope) != FTK_OK)
-        return FTK_INVALID;
+    if (rc != FTK_OK)
+        return rc;
     for (struct ftk_reader reader = {.left = grants}; users_grant_next(&reader, &other);) {
         if (!same(other.scope, grant.scope)) {
             grant_encode(other, next);

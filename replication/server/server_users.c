@@ -116,7 +116,7 @@ change_propose(struct command *command, enum verb verb, uint64_t term)
     command->server->submitted = command->session->progress.proposed = true;
     access->change_term = term;
     access->change_revision = users_revision(ftk_buffer_span(&next));
-    rc = FTK_WOULDBLOCK;
+    rc = FTK_ANSWER(FTK_WOULDBLOCK, "the change is not committed yet");
 out:
     ftk_buffer_release(&next);
     return rc;

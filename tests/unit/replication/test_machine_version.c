@@ -51,7 +51,7 @@ catalog_of_a_later_version_is_refused(void)
     uint8_t catalog[] = {CATALOG_VERSION_DATABASES, 0, 1, 0, 0};
 
     CHECK_OK(catalog_check((struct ftk_span){catalog, sizeof(catalog)}));
-    catalog[0]++;
+    catalog[0] = CATALOG_VERSION + 1;
     CHECK_STATUS(catalog_check((struct ftk_span){catalog, sizeof(catalog)}), FTK_VERSION);
     CHECK_HAS(ftk_error_last()->text, "upgrade");
 }
