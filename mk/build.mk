@@ -8,7 +8,8 @@ LIB_SONAME   := libkiln.so.$(SOVERSION)
 # The records layer calls the library's own public functions, and does so directly.
 LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
 INTERNAL     := $(BUILD)/internal/libnet.a $(BUILD)/internal/libkiln.a
-INTERNAL_AUX := $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
+OFFLINE      := $(BUILD)/internal/liboffline.a
+INTERNAL_AUX := $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft
 RAFT         := $(RAFT_DIR)/lib/libraft.a
 REPLICATION  := $(BUILD)/internal/libreplication.a $(RAFT)
@@ -100,6 +101,7 @@ $(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
 $(BUILD)/internal/libutils.a: $(UTILS_OBJ)
 $(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)
 $(BUILD)/internal/libreplication.a: $(REPL_OBJ)
+$(OFFLINE): $(OFFLINE_OBJ)
 $(BUILD)/internal/libcluster.a: $(CLUSTER_OBJ)
 $(BUILD)/internal/libkilnd.a: $(filter-out %/kilnd_main.o,$(KILND_OBJ))
 $(BUILD)/internal/lib%.a: $(BUILD)/sources
@@ -128,7 +130,7 @@ $(BUILD)/lib/libkiln.so: $(LIB_SHARED)
 	$(Q)ln -sf $(<F) $(@D)/$(LIB_SONAME)
 	$(Q)ln -sf $(LIB_SONAME) $@
 
-$(BUILD)/bin/kiln: $(UTILS_OBJ) $(INTERNAL)
+$(BUILD)/bin/kiln: $(UTILS_OBJ) $(OFFLINE) $(INTERNAL)
 $(BUILD)/bin/gigatest: $(GIGA_OBJ) $(INTERNAL)
 $(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:

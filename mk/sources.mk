@@ -10,6 +10,9 @@ UTILS_SRC   := $(wildcard utils/*.c utils/*/*.c)
 GIGA_SRC    := $(wildcard gigatest/*.c)
 KILND_SRC   := $(wildcard replication/kilnd/*.c)
 REPL_SRC    := $(filter-out $(KILND_SRC),$(wildcard replication/*.c replication/*/*.c))
+# What the kiln command needs for the directory of a stopped node.  None of it uses libraft.
+OFFLINE_SRC := $(wildcard $(addprefix replication/,catalog.c members.c users.c \
+               $(addsuffix /*.c,database machine offline resp store)))
 CLUSTER_SRC := $(wildcard tests/sim/cluster/*.c tests/cluster/support/*.c)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 TEST_SRC    := $(wildcard tests/unit/*/test_*.c tests/unit/*/*/test_*.c \
@@ -28,6 +31,7 @@ UTILS_OBJ   := $(call obj,$(UTILS_SRC))
 GIGA_OBJ    := $(call obj,$(GIGA_SRC))
 KILND_OBJ   := $(call obj,$(KILND_SRC))
 REPL_OBJ    := $(call obj,$(REPL_SRC))
+OFFLINE_OBJ := $(call obj,$(OFFLINE_SRC))
 CLUSTER_OBJ := $(call obj,$(CLUSTER_SRC))
 SUPPORT_OBJ := $(call obj,$(SUPPORT_SRC))
 MICRO_OBJ   := $(call obj,$(MICRO_SRC) $(MICRO_SRCXX))

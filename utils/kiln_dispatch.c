@@ -6,6 +6,8 @@
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
+#include "utils/cluster/kiln_node_dir.h"
+#include "utils/cluster/kiln_remote_backup.h"
 #include "utils/kiln_table.h"
 
 bool
@@ -217,8 +219,12 @@ command_route(const struct utils_call *call)
                       ? call->shell->link != NULL && (takes_dir || served)
                       : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
 
+    if (remote && command->run == utils_backup)
+        return utils_remote_backup(call);
+    if (remote && command->run == utils_restore)
+        return utils_remote_restore(call);
     if (!remote || (command->flags & UTILS_TAKES_ADDRESS) != 0)
-        return command->run(call);
+        return utils_node_dir_run(call);
     if (served)
         return utils_link_run(call);
     utils_complain(call, "this command needs a directory, not an address");

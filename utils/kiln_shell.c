@@ -315,7 +315,7 @@ database_open(struct utils_shell *shell)
     options.flags &= ~(uint32_t)KILN_MANUAL_TASKS;
     options.checkpoint_ms = 0;
     if (!utils_given(call, UTILS_READ_ONLY))
-        status = kiln_open(shell->dir, &options, &shell->db);
+        status = utils_open(shell->dir, &options, &shell->db);
     shell->owns = status == KILN_OK;
     forbidden = status == KILN_IO && (options.flags & KILN_CREATE) == 0 &&
                 (kiln_error_last()->os_errno == EACCES || kiln_error_last()->os_errno == EROFS);

@@ -4,6 +4,8 @@
 
 #include <limits.h>
 
+#include "utils/cluster/kiln_node_dir.h"
+
 #include "utils/cluster/kiln_security.h"
 
 #define LOCAL "cache rfl-dir stale timeout wait "
@@ -130,7 +132,7 @@ const struct utils_command utils_commands[] = {
     {"import", "DIR [--create] [--progress]", "Import an export from standard input atomically.", 1,
      1, LOCAL "json create progress", utils_import, UTILS_READS_INPUT | WRITES},
     {"copy", "DIR NEW_DIR [--compact] [--page-size SIZE] [--progress]",
-     "Copy a database into another directory, in key order and with full pages.", 2, 2,
+     "Copy a database to a directory, in key order and with full pages, or to a cluster.", 2, 2,
      LOCAL "compact page-size progress", utils_copy, UTILS_NOT_IN_TXN},
 
     {.name = "Backups"},
@@ -152,8 +154,8 @@ const struct utils_command utils_commands[] = {
      "DIR FILE ... [--archive DIR] [--lost-log DIR] [--to-time TIME | --to-txn N] [--dry-run] "
      "[--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
-     INT_MAX, "cache rfl-dir archive lost-log to-time to-txn dry-run progress json", utils_restore,
-     UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
+     INT_MAX, "cache rfl-dir timeout archive lost-log to-time to-txn dry-run progress json",
+     utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 
     {.name = "Maintenance"},
     {"checkpoint", "DIR",
@@ -172,9 +174,13 @@ const struct utils_command utils_commands[] = {
     {.name = "Clusters"},
     {"cluster status", "ADDRESS [--json]", "Show the status of every member of a cluster.", 1, 1,
      REMOTE "json", utils_cluster_status, UTILS_NOT_IN_SHELL},
-    {"cluster join", "ADDRESS NEW_ADDRESS ...",
-     "Add new nodes to the cluster, and wait until they are voters.", 2, INT_MAX, REMOTE,
-     utils_cluster_join, UTILS_NOT_IN_SHELL},
+    {"cluster join", "ADDRESS NEW_ADDRESS ... [--read-replica]",
+     "Add new nodes to the cluster, and wait until they have caught up.", 2, INT_MAX,
+     REMOTE "read-replica", utils_cluster_join, UTILS_NOT_IN_SHELL},
+    {"cluster promote", "ADDRESS ID", "Make a read replica a voter.", 2, 2, REMOTE,
+     utils_cluster_promote, UTILS_NOT_IN_SHELL},
+    {"cluster demote", "ADDRESS ID", "Make a voter a read replica, which never votes or leads.", 2,
+     2, REMOTE, utils_cluster_demote, UTILS_NOT_IN_SHELL},
     {"cluster remove", "ADDRESS ID", "Remove a member permanently, whether it is running or not.",
      2, 2, REMOTE, utils_cluster_remove, UTILS_NOT_IN_SHELL},
     {"cluster replace", "ADDRESS OLD_ID NEW_ADDRESS",
@@ -199,6 +205,12 @@ const struct utils_command utils_commands[] = {
      "client days", utils_cluster_certs, UTILS_NOT_IN_SHELL},
     {"cluster reload", "ADDRESS", "Make all members read their TLS certificates again.", 1, 1,
      REMOTE, utils_cluster_reload, UTILS_NOT_IN_SHELL},
+    {"cluster recover", "NODE_DIR NEW_DIR [--without-log]",
+     "Prepare a new cluster from one stopped survivor, and report what may be lost.", 2, 2,
+     "cache without-log", utils_cluster_recover, UTILS_NOT_IN_SHELL},
+    {"cluster extract", "DIR NEW_DIR",
+     "Copy the Redis data of a node or a restored backup into an ordinary database.", 2, 2,
+     "cache stale timeout wait", utils_cluster_extract, UTILS_NOT_IN_SHELL},
     {"cluster demo", "",
      "Run three nodes under load, kill the leader, and verify that nothing is lost.", 0, 0, "",
      utils_cluster_demo, UTILS_NOT_IN_SHELL | UTILS_OWNS_TERMINAL},

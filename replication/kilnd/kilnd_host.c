@@ -235,5 +235,7 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .reload = kilnd->host.peers.tls ? host_reload : NULL,
                                 .database = host_database,
                                 .submit = host_submit,
+                                .databases = kilnd->host.databases,
+                                .redis = kilnd->host.db,
                                 .shells = &kilnd_shell_ops};
 }

@@ -272,6 +272,7 @@ release_input(struct session *session)
     session->giving = false;
     walk_move(session, NULL);
     server__shell_close(session);
+    server__stream_abandon(session);
     server__transaction_end(session);
 }
 
@@ -486,6 +487,7 @@ server_turn(struct server *server)
     pass_of_output(server);
     evict(server);
     server__batches_start(server);
+    server__streams_turn(server);
     server__drops_submit(server);
     if (server->submitted)
         due_ms = turn_node(server);
@@ -558,6 +560,7 @@ server_close(struct server *server)
         free_session(session);
     }
     FTK_ASSERT(server->clients == 0 && server->held_bytes == 0);
+    server__streams_close(server);
     while (server->spare != NULL) {
         struct call *call = server->spare;
 

@@ -13,6 +13,7 @@
 #include "ftk/buffer.h"
 #include "ftk/log.h"
 
+struct databases;
 struct kiln_db;
 struct node;
 struct node_job;
@@ -44,6 +45,8 @@ struct server_host {
     ftk_status (*submit)(void *context, struct node_job *job);
     /* Read the TLS certificates again.  A submitted job calls it.  NULL without TLS. */
     ftk_status (*reload)(void *context);
+    struct databases *databases; /* for KILN.BACKUP and KILN.RESTORE; NULL: they are refused */
+    struct kiln_db *redis;       /* with `databases`: the store of the Redis data */
     const struct server_shell_ops *shells; /* for KILN.SHELL; NULL: it is refused */
 };
 

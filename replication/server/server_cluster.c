@@ -111,7 +111,8 @@ is_offered(const struct server *server, const struct node_group_status *status, 
 {
     const struct member *member = &status->members->at[n];
 
-    return member->id != status->leader && member->voter && is_reachable(server, status, n);
+    return member->id != status->leader && (member->voter || member->caught_up) &&
+           is_reachable(server, status, n);
 }
 
 void
@@ -167,7 +168,7 @@ shards_node(struct command *command, const struct node_group_status *status, uin
     if (!is_reachable(command->server, status, n))
         resp_text(out, "fail");
     else
-        resp_text(out, member->voter ? "online" : "loading");
+        resp_text(out, member->voter || member->caught_up ? "online" : "loading");
 }
 
 void

@@ -59,8 +59,8 @@ server__not_leader(struct server *server, struct resp_out out, uint32_t group)
 }
 
 /* These three write the error when they return false. */
-static bool
-name_take(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1])
+bool
+server__database_name(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1])
 {
     struct ftk_span text = command->arguments[n].bytes;
     const struct server *server = command->server;
@@ -81,8 +81,8 @@ name_take(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1])
     return false;
 }
 
-static bool
-leads_catalog(struct command *command)
+bool
+server__leads_catalog(struct command *command)
 {
     struct server *server = command->server;
 
@@ -101,7 +101,7 @@ database_find(struct command *command, const char *name, struct catalog_database
 {
     if (catalog_find(node_catalog(command->server->options.node), name, entry_out))
         return true;
-    if (leads_catalog(command))
+    if (server__leads_catalog(command))
         resp_error(command->out, "NOTFOUND there is no database %s", name);
     return false;
 }
@@ -112,7 +112,9 @@ server__database_group(struct command *command, size_t n)
     char name[CATALOG_NAME_MAX + 1];
     struct catalog_database entry;
 
-    return name_take(command, n, name) && database_find(command, name, &entry) ? entry.id : 0;
+    return server__database_name(command, n, name) && database_find(command, name, &entry)
+               ? entry.id
+               : 0;
 }
 
 /* ---- KILN.DB ---- */
@@ -154,7 +156,8 @@ create_step(struct command *command)
     struct catalog_database wish = {0}, entry;
     struct node_group_status status;
 
-    if (!name_take(command, 2, wish.name) || (progress->database == 0 && !leads_catalog(command)))
+    if (!server__database_name(command, 2, wish.name) ||
+        (progress->database == 0 && !server__leads_catalog(command)))
         return;
     if (progress->database == 0)
         progress->database = ftk_random_next(&server->random) | 1;
@@ -181,10 +184,10 @@ drop_step(struct command *command)
     char name[CATALOG_NAME_MAX + 1];
     uint32_t id;
 
-    if (!name_take(command, 2, name))
+    if (!server__database_name(command, 2, name))
         return;
     if (progress->database == 0) {
-        if (!leads_catalog(command) || !database_find(command, name, &entry))
+        if (!server__leads_catalog(command) || !database_find(command, name, &entry))
             return;
         progress->database = entry.id;
     }
@@ -460,7 +463,7 @@ server__batch(struct command *command)
     struct hosted *hosted;
     struct call *call = NULL;
 
-    if (!name_take(command, 1, name) || !database_find(command, name, &entry))
+    if (!server__database_name(command, 1, name) || !database_find(command, name, &entry))
         return;
     if ((hosted = hosted_build(command, &bytes)) == NULL)
         resp_error(command->out, "NOMEM out of memory for the batch");

@@ -129,7 +129,8 @@ info_replication(struct report *report)
         endpoint = server__endpoint(member->client_address);
         ftk_buffer_printf(&report->text, "slave%u:ip=%s,port=%d,state=%s,offset=%" PRIu64 "\r\n",
                           listed++, endpoint.host, endpoint.port,
-                          member->voter ? "online" : "send_bulk", status.progress[n].match);
+                          member->voter || member->caught_up ? "online" : "send_bulk",
+                          status.progress[n].match);
     }
     number(report, "master_repl_offset", status.last);
 }

@@ -216,6 +216,7 @@ struct server {
     uint64_t batch_bytes;           /* of the batches in flight */
     struct ftk_buffer batch_queues; /* of struct batch_queue */
     struct server_access access;
+    struct backup_stream *streams; /* backups and restores */
     struct server_counts counts;
 
     struct call *spare; /* for use again */
@@ -432,6 +433,9 @@ void server__db_create(struct command *command);
 void server__db_drop(struct command *command);
 void server__db_list(struct command *command);
 void server__batch(struct command *command);
+/* These two write the error when they return false. */
+bool server__database_name(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1]);
+bool server__leads_catalog(struct command *command);
 /* The group of the database that argument n names.  0: the error is written. */
 uint32_t server__database_group(struct command *command, size_t n);
 /* May this node serve the session's request?  If not, the error is written. */
@@ -446,11 +450,23 @@ void server__shell_more(struct command *command);
 void server__shell_cancel(struct command *command);
 void server__shell_close(struct session *session);
 
+/* server_backup.c */
+void server__backup_database(struct command *command);
+void server__backup_redis(struct command *command);
+void server__backup_next(struct command *command);
+void server__restore_begin(struct command *command);
+void server__restore_data(struct command *command);
+void server__restore_end(struct command *command);
+void server__stream_abandon(struct session *session);
+void server__streams_turn(struct server *server);
+void server__streams_close(struct server *server);
+
 /* server_kiln.c */
 void server__kiln_node(struct command *command);
 void server__kiln_status(struct command *command);
 void server__kiln_join(struct command *command);
 void server__kiln_remove(struct command *command);
+void server__kiln_role(struct command *command);
 void server__kiln_transfer(struct command *command);
 void server__kiln_locate(struct command *command);
 void server__kiln_token(struct command *command);

@@ -62,17 +62,20 @@ server__kiln_status(struct command *command)
         group.fetching, group.lacks_bytes, node.stalled, changing);
     for (uint32_t n = 0; n < group.members->count; n++) {
         const struct member *member = &group.members->at[n];
+        struct node_member_status progress =
+            node_member_status(command->server->options.node, member->id);
         bool self = member->id == node.id;
         char uuid[SERVER_ID_CHARACTERS + 1];
 
         server__hex(member->uuid, uuid);
         ftk_buffer_printf(&text,
                           "member id=%u uuid=%s voter=%d leaving=%d replaces=%u peer=%s client=%s"
-                          " connected=%d match=%" PRIu64 "\n",
+                          " connected=%d match=%" PRIu64 " read_replica=%d pending=%u outrun=%d\n",
                           member->id, uuid, member->voter, member->leaving, member->replaces,
                           member->peer_address, member->client_address,
                           self || group.progress[n].connected,
-                          self ? group.durable : group.progress[n].match);
+                          self ? group.durable : group.progress[n].match, member->read_replica,
+                          progress.pending, progress.outrun);
     }
     server__text(command, &text, false);
 }
@@ -150,7 +153,9 @@ server__kiln_join(struct command *command)
     struct node_change change = {.kind = NODE_JOIN, .group = 1};
     bool replaces = command->count == 7 && server__is(command->arguments[5].bytes, "replaces");
 
-    if (command->count != 5 && !replaces)
+    change.member.read_replica =
+        command->count == 6 && server__is(command->arguments[5].bytes, "readreplica");
+    if (command->count != 5 && !replaces && !change.member.read_replica)
         server__syntax_error(command);
     else if (take_uuid(command, 2, change.member.uuid) &&
              take_address(command, 3, change.member.peer_address) &&
@@ -164,6 +169,16 @@ server__kiln_remove(struct command *command)
 {
     struct node_change change = {.kind = NODE_REMOVE, .group = 1};
 
+    if (take_id(command, 2, &change.member.id))
+        begin_change(command, &change);
+}
+
+void
+server__kiln_role(struct command *command)
+{
+    struct node_change change = {.kind = NODE_ROLE, .group = 1};
+
+    change.member.read_replica = server__is(command->arguments[1].bytes, "demote");
     if (take_id(command, 2, &change.member.id))
         begin_change(command, &change);
 }

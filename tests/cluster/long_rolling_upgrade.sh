@@ -22,7 +22,7 @@ if [ -z "${KILN_RELEASE_KILND:-}" ]; then
         fail "cannot build $release"
 fi
 
-round=0
+round=0 pids=()
 
 has_every_round() {
     local n
@@ -67,10 +67,21 @@ lead_in_turn 1 2 3 0
 program=$old node_start 4 --election 1s
 nodes_join 0 4
 has_logged 4 'installed a snapshot' || fail "the old release got no snapshot from the new one"
+"$KILN_BUILD/bin/kiln" cluster demote "$(address 0)" 4 >demote.log 2>&1 &&
+    fail "a read replica is accepted before every member is upgraded"
+has_logged demote 'upgrade it' || fail "the refusal does not name the cause"
 for node in 1 2 4; do
+    if [ $node = 4 ]; then # the directory of an old node, after a crash
+        { kill -9 "${pids[4]}" && wait "${pids[4]}"; } 2>/dev/null
+        "$KILN_BUILD/bin/kiln" cluster recover 4 recovered >recover.log 2>&1 || fail "recover"
+        has_logged recover "Redis data: $((1000 + round)) keys" || fail "keys were lost"
+        program=$old node_start 4 --election 1s
+    fi
     upgrade $node
     lead_in_turn 0 1 2 3 4
 done
+"$KILN_BUILD/bin/kiln" cluster demote "$(address 0)" 5 >demote.log 2>&1 || fail "demote"
+lead_in_turn 0 1 2 3
 for node in 0 1 2 3 4; do
     soon replies $((1000 + round)) "$node" -c dbsize
 done

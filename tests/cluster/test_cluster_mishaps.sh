@@ -69,6 +69,9 @@ short_log() {
     joiner=$!
     soon has_logged 0 'a snapshot of group 1'
     soon write_until_logged 'raise --log-max or --snapshot-rate'
+    "$KILN_BUILD/bin/kiln" cluster status "$(address 0)" >status.log
+    has_logged status 'raise --log-max' || fail "kiln cluster status does not name the remedy"
+    soon has_logged join 'raise --log-max'
     kill $joiner
 }
 

@@ -90,12 +90,38 @@ utils_open_options(const struct utils_call *call, uint32_t flags)
 }
 
 kiln_status
+utils_open(const char *path, const kiln_options *options, kiln_db **db_out)
+{
+    kiln_status status = kiln_open(path, options, db_out);
+    struct ftk_error error = *ftk_error_last();
+    kiln_options external = *options;
+
+    if (status != KILN_INVALID)
+        return status;
+    external.flags =
+        (options->flags & ~(uint32_t)KILN_CREATE) | KILN_EXTERNAL_LOG | KILN_OPEN_READONLY;
+    status = kiln_open(path, &external, db_out);
+    if (status == KILN_INVALID || status == KILN_NOTFOUND) {
+        ftk_error_set(&error);
+        return KILN_INVALID;
+    }
+    if (status != KILN_OK || (options->flags & KILN_OPEN_READONLY))
+        return status;
+    (void)kiln_close(*db_out); /* it has written nothing */
+    *db_out = NULL;
+    return FTK_ANSWER(
+        FTK_INVALID,
+        "it was created with an external log, like a cluster node's databases, so this "
+        "command can only read it");
+}
+
+kiln_status
 utils_open_at_once(const struct utils_call *call, uint32_t flags, kiln_db **db_out)
 {
     kiln_options options = utils_open_options(call, flags);
 
     options.wait_ms = 0;
-    return kiln_open(call->arguments[0], &options, db_out);
+    return utils_open(call->arguments[0], &options, db_out);
 }
 
 /*
@@ -141,7 +167,7 @@ open_beside(const struct utils_call *call, kiln_status asked, kiln_db **db_out)
     snprintf(why, sizeof(why), "%s", kiln_error_last()->text);
     status = utils_open_at_once(call, KILN_SECONDARY, db_out);
     if (status == KILN_INUSE || status == KILN_UNSUPPORTED) /* not on this file system */
-        return kiln_open(call->arguments[0], &alone, db_out);
+        return utils_open(call->arguments[0], &alone, db_out);
     if (status == KILN_OK && asked != KILN_OK && kiln_stat_get(*db_out, &stat) == KILN_OK)
         utils_complain(call,
                        "%s: reading the checkpoint from %s ago, without later commits; the "

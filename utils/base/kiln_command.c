@@ -353,7 +353,7 @@ open_database(const struct utils_call *call, struct utils_session *session)
     }
     if (session->kind == KILN_READ)
         return utils_open_reading(call, &session->db);
-    status = kiln_open(call->arguments[0], &options, &session->db);
+    status = utils_open(call->arguments[0], &options, &session->db);
     return status == KILN_OK ? UTILS_OK : utils_fail(call, status, call->arguments[0]);
 }
 

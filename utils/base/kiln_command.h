@@ -270,6 +270,8 @@ int utils_rescue(const struct utils_call *call);
 int utils_recover(const struct utils_call *call);
 int utils_cluster_status(const struct utils_call *call);
 int utils_cluster_join(const struct utils_call *call);
+int utils_cluster_promote(const struct utils_call *call);
+int utils_cluster_demote(const struct utils_call *call);
 int utils_cluster_remove(const struct utils_call *call);
 int utils_cluster_replace(const struct utils_call *call);
 int utils_cluster_transfer(const struct utils_call *call);

@@ -25,17 +25,48 @@ struct run {
     uint64_t leader_first; /* who led at the first look */
     uint64_t id;           /* the member that it is about, once the cluster has named it */
     unsigned refusals;
+    bool outrun;        /* a member has reported that; the remedy stays in the message */
+    uint64_t outrun_ns; /* when the members are next asked */
     char words[FTK_ERROR_TEXT_MAX]; /* what it waits for */
 };
 
 #define WAITS(run, ...) snprintf((run)->words, sizeof((run)->words), __VA_ARGS__)
 
+/* Each database has its own leader, and only that one knows. */
+static bool
+is_outrun(struct run *run, const struct utils_member *member)
+{
+    struct utils_view view;
+
+    run->outrun |= member->outrun != 0;
+    if (run->outrun || member->pending == 0 || ftk_clock_ns() < run->outrun_ns)
+        return run->outrun;
+    for (size_t i = 0; i < run->leader.count; i++) {
+        const struct utils_member *other = &run->leader.members[i], *seen = NULL;
+
+        if (other->voter && other->connected && other->id != run->leader.id &&
+            utils_view_ask(&run->route->access, other->client, &view) == FTK_OK)
+            seen = utils_view_member(&view, member->id);
+        run->outrun |= seen != NULL && seen->outrun != 0;
+    }
+    run->outrun_ns = ftk_clock_ns() + 1000000000;
+    return run->outrun;
+}
+
+/* In every database too.  A node that has no databases may not report `pending`. */
+static bool
+has_its_role(const struct utils_member *member)
+{
+    return member->pending == 0 && member->voter != member->read_replica;
+}
+
 static void
 learner_describe(struct run *run, const struct utils_member *member)
 {
+    const char *address = run->change->address != NULL ? run->change->address : member->client;
     struct utils_view own;
-    bool answers = member->connected &&
-                   utils_view_ask(&run->route->access, run->change->address, &own) == FTK_OK;
+    bool answers =
+        member->connected && utils_view_ask(&run->route->access, address, &own) == FTK_OK;
     char bytes[FTK_NUMBER_TEXT_MAX];
 
     if (!member->connected)
@@ -43,6 +74,10 @@ learner_describe(struct run *run, const struct utils_member *member)
     else if (answers && own.lacks_bytes > 0)
         WAITS(run, "node %" PRIu64 " needs disk space for a snapshot: free %s more", member->id,
               ftk_bytes_text(bytes, own.lacks_bytes));
+    else if (is_outrun(run, member))
+        WAITS(run, "node %" PRIu64 " cannot catch up, because " UTILS_OUTRUN_TEXT, member->id);
+    else if (member->voter)
+        WAITS(run, "node %" PRIu64 " does not have its role in every database yet", member->id);
     else if (answers && own.fetching)
         WAITS(run, "node %" PRIu64 " is fetching a snapshot of %" PRIu64 " keys", member->id,
               run->leader.keys);
@@ -71,13 +106,33 @@ join_stage(struct run *run)
               run->change->address, member->id, old->id);
         return IMPOSSIBLE;
     }
+    if (run->change->id == 0 && (member->read_replica != 0) != run->change->read_replica) {
+        WAITS(run, "%s is already a member, node %" PRIu64 "; use kiln cluster %s",
+              run->change->address, member->id, member->read_replica ? "promote" : "demote");
+        return IMPOSSIBLE;
+    }
     if (!member->voter && !member->connected && strcmp(member->peer, run->joiner.peer_address) != 0)
         return TO_BE_ASKED; /* it was started again with another address */
-    if (!member->voter)
+    if (!has_its_role(member))
         learner_describe(run, member);
     else if (old != NULL)
-        WAITS(run, "node %" PRIu64 " is a voter; node %" PRIu64 " is leaving", member->id, old->id);
-    return member->voter && old == NULL ? THROUGH : UNDER_WAY;
+        WAITS(run, "node %" PRIu64 " has caught up; node %" PRIu64 " is leaving", member->id,
+              old->id);
+    return has_its_role(member) && old == NULL ? THROUGH : UNDER_WAY;
+}
+
+static enum stage
+role_stage(struct run *run)
+{
+    const struct utils_member *member = utils_view_member(&run->leader, run->change->id);
+
+    if (member == NULL || (member->read_replica != 0) != run->change->read_replica)
+        return TO_BE_ASKED;
+    run->id = member->id;
+    if (has_its_role(member))
+        return THROUGH;
+    learner_describe(run, member);
+    return UNDER_WAY;
 }
 
 static enum stage
@@ -112,6 +167,12 @@ request_send(struct run *run, redisReply **reply_out)
 
     if (run->change->kind == UTILS_REMOVE)
         return utils_ask(access, to, reply_out, "KILN.CLUSTER REMOVE %llu", id);
+    if (run->change->kind == UTILS_ROLE)
+        return utils_ask(access, to, reply_out, "KILN.CLUSTER %s %llu",
+                         run->change->read_replica ? "DEMOTE" : "PROMOTE", id);
+    if (run->change->read_replica)
+        return utils_ask(access, to, reply_out, "KILN.CLUSTER JOIN %s %s %s READREPLICA",
+                         node->uuid, node->peer_address, node->client_address);
     if (run->change->kind == UTILS_TRANSFER)
         return utils_ask(access, to, reply_out,
                          id != 0 ? "KILN.CLUSTER TRANSFER %llu" : "KILN.CLUSTER TRANSFER", id);
@@ -161,6 +222,7 @@ look(struct run *run, bool *through_out)
         run->leader_first = run->leader.id;
     stage = kind == UTILS_JOIN     ? join_stage(run)
             : kind == UTILS_REMOVE ? remove_stage(run)
+            : kind == UTILS_ROLE   ? role_stage(run)
                                    : transfer_stage(run);
     if (stage == IMPOSSIBLE)
         return FTK_FAIL(FTK_STATE, "%s", run->words);

@@ -11,12 +11,16 @@
 
 #include "utils/cluster/kiln_remote.h"
 
-enum utils_change_kind { UTILS_JOIN, UTILS_REMOVE, UTILS_TRANSFER };
+enum utils_change_kind { UTILS_JOIN, UTILS_REMOVE, UTILS_TRANSFER, UTILS_ROLE };
+
+#define UTILS_OUTRUN_TEXT                                                                          \
+    "new writes outrun its snapshots: raise --log-max or --snapshot-rate, or write less"
 
 struct utils_change {
     enum utils_change_kind kind;
     const char *address; /* UTILS_JOIN: the client address of the new node */
     uint64_t id;         /* who is replaced (or 0), who is removed, who is to lead (0: any other) */
+    bool read_replica;   /* UTILS_JOIN; UTILS_ROLE, which is about member `id` */
     uint64_t deadline_ns;
     void (*progress)(void *context, const char *words); /* at each look; may be NULL */
     void *context;

@@ -83,6 +83,7 @@ job_begin(const struct utils_call *call, struct job *job)
 struct row {
     const struct utils_member *member;
     struct utils_view own;
+    bool outrun;                    /* according to any member: each database has its own leader */
     char error[FTK_ERROR_TEXT_MAX]; /* empty: it has answered */
 };
 
@@ -101,6 +102,26 @@ row_ask(const struct job *job, const struct utils_view *view, struct row *row)
                  member->client);
 }
 
+static void
+rows_merge(const struct utils_view *view, struct row *rows)
+{
+    for (size_t i = 0; i < view->count; i++) {
+        for (size_t k = 0; k < view->count; k++) {
+            const struct utils_member *seen = utils_view_member(&rows[k].own, view->members[i].id);
+
+            rows[i].outrun |= rows[k].error[0] == 0 && seen != NULL && seen->outrun != 0;
+        }
+    }
+}
+
+static const char *
+row_role(const struct row *row)
+{
+    if (row->member->voter)
+        return row->own.role;
+    return row->member->read_replica ? "replica" : "learner";
+}
+
 /* What keeps a member that answers from doing its part; NULL: nothing. */
 static const char *
 row_trouble(const struct utils_view *view, const struct row *row)
@@ -110,6 +131,8 @@ row_trouble(const struct utils_view *view, const struct row *row)
         return "needs disk space for a snapshot";
     if (row->own.stalled)
         return "cannot write to its disk";
+    if (row->outrun)
+        return UTILS_OUTRUN_TEXT;
     if (row->own.fetching)
         return "fetching a snapshot";
     if (utils_view_leads(view) && row->member->id != view->id && !row->member->connected)
@@ -130,12 +153,14 @@ row_print(const struct utils_view *view, const struct row *row, int width)
     if (row->error[0] != 0) {
         printf("%-9s  %6s  %11s  %11s  %13s  %s", "down", "-", "-", "-", "-", row->error);
     } else {
-        printf("%-9s  %6" PRIu64 "  %11" PRIu64 "  %11" PRIu64 "  %13s  %s",
-               member->voter ? own->role : "learner", own->term, own->durable, own->applied,
-               ftk_count_text(number, own->keys), trouble != NULL ? trouble : "ok");
+        printf("%-9s  %6" PRIu64 "  %11" PRIu64 "  %11" PRIu64 "  %13s  %s", row_role(row),
+               own->term, own->durable, own->applied, ftk_count_text(number, own->keys),
+               trouble != NULL ? trouble : "ok");
         if (own->lacks_bytes > 0)
             printf(": free %s more", ftk_bytes_text(number, own->lacks_bytes));
     }
+    if (member->voter && member->read_replica)
+        printf("; being demoted");
     if (member->leaving)
         printf("; leaving");
     if (member->replaces != 0)
@@ -180,6 +205,8 @@ member_json(const struct utils_view *view, const struct row *row)
     ftk_json_set(&json, "address", ftk_json_text(member->client));
     ftk_json_set(&json, "peer_address", ftk_json_text(member->peer));
     ftk_json_set(&json, "voter", json_boolean(member->voter));
+    ftk_json_set(&json, "read_replica", json_boolean(member->read_replica));
+    ftk_json_set(&json, "outrun", json_boolean(row->outrun));
     ftk_json_set(&json, "leaving", json_boolean(member->leaving));
     ftk_json_set(&json, "replaces", ftk_json_count(member->replaces));
     ftk_json_set(&json, "connected", json_boolean(member->connected || member->id == view->id));
@@ -187,7 +214,7 @@ member_json(const struct utils_view *view, const struct row *row)
         ftk_json_set(&json, "role", ftk_json_text("down"));
         ftk_json_set(&json, "error", ftk_json_text(row->error));
     } else {
-        ftk_json_set(&json, "role", ftk_json_text(member->voter ? own->role : "learner"));
+        ftk_json_set(&json, "role", ftk_json_text(row_role(row)));
         ftk_json_set(&json, "version", ftk_json_text(own->version));
         ftk_json_set(&json, "term", ftk_json_count(own->term));
         ftk_json_set(&json, "durable", ftk_json_count(own->durable));
@@ -235,6 +262,9 @@ utils_cluster_status(const struct utils_call *call)
     for (size_t i = 0; i < view.count; i++) {
         rows[i].member = &view.members[i];
         row_ask(&job, &view, &rows[i]);
+    }
+    rows_merge(&view, rows);
+    for (size_t i = 0; i < view.count; i++) {
         if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
             result = UTILS_DEGRADED;
     }
@@ -272,9 +302,22 @@ unfinished(const struct job *job)
     return UTILS_UNFINISHED;
 }
 
+/* A replacement has the role of the member that it replaces. */
+static const char *
+role_of(struct job *job, uint64_t id)
+{
+    const struct utils_member *member = NULL;
+    struct utils_view leader;
+
+    if (utils_route_leader(&job->route, &leader) == FTK_OK)
+        member = utils_view_member(&leader, id);
+    return member != NULL && member->read_replica ? "read replica" : "voter";
+}
+
 static int
 change_run(struct job *job, struct utils_change change)
 {
+    const char *role = change.read_replica ? "read replica" : "voter";
     uint64_t id;
     ftk_status rc;
 
@@ -287,12 +330,15 @@ change_run(struct job *job, struct utils_change change)
     if (rc != FTK_OK)
         return utils_complain(job->call, "%s", ftk_error_last()->text);
     printf("node %" PRIu64, id);
-    if (change.kind != UTILS_JOIN)
+    if (change.kind == UTILS_ROLE)
+        printf(" is a %s\n", role);
+    else if (change.kind != UTILS_JOIN)
         printf(change.kind == UTILS_REMOVE ? " is removed\n" : " leads\n");
     else if (change.id == 0)
-        printf(" at %s is a voter\n", change.address);
+        printf(" at %s is a %s\n", change.address, role);
     else
-        printf(" at %s is a voter in place of node %" PRIu64 "\n", change.address, change.id);
+        printf(" at %s is a %s in place of node %" PRIu64 "\n", change.address, role_of(job, id),
+               change.id);
     fflush(stdout);
     return UTILS_OK;
 }
@@ -300,7 +346,8 @@ change_run(struct job *job, struct utils_change change)
 int
 utils_cluster_join(const struct utils_call *call)
 {
-    struct utils_change change = {.kind = UTILS_JOIN};
+    struct utils_change change = {.kind = UTILS_JOIN,
+                                  .read_replica = utils_given(call, UTILS_READ_REPLICA)};
     struct job job;
     int result;
 
@@ -333,6 +380,18 @@ int
 utils_cluster_remove(const struct utils_call *call)
 {
     return change_of_id(call, (struct utils_change){.kind = UTILS_REMOVE});
+}
+
+int
+utils_cluster_promote(const struct utils_call *call)
+{
+    return change_of_id(call, (struct utils_change){.kind = UTILS_ROLE});
+}
+
+int
+utils_cluster_demote(const struct utils_call *call)
+{
+    return change_of_id(call, (struct utils_change){.kind = UTILS_ROLE, .read_replica = true});
 }
 
 int

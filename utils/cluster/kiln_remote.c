@@ -146,11 +146,19 @@ static const struct field view_fields[] = {
 };
 
 static const struct field member_fields[] = {
-    TEXT(utils_member, uuid),       TEXT(utils_member, peer),
-    TEXT(utils_member, client),     NUMBER(utils_member, id),
-    NUMBER(utils_member, voter),    NUMBER(utils_member, leaving),
-    NUMBER(utils_member, replaces), NUMBER(utils_member, connected),
-    NUMBER(utils_member, match),    {NULL, 0, 0},
+    TEXT(utils_member, uuid),
+    TEXT(utils_member, peer),
+    TEXT(utils_member, client),
+    NUMBER(utils_member, id),
+    NUMBER(utils_member, voter),
+    NUMBER(utils_member, leaving),
+    NUMBER(utils_member, replaces),
+    NUMBER(utils_member, connected),
+    NUMBER(utils_member, match),
+    NUMBER(utils_member, read_replica),
+    NUMBER(utils_member, pending),
+    NUMBER(utils_member, outrun),
+    {NULL, 0, 0},
 };
 
 /* Words "name<sign>value".  Other names are passed over: a later kilnd may tell more. */

@@ -51,6 +51,7 @@ const char *utils_reply_moved(const redisReply *reply);
 
 struct utils_member {
     uint64_t id, voter, leaving, replaces, connected, match;
+    uint64_t read_replica, pending, outrun;
     char uuid[UTILS_UUID_MAX], peer[UTILS_ADDRESS_MAX], client[UTILS_ADDRESS_MAX];
 };
 

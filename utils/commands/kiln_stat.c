@@ -228,7 +228,7 @@ sample_by_open(const struct utils_call *call, uint32_t flags, struct utils_sampl
         return kiln_report_get(call->shell->db, &sample->report, &sample->stat);
     if (flags & KILN_OPEN_READONLY) /* who has it open is asked instead */
         options.wait_ms = 0;
-    status = kiln_open(call->arguments[0], &options, &db);
+    status = utils_open(call->arguments[0], &options, &db);
     if (status != KILN_OK)
         return status;
     status = kiln_report_get(db, &sample->report, &sample->stat);

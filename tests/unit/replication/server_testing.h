@@ -115,6 +115,14 @@ node_users_set(struct node *node, struct ftk_span users)
     return FTK_UNSUPPORTED;
 }
 
+struct node_member_status
+node_member_status(const struct node *node, uint32_t id)
+{
+    (void)node;
+    (void)id;
+    return (struct node_member_status){0};
+}
+
 bool
 node_has_group(const struct node *node, uint32_t group)
 {

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* replication/offline/offline_node.c -- a stopped node's checkpoints, and the log after them. */
+#include "ftk/mem.h"
+#include "replication/offline/offline_internal.h"
+
+enum { RECORD_OF_DATABASE = 2 }; /* the format of a stream's state (node/group_open.c) */
+
+ftk_status
+offline__redis_open(const char *path, uint32_t flags, struct offline_redis *redis)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    ftk_status rc;
+
+    options.flags = flags | KILN_EXTERNAL_LOG | KILN_NO_WARM | KILN_NO_MONITOR;
+    FTK_TRY(kiln_open(path, &options, &redis->db));
+    FTK_TRY(store_kiln_open(redis->db, &redis->store));
+    FTK_TRY(machine_open(redis->store, &redis->machine));
+    machine_refuse_unknown(redis->machine);
+out:
+    return rc;
+}
+
+ftk_status
+offline__redis_close(struct offline_redis *redis)
+{
+    struct ftk_error error = *ftk_error_last();
+    kiln_db *db = redis->db;
+    ftk_status rc;
+
+    machine_close(redis->machine);
+    if (redis->store != NULL)
+        redis->store->ops->close(redis->store);
+    *redis = (struct offline_redis){0};
+    rc = kiln_close(db);
+    if (rc == FTK_OK)
+        ftk_error_set(&error);
+    return rc;
+}
+
+ftk_status
+offline__node_open(const char *dir, struct offline_node *node)
+{
+    char *path = NULL;
+    ftk_status rc;
+
+    *node = (struct offline_node){.dir = dir};
+    FTK_TRY(ftk_path_join(dir, OFFLINE_REDIS_DIR, &path));
+    rc = offline__redis_open(path, KILN_OPEN_READONLY, &node->redis);
+    if (rc == FTK_INUSE)
+        rc = FTK_FAIL(FTK_INUSE, "the node in %.150s is running: stop it first", dir);
+    else if (rc == FTK_NOTFOUND)
+        rc = FTK_FAIL(FTK_INVALID, "%.150s is not the directory of a node", dir);
+    FTK_TRY(rc);
+    FTK_TRY(machine_catalog(node->redis.machine, &node->catalog));
+    rc = catalog_check(ftk_buffer_span(&node->catalog));
+out:
+    ftk_free(path);
+    return rc;
+}
+
+ftk_status
+offline__log_open(struct offline_node *node)
+{
+    struct rfl_streams_options options = {.disk = ftk_disk_native()};
+    char *path = NULL;
+    ftk_status rc = ftk_path_join(node->dir, "log", &path);
+
+    options.dir = path;
+    if (rc == FTK_OK)
+        rc = rfl_streams_open_reading(&options, &node->streams);
+    ftk_free(path);
+    return rc;
+}
+
+void
+offline__node_close(struct offline_node *node)
+{
+    struct ftk_error error = *ftk_error_last();
+
+    (void)rfl_streams_close(node->streams); /* neither has written anything */
+    (void)offline__redis_close(&node->redis);
+    ftk_buffer_release(&node->catalog);
+    ftk_error_set(&error);
+}
+
+ftk_status
+offline__database_path(const char *dir, const char *name, char **path_out)
+{
+    char *parent = NULL;
+    ftk_status rc = ftk_path_join(dir, OFFLINE_DATABASES_DIR, &parent);
+
+    *path_out = NULL;
+    if (rc == FTK_OK)
+        rc = ftk_path_join(parent, name, path_out);
+    ftk_free(parent);
+    return rc;
+}
+
+/* The stream may still hold the entries of a dropped database. */
+static bool
+stream_belongs_to(const struct rfl_stream_info *stream, const struct catalog_database *entry)
+{
+    struct ftk_reader reader = {.left = stream->state};
+
+    return entry == NULL ||
+           (ftk_reader_u8(&reader) == RECORD_OF_DATABASE && ftk_reader_u32(&reader) == entry->id);
+}
+
+/* After a snapshot, the log may end before the checkpoint, or contradict it. */
+static void
+log_compare(struct rfl_streams *streams, const struct catalog_database *entry,
+            struct offline_group *group)
+{
+    struct rfl_stream_info stream = rfl_stream_info(streams, group->stream);
+
+    if (!stream_belongs_to(&stream, entry) || stream.last <= group->index)
+        return;
+    group->gap = stream.first > group->index + 1;
+    if (group->gap ||
+        (stream.first <= group->index &&
+         rfl_stream_describe(streams, group->stream, group->index).term != group->cursor.term))
+        return;
+    group->last = stream.last;
+    for (uint64_t index = group->index + 1; index <= group->last; index++) {
+        uint8_t type = rfl_stream_describe(streams, group->stream, index).type;
+
+        group->unapplied += type != MACHINE_EMPTY && type != MACHINE_NOTE;
+    }
+}
+
+ftk_status
+offline__group_find(const struct offline_node *node, const struct catalog_database *entry,
+                    struct offline_group *group)
+{
+    char name[DATABASES_DIR_NAME_BYTES];
+    struct machine_position at;
+    ftk_status rc;
+
+    *group = (struct offline_group){.stream = entry != NULL ? entry->stream : 1};
+    if (entry != NULL) {
+        databases_dir_name(entry, name);
+        FTK_TRY(offline__database_path(node->dir, name, &group->path));
+        FTK_TRY(databases_position_read(group->path, entry->id, &group->index, &group->cursor));
+    } else {
+        FTK_TRY(ftk_path_join(node->dir, OFFLINE_REDIS_DIR, &group->path));
+        FTK_TRY(machine_position(node->redis.machine, 1, &at, NULL));
+        group->index = at.index;
+        group->cursor.term = at.term;
+    }
+    group->last = group->index;
+    if (node->streams != NULL && group->index > 0)
+        log_compare(node->streams, entry, group);
+out:
+    return rc;
+}
+
+static bool
+entry_find(struct ftk_span catalog, const char *dir_name, struct catalog_database *entry)
+{
+    char name[DATABASES_DIR_NAME_BYTES];
+
+    for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, entry);) {
+        databases_dir_name(entry, name);
+        if (strcmp(name, dir_name) == 0)
+            return true;
+    }
+    return false;
+}
+
+ftk_status
+offline_unapplied(const char *dir, const char *name, uint64_t *entries_out)
+{
+    struct offline_group group = {0};
+    struct catalog_database entry;
+    struct offline_node node;
+    ftk_status rc;
+
+    FTK_TRY(offline__node_open(dir, &node));
+    FTK_TRY(offline__log_open(&node));
+    if (name != NULL && !entry_find(ftk_buffer_span(&node.catalog), name, &entry))
+        FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the node's catalog has no database %.100s", name));
+    FTK_TRY(offline__group_find(&node, name != NULL ? &entry : NULL, &group));
+    if (group.gap)
+        rc = FTK_ANSWER(FTK_CORRUPT, "the database is older than the start of the log");
+out:
+    *entries_out = group.unapplied;
+    ftk_free(group.path);
+    offline__node_close(&node);
+    return rc;
+}

@@ -1,0 +1,428 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_backup.c -- KILN.BACKUP and KILN.RESTORE: a backup stream, in chunks.
+ *
+ * A session has at most one stream.  Each chunk is a job on a thread of the host, and the command
+ * runs again when that job is done.  A stream outlives its session until a last job has closed it.
+ */
+#include <string.h>
+
+#include "ftk/mem.h"
+#include "replication/database/databases.h"
+#include "replication/server/server_internal.h"
+
+enum {
+    STREAMS_MAX = 4,
+    CHUNK_BYTES = 512 << 10,
+    COMPRESSION_THREADS = 2,
+    IDLE_MS = 60000,   /* a backup pins a checkpoint, and a restore holds disk space */
+    CHANGE_MS = 30000, /* until the catalog has a restored database */
+    ASK_MS = 50,
+};
+
+struct backup_stream {
+    struct node_job job; /* first */
+    struct backup_stream *next;
+    struct server *server;
+    struct session *session; /* NULL: the stream is to be closed */
+    bool restores;
+    bool busy;   /* a job has the fields from `step` on */
+    bool issued; /* the running command has submitted its job */
+    uint64_t active_ms;
+
+    ftk_status (*step)(struct backup_stream *stream);
+    struct ftk_error error;
+    struct ftk_buffer chunk;
+    bool ended;
+
+    kiln_db *handle; /* of a replica; NULL: the backup is of the Redis data */
+    kiln_backup_info since;
+    struct changes_export *export;
+
+    struct catalog_database entry;
+    struct changes_import *import;
+};
+
+/* ---- jobs ---- */
+
+static ftk_status
+close_step(struct backup_stream *stream)
+{
+    changes_export_close(stream->export);
+    changes_import_close(stream->import);
+    (void)kiln_close(stream->handle); /* it only releases the handle */
+    if (stream->restores)
+        databases_unseed(stream->server->options.host.databases, &stream->entry);
+    stream->export = NULL;
+    stream->import = NULL;
+    stream->handle = NULL;
+    return FTK_OK;
+}
+
+static void
+stream_free(struct backup_stream *stream)
+{
+    struct backup_stream **place = &stream->server->streams;
+
+    while (*place != stream)
+        place = &(*place)->next;
+    *place = stream->next;
+    ftk_buffer_release(&stream->chunk);
+    ftk_free(stream);
+}
+
+static void
+job_run(struct node_job *job)
+{
+    struct backup_stream *stream = (struct backup_stream *)(void *)job;
+    ftk_status rc = stream->step(stream);
+
+    if (rc != FTK_OK)
+        ftk_error_copy(&stream->error, rc);
+}
+
+static void
+job_done(struct node_job *job)
+{
+    struct backup_stream *stream = (struct backup_stream *)(void *)job;
+    const struct server_host *host = &stream->server->options.host;
+
+    stream->busy = false;
+    stream->active_ms = host->now_ms(host->context);
+    if (stream->session != NULL)
+        server__ready(stream->session);
+    else if (stream->step == close_step)
+        stream_free(stream);
+}
+
+static void
+job_submit(struct backup_stream *stream, ftk_status (*step)(struct backup_stream *stream))
+{
+    const struct server_host *host = &stream->server->options.host;
+    ftk_status rc;
+
+    stream->step = step;
+    rc = host->submit(host->context, &stream->job);
+    stream->busy = rc == FTK_OK;
+    if (rc != FTK_OK)
+        ftk_error_copy(&stream->error, rc);
+}
+
+/* Returns true when the command's job has succeeded.  Otherwise the command runs again later, or
+ * its error is written and the stream ends. */
+static bool
+job_await(struct command *command, struct backup_stream *stream,
+          ftk_status (*step)(struct backup_stream *stream))
+{
+    if (!stream->issued)
+        job_submit(stream, step);
+    command->again = stream->issued = stream->busy;
+    if (stream->busy || stream->error.status == FTK_OK)
+        return !stream->busy;
+    resp_error(command->out, "%s %s", kiln_status_name(stream->error.status), stream->error.text);
+    stream->session = NULL;
+    return false;
+}
+
+/* ---- a session's stream ---- */
+
+static struct backup_stream *
+stream_of(const struct session *session)
+{
+    struct backup_stream *stream = session->server->streams;
+
+    while (stream != NULL && stream->session != session)
+        stream = stream->next;
+    return stream;
+}
+
+/* These two write the error when they return NULL. */
+static struct backup_stream *
+stream_new(struct command *command, bool restores)
+{
+    struct server *server = command->server;
+    struct backup_stream *stream = NULL;
+    size_t count = 0;
+
+    for (const struct backup_stream *other = server->streams; other != NULL; other = other->next)
+        count++;
+    if (server->options.host.databases == NULL)
+        resp_error(command->out, "ERR this node hosts no databases");
+    else if (stream_of(command->session) != NULL)
+        resp_error(command->out, "STATE this connection already has a backup or a restore");
+    else if (count == STREAMS_MAX)
+        resp_error(command->out, "TRYAGAIN The node already runs %d backups and restores",
+                   STREAMS_MAX);
+    else if (FTK_NEW(&stream) != FTK_OK)
+        resp_error(command->out, "NOMEM out of memory for the stream");
+    if (stream == NULL)
+        return NULL;
+    *stream = (struct backup_stream){.job = {.run = job_run, .done = job_done},
+                                     .next = server->streams,
+                                     .server = server,
+                                     .session = command->session,
+                                     .restores = restores,
+                                     .active_ms = server->now_ms};
+    return server->streams = stream;
+}
+
+static struct backup_stream *
+stream_continue(struct command *command, bool restores)
+{
+    struct backup_stream *stream = stream_of(command->session);
+
+    if (stream != NULL && stream->restores == restores) {
+        stream->active_ms = command->server->now_ms;
+        return stream;
+    }
+    resp_error(command->out, "STATE this connection has no %s", restores ? "restore" : "backup");
+    return NULL;
+}
+
+void
+server__stream_abandon(struct session *session)
+{
+    struct backup_stream *stream = stream_of(session);
+
+    if (stream != NULL)
+        stream->session = NULL;
+}
+
+void
+server__streams_turn(struct server *server)
+{
+    for (struct backup_stream *stream = server->streams; stream != NULL; stream = stream->next) {
+        if (stream->busy)
+            continue;
+        if (stream->session == NULL) {
+            job_submit(stream, close_step);
+        } else if (server->now_ms >= stream->active_ms + IDLE_MS) {
+            server__cut(stream->session, "it stalled in the middle of a backup or restore");
+            server__ready(stream->session);
+        }
+    }
+}
+
+void
+server__streams_close(struct server *server)
+{
+    while (server->streams != NULL) {
+        (void)close_step(server->streams);
+        stream_free(server->streams);
+    }
+}
+
+/* ---- KILN.BACKUP ---- */
+
+/* From argument n on: [LEVEL n] [URGENT] [SINCE manifest].  false: the error is written. */
+static bool
+backup_options_take(struct command *command, size_t n, kiln_backup_options *options,
+                    kiln_backup_info *since)
+{
+    for (; n < command->count; n++) {
+        struct ftk_span word = command->arguments[n].bytes, value = {0};
+        int64_t level;
+
+        if (server__is(word, "urgent")) {
+            options->flags |= KILN_BACKUP_URGENT;
+            continue;
+        }
+        if (++n < command->count)
+            value = command->arguments[n].bytes;
+        if (server__is(word, "level") && value.size > 0 && resp_number(value, &level) &&
+            level >= 0 && level <= 9) {
+            options->compression = (uint32_t)level;
+        } else if (!server__is(word, "since") || value.size == 0) {
+            server__syntax_error(command);
+            return false;
+        } else if (kiln_backup_info_decode(value.bytes, value.size, since) != KILN_OK) {
+            resp_error(command->out, "INVALID %s", ftk_error_last()->text);
+            return false;
+        } else {
+            options->since = since;
+        }
+    }
+    return true;
+}
+
+/* The reply is the most by which this node lags, in milliseconds; -1 if that is not known. */
+static void
+backup_begin(struct command *command, uint32_t group, size_t first_option)
+{
+    const struct server_host *host = &command->server->options.host;
+    kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
+    kiln_backup_info since = {.size = sizeof(since)};
+    struct node_group_status status;
+    struct backup_stream *stream;
+    ftk_status rc = FTK_OK;
+
+    if (!backup_options_take(command, first_option, &options, &since) ||
+        (stream = stream_new(command, false)) == NULL)
+        return;
+    stream->since = since;
+    options.since = options.since != NULL ? &stream->since : NULL;
+    options.threads = COMPRESSION_THREADS;
+    node_group_status(command->server->options.node, group, &status);
+    if (status.applied.index == 0)
+        rc = FTK_ANSWER(FTK_WOULDBLOCK, "this node has no replica yet");
+    else if (group != 1)
+        rc = host->database(host->context, group, &stream->handle);
+    if (rc == FTK_OK)
+        rc = changes_backup_open(group != 1 ? stream->handle : host->redis, &options,
+                                 &stream->export);
+    if (rc == FTK_OK) {
+        resp_integer(command->out, status.stale_ms > INT64_MAX ? -1 : (int64_t)status.stale_ms);
+    } else {
+        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+        stream->session = NULL;
+    }
+}
+
+void
+server__backup_database(struct command *command)
+{
+    uint32_t group = server__database_group(command, 2);
+
+    if (group != 0)
+        backup_begin(command, group, 3);
+}
+
+void
+server__backup_redis(struct command *command)
+{
+    backup_begin(command, 1, 2);
+}
+
+static ftk_status
+read_step(struct backup_stream *stream)
+{
+    ftk_buffer_clear(&stream->chunk);
+    if (stream->ended)
+        return FTK_OK;
+    return changes_export_next(stream->export, CHUNK_BYTES, &stream->chunk, &stream->ended);
+}
+
+void
+server__backup_next(struct command *command)
+{
+    struct backup_stream *stream = stream_continue(command, false);
+
+    if (stream == NULL || !job_await(command, stream, read_step))
+        return;
+    resp_bulk(command->out, stream->chunk.bytes, stream->chunk.size);
+    if (stream->chunk.size == 0)
+        stream->session = NULL;
+}
+
+/* ---- KILN.RESTORE ---- */
+
+void
+server__restore_begin(struct command *command)
+{
+    struct catalog_database entry = {.seeded = true}, other;
+    struct server *server = command->server;
+    struct backup_stream *stream;
+
+    if (!server__database_name(command, 2, entry.name) || !server__leads_catalog(command))
+        return;
+    if (catalog_find(node_catalog(server->options.node), entry.name, &other)) {
+        resp_error(command->out, "EXISTS database %s already exists", entry.name);
+    } else if ((stream = stream_new(command, true)) != NULL) {
+        stream->entry = entry;
+        stream->entry.nonce = ftk_random_next(&server->random) | 1;
+        resp_status(command->out, "OK");
+    }
+}
+
+static ftk_status
+write_step(struct backup_stream *stream)
+{
+    ftk_status rc = FTK_OK;
+
+    FTK_TRY(ftk_buffer_status(&stream->chunk));
+    if (stream->import == NULL)
+        FTK_TRY(databases_seed_open(stream->server->options.host.databases, &stream->entry,
+                                    &stream->import));
+    rc = changes_import_add(stream->import, ftk_buffer_span(&stream->chunk));
+out:
+    return rc;
+}
+
+void
+server__restore_data(struct command *command)
+{
+    struct backup_stream *stream = stream_continue(command, true);
+    struct ftk_span bytes = command->arguments[2].bytes;
+
+    if (stream == NULL)
+        return;
+    if (!stream->issued) {
+        ftk_buffer_clear(&stream->chunk);
+        ftk_buffer_add(&stream->chunk, bytes.bytes, bytes.size);
+    }
+    if (job_await(command, stream, write_step))
+        resp_status(command->out, "OK");
+}
+
+static ftk_status
+end_step(struct backup_stream *stream)
+{
+    if (stream->import == NULL)
+        return FTK_ANSWER(FTK_INVALID, "the backup is empty");
+    return changes_import_end(stream->import);
+}
+
+/* Returns FTK_INUSE until the database accepts writers.  Once the catalog has it there is no time
+ * limit, because the other members may need long for their snapshots. */
+static ftk_status
+create_advance(struct command *command, const struct catalog_database *wish)
+{
+    struct progress *progress = &command->session->progress;
+    struct server *server = command->server;
+    struct node *node = server->options.node;
+    struct node_group_status status;
+    struct catalog_database entry;
+    ftk_status rc = FTK_OK;
+
+    if (catalog_find(node_catalog(node), wish->name, &entry)) {
+        if (entry.nonce != wish->nonce)
+            return FTK_FAIL(FTK_EXISTS, "database %s already exists", wish->name);
+        progress->database = entry.id;
+        node_group_status(node, entry.id, &status);
+        return (status.role == NODE_LEADER ? status.writable : status.leader != 0) ? FTK_OK
+                                                                                   : FTK_INUSE;
+    }
+    if (progress->database != 0)
+        return FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", wish->name);
+    if (server->now_ms - command->session->wait_ms >= CHANGE_MS)
+        return FTK_ANSWER(FTK_TIMEOUT, "the cluster has not confirmed the new database in time");
+    if (server->now_ms >= progress->ask_ms) {
+        progress->ask_ms = server->now_ms + ASK_MS;
+        server->submitted = true;
+        rc = node_database_create(node, wish);
+    }
+    return rc == FTK_OK ? FTK_INUSE : rc;
+}
+
+void
+server__restore_end(struct command *command)
+{
+    struct backup_stream *stream = stream_continue(command, true);
+    struct session *session = command->session;
+    ftk_status rc;
+
+    if (stream == NULL || (!stream->ended && !job_await(command, stream, end_step)))
+        return;
+    if (!stream->ended)
+        session->wait_ms = command->server->now_ms;
+    stream->ended = true;
+    rc = create_advance(command, &stream->entry);
+    session->waiting = command->again = rc == FTK_INUSE;
+    if (command->again)
+        return;
+    if (rc == FTK_OK)
+        resp_status(command->out, "OK");
+    else
+        resp_error(command->out, "%s %s", kiln_status_name(rc), ftk_error_last()->text);
+    stream->session = NULL;
+}

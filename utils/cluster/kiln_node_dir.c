@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/cluster/kiln_node_dir.c -- reading a node's directory; kiln cluster recover and extract. */
+#include "utils/cluster/kiln_node_dir.h"
+
+#include <dirent.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "replication/offline/offline.h"
+#include "utils/base/kiln_address.h"
+#include "utils/base/kiln_beside.h"
+#include "utils/cluster/kiln_remote_backup.h"
+
+enum { NONCE_DIGITS = 16 };
+
+/* ---- finding a database in a node's directory ---- */
+
+static bool
+join(char path[PATH_MAX], const char *dir, const char *name)
+{
+    return snprintf(path, PATH_MAX, "%s/%s", dir, name) < PATH_MAX;
+}
+
+static bool
+has(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+
+    return join(path, dir, name) && access(path, F_OK) == 0;
+}
+
+/* A recovered directory has no log yet. */
+static bool
+is_node(const char *dir)
+{
+    return !has(dir, "data.kdb") && has(dir, OFFLINE_REDIS_DIR "/data.kdb") &&
+           (has(dir, OFFLINE_LOG_FILE) ||
+            (has(dir, OFFLINE_DATABASES_DIR) && !has(dir, OFFLINE_REDIS_DIR "/rfl")));
+}
+
+/* A replica is in NAME or NAME.NONCE, and has a position file.  Returns NULL after the last. */
+static const char *
+replica_next(DIR *listing, const char *databases)
+{
+    char path[PATH_MAX];
+
+    for (struct dirent *entry; listing != NULL && (entry = readdir(listing)) != NULL;) {
+        const char *dot = strchr(entry->d_name, '.');
+
+        if ((dot == NULL || strlen(dot + 1) == NONCE_DIGITS) &&
+            join(path, databases, entry->d_name) && has(path, "position"))
+            return entry->d_name;
+    }
+    return NULL;
+}
+
+/* Returns the number of replicas with this name.  `path` is that of the last. */
+static int
+replica_find(const char *databases, const char *name, char path[PATH_MAX])
+{
+    DIR *listing = opendir(databases);
+    int count = 0;
+
+    for (const char *found; (found = replica_next(listing, databases)) != NULL;) {
+        if (strcspn(found, ".") == strlen(name) && strncmp(found, name, strlen(name)) == 0)
+            count += join(path, databases, found);
+    }
+    if (listing != NULL)
+        closedir(listing);
+    return count;
+}
+
+/* `path` exists.  It is checked for being NODE/db or NODE/databases/NAME. */
+static void
+unapplied_note(const struct utils_call *call, const char *path)
+{
+    char node[PATH_MAX], *name;
+    uint64_t entries;
+    ftk_status rc;
+
+    if (realpath(path, node) == NULL || (name = strrchr(node, '/')) == node)
+        return;
+    *name++ = 0;
+    if (has(path, "position"))
+        *strrchr(node, '/') = 0;
+    else if (strcmp(name, OFFLINE_REDIS_DIR) == 0)
+        name = NULL;
+    else
+        return;
+    if (!is_node(node) || !has(node, OFFLINE_LOG_FILE))
+        return;
+    rc = offline_unapplied(node, name, &entries);
+    if (rc == FTK_OK && entries > 0)
+        utils_complain(call,
+                       "note: %s: this is the last checkpoint, without the %" PRIu64
+                       " later entries in the node's log, which may hold committed writes; kiln "
+                       "cluster recover applies them to a copy",
+                       path, entries);
+    else if (rc != FTK_OK && rc != FTK_INUSE)
+        utils_complain(call, "note: %s: this is the last checkpoint; later commits are unknown: %s",
+                       path, ftk_error_last()->text);
+}
+
+static int
+command_run(const struct utils_call *call)
+{
+    if (call->command->run == utils_copy && utils_is_url(call->arguments[1]))
+        return utils_remote_copy(call);
+    return call->command->run(call);
+}
+
+static int
+run_on(const struct utils_call *call, char *path)
+{
+    char *given = call->arguments[0];
+    int result;
+
+    unapplied_note(call, path);
+    call->arguments[0] = path;
+    result = command_run(call);
+    call->arguments[0] = given;
+    return result;
+}
+
+/* kiln check covers the whole node.  kiln list names the databases that it does not cover. */
+static int
+node_run(const struct utils_call *call, const char *node)
+{
+    bool checks = call->command->run == utils_check,
+         names = checks && !utils_given(call, UTILS_JSON);
+    char databases[PATH_MAX], path[PATH_MAX];
+    DIR *listing = NULL;
+    int result;
+
+    if (!join(path, node, OFFLINE_REDIS_DIR) || !join(databases, node, OFFLINE_DATABASES_DIR))
+        return utils_complain(call, "%s: the path is too long", node);
+    if (names)
+        printf("%s:\n", path);
+    result = run_on(call, path);
+    if (checks || call->command->run == utils_list)
+        listing = opendir(databases);
+    for (const char *name; (name = replica_next(listing, databases)) != NULL;) {
+        if (!checks) {
+            utils_complain(call, "note: the node also has the database %s/%.*s", databases,
+                           (int)strcspn(name, "."), name);
+        } else if (join(path, databases, name)) {
+            if (names)
+                printf("%s:\n", path);
+            result = run_on(call, path) != UTILS_OK ? UTILS_FAILED : result;
+        }
+    }
+    if (listing != NULL)
+        closedir(listing);
+    return result;
+}
+
+static bool
+opens_dir(const struct utils_call *call)
+{
+    return call->shell == NULL && call->argument_count > 0 &&
+           strncmp(call->command->synopsis, "DIR", strlen("DIR")) == 0 &&
+           call->command->run != utils_restore && !utils_given(call, UTILS_CREATE) &&
+           !utils_is_url(call->arguments[0]) && strlen(call->arguments[0]) < PATH_MAX;
+}
+
+int
+utils_node_dir_run(const struct utils_call *call)
+{
+    char parent[PATH_MAX], name[PATH_MAX], path[PATH_MAX];
+    const char *databases;
+    int count = 0;
+
+    if (!opens_dir(call))
+        return command_run(call);
+    if (is_node(call->arguments[0]))
+        return node_run(call, call->arguments[0]);
+    if (access(call->arguments[0], F_OK) == 0)
+        return run_on(call, call->arguments[0]);
+    memcpy(parent, call->arguments[0], strlen(call->arguments[0]) + 1);
+    memcpy(name, call->arguments[0], strlen(call->arguments[0]) + 1);
+    databases = dirname(parent);
+    if (join(path, databases, "..") && is_node(path))
+        count = replica_find(databases, basename(name), path);
+    if (count > 1)
+        return utils_complain(call,
+                              "%s: a dropped database has the same name; give the full name of a "
+                              "directory in %s",
+                              call->arguments[0], databases);
+    return count == 1 ? run_on(call, path) : command_run(call);
+}
+
+/* ---- kiln cluster recover ---- */
+
+struct summary {
+    uint32_t voters;
+    bool losses;
+};
+
+static void
+result_print(void *context, const struct offline_result *result)
+{
+    struct summary *summary = context;
+
+    summary->losses |= result->lost != NULL || result->warning != NULL;
+    if (result->name == NULL) {
+        summary->voters = result->voters;
+        printf("Redis data: %" PRIu64 " keys", result->count);
+    } else if (result->lost != NULL) {
+        printf("database %s: LOST: %s\n", result->name, result->lost);
+        return;
+    } else {
+        printf("database %s: transaction %" PRIu64, result->name, result->count);
+    }
+    printf(", up to entry %" PRIu64 " of term %" PRIu64 "; %" PRIu64 " entries came from the log\n",
+           result->index, result->term, result->replayed);
+    if (result->warning != NULL)
+        printf("  LOST: the commits in its log, because %s\n", result->warning);
+    if (result->dropped)
+        printf("  it was being dropped, and is kept: drop it again if that was intended\n");
+    fflush(stdout);
+}
+
+int
+utils_cluster_recover(const struct utils_call *call)
+{
+    struct summary summary = {.losses = utils_given(call, UTILS_WITHOUT_LOG)};
+    struct offline_recovery recovery = {call->arguments[0], call->arguments[1],
+                                        utils_given(call, UTILS_WITHOUT_LOG), result_print,
+                                        &summary};
+    ftk_status rc = call->cache_bytes != 0 ? kiln_cache_limit(call->cache_bytes) : KILN_OK;
+
+    if (rc == FTK_OK)
+        rc = offline_recover(&recovery);
+    if (rc != FTK_OK)
+        return utils_fail(call, rc, "nothing was recovered");
+    if (recovery.without_log)
+        printf("\nLOST: every commit after these checkpoints, because the log was not read.");
+    printf("\nMay be lost: writes that the old cluster (%" PRIu32
+           " voter%s) acknowledged, but that "
+           "had not\nreached this node. Of several survivors, use the one with the highest term, "
+           "then entry.\nMay be new: the last entries from the log, which may never have been "
+           "acknowledged.\n\n"
+           "Keep the old members stopped. Create the new cluster with\n"
+           "    kilnd --dir %s --new\n"
+           "or KILN_NODE_FOUND, then add empty nodes with kiln cluster join.\n",
+           summary.voters, summary.voters == 1 ? "" : "s", recovery.new_dir);
+    return summary.losses ? UTILS_LOSSES : UTILS_OK;
+}
+
+/* ---- kiln cluster extract ---- */
+
+static kiln_status
+extract_into(kiln_db *source, const char *path, struct offline_extracted *counts)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_txn *txn = NULL;
+    struct ftk_error error;
+    kiln_db *target;
+    ftk_status rc;
+
+    options.flags = KILN_CREATE | KILN_EXCLUSIVE;
+    rc = kiln_open(path, &options, &target);
+    if (rc != FTK_OK)
+        return rc;
+    rc = kiln_txn_begin(target, KILN_WRITE, &txn);
+    if (rc == FTK_OK)
+        rc = offline_extract(source, txn, counts);
+    if (rc == FTK_OK) {
+        rc = kiln_txn_commit(txn);
+        txn = NULL;
+    }
+    if (rc == FTK_OK)
+        return kiln_close(target);
+    error = *ftk_error_last();
+    kiln_txn_abort(txn);
+    (void)kiln_close(target); /* the first error is reported */
+    (void)kiln_remove(path, NULL);
+    ftk_error_set(&error);
+    return rc;
+}
+
+int
+utils_cluster_extract(const struct utils_call *call)
+{
+    struct offline_extracted counts;
+    kiln_status status;
+    kiln_db *source;
+    int result = utils_open_reading(call, &source);
+
+    if (result != UTILS_OK)
+        return result;
+    status = extract_into(source, call->arguments[1], &counts);
+    if (status != KILN_OK)
+        result = utils_fail(call, status, call->arguments[0]);
+    else
+        printf("%s: %" PRIu64 " Redis keys and %" PRIu64 " items of ordered collections; %" PRIu64
+               " of them are in \"overflow\"\n",
+               call->arguments[1], counts.keys, counts.items, counts.overflows);
+    (void)kiln_close(source); /* it has written nothing */
+    return result;
+}

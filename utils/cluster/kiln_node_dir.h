@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/cluster/kiln_node_dir.h -- commands on the directory of a node. */
+#ifndef UTILS_KILN_NODE_DIR_H
+#define UTILS_KILN_NODE_DIR_H
+
+#include "utils/base/kiln_command.h"
+
+/*
+ * Run a command.  If its DIR is a node's directory, the command gets the node's Redis data instead.
+ * NODE/databases/NAME stands for the directory of that database.  If the node is stopped and its
+ * log continues past the checkpoint, a note on standard error says so.
+ */
+int utils_node_dir_run(const struct utils_call *call);
+
+int utils_cluster_recover(const struct utils_call *call);
+int utils_cluster_extract(const struct utils_call *call);
+
+#endif
