@@ -8,6 +8,7 @@
  */
 #include "gigatest/giga_cluster.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,8 +19,10 @@
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_names.h"
 #include "gigatest/giga_remote.h"
+#include "gigatest/giga_report.h"
 
 enum { WINDOW = 256, WORKERS_MAX = 64, TXN_MAX = 20000, PAGE = 10000, LINE_BYTES = 160 };
+enum { RECORD_BYTES_MAX = 4 * (FTK_VARINT_MAX + 3) + 2 * GIGA_NAME_BYTES + 8 };
 #define IDLE UINT64_MAX
 
 struct worker {
@@ -46,6 +49,9 @@ struct cluster {
     uint64_t start_ns, commit_ns, line_ns;
     char leader[GIGA_ADDRESS_BYTES];
     json_t *failovers;
+    struct giga_series series;
+    struct giga_histogram commits;
+    struct giga_histogram_copy sampled; /* `commits` at the last sample */
     bool failed;
 };
 
@@ -167,20 +173,36 @@ schema_define(struct cluster *cluster)
 
 /* ---- the load ---- */
 
-static void
-item_begin(struct ftk_buffer *bytes, uint64_t field, kiln_type type)
+static uint8_t *
+item_begin(uint8_t *to, uint64_t field, kiln_type type)
 {
-    ftk_buffer_varint(bytes, field);
-    ftk_buffer_u8(bytes, (uint8_t)type);
-    ftk_buffer_u8(bytes, 0);
+    to = ftk_varint_put(to, field);
+    *to++ = (uint8_t)type;
+    *to++ = 0;
+    return to;
 }
 
-static void
-item_name(struct ftk_buffer *bytes, uint64_t field, const struct giga_name *name)
+static uint8_t *
+item_name(uint8_t *to, uint64_t field, const struct giga_name *name)
 {
-    item_begin(bytes, field, KILN_TEXT);
-    ftk_buffer_varint(bytes, name->size);
-    ftk_buffer_add(bytes, name->text, name->size);
+    to = ftk_varint_put(item_begin(to, field, KILN_TEXT), name->size);
+    memcpy(to, name->text, sizeof(name->text));
+    return to + name->size;
+}
+
+/* Write the record in the format of LOAD.  Returns its end. */
+static uint8_t *
+record_put(const struct cluster *cluster, uint64_t position, uint8_t *to)
+{
+    struct giga_state state;
+
+    to = ftk_varint_put(to, giga_model_load(&cluster->model, position, &state));
+    *to++ = 3;
+    to = item_name(to, cluster->first, &cluster->names->given[state.given]);
+    to = item_name(to, cluster->last, &cluster->names->family[state.family]);
+    to = item_begin(to, cluster->age, KILN_INT);
+    ftk_put_le64(to, state.age);
+    return to + 8;
 }
 
 /* *added_out is 0 if an earlier run has committed the chunk. */
@@ -191,27 +213,40 @@ chunk_send(const struct cluster *cluster, struct giga_remote *remote, uint64_t c
     uint64_t begin = chunk * cluster->txn, left = cluster->model.plan.count - begin;
     uint64_t count = left < cluster->txn ? left : cluster->txn;
     struct ftk_buffer bytes = {0};
+    uint8_t *end = ftk_buffer_reserve(&bytes, count * RECORD_BYTES_MAX);
     struct giga_state state;
     bool sent;
 
-    for (uint64_t position = begin; position < begin + count; position++) {
-        ftk_buffer_varint(&bytes, giga_model_load(&cluster->model, position, &state));
-        ftk_buffer_varint(&bytes, 3);
-        item_name(&bytes, cluster->first, &cluster->names->given[state.given]);
-        item_name(&bytes, cluster->last, &cluster->names->family[state.family]);
-        item_begin(&bytes, cluster->age, KILN_INT);
-        ftk_buffer_u64(&bytes, state.age);
-    }
+    for (uint64_t position = begin; end != NULL && position < begin + count; position++)
+        end = record_put(cluster, position, end);
     snprintf(remote->error, sizeof(remote->error), "out of memory");
     sent = !bytes.failed &&
            giga_remote_ask(remote, "KILN.TXN %s EXPECT person %llu ABSENT LOAD person %b",
                            cluster->name,
                            (unsigned long long)giga_model_load(&cluster->model, begin, &state),
-                           bytes.bytes, bytes.size) != NULL;
+                           bytes.bytes, (size_t)(end - bytes.bytes)) != NULL;
     ftk_buffer_release(&bytes);
     *added_out = sent || remote->repeated ? count : 0;
     return sent || giga_remote_error_is(remote, "CONFLICT") ||
            fail("a transaction failed", remote->error);
+}
+
+/* With the mutex held, or without workers. */
+static void
+sample_add(struct cluster *cluster, uint64_t now_ns)
+{
+    struct giga_histogram_copy all, recent;
+
+    giga_histogram_copy(&cluster->commits, &all);
+    recent = all;
+    giga_histogram_since(&recent, &cluster->sampled);
+    cluster->sampled = all;
+    giga_series_add(&cluster->series,
+                    &(struct giga_sample){.ns = now_ns - cluster->start_ns,
+                                          .work = cluster->added,
+                                          .commit_p50_ns = giga_histogram_percentile(&recent, 0.5),
+                                          .commit_p99_ns = giga_histogram_percentile(&recent, 0.99),
+                                          .commit_max_ns = recent.max});
 }
 
 /* With the mutex held. */
@@ -224,6 +259,8 @@ commit_note(struct cluster *cluster, const char *leader, uint64_t added)
     bool due = now_ns >= cluster->line_ns;
 
     cluster->added += added;
+    if (giga_series_due(&cluster->series, now_ns - cluster->start_ns))
+        sample_add(cluster, now_ns);
     if (moved)
         ftk_json_append(&cluster->failovers,
                         json_pack("{sf,sI,so,so}", "at_seconds", seconds, "pause_ms",
@@ -260,7 +297,7 @@ work(void *context)
 
     ftk_mutex_lock(&cluster->mutex);
     while (!cluster->failed && cluster->chunk_next * cluster->txn < cluster->model.plan.count) {
-        uint64_t added;
+        uint64_t added, begin_ns;
         bool good;
 
         if (window_is_full(cluster)) {
@@ -269,7 +306,9 @@ work(void *context)
         }
         worker->chunk = cluster->chunk_next++;
         ftk_mutex_unlock(&cluster->mutex);
+        begin_ns = ftk_clock_ns();
         good = chunk_send(cluster, &remote, worker->chunk, &added);
+        giga_histogram_add(&cluster->commits, ftk_clock_ns() - begin_ns);
         ftk_mutex_lock(&cluster->mutex);
         worker->chunk = IDLE;
         cluster->failed |= !good;
@@ -289,6 +328,7 @@ load(struct cluster *cluster)
 
     cluster->chunk_next = done > WINDOW ? done - WINDOW : 0;
     cluster->start_ns = cluster->commit_ns = ftk_clock_ns();
+    sample_add(cluster, cluster->start_ns);
     ftk_mutex_lock(&cluster->mutex);
     for (struct worker *worker = cluster->workers; worker < cluster->workers + threads; worker++) {
         *worker = (struct worker){.cluster = cluster, .chunk = IDLE};
@@ -298,6 +338,7 @@ load(struct cluster *cluster)
     ftk_mutex_unlock(&cluster->mutex);
     for (uint32_t i = 0; i < threads; i++)
         ftk_thread_join(&cluster->workers[i].thread);
+    sample_add(cluster, ftk_clock_ns());
     cluster->seconds = (double)(ftk_clock_ns() - cluster->start_ns) / 1e9;
     if (!cluster->failed && !cluster->options->quiet)
         printf("loaded %" PRIu64 " objects in %.2f s: %.0f objects/s; failovers: %zu\n",
@@ -421,23 +462,48 @@ verify(struct cluster *cluster)
 /* ---- the run ---- */
 
 static bool
-report_write(const struct cluster *cluster, bool good)
+json_write(const struct giga_cluster_report *report, FILE *out)
 {
-    const char *path = cluster->options->json;
-    FILE *out = strcmp(path, "-") == 0 ? stdout : fopen(path, "w");
-    bool written =
-        out != NULL &&
-        ftk_json_print(out,
-                       json_pack("{sb,sI,sI,sf,sI,sI,sO}", "ok", good, "count",
-                                 (json_int_t)cluster->model.plan.count, "objects_added",
-                                 (json_int_t)cluster->added, "seconds", cluster->seconds, "members",
-                                 (json_int_t)cluster->members.count, "members_verified",
-                                 (json_int_t)cluster->verified, "failovers", cluster->failovers),
-                       JSON_INDENT(2));
+    return ftk_json_print(
+        out,
+        json_pack("{sb,sI,sI,sf,sf,sI,sI,sI,sI,sI,sO}", "ok", report->good, "count",
+                  (json_int_t)report->plan->count, "objects_added", (json_int_t)report->added,
+                  "seconds", report->seconds, "objects_per_second",
+                  report->seconds > 0 ? (double)report->added / report->seconds : 0.0,
+                  "commit_p50_ns", (json_int_t)giga_histogram_percentile(&report->commits, 0.5),
+                  "commit_p99_ns", (json_int_t)giga_histogram_percentile(&report->commits, 0.99),
+                  "commit_max_ns", (json_int_t)report->commits.max, "members",
+                  (json_int_t)report->members, "members_verified", (json_int_t)report->verified,
+                  "failovers", report->failovers),
+        JSON_INDENT(2));
+}
 
-    if (out != NULL && (out == stdout ? fflush(out) : fclose(out)) != 0)
-        written = false;
-    return written || fail(path, "cannot write the report");
+/* Returns `good`, unless a report cannot be written. */
+static bool
+reports_write(const struct cluster *cluster, struct giga_output outputs[2], bool good)
+{
+    struct giga_cluster_report report = {.options = cluster->options,
+                                         .plan = &cluster->model.plan,
+                                         .database = cluster->name,
+                                         .series = &cluster->series,
+                                         .failovers = cluster->failovers,
+                                         .added = cluster->added,
+                                         .txn = cluster->txn,
+                                         .seconds = cluster->seconds,
+                                         .members = cluster->members.count,
+                                         .verified = cluster->verified,
+                                         .good = good};
+
+    giga_histogram_copy(&cluster->commits, &report.commits);
+    for (struct giga_output *output = outputs; output < outputs + 2; output++) {
+        bool (*write)(const struct giga_cluster_report *, FILE *) =
+            output == outputs ? json_write : giga_report_html_cluster;
+
+        if (output->file != NULL &&
+            !giga_output_end(output, giga_output_begin(output) && write(&report, output->file)))
+            good = fail(output->path, errno != 0 ? strerror(errno) : "cannot write the report");
+    }
+    return good;
 }
 
 static bool
@@ -449,7 +515,7 @@ options_fit(const struct giga_options *options, struct giga_members *members_out
         GIGA_OPT_VERIFY,   GIGA_OPT_RESUME,   GIGA_OPT_REMOVE,        GIGA_OPT_OVERWRITE,
         GIGA_OPT_KEEP,     GIGA_OPT_INTERVAL, GIGA_OPT_JSON,          GIGA_OPT_PLAIN,
         GIGA_OPT_QUIET,    GIGA_OPT_USER,     GIGA_OPT_PASSWORD_FILE, GIGA_OPT_TLS_CA,
-        GIGA_OPT_TLS_CERT, GIGA_OPT_TLS_KEY};
+        GIGA_OPT_TLS_CERT, GIGA_OPT_TLS_KEY,  GIGA_OPT_HTML};
 #define X(id, name, argument, again, help) "--" name,
     static const char *const names[] = {GIGA_OPTIONS(X)};
 #undef X
@@ -494,10 +560,14 @@ int
 giga_cluster_main(const struct giga_options *options)
 {
     static struct cluster cluster;
+    struct giga_output outputs[2];
+    char error[512];
     bool good;
 
     if (!options_fit(options, &cluster.members))
         return 2;
+    if (!giga_outputs_open(options->json, options->html, outputs, error, sizeof(error)))
+        return !fail("cannot start", error);
     signal(SIGPIPE, SIG_IGN);
     setvbuf(stdout, NULL, _IOLBF, 0);
     cluster.options = options;
@@ -507,9 +577,8 @@ giga_cluster_main(const struct giga_options *options)
     cluster.failovers = json_array();
     ftk_mutex_init(&cluster.mutex);
     ftk_cond_init(&cluster.progress);
-    good = run(&cluster);
-    if (options->json != NULL && !report_write(&cluster, good))
-        good = false;
+    giga_series_init(&cluster.series);
+    good = reports_write(&cluster, outputs, run(&cluster));
     giga_remote_close(&cluster.remote);
     giga_names_free(cluster.names);
     json_decref(cluster.failovers);

@@ -420,6 +420,8 @@ together(struct parser *parser)
                      rounds, GIGA_ROUNDS_MAX);
     options->verify_only = options->verify && !options->count_given && !options->resume &&
                            !options->overwrite && options->phase_count == 0;
+    if (options->threads == 0 && options->given[GIGA_OPT_CLUSTER])
+        options->threads = 32; /* a commit over the network takes longer */
     if (options->threads == 0)
         options->threads = options->durability == KILN_FULL ? 4 : 1;
     return true;

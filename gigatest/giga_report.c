@@ -164,26 +164,34 @@ report_fail(struct giga_run *run, const char *path, int cause)
     return giga_fail(run, KILN_OK, "cannot write %s: %s", path, words);
 }
 
-/* What a file had is there until now. */
+bool
+giga_output_begin(struct giga_output *output)
+{
+    errno = 0;
+    return !output->regular || ftruncate(fileno(output->file), 0) == 0;
+}
+
+bool
+giga_output_end(struct giga_output *output, bool good)
+{
+    FILE *out = output->file;
+    int cause;
+
+    good = good && fflush(out) == 0 && !ferror(out);
+    cause = errno;
+    output->file = NULL;
+    if (out != stdout && fclose(out) != 0 && good)
+        return false;
+    errno = cause;
+    return good;
+}
+
 static bool
 report_write(struct giga_run *run, struct giga_output *output,
              bool (*write)(struct giga_run *, FILE *))
 {
-    FILE *out = output->file;
-    bool good = !output->regular || ftruncate(fileno(out), 0) == 0;
-    int cause = errno;
-
-    if (good) {
-        errno = 0;
-        good = write(run, out) && fflush(out) == 0 && !ferror(out);
-        cause = errno;
-    }
-    output->file = NULL;
-    if (out != stdout && fclose(out) != 0 && good) {
-        good = false;
-        cause = errno;
-    }
-    return good || report_fail(run, output->path, cause);
+    return giga_output_end(output, giga_output_begin(output) && write(run, output->file)) ||
+           report_fail(run, output->path, errno);
 }
 
 bool

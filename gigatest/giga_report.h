@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "ftk/json.h"
 #include "gigatest/giga_machine.h"
 #include "gigatest/giga_run.h"
 
@@ -34,11 +35,30 @@ struct giga_output {
 /* Paths may be NULL.  false: `error` is a sentence. */
 bool giga_outputs_open(const char *json, const char *html, struct giga_output outputs[2],
                        char *error, size_t error_size);
+/* Empty the file; and flush and close it, where `good` is the result so far.  After false, errno has
+ * the cause or is 0. */
+bool giga_output_begin(struct giga_output *output);
+bool giga_output_end(struct giga_output *output, bool good);
 /* Write and close it.  False: could not be written; noted with giga_fail. */
 bool giga_report_json(struct giga_run *run, struct giga_output *output);
 bool giga_report_html(struct giga_run *run, struct giga_output *output);
 /* false: memory was refused. */
 bool giga_report_json_write(struct giga_run *run, FILE *out);
 bool giga_report_html_write(struct giga_run *run, FILE *out);
+
+/* The results of --cluster.  Latencies are those that the client sees. */
+struct giga_cluster_report {
+    const struct giga_options *options;
+    const struct giga_plan *plan;
+    const char *database;
+    const struct giga_series *series;
+    const json_t *failovers; /* as in the JSON report */
+    struct giga_histogram_copy commits;
+    uint64_t added, txn;
+    double seconds;
+    size_t members, verified;
+    bool good;
+};
+bool giga_report_html_cluster(const struct giga_cluster_report *report, FILE *out);
 
 #endif

@@ -54,6 +54,7 @@ struct plot {
     double limit; /* a level to be drawn, before scaling; 0: none */
     const char *limit_name;
     const char *limit_style;
+    const json_t *failovers; /* of a cluster; may be NULL */
 };
 
 struct axes {
@@ -245,6 +246,24 @@ bands_draw(FILE *out, const struct axes *axes, const struct giga_series *series)
     }
 }
 
+static double
+failover_number(const json_t *failover, const char *name)
+{
+    return json_number_value(json_object_get(failover, name));
+}
+
+/* Each band is the pause in commits. */
+static void
+failovers_draw(FILE *out, const struct axes *axes, const json_t *failovers)
+{
+    for (size_t i = 0; i < json_array_size(failovers); i++) {
+        const json_t *failover = json_array_get(failovers, i);
+        double end = failover_number(failover, "at_seconds");
+
+        band(out, axes, "sync", end - failover_number(failover, "pause_ms") / 1e3, end);
+    }
+}
+
 /* Where one kind of work ends and another begins; the short stages at the ends are left out. */
 static void
 stages_draw(FILE *out, const struct axes *axes, const struct giga_series *series)
@@ -308,6 +327,8 @@ legend_draw(FILE *out, const struct plot *plot, bool checkpoints)
         fputs("<span><i class=kc></i>checkpoint: writing</span><span><i class=ks></i>syncing"
               "</span>",
               out);
+    if (json_array_size(plot->failovers) > 0)
+        fputs("<span><i class=ks></i>failover</span>", out);
     fputs("</div>\n", out);
 }
 
@@ -322,6 +343,7 @@ shape_draw(FILE *out, const struct axes *axes, const struct plot *plot,
             "data-left=%.0f data-right=%.0f>\n",
             shape->style, shape->width, shape->height, plot->title, shape->left, shape->right);
     bands_draw(out, axes, series);
+    failovers_draw(out, axes, plot->failovers);
     axes_draw(out, axes);
     axes_name(out, axes, plot->unit);
     stages_draw(out, axes, series);
@@ -498,6 +520,33 @@ machine_table(FILE *out, const struct giga_machine *machine)
 
 /* ---- the page ------------------------------------------------------------------------------- */
 
+static struct plot
+objects_plot(const struct giga_points *points, uint64_t added, double seconds)
+{
+    return (struct plot){.title = "Objects",
+                         .unit = "per second",
+                         .scale = 1,
+                         .lines = {{"objects/s", "c1", points->objects_per_second, true}},
+                         .line_count = 1,
+                         .limit = seconds > 0 ? (double)added / seconds : 0,
+                         .limit_name = "average of the load",
+                         .limit_style = "mean"};
+}
+
+/* The last line is on top; p99 is a wide band, so that both show where they are the same. */
+static struct plot
+latency_plot(const struct giga_points *points)
+{
+    return (struct plot){.title = "Commit latency",
+                         .unit = "µs, logarithmic",
+                         .scale = 1,
+                         .lines = {{"p50", "c2", points->p50_us, false},
+                                   {"p99", "c1 under", points->p99_us, false},
+                                   {"max", "c3", points->max_us, false}},
+                         .line_count = 3,
+                         .logarithmic = true};
+}
+
 static void
 plots_draw(FILE *out, struct giga_run *run, const struct giga_points *points)
 {
@@ -505,49 +554,23 @@ plots_draw(FILE *out, struct giga_run *run, const struct giga_points *points)
     char limit_name[64];
     char text[FTK_NUMBER_TEXT_MAX];
     const struct plot plots[] = {
-        {"Objects",
-         "per second",
-         1,
-         {{"objects/s", "c1", points->objects_per_second, true}},
-         1,
-         false,
-         run->results.load_seconds > 0
-             ? (double)run->results.objects_added / run->results.load_seconds
-             : 0,
-         "average of the load",
-         "mean"},
-        {"Device writes",
-         "MB/s",
-         1e6,
-         {{"written", "c2", points->device_bytes_per_second, true}},
-         1,
-         false,
-         limit,
-         limit_name,
-         ""},
-        {"Cache",
-         "MiB",
-         1048576,
-         {{"dirty", "c3", points->dirty_bytes, true},
-          {"used", "c1", points->used_bytes, false},
-          {"log to replay", "c4", points->log_bytes, false}},
-         3,
-         false,
-         0,
-         "",
-         ""},
-        {"Commit latency",
-         "µs, logarithmic",
-         1,
-         /* The last is on top; p99 is a wide band, so that both show where they are the same. */
-         {{"p50", "c2", points->p50_us, false},
-          {"p99", "c1 under", points->p99_us, false},
-          {"max", "c3", points->max_us, false}},
-         3,
-         true,
-         0,
-         "",
-         ""},
+        objects_plot(points, run->results.objects_added, run->results.load_seconds),
+        {.title = "Device writes",
+         .unit = "MB/s",
+         .scale = 1e6,
+         .lines = {{"written", "c2", points->device_bytes_per_second, true}},
+         .line_count = 1,
+         .limit = limit,
+         .limit_name = limit_name,
+         .limit_style = ""},
+        {.title = "Cache",
+         .unit = "MiB",
+         .scale = 1048576,
+         .lines = {{"dirty", "c3", points->dirty_bytes, true},
+                   {"used", "c1", points->used_bytes, false},
+                   {"log to replay", "c4", points->log_bytes, false}},
+         .line_count = 3},
+        latency_plot(points),
     };
 
     snprintf(limit_name, sizeof(limit_name), "limit measured: %s", ftk_rate_text(text, limit));
@@ -592,6 +615,17 @@ data_column(const struct giga_points *points, const double *values, double scale
     return column;
 }
 
+static bool
+data_print(FILE *out, json_t *json)
+{
+    bool good;
+
+    fputs("<script type=\"application/json\" id=data>", out);
+    good = ftk_json_print(out, json, JSON_COMPACT | JSON_REAL_PRECISION(10));
+    fputs("</script>\n", out);
+    return good;
+}
+
 /* For the cross-hair: the columns of each plot by their names, in the plots' order. */
 static bool
 data_write(FILE *out, const struct giga_points *points)
@@ -611,12 +645,8 @@ data_write(FILE *out, const struct giga_points *points)
         data_column(points, points->read_wait, 1e6), "log ms/s",
         data_column(points, points->log_wait, 1e6), "else ms/s",
         data_column(points, points->other_wait, 1e6));
-    bool good;
 
-    fputs("<script type=\"application/json\" id=data>", out);
-    good = ftk_json_print(out, json, JSON_COMPACT | JSON_REAL_PRECISION(10));
-    fputs("</script>\n", out);
-    return good;
+    return data_print(out, json);
 }
 
 bool
@@ -657,6 +687,93 @@ giga_report_html_write(struct giga_run *run, FILE *out)
     machine_table(out, &figures.machine);
     fputs("</div></section>\n", out);
     good = data_write(out, points);
+    fputs(giga_html_tail, out);
+    free(points);
+    return good;
+}
+
+/* ---- the page of a cluster ------------------------------------------------------------------ */
+
+static void
+cluster_tiles_draw(FILE *out, const struct giga_cluster_report *report)
+{
+    double rate = report->seconds > 0 ? (double)report->added / report->seconds : 0;
+    char text[FTK_NUMBER_TEXT_MAX];
+
+    fputs("<div class=tiles>\n", out);
+    tile(out, "objects per second", ftk_count_text(text, (uint64_t)rate), "/s");
+    tile(out, "objects loaded by this run", ftk_count_text(text, report->added), "");
+    tile(out, "the load", ftk_seconds_text(text, report->seconds), "");
+    tile(out, "commits, 99th percentile",
+         ftk_latency_text(text, giga_histogram_percentile(&report->commits, 0.99)), "");
+    tile(out, "failovers", ftk_count_text(text, json_array_size(report->failovers)), "");
+    fputs("</div>\n", out);
+}
+
+static void
+cluster_tables(FILE *out, const struct giga_cluster_report *report)
+{
+    char text[512], label[64];
+
+    fputs("<section class=\"card pair\"><div><h2>Results</h2>\n<table>\n", out);
+    cell(out, "Commits", ftk_count_text(text, report->commits.count));
+    cell(out, "Commit p50",
+         ftk_latency_text(text, giga_histogram_percentile(&report->commits, 0.5)));
+    cell(out, "Commit max", ftk_latency_text(text, report->commits.max));
+    snprintf(text, sizeof(text), "%zu of %zu members", report->verified, report->members);
+    cell(out, "Verified", report->options->verify ? text : "not requested");
+    for (size_t i = 0; i < json_array_size(report->failovers); i++) {
+        const json_t *failover = json_array_get(report->failovers, i);
+
+        snprintf(label, sizeof(label), "Failover at %.2f s",
+                 failover_number(failover, "at_seconds"));
+        snprintf(text, sizeof(text), "%s to %s, a pause of %.0f ms",
+                 json_string_value(json_object_get(failover, "from")),
+                 json_string_value(json_object_get(failover, "to")),
+                 failover_number(failover, "pause_ms"));
+        cell(out, label, text);
+    }
+    fputs("</table>\n</div><div><h2>Options</h2>\n<table>\n", out);
+    cell(out, "COUNT", ftk_count_text(text, report->plan->count));
+    cell(out, "Cluster", report->options->text[GIGA_OPT_CLUSTER]);
+    cell(out, "Database", report->database);
+    cell(out, "Objects per transaction", ftk_count_text(text, report->txn));
+    cell(out, "Threads", ftk_count_text(text, report->options->threads));
+    cell(out, "kiln", kiln_version());
+    fputs("</table>\n</div></section>\n", out);
+}
+
+bool
+giga_report_html_cluster(const struct giga_cluster_report *report, FILE *out)
+{
+    struct giga_points *points = malloc(sizeof(*points));
+    struct plot plots[2];
+    bool good;
+
+    if (points == NULL)
+        return false;
+    giga_points_make(points, report->series);
+    fputs(giga_html_head, out);
+    fprintf(out, "<header><h1>gigatest</h1><p>%zu members, index %s, order %s</p></header>\n",
+            report->members, giga_indexes_text(report->plan->indexes),
+            giga_order_text(report->plan->order));
+    if (!report->good)
+        fputs("<p class=fault>The run has failed: see standard error.</p>\n", out);
+    cluster_tiles_draw(out, report);
+    plots[0] = objects_plot(points, report->added, report->seconds);
+    plots[1] = latency_plot(points);
+    for (size_t i = 0; i < 2 && points->count > 1; i++) {
+        plots[i].failovers = report->failovers;
+        plot_draw(out, &plots[i], points, report->series);
+    }
+    cluster_tables(out, report);
+    good = data_print(out, json_pack("{so so s[{so} {so so so}]}", "seconds",
+                                     ftk_json_real(points->seconds), "t",
+                                     data_column(points, points->t, 1), "plots", "objects/s",
+                                     data_column(points, points->objects_per_second, 1), "p50 µs",
+                                     data_column(points, points->p50_us, 1), "p99 µs",
+                                     data_column(points, points->p99_us, 1), "max µs",
+                                     data_column(points, points->max_us, 1)));
     fputs(giga_html_tail, out);
     free(points);
     return good;

@@ -172,7 +172,8 @@ def check_gigatest() -> None:
     change("PATCH", "person", 7, '{"age":200}')
     result = gigatest("--verify")
     assert result.returncode == 1 and '"age":200' in result.stderr
-    expect(gigatest("5", "--overwrite", "--remove").returncode, 0)
+    page = gigatest("5", "--overwrite", "--remove", "--verify", "--quiet", "--html", "-")
+    assert page.returncode == 0 and "<td>3 of 3 members" in page.stdout
 
 
 def main() -> None:
