@@ -145,7 +145,7 @@ run 0 check golden
 seq 1 3000 | sed 's/.*/{"n":&,"text":"record &"}/' | "$kiln" record load db things --create >/dev/null
 run 0 index define db by_n things n
 mkfifo lines
-"$kiln" load db c --batch 1 <lines >/dev/null &
+"$kiln" load db c --batch 1 --wait 60s <lines >/dev/null &
 loader=$!
 exec 3>lines
 printf 'beside\tthe owner\n' >&3
