@@ -310,6 +310,7 @@ export interface NodeOptions {
 export interface Member {
     id: number;
     voter: boolean;
+    readReplica: boolean;
     connected: boolean;
     address: string;
     clientAddress: string;
@@ -335,8 +336,12 @@ export interface ClusterNode extends EventEmitter {
     restoreDatabase(name: string, ...backups: string[]): Promise<Database>;
     dropDatabase(name: string): Promise<void>;
     databases(): string[];
-    /** These two run on the cluster's leader.  `add` returns the new member's id once it votes. */
+    /** These five run on the cluster's leader.  `add` returns the new member's id once it votes. */
     add(address: string, options?: {replaces?: number}): Promise<number>;
+    /** A read replica holds every database, but never votes or leads. */
+    addReadReplica(address: string): Promise<number>;
+    promote(id: number): Promise<void>;
+    demote(id: number): Promise<void>;
     remove(id: number): Promise<void>;
     /** These two concern a database, or without a name the cluster. */
     info(database?: string): GroupInfo;

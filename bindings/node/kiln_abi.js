@@ -80,7 +80,7 @@ const declarations = {
     kiln_node_options: `u64 size u32 flags timeout_ms ptr listen announce client_address
         u32 heartbeat_ms election_ms u64 log_bytes_max snapshot_bytes_per_second
         ptr database role log context u32 log_level ptr tls_ca tls_cert tls_key`,
-    kiln_member: 'u32 id u8 voter connected address[128] client_address[128]',
+    kiln_member: 'u32 id u8 voter connected address[128] client_address[128] read_replica',
     kiln_group_info: `u64 size u32 id leader role cluster_version u64 term lag_ms snapshots
         u32 member_count members[1056]`,
     kiln_token: 'u64 term sequence',
@@ -140,6 +140,8 @@ const prototypes = {
 // Those that only a node uses.  libkiln-cluster has them all.
 const clusterPrototypes = {
     node_open: 'u32 ptr ptr ptr', node_close: 'u32 ptr', node_error: 'ptr ptr',
+    node_add_read_replica: 'u32 ptr ptr ptr', node_promote: 'u32 ptr u32',
+    node_demote: 'u32 ptr u32',
     node_add: 'u32 ptr ptr u32 ptr', node_remove: 'u32 ptr u32', node_info: 'u32 ptr ptr ptr',
     node_lead: 'u32 ptr ptr u32 u32', node_db: 'u32 ptr ptr u32 ptr',
     node_db_import: 'u32 ptr ptr ptr ptr', node_db_restore: 'u32 ptr ptr ptr ptr',

@@ -257,6 +257,21 @@ class ClusterNode extends EventEmitter {
         return id.read('u32');
     }
 
+    async addReadReplica(address) {
+        const memory = new Memory(), id = memory.word();
+        await this.#open().offloadLong(memory, c.node_add_read_replica,
+            memory.name(address, 'an address'), id.address);
+        return id.read('u32');
+    }
+
+    async promote(id) {
+        await this.#open().offloadLong(null, c.node_promote, memberId(id));
+    }
+
+    async demote(id) {
+        await this.#open().offloadLong(null, c.node_demote, memberId(id));
+    }
+
     async remove(id) {
         await this.#open().offloadLong(null, c.node_remove, memberId(id));
     }
@@ -314,6 +329,7 @@ function memberAt(address) {
         id: member.get('id'), voter: member.get('voter') !== 0,
         connected: member.get('connected') !== 0, address: textAt(member.addressOf('address')),
         clientAddress: textAt(member.addressOf('client_address')),
+        readReplica: member.get('read_replica') !== 0,
     };
 }
 

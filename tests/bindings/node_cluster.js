@@ -44,6 +44,16 @@ const addPerson = (name) => (txn) => {
 };
 const names = (txn) => [...txn.container('people')].map(([, person]) => person.name);
 
+test('a read replica changes its role', async (context) => {
+    const {addresses, nodes: [first]} = await cluster(context, 2);
+    const roles = () => first.info().members.map(({voter, readReplica}) => [voter, readReplica]);
+    await first.demote(2);
+    assert.deepEqual(roles(), [[true, false], [false, true]]);
+    assert.equal(await first.addReadReplica(addresses[1]), 2);
+    await first.promote(2);
+    assert.deepEqual(roles(), [[true, false], [true, false]]);
+});
+
 test('replicas follow and take over', async (context) => {
     const {addresses, nodes} = await cluster(context, 3);
     const first = await nodes[0].database('shop', {create: true});

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "replication/members.h"
 #include "tests/cluster/support/embedded.h"
 
 enum { RECORDS = 8 };
@@ -157,4 +158,23 @@ killed_node_of_format_2_replays_its_log(void)
     embedded_close();
 }
 
-TEST_MAIN("cluster_golden", TEST(killed_node_of_format_2_replays_its_log))
+static void
+configuration_with_a_read_replica_keeps_its_bytes(void)
+{
+    static const char bytes[] = "\1CCCCCCCCCCCCCCCC\3\0\0\0\2"
+                                "\1\0\0\0AAAAAAAAAAAAAAAA\1\0\0\0\0\3a:1\3a:2"
+                                "\2\0\0\0BBBBBBBBBBBBBBBB\14\0\0\0\0\3b:1\3b:2";
+    struct ftk_span stored = {(const uint8_t *)bytes, sizeof(bytes) - 1};
+    struct ftk_buffer written = {0};
+    struct members members;
+
+    REQUIRE_OK(members_decode(stored, &members));
+    CHECK(members.at[1].read_replica && members_is_settled(&members, 2, true));
+    CHECK_EQ(members_voters(&members), 1);
+    members_encode(&members, &written);
+    CHECK(written.size == stored.size && memcmp(written.bytes, bytes, stored.size) == 0);
+    ftk_buffer_release(&written);
+}
+
+TEST_MAIN("cluster_golden", TEST(killed_node_of_format_2_replays_its_log),
+          TEST(configuration_with_a_read_replica_keeps_its_bytes))

@@ -35,6 +35,7 @@ class Member:
     connected: bool
     address: str
     client_address: str
+    read_replica: bool
 
 
 @dataclass(frozen=True)
@@ -255,6 +256,19 @@ class Node:
         return self._handle.call(lambda node: number(
             lib.kiln_node_add, node, as_name(address), unsigned(replaces, 32), kind=ct.c_uint32))
 
+    def add_read_replica(self, address: str) -> int:
+        """As add(), for a member that holds every database but never votes or leads."""
+        return self._handle.call(lambda node: number(
+            lib.kiln_node_add_read_replica, node, as_name(address), kind=ct.c_uint32))
+
+    def promote(self, member: int) -> None:
+        """Make a read replica a voter.  Call it on the cluster's leader."""
+        check(self._handle.call(lib.kiln_node_promote, unsigned(member, 32)))
+
+    def demote(self, member: int) -> None:
+        """Make a voter a read replica.  Call it on the cluster's leader."""
+        check(self._handle.call(lib.kiln_node_demote, unsigned(member, 32)))
+
     def remove(self, member: int) -> None:
         """Remove the member with this id.  Call it on the cluster's leader."""
         check(self._handle.call(lib.kiln_node_remove, unsigned(member, 32)))
@@ -264,7 +278,7 @@ class Node:
         info = sized(c.kiln_group_info)
         check(self._handle.call(lib.kiln_node_info, _optional(database), ct.byref(info)))
         members = tuple(Member(each.id, each.voter, each.connected, decode(each.address),
-                               decode(each.client_address))
+                               decode(each.client_address), each.read_replica)
                         for each in info.members[:info.member_count])
         leader = next((member for member in members if member.id == info.leader), None)
         return GroupInfo(info.id, info.role == c.KILN_LEADER, leader, members, info.term,

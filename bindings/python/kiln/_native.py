@@ -810,15 +810,18 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_key_text": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_size_t, ct.c_uint32]),
     "kiln_key_uint": (ct.c_int, [ct.c_void_p, ct.c_uint64, ct.c_uint32]),
     "kiln_node_add": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_node_add_read_replica": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_node_close": (ct.c_int, [ct.c_void_p]),
     "kiln_node_db": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_void_p]),
     "kiln_node_db_drop": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
     "kiln_node_db_import": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_node_db_next": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_size_t]),
     "kiln_node_db_restore": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_node_demote": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_node_info": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_node_lead": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_uint32]),
     "kiln_node_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_node_promote": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_node_reload": (ct.c_int, [ct.c_void_p]),
     "kiln_node_remove": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
@@ -894,7 +897,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 }
 
 # Only libkiln-cluster has these.
-OPTIONAL = {"kiln_node_add", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
-    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_info",
-    "kiln_node_lead", "kiln_node_open", "kiln_node_reload", "kiln_node_remove", "kiln_token_wait",
-    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+OPTIONAL = {"kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db",
+    "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore",
+    "kiln_node_demote", "kiln_node_info", "kiln_node_lead", "kiln_node_open", "kiln_node_promote",
+    "kiln_node_reload", "kiln_node_remove", "kiln_token_wait", "kiln_txn_begin_after",
+    "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

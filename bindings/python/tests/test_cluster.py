@@ -49,6 +49,16 @@ class Cluster(Case):
         with txn:
             return [person["name"] for person in txn.index("by_name").range()]
 
+    def test_read_replica_changes_its_role(self):
+        first, = self.start(1, election_ms=2000)
+        address, = free_addresses(1)
+        self.enterContext(kiln.open_node("replica", address, timeout=120, election_ms=2000))
+        member = self.leading(first, None, lambda: first.add_read_replica(address))
+        for change, votes in ((first.promote, True), (first.demote, False)):
+            self.assertEqual(first.info().members[1].read_replica, votes)
+            self.leading(first, None, lambda: change(member))
+            self.assertEqual(first.info().members[1].voter, votes)
+
     def test_replicas_follow_and_take_over(self):
         events = queue.Queue()
         nodes = self.start(3, on_event=events.put, election_ms=2000)
