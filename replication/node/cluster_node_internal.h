@@ -117,6 +117,7 @@ struct feed {
     bool outrun; /* the log was compacted past its snapshot, and it has not caught up since */
     bool beat;   /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
+    uint64_t entries_ms; /* when it was last sent entries */
     uint64_t wall_ms; /* its clock as heard at heard_ms, or the leader's then if that was behind */
     uint64_t round;   /* the last round of reads that it has confirmed */
     bool loading;
@@ -200,7 +201,7 @@ struct group_database {
     bool full;         /* the last job lacked space or memory */
     bool dropped;
     uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
-    uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms;
+    uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms, apply_ms;
     uint64_t full_ms; /* until then it counts as full, because a writer has lacked space */
 };
 

@@ -14,7 +14,8 @@
 enum {
     ENTRY_AIM = 256u << 10,
     LOOP_ENTRIES_MAX = 64,
-    TELL_MS = 2, /* without a further entry, after which followers are sent the commit index */
+    APPLY_MS = 4, /* between the apply jobs of a follower, unless they are large */
+    TELL_MS = 2,  /* without a further entry, after which followers are sent the commit index */
     LOCK_RETRY_MS = 5,     /* while the program holds the writer lock */
     FULL_ELECTIONS = 10,   /* for which a node counts as full after a writer has lacked space */
     CHECKPOINT_MS = 30000, /* the longest that applied entries stay without a checkpoint */
@@ -218,6 +219,15 @@ entries_release(struct job *job)
         payload_drop(apply->payloads[i]);
 }
 
+/* A follower applies a steady stream in batches, because each local transaction has a fixed cost. */
+static bool
+apply_waits(struct group *group)
+{
+    return group->lead_term == 0 && group->fetch.state == FETCH_NONE &&
+           group_log_weight(&group->log, group->applied.index, group->commit) < ENTRY_AIM &&
+           !node__due(group->node, group->database.apply_ms + APPLY_MS);
+}
+
 static bool
 entries_begin(struct group *group)
 {
@@ -225,8 +235,10 @@ entries_begin(struct group *group)
     size_t each = sizeof(struct machine_entry) + sizeof(struct payload *);
     struct entries_job *apply;
 
-    if (count == 0 || (apply = node__job_new(group->node, sizeof(*apply) + count * each)) == NULL)
+    if (count == 0 || apply_waits(group) ||
+        (apply = node__job_new(group->node, sizeof(*apply) + count * each)) == NULL)
         return false;
+    group->database.apply_ms = group->node->now_ms;
     apply->job.run = entries_run;
     apply->job.done = entries_done;
     apply->job.release = entries_release;

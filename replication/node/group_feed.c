@@ -15,6 +15,7 @@ enum {
     FRAME_AIM = 256u << 10, /* bytes of entries in a frame, unless one alone has more */
     BACKLOG_AIM = 1u << 20, /* on a link; a heartbeat waits behind no more than about this */
     LOAD_AIM = 1u << 20,    /* of entries that are read back at a time */
+    SPARE_MS = 4,           /* between entries for a member that the quorum does not need */
     ALIVE_ELECTIONS = 2,
     WALL_SLACK_MS = 1000, /* by which good clocks may differ, besides an election time */
     WALL_DRIFT = 1000,    /* and they drift by one part in so many */
@@ -311,6 +312,7 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
         link_send(link, frame);
         return;
     }
+    feed->entries_ms = group->node->now_ms;
     place = frame_begin(&frame, &link->out);
     while (count-- > 0) {
         const struct payload *payload = payload_for(group, feed, ++feed->sent);
@@ -323,10 +325,36 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
     frame_end(&link->out, place);
 }
 
+/* Other voters that are at least as far make a quorum with the leader. */
+static bool
+feed_is_spare(const struct group *group, const struct feed *feed)
+{
+    const struct members *members = group_members(group);
+    bool votes = members_is_voter(members, feed->id);
+    uint32_t count = members_is_voter(members, group->node->identity.id);
+
+    for (const struct feed *other = group->feeds; other < group->feeds + group->feed_count; other++)
+        count +=
+            members_is_voter(members, other->id) && feed_is_alive(group, other) &&
+            !other->probing && !other->full &&
+            (!votes || other->match > feed->match || (other->match == feed->match && other < feed));
+    return count > members_voters(members) / 2;
+}
+
+/* A member that the quorum does not need gets its entries in batches, and so syncs less often.  If
+ * one of the others stalls, this member overtakes it within SPARE_MS and takes its place. */
+static bool
+feed_waits(struct group *group, const struct feed *feed)
+{
+    return group_log_weight(&group->log, feed->sent, group->log.last) < FRAME_AIM &&
+           feed_is_spare(group, feed) && !node__due(group->node, feed->entries_ms + SPARE_MS);
+}
+
 static void
 feed_turn(struct group *group, struct feed *feed, struct node_link *link)
 {
     const struct group_log *log = &group->log;
+    bool waits;
 
     if (feed->sent < log->base) {
         feed->sent = log->base;
@@ -343,7 +371,8 @@ feed_turn(struct group *group, struct feed *feed, struct node_link *link)
                                   .index_term = log->base_term,
                                   .data_bytes = serving_bytes(group)});
     feed->beat = false;
-    while (feed->sent < log->last && !feed->probing && !feed->full && !link->out.failed &&
+    waits = feed->sent < log->last && feed_waits(group, feed);
+    while (!waits && feed->sent < log->last && !feed->probing && !feed->full && !link->out.failed &&
            link_backlog(link) < BACKLOG_AIM &&
            group_log_weight(log, feed->match, feed->sent) < WINDOW_BYTES) {
         if (payload_for(group, feed, feed->sent + 1) == NULL) {
