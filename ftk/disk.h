@@ -25,6 +25,7 @@ enum ftk_open_flags {
     FTK_OPEN_EXCLUSIVE = 4, /* with CREATE: FTK_EXISTS when it is there */
     FTK_OPEN_DIRECT = 8,    /* bypass the page cache if the file system can */
     FTK_OPEN_LOCKABLE = 16, /* it may be locked; see lock */
+    FTK_OPEN_PRIVATE = 32,  /* with CREATE, without LOCKABLE: only its owner may open it */
 };
 
 struct ftk_disk;

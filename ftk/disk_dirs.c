@@ -105,7 +105,7 @@ ftk__fd_above(int fd)
 }
 
 int
-ftk__open_at(const struct ftk_dir *dir, const char *path, int os_flags)
+ftk__open_with_mode(const struct ftk_dir *dir, const char *path, int os_flags, unsigned mode)
 {
     int fd;
 
@@ -115,9 +115,15 @@ ftk__open_at(const struct ftk_dir *dir, const char *path, int os_flags)
     }
     ftk__fill_standard();
     do
-        fd = openat(dir_fd(dir), path, os_flags | O_CLOEXEC | O_NOCTTY, 0666);
+        fd = openat(dir_fd(dir), path, os_flags | O_CLOEXEC | O_NOCTTY, mode);
     while (fd < 0 && errno == EINTR);
     return ftk__fd_above(fd);
+}
+
+int
+ftk__open_at(const struct ftk_dir *dir, const char *path, int os_flags)
+{
+    return ftk__open_with_mode(dir, path, os_flags, 0666);
 }
 
 ftk_status

@@ -71,6 +71,7 @@ void ftk__fill_standard(void);
 int ftk__fd_above(int fd);
 /* openat(2), again after EINTR, close-on-exec, above the standard ones.  -1 with errno. */
 int ftk__open_at(const struct ftk_dir *dir, const char *path, int os_flags);
+int ftk__open_with_mode(const struct ftk_dir *dir, const char *path, int os_flags, unsigned mode);
 /* What an open that failed says. */
 ftk_status ftk__open_failed(const struct ftk_dir *dir, const char *path, int err);
 

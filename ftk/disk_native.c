@@ -71,7 +71,8 @@ open_os(const struct ftk_dir *dir, const char *path, unsigned flags, struct nati
         if (flags & FTK_OPEN_LOCKABLE)
             ftk__lockable_open(file, dir, path, os_flags);
         else
-            file->fd = ftk__open_at(dir, path, os_flags);
+            file->fd =
+                ftk__open_with_mode(dir, path, os_flags, (flags & FTK_OPEN_PRIVATE) ? 0600 : 0666);
         if (file->fd >= 0 || errno != EWOULDBLOCK)
             break;
         if (retries == LEASE_RETRIES)

@@ -30,6 +30,8 @@ typedef struct kiln_query kiln_query;
 #define KILN_QUERY_COLUMNS_MAX 2048    /* selected columns */
 #define KILN_QUERY_KEYS_MAX 64         /* keys of the order; also of the grouping */
 #define KILN_QUERY_LIST_MAX 1048576    /* values in all IN lists of a run together */
+#define KILN_QUERY_TEXT_BYTES_MAX 1073741824 /* of the parameters, counted for each comparison */
+#define KILN_QUERY_WORDS_MAX 256       /* in one parameter of KILN_OP_WORDS */
 #define KILN_QUERY_MEMORY_MIN 65536    /* kiln_query_options.memory_bytes */
 
 /* ---- values ---------------------------------------------------------------------------------- */
@@ -130,7 +132,8 @@ enum { /* kiln_query_options.flags */
                                Without this flag the plan decides the order of ties */
     KILN_QUERY_STABLE = 2,  /* the first kiln_query_next computes the whole result, so later
                                writes do not affect it */
-    KILN_QUERY_NO_INDEX = 4 /* use no index */
+    KILN_QUERY_NO_INDEX = 4, /* use no index */
+    KILN_QUERY_FIRST = 8    /* comparisons see only the first occurrence of a repeated field */
 };
 
 /* The work of the current run. */
@@ -210,7 +213,7 @@ static inline void kiln_query_args_init(kiln_query_args *args) { KILN_SIZED(args
  * Returns:
  *   KILN_INVALID  a parameter is missing or has the wrong type (the message names both types), or
  *                 `after` is not a position of a query with this container and order
- *   KILN_TOOBIG   the lists are too long
+ *   KILN_TOOBIG   the lists, texts or words exceed a limit above
  *   KILN_STATE    the container or a field has been dropped
  */
 KILN_API kiln_status kiln_query_start(kiln_query *query, kiln_txn *txn,

@@ -23,6 +23,7 @@
  *      'F'   5         field
  *      'I'   5         index
  *      'S'   5         settings of the container with this number; none: no versions, no defaults
+ *      'T'   5         traits of the index with this number (from data format 6 on); none: all
  *
  *    Header row, 32 bytes:
  *      OFFSET SIZE FIELD            MEANING
@@ -73,6 +74,12 @@
  *      0      1    form             DICT_ROW_FORM
  *      1      1    flags            1 the container keeps versions
  *      2      n    defaults         a record body (3) of up to KILN_DEFAULTS_BYTES_MAX bytes
+ *
+ *    Traits row.  Bit n stands for part n.  A bit may be set without need, but never be missing:
+ *      0      1    form             DICT_ROW_FORM
+ *      1      2    repeated         a record has several values
+ *      3      2    truncated        a text is too long for the key
+ *      5      2    altered          the key does not give a value back: -0.0, or a NaN
  *
  * 3. Container.  Key: the record id, BE 64, 1 or more.  Value:
  *
@@ -219,7 +226,8 @@ enum {
     DICT_KIND_CONTAINER = 'C',
     DICT_KIND_FIELD = 'F',
     DICT_KIND_INDEX = 'I',
-    DICT_KIND_SETTINGS = 'S'
+    DICT_KIND_SETTINGS = 'S',
+    DICT_KIND_TRAITS = 'T'
 };
 enum {
     DICT_INDEX_READY = 0,
@@ -292,6 +300,14 @@ static_assert(KILN_TEXT == 1 && KILN_INT == 2 && KILN_DOUBLE == 3 && KILN_BOOL =
                   KILN_BYTES == 5 && KILN_DATETIME == 6 && KILN_GROUP == 7,
               "frozen");
 static_assert(KILN_DESCENDING == 1 && KILN_REQUIRED == 2 && KILN_UNIQUE == 1, "frozen");
+
+struct dict_traits_row {
+    uint8_t form;
+    uint8_t repeated[2];
+    uint8_t truncated[2];
+    uint8_t altered[2];
+};
+static_assert(sizeof(struct dict_traits_row) == 7, "frozen");
 
 /* An index row at its largest: header, name, parts of 3 bytes and 32 numbers of 5 bytes. */
 #define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 32 * 5))

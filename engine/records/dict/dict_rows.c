@@ -24,7 +24,7 @@ struct row_reader {
 void
 dict_key_put(uint8_t key[5], int kind, uint32_t number)
 {
-    FTK_ASSERT(kind >= DICT_KIND_HEADER && kind <= DICT_KIND_SETTINGS);
+    FTK_ASSERT(kind >= DICT_KIND_HEADER && kind <= DICT_KIND_TRAITS);
     key[0] = (uint8_t)kind;
     ftk_put_be32(key + 1, number);
 }
@@ -393,6 +393,16 @@ dict_name_is_good(const char *name, size_t name_bytes)
 /* ---- load ------------------------------------------------------------------------------------ */
 
 /* Keys ascend in a tree that is whole; a page whose entries are out of order may come from disk. */
+/* It is read where it is needed (store/index_traits.c).  A rescue may leave one without its
+ * index. */
+static ftk_status
+traits_row(const struct row_reader *reader)
+{
+    if (reader->end - reader->at != sizeof(struct dict_traits_row) || *reader->at != DICT_ROW_FORM)
+        return row_fail(reader, "traits of index", "malformed row");
+    return FTK_OK;
+}
+
 static ftk_status
 row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
 {
@@ -415,6 +425,7 @@ row_read(struct row_reader *reader, const uint8_t *key, size_t key_bytes)
     case DICT_KIND_FIELD: return field_row(reader);
     case DICT_KIND_INDEX: return index_row(reader);
     case DICT_KIND_SETTINGS: return settings_row(reader);
+    case DICT_KIND_TRAITS: return traits_row(reader);
     default: return FTK_FAIL(FTK_CORRUPT, "dictionary: unknown row kind %u", key[0]);
     }
 }

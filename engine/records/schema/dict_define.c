@@ -276,6 +276,8 @@ dict_index_define(struct records_txn *state, struct dict_index *model)
     if (rc == FTK_OK)
         rc = dict_row_put(state, DICT_KIND_INDEX, model->number, row, row_bytes);
     if (rc == FTK_OK)
+        rc = index_traits_create(state, model->number);
+    if (rc == FTK_OK)
         rc = dict_add_index(state->dict, model);
     if (rc == FTK_OK)
         rc = dict_plan(state->dict, model->container);
@@ -310,6 +312,7 @@ index_remove(struct records_txn *state, const struct dict_index *index)
     ftk_status rc;
 
     FTK_TRY(row_drop(state, DICT_KIND_INDEX, index->number, index->coll));
+    FTK_TRY(index_traits_drop(state, index->number));
     if (index->state != DICT_INDEX_READY)
         FTK_TRY(task_remove(state->txn, TASK_KIND_BUILD, index->number));
     rc = dict_remove_index(state->dict, index->number);

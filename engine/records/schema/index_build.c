@@ -63,6 +63,8 @@ build_each(void *context, uint64_t id, const struct kiln_record *record)
                               dict_plan_of(state->dict, build->container), record));
     FTK_TRY(index_keys_push_stored(&build->batch, &state->scan, build->use,
                                    build->container->number, id, build->flags));
+    FTK_TRY(index_traits_add(state, build->use->index->number, &build->batch.traits,
+                             &build->batch.traits_stored));
     if (index_batch_bytes(&build->batch) >= BUILD_BYTES)
         rc = index_flush(state, build->use->index, &build->batch);
 out:

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "engine/records/codec/keycode.h"
+#include "ftk/bytes.h"
 #include "ftk/mem.h"
 
 /* ---- scan ------------------------------------------------------------------------------------ */
@@ -300,6 +301,7 @@ index_batch_clear(struct index_batch *batch)
 {
     batch->keys_bytes = 0;
     batch->count = 0;
+    batch->traits = batch->traits_stored = (struct index_traits){0};
     batch->hashed_count = 0;
 }
 
@@ -376,6 +378,45 @@ batch_add(struct index_batch *batch, const uint8_t *values_end, const uint8_t *e
     batch->keys_bytes += change->key_bytes;
 }
 
+/* Does the key of this double stand for other bits too?  The stored ones are big-endian. */
+static inline bool
+double_is_altered(const struct kiln_record *record, const struct record_item *item)
+{
+    const uint8_t *bytes = record->body + item->offset;
+
+    if (item->bytes < 2)
+        return item->bytes == 1 && bytes[0] == 0x80;
+    return (ftk_get_be16(bytes) & 0x7ff0) == 0x7ff0 && (item->bytes > 2 || (bytes[1] & 15) != 0);
+}
+
+/* Add what one combination shows to the traits. */
+static inline void
+traits_see(struct index_traits *traits, const struct index_scan *scan,
+           const struct index_plan_use *use, const struct index_combination *combination,
+           unsigned key_flags)
+{
+    const struct dict_index *index = use->index;
+
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        uint32_t item = combination->items[p];
+        uint16_t bit = (uint16_t)(1u << p);
+
+        if (FTK_UNLIKELY(scan->repeats) && scan->slots[use->slots[p]].count > 1)
+            traits->repeated |= bit;
+        if (index->parts[p].type == KILN_DOUBLE && item != INDEX_NO_ITEM &&
+            double_is_altered(scan->record, &scan->record->items[item]))
+            traits->altered |= bit;
+        if (FTK_UNLIKELY((key_flags & INDEX_CHANGE_TRUNCATED) != 0) &&
+            (traits->truncated & bit) == 0) {
+            uint8_t part[KILN_KEY_MAX];
+            unsigned flags = 0;
+
+            value_put(part, scan->record, index, p, item, &flags);
+            traits->truncated |= (flags & INDEX_CHANGE_TRUNCATED) != 0 ? bit : 0;
+        }
+    }
+}
+
 ftk_status
 index_keys_push(struct index_batch *batch, const struct index_scan *scan,
                 const struct index_plan_use *use, uint32_t container, uint64_t id, uint32_t flags)
@@ -402,6 +443,8 @@ index_keys_push(struct index_batch *batch, const struct index_scan *scan,
         values_end = index_values_put(first, scan->record, index, &combination, &key_flags);
         batch_add(batch, values_end, index_suffix_put(values_end, index, container, id), key_flags);
         FTK_ASSERT(batch->changes[batch->count - 1].key_bytes <= KILN_KEY_MAX); /* text_limit */
+        if (flags == 0)
+            traits_see(&batch->traits, scan, use, &combination, key_flags);
     } while (index_combination_next(scan, use, &combination));
     return FTK_OK;
 }

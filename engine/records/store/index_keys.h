@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "engine/records/dict/dict.h"
+#include "engine/records/store/index_traits.h"
 
 /* The values of one slot of a plan: items of the record. */
 struct index_slot {
@@ -105,6 +106,8 @@ struct index_batch {
     uint32_t count, capacity;
     uint32_t mark_count; /* see index_batch_mark */
     size_t mark_bytes;
+    struct index_traits traits;        /* of the records whose keys were pushed to be put */
+    struct index_traits traits_stored; /* the cache of index_traits_add */
     uint64_t *slots; /* a hash table of the first hashed_count changes: search/records_probe.c */
     uint32_t slot_count, hashed_count;
 };

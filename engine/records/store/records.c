@@ -211,6 +211,8 @@ batches_push(struct records_txn *state, const struct index_scan *scan,
             rc = index_keys_push_stored(batch, scan, use, container->number, id, flags);
         else
             rc = index_keys_push(batch, scan, use, container->number, id, flags);
+        if (rc == FTK_OK)
+            rc = index_traits_add(state, use->index->number, &batch->traits, &batch->traits_stored);
     }
     return rc;
 }
@@ -289,6 +291,8 @@ records_indexes_begin(struct records_txn *state, const struct dict_container *co
         FTK_TRY(index_keys_push_stored(&state->keys_old, &state->scan_old, use, container->number,
                                        id, 0));
         FTK_TRY(index_keys_push(&state->keys_new, &state->scan, use, container->number, id, 0));
+        FTK_TRY(index_traits_add(state, use->index->number, &state->keys_new.traits,
+                                 &state->batches[use->index->position].traits_stored));
         FTK_TRY(difference_push(state, &state->batches[use->index->position]));
     }
 out:

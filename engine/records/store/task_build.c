@@ -119,6 +119,7 @@ build_apply(struct job *job, struct records_txn *state, uint32_t first, uint32_t
         if (holds)
             FTK_TRY(index_batch_copy(&job->slice, &job->keys, change, 0));
     }
+    FTK_TRY(index_traits_add(state, index->number, &job->keys.traits, &job->slice.traits_stored));
     FTK_TRY(index_flush(state, index, &job->slice));
     rc = index_suspects_judge(state, index);
 out:

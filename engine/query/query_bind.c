@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/query/query_bind.c -- the parameters of a run become the tests of its comparisons.
+ *
+ * A parameter is converted to the type of its field once, here.  Every comparison of numbers then
+ * is a range of ranks.
+ */
+#include <stdlib.h>
+
+#include "engine/query/query_record.h"
+
+/* A parameter among the values of a type: at `rank` (side 0), or strictly between that and the next
+ * lower (-1) or higher (+1) value. */
+struct nearest {
+    uint64_t rank;
+    int side;
+};
+
+/* Holds every int64_t and uint64_t. */
+__extension__ typedef __int128 wide;
+
+static wide
+integer_of(const kiln_datum *value)
+{
+    return value->type == KILN_DATUM_ID ? (wide)(uint64_t)value->integer : (wide)value->integer;
+}
+
+/* Among integers, date-times or ids. */
+static struct nearest
+nearest_integer(uint32_t type, const kiln_datum *value)
+{
+    const wide least = type == KILN_DATUM_ID ? 0 : INT64_MIN;
+    wide whole = integer_of(value);
+    int side = 0;
+
+    if (value->type == KILN_DOUBLE) {
+        if (!(value->real < 0x1p65)) /* also NaN */
+            return (struct nearest){UINT64_MAX, 1};
+        if (value->real < -0x1p65)
+            return (struct nearest){0, -1};
+        whole = (wide)value->real;
+        side = (value->real > (double)whole) - (value->real < (double)whole);
+    }
+    if (whole < least)
+        return (struct nearest){0, -1};
+    if (whole - least > (wide)UINT64_MAX)
+        return (struct nearest){UINT64_MAX, 1};
+    return (struct nearest){(uint64_t)(whole - least), side};
+}
+
+static struct nearest
+nearest_of(uint32_t type, const kiln_datum *value)
+{
+    kiln_datum converted = *value;
+    int side = 0;
+
+    if (type == KILN_BOOL)
+        return (struct nearest){query_rank(type, value->integer != 0), 0};
+    if (type != KILN_DOUBLE)
+        return nearest_integer(type, value);
+    if (value->type != KILN_DOUBLE) {
+        wide whole = integer_of(value);
+        converted.real = (double)whole;
+        side = (whole > (wide)converted.real) - (whole < (wide)converted.real);
+    }
+    return (struct nearest){query_rank(type, (uint64_t)converted.integer), side};
+}
+
+static void
+number_bind(struct query_cond *cond, const kiln_datum *value)
+{
+    struct nearest near = nearest_of(cond->type, value);
+    bool open = cond->op == KILN_OP_LT || cond->op == KILN_OP_GT;
+    bool never = false;
+
+    cond->test = TEST_INSIDE;
+    cond->low = 0;
+    cond->high = UINT64_MAX;
+    if (cond->op == KILN_OP_LT || cond->op == KILN_OP_LE) {
+        bool excluded = near.side < 0 || (near.side == 0 && open);
+        never = excluded && near.rank == 0;
+        cond->high = near.rank - excluded;
+    } else if (cond->op == KILN_OP_GT || cond->op == KILN_OP_GE) {
+        bool excluded = near.side > 0 || (near.side == 0 && open);
+        never = excluded && near.rank == UINT64_MAX;
+        cond->low = near.rank + excluded;
+    } else if (near.side == 0) {
+        cond->low = cond->high = near.rank;
+        cond->test = cond->op == KILN_OP_NE ? TEST_OUTSIDE : TEST_INSIDE;
+    } else {
+        never = cond->op != KILN_OP_NE;
+    }
+    if (never)
+        cond->test = TEST_NEVER;
+}
+
+static bool
+is_numeric(uint32_t type)
+{
+    return type == KILN_INT || type == KILN_DOUBLE || type == KILN_DATUM_ID;
+}
+
+static ftk_status
+value_check(const struct kiln_query *query, const struct query_cond *cond, const kiln_datum *value)
+{
+    if (value->type != cond->type && !(is_numeric(value->type) && is_numeric(cond->type)))
+        return FTK_FAIL(FTK_INVALID, "query: '%.80s' is of type %s, but parameter %u is of type %s",
+                        query_slot_name(query, cond->slot), query_type_name(cond->type),
+                        cond->parameter, query_type_name(value->type));
+    if (query_type_is_text(value->type) && value->size > 0 && value->data == NULL)
+        return FTK_FAIL(FTK_INVALID, "query: parameter %u has %u bytes at NULL", cond->parameter,
+                        value->size);
+    return FTK_OK;
+}
+
+struct binding {
+    struct kiln_query *query;
+    size_t list_values, text_bytes; /* so far, for the limits */
+};
+
+static ftk_status
+text_copy(struct binding *binding, const kiln_datum *value, struct ftk_span *text_out)
+{
+    const void *bytes = value->data;
+    ftk_status rc;
+
+    binding->text_bytes += value->size;
+    if (binding->text_bytes > KILN_QUERY_TEXT_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "query: the text parameters exceed the limit of %d bytes",
+                        KILN_QUERY_TEXT_BYTES_MAX);
+    rc = query_arena_copy(&binding->query->run, value->size, &bytes);
+    *text_out = (struct ftk_span){bytes, value->size};
+    return rc;
+}
+
+static ftk_status
+words_bind(struct kiln_query *query, struct query_cond *cond)
+{
+    struct ftk_span left = cond->texts[0], word, *words;
+    ftk_status rc;
+
+    for (cond->count = 0; query_word_next(&left, &word);)
+        if (++cond->count > KILN_QUERY_WORDS_MAX)
+            return FTK_FAIL(FTK_TOOBIG, "query: parameter %u exceeds the limit of %d words",
+                            cond->parameter, KILN_QUERY_WORDS_MAX);
+    FTK_TRY(QUERY_NEW(&query->run, &words, cond->count));
+    left = cond->texts[0];
+    for (uint32_t i = 0; i < cond->count; i++)
+        query_word_next(&left, &words[i]);
+    cond->texts = words;
+    cond->test = TEST_WORDS;
+out:
+    return rc;
+}
+
+static ftk_status
+text_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *value)
+{
+    struct ftk_span *text;
+    ftk_status rc;
+
+    FTK_TRY(QUERY_NEW(&binding->query->run, &text, 1));
+    FTK_TRY(text_copy(binding, value, text));
+    cond->texts = text;
+    cond->test = TEST_TEXT;
+    if (cond->op == KILN_OP_WORDS)
+        rc = words_bind(binding->query, cond);
+out:
+    return rc;
+}
+
+static int
+text_order(const void *a, const void *b)
+{
+    const struct ftk_span *x = a, *y = b;
+
+    return ftk_bytes_compare(x->bytes, x->size, y->bytes, y->size);
+}
+
+/* Sort, and drop duplicates.  Returns the number that remain. */
+static uint32_t
+distinct_sort(void *array, uint32_t count, size_t size, int (*order)(const void *, const void *))
+{
+    uint8_t *bytes = array;
+    uint32_t kept = 0;
+
+    qsort(array, count, size, order);
+    for (uint32_t i = 0; i < count; i++)
+        if (kept == 0 || order(bytes + (kept - 1) * size, bytes + i * size) != 0)
+            memmove(bytes + kept++ * size, bytes + i * size, size);
+    return kept;
+}
+
+static ftk_status
+list_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *list, uint32_t size)
+{
+    bool is_text = query_type_is_text(cond->type);
+    struct ftk_span *texts;
+    uint64_t *ranks;
+    uint32_t count = 0;
+    ftk_status rc;
+
+    binding->list_values += size;
+    if (binding->list_values > KILN_QUERY_LIST_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "query: the IN lists exceed the limit of %d values",
+                        KILN_QUERY_LIST_MAX);
+    if (size > 0 && list == NULL)
+        return FTK_FAIL(FTK_INVALID, "query: the list of parameter %u is NULL", cond->parameter);
+    FTK_TRY(QUERY_NEW(&binding->query->run, &texts, is_text ? size : 0));
+    FTK_TRY(QUERY_NEW(&binding->query->run, &ranks, is_text ? 0 : size));
+    for (const kiln_datum *value = list; size > 0 && value < list + size; value++) {
+        cond->list_has_null |= value->type == KILN_DATUM_NULL;
+        if (value->type == KILN_DATUM_NULL)
+            continue;
+        FTK_TRY(value_check(binding->query, cond, value));
+        if (is_text) {
+            FTK_TRY(text_copy(binding, value, &texts[count++]));
+        } else {
+            struct nearest near = nearest_of(cond->type, value);
+            ranks[count] = near.rank;
+            count += near.side == 0;
+        }
+    }
+    cond->texts = texts;
+    cond->ranks = ranks;
+    cond->count = is_text ? distinct_sort(texts, count, sizeof(*texts), text_order)
+                          : distinct_sort(ranks, count, sizeof(*ranks), ftk_u64_order);
+    if (count == 0)
+        cond->test = size == 0 ? TEST_FALSE : TEST_NEVER;
+    else
+        cond->test = is_text ? TEST_TEXTS : TEST_RANKS;
+out:
+    return rc;
+}
+
+static ftk_status
+cond_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *value)
+{
+    ftk_status rc = FTK_OK;
+
+    if (value->type == KILN_DATUM_NULL) {
+        cond->test = TEST_UNKNOWN;
+    } else if (cond->op == KILN_OP_IN) {
+        bool many = value->type == KILN_DATUM_LIST;
+        rc = list_bind(binding, cond, many ? value->list : value, many ? value->size : 1);
+    } else {
+        FTK_TRY(value_check(binding->query, cond, value));
+        if (query_type_is_text(cond->type))
+            rc = text_bind(binding, cond, value);
+        else
+            number_bind(cond, value);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+query_bind(struct kiln_query *query, const kiln_query_args *args)
+{
+    struct binding binding = {.query = query};
+    ftk_status rc = FTK_OK;
+
+    if (args != NULL && query->parameter_count > (args->values == NULL ? 0 : args->value_count))
+        return FTK_FAIL(FTK_INVALID, "query: the filter has %u parameters, but %u were given",
+                        query->parameter_count, args->values == NULL ? 0 : args->value_count);
+    for (uint32_t i = 0; i < query->cond_count && rc == FTK_OK; i++) {
+        struct query_cond *cond = &query->conds[i];
+        if (!query_op_compares(cond->op))
+            continue;
+        cond->test = TEST_TYPICAL;
+        cond->count = 1;
+        cond->list_has_null = false;
+        if (args != NULL)
+            rc = cond_bind(&binding, cond, &args->values[cond->parameter]);
+    }
+    return rc;
+}

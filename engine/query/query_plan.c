@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/query/query_plan.c -- the choice of a plan.
+ *
+ * The candidates are a scan, each usable index in its own order, and the best id stream.  Each gets
+ * a cost, which includes its sort and the early end that a limit allows.  Three cases need no
+ * estimates: a record id, a whole key of a unique index, and a restart of a short index search.
+ */
+#include "engine/query/query_internal.h"
+
+/* What is known about the query before any candidate is considered. */
+struct planner {
+    struct kiln_query *query;
+    struct query_atoms atoms;
+    uint64_t id_exact; /* the conjuncts that id_low and id_high express */
+    double id_share;   /* of the records that lie between them */
+    bool id_point;
+    double rows;
+    bool chosen;
+};
+
+void
+query_plan_distrust(struct query_plan *plan)
+{
+    plan->reads_records = true;
+}
+
+/* ---- one candidate --------------------------------------------------------------------------- */
+
+/* Can the plan do without the records?  *filters_out: it must still test some conjunct. */
+static bool
+is_covered(const struct kiln_query *query, uint64_t exact, const struct query_index *index,
+           bool *filters_out)
+{
+    *filters_out = false;
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
+        *filters_out |= (exact & 1) == 0;
+        if ((exact & 1) == 0 && !query_cond_is_covered(cond, index))
+            return false;
+        exact >>= 1;
+    }
+    for (uint32_t slot = 1; slot < query->slot_count; slot++)
+        if (query->slots[slot].output && !query_slot_is_covered(slot, index))
+            return false;
+    return true;
+}
+
+/* Everything that follows from the access, the exact conjuncts and the presorted keys. */
+static void
+candidate_complete(const struct kiln_query *query, struct query_plan *plan)
+{
+    const struct query_index *index = plan->access == ACCESS_INDEX ? plan->walk.range->index : NULL;
+    bool in_order = plan->presorted == query->scan_order.count, filters;
+    bool covered = is_covered(query, plan->exact, index, &filters);
+
+    plan->counts = query->counts_only && covered && !filters && plan->access != ACCESS_IDS &&
+                   (index == NULL || index->index->container != 0);
+    plan->reads_records = !plan->counts && (!covered || plan->access == ACCESS_SCAN ||
+                                            (plan->stream != NULL && plan->stream->unverified));
+    plan->first_only = query->extreme_only && in_order;
+    plan->sorts = query->grouped ? query->group.count > 0 && query->order.count > 0 : !in_order;
+    plan->spools =
+        plan->sorts || (!query->grouped && (query->options.flags & KILN_QUERY_STABLE) != 0);
+    plan->walk.backward = plan->backward;
+    if (query->grouped)
+        plan->presorted = 0;
+}
+
+static bool
+uses_index(const struct query_stream *stream)
+{
+    for (const struct query_stream *child = stream->child; child != NULL; child = child->next)
+        if (uses_index(child))
+            return true;
+    return stream->range != NULL;
+}
+
+/* `work` is the cost of reading everything after `startup`.  A limit saves a share of it. */
+static void
+candidate_offer(struct planner *planner, struct query_plan *plan, double startup, double work)
+{
+    struct kiln_query *query = planner->query;
+    double wanted = plan->first_only ? 1 : (double)query->wanted;
+    double rows = planner->rows > 1 ? planner->rows : 1, share = 1;
+    bool indexed =
+        plan->access == ACCESS_INDEX || (plan->stream != NULL && uses_index(plan->stream));
+    bool had_index = query->plan.access == ACCESS_INDEX ||
+                     (query->plan.stream != NULL && uses_index(query->plan.stream));
+
+    if (plan->first_only || (!query->grouped && (!plan->sorts || plan->presorted > 0)))
+        share = wanted / rows + (plan->sorts ? 0.02 : 0);
+    share = share < 1 ? share : 1;
+    plan->rows = planner->rows;
+    plan->reads *= share;
+    plan->cost = startup + work * share;
+    if (plan->sorts && !query->grouped)
+        plan->cost += rows * share * (wanted < rows * share / 4 ? COST_TOP : COST_SORT);
+    if (planner->chosen && query->options.index != 0 && indexed != had_index
+            ? indexed
+            : !planner->chosen || plan->cost < query->plan.cost)
+        query->plan = *plan;
+    planner->chosen = true;
+}
+
+static void
+candidate_begin(const struct planner *planner, enum query_access access, struct query_plan *plan)
+{
+    const struct kiln_query *query = planner->query;
+    const struct query_columns *order = &query->scan_order;
+
+    *plan = (struct query_plan){.access = access,
+                                .id_low = query->plan.id_low,
+                                .id_high = query->plan.id_high,
+                                .narrowed = true};
+    if (access == ACCESS_INDEX)
+        return;
+    plan->exact = planner->id_exact;
+    if (order->count > 0 && order->at[0].slot == QUERY_SLOT_ID &&
+        (access == ACCESS_SCAN || !order->at[0].descending)) {
+        plan->presorted = order->count;
+        plan->backward = order->at[0].descending;
+    }
+    if (access == ACCESS_NOTHING || planner->id_point) {
+        plan->presorted = order->count;
+        plan->backward = false;
+    }
+}
+
+static void
+index_candidate(const struct planner *planner, struct query_range *range, struct query_plan *plan)
+{
+    candidate_begin(planner, ACCESS_INDEX, plan);
+    plan->walk.range = range;
+    plan->exact = range->exact;
+    plan->narrowed = range->narrowed;
+    plan->presorted = query_order_match(planner->query, range, &plan->backward);
+    candidate_complete(planner->query, plan);
+}
+
+/* ---- the candidates -------------------------------------------------------------------------- */
+
+static void
+scan_offer(struct planner *planner)
+{
+    struct query_plan plan;
+
+    candidate_begin(planner, ACCESS_SCAN, &plan);
+    candidate_complete(planner->query, &plan);
+    plan.narrowed = planner->id_exact != 0;
+    plan.reads = (double)planner->query->record_count * planner->id_share;
+    if (plan.counts)
+        candidate_offer(planner, &plan, COST_SEEK,
+                        plan.narrowed ? 8 * COST_COUNTED * plan.reads : 0);
+    else
+        candidate_offer(planner, &plan, COST_SEEK, plan.reads);
+}
+
+static void
+index_offer(struct planner *planner, struct query_range *range)
+{
+    struct query_plan plan;
+    double each;
+
+    index_candidate(planner, range, &plan);
+    each = plan.counts ? COST_COUNTED : COST_ENTRY + (plan.reads_records ? COST_FETCH : 0);
+    plan.reads = plan.counts ? 0 : range->entries * (1 + plan.reads_records);
+    candidate_offer(planner, &plan, COST_SEEK,
+                    COST_SEEK * (range->span_count - 1) + each * range->entries);
+}
+
+static void
+stream_offer(struct planner *planner, struct query_stream *stream)
+{
+    struct query_plan plan;
+    double fetched;
+
+    candidate_begin(planner, ACCESS_IDS, &plan);
+    plan.stream = stream;
+    plan.exact |= stream->exact;
+    candidate_complete(planner->query, &plan);
+    fetched = plan.reads_records ? stream->rows * planner->id_share : 0;
+    plan.reads = (stream->startup + stream->cost) / COST_ENTRY + fetched;
+    candidate_offer(planner, &plan, stream->startup + COST_SEEK,
+                    stream->cost * planner->id_share + COST_FETCH_NEXT * fetched);
+}
+
+/* Has every matching record an entry in the index?  No part is repeated. */
+static ftk_status
+index_is_complete(struct planner *planner, const struct query_index *index, bool *complete_out)
+{
+    uint64_t entries;
+    ftk_status rc = FTK_OK;
+
+    *complete_out = false;
+    for (uint32_t p = 0; p < index->index->part_count; p++) {
+        *complete_out |= (index->index->parts[p].flags & KILN_REQUIRED) != 0;
+        for (uint32_t i = 0; i < planner->atoms.count && index->slots[p] != 0; i++)
+            *complete_out |= planner->atoms.at[i].cond->slot == index->slots[p];
+    }
+    if (!*complete_out && index->index->container != 0) {
+        FTK_TRY(kiln_coll_count(planner->query->txn, index->index->coll, &entries));
+        *complete_out = entries == planner->query->record_count;
+    }
+out:
+    return rc;
+}
+
+/* A whole index may give the order, or be smaller than the records. */
+static ftk_status
+whole_index_offer(struct planner *planner, struct query_index *index)
+{
+    static const struct query_atoms none;
+    struct query_range *range;
+    bool complete = false;
+    ftk_status rc;
+
+    FTK_TRY(query_range_build(planner->query, index, &none, NULL, &range));
+    if (range->once)
+        FTK_TRY(index_is_complete(planner, index, &complete));
+    if (complete) {
+        FTK_TRY(query_range_estimate(planner->query, range));
+        index_offer(planner, range);
+    }
+out:
+    return rc;
+}
+
+/* ---- the whole ------------------------------------------------------------------------------- */
+
+static void
+ids_bound(struct planner *planner)
+{
+    struct query_plan *plan = &planner->query->plan;
+
+    for (uint32_t i = 0; i < planner->atoms.count; i++) {
+        const struct query_cond *cond = planner->atoms.at[i].cond;
+
+        if (cond->slot != QUERY_SLOT_ID || cond->child != NULL)
+            continue;
+        if (cond->test == TEST_INSIDE) {
+            plan->id_low = cond->low > plan->id_low ? cond->low : plan->id_low;
+            plan->id_high = cond->high < plan->id_high ? cond->high : plan->id_high;
+        } else if (cond->test == TEST_TYPICAL && cond->op >= KILN_OP_LT && cond->op <= KILN_OP_GE) {
+            planner->id_share *= planner->id_share < 1 ? 1.0 / 16 : 0.25;
+        } else if (cond->test == TEST_TYPICAL && cond->op == KILN_OP_EQ) {
+            planner->id_point = true;
+        } else {
+            continue;
+        }
+        planner->id_exact |= planner->atoms.at[i].conjunct;
+    }
+    planner->id_point |= plan->id_low == plan->id_high;
+    planner->atoms.impossible |= plan->id_low > plan->id_high;
+}
+
+static ftk_status
+records_estimate(struct planner *planner)
+{
+    struct kiln_query *query = planner->query;
+    uint8_t low[8], high[9] = {0};
+    uint64_t count;
+    ftk_status rc;
+
+    rc = kiln_container_count(query->txn, query->options.container, &query->record_count);
+    extension_enter(query->txn);
+    if (rc != FTK_OK || query->record_count == 0 ||
+        (query->plan.id_low == 1 && query->plan.id_high == UINT64_MAX))
+        return rc;
+    ftk_put_be64(low, query->plan.id_low);
+    ftk_put_be64(high, query->plan.id_high);
+    rc = kiln_range_estimate(query->txn, query->container->coll, (kiln_slice){low, sizeof(low)},
+                             (kiln_slice){high, sizeof(high)}, &count);
+    planner->id_share = (double)count / (double)query->record_count;
+    return rc;
+}
+
+static ftk_status
+candidates_compare(struct planner *planner, struct query_range *ranges)
+{
+    struct kiln_query *query = planner->query;
+    struct query_stream *stream;
+    uint64_t known;
+    double share;
+    ftk_status rc;
+
+    FTK_TRY(records_estimate(planner));
+    FTK_TRY(query_stream_choose(query, &planner->atoms, ranges, &stream, &share, &known));
+    known |= planner->id_exact;
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next) {
+        share *= (known & 1) != 0 ? 1 : query_cond_selectivity(cond);
+        known >>= 1;
+    }
+    planner->rows = (double)query->record_count * planner->id_share * share;
+    for (struct query_range *range = ranges; range != NULL; range = range->next)
+        if (range->once)
+            index_offer(planner, range);
+    if (stream != NULL)
+        stream_offer(planner, stream);
+    scan_offer(planner);
+    for (uint32_t i = 0; i < query->index_count; i++) {
+        struct query_range *range = ranges;
+        while (range != NULL && range->index != &query->indexes[i])
+            range = range->next;
+        if (range == NULL)
+            FTK_TRY(whole_index_offer(planner, &query->indexes[i]));
+    }
+out:
+    return rc;
+}
+
+/* Take a range without estimating it, if that is safe.  A restart is wrong at worst by the ratio of
+ * fetching a record to scanning it, because no other index competes. */
+static bool
+shortcut_take(struct planner *planner, struct query_range *ranges)
+{
+    struct kiln_query *query = planner->query;
+    struct query_plan plan;
+
+    for (struct query_range *range = ranges; range != NULL; range = range->next) {
+        const struct dict_index *index = range->index->index;
+        if ((index->flags & KILN_UNIQUE) != 0 && range->single == (1u << index->part_count) - 1) {
+            index_candidate(planner, range, &plan);
+            query->plan = plan;
+            return true;
+        }
+    }
+    if (ranges == NULL || ranges->next != NULL || ranges->index != query->favourite ||
+        !ranges->once)
+        return false;
+    for (uint32_t i = 0; i < planner->atoms.count; i++)
+        if (planner->atoms.at[i].cond->slot == QUERY_SLOT_ID) /* also an OR */
+            return false;
+    index_candidate(planner, ranges, &plan);
+    if (plan.sorts && !query->grouped && query->wanted != UINT64_MAX)
+        return false;
+    query->plan = plan;
+    return true;
+}
+
+static void
+indexes_mark(const struct query_stream *stream)
+{
+    if (stream->range != NULL)
+        stream->range->index->used = true;
+    for (const struct query_stream *child = stream->child; child != NULL; child = child->next)
+        indexes_mark(child);
+}
+
+static ftk_status
+plan_find(struct planner *planner, bool estimates)
+{
+    struct kiln_query *query = planner->query;
+    const void *id = &query->plan.id_low;
+    struct query_stream *stream;
+    struct query_range *ranges;
+    struct query_plan plan;
+    ftk_status rc = FTK_OK;
+
+    if (planner->atoms.impossible) {
+        candidate_begin(planner, ACCESS_NOTHING, &plan);
+        candidate_complete(query, &plan);
+        plan.reads_records = plan.counts = false;
+        query->plan = plan;
+    } else if (planner->id_point) {
+        FTK_TRY(query_arena_copy(&query->run, sizeof(uint64_t), &id));
+        FTK_TRY(query_stream_of_ids(query, id, 1, &stream));
+        planner->rows = 1;
+        stream_offer(planner, stream);
+    } else {
+        FTK_TRY(query_ranges_list(query, &planner->atoms, &ranges));
+        if (estimates || !shortcut_take(planner, ranges))
+            rc = candidates_compare(planner, ranges);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+query_plan_choose(struct kiln_query *query, bool estimates)
+{
+    struct query_plan *plan = &query->plan;
+    struct planner planner;
+    ftk_status rc;
+
+    planner.query = query;
+    planner.id_exact = 0;
+    planner.id_share = 1;
+    planner.id_point = planner.chosen = false;
+    plan->access = ACCESS_NOTHING;
+    plan->stream = NULL;
+    plan->id_low = 1;
+    plan->id_high = UINT64_MAX;
+    query_atoms_collect(query->conjuncts, false, &planner.atoms);
+    ids_bound(&planner);
+    FTK_TRY(plan_find(&planner, estimates));
+    for (uint32_t i = 0; i < query->index_count; i++)
+        query->indexes[i].used = false;
+    if (plan->access == ACCESS_INDEX)
+        plan->walk.range->index->used = true;
+    if (plan->stream != NULL)
+        indexes_mark(plan->stream);
+    rc = query_order_resume(query);
+out:
+    return rc;
+}

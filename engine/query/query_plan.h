@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/query/query_plan.h -- how a run finds its records.
+ *
+ * Terms
+ *   atom       a condition that every matching record satisfies, and that an index may serve.
+ *   range      the entries of one index that some atoms select, as spans of keys.
+ *   id stream  record ids in ascending order, with a seek.  Streams can be intersected and united.
+ *
+ * A range or stream yields a superset of the matching records.  It is *exact* for a conjunct if
+ * every record that it yields satisfies that conjunct.  Sets of conjuncts are bit masks.
+ */
+#ifndef ENGINE_QUERY_PLAN_H
+#define ENGINE_QUERY_PLAN_H
+
+#include "ftk/buffer.h"
+#include "kiln.h"
+
+struct kiln_query;
+struct query_cond;
+struct query_index;
+
+/* Costs, in scans of one cached record. */
+#define COST_ENTRY 0.7      /* the next entry of an index */
+#define COST_COUNTED 0.01   /* an entry or record that is only counted */
+#define COST_SEEK 12.0      /* a search of a tree */
+#define COST_FETCH 7.0      /* a record by id, in a batch */
+#define COST_FETCH_NEXT 5.0 /* the same, when the ids ascend */
+#define COST_SET 0.6        /* an id that is collected and sorted */
+#define COST_SORT 4.0       /* a row that is sorted */
+#define COST_TOP 0.8        /* a row that is compared with the last one within the limit */
+
+enum { QUERY_ATOMS_MAX = 64 };
+
+struct query_atom {
+    const struct query_cond *cond;
+    const struct query_cond *within; /* the innermost WITHIN around it, or NULL */
+    uint64_t conjunct;               /* the one that it is, or is part of */
+};
+
+struct query_atoms {
+    uint32_t count;
+    uint64_t conjuncts; /* all that have a bit */
+    bool complete;      /* every conjunct has a bit */
+    bool impossible;    /* some atom cannot be true */
+    struct query_atom at[QUERY_ATOMS_MAX];
+};
+
+struct query_span {
+    struct ftk_span start, end; /* [start, end) */
+    size_t fixed_bytes;         /* every key begins with so many bytes: the fixed parts */
+};
+
+struct query_range {
+    struct query_index *index;
+    struct query_range *next; /* among the candidates */
+    struct query_span *spans; /* in the order of the index; NULL when planning without values */
+    uint32_t span_count;
+    uint32_t fixed;  /* leading parts that have one value in each span */
+    uint32_t single; /* the parts, as bits, that have the same value in all spans */
+    uint32_t bounds; /* conditions on the part after the fixed ones */
+    bool narrowed;   /* it is not the whole index */
+    bool once;       /* no record has two entries in it */
+    uint64_t used, exact;
+    double entries;                               /* an estimate */
+    struct ftk_span points[KILN_INDEX_PARTS_MAX]; /* of the single parts, as in a key */
+};
+
+/* A traversal of a range.  It shrinks the current span as it goes, which is its place. */
+struct query_walk {
+    struct query_range *range;
+    uint32_t spans_done;
+    bool backward;
+    uint64_t steps; /* since the last seek */
+    kiln_key *edge; /* holds the shrunk end of the current span */
+};
+
+struct query_stream;
+
+struct query_stream_kind {
+    const char *name;
+    /* Before the first seek.  errors: FTK_TOOBIG (the ids do not fit the memory budget). */
+    ftk_status (*open)(struct kiln_query *query, struct query_stream *stream);
+    /* Move to the first id from `id` on, or set `ended`.  `id` is above the current one. */
+    ftk_status (*seek)(struct kiln_query *query, struct query_stream *stream, uint64_t id);
+};
+
+struct query_stream {
+    const struct query_stream_kind *kind;
+    struct query_stream *child, *next; /* of an intersection or union */
+    struct query_range *range;         /* of a stream over an index */
+    uint64_t used, exact;
+    bool unverified; /* it may yield an id that has no record */
+    double rows;
+    double startup, cost; /* of its open, and of reading all of it after that */
+
+    uint64_t id; /* the current one; 0 before the first seek */
+    bool ended;
+    const uint64_t *ids; /* those in memory */
+    size_t count, at;
+    struct ftk_buffer memory;         /* holds `ids`, unless they are parameters */
+    struct query_stream *next_loaded; /* of the streams that have memory */
+    uint32_t block, hits;             /* of a keyed stream */
+    bool last_block;
+};
+
+enum query_access {
+    ACCESS_NOTHING, /* no record can match */
+    ACCESS_SCAN,    /* the container, from id_low to id_high */
+    ACCESS_INDEX,   /* a range, in the order of its index */
+    ACCESS_IDS      /* a stream, from id_low to id_high */
+};
+
+struct query_plan {
+    enum query_access access;
+    uint64_t id_low, id_high;
+    struct query_walk walk;
+    struct query_stream *stream;
+    bool backward;
+    bool reads_records;
+    bool counts;     /* it only asks the trees how many keys they have */
+    bool first_only; /* the first matching record is enough */
+    bool sorts;
+    bool spools;        /* the rows pass through the sorter */
+    uint32_t presorted; /* leading keys of scan_order that the access delivers in order */
+    uint64_t exact;
+    bool narrowed;
+    double rows, cost, reads;
+
+    bool opened, exhausted;
+    size_t set_bytes; /* memory of the streams */
+    struct query_stream *loaded;
+};
+
+/* ---- query_plan.c ---------------------------------------------------------------------------- */
+
+/* Choose query->plan.  `estimates`: its rows and cost are wanted too. */
+ftk_status query_plan_choose(struct kiln_query *query, bool estimates);
+/* The index no longer tells enough about the records: read them. */
+void query_plan_distrust(struct query_plan *plan);
+
+/* ---- query_atoms.c --------------------------------------------------------------------------- */
+
+/* The atoms of a conjunction: `first` and those linked to it, or with `alone` only `first`. */
+void query_atoms_collect(const struct query_cond *first, bool alone, struct query_atoms *atoms_out);
+/* Can it be tested on the id and the parts of this index?  `index` may be NULL. */
+bool query_cond_is_covered(const struct query_cond *cond, const struct query_index *index);
+bool query_slot_is_covered(uint32_t slot, const struct query_index *index);
+/* A guess at the share of the records that satisfy it. */
+double query_cond_selectivity(const struct query_cond *cond);
+
+/* ---- query_range.c --------------------------------------------------------------------------- */
+
+/* Is it an equality or an IN with at least one value? */
+bool query_atom_has_points(const struct query_atom *atom);
+/* The range that the atoms select.  `lead`, if not NULL, is the atom for the first part. */
+ftk_status query_range_build(struct kiln_query *query, struct query_index *index,
+                             const struct query_atoms *atoms, const struct query_atom *lead,
+                             struct query_range **range_out);
+ftk_status query_range_estimate(struct kiln_query *query, struct query_range *range);
+
+/* ---- query_order.c --------------------------------------------------------------------------- */
+
+/* How many leading keys of scan_order the range delivers, and in which direction. */
+uint32_t query_order_match(const struct kiln_query *query, const struct query_range *range,
+                           bool *backward_out);
+/* Narrow the plan to what follows query->after. */
+ftk_status query_order_resume(struct kiln_query *query);
+
+/* ---- query_walk.c ---------------------------------------------------------------------------- */
+
+/* Walk from the beginning, or from where query_walk_pause left off. */
+ftk_status query_walk_begin(struct kiln_query *query, struct query_walk *walk);
+/* The next entry of the query's container.  The key is borrowed until the next call on the index.
+ * errors: FTK_NOTFOUND at the end. */
+ftk_status query_walk_next(struct kiln_query *query, struct query_walk *walk,
+                           struct ftk_span *key_out, uint64_t *id_out);
+/* Remember the place after this key, which was the last one, in case the cursor is lost. */
+ftk_status query_walk_pause(struct kiln_query *query, struct query_walk *walk, struct ftk_span key);
+
+/* ---- query_streams.c ------------------------------------------------------------------------- */
+
+extern const struct query_stream_kind query_stream_list, /* `ids`, given by parameters */
+    query_stream_keyed,     /* a range with one value for every part: its ids ascend */
+    query_stream_collected, /* any range: its ids are collected and sorted */
+    query_stream_intersection, query_stream_union,
+    query_stream_collected_union; /* for many children */
+
+static inline ftk_status
+query_stream_seek(struct kiln_query *query, struct query_stream *stream, uint64_t id)
+{
+    return stream->ended || stream->id >= id ? FTK_OK : stream->kind->seek(query, stream, id);
+}
+void query_streams_release(struct query_plan *plan);
+
+/* ---- query_combine.c ------------------------------------------------------------------------- */
+
+/* The ranges that the atoms narrow, linked by `next`, without estimates. */
+ftk_status query_ranges_list(struct kiln_query *query, const struct query_atoms *atoms,
+                             struct query_range **ranges_out);
+/* A stream of these ids, which ascend. */
+ftk_status query_stream_of_ids(struct kiln_query *query, const uint64_t *ids, size_t count,
+                               struct query_stream **stream_out);
+/* Estimate the ranges, and choose the cheapest stream; NULL if no index helps.  *share_out: an
+ * estimate of the share of the records that satisfy the conjuncts in *known_out. */
+ftk_status query_stream_choose(struct kiln_query *query, const struct query_atoms *atoms,
+                               struct query_range *ranges, struct query_stream **stream_out,
+                               double *share_out, uint64_t *known_out);
+
+/* ---- query_explain.c ------------------------------------------------------------------------- */
+
+ftk_status query_plan_describe(struct kiln_query *query, kiln_plan *plan_out);
+
+#endif

@@ -1,0 +1,464 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/query/query_range.c -- from atoms to the spans of an index, and their size.
+ *
+ * Equalities and IN lists fix leading parts, with one span for each combination of their values.
+ * Inequalities and prefixes then bound the next part.  Two bounds on a repeated field may be
+ * satisfied by different occurrences, so only one of them narrows the range.
+ */
+#include "engine/query/query_record.h"
+#include "engine/records/search/index_range.h"
+
+enum {
+    SPANS_MAX = 4096,   /* unless a single list is longer */
+    TYPICAL_LIST = 10,  /* values, when they are not known */
+    SPANS_SAMPLED = 16, /* for an estimate */
+    KEYS_SAMPLED = 5,   /* for an estimate without values */
+    HASH_BYTES = KEYCODE_CUT_BYTES - 2,
+};
+
+struct builder {
+    struct kiln_query *query;
+    const struct query_atoms *atoms;
+    struct query_range *range;
+    const struct dict_index *index;
+    bool typical; /* there are no values */
+    bool cut;     /* a text of the current atom is too long for a key */
+    const struct query_cond *points[KILN_INDEX_PARTS_MAX]; /* of the fixed parts */
+    /* The bounds of the next part.  The first byte stands for the fixed parts: 0 for their key, and
+     * 1 for the least key above all that begin with it. */
+    kiln_key start, end;
+};
+
+static bool
+is_descending(const struct dict_index *index, uint32_t part)
+{
+    return (index->parts[part].flags & KILN_DESCENDING) != 0;
+}
+
+static bool
+is_repeated(const struct builder *builder, uint32_t part)
+{
+    return (builder->range->index->traits.repeated >> part & 1) != 0;
+}
+
+/* ---- values as key parts --------------------------------------------------------------------- */
+
+static void
+appended(const struct builder *builder, uint32_t part, kiln_key *key, uint8_t *end)
+{
+    if (is_descending(builder->index, part))
+        keycode_invert(key->data + key->size, end);
+    key->size = (size_t)(end - key->data);
+}
+
+/* A bound may be a rank that no value has, so it is clamped to those of the type. */
+static void
+rank_append(const struct builder *builder, uint32_t part, uint64_t rank, kiln_key *key)
+{
+    uint8_t *to = key->data + key->size;
+
+    if (builder->index->parts[part].type == KILN_DOUBLE) {
+        ftk_put_be64(to, rank < QUERY_RANK_DOUBLE_MIN ? QUERY_RANK_DOUBLE_MIN - 1 : rank);
+        to += 8;
+    } else if (builder->index->parts[part].type == KILN_BOOL) {
+        *to++ = rank < QUERY_SIGN ? 0 : rank - QUERY_SIGN < 2 ? (uint8_t)(rank + 1) : 3;
+    } else {
+        to = keycode_int_put(to, (int64_t)(rank ^ QUERY_SIGN));
+    }
+    appended(builder, part, key, to);
+}
+
+static bool
+text_append(struct builder *builder, uint32_t part, struct ftk_span text, kiln_key *key)
+{
+    bool cut = false;
+
+    appended(builder, part, key,
+             keycode_text_put(key->data + key->size, text.bytes, text.size,
+                              builder->index->text_limit, &cut));
+    builder->cut |= cut;
+    return cut;
+}
+
+/* The nth value of a fixed part, in the order of the index. */
+static void
+point_append(struct builder *builder, uint32_t part, uint32_t nth, kiln_key *key)
+{
+    const struct query_cond *cond = builder->points[part];
+
+    if (is_descending(builder->index, part))
+        nth = cond->count - 1 - nth;
+    if (query_type_is_text(cond->type))
+        text_append(builder, part, cond->texts[nth], key);
+    else
+        rank_append(builder, part, cond->test == TEST_RANKS ? cond->ranks[nth] : cond->low, key);
+}
+
+static void
+atom_use(struct builder *builder, const struct query_atom *atom, uint32_t part)
+{
+    bool any_occurrence = (builder->query->options.flags & KILN_QUERY_FIRST) == 0;
+
+    builder->range->narrowed |= atom->cond->op != KILN_OP_EXISTS;
+    builder->range->used |= atom->conjunct;
+    builder->typical |= atom->cond->test == TEST_TYPICAL;
+    if (atom->within == NULL && !builder->cut &&
+        (any_occurrence || !is_repeated(builder, part) || atom->cond->op == KILN_OP_EXISTS))
+        builder->range->exact |= atom->conjunct;
+    builder->cut = false;
+}
+
+/* ---- fixed parts ----------------------------------------------------------------------------- */
+
+bool
+query_atom_has_points(const struct query_atom *atom)
+{
+    return atom->cond->op == KILN_OP_EQ || atom->cond->op == KILN_OP_IN;
+}
+
+static uint32_t
+point_count(const struct query_cond *cond)
+{
+    return cond->test == TEST_TYPICAL && cond->op == KILN_OP_IN ? TYPICAL_LIST : cond->count;
+}
+
+/* The atom with the fewest values for a part; NULL if none fixes it. */
+static const struct query_atom *
+points_find(const struct builder *builder, uint32_t part)
+{
+    uint32_t slot = builder->range->index->slots[part];
+    const struct query_atom *best = NULL;
+
+    for (uint32_t i = 0; i < builder->atoms->count && slot != 0; i++) {
+        const struct query_atom *atom = &builder->atoms->at[i];
+        if (atom->cond->slot == slot && query_atom_has_points(atom) &&
+            (best == NULL || point_count(atom->cond) < point_count(best->cond)))
+            best = atom;
+    }
+    return best;
+}
+
+/* Will the key of one of its texts be truncated? */
+static bool
+points_are_cut(struct builder *builder, uint32_t part)
+{
+    const struct query_cond *cond = builder->points[part];
+    kiln_key key;
+
+    if (!query_type_is_text(cond->type) || cond->test == TEST_TYPICAL)
+        return false;
+    for (uint32_t i = 0; i < cond->count; i++) {
+        key.size = 0;
+        if (2 * cond->texts[i].size + KEYCODE_CUT_BYTES > builder->index->text_limit &&
+            text_append(builder, part, cond->texts[i], &key))
+            return true;
+    }
+    return false;
+}
+
+static void
+parts_fix(struct builder *builder, const struct query_atom *lead)
+{
+    struct query_range *range = builder->range;
+
+    for (uint32_t part = 0; part < builder->index->part_count; part++) {
+        const struct query_atom *atom =
+            part == 0 && lead != NULL ? lead : points_find(builder, part);
+        uint32_t count = atom != NULL ? point_count(atom->cond) : 0;
+
+        if (count == 0 ||
+            (count > 1 && range->span_count > 1 && (uint64_t)count * range->span_count > SPANS_MAX))
+            break;
+        builder->points[range->fixed++] = atom->cond;
+        builder->cut = points_are_cut(builder, part);
+        range->span_count *= count;
+        range->single |= (uint32_t)(count == 1) << part;
+        atom_use(builder, atom, part);
+    }
+}
+
+/* ---- bounds ---------------------------------------------------------------------------------- */
+
+/* Bound the values from below or above by those that begin with `key`, which are kept or not. */
+static void
+narrow(struct builder *builder, const kiln_key *key, bool below, bool keeps)
+{
+    bool at_start = below != is_descending(builder->index, builder->range->fixed);
+    kiln_key *edge = at_start ? &builder->start : &builder->end;
+    kiln_key passed;
+    int order;
+
+    if (at_start != keeps) {
+        index_key_set(&passed, key->data, key->size);
+        index_key_pass(&passed);
+        key = &passed;
+    }
+    order = index_key_compare(key, edge);
+    if (at_start ? order > 0 : order < 0)
+        index_key_set(edge, key->data, key->size);
+}
+
+/* Truncated texts that begin alike are in no order, so a bound keeps all of them. */
+static void
+text_narrow(struct builder *builder, const struct query_cond *cond, kiln_key *key)
+{
+    bool cut = text_append(builder, builder->range->fixed, cond->texts[0], key);
+
+    key->size -= cut ? HASH_BYTES : cond->op == KILN_OP_PREFIX;
+    if (cond->op != KILN_OP_LT && cond->op != KILN_OP_LE)
+        narrow(builder, key, true, cut || cond->op != KILN_OP_GT);
+    if (cond->op != KILN_OP_GT && cond->op != KILN_OP_GE)
+        narrow(builder, key, false, cut || cond->op != KILN_OP_LT);
+}
+
+static void
+atom_narrow(struct builder *builder, const struct query_cond *cond)
+{
+    uint32_t part = builder->range->fixed;
+    kiln_key key;
+
+    key.data[0] = 0;
+    key.size = 1;
+    if (builder->range->bounds++ == 0) { /* no bound admits a missing value */
+        appended(builder, part, &key, keycode_missing_put(key.data + 1, (kiln_type)cond->type));
+        narrow(builder, &key, true, false);
+        key.size = 1;
+    }
+    if (cond->test == TEST_TEXT)
+        text_narrow(builder, cond, &key);
+    if (cond->test == TEST_INSIDE && cond->low > 0) {
+        rank_append(builder, part, cond->low, &key);
+        narrow(builder, &key, true, true);
+        key.size = 1;
+    }
+    if (cond->test == TEST_INSIDE && cond->high < UINT64_MAX) {
+        rank_append(builder, part, cond->high, &key);
+        narrow(builder, &key, false, true);
+    }
+}
+
+static bool
+op_bounds(uint32_t op)
+{
+    return (op >= KILN_OP_LT && op <= KILN_OP_GE) || op == KILN_OP_PREFIX || op == KILN_OP_EXISTS;
+}
+
+/* Must the two atoms be satisfied by the same occurrence? */
+static bool
+share_occurrence(const struct builder *builder, const struct query_atom *a,
+                 const struct query_atom *b)
+{
+    if (!is_repeated(builder, builder->range->fixed))
+        return true;
+    return a->within == b->within && ((builder->query->options.flags & KILN_QUERY_FIRST) != 0 ||
+                                      (a->within != NULL && a->within->slot == a->cond->slot));
+}
+
+static void
+part_bound(struct builder *builder)
+{
+    uint32_t part = builder->range->fixed, slot = builder->range->index->slots[part];
+    const struct query_atom *first = NULL;
+
+    /* EXISTS comes in a second round, so that it does not displace a real bound. */
+    for (uint32_t i = 0; i < 2 * builder->atoms->count && slot != 0; i++) {
+        bool second_round = i >= builder->atoms->count;
+        const struct query_atom *atom =
+            &builder->atoms->at[second_round ? i - builder->atoms->count : i];
+        const struct query_cond *cond = atom->cond;
+
+        if (cond->slot != slot || !op_bounds(cond->op) ||
+            (cond->op == KILN_OP_EXISTS) != second_round)
+            continue;
+        if (first != NULL && !second_round && !share_occurrence(builder, first, atom))
+            continue;
+        first = first != NULL ? first : atom;
+        atom_narrow(builder, cond);
+        atom_use(builder, atom, part);
+    }
+}
+
+/* ---- spans ----------------------------------------------------------------------------------- */
+
+static ftk_status
+edge_make(struct builder *builder, const kiln_key *fixed, const kiln_key *bound,
+          struct ftk_span *edge_out)
+{
+    size_t size = fixed->size + bound->size - 1;
+    uint8_t *bytes;
+    ftk_status rc;
+
+    FTK_TRY(query_arena_alloc(&builder->query->run, size, (void **)&bytes));
+    memcpy(bytes, fixed->data, fixed->size);
+    memcpy(bytes + fixed->size, bound->data + 1, bound->size - 1);
+    if (bound->data[0] != 0)
+        size = ftk_bytes_prefix_end(bytes, fixed->size, bytes);
+    if (bound->data[0] != 0 && size == 0) { /* above all keys, because no id begins with ff */
+        size = KILN_KEY_MAX;
+        FTK_TRY(query_arena_alloc(&builder->query->run, size, (void **)&bytes));
+        memset(bytes, 0xff, size);
+    }
+    *edge_out = (struct ftk_span){bytes, size};
+out:
+    return rc;
+}
+
+static ftk_status
+spans_make(struct builder *builder)
+{
+    struct query_range *range = builder->range;
+    size_t starts[KILN_INDEX_PARTS_MAX + 1];
+    const void *first;
+    kiln_key fixed;
+    ftk_status rc;
+
+    FTK_TRY(query_arena_alloc(&builder->query->run, range->span_count * sizeof(*range->spans),
+                              (void **)&range->spans));
+    for (uint32_t i = 0; i < range->span_count; i++) {
+        uint32_t stride = range->span_count;
+
+        fixed.size = 0;
+        for (uint32_t part = 0; part < range->fixed; part++) {
+            uint32_t count = builder->points[part]->count;
+            starts[part] = fixed.size;
+            if (count > 1)
+                stride /= count;
+            point_append(builder, part, count > 1 ? i / stride % count : 0, &fixed);
+        }
+        starts[range->fixed] = range->spans[i].fixed_bytes = fixed.size;
+        FTK_TRY(edge_make(builder, &fixed, &builder->start, &range->spans[i].start));
+        FTK_TRY(edge_make(builder, &fixed, &builder->end, &range->spans[i].end));
+    }
+    first = fixed.data;
+    FTK_TRY(query_arena_copy(&builder->query->run, fixed.size, &first));
+    for (uint32_t part = 0; part < range->fixed; part++)
+        range->points[part] = (struct ftk_span){(const uint8_t *)first + starts[part],
+                                                starts[part + 1] - starts[part]};
+out:
+    return rc;
+}
+
+ftk_status
+query_range_build(struct kiln_query *query, struct query_index *index,
+                  const struct query_atoms *atoms, const struct query_atom *lead,
+                  struct query_range **range_out)
+{
+    struct query_range *range;
+    struct builder builder;
+    ftk_status rc;
+
+    FTK_TRY(query_index_prepare(query, index));
+    FTK_TRY(query_arena_alloc(&query->run, sizeof(*range), (void **)&range));
+    memset(range, 0, offsetof(struct query_range, points));
+    *range_out = range;
+    range->index = index;
+    range->span_count = 1;
+    builder.query = query;
+    builder.atoms = atoms;
+    builder.range = range;
+    builder.index = index->index;
+    builder.typical = builder.cut = false;
+    index_key_set(&builder.start, "\0", 1);
+    index_key_set(&builder.end, "\1", 1);
+    parts_fix(&builder, lead);
+    if (range->fixed < index->index->part_count)
+        part_bound(&builder);
+    range->once =
+        (index->traits.repeated & ~range->single & ((1u << index->index->part_count) - 1)) == 0;
+    if (!builder.typical)
+        rc = spans_make(&builder);
+out:
+    return rc;
+}
+
+/* ---- estimates ------------------------------------------------------------------------------- */
+
+static ftk_status
+span_estimate(struct kiln_query *query, const struct query_range *range,
+              const struct query_span *span, double *entries_out)
+{
+    uint64_t count;
+    ftk_status rc = kiln_range_estimate(query->txn, range->index->index->coll,
+                                        (kiln_slice){span->start.bytes, span->start.size},
+                                        (kiln_slice){span->end.bytes, span->end.size}, &count);
+
+    *entries_out = (double)count;
+    return rc;
+}
+
+/* The entries that share the fixed parts of a key. */
+static ftk_status
+equals_estimate(struct kiln_query *query, const struct query_range *range, struct ftk_span key,
+                double *entries_out)
+{
+    const struct dict_index *index = range->index->index;
+    const uint8_t *at = key.bytes;
+    struct keycode_part part;
+    kiln_key end;
+
+    for (uint32_t p = 0; p < range->fixed && at != NULL; p++)
+        at = keycode_part_get(at, key.bytes + key.size, (kiln_type)index->parts[p].type,
+                              is_descending(index, p), end.data, &part);
+    if (at == NULL)
+        return FTK_FAIL(FTK_CORRUPT, "index '%s': malformed key", index->name);
+    key.size = (size_t)(at - key.bytes);
+    index_key_set(&end, key.bytes, key.size);
+    index_key_pass(&end);
+    return span_estimate(query, range, &(struct query_span){key, {end.data, end.size}, 0},
+                         entries_out);
+}
+
+/* The entries per distinct value of the fixed parts.  A sampled key is more likely to have a common
+ * value, and the harmonic mean corrects exactly that bias. */
+static ftk_status
+typical_estimate(struct kiln_query *query, const struct query_range *range, double *entries_out)
+{
+    uint8_t bytes[KEYS_SAMPLED * KILN_KEY_MAX];
+    size_t offsets[2 * KEYS_SAMPLED + 1];
+    kiln_entries keys = {.size = sizeof(keys),
+                         .bytes = bytes,
+                         .bytes_capacity = sizeof(bytes),
+                         .offsets = offsets,
+                         .capacity = KEYS_SAMPLED};
+    double inverse_sum = 0, entries;
+    ftk_status rc;
+
+    FTK_TRY(kiln_range_split(query->txn, range->index->index->coll, NULL, NULL, &keys));
+    for (size_t i = 0; i < keys.count; i++) {
+        struct ftk_span key = {bytes + offsets[2 * i], offsets[2 * i + 1] - offsets[2 * i]};
+        FTK_TRY(equals_estimate(query, range, key, &entries));
+        inverse_sum += 1 / (entries < 1 ? 1 : entries);
+    }
+    *entries_out = keys.count > 0 ? (double)keys.count / inverse_sum : 1;
+out:
+    return rc;
+}
+
+ftk_status
+query_range_estimate(struct kiln_query *query, struct query_range *range)
+{
+    uint32_t samples = range->span_count < SPANS_SAMPLED ? range->span_count : SPANS_SAMPLED;
+    double entries, sum = 0;
+    uint64_t total;
+    ftk_status rc;
+
+    FTK_TRY(kiln_coll_count(query->txn, range->index->index->coll, &total));
+    if (range->spans == NULL) {
+        sum = (double)total;
+        samples = 1;
+        if (range->fixed > 0)
+            FTK_TRY(typical_estimate(query, range, &sum));
+        sum *= range->bounds == 0 ? 1 : range->bounds == 1 ? 0.25 : 1.0 / 64;
+    }
+    for (uint32_t i = 0; i < samples && range->spans != NULL; i++) {
+        FTK_TRY(span_estimate(query, range,
+                              &range->spans[(uint64_t)i * range->span_count / samples], &entries));
+        sum += entries;
+    }
+    range->entries = sum / samples * range->span_count;
+    if (range->entries > (double)total)
+        range->entries = (double)total;
+out:
+    return rc;
+}
