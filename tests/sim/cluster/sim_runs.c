@@ -476,6 +476,8 @@ campaign(uint64_t first, uint64_t last, struct sim_plan (*draw)(uint64_t seed), 
         struct sim_plan plan = draw(seed);
 
         passed = sim_run(&plan, &totals);
+        if (totals.runs % 500 == 0)
+            putchar('.'); /* a test without output is ended as hung */
     }
     if (passed)
         sim_totals_print(&totals);
