@@ -234,9 +234,8 @@ is_error(const redisReply *reply, const char *start)
     return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, start, strlen(start)) == 0;
 }
 
-ftk_status
-net_authenticate(redisContext *connection, const char *address, const char *user,
-                 const char *password)
+static ftk_status
+authenticate(redisContext *connection, const char *address, const char *user, const char *password)
 {
     redisReply *reply = user != NULL ? net_command(connection, "AUTH %s %s", user, password)
                                      : net_command(connection, "AUTH %s", password);
@@ -308,7 +307,7 @@ net_connect(const struct net_credentials *credentials, const char *address, uint
     if (credentials != NULL && credentials->tls != NULL)
         FTK_TRY(tls_begin(credentials->tls, connection, address, host));
     if (credentials != NULL && credentials->has_password)
-        FTK_TRY(net_authenticate(connection, address, credentials->user, credentials->password));
+        FTK_TRY(authenticate(connection, address, credentials->user, credentials->password));
     *connection_out = connection;
     connection = NULL;
 out:

@@ -50,9 +50,6 @@ ftk_status net_address_split(const char *address, char host_out[NET_ADDRESS_MAX]
  */
 ftk_status net_connect(const struct net_credentials *credentials, const char *address,
                        uint64_t wait_ms, redisContext **connection_out);
-/* Send AUTH.  `user` may be NULL.  errors: as for net_connect. */
-ftk_status net_authenticate(redisContext *connection, const char *address, const char *user,
-                            const char *password);
 /* The error of a connection on which a call has just failed: FTK_IO or FTK_INVALID. */
 ftk_status net_failure(const redisContext *connection, const char *address);
 

@@ -261,7 +261,7 @@ ftk_status node_database_drop(struct node *node, uint32_t id);
 /* On the leader of group 1: propose the catalog with this table of users (users.h).
  * errors: FTK_INUSE (not proposed; ask again), FTK_TOOBIG, FTK_VERSION, FTK_NOMEM. */
 ftk_status node_users_set(struct node *node, struct ftk_span users);
-/* False while a greeting shows that the cluster has users, and this node's catalog has none. */
+/* False while a greeting says that the cluster has users, and this node has yet to catch up. */
 bool node_knows_users(const struct node *node);
 
 /* ---- status ---- */

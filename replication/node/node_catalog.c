@@ -378,7 +378,8 @@ bool
 node_knows_users(const struct node *node)
 {
     return node->version_greeted < CATALOG_VERSION_USERS ||
-           catalog_version(node_catalog(node)) >= CATALOG_VERSION_USERS;
+           catalog_version(node_catalog(node)) >= CATALOG_VERSION_USERS ||
+           (node->groups->fresh.index != 0 && node_catalog_is_current(node));
 }
 
 ftk_status

@@ -74,15 +74,7 @@ call(redisContext *connection, const char *address, int type, redisReply **reply
 ftk_status
 utils_connect(const struct utils_access *access, const char *address, redisContext **connection_out)
 {
-    ftk_status rc = net_connect(access->credentials, address, access->wait_ms, connection_out);
-
-    if (rc == FTK_OK && access->password != NULL)
-        rc = net_authenticate(*connection_out, address, NULL, access->password);
-    if (rc != FTK_OK) {
-        redisFree(*connection_out);
-        *connection_out = NULL;
-    }
-    return rc;
+    return net_connect(access->credentials, address, access->wait_ms, connection_out);
 }
 
 ftk_status

@@ -17,8 +17,7 @@
 #define UTILS_MEMBERS_MAX 16
 
 struct utils_access {
-    const char *password; /* without TLS or a user; a command calls utils_access_take instead */
-    uint64_t wait_ms;     /* for a connection, and for each answer */
+    uint64_t wait_ms;                          /* for a connection, and for each answer */
     const struct net_credentials *credentials; /* NULL: none */
 };
 
