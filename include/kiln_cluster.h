@@ -75,7 +75,9 @@ typedef struct kiln_node_options {
     kiln_log_level log_level;
     /* Paths of PEM files; set all three or none.  With them, nodes use TLS 1.3 and accept only
      * certificates from this CA.  The certificate must name the host of `announce`. */
-    const char *tls_ca, *tls_cert, *tls_key;
+    const char *tls_ca;
+    const char *tls_cert;
+    const char *tls_key;
 } kiln_node_options;
 #define KILN_NODE_OPTIONS_INIT {.size = sizeof(kiln_node_options)}
 static inline void kiln_node_options_init(kiln_node_options *options) { KILN_SIZED(options); }

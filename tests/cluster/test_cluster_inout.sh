@@ -36,7 +36,8 @@ backups_and_replicas() {
     soon replies OK 0 set greeting hello
     run cluster join "$(address 0)" "$(address 1)" --read-replica
     run cluster status "$(address 1)"
-    has_logged out '1 of 1 voters work' && has_logged out ' replica ' || fail "status"
+    has_logged out '1 of 1 voters work' || fail "the read replica counts as a voter"
+    has_logged out ' replica ' || fail "kiln cluster status does not show the role"
     refuses 'use kiln cluster promote' cluster join "$(address 0)" "$(address 1)"
     refuses 'is a read replica' cluster transfer "$(address 0)" 2
     soon reads_locally 1 greeting hello
@@ -51,7 +52,7 @@ backups_and_replicas() {
     run backup "$(url 1 shop)" later --since full
     refuses 'another database' backup "$(url 0 shop)" wrong --since full
     refuses 'no database nothing' backup "$(url 1 nothing)" wrong
-    [ ! -e wrong ] && [ ! -e wrong.partial ] || fail "a failed backup leaves a file"
+    [ -z "$(find . -name 'wrong*')" ] || fail "a failed backup leaves a file"
     run restore ordinary full later
     run put ordinary notes third 3
     expect 3 count ordinary notes

@@ -438,8 +438,8 @@ class kiln_node_options(ct.Structure):
         ("context", ct.c_void_p),
         ("log_level", ct.c_int),
         ("tls_ca", ct.c_char_p),
-        ("tls_cert", ct.c_void_p),
-        ("tls_key", ct.c_void_p),
+        ("tls_cert", ct.c_char_p),
+        ("tls_key", ct.c_char_p),
     ]
 
 
