@@ -66,8 +66,8 @@ connection_open(struct giga_remote *remote)
     if (rc != FTK_OK)
         return rc;
     redisSetTimeout(remote->connection, (struct timeval){REPLY_S, 0});
-    if (remote->local)
-        freeReplyObject(redisCommand(remote->connection, "READONLY"));
+    /* After either, a follower names the leader instead of forwarding to it. */
+    freeReplyObject(redisCommand(remote->connection, remote->local ? "READONLY" : "READWRITE"));
     return FTK_OK;
 }
 

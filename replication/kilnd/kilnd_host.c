@@ -37,6 +37,20 @@ client_ended(void *owner, bool failed, const char *reason)
     session_ended(owner, failed);
 }
 
+static void
+leader_receive(void *owner, struct ftk_span bytes)
+{
+    session_upstream_receive(owner, bytes);
+}
+
+static void
+leader_ended(void *owner, bool failed, const char *reason)
+{
+    (void)failed;
+    (void)reason;
+    session_upstream_ended(owner);
+}
+
 void
 kilnd__services_init(struct kilnd *kilnd)
 {
@@ -53,6 +67,10 @@ kilnd__services_init(struct kilnd *kilnd)
         .tls = tls != KILND_CLIENTS_PLAIN,
         .tls_accepts = tls == KILND_CLIENTS_MUTUAL ? NET_TLS_CLIENTS : NET_TLS_ANYONE,
         .tls_required = {(const uint8_t *)required, sizeof(required) - 1}};
+    kilnd->leaders = (struct kilnd_service){.receive = leader_receive,
+                                            .drained = client_drained,
+                                            .ended = leader_ended,
+                                            .tls = kilnd->clients.tls};
 }
 
 static uint64_t
@@ -76,6 +94,14 @@ host_pause(void *context, void *socket, bool paused)
 {
     (void)context;
     kilnd_socket_pause(socket, paused);
+}
+
+static void *
+host_dial(void *context, const char *address, struct session *session)
+{
+    struct kilnd *kilnd = context;
+
+    return kilnd_net_dial(kilnd->host.net, address, &kilnd->leaders, session);
 }
 
 static void
@@ -177,6 +203,12 @@ host_database(void *context, uint32_t id, kiln_db **db_out)
     return databases_acquire(((struct kilnd *)context)->host.databases, id, db_out);
 }
 
+static void
+host_await(kiln_db *db, uint64_t sequence, uint32_t timeout_ms)
+{
+    (void)database_outcome(db, 0, sequence, timeout_ms); /* the batch checks what it sees */
+}
+
 static ftk_status
 host_submit(void *context, struct node_job *job)
 {
@@ -228,6 +260,7 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .queued = host_queued,
                                 .pause = host_pause,
                                 .close = client_close,
+                                .dial = kilnd->options.at[KILND_FORWARD].number ? host_dial : NULL,
                                 .info = host_info,
                                 .setting = host_setting,
                                 .reset_counts = host_reset_counts,
@@ -235,6 +268,7 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .reload = kilnd->host.peers.tls ? host_reload : NULL,
                                 .database = host_database,
                                 .submit = host_submit,
+                                .await = host_await,
                                 .databases = kilnd->host.databases,
                                 .redis = kilnd->host.db,
                                 .shells = &kilnd_shell_ops};

@@ -4,7 +4,6 @@
 #define REPLICATION_KILND_INTERNAL_H
 
 #include "replication/host/host.h"
-#include "replication/kilnd/kilnd_forward.h"
 #include "replication/kilnd/kilnd_options.h"
 #include "replication/kilnd/kilnd_shells.h"
 #include "replication/kilnd/kilnd_workers.h"
@@ -22,9 +21,8 @@ struct kilnd {
     struct node_job reload;
 
     struct host host;
-    struct kilnd_service clients;
+    struct kilnd_service clients, leaders;
     struct server *server;
-    struct kilnd_forward *forward; /* NULL: there is no forwarding port */
     struct kilnd_workers workers;
     struct kilnd_shells shells;
 };

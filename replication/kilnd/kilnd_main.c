@@ -59,8 +59,7 @@ descriptors_share(struct kilnd *kilnd, uint32_t *lingering_max_out)
 {
     uint64_t limit = kilnd_system_descriptors();
     uint64_t reserve = limit / 4 * 3 < RESERVE_DESCRIPTORS ? limit / 4 * 3 : RESERVE_DESCRIPTORS;
-    /* A forwarded connection takes two descriptors, in addition to its session on the leader. */
-    uint64_t clients = (limit - reserve) / (text(kilnd, KILND_FORWARD_LISTEN)[0] != '\0' ? 3 : 1);
+    uint64_t clients = limit - reserve;
 
     *lingering_max_out = (uint32_t)reserve / RESERVE_LINGERING_PART;
     if (limit < DESCRIPTORS_MIN)
@@ -76,16 +75,6 @@ descriptors_share(struct kilnd *kilnd, uint32_t *lingering_max_out)
     return FTK_OK;
 }
 
-/* Returns the earlier of `due_ms` and the forwarding port's deadline. */
-static uint64_t
-forward_turn(struct kilnd *kilnd, uint64_t due_ms)
-{
-    uint64_t own_ms =
-        kilnd->forward != NULL ? kilnd_forward_turn(kilnd->forward, host_now_ms(NULL)) : UINT64_MAX;
-
-    return own_ms < due_ms ? own_ms : due_ms;
-}
-
 static uint64_t
 turn(void *context)
 {
@@ -94,7 +83,7 @@ turn(void *context)
     kilnd_workers_finish(&kilnd->workers);
     kilnd__reload_turn(kilnd);
     kilnd_shells_turn(&kilnd->shells);
-    return forward_turn(kilnd, server_turn(kilnd->server));
+    return server_turn(kilnd->server);
 }
 
 static const char *
@@ -143,12 +132,6 @@ clients_listen(struct kilnd *kilnd)
     FTK_TRY(
         kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
     exposure_note(kilnd, KILND_LISTEN, exposed);
-    if (text(kilnd, KILND_FORWARD_LISTEN)[0] == '\0')
-        goto out;
-    FTK_TRY(kilnd_forward_open(&kilnd->host, text(kilnd, KILND_FORWARD_LISTEN), &kilnd->clients,
-                               (uint32_t)number(kilnd, KILND_CLIENTS_MAX), &exposed,
-                               &kilnd->forward));
-    exposure_note(kilnd, KILND_FORWARD_LISTEN, exposed);
 out:
     return rc;
 }
@@ -261,10 +244,8 @@ run(struct kilnd *kilnd)
     kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
     kilnd_shells_close(&kilnd->shells);
-    kilnd_forward_stop(kilnd->forward);
     if (host_close(&kilnd->host, &stuck) != FTK_OK && code == EXIT_STOPPED)
         code = EXIT_FAILED;
-    kilnd_forward_free(kilnd->forward);
     if (kilnd->host.phase == HOST_STOPPED)
         ftk_log(&kilnd->log, FTK_LOG_INFO, "stopped");
     if (!kilnd_log_close(log) || stuck)

@@ -89,6 +89,10 @@ void request_argument_begin(struct ftk_buffer *request, const struct request_arg
 /* In place of a command: one whose reply is known, such as that of PING in a transaction. */
 void request_add_reply(struct ftk_buffer *request, struct ftk_span reply);
 
+/* Add the RESP commands that make this request, and return their number.  The last one has its
+ * reply.  0: there are none, because it uses a stage or has a known reply that no command gives. */
+size_t request_to_commands(struct ftk_span request, struct ftk_buffer *commands);
+
 /* Each of these is a whole request.  Stages have random numbers, not 0.  Pieces come in order and
  * have empty replies; a request whose stage is not whole is answered with -TRYAGAIN. */
 void request_piece(struct ftk_buffer *request, uint64_t stage, uint64_t offset,

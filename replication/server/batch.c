@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replication/server/batch.c -- the transaction of a batch, and its request id. */
-#include "replication/server/batch.h"
-
 #include <inttypes.h>
 #include <string.h>
+
+#include "replication/resp/resp_parse.h"
+#include "replication/server/batch_internal.h"
 
 /*
  * Request ids are stored in the database, so they commit and replicate with the batch.
@@ -11,7 +12,6 @@
  *   'c' client            age (8), sequence (8), RESP3 (1), the reply
  *   'n'                   the last age
  */
-#define REQUESTS "kiln.requests"
 enum { AGE_KEY_BYTES = 9, KEPT_HEAD_BYTES = 17 };
 
 bool
@@ -21,6 +21,7 @@ batch_check(struct batch *batch, struct resp_out out)
     for (size_t n = 0; n < batch->count;) {
         struct ftk_span name = batch->arguments[n++];
         const struct batch_operation *operation = batch_operation_find(name);
+        int64_t token;
 
         if (operation == NULL) {
             resp_error(out, "ERR unknown operation '%.*s'", name.size < 64 ? (int)name.size : 64,
@@ -32,6 +33,9 @@ batch_check(struct batch *batch, struct resp_out out)
             return false;
         }
         batch->writes |= (operation->flags & BATCH_WRITES) != 0;
+        if ((operation->flags & BATCH_AFTER) && batch->arguments[n].size > 0 &&
+            resp_number(batch->arguments[n], &token) && token > (int64_t)batch->after)
+            batch->after = (uint64_t)token;
         n += operation->arity;
     }
     return true;
@@ -67,14 +71,14 @@ kept_find(const struct batch *batch, struct batch_step *step, struct kept *kept)
     kept->key[0] = 'c';
     memcpy(kept->key + 1, batch->client.bytes, batch->client.size);
     kept->key_size = 1 + batch->client.size;
-    FTK_TRY(kiln_coll_open(step->txn, REQUESTS, KILN_COLL_CREATE, &kept->requests));
+    FTK_TRY(kiln_coll_open(step->txn, BATCH_REQUESTS, KILN_COLL_CREATE, &kept->requests));
     rc = kiln_get(step->txn, kept->requests, kept->key, kept->key_size, &value);
     if (rc != FTK_OK) {
         rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
         goto out;
     }
     if (value.size <= KEPT_HEAD_BYTES)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " REQUESTS " has an invalid entry"));
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_REQUESTS " has an invalid entry"));
     reader = (struct ftk_reader){.left = {value.data, value.size}};
     kept->age = ftk_reader_u64(&reader);
     sequence = ftk_reader_u64(&reader);
@@ -108,7 +112,7 @@ kept_evict(kiln_txn *txn, kiln_coll requests)
     FTK_TRY(kiln_cursor_first(cursor));
     FTK_TRY(kiln_cursor_item(cursor, &age, &client));
     if (client.size == 0 || client.size > BATCH_CLIENT_MAX)
-        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " REQUESTS " has an invalid entry"));
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_REQUESTS " has an invalid entry"));
     memcpy(key + 1, client.data, client.size);
     FTK_TRY(kiln_cursor_delete(cursor));
     rc = kiln_delete(txn, requests, key, 1 + client.size);
@@ -307,7 +311,7 @@ out:
 struct batch *
 batch_run_together(struct batch *first, kiln_db *db)
 {
-    struct batch_step step = {0};
+    struct batch_step step = {.writer = true};
     struct batch *rest = NULL;
     bool deposed;
     ftk_status rc;

@@ -23,7 +23,8 @@ struct batch {
     size_t count;
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;
-    bool writes; /* set by batch_check */
+    bool writes;    /* set by batch_check */
+    uint64_t after; /* likewise: the highest token of an AFTER */
 
     /* For batch_run_together. */
     struct batch *next;
@@ -47,7 +48,7 @@ struct batch *batch_run_together(struct batch *first, kiln_db *db);
 ftk_status batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out);
 ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes);
 
-/* ---- for batch_operations.c ---- */
+/* ---- for the operations ---- */
 
 struct batch_step {
     kiln_txn *txn;
@@ -57,6 +58,7 @@ struct batch_step {
     kiln_record *records[3];          /* scratch */
     struct ftk_buffer items, text;    /* scratch */
     struct resp_out out;
+    bool writer;
     bool changed; /* the batch has begun an operation that writes */
 };
 
@@ -64,6 +66,7 @@ enum { /* batch_operation.flags */
        BATCH_WRITES = 1,
        BATCH_CONTAINER = 2, /* the first argument names a container */
        BATCH_ID = 4,        /* the second is the id of a record */
+       BATCH_AFTER = 8,     /* its argument is a token */
 };
 
 struct batch_operation {

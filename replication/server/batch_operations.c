@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/server/batch_operations.c -- the operations of a batch.  Each writes one reply. */
+/* replication/server/batch_operations.c -- a batch's operations on records. */
 #include <inttypes.h>
 #include <string.h>
 #include <strings.h>
 
 #include "replication/resp/resp_parse.h"
-#include "replication/server/batch.h"
+#include "replication/server/batch_internal.h"
 
-enum { LIMIT_MAX = 100000, TEXT_BYTES_FIRST = 1024 };
+enum { TEXT_BYTES_FIRST = 1024 };
 
 /* ---- arguments and replies ---- */
 
-static bool
-is_word(struct ftk_span text, const char *word)
+bool
+batch__is_word(struct ftk_span text, const char *word)
 {
     return text.size > 0 && text.size == strlen(word) &&
            strncasecmp((const char *)text.bytes, word, text.size) == 0;
 }
 
-static ftk_status
-name_take(struct ftk_span text, char name[KILN_NAME_MAX + 1])
+ftk_status
+batch__name(struct ftk_span text, char name[KILN_NAME_MAX + 1])
 {
     name[0] = 0;
     if (text.size == 0 || text.size > KILN_NAME_MAX || memchr(text.bytes, 0, text.size) != NULL)
@@ -29,8 +29,8 @@ name_take(struct ftk_span text, char name[KILN_NAME_MAX + 1])
     return FTK_OK;
 }
 
-static ftk_status
-number_take(struct ftk_span text, const char *what, int64_t max, uint64_t *number_out)
+ftk_status
+batch__number(struct ftk_span text, const char *what, int64_t max, uint64_t *number_out)
 {
     int64_t number = 0;
     bool valid = text.size > 0 && resp_number(text, &number) && number >= 1 && number <= max;
@@ -39,26 +39,26 @@ number_take(struct ftk_span text, const char *what, int64_t max, uint64_t *numbe
     return valid ? FTK_OK : FTK_FAIL(FTK_INVALID, "%s is a number from 1 to %" PRId64, what, max);
 }
 
-static ftk_status
-field_take(struct batch_step *step, struct ftk_span text, kiln_field *field_out)
+ftk_status
+batch__field(struct batch_step *step, struct ftk_span text, kiln_field *field_out)
 {
     char name[KILN_NAME_MAX + 1];
     kiln_type type;
     ftk_status rc;
 
-    FTK_TRY(name_take(text, name));
+    FTK_TRY(batch__name(text, name));
     rc = kiln_container_field_find(step->txn, step->container, name, field_out, &type);
 out:
     return rc;
 }
 
-static ftk_status
-index_take(struct batch_step *step, kiln_index *index_out)
+ftk_status
+batch__index(struct batch_step *step, kiln_index *index_out)
 {
     char name[KILN_NAME_MAX + 1];
     ftk_status rc;
 
-    FTK_TRY(name_take(step->arguments[0], name));
+    FTK_TRY(batch__name(step->arguments[0], name));
     rc = kiln_index_find(step->txn, name, index_out);
 out:
     return rc;
@@ -95,8 +95,8 @@ items_of(struct batch_step *step, const kiln_record *record, kiln_item **items_o
     return kiln_record_items(record, *items_out, *count_out, count_out);
 }
 
-static ftk_status
-reply_too_big(void)
+ftk_status
+batch__too_big(void)
 {
     return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes", BATCH_REPLY_MAX);
 }
@@ -117,16 +117,15 @@ record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
             return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
         rc = kiln_record_to_json(step->txn, step->records[0], id, text, size + 1, &size);
         if (used + size > BATCH_REPLY_MAX)
-            return reply_too_big();
+            return batch__too_big();
     } while (rc == FTK_TRUNCATED);
     if (rc == FTK_OK)
         resp_bulk(out, step->text.bytes, size);
     return rc;
 }
 
-/* Both return `status`.  After an error the caller discards the whole reply. */
-static ftk_status
-number_reply(struct batch_step *step, ftk_status status, const uint64_t *number)
+ftk_status
+batch__number_reply(struct batch_step *step, ftk_status status, const uint64_t *number)
 {
     if (status == FTK_OK && *number > INT64_MAX)
         return FTK_FAIL(FTK_TOOBIG, "%" PRIu64 " does not fit a RESP integer", *number);
@@ -135,108 +134,12 @@ number_reply(struct batch_step *step, ftk_status status, const uint64_t *number)
     return status;
 }
 
-static ftk_status
-ok_reply(struct batch_step *step, ftk_status status)
+ftk_status
+batch__ok_reply(struct batch_step *step, ftk_status status)
 {
     if (status == FTK_OK)
         resp_status(step->out, "OK");
     return status;
-}
-
-/* ---- schemas ---- */
-
-static ftk_status
-run_container(struct batch_step *step)
-{
-    char name[KILN_NAME_MAX + 1];
-    ftk_status rc = name_take(step->arguments[0], name);
-
-    return rc != FTK_OK ? rc
-                        : ok_reply(step, kiln_container_define(step->txn, name, &step->container));
-}
-
-static ftk_status
-run_versions(struct batch_step *step)
-{
-    return ok_reply(step, kiln_container_keep_versions(step->txn, step->container, 0));
-}
-
-static ftk_status
-run_field(struct batch_step *step)
-{
-    static const char *const types[] = {"",     "text",  "int",      "double",
-                                        "bool", "bytes", "datetime", "group"};
-    char name[KILN_NAME_MAX + 1];
-    int type = KILN_GROUP;
-    kiln_field field;
-    ftk_status rc;
-
-    while (type > 0 && !is_word(step->arguments[1], types[type]))
-        type--;
-    if (type == 0)
-        return FTK_FAIL(FTK_INVALID, "a type is text, int, double, bool, bytes, datetime or group");
-    FTK_TRY(name_take(step->arguments[0], name));
-    FTK_TRY(kiln_field_define(step->txn, name, (kiln_type)type, &field));
-    resp_integer(step->out, field);
-out:
-    return rc;
-}
-
-static ftk_status
-index_define(struct batch_step *step, uint32_t flags)
-{
-    kiln_index_part parts[KILN_INDEX_PARTS_MAX] = {0};
-    char name[KILN_NAME_MAX + 1];
-    kiln_index_options options = {sizeof(options), name, step->container, parts, 0, flags};
-    struct ftk_reader list = {.left = step->arguments[2]};
-    kiln_index index;
-    ftk_status rc;
-
-    FTK_TRY(name_take(step->arguments[1], name));
-    while (list.left.size > 0) {
-        kiln_index_part *part = parts + options.part_count;
-        size_t size = 0;
-
-        if (options.part_count++ == KILN_INDEX_PARTS_MAX)
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "an index has at most %d parts", KILN_INDEX_PARTS_MAX));
-        if (list.left.bytes[0] == '-' && ftk_reader_u8(&list) != 0)
-            part->flags = KILN_DESCENDING;
-        while (size < list.left.size && list.left.bytes[size] != ',')
-            size++;
-        FTK_TRY(field_take(step, ftk_reader_span(&list, size), &part->field));
-        if (list.left.size > 0)
-            ftk_reader_u8(&list);
-    }
-    rc = ok_reply(step, kiln_index_define(step->txn, &options, &index));
-out:
-    return rc;
-}
-
-static ftk_status
-run_index(struct batch_step *step)
-{
-    return index_define(step, 0);
-}
-
-static ftk_status
-run_unique(struct batch_step *step)
-{
-    return index_define(step, KILN_UNIQUE);
-}
-
-static ftk_status
-run_drop_container(struct batch_step *step)
-{
-    return ok_reply(step, kiln_container_drop(step->txn, step->container));
-}
-
-static ftk_status
-run_drop_index(struct batch_step *step)
-{
-    kiln_index index = 0;
-    ftk_status rc = index_take(step, &index);
-
-    return rc != FTK_OK ? rc : ok_reply(step, kiln_index_drop(step->txn, index));
 }
 
 /* ---- changes ---- */
@@ -249,7 +152,7 @@ run_add(struct batch_step *step)
 
     FTK_TRY(json_take(step, step->arguments[1], KILN_JSON_DEFINE, step->records[0], &id));
     rc = kiln_record_add(step->txn, step->container, step->records[0], &id);
-    rc = number_reply(step, rc, &id);
+    rc = batch__number_reply(step, rc, &id);
 out:
     return rc;
 }
@@ -273,7 +176,7 @@ patch(struct batch_step *step, const kiln_edit *edits, size_t count)
     uint64_t version = 0;
     ftk_status rc = kiln_record_patch(step->txn, step->container, step->id, edits, count, &version);
 
-    return number_reply(step, rc, &version);
+    return batch__number_reply(step, rc, &version);
 }
 
 /* One edit for each top-level field replaces all its occurrences. */
@@ -310,7 +213,7 @@ run_unset(struct batch_step *step)
 {
     kiln_step path = {0, KILN_EVERY};
     kiln_edit edit = {.kind = KILN_EDIT_REMOVE, .path_count = 1, .path = &path};
-    ftk_status rc = field_take(step, step->arguments[2], &path.field);
+    ftk_status rc = batch__field(step, step->arguments[2], &path.field);
 
     return rc != FTK_OK ? rc : patch(step, &edit, 1);
 }
@@ -382,13 +285,13 @@ out:
 static ftk_status
 run_expect(struct batch_step *step)
 {
-    bool absent = is_word(step->arguments[2], "absent");
+    bool absent = batch__is_word(step->arguments[2], "absent");
     uint64_t version = 0;
     ftk_status rc;
 
-    if (!absent && !is_word(step->arguments[2], "present"))
-        FTK_TRY(number_take(step->arguments[2], "a condition other than PRESENT or ABSENT",
-                            INT64_MAX, &version));
+    if (!absent && !batch__is_word(step->arguments[2], "present"))
+        FTK_TRY(batch__number(step->arguments[2], "a condition other than PRESENT or ABSENT",
+                              INT64_MAX, &version));
     rc = kiln_record_get(step->txn, step->container, step->id, step->records[0]);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         goto out;
@@ -398,7 +301,7 @@ run_expect(struct batch_step *step)
     if (version != 0 && kiln_record_version(step->records[0]) != version)
         FTK_TRY(FTK_FAIL(FTK_CONFLICT, "record %" PRIu64 " has version %" PRIu64, step->id,
                          kiln_record_version(step->records[0])));
-    rc = ok_reply(step, FTK_OK);
+    rc = batch__ok_reply(step, FTK_OK);
 out:
     return rc;
 }
@@ -419,12 +322,13 @@ run_count(struct batch_step *step)
 {
     uint64_t count;
 
-    return number_reply(step, kiln_container_count(step->txn, step->container, &count), &count);
+    return batch__number_reply(step, kiln_container_count(step->txn, step->container, &count),
+                               &count);
 }
 
-/* End a list whose elements are in `found`.  `status` is that of the cursor's last move. */
-static ftk_status
-list_reply(struct batch_step *step, ftk_status status, struct ftk_buffer *found, uint64_t count)
+ftk_status
+batch__list_reply(struct batch_step *step, ftk_status status, struct ftk_buffer *found,
+                  uint64_t count)
 {
     if (status != FTK_OK && status != FTK_NOTFOUND)
         return status;
@@ -441,14 +345,14 @@ run_scan(struct batch_step *step)
     uint64_t limit, count = 0, id;
     ftk_status rc;
 
-    FTK_TRY(number_take(step->arguments[2], "a limit", LIMIT_MAX, &limit));
+    FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
     FTK_TRY(kiln_record_cursor_open(step->txn, step->container, step->id, &cursor));
     for (; count < limit; count++) {
         if ((rc = kiln_record_cursor_next(cursor, &id, step->records[0])) != FTK_OK)
             break;
         FTK_TRY(record_reply(step, id, (struct resp_out){&found, step->out.resp3}));
     }
-    rc = list_reply(step, rc, &found, count);
+    rc = batch__list_reply(step, rc, &found, count);
 out:
     kiln_record_cursor_close(cursor);
     ftk_buffer_release(&found);
@@ -490,7 +394,7 @@ search_open(struct batch_step *step, kiln_index_cursor **cursor_out, uint32_t *p
     kiln_index index = 0;
     ftk_status rc;
 
-    FTK_TRY(index_take(step, &index));
+    FTK_TRY(batch__index(step, &index));
     FTK_TRY(kiln_index_describe(step->txn, index, &info));
     step->container = info.container;
     *parts_out = info.part_count;
@@ -520,7 +424,7 @@ entry_reply(struct batch_step *step, uint64_t id, const kiln_item *values, uint3
         char *end;
 
         if (step->out.buffer->size + out.buffer->size + text->size + size > BATCH_REPLY_MAX)
-            return reply_too_big();
+            return batch__too_big();
         ftk_buffer_u8(text, ',');
         end = (char *)ftk_buffer_reserve(text, size);
         FTK_TRY(ftk_buffer_status(text));
@@ -547,7 +451,7 @@ search(struct batch_step *step, bool entries)
     kiln_container container;
     ftk_status rc;
 
-    FTK_TRY(number_take(step->arguments[4], "a limit", LIMIT_MAX, &limit));
+    FTK_TRY(batch__number(step->arguments[4], "a limit", BATCH_LIMIT_MAX, &limit));
     FTK_TRY(search_open(step, &cursor, &parts));
     for (; count < limit; count++) {
         struct resp_out out = {&found, step->out.resp3};
@@ -563,7 +467,7 @@ search(struct batch_step *step, bool entries)
         FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &position_size));
     resp_array(step->out, 2);
     resp_bulk(step->out, position, position_size);
-    rc = list_reply(step, rc, &found, count);
+    rc = batch__list_reply(step, rc, &found, count);
 out:
     kiln_index_cursor_close(cursor);
     ftk_buffer_release(&found);
@@ -580,6 +484,37 @@ static ftk_status
 run_entries(struct batch_step *step)
 {
     return search(step, true);
+}
+
+/* ---- commit tokens ---- */
+
+/* A token is the sequence number of a commit.  A writer's commit will have the next one. */
+static ftk_status
+run_token(struct batch_step *step)
+{
+    uint64_t sequence = 0;
+    ftk_status rc = kiln_txn_applied(step->txn, &sequence);
+
+    sequence += step->writer;
+    return batch__number_reply(step, rc, &sequence);
+}
+
+static ftk_status
+run_after(struct batch_step *step)
+{
+    uint64_t sequence;
+    int64_t token;
+    ftk_status rc;
+
+    if (step->arguments[0].size == 0 || !resp_number(step->arguments[0], &token) || token < 0)
+        return FTK_FAIL(FTK_INVALID, "a token is a number that TOKEN has returned");
+    FTK_TRY(kiln_txn_applied(step->txn, &sequence));
+    if (sequence < (uint64_t)token)
+        FTK_TRY(
+            FTK_FAIL(FTK_NOT_LEADER, "this replica has only reached commit %" PRIu64, sequence));
+    rc = batch__ok_reply(step, FTK_OK);
+out:
+    return rc;
 }
 
 /* ---- the table ---- */
@@ -599,21 +534,21 @@ static const struct batch_operation operations[] = {
     {"SCAN", 3, RECORD, run_scan},
     {"SEARCH", 6, 0, run_search},
     {"ENTRIES", 6, 0, run_entries},
-    {"CONTAINER", 1, BATCH_WRITES, run_container},
-    {"VERSIONS", 1, BATCH_WRITES | BATCH_CONTAINER, run_versions},
-    {"FIELD", 2, BATCH_WRITES, run_field},
-    {"INDEX", 3, BATCH_WRITES | BATCH_CONTAINER, run_index},
-    {"UNIQUE", 3, BATCH_WRITES | BATCH_CONTAINER, run_unique},
-    {"DROPCONTAINER", 1, BATCH_WRITES | BATCH_CONTAINER, run_drop_container},
-    {"DROPINDEX", 1, BATCH_WRITES, run_drop_index},
+    {"TOKEN", 0, 0, run_token},
+    {"AFTER", 1, BATCH_AFTER, run_after},
+    {NULL, 0, 0, NULL},
 };
 
 const struct batch_operation *
 batch_operation_find(struct ftk_span name)
 {
-    for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++)
-        if (is_word(name, operations[i].name))
-            return &operations[i];
+    static const struct batch_operation *const tables[] = {operations, batch__key_operations,
+                                                           batch__schema_operations};
+
+    for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++)
+        for (const struct batch_operation *row = tables[i]; row->name != NULL; row++)
+            if (batch__is_word(name, row->name))
+                return row;
     return NULL;
 }
 
@@ -624,14 +559,14 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
     ftk_status rc;
 
     if (operation->flags & BATCH_CONTAINER) {
-        FTK_TRY(name_take(step->arguments[0], name));
+        FTK_TRY(batch__name(step->arguments[0], name));
         FTK_TRY(kiln_container_find(step->txn, name, &step->container));
     }
     if (operation->flags & BATCH_ID)
-        FTK_TRY(number_take(step->arguments[1], "an id", INT64_MAX, &step->id));
+        FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
     FTK_TRY(operation->run(step));
     if (step->out.buffer->size > BATCH_REPLY_MAX)
-        rc = reply_too_big();
+        rc = batch__too_big();
 out:
     return rc;
 }

@@ -128,7 +128,7 @@ server__account(struct session *session)
         bytes = session->input.capacity + resp_held_bytes(&session->parser) +
                 session->transaction.commands.capacity + session->transaction.watched.capacity +
                 session->stages.capacity + session->gathered.capacity + session->call_bytes +
-                session->queued;
+                session->queued + server__forward_bytes(session);
         bytes += session->next != NULL ? session->next->bytes.capacity : 0;
         bytes += session->unfinished != NULL ? session->unfinished->bytes.capacity : 0;
         bytes += session->whole != NULL ? session->whole->bytes.capacity : 0;
@@ -211,7 +211,7 @@ server_accept(struct server *server, void *socket, const char *address)
     link_init(&session->turn);
     link_init(&session->all);
     link_append(&server->all, &session->all);
-    if (++server->clients <= server->options.clients_max) {
+    if (++server->clients + server->upstreams <= server->options.clients_max) {
         server->counts.connections++;
         return session;
     }
@@ -286,6 +286,7 @@ close_session(struct session *session, bool flush)
     server->work -= (int64_t)((session->call_bytes + session->queued) / FREE_WORK_BYTES);
     server->options.host.close(server->options.host.context, session->socket, flush);
     server->clients--;
+    server__forward_login(session, (struct ftk_span){0}, (struct ftk_span){0});
     release_input(session);
     server__account(session);
 }
@@ -371,9 +372,11 @@ schedule(struct session *session, bool more)
 
     if (more)
         server__ready(session);
-    else if (session->busy_ms != UINT64_MAX || waits_briefly || server__wants_more(session))
+    else if (session->busy_ms != UINT64_MAX || waits_briefly || server__wants_more(session) ||
+             server__forward_polls(session))
         link_append(&server->retrying, &session->turn);
-    else if (session->queued > 0 || session->waiting || session->stages.size > 0)
+    else if (session->queued > 0 || session->waiting || session->stages.size > 0 ||
+             session->forwarded > 0)
         link_append(&server->ticking, &session->turn);
 }
 
@@ -388,7 +391,9 @@ serve(struct session *session)
     if (session->state < SESSION_CUT) {
         bool had_room;
 
+        server__reclaim(session);
         more = server__input(session);
+        more |= server__forward_turn(session);
         had_room = server__has_room(session);
         more |= server__deliver(session);
         more |= !had_room && server__has_room(session);

@@ -31,6 +31,9 @@ struct server_host {
     void (*pause)(void *context, void *socket, bool paused); /* nothing is received meanwhile */
     /* With `flush`, what is queued is sent first, for a bounded time.  The session is gone. */
     void (*close)(void *context, void *socket, bool flush);
+    /* Connect to another node's client port, to forward a session's commands.  The socket reports
+     * to session_upstream_receive and session_upstream_ended.  NULL: nothing is forwarded. */
+    void *(*dial)(void *context, const char *address, struct session *session);
     /* Add what only the host knows to a section of INFO, as lines "name:value\r\n".  Sections:
      * "server", "memory", "persistence", "cpu". */
     void (*info)(void *context, const char *section, struct ftk_buffer *text);
@@ -43,6 +46,8 @@ struct server_host {
      * the loop, before a turn.  Every submitted job has run before server_close. */
     ftk_status (*database)(void *context, uint32_t id, struct kiln_db **db_out);
     ftk_status (*submit)(void *context, struct node_job *job);
+    /* For jobs: wait until the replica has this commit, or the time is up.  It may be NULL. */
+    void (*await)(struct kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
     /* Read the TLS certificates again.  A submitted job calls it.  NULL without TLS. */
     ftk_status (*reload)(void *context);
     struct databases *databases; /* for KILN.BACKUP and KILN.RESTORE; NULL: they are refused */
@@ -75,6 +80,8 @@ void session_receive(struct session *session, struct ftk_span bytes); /* cut any
 void session_drained(struct session *session); /* what the host had queued is all taken */
 /* The client sends no more (`failed`: nor receives).  The server answers with the host's close. */
 void session_ended(struct session *session, bool failed);
+void session_upstream_receive(struct session *session, struct ftk_span bytes);
+void session_upstream_ended(struct session *session);
 
 /* Returns the time (now_ms) at which it is to be called again, if nothing happens before. */
 uint64_t server_turn(struct server *server);

@@ -221,8 +221,8 @@ named_authenticate(struct command *command, struct ftk_span name, struct ftk_spa
     return true;
 }
 
-bool
-server__authenticate(struct command *command, struct ftk_span user, struct ftk_span password)
+static bool
+authenticate(struct command *command, struct ftk_span user, struct ftk_span password)
 {
     const struct server *server = command->server;
 
@@ -239,4 +239,13 @@ server__authenticate(struct command *command, struct ftk_span user, struct ftk_s
     else
         return named_authenticate(command, user, password);
     return false;
+}
+
+bool
+server__authenticate(struct command *command, struct ftk_span user, struct ftk_span password)
+{
+    if (!authenticate(command, user, password))
+        return false;
+    server__forward_login(command->session, user, password);
+    return true;
 }

@@ -58,9 +58,9 @@ call_free(struct server *server, struct call *call)
     server->spare_count++;
 }
 
-/* Not while the call is under way, for then its reply is another thread's. */
-static void
-charge(struct call *call)
+/* Not while the node has the call, for then its reply is another thread's. */
+void
+server__call_charge(struct call *call)
 {
     size_t bytes =
         sizeof(*call) + call->bytes.capacity + machine_reply_held_bytes(&call->request.reply);
@@ -134,11 +134,24 @@ server__own_call_begin(struct command *command, struct ftk_buffer bytes)
     call->bytes = bytes;
     call->resp3 = session->resp3;
     call->silent = command->silent;
-    charge(call);
+    server__call_charge(call);
     enqueue(call);
     call->under_way = session->alone = true;
     session->under_way++;
     session->server->under_way++;
+    return call;
+}
+
+struct call *
+server__call_enqueued(struct command *command)
+{
+    struct call *call = call_new(command->session, CALL_READ);
+
+    if (call != NULL) {
+        call->resp3 = command->session->resp3;
+        call->silent = command->silent;
+        enqueue(call);
+    }
     return call;
 }
 
@@ -155,7 +168,7 @@ server__own_call_end(struct call *call)
         server__cut(session, "out of memory for its reply");
     if (call->silent)
         machine_reply_release(&call->request.reply);
-    charge(call);
+    server__call_charge(call);
     server__account(session);
     server__ready(session);
 }
@@ -203,7 +216,7 @@ server__reply(struct session *session, const struct ftk_buffer *reply)
         enqueue(call);
     }
     ftk_buffer_add(&call->bytes, reply->bytes, reply->size);
-    charge(call);
+    server__call_charge(call);
     if (reply->failed || call->bytes.failed)
         server__cut(session, "out of memory for its reply");
 }
@@ -300,7 +313,7 @@ bool
 server__serves(struct command *command, struct route route, bool writes)
 {
     route = route_settled(command->server, route);
-    if (may_serve(command->session, route.group, writes))
+    if (may_serve(command->session, route.group, writes) || server__forwards(command->session))
         return true;
     server__redirect(command->server, command->out, route);
     return false;
@@ -438,9 +451,21 @@ word_outcome(struct call *call)
         server__cut(call->session, "out of memory for its reply");
 }
 
-/* The call is over, with the reply that it has now.  `refused`: it has had no effect. */
+/* A linearizable read's index covers all writes that were acknowledged before it. */
 static void
-conclude(struct call *call, bool refused)
+index_reply(struct call *call)
+{
+    struct session *session = call->session;
+    uint64_t *after = &session->groups[call->request.group - 1].after;
+
+    if (*after < call->request.index)
+        *after = call->request.index;
+    session->wrote_elsewhere = false;
+    resp_integer(own_reply(call), (int64_t)call->request.index);
+}
+
+void
+server__call_conclude(struct call *call, bool refused)
 {
     struct session *session = call->session;
 
@@ -450,7 +475,9 @@ conclude(struct call *call, bool refused)
         session->refused_bytes = session->received_bytes;
     if (call->kind == CALL_WATCH) {
         server__watch_done(session, !refused, call->request.index);
-        if (!refused)
+        if (!refused && call->wants_index)
+            index_reply(call);
+        else if (!refused)
             resp_status(own_reply(call), "OK");
     }
     if (call->alone && call->kind != CALL_WATCH) {
@@ -464,7 +491,7 @@ conclude(struct call *call, bool refused)
         machine_reply_release(&call->request.reply);
     if (call->bytes.capacity > SPARE_BYTES_MAX)
         ftk_buffer_release(&call->bytes);
-    charge(call);
+    server__call_charge(call);
 }
 
 static bool
@@ -508,7 +535,7 @@ call_done(struct node_request *request)
     session->server->under_way--;
     server__ready(session);
     if (request->kind == NODE_READ_MORE) {
-        charge(call);
+        server__call_charge(call);
         if (refused)
             server__cut(session, "the rest of its reply cannot be read");
         return;
@@ -519,6 +546,11 @@ call_done(struct node_request *request)
         session->writes--;
     session->work -= request->work;
     session->server->reads -= call->kind == CALL_READ;
+    if (request->outcome == NODE_NOT_LEADER && call->kind != CALL_PIECE &&
+        server__forwards(session)) {
+        call->reclaimed = session->reclaims = true;
+        return;
+    }
     session->alone &= !call->alone;
     if (request->outcome == NODE_DONE) {
         note_done(call);
@@ -529,7 +561,7 @@ call_done(struct node_request *request)
         server__end(session);
     }
     call->unworded = request->outcome != NODE_DONE;
-    conclude(call, refused);
+    server__call_conclude(call, refused);
     server__account(session);
 }
 
@@ -598,7 +630,7 @@ refuse(struct session *session, const char *reason)
         try_again(session->server, own_reply(call), reason);
     else if (call->kind != CALL_PIECE)
         redirect(call);
-    conclude(call, true);
+    server__call_conclude(call, true);
     if (follows) /* else a client that never stops sending would be refused for ever */
         session->refused_bytes = refused_bytes;
     enqueue(call);
@@ -636,12 +668,32 @@ offer(struct session *session)
     return true;
 }
 
+/* Rule 18.  Returns true if session.next is forwarded or, with *waits_out, has to wait. */
+static bool
+forward_next(struct session *session, bool *waits_out)
+{
+    struct call *call = session->next;
+    bool elsewhere = !leads(session->server, call->request.group) && server__forwards(session);
+
+    *waits_out = session->reclaims || (elsewhere && session->reads + session->writes > 0);
+    if (!*waits_out && elsewhere && (call->kind != CALL_WRITE || !follows_a_refusal(session)) &&
+        server__forward_request(call)) {
+        enqueue(call);
+        session->next = NULL;
+    } else if (!(*waits_out |= session->forwarded > 0)) {
+        return false;
+    }
+    session->busy_ms = UINT64_MAX;
+    return true;
+}
+
 /* One step with session.next, or else with session.whole. */
 bool
 server__submit(struct session *session)
 {
     struct server *server = session->server;
     struct call *call = session->next;
+    bool waits;
 
     if (call == NULL) {
         if (!server__has_room(session))
@@ -653,6 +705,8 @@ server__submit(struct session *session)
         server__cut(session, "out of memory for its request");
         return false;
     }
+    if (forward_next(session, &waits))
+        return !waits;
     if (!choose_kind(call)) {
         session->busy_ms = UINT64_MAX;
         return false;
@@ -762,8 +816,8 @@ server__deliver(struct session *session)
     size_t bytes = 0;
 
     ftk_buffer_clear(&server->output);
-    while ((call = session->first) != NULL && !call->under_way && bytes < SEND_BYTES &&
-           session->state < SESSION_CUT) {
+    while ((call = session->first) != NULL && (!call->under_way || call->streaming) &&
+           !call->reclaimed && bytes < SEND_BYTES && session->state < SESSION_CUT) {
         struct ftk_buffer *reply =
             call->kind == CALL_REPLY ? &call->bytes : &call->request.reply.bytes;
         bool last = call->last;
@@ -772,7 +826,7 @@ server__deliver(struct session *session)
             word_outcome(call);
         bytes += reply->size;
         emit(session, reply);
-        if (call->request.reply.rest != NULL)
+        if (call->request.reply.rest != NULL || call->streaming)
             break;
         session->first = call->next;
         call_free(server, call);

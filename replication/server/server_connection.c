@@ -77,6 +77,8 @@ server__reset(struct command *command)
     session->resp3 = session->read_only = session->no_evict = command->silent = false;
     session->replies = REPLIES_ON;
     server__sign_out(session);
+    server__forward_login(session, (struct ftk_span){0}, (struct ftk_span){0});
+    session->direct = false;
     for (uint32_t n = 0; n < command->server->groups; n++)
         session->groups[n].after = session->groups[n].written;
     resp_status(command->out, "RESET");
@@ -85,6 +87,8 @@ server__reset(struct command *command)
 void
 server__readonly(struct command *command)
 {
+    if (!server__knows_writes(command))
+        return;
     command->session->read_only = true;
     server__ok(command);
 }

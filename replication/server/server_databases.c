@@ -8,6 +8,8 @@
  * Writing batches wait in their database's queue.  At the end of a pass they leave it as one *run*:
  * one job, one transaction and one commit.
  */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "replication/server/batch.h"
@@ -16,6 +18,7 @@
 enum {
     QUEUE_BYTES_MAX = 64 << 20, /* of the batches in flight, also those of closed sessions */
     CHANGE_MS = 30000,          /* for a change of the catalog */
+    AFTER_MS = 1000,            /* that a read waits for the commit of its token */
     ASK_MS = 50,                /* between proposals of that change */
     RUNS_MAX = 2,               /* per database: one executes while the other waits for a quorum */
     RUN_BYTES_AIM = 1 << 20,    /* of the batches of a run */
@@ -29,6 +32,7 @@ struct hosted {
     struct call *call;
     struct batch batch;
     kiln_db *db;
+    const struct server_host *host;
     struct batch *rest; /* of the run that it leads: the first batch that has not run */
     struct ftk_span arguments[];
 };
@@ -269,6 +273,8 @@ hosted_run(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
 
+    if (!hosted->batch.writes && hosted->batch.after > 0 && hosted->host->await != NULL)
+        hosted->host->await(hosted->db, hosted->batch.after, AFTER_MS);
     if (hosted->batch.writes)
         hosted->rest = batch_run_together(&hosted->batch, hosted->db);
     else
@@ -276,11 +282,50 @@ hosted_run(struct node_job *job)
     (void)kiln_close(hosted->db); /* it only releases the handle */
 }
 
+/* Add the command that makes the batch.  Returns false if its database is gone. */
+static bool
+command_rebuild(const struct call *call, const struct batch *batch, struct ftk_buffer *bytes)
+{
+    struct ftk_reader reader = catalog_begin(node_catalog(call->session->server->options.node));
+    struct resp_out out = {bytes, false};
+    struct catalog_database entry;
+    char sequence[24];
+
+    do {
+        if (!catalog_next(&reader, &entry))
+            return false;
+    } while (entry.id != call->request.group);
+    resp_array(out, batch->count + (batch->client.size > 0 ? 2 + SERVER_ONCE_ARGUMENTS : 2));
+    if (batch->client.size > 0) {
+        snprintf(sequence, sizeof(sequence), "%" PRIu64, batch->sequence);
+        resp_text(out, "KILN.ONCE");
+        resp_bulk(out, batch->client.bytes, batch->client.size);
+        resp_text(out, sequence);
+    }
+    resp_text(out, "KILN.TXN");
+    resp_text(out, entry.name);
+    for (size_t n = 0; n < batch->count; n++)
+        resp_bulk(out, batch->arguments[n].bytes, batch->arguments[n].size);
+    return true;
+}
+
+/* A batch that a change of leader has refused is forwarded. */
 static void
 hosted_end(struct call *call)
 {
-    call->session->server->batch_bytes -= call->bytes.capacity;
+    const struct batch *batch = &((struct hosted *)(void *)call->bytes.bytes)->batch;
+    struct session *session = call->session;
+    struct ftk_buffer command = {0};
+    bool forwards = session->state == SESSION_OPEN && server__forwards(session) &&
+                    server__is_refusal(ftk_buffer_span(&call->request.reply.bytes)) &&
+                    command_rebuild(call, batch, &command);
+
+    call->repeatable = !batch->writes;
+    session->server->batch_bytes -= call->bytes.capacity;
     server__own_call_end(call);
+    call->alone = forwards;
+    if (forwards)
+        server__forward(call, command, 1);
 }
 
 /* Batches that have not run return to the front of the queue. */
@@ -453,6 +498,33 @@ batch_admit(struct command *command, uint32_t group, bool writes, size_t bytes)
     return false;
 }
 
+bool
+server__batch_is_elsewhere(const struct command *command, uint32_t *group_out, bool *reads_out)
+{
+    const struct server *server = command->server;
+    struct ftk_span text = command->arguments[1].bytes;
+    char name[CATALOG_NAME_MAX + 1] = "";
+    struct node_group_status status;
+    struct catalog_database entry;
+
+    if (text.size > 0 && text.size <= CATALOG_NAME_MAX)
+        memcpy(name, text.bytes, text.size);
+    *group_out = 1;
+    *reads_out = false;
+    if (!catalog_find(node_catalog(server->options.node), name, &entry))
+        return node_leader(server->options.node, 1) != server->id;
+    node_group_status(server->options.node, entry.id, &status);
+    *group_out = entry.id;
+    *reads_out = !status.writable;
+    for (size_t n = 2; *reads_out && n < command->count;) {
+        const struct batch_operation *operation = batch_operation_find(command->arguments[n].bytes);
+
+        *reads_out = operation != NULL && (operation->flags & BATCH_WRITES) == 0;
+        n += 1 + (operation != NULL ? operation->arity : 0);
+    }
+    return !status.writable;
+}
+
 void
 server__batch(struct command *command)
 {
@@ -477,6 +549,7 @@ server__batch(struct command *command)
         return;
     }
     hosted->call = call;
+    hosted->host = &server->options.host;
     hosted->batch.out = reply_of(call);
     server->batch_bytes += bytes.capacity;
     call->request = (struct node_request){

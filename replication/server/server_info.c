@@ -96,6 +96,7 @@ info_stats(struct report *report)
     number(report, "stalled_clients", counts->stalled);
     number(report, "protocol_errors", counts->protocol_errors);
     number(report, "failed_authentications", counts->authentications_failed);
+    number(report, "forwarded_requests", counts->forwarded);
     number(report, "replies_moved", counts->moved);
     number(report, "replies_clusterdown", counts->cluster_down);
     number(report, "replies_tryagain", counts->try_again);

@@ -330,10 +330,13 @@ run_local(struct command *command, const struct local_command *found)
         return;
     command->server->work -= (int64_t)(bytes >> 8);
     if (!transaction->open || (found->flags & LOCAL_AT_ONCE)) {
-        command->again = !(found->flags & LOCAL_PIPELINED) && session->reads + session->writes > 0;
+        command->again =
+            !(found->flags & LOCAL_PIPELINED) &&
+            (session->reads + session->writes + session->forwarded > 0 || session->reclaims);
         session->progress.admitted = !command->again;
-        if (!command->again)
+        if (!command->again && !server__forward_local(command, found))
             found->run(command);
+        session->direct |= !command->again && server__shows_cluster_support(found);
     } else if ((found->flags & LOCAL_NO_MULTI) ||
                ((found->flags & LOCAL_CHANGES) && transaction->watched.size > 0)) {
         reject(command, "ERR", "Command not allowed inside a transaction");
@@ -465,8 +468,12 @@ begin_large(struct session *session)
     struct resp_parser *parser = &session->parser;
     uint64_t size = resp_argument(parser, resp_count(parser) - 1)->size;
     struct route route = session->transaction.route;
+    bool fits = !session->too_large &&
+                parser->bytes.size + parser->arguments.size + size <= SERVER_COMMAND_BYTES_MAX;
     struct ftk_span key;
 
+    if (fits && server__forwards(session) && !server__leads_any(session->server))
+        return;
     if (stageable(parser, &key) != NULL) {
         session->staged_bytes += size;
         session->too_large |= session->staged_bytes > STAGED_BYTES_MAX;
@@ -477,8 +484,7 @@ begin_large(struct session *session)
             session->stage.number = 0;
         else
             server__stage_begin(session, route.group);
-    } else if (session->too_large ||
-               parser->bytes.size + parser->arguments.size + size > SERVER_COMMAND_BYTES_MAX) {
+    } else if (!fits) {
         session->too_large = true;
         session->staged_bytes += size;
         session->stage.number = 0;

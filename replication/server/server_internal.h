@@ -74,6 +74,12 @@ struct call {
     bool under_way;   /* it is the node's */
     bool unworded;    /* the node has not done it, and the error that says so is still to be made */
     bool last;        /* its outcome is unknown: the connection ends behind its reply */
+    bool wants_index; /* CALL_WATCH: its reply is its index */
+    bool reclaimed;   /* the node is not the leader, and the call may yet be forwarded */
+    bool repeatable;  /* forwarded: it changes nothing */
+    bool streaming;   /* forwarded: its reply is arriving, and can be sent in parts */
+    uint32_t commands; /* forwarded: how many are in `bytes` */
+    struct call *next_forwarded;
     struct ftk_buffer bytes;
     size_t charged; /* its part of session.call_bytes */
 };
@@ -104,14 +110,20 @@ struct progress {
     size_t routed; /* arguments whose keys are in `route` */
     struct route route;
     bool accepted;
-    size_t added, offset; /* arguments that are in the request, and bytes of the next */
-    int64_t killed;       /* by CLIENT KILL, which takes steps too */
+    bool confirmed; /* by the read barrier of KILN.SHELL READ */
     bool killed_itself;
     bool admitted;            /* its rights were checked, once for all its steps */
     bool slow_done, proposed; /* its slow job has ended; it has proposed a table of users */
-    uint64_t database;        /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
-    uint64_t ask_ms;          /* when that change is proposed again */
-    bool confirmed;           /* by the read barrier of KILN.SHELL READ */
+    union {                   /* by kind of command, to keep a session small */
+        struct {
+            size_t added, offset; /* arguments that are in the request, and bytes of the next */
+        };
+        int64_t killed; /* by CLIENT KILL, which takes steps too */
+        struct {
+            uint64_t database; /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
+            uint64_t ask_ms;   /* when that change is proposed again */
+        };
+    };
 };
 
 struct session_shell {
@@ -134,7 +146,7 @@ struct session {
 
     /* What the client has said of itself. */
     uint64_t id, born_ms, active_ms;
-    char address[64];
+    char address[56];                       /* "[IPv6]:port" */
     char *name, *library, *library_version; /* owned, or NULL */
     const char *command_last;
     struct session_access *access; /* owned, or NULL */
@@ -175,10 +187,16 @@ struct session {
     uint64_t busy_ms;          /* since when the node refuses `next`; UINT64_MAX: it does not */
     uint32_t under_way, reads, writes;
     bool alone;
-    uint64_t work;      /* the most that its writes under way can be (rule 3) */
-    uint64_t run;       /* the pass in which the reads that are under way were submitted, */
-    uint32_t run_group; /* and their group */
+    bool direct;          /* its client supports clusters, so nothing is forwarded */
+    bool reclaims;        /* some call is `reclaimed` */
+    bool wrote_elsewhere; /* `after` may not cover its forwarded writes */
+    uint64_t work;        /* the most that its writes under way can be (rule 3) */
+    uint64_t run;         /* the pass in which the reads that are under way were submitted, */
+    uint32_t run_group;   /* and their group */
+    uint32_t forwarded;   /* calls, which count in under_way too */
     size_t call_bytes, reply_bytes_guess;
+
+    struct forward *forward; /* rule 18; owned, or NULL */
 
     /* Output. */
     size_t queued;     /* by the host, when it was last asked */
@@ -193,7 +211,7 @@ struct session {
 struct server_counts {
     uint64_t connections, connections_refused, commands, input_bytes, output_bytes;
     uint64_t evicted, stalled, protocol_errors, authentications_failed;
-    uint64_t moved, cluster_down, try_again, unknown;
+    uint64_t moved, cluster_down, try_again, unknown, forwarded;
 };
 
 struct server {
@@ -209,7 +227,7 @@ struct server {
     struct link ready;    /* they have something to do */
     struct link retrying; /* they look again in each turn */
     struct link ticking;  /* they look again every SERVER_TICK_MS */
-    uint32_t clients, paused, waiting;
+    uint32_t clients, upstreams, paused, waiting;
     uint64_t under_way; /* calls of all sessions */
     uint64_t reads;     /* calls of the kind CALL_READ that are under way */
     uint64_t id_last, held_bytes;
@@ -299,6 +317,10 @@ struct call *server__call(struct command *command, enum call_kind kind, struct r
  * over `bytes`, unless it returns NULL: the session is cut. */
 struct call *server__own_call_begin(struct command *command, struct ftk_buffer bytes);
 void server__own_call_end(struct call *call);
+struct call *server__call_enqueued(struct command *command); /* an empty one; NULL: as above */
+void server__call_charge(struct call *call);                 /* its bytes or reply have changed */
+/* The call is over, with the reply that it has now.  `refused`: it has had no effect. */
+void server__call_conclude(struct call *call, bool refused);
 void server__call_cancel(struct session *session); /* of session.next and session.unfinished */
 void server__reply(struct session *session, const struct ftk_buffer *reply);
 void server__gathered_give(struct session *session); /* a step; the last one ends session.giving */
@@ -316,6 +338,25 @@ void server__stage_begin(struct session *session, uint32_t group);
 void server__stage_piece(struct session *session, struct ftk_span piece);
 void server__stages_drop(struct session *session);
 void server__drops_submit(struct server *server);
+
+/* ---- server_forward.c ---- */
+
+bool server__forwards(const struct session *session); /* instead of naming the leader */
+bool server__shows_cluster_support(const struct local_command *found);
+bool server__is_refusal(struct ftk_span reply); /* an error that another attempt may not get */
+/* The session has authenticated, or with an empty password signed out. */
+void server__forward_login(struct session *session, struct ftk_span user, struct ftk_span password);
+/* Forward `count` commands, which are moved, as this call of the session's list. */
+void server__forward(struct call *call, struct ftk_buffer commands, uint32_t count);
+bool server__forward_request(struct call *call); /* false: its request cannot be forwarded */
+bool server__forward_local(struct command *command,
+                           const struct local_command *found); /* did it? */
+void server__reclaim(struct session *session); /* forward or refuse the `reclaimed` calls */
+/* Does the session's `after` cover its forwarded writes?  If not, the command waits or fails. */
+bool server__knows_writes(struct command *command);
+bool server__forward_turn(struct session *session);        /* true: calls have finished */
+bool server__forward_polls(const struct session *session); /* it needs a turn soon */
+size_t server__forward_bytes(const struct session *session);
 
 /* ---- server_transaction.c ---- */
 
@@ -404,6 +445,7 @@ void server__multi(struct command *command);
 void server__exec(struct command *command);
 void server__discard(struct command *command);
 void server__watch(struct command *command);
+void server__kiln_watch(struct command *command);
 void server__unwatch(struct command *command);
 
 /* server_info.c */
@@ -433,6 +475,9 @@ void server__db_create(struct command *command);
 void server__db_drop(struct command *command);
 void server__db_list(struct command *command);
 void server__batch(struct command *command);
+/* Another node must run the batch: the leader of *group_out. */
+bool server__batch_is_elsewhere(const struct command *command, uint32_t *group_out,
+                                bool *reads_out);
 /* These two write the error when they return false. */
 bool server__database_name(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1]);
 bool server__leads_catalog(struct command *command);

@@ -217,6 +217,8 @@ server__kiln_token(struct command *command)
 {
     struct ftk_buffer text = {0};
 
+    if (!server__knows_writes(command))
+        return;
     for (uint32_t n = 0; n < command->server->groups; n++)
         ftk_buffer_printf(&text, "%s%" PRIu64, n > 0 ? "." : "", command->session->groups[n].after);
     server__text(command, &text, false);

@@ -89,6 +89,36 @@ server__watch(struct command *command)
     }
 }
 
+/* WATCH in two halves, so that a node can forward a transaction without a state at the leader. */
+void
+server__kiln_watch(struct command *command)
+{
+    struct transaction *transaction = &command->session->transaction;
+    struct call *call;
+    int64_t index;
+
+    if (command->count == 1 && !transaction->open) {
+        if ((call = server__call(command, CALL_WATCH, (struct route){0})) != NULL)
+            call->alone = call->wants_index = true;
+    } else if (command->count != 3 || !transaction->open ||
+               !resp_number(command->arguments[1].bytes, &index) || index < 0) {
+        transaction->spoilt |= transaction->open;
+        server__syntax_error(command);
+    } else if (server__transaction_takes(command)) {
+        struct ftk_span key = command->arguments[2].bytes;
+
+        server__route_key(command->server, &transaction->watched_route, key);
+        ftk_buffer_u64(&transaction->watched, (uint64_t)index);
+        ftk_buffer_varint(&transaction->watched, key.size);
+        ftk_buffer_add(&transaction->watched, key.bytes, key.size);
+        transaction->watched_route.crossed = false; /* as with several WATCH commands */
+        transaction->watched_size = transaction->watched.size;
+        if (transaction->watched.failed)
+            server__cut(command->session, "out of memory for its transaction");
+        resp_status(command->out, "OK");
+    }
+}
+
 /* The keys of the last WATCH get the index of the state that it has seen, or are taken back. */
 void
 server__watch_done(struct session *session, bool done, uint64_t index)

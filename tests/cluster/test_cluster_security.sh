@@ -36,10 +36,8 @@ expect 'given together' "$kilnd" --dir x --tls-ca tls/ca.pem
 expect 'does not belong' "$kilnd" --dir x "${tls[@]}" --tls-key tls/ca.key
 [ ! -e x ] || fail "a failed start created its directory"
 
-ports[9]=$((4000 + RANDOM % 900))
-while is_listening "${ports[9]}"; do ports[9]=$((ports[9] + 1)); done
 node_start 0 --new "${tls[@]}"
-node_start 1 "${tls[@]}" --forward-listen "$(address 9)"
+node_start 1 "${tls[@]}"
 nodes_join 0 1
 status=("$kiln" cluster status "$(address 0)")
 url=kiln://$(address 0)/shop
@@ -56,7 +54,7 @@ done
 # ---- users ----
 expect 'one user must have the admin right' ask 0 kiln.user add first secret shop admin
 echo root-secret | "$kiln" cluster user add "$(address 1)" root @all=admin >user.log || fail "root"
-for node in 0 1 9; do expect NOAUTH ask $node get k; done
+for node in 0 1; do expect NOAUTH ask $node get k; done
 expect WRONGPASS ask 0 auth default anything
 expect WRONGPASS ask 1 auth root wrong
 expect WRONGPASS ask 1 auth nobody root-secret
@@ -69,9 +67,9 @@ expect 'one user must have the admin right' kiln_as root cluster user remove "$(
 grep -rqaF -e root-secret -e writer-secret 0 1 ./[01].log && fail "a password is stored"
 
 for name in shop private; do expect created kiln_as root cluster create "$(address 0)" $name; done
-expect OK as writer 9 set k v
-expect v as reader 9 get k
-expect 'user reader needs the write right on @redis' as reader 9 set k w
+expect OK as writer 1 set k v
+expect v as reader 1 get k
+expect 'user reader needs the write right on @redis' as reader 1 set k w
 expect NOPERM as reader 0 kiln.once client 1 del k
 expect EXECABORT as reader 0 <<<$'multi\nset k w\nexec'
 for command in flushall shutdown 'kiln.db drop shop' 'kiln.txn private count c' 'kiln.user list' \
@@ -94,8 +92,8 @@ expect v kiln_as reader get "$url" c k
 
 # A large value crosses three TLS connections, and is not staged for a user who may not write it.
 seq 500000 >large
-expect OK as writer 9 -x set value <large
-as reader 9 get value | head -c -1 | cmp - large || fail "a large value"
+expect OK as writer 1 -x set value <large
+as reader 1 get value | head -c -1 | cmp - large || fail "a large value"
 commit() { as root 0 kiln.cluster status | grep -o ' commit=[0-9]*'; }
 before=$(commit)
 expect NOPERM as reader 0 -x set value <large
@@ -140,7 +138,7 @@ reload() { expect 'node 3 has reloaded' kiln_as root cluster reload "$(address 0
 cp -r tls old
 echo broken >tls/node-127.0.0.1.pem
 expect 'cannot read the TLS certificate' kiln_as root cluster reload "$(address 0)"
-expect OK as root 9 set k v
+expect OK as root 1 set k v
 cp old/node-* tls/
 cat other/ca.pem >>tls/ca.pem
 reload
@@ -152,7 +150,7 @@ for node in 0 1 2; do
     soon prints 'refused our certificate' kiln_as root cluster status "$(address $node)" \
         --tls-cert old/client-app.pem --tls-key old/client-app.key
 done
-soon prints OK as root 9 set k renewed
+soon prints OK as root 1 set k renewed
 for node in 0 1 2; do node_stop $node; done
 
 # ---- a stored node of format 3, without TLS ----

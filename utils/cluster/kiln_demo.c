@@ -135,6 +135,8 @@ client_run(void *context)
             memcpy(address, demo->nodes[next++ % NODES].address, sizeof(address));
         (void)utils_connect(&access_patient, address, &connection);
         address[0] = 0;
+        if (connection != NULL) /* so that a follower answers MOVED */
+            freeReplyObject(redisCommand(connection, "READWRITE"));
         while (connection != NULL && !demo->stopping && client_write(client, connection, address))
             continue;
         redisFree(connection);

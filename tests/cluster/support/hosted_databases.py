@@ -117,6 +117,70 @@ def check_records() -> None:
     expect(ids(batch("SCAN", "p", 2, 2)[0]), [2, 10])
 
 
+def check_keys() -> None:
+    expect(batch("KEYGET", "k", "a", "KEYCOUNT", "k", "-", "+", "KEYDELETE", "k", "a"),
+           [None, 0, 0])
+    longest = b"\xff" * 1024
+    keys = [b"\0", b"a", b"a\0", b"b", longest]
+    expect(batch(*[word for key in keys for word in ("KEYPUT", "k", key, key[1:2])]), ["OK"] * 5)
+    for low, high, wanted in (("-", "+", keys), ("[a", "[a", [b"a"]), ("(a", "(b", [b"a\0"]),
+                              ("(\0", b"[" + longest, keys[1:]), (b"(" + longest, "+", []),
+                              ("[b", "[a", []), ("+", "-", []), ("-", "-", [])):
+        pairs = [[key, key[1:2]] for key in wanted]
+        expect(batch("KEYRANGE", "k", low, high, 9, "KEYREVRANGE", "k", low, high, 2,
+                     "KEYCOUNT", "k", low, high), [pairs, pairs[::-1][:2], len(pairs)])
+    expect(batch("KEYGET", "k", "a", "KEYEQUALS", "k", "a", "", "KEYEXPECT", "k", "c", "absent"),
+           [b"", "OK", "OK"])
+    expect(batch("KEYDELETE", "k", "a", "KEYEQUALS", "k", "b", "x"), "-CONFLICT operation 2")
+    expect(batch("KEYDELETERANGE", "k", "[a", "(b", "DROPCOLLECTION", "k", "DROPCOLLECTION", "k"),
+           [2, 1, 0])
+    expect(batch("KEYCOUNT", "k", "a", "+"), "-INVALID")
+    expect(batch("DROPCOLLECTION", "kiln.requests"), "-INVALID")
+
+
+def schema(kind: bytes, name: bytes) -> dict[bytes, Any]:
+    def mapping(pairs: list[Any]) -> dict[bytes, Any]:
+        return dict(zip(pairs[::2], pairs[1::2]))
+
+    rows = [mapping(row) for row in mapping(batch("SCHEMA")[0])[kind]]
+    return next(row for row in rows if row[b"name"] == name)
+
+
+def check_schema() -> None:
+    batch("CONTAINER", "q", "LOCALFIELD", "q", "age", "text", "KEYPUT", "k", "a", "b",
+          "ADD", "q", '{"age":"old","home":{"city":"Oslo"}}', "ADD", "q", '{"age":"old"}')
+    expect(batch("BUILDINDEX", "q", "by_city", "home.city,-age", "BUILDUNIQUE", "q", "one", "age"),
+           ["OK", "OK"])
+    for name, state in ((b"by_city", b"ready"), (b"one", b"failed")):
+        for _ in range(3000):
+            if schema(b"indexes", name)[b"state"] != b"building":
+                break
+            time.sleep(0.02)
+        expect(schema(b"indexes", name)[b"state"], state)
+    expect(schema(b"indexes", b"by_city")[b"fields"], b"home.city,-age")
+    expect(schema(b"containers", b"q")[b"records"], 2)
+    expect(schema(b"collections", b"k")[b"keys"], 1)
+    expect(schema(b"fields", b"city")[b"type"], b"text")
+    expect(ids(batch("SEARCH", "by_city", '{"home":{"city":"Oslo"}}', "{}", "{}", 9, "")[0][1]),
+           [1])
+    expect(batch("INDEX", "q", "bad", "home.nowhere"), "-NOTFOUND")
+
+
+def check_tokens() -> None:
+    readers = [Client(address) for address in NODES]
+    for reader in readers:
+        reader.ask("READONLY")
+    for n in range(20):
+        _, token = batch("KEYPUT", "k", "n", n, "TOKEN")
+        for reader in readers:
+            for _ in range(60):
+                reply = reader.ask("KILN.TXN", "shop", "AFTER", token, "KEYGET", "k", "n")
+                if not isinstance(reply, str):
+                    break
+            expect(reply, ["OK", b"%d" % n])
+    expect(readers[0].ask("KILN.TXN", "shop", "AFTER", token + 1000), "-TRYAGAIN")
+
+
 def check_limits() -> None:
     expect(batch("GET", "p"), "-ERR GET needs 2")
     expect(batch("FLY"), "-ERR unknown operation")
@@ -135,6 +199,7 @@ def check_failover() -> None:
     first = batch("ADD", "p", "{}", once=("me", 1))
     leader = kiln("list").stdout.split()[1]
     follower = Client(next(address for address in NODES if address != leader))
+    follower.ask("READWRITE")
     refusal = follower.ask("KILN.TXN", "shop", "DELETE", "p", 999)
     assert refusal == [0] or refusal.startswith(("-NOTLEADER 127.0.0.1:", "-CLUSTERDOWN")), refusal
     NODES[leader].kill()
@@ -184,6 +249,9 @@ def main() -> None:
     assert kiln("create", "a/b").returncode != 0
     check_gigatest()
     check_records()
+    check_keys()
+    check_schema()
+    check_tokens()
     check_limits()
     check_failover()
     expect(kiln("drop", "shop").stdout, "database shop is dropped")
@@ -194,8 +262,9 @@ def main() -> None:
         expect(node.wait(60), 0)
 
 
-try:
-    main()
-finally:
-    for process in NODES.values():
-        process.kill()
+if __name__ == "__main__":
+    try:
+        main()
+    finally:
+        for process in NODES.values():
+            process.kill()

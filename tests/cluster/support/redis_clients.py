@@ -235,7 +235,9 @@ def clients_find_their_way_from_a_follower(_):
                                 who["client_address"]))
     soon(lambda: "cluster_state:ok" in follower.run("redis-cli", "cluster", "info"))
     soon(lambda: follower.run("redis-cli", "cluster", "slots").count("127.0.0.1") == 2)
-    same(Wire(follower.port).ask("get a"), b"-MOVED 15495 127.0.0.1:%d\r\n" % leader.port)
+    aware = Wire(follower.port)
+    same(aware.ask("readwrite"), b"+OK\r\n")
+    same(aware.ask("get a"), b"-MOVED 15495 127.0.0.1:%d\r\n" % leader.port)
     same(follower.run("redis-cli", "-c", "incr", "a"), "2\n")
     assert "All nodes agree" in follower.run("redis-cli", "--cluster", "check",
                                              f"127.0.0.1:{follower.port}")

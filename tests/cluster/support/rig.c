@@ -165,8 +165,9 @@ rig_node(int place)
 static void
 node_launch(int place, const char *last_option)
 {
-    const char *options[OPTIONS_MAX] = {"--cache", "32m"};
-    size_t count = 2;
+    const char *forward = getenv("KILN_FORWARD") != NULL ? getenv("KILN_FORWARD") : "no";
+    const char *options[OPTIONS_MAX] = {"--cache", "32m", "--forward", forward};
+    size_t count = 4;
 
     for (const char *const *option = rig.options; option != NULL && *option != NULL; option++) {
         FTK_ASSERT(count + 2 < OPTIONS_MAX);
