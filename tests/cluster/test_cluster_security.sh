@@ -4,6 +4,7 @@
 set -u
 # shellcheck source=/dev/null
 . "$(dirname "$(realpath "$0")")/support/nodes.sh"
+kiln=$KILN_BUILD/bin/kiln kilnd=$KILN_BUILD/bin/kilnd
 
 cli=(--tls --cacert tls/ca.pem --cert tls/client-app.pem --key tls/client-app.key)
 tls=(--tls-ca tls/ca.pem --tls-cert tls/node-127.0.0.1.pem --tls-key tls/node-127.0.0.1.key

@@ -125,6 +125,12 @@ class Cluster(Case):
         self.assertRaises(kiln.InvalidError, node.database, "no blanks", create=True)
         self.assertRaises(kiln.InUseError, kiln.open_node, "node0", free_addresses(1)[0])
 
+    def test_tls_files_reach_the_node(self):
+        with self.assertRaisesRegex(kiln.Error, "cannot read the TLS CA certificate ca.pem"):
+            self.start(1, tls_ca="ca.pem", tls_cert="node.pem", tls_key="node.key")
+        with self.assertRaisesRegex(kiln.Error, "does not use TLS"):
+            self.start(1)[0].reload()
+
     def test_the_exit_closes_a_node(self):
         address, = free_addresses(1)
         subprocess.run([sys.executable, "-c", f"""
