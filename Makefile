@@ -40,6 +40,7 @@ include mk/bench.mk
 include mk/lint.mk
 include mk/install.mk
 include mk/cluster.mk
+include mk/sql.mk
 include mk/deps.mk
 include mk/packages.mk
 

@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/sql.mk -- libkiln-sql, and the same code as a loadable extension for SQLite.
+
+SQL_ALL_SRC   := $(wildcard bindings/sqlite/*.c)
+SQL_SRC       := $(filter-out %/sql_extension.c,$(SQL_ALL_SRC))
+SQL_OBJ       := $(call obj,$(SQL_SRC))
+# The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.
+SQL_EXTENSION_OBJ := $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
+                     $(filter-out %/sql_guard.c %/sql_session.c %/sql_statement.c,$(SQL_ALL_SRC)))
+SQL_LIBS      := -lsqlite3
+SQL_INTERNAL  := $(BUILD)/internal/libsql.a
+SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
+SQL_SHARED    := $(BUILD)/lib/libkiln-sql.so.$(VERSION)
+SQL_SONAME    := libkiln-sql.so.$(SOVERSION)
+SQL_EXTENSION := $(BUILD)/lib/kiln_sqlite.so
+
+.PHONY: sql
+all build-tests: sql
+sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION)
+	@:
+
+$(BUILD)/obj/extension/%.o: %.c $(BUILD)/flags
+	@mkdir -p $(@D)
+	$(call say,CC,$<)
+	$(Q)$(CC) $(CPPFLAGS_ALL) $(CFLAGS_ALL) -DKILN_SQL_EXTENSION -MMD -MP -c -o $@ $<
+
+# For programs of this tree: add it before $(INTERNAL), and link with $(SQL_LIBS).
+$(SQL_INTERNAL): $(SQL_OBJ)
+
+$(SQL_STATIC): $(SQL_OBJ)
+	@mkdir -p $(@D)
+	@rm -f $@
+	$(call say,AR,$@)
+	$(Q)$(LD) -r -o $(@D)/kiln-sql.o $(SQL_OBJ)
+	$(Q)objcopy --localize-hidden $(@D)/kiln-sql.o
+	$(Q)$(AR) rcs $@ $(@D)/kiln-sql.o
+	@rm -f $(@D)/kiln-sql.o
+
+# It does not name libkiln, so that it uses whichever of libkiln and libkiln-cluster the program has.
+$(SQL_SHARED): $(SQL_OBJ) packaging/kiln.map
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -shared -Wl,-soname,$(SQL_SONAME) -Wl,--version-script=packaging/kiln.map -o $@ \
+	    $(SQL_OBJ) -Wl,-Bsymbolic-functions $(LDFLAGS_ALL) $(SQL_LIBS)
+
+$(BUILD)/lib/libkiln-sql.so: $(SQL_SHARED)
+	$(Q)ln -sf $(<F) $(@D)/$(SQL_SONAME)
+	$(Q)ln -sf $(SQL_SONAME) $@
+
+$(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
+	$(call say,LD,$@)
+	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-rpath,'$$ORIGIN' -o $@ \
+	    $(SQL_EXTENSION_OBJ) $(LDFLAGS_ALL) -L$(@D) -lkiln
+
+SQL_TESTS := $(filter $(BUILD)/tests/unit/sql/% $(BUILD)/tests/crash/test_sql%,$(TESTS))
+$(SQL_TESTS): $(SQL_INTERNAL)
+$(SQL_TESTS): TEST_LDFLAGS := $(SQL_LIBS)
+
+.PHONY: install-sql uninstall-sql
+install: install-sql
+install-sql: sql
+	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig'
+	install -m 644 $(SQL_STATIC) '$(DESTDIR)$(LIBDIR)/'
+	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) '$(DESTDIR)$(LIBDIR)/'
+	ln -sf $(notdir $(SQL_SHARED)) '$(DESTDIR)$(LIBDIR)/$(SQL_SONAME)'
+	ln -sf $(SQL_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln-sql.so'
+	sed -e 's|@LIBS@|$(SQL_LIBS)|' -e 's|-lkiln$$|&-sql|' -e 's|^Name: .*|&-sql|' \
+	    -e 's|^Description: .*|Description: SQL for kiln; name kiln or kiln-cluster after it|' \
+	    packaging/kiln.pc.in | $(CONFIGURE) >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln-sql.pc'
+	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln-sql.pc'
+
+uninstall: uninstall-sql
+uninstall-sql:
+	rm -f $(foreach file,libkiln-sql.a libkiln-sql.so $(SQL_SONAME) $(notdir $(SQL_SHARED)) \
+	    $(notdir $(SQL_EXTENSION)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')

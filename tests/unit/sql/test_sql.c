@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/sql/test_sql.c -- the scripts of scripts.txt, and the calls of kiln_sql.h. */
+#include <stdlib.h>
+
+#include "tests/unit/sql/sql_testing.h"
+
+#define NUMBERS(count) "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " #count ") "
+
+static kiln_db *db;
+static kiln_sql *sql;
+
+static kiln_sql *
+session_open(kiln_sql_options options)
+{
+    kiln_sql *opened;
+
+    options.size = sizeof(options);
+    REQUIRE_EQ(kiln_sql_open(db, &options, &opened), KILN_OK);
+    return opened;
+}
+
+static void
+start(const char *path)
+{
+    kiln_options options = {.size = sizeof(options),
+                            .flags = path != NULL ? KILN_CREATE : KILN_MEMORY};
+
+    REQUIRE_EQ(kiln_open(path, &options, &db), KILN_OK);
+    sql = session_open((kiln_sql_options){0});
+}
+
+/* kiln_close refuses while a transaction is open. */
+static void
+finish(void)
+{
+    kiln_sql_close(sql);
+    CHECK_EQ(kiln_close(db), KILN_OK);
+}
+
+static void
+json_add(kiln_txn *txn, const char *name, const char *json)
+{
+    kiln_json_reading reading = {.size = sizeof(reading), .flags = KILN_JSON_DEFINE};
+    kiln_record *record;
+    uint64_t id = 0;
+
+    REQUIRE_EQ(kiln_record_new(&record), KILN_OK);
+    CHECK_EQ(kiln_container_define(txn, name, &reading.container), KILN_OK);
+    CHECK_EQ(kiln_record_from_json(txn, json, strlen(json), &reading, record), KILN_OK);
+    CHECK_EQ(kiln_record_add(txn, reading.container, record, &id), KILN_OK);
+    kiln_record_free(record);
+}
+
+static void
+line_run(char *line, const char *next, kiln_sql *second, kiln_sql *untrusted)
+{
+    kiln_txn *txn;
+
+    if (strncmp(line, "json> ", 6) == 0) {
+        char *json = line + 6 + strcspn(line + 6, " ");
+        *json++ = '\0';
+        REQUIRE_EQ(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_OK);
+        json_add(txn, line + 6, json);
+        CHECK_EQ(kiln_txn_commit(txn), KILN_OK);
+        return;
+    }
+    const char *got =
+        line[1] != '>' ? ask(sql, line) : ask(line[0] == '2' ? second : untrusted, line + 3);
+    const char *wanted = next != NULL && next[0] == ' ' ? next + 4 : "";
+    bool part = wanted[0] != '\0' && next[2] == '~';
+    CHECK_MSG(part ? strstr(got, wanted) != NULL : strcmp(got, wanted) == 0,
+              "%s\n  got    %s\n  wanted %s", line, got, wanted);
+}
+
+static void
+scripts_give_their_results(void)
+{
+    static char text[1 << 16];
+    const char *top = getenv("KILN_SRC");
+    kiln_sql *second = NULL, *untrusted = NULL;
+    char *rest = NULL;
+    int count = 0;
+
+    (void)snprintf(text, sizeof(text), "%s/tests/unit/sql/scripts.txt", top != NULL ? top : ".");
+    FILE *file = fopen(text, "r");
+    REQUIRE(file != NULL);
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    (void)fclose(file);
+    for (char *line = strtok_r(text, "\n", &rest), *next; line != NULL; line = next) {
+        next = strtok_r(NULL, "\n", &rest);
+        if (line[0] == '=') {
+            start(NULL);
+            second = session_open((kiln_sql_options){0});
+            untrusted = session_open((kiln_sql_options){.flags = KILN_SQL_UNTRUSTED,
+                                                        .memory_bytes_max = 1 << 20,
+                                                        .result_bytes_max = 10000});
+        } else if (line[0] != '#' && line[0] != ' ') {
+            line_run(line, next, second, untrusted);
+            count++;
+        }
+        if (second != NULL && (next == NULL || next[0] == '=')) {
+            kiln_sql_close(second);
+            kiln_sql_close(untrusted);
+            finish();
+        }
+    }
+    CHECK(count > 100);
+}
+
+static kiln_sql_statement *
+prepare(kiln_sql *session, const char *text)
+{
+    kiln_sql_statement *statement;
+
+    REQUIRE_MSG(kiln_sql_prepare(session, text, strlen(text), NULL, &statement) == KILN_OK, "%s",
+                kiln_sql_error(session));
+    return statement;
+}
+
+static void
+parameters_and_batches(void)
+{
+    kiln_datum values[] = {{.type = KILN_TEXT, .size = 7, .data = "'); --x"},
+                           {.type = KILN_DATETIME, .integer = 86400000000}};
+    kiln_sql_statement *statement;
+    kiln_rows rows;
+
+    start(NULL);
+    CHECK_EQ(kiln_sql_exec(sql, "CREATE TABLE t(s TEXT, d DATE); ; -- end"), KILN_OK);
+    statement = prepare(sql, NUMBERS(5) "INSERT INTO t SELECT :s || i, ? FROM n; ");
+    CHECK(kiln_sql_writes(statement));
+    CHECK_STR(kiln_sql_parameter_name(statement, 0), ":s");
+    CHECK_EQ(kiln_sql_step(statement, NULL), KILN_INVALID);
+    CHECK_EQ(kiln_sql_start(statement, values, 1), KILN_INVALID);
+    CHECK_EQ(kiln_sql_start(statement, values, 2), KILN_OK);
+    CHECK_EQ(kiln_sql_step(statement, NULL), KILN_NOTFOUND);
+    CHECK_EQ(kiln_sql_step(statement, NULL), KILN_NOTFOUND);
+    CHECK_EQ(kiln_sql_changes(statement), 5);
+    CHECK_EQ(kiln_sql_last_id(sql), 5);
+    statement = prepare(sql, "SELECT * FROM t");
+    CHECK_STR(ask(sql, "ALTER TABLE t ADD n INT DEFAULT 3"), "");
+    REQUIRE_EQ(kiln_sql_next(statement, 3, &rows), KILN_OK);
+    CHECK_EQ(kiln_sql_column_count(statement), 3);
+    CHECK_STR(kiln_sql_column_type(statement, 1), "DATETIME TEXT");
+    CHECK_MEM(rows.values[3].data, "'); --x2", 8);
+    CHECK_MEM(rows.values[7].data, "1970-01-02 00:00:00", 19);
+    CHECK_EQ(kiln_sql_next(statement, 3, &rows), KILN_OK);
+    CHECK(rows.count == 2 && rows.last != 0);
+    CHECK_EQ(kiln_sql_prepare(sql, "SELECT 1; SELECT 2", 18, NULL, &statement), KILN_INVALID);
+    CHECK_EQ(kiln_sql_prepare(sql, "SELECT 1\0x", 10, NULL, &statement), KILN_INVALID);
+    finish();
+}
+
+static void
+select_stays_open_across_commits(void)
+{
+    const kiln_datum *row;
+    int64_t sum = 0;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE t(a INT); CREATE TABLE u(a INT); BEGIN;" NUMBERS(
+                           3000) "INSERT INTO t SELECT i FROM n"),
+              "");
+    kiln_sql_statement *select = prepare(sql, "SELECT a FROM t");
+    while (kiln_sql_step(select, &row) == KILN_OK) {
+        sum += row[0].integer;
+        if (row[0].integer == 5)
+            CHECK_STR(ask(sql, "COMMIT"), "");
+        if (row[0].integer % 500 == 0)
+            CHECK_STR(ask(sql, "INSERT INTO u VALUES (1); CREATE TABLE IF NOT EXISTS v(a INT)"),
+                      "");
+    }
+    CHECK_EQ(sum, 3000 * 3001 / 2);
+    CHECK_STR(ask(sql, "SELECT count(*) FROM u"), "6");
+    finish();
+}
+
+static void
+statements_run_in_the_programs_transaction(void)
+{
+    kiln_txn *txn;
+
+    start(NULL);
+    REQUIRE_EQ(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_OK);
+    CHECK_EQ(kiln_sql_use(sql, txn), KILN_OK);
+    CHECK_STR(ask(sql, "CREATE TABLE t(id INTEGER PRIMARY KEY); INSERT INTO t VALUES (NULL)"), "");
+    json_add(txn, "t", "{\"id\":7}");
+    CHECK_HAS(ask(sql, "INSERT INTO t VALUES (2), (7)"), "EXISTS");
+    CHECK_HAS(ask(sql, "INSERT OR ROLLBACK INTO t VALUES (3), (7)"), "EXISTS");
+    CHECK_HAS(ask(sql, "COMMIT"), "STATE");
+    CHECK_STR(ask(sql, "SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; INSERT INTO t VALUES (NULL)"),
+              "");
+    CHECK_EQ(kiln_sql_use(sql, NULL), KILN_OK);
+    CHECK_HAS(ask(sql, "SELECT * FROM t"), "no such table");
+    CHECK_EQ(kiln_txn_commit(txn), KILN_OK);
+    CHECK_STR(ask(sql, "SELECT * FROM t"), "1;7;8");
+    REQUIRE_EQ(kiln_txn_begin(db, KILN_READ, &txn), KILN_OK);
+    CHECK_STR(ask(sql, "DELETE FROM t; BEGIN"), "");
+    CHECK_EQ(kiln_sql_use(sql, txn), KILN_STATE);
+    CHECK_STR(ask(sql, "COMMIT"), "");
+    CHECK_EQ(kiln_sql_use(sql, txn), KILN_OK);
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t"), "3");
+    CHECK_HAS(ask(sql, "DELETE FROM t"), "READONLY");
+    CHECK_EQ(kiln_sql_use(sql, NULL), KILN_OK);
+    kiln_txn_abort(txn);
+    finish();
+}
+
+static void
+secondary_and_read_only_sessions(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_SECONDARY};
+    kiln_db *secondary;
+    kiln_sql *reader;
+
+    start(test_path("db"));
+    CHECK_STR(ask(sql, "CREATE TABLE t(a INT); INSERT INTO t VALUES (1)"), "");
+    CHECK_EQ(kiln_checkpoint(db), KILN_OK);
+    REQUIRE_EQ(kiln_open(test_path("db"), &options, &secondary), KILN_OK);
+    REQUIRE_EQ(kiln_sql_open(secondary, NULL, &reader), KILN_OK);
+    CHECK_STR(ask(reader, "SELECT * FROM t"), "1");
+    CHECK_HAS(ask(reader, "DELETE FROM t"), "READONLY");
+    CHECK_STR(ask(sql, "ALTER TABLE t ADD b INT DEFAULT 2"), "");
+    CHECK_EQ(kiln_checkpoint(db), KILN_OK);
+    CHECK_STR(ask(reader, "SELECT kiln_refresh(); SELECT * FROM t"), "1;1|2");
+    kiln_sql_close(reader);
+    CHECK_EQ(kiln_close(secondary), KILN_OK);
+    reader = session_open((kiln_sql_options){.flags = KILN_SQL_READONLY});
+    CHECK_HAS(ask(reader, "DROP TABLE t"), "READONLY");
+    CHECK_HAS(ask(reader, "UPDATE t SET a = 2"), "READONLY");
+    CHECK_HAS(ask(reader, "BEGIN IMMEDIATE"), "READONLY");
+    CHECK_STR(ask(reader, "BEGIN; SELECT a FROM t"), "1");
+    kiln_sql_close(reader);
+    finish();
+}
+
+static void
+a_field_that_the_sample_misses_is_found(void)
+{
+    kiln_txn *txn;
+
+    start(NULL);
+    REQUIRE_EQ(kiln_txn_begin(db, KILN_WRITE, &txn), KILN_OK);
+    for (int i = 1; i <= 20000; i++)
+        json_add(txn, "t", i == 300 ? "{\"a\":[2,3],\"rare\":5}" : "{\"a\":1}");
+    CHECK_EQ(kiln_txn_commit(txn), KILN_OK);
+    CHECK_STR(ask(sql, "SELECT * FROM t WHERE a > 1"), "2");
+    CHECK_STR(ask(sql, "SELECT * FROM t WHERE a = 3"), "");
+    CHECK_STR(ask(sql, "SELECT * FROM t WHERE rare = 5"), "[2,3]|5");
+    finish();
+}
+
+static int
+count_or_interrupt(void *calls, uint64_t done, uint64_t total)
+{
+    CHECK(done <= total);
+    if (++*(int *)calls == 0)
+        kiln_sql_interrupt(sql);
+    return 0;
+}
+
+/* Progress is reported in proportion to the work, so it shows a quadratic join without a clock. */
+static void
+joins_without_an_index_are_not_quadratic(void)
+{
+    static const char *const joins[] = {
+        "SELECT count(*) FROM a JOIN b ON a.n = b.n",
+        "SELECT count(b.n) FROM a LEFT JOIN b USING (s)",
+        "SELECT count(*) FROM a CROSS JOIN b ON b.s = a.n",
+        "SELECT count(*) FROM a JOIN b ON b.s = a.s COLLATE NOCASE",
+        "SELECT count(*) FROM a CROSS JOIN b ON b.n = a.n AND b.one = 1",
+        "SELECT count(*) FROM a WHERE EXISTS (SELECT 1 FROM b WHERE b.n IS a.n)",
+        "SELECT count(*) FROM a, b, a c WHERE a.n = b.n AND b.s = c.s"};
+    int calls = 0;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE a(n INT, s TEXT, one INT);" NUMBERS(
+                           10000) "INSERT INTO a SELECT i, i, 1 FROM n;"
+                                  "CREATE TABLE b AS SELECT * FROM a; CREATE INDEX i ON b(one)"),
+              "");
+    kiln_sql *counted = session_open(
+        (kiln_sql_options){.progress = count_or_interrupt, .progress_context = &calls});
+    for (size_t i = 0; i < sizeof(joins) / sizeof(*joins); i++) {
+        calls = 0;
+        CHECK_STR(ask(counted, joins[i]), "10000");
+        CHECK_MSG(calls > 0 && calls < 300, "%s: %d calls", joins[i], calls);
+    }
+    kiln_sql_close(counted);
+    finish();
+}
+
+static void
+limits_and_interrupts(void)
+{
+    static const char endless[] = NUMBERS(1e18) "INSERT INTO t SELECT i FROM n WHERE i < 9";
+    kiln_sql_statement *statement;
+    int calls = -3;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE t(a INT)"), "");
+    kiln_sql_close(sql);
+    sql = session_open(
+        (kiln_sql_options){.progress = count_or_interrupt, .progress_context = &calls});
+    CHECK_STR(ask(sql, endless), "CANCELED: the statement was interrupted");
+    kiln_sql *timed =
+        session_open((kiln_sql_options){.flags = KILN_SQL_UNTRUSTED, .time_ms_max = 20});
+    CHECK_STR(ask(timed, endless), "TIMEOUT: the statement exceeded the time limit of 20 ms");
+    CHECK_STR(ask(sql, "SELECT count(*) FROM t"), "0");
+    static char text[2 << 20] = "SELECT ";
+    memset(text + 7, '(', sizeof(text) - 7);
+    CHECK_EQ(kiln_sql_prepare(timed, text, sizeof(text), NULL, &statement), KILN_TOOBIG);
+    CHECK_HAS(kiln_sql_error(timed), "limit of 1048576 bytes");
+    CHECK_EQ(kiln_sql_prepare(timed, text, 100000, NULL, &statement), KILN_TOOBIG);
+    kiln_sql_heap_limit(8 << 20);
+    CHECK_HAS(ask(sql, "SELECT randomblob(20e6)"), "NOMEM");
+    kiln_sql_heap_limit(0);
+    kiln_sql_close(timed);
+    CHECK_EQ(kiln_sql_open(db, &(kiln_sql_options){0}, &timed), KILN_INVALID);
+    CHECK_HAS(kiln_sql_error(NULL), "size is not set");
+    finish();
+}
+
+static void
+the_programs_own_connection(void)
+{
+    sqlite3 *sqlite;
+
+    start(NULL);
+    REQUIRE_EQ(sqlite3_open(":memory:", &sqlite), SQLITE_OK);
+    CHECK_EQ(kiln_sql_attach(sqlite, db, NULL, NULL), KILN_OK);
+    CHECK_EQ(sqlite3_exec(sqlite,
+                          "CREATE TABLE native(a); INSERT INTO native VALUES (4);"
+                          "SELECT kiln_ddl('CREATE TABLE t(a INT)');"
+                          "BEGIN; SELECT kiln_ddl('DROP TABLE t'); ROLLBACK;"
+                          "INSERT INTO t SELECT a FROM native; BEGIN; DELETE FROM t",
+                          NULL, NULL, NULL),
+             SQLITE_OK);
+    CHECK_EQ(sqlite3_close(sqlite), SQLITE_OK);
+    CHECK_STR(ask(sql, "SELECT * FROM t"), "4");
+    finish();
+}
+
+TEST_MAIN("sql", TEST(scripts_give_their_results), TEST(parameters_and_batches),
+          TEST(select_stays_open_across_commits), TEST(statements_run_in_the_programs_transaction),
+          TEST(secondary_and_read_only_sessions), TEST(a_field_that_the_sample_misses_is_found),
+          TEST(joins_without_an_index_are_not_quadratic), TEST(limits_and_interrupts),
+          TEST(the_programs_own_connection))
