@@ -300,7 +300,7 @@ node_start(kiln_node *owner, const char *path)
 {
     const kiln_node_options *given = &owner->options;
     struct host_options options = {
-        .owner = {owner, owner_turn, owner_stop_reason, owner_lead},
+        .owner = {owner, owner_turn, owner_stop_reason, owner_lead, NULL},
         .log = &owner->log,
         .bell = owner->bell,
         .dir = path,

@@ -24,6 +24,7 @@ struct host_owner {
     const char *(*stop_reason)(void *context); /* not NULL: a graceful stop begins */
     /* databases_options.lead; may be NULL. */
     void (*lead)(void *context, const char *name, const struct node_leadership *leadership);
+    bool (*busy)(void *context); /* a graceful stop must wait for its clients; may be NULL */
 };
 
 /* Texts are borrowed until host_start returns. */

@@ -34,12 +34,13 @@ phase_enter(struct host *host, enum host_phase phase, uint64_t end_ms)
 static bool
 phase_advance(struct host *host, uint64_t now_ms)
 {
+    const struct host_owner *owner = &host->options.owner;
     enum host_phase before = host->phase;
 
     if (node_failure(host->node) != NULL) {
         phase_enter(host, HOST_STOPPED, 0);
     } else if (before == HOST_SERVING) {
-        const char *reason = host->options.owner.stop_reason(host->options.owner.context);
+        const char *reason = owner->stop_reason(owner->context);
 
         if (reason != NULL) {
             ftk_log(host->options.log, FTK_LOG_INFO, "stopping: %s", reason);
@@ -48,9 +49,10 @@ phase_advance(struct host *host, uint64_t now_ms)
             phase_enter(host, HOST_RETIRING,
                         now_ms + RETIRE_ELECTIONS * host->options.node.election_ms);
         }
-    } else if (node_is_idle(host->node)) {
+    } else if (node_is_idle(host->node) && (owner->busy == NULL || !owner->busy(owner->context))) {
         phase_enter(host, HOST_STOPPED, 0);
-    } else if (now_ms >= host->phase_end_ms && before == HOST_RETIRING) {
+    } else if (before == HOST_RETIRING &&
+               (now_ms >= host->phase_end_ms || node_is_idle(host->node))) {
         kilnd_net_mute_clients(host->net);
         phase_enter(host, HOST_DRAINING, now_ms + DRAIN_MS);
     } else if (now_ms >= host->phase_end_ms) {

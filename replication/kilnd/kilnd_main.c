@@ -86,6 +86,12 @@ turn(void *context)
     return server_turn(kilnd->server);
 }
 
+static bool
+busy(void *context)
+{
+    return server_is_busy(((struct kilnd *)context)->server);
+}
+
 static const char *
 stop_reason(void *context)
 {
@@ -140,7 +146,7 @@ static ftk_status
 host_begin(struct kilnd *kilnd)
 {
     struct host_options options = {
-        .owner = {.context = kilnd, .turn = turn, .stop_reason = stop_reason},
+        .owner = {.context = kilnd, .turn = turn, .stop_reason = stop_reason, .busy = busy},
         .log = &kilnd->log,
         .bell = kilnd->bell,
         .dir = text(kilnd, KILND_DIR),

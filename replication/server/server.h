@@ -83,6 +83,9 @@ void session_ended(struct session *session, bool failed);
 void session_upstream_receive(struct session *session, struct ftk_span bytes);
 void session_upstream_ended(struct session *session);
 
+/* Some call awaits its reply.  The node may be idle all the same, if the call was forwarded. */
+bool server_is_busy(const struct server *server);
+
 /* Returns the time (now_ms) at which it is to be called again, if nothing happens before. */
 uint64_t server_turn(struct server *server);
 

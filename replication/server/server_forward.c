@@ -60,6 +60,12 @@ server__forwards(const struct session *session)
            node_failure(server->options.node) == NULL;
 }
 
+bool
+server_is_busy(const struct server *server)
+{
+    return server->under_way > 0;
+}
+
 size_t
 server__forward_bytes(const struct session *session)
 {

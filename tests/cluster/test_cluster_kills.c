@@ -115,7 +115,7 @@ woken_leader_answers_no_stale_read(void)
 static void
 graceful_stops_leave_no_outcome_unknown(void)
 {
-    static const char *const options[] = {"--election", "3s", NULL};
+    static const char *const options[] = {"--election", "3s", "--forward", "yes", NULL};
     struct traffic_findings findings;
 
     rig_open(options);
