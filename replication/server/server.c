@@ -479,7 +479,7 @@ trim_scratch(struct ftk_buffer *buffer)
 uint64_t
 server_turn(struct server *server)
 {
-    uint64_t due_ms;
+    uint64_t due_ms, runs_due_ms;
 
     server->now_ms = server->options.host.now_ms(server->options.host.context);
     ready_all(server, &server->retrying);
@@ -491,7 +491,7 @@ server_turn(struct server *server)
     due_ms = turn_node(server);
     pass_of_output(server);
     evict(server);
-    server__batches_start(server);
+    runs_due_ms = server__batches_start(server);
     server__streams_turn(server);
     server__drops_submit(server);
     if (server->submitted)
@@ -507,7 +507,7 @@ server_turn(struct server *server)
     if ((!link_is_alone(&server->retrying) || server->drops.size > 0) &&
         server->now_ms + RETRY_MS < due_ms)
         due_ms = server->now_ms + RETRY_MS;
-    return due_ms;
+    return runs_due_ms < due_ms ? runs_due_ms : due_ms;
 }
 
 /* ---- life ---- */

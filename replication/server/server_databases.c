@@ -5,8 +5,9 @@
  * A batch is a call that runs alone in its session.  A linearizable read first passes the node's
  * read barrier.  Then a thread of the host runs the transaction and writes the reply.
  *
- * Writing batches wait in their database's queue.  At the end of a pass they leave it as one *run*:
- * one job, one transaction and one commit.
+ * Writing batches wait in their database's queue, and leave it as a *run*: one job, one transaction
+ * and one commit.  After a run, the queue *gathers*: it waits briefly for the clients just
+ * answered.  Otherwise a few busy clients would form two groups that wait for each other's syncs.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,7 +21,11 @@ enum {
     CHANGE_MS = 30000,          /* for a change of the catalog */
     AFTER_MS = 1000,            /* that a read waits for the commit of its token */
     ASK_MS = 50,                /* between proposals of that change */
-    RUNS_MAX = 2,               /* per database: one executes while the other waits for a quorum */
+    RUNS_MAX = 4,               /* in flight, per database */
+    RUN_BATCHES_AIM = 16,       /* so many are worth a commit of their own */
+    RUN_WAIT_MS = 2,            /* for more batches */
+    RUN_SKIPS_MAX = 255,        /* runs that do not wait, after waits that were in vain */
+    QUEUE_IDLE_MS = 1000,       /* until an empty queue is forgotten */
     RUN_BYTES_AIM = 1 << 20,    /* of the batches of a run */
 };
 
@@ -37,9 +42,11 @@ struct hosted {
     struct ftk_span arguments[];
 };
 
-/* It is in server.batch_queues while it has batches or runs. */
 struct batch_queue {
     uint32_t group, runs;
+    size_t count, expected;  /* batches that it has; that it gathers */
+    uint32_t skips, backoff; /* runs left that do not gather; how many after the next vain wait */
+    uint64_t due_ms;         /* until then it may hold batches back */
     struct batch *first, *last;
 };
 
@@ -330,24 +337,36 @@ hosted_end(struct call *call)
 
 /* Batches that have not run return to the front of the queue. */
 static void
+run_end(struct server *server, struct hosted *hosted)
+{
+    struct batch_queue *queue = queue_find(server, hosted->call->request.group);
+    struct batch *last = NULL;
+    size_t count = 0;
+
+    for (struct batch *batch = &hosted->batch; batch != hosted->rest; batch = batch->next)
+        count++;
+    for (struct batch *batch = hosted->rest; batch != NULL; batch = batch->next, queue->count++)
+        last = batch;
+    if (last != NULL) {
+        queue->last = queue->first != NULL ? queue->last : last;
+        last->next = queue->first;
+        queue->first = hosted->rest;
+    }
+    if (--queue->runs > 0)
+        return;
+    queue->expected = queue->skips > 0 ? 0 : queue->count + count;
+    queue->skips -= queue->skips > 0;
+    queue->due_ms = server->options.host.now_ms(server->options.host.context) + RUN_WAIT_MS;
+}
+
+static void
 hosted_done(struct node_job *job)
 {
     struct hosted *hosted = (struct hosted *)(void *)job;
-    struct batch *rest = hosted->rest, *last = rest;
+    struct batch *rest = hosted->rest;
 
-    if (hosted->batch.writes) {
-        struct call *call = hosted->call;
-        struct batch_queue *queue = queue_find(call->session->server, call->request.group);
-
-        queue->runs--;
-        while (last != NULL && last->next != NULL)
-            last = last->next;
-        if (last != NULL) {
-            queue->last = queue->first != NULL ? queue->last : last;
-            last->next = queue->first;
-            queue->first = rest;
-        }
-    }
+    if (hosted->batch.writes)
+        run_end(hosted->call->session->server, hosted);
     for (struct batch *batch = &hosted->batch, *next; batch != rest; batch = next) {
         next = batch->next;
         hosted_end(hosted_of(batch)->call);
@@ -390,35 +409,62 @@ queue_add(struct server *server, struct hosted *hosted)
     }
     *(queue->first != NULL ? &queue->last->next : &queue->first) = &hosted->batch;
     queue->last = &hosted->batch;
+    queue->count++;
+}
+
+/* Two full runs overlap: one executes while the other waits for a quorum.  More are in flight only
+ * if commits are slow, as over a long link. */
+static bool
+run_is_due(const struct batch_queue *queue, uint64_t now_ms)
+{
+    if (queue->first == NULL || queue->runs == RUNS_MAX)
+        return false;
+    return now_ms >= queue->due_ms || (queue->runs < 2 && queue->count >= RUN_BATCHES_AIM) ||
+           (queue->runs == 0 && queue->count >= queue->expected);
 }
 
 static void
-run_start(struct batch_queue *queue)
+run_start(struct batch_queue *queue, uint64_t now_ms)
 {
     struct batch *first = queue->first, *last = first;
 
-    for (size_t bytes = 0; last->next != NULL; last = last->next)
+    if (queue->runs == 0 && queue->expected > 1) {
+        bool vain = queue->count < queue->expected && queue->count < RUN_BATCHES_AIM;
+
+        queue->backoff = vain ? (2 * queue->backoff + 1) & RUN_SKIPS_MAX : queue->backoff / 2;
+        queue->skips = vain ? queue->backoff : 0;
+    }
+    queue->count--;
+    for (size_t bytes = 0; last->next != NULL; last = last->next, queue->count--)
         if ((bytes += hosted_of(last)->call->bytes.size) >= RUN_BYTES_AIM)
             break;
     queue->first = last->next;
     last->next = NULL;
     queue->runs++;
+    queue->due_ms = now_ms + RUN_WAIT_MS;
     hosted_start(hosted_of(first)->call);
 }
 
-void
+uint64_t
 server__batches_start(struct server *server)
 {
     struct batch_queue *queues = (void *)server->batch_queues.bytes;
     size_t count = server->batch_queues.size / sizeof(*queues);
+    uint64_t due_ms = UINT64_MAX;
 
     for (size_t i = count; i-- > 0;) {
-        while (queues[i].first != NULL && queues[i].runs < RUNS_MAX)
-            run_start(&queues[i]);
-        if (queues[i].runs == 0)
-            queues[i] = queues[--count];
+        struct batch_queue *queue = &queues[i];
+
+        while (run_is_due(queue, server->now_ms))
+            run_start(queue, server->now_ms);
+        if (queue->first != NULL && queue->runs < RUNS_MAX && queue->due_ms < due_ms)
+            due_ms = queue->due_ms;
+        if (queue->first == NULL && queue->runs == 0 &&
+            server->now_ms >= queue->due_ms + QUEUE_IDLE_MS)
+            *queue = queues[--count];
     }
     server->batch_queues.size = count * sizeof(*queues);
+    return due_ms;
 }
 
 static void

@@ -485,7 +485,8 @@ bool server__leads_catalog(struct command *command);
 uint32_t server__database_group(struct command *command, size_t n);
 /* May this node serve the session's request?  If not, the error is written. */
 bool server__database_serves(struct command *command, uint32_t group, bool writes);
-void server__batches_start(struct server *server); /* the writing batches that have gathered */
+/* Start the runs that are due.  Returns when the next one is, or UINT64_MAX. */
+uint64_t server__batches_start(struct server *server);
 
 /* server_shell.c */
 void server__shell_input(struct command *command);
