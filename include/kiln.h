@@ -373,6 +373,22 @@ KILN_API kiln_status kiln_warm(kiln_db *db, uint64_t bytes,
                                void *context);
 
 /*
+ * Merge the layers of every collection, so that each is a single tree again.
+ *
+ * A collection gets layers while it takes scattered writes beyond the cache.  They are merged in
+ * the background, and settle by themselves once it is idle.  This call does that now, for the
+ * commits made so far.  Others may read and write meanwhile; the caller must have no write
+ * transaction open.  The contents do not change, and a crash loses nothing.
+ *
+ * progress may be NULL.  It gets approximate bytes, and returns nonzero to cancel.
+ * errors: KILN_READONLY, KILN_CANCELED, KILN_TIMEOUT (options.txn_timeout_ms), KILN_NOMEM,
+ * KILN_NOSPACE, KILN_IO, KILN_CORRUPT, KILN_FAILED.  What was merged before an error stays merged.
+ */
+KILN_API kiln_status kiln_settle(kiln_db *db,
+                                 int (*progress)(void *context, uint64_t done, uint64_t total),
+                                 void *context);
+
+/*
  * Give the free space of data.kdb back to the file system: all leaves are read and sparse ones are
  * filled, what lies at the end of the file is moved to the front, checkpoints are written, and the
  * file is cut.  Contents do not change, nothing is logged, and a crash at any moment loses nothing.
@@ -505,7 +521,7 @@ KILN_API kiln_status kiln_txn_applied(kiln_txn *txn, uint64_t *index_out);
  * KILN_NOTFOUND.  One exception: numbers that only aborted transactions took are forgotten when the
  * process is killed before the next checkpoint (kiln_close writes one).
  * So KILN_NOTFOUND of a get, a delete or a cursor's move also comes of a collection that is gone.
- * kiln_coll_count tells which it was, at the cost of a get or less: it is KILN_NOTFOUND only for
+ * kiln_cursor_open and kiln_coll_count tell which it was: they return KILN_NOTFOUND only for
  * one that is gone.  There is no need to ask about a collection that this transaction has opened or
  * counted, unless it has dropped one, rolled back or been renewed since.
  * Records and indexes are kept in collections without a name for programs: whoever has the number
@@ -631,7 +647,9 @@ KILN_API kiln_status kiln_value_write(kiln_txn *txn, kiln_coll coll, const void 
 
 /* Number of keys (exact) in a collection, and an estimate of those in [low, high); NULL data: open
  * end.  It looks at the pages where the range begins and ends, and takes those between for as full:
- * over items of very different sizes it can be wrong by as much as these. */
+ * over items of very different sizes it can be wrong by as much as these.
+ * While a collection has layers (kiln_settle), the count may read all its keys, once in a
+ * transaction.  The estimate stays cheap. */
 KILN_API kiln_status kiln_coll_count(kiln_txn *txn, kiln_coll coll, uint64_t *count_out);
 KILN_API kiln_status kiln_range_estimate(kiln_txn *txn, kiln_coll coll, kiln_slice low,
                                          kiln_slice high, uint64_t *count_out);

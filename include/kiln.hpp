@@ -768,6 +768,13 @@ public:
         detail::Callback callback(progress);
         return callback.finish(kiln_compact(raw(), decltype(callback)::call, &callback));
     }
+    // The same for kiln_settle.
+    template <class Progress = detail::NoProgress>
+    bool settle(Progress progress = {}) const
+    {
+        detail::Callback callback(progress);
+        return callback.finish(kiln_settle(raw(), decltype(callback)::call, &callback));
+    }
     // To a new file.  Returns its manifest, or nothing if progress has canceled it.
     template <class Progress = detail::NoProgress>
     std::optional<kiln_backup_info> backup(const std::string &path, BackupOptions options = {},

@@ -73,7 +73,7 @@ const declarations = {
         pages_pending in_place_changes in_place_returns recovered_txns recovered_ops recovery_ns
         heap_bytes cache_ahead cache_ahead_used stalls[80] recovery_estimate_ns cache_hits
         checkpoint_wall_ns checkpoints_held checkpoint_held_txn_id checkpoint_has_all commits_full
-        archive_waiting archive_failures`,
+        archive_waiting archive_failures layers merges merged_bytes`,
     kiln_event: 'u64 size u32 kind status ptr text name',
     kiln_restore_options: `u64 size u32 flags target u64 target_value ptr paths u64 count
         ptr read progress context i32 descriptor`,

@@ -9,6 +9,7 @@
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/recovery/early.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 kiln_status
@@ -294,8 +295,8 @@ kiln_coll_count(kiln_txn *txn, kiln_coll coll, uint64_t *count_out)
     struct tree *tree;
     ftk_status rc = txn_tree(txn, coll, &tree);
 
-    *count_out = rc == FTK_OK ? tree->keys : 0;
-    return txn_answer(txn, rc);
+    *count_out = 0;
+    return txn_answer(txn, rc == FTK_OK ? tree_keys(txn, tree, count_out) : rc);
 }
 
 kiln_status
@@ -308,7 +309,7 @@ kiln_range_estimate(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice hi
     *count_out = 0;
     FTK_TRY(txn_tree(txn, coll, &tree));
     rc = tree_range_estimate(txn, tree, low, high, count_out);
-    FTK_ASSERT(*count_out <= tree->keys);
+    FTK_ASSERT(*count_out <= tree->keys || tree->layers != NULL);
 out:
     return txn_answer(txn, rc);
 }

@@ -137,14 +137,15 @@ catalog_look(struct walk *walk, uint64_t page, struct node leaf)
         uint8_t key[NODE_KEY_BUFFER];
         struct node_entry entry;
         node_entry(leaf, pos, &entry);
-        if (node_key(leaf, pos, key) == 0 || key[0] != 'c')
-            continue;
-        if (entry.large || entry.value_size <= CATALOG_NAME)
+        uint32_t trees = node_key(leaf, pos, key) == 0 ? 0 : catalog_row_trees(key[0]);
+        if (trees > 0 && (entry.large || entry.value_size <= trees * CATALOG_NAME))
             return damaged(walk, page, "has a malformed catalog entry");
-        uint32_t height = entry.value[CATALOG_HEIGHT];
-        if (height > 0)
-            rc = ref_note(walk, page_ref_get(entry.value + CATALOG_ROOT), height - 1,
-                          height > 1 ? walk->roots : walk->leaves);
+        for (const uint8_t *head = entry.value; trees-- > 0 && rc == FTK_OK; head += CATALOG_NAME) {
+            uint32_t height = head[CATALOG_HEIGHT];
+            if (height > 0)
+                rc = ref_note(walk, page_ref_get(head + CATALOG_ROOT), height - 1,
+                              height > 1 ? walk->roots : walk->leaves);
+        }
     }
     return rc;
 }

@@ -8,6 +8,7 @@
 
 #include "engine/db/coll.h"
 #include "engine/db/early_hooks.h"
+#include "engine/db/layer_rows.h"
 #include "engine/db/trees.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor.h"
@@ -22,22 +23,26 @@ number_key(kiln_coll coll, uint8_t key[5])
     ftk_put_be32(key + 1, coll);
 }
 
+/* The caller releases tree->layers. */
 static ftk_status
 tree_decode(kiln_txn *txn, kiln_coll coll, const uint8_t *entry, uint32_t size, struct tree *tree)
 {
-    if (size <= CATALOG_NAME || (entry[CATALOG_FLAGS] & ~CATALOG_FLAGS_KNOWN) != 0 ||
+    if (size <= CATALOG_NAME ||
+        (entry[CATALOG_FLAGS] & ~(CATALOG_FLAGS_KNOWN | CATALOG_LAYERED)) != 0 ||
+        ((entry[CATALOG_FLAGS] & CATALOG_LAYERED) != 0 && entry[CATALOG_HEIGHT] != 0) ||
         entry[CATALOG_HEIGHT] > TREE_HEIGHT_MAX ||
         (entry[CATALOG_HEIGHT] == 0) != page_ref_is_none(page_ref_get(entry + CATALOG_ROOT)) ||
         (entry[CATALOG_HEIGHT] == 0 && ftk_get_le64(entry + CATALOG_KEYS) != 0) ||
         page_ref_id(page_ref_get(entry + CATALOG_ROOT)) >= txn->fast->pages_max)
         return FTK_FAIL(FTK_CORRUPT, "catalog entry of collection %u is malformed", coll);
     *tree = (struct tree){.id = coll,
-                          .flags = entry[CATALOG_FLAGS],
+                          .flags = entry[CATALOG_FLAGS] & CATALOG_FLAGS_KNOWN,
                           .reserved = entry[CATALOG_NAME] == COLL_RESERVED_NAME_BYTE,
                           .height = entry[CATALOG_HEIGHT],
                           .root = page_ref_get(entry + CATALOG_ROOT),
                           .keys = ftk_get_le64(entry + CATALOG_KEYS)};
-    return FTK_OK;
+    return FTK_UNLIKELY(entry[CATALOG_FLAGS] & CATALOG_LAYERED) ? layer_rows_read(txn, tree)
+                                                                : FTK_OK;
 }
 
 /* A get in the catalog; the value is copied out. */
@@ -95,6 +100,7 @@ tree_renew(kiln_txn *txn, struct tree *tree)
 
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
+    layers_release(txn, tree->layers);
     *tree = fresh;
     tree->changes = changes;
     return FTK_OK;
@@ -165,7 +171,7 @@ entry_encode(const struct tree *tree, const void *name, size_t name_size, uint8_
     FTK_ASSERT(name_size <= KILN_COLLECTION_NAME_MAX && !tree->dropped);
     page_ref_put(entry + CATALOG_ROOT, tree->root);
     entry[CATALOG_HEIGHT] = tree->height;
-    entry[CATALOG_FLAGS] = tree->flags;
+    entry[CATALOG_FLAGS] = tree->flags | (tree->layers != NULL ? CATALOG_LAYERED : 0);
     ftk_put_le64(entry + CATALOG_KEYS, tree->keys);
     memcpy(entry + CATALOG_NAME, name, name_size);
     return CATALOG_NAME + (uint32_t)name_size;
@@ -291,9 +297,12 @@ coll_open_internal(kiln_txn *txn, const void *name, size_t name_size, uint32_t f
 bool
 coll_entries_due(const kiln_txn *txn)
 {
-    for (size_t i = 0; i < txn->tree_count; i++)
-        if (txn->trees[i]->dirty && !txn->trees[i]->dropped)
+    for (size_t i = 0; i < txn->tree_count; i++) {
+        const struct tree *tree = txn->trees[i];
+        if ((tree->dirty && !tree->dropped) ||
+            (tree->layers != NULL && layer_rows_due(tree->layers)))
             return true;
+    }
     return false;
 }
 
@@ -317,6 +326,27 @@ dirty_next(kiln_txn *txn, size_t *at, uint8_t head[CATALOG_NAME])
     return tree;
 }
 
+/* In the order of opening, because a dropped collection's number may have been used again. */
+static ftk_status
+layers_write(kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < txn->tree_count && rc == FTK_OK; i++) {
+        struct tree *tree = txn->trees[i];
+        bool due = tree->layer_rows > 0;
+
+        if (tree->layers != NULL) {
+            txn_window_hold(txn);
+            due = tree->dirty || layer_rows_due(tree->layers);
+            txn_window_let(txn);
+        }
+        if (due)
+            rc = layer_rows_write(txn, tree);
+    }
+    return rc;
+}
+
 ftk_status
 coll_write_entries(kiln_txn *txn)
 {
@@ -325,6 +355,9 @@ coll_write_entries(kiln_txn *txn)
     ftk_status rc;
 
     FTK_ASSERT(txn->write && txn->writer.savepoint_count == 0); /* no rollback takes `dirty` back */
+    rc = layers_write(txn);
+    if (rc != FTK_OK)
+        return rc;
     for (size_t i = 0; (tree = dirty_next(txn, &i, head)) != NULL; i++) {
         number_key(tree->id, key);
         rc = tree_overwrite(txn, &txn->catalog, key, sizeof(key), head, sizeof(head));
@@ -355,13 +388,15 @@ coll_each(kiln_txn *txn,
         if (key.size != 5 || *(const uint8_t *)key.data != 'c')
             break;
         kiln_coll coll = ftk_get_be32((const uint8_t *)key.data + 1);
-        FTK_TRY(tree_decode(txn, coll, value.data, (uint32_t)value.size, &tree));
         open = trees_find(txn, coll);
         if (open != NULL && open->renewal != txn->reader.renewals)
             FTK_TRY(tree_renew(txn, open));
+        FTK_TRY(tree_decode(txn, coll, value.data, (uint32_t)value.size, &tree));
         if (open == NULL || !open->dropped)
-            FTK_TRY(each(context, coll, open != NULL ? open : &tree,
-                         (const uint8_t *)value.data + CATALOG_NAME, value.size - CATALOG_NAME));
+            rc = each(context, coll, open != NULL ? open : &tree,
+                      (const uint8_t *)value.data + CATALOG_NAME, value.size - CATALOG_NAME);
+        layers_release(txn, tree.layers);
+        FTK_TRY(rc);
         rc = cursor_next(cursor);
     }
     if (rc == FTK_NOTFOUND)

@@ -178,8 +178,12 @@ kiln_status
 extension_put_many(kiln_txn *txn, kiln_coll coll, struct extension_batch *batch)
 {
     struct logged_batch logged = {batch->keys, batch->values, batch->count, batch->flags};
+    kiln_status rc;
 
-    return put_many(txn, coll, &logged, EXTENSION, &batch->done);
+    txn->writer.read_back = batch->read_back;
+    rc = put_many(txn, coll, &logged, EXTENSION, &batch->done);
+    txn->writer.read_back = false;
+    return rc;
 }
 
 static kiln_status

@@ -4,6 +4,7 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/tree/layers_scan.h"
 #include "engine/txn/txn_state.h"
 
 struct extension_txn
@@ -125,7 +126,8 @@ bool
 extension_cursor_placed(const kiln_cursor *cursor)
 {
     cursor = cursor_resolve(cursor);
-    return cursor->positioned && cursor->pinned != 0;
+    return cursor->positioned &&
+           (cursor->pinned != 0 || (cursor->scan != NULL && cursor->scan->placed));
 }
 
 ftk_status

@@ -4,6 +4,7 @@
 
 #include "engine/db/recovery_time.h"
 #include "engine/db/txn.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 static void
@@ -102,6 +103,16 @@ stat_txns(kiln_db *db, kiln_stat *stat)
 }
 
 static void
+stat_layers(const kiln_db *db, kiln_stat *stat)
+{
+    const int64_t layers = atomic_load(&db->merger.layers);
+
+    stat->layers = layers > 0 ? (uint64_t)layers : 0;
+    stat->merges = atomic_load(&db->merger.merges);
+    stat->merged_bytes = atomic_load(&db->merger.merged_bytes);
+}
+
+static void
 stat_stalls(const kiln_db *db, kiln_stat *stat)
 {
     for (size_t i = 0; i < FTK_STALL_COUNT; i++) {
@@ -139,6 +150,7 @@ kiln_stat_get(kiln_db *db, kiln_stat *stat_inout)
     stat_log(db, &stat);
     stat_txns(db, &stat);
     stat_stalls(db, &stat);
+    stat_layers(db, &stat);
     stat.heap_bytes = ftk_mem_bytes();
     stat.size = size < sizeof(stat) ? size : sizeof(stat);
     memcpy(stat_inout, &stat, stat.size);
@@ -151,6 +163,7 @@ kiln_stat_get(kiln_db *db, kiln_stat *stat_inout)
 struct shape {
     kiln_txn *txn;
     kiln_coll_stat *stat;
+    bool has_pairs; /* the tree is neither a filter nor one of deleted keys */
 };
 
 static ftk_status
@@ -182,7 +195,8 @@ shape_page(void *context, struct page_ref ref, uint32_t level)
         stat->inner_pages++;
     else
         stat->leaf_pages++;
-    for (uint32_t i = 0; rc == FTK_OK && level == 0 && i < node_count(node.page); i++) {
+    for (uint32_t i = 0;
+         rc == FTK_OK && level == 0 && shape->has_pairs && i < node_count(node.page); i++) {
         node_entry(node, i, &entry);
         stat->key_bytes += node_prefix_bytes(node.page) + entry.suffix_size;
         stat->value_bytes += entry.large ? value_ref_size(entry.value) : entry.value_size;
@@ -198,7 +212,8 @@ kiln_coll_stat_get(kiln_txn *txn, kiln_coll coll, kiln_coll_stat *stat_inout)
 {
     size_t size = stat_inout->size;
     kiln_coll_stat stat = {.size = sizeof(stat)};
-    struct shape shape = {txn, &stat};
+    struct shape shape = {txn, &stat, true};
+    const struct tree *part;
     struct tree *tree;
     ftk_status rc;
 
@@ -208,10 +223,13 @@ kiln_coll_stat_get(kiln_txn *txn, kiln_coll coll, kiln_coll_stat *stat_inout)
     FTK_TRY(in_place_end(txn));
     FTK_TRY(window_settle_all(txn));
     FTK_TRY(txn_tree(txn, coll, &tree));
-    stat.keys = tree->keys;
-    stat.height = tree->height;
-    if (!page_ref_is_none(tree->root))
-        FTK_TRY(tree_each_page(txn, tree->root, tree->height - 1u, shape_page, &shape));
+    FTK_TRY(tree_keys(txn, tree, &stat.keys));
+    for (uint32_t i = 0; (part = tree_part(tree, i)) != NULL; i++) {
+        shape.has_pairs = i % LAYER_TREES == LAYER_PUTS;
+        stat.height = part->height > stat.height ? part->height : stat.height;
+        if (!page_ref_is_none(part->root))
+            FTK_TRY(tree_each_page(txn, part->root, part->height - 1u, shape_page, &shape));
+    }
     memcpy(stat_inout, &stat, size < sizeof(stat) ? size : sizeof(stat));
     stat_inout->size = size;
 out:

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 enum {
@@ -121,6 +122,8 @@ before_push(struct txn_writer *writer, struct tree *tree, const struct tree *was
     FTK_ASSERT(writer->before_count < writer->before_capacity);
     FTK_ASSERT(writer->savepoint_count > 0 && tree->noted < writer->birth_floor);
     writer->before[writer->before_count++] = (struct tree_before){tree, *was};
+    if (was->layers != NULL)
+        was->layers->references++;
     tree->noted = writer->birth_floor;
 }
 
@@ -165,9 +168,13 @@ trees_keep(kiln_txn *txn, const struct txn_savepoint *savepoint)
     size_t kept = savepoint->trees_before;
 
     FTK_ASSERT(kept <= writer->before_count);
-    for (size_t i = kept; i < writer->before_count && writer->savepoint_count > 1; i++)
-        if (writer->before[i].was.noted < savepoint->pages.birth_floor)
+    for (size_t i = kept; i < writer->before_count; i++) {
+        if (writer->savepoint_count > 1 &&
+            writer->before[i].was.noted < savepoint->pages.birth_floor)
             writer->before[kept++] = writer->before[i];
+        else
+            layers_release(txn, writer->before[i].was.layers);
+    }
     writer->before_count = kept;
     txn->tree_last = NULL;
 }
@@ -182,6 +189,7 @@ trees_restore(kiln_txn *txn, const struct txn_savepoint *savepoint)
         const struct tree_before *before = &writer->before[--writer->before_count];
         uint64_t changes = before->tree->changes + 1;
         FTK_ASSERT(before->tree->id == before->was.id);
+        layers_release(txn, before->tree->layers);
         *before->tree = before->was;
         before->tree->changes = changes;
     }
@@ -197,7 +205,13 @@ trees_commit(kiln_txn *txn)
         struct tree *tree = txn->trees[i];
         FTK_ASSERT(tree->dropped || !tree->dirty);
         tree->committed = tree->dropped ? 0 : txn->snapshot.id;
+        if (FTK_UNLIKELY(tree->layers != NULL)) /* they are freed with the transaction */
+            tree->committed = 0;
     }
+    if (FTK_UNLIKELY(txn->writer.layers_added != 0))
+        atomic_fetch_add(&txn->db->merger.layers, txn->writer.layers_added);
+    if (FTK_UNLIKELY(txn->writer.reshaped))
+        txn->db->merger.wake(txn->db);
 }
 
 bool

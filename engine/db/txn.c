@@ -22,6 +22,7 @@
 #include "engine/db/recovery_time.h"
 #include "engine/db/trees.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/tree/layers.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
 
@@ -152,6 +153,8 @@ writer_start(struct txn_writer *writer, uint64_t birth)
     writer->spill_left = false;
     writer->appends = 0;
     writer->walked = 0;
+    writer->reshaped = false;
+    writer->layers_added = 0;
     txn_born_reset(&writer->born);
     writer->dead.count = writer->retired_own.count = 0;
     writer->ops_size = writer->ops_kept = 0;
@@ -469,9 +472,14 @@ txn_begin_unlogged(kiln_db *db, uint32_t timeout_ms, kiln_txn **txn_out)
 
     if (rc == FTK_OK)
         rc = db_writer_lock(db, timeout_ms);
-    if (rc != FTK_OK)
-        return rc;
-    rc = begin(db, true, KILN_LAZY, txn_out);
+    return rc != FTK_OK ? rc : txn_begin_unlogged_locked(db, txn_out);
+}
+
+ftk_status
+txn_begin_unlogged_locked(kiln_db *db, kiln_txn **txn_out)
+{
+    ftk_status rc = begin(db, true, KILN_LAZY, txn_out);
+
     if (rc == FTK_OK)
         (*txn_out)->writer.logs = false;
     else
@@ -548,6 +556,8 @@ end_common(kiln_txn *txn)
     tree_gather_drop(txn);
     if (txn->extension != NULL)
         db_extension_records.txn_end(txn);
+    if (FTK_UNLIKELY(txn->layers != NULL))
+        layers_end(txn);
 }
 
 struct publish {

@@ -30,6 +30,8 @@ ftk_status txn_begin_worker(kiln_db *db, kiln_durability durability, kiln_txn **
 /* A writer whose changes are not logged: a compaction, or replicated commits that are applied.
  * timeout_ms is as for db_writer_lock. */
 ftk_status txn_begin_unlogged(kiln_db *db, uint32_t timeout_ms, kiln_txn **txn_out);
+/* The same for a caller that has the writer lock.  After an error the lock is free. */
+ftk_status txn_begin_unlogged_locked(kiln_db *db, kiln_txn **txn_out);
 ftk_status txn_commit(kiln_txn *txn);
 void txn_abort(kiln_txn *txn);
 /* recovery: a write transaction that is not logged; commit gives it id and LSN.  It takes no turn,

@@ -12,6 +12,7 @@
 
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 enum { SPACE_FINDINGS = 10 }; /* of the space map: the first ones tell */
@@ -263,6 +264,30 @@ check_tree(struct check *check, const struct tree *tree, const char *name)
 }
 
 static ftk_status
+check_layers(struct check *check, const struct tree *tree)
+{
+    static const char *const names[LAYER_TREES] = {"puts", "deletes", "filter"};
+    const uint64_t findings = check->findings;
+    const struct tree *part;
+    ftk_status rc = FTK_OK;
+    char text[64];
+
+    for (uint32_t i = 0; (part = tree_part(tree, i)) != NULL; i++) {
+        snprintf(text, sizeof(text), "collection %u, %s of layer %u", tree->id,
+                 names[i % LAYER_TREES], i / LAYER_TREES);
+        FTK_TRY(check_tree(check, part, text));
+    }
+    if (check->findings == findings)
+        rc = layers_check(check->txn, tree);
+    if (rc == FTK_CORRUPT) {
+        finding(check, "%s", ftk_error_last()->text);
+        rc = FTK_OK;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
 check_coll(void *context, kiln_coll coll, const struct tree *tree, const uint8_t *name,
            size_t name_size)
 {
@@ -275,7 +300,7 @@ check_coll(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
     if (coll >= check->txn->snapshot.coll_next)
         finding(check, "%s: its number is not allocated yet; the next number is %u", text,
                 check->txn->snapshot.coll_next);
-    return check_tree(check, tree, text);
+    return tree->layers != NULL ? check_layers(check, tree) : check_tree(check, tree, text);
 }
 
 static bool

@@ -5,8 +5,10 @@
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
+#include "engine/maintain/merger.h"
 #include "engine/maintain/worker.h"
 #include "engine/page/node_pack.h"
+#include "engine/tree/layers.h"
 #include "engine/tree/tree_move.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -40,6 +42,7 @@ struct compaction {
     bool patient;           /* it waits for who holds an older state, until that was in vain */
     uint64_t commits;       /* of the database, at the beginning of the last rest */
     uint64_t rested_ns;     /* when that ended */
+    uint32_t part;          /* of the collection: see tree_part */
     struct tree_move move;
     struct tree_move_key last; /* the walk through a tree ends behind this key, */
     uint64_t seen_max;         /* or with so many of move.seen */
@@ -121,14 +124,27 @@ tree_of(kiln_txn *txn, kiln_coll coll, struct tree **tree_out)
 }
 
 static ftk_status
+part_of(kiln_txn *txn, kiln_coll coll, uint32_t part, const struct tree **part_out)
+{
+    struct tree *tree;
+    ftk_status rc = tree_of(txn, coll, &tree);
+
+    if (rc != FTK_OK)
+        return rc;
+    *part_out = tree_part(tree, part);
+    return *part_out != NULL ? FTK_OK
+                             : FTK_ANSWER(FTK_NOTFOUND, "the collection has no more trees");
+}
+
+static ftk_status
 step_find(struct compaction *compaction, kiln_coll coll, bool *due_out)
 {
     kiln_txn *txn = NULL;
-    struct tree *tree;
+    const struct tree *tree;
     ftk_status rc;
 
     FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(tree_of(txn, coll, &tree));
+    FTK_TRY(part_of(txn, coll, compaction->part, &tree));
     if (compaction->filling) {
         rc = tree_refill_find(txn, tree, &compaction->move, due_out);
     } else {
@@ -151,6 +167,7 @@ step_apply(struct compaction *compaction, kiln_coll coll)
     FTK_TRY(txn_begin_unlogged(compaction->db, compaction->db->options.txn_timeout_ms, &txn));
     FTK_TRY(in_place_end(txn));
     FTK_TRY(tree_of(txn, coll, &tree));
+    FTK_TRY(tree_part_own(txn, tree, compaction->part, &tree));
     if (compaction->filling)
         FTK_TRY(tree_refill_apply(txn, tree, &compaction->move));
     else
@@ -171,13 +188,13 @@ walk_begin(struct compaction *compaction, kiln_coll coll)
     struct tree_move *move = &compaction->move;
     uint64_t pages = pages_live(compaction->db);
     kiln_txn *txn = NULL;
-    struct tree *tree;
+    const struct tree *tree;
     ftk_status rc;
 
     move->next.size = 0;
     move->ended = false;
     FTK_TRY(txn_begin(compaction->db, KILN_READ, KILN_DURABILITY_DEFAULT, 0, &txn));
-    FTK_TRY(tree_of(txn, coll, &tree));
+    FTK_TRY(part_of(txn, coll, compaction->part, &tree));
     if (compaction->filling && tree->keys < pages)
         pages = tree->keys;
     compaction->seen_max = move->seen + WALK_TIMES * pages;
@@ -226,7 +243,17 @@ pass_tree(struct compaction *compaction, kiln_coll coll)
                                     : tell(compaction, move->moved, compaction->total));
     }
 out:
-    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it was dropped meanwhile */
+    return rc;
+}
+
+static ftk_status
+pass_collection(struct compaction *compaction, kiln_coll coll)
+{
+    ftk_status rc = FTK_OK;
+
+    for (compaction->part = 0; rc == FTK_OK && goes_on(compaction); compaction->part++)
+        rc = pass_tree(compaction, coll);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* it has no more trees, or was dropped meanwhile */
 }
 
 /* Collections are taken from the newest down, which is likely to lie last; then the catalog. */
@@ -243,7 +270,7 @@ pass(struct compaction *compaction, bool all_leaves)
         rc = coll_before(txn, coll, &coll);
         txn_abort(txn);
         if (rc == FTK_OK)
-            rc = pass_tree(compaction, coll);
+            rc = pass_collection(compaction, coll);
     }
 out:
     return rc;
@@ -352,6 +379,25 @@ drops_await(struct compaction *compaction)
     return rc == FTK_CANCELED || rc == FTK_TIMEOUT ? rc : FTK_OK;
 }
 
+static int
+settle_progress(void *context, uint64_t done, uint64_t total)
+{
+    (void)done;
+    (void)total;
+    return total > 0 && tell_again(context) != FTK_OK;
+}
+
+/* On a full disk the layers stay, and their trees are compacted one by one. */
+static ftk_status
+layers_merge(struct compaction *compaction)
+{
+    ftk_status rc;
+
+    compaction->live = pages_live(compaction->db);
+    rc = merger_settle(compaction->db, settle_progress, compaction);
+    return rc == FTK_NOSPACE ? FTK_OK : rc;
+}
+
 /* On a full disk the leaves that were spared make room for the next pass, as long as there are
  * some; then moving is all that can be done. */
 static ftk_status
@@ -434,6 +480,8 @@ compact_run(kiln_db *db, const struct compact_options *options)
     compaction->patient = options->fills && !db->manual; /* a close waits for nobody */
     if (compaction->patient && worker_has_thread(db))
         FTK_TRY(drops_await(compaction));
+    if (options->fills)
+        FTK_TRY(layers_merge(compaction));
     compaction->commits = atomic_load(&db->commits);
     compaction->rested_ns = ftk_clock_ns();
     FTK_TRY(turn_take(db));

@@ -4,6 +4,7 @@
 
 #include "engine/db/early_hooks.h"
 #include "engine/db/txn.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 enum { STEP = 256 }; /* pages asked for together */
@@ -185,15 +186,19 @@ static ftk_status
 walk_tree(void *context, kiln_coll coll, const struct tree *tree, const uint8_t *name,
           size_t name_size)
 {
-    uint64_t root = page_ref_id(tree->root);
+    const struct tree *part;
+    ftk_status rc = FTK_OK;
 
     (void)coll;
     (void)name;
     (void)name_size;
-    if (tree->height == 0)
-        return FTK_OK;
-    return tree->height == 1 ? ask(context, &root, 1)
-                             : walk_down(context, tree->root, tree->height - 1u);
+    for (uint32_t i = 0; rc == FTK_OK && (part = tree_part(tree, i)) != NULL; i++) {
+        uint64_t root = page_ref_id(part->root);
+        if (part->height > 0)
+            rc = part->height == 1 ? ask(context, &root, 1)
+                                   : walk_down(context, part->root, part->height - 1u);
+    }
+    return rc;
 }
 
 static ftk_status

@@ -8,6 +8,7 @@
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
+#include "engine/maintain/merger.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 
@@ -334,6 +335,7 @@ worker_init(kiln_db *db)
 {
     ftk_mutex_init(&db->worker.mutex);
     ftk_cond_init(&db->worker.changed);
+    merger_init(db);
 }
 
 void
@@ -342,6 +344,7 @@ worker_begin(kiln_db *db)
     kiln_txn *txn = NULL;
     bool some = true; /* what cannot be found out here, the thread finds out */
 
+    merger_begin(db);
     if (!worker_has_thread(db))
         return;
     if (txn_begin_published(db, &txn) == FTK_OK) {
@@ -362,6 +365,7 @@ worker_stop(kiln_db *db)
 {
     struct db_worker *worker = &db->worker;
 
+    merger_stop(db);
     if (!worker_has_thread(db))
         return;
     ftk_mutex_lock(&worker->mutex);
@@ -377,6 +381,7 @@ worker_resume(kiln_db *db)
 {
     struct db_worker *worker = &db->worker;
 
+    merger_resume(db);
     ftk_mutex_lock(&worker->mutex);
     FTK_ASSERT(!worker->running);
     atomic_store(&worker->ending, false);
@@ -393,4 +398,5 @@ worker_release(kiln_db *db)
         db_extension_records.job_end(db->worker.job);
     ftk_cond_release(&db->worker.changed);
     ftk_mutex_release(&db->worker.mutex);
+    merger_release(db);
 }

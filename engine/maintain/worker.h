@@ -23,6 +23,7 @@
 
 #include "engine/txn/db_state.h"
 
+/* Init, begin, stop, resume and release do the same for the merge thread (merger.h). */
 void worker_init(kiln_db *db);
 /* Tasks are done without the program. */
 bool worker_has_thread(const kiln_db *db);

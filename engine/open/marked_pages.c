@@ -114,20 +114,22 @@ entry_add(struct search *search, struct node leaf, uint32_t pos, enum tree_kind 
 {
     uint8_t key[NODE_KEY_BUFFER];
     struct node_entry entry;
-    bool small;
+    ftk_status rc = FTK_OK;
+    uint32_t trees;
 
     node_entry(leaf, pos, &entry);
     if (entry.large)
         return value_add(search, entry.value);
-    if (kind != TREE_CATALOG || node_key(leaf, pos, key) == 0 || key[0] != 'c')
-        return FTK_OK;
-    if (entry.value_size <= CATALOG_NAME)
+    trees = kind != TREE_CATALOG || node_key(leaf, pos, key) == 0 ? 0 : catalog_row_trees(key[0]);
+    if (trees > 0 && entry.value_size <= trees * CATALOG_NAME)
         return unknown();
-    if (entry.value[CATALOG_HEIGHT] == 0)
-        return FTK_OK;
-    small = (entry.value[CATALOG_FLAGS] & (CATALOG_ALL_SMALL | CATALOG_KEYS_ONLY)) != 0;
-    return subtree_add(search, page_ref_id(page_ref_get(entry.value + CATALOG_ROOT)),
-                       entry.value[CATALOG_HEIGHT], small ? TREE_SMALL_VALUES : TREE_ANY_VALUES);
+    for (const uint8_t *head = entry.value; trees-- > 0 && rc == FTK_OK; head += CATALOG_NAME) {
+        bool small = (head[CATALOG_FLAGS] & (CATALOG_ALL_SMALL | CATALOG_KEYS_ONLY)) != 0;
+        if (head[CATALOG_HEIGHT] > 0)
+            rc = subtree_add(search, page_ref_id(page_ref_get(head + CATALOG_ROOT)),
+                             head[CATALOG_HEIGHT], small ? TREE_SMALL_VALUES : TREE_ANY_VALUES);
+    }
+    return rc;
 }
 
 /* height: of the subtree, or an upper bound.  Leaves that refer to no page are not read. */

@@ -349,6 +349,32 @@ node_pack_add(struct node_pack *pack, struct node leaf, const struct node_new *p
     return false;
 }
 
+bool
+node_pack_put(struct node_pack *pack, const void *key, uint32_t key_size,
+              const struct node_value *value)
+{
+    static const struct node_value none;
+    const uint32_t at = pack->at[pack->count];
+
+    if (pack->count == pack->count_max || at + key_size + value->size > pack->bytes_max)
+        return false;
+    memcpy(pack->bytes + at, key, key_size);
+    entry_end(pack, key_size, pack->like[PAGE_FLAGS] & PAGE_KEYS_ONLY ? &none : value);
+    return true;
+}
+
+void
+node_pack_drop(struct node_pack *pack, uint32_t count)
+{
+    const uint32_t dropped = pack->at[count];
+
+    memmove(pack->bytes, pack->bytes + dropped, pack->at[pack->count] - dropped);
+    pack->count -= count;
+    memmove(pack->sizes, pack->sizes + count, pack->count * sizeof(*pack->sizes));
+    for (uint32_t i = 0; i <= pack->count; i++)
+        pack->at[i] = pack->at[count + i] - dropped;
+}
+
 /* ---- cutting it into pages ------------------------------------------------------------------- */
 
 static inline uint32_t

@@ -47,6 +47,12 @@ void node_pack_init(struct node_pack *pack, void *memory, struct node like);
 bool node_pack_add(struct node_pack *pack, struct node leaf, const struct node_new *puts,
                    uint32_t *count_inout, bool replace);
 
+/* Add an entry after all others.  False: the pack is full.  An empty one has space for any. */
+bool node_pack_put(struct node_pack *pack, const void *key, uint32_t key_size,
+                   const struct node_value *value);
+/* Remove the first `count` entries. */
+void node_pack_drop(struct node_pack *pack, uint32_t count);
+
 /* As many of the entries [from, most) as fill a page, or up to a quarter fewer where that gives the
  * parent a short separator.  False: not even one has room. */
 bool node_pack_part(const struct node_pack *pack, uint32_t from, uint32_t most,

@@ -159,7 +159,7 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  */
 #define HEADER_MAGIC "kiln.kdb"
 enum {
-    FILE_VERSION = 5,
+    FILE_VERSION = 6,
     FILE_VERSION_OLDEST = 3, /* that is read: later versions only add to it */
     HEADER_MAGIC_AT = 0,
     HEADER_VERSION = 8,
@@ -245,6 +245,7 @@ enum {
 /*
  * The catalog is a tree like any other:
  *   key 'c' + collection number (4, big-endian) -> catalog entry
+ *   key 'l' + collection number (4, big-endian) + position (1) -> layer row
  *   key 'n' + name -> collection number (4)
  * Catalog entry
  * OFFSET SIZE FIELD   MEANING
@@ -267,7 +268,52 @@ enum {
     CATALOG_U64_KEYS = 2,
     CATALOG_ALL_SMALL = 4, /* no value is large; without it some may be */
     CATALOG_FLAGS_KNOWN = 7,
+    CATALOG_LAYERED = 8, /* only in an entry: its tree is empty, and layer rows have the keys */
 };
+
+/*
+ * Layer row (engine/tree/layers.h).  Position 0 is the oldest layer, and the last is the front.
+ * OFFSET SIZE FIELD      MEANING
+ *      0   18 puts       a tree, as the first CATALOG_NAME bytes of a catalog entry
+ *     18   18 deletes    the same; it has CATALOG_KEYS_ONLY
+ *     36   18 filter     the same
+ *     54    8 stamp      identifies the layer while the database is open
+ *     62    8 bytes      its approximate size
+ *     70    8 keys       front: visible keys of the collection, an estimate without LAYER_EXACT
+ *     78    8 unchecked  front: so many of its keys were counted as new without a lookup
+ *     86    1 inputs     so many following layers are being merged into this one
+ *     87    1 flags      LAYER_*
+ *     88    1 count      layers of the collection, 2 to LAYERS_MAX
+ */
+enum layer_tree { LAYER_PUTS, LAYER_DELETES, LAYER_FILTER, LAYER_TREES };
+enum {
+    LAYERS_MAX = 128,
+    LAYER_KEY_BYTES = 6,
+    LAYER_STAMP = 54,
+    LAYER_BYTES = 62,
+    LAYER_KEYS = 70,
+    LAYER_UNCHECKED = 78,
+    LAYER_INPUTS = 86,
+    LAYER_FLAGS = 87,
+    LAYER_COUNT = 88,
+    LAYER_ROW_BYTES = 89,
+};
+enum {
+    LAYER_FILTERED = 1, /* its filter covers all its keys */
+    LAYER_ABSORBS = 2,  /* an output at position 0 that has older entries of its inputs' keys */
+    LAYER_SETTLES = 4,  /* it is to be merged into position 0 */
+    LAYER_EXACT = 8,
+    LAYER_FLAGS_KNOWN = 15,
+};
+enum { FILTER_LINE_BYTES = 64, FILTER_PROBES = 6 };
+
+/* How many trees a row of the catalog names, by the first byte of its key.  Each takes CATALOG_NAME
+ * bytes from the beginning of the value, and more bytes follow. */
+static inline uint32_t
+catalog_row_trees(uint8_t kind)
+{
+    return kind == 'c' ? 1 : kind == 'l' ? LAYER_TREES : 0;
+}
 
 /*
  * Log record kinds and the operations in their bodies.
@@ -325,6 +371,7 @@ static_assert(HEADER_RESERVED == HEADER_ANCESTORS + HEADER_ANCESTORS_MAX * ANCES
 static_assert(CLOSE_NOTE_CHECKSUM + 8 == CLOSE_NOTE_BYTES, "close note");
 static_assert(LARGE_REF_BYTES == LARGE_REF_BIRTH + 8, "large_ref");
 static_assert(CATALOG_NAME == CATALOG_KEYS + 8, "catalog entry");
+static_assert(LAYER_STAMP == LAYER_TREES * CATALOG_NAME, "layer row");
 static_assert(CATALOG_HEIGHT == CATALOG_ROOT + PAGE_REF_BYTES, "catalog entry");
 static_assert(HEADER_CATALOG_KEYS == HEADER_CATALOG_ROOT + PAGE_REF_BYTES, "header block");
 static_assert(HEADER_LOG_DIR_BYTES == HEADER_FLAGS + 4, "header block");

@@ -103,7 +103,11 @@ static ftk_status
 single_apply(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value)
 {
     struct node_value ref = {.data = value.data, .size = LARGE_REF_BYTES, .large = true};
+    uint64_t deleted;
 
+    /* An index with layers logs deletes without a lookup, so the key may be absent. */
+    if (value.size == SIZE_DELETE && tree->reserved && (tree->flags & CATALOG_KEYS_ONLY) != 0)
+        return tree_delete_many(txn, tree, &key, 1, &deleted);
     if (value.size == SIZE_DELETE)
         return tree_delete(txn, tree, key.data, key.size);
     FTK_ASSERT(value.size == SIZE_LARGE);

@@ -2,6 +2,7 @@
 /* engine/rescue/copy.c -- kiln_copy: a snapshot is put into a draft, in the order of its keys. */
 #include "engine/rescue/room.h"
 #include "engine/tree/cursor.h"
+#include "engine/tree/layers.h"
 #include "engine/txn/db_sink.h"
 
 enum { TELL_BYTES = 1 << 20 };
@@ -42,6 +43,14 @@ large_read(void *context, void *buffer, size_t size)
     return rc != FTK_OK;
 }
 
+static void
+entry_get(const kiln_cursor *cursor, struct node_entry *entry_out)
+{
+    const kiln_cursor *source = cursor_source(cursor);
+
+    node_entry(source->leaf, source->path.pos[source->path.depth - 1], entry_out);
+}
+
 static ftk_status
 item_copy(struct copy *copy, kiln_coll coll, kiln_cursor *cursor)
 {
@@ -51,7 +60,7 @@ item_copy(struct copy *copy, kiln_coll coll, kiln_cursor *cursor)
     ftk_status rc;
 
     FTK_TRY(cursor_item(cursor, &key, NULL));
-    node_entry(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], &entry);
+    entry_get(cursor, &entry);
     copy->done++;
     copy->untold += key.size + (entry.large ? value_ref_size(entry.value) : entry.value_size);
     if (!entry.large) {
@@ -101,11 +110,13 @@ coll_count(void *context, kiln_coll coll, const struct tree *tree, const uint8_t
            size_t name_size)
 {
     struct copy *copy = context;
+    uint64_t keys;
+    ftk_status rc = tree_keys(copy->txn, tree, &keys);
 
     (void)coll, (void)name, (void)name_size;
-    copy->total += tree->keys;
+    copy->total += keys;
     copy->colls++;
-    return FTK_OK;
+    return rc;
 }
 
 /* Its leaves are read, and no large value. */
@@ -124,7 +135,7 @@ coll_weigh(void *context, kiln_coll coll, const struct tree *listed, const uint8
     FTK_TRY(cursor_open_tree(copy->txn, &tree, KILN_CURSOR_SCAN, &cursor));
     for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
         FTK_TRY(cursor_item(cursor, &key, NULL));
-        node_entry(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], &entry);
+        entry_get(cursor, &entry);
         FTK_TRY(room_count(&copy->room, key,
                            entry.large ? value_ref_size(entry.value) : entry.value_size));
         copy->untold += key.size + entry.value_size;

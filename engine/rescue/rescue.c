@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "engine/db/layer_rows.h"
 #include "engine/rescue/rescue_internal.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/mem.h"
@@ -155,12 +156,14 @@ stages_run(struct rescue *rescue, const char *new_path)
                                 .applied = snapshot->applied,
                                 .coll_next = snapshot->coll_next};
     struct rescue_scan *scan = NULL;
+    uint64_t layer_rows;
     ftk_status rc;
 
     FTK_TRY(rescue_fits(rescue, new_path, &model));
     FTK_TRY(draft_begin(&rescue->draft, new_path, &model));
     FTK_TRY(header_walk(rescue));
     FTK_TRY(rescue__scan(rescue, &scan));
+    FTK_TRY(rescue__layers_count(rescue));
     FTK_TRY(draft_commit(&rescue->draft));
     FTK_TRY(rescue__replay(rescue));
     if (scan != NULL)
@@ -170,7 +173,8 @@ stages_run(struct rescue *rescue, const char *new_path)
     calls.lost = rescue->result.losses > 0;
     FTK_TRY(db_extension_records.mend(rescue->draft.txn, &calls));
     FTK_TRY(draft_commit(&rescue->draft));
-    rescue->result.collections = rescue->draft.txn->catalog.keys / 2;
+    FTK_TRY(layer_rows_count(rescue->draft.txn, &layer_rows));
+    rescue->result.collections = (rescue->draft.txn->catalog.keys - layer_rows) / 2;
     FTK_TRY(progress_tell(rescue, rescue->total));
     rc = draft_finish(&rescue->draft);
 out:

@@ -44,6 +44,9 @@ struct rescue_tree {
     bool unplaced;            /* nobody knows whose it is, or whether it is the newest */
     bool stale;               /* it may be an old one: its references say nothing about a page */
     bool counted;             /* keys_listed is known */
+    bool layered;             /* its entry says that layer rows have the keys */
+    bool of_layer;            /* it is one of a layer: keys that are lost show older values */
+    enum layer_tree kind;     /* which one; LAYER_PUTS for any other tree */
     uint64_t keys_listed;     /* in the catalog */
     uint64_t keys_seen;       /* in whole leaves */
     uint64_t hole_count;      /* also of those that were told already */
@@ -67,8 +70,10 @@ struct rescue {
     uint64_t birth_max;      /* of the pages that were taken */
 
     struct rescue_tree catalog;
-    uint64_t entries, names;   /* keys of both kinds in its whole leaves */
-    struct rescue_tree *holed; /* the other trees that have holes */
+    uint64_t entries, names;        /* keys of both kinds in its whole leaves */
+    uint64_t layer_rows;            /* in those leaves */
+    struct rescue_layered *layered; /* collections with layers */
+    struct rescue_tree *holed;      /* the other trees that have holes */
     struct draft draft;
     struct room *trial; /* not NULL: there is no draft, and the pairs of a walk are counted here */
 };
@@ -119,6 +124,23 @@ ftk_status rescue__entry_take(struct rescue *rescue, const struct rescue_entry *
 bool rescue__catalog_is_whole(const struct rescue *rescue);
 /* Those that are not told yet are; they are freed either way. */
 void rescue__holes_end(struct rescue *rescue, bool tell);
+
+/* Walk a copy of `model`, and keep it if it has holes. */
+ftk_status rescue__tree_take(struct rescue *rescue, const struct rescue_tree *model,
+                             struct page_ref root, uint32_t height);
+
+/* ---- engine/rescue/rescue_layers.c ---- */
+
+/* The collection's entry says that it has layers. */
+ftk_status rescue__layers_expect(struct rescue *rescue, const struct rescue_tree *tree);
+/* Apply the layer that this row of the catalog names, if it is newer than those applied so far. */
+ftk_status rescue__layer_take(struct rescue *rescue, kiln_slice key, const struct node_entry *row);
+/* Report the collections that lack layers, if `report` is set.  The list is freed either way. */
+void rescue__layers_end(struct rescue *rescue, bool report);
+/* Add their keys to the result.  A key may be in several layers, so the walks do not count. */
+ftk_status rescue__layers_count(struct rescue *rescue);
+/* Some layers that an entry names have not been found. */
+bool rescue__layers_missing(const struct rescue *rescue);
 
 /* ---- engine/rescue/rescue_scan.c ---- */
 

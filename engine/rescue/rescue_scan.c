@@ -75,7 +75,10 @@ is_like_catalog(struct node leaf, uint32_t *entries_out)
         pos++;
     for (*entries_out = pos; pos < node_count(leaf.page); pos++) {
         node_entry(leaf, pos, &item);
-        if (node_key(leaf, pos, key) < 2 || key[0] != 'n' || item.value_size != 4)
+        uint32_t size = node_key(leaf, pos, key);
+        if (size == LAYER_KEY_BYTES && key[0] == 'l' && item.value_size == LAYER_ROW_BYTES)
+            continue;
+        if (size < 2 || key[0] != 'n' || item.value_size != 4)
             return false;
     }
     return true;
@@ -254,8 +257,12 @@ orphan_place(struct rescue_scan *scan, const struct orphan *orphan, void *contex
     struct rescue_tree *tree;
 
     (void)context;
-    return owners_find(scan->rescue, orphan, &tree) == 1 ? orphan_join(scan->rescue, tree, orphan)
-                                                         : FTK_OK;
+    if (owners_find(scan->rescue, orphan, &tree) != 1)
+        return FTK_OK;
+    /* Newer layers have been applied meanwhile, and the orphan's pairs would replace theirs. */
+    if (tree->of_layer && tree->kind != LAYER_FILTER)
+        return FTK_OK;
+    return orphan_join(scan->rescue, tree, orphan);
 }
 
 /* ---- the catalog ----------------------------------------------------------------------------- */

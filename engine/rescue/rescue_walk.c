@@ -78,7 +78,12 @@ hole_tell(struct rescue *rescue, const struct rescue_tree *tree, const struct re
     if (hole->pages > 1)
         snprintf(more, sizeof(more), ", and the next %llu leaves are lost, too",
                  (unsigned long long)(hole->pages - 1));
-    rescue__loss(rescue, loss, "%s%s", hole->text, more);
+    if (tree->kind == LAYER_FILTER)
+        loss.kind = KILN_LOSS_NONE;
+    rescue__loss(rescue, loss, "%s%s%s", hole->text, more,
+                 tree->of_layer && loss.kind != KILN_LOSS_NONE
+                     ? "; in this range, older values and deleted keys may have come back"
+                     : "");
 }
 
 /* A hole of leaves is kept only until the next one is found: no scan will find anything in it. */
@@ -131,6 +136,7 @@ void
 rescue__holes_end(struct rescue *rescue, bool tell)
 {
     tree_holes_end(rescue, &rescue->catalog, tell);
+    rescue__layers_end(rescue, tell);
     while (rescue->holed != NULL) {
         struct rescue_tree *tree = rescue->holed;
         tree_holes_end(rescue, tree, tell);
@@ -265,13 +271,14 @@ rescue__entry_get(struct node leaf, uint32_t pos, struct rescue_entry *entry_out
         item.value_size <= CATALOG_NAME ||
         item.value_size > CATALOG_NAME + KILN_COLLECTION_NAME_MAX)
         return false;
-    *entry_out =
-        (struct rescue_entry){.tree = {.coll = ftk_get_be32(key + 1),
-                                       .flags = item.value[CATALOG_FLAGS],
-                                       .counted = true,
-                                       .keys_listed = ftk_get_le64(item.value + CATALOG_KEYS)},
-                              .root = page_ref_get(item.value + CATALOG_ROOT),
-                              .height = item.value[CATALOG_HEIGHT]};
+    *entry_out = (struct rescue_entry){
+        .tree = {.coll = ftk_get_be32(key + 1),
+                 .flags = item.value[CATALOG_FLAGS] & (uint8_t)~CATALOG_LAYERED,
+                 .layered = (item.value[CATALOG_FLAGS] & CATALOG_LAYERED) != 0,
+                 .counted = true,
+                 .keys_listed = ftk_get_le64(item.value + CATALOG_KEYS)},
+        .root = page_ref_get(item.value + CATALOG_ROOT),
+        .height = item.value[CATALOG_HEIGHT]};
     memcpy(entry_out->tree.name, item.value + CATALOG_NAME, item.value_size - CATALOG_NAME);
     return entry_out->tree.coll != 0 && entry_out->tree.coll != UINT32_MAX &&
            (entry_out->tree.flags & ~CATALOG_FLAGS_KNOWN) == 0 &&
@@ -282,20 +289,15 @@ rescue__entry_get(struct node leaf, uint32_t pos, struct rescue_entry *entry_out
 }
 
 ftk_status
-rescue__entry_take(struct rescue *rescue, const struct rescue_entry *entry)
+rescue__tree_take(struct rescue *rescue, const struct rescue_tree *model, struct page_ref root,
+                  uint32_t height)
 {
-    const char *name = entry->tree.name;
     struct rescue_tree *tree = NULL;
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    if (rescue->trial == NULL)
-        FTK_TRY(rescue__coll_make(rescue, entry->tree.coll, entry->tree.flags,
-                                  (kiln_slice){name, strlen(name)}));
-    if (entry->height == 0 || (entry->tree.flags & CATALOG_KEYS_ONLY)) /* rule 8 */
-        goto out;
     FTK_TRY(FTK_NEW(&tree));
-    *tree = entry->tree;
-    rc = rescue__walk(rescue, tree, entry->root, entry->height - 1, (struct rescue_range){0});
+    *tree = *model;
+    rc = rescue__walk(rescue, tree, root, height - 1, (struct rescue_range){0});
     if (tree->holes != NULL) {
         tree->next = rescue->holed;
         rescue->holed = tree;
@@ -306,11 +308,32 @@ out:
     return rc;
 }
 
+ftk_status
+rescue__entry_take(struct rescue *rescue, const struct rescue_entry *entry)
+{
+    const char *name = entry->tree.name;
+    ftk_status rc = FTK_OK;
+
+    if (rescue->trial == NULL)
+        FTK_TRY(rescue__coll_make(rescue, entry->tree.coll, entry->tree.flags,
+                                  (kiln_slice){name, strlen(name)}));
+    if (entry->tree.flags & CATALOG_KEYS_ONLY) /* rule 8 */
+        goto out;
+    if (entry->tree.layered)
+        rc = rescue__layers_expect(rescue, &entry->tree);
+    else if (entry->height > 0)
+        rc = rescue__tree_take(rescue, &entry->tree, entry->root, entry->height);
+out:
+    return rc;
+}
+
 bool
 rescue__catalog_is_whole(const struct rescue *rescue)
 {
+    if (rescue__layers_missing(rescue))
+        return false;
     if (rescue->headed)
-        return rescue->entries * 2 == rescue->header.snapshot.catalog_keys;
+        return rescue->entries * 2 + rescue->layer_rows == rescue->header.snapshot.catalog_keys;
     return rescue->entries > 0 && rescue->entries == rescue->names &&
            rescue->catalog.hole_count <= 1;
 }
@@ -326,6 +349,11 @@ catalog_item_take(struct rescue *rescue, struct node leaf, uint32_t pos, kiln_sl
     if (*(const uint8_t *)key.data == 'n') {
         rescue->names++;
         return FTK_OK;
+    }
+    if (*(const uint8_t *)key.data == 'l') {
+        struct node_entry row;
+        node_entry(leaf, pos, &row);
+        return rescue__layer_take(rescue, key, &row);
     }
     formed = rescue__entry_get(leaf, pos, &entry);
     rc = formed ? rescue__entry_take(rescue, &entry) : FTK_OK;
@@ -343,12 +371,28 @@ catalog_item_take(struct rescue *rescue, struct node leaf, uint32_t pos, kiln_sl
 /* ---- pages ----------------------------------------------------------------------------------- */
 
 static ftk_status
+key_delete(struct rescue *rescue, const struct rescue_tree *tree, kiln_slice key)
+{
+    struct tree *target;
+    ftk_status rc = FTK_OK;
+
+    if (rescue->trial != NULL)
+        goto out;
+    FTK_TRY(txn_tree(rescue->draft.txn, tree->coll, &target));
+    rc = logged_delete(rescue->draft.txn, target, key);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
 pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
           const struct node_entry *item)
 {
     ftk_status rc;
 
     tree->keys_seen++;
+    if (tree->kind != LAYER_PUTS)
+        return tree->kind == LAYER_DELETES ? key_delete(rescue, tree, key) : FTK_OK;
     if (item->large)
         rc = large_put(rescue, tree, key, item->value);
     else if (rescue->trial != NULL)
@@ -356,7 +400,7 @@ pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
     else
         rc =
             draft_put(&rescue->draft, tree->coll, key, (kiln_slice){item->value, item->value_size});
-    if (rc == FTK_OK)
+    if (rc == FTK_OK && !tree->of_layer)
         *(tree->unplaced ? &rescue->result.keys_unplaced : &rescue->result.keys) += 1;
     if (rc != FTK_CORRUPT || !item->large)
         return rc;
@@ -429,11 +473,13 @@ inner_walk(struct rescue *rescue, struct rescue_tree *tree, struct node inner,
 }
 
 static ftk_status
-leaf_check(struct node leaf, uint64_t page, struct rescue_range range)
+leaf_check(const struct rescue_tree *tree, struct node leaf, uint64_t page,
+           struct rescue_range range)
 {
     uint32_t last = node_count(leaf.page) - 1;
 
-    if (node_compare(leaf, 0, "", 0) > 0 && !(leaf.page[PAGE_FLAGS] & PAGE_KEYS_ONLY) &&
+    if (node_compare(leaf, 0, "", 0) > 0 &&
+        ((leaf.page[PAGE_FLAGS] & PAGE_KEYS_ONLY) != 0) == (tree->kind == LAYER_DELETES) &&
         (range.low.data == NULL ||
          node_compare(leaf, 0, range.low.data, (uint32_t)range.low.size) >= 0) &&
         (range.high.data == NULL ||
@@ -459,7 +505,7 @@ rescue__walk(struct rescue *rescue, struct rescue_tree *tree, struct page_ref re
     if (rc == FTK_OK && (*mark & MARK_REACHED))
         rc = FTK_FAIL(FTK_CORRUPT, "page %llu is referenced twice", (unsigned long long)page);
     if (rc == FTK_OK && level == 0)
-        rc = leaf_check(node, page, range);
+        rc = leaf_check(tree, node, page, range);
     /* What stands in the place of a page that is meant is old, and no scan is to find it. */
     if (rc == FTK_OK || (rescue->headed && !tree->stale) || (*mark & MARK_LIVE))
         *mark |= MARK_REACHED;

@@ -79,6 +79,7 @@ tree_read_leaves(kiln_txn *txn, const struct tree *tree, const struct tree_batch
     /* Once for each level that may be missing. */
     for (uint32_t level = 0; level < tree->height && found > 0; level++) {
         found = find_absent(txn, tree, batch, ids);
+        txn_walk(txn, tree)->read += (uint32_t)found;
         FTK_TRY(read_sorted(txn, tree, ids, found));
     }
 out:

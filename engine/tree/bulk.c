@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 struct kiln_bulk {
@@ -29,7 +29,9 @@ bulk_begin(kiln_txn *txn, struct tree *tree, struct kiln_bulk **bulk_out)
     ftk_status rc;
 
     *bulk_out = NULL;
-    if (tree->height != 0)
+    if (tree->layers != NULL && (rc = layers_clear_if_empty(txn, tree)) != FTK_OK)
+        return rc;
+    if (tree->height != 0 || tree->layers != NULL)
         return FTK_FAIL(FTK_STATE, "bulk: collection %u is not empty", tree->id);
     rc = in_place_end(txn);
     if (rc == FTK_OK)

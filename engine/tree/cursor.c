@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "engine/tree/layers_scan.h"
 #include "ftk/mem.h"
 
 enum {
@@ -51,6 +52,8 @@ void
 cursor_unposition(kiln_cursor *cursor)
 {
     unpin(cursor);
+    if (FTK_UNLIKELY(cursor->scan != NULL))
+        layers_scan_unplace(cursor->scan);
     cursor->positioned = false;
     cursor->plain = false;
     cursor->sought = false;
@@ -63,6 +66,8 @@ static void
 keep_key_alone(kiln_cursor *cursor)
 {
     unpin(cursor);
+    if (cursor->scan != NULL)
+        layers_scan_unplace(cursor->scan);
     cursor->keyed = true;
     cursor->plain = false;
     cursor->sought = false;
@@ -183,16 +188,18 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
     if (!(cursor->flags & KILN_CURSOR_SCAN) || cursor->txn->reader.nowait)
         return;
     if (++cursor->scanned >= LONG_SCAN || !forward) {
+        most = cursor->scanned < cursor->ahead_max / LONG_AHEAD ? cursor->scanned * LONG_AHEAD
+                                                                : cursor->ahead_max;
         if (cursor->scanned >= cursor->scan_on)
             cursor->scan_on = cursor->scanned + 1 +
-                              tree_scan_on(cursor->txn, &cursor->path, forward,
-                                           (uint64_t)cursor->scanned * LONG_AHEAD) /
-                                  LONG_AHEAD;
+                              tree_scan_on(cursor->txn, &cursor->path, forward, most) / LONG_AHEAD;
         return;
     }
     most = AHEAD_BYTES / parent.bytes;
     if (cursor->scanned < AHEAD_STEPS)
         most = most / AHEAD_STEPS * cursor->scanned;
+    if (most > cursor->ahead_max)
+        most = cursor->ahead_max;
     if (cursor->ahead_page == parent_id) {
         if (pos + most / 2 < cursor->ahead_pos)
             return;
@@ -204,6 +211,12 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
     cursor->ahead_pos = from + n;
     if (n > 0)
         cache_prefetch(cursor->txn->cache, ids, n, CACHE_SCAN);
+}
+
+void
+cursor_expect_long_scan(kiln_cursor *cursor)
+{
+    cursor->scanned = LONG_SCAN + cursor->ahead_max / LONG_AHEAD;
 }
 
 /* ---- looking ahead: what the next items touch is on its way while this one is looked at ------ */
@@ -465,6 +478,8 @@ cursor_seek(kiln_cursor *cursor, const void *key, size_t key_size)
         key = cursor->low;
         key_size = cursor->low_size;
     }
+    if (FTK_UNLIKELY(cursor->tree->layers != NULL))
+        return layers_cursor_seek(cursor, (kiln_slice){key, key_size}, LAYERS_AT_OR_AFTER);
     rc = seek_raw(cursor, key, key_size);
     if (rc == FTK_OK)
         rc = normalize(cursor, true);
@@ -501,6 +516,8 @@ cursor_seek_before(kiln_cursor *cursor, const void *key, size_t key_size)
 
     if (cursor->has_high && ftk_bytes_compare(key, key_size, cursor->high, cursor->high_size) >= 0)
         return cursor_last(cursor);
+    if (FTK_UNLIKELY(cursor->tree->layers != NULL))
+        return layers_cursor_seek(cursor, (kiln_slice){key, key_size}, LAYERS_AT_OR_BEFORE);
     rc = seek_raw(cursor, key, key_size);
     if (rc == FTK_OK)
         rc = cursor->path.exact ? arrived(cursor) : step_back(cursor);
@@ -520,6 +537,11 @@ cursor_last(kiln_cursor *cursor)
 {
     ftk_status rc;
 
+    if (FTK_UNLIKELY(cursor->tree->layers != NULL))
+        return layers_cursor_seek(cursor,
+                                  cursor->has_high ? (kiln_slice){cursor->high, cursor->high_size}
+                                                   : (kiln_slice){0},
+                                  LAYERS_BEFORE);
     if (cursor->has_high) {
         rc = seek_raw(cursor, cursor->high, cursor->high_size);
         if (rc == FTK_OK)
@@ -574,6 +596,8 @@ next_slow(kiln_cursor *cursor)
 
     if (!cursor->positioned)
         return cursor_first(cursor);
+    if (cursor->tree->layers != NULL)
+        return layers_cursor_step(cursor, true);
     if (cursor->sought)
         scan_begin(cursor);
     rc = refresh(cursor, &at);
@@ -627,6 +651,8 @@ cursor_prev(kiln_cursor *cursor)
     }
     if (!cursor->positioned)
         return cursor_last(cursor);
+    if (cursor->tree->layers != NULL)
+        return layers_cursor_step(cursor, false);
     rc = refresh(cursor, &at);
     if (rc != FTK_OK)
         return rc == FTK_NOTFOUND ? nothing(cursor) : step_end(cursor, false, rc);
@@ -685,6 +711,8 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
     if (value_out != NULL)
         *value_out = (kiln_slice){NULL, 0};
     if (FTK_UNLIKELY(!cursor->plain)) {
+        if (cursor->tree->layers != NULL)
+            return layers_cursor_item(cursor, key_out, value_out);
         if (!cursor->positioned || cursor->deleted)
             return FTK_FAIL(FTK_STATE, "the cursor is not on an item");
         rc = refresh(cursor, &at);
@@ -728,6 +756,18 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
     return FTK_OK;
 }
 
+static inline kiln_cursor *
+source_of(const kiln_cursor *cursor)
+{
+    return layers_scan_top(cursor->scan)->cursor;
+}
+
+const kiln_cursor *
+cursor_source(const kiln_cursor *cursor)
+{
+    return cursor->tree->layers == NULL ? cursor : source_of(cursor);
+}
+
 /* ---- many items in one call ------------------------------------------------------------------ */
 
 /* The cursor is at this key again, or where it would be, and knows nothing else (invariant 2). */
@@ -753,6 +793,8 @@ item_copy(kiln_cursor *cursor, kiln_entries *entries)
     ftk_status rc;
 
     FTK_TRY(cursor_item(cursor, &key, NULL));
+    if (FTK_UNLIKELY(cursor->tree->layers != NULL))
+        cursor = source_of(cursor);
     if (!(entries->flags & KILN_ENTRIES_KEYS))
         node_entry(cursor->leaf, *leaf_pos(cursor), &entry);
     value_size = entry.large ? value_ref_size(entry.value) : entry.value_size;
@@ -849,6 +891,7 @@ cursor_open_tree(kiln_txn *txn, struct tree *tree, uint32_t flags, kiln_cursor *
     cursor->txn = txn;
     cursor->tree = tree;
     cursor->flags = flags;
+    cursor->ahead_max = UINT32_MAX;
     cursor->next = txn->cursors;
     if (cursor->next != NULL)
         cursor->next->prev = cursor;
@@ -881,5 +924,7 @@ cursor_close(kiln_cursor *cursor)
         return;
     if (cursor->txn != NULL)
         cursor_detach(cursor);
+    if (FTK_UNLIKELY(cursor->scan != NULL))
+        layers_scan_close(cursor->scan);
     ftk_free(cursor);
 }

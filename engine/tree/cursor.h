@@ -52,11 +52,13 @@ struct kiln_cursor {
     uint64_t next_leaf;  /* the one behind it, until its first items are prefetched; 0: none */
     uint64_t held_first; /* run of a large value, 0: none */
     uint64_t held_count;
+    struct layers_scan *scan; /* for a collection with layers; may be NULL, or out of date */
     struct cursor_values values;
     uint64_t ahead_page; /* parent whose children are being read ahead, and how far */
     uint32_t ahead_pos;
-    uint32_t scanned; /* leaves, one after the other */
-    uint32_t scan_on; /* when it is so many, more are read ahead */
+    uint32_t scanned;   /* leaves, one after the other */
+    uint32_t scan_on;   /* when it is so many, more are read ahead */
+    uint32_t ahead_max; /* leaves that it may read ahead */
     uint32_t key_size;
     uint64_t prefix_page; /* whose prefix key[] begins with, 0: unknown */
     uint8_t key[NODE_KEY_BUFFER];
@@ -72,6 +74,10 @@ void cursor_detach(kiln_cursor *cursor); /* its transaction ends */
 void cursor_unposition(kiln_cursor *cursor);
 /* Its pages are about to go, by a rollback or a renewal: it keeps its place by its key. */
 void cursor_let_go(kiln_cursor *cursor);
+/* After a seek: read ahead as a scan does that has already come far. */
+void cursor_expect_long_scan(kiln_cursor *cursor);
+/* The cursor whose leaf and path have the item: this one, or one in a layer.  After cursor_item. */
+const kiln_cursor *cursor_source(const kiln_cursor *cursor);
 ftk_status cursor_first(kiln_cursor *cursor);
 ftk_status cursor_last(kiln_cursor *cursor);
 ftk_status cursor_next(kiln_cursor *cursor);

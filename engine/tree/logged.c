@@ -11,7 +11,7 @@
  */
 #include <string.h>
 
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 ftk_status
@@ -139,7 +139,11 @@ check_presence(kiln_txn *txn, const struct tree *tree, kiln_slice key, uint32_t 
 
     if (flags == KILN_PUT_REPLACE)
         return FTK_OK;
-    if (tree->height > 0) {
+    if (tree->layers != NULL) {
+        rc = layers_contain(txn, tree->layers, tree->layers->count, key, &path.exact);
+        if (rc != FTK_OK)
+            return rc;
+    } else if (tree->height > 0) {
         rc = tree_descend(txn, tree, key.data, key.size, 0, &path);
         if (rc != FTK_OK)
             return rc;
@@ -169,14 +173,17 @@ logged_put_large(kiln_txn *txn, struct tree *tree, kiln_slice key, uint64_t size
         rc = large_write(txn, tree, key, size, source, &large);
     if (rc != FTK_OK)
         return rc;
-    return large_end(txn, &large,
-                     tree_put(txn, tree, key.data, key.size, &value, KILN_PUT_REPLACE));
+    rc = large_end(txn, &large, tree_put(txn, tree, key.data, key.size, &value, KILN_PUT_REPLACE));
+    if (rc == FTK_OK)
+        layers_note_write(txn, tree, txn_walk(txn, tree), layers_weight(key.size, &value));
+    return rc;
 }
 
 ftk_status
 logged_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value, uint32_t flags)
 {
     struct node_value small = {.data = value.data, .size = (uint32_t)value.size};
+    struct tree_walk *walk = txn_walk(txn, tree);
     ftk_status rc;
 
     FTK_ASSERT(key.size > 0 && key.size <= NODE_KEY_MAX);
@@ -184,8 +191,8 @@ logged_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value, u
         struct value_source source = {.data = value.data};
         return logged_put_large(txn, tree, key, value.size, &source, flags);
     }
-    if (FTK_UNLIKELY(txn_walk(txn, tree)->strays >= TREE_STRAYS_MANY) &&
-        flags == KILN_PUT_REPLACE && tree_gathers(txn, tree))
+    if (FTK_UNLIKELY(walk->strays >= TREE_STRAYS_MANY) && flags == KILN_PUT_REPLACE &&
+        tree_gathers(txn, tree))
         return tree_gather_put(txn, tree, key, value);
     if (FTK_UNLIKELY(txn->writer.gathered != NULL)) { /* of the same batch */
         rc = tree_gather_apply(txn);
@@ -195,9 +202,11 @@ logged_put(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value, u
     rc = txn_log_reserve(txn, log_op_bytes(OP_PUT, key.size, value.size));
     if (rc == FTK_OK)
         rc = tree_put(txn, tree, key.data, key.size, &small, flags);
-    if (rc == FTK_OK)
-        txn_log_put(txn, tree->id, key.data, key.size, value.data, value.size);
-    return rc;
+    if (rc != FTK_OK)
+        return rc;
+    txn_log_put(txn, tree->id, key.data, key.size, value.data, value.size);
+    layers_note_write(txn, tree, walk, layers_weight(key.size, &small));
+    return FTK_OK;
 }
 
 ftk_status
@@ -213,6 +222,7 @@ logged_put_at(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_PUT, key.size, value.size)));
     FTK_TRY(tree_put_at(txn, tree, key, &small, place));
     txn_log_put(txn, tree->id, key.data, key.size, value.data, value.size);
+    layers_note_write(txn, tree, txn_walk(txn, tree), layers_weight(key.size, &small));
 out:
     return rc;
 }
@@ -265,6 +275,8 @@ logged_delete(kiln_txn *txn, struct tree *tree, kiln_slice key)
         rc = tree_delete(txn, tree, key.data, key.size);
     if (rc == FTK_OK)
         txn_log_delete(txn, tree->id, key.data, key.size);
+    if (FTK_UNLIKELY(tree->layers != NULL) && rc == FTK_OK) /* deletes alone start no layers */
+        layers_note_write(txn, tree, txn_walk(txn, tree), key.size);
     return rc;
 }
 

@@ -11,7 +11,7 @@
  */
 #include <string.h>
 
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 
 enum {
     APPEND_AHEAD = 512, /* bytes */
@@ -456,6 +456,10 @@ tree_put(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
         return FTK_OK;
     }
     if (tree->height == 0) {
+        if (tree->layers != NULL) {
+            txn_window_let(txn);
+            return layers_put(txn, tree, (kiln_slice){key, key_size}, value, flags);
+        }
         if (flags != KILN_PUT_UPDATE)
             tree_root_new(txn, tree, key, key_size, value);
         txn_window_let(txn);
@@ -500,6 +504,8 @@ tree_put_at(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct node_
 
     if (rc != FTK_OK)
         return rc;
+    if (FTK_UNLIKELY(tree->layers != NULL))
+        return layers_put(txn, tree, key, value, LAYERS_PUT_COUNTED);
     txn_enter(txn);
     if (place_holds(txn, tree, place))
         return put_on_path(txn, tree, &path, key.data, key.size, value);

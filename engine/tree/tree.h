@@ -194,6 +194,9 @@ ftk_status tree_clear(kiln_txn *txn, struct tree *tree);
  * high.data NULL: an open end. */
 ftk_status tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
                              uint64_t *deleted_out);
+/* The same for the keys below `high`, which a merge has moved.  Their large values are not retired,
+ * and sparse pages are left for the next cut. */
+ftk_status tree_cut_below(kiln_txn *txn, struct tree *tree, kiln_slice high, uint64_t *removed_out);
 
 /* ---- engine/tree/tree_get.c ---- */
 /* Finds the entry, and lends its value if it is small; ref gets the reference to a large one. */

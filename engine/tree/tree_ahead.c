@@ -6,7 +6,7 @@
  * pages with the first key of each; while one page's lines are on their way the others are
  * searched. Walking key by key would wait for every page above the leaves in turn.
  */
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 enum { FETCH_PART = 16 }; /* of the cache: no more is read for what is going to be asked for */
@@ -196,6 +196,8 @@ tree_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_
     ftk_status rc = FTK_OK;
 
     *fetched_out = 0;
+    if (tree->layers != NULL)
+        return layers_fetch(txn, tree, keys, count, fetched_out);
     if (tree->height <= 1) /* what there is of it is read with the first key */
         goto out;
     FTK_TRY(ftk_alloc(sizeof(*fetch), (void **)&fetch));

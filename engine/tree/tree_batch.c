@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "engine/page/node_pack.h"
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 enum {
@@ -172,6 +172,7 @@ ask_ahead(struct batch *batch, size_t from)
     txn_enter(txn);
     absent = look_ahead(batch, from, to);
     txn_leave(txn);
+    txn_walk(txn, batch->tree)->read += (uint32_t)absent / 2; /* the windows overlap by half */
     cache_read_ahead(txn->cache, batch->ahead->absent, absent);
     batch->asked = from + window / 2;
 }
@@ -195,6 +196,7 @@ fetch_ahead(struct batch *batch, size_t from, size_t to)
         if (absent > 0) {
             tree_walk_missing(txn_walk(txn, batch->tree), batch->ahead->absent[absent - 1]);
             txn_walk(txn, batch->tree)->missed += (uint32_t)absent;
+            txn_walk(txn, batch->tree)->read += (uint32_t)absent - 1;
         }
         txn_leave(txn);
         rc = txn_fetch_many(txn, batch->ahead->absent, absent, tree_pages_needed(batch->tree));
@@ -642,10 +644,12 @@ out:
     return rc;
 }
 
-ftk_status
-tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const kiln_slice *values,
-              size_t count, uint32_t flags, size_t *done_out)
+static ftk_status
+chunks_put(kiln_txn *txn, struct tree *tree, const struct logged_batch *all, size_t *done_out)
 {
+    const kiln_slice *keys = all->keys, *values = all->values;
+    const size_t count = all->count;
+    const uint32_t flags = all->flags;
     struct batch batch;
     size_t most = txn->writer.logs ? CHUNK : CHUNK_UNLOGGED;
     size_t max = count < most ? count : most, bytes;
@@ -671,6 +675,29 @@ tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
 out:
     ftk_free(ordered);
     return rc;
+}
+
+ftk_status
+tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const kiln_slice *values,
+              size_t count, uint32_t flags, size_t *done_out)
+{
+    const struct logged_batch all = {keys, values, count, flags};
+    struct tree_walk *walk = txn_walk(txn, tree);
+    const uint32_t read = walk->read;
+    uint64_t bytes = 0;
+    ftk_status rc;
+
+    if (FTK_UNLIKELY(tree->layers != NULL))
+        return layers_put_many(txn, tree, &all, done_out);
+    rc = chunks_put(txn, tree, &all, done_out);
+    if (rc != FTK_OK || tree->part)
+        return rc;
+    for (size_t i = 0; i < count; i++)
+        bytes +=
+            layers_weight(keys[i].size, &(struct node_value){.size = (uint32_t)values[i].size});
+    walk->copied += walk->read - read; /* a batch reads only leaves that it changes */
+    layers_note_write(txn, tree, walk, bytes);
+    return FTK_OK;
 }
 
 /* ---- deletes --------------------------------------------------------------------------------- */
@@ -711,6 +738,8 @@ tree_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_
     struct batch_item *items;
     ftk_status rc;
 
+    if (FTK_UNLIKELY(tree->layers != NULL))
+        return layers_delete_many(txn, tree, keys, count, deleted_out);
     batch_init(&batch, txn, tree, 0);
     *deleted_out = 0;
     FTK_TRY(batch_memory(&batch, max, &items));

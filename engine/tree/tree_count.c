@@ -8,6 +8,7 @@
  * rest is counted instead.
  */
 #include "engine/tree/cursor.h"
+#include "engine/tree/layers.h"
 
 enum {
     SCAN_LEAVES = 2,   /* behind so many a count reads ahead, and spares the cache */
@@ -76,6 +77,8 @@ tree_range_count(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice hi
     *count_out = 0;
     FTK_ASSERT(low.data == NULL || low.size <= NODE_KEY_MAX);
     FTK_ASSERT(high.data == NULL || high.size <= NODE_KEY_MAX);
+    if (tree->layers != NULL)
+        return layers_count(txn, tree, low, high, count_out);
     FTK_TRY(cursor_open_tree(txn, tree, 0, &cursor));
     FTK_TRY(leaves_add(cursor, low, high, SHORT_LEAVES, &count, &done));
     if (!done) {

@@ -14,7 +14,7 @@
  *    split, and the high bound leads to the same leaf when the low path has been cut.
  * 3. What is left sparse along the two paths is merged afterwards, as far as it can be.
  */
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 /* A bound, and its path in the tree as it was. */
@@ -27,8 +27,9 @@ struct edge {
 struct cut {
     kiln_txn *txn;
     struct tree *tree;
-    uint64_t keys; /* that have gone */
-    uint32_t fork; /* depth of the last page that the paths share */
+    uint64_t keys;     /* that have gone */
+    uint32_t fork;     /* depth of the last page that the paths share */
+    bool keeps_values; /* another tree has taken over the large ones */
     struct edge low, high;
 };
 
@@ -41,7 +42,8 @@ entries_retire(struct cut *cut, struct node leaf, uint32_t from, uint32_t to)
     struct node_entry entry;
     ftk_status rc = FTK_OK;
 
-    for (uint32_t i = node_next_large(leaf, from); i < to; i = node_next_large(leaf, i + 1)) {
+    for (uint32_t i = cut->keeps_values ? to : node_next_large(leaf, from); i < to;
+         i = node_next_large(leaf, i + 1)) {
         node_entry(leaf, i, &entry);
         FTK_TRY(value_retire_prepare(cut->txn, entry.value, 0, true));
         value_retire(cut->txn);
@@ -118,6 +120,8 @@ tree_clear(kiln_txn *txn, struct tree *tree)
 
     if (rc != FTK_OK)
         return rc;
+    if (tree->layers != NULL)
+        return layers_clear(txn, tree);
     txn_scope_begin(txn, &scope); /* so that the pages that it had are there until all are found */
     if (!page_ref_is_none(tree->root))
         rc = tree_each_page(txn, tree->root, tree->height - 1u, page_retire, &cut);
@@ -291,11 +295,12 @@ out:
     return rc;
 }
 
-ftk_status
-tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
-                  uint64_t *deleted_out)
+static ftk_status
+range_remove(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high, bool keeps_values,
+             uint64_t *deleted_out)
 {
-    struct cut cut = {.txn = txn, .tree = tree, .low.key = low, .high.key = high};
+    struct cut cut = {
+        .txn = txn, .tree = tree, .keeps_values = keeps_values, .low.key = low, .high.key = high};
     struct txn_scope scope;
     struct tree was;
     ftk_status rc;
@@ -319,11 +324,32 @@ tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice h
     tree->keys -= cut.keys;
     tree_changed(tree);
     txn_walk(txn, tree)->leaf = 0;
-    tree_rebalance_path(txn, tree, low);
-    if (high.data != NULL)
-        tree_rebalance_path(txn, tree, high);
     FTK_DEBUG_ASSERT(tree_check(txn, tree));
     *deleted_out = cut.keys;
 out:
     return rc;
+}
+
+ftk_status
+tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                  uint64_t *deleted_out)
+{
+    ftk_status rc;
+
+    if (tree->layers != NULL)
+        return layers_delete_range(txn, tree, low, high, deleted_out);
+    rc = range_remove(txn, tree, low, high, false, deleted_out);
+    if (*deleted_out == 0)
+        return rc;
+    tree_rebalance_path(txn, tree, low);
+    if (high.data != NULL)
+        tree_rebalance_path(txn, tree, high);
+    FTK_DEBUG_ASSERT(tree_check(txn, tree));
+    return rc;
+}
+
+ftk_status
+tree_cut_below(kiln_txn *txn, struct tree *tree, kiln_slice high, uint64_t *removed_out)
+{
+    return range_remove(txn, tree, (kiln_slice){"", 0}, high, true, removed_out);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/tree/tree_delete.c -- delete and merge. */
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 
 /* A page whose entries take less than P / 4 looks for a neighbour to merge with; the result may use
  * up to 7/8 of a page, so that the next insert does not split it again. */
@@ -219,7 +219,8 @@ tree_delete(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size)
     ftk_status rc;
 
     if (tree->height == 0)
-        return FTK_ANSWER(FTK_NOTFOUND, "no such key");
+        return tree->layers != NULL ? layers_delete(txn, tree, (kiln_slice){key, key_size})
+                                    : FTK_ANSWER(FTK_NOTFOUND, "no such key");
     rc = txn_prepare(txn, tree_pages_needed(tree), true);
     if (rc != FTK_OK)
         return rc;

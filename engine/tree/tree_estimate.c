@@ -10,7 +10,7 @@
  * Integers: what doubles sum up to may be more than the whole, and depends on how the caller's
  * thread rounds.
  */
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 
 /* A bound: in each page of its path the position, and how many there are. */
 struct place {
@@ -90,6 +90,8 @@ tree_range_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln
     ftk_status rc;
 
     *count_out = 0;
+    if (tree->layers != NULL)
+        return layers_estimate(txn, tree, low, high, count_out);
     if (tree->height == 0 || tree->keys == 0)
         return FTK_OK;
     FTK_TRY(place_find(txn, tree, low, true, &from));

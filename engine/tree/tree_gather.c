@@ -40,7 +40,8 @@ tree_gathers(const kiln_txn *txn, const struct tree *tree)
 
     return txn_walk(txn, tree)->strays >= TREE_STRAYS_MANY && writer->savepoint_count == 0 &&
            writer->mark == NULL && writer->bulks == NULL && txn->cursors == NULL && writer->logs &&
-           !txn->db->manual && !tree->reserved && !space_is_full(txn->db->space);
+           !txn->db->manual && !tree->reserved && tree->layers == NULL &&
+           !space_is_full(txn->db->space);
 }
 
 ftk_status

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "engine/tree/cursor.h"
+#include "engine/tree/layers.h"
 
 /* The entry with this key.  On FTK_OK inside an epoch.  (A call of it is 20 instructions.) */
 FTK_INLINE ftk_status
@@ -13,9 +14,12 @@ find(kiln_txn *txn, const struct tree *tree, const void *key, size_t key_size,
     uint64_t leaf;
     ftk_status rc;
 
-    if (tree->height == 0)
+    if (FTK_LIKELY(tree->height > 0))
+        rc = tree_descend(txn, tree, key, key_size, 0, &path);
+    else if (tree->layers != NULL)
+        rc = layers_descend(txn, tree, (kiln_slice){key, key_size}, &path);
+    else
         return FTK_ANSWER(FTK_NOTFOUND, "no such key");
-    rc = tree_descend(txn, tree, key, key_size, 0, &path);
     if (rc != FTK_OK)
         return rc;
     if (!path.exact) {
@@ -150,7 +154,7 @@ struct get_group {
     const kiln_slice *keys;
     uint32_t count;
     struct page_ref ref[GROUP];
-    uint64_t page[GROUP]; /* its id */
+    uint64_t page[GROUP];    /* its id */
     struct node node[GROUP]; /* valid from group_search until the epoch is left */
     uint32_t pos[GROUP];
     bool exact[GROUP];
@@ -355,6 +359,46 @@ group_walk_first(struct get_group *group)
     return FTK_OK;
 }
 
+static void
+group_unpin(const struct get_group *group)
+{
+    for (uint32_t i = 0; i < group->count; i++)
+        if (group->tree->height != 0 || group->exact[i])
+            cache_unpin(group->txn->fast, group->page[i]);
+}
+
+/* Key by key.  After the first miss, the pages of the other keys are read together.  Only the
+ * leaves of the keys that exist are pinned. */
+static ftk_status
+group_find_in_layers(struct get_group *group)
+{
+    kiln_txn *txn = group->txn;
+    const uint64_t misses = txn->misses;
+    size_t fetched = SIZE_MAX;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < group->count; i++) {
+        struct tree_path path;
+
+        if (txn->misses != misses && fetched == SIZE_MAX)
+            FTK_TRY(layers_fetch(txn, group->tree, group->keys + i, group->count - i, &fetched));
+        rc = layers_descend(txn, group->tree, group->keys[i], &path);
+        if (rc == FTK_NOTFOUND)
+            continue;
+        FTK_TRY(rc);
+        group->page[i] = path.page[path.depth - 1];
+        group->pos[i] = path.pos[path.depth - 1];
+        group->exact[i] = true;
+        cache_pin(txn->fast, group->page[i]);
+        txn_leave(txn);
+    }
+    rc = FTK_OK;
+out:
+    if (rc != FTK_OK)
+        group_unpin(group);
+    return rc;
+}
+
 /* Find the keys of the group, or fewer of them where there is no room for all; their leaves are
  * pinned. Outside an epoch. */
 static ftk_status
@@ -366,7 +410,7 @@ group_find(struct get_group *group)
 
     memset(group->exact, 0, sizeof(group->exact));
     if (group->tree->height == 0)
-        return FTK_OK;
+        return group->tree->layers != NULL ? group_find_in_layers(group) : FTK_OK;
     txn_enter(txn);
     rc = group_walk(group, &there);
     if (rc != FTK_OK || !there)
@@ -397,8 +441,7 @@ tree_get_many(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, si
         if (rc != FTK_OK)
             break;
         rc = group_deliver(&group, base, each, context);
-        for (uint32_t i = 0; i < group.count && tree->height != 0; i++)
-            cache_unpin(txn->fast, group.page[i]);
+        group_unpin(&group);
     }
     return rc;
 }

@@ -9,7 +9,7 @@
  */
 #include <string.h>
 
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 /* The two entries at the ends of a row reach out of the range: an eighth of a piece at most. */
@@ -190,6 +190,8 @@ tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice h
     FTK_ASSERT(low.data != NULL && points->capacity <= KILN_POINTS_MAX);
     points->offsets[0] = points->count = 0;
     FTK_TRY(in_place_end(txn));
+    if (tree->layers != NULL)
+        tree = layers_largest(tree->layers);
     if (tree->height == 0)
         goto out;
     FTK_TRY(FTK_NEW_ARRAY(&row->stretches, 1));

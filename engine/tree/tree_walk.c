@@ -264,6 +264,7 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
     uint64_t leaf = path->page[path->depth - 1];
     struct walk_reads reads = {.last = leaf, .misses = walk->misses};
     uint32_t at, sharing = 1;
+    uint64_t walked;
     bool forward = true;
 
     if (!is_marked(walk, leaf))
@@ -273,7 +274,9 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
         for (uint32_t i = 0; i < at; i++)
             sharing += is_alive(walk, &walk->reads[i]);
         reads.window = walk->reads[at].window;
+        walked = txn->writer.walked;
         read_on(txn, &reads, path, forward, sharing);
+        walk->read += (uint32_t)(txn->writer.walked - walked);
         walk->strays = 0;
     } else {
         at = place_take(walk);

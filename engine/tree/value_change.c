@@ -10,7 +10,7 @@
  */
 #include <string.h>
 
-#include "engine/tree/tree.h"
+#include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
 enum {
@@ -31,8 +31,12 @@ old_find(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct old *old
 {
     const struct tree_path *path = &old->place.path;
     struct node_entry entry;
-    ftk_status rc = tree_descend(txn, tree, key.data, key.size, 0, &old->place.path);
+    ftk_status rc = FTK_LIKELY(tree->layers == NULL)
+                        ? tree_descend(txn, tree, key.data, key.size, 0, &old->place.path)
+                        : layers_descend(txn, tree, key, &old->place.path);
 
+    if (rc == FTK_NOTFOUND) /* the collection's own tree is empty, and gives an empty path */
+        rc = tree_descend(txn, tree, key.data, key.size, 0, &old->place.path);
     if (rc != FTK_OK)
         return rc;
     old->place.changes = tree->changes;

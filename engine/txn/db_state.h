@@ -62,6 +62,31 @@ struct db_worker {
     bool job_stale; /* the job predates a change of leader; guarded by the writer lock */
 };
 
+enum { MERGER_SLOTS = 64 }; /* collections share them by number; they guide only the policy */
+
+/* The merging of layers: engine/tree/layers_policy.c and engine/maintain/merger.h. */
+struct db_merger {
+    /* under the writer lock */
+    uint64_t tick_bytes; /* written to a collection between two runs of the policy */
+    uint64_t stamps;
+    uint64_t test_draws;
+
+    uint64_t test_seed;        /* layers_test_seed at the open */
+    void (*wake)(kiln_db *db); /* a commit has added or merged layers */
+    struct ftk_mutex mutex;
+    struct ftk_cond changed;
+    struct ftk_thread thread;
+    bool begun, running, wanted; /* guarded by the mutex */
+    _Atomic bool ending;         /* changed under the mutex */
+    _Atomic uint32_t settlers;   /* calls of merger_settle */
+    /* The outputs that the thread and a writer last built pieces for.  Each avoids the other's. */
+    _Atomic uint64_t thread_stamp, writer_stamp;
+    _Atomic uint64_t ticks[MERGER_SLOTS]; /* runs of the policy on a collection with layers */
+    _Atomic bool scanned[MERGER_SLOTS];   /* a cursor was used since the last plan */
+    _Atomic int64_t layers;
+    _Atomic uint64_t merges, merged_bytes;
+};
+
 /* What events and reports are made of: engine/txn/events.h. */
 struct db_events {
     _Atomic uint64_t clock_ns; /* monotonic, as the monitor's thread noted it last; 0: none runs */
@@ -218,6 +243,7 @@ struct kiln_db {
     struct db_early early;
     struct db_warm warm;
     struct db_worker worker;
+    struct db_merger merger;
     struct db_secondary *secondary; /* NULL but with KILN_SECONDARY: engine/open/secondary.h */
     _Atomic bool compacting;        /* one at a time: engine/maintain/compact.c */
 
@@ -233,6 +259,13 @@ static inline bool
 db_has_log(const kiln_db *db)
 {
     return (db->options.flags & (KILN_EXTERNAL_LOG | KILN_MEMORY)) == 0;
+}
+
+/* Otherwise the writers merge layers themselves. */
+static inline bool
+db_merges_in_background(const kiln_db *db)
+{
+    return !db->manual && !db->read_only && !db->unnamed;
 }
 
 static inline struct rfl_log *
@@ -312,6 +345,8 @@ ftk_status db_checkpoint_interruptible(kiln_db *db, bool forced);
 ftk_status db_writer_lock(kiln_db *db, uint32_t timeout_ms);
 /* For that thread.  errors: FTK_CANCELED, when worker.ending is set and then it is woken. */
 ftk_status db_writer_lock_worker(kiln_db *db);
+/* The same for any thread of kiln's own, which `ending` stops. */
+ftk_status db_writer_lock_background(kiln_db *db, const _Atomic bool *ending);
 void db_writer_wake_worker(kiln_db *db);
 uint64_t db_writer_asked(kiln_db *db); /* grows with each db_writer_lock */
 void db_writer_unlock(kiln_db *db);

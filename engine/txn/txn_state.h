@@ -25,9 +25,12 @@ struct tree {
     uint8_t height;
     bool dirty; /* the catalog entry must be written */
     bool dropped;
-    bool building;        /* a bulk builder is at work: nobody else may change it */
-    bool reserved;        /* an extension's: programs that guess its number may not change it */
-    struct page_ref root; /* none: empty */
+    bool building;         /* a bulk builder is at work: nobody else may change it */
+    bool reserved;         /* an extension's: programs that guess its number may not change it */
+    bool part;             /* it is a tree of a layer, not a collection */
+    uint8_t layer_rows;    /* that the transaction's catalog has for it */
+    struct layers *layers; /* NULL: none; otherwise this tree is empty (engine/tree/layers.h) */
+    struct page_ref root;  /* none: empty */
     uint64_t keys;
     uint64_t changes;     /* counts modifications: cursors look */
     uint64_t append_leaf; /* rightmost leaf, mine, last insert was at its end; 0: none */
@@ -153,6 +156,10 @@ struct txn_writer {
     struct tree_gather *gather; /* the puts */
     void *batch_memory;         /* of tree_batch.c */
     size_t batch_bytes;
+
+    bool read_back;       /* the keys of this batch will be looked up, so layers would not help */
+    bool reshaped;        /* its commit has added or merged layers, */
+    int64_t layers_added; /* and changed their number by this */
 };
 
 /* Of a transaction that began while a replay ran behind the open: engine/recovery/early.h. */
@@ -186,6 +193,8 @@ struct kiln_txn {
     struct txn_named named;
 
     kiln_cursor *cursors;
+    struct layers *layers; /* a list of all that its trees and savepoints have */
+    uint64_t shapes;       /* counts, for layers.shape */
 
     struct txn_writer writer;
     uint64_t misses;        /* pages and values fetched alone, in all lives of the object */

@@ -37,6 +37,9 @@ struct tree_walk {
     uint32_t strays;  /* misses in a row, each some operations behind the last, that are no walk */
     uint32_t strayed; /* `seen` at the last one */
     uint32_t missed;  /* leaves that batches found missing */
+    /* Since the last layers_tick: */
+    uint64_t put_bytes;
+    uint32_t read, copied; /* leaves */
 
     uint64_t missing; /* a leaf that had to be waited for, and that the writer is yet to come to */
     uint64_t marks;   /* the walk_bit of that leaf and of each mark, and perhaps more */
@@ -79,6 +82,7 @@ walk_bit(uint64_t leaf)
 static inline void
 tree_walk_missing(struct tree_walk *walk, uint64_t leaf)
 {
+    walk->read++;
     walk->missing = leaf;
     walk->marks |= walk_bit(leaf);
 }
@@ -87,6 +91,7 @@ tree_walk_missing(struct tree_walk *walk, uint64_t leaf)
 static inline void
 tree_walk_moved(struct tree_walk *walk, uint64_t from, uint64_t to)
 {
+    walk->copied++;
     if (walk->leaf == from)
         walk->leaf = to;
     for (int i = 0; i < 2; i++)

@@ -173,6 +173,12 @@ db_writer_lock(kiln_db *db, uint32_t timeout_ms)
 ftk_status
 db_writer_lock_worker(kiln_db *db)
 {
+    return db_writer_lock_background(db, &db->worker.ending);
+}
+
+ftk_status
+db_writer_lock_background(kiln_db *db, const _Atomic bool *ending)
+{
     struct writer_wait wait = {.worker = true};
 
     ftk_mutex_lock(&db->queue_mutex);
@@ -182,7 +188,7 @@ db_writer_lock_worker(kiln_db *db)
         return FTK_OK;
     }
     queue_append(db, &wait);
-    while (!wait.granted && !atomic_load(&db->worker.ending))
+    while (!wait.granted && !atomic_load(ending))
         ftk_cond_wait(&wait.cond, &db->queue_mutex);
     if (!wait.granted)
         queue_remove(db, &wait);

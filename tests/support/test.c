@@ -21,6 +21,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "engine/tree/layers_testing.h"
+
 #define PATHS_MAX 64
 
 static struct {
@@ -413,6 +415,7 @@ test_main(const char *suite_name, const struct test_case *cases, size_t count, i
 
     run.program = argv[0];
     run.seed = env_number("KILN_SEED", 1);
+    layers_test_seed = env_number("KILN_TEST_LAYERS", 0);
     if (argc == 2 && strcmp(argv[1], "--list") == 0) {
         for (size_t i = 0; i < count; i++)
             printf("%s\n", cases[i].name);

@@ -260,6 +260,7 @@ int utils_index_wait(const struct utils_call *call);
 int utils_alter(const struct utils_call *call); /* rename, suspend, resume */
 int utils_drop(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
+int utils_settle(const struct utils_call *call);
 int utils_backup(const struct utils_call *call);
 int utils_backup_info(const struct utils_call *call);
 int utils_backup_prune(const struct utils_call *call);

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* utils/commands/kiln_compact.c -- kiln compact: free pages go back to the file system. */
+/* utils/commands/kiln_compact.c -- kiln compact and kiln settle. */
 #include <stdio.h>
 
 #include "ftk/json.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
 
+/* `work` is kiln_compact or kiln_settle. */
 static int
-compact_alone(const struct utils_call *call, kiln_stat *before_out, kiln_stat *after_out)
+run_alone(const struct utils_call *call,
+          kiln_status (*work)(kiln_db *, int (*)(void *, uint64_t, uint64_t), void *),
+          kiln_stat *before_out, kiln_stat *after_out)
 {
     struct utils_progress progress = utils_progress_begin(call, "bytes");
     struct utils_session session;
@@ -19,7 +22,7 @@ compact_alone(const struct utils_call *call, kiln_stat *before_out, kiln_stat *a
     utils_txn_abort(&session); /* the steps need the writer's turn */
     status = kiln_stat_get(session.db, before_out);
     if (status == KILN_OK)
-        status = kiln_compact(session.db, utils_progress_show, &progress);
+        status = work(session.db, utils_progress_show, &progress);
     utils_progress_end(&progress);
     if (status == KILN_OK)
         status = kiln_stat_get(session.db, after_out);
@@ -36,7 +39,7 @@ utils_compact(const struct utils_call *call)
 
     if (status != KILN_OK && status != KILN_NOTFOUND)
         return utils_fail(call, status, call->arguments[0]);
-    if (status == KILN_NOTFOUND && compact_alone(call, &before, &after) != UTILS_OK)
+    if (status == KILN_NOTFOUND && run_alone(call, kiln_compact, &before, &after) != UTILS_OK)
         return UTILS_FAILED;
     if (utils_given(call, UTILS_JSON))
         return utils_json_print(call, json_pack("{so so}", "file_bytes_before",
@@ -44,5 +47,23 @@ utils_compact(const struct utils_call *call)
                                                 ftk_json_count(after.file_bytes)));
     printf("%s: from %s to %s\n", call->arguments[0], ftk_bytes_text(one, before.file_bytes),
            ftk_bytes_text(other, after.file_bytes));
+    return UTILS_OK;
+}
+
+int
+utils_settle(const struct utils_call *call)
+{
+    kiln_stat before = {.size = sizeof(before)}, after = {.size = sizeof(after)};
+    char bytes[FTK_NUMBER_TEXT_MAX];
+
+    if (run_alone(call, kiln_settle, &before, &after) != UTILS_OK)
+        return UTILS_FAILED;
+    after.merged_bytes -= before.merged_bytes;
+    if (utils_given(call, UTILS_JSON))
+        return utils_json_print(call,
+                                json_pack("{so so}", "layers_before", ftk_json_count(before.layers),
+                                          "merged_bytes", ftk_json_count(after.merged_bytes)));
+    printf("%s: merged %llu layers into %s\n", call->arguments[0],
+           (unsigned long long)before.layers, ftk_bytes_text(bytes, after.merged_bytes));
     return UTILS_OK;
 }

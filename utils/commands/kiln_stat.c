@@ -57,7 +57,7 @@ text_add(struct sheet *sheet, json_t *object, const char *name, const char *text
     X(checkpoint_wall_ns) X(rfl_disk_bytes) X(rfl_since_checkpoint_bytes) X(recovered_txns)        \
     X(recovered_ops) X(recovery_ns) X(recovery_estimate_ns) X(cache_limit_bytes)                   \
     X(cache_used_bytes) X(cache_hits) X(cache_misses) X(cache_ahead) X(cache_ahead_used)           \
-    X(heap_bytes) X(archive_waiting)
+    X(heap_bytes) X(archive_waiting) X(layers)
 
 /* Those that say something only of a process that has been at work. */
 #define OWNER_FIELDS(X)                                                                            \
@@ -68,7 +68,8 @@ text_add(struct sheet *sheet, json_t *object, const char *name, const char *text
     X(checkpoint_held_txn_id) X(throttle_ns) X(io_reads) X(io_read_bytes) X(io_writes)             \
     X(io_write_bytes) X(io_busy_ns) X(io_out_of_order) X(io_waits) X(io_wait_ns)                   \
     X(io_wait_max_ns) X(io_pending) X(io_pending_max) X(rfl_appends) X(rfl_bytes) X(rfl_flushes)   \
-    X(rfl_flush_bytes) X(rfl_syncs) X(rfl_sync_ns) X(commits_full) X(archive_failures)
+    X(rfl_flush_bytes) X(rfl_syncs) X(rfl_sync_ns) X(commits_full) X(archive_failures)           \
+    X(merges) X(merged_bytes)
 /* clang-format on */
 
 static void

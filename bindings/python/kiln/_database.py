@@ -264,6 +264,13 @@ class Database:
                 error.add_note(decode(finding))
             raise
 
+    def settle(self, *, progress: Progress | None = None) -> None:
+        """Merge the layers of every collection now, instead of when it becomes idle."""
+        self._handle.prepare_to_write()
+        callbacks = Callbacks()
+        callbacks.check(self._handle.long_call(
+            lib.kiln_settle, self._progress(callbacks, progress, c.kiln_settle_progress), None))
+
     def compact(self, *, progress: Progress | None = None) -> None:
         """Give free space back to the file system, while others read and write."""
         self._handle.prepare_to_write()

@@ -643,6 +643,9 @@ class kiln_stat(ct.Structure):
         ("commits_full", ct.c_uint64),
         ("archive_waiting", ct.c_uint64),
         ("archive_failures", ct.c_uint64),
+        ("layers", ct.c_uint64),
+        ("merges", ct.c_uint64),
+        ("merged_bytes", ct.c_uint64),
     ]
 
 
@@ -695,6 +698,9 @@ kiln_index_wait_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c
 
 
 kiln_interrupt_set_interrupted = ct.CFUNCTYPE(ct.c_int, ct.c_void_p)
+
+
+kiln_settle_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
 
 
 kiln_value_write_read = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_void_p, ct.c_size_t)
@@ -869,6 +875,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_savepoint": (ct.c_int, [ct.c_void_p]),
     "kiln_savepoint_release": (ct.c_int, [ct.c_void_p]),
     "kiln_savepoint_rollback": (ct.c_int, [ct.c_void_p]),
+    "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),

@@ -66,7 +66,11 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
     part = keys_collect(batch, order, count, 0, keys);
     FTK_ASSERT(deleted + part == count); /* each change is one or the other */
     if (part > 0) {
-        struct extension_batch puts = {keys, values, part, KILN_PUT_REPLACE, 0};
+        struct extension_batch puts = {.keys = keys,
+                                       .values = values,
+                                       .count = part,
+                                       .flags = KILN_PUT_REPLACE,
+                                       .read_back = (index->flags & KILN_UNIQUE) != 0};
         FTK_TRY(extension_put_many(state->txn, index->coll, &puts));
     }
     if ((index->flags & KILN_UNIQUE) != 0 && part > 0)

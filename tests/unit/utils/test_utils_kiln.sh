@@ -416,6 +416,21 @@ says out.txt "\"file_bytes_before\": $before,"
 run 0 check hollow
 run 1 compact no-such-database
 
+# ---- settle
+mkdir layered layered/rfl
+for packed in "$KILN_SRC"/tests/golden/v6/closed/*.gz; do
+    name=$(basename "$packed" .gz)
+    [ "$name" = data.kdb ] || name=rfl/$name
+    gzip -dc "$packed" >"layered/$name"
+done
+run 0 stat layered --json
+grep -q '"layers": *[1-9]' out.txt || fault "the golden database has no layers: $(cat out.txt)"
+run 0 settle layered
+run 0 stat layered --json
+grep -q '"layers": *0' out.txt || fault "settle has left layers: $(cat out.txt)"
+run 0 check layered
+run 1 settle no-such-database
+
 # ---- recover: a log that is missing, moved, or there
 run 0 put rdb c one 1 --create
 run 0 recover rdb

@@ -5,7 +5,7 @@
  *
  * "closed" was closed properly; "crashed" has transactions that only its log holds.  A new format
  * version adds a directory; those of released versions are never made anew.  Making them:
- *     KILN_GOLDEN_MAKE=v5 build/tests/unit/engine/open/test_engine_golden
+ *     KILN_GOLDEN_MAKE=v6 build/tests/unit/engine/open/test_engine_golden
  */
 #include <errno.h>
 #include <glob.h>
@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#include "engine/tree/layers.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { TEXTS = 500, LATER = 30, PEOPLE = 60, FILE_MAX = 64 << 20 };
@@ -192,6 +193,77 @@ check_local(kiln_db *db)
     kiln_txn_abort(txn);
 }
 
+/* Version 6: key i is put, replaced if 3 divides i, and deleted if 5 does. */
+enum { LAYERED_KEYS = 300 };
+
+static void
+layered_write(kiln_txn *txn, kiln_coll coll)
+{
+    char key[16];
+
+    for (unsigned step = 0; step < 3 * LAYERED_KEYS; step++) {
+        unsigned i = step * 7 % LAYERED_KEYS, pass = step / LAYERED_KEYS;
+        snprintf(key, sizeof(key), "key %u", i);
+        if (pass == 0 || (pass == 1 && i % 3 == 0))
+            OK(engine_put(txn, coll, key, pass == 0 ? "old" : "new"));
+        if (pass == 2 && i % 5 == 0)
+            OK(kiln_delete(txn, coll, key, strlen(key)));
+    }
+}
+
+/* There is a filter of deleted keys, and a merge that has begun. */
+static bool
+has_every_part(kiln_txn *txn, kiln_coll coll)
+{
+    bool filtered = false, merging = false;
+    struct tree *tree;
+
+    REQUIRE_OK(txn_tree(txn, coll, &tree));
+    for (uint32_t i = 0; tree->layers != NULL && i < tree->layers->count; i++) {
+        const struct layer *layer = &tree->layers->items[i];
+        filtered |= layer->trees[LAYER_FILTER].keys > 0 && layer->trees[LAYER_DELETES].keys > 0;
+        merging |= layer->inputs > 0 && layer->flags == LAYER_FILTERED && layer_entries(layer) > 0;
+    }
+    return filtered && merging;
+}
+
+static void
+make_layered(kiln_db *db)
+{
+    for (uint64_t seed = 1;; seed++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        kiln_coll coll = engine_coll(txn, "layered");
+
+        REQUIRE(seed < 1000);
+        db->merger.test_seed = seed;
+        db->merger.tick_bytes = 0;
+        layered_write(txn, coll);
+        db->merger.test_seed = 0;
+        if (has_every_part(txn, coll)) {
+            OK(kiln_txn_commit(txn));
+            return;
+        }
+        kiln_txn_abort(txn);
+    }
+}
+
+static void
+check_layered(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    kiln_coll coll = engine_coll(txn, "layered");
+    uint64_t count;
+    char key[16];
+
+    for (unsigned i = 0; i < LAYERED_KEYS; i++) {
+        snprintf(key, sizeof(key), "key %u", i);
+        CHECK_VALUE(txn, coll, key, i % 5 == 0 ? NULL : i % 3 == 0 ? "new" : "old");
+    }
+    OK(kiln_coll_count(txn, coll, &count));
+    CHECK_EQ(count, LAYERED_KEYS - LAYERED_KEYS / 5);
+    kiln_txn_abort(txn);
+}
+
 static uint8_t file_bytes[FILE_MAX];
 
 static const char *
@@ -248,6 +320,7 @@ make(const char *to_dir, bool closed)
     if (closed)
         make_large(txn);
     OK(kiln_txn_commit(txn));
+    make_layered(db);
     OK(kiln_checkpoint(db));
     make_later(db);
     make_added(db);
@@ -430,6 +503,10 @@ check(const char *version, const char *kind)
             check_added(db);
         if (strcmp(version, "v5") >= 0)
             check_local(db);
+        if (strcmp(version, "v6") >= 0) {
+            check_layered(db);
+            OK(kiln_settle(db, NULL, NULL));
+        }
         txn = engine_begin(db, KILN_READ);
         check_texts(txn);
         check_large(txn);
@@ -469,6 +546,8 @@ databases_of_every_format_version_can_be_read(void)
     check("v4", "crashed");
     check("v5", "closed");
     check("v5", "crashed");
+    check("v6", "closed");
+    check("v6", "crashed");
 }
 
 /* ---- from version 3 to 4 ---- */

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/maintain/merger.h -- the thread that merges layers, and settling on request.
+ *
+ * A *step* builds one piece in a read transaction, and installs it in a write transaction that is
+ * not logged.  Merges are recorded in the catalog, so a step needs no state of an earlier one.
+ *
+ * Invariants
+ * 1. No snapshot is held between steps, or while the writer lock is awaited.
+ * 2. Once `ending` is set, the thread does not wait for the writer lock.
+ * 3. A step that fails has changed nothing.  The thread tries again after a growing pause.
+ *
+ * The mutex is a leaf.
+ */
+#ifndef ENGINE_MERGER_H
+#define ENGINE_MERGER_H
+
+#include "engine/txn/db_state.h"
+
+void merger_init(kiln_db *db);
+/* The database is open and its log replayed.  The thread starts when there are layers. */
+void merger_begin(kiln_db *db);
+/* Returns when there is no thread; none is started until merger_resume. */
+void merger_stop(kiln_db *db);
+void merger_resume(kiln_db *db);
+void merger_release(kiln_db *db); /* after merger_stop */
+/* As kiln_settle.  The caller counts as an open transaction, and the replay has ended. */
+ftk_status merger_settle(kiln_db *db, int (*progress)(void *context, uint64_t done, uint64_t total),
+                         void *context);
+
+#endif

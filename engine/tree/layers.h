@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/layers.h -- a collection that is stored as several trees.
+ *
+ * A *layer* is a tree of puts, a tree of deleted keys and a Bloom filter.  The layers of a
+ * collection are ordered by age.  The oldest is the *base*.  The newest is the *front*, which takes
+ * the writes until it is *sealed*.  A *merge* moves the entries of adjacent layers, its *inputs*,
+ * into the layer before them, its *output*.  It does so one *piece* at a time, lowest keys first.
+ *
+ *     position    0        1          2       3       4        5
+ *               base  |  output  <  input   input  | sealed | front
+ *     keys      a..z     a..k       l..z    l..z     a..z     a..z
+ *
+ * While a collection has layers its own tree is empty.  The functions of tree.h and cursor.h see
+ * that, and call the ones below.  engine/tree/README.md has the invariants.
+ */
+#ifndef ENGINE_LAYERS_H
+#define ENGINE_LAYERS_H
+
+#include "engine/tree/tree.h"
+#include "ftk/buffer.h"
+
+struct layer {
+    struct tree trees[LAYER_TREES]; /* by enum layer_tree */
+    uint64_t stamp;                 /* identifies it to the pieces that are built from it */
+    uint64_t bytes;                 /* sum of layers_weight, approximately */
+    uint8_t inputs;                 /* it is the output of so many following layers; 0: none */
+    uint8_t flags;                  /* LAYER_FILTERED, LAYER_ABSORBS, LAYER_SETTLES */
+};
+
+/* Owned by the transaction.  A savepoint shares it with the tree until the first change. */
+struct layers {
+    struct layers *next, *prev; /* of the transaction */
+    uint32_t references;
+    uint32_t count, capacity;
+    bool reshaped;        /* every catalog row must be written */
+    bool exact;           /* `keys` is a count, not an estimate */
+    uint64_t keys;        /* visible ones */
+    uint64_t unchecked;   /* keys of the front that were counted as new without a lookup */
+    uint64_t shape;       /* changes when anything but the front's trees does */
+    uint64_t front_bytes; /* the front is sealed at this size; 0: not computed yet */
+    struct layer items[];
+};
+
+static inline struct layer *
+layers_front(struct layers *layers)
+{
+    return &layers->items[layers->count - 1];
+}
+
+/* Puts and deleted keys. */
+static inline uint64_t
+layer_entries(const struct layer *layer)
+{
+    return layer->trees[LAYER_PUTS].keys + layer->trees[LAYER_DELETES].keys;
+}
+
+/* What an entry counts for in the size of a layer.  A large value counts in part, so that those
+ * which were replaced are freed soon. */
+static inline uint64_t
+layers_weight(size_t key_size, const struct node_value *value)
+{
+    enum { ENTRY_BYTES = 8, LARGE_BYTES_MAX = 64 << 10 };
+    uint64_t size = value->large ? value_ref_size(value->data) : value->size;
+
+    return ENTRY_BYTES + key_size + (size < LARGE_BYTES_MAX ? size : LARGE_BYTES_MAX);
+}
+
+/* ---- layers.c: memory and structure ---- */
+
+/* No layers yet, and one reference.  errors: FTK_NOMEM. */
+ftk_status layers_new(kiln_txn *txn, uint32_t capacity, struct layers **layers_out);
+void layers_release(kiln_txn *txn, struct layers *layers); /* one reference; NULL is ignored */
+void layers_end(kiln_txn *txn);                            /* frees all of the transaction */
+/* An empty layer of this collection, without a stamp. */
+void layer_init(const struct tree *tree, struct layer *layer_out);
+uint64_t layers_stamp(kiln_txn *txn); /* a new one */
+/* Call before changing the front.  It may move tree->layers.  errors: FTK_NOMEM. */
+ftk_status layers_own(kiln_txn *txn, struct tree *tree);
+/* The same before any other change.  It ends the window, and makes space for one more layer. */
+ftk_status layers_reshape(kiln_txn *txn, struct tree *tree);
+/* Insert an empty layer, after layers_reshape. */
+struct layer *layers_insert(kiln_txn *txn, struct tree *tree, uint32_t position);
+/* The collection's tree becomes its base, under an empty front. */
+ftk_status layers_start(kiln_txn *txn, struct tree *tree, uint64_t base_bytes);
+/* The reverse, after layers_reshape.  Only the base's puts have pages. */
+void layers_stop(kiln_txn *txn, struct tree *tree);
+/* Run `change`, which may alter any layer.  If it fails, nothing has changed. */
+ftk_status layers_change(kiln_txn *txn, struct tree *tree,
+                         ftk_status (*change)(kiln_txn *txn, struct tree *tree, void *context),
+                         void *context);
+
+/* The trees that hold a collection's pages: its own, or those of its layers.  NULL: no more. */
+static inline const struct tree *
+tree_part(const struct tree *tree, uint32_t part)
+{
+    if (tree->layers == NULL)
+        return part == 0 ? tree : NULL;
+    if (part / LAYER_TREES >= tree->layers->count)
+        return NULL;
+    return &tree->layers->items[part / LAYER_TREES].trees[part % LAYER_TREES];
+}
+
+/* The same for a writer that moves its pages or values.  errors: FTK_NOTFOUND, FTK_NOMEM. */
+ftk_status tree_part_own(kiln_txn *txn, struct tree *tree, uint32_t part, struct tree **part_out);
+
+/* ---- layers_read.c ---- */
+
+/* Find the visible entry of a key.  On FTK_OK inside an epoch, as after tree_descend.
+ * errors: FTK_NOTFOUND, and those of reading. */
+ftk_status layers_descend(kiln_txn *txn, const struct tree *tree, kiln_slice key,
+                          struct tree_path *path_out);
+/* Is the key visible in the oldest `count` layers?  Outside an epoch. */
+ftk_status layers_contain(kiln_txn *txn, const struct layers *layers, uint32_t count,
+                          kiln_slice key, bool *found_out);
+/* As tree_fetch, for keys in any order. */
+ftk_status layers_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys,
+                        size_t count, size_t *fetched_out);
+/* As tree_range_count and tree_range_estimate. */
+ftk_status layers_count(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+                        uint64_t *count_out);
+ftk_status layers_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+                           uint64_t *count_out);
+const struct tree *layers_largest(const struct layers *layers); /* tree of puts */
+/* Compare the filters and the count with the keys.  errors: FTK_CORRUPT, and those of reading. */
+ftk_status layers_check(kiln_txn *txn, const struct tree *tree);
+
+/* The keys of any collection.  With layers this may read all of them. */
+static inline ftk_status
+tree_keys(kiln_txn *txn, const struct tree *tree, uint64_t *count_out)
+{
+    const kiln_slice open = {NULL, 0};
+
+    *count_out = tree->keys;
+    return FTK_LIKELY(tree->layers == NULL) ? FTK_OK
+                                            : layers_count(txn, tree, open, open, count_out);
+}
+
+/* ---- layers_write.c: as the functions of tree.h with these names ---- */
+
+enum { LAYERS_PUT_COUNTED = 1 << 8 }; /* replace, but look the key up to keep the count exact */
+ftk_status layers_put(kiln_txn *txn, struct tree *tree, kiln_slice key,
+                      const struct node_value *value, uint32_t flags);
+ftk_status layers_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch,
+                           size_t *done_out);
+ftk_status layers_delete(kiln_txn *txn, struct tree *tree, kiln_slice key);
+ftk_status layers_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys,
+                              size_t count, uint64_t *deleted_out);
+ftk_status layers_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                               uint64_t *deleted_out);
+ftk_status layers_clear(kiln_txn *txn, struct tree *tree);
+/* Remove the layers if no key is visible. */
+ftk_status layers_clear_if_empty(kiln_txn *txn, struct tree *tree);
+
+/* ---- layers_filter.c ---- */
+
+enum { FILTER_BLOCK_KEYS = 614 }; /* 10 bits each in 12 lines */
+
+struct filter_builder {
+    uint32_t count;
+    uint64_t hashes[FILTER_BLOCK_KEYS];
+};
+
+/* Add the next key.  A block that it completes is appended to `records`. */
+void filter_add(struct filter_builder *builder, kiln_slice key, struct ftk_buffer *records);
+/* End the block at `last`, the key that was added last. */
+void filter_flush(struct filter_builder *builder, kiln_slice last, struct ftk_buffer *records);
+/* *maybe_out false: the layer has neither a put nor a delete of this key.  Outside an epoch. */
+ftk_status filter_test(kiln_txn *txn, const struct layer *layer, kiln_slice key, bool *maybe_out);
+
+/* ---- layers_piece.c, layers_install.c ---- */
+
+/* A key and a value in a buffer of records. */
+struct layers_record {
+    kiln_slice key;
+    struct node_value value;
+};
+void layers_record_add(struct ftk_buffer *records, kiln_slice key, const struct node_value *value);
+/* The record at *offset_inout, which advances.  False: there are no more. */
+bool layers_record_next(const struct ftk_buffer *records, size_t *offset_inout,
+                        struct layers_record *record_out);
+
+/* One step of a merge.  It refers to no page of a tree, so it outlives its snapshot. */
+struct layers_piece {
+    uint64_t stamp; /* of the output */
+    uint32_t inputs;
+    bool absorbs; /* LAYER_ABSORBS */
+    bool large;   /* a large value moves to the output */
+    bool last;    /* it empties the inputs; otherwise it takes their keys below `high` */
+    struct piece_input {
+        uint64_t stamp;
+        uint64_t keys[2], taken[2]; /* of its puts and its deletes: before, and in this piece */
+    } input[LAYERS_MAX];
+    uint32_t high_size;
+    uint8_t high[NODE_KEY_BUFFER];
+    uint64_t read_bytes, bytes;  /* layers_weight of what it takes, and of what it keeps */
+    struct ftk_buffer output[2]; /* puts and deletes: leaves, or records if it absorbs */
+    struct ftk_buffer filter;    /* records */
+    struct ftk_buffer dead;      /* large_refs of values that newer entries hide */
+};
+
+/* Build about `bytes` of the merge whose output is at `position`.  `piece` is zeroed, or has been
+ * used before.  Any transaction.  errors: FTK_NOMEM, and those of reading. */
+ftk_status layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position,
+                              uint64_t bytes, struct layers_piece *piece);
+void layers_piece_free(struct layers_piece *piece); /* NULL is ignored */
+/* Install all of it or nothing, and start the merges that are due.  It logs nothing.
+ * errors: FTK_CONFLICT (the inputs have changed since it was built), and those of a put. */
+ftk_status layers_install(kiln_txn *txn, struct tree *tree, const struct layers_piece *piece);
+
+/* ---- layers_policy.c: only speed depends on it ---- */
+
+void layers_policy_init(kiln_db *db);
+void layers_tick(kiln_txn *txn, struct tree *tree);
+
+/* Call after a write to a collection is complete.  It may start, merge or end its layers. */
+static inline void
+layers_note_write(kiln_txn *txn, struct tree *tree, struct tree_walk *walk, uint64_t bytes)
+{
+    walk->put_bytes += bytes;
+    if (FTK_UNLIKELY(walk->put_bytes >= txn->db->merger.tick_bytes))
+        layers_tick(txn, tree);
+}
+
+/* Make the front writable, and seal it first if it is full.  `keys` are about to be written. */
+ftk_status layers_front_ready(kiln_txn *txn, struct tree *tree, const kiln_slice *keys,
+                              size_t count);
+/* Start the merges that are due, or end the layers.  errors: FTK_NOMEM. */
+ftk_status layers_plan(kiln_txn *txn, struct tree *tree);
+/* Have everything that was written so far merged into the base.  errors: FTK_NOMEM. */
+ftk_status layers_settle(kiln_txn *txn, struct tree *tree);
+bool layers_settling(const struct layers *layers);
+/* Bytes that this has still to read, approximately. */
+uint64_t layers_settle_bytes(const struct layers *layers);
+/* Position of the output of the newest merge whose stamp is not `avoid`; LAYERS_MAX: none. */
+uint32_t layers_next_merge(const struct layers *layers, uint64_t avoid);
+/* The size of a piece: `wanted`, or less if the cache cannot hold its inputs. */
+uint64_t layers_piece_bytes(const kiln_txn *txn, uint64_t wanted);
+/* Build and install one piece in a write transaction. */
+ftk_status layers_merge_step(kiln_txn *txn, struct tree *tree, uint32_t position, uint64_t bytes);
+
+#endif

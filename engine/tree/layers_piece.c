@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/layers_piece.c -- builds one piece of a merge in private memory.
+ *
+ * It takes the lowest keys of the inputs and keeps the newest entry of each.  An output at position
+ * 0 needs no deleted keys, because nothing is older.
+ */
+#include "engine/page/node_pack.h"
+#include "engine/tree/layers_scan.h"
+#include "ftk/mem.h"
+
+enum {
+    ABSORBED_KEYS_MAX = 2048, /* of a piece: each may change another leaf of the base */
+    RECORD_HEAD_BYTES = 5,    /* key size (2), value size (2), large (1) */
+};
+
+struct builder {
+    kiln_txn *txn;
+    struct layers_piece *piece;
+    struct layers_scan *scan;
+    uint32_t position; /* of the output */
+    bool filtered;
+    uint64_t keys;
+    struct node_pack packs[2]; /* by kind */
+    struct filter_builder filter;
+    uint8_t last[NODE_KEY_BUFFER]; /* the key that was taken last */
+    uint32_t last_size;
+    uint64_t memory[]; /* of the packs */
+};
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+void
+layers_record_add(struct ftk_buffer *records, kiln_slice key, const struct node_value *value)
+{
+    const size_t size = RECORD_HEAD_BYTES + key.size + value->size;
+    uint8_t *to = ftk_buffer_reserve(records, size);
+
+    if (to == NULL)
+        return;
+    ftk_put_le16(to, (uint16_t)key.size);
+    ftk_put_le16(to + 2, (uint16_t)value->size);
+    to[4] = value->large;
+    memcpy(to + RECORD_HEAD_BYTES, key.data, key.size);
+    if (value->size > 0)
+        memcpy(to + RECORD_HEAD_BYTES + key.size, value->data, value->size);
+    records->size += size;
+}
+
+bool
+layers_record_next(const struct ftk_buffer *records, size_t *offset, struct layers_record *record)
+{
+    const uint8_t *at;
+
+    if (*offset >= records->size)
+        return false;
+    at = records->bytes + *offset;
+    record->key = (kiln_slice){at + RECORD_HEAD_BYTES, ftk_get_le16(at)};
+    record->value = (struct node_value){.data = at + RECORD_HEAD_BYTES + record->key.size,
+                                        .size = ftk_get_le16(at + 2),
+                                        .large = at[4] != 0};
+    *offset += RECORD_HEAD_BYTES + record->key.size + record->value.size;
+    return true;
+}
+
+/* ---- leaves ---------------------------------------------------------------------------------- */
+
+static void
+pack_init(struct builder *builder, const struct layer *output, uint32_t kind)
+{
+    const uint32_t page_bytes = builder->txn->db->page_bytes;
+    const uint8_t flags = output->trees[kind].flags;
+    uint8_t like[PAGE_HEADER_BYTES] = {0};
+
+    like[PAGE_FLAGS] = flags & CATALOG_KEYS_ONLY ? PAGE_KEYS_ONLY : 0;
+    like[PAGE_HEAD_BYTES] = flags & CATALOG_U64_KEYS ? 2 : 4;
+    node_pack_init(&builder->packs[kind],
+                   (uint8_t *)builder->memory + kind * node_pack_memory(page_bytes),
+                   (struct node){like, page_bytes});
+}
+
+/* Write the pack as leaves.  Unless `all` is set, the entries of the last leaf stay in it. */
+static ftk_status
+pack_drain(struct builder *builder, uint32_t kind, bool all)
+{
+    struct ftk_buffer *leaves = &builder->piece->output[kind];
+    struct node_pack *pack = &builder->packs[kind];
+    struct node leaf = {NULL, pack->page_bytes};
+    struct node_part part;
+    uint32_t from = 0;
+
+    for (; from < pack->count; from = part.to) {
+        if (!node_pack_part(pack, from, pack->count, &part))
+            return FTK_FAIL(FTK_CORRUPT, "a layer has an entry that does not fit a page");
+        if (part.to == pack->count && !all && from > 0)
+            break;
+        leaf.page = ftk_buffer_reserve(leaves, leaf.bytes);
+        if (leaf.page == NULL)
+            return ftk_buffer_status(leaves);
+        node_pack_write(pack, &part, leaf, 0);
+        leaves->size += leaf.bytes;
+    }
+    node_pack_drop(pack, from);
+    return FTK_OK;
+}
+
+static inline ftk_status
+entry_keep(struct builder *builder, uint32_t kind, kiln_slice key, const struct node_value *value)
+{
+    struct layers_piece *piece = builder->piece;
+    ftk_status rc = FTK_OK;
+
+    piece->large |= value->large;
+    piece->bytes += layers_weight(key.size, value);
+    if (piece->absorbs) {
+        layers_record_add(&piece->output[kind], key, value);
+        return FTK_OK;
+    }
+    if (builder->filtered)
+        filter_add(&builder->filter, key, &piece->filter);
+    while (rc == FTK_OK &&
+           !node_pack_put(&builder->packs[kind], key.data, (uint32_t)key.size, value))
+        rc = pack_drain(builder, kind, false);
+    return rc;
+}
+
+/* ---- the merge ------------------------------------------------------------------------------- */
+
+/* Take the scan's current entry.  `newest`: no earlier entry had its key. */
+static inline ftk_status
+entry_take(struct builder *builder, struct layers_run *run, bool newest)
+{
+    struct layers_piece *piece = builder->piece;
+    const kiln_slice key = layers_run_key(run);
+    struct node_value value;
+    ftk_status rc = FTK_OK;
+
+    if (FTK_UNLIKELY(run->cursor->pinned == 0))
+        FTK_TRY(layers_run_pin(run));
+    value = (struct node_value){
+        .data = run->entry.value, .size = run->entry.value_size, .large = run->entry.large};
+    piece->input[run->position - builder->position - 1].taken[run->kind]++;
+    piece->read_bytes += layers_weight(key.size, &value);
+    if (!newest && value.large)
+        ftk_buffer_add(&piece->dead, value.data, LARGE_REF_BYTES);
+    if (newest && (run->kind == LAYER_PUTS || builder->position > 0 || piece->absorbs))
+        FTK_TRY(entry_keep(builder, run->kind, key, &value));
+    rc = layers_scan_pop(builder->scan);
+out:
+    return rc;
+}
+
+static ftk_status
+entries_take(struct builder *builder, uint64_t bytes, uint64_t keys_max)
+{
+    struct layers_piece *piece = builder->piece;
+    struct layers_run *run;
+    ftk_status rc = FTK_OK;
+
+    while ((run = layers_scan_top(builder->scan)) != NULL) {
+        const kiln_slice key = layers_run_key(run);
+        const int order = ftk_bytes_compare(key.data, key.size, builder->last, builder->last_size);
+
+        if (FTK_UNLIKELY(order < 0))
+            return FTK_FAIL(FTK_CORRUPT, "collection %u: a layer is out of order", run->tree.id);
+        if (order > 0) {
+            if (piece->read_bytes >= bytes || builder->keys++ == keys_max)
+                break;
+            memcpy(builder->last, key.data, key.size);
+            builder->last_size = (uint32_t)key.size;
+        }
+        FTK_TRY(entry_take(builder, run, order > 0));
+    }
+    piece->last = run == NULL;
+    piece->high_size = run == NULL ? 0 : run->cursor->key_size;
+    if (run != NULL)
+        memcpy(piece->high, run->cursor->key, piece->high_size);
+out:
+    return rc;
+}
+
+/* Read the base's leaves now, so that the installation does not wait for them. */
+static ftk_status
+base_fetch(const struct builder *builder, const struct tree *base, uint32_t kind)
+{
+    kiln_slice keys[TREE_AHEAD_MAX];
+    struct layers_record record;
+    size_t offset = 0, count, fetched;
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && offset < builder->piece->output[kind].size) {
+        for (count = 0; count < TREE_AHEAD_MAX &&
+                        layers_record_next(&builder->piece->output[kind], &offset, &record);)
+            keys[count++] = record.key;
+        rc = tree_fetch(builder->txn, base, keys, count, &fetched);
+    }
+    return rc;
+}
+
+static void
+piece_begin(struct layers_piece *piece, const struct layer *output)
+{
+    piece->stamp = output->stamp;
+    piece->inputs = output->inputs;
+    piece->absorbs = (output->flags & LAYER_ABSORBS) != 0;
+    piece->large = false;
+    piece->read_bytes = piece->bytes = 0;
+    for (uint32_t i = 0; i < piece->inputs; i++) {
+        const struct layer *input = output + 1 + i;
+        piece->input[i] = (struct piece_input){
+            .stamp = input->stamp,
+            .keys = {input->trees[LAYER_PUTS].keys, input->trees[LAYER_DELETES].keys}};
+    }
+    ftk_buffer_clear(&piece->output[LAYER_PUTS]);
+    ftk_buffer_clear(&piece->output[LAYER_DELETES]);
+    ftk_buffer_clear(&piece->filter);
+    ftk_buffer_clear(&piece->dead);
+}
+
+ftk_status
+layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, uint64_t bytes,
+                   struct layers_piece *piece)
+{
+    const struct layer *output = &tree->layers->items[position];
+    uint64_t keys_max = UINT64_MAX;
+    struct builder *builder = NULL;
+    struct layers_scan *scan = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(output->inputs > 0 && bytes > 0);
+    piece_begin(piece, output);
+    if (piece->absorbs)
+        keys_max =
+            tree_fetch_max(txn) < ABSORBED_KEYS_MAX ? tree_fetch_max(txn) + 1 : ABSORBED_KEYS_MAX;
+    FTK_TRY(layers_scan_open(txn, tree->layers, position + 1, position + 1 + output->inputs,
+                             KILN_CURSOR_SCAN, &scan));
+    FTK_TRY(
+        ftk_alloc(sizeof(*builder) + 2 * node_pack_memory(txn->db->page_bytes), (void **)&builder));
+    *builder = (struct builder){.txn = txn,
+                                .piece = piece,
+                                .scan = scan,
+                                .position = position,
+                                .filtered = (output->flags & LAYER_FILTERED) != 0};
+    pack_init(builder, output, LAYER_PUTS);
+    pack_init(builder, output, LAYER_DELETES);
+    FTK_TRY(layers_scan_seek(scan, (kiln_slice){"", 0}, true));
+    for (uint32_t i = 0; i < scan->count; i++)
+        cursor_expect_long_scan(scan->runs[i].cursor);
+    FTK_TRY(entries_take(builder, bytes, keys_max));
+    filter_flush(&builder->filter, (kiln_slice){builder->last, builder->last_size}, &piece->filter);
+    for (uint32_t kind = LAYER_PUTS; kind <= LAYER_DELETES; kind++) {
+        FTK_TRY(pack_drain(builder, kind, true));
+        FTK_TRY(ftk_buffer_status(&piece->output[kind]));
+        if (piece->absorbs)
+            FTK_TRY(base_fetch(builder, &output->trees[LAYER_PUTS], kind));
+    }
+    FTK_TRY(ftk_buffer_status(&piece->filter));
+    rc = ftk_buffer_status(&piece->dead);
+out:
+    layers_scan_close(scan);
+    ftk_free(builder);
+    return rc;
+}
+
+void
+layers_piece_free(struct layers_piece *piece)
+{
+    if (piece == NULL)
+        return;
+    ftk_buffer_release(&piece->output[LAYER_PUTS]);
+    ftk_buffer_release(&piece->output[LAYER_DELETES]);
+    ftk_buffer_release(&piece->filter);
+    ftk_buffer_release(&piece->dead);
+    ftk_free(piece);
+}

@@ -1,0 +1,515 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/layers_policy.c -- when layers start, when a front is sealed, what is merged, and how
+ * much of the merging a writer does itself.  Only speed and space depend on these decisions.
+ *
+ * Layers of similar size form a *tier*.  Each tier is larger than the one below by the *fan-in*,
+ * the number of layers that are merged at once.
+ */
+#include "engine/tree/layers.h"
+#include "engine/tree/layers_testing.h"
+#include "ftk/random.h"
+
+enum {
+    FRONT_BYTES_MAX = 4 << 20,
+    FRONT_CACHE_PART = 32,
+    FRONT_TICKS = 8, /* the policy runs so many times for each front */
+    AMPLIFICATION_MIN =
+        4,               /* layers start when the leaves rewritten exceed so many times the puts */
+    BASE_CACHE_PART = 8, /* a smaller collection gets no layers */
+    FAN_IN = 16,
+    FAN_IN_SCANNED = 4, /* while cursors read the collection: a seek reads every layer */
+    TIERS = 16,
+    TIER_SLACK = 8,               /* layers beyond the fan-in, before writers help to merge */
+    SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
+    ABSORB_PART = 4,              /* a base absorbs layers with less than this part of its keys */
+    SAMPLES = 4,                  /* keys of a sealed front that are looked up in older layers */
+    PIECE_BYTES_MIN = 64 << 10,
+};
+
+/* ---- parameters ------------------------------------------------------------------------------ */
+
+static bool
+is_tested(const kiln_txn *txn)
+{
+    return txn->db->merger.test_seed != 0;
+}
+
+/* A number below `bound`, for a test's writer. */
+static uint64_t
+test_draw(const kiln_txn *txn, uint64_t bound)
+{
+    struct db_merger *merger = &txn->db->merger;
+
+    return ftk_random_at(merger->test_seed, merger->test_draws++) % bound;
+}
+
+static uint64_t
+front_bytes_default(void)
+{
+    uint64_t part = cache_limit() / FRONT_CACHE_PART;
+
+    return part < FRONT_BYTES_MAX ? part : FRONT_BYTES_MAX;
+}
+
+/* In a test fronts grow with the collection, so that large ones do not take quadratic time. */
+static uint64_t
+front_bytes(const kiln_txn *txn, const struct layers *layers)
+{
+    uint64_t bytes = 0;
+
+    if (!is_tested(txn))
+        return front_bytes_default();
+    for (uint32_t i = 0; i < layers->count; i++)
+        bytes += layers->items[i].bytes;
+    return (UINT64_C(32) << txn->db->merger.test_seed % 8) + bytes / 32;
+}
+
+void
+layers_policy_init(kiln_db *db)
+{
+    db->merger.test_seed = layers_test_seed;
+    db->merger.tick_bytes = layers_test_seed != 0 ? 0 : front_bytes_default() / FRONT_TICKS;
+}
+
+uint64_t
+layers_piece_bytes(const kiln_txn *txn, uint64_t wanted)
+{
+    const uint64_t test = txn->db->merger.test_seed;
+    uint64_t most = cache_scan_pages(txn->cache) / 2 * txn->db->page_bytes;
+
+    if (test != 0)
+        return 1 + ftk_random_at(test, txn->snapshot.id) % (UINT64_C(256) << test % 12);
+    if (most < PIECE_BYTES_MIN)
+        most = PIECE_BYTES_MIN;
+    return wanted < most ? wanted : most;
+}
+
+static uint32_t
+tier_of(uint64_t bytes, uint64_t front, uint32_t fan_in)
+{
+    uint32_t tier = 0;
+
+    for (bytes /= front * (fan_in == FAN_IN ? 4 : 2); bytes > 0 && tier + 1 < TIERS; tier++)
+        bytes /= fan_in;
+    return tier;
+}
+
+/* Entries for each 100 visible keys. */
+static uint64_t
+entries_percent(const struct layers *layers)
+{
+    uint64_t entries = 0;
+
+    for (uint32_t i = 0; i < layers->count; i++)
+        entries += layer_entries(&layers->items[i]);
+    return entries * 100 / (layers->keys + 1);
+}
+
+/* ---- starting merges ------------------------------------------------------------------------- */
+
+/* It could be the collection's only tree. */
+static bool
+is_plain(const struct layer *layer)
+{
+    return layer->trees[LAYER_DELETES].height == 0 && layer->trees[LAYER_FILTER].height == 0 &&
+           (layer->flags & LAYER_FILTERED) == 0;
+}
+
+/* The oldest layers that are sealed and in no merge. */
+static uint32_t
+idle_prefix(const struct layers *layers)
+{
+    uint32_t count = 0;
+
+    while (count + 1 < layers->count && layers->items[count].inputs == 0)
+        count++;
+    return count;
+}
+
+static uint64_t
+entries_between(const struct layers *layers, uint32_t from, uint32_t to)
+{
+    uint64_t entries = 0;
+
+    for (uint32_t i = from; i < to; i++)
+        entries += layer_entries(&layers->items[i]);
+    return entries;
+}
+
+/* Merge `count` idle layers from position `first` on.  There are fewer than LAYERS_MAX. */
+static ftk_status
+merge_begin(kiln_txn *txn, struct tree *tree, uint32_t first, uint32_t count)
+{
+    ftk_status rc = layers_reshape(txn, tree);
+    struct layers *layers = tree->layers;
+    struct layer *output = &layers->items[first];
+    const uint8_t settles = output->flags & LAYER_SETTLES;
+    bool absorbs;
+
+    if (rc != FTK_OK)
+        return rc;
+    absorbs = is_tested(txn) ? test_draw(txn, 2) == 0
+                             : entries_between(layers, 1, count) * ABSORB_PART <
+                                   layer_entries(&layers->items[0]);
+    if (first == 0 && count > 1 && absorbs && is_plain(output)) {
+        output->inputs = (uint8_t)(count - 1);
+        output->flags |= LAYER_ABSORBS;
+        return FTK_OK;
+    }
+    output = layers_insert(txn, tree, first);
+    output->inputs = (uint8_t)count;
+    output->flags = settles;
+    if (first > 0 && (tree->flags & CATALOG_KEYS_ONLY) == 0)
+        output->flags |= LAYER_FILTERED;
+    return FTK_OK;
+}
+
+/* The first of `fan_in` adjacent idle layers of this tier or lower ones; LAYERS_MAX: none. */
+static uint32_t
+tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in)
+{
+    uint32_t adjacent = 0;
+
+    for (uint32_t i = 0; i + 1 < layers->count; i += 1u + layers->items[i].inputs) {
+        const struct layer *layer = &layers->items[i];
+        const bool fits = layer->inputs == 0 && (layer->flags & LAYER_SETTLES) == 0 &&
+                          tier_of(layer->bytes, layers->front_bytes, fan_in) <= tier;
+
+        adjacent = fits ? adjacent + 1 : 0;
+        if (adjacent == fan_in)
+            return i + 1 - fan_in;
+    }
+    return LAYERS_MAX;
+}
+
+static ftk_status
+tiers_plan(kiln_txn *txn, struct tree *tree)
+{
+    _Atomic bool *scanned = &txn->db->merger.scanned[tree->id % MERGER_SLOTS];
+    uint32_t fan_in =
+        atomic_exchange_explicit(scanned, false, memory_order_relaxed) ? FAN_IN_SCANNED : FAN_IN;
+    ftk_status rc = FTK_OK;
+
+    if (is_tested(txn))
+        fan_in = 2 + (uint32_t)test_draw(txn, 4);
+    for (uint32_t tier = 0; tier < TIERS && rc == FTK_OK && tree->layers->count < LAYERS_MAX;) {
+        uint32_t first;
+
+        tree->layers->front_bytes = front_bytes(txn, tree->layers);
+        first = tier_find(tree->layers, tier, fan_in);
+        if (first == LAYERS_MAX)
+            tier++;
+        else
+            rc = merge_begin(txn, tree, first, fan_in);
+    }
+    return rc;
+}
+
+/* Keep an estimated count within what the sizes of the trees allow. */
+static void
+estimate_clamp(struct layers *layers)
+{
+    uint64_t puts = 0, deletes = 0, largest = layers_largest(layers)->keys;
+
+    for (uint32_t i = 0; i < layers->count; i++) {
+        puts += layers->items[i].trees[LAYER_PUTS].keys;
+        deletes += layers->items[i].trees[LAYER_DELETES].keys;
+    }
+    if (layers->keys > puts)
+        layers->keys = puts;
+    if (layers->keys + deletes < largest)
+        layers->keys = largest - deletes;
+}
+
+/* The layers that settle are the oldest ones. */
+static uint32_t
+settling_count(const struct layers *layers)
+{
+    uint32_t count = 0;
+
+    while (count < layers->count && (layers->items[count].flags & LAYER_SETTLES) != 0)
+        count++;
+    return count;
+}
+
+bool
+layers_settling(const struct layers *layers)
+{
+    return layers != NULL && (layers->items[0].flags & LAYER_SETTLES) != 0;
+}
+
+/* How many of the oldest layers should be merged into the base now. */
+static uint32_t
+base_inputs(const struct layers *layers)
+{
+    const uint32_t idle = idle_prefix(layers), settling = settling_count(layers);
+
+    if (settling > 0)
+        return idle >= settling ? settling : 0;
+    /* About a third of the entries are hidden, and the merge would reach most of those. */
+    if (idle > 2 && entries_percent(layers) >= 135 &&
+        2 * entries_between(layers, 1, idle) >= entries_between(layers, 1, layers->count))
+        return idle;
+    return 0;
+}
+
+ftk_status
+layers_plan(kiln_txn *txn, struct tree *tree)
+{
+    struct layer *base;
+    uint32_t inputs;
+    ftk_status rc;
+
+    FTK_TRY(layers_reshape(txn, tree));
+    base = &tree->layers->items[0];
+    if (base->inputs == 0 && is_plain(base) && settling_count(tree->layers) <= 1) {
+        base->flags &= (uint8_t)~LAYER_SETTLES;
+        if (tree->layers->count == 2 && layer_entries(base + 1) == 0) {
+            layers_stop(txn, tree);
+            goto out;
+        }
+    }
+    if (!tree->layers->exact)
+        estimate_clamp(tree->layers);
+    inputs = base_inputs(tree->layers);
+    if (inputs > 0 && tree->layers->count < LAYERS_MAX)
+        FTK_TRY(merge_begin(txn, tree, 0, inputs));
+    rc = tiers_plan(txn, tree);
+out:
+    return rc;
+}
+
+/* ---- sealing --------------------------------------------------------------------------------- */
+
+/* The front's keys were counted as new.  Correct the estimate by looking a few of them up. */
+static void
+estimate_sample(kiln_txn *txn, struct tree *tree)
+{
+    struct layers *layers = tree->layers;
+    uint8_t bytes[SAMPLES * NODE_KEY_MAX];
+    size_t offsets[2 * SAMPLES + 1];
+    kiln_entries samples = {
+        .capacity = SAMPLES, .offsets = offsets, .bytes = bytes, .bytes_capacity = sizeof(bytes)};
+    uint64_t old = 0;
+
+    if (layers->exact || layers->unchecked == 0 || (tree->flags & CATALOG_KEYS_ONLY) != 0 ||
+        tree_points(txn, &layers_front(layers)->trees[LAYER_PUTS], (kiln_slice){"", 0},
+                    (kiln_slice){NULL, 0}, &samples) != FTK_OK)
+        return;
+    for (size_t i = 0; i < samples.count; i++) {
+        const kiln_slice key = {bytes + offsets[2 * i], offsets[2 * i + 1] - offsets[2 * i]};
+        bool found;
+
+        if (layers_contain(txn, layers, layers->count - 1, key, &found) == FTK_OK && found)
+            old += layers->unchecked / samples.count;
+    }
+    layers->keys -= old < layers->keys ? old : layers->keys;
+}
+
+static ftk_status
+front_seal(kiln_txn *txn, struct tree *tree)
+{
+    ftk_status rc = layers_reshape(txn, tree);
+
+    if (rc != FTK_OK)
+        return rc;
+    estimate_sample(txn, tree);
+    tree->layers->unchecked = 0;
+    (void)layers_insert(txn, tree, tree->layers->count);
+    return FTK_OK;
+}
+
+/* Do all these keys follow the front's last one?  Then it grows cheaply at any size. */
+static bool
+keys_append(kiln_txn *txn, const struct layer *front, const kiln_slice *keys, size_t count)
+{
+    const struct tree *puts = &front->trees[LAYER_PUTS];
+    struct tree_path path;
+    bool after = true;
+
+    if (puts->height == 0 || front->trees[LAYER_DELETES].height > 0 ||
+        tree_descend_edge(txn, puts, true, 0, &path) != FTK_OK)
+        return false;
+    for (size_t i = 0; i < count && after; i++)
+        after = node_compare(tree_node(txn, path.page[path.depth - 1]), path.pos[path.depth - 1],
+                             keys[i].data, (uint32_t)keys[i].size) < 0;
+    txn_leave(txn);
+    return after;
+}
+
+/* A replay into memory, or one that must spare the disk, keeps the layers as they are. */
+static bool
+is_frozen(const kiln_txn *txn)
+{
+    return txn->db->read_only || (txn->writer.reserve && txn->db->replay_spares);
+}
+
+ftk_status
+layers_front_ready(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count)
+{
+    struct layers *layers;
+    ftk_status rc;
+
+    FTK_TRY(layers_own(txn, tree));
+    layers = tree->layers;
+    if (FTK_UNLIKELY(layers->front_bytes == 0))
+        layers->front_bytes = front_bytes(txn, layers);
+    if (FTK_LIKELY(layers_front(layers)->bytes < layers->front_bytes) ||
+        layers->count >= SEALED_MAX || is_frozen(txn) ||
+        keys_append(txn, layers_front(layers), keys, count))
+        goto out;
+    FTK_TRY(front_seal(txn, tree));
+    FTK_TRY(layers_plan(txn, tree));
+    FTK_ASSERT(tree->layers != NULL); /* there are at least three */
+out:
+    return rc;
+}
+
+ftk_status
+layers_settle(kiln_txn *txn, struct tree *tree)
+{
+    struct layers *layers;
+    ftk_status rc;
+
+    if (layer_entries(layers_front(tree->layers)) > 0 && tree->layers->count + 1 < LAYERS_MAX)
+        FTK_TRY(front_seal(txn, tree));
+    FTK_TRY(layers_reshape(txn, tree));
+    layers = tree->layers;
+    for (uint32_t i = 0; i + 1 < layers->count; i++) {
+        layers->items[i].flags |= LAYER_SETTLES;
+        /* A merge can be given up at any point, and the base's takes its layers anyway. */
+        if (i > 0 && layers->count < LAYERS_MAX)
+            layers->items[i].inputs = 0;
+    }
+    rc = layers_plan(txn, tree);
+out:
+    return rc;
+}
+
+uint64_t
+layers_settle_bytes(const struct layers *layers)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 1; layers != NULL && i < settling_count(layers); i++)
+        bytes += layers->items[i].bytes;
+    return bytes;
+}
+
+/* ---- what a writer does ---------------------------------------------------------------------- */
+
+uint32_t
+layers_next_merge(const struct layers *layers, uint64_t avoid)
+{
+    for (uint32_t i = layers == NULL ? 0 : layers->count; i-- > 0;)
+        if (layers->items[i].inputs > 0 && layers->items[i].stamp != avoid)
+            return i;
+    return LAYERS_MAX;
+}
+
+/* Bytes that the writer merges for each byte that it writes.  It grows with the backlog. */
+static uint64_t
+pressure(const kiln_txn *txn, const struct layers *layers)
+{
+    const uint64_t front = front_bytes_default(), percent = entries_percent(layers);
+    uint64_t factor = db_merges_in_background(txn->db) ? 0 : 3;
+    uint32_t counts[TIERS] = {0};
+
+    for (uint32_t i = 0; i < layers->count; i++)
+        counts[tier_of(layers->items[i].bytes, front, FAN_IN)]++;
+    for (uint32_t tier = 0; tier < TIERS; tier++)
+        if (counts[tier] > FAN_IN + TIER_SLACK)
+            factor += 1 + (counts[tier] - FAN_IN - TIER_SLACK) / TIER_SLACK;
+    if (layers->count + FAN_IN > SEALED_MAX)
+        factor += 4;
+    return factor + (percent >= 170 ? 2 : 0);
+}
+
+/* Errors are ignored: the write is complete, and a merge that failed has changed nothing. */
+static void
+merges_help(kiln_txn *txn, struct tree *tree, uint64_t put_bytes)
+{
+    struct db_merger *merger = &txn->db->merger;
+    uint64_t owed = put_bytes * pressure(txn, tree->layers);
+
+    if (is_frozen(txn) || txn->writer.removes || space_is_full(txn->db->space))
+        return;
+    if (is_tested(txn)) {
+        if (test_draw(txn, 16 + tree->layers->keys / 4) == 0 && layers_settle(txn, tree) != FTK_OK)
+            return;
+        owed = test_draw(txn, 4) == 0 ? 1 + 16 * put_bytes : 0;
+    }
+    while (owed > 0) {
+        const uint32_t position = layers_next_merge(
+            tree->layers, atomic_load_explicit(&merger->thread_stamp, memory_order_relaxed));
+        const uint64_t bytes = layers_piece_bytes(txn, owed);
+
+        if (position == LAYERS_MAX)
+            return;
+        atomic_store_explicit(&merger->writer_stamp, tree->layers->items[position].stamp,
+                              memory_order_relaxed);
+        if (layers_merge_step(txn, tree, position, bytes) != FTK_OK)
+            return;
+        owed -= bytes < owed ? bytes : owed;
+    }
+}
+
+/* The size of a tree, judged by its first leaf; 0 if that cannot be read. */
+static uint64_t
+tree_bytes(kiln_txn *txn, const struct tree *tree)
+{
+    struct tree_path path;
+    struct node leaf;
+    uint64_t bytes;
+
+    if (tree->height == 0 || tree_descend_edge(txn, tree, false, 0, &path) != FTK_OK)
+        return 0;
+    leaf = tree_node(txn, path.page[path.depth - 1]);
+    bytes = tree->keys * (node_entry_bytes(leaf) / node_count(leaf.page));
+    txn_leave(txn);
+    return bytes;
+}
+
+/* The writes read and rewrite far more than they put, in a database that exceeds the cache. */
+static bool
+is_amplified(const kiln_txn *txn, const struct tree_walk *walk)
+{
+    const uint64_t leaves = walk->read < walk->copied ? walk->read : walk->copied;
+    const uint64_t page_bytes = txn->db->page_bytes;
+    struct space_stats space;
+
+    if (leaves * page_bytes <= AMPLIFICATION_MIN * walk->put_bytes ||
+        cache_reads_around(txn->cache) || txn->writer.read_back || space_is_full(txn->db->space))
+        return false;
+    space_stats(txn->db->space, &space);
+    return (space.pages_live + txn->writer.born.list.count) * page_bytes > cache_limit() / 2;
+}
+
+void
+layers_tick(kiln_txn *txn, struct tree *tree)
+{
+    _Atomic uint64_t *ticks = &txn->db->merger.ticks[tree->id % MERGER_SLOTS];
+    struct tree_walk *walk;
+    uint64_t put_bytes;
+    bool starts;
+
+    txn_window_hold(txn);
+    walk = txn_walk(txn, tree);
+    starts = tree->layers == NULL && !txn->db->read_only &&
+             (is_tested(txn) ? test_draw(txn, 4) == 0 : is_amplified(txn, walk));
+    put_bytes = walk->put_bytes;
+    walk->put_bytes = walk->read = walk->copied = 0;
+    txn_window_let(txn);
+    if (!is_tested(txn))
+        txn->db->merger.tick_bytes = front_bytes_default() / FRONT_TICKS;
+    if (starts) {
+        const uint64_t bytes = tree_bytes(txn, tree);
+        if (is_tested(txn) || bytes >= cache_limit() / BASE_CACHE_PART)
+            (void)layers_start(txn, tree, bytes); /* if it fails, the next tick tries again */
+    } else if (tree->layers != NULL) {
+        merges_help(txn, tree, put_bytes);
+    }
+    if (tree->layers != NULL)
+        atomic_fetch_add_explicit(ticks, 1, memory_order_relaxed);
+}

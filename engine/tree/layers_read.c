@@ -1,0 +1,262 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/tree/layers_read.c -- lookups, counts and estimates in a collection with layers. */
+#include "engine/tree/layers_scan.h"
+#include "ftk/mem.h"
+
+enum { COUNTED_KEYS_MAX = 1024 }; /* a smaller estimate is replaced by the count */
+
+/* ---- one key --------------------------------------------------------------------------------- */
+
+/* Inside an epoch if *found_out. */
+static ftk_status
+run_descend(kiln_txn *txn, const struct tree *run, kiln_slice key, struct tree_path *path,
+            bool *found_out)
+{
+    ftk_status rc;
+
+    *found_out = false;
+    if (run->height == 0)
+        return FTK_OK;
+    rc = tree_descend(txn, run, key.data, key.size, 0, path);
+    *found_out = rc == FTK_OK && path->exact;
+    if (rc == FTK_OK && !path->exact)
+        txn_leave(txn);
+    return rc;
+}
+
+/* In the oldest `count` layers.  Inside an epoch if *found_out. */
+static ftk_status
+visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln_slice key,
+                struct tree_path *path, bool *found_out)
+{
+    bool maybe, deleted = false;
+    ftk_status rc = FTK_OK;
+
+    *found_out = false;
+    while (count-- > 0 && !*found_out && !deleted) {
+        const struct layer *layer = &layers->items[count];
+
+        FTK_TRY(filter_test(txn, layer, key, &maybe));
+        if (!maybe)
+            continue;
+        FTK_TRY(run_descend(txn, &layer->trees[LAYER_PUTS], key, path, found_out));
+        if (!*found_out)
+            FTK_TRY(run_descend(txn, &layer->trees[LAYER_DELETES], key, path, &deleted));
+    }
+    if (deleted)
+        txn_leave(txn);
+out:
+    return rc;
+}
+
+ftk_status
+layers_descend(kiln_txn *txn, const struct tree *tree, kiln_slice key, struct tree_path *path)
+{
+    bool found;
+    ftk_status rc = visible_descend(txn, tree->layers, tree->layers->count, key, path, &found);
+
+    return rc != FTK_OK || found ? rc : FTK_ANSWER(FTK_NOTFOUND, "no such key");
+}
+
+ftk_status
+layers_contain(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln_slice key,
+               bool *found_out)
+{
+    struct tree_path path;
+    ftk_status rc = visible_descend(txn, layers, count, key, &path, found_out);
+
+    if (*found_out)
+        txn_leave(txn);
+    return rc;
+}
+
+/* ---- reading the pages of many keys together ------------------------------------------------- */
+
+struct fetch {
+    struct batch_item order[2 * TREE_AHEAD_MAX];
+    kiln_slice keys[TREE_AHEAD_MAX], passed[TREE_AHEAD_MAX];
+    size_t count, fetched;
+};
+
+static ftk_status
+layer_fetch(kiln_txn *txn, const struct layer *layer, struct fetch *fetch)
+{
+    size_t passed = 0, fetched;
+    ftk_status rc;
+
+    FTK_TRY(tree_fetch(txn, &layer->trees[LAYER_FILTER], fetch->keys, fetch->count, &fetched));
+    fetch->fetched += fetched;
+    for (size_t i = 0; i < fetch->count; i++) {
+        bool maybe;
+        FTK_TRY(filter_test(txn, layer, fetch->keys[i], &maybe));
+        if (maybe)
+            fetch->passed[passed++] = fetch->keys[i];
+    }
+    for (uint32_t kind = LAYER_PUTS; kind <= LAYER_DELETES && passed > 0; kind++) {
+        FTK_TRY(tree_fetch(txn, &layer->trees[kind], fetch->passed, passed, &fetched));
+        fetch->fetched += fetched;
+    }
+out:
+    return rc;
+}
+
+ftk_status
+layers_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys, size_t count,
+             size_t *fetched_out)
+{
+    const size_t most = tree_fetch_max(txn);
+    struct fetch *fetch = NULL;
+    ftk_status rc;
+
+    *fetched_out = 0;
+    FTK_TRY(ftk_alloc(sizeof(*fetch), (void **)&fetch));
+    fetch->fetched = 0;
+    for (size_t at = 0; at < count && fetch->fetched < most; at += fetch->count) {
+        fetch->count = count - at < TREE_AHEAD_MAX ? count - at : TREE_AHEAD_MAX;
+        batch_sort(keys + at, fetch->count, fetch->order, fetch->order + TREE_AHEAD_MAX);
+        for (size_t i = 0; i < fetch->count; i++)
+            fetch->keys[i] = keys[at + fetch->order[i].index];
+        for (uint32_t i = tree->layers->count; i-- > 0 && fetch->fetched < most;)
+            FTK_TRY(layer_fetch(txn, &tree->layers->items[i], fetch));
+    }
+    *fetched_out = fetch->fetched;
+out:
+    ftk_free(fetch);
+    return rc;
+}
+
+/* ---- counts ---------------------------------------------------------------------------------- */
+
+static ftk_status
+visible_count(kiln_txn *txn, const struct layers *layers, kiln_slice low, kiln_slice high,
+              uint64_t *count_out)
+{
+    struct layers_scan *scan = NULL;
+    uint64_t count = 0;
+    ftk_status rc;
+
+    FTK_TRY(layers_scan_open(txn, layers, 0, layers->count, KILN_CURSOR_SCAN, &scan));
+    FTK_TRY(layers_scan_seek(scan, low, true));
+    for (; (rc = layers_scan_visible(scan, high)) == FTK_OK; count++) {
+        kiln_slice key = layers_run_key(layers_scan_top(scan));
+        key.data = memcpy(scan->key, key.data, key.size);
+        FTK_TRY(layers_scan_skip(scan, key));
+    }
+    if (rc == FTK_NOTFOUND) {
+        *count_out = count;
+        rc = FTK_OK;
+    }
+out:
+    layers_scan_close(scan);
+    return rc;
+}
+
+static bool
+is_everything(kiln_slice low, kiln_slice high)
+{
+    return low.size == 0 && high.data == NULL;
+}
+
+ftk_status
+layers_count(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+             uint64_t *count_out)
+{
+    struct layers *layers = tree->layers;
+    ftk_status rc = FTK_OK;
+
+    *count_out = 0;
+    if (!is_everything(low, high))
+        return visible_count(txn, layers, low, high, count_out);
+    if (!layers->exact) {
+        /* A savepoint that shares the list has the same contents. */
+        FTK_TRY(visible_count(txn, layers, low, high, &layers->keys));
+        layers->exact = true;
+        layers->unchecked = 0;
+    }
+    *count_out = layers->keys;
+out:
+    return rc;
+}
+
+ftk_status
+layers_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+                uint64_t *count_out)
+{
+    const struct layers *layers = tree->layers;
+    uint64_t puts = 0, inside[2] = {0, 0};
+    ftk_status rc = FTK_OK;
+
+    *count_out = 0;
+    for (uint32_t i = 0; i < 2 * layers->count; i++) {
+        const struct tree *run = &layers->items[i / 2].trees[i % 2];
+        uint64_t keys = run->keys;
+
+        if (!is_everything(low, high))
+            FTK_TRY(tree_range_estimate(txn, run, low, high, &keys));
+        inside[i % 2] += keys;
+        puts += i % 2 == LAYER_PUTS ? run->keys : 0;
+    }
+    if (inside[LAYER_PUTS] + inside[LAYER_DELETES] <= COUNTED_KEYS_MAX)
+        rc = visible_count(txn, layers, low, high, count_out);
+    else if (inside[LAYER_PUTS] >= puts)
+        *count_out = layers->keys;
+    else /* hidden entries are assumed to be spread evenly */
+        *count_out = (uint64_t)((double)layers->keys / (double)puts * (double)inside[LAYER_PUTS]);
+out:
+    return rc;
+}
+
+const struct tree *
+layers_largest(const struct layers *layers)
+{
+    const struct tree *largest = &layers->items[0].trees[LAYER_PUTS];
+
+    for (uint32_t i = 1; i < layers->count; i++)
+        if (layers->items[i].trees[LAYER_PUTS].keys > largest->keys)
+            largest = &layers->items[i].trees[LAYER_PUTS];
+    return largest;
+}
+
+/* ---- the integrity check --------------------------------------------------------------------- */
+
+static ftk_status
+filter_check(kiln_txn *txn, const struct tree *tree, uint32_t position)
+{
+    struct layers_scan *scan = NULL;
+    bool maybe;
+    ftk_status rc;
+
+    FTK_TRY(layers_scan_open(txn, tree->layers, position, position + 1, KILN_CURSOR_SCAN, &scan));
+    FTK_TRY(layers_scan_seek(scan, (kiln_slice){NULL, 0}, true));
+    for (const struct layers_run *run; (run = layers_scan_top(scan)) != NULL;) {
+        FTK_TRY(filter_test(txn, &tree->layers->items[position], layers_run_key(run), &maybe));
+        if (!maybe)
+            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: the filter of layer %u lacks a key",
+                             tree->id, position));
+        FTK_TRY(layers_scan_pop(scan));
+    }
+out:
+    layers_scan_close(scan);
+    return rc;
+}
+
+ftk_status
+layers_check(kiln_txn *txn, const struct tree *tree)
+{
+    const struct layers *layers = tree->layers;
+    const kiln_slice open = {NULL, 0};
+    uint64_t count = layers->keys;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < layers->count; i++)
+        if (layers->items[i].trees[LAYER_FILTER].height > 0)
+            FTK_TRY(filter_check(txn, tree, i));
+    if (layers->exact)
+        FTK_TRY(visible_count(txn, layers, open, open, &count));
+    if (count != layers->keys)
+        rc = FTK_FAIL(FTK_CORRUPT,
+                      "collection %u: its layers have %llu keys, but the catalog says %llu",
+                      tree->id, (unsigned long long)count, (unsigned long long)layers->keys);
+out:
+    return rc;
+}

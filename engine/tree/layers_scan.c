@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/tree/layers_scan.c -- see engine/tree/layers_scan.h.  The runs form a binary heap. */
+#include "engine/tree/layers_scan.h"
+
+#include "ftk/mem.h"
+
+enum {
+    PINS_PART = 32, /* of the cache: the most that the scans of a transaction keep pinned */
+    FETCH_MAX = 2 * LAYERS_MAX,
+};
+
+/* ---- the heap -------------------------------------------------------------------------------- */
+
+static bool
+tie_precedes(const struct layers_scan *scan, const struct layers_run *a, const struct layers_run *b)
+{
+    int order =
+        ftk_bytes_compare(a->cursor->key, a->cursor->key_size, b->cursor->key, b->cursor->key_size);
+
+    return order == 0 ? a > b : (order < 0) == scan->forward;
+}
+
+static inline bool
+precedes(const struct layers_scan *scan, const struct layers_run *a, const struct layers_run *b)
+{
+    return FTK_LIKELY(a->head != b->head) ? a->head < b->head : tie_precedes(scan, a, b);
+}
+
+static inline void
+sift_down(struct layers_scan *scan, uint32_t at)
+{
+    struct layers_run **heap = scan->heap, *run = heap[at];
+
+    for (uint32_t child; (child = 2 * at + 1) < scan->heap_count; at = child) {
+        if (child + 1 < scan->heap_count)
+            child += precedes(scan, heap[child + 1], heap[child]);
+        if (!precedes(scan, heap[child], run))
+            break;
+        heap[at] = heap[child];
+    }
+    heap[at] = run;
+}
+
+static void
+heap_build(struct layers_scan *scan)
+{
+    scan->heap_count = 0;
+    for (uint32_t i = 0; i < scan->count; i++)
+        if (scan->runs[i].cursor->positioned)
+            scan->heap[scan->heap_count++] = &scan->runs[i];
+    for (uint32_t i = scan->heap_count / 2; i-- > 0;)
+        sift_down(scan, i);
+}
+
+/* ---- one run --------------------------------------------------------------------------------- */
+
+static inline void
+head_set(const struct layers_scan *scan, struct layers_run *run)
+{
+    uint32_t size = run->cursor->key_size;
+    uint64_t head = ftk_get_be64(run->cursor->key);
+
+    if (FTK_UNLIKELY(size < sizeof(head)))
+        head &= ~(UINT64_MAX >> 8 * size);
+    run->head = scan->forward ? head : ~head;
+}
+
+ftk_status
+layers_run_pin(struct layers_run *run)
+{
+    kiln_cursor *cursor = run->cursor;
+    kiln_slice key;
+    ftk_status rc = cursor_item(cursor, &key, NULL);
+
+    if (rc == FTK_STATE || (rc == FTK_OK && key.size == 0))
+        return FTK_FAIL(FTK_CORRUPT, "collection %u: a layer has a misplaced key", run->tree.id);
+    if (rc == FTK_OK)
+        node_entry(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], &run->entry);
+    return rc;
+}
+
+/* `moved` is the status of the cursor's move.  A run that has ended is not an error. */
+static ftk_status
+run_arrive(const struct layers_scan *scan, struct layers_run *run, ftk_status moved)
+{
+    ftk_status rc = moved == FTK_OK ? layers_run_pin(run) : moved;
+
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    head_set(scan, run);
+    if (scan->unpins)
+        cursor_let_go(run->cursor);
+    return FTK_OK;
+}
+
+static ftk_status
+run_seek(const struct layers_scan *scan, struct layers_run *run, kiln_slice key)
+{
+    kiln_cursor *cursor = run->cursor;
+
+    if (key.data == NULL)
+        return run_arrive(scan, run, scan->forward ? cursor_first(cursor) : cursor_last(cursor));
+    return run_arrive(scan, run,
+                      scan->forward ? cursor_seek(cursor, key.data, key.size)
+                                    : cursor_seek_before(cursor, key.data, key.size));
+}
+
+static ftk_status
+run_step_slow(const struct layers_scan *scan, struct layers_run *run)
+{
+    kiln_cursor *cursor = run->cursor;
+    ftk_status rc = scan->forward ? cursor_next(cursor) : cursor_prev(cursor);
+
+    if (rc == FTK_OK && !scan->unpins)
+        node_prefetch_heap(cursor->leaf);
+    return run_arrive(scan, run, rc);
+}
+
+/* ---- the scan -------------------------------------------------------------------------------- */
+
+ftk_status
+layers_scan_pop(struct layers_scan *scan)
+{
+    struct layers_run *run = scan->heap[0];
+    kiln_cursor *cursor = run->cursor;
+    uint32_t *pos = &cursor->path.pos[cursor->path.depth - 1];
+    uint32_t next = *pos + (scan->forward ? 1 : UINT32_MAX);
+
+    if (FTK_LIKELY(next < cursor->leaf_count && !scan->unpins && cursor->held_first == 0)) {
+        *pos = next; /* the key's buffer has the leaf's prefix */
+        node_entry(cursor->leaf, next, &run->entry);
+        cursor->key_size =
+            node_entry_key(&run->entry, node_prefix_bytes(cursor->leaf.page), cursor->key);
+        head_set(scan, run);
+    } else {
+        ftk_status rc = run_step_slow(scan, run);
+        if (rc != FTK_OK)
+            return rc;
+        if (!cursor->positioned)
+            scan->heap[0] = scan->heap[--scan->heap_count];
+    }
+    sift_down(scan, 0);
+    return FTK_OK;
+}
+
+ftk_status
+layers_scan_skip(struct layers_scan *scan, kiln_slice key)
+{
+    ftk_status rc = FTK_OK;
+
+    while (rc == FTK_OK && layers_scan_is_at(scan, key))
+        rc = layers_scan_pop(scan);
+    return rc;
+}
+
+ftk_status
+layers_scan_visible(struct layers_scan *scan, kiln_slice bound)
+{
+    for (const struct layers_run *run; (run = layers_scan_top(scan)) != NULL;) {
+        kiln_slice key = layers_run_key(run);
+        ftk_status rc;
+
+        if (bound.data != NULL &&
+            (ftk_bytes_compare(key.data, key.size, bound.data, bound.size) >= 0) == scan->forward)
+            break;
+        if (run->kind == LAYER_PUTS)
+            return FTK_OK;
+        rc = layers_scan_skip(scan, (kiln_slice){memcpy(scan->key, key.data, key.size), key.size});
+        if (rc != FTK_OK)
+            return rc;
+    }
+    return FTK_ANSWER(FTK_NOTFOUND, "no further item");
+}
+
+/* Read together the pages that the runs from `from` on would miss.  The seeks report errors. */
+static void
+runs_fetch(const struct layers_scan *scan, uint32_t from, kiln_slice key)
+{
+    const struct batch_item order = {0};
+    kiln_txn *txn = scan->txn;
+    uint64_t absent[FETCH_MAX];
+    struct tree_ahead ahead;
+    size_t count = 0;
+
+    ahead.change = false;
+    txn_enter(txn);
+    for (uint32_t i = from; i < scan->count; i++)
+        if (scan->runs[i].tree.height > 1 &&
+            tree_ahead(txn, &scan->runs[i].tree, &key, &order, 1, &ahead) > 0)
+            absent[count++] = ahead.absent[0];
+    txn_leave(txn);
+    (void)txn_fetch_many(txn, absent, count, 0);
+}
+
+ftk_status
+layers_scan_seek(struct layers_scan *scan, kiln_slice key, bool forward)
+{
+    const uint64_t misses = scan->txn->misses;
+    bool fetched = key.data == NULL || scan->unpins;
+
+    scan->forward = forward;
+    scan->heap_count = 0;
+    for (uint32_t i = 0; i < scan->count; i++) {
+        ftk_status rc = run_seek(scan, &scan->runs[i], key);
+        if (rc != FTK_OK)
+            return rc;
+        if (!fetched && scan->txn->misses != misses) {
+            runs_fetch(scan, i + 1, key);
+            fetched = true;
+        }
+    }
+    heap_build(scan);
+    return FTK_OK;
+}
+
+ftk_status
+layers_scan_refresh(struct layers_scan *scan, const struct layer *front, kiln_slice key)
+{
+    for (uint32_t i = scan->count - 2; i < scan->count; i++) {
+        struct layers_run *run = &scan->runs[i];
+        ftk_status rc;
+
+        cursor_unposition(run->cursor);
+        run->tree = front->trees[run->kind];
+        rc = run_seek(scan, run, key);
+        if (rc != FTK_OK)
+            return rc;
+    }
+    heap_build(scan);
+    return FTK_OK;
+}
+
+void
+layers_scan_unplace(struct layers_scan *scan)
+{
+    scan->placed = false;
+    scan->heap_count = 0;
+    for (uint32_t i = 0; i < scan->count; i++)
+        cursor_unposition(scan->runs[i].cursor);
+}
+
+/* A writer's front may get entries later, so it always has both runs. */
+static bool
+has_run(const kiln_txn *txn, const struct layers *layers, uint32_t position, uint32_t kind)
+{
+    return layers->items[position].trees[kind].height > 0 ||
+           (txn->write && position + 1 == layers->count);
+}
+
+/* The runs share the read-ahead of one scan, in proportion to their sizes. */
+static void
+runs_tune(struct layers_scan *scan)
+{
+    const kiln_txn *txn = scan->txn;
+    const uint64_t ahead = cache_scan_pages(txn->cache) / 2, test = txn->db->merger.test_seed;
+    const uint64_t pins_max = (cache_limit() >> txn->fast->page_shift) / PINS_PART;
+    uint64_t keys = 1, pins = 0;
+
+    for (uint32_t i = 0; i < scan->count; i++)
+        keys += scan->runs[i].tree.keys;
+    for (uint32_t i = 0; i < scan->count; i++)
+        scan->runs[i].cursor->ahead_max =
+            1 + (uint32_t)((double)ahead * (double)scan->runs[i].tree.keys / (double)keys);
+    for (const kiln_cursor *other = txn->cursors; other != NULL && pins <= pins_max;
+         other = other->next)
+        pins++;
+    scan->unpins = pins > pins_max || (test != 0 && (test + keys) % 4 == 0);
+}
+
+ftk_status
+layers_scan_open(kiln_txn *txn, const struct layers *layers, uint32_t from, uint32_t to,
+                 uint32_t flags, struct layers_scan **scan_out)
+{
+    struct layers_scan *scan = NULL;
+    size_t count = 0;
+    ftk_status rc;
+
+    *scan_out = NULL;
+    FTK_TRY(in_place_end(txn)); /* before the trees are copied */
+    for (uint32_t i = 2 * from; i < 2 * to; i++)
+        count += has_run(txn, layers, i / 2, i % 2);
+    FTK_TRY(ftk_alloc(sizeof(*scan) + count * sizeof(scan->runs[0]), (void **)&scan));
+    memset(scan, 0, offsetof(struct layers_scan, heap));
+    scan->txn = txn;
+    scan->shape = layers->shape;
+    for (uint32_t i = 2 * from; i < 2 * to; i++) {
+        const uint8_t kind = i % 2 == 0 ? LAYER_DELETES : LAYER_PUTS; /* puts count as newer */
+        struct layers_run *run = &scan->runs[scan->count];
+
+        if (!has_run(txn, layers, i / 2, kind))
+            continue;
+        run->position = (uint8_t)(i / 2);
+        run->kind = kind;
+        run->tree = layers->items[i / 2].trees[kind];
+        FTK_TRY(cursor_open_tree(txn, &run->tree, flags, &run->cursor));
+        memset(run->cursor->key, 0, sizeof(run->head));
+        scan->count++;
+    }
+    runs_tune(scan);
+    *scan_out = scan;
+    scan = NULL;
+out:
+    layers_scan_close(scan);
+    return rc;
+}
+
+void
+layers_scan_close(struct layers_scan *scan)
+{
+    if (scan == NULL)
+        return;
+    for (uint32_t i = 0; i < scan->count; i++)
+        cursor_close(scan->runs[i].cursor);
+    ftk_free(scan);
+}

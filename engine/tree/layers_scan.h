@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/layers_scan.h -- the entries of several layers in key order.
+ *
+ * A *run* is the puts or the deletes of one layer.  A scan yields every entry of every run.  Of
+ * entries with the same key, the newest comes first.
+ */
+#ifndef ENGINE_LAYERS_SCAN_H
+#define ENGINE_LAYERS_SCAN_H
+
+#include "engine/tree/cursor.h"
+#include "engine/tree/layers.h"
+
+struct layers_run {
+    uint64_t head;           /* the first 8 bytes of its key, inverted in a backward scan */
+    kiln_cursor *cursor;     /* its `key` is the run's current key */
+    struct node_entry entry; /* valid while the cursor pins a leaf */
+    uint8_t position, kind;  /* of its layer; LAYER_PUTS or LAYER_DELETES */
+    struct tree tree;        /* a copy, because layers move */
+};
+
+struct layers_scan {
+    kiln_txn *txn;
+    bool forward;
+    bool unpins;      /* runs pin no leaf between steps, because the cache is small */
+    bool placed;      /* of a cursor: every run is at or after the cursor's key */
+    uint64_t shape;   /* of the layers */
+    uint64_t changes; /* of a cursor: its tree's, when the runs were placed */
+    uint32_t count, heap_count;
+    struct layers_run *heap[2 * LAYERS_MAX];
+    uint32_t key_size;
+    uint8_t key[NODE_KEY_BUFFER]; /* a copy of the key that is being skipped */
+    struct layers_run runs[];     /* oldest first */
+};
+
+/* Scan the layers [from, to).  flags: KILN_CURSOR_*.  errors: FTK_NOMEM. */
+ftk_status layers_scan_open(kiln_txn *txn, const struct layers *layers, uint32_t from, uint32_t to,
+                            uint32_t flags, struct layers_scan **scan_out);
+void layers_scan_close(struct layers_scan *scan); /* NULL is ignored */
+/* Release its pins.  It needs a seek afterwards, as it does after any error. */
+void layers_scan_unplace(struct layers_scan *scan);
+/* Go to `key`, or to the nearest entry in this direction.  key.data NULL: to the end. */
+ftk_status layers_scan_seek(struct layers_scan *scan, kiln_slice key, bool forward);
+/* The front has changed: its runs seek `key` again.  The others stay. */
+ftk_status layers_scan_refresh(struct layers_scan *scan, const struct layer *front, kiln_slice key);
+/* Pass the current entry. */
+ftk_status layers_scan_pop(struct layers_scan *scan);
+/* Pass all entries with this key, which does not lie in a run's cursor. */
+ftk_status layers_scan_skip(struct layers_scan *scan, kiln_slice key);
+/* Pass deleted keys.  errors: FTK_NOTFOUND (no visible key is left before `bound`, which is
+ * exclusive in a forward scan; data NULL: none). */
+ftk_status layers_scan_visible(struct layers_scan *scan, kiln_slice bound);
+/* Pin the run's leaf, which makes run->entry valid. */
+ftk_status layers_run_pin(struct layers_run *run);
+
+/* The run that has the current entry; NULL: the scan has ended. */
+static inline struct layers_run *
+layers_scan_top(const struct layers_scan *scan)
+{
+    return scan->heap_count > 0 ? scan->heap[0] : NULL;
+}
+
+static inline kiln_slice
+layers_run_key(const struct layers_run *run)
+{
+    return (kiln_slice){run->cursor->key, run->cursor->key_size};
+}
+
+/* The current entry has this key. */
+static inline bool
+layers_scan_is_at(const struct layers_scan *scan, kiln_slice key)
+{
+    const kiln_cursor *at = scan->heap_count > 0 ? scan->heap[0]->cursor : NULL;
+
+    return at != NULL && at->key_size == key.size &&
+           at->key[key.size - 1] == ((const uint8_t *)key.data)[key.size - 1] &&
+           memcmp(at->key, key.data, key.size) == 0;
+}
+
+/* ---- layers_cursor.c: as the functions of cursor.h, for a collection with layers ---- */
+
+enum layers_seek { LAYERS_AT_OR_AFTER, LAYERS_AT_OR_BEFORE, LAYERS_BEFORE };
+/* key.data NULL: the end.  The key is within the bound that lies opposite to the direction. */
+ftk_status layers_cursor_seek(kiln_cursor *cursor, kiln_slice key, enum layers_seek how);
+ftk_status layers_cursor_step(kiln_cursor *cursor, bool forward); /* of a positioned cursor */
+/* Afterwards the scan's current entry is the item, and its leaf is pinned. */
+ftk_status layers_cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out);
+
+#endif

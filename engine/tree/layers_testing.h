@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/tree/layers_testing.h -- the switch by which tests force layers.  It is not exported. */
+#ifndef ENGINE_LAYERS_TESTING_H
+#define ENGINE_LAYERS_TESTING_H
+
+#include <stdint.h>
+
+/* If this is not 0 at an open, layers start at once, fronts hold a few keys, and the policy draws
+ * its decisions from this seed.  The test harness sets it from KILN_TEST_LAYERS. */
+extern uint64_t layers_test_seed;
+
+#endif

@@ -1,0 +1,347 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * engine/tree/layers_write.c -- puts and deletes in a collection with layers.
+ *
+ * A put changes one tree.  A delete may change several, in an order in which only the last change
+ * is visible.  So a write that fails leaves the contents as they were.
+ */
+#include "engine/tree/layers_scan.h"
+#include "ftk/mem.h"
+
+enum {
+    SLICE_BYTES = 1 << 20, /* of a batch that go to one front */
+    LOOKUP_KEYS = 256,     /* whose pages are read together */
+};
+
+/* ---- puts ------------------------------------------------------------------------------------ */
+
+/* The front has got `added` entries, which were put without a lookup. */
+static void
+unchecked_add(struct layers *layers, uint64_t added)
+{
+    layers->exact = false;
+    layers->keys += added;
+    layers->unchecked += added;
+}
+
+ftk_status
+layers_put(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct node_value *value,
+           uint32_t flags)
+{
+    const bool counts = flags == LAYERS_PUT_COUNTED || value->large;
+    const bool looks = flags == KILN_PUT_INSERT || flags == KILN_PUT_UPDATE || counts;
+    bool found = false;
+    struct layer *front;
+    struct tree *puts;
+    uint64_t added;
+    ftk_status rc;
+
+    if (looks)
+        FTK_TRY(layers_contain(txn, tree->layers, tree->layers->count, key, &found));
+    if (flags == (found ? KILN_PUT_INSERT : KILN_PUT_UPDATE))
+        FTK_TRY(found ? FTK_ANSWER(FTK_EXISTS, "the key already exists")
+                      : FTK_ANSWER(FTK_NOTFOUND, "no such key"));
+    FTK_TRY(layers_front_ready(txn, tree, &key, 1));
+    front = layers_front(tree->layers);
+    puts = &front->trees[LAYER_PUTS];
+    if (value->large)
+        puts->flags &= (uint8_t)~CATALOG_ALL_SMALL;
+    added = puts->keys;
+    FTK_TRY(tree_put(txn, puts, key.data, key.size, value, KILN_PUT_REPLACE));
+    added = puts->keys - added;
+    front->bytes += added * layers_weight(key.size, value);
+    if (looks)
+        tree->layers->keys += !found;
+    else
+        unchecked_add(tree->layers, added);
+out:
+    return rc;
+}
+
+/* Put the first keys of a batch that replaces: *count_out of them. */
+static ftk_status
+slice_put(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch, size_t *count_out,
+          size_t *done_out)
+{
+    uint64_t bytes = 0, added;
+    struct layer *front;
+    size_t count = 0;
+    ftk_status rc;
+
+    *done_out = 0;
+    for (; count < batch->count && bytes < SLICE_BYTES; count++)
+        bytes += layers_weight(batch->keys[count].size,
+                               &(struct node_value){.size = (uint32_t)batch->values[count].size});
+    *count_out = count;
+    FTK_TRY(layers_front_ready(txn, tree, batch->keys, count));
+    front = layers_front(tree->layers);
+    added = front->trees[LAYER_PUTS].keys;
+    rc = tree_put_many(txn, &front->trees[LAYER_PUTS], batch->keys, batch->values, count,
+                       KILN_PUT_REPLACE, done_out);
+    added = front->trees[LAYER_PUTS].keys - added;
+    front->bytes += added == 0 ? 0 : bytes * added / count;
+    unchecked_add(tree->layers, added);
+    if (rc == FTK_OK)
+        layers_note_write(txn, tree, txn_walk(txn, tree), bytes);
+out:
+    return rc;
+}
+
+/* Before the lookup of key `at`: if lookups have missed the cache, read the next keys' pages.
+ * *ahead_inout is the first key that this has not been done for. */
+static ftk_status
+lookups_fetch(kiln_txn *txn, const struct tree *tree, const struct logged_batch *batch, size_t at,
+              size_t *ahead_inout)
+{
+    size_t count = batch->count - at < LOOKUP_KEYS ? batch->count - at : LOOKUP_KEYS, fetched;
+
+    if (at < *ahead_inout || tree->layers == NULL)
+        return FTK_OK;
+    *ahead_inout = at + count;
+    return layers_fetch(txn, tree, batch->keys + at, count, &fetched);
+}
+
+/* Stop at the first key in ascending order that exists, or that does not. */
+static ftk_status
+checked_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch, size_t *done)
+{
+    struct logged_batch sorted = *batch;
+    uint64_t misses = txn->misses;
+    kiln_slice *ordered = NULL;
+    size_t ahead = 0;
+    ftk_status rc;
+
+    FTK_TRY(tree_batch_order(batch->keys, batch->values, batch->count, &ordered));
+    sorted.keys = ordered;
+    for (size_t i = 0; i < batch->count; i++) {
+        if (txn->misses != misses)
+            FTK_TRY(lookups_fetch(txn, tree, &sorted, i, &ahead));
+        misses = txn->misses;
+        FTK_TRY(logged_put(txn, tree, ordered[i], ordered[batch->count + i], batch->flags));
+        (*done)++;
+    }
+out:
+    ftk_free(ordered);
+    return rc;
+}
+
+ftk_status
+layers_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch,
+                size_t *done_out)
+{
+    struct logged_batch rest = *batch;
+    ftk_status rc = FTK_OK;
+
+    *done_out = 0;
+    if (batch->flags != KILN_PUT_REPLACE)
+        return checked_put_many(txn, tree, batch, done_out);
+    while (rc == FTK_OK && rest.count > 0) {
+        size_t count = rest.count, done;
+
+        rc = tree->layers != NULL
+                 ? slice_put(txn, tree, &rest, &count, &done)
+                 : tree_put_many(txn, tree, rest.keys, rest.values, count, rest.flags, &done);
+        *done_out += done;
+        rest.keys += count;
+        rest.values += count;
+        rest.count -= count;
+    }
+    return rc;
+}
+
+/* ---- deletes --------------------------------------------------------------------------------- */
+
+static ftk_status
+put_find(kiln_txn *txn, const struct layer *layer, kiln_slice key, bool *found_out)
+{
+    struct tree_look look = {0};
+    ftk_status rc = filter_test(txn, layer, key, found_out);
+
+    if (rc == FTK_OK && *found_out)
+        rc = tree_look(txn, &layer->trees[LAYER_PUTS], key, &look);
+    *found_out = *found_out && rc == FTK_OK;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Record the key as deleted in the front.  Until its put there is gone, that changes nothing. */
+static ftk_status
+key_hide(kiln_txn *txn, struct tree *tree, kiln_slice key)
+{
+    const struct node_value none = {.data = (const uint8_t *)""};
+    struct layer *front;
+    bool has_put;
+    ftk_status rc;
+
+    FTK_TRY(layers_front_ready(txn, tree, &key, 1));
+    front = layers_front(tree->layers);
+    FTK_TRY(put_find(txn, front, key, &has_put));
+    FTK_TRY(
+        tree_put(txn, &front->trees[LAYER_DELETES], key.data, key.size, &none, KILN_PUT_REPLACE));
+    front->bytes += layers_weight(key.size, &none);
+    if (has_put)
+        rc = tree_delete(txn, &front->trees[LAYER_PUTS], key.data, key.size);
+out:
+    return rc;
+}
+
+/* Remove every put of the key, oldest first.  That frees space, which a full disk needs. */
+static ftk_status
+key_erase(kiln_txn *txn, struct tree *tree, kiln_slice key)
+{
+    bool has_put[LAYERS_MAX] = {false};
+    struct layers *layers;
+    ftk_status rc;
+
+    FTK_TRY(layers_reshape(txn, tree));
+    layers = tree->layers;
+    for (uint32_t i = 0; i < layers->count; i++)
+        FTK_TRY(put_find(txn, &layers->items[i], key, &has_put[i]));
+    for (uint32_t i = 0; i < layers->count; i++)
+        if (has_put[i])
+            FTK_TRY(tree_delete(txn, &layers->items[i].trees[LAYER_PUTS], key.data, key.size));
+out:
+    return rc;
+}
+
+static ftk_status
+key_remove(kiln_txn *txn, struct tree *tree, kiln_slice key)
+{
+    const uint64_t test = txn->db->merger.test_seed;
+    const bool erases = space_is_full(txn->db->space) ||
+                        (test != 0 && (test + key.size + tree->layers->keys) % 8 == 0);
+    ftk_status rc = erases ? FTK_NOSPACE : key_hide(txn, tree, key);
+
+    if (rc == FTK_NOSPACE)
+        rc = key_erase(txn, tree, key);
+    if (rc == FTK_OK && tree->layers->keys > 0)
+        tree->layers->keys--;
+    return rc;
+}
+
+ftk_status
+layers_delete(kiln_txn *txn, struct tree *tree, kiln_slice key)
+{
+    bool found;
+    ftk_status rc = layers_contain(txn, tree->layers, tree->layers->count, key, &found);
+
+    if (rc != FTK_OK)
+        return rc;
+    return found ? key_remove(txn, tree, key) : FTK_ANSWER(FTK_NOTFOUND, "no such key");
+}
+
+/* An index has no filters, and the records layer needs no answer.  So there is no lookup. */
+static ftk_status
+index_delete(kiln_txn *txn, struct tree *tree, kiln_slice key)
+{
+    ftk_status rc;
+
+    FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_DELETE, key.size, 0)));
+    FTK_TRY(key_remove(txn, tree, key));
+    tree->layers->exact = false;
+    txn_log_delete(txn, tree->id, key.data, key.size);
+    layers_note_write(txn, tree, txn_walk(txn, tree), key.size);
+out:
+    return rc;
+}
+
+ftk_status
+layers_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count,
+                   uint64_t *deleted_out)
+{
+    const bool is_index = tree->reserved && (tree->flags & CATALOG_KEYS_ONLY) != 0;
+    const struct logged_batch batch = {.keys = keys, .count = count};
+    uint64_t misses = txn->misses;
+    size_t ahead = 0;
+    ftk_status rc = FTK_OK;
+
+    *deleted_out = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (txn->misses != misses && !is_index)
+            FTK_TRY(lookups_fetch(txn, tree, &batch, i, &ahead));
+        misses = txn->misses;
+        rc = is_index && tree->layers != NULL ? index_delete(txn, tree, keys[i])
+                                              : logged_delete(txn, tree, keys[i]);
+        if (rc != FTK_OK && rc != FTK_NOTFOUND)
+            goto out;
+        *deleted_out += rc == FTK_OK;
+    }
+    rc = FTK_OK;
+out:
+    return rc;
+}
+
+/* ---- ranges ---------------------------------------------------------------------------------- */
+
+/* The filters keep the keys, which costs only a needless lookup. */
+static ftk_status
+runs_cut(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const kiln_slice *bounds = context;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < 2 * tree->layers->count; i++) {
+        struct layer *layer = &tree->layers->items[i / 2];
+        uint64_t entries = layer_entries(layer), deleted;
+
+        FTK_TRY(tree_delete_range(txn, &layer->trees[i % 2], bounds[0], bounds[1], &deleted));
+        if (deleted > 0)
+            layer->bytes = layer->bytes / entries * (entries - deleted);
+    }
+out:
+    return rc;
+}
+
+ftk_status
+layers_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
+                    uint64_t *deleted_out)
+{
+    kiln_slice bounds[2] = {low, high};
+    uint64_t count;
+    ftk_status rc;
+
+    *deleted_out = 0;
+    FTK_TRY(layers_count(txn, tree, low, high, &count));
+    if (count == 0)
+        goto out;
+    FTK_TRY(layers_change(txn, tree, runs_cut, bounds));
+    tree->layers->keys -= count < tree->layers->keys ? count : tree->layers->keys;
+    *deleted_out = count;
+out:
+    return rc;
+}
+
+static ftk_status
+trees_clear(kiln_txn *txn, struct tree *tree, void *context)
+{
+    ftk_status rc = FTK_OK;
+
+    (void)context;
+    for (uint32_t i = 0; i < tree->layers->count * LAYER_TREES && rc == FTK_OK; i++)
+        rc = tree_clear(txn, &tree->layers->items[i / LAYER_TREES].trees[i % LAYER_TREES]);
+    return rc;
+}
+
+ftk_status
+layers_clear(kiln_txn *txn, struct tree *tree)
+{
+    ftk_status rc = layers_change(txn, tree, trees_clear, NULL);
+
+    if (rc == FTK_OK)
+        layers_stop(txn, tree);
+    return rc;
+}
+
+ftk_status
+layers_clear_if_empty(kiln_txn *txn, struct tree *tree)
+{
+    const kiln_slice open = {NULL, 0};
+    struct layers_scan *scan = NULL;
+    ftk_status rc;
+
+    FTK_TRY(layers_scan_open(txn, tree->layers, 0, tree->layers->count, 0, &scan));
+    FTK_TRY(layers_scan_seek(scan, open, true));
+    rc = layers_scan_visible(scan, open);
+out:
+    layers_scan_close(scan);
+    return rc == FTK_NOTFOUND ? layers_clear(txn, tree) : rc;
+}

@@ -1,0 +1,492 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/unit/engine/tree/test_engine_layers.c -- layers against a model: forced on a few keys,
+ * started by the real policy, merged by the thread, on a full disk, and in a copy and a rescue.
+ *
+ * KILN_TEST_LAYERS=SEED forces layers in every other test program too.
+ */
+#include "engine/rescue/rescue.h"
+#include "engine/tree/layers.h"
+#include "engine/tree/layers_testing.h"
+#include "ftk/clock.h"
+#include "ftk/random.h"
+#include "tests/unit/engine/engine_testing.h"
+
+enum { KEYS_MAX = 120000, SMALL_CACHE = 4 << 20, LARGE_BYTES = 5000, VALUE_BYTES = 100 };
+
+/* A value begins with its version.  Version 0: the key is absent. */
+static struct {
+    uint32_t keys, version;
+    uint32_t versions[KEYS_MAX];
+    bool large; /* every 50th version is */
+    kiln_coll coll;
+    struct ftk_random random;
+} model;
+
+static uint32_t
+draw(uint32_t bound)
+{
+    return (uint32_t)ftk_random_below(&model.random, bound);
+}
+
+static size_t
+value_bytes(uint32_t version)
+{
+    return model.large && version % 50 == 0 ? LARGE_BYTES : VALUE_BYTES;
+}
+
+static void
+model_begin(kiln_db *db, uint32_t keys, bool large)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+    memset(&model, 0, sizeof(model));
+    model.keys = keys;
+    model.large = large;
+    model.coll = engine_coll(txn, "c");
+    ftk_random_seed(&model.random, test_seed() + layers_test_seed);
+    OK(kiln_txn_commit(txn));
+}
+
+static kiln_status
+model_put(kiln_txn *txn, uint32_t i, uint32_t flags)
+{
+    static uint8_t value[LARGE_BYTES];
+    uint8_t key[8];
+    kiln_status rc;
+
+    engine_key(i, key);
+    ftk_put_le32(value, ++model.version);
+    rc = kiln_put(txn, model.coll, key, sizeof(key), value, value_bytes(model.version), flags);
+    if (rc == KILN_OK)
+        model.versions[i] = model.version;
+    return rc;
+}
+
+static void
+model_delete(kiln_txn *txn, uint32_t i)
+{
+    uint8_t key[8];
+
+    engine_key(i, key);
+    STATUS(kiln_delete(txn, model.coll, key, sizeof(key)),
+           model.versions[i] != 0 ? KILN_OK : KILN_NOTFOUND);
+    model.versions[i] = 0;
+}
+
+static void
+model_delete_range(kiln_txn *txn, uint32_t from, uint32_t to)
+{
+    uint8_t low[8], high[8];
+    uint64_t deleted, expected = 0;
+
+    engine_key(from, low);
+    engine_key(to, high);
+    OK(kiln_delete_range(txn, model.coll, &(kiln_slice){low, 8}, &(kiln_slice){high, 8}, &deleted));
+    for (uint32_t i = from; i < to && i < model.keys; i++) {
+        expected += model.versions[i] != 0;
+        model.versions[i] = 0;
+    }
+    CHECK_EQ(deleted, expected);
+}
+
+static void
+model_change(kiln_txn *txn)
+{
+    const uint32_t i = draw(model.keys), kind = draw(100);
+
+    if (kind < 60)
+        OK(model_put(txn, i, KILN_PUT_REPLACE));
+    else if (kind < 70 && model.versions[i] != 0)
+        STATUS(model_put(txn, i, KILN_PUT_INSERT), KILN_EXISTS);
+    else if (kind < 70)
+        OK(model_put(txn, i, KILN_PUT_INSERT));
+    else if (kind < 99)
+        model_delete(txn, i);
+    else
+        model_delete_range(txn, i, i + draw(10));
+}
+
+/* The next key that exists after `i` in this direction; model.keys or more: none. */
+static uint32_t
+model_next(uint32_t i, bool forward)
+{
+    do
+        i += forward ? 1 : UINT32_MAX;
+    while (i < model.keys && model.versions[i] == 0);
+    return i;
+}
+
+static bool
+value_matches(uint32_t i, kiln_slice value)
+{
+    if (model.versions[i] == 0)
+        return value.data == NULL;
+    return value.size == value_bytes(model.versions[i]) &&
+           ftk_get_le32(value.data) == model.versions[i];
+}
+
+/* Step from key `i`, and return the key that the cursor is at. */
+static uint32_t
+step_check(kiln_cursor *cursor, uint32_t i, bool forward)
+{
+    const kiln_status rc = forward ? kiln_cursor_next(cursor) : kiln_cursor_prev(cursor);
+    kiln_slice key, value;
+
+    i = model_next(i, forward);
+    REQUIRE(rc == (i < model.keys ? KILN_OK : KILN_NOTFOUND));
+    if (i < model.keys) {
+        OK(kiln_cursor_item(cursor, &key, &value));
+        REQUIRE(ftk_get_be64(key.data) == i && value_matches(i, value));
+    }
+    return i;
+}
+
+static int
+got_check(void *context, size_t index, kiln_slice value)
+{
+    REQUIRE(value_matches(((const uint32_t *)context)[index], value));
+    return 0;
+}
+
+static void
+gets_check(kiln_txn *txn)
+{
+    enum { GETS = 50 };
+    uint8_t bytes[GETS][8];
+    kiln_slice keys[GETS], value;
+    uint32_t numbers[GETS];
+
+    for (uint32_t k = 0; k < GETS; k++) {
+        engine_key(numbers[k] = draw(model.keys), bytes[k]);
+        keys[k] = (kiln_slice){bytes[k], 8};
+    }
+    OK(kiln_get_many(txn, model.coll, keys, GETS, got_check, numbers));
+    for (uint32_t k = 0; k < GETS; k++) {
+        STATUS(kiln_get(txn, model.coll, bytes[k], 8, &value),
+               model.versions[numbers[k]] != 0 ? KILN_OK : KILN_NOTFOUND);
+        CHECK(value_matches(numbers[k], value));
+    }
+}
+
+/* Batches end because the buffer is full, so each finds its place again. */
+static void
+batches_check(kiln_cursor *cursor)
+{
+    static uint8_t bytes[4 * LARGE_BYTES];
+    static size_t offsets[2 * 1000 + 1];
+    kiln_entries entries = KILN_ENTRIES_INIT;
+    uint32_t i = UINT32_MAX;
+
+    entries.bytes = bytes;
+    entries.bytes_capacity = sizeof(bytes);
+    entries.offsets = offsets;
+    entries.capacity = 1000;
+    while (kiln_cursor_next_many(cursor, &entries) == KILN_OK) {
+        for (const size_t *at = offsets; at < offsets + 2 * entries.count; at += 2) {
+            i = model_next(i, true);
+            REQUIRE(ftk_get_be64(bytes + at[0]) == i &&
+                    value_matches(i, (kiln_slice){bytes + at[1], at[2] - at[1]}));
+        }
+    }
+    CHECK_EQ(model_next(i, true), model.keys);
+}
+
+static void
+model_check(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    uint64_t count, expected = 0;
+    kiln_cursor *cursor;
+
+    gets_check(txn);
+    OK(kiln_cursor_open(txn, model.coll, KILN_CURSOR_SCAN, &cursor));
+    for (uint32_t i = model.keys; (i = step_check(cursor, i, false)) < model.keys;)
+        expected++;
+    batches_check(cursor);
+    OK(kiln_coll_count(txn, model.coll, &count));
+    CHECK_EQ(count, expected);
+    kiln_txn_abort(txn);
+}
+
+/* A cursor wanders while its transaction changes the collection, and rolls some of that back. */
+static void
+transaction_run(kiln_db *db)
+{
+    static uint32_t saved[KEYS_MAX];
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_cursor *cursor = NULL;
+    uint32_t at = UINT32_MAX;
+
+    if (draw(2) == 0)
+        OK(kiln_cursor_open(txn, model.coll, 0, &cursor));
+    for (uint32_t left = 1 + draw(40); left > 0; left--) {
+        const bool forward = draw(4) > 0, rolls_back = draw(30) == 0;
+
+        if (rolls_back) {
+            memcpy(saved, model.versions, model.keys * sizeof(*saved));
+            OK(kiln_savepoint(txn));
+        }
+        for (uint32_t changes = rolls_back ? 20 : draw(3); changes > 0; changes--)
+            model_change(txn);
+        if (rolls_back) {
+            OK(kiln_savepoint_rollback(txn));
+            memcpy(model.versions, saved, model.keys * sizeof(*saved));
+        }
+        if (cursor != NULL)
+            at = step_check(cursor,
+                            at < model.keys ? at
+                            : forward       ? UINT32_MAX
+                                            : model.keys,
+                            forward);
+    }
+    if (draw(8) == 0)
+        gets_check(txn);
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+load(kiln_db *db, uint32_t puts)
+{
+    for (uint32_t done = 0; done < puts; done += 500) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        for (uint32_t i = 0; i < 500; i++)
+            OK(model_put(txn, draw(model.keys), KILN_PUT_REPLACE));
+        OK(kiln_txn_commit(txn));
+    }
+}
+
+static struct simdisk *
+disk_new(void)
+{
+    return simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+}
+
+/* The switch is read at the open. */
+static kiln_db *
+forced_open(struct simdisk *disk, uint64_t seed)
+{
+    const uint64_t before = layers_test_seed;
+    kiln_db *db;
+
+    layers_test_seed = seed;
+    db = engine_open(disk, KILN_CREATE);
+    layers_test_seed = before;
+    return db;
+}
+
+static void
+forced_layers_match_the_model_across_crashes(void)
+{
+    for (uint64_t seed = 1; seed <= test_rounds(4); seed++) {
+        struct simdisk *disk = disk_new();
+        kiln_db *db = forced_open(disk, test_seed() + seed);
+        uint64_t merges = 0;
+
+        model_begin(db, 600, true);
+        for (uint32_t round = 1; round <= 120; round++) {
+            transaction_run(db);
+            if (round % 10 == 0)
+                model_check(db);
+            if (round % 25 == 0)
+                OK(kiln_checkpoint(db));
+            if (round % 40 != 0)
+                continue;
+            engine_check(db);
+            merges += engine_stat(db).merges;
+            db_abandon(db);
+            db = forced_open(disk, test_seed() + seed);
+        }
+        CHECK(merges > 0);
+        OK(kiln_compact(db, NULL, NULL));
+        CHECK_EQ(engine_stat(db).layers, 0);
+        model_check(db);
+        engine_end(disk, db);
+    }
+}
+
+struct progress {
+    uint64_t calls, cancel_at, done, total;
+};
+
+static int
+progress_note(void *context, uint64_t done, uint64_t total)
+{
+    struct progress *progress = context;
+
+    CHECK(done >= progress->done && done <= total);
+    progress->done = done;
+    progress->total = total;
+    return ++progress->calls == progress->cancel_at;
+}
+
+static void
+a_load_beyond_the_cache_gets_layers_and_settles(void)
+{
+    const uint64_t limit = cache_limit();
+    struct progress canceled = {.cancel_at = 3}, complete = {0};
+    struct simdisk *disk = disk_new();
+    kiln_coll_stat shape;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(SMALL_CACHE));
+    db = forced_open(disk, 0);
+    model_begin(db, KEYS_MAX, false);
+    load(db, 8000);
+    CHECK_EQ(engine_stat(db).layers, 0); /* it fits the cache */
+    load(db, 72000);
+    CHECK(engine_stat(db).layers > 2 && engine_stat(db).merges > 0);
+    STATUS(kiln_settle(db, progress_note, &canceled), KILN_CANCELED);
+    OK(kiln_close(db));
+    db = forced_open(disk, 0);
+    CHECK(engine_stat(db).layers > 2);
+    model_check(db);
+    OK(kiln_settle(db, progress_note, &complete));
+    CHECK(complete.total > 0 && complete.done == complete.total);
+    CHECK(engine_stat(db).layers == 0 && engine_stat(db).merged_bytes > 0);
+    shape = engine_coll_stat(db, "c");
+    CHECK(shape.used_bytes > shape.leaf_pages * db->page_bytes / 10 * 9);
+    model_check(db);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
+static void
+the_thread_merges_and_settles_an_idle_collection(void)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+    const uint64_t before = layers_test_seed;
+    kiln_db *db;
+
+    options.durability = KILN_LAZY;
+    layers_test_seed = 8 * test_seed() + 3;
+    OK(kiln_open(test_path("threads"), &options, &db));
+    layers_test_seed = before;
+    model_begin(db, 2000, true);
+    for (uint32_t round = 1; round <= 300; round++) {
+        transaction_run(db);
+        if (round % 50 == 0)
+            model_check(db);
+    }
+    for (uint32_t naps = 0; naps < 12000 && engine_stat(db).layers > 0; naps++)
+        ftk_clock_sleep_ns(10000000);
+    CHECK_EQ(engine_stat(db).layers, 0);
+    model_check(db);
+    engine_check(db);
+    OK(kiln_close(db));
+}
+
+static void
+deletes_work_on_a_full_disk(void)
+{
+    kiln_options options = engine_options(KILN_MEMORY);
+    const uint64_t limit = cache_limit(), before = layers_test_seed;
+    kiln_status rc = KILN_OK;
+    kiln_txn *txn;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(SMALL_CACHE));
+    options.memory_bytes_max = 16 << 20;
+    layers_test_seed = 0;
+    REQUIRE_OK(db_open("memory", &options, &(struct db_environment){.manual = true}, &db));
+    layers_test_seed = before;
+    model_begin(db, KEYS_MAX, false);
+    for (uint32_t puts = 0; rc == KILN_OK; puts += 500) {
+        REQUIRE(puts < 10 * KEYS_MAX);
+        txn = engine_begin(db, KILN_WRITE);
+        for (uint32_t i = 0; i < 500 && rc == KILN_OK; i++)
+            rc = model_put(txn, draw(model.keys), KILN_PUT_REPLACE);
+        if (rc != KILN_OK) /* so that the commit may use the reserve */
+            txn->writer.grows = false;
+        OK(kiln_txn_commit(txn));
+    }
+    STATUS(rc, KILN_NOSPACE);
+    CHECK(engine_stat(db).layers > 0);
+    model_check(db);
+    for (uint32_t i = 0; i < model.keys / 2;) {
+        txn = engine_begin(db, KILN_WRITE);
+        for (const uint32_t end = i + 200; i < end; i++)
+            model_delete(txn, i);
+        OK(kiln_txn_commit(txn));
+    }
+    OK(kiln_settle(db, NULL, NULL));
+    CHECK_EQ(engine_stat(db).layers, 0);
+    model_check(db);
+    engine_check(db);
+    OK(kiln_close(db));
+    OK(kiln_cache_limit(limit));
+}
+
+static void
+other_check(struct simdisk *disk, const char *path)
+{
+    struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    kiln_options options = engine_options(0);
+    kiln_db *db;
+
+    REQUIRE_OK(db_open(path, &options, &environment, &db));
+    model_check(db);
+    engine_check(db);
+    OK(kiln_close(db));
+}
+
+static void
+loss_note(void *context, const kiln_loss *loss)
+{
+    *(bool *)context |= loss->kind == KILN_LOSS_KEYS && strstr(loss->text, "come back") != NULL;
+}
+
+/* The root of the newest tree of puts. */
+static uint64_t
+newest_root(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    struct tree *tree;
+    uint64_t page = 0;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    for (uint32_t i = 0; i < tree->layers->count; i++)
+        if (tree->layers->items[i].trees[LAYER_PUTS].height > 0)
+            page = page_ref_id(tree->layers->items[i].trees[LAYER_PUTS].root);
+    kiln_txn_abort(txn);
+    return page;
+}
+
+static void
+a_copy_and_a_rescue_apply_the_layers(void)
+{
+    struct simdisk *disk = disk_new();
+    struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
+    kiln_db *db = forced_open(disk, test_seed());
+    kiln_rescue_result result;
+    struct ftk_file *file;
+    bool reported = false;
+    uint64_t page;
+
+    model_begin(db, 600, true);
+    for (uint32_t round = 0; round < 60 || engine_stat(db).layers < 5; round++) {
+        REQUIRE(round < 10000);
+        transaction_run(db);
+    }
+    OK(kiln_copy(db, "/copy", NULL));
+    page = newest_root(db);
+    OK(kiln_close(db));
+    other_check(disk, "/copy");
+    options.loss = loss_note;
+    options.context = &reported;
+    REQUIRE_OK(rescue_run("/db", "/intact", &options, &environment, &result));
+    CHECK(result.losses == 0 && result.collections == 1);
+    other_check(disk, "/intact");
+    REQUIRE_OK(ftk_file_open(simdisk_disk(disk), "/db/data.kdb", 0, &file));
+    REQUIRE_OK(ftk_file_write(file, "damage", 6, page * PAGE_BYTES_DEFAULT));
+    ftk_file_close(file);
+    REQUIRE_OK(rescue_run("/db", "/damaged", &options, &environment, &result));
+    CHECK(reported);
+    simdisk_free(disk);
+}
+
+TEST_MAIN("engine_layers", TEST(forced_layers_match_the_model_across_crashes),
+          TEST(a_load_beyond_the_cache_gets_layers_and_settles),
+          TEST(the_thread_merges_and_settles_an_idle_collection), TEST(deletes_work_on_a_full_disk),
+          TEST(a_copy_and_a_rescue_apply_the_layers))
