@@ -5,10 +5,11 @@
  * A record that is read is tested against the whole filter, so an id may be stale or approximate.
  * Without the record, only the conjuncts that the plan does not guarantee are tested.
  */
+#include "engine/db/extension_run.h"
 #include "engine/query/query_record.h"
 
 enum {
-    SCAN_BYTES = 32 << 10,     /* of one step of a scan: they stay in the first-level cache */
+    SIEVE_PAUSE = 15,          /* steps of a scan */
     FETCH_VALUE_MAX = 8 << 10, /* a larger record is not kept in a batch, but read when it is due */
     FETCH_FIRST = 64,
     SIZE_ABSENT = UINT32_MAX,
@@ -97,6 +98,30 @@ pauses(const struct kiln_query *query)
 
 /* ---- a scan ---------------------------------------------------------------------------------- */
 
+/* Records of one leaf, borrowed from the cursor. */
+struct run {
+    uint32_t count;
+    uintptr_t ahead; /* from this leaf to the next */
+    uint64_t ids[QUERY_RUN_MAX];
+    struct ftk_span values[QUERY_RUN_MAX];
+};
+
+/* One comparison of the filter, in the form that a tight loop needs. */
+struct sieve {
+    size_t field;
+    bool first_only;
+    uint64_t low, width;
+    struct ftk_span text;
+};
+
+/* The next leaf is much like this one, so it is loaded at the pace at which this one is read. */
+FTK_INLINE void
+value_prefetch(struct ftk_span value, uintptr_t ahead)
+{
+    FTK_PREFETCH((const void *)((uintptr_t)value.bytes + ahead));
+    FTK_PREFETCH((const void *)((uintptr_t)value.bytes + ahead + 64));
+}
+
 /* The ids up to this one are done. */
 static void
 id_pass(struct query_plan *plan, uint64_t id)
@@ -109,79 +134,180 @@ id_pass(struct query_plan *plan, uint64_t id)
         plan->id_low = id + 1;
 }
 
-/* The next entries.  If the first does not fit, it comes alone and without its value. */
+/* Move to the next record.  A value too large to be borrowed has no bytes. */
 static ftk_status
-scan_read(struct kiln_query *query, kiln_entries *entries)
+scan_move(struct kiln_query *query, uint64_t *id_out, struct ftk_span *value_out)
 {
     const struct query_plan *plan = &query->plan;
-    kiln_status (*many)(kiln_cursor *, kiln_entries *) =
-        plan->backward ? kiln_cursor_prev_many : kiln_cursor_next_many;
     struct query_cursor *cursor = &query->records;
-    uint8_t key[8];
+    kiln_slice key, value;
+    uint8_t first[8];
     ftk_status rc;
 
     FTK_TRY(query_cursor_open(query, cursor, query->container->coll));
-    if (!cursor->stepping) {
-        ftk_put_be64(key, plan->backward ? plan->id_high : plan->id_low);
+    if (cursor->stepping) {
+        FTK_TRY((plan->backward ? kiln_cursor_prev : kiln_cursor_next)(cursor->handle));
+    } else {
+        ftk_put_be64(first, plan->backward ? plan->id_high : plan->id_low);
         extension_cursor_scans(cursor->handle, true);
-        FTK_TRY((plan->backward ? kiln_cursor_seek_before : kiln_cursor_seek)(cursor->handle, key,
-                                                                              sizeof(key)));
-        entries->flags = KILN_ENTRIES_HERE;
+        FTK_TRY((plan->backward ? kiln_cursor_seek_before : kiln_cursor_seek)(cursor->handle, first,
+                                                                              sizeof(first)));
         cursor->stepping = true;
     }
-    rc = many(cursor->handle, entries);
-    if (rc == FTK_TRUNCATED) {
-        entries->flags |= KILN_ENTRIES_KEYS;
-        entries->capacity = 1;
-        rc = many(cursor->handle, entries);
+    rc = kiln_cursor_item(cursor->handle, &key, &value);
+    if (rc == FTK_TOOBIG) {
+        value = (kiln_slice){0};
+        rc = kiln_cursor_item(cursor->handle, &key, NULL);
     }
+    FTK_TRY(rc);
+    if (key.size != sizeof(first))
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "container '%s': invalid key of %zu bytes",
+                         query->container->name, key.size));
+    *id_out = ftk_get_be64(key.data);
+    *value_out = (struct ftk_span){value.data, value.size};
 out:
     return rc;
+}
+
+/* The comparison of a top-level field that is likely to reject the most records; NULL if none. */
+static const struct query_cond *
+sieve_choose(const struct kiln_query *query)
+{
+    const struct query_cond *best = NULL;
+
+    for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
+        if ((cond->test == TEST_INSIDE || (cond->test == TEST_TEXT && cond->op == KILN_OP_EQ)) &&
+            query->slots[cond->slot].depth == 1 &&
+            (best == NULL || query_cond_selectivity(cond) < query_cond_selectivity(best)))
+            best = cond;
+    return best;
+}
+
+FTK_INLINE bool
+sieve_accepts(const struct sieve *sieve, uint32_t type, const uint8_t *at, uint32_t size)
+{
+    if (type == KILN_TEXT)
+        return size == sieve->text.size &&
+               ftk_bytes_compare(at, size, sieve->text.bytes, size) == 0;
+    return size > 8 ||
+           query_rank(type, query_payload_number(type, at, size)) - sieve->low <= sieve->width;
+}
+
+/* Might the value satisfy the comparison?  Anything unusual is left to the whole filter. */
+FTK_INLINE bool
+sieve_passes(const struct sieve *sieve, uint32_t type, struct ftk_span value)
+{
+    const uint8_t *at = value.bytes, *end = at + value.size;
+
+    if (FTK_UNLIKELY(at == NULL))
+        return true;
+    if (FTK_UNLIKELY(at < end && *at <= RECORD_MARK_PARTS)) {
+        uint64_t version;
+        if (*at != RECORD_MARK_VERSION || (at = ftk_varint_get(at + 1, end, &version)) == NULL ||
+            (at < end && *at <= RECORD_MARK_PARTS))
+            return true;
+    }
+    while (at < end) {
+        size_t head = *at, size = head & 15;
+        struct query_item item;
+
+        if (head >> 4 != sieve->field && head < RECORD_FIELD_FOLLOWS << 4 &&
+            FTK_LIKELY(size < RECORD_LENGTH_FOLLOWS && size < (size_t)(end - at))) {
+            at += 1 + size;
+            continue;
+        }
+        if ((at = query_item_read(at, end, &item)) == NULL)
+            return true;
+        if (item.field == sieve->field) {
+            if (item.group || sieve_accepts(sieve, type, at, item.size))
+                return true;
+            if (sieve->first_only)
+                return false;
+        }
+        at += item.size;
+    }
+    return false;
+}
+
+FTK_INLINE uint32_t
+sieve_loop(const struct sieve *sieve, uint32_t type, struct run *run)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0, count = run->count; i < count; i++) {
+        struct ftk_span value = run->values[i];
+        value_prefetch(value, run->ahead);
+        if (sieve_passes(sieve, type, value)) {
+            run->ids[kept] = run->ids[i];
+            run->values[kept++] = value;
+        }
+    }
+    return kept;
+}
+
+/* Drop most records that cannot match, in a loop that does nothing else.  If that saves little, it
+ * is skipped for some steps. */
+FTK_NOINLINE void
+run_sift(struct kiln_query *query, struct run *run)
+{
+    const struct query_cond *cond = query->plan.sieve;
+    struct sieve sieve = {.field = query->slots[cond->slot].field,
+                          .first_only = (query->options.flags & KILN_QUERY_FIRST) != 0,
+                          .low = cond->low,
+                          .width = cond->high - cond->low};
+    uint32_t kept;
+
+    if (cond->test == TEST_TEXT) {
+        sieve.text = cond->texts[0];
+        kept = sieve_loop(&sieve, KILN_TEXT, run);
+    } else if (cond->type == KILN_INT) {
+        kept = sieve_loop(&sieve, KILN_INT, run);
+    } else {
+        kept = sieve_loop(&sieve, cond->type, run);
+    }
+    if (kept > run->count / 2 + 1)
+        query->plan.sieve_pause = SIEVE_PAUSE;
+    run->count = kept;
 }
 
 static ftk_status
 scan_step(struct kiln_query *query)
 {
     struct query_plan *plan = &query->plan;
-    uint8_t *bytes = ftk_buffer_reserve(&query->fetch.values, SCAN_BYTES);
-    size_t offsets[2 * QUERY_RUN_MAX + 1];
-    kiln_entries entries = {.size = sizeof(entries),
-                            .bytes = bytes,
-                            .bytes_capacity = SCAN_BYTES,
-                            .offsets = offsets,
-                            .capacity = QUERY_RUN_MAX};
     const uint64_t low = plan->id_low, width = plan->id_high - low;
-    uint64_t id = 0;
-    size_t i;
-    ftk_status rc;
+    uint32_t most = query->fetch.wanted < QUERY_RUN_MAX ? query->fetch.wanted : QUERY_RUN_MAX;
+    uint32_t read;
+    struct run run;
+    ftk_status rc = scan_move(query, &run.ids[0], &run.values[0]);
 
-    if (query->fetch.wanted < entries.capacity)
-        entries.capacity = query->fetch.wanted;
-    if (width < entries.capacity)
-        entries.capacity = (size_t)width + 1;
-    FTK_TRY(ftk_buffer_status(&query->fetch.values));
-    rc = scan_read(query, &entries);
-    plan->exhausted = rc == FTK_NOTFOUND;
-    FTK_TRY(plan->exhausted ? FTK_OK : rc);
-    for (i = 0; i < entries.count; i++) {
-        const size_t *at = &offsets[2 * i];
-        if (FTK_UNLIKELY(at[1] - at[0] != sizeof(id)))
-            FTK_TRY(FTK_FAIL(FTK_CORRUPT, "container '%s': invalid key of %zu bytes",
-                             query->container->name, at[1] - at[0]));
-        id = ftk_get_be64(bytes + at[0]);
-        if (FTK_UNLIKELY(id - low > width))
-            break;
-        if (FTK_UNLIKELY((entries.flags & KILN_ENTRIES_KEYS) != 0)) {
-            ftk_put_le64(query->id, id);
+    if (rc != FTK_OK) {
+        plan->exhausted = rc == FTK_NOTFOUND;
+        return plan->exhausted ? FTK_OK : rc;
+    }
+    run.count = 1;
+    run.ahead = 0;
+    if (!plan->backward)
+        run.count += extension_cursor_run(query->records.handle, most - 1, run.ids + 1,
+                                          run.values + 1, &run.ahead);
+    id_pass(plan, run.ids[run.count - 1]);
+    while (run.count > 0 && run.ids[run.count - 1] - low > width)
+        run.count--;
+    read = run.count;
+    if (plan->sieve_pause > 0)
+        plan->sieve_pause--;
+    else if (plan->sieve != NULL)
+        run_sift(query, &run);
+    for (uint32_t i = 0; i < run.count; i++) {
+        value_prefetch(run.values[i], run.ahead);
+        if (FTK_UNLIKELY(run.values[i].bytes == NULL)) {
+            ftk_put_le64(query->id, run.ids[i]);
             FTK_TRY(large_visit(query));
         } else {
-            FTK_TRY(value_visit(query, id, bytes + at[1], at[2] - at[1]));
+            FTK_TRY(value_visit(query, run.ids[i], run.values[i].bytes, run.values[i].size));
         }
     }
-    if (entries.count > 0)
-        id_pass(plan, id);
-    query->stat.records_read += i;
-    rc = query_tick(query, (uint32_t)i);
+    query->stat.records_read += read;
+    rc = query_tick(query, read);
 out:
     return rc;
 }
@@ -422,6 +548,7 @@ access_open(struct kiln_query *query)
     query->fetch.wanted = wanted < FETCH_FIRST ? (uint32_t)wanted : FETCH_FIRST;
     query->records.stepping = false;
     plan->opened = true;
+    plan->sieve = plan->access != ACCESS_INDEX ? sieve_choose(query) : NULL;
     plan->exhausted = plan->access == ACCESS_NOTHING || plan->id_low > plan->id_high;
     return plan->access == ACCESS_IDS && !plan->exhausted ? stream_open(query) : FTK_OK;
 }

@@ -172,16 +172,18 @@ static void
 stream_offer(struct planner *planner, struct query_stream *stream)
 {
     struct query_plan plan;
-    double fetched;
+    double fetched, each;
 
     candidate_begin(planner, ACCESS_IDS, &plan);
     plan.stream = stream;
     plan.exact |= stream->exact;
     candidate_complete(planner->query, &plan);
     fetched = plan.reads_records ? stream->rows * planner->id_share : 0;
+    /* Ascending ids save work only if they are dense enough to share pages. */
+    each = 64 * stream->rows > (double)planner->query->record_count ? COST_FETCH_NEXT : COST_FETCH;
     plan.reads = (stream->startup + stream->cost) / COST_ENTRY + fetched;
     candidate_offer(planner, &plan, stream->startup + COST_SEEK,
-                    stream->cost * planner->id_share + COST_FETCH_NEXT * fetched);
+                    stream->cost * planner->id_share + each * fetched);
 }
 
 /* Has every matching record an entry in the index?  No part is repeated. */

@@ -128,6 +128,8 @@ struct query_plan {
     double rows, cost, reads;
 
     bool opened, exhausted;
+    const struct query_cond *sieve; /* a scan tests it before the whole filter; may be NULL */
+    uint32_t sieve_pause;
     size_t set_bytes; /* memory of the streams */
     struct query_stream *loaded;
 };

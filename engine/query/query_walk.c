@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/query/query_walk.c -- the entries of a range, in either direction. */
+#include "engine/db/extension_run.h"
 #include "engine/query/query_internal.h"
 #include "engine/records/search/index_range.h"
 
@@ -41,6 +42,8 @@ span_enter(struct query_walk *walk, kiln_cursor *cursor, const struct query_span
     else
         FTK_TRY(kiln_cursor_seek(cursor, span->start.bytes, span->start.size));
     FTK_TRY(kiln_cursor_item(cursor, key_out, NULL));
+    if (walk->range->fixed > 0)
+        extension_cursor_expect_few(cursor);
     if (walk->backward &&
         ftk_bytes_compare(key_out->data, key_out->size, span->end.bytes, span->end.size) == 0)
         rc = extension_cursor_step(cursor, true, key_out);

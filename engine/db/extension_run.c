@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/db/extension_run.c -- for an extension: the next items of a cursor, without a copy. */
+#include "engine/db/extension_run.h"
+
+#include "engine/page/node_run.h"
+#include "engine/tree/cursor_handle.h"
+
+uint32_t
+extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
+                     struct ftk_span *values_out, uintptr_t *ahead_out)
+{
+    uint32_t *pos, count;
+
+    *ahead_out = 0;
+    cursor = cursor_resolve(cursor);
+    if (!cursor->positioned || cursor->pinned == 0 || cursor->renewed || cursor->deleted ||
+        cursor->changes != cursor->tree->changes || cursor->held_first != 0 || cursor->has_high)
+        return 0;
+    pos = &cursor->path.pos[cursor->path.depth - 1];
+    count = node_run(cursor->leaf, *pos + 1, most, keys_out, values_out);
+    *pos += count;
+    if (cursor->keyed && count > 0)
+        cursor->key_size = node_key(cursor->leaf, *pos, cursor->key);
+    if (cursor->scanning && cursor->next_leaf != 0)
+        *ahead_out = (uintptr_t)cache_address_hint(cursor->txn->fast, cursor->next_leaf) -
+                     (uintptr_t)cursor->leaf.page;
+    return count;
+}
+
+void
+extension_cursor_expect_few(kiln_cursor *cursor)
+{
+    cursor_resolve(cursor)->sought = false;
+}

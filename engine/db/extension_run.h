@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* engine/db/extension_run.h -- for an extension: the next items of a cursor, without a copy. */
+#ifndef ENGINE_EXTENSION_RUN_H
+#define ENGINE_EXTENSION_RUN_H
+
+#include "ftk/buffer.h"
+#include "kiln.h"
+
+/*
+ * After a move, advance the cursor over up to `most` items of its leaf, and return their number.
+ * Their keys have 8 bytes, and are read as big-endian numbers.
+ *
+ * It is a shortcut that may return 0 at any time; kiln_cursor_next then continues.  The values are
+ * borrowed like those of kiln_cursor_item.  *ahead_out, added to an address in this leaf, gives one
+ * in the next leaf, which may be prefetched and never read.
+ */
+uint32_t extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
+                              struct ftk_span *values_out, uintptr_t *ahead_out);
+
+/* After a seek: only a few items will be read, so the next step prefetches nothing. */
+void extension_cursor_expect_few(kiln_cursor *cursor);
+
+#endif
