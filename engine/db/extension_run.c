@@ -16,6 +16,8 @@ extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
     if (!cursor->positioned || cursor->pinned == 0 || cursor->renewed || cursor->deleted ||
         cursor->changes != cursor->tree->changes || cursor->held_first != 0 || cursor->has_high)
         return 0;
+    if (cursor->tree->layers != NULL)
+        return 0;
     pos = &cursor->path.pos[cursor->path.depth - 1];
     count = node_run(cursor->leaf, *pos + 1, most, keys_out, values_out);
     *pos += count;

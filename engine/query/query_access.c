@@ -260,10 +260,12 @@ run_sift(struct kiln_query *query, struct run *run)
     if (cond->test == TEST_TEXT) {
         sieve.text = cond->texts[0];
         kept = sieve_loop(&sieve, KILN_TEXT, run);
-    } else if (cond->type == KILN_INT) {
+    } else if (cond->type == KILN_INT || cond->type == KILN_DATETIME) {
         kept = sieve_loop(&sieve, KILN_INT, run);
+    } else if (cond->type == KILN_DOUBLE) {
+        kept = sieve_loop(&sieve, KILN_DOUBLE, run);
     } else {
-        kept = sieve_loop(&sieve, cond->type, run);
+        kept = sieve_loop(&sieve, KILN_BOOL, run);
     }
     if (kept > run->count / 2 + 1)
         query->plan.sieve_pause = SIEVE_PAUSE;

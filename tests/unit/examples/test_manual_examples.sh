@@ -47,6 +47,7 @@ expect() {
 }
 
 expect c README.md
+expect c docs/queries.md
 for page in docs/guide.md docs/records.md; do
     expect c $page
     # A sanitized library cannot be loaded by a plain interpreter.
