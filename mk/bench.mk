@@ -55,6 +55,7 @@ bench-cluster:
 
 # Replicated databases compared with PostgreSQL, Berkeley DB HA and etcd: the same README.
 REPLICABENCH := $(addprefix $(BUILD)/tests/bench/cluster/replicabench_,node peer)
+build-tests: $(if $(KILN_TEST_LONG),$(filter %_node,$(REPLICABENCH)))
 $(BUILD)/tests/bench/cluster/replicabench_node: $(REPLICATION)
 $(BUILD)/tests/bench/cluster/replicabench_peer: TEST_LDFLAGS += -lpq -ldb
 $(BUILD)/tests/bench/cluster/replicabench_peer: \

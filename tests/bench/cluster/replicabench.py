@@ -23,7 +23,7 @@ Options = argparse.Namespace
 WRITERS = (4, 16, 64)  # of the load
 COMMIT_RATIOS = (2.2, 3, 3)
 ROUND_TRIP_S = 0.1
-# What a node of one database may hold in addition to its cache: docs/limits.md.
+# What a node of one database may hold in addition to its cache: docs/cluster.md.
 QUEUES_BYTES = 128 * MIB
 
 
@@ -143,7 +143,7 @@ def row_delay(options: Options, table: Table) -> None:
         system.ballast(scaled(options, options.size / 8))
         system.checkpoint()
         with running(system.command("join", new.address, "--timeout", f"{options.patience}s"),
-                     stdout=subprocess.DEVNULL):
+                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
             until("the first chunk", lambda: system.info(source, "raft_snapshot_bytes") > 65536)
             begin = time.monotonic()
             until("the snapshot", lambda: system.batch(new, "COUNT", "ballast")[0],
