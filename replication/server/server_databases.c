@@ -382,7 +382,8 @@ hosted_start(struct call *call)
 
     if (rc == FTK_OK && host->submit(host->context, &hosted->job) == FTK_OK)
         return;
-    for (struct batch *batch = &hosted->batch; batch != NULL; batch = batch->next)
+    resp_error(hosted->batch.out, "TRYAGAIN %s", ftk_error_last()->text);
+    for (struct batch *batch = hosted->batch.next; batch != NULL; batch = batch->next)
         resp_error(batch->out, "TRYAGAIN %s", ftk_error_last()->text);
     if (hosted->db != NULL)
         (void)kiln_close(hosted->db);
