@@ -298,6 +298,7 @@ run_whole(struct run *run)
     if (!run->repeated)
         run->exit_status = result;
     if (run->service.owns_txn && rc == FTK_OK && (rc = service_finish(run)) != FTK_OK) {
+        FTK_ASSERT(call.command != NULL);
         ftk_buffer_clear(&run->held);
         run->repeated = false;
         run->exit_status = utils_fail(

@@ -324,7 +324,8 @@ static void
 shell_close(struct server_shell *shell)
 {
     ftk_mutex_lock(&shell->mutex);
-    shell->closed = shell->canceled = true;
+    shell->closed = true;
+    shell->canceled = true;
     ftk_cond_signal(&shell->wake);
     ftk_mutex_unlock(&shell->mutex);
 }

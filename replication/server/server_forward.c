@@ -301,9 +301,9 @@ upstream_break(struct session *session)
 
     if (doubtful != NULL && doubtful->streaming)
         server__cut(session, "the rest of its reply cannot be read");
-    while (doubtful != forward->unsent && doubtful->repeatable)
+    while (doubtful != NULL && doubtful != forward->unsent && doubtful->repeatable)
         doubtful = doubtful->next_forwarded;
-    if (doubtful != forward->unsent) {
+    if (doubtful != NULL && doubtful != forward->unsent) {
         session->server->counts.unknown++;
         doubtful->last = doubtful->unworded = true;
         server__end(session);

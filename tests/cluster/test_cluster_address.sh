@@ -5,6 +5,7 @@ set -u
 # shellcheck source=/dev/null
 . "$(dirname "$(realpath "$0")")/support/nodes.sh"
 kiln=$KILN_BUILD/bin/kiln
+declare -a pids # of nodes.sh
 
 for node in 0 1 2; do
     [ $node = 0 ] && new=(--new) || new=()
@@ -108,6 +109,8 @@ commands() {
     k import DB2 <pairs.txt
     k list DB2 --json
     k record dump DB2 p
+    { "$kiln" dump "$db" c >/dev/full; } 2>&1
+    { "$kiln" record put "$db" q '{}' >/dev/full; } 2>&1
     k record put DB p '{"name":"Ada"}'
 }
 
@@ -120,7 +123,8 @@ grep -q '"name":"Fay"' address.txt || fail "the commands did not run"
 
 says() { # TEXT ARGUMENT...
     local output
-    ! output=$("$kiln" "${@:2}" 2>&1) && [[ $output = *"$1"* ]] || fail "kiln ${*:2}: $output"
+    output=$("$kiln" "${@:2}" 2>&1) && fail "kiln ${*:2} succeeds"
+    [[ $output = *"$1"* ]] || fail "kiln ${*:2}: $output"
 }
 says 'needs a directory, not an address' compact "$db"
 says '--cache needs a directory' list "$db" --cache 8M

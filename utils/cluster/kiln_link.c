@@ -244,7 +244,7 @@ reply_is_valid(const redisReply *reply)
 static void
 reply_print(struct errand *errand, const redisReply *reply)
 {
-    for (size_t i = 2; i < reply->elements; i += 2) {
+    for (size_t i = 2; i < reply->elements && !ferror(stdout); i += 2) {
         bool output = reply->element[i]->integer == STDOUT_FILENO;
 
         if (!output)
@@ -454,8 +454,13 @@ errand_run(struct errand *errand, const char *address)
     if (rc == FTK_OK)
         rc = attempts(errand);
     ftk_buffer_release(&errand->words);
-    if (rc == FTK_OK)
-        return errand->result;
+    if (rc == FTK_OK && errand->writes && errand->result == UTILS_OK &&
+        (fflush(stdout) != 0 || ferror(stdout)))
+        return utils_complain(errand->call,
+                              "the change was applied, but its result is lost: standard output: %s",
+                              strerror(errno));
+    if (rc == FTK_OK) /* the dispatcher reports the error of standard output */
+        return ferror(stdout) && !errand->writes ? UTILS_OK : errand->result;
     return utils_complain(errand->call, "%s: %s%s", address, ftk_error_last()->text,
                           errand->link->txn == UTILS_LINK_LOST ? "; the transaction is lost"
                           : errand->in_doubt ? "; the change may or may not have been made"
