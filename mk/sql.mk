@@ -52,7 +52,8 @@ $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
 	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-rpath,'$$ORIGIN' -o $@ \
 	    $(SQL_EXTENSION_OBJ) $(LDFLAGS_ALL) -L$(@D) -lkiln
 
-SQL_TESTS := $(filter $(BUILD)/tests/unit/sql/% $(BUILD)/tests/crash/test_sql%,$(TESTS))
+SQL_TESTS := $(filter $(BUILD)/tests/unit/sql/% $(BUILD)/tests/crash/test_sql%,$(TESTS)) \
+             $(BUILD)/tests/bench/usable/usable_sql
 $(SQL_TESTS): $(SQL_INTERNAL)
 $(SQL_TESTS): TEST_LDFLAGS := $(SQL_LIBS)
 

@@ -67,26 +67,30 @@ index_match(void *context, const kiln_index_info *info)
     return strcmp(search->name, info->name) == 0;
 }
 
-/* Finds an index whatever the case of its name.  The paths of *info_out are not valid. */
-static bool
+/* Finds an index whatever the case of its name; info_out->index is 0 if there is none.  The paths
+ * of *info_out are not valid. */
+static kiln_status
 index_find(kiln_sql *sql, const char *name, kiln_index_info *info_out)
 {
     info_out->index = 0;
-    (void)kiln_index_each(sql->txn, index_match, &(struct index_search){name, info_out});
-    return info_out->index != 0;
+    kiln_status rc = kiln_index_each(sql->txn, index_match, &(struct index_search){name, info_out});
+    return rc == KILN_CANCELED ? KILN_OK : sql_kiln(sql, rc);
 }
 
 /* The index of a constraint is named as in PostgreSQL: films_pkey, films_title_key. */
-static void
+static kiln_status
 constraint_name(const struct sql_table *table, const char *column, char name_out[SQL_NAME_BYTES])
 {
     kiln_index_info other;
 
-    for (int number = 0; number == 0 || index_find(table->sql, name_out, &other); number++) {
+    for (int number = 0;; number++) {
         sqlite3_snprintf(SQL_NAME_BYTES, name_out, "%!.28s_%!.28s%s", table->name,
                          column != NULL ? column : "pkey", column != NULL ? "_key" : "");
         if (number > 0)
             sqlite3_snprintf(16, name_out + strlen(name_out), "%d", number);
+        kiln_status rc = index_find(table->sql, name_out, &other);
+        if (rc != KILN_OK || other.index == 0)
+            return rc;
     }
 }
 
@@ -159,7 +163,7 @@ index_mirror(const struct sql_table *table, sqlite3 *shadow, sqlite3_stmt *index
     }
     SQL_TRY(sql_sqlite(sql, shadow, code));
     if (origin != 'c') {
-        constraint_name(table, origin == 'u' ? table->columns[first].name : NULL, name);
+        SQL_TRY(constraint_name(table, origin == 'u' ? table->columns[first].name : NULL, name));
         options.name = name;
     }
     options.flags = sqlite3_column_int(index, INDEX_UNIQUE) != 0 ? KILN_UNIQUE : 0;
@@ -197,7 +201,8 @@ index_create(const struct ddl *ddl, struct sql_table *table)
     kiln_index_info other;
     kiln_status rc;
 
-    if (index_find(sql, ddl->name, &other))
+    SQL_TRY(index_find(sql, ddl->name, &other));
+    if (other.index != 0)
         return ddl->conditional ? KILN_OK
                                 : sql_fail(sql, KILN_INVALID, "index %s already exists", ddl->name);
     SQL_TRY(sql_table_load(table));
@@ -219,7 +224,8 @@ index_drop(const struct ddl *ddl)
     kiln_index_info index;
     kiln_status rc = KILN_OK;
 
-    if (!index_find(sql, ddl->name, &index))
+    SQL_TRY(index_find(sql, ddl->name, &index));
+    if (index.index == 0)
         return ddl->conditional ? KILN_OK
                                 : sql_fail(sql, KILN_INVALID, "no such index: %s", ddl->name);
     if (index.container != 0 && (index.flags & KILN_UNIQUE) != 0) {
@@ -262,7 +268,7 @@ table_define(struct sql_table *table, sqlite3 *shadow)
     }
     if (table->key_column >= 0) {
         kiln_index_part part = part_of(&table->columns[table->key_column], false);
-        constraint_name(table, NULL, name);
+        SQL_TRY(constraint_name(table, NULL, name));
         SQL_TRY(index_define(
             table, &(kiln_index_options){
                        .name = name, .parts = &part, .part_count = 1, .flags = KILN_UNIQUE}));
@@ -430,10 +436,11 @@ out:
     if (rc != KILN_OK) {
         bool running = sql->running;
         sql->running = false; /* nothing may interrupt this */
-        (void)sqlite3_exec(sql->sqlite,
-                           outermost ? "ROLLBACK" : "ROLLBACK TO kiln_ddl; RELEASE kiln_ddl", NULL,
-                           NULL, NULL);
+        int code = sqlite3_exec(sql->sqlite,
+                                outermost ? "ROLLBACK" : "ROLLBACK TO kiln_ddl; RELEASE kiln_ddl",
+                                NULL, NULL, NULL);
         sql->running = running;
+        sql->doomed = code != SQLITE_OK && !sqlite3_get_autocommit(sql->sqlite);
         sql->no_base &= !outermost;
     }
     return rc;

@@ -105,6 +105,7 @@ struct kiln_sql {
     bool joined;   /* SQLite will report the end of its transaction */
     bool pinned;   /* SQLite's transaction has read from txn */
     bool no_base;  /* nothing can roll back to the start of SQLite's transaction */
+    bool doomed;   /* a failed statement could not be undone, so the transaction must not commit */
     bool defined;  /* this transaction has run DDL */
     uint32_t cursor_count;
     uint64_t epoch; /* grows whenever the data may have changed, except by SQL's own row writes */

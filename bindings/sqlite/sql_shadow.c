@@ -245,6 +245,8 @@ sql_check(struct sql_table *table, const kiln_record *record)
     }
     for (uint32_t i = 0; i < count; i++)
         SQL_TRY(check_bind(table, i, record));
+    if (!sqlite3_get_autocommit(table->shadow)) /* the last rollback has failed */
+        SQL_TRY(sql_run(table->sql, table->shadow, "ROLLBACK"));
     SQL_TRY(sql_run(table->sql, table->shadow, "BEGIN"));
     rc = sql_sqlite(table->sql, table->shadow, sqlite3_step(table->check_insert));
     sqlite3_reset(table->check_insert);

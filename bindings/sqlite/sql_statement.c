@@ -292,6 +292,9 @@ run_begin(kiln_sql_statement *statement)
                         "and ROLLBACK are not available, but SAVEPOINT is");
     if ((sql->options.flags & KILN_SQL_READONLY) != 0 && statement->kind == BEGIN_IMMEDIATE)
         return sql_writer_begin(sql);
+    if (sql->doomed && !sqlite3_get_autocommit(sql->sqlite))
+        SQL_TRY(sql_run(sql, sql->sqlite, "ROLLBACK"));
+    sql->doomed = false;
     atomic_store_explicit(&sql->interrupted, false, memory_order_relaxed);
     statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
     statement->result_bytes = statement->changes = 0;

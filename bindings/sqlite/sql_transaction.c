@@ -251,6 +251,9 @@ sql_vtab_sync(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
 
+    if (sql->doomed)
+        return sql_report(
+            vtab, sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back"));
     levels_release(sql, 0);
     if (!sql->writes)
         return SQLITE_OK;
@@ -265,7 +268,7 @@ sql_vtab_commit(sqlite3_vtab *vtab)
 {
     kiln_sql *sql = session_of(vtab);
 
-    sql->joined = sql->pinned = sql->no_base = sql->defined = false;
+    sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
     sql->level_count = sql->levels_covered = sql->mark_count = 0;
     sql_idle(sql);
     return SQLITE_OK;

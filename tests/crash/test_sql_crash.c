@@ -142,20 +142,26 @@ allocations_fail(bool in_sqlite, bool in_transaction, uint64_t every)
 
     for (step = 0; step < STEPS; step++) {
         kiln_status rc = KILN_NOMEM;
-        for (uint64_t nth = 0; rc != KILN_OK; nth += test_step(&random, every)) {
+        for (uint64_t nth = 1; rc != KILN_OK; nth += test_step(&random, every)) {
             REQUIRE(nth < 100000);
             if (in_transaction)
                 REQUIRE_STR(ask(sql, "BEGIN"), "");
             if (in_sqlite)
-                sqlite_countdown = nth + 1;
+                sqlite_countdown = nth;
             else
                 ftk_fault_arm(FTK_FAULT_ALLOC, nth, 1);
             rc = kiln_sql_exec(sql, steps[step]);
+            bool met = in_sqlite ? sqlite_countdown == 0 : ftk_fault_hits(FTK_FAULT_ALLOC) > 0;
             sqlite_countdown = 0;
             ftk_fault_disarm();
+            if (rc == KILN_OK && met && in_transaction) { /* it did without; try later ones */
+                REQUIRE_STR(state_of(sql), states[step + 1]);
+                REQUIRE_STR(ask(sql, "ROLLBACK"), "");
+                rc = KILN_NOMEM;
+            }
             failures += rc != KILN_OK;
-            CHECK_MSG(rc == KILN_OK || rc == KILN_NOMEM, "%s: %s", steps[step],
-                      kiln_sql_error(sql));
+            REQUIRE_MSG(rc == KILN_OK || rc == KILN_NOMEM, "%s: %s", steps[step],
+                        kiln_sql_error(sql));
             CHECK(in_transaction || !kiln_sql_in_transaction(sql));
             if (kiln_sql_in_transaction(sql))
                 REQUIRE_STR(ask(sql, "COMMIT"), "");
