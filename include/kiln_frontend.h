@@ -15,11 +15,12 @@ extern "C" {
 #endif
 
 /*
- * The id of the snapshot that a transaction began with, or was last renewed to.  For a reader this
- * is kiln_txn_id.  If a writer has the same snapshot id as an earlier reader, nothing was committed
- * between them, so the writer can continue the reader's work.  Returns 0 if recovery has failed.
+ * Check that a writer can continue the work of an earlier reader, whose kiln_txn_id is given: that
+ * nothing was committed between them.  The commits of tasks (kiln_schema.h) do not count.
+ *
+ * Returns KILN_CONFLICT if something was, and KILN_READONLY for a reader.
  */
-KILN_API uint64_t kiln_txn_snapshot_id(kiln_txn *txn);
+KILN_API kiln_status kiln_txn_continues(kiln_txn *txn, uint64_t reader_id);
 
 /*
  * A number that identifies the dictionary that the transaction sees.  Within one process, equal

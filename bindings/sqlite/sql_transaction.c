@@ -83,8 +83,12 @@ sql_writer_begin(kiln_sql *sql)
     kiln_status rc = sql_kiln(sql, kiln_txn_begin_with(sql->db, &options, &writer));
     if (rc != KILN_OK)
         return rc;
-    if (sql->pinned && kiln_txn_snapshot_id(writer) != kiln_txn_snapshot_id(sql->txn)) {
+    if (sql->pinned)
+        rc = sql_kiln(sql, kiln_txn_continues(writer, kiln_txn_id(sql->txn)));
+    if (rc != KILN_OK) {
         kiln_txn_abort(writer);
+        if (rc != KILN_CONFLICT)
+            return rc;
         return sql_fail(sql, KILN_CONFLICT,
                         "cannot write: another writer has committed since this transaction's "
                         "first read; roll back and repeat it, or use BEGIN IMMEDIATE");

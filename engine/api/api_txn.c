@@ -4,7 +4,6 @@
 
 #include "engine/api/api_runtime.h"
 #include "engine/db/txn.h"
-#include "kiln_frontend.h"
 
 static inline bool
 is_bound(kiln_db *db)
@@ -93,12 +92,6 @@ kiln_txn_id(const kiln_txn *txn)
         return 0;
     FTK_ASSERT(!txn->write || txn->writer.birth > txn->snapshot.id); /* it grows with commits */
     return txn->write ? txn->writer.birth : txn->snapshot.id;
-}
-
-uint64_t
-kiln_txn_snapshot_id(kiln_txn *txn)
-{
-    return txn_catch_up(txn) == FTK_OK ? txn->snapshot.id : 0;
 }
 
 /* A builder's open pages are known to itself alone. */

@@ -207,6 +207,24 @@ statements_run_in_the_programs_transaction(void)
 }
 
 static void
+background_tasks_cause_no_conflict(void)
+{
+    kiln_options options = {.size = sizeof(options), .flags = KILN_MEMORY | KILN_MANUAL_TASKS};
+    uint32_t steps = 0;
+
+    REQUIRE_EQ(kiln_open(NULL, &options, &db), KILN_OK);
+    sql = session_open((kiln_sql_options){0});
+    CHECK_STR(ask(sql, "CREATE TABLE t(a INT, b INT); INSERT INTO t VALUES (1, 2), (3, 4);"
+                       "ALTER TABLE t DROP b; BEGIN; SELECT * FROM t"),
+              "1;3");
+    for (bool more = true; more && steps < 100; steps++)
+        CHECK_EQ(kiln_tasks_step(db, 1, &more), KILN_OK);
+    CHECK(steps > 2);
+    CHECK_STR(ask(sql, "DELETE FROM t WHERE a = 1; COMMIT; SELECT * FROM t"), "3");
+    finish();
+}
+
+static void
 secondary_and_read_only_sessions(void)
 {
     kiln_options options = {.size = sizeof(options), .flags = KILN_SECONDARY};
@@ -342,6 +360,7 @@ the_programs_own_connection(void)
 
 TEST_MAIN("sql", TEST(scripts_give_their_results), TEST(parameters_and_batches),
           TEST(select_stays_open_across_commits), TEST(statements_run_in_the_programs_transaction),
-          TEST(secondary_and_read_only_sessions), TEST(a_field_that_the_sample_misses_is_found),
+          TEST(background_tasks_cause_no_conflict), TEST(secondary_and_read_only_sessions),
+          TEST(a_field_that_the_sample_misses_is_found),
           TEST(joins_without_an_index_are_not_quadratic), TEST(limits_and_interrupts),
           TEST(the_programs_own_connection))

@@ -1,0 +1,95 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# The examples of docs/sql.md run, with libkiln and with libkiln-cluster; and the loadable extension
+# works in sqlite3 and in Python.
+set -u
+page=$KILN_SRC/docs/sql.md
+export PATH=$KILN_BUILD/bin:$PATH LD_LIBRARY_PATH=$KILN_BUILD/lib
+faults=0
+
+blocks() {
+    awk -v fence="\`\`\`$1" '$0 == fence { on = 1; next } /^```/ { on = 0 } on' "$page"
+}
+
+# expect WHAT WANTED GOT
+expect() {
+    [ "$2" = "$3" ] && return
+    printf 'FAULT: %s\nwanted: %s\ngot: %s\n' "$1" "$2" "$3"
+    faults=1
+}
+
+blocks c >example.c
+for library in kiln kiln-cluster; do
+    [ $library = kiln ] || [ -f "$KILN_BUILD/lib/lib$library.so" ] || continue
+    rm -rf shop.db example
+    "${KILN_CC:-gcc}" -std=c11 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
+        -I"$KILN_SRC/include" -o example example.c -L"$KILN_BUILD/lib" -lkiln-sql -l$library
+    expect "the C example with lib$library" "$(blocks text)" "$(./example 2>&1)"
+done
+
+# A sanitized library cannot be loaded by a plain program.
+[ -z "${KILN_SANITIZE:-}" ] || exit $faults
+
+expect "the console example" "$(blocks console | sed '/^\$ /d')" \
+    "$(blocks console | sed -n 's/^\$ //p' | sh -e 2>&1)"
+expect "the nested fields" $'1\nAlien\nHeat\n["crime","heist"]|Warner Bros.' "$(
+    {
+        echo ".load kiln_sqlite"
+        echo "SELECT kiln_attach('films.db');"
+        blocks sql | sed "s/^CREATE.*/&'/; s/^CREATE/SELECT 1 WHERE kiln_ddl('&/; s/;'$/');/"
+        echo "SELECT tags, \"studio.name\" FROM films WHERE rowid = 2;"
+    } | sqlite3 2>&1
+)"
+
+python3 - <<'END' || faults=1
+import sqlite3
+import subprocess
+import sys
+
+if not hasattr(sqlite3.Connection, "enable_load_extension"):
+    sys.exit(0)
+
+
+def connect():
+    connection = sqlite3.connect(":memory:", timeout=0.01)
+    connection.enable_load_extension(True)
+    connection.load_extension("kiln_sqlite")
+    connection.execute("SELECT kiln_attach('two.db')")
+    return connection
+
+
+def refused(connection, text, part):
+    try:
+        connection.execute(text)
+    except sqlite3.Error as error:
+        assert part in str(error), error
+    else:
+        raise AssertionError(text)
+
+
+first, second = connect(), connect()
+refused(first, "SELECT kiln_attach('other.db')", "already has")
+first.execute("SELECT kiln_ddl('CREATE TABLE t(a INT UNIQUE, b TEXT DEFAULT ''x'')')")
+second.execute("SELECT kiln_refresh()")
+first.executemany("INSERT INTO t(a) VALUES (?)", [(1,), (2,)])
+refused(first, "INSERT INTO t(a) VALUES (3), (1)", "already has a = 1")
+assert second.execute("SELECT * FROM t").fetchall() == []
+first.commit()
+assert second.execute("SELECT * FROM t").fetchall() == [(1, "x"), (2, "x")]
+first.execute("SELECT kiln_ddl('ALTER TABLE t DROP b')")
+assert second.execute("SELECT * FROM t").fetchall() == [(1,), (2,)]
+second.execute("BEGIN")
+second.execute("SELECT * FROM t").fetchall()
+first.execute("DELETE FROM t")
+first.commit()
+assert second.execute("SELECT count(*) FROM t").fetchall() == [(2,)]
+refused(second, "INSERT INTO t VALUES (5)", "another writer has committed")
+for mode, code in ("ro", 0), ("rw", 1):
+    other = subprocess.run(["sqlite3", ":memory:", ".load kiln_sqlite",
+                            f"SELECT kiln_attach('two.db', '{mode}')"], capture_output=True)
+    assert min(other.returncode, 1) == code, other
+first.close()
+second.close()
+END
+expect "the database after the last close" 0 "$(kiln check two.db >/dev/null 2>&1; echo $?)"
+exit $faults
