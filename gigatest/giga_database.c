@@ -9,6 +9,7 @@
 #include "ftk/clock.h"
 #include "ftk/number.h"
 #include "gigatest/giga_device.h"
+#include "gigatest/giga_stop.h"
 
 #define META_COLLECTION "gigatest"
 #define META_PLAN "options"
@@ -387,16 +388,44 @@ sizes_take(struct giga_run *run)
     snprintf(path, sizeof(path), "%s/data.kdb", run->options->db);
     run->results.data_bytes = giga_file_size(path, &run->results.data_allocated_bytes);
     run->results.log_bytes = giga_directory_size(run->log_dir);
-    run->results.device_bytes_written = giga_device_written() - run->device_before;
+    run->results.device_bytes_written = giga_device_written_since(run->device_before);
     run->results.cpu_seconds = giga_cpu_seconds() - run->cpu_before;
+}
+
+static int
+settle_progress(void *context, uint64_t done, uint64_t total)
+{
+    struct giga_gauges *gauges = context;
+
+    atomic_store(&gauges->total, total);
+    atomic_store(&gauges->done, done);
+    return giga_stop_wanted();
+}
+
+bool
+giga_database_settle(struct giga_run *run)
+{
+    uint64_t start_ns = ftk_clock_ns();
+    kiln_stat stat;
+    kiln_status rc;
+
+    if (giga_stop_wanted() || (giga_gauges_stat(&run->gauges, &stat) && stat.layers == 0))
+        return true;
+    giga_gauges_stage(&run->gauges, GIGA_STAGE_SETTLE, 0, 0);
+    rc = kiln_settle(run->db, settle_progress, &run->gauges);
+    run->results.settle_seconds += (double)(ftk_clock_ns() - start_ns) / 1e9;
+    return rc == KILN_OK || rc == KILN_CANCELED || giga_fail(run, rc, "merging the layers failed");
 }
 
 bool
 giga_database_finish(struct giga_run *run)
 {
-    uint64_t start_ns = ftk_clock_ns();
+    uint64_t start_ns;
     kiln_status rc;
 
+    if (!giga_database_settle(run))
+        return false;
+    start_ns = ftk_clock_ns();
     giga_gauges_stage(&run->gauges, GIGA_STAGE_CHECKPOINT, 0, 0);
     rc = kiln_checkpoint(run->db);
     run->results.checkpoint_seconds = (double)(ftk_clock_ns() - start_ns) / 1e9;

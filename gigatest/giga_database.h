@@ -14,7 +14,9 @@
  * says, and becomes run->model with its rounds and what is loaded.
  */
 bool giga_database_open(struct giga_run *run, bool create);
-/* Checkpoint, statistics, close. */
+/* Merge all layers, unless the run is stopping. */
+bool giga_database_settle(struct giga_run *run);
+/* Settle, checkpoint, statistics, close. */
 bool giga_database_finish(struct giga_run *run);
 /* Close after trouble or a stop: what is committed stays, and a second fault is not noted. */
 void giga_database_abandon(struct giga_run *run);

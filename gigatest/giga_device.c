@@ -17,12 +17,18 @@
 #include "gigatest/giga_mix.h"
 #include "gigatest/giga_stop.h"
 
-uint64_t
+static int64_t
+io_counter(const char *text, const char *name)
+{
+    const char *found = strstr(text, name);
+
+    return found == NULL ? 0 : strtoll(found + strlen(name), NULL, 10);
+}
+
+int64_t
 giga_device_written(void)
 {
     char text[512];
-    const char *found;
-    unsigned long long bytes = 0;
     ssize_t size;
     int fd = open("/proc/self/io", O_RDONLY | O_CLOEXEC);
 
@@ -33,10 +39,15 @@ giga_device_written(void)
     if (size <= 0)
         return 0;
     text[size] = 0;
-    found = strstr(text, "\nwrite_bytes:");
-    if (found != NULL)
-        bytes = strtoull(found + sizeof("\nwrite_bytes:") - 1, NULL, 10);
-    return bytes;
+    return io_counter(text, "\nwrite_bytes:") - io_counter(text, "\ncancelled_write_bytes:");
+}
+
+uint64_t
+giga_device_written_since(int64_t before)
+{
+    int64_t now = giga_device_written();
+
+    return now > before ? (uint64_t)(now - before) : 0;
 }
 
 uint64_t

@@ -6,11 +6,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Bytes this process caused to be written to storage; 0 when the system does not tell. */
-uint64_t giga_device_written(void);
-uint64_t giga_memory_peak(void); /* resident set, bytes */
-uint64_t giga_heap_bytes(void);  /* in live allocations; 0 when the allocator cannot tell */
-double giga_cpu_seconds(void);   /* of this process, user and system */
+/* Bytes that this process wrote to storage, less the buffered writes that it cancelled by removing
+ * their file.  So the count can fall.  It is 0 if the system keeps none. */
+int64_t giga_device_written(void);
+uint64_t giga_device_written_since(int64_t before); /* at least 0 */
+uint64_t giga_memory_peak(void);                    /* resident set, bytes */
+uint64_t giga_heap_bytes(void); /* in live allocations; 0 when the allocator cannot tell */
+double giga_cpu_seconds(void);  /* of this process, user and system */
 /* Size of a file, and what it takes on the device; 0 when it is not there. */
 uint64_t giga_file_size(const char *path, uint64_t *allocated_out);
 uint64_t giga_directory_size(const char *path); /* of the files in it */

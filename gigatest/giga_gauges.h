@@ -19,6 +19,7 @@
     X(UPDATE, "updating")                                                                          \
     X(DELETE, "deleting")                                                                          \
     X(MIXED, "mixed")                                                                              \
+    X(SETTLE, "settling")                                                                          \
     X(CHECKPOINT, "final checkpoint")                                                              \
     X(CLOSE, "closing")                                                                            \
     X(VERIFY, "verifying entries")                                                                 \

@@ -76,7 +76,7 @@ sample_take(struct giga_monitor *monitor)
     monitor->commits_now = monitor->commits_ever;
     giga_histogram_since(&monitor->commits_now, &monitor->commits_before);
     monitor->commits_before = monitor->commits_ever;
-    sample.device_bytes = giga_device_written() - run->device_before;
+    sample.device_bytes = giga_device_written_since(run->device_before);
     sample.checkpoint_bytes = stat->checkpoint_bytes;
     sample.log_bytes = stat->rfl_bytes;
     sample.commits = monitor->commits_ever.count;
@@ -84,6 +84,8 @@ sample_take(struct giga_monitor *monitor)
     sample.used_bytes = stat->cache_used_bytes;
     sample.limit_bytes = stat->cache_limit_bytes;
     sample.log_since_bytes = stat->rfl_since_checkpoint_bytes;
+    sample.layers = stat->layers;
+    sample.merged_bytes = stat->merged_bytes;
     sample.pages_missed = stat->cache_misses;
     sample.pages_ahead = stat->cache_ahead;
     giga_waits_group(stat, &waits);

@@ -32,6 +32,8 @@ point_add(struct giga_points *points, const struct giga_series *series, uint32_t
     points->objects_per_second[i] = rate(to->work, from->work, to->ns - from->ns);
     points->device_bytes_per_second[i] =
         rate(to->device_bytes, from->device_bytes, to->ns - from->ns);
+    points->merged_bytes_per_second[i] =
+        rate(to->merged_bytes, from->merged_bytes, to->ns - from->ns);
     points->missed_per_second[i] = rate(to->pages_missed, from->pages_missed, to->ns - from->ns);
     points->ahead_per_second[i] = rate(to->pages_ahead, from->pages_ahead, to->ns - from->ns);
     points->read_wait[i] = rate(to->read_wait_ns, from->read_wait_ns, to->ns - from->ns);
@@ -43,6 +45,7 @@ point_add(struct giga_points *points, const struct giga_series *series, uint32_t
         const struct giga_sample *at = &series->samples[k];
 
         points->dirty_bytes[i] = greater(points->dirty_bytes[i], (double)at->dirty_bytes);
+        points->layers[i] = greater(points->layers[i], (double)at->layers);
         points->p99_us[i] = greater(points->p99_us[i], (double)at->commit_p99_ns / 1e3);
         points->max_us[i] = greater(points->max_us[i], (double)at->commit_max_ns / 1e3);
         if (at->commit_max_ns != 0) {

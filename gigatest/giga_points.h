@@ -17,6 +17,8 @@ struct giga_points {
     double dirty_bytes[GIGA_POINTS_MAX]; /* the most in the step */
     double used_bytes[GIGA_POINTS_MAX];
     double log_bytes[GIGA_POINTS_MAX]; /* to replay after a crash */
+    double layers[GIGA_POINTS_MAX];    /* the most in the step */
+    double merged_bytes_per_second[GIGA_POINTS_MAX];
     double missed_per_second[GIGA_POINTS_MAX], ahead_per_second[GIGA_POINTS_MAX]; /* pages */
     /* Nanoseconds waited in a second, by all threads together. */
     double read_wait[GIGA_POINTS_MAX], log_wait[GIGA_POINTS_MAX], other_wait[GIGA_POINTS_MAX];

@@ -35,8 +35,7 @@ giga_figures_make(struct giga_figures *figures, struct giga_run *run)
     figures->checkpoint_sync_seconds = giga_series_sync_seconds(&run->series, stat);
     giga_machine_learn(&figures->machine, run->options->db);
     figures->reads_per_object = giga_reads_per_object(stat, atomic_load(&run->gauges.work));
-    figures->data_used_bytes =
-        stat->file_bytes - (stat->file_pages_free + stat->pages_pending) * stat->page_bytes;
+    figures->data_used_bytes = giga_used_bytes(stat);
 }
 
 static void
@@ -49,9 +48,10 @@ load_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
     fprintf(out, "loaded      %s objects in %s: %s objects/s\n",
             ftk_count_text(a, results->objects_added), ftk_seconds_text(b, results->seconds),
             ftk_count_text(c, (uint64_t)figures->objects_per_second));
-    fprintf(out,
-            "            open %s, transactions %s, final checkpoint %s, close %s, CPU %.1f s\n",
+    fprintf(out, "            open %s, transactions %s, settling %s, ",
             ftk_seconds_text(a, results->open_seconds), ftk_seconds_text(b, results->load_seconds),
+            ftk_seconds_text(c, results->settle_seconds));
+    fprintf(out, "final checkpoint %s, close %s, CPU %.1f s\n",
             ftk_seconds_text(c, results->checkpoint_seconds),
             ftk_seconds_text(d, results->close_seconds), results->cpu_seconds);
 }
@@ -63,6 +63,7 @@ stat_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
     const kiln_stat *stat = &results->stat;
     char a[FTK_NUMBER_TEXT_MAX], b[FTK_NUMBER_TEXT_MAX], c[FTK_NUMBER_TEXT_MAX],
         d[FTK_NUMBER_TEXT_MAX];
+    char layers[GIGA_WAITS_TEXT_MAX];
 
     fprintf(out, "database    %s in %s objects: %.1f bytes/object; log %s\n",
             ftk_bytes_text(a, results->data_bytes), ftk_count_text(b, results->objects),
@@ -70,6 +71,8 @@ stat_text(struct giga_run *run, const struct giga_figures *figures, FILE *out)
     fprintf(out, "device      %s written", ftk_bytes_text(a, results->device_bytes_written));
     if (results->device_rate > 0)
         fprintf(out, "; its limit is %s", ftk_rate_text(a, results->device_rate));
+    fprintf(out, "\nlayers      %s; write amplification %.2f", giga_layers_text(layers, stat),
+            giga_write_amplification(stat));
     fprintf(out, "\ncheckpoints %" PRIu64 ", %s written in %s at %s, then synced in %s;",
             stat->checkpoints, ftk_bytes_text(a, stat->checkpoint_bytes),
             ftk_seconds_text(b, figures->checkpoint_write_seconds),

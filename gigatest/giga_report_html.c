@@ -450,6 +450,10 @@ results_table(FILE *out, struct giga_run *run, const struct giga_figures *figure
     cell(out, "Data file", ftk_bytes_text(text, results->data_bytes));
     cell(out, "Log on disk at the end", ftk_bytes_text(text, results->log_bytes));
     cell(out, "Written to the device", ftk_bytes_text(text, results->device_bytes_written));
+    snprintf(text, sizeof(text), "%.2f", giga_write_amplification(stat));
+    cell(out, "Write amplification", text);
+    cell(out, "Layers", giga_layers_text(text, stat));
+    cell(out, "Settling", ftk_seconds_text(text, results->settle_seconds));
     cell(out, "Device limit, 1 MiB writes",
          results->device_rate > 0 ? ftk_rate_text(text, results->device_rate) : "not measured");
     snprintf(text, sizeof(text), "%llu, %s", (unsigned long long)stat->checkpoints,
@@ -595,6 +599,11 @@ waits_draw(FILE *out, struct giga_run *run, const struct giga_points *points)
                    {"for the log", "c2", points->log_wait, false},
                    {"for anything else", "c3", points->other_wait, false}},
          .line_count = 3},
+        {.title = "Layers",
+         .unit = "not merged yet",
+         .scale = 1,
+         .lines = {{"layers", "c1", points->layers, true}},
+         .line_count = 1},
     };
 
     for (uint32_t i = 0; i < sizeof(plots) / sizeof(*plots); i++)
@@ -631,7 +640,7 @@ static bool
 data_write(FILE *out, const struct giga_points *points)
 {
     json_t *json = json_pack(
-        "{so so s[{so} {so} {so so so} {so so so} {so so} {so so so}]}", "seconds",
+        "{so so s[{so} {so} {so so so} {so so so} {so so} {so so so} {so}]}", "seconds",
         ftk_json_real(points->seconds), "t", data_column(points, points->t, 1), "plots",
         "objects/s", data_column(points, points->objects_per_second, 1), "MB/s",
         data_column(points, points->device_bytes_per_second, 1e6), "dirty MiB",
@@ -644,7 +653,8 @@ data_write(FILE *out, const struct giga_points *points)
         data_column(points, points->ahead_per_second, 1), "pages ms/s",
         data_column(points, points->read_wait, 1e6), "log ms/s",
         data_column(points, points->log_wait, 1e6), "else ms/s",
-        data_column(points, points->other_wait, 1e6));
+        data_column(points, points->other_wait, 1e6), "layers",
+        data_column(points, points->layers, 1));
 
     return data_print(out, json);
 }

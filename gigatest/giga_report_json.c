@@ -3,6 +3,7 @@
 #include "ftk/json.h"
 #include "gigatest/giga_points.h"
 #include "gigatest/giga_report.h"
+#include "gigatest/giga_waits.h"
 
 #include <stdlib.h>
 
@@ -95,6 +96,9 @@ engine_make(const kiln_stat *stat)
     for (uint32_t i = 0; i < 16; i++)
         ftk_json_append(&depths, ftk_json_count(stat->io_depth[i]));
     ftk_json_set(&json, "io_depth", depths);
+    ftk_json_set(&json, "layers", ftk_json_count(stat->layers));
+    ftk_json_set(&json, "merges", ftk_json_count(stat->merges));
+    ftk_json_set(&json, "merged_bytes", ftk_json_count(stat->merged_bytes));
     ftk_json_set(&json, "rfl_bytes", ftk_json_count(stat->rfl_bytes));
     ftk_json_set(&json, "rfl_flush_bytes", ftk_json_count(stat->rfl_flush_bytes));
     ftk_json_set(&json, "rfl_syncs", ftk_json_count(stat->rfl_syncs));
@@ -148,6 +152,9 @@ series_make(const struct giga_series *series)
         ftk_json_set(&json, "dirty_bytes", column_make(points->dirty_bytes, points->count));
         ftk_json_set(&json, "cache_used_bytes", column_make(points->used_bytes, points->count));
         ftk_json_set(&json, "log_to_replay_bytes", column_make(points->log_bytes, points->count));
+        ftk_json_set(&json, "layers", column_make(points->layers, points->count));
+        ftk_json_set(&json, "merged_bytes_per_second",
+                     column_make(points->merged_bytes_per_second, points->count));
         ftk_json_set(&json, "pages_missed_per_second",
                      column_make(points->missed_per_second, points->count));
         ftk_json_set(&json, "pages_ahead_per_second",
@@ -209,6 +216,7 @@ load_add(json_t *json, struct giga_run *run, const struct giga_figures *figures)
     ftk_json_set(&json, "open_seconds", ftk_json_real(results->open_seconds));
     ftk_json_set(&json, "load_seconds", ftk_json_real(results->load_seconds));
     ftk_json_set(&json, "checkpoint_seconds", ftk_json_real(results->checkpoint_seconds));
+    ftk_json_set(&json, "settle_seconds", ftk_json_real(results->settle_seconds));
     ftk_json_set(&json, "close_seconds", ftk_json_real(results->close_seconds));
     ftk_json_set(&json, "cpu_seconds", ftk_json_real(results->cpu_seconds));
     ftk_json_set(&json, "data_bytes", ftk_json_count(results->data_bytes));
@@ -219,6 +227,8 @@ load_add(json_t *json, struct giga_run *run, const struct giga_figures *figures)
     ftk_json_set(&json, "device_bytes_written", ftk_json_count(results->device_bytes_written));
     ftk_json_set(&json, "engine_bytes_written",
                  ftk_json_count(results->stat.io_write_bytes + results->stat.rfl_flush_bytes));
+    ftk_json_set(&json, "write_amplification",
+                 ftk_json_real(giga_write_amplification(&results->stat)));
     if (results->device_rate > 0)
         ftk_json_set(&json, "device_bytes_per_second_limit", ftk_json_real(results->device_rate));
     else

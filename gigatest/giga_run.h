@@ -34,9 +34,9 @@ struct giga_results {
     bool load_ran;          /* this run loaded objects, or made sure that all are there */
     uint64_t objects;       /* in the database now, deleted ones not counted */
     uint64_t objects_added; /* by the load of this run */
-    double seconds;         /* of the load, all in: open, load, checkpoint, close */
+    double seconds;         /* of the load, all in: open, load, settle, checkpoint, close */
     double load_seconds;    /* of the transactions alone */
-    double checkpoint_seconds, close_seconds, open_seconds;
+    double settle_seconds, checkpoint_seconds, close_seconds, open_seconds;
     uint32_t phase_count;
     struct giga_phase_result phases[GIGA_PHASES_MAX + 1];
     kiln_stat stat; /* after the final checkpoint, before closing */
@@ -57,7 +57,7 @@ struct giga_run {
     const char *program;
     uint64_t start_ns; /* monotonic: the clock of `seconds` */
     uint64_t start_wall_ns;
-    uint64_t device_before; /* giga_device_written() at the start */
+    int64_t device_before; /* giga_device_written() at the start */
     double cpu_before;
     struct giga_names *names;
     struct giga_model model; /* fixed while workers run */

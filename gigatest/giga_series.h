@@ -21,6 +21,7 @@ struct giga_sample {
     uint64_t device_bytes; /* written by this process so far, as the operating system counts */
     uint64_t checkpoint_bytes, log_bytes, commits; /* so far */
     uint64_t dirty_bytes, used_bytes, limit_bytes, log_since_bytes;
+    uint64_t layers, merged_bytes;                        /* now; so far */
     uint64_t pages_missed, pages_ahead;                   /* read so far */
     uint64_t read_wait_ns, log_wait_ns, other_wait_ns;    /* so far, of all threads */
     uint64_t commit_p50_ns, commit_p99_ns, commit_max_ns; /* of the commits since the last sample */

@@ -52,7 +52,7 @@ giga_rate_now(const struct giga_moment *moment)
     const struct giga_sample *ago = giga_series_ago(moment->series, NOW_NS);
     const struct giga_sample *newest;
 
-    if (ago == NULL || moment->stage >= GIGA_STAGE_VERIFY)
+    if (ago == NULL || moment->stage >= GIGA_STAGE_VERIFY || moment->stage == GIGA_STAGE_SETTLE)
         return giga_rate_overall(moment);
     newest = &moment->series->samples[moment->series->sample_count - 1];
     return newest->ns == ago->ns
@@ -69,9 +69,10 @@ giga_rate_device(const struct giga_moment *moment)
     if (ago == NULL)
         return 0;
     newest = &moment->series->samples[moment->series->sample_count - 1];
-    return newest->ns == ago->ns ? 0
-                                 : (double)(newest->device_bytes - ago->device_bytes) * 1e9 /
-                                       (double)(newest->ns - ago->ns);
+    return newest->ns == ago->ns || newest->device_bytes < ago->device_bytes
+               ? 0
+               : (double)(newest->device_bytes - ago->device_bytes) * 1e9 /
+                     (double)(newest->ns - ago->ns);
 }
 
 /* ---- rows ----------------------------------------------------------------------------------- */
@@ -143,6 +144,7 @@ work_rows(struct giga_rows *rows, const struct giga_moment *moment)
 {
     char text[FTK_NUMBER_TEXT_MAX];
     char label[GIGA_LABEL_BYTES];
+    char layers[GIGA_WAITS_TEXT_MAX];
     kiln_stall_stat stalls;
     uint32_t most = giga_waits_sum(&moment->stat, &stalls);
 
@@ -164,6 +166,8 @@ work_rows(struct giga_rows *rows, const struct giga_moment *moment)
     else
         row(rows, "Stalls", "%s, most: %s", ftk_seconds_text(text, (double)stalls.stall_ns / 1e9),
             stall_label(label, most));
+    row(rows, "Layers", "%s", giga_layers_text(layers, &moment->stat));
+    row(rows, "Write amplification", "%.2f", giga_write_amplification(&moment->stat));
 }
 
 static void
@@ -261,6 +265,9 @@ giga_view_line(const struct giga_moment *moment, char *line, size_t line_size)
         used += snprintf(line + used, line_size - (size_t)used, "  %s left",
                          ftk_seconds_text(seconds, (double)(moment->total - moment->done) /
                                                        giga_rate_overall(moment)));
+    if (moment->stat_known && moment->stat.layers > 0)
+        used += snprintf(line + used, line_size - (size_t)used, "  layers %s",
+                         ftk_count_text(done, moment->stat.layers));
     if (moment->stat_known)
         snprintf(line + used, line_size - (size_t)used, "  dirty %s  log %s  checkpoint %s",
                  ftk_bytes_text(dirty, moment->stat.cache_dirty_bytes),

@@ -96,3 +96,27 @@ giga_hits_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat)
              all == 0 ? 0 : 100.0 * (double)stat->cache_hits / (double)all);
     return text;
 }
+
+const char *
+giga_layers_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat)
+{
+    char bytes[FTK_NUMBER_TEXT_MAX];
+
+    snprintf(text, GIGA_WAITS_TEXT_MAX, "%u now, %u merges of %.24s", (unsigned)stat->layers,
+             (unsigned)stat->merges, ftk_bytes_text(bytes, stat->merged_bytes));
+    return text;
+}
+
+uint64_t
+giga_used_bytes(const kiln_stat *stat)
+{
+    return stat->file_bytes - (stat->file_pages_free + stat->pages_pending) * stat->page_bytes;
+}
+
+double
+giga_write_amplification(const kiln_stat *stat)
+{
+    uint64_t used = giga_used_bytes(stat);
+
+    return used == 0 ? 0 : (double)stat->io_write_bytes / (double)used;
+}

@@ -29,5 +29,10 @@ const char *giga_hits_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat
 const char *giga_ahead_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat);
 /* Pages read from the device, missed or ahead, by objects written; 0: there are none. */
 double giga_reads_per_object(const kiln_stat *stat, uint64_t objects);
+/* "12 now, 340 merges of 1.2 GiB".  Returns text. */
+const char *giga_layers_text(char text[GIGA_WAITS_TEXT_MAX], const kiln_stat *stat);
+uint64_t giga_used_bytes(const kiln_stat *stat); /* of the pages in use */
+/* Bytes of pages written since the open, for each byte in use. */
+double giga_write_amplification(const kiln_stat *stat);
 
 #endif

@@ -90,8 +90,11 @@ device_measure(const struct giga_options *options)
 static bool
 phases_work(struct giga_run *run)
 {
-    kiln_status rc = kiln_checkpoint(run->db);
+    kiln_status rc;
 
+    if (!giga_database_settle(run))
+        return false;
+    rc = kiln_checkpoint(run->db);
     run->results.seconds = (double)(ftk_clock_ns() - run->start_ns) / 1e9;
     if (rc != KILN_OK)
         return giga_fail(run, rc, "the checkpoint after the load failed");
