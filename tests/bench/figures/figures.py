@@ -17,6 +17,7 @@ import tempfile
 from pathlib import Path
 
 from figures_chart import chart
+from figures_loads import Loads
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = ROOT / "docs/performance.md"
@@ -171,12 +172,14 @@ class Figures:
             self.headline()
         elif section == "gigatest":
             replace(PAGE, section, self.gigatest())
+        elif section == "loads":
+            replace(PAGE, section, Loads(self.run, self.raw, short).lines(table))
         else:
             replace(PAGE, section, (self.peers if section in PEERS else self.reports)(section))
 
 
 def main():
-    known = [*PEERS, "headline", "gigatest", *REPORTS]
+    known = [*PEERS, "headline", "gigatest", "loads", *REPORTS]
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
         sys.exit(f"{__doc__}\nsections: {' '.join(known)}")
     build = Path(sys.argv[1]).resolve()

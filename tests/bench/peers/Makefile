@@ -4,6 +4,7 @@
 #   make BUILD=<dir> bench-peers   and run it (PEER_ARGS)
 #   make BUILD=<dir> check         and try everything on few records
 #
+# ROCKSDB_PREFIX=<dir> takes RocksDB from <dir>/include and <dir>/lib instead of the system's.
 # kiln itself comes from <dir>/lib/libkiln.a, as the Makefile at the top builds it.
 
 TOP   ?= ../../..
@@ -40,7 +41,13 @@ LIBS  += $(3)
 endif
 endef
 $(eval $(call peer,lmdb,lmdb.h,-llmdb))
+ifdef ROCKSDB_PREFIX
+PEERS += rocksdb
+LIBS  += $(ROCKSDB_PREFIX)/lib/librocksdb.so -Wl,-rpath,$(ROCKSDB_PREFIX)/lib
+CFLAGS_ALL += -isystem $(ROCKSDB_PREFIX)/include
+else
 $(eval $(call peer,rocksdb,rocksdb/c.h,-lrocksdb))
+endif
 $(eval $(call peer,leveldb,leveldb/c.h,-lleveldb))
 $(eval $(call peer,wiredtiger,wiredtiger.h,-lwiredtiger))
 $(eval $(call peer,bdb,db.h,-ldb-5.3))
@@ -55,7 +62,7 @@ endif
 upper = $(shell echo '$(1)' | tr a-z A-Z)
 CFLAGS_ALL += $(foreach p,$(PEERS),-DHAVE_PEER_$(call upper,$(p)))
 ROCKSDB_VERSION := $(shell sed -n 's/^.define ROCKSDB_\(MAJOR\|MINOR\|PATCH\) *//p' \
-                     /usr/include/rocksdb/version.h 2>/dev/null | paste -sd.)
+                     $(or $(ROCKSDB_PREFIX),/usr)/include/rocksdb/version.h 2>/dev/null | paste -sd.)
 ifneq ($(ROCKSDB_VERSION),)
 CFLAGS_ALL += -DPEER_ROCKSDB_VERSION='"$(ROCKSDB_VERSION)"'
 endif

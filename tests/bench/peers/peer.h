@@ -30,6 +30,8 @@ struct peer_options {
     bool checkpoint_auto;  /* false: no checkpoint, or flush, until peer_ops.checkpoint */
     bool memory_tight;     /* the page cache of the OS is limited as well */
     bool ascending;        /* every key put will be above all before it */
+    bool direct_io;        /* bypass the page cache of the OS, if the engine can */
+    bool bulk;             /* use the engine's bulk-load recipe (PEER_CAN_BULK) */
 };
 
 struct peer_slice {
@@ -55,6 +57,7 @@ typedef bool peer_visit(void *ctx, struct peer_slice key, struct peer_slice valu
 
 #define PEER_CAN_SNAPSHOT 1u /* a read transaction may stay open for long while others write */
 #define PEER_CAN_DIRTY 2u    /* can keep a whole load unwritten until told to checkpoint */
+#define PEER_CAN_BULK 4u     /* has settings for a bulk load, which `settle` completes */
 
 /*
  * Rules for drivers.
@@ -88,6 +91,8 @@ struct peer_ops {
     int (*scan)(struct peer_session *session, struct peer_slice from, uint64_t limit,
                 peer_visit *visit, void *ctx);
     int (*del)(struct peer_session *session, struct peer_slice key);
+    /* NULL, or del for keys in any order. */
+    int (*del_many)(struct peer_session *session, const struct peer_slice *keys, size_t count);
     int (*checkpoint)(struct peer_db *db);
     int (*settle)(struct peer_db *db); /* NULL, or: background work done, ready for reading */
     int (*stat)(struct peer_db *db, struct peer_stat *stat_out);

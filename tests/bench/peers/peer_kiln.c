@@ -272,9 +272,34 @@ kiln_peer_del(struct peer_session *session, struct peer_slice key)
 }
 
 static int
+kiln_peer_del_many(struct peer_session *session, const struct peer_slice *keys, size_t count)
+{
+    kiln_slice slices[BATCH_MAX];
+    kiln_status rc = KILN_OK;
+
+    for (size_t done = 0; done < count && rc == KILN_OK;) {
+        size_t batch = count - done < BATCH_MAX ? count - done : BATCH_MAX;
+
+        for (size_t i = 0; i < batch; i++)
+            slices[i] = (kiln_slice){keys[done + i].data, keys[done + i].size};
+        rc = kiln_delete_many(session->txn, session->db->coll, slices, batch, NULL);
+        done += batch;
+    }
+    return result_of("kiln_delete_many", rc);
+}
+
+static int
 kiln_peer_checkpoint(struct peer_db *db)
 {
     return result_of("kiln_checkpoint", kiln_checkpoint(db->db));
+}
+
+static int
+kiln_peer_settle(struct peer_db *db)
+{
+    int rc = result_of("kiln_settle", kiln_settle(db->db, NULL, NULL));
+
+    return rc == PEER_OK ? kiln_peer_checkpoint(db) : rc;
 }
 
 static int
@@ -305,6 +330,8 @@ const struct peer_ops peer_kiln = {
     .get_many = kiln_peer_get_many,
     .scan = kiln_peer_scan,
     .del = kiln_peer_del,
+    .del_many = kiln_peer_del_many,
     .checkpoint = kiln_peer_checkpoint,
+    .settle = kiln_peer_settle,
     .stat = kiln_peer_stat,
 };

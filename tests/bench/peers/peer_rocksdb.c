@@ -17,6 +17,7 @@ struct peer_db {
     rocksdb_options_t *options;
     rocksdb_writeoptions_t *write_options;
     rocksdb_cache_t *cache;
+    bool compacts_fully; /* to settle; otherwise it waits for its own compactions */
 };
 
 struct peer_session {
@@ -100,6 +101,19 @@ options_make(struct peer_db *db, const struct peer_options *options)
     rocksdb_block_based_options_destroy(table);
     db->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_set_sync(db->write_options, options->durability == PEER_FULL);
+    db->compacts_fully = !options->direct_io || options->bulk;
+    if (options->direct_io) {
+        rocksdb_options_set_use_direct_reads(o, 1);
+        rocksdb_options_set_use_direct_io_for_flush_and_compaction(o, 1);
+        rocksdb_options_compaction_readahead_size(o, 2 << 20);
+    }
+    if (options->bulk) { /* the recipe of RocksDB's FAQ, with the same number of memtables */
+        rocksdb_options_prepare_for_bulk_load(o);
+        rocksdb_options_set_max_write_buffer_number(o, 4);
+        rocksdb_options_set_memtable_vector_rep(o);
+        rocksdb_options_set_allow_concurrent_memtable_write(o, 0);
+        rocksdb_writeoptions_disable_WAL(db->write_options, 1);
+    }
 }
 
 static int
@@ -329,13 +343,25 @@ rocks_checkpoint(struct peer_db *db)
     return error == NULL ? PEER_OK : fail("rocksdb_flush", error);
 }
 
+static bool
+is_compacting(struct peer_db *db)
+{
+    uint64_t pending = 0, running = 0;
+
+    (void)rocksdb_property_int(db->db, "rocksdb.compaction-pending", &pending);
+    (void)rocksdb_property_int(db->db, "rocksdb.num-running-compactions", &running);
+    return pending + running > 0;
+}
+
 static int
 rocks_settle(struct peer_db *db)
 {
     int rc = rocks_checkpoint(db);
 
-    if (rc == PEER_OK)
+    if (rc == PEER_OK && db->compacts_fully)
         rocksdb_compact_range(db->db, NULL, 0, NULL, 0);
+    while (rc == PEER_OK && !db->compacts_fully && is_compacting(db))
+        usleep(10000);
     return rc;
 }
 
@@ -350,7 +376,7 @@ rocks_stat(struct peer_db *db, struct peer_stat *stat_out)
 
 const struct peer_ops peer_rocksdb = {
     .name = "rocksdb",
-    .flags = PEER_CAN_DIRTY,
+    .flags = PEER_CAN_DIRTY | PEER_CAN_BULK,
     .version = rocksdb_version,
     .open = rocks_open,
     .close = rocks_close,

@@ -97,6 +97,7 @@ typedef int pb_workload_run(struct pb_ctx *ctx);
 #define PB_LIMITED 8u /* in a memory cgroup */
 #define PB_NEEDS_SNAPSHOT 16u
 #define PB_NEEDS_DIRTY 32u
+#define PB_NEEDS_BULK 64u
 
 struct pb_workload {
     const char *name;
@@ -215,6 +216,7 @@ struct pb_open {
     enum peer_durability durability;
     bool checkpoint_auto;
     bool ascending;
+    bool direct_io, bulk; /* as in peer_options */
     uint32_t sessions_max;
     uint64_t cache_bytes; /* 0: the options' */
     uint64_t dirty_bytes;
@@ -300,6 +302,7 @@ pb_workload_run pb_cold_scan, pb_cold_gets;
 pb_workload_run pb_commit_full_1t, pb_commit_full_8t, pb_turns_full_1t;
 pb_workload_run pb_mixed, pb_latency, pb_paced;
 pb_workload_run pb_recovery, pb_killed, pb_ckpt, pb_filesize;
+pb_workload_run pb_outgrow_writes, pb_outgrow_bulk, pb_outgrow_reads;
 pb_workload_run pb_raw_sync_1t, pb_raw_sync_8t, pb_device;
 
 /* ---- reports --------------------------------------------------------------------------------- */

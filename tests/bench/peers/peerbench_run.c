@@ -68,6 +68,12 @@ const struct pb_workload pb_workloads[] = {
      NULL, NULL},
     {"single_puts", PB_LIMITED, pb_bigload_single, "bigload with a call for each put", NULL, NULL,
      NULL},
+    {"outgrow_writes", 0, pb_outgrow_writes,
+     "direct I/O: a random load beyond the cache, then reads, updates and deletes", NULL, NULL,
+     NULL},
+    {"outgrow_bulk", PB_NEEDS_BULK, pb_outgrow_bulk, "that load by the engine's bulk-load recipe",
+     NULL, NULL, NULL},
+    {"outgrow_reads", 0, pb_outgrow_reads, "gets and scans during that load", NULL, NULL, NULL},
 };
 const unsigned pb_workload_count = sizeof pb_workloads / sizeof pb_workloads[0];
 
@@ -328,6 +334,8 @@ fits(const struct pb_plan *plan, unsigned engine, const struct pb_workload *work
     if (ops == NULL)
         return false;
     if ((workload->flags & PB_NEEDS_SNAPSHOT) != 0 && (ops->flags & PEER_CAN_SNAPSHOT) == 0)
+        return false;
+    if ((workload->flags & PB_NEEDS_BULK) != 0 && (ops->flags & PEER_CAN_BULK) == 0)
         return false;
     return (workload->flags & PB_NEEDS_DIRTY) == 0 || (ops->flags & PEER_CAN_DIRTY) != 0;
 }

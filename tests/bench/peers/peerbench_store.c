@@ -22,6 +22,8 @@ pb_store_open(struct pb_ctx *ctx, const char *dir, const struct pb_open *how,
         .checkpoint_auto = how->checkpoint_auto,
         .memory_tight = how->cache_bytes != 0,
         .ascending = how->ascending,
+        .direct_io = how->direct_io,
+        .bulk = how->bulk,
     };
 
     return ctx->ops->open(dir, &options, db_out);

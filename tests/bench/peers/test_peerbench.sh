@@ -16,7 +16,7 @@ make -C "$here" BUILD="$build" \
 "$build/bin/peerbench" --engines kiln --n 5k --big-n 5k --big-cache 32M --recovery-n 5k \
     --ckpt-bytes 1M --file-n 2k --file-updates 4k --cache 64M --seconds 1 --rounds 1 \
     --touch 16M --max-seconds 60 --disk-max 2G --dir "$PWD" --json out.json --html out.html \
-    --workloads raw_sync_1t,seq,rand,get,scan,cold,commit,mixed,latency,paced,recovery,killed,file,big,single
+    --workloads raw_sync_1t,seq,rand,get,scan,cold,commit,mixed,latency,paced,recovery,killed,file,big,single,outgrow_r
 
 grep -q '"kiln"' out.json
 grep -q '</html>' out.html
