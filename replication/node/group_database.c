@@ -219,7 +219,7 @@ entries_release(struct job *job)
         payload_drop(apply->payloads[i]);
 }
 
-/* A follower applies a steady stream in batches, because each local transaction has a fixed cost. */
+/* A follower applies a steady stream in batches, because a local transaction has a fixed cost. */
 static bool
 apply_waits(struct group *group)
 {

@@ -174,7 +174,8 @@ main(int argc, char **argv)
     uint64_t count;
 
     if (argc != 6)
-        die("usage: clusterbench_load ADDRESS set|set-wait|get|fill|record CONNECTIONS PIPELINE KEYS");
+        die("usage: clusterbench_load ADDRESS set|set-wait|get|fill|record CONNECTIONS PIPELINE "
+            "KEYS");
     while (load.mode < MODES && strcmp(argv[2], mode_names[load.mode]) != 0)
         load.mode++;
     count = strtoull(argv[3], NULL, 10);

@@ -74,8 +74,8 @@ tree_open(const char *file)
     return db;
 }
 
-/* A change of membership stalls writers for seconds.  It is over once both clients have acknowledged
- * several commits in a row. */
+/* A change of membership stalls writers for seconds.  It is over once both clients have
+ * acknowledged several commits in a row. */
 static void
 clients_await(void)
 {

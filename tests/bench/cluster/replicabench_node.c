@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/bench/cluster/replicabench_node.c -- the rows of replicabench.py that need an embedded node.
+ * tests/bench/cluster/replicabench_node.c -- the embedded nodes of replicabench.py.
  *
  *     replicabench_node reads RECORDS SECONDS ADDRESS ADDRESS ADDRESS
  *     replicabench_node large BYTES CACHE_BYTES ADDRESS PEER PEER

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tests/bench/cluster/replicabench_peer.c -- load gigatest's records into PostgreSQL or Berkeley DB.
+ * tests/bench/cluster/replicabench_peer.c -- gigatest's load for PostgreSQL and Berkeley DB.
  *
  *     replicabench_peer insert|copy WRITERS SECONDS CONNINFO
  *     replicabench_peer bdb WRITERS SECONDS PORT
