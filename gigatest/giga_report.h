@@ -35,8 +35,8 @@ struct giga_output {
 /* Paths may be NULL.  false: `error` is a sentence. */
 bool giga_outputs_open(const char *json, const char *html, struct giga_output outputs[2],
                        char *error, size_t error_size);
-/* Empty the file; and flush and close it, where `good` is the result so far.  After false, errno has
- * the cause or is 0. */
+/* Empty the file; and flush and close it, where `good` is the result so far.  After false,
+ * errno has the cause or is 0. */
 bool giga_output_begin(struct giga_output *output);
 bool giga_output_end(struct giga_output *output, bool good);
 /* Write and close it.  False: could not be written; noted with giga_fail. */
