@@ -77,17 +77,3 @@ query_arena_zalloc(struct query_arena *arena, size_t size, void **memory_out)
         memset(*memory_out, 0, size);
     return rc;
 }
-
-ftk_status
-query_arena_copy(struct query_arena *arena, size_t size, const void **bytes_inout)
-{
-    void *copy;
-    ftk_status rc;
-
-    FTK_TRY(query_arena_alloc(arena, size, &copy));
-    if (size > 0)
-        memcpy(copy, *bytes_inout, size);
-    *bytes_inout = copy;
-out:
-    return rc;
-}

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "ftk/status.h"
 
@@ -42,8 +43,21 @@ query_arena_alloc(struct query_arena *arena, size_t size, void **memory_out)
 
 /* The same, zeroed. */
 ftk_status query_arena_zalloc(struct query_arena *arena, size_t size, void **memory_out);
+
 /* Replace *bytes_inout with a copy in the arena. */
-ftk_status query_arena_copy(struct query_arena *arena, size_t size, const void **bytes_inout);
+static inline ftk_status
+query_arena_copy(struct query_arena *arena, size_t size, const void **bytes_inout)
+{
+    void *copy;
+    ftk_status rc = query_arena_alloc(arena, size, &copy);
+
+    if (rc != FTK_OK)
+        return rc;
+    if (size > 0)
+        memcpy(copy, *bytes_inout, size);
+    *bytes_inout = copy;
+    return FTK_OK;
+}
 
 #define QUERY_NEW(arena, pp, n) query_arena_zalloc((arena), sizeof(**(pp)) * (n), (void **)(pp))
 

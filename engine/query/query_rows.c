@@ -259,9 +259,13 @@ query_row_add(struct kiln_query *query)
     if (row_is_skipped(query))
         goto out;
     values = batch_row(query);
-    for (uint32_t i = 0; i < query->columns.count; i++) {
-        FTK_TRY(column_value(query, &query->columns.at[i], &query->batch.arena, &values[i]));
-        FTK_TRY(value_keep(&query->batch, &values[i]));
+    for (const struct query_column *column = query->columns.at,
+                                   *end = column + query->columns.count;
+         column < end; column++) {
+        kiln_datum value;
+        FTK_TRY(column_value(query, column, &query->batch.arena, &value));
+        FTK_TRY(value_keep(&query->batch, &value));
+        *values++ = value;
     }
     rc = batch_row_end(query, row_id(query), ftk_buffer_span(&query->key));
 out:

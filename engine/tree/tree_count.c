@@ -13,7 +13,55 @@
 enum {
     SCAN_LEAVES = 2,   /* behind so many a count reads ahead, and spares the cache */
     SHORT_LEAVES = 16, /* a range that has more is worth an estimate, which costs two searches */
+    HEADERS_AHEAD = 8, /* leaves, whose headers are prefetched */
 };
+
+/* Is the page in the cache and in its working set?  A look at such a page changes nothing. */
+static bool
+is_hot(const kiln_txn *txn, uint64_t page)
+{
+    return page < txn->fast->pages_max &&
+           (atomic_load_explicit(cache_state(txn->fast, page), memory_order_acquire) &
+            (CACHE_STATE_MASK | CACHE_REF | CACHE_RAW)) == (CACHE_RESIDENT | CACHE_REF);
+}
+
+/* Count the hot leaves after the cursor's that share its parent and lie below `high`, from their
+ * headers alone.  The cursor's next leaf is then the one after them. */
+static uint64_t
+hot_leaves_skip(kiln_cursor *cursor, kiln_slice high)
+{
+    kiln_txn *txn = cursor->txn;
+    struct tree_path *path = &cursor->path;
+    uint32_t d = path->depth - 2, pos, end;
+    uint64_t count = 0;
+    struct node parent;
+
+    if (path->depth < 2 || txn_is_beside(txn))
+        return 0;
+    cache_enter(txn->fast, txn->slot);
+    if (is_hot(txn, path->page[d]) &&
+        tree_page_fits(cache_address(txn->fast, path->page[d]), path->ref[d], 1)) {
+        parent = tree_node(txn, path->page[d]);
+        end = high.data != NULL ? node_child_pos(parent, high.data, (uint32_t)high.size)
+                                : node_count(parent.page);
+        for (pos = path->pos[d] + 1; pos < end; pos++) {
+            struct page_ref ref = node_child(parent.page, pos);
+            uint64_t ahead = page_ref_id(
+                node_child(parent.page, pos + HEADERS_AHEAD < end ? pos + HEADERS_AHEAD : pos));
+
+            if (ahead < txn->fast->pages_max)
+                FTK_PREFETCH(cache_address_hint(txn->fast, ahead));
+            if (!is_hot(txn, page_ref_id(ref)) ||
+                !tree_page_fits(cache_address(txn->fast, page_ref_id(ref)), ref, 0))
+                break;
+            count += node_count(cache_address(txn->fast, page_ref_id(ref)));
+            cache_hit(txn->slot, true);
+            path->pos[d] = pos;
+        }
+    }
+    cache_leave(txn->slot);
+    return count;
+}
 
 /* Add the keys of [low, high), in no more than leaves_max leaves.  *done_out: these were all. */
 static ftk_status
@@ -39,6 +87,8 @@ leaves_add(kiln_cursor *cursor, kiln_slice low, kiln_slice high, uint64_t leaves
         }
         if (leaves == SCAN_LEAVES)
             cursor->flags = KILN_CURSOR_SCAN;
+        if (leaves_max == UINT64_MAX)
+            *count_inout += hot_leaves_skip(cursor, high);
         rc = cursor_next_leaf(cursor);
     }
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
