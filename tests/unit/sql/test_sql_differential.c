@@ -289,10 +289,12 @@ definition(void)
     uint32_t form = below(8), table = below(2), index = below(6);
 
     if (form < 4) {
-        sqlite3_str_appendf(out, "CREATE INDEX n%u ON t%u(%c", index, table, column_plain());
+        char first = column_plain(), second = column_plain();
+        sqlite3_str_appendf(out, "CREATE INDEX n%u ON t%u(%c", index, table, first);
         text(ONE_OF("", "", " DESC"));
-        if (below(2) == 0)
-            sqlite3_str_appendf(out, ", %c", column_plain());
+        /* With one column twice in an index, SQLite 3.40 loses rows of a LEFT JOIN. */
+        if (below(2) == 0 && second != first)
+            sqlite3_str_appendf(out, ", %c", second);
         text(")");
     } else if (form < 6) {
         sqlite3_str_appendf(out, "DROP INDEX n%u", index);
