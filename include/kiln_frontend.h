@@ -47,6 +47,13 @@ KILN_API kiln_status kiln_dictionary_stamp(kiln_txn *txn, uint64_t *stamp_out);
 KILN_API kiln_status kiln_record_check_unique(kiln_txn *txn, kiln_container container, uint64_t id,
                                               const kiln_record *record, uint64_t *other_out);
 
+/*
+ * Declare that the caller will probably stop after this many rows of each later run; 0: after all.
+ * The planner then prefers an index that gives the order to a sort.  Unlike a limit, it does not
+ * change the result.
+ */
+KILN_API void kiln_query_expect(kiln_query *query, uint64_t rows);
+
 #ifdef __cplusplus
 }
 #endif

@@ -67,6 +67,8 @@ query_start(struct cursor *cursor, enum sql_purpose purpose, uint64_t limit, uin
 
     if (rc != KILN_OK)
         return rc;
+    kiln_query_expect(
+        *query_out, purpose == SQL_FOR_ROWS ? sql_rows_expected(&plan->choice, cursor->wanted) : 0);
     return sql_query_status(cursor->sql, kiln_query_start(*query_out, cursor->sql->txn, &args));
 }
 
@@ -379,8 +381,12 @@ static void
 plan_leave(struct cursor *cursor)
 {
     if (cursor->plan != NULL) {
+        /* Inside BEGIN, a short lookup is likely to be repeated on the same snapshot. */
+        bool again = cursor->sql->pinned && !cursor->sql->writes && cursor->source == QUERY &&
+                     cursor->last && cursor->delivered < BLANK_AFTER_ROWS &&
+                     cursor->plan->choice.order_count == 0;
         run_end(cursor);
-        sql_plan_return(cursor->plan);
+        sql_plan_return(cursor->plan, !again);
     }
     cursor->plan = NULL;
     cursor->code = NULL;

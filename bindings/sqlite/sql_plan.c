@@ -9,7 +9,7 @@
 
 #include "bindings/sqlite/sql_read_internal.h"
 
-enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10 };
+enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10, ORDERED_ROWS = 100 };
 
 /* ---- compiling ------------------------------------------------------------------------------- */
 
@@ -36,6 +36,14 @@ kiln_status
 sql_query_status(kiln_sql *sql, kiln_status status)
 {
     return status == KILN_CANCELED ? sql->status : sql_kiln(sql, status);
+}
+
+uint64_t
+sql_rows_expected(const struct sql_choice *choice, uint64_t wanted)
+{
+    if (wanted != 0)
+        return wanted;
+    return choice->order_count > 0 && (choice->flags & SQL_PLAN_GROUP_BY) == 0 ? ORDERED_ROWS : 0;
 }
 
 static kiln_status
@@ -225,9 +233,9 @@ out:
 }
 
 void
-sql_plan_return(struct sql_plan *plan)
+sql_plan_return(struct sql_plan *plan, bool stop)
 {
-    for (int purpose = 0; purpose < SQL_PURPOSES; purpose++)
+    for (int purpose = 0; purpose < SQL_PURPOSES && stop; purpose++)
         if (plan->compiled[purpose].query != NULL)
             kiln_query_stop(plan->compiled[purpose].query);
     sql_arena_reset(&plan->lists);
@@ -427,6 +435,7 @@ estimate(struct offer *offer)
     }
     SQL_TRY(columns_select(&plan));
     SQL_TRY(sql_plan_query(&plan, SQL_FOR_ROWS, &query));
+    kiln_query_expect(query, sql_rows_expected(&plan.choice, 0));
     SQL_KILN(sql, kiln_query_plan(query, sql->txn, &args, &found));
     offer->rows = found.rows > 1 ? found.rows : 1;
     offer->cost = found.cost + offer->rows;
@@ -452,6 +461,7 @@ order_decide(struct offer *offer)
     bool groups = sqlite3_vtab_distinct(offer->info) == 1;
     kiln_status rc;
 
+    choice->flags |= groups ? SQL_PLAN_GROUP_BY : 0;
     SQL_TRY(estimate(offer));
     if (choice->order_count == 0 || (!offer->sorts && !groups))
         goto out;

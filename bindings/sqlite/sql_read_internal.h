@@ -102,11 +102,12 @@ uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kil
 /* ---- sql_plan.c ------------------------------------------------------------------------------ */
 
 enum {
-    SQL_PLAN_GROUPS = 1, /* the order comes from hashing */
-    SQL_PLAN_SORTS = 2,  /* the order needs a sort, which keeps only the rows up to the limit */
-    SQL_PLAN_LIMIT = 4,  /* LIMIT follows the conditions in the arguments of xFilter ... */
-    SQL_PLAN_OFFSET = 8, /* ... and then OFFSET */
-    SQL_PLAN_JOINS = 16  /* it may be the inner loop of a join on equality */
+    SQL_PLAN_GROUPS = 1,   /* the order comes from hashing */
+    SQL_PLAN_SORTS = 2,    /* the order needs a sort, which keeps only the rows up to the limit */
+    SQL_PLAN_LIMIT = 4,    /* LIMIT follows the conditions in the arguments of xFilter ... */
+    SQL_PLAN_OFFSET = 8,   /* ... and then OFFSET */
+    SQL_PLAN_JOINS = 16,   /* it may be the inner loop of a join on equality */
+    SQL_PLAN_GROUP_BY = 32 /* the order is that of a GROUP BY, whatever provides it */
 };
 
 /* What xBestIndex has decided. */
@@ -171,11 +172,15 @@ sql_path_of(const struct sql_table *table, int column)
 int sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
 /* An idle plan with this code, or a new one. */
 kiln_status sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_out);
-void sql_plan_return(struct sql_plan *plan);
+/* Without `stop` its queries keep their cursors, until the transaction ends. */
+void sql_plan_return(struct sql_plan *plan, bool stop);
 /* Options with the session's limits and progress callback. */
 kiln_query_options sql_query_options(kiln_sql *sql, kiln_container container);
 /* Converts the result of a query call; a cancellation keeps the reason that sql_poll has given. */
 kiln_status sql_query_status(kiln_sql *sql, kiln_status status);
+/* For kiln_query_expect.  `wanted` is LIMIT plus OFFSET, or 0.  SQLite reveals no LIMIT in a join, so
+ * any ORDER BY counts as one that may stop early. */
+uint64_t sql_rows_expected(const struct sql_choice *choice, uint64_t wanted);
 /* The query for plan->ops, compiled if necessary. */
 kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out);
 

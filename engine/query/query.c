@@ -10,6 +10,7 @@
 #include "engine/query/query_internal.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
+#include "kiln_frontend.h"
 
 enum {
     BATCH_ROWS_FIRST = 32,
@@ -199,6 +200,12 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
     rc = query_plan_choose(query, explains);
 out:
     return rc;
+}
+
+void
+kiln_query_expect(kiln_query *query, uint64_t rows)
+{
+    query->expected = rows;
 }
 
 kiln_status

@@ -546,6 +546,8 @@ access_open(struct kiln_query *query)
                       : query->grouped || plan->sorts ? UINT64_MAX
                                                       : query->wanted;
 
+    if (!query->grouped && !plan->sorts && query->expected != 0 && query->expected < wanted)
+        wanted = query->expected;
     query->fetch.count = query->fetch.next = 0;
     query->fetch.wanted = wanted < FETCH_FIRST ? (uint32_t)wanted : FETCH_FIRST;
     query->records.stepping = false;

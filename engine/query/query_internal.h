@@ -160,6 +160,7 @@ struct kiln_query {
     bool source_done;
     uint64_t skip, left;               /* rows of the offset, and of the limit */
     uint64_t wanted;                   /* their sum at the start; UINT64_MAX: no limit */
+    uint64_t expected;                 /* kiln_query_expect */
     uint64_t spooled;                  /* rows offered to the sorter */
     struct ftk_buffer after, position; /* each a position, or empty */
     struct ftk_buffer key, row, boundary;

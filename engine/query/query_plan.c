@@ -87,6 +87,8 @@ candidate_offer(struct planner *planner, struct query_plan *plan, double startup
     bool had_index = query->plan.access == ACCESS_INDEX ||
                      (query->plan.stream != NULL && uses_index(query->plan.stream));
 
+    if (!plan->sorts && query->expected != 0 && (double)query->expected < wanted)
+        wanted = (double)query->expected;
     if (plan->first_only || (!query->grouped && (!plan->sorts || plan->presorted > 0)))
         share = wanted / rows + (plan->sorts ? 0.02 : 0);
     share = share < 1 ? share : 1;
@@ -333,7 +335,7 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
         if (planner->atoms.at[i].cond->slot == QUERY_SLOT_ID) /* also an OR */
             return false;
     index_candidate(planner, ranges, &plan);
-    if (plan.sorts && !query->grouped && query->wanted != UINT64_MAX)
+    if (plan.sorts && !query->grouped && (query->wanted != UINT64_MAX || query->expected != 0))
         return false;
     query->plan = plan;
     return true;

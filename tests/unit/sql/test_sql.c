@@ -308,6 +308,27 @@ joins_without_an_index_are_not_quadratic(void)
 }
 
 static void
+an_index_gives_the_first_rows_of_an_order(void)
+{
+    int calls = 0;
+
+    start(NULL);
+    CHECK_STR(ask(sql, "CREATE TABLE a(n INT, m INT); CREATE INDEX i ON a(n);" NUMBERS(
+                           20000) "INSERT INTO a SELECT -i, i FROM n"),
+              "");
+    kiln_sql *counted = session_open(
+        (kiln_sql_options){.progress = count_or_interrupt, .progress_context = &calls});
+    CHECK_STR(ask(counted, "SELECT m FROM a WHERE n < 0 ORDER BY n LIMIT 2"), "20000;19999");
+    CHECK_STR(ask(counted, "SELECT b.n FROM a JOIN a b ON b.rowid = a.m ORDER BY a.n LIMIT 1"),
+              "-20000");
+    CHECK_EQ(calls, 0);
+    CHECK_STR(ask(counted, "SELECT n FROM a WHERE m LIKE '%7' ORDER BY m LIMIT 2"), "-7;-17");
+    CHECK(calls > 0);
+    kiln_sql_close(counted);
+    finish();
+}
+
+static void
 limits_and_interrupts(void)
 {
     static const char endless[] = NUMBERS(1e18) "INSERT INTO t SELECT i FROM n WHERE i < 9";
@@ -362,5 +383,6 @@ TEST_MAIN("sql", TEST(scripts_give_their_results), TEST(parameters_and_batches),
           TEST(select_stays_open_across_commits), TEST(statements_run_in_the_programs_transaction),
           TEST(background_tasks_cause_no_conflict), TEST(secondary_and_read_only_sessions),
           TEST(a_field_that_the_sample_misses_is_found),
-          TEST(joins_without_an_index_are_not_quadratic), TEST(limits_and_interrupts),
+          TEST(joins_without_an_index_are_not_quadratic),
+          TEST(an_index_gives_the_first_rows_of_an_order), TEST(limits_and_interrupts),
           TEST(the_programs_own_connection))
