@@ -55,6 +55,7 @@ GIGATEST = ["100m --cache 1G", "10m --cache 1G --order random", "10m --cache 128
 REPORTS = {
     "files": ["tests/bench/usable/usable_load.py"],
     "ranges": ["BUILD/tests/bench/usable/usable_ranges"],
+    "sql": ["BUILD/tests/bench/usable/usable_sql"],
     "python": ["tests/bench/usable/usable_python.py"],
     "maintenance": ["BUILD/tests/bench/usable/usable_backup 512 --full",
                     "BUILD/tests/bench/usable/usable_compact --size 1G --scattered",

@@ -5,6 +5,7 @@
  *
  * The statements avoid what SQL leaves open: rows are compared as a multiset unless the ORDER BY
  * names every column, and no change depends on the order of rows.  KILN_TEST_LONG=1 runs 200,000.
+ * Each thousand is a round on new databases; KILN_SQL_ROUND=n runs and prints only round n, from 0.
  */
 #include <stdlib.h>
 
@@ -19,6 +20,7 @@ enum { ROUND_STATEMENTS = 1000, QUICK_ROUNDS = 3, LONG_ROUNDS = 200 };
 
 static struct ftk_random generator;
 static sqlite3_str *out;
+static bool sorting; /* the statement orders or groups */
 static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, failure_count, row_count;
@@ -86,8 +88,10 @@ operand(char name)
 
     text(form == 0 ? "(SELECT " : form == 1 ? "CAST(" : form == 2 ? "coalesce(NULL, " : "");
     value(below(6) == 0 ? column_any() : name);
+    /* SQLite takes a column that equals a value for constant, and does not sort by it, although
+     * both '1' and '01' equal CAST(1 AS INTEGER). */
     if (form == 1)
-        text(ONE_OF(" AS INTEGER", " AS TEXT", " AS REAL"));
+        text(sorting && name == 's' ? " AS TEXT" : ONE_OF(" AS INTEGER", " AS TEXT", " AS REAL"));
     text(form <= 2 ? ")" : "");
 }
 
@@ -311,6 +315,7 @@ statement(void)
 {
     uint32_t form = below(100);
 
+    sorting = form < 25;
     if (form < 15) {
         ordered_select();
         return true;
@@ -426,12 +431,12 @@ both_run(const char *statement_text, bool ordered)
     struct outcome got = kiln_run(statement_text, ordered);
     struct outcome wanted = native_run(statement_text, ordered);
 
-    if (getenv("KILN_SQL_TRACE") != NULL)
+    if (getenv("KILN_SQL_ROUND") != NULL)
         printf("%s;\n", statement_text);
     REQUIRE_MSG(
         got.failed == wanted.failed && got.rows == wanted.rows && got.digest == wanted.digest &&
             got.changes == wanted.changes,
-        "statement %llu (KILN_SQL_TRACE=1 prints all): %s\n  kiln: %llu rows, %s\n"
+        "statement %llu: %s\n  kiln: %llu rows, %s\n"
         "  native: %llu rows, %s",
         (unsigned long long)statement_count, statement_text,
         (unsigned long long)(got.rows + got.changes), got.failed ? kiln_sql_error(sql) : "ok",
@@ -475,12 +480,16 @@ round_run(void)
 static void
 results_are_those_of_native_tables(void)
 {
-    generator = test_random();
+    const char *only = getenv("KILN_SQL_ROUND");
+
     out = sqlite3_str_new(NULL);
-    for (uint64_t round =
-             test_rounds(getenv("KILN_TEST_LONG") != NULL ? LONG_ROUNDS : QUICK_ROUNDS);
-         round > 0; round--)
-        round_run();
+    uint64_t rounds = test_rounds(getenv("KILN_TEST_LONG") != NULL ? LONG_ROUNDS : QUICK_ROUNDS);
+    for (uint64_t round = 0; round < rounds; round++) {
+        generator = test_random();
+        statement_count = round * ROUND_STATEMENTS;
+        if (only == NULL || strtoull(only, NULL, 10) == round)
+            round_run();
+    }
     sqlite3_free(sqlite3_str_finish(out));
     printf("    %llu statements, %llu refused by both, %llu rows\n",
            (unsigned long long)statement_count, (unsigned long long)failure_count,

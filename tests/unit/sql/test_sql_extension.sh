@@ -18,14 +18,33 @@ expect() {
     faults=1
 }
 
-blocks c >example.c
-for library in kiln kiln-cluster; do
-    [ $library = kiln ] || [ -f "$KILN_BUILD/lib/lib$library.so" ] || continue
-    rm -rf shop.db example
+# program NAME LIBRARY -- compile and run NAME.c
+program() {
     "${KILN_CC:-gcc}" -std=c11 -Wall -Wextra -pedantic -Werror ${KILN_SANITIZE:+"-fsanitize=$KILN_SANITIZE"} \
-        -I"$KILN_SRC/include" -o example example.c -L"$KILN_BUILD/lib" -lkiln-sql -l$library
-    expect "the C example with lib$library" "$(blocks text)" "$(./example 2>&1)"
-done
+        -I"$KILN_SRC/include" -o "$1" "$1.c" -L"$KILN_BUILD/lib" -lkiln-sql "-l$2" && "./$1"
+}
+
+blocks c >example.c
+expect "the C example" "$(blocks text)" "$(program example kiln 2>&1)"
+
+# The same program on the replicated database of a cluster with one node.
+if [ -f "$KILN_BUILD/lib/libkiln-cluster.so" ]; then
+    port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+    cat - example.c >replicated.c <<END
+#include <kiln_cluster.h>
+static kiln_node *node;
+static kiln_status replica_open(const char *name, const kiln_options *unused, kiln_db **db)
+{
+    kiln_node_options options = {sizeof(options), KILN_NODE_FOUND, .listen = "127.0.0.1:$port"};
+    (void)unused;
+    return kiln_node_open("node", &options, &node) || kiln_node_db(node, name, KILN_CREATE, db) ||
+           kiln_node_lead(node, name, 0, 60000);
+}
+#define kiln_open replica_open
+#define kiln_close(db) (kiln_close(db) || kiln_node_close(node))
+END
+    expect "the C example, replicated" "$(blocks text)" "$(program replicated kiln-cluster 2>&1)"
+fi
 
 # A sanitized library cannot be loaded by a plain program.
 [ -z "${KILN_SANITIZE:-}" ] || exit $faults
