@@ -244,8 +244,10 @@ layer_rows_write(kiln_txn *txn, struct tree *tree)
         FTK_TRY(tree_delete(txn, &txn->catalog, key, sizeof(key)));
     }
     txn->writer.layers_added += (int64_t)count - tree->layer_rows;
+    if (count > 0 && tree->layers->reshaped)
+        txn->writer.reshaped |=
+            tree->layer_rows == 0 || layers_next_merge(tree->layers, 0) != LAYERS_MAX;
     tree->layer_rows = (uint8_t)count;
-    txn->writer.reshaped |= count > 0 && tree->layers->reshaped;
 out:
     return rc == FTK_NOTFOUND ? malformed(tree, 0) : rc;
 }

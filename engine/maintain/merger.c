@@ -34,6 +34,20 @@ struct stepper {
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
+/* A reader that meets a window makes the next writers do without one.  These readers are too rare
+ * for that to pay, and the front would be copied by every transaction. */
+static ftk_status
+read_begin(kiln_db *db, kiln_txn **txn_out)
+{
+    const bool resting = atomic_load_explicit(&db->window.rest, memory_order_relaxed) > 0;
+    ftk_status rc = txn_begin_published(db, txn_out);
+    uint32_t rest = atomic_load_explicit(&db->window.rest, memory_order_relaxed);
+
+    if (!resting && rest > 1) /* not to 0: a writer may be about to subtract one */
+        (void)atomic_compare_exchange_strong(&db->window.rest, &rest, 1);
+    return rc;
+}
+
 static ftk_status
 write_begin(const struct stepper *stepper, kiln_coll coll, kiln_txn **txn_out,
             struct tree **tree_out)
@@ -100,7 +114,7 @@ piece_find(struct stepper *stepper, bool *built_out)
     ftk_status rc;
 
     *built_out = stepper->layered = false;
-    FTK_TRY(txn_begin_published(stepper->db, &txn));
+    FTK_TRY(read_begin(stepper->db, &txn));
     for (int lap = 0; lap < 2; lap++) {
         for (kiln_coll coll = lap == 0 ? last : 0; !*built_out;) {
             FTK_TRY(layer_rows_next(txn, coll, &coll));
@@ -184,7 +198,7 @@ layered_next(kiln_db *db, kiln_coll *coll_inout, uint64_t *bytes_out)
     ftk_status rc;
 
     *bytes_out = 0;
-    FTK_TRY(txn_begin_published(db, &txn));
+    FTK_TRY(read_begin(db, &txn));
     FTK_TRY(layer_rows_next(txn, *coll_inout, coll_inout));
     if (*coll_inout == 0)
         goto out;
@@ -354,7 +368,7 @@ settle_left(kiln_db *db, uint64_t *left_out)
     ftk_status rc;
 
     *left_out = 0;
-    FTK_TRY(txn_begin_published(db, &txn));
+    FTK_TRY(read_begin(db, &txn));
     while ((rc = layer_rows_next(txn, coll, &coll)) == FTK_OK && coll != 0) {
         FTK_TRY(txn_tree(txn, coll, &tree));
         *left_out += layers_settling(tree->layers) + layers_settle_bytes(tree->layers);

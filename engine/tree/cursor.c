@@ -187,19 +187,19 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
 
     if (!(cursor->flags & KILN_CURSOR_SCAN) || cursor->txn->reader.nowait)
         return;
+    if (cursor->tree->part) /* its scan reads ahead for it: engine/tree/layers_scan.c */
+        return;
     if (++cursor->scanned >= LONG_SCAN || !forward) {
-        most = cursor->scanned < cursor->ahead_max / LONG_AHEAD ? cursor->scanned * LONG_AHEAD
-                                                                : cursor->ahead_max;
         if (cursor->scanned >= cursor->scan_on)
             cursor->scan_on = cursor->scanned + 1 +
-                              tree_scan_on(cursor->txn, &cursor->path, forward, most) / LONG_AHEAD;
+                              tree_scan_on(cursor->txn, &cursor->path, forward,
+                                           (uint64_t)cursor->scanned * LONG_AHEAD) /
+                                  LONG_AHEAD;
         return;
     }
     most = AHEAD_BYTES / parent.bytes;
     if (cursor->scanned < AHEAD_STEPS)
         most = most / AHEAD_STEPS * cursor->scanned;
-    if (most > cursor->ahead_max)
-        most = cursor->ahead_max;
     if (cursor->ahead_page == parent_id) {
         if (pos + most / 2 < cursor->ahead_pos)
             return;
@@ -211,12 +211,6 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
     cursor->ahead_pos = from + n;
     if (n > 0)
         cache_prefetch(cursor->txn->cache, ids, n, CACHE_SCAN);
-}
-
-void
-cursor_expect_long_scan(kiln_cursor *cursor)
-{
-    cursor->scanned = LONG_SCAN + cursor->ahead_max / LONG_AHEAD;
 }
 
 /* ---- looking ahead: what the next items touch is on its way while this one is looked at ------ */
@@ -891,7 +885,6 @@ cursor_open_tree(kiln_txn *txn, struct tree *tree, uint32_t flags, kiln_cursor *
     cursor->txn = txn;
     cursor->tree = tree;
     cursor->flags = flags;
-    cursor->ahead_max = UINT32_MAX;
     cursor->next = txn->cursors;
     if (cursor->next != NULL)
         cursor->next->prev = cursor;

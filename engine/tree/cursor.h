@@ -56,9 +56,8 @@ struct kiln_cursor {
     struct cursor_values values;
     uint64_t ahead_page; /* parent whose children are being read ahead, and how far */
     uint32_t ahead_pos;
-    uint32_t scanned;   /* leaves, one after the other */
-    uint32_t scan_on;   /* when it is so many, more are read ahead */
-    uint32_t ahead_max; /* leaves that it may read ahead */
+    uint32_t scanned; /* leaves, one after the other */
+    uint32_t scan_on; /* when it is so many, more are read ahead */
     uint32_t key_size;
     uint64_t prefix_page; /* whose prefix key[] begins with, 0: unknown */
     uint8_t key[NODE_KEY_BUFFER];
@@ -74,8 +73,6 @@ void cursor_detach(kiln_cursor *cursor); /* its transaction ends */
 void cursor_unposition(kiln_cursor *cursor);
 /* Its pages are about to go, by a rollback or a renewal: it keeps its place by its key. */
 void cursor_let_go(kiln_cursor *cursor);
-/* After a seek: read ahead as a scan does that has already come far. */
-void cursor_expect_long_scan(kiln_cursor *cursor);
 /* The cursor whose leaf and path have the item: this one, or one in a layer.  After cursor_item. */
 const kiln_cursor *cursor_source(const kiln_cursor *cursor);
 ftk_status cursor_first(kiln_cursor *cursor);

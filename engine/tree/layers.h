@@ -218,6 +218,7 @@ static inline void
 layers_note_write(kiln_txn *txn, struct tree *tree, struct tree_walk *walk, uint64_t bytes)
 {
     walk->put_bytes += bytes;
+    walk->puts++;
     if (FTK_UNLIKELY(walk->put_bytes >= txn->db->merger.tick_bytes))
         layers_tick(txn, tree);
 }

@@ -37,6 +37,7 @@ leaf_copy(kiln_txn *txn, const struct tree *tree, struct node leaf)
     txn_page_born(txn, page);
     memcpy(to + PAGE_TYPE, leaf.page + PAGE_TYPE, arrays - PAGE_TYPE);
     memcpy(to + heap, leaf.page + heap, leaf.bytes - heap);
+    cache_dead(txn->cache, page, 1); /* once written, it is evicted before a front is */
     return page_ref_make(page, txn->writer.birth);
 }
 

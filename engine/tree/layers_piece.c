@@ -244,8 +244,7 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
     pack_init(builder, output, LAYER_PUTS);
     pack_init(builder, output, LAYER_DELETES);
     FTK_TRY(layers_scan_seek(scan, (kiln_slice){"", 0}, true));
-    for (uint32_t i = 0; i < scan->count; i++)
-        cursor_expect_long_scan(scan->runs[i].cursor);
+    layers_scan_expect_long(scan);
     FTK_TRY(entries_take(builder, bytes, keys_max));
     filter_flush(&builder->filter, (kiln_slice){builder->last, builder->last_size}, &piece->filter);
     for (uint32_t kind = LAYER_PUTS; kind <= LAYER_DELETES; kind++) {

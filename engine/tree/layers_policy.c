@@ -12,15 +12,15 @@
 
 enum {
     FRONT_BYTES_MAX = 4 << 20,
-    FRONT_CACHE_PART = 32,
-    FRONT_TICKS = 8, /* the policy runs so many times for each front */
+    FRONT_CACHE_PART = 128, /* the fronts that await their merge should stay cached */
+    FRONT_TICKS = 4,        /* the policy runs so many times for each front */
     AMPLIFICATION_MIN =
         4,               /* layers start when the leaves rewritten exceed so many times the puts */
     BASE_CACHE_PART = 8, /* a smaller collection gets no layers */
     FAN_IN = 16,
     FAN_IN_SCANNED = 4, /* while cursors read the collection: a seek reads every layer */
     TIERS = 16,
-    TIER_SLACK = 8,               /* layers beyond the fan-in, before writers help to merge */
+    TIER_SLACK = 16,              /* layers beyond the fan-in, before writers help to merge */
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
     ABSORB_PART = 4,              /* a base absorbs layers with less than this part of its keys */
     SAMPLES = 4,                  /* keys of a sealed front that are looked up in older layers */
@@ -76,7 +76,7 @@ uint64_t
 layers_piece_bytes(const kiln_txn *txn, uint64_t wanted)
 {
     const uint64_t test = txn->db->merger.test_seed;
-    uint64_t most = cache_scan_pages(txn->cache) / 2 * txn->db->page_bytes;
+    uint64_t most = cache_scan_pages(txn->cache) / 3 * txn->db->page_bytes;
 
     if (test != 0)
         return 1 + ftk_random_at(test, txn->snapshot.id) % (UINT64_C(256) << test % 12);
@@ -165,22 +165,26 @@ merge_begin(kiln_txn *txn, struct tree *tree, uint32_t first, uint32_t count)
     return FTK_OK;
 }
 
-/* The first of `fan_in` adjacent idle layers of this tier or lower ones; LAYERS_MAX: none. */
+/* Find adjacent idle layers: `fan_in` of this tier, and the smaller ones before and between them.
+ * Returns their number, or 0. */
 static uint32_t
-tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in)
+tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in, uint32_t *first_out)
 {
-    uint32_t adjacent = 0;
+    uint32_t found = 0;
 
+    *first_out = 0;
     for (uint32_t i = 0; i + 1 < layers->count; i += 1u + layers->items[i].inputs) {
         const struct layer *layer = &layers->items[i];
-        const bool fits = layer->inputs == 0 && (layer->flags & LAYER_SETTLES) == 0 &&
-                          tier_of(layer->bytes, layers->front_bytes, fan_in) <= tier;
+        const uint32_t own = tier_of(layer->bytes, layers->front_bytes, fan_in);
 
-        adjacent = fits ? adjacent + 1 : 0;
-        if (adjacent == fan_in)
-            return i + 1 - fan_in;
+        if (layer->inputs > 0 || (layer->flags & LAYER_SETTLES) != 0 || own > tier) {
+            *first_out = i + 1 + layer->inputs;
+            found = 0;
+        } else if (own == tier && ++found == fan_in) {
+            return i + 1 - *first_out;
+        }
     }
-    return LAYERS_MAX;
+    return 0;
 }
 
 static ftk_status
@@ -194,14 +198,14 @@ tiers_plan(kiln_txn *txn, struct tree *tree)
     if (is_tested(txn))
         fan_in = 2 + (uint32_t)test_draw(txn, 4);
     for (uint32_t tier = 0; tier < TIERS && rc == FTK_OK && tree->layers->count < LAYERS_MAX;) {
-        uint32_t first;
+        uint32_t first, count;
 
         tree->layers->front_bytes = front_bytes(txn, tree->layers);
-        first = tier_find(tree->layers, tier, fan_in);
-        if (first == LAYERS_MAX)
+        count = tier_find(tree->layers, tier, fan_in, &first);
+        if (count == 0)
             tier++;
         else
-            rc = merge_begin(txn, tree, first, fan_in);
+            rc = merge_begin(txn, tree, first, count);
     }
     return rc;
 }
@@ -420,7 +424,7 @@ pressure(const kiln_txn *txn, const struct layers *layers)
         counts[tier_of(layers->items[i].bytes, front, FAN_IN)]++;
     for (uint32_t tier = 0; tier < TIERS; tier++)
         if (counts[tier] > FAN_IN + TIER_SLACK)
-            factor += 1 + (counts[tier] - FAN_IN - TIER_SLACK) / TIER_SLACK;
+            factor += 1 + (counts[tier] - FAN_IN - TIER_SLACK) / 8;
     if (layers->count + FAN_IN > SEALED_MAX)
         factor += 4;
     return factor + (percent >= 170 ? 2 : 0);
@@ -471,19 +475,37 @@ tree_bytes(kiln_txn *txn, const struct tree *tree)
     return bytes;
 }
 
-/* The writes read and rewrite far more than they put, in a database that exceeds the cache. */
+/* Since the last call, the writes to this tree account for most visits to pages. */
 static bool
-is_amplified(const kiln_txn *txn, const struct tree_walk *walk)
+is_rarely_read(const kiln_txn *txn, const struct tree *tree, const struct tree_walk *walk)
 {
-    const uint64_t leaves = walk->read < walk->copied ? walk->read : walk->copied;
+    const uint64_t before = txn->db->merger.page_visits;
+    struct cache_stats cache;
+
+    cache_stats(txn->cache, &cache);
+    txn->db->merger.page_visits = cache.hits;
+    return 2 * (cache.hits - before) < (uint64_t)3 * walk->puts * tree->height;
+}
+
+/*
+ * The writes rewrite far more than they put, in a database that exceeds half the cache.  From that
+ * size on, a checkpoint and the copies of its pages do not fit together.  A collection that is read
+ * often is spared the layers until its writes also miss the cache.
+ */
+static bool
+is_amplified(const kiln_txn *txn, const struct tree *tree, const struct tree_walk *walk)
+{
     const uint64_t page_bytes = txn->db->page_bytes;
+    const uint64_t leaves_min = AMPLIFICATION_MIN * walk->put_bytes / page_bytes;
     struct space_stats space;
 
-    if (leaves * page_bytes <= AMPLIFICATION_MIN * walk->put_bytes ||
-        cache_reads_around(txn->cache) || txn->writer.read_back || space_is_full(txn->db->space))
+    if (walk->copied <= leaves_min || txn->writer.read_back || space_is_full(txn->db->space))
         return false;
     space_stats(txn->db->space, &space);
-    return (space.pages_live + txn->writer.born.list.count) * page_bytes > cache_limit() / 2;
+    if ((space.pages_live + txn->writer.born.list.count) * page_bytes <= cache_limit() / 2)
+        return false;
+    return (walk->read > leaves_min && !cache_reads_around(txn->cache)) ||
+           is_rarely_read(txn, tree, walk);
 }
 
 void
@@ -497,9 +519,9 @@ layers_tick(kiln_txn *txn, struct tree *tree)
     txn_window_hold(txn);
     walk = txn_walk(txn, tree);
     starts = tree->layers == NULL && !txn->db->read_only &&
-             (is_tested(txn) ? test_draw(txn, 4) == 0 : is_amplified(txn, walk));
+             (is_tested(txn) ? test_draw(txn, 4) == 0 : is_amplified(txn, tree, walk));
     put_bytes = walk->put_bytes;
-    walk->put_bytes = walk->read = walk->copied = 0;
+    walk->put_bytes = walk->puts = walk->read = walk->copied = 0;
     txn_window_let(txn);
     if (!is_tested(txn))
         txn->db->merger.tick_bytes = front_bytes_default() / FRONT_TICKS;

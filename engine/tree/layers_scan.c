@@ -7,6 +7,7 @@
 enum {
     PINS_PART = 32, /* of the cache: the most that the scans of a transaction keep pinned */
     FETCH_MAX = 2 * LAYERS_MAX,
+    AHEAD_TIMES = 4, /* a run reads ahead so many times the leaves that it has passed */
 };
 
 /* ---- the heap -------------------------------------------------------------------------------- */
@@ -98,6 +99,7 @@ run_seek(const struct layers_scan *scan, struct layers_run *run, kiln_slice key)
 {
     kiln_cursor *cursor = run->cursor;
 
+    run->leaves = run->ahead_at = 0;
     if (key.data == NULL)
         return run_arrive(scan, run, scan->forward ? cursor_first(cursor) : cursor_last(cursor));
     return run_arrive(scan, run,
@@ -105,14 +107,32 @@ run_seek(const struct layers_scan *scan, struct layers_run *run, kiln_slice key)
                                     : cursor_seek_before(cursor, key.data, key.size));
 }
 
+static void
+run_read_ahead(const struct layers_scan *scan, struct layers_run *run)
+{
+    const kiln_cursor *cursor = run->cursor;
+    const uint64_t wanted = run->leaves * AHEAD_TIMES;
+
+    if (run->leaves >= run->ahead_at && cursor->pinned != 0 && cursor->path.depth > 1 &&
+        (cursor->flags & KILN_CURSOR_SCAN) != 0 && !scan->txn->reader.nowait)
+        run->ahead_at = run->leaves + 1 +
+                        tree_scan_begin(scan->txn, &cursor->path, scan->forward,
+                                        wanted < run->ahead_max ? wanted : run->ahead_max) /
+                            AHEAD_TIMES;
+}
+
 static ftk_status
 run_step_slow(const struct layers_scan *scan, struct layers_run *run)
 {
     kiln_cursor *cursor = run->cursor;
+    const uint64_t leaf = cursor->path.page[cursor->path.depth - 1];
     ftk_status rc = scan->forward ? cursor_next(cursor) : cursor_prev(cursor);
 
-    if (rc == FTK_OK && !scan->unpins)
+    if (rc == FTK_OK && cursor->pinned != leaf) {
         node_prefetch_heap(cursor->leaf);
+        run->leaves++;
+        run_read_ahead(scan, run);
+    }
     return run_arrive(scan, run, rc);
 }
 
@@ -213,6 +233,15 @@ layers_scan_seek(struct layers_scan *scan, kiln_slice key, bool forward)
     return FTK_OK;
 }
 
+void
+layers_scan_expect_long(struct layers_scan *scan)
+{
+    for (uint32_t i = 0; i < scan->count; i++) {
+        scan->runs[i].leaves = scan->runs[i].ahead_max;
+        run_read_ahead(scan, &scan->runs[i]);
+    }
+}
+
 ftk_status
 layers_scan_refresh(struct layers_scan *scan, const struct layer *front, kiln_slice key)
 {
@@ -259,7 +288,7 @@ runs_tune(struct layers_scan *scan)
     for (uint32_t i = 0; i < scan->count; i++)
         keys += scan->runs[i].tree.keys;
     for (uint32_t i = 0; i < scan->count; i++)
-        scan->runs[i].cursor->ahead_max =
+        scan->runs[i].ahead_max =
             1 + (uint32_t)((double)ahead * (double)scan->runs[i].tree.keys / (double)keys);
     for (const kiln_cursor *other = txn->cursors; other != NULL && pins <= pins_max;
          other = other->next)

@@ -16,6 +16,9 @@ struct layers_run {
     kiln_cursor *cursor;     /* its `key` is the run's current key */
     struct node_entry entry; /* valid while the cursor pins a leaf */
     uint8_t position, kind;  /* of its layer; LAYER_PUTS or LAYER_DELETES */
+    uint32_t ahead_max;      /* leaves that it may read ahead */
+    uint64_t leaves;         /* that it has passed since its seek, */
+    uint64_t ahead_at;       /* and at which number it reads ahead again */
     struct tree tree;        /* a copy, because layers move */
 };
 
@@ -41,6 +44,8 @@ void layers_scan_close(struct layers_scan *scan); /* NULL is ignored */
 void layers_scan_unplace(struct layers_scan *scan);
 /* Go to `key`, or to the nearest entry in this direction.  key.data NULL: to the end. */
 ftk_status layers_scan_seek(struct layers_scan *scan, kiln_slice key, bool forward);
+/* After a seek: read ahead as far as a long scan does. */
+void layers_scan_expect_long(struct layers_scan *scan);
 /* The front has changed: its runs seek `key` again.  The others stay. */
 ftk_status layers_scan_refresh(struct layers_scan *scan, const struct layer *front, kiln_slice key);
 /* Pass the current entry. */

@@ -283,6 +283,9 @@ void tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path 
 /* A long scan is at this leaf: `count` of those behind it are read ahead, or as many as can be told
  * and may be; their number.  Inside an epoch; of the path all but its leaf is looked at. */
 uint32_t tree_scan_on(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count);
+/* The same outside an epoch, for scans that run side by side.  The caller starts the reads, because
+ * the cache's thread keeps only the last request.  The path has a page above its leaf. */
+uint32_t tree_scan_begin(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count);
 static inline void
 tree_walk_look(kiln_txn *txn, const struct tree *tree, const struct tree_path *path)
 {

@@ -695,6 +695,7 @@ tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
     for (size_t i = 0; i < count; i++)
         bytes +=
             layers_weight(keys[i].size, &(struct node_value){.size = (uint32_t)values[i].size});
+    walk->puts += (uint32_t)count;
     walk->copied += walk->read - read; /* a batch reads only leaves that it changes */
     layers_note_write(txn, tree, walk, bytes);
     return FTK_OK;

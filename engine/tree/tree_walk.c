@@ -14,6 +14,7 @@
  *
  * A long scan has the next leaves read as far as the pages above them are there, too.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "engine/tree/tree.h"
@@ -296,26 +297,50 @@ tree_walk_on(kiln_txn *txn, struct tree_walk *walk, const struct tree_path *path
     }
 }
 
-uint32_t
-tree_scan_on(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count)
+/* Inside an epoch. */
+static void
+scan_want(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count,
+          struct wanted *wanted)
 {
     uint64_t part = cache_scan_pages(txn->cache);
-    struct wanted wanted;
+
+    wanted->count = wanted->leaves = 0;
 
     for (uint32_t d = 0; d + 1 < path->depth; d++) {
         if (!tree_is_resident(txn, path->page[d])) { /* the scan itself may not come by for long */
             cache_prefetch(txn->cache, &path->page[d], 1, 0);
-            return 0;
+            return;
         }
         if (!tree_page_fits(cache_address(txn->fast, path->page[d]), path->ref[d],
                             path->depth - 1 - d))
-            return 0;
+            return;
     }
     if (count > ASKED_MAX)
         count = ASKED_MAX;
     if (count > part)
         count = part;
-    want_leaves(txn, *path, forward, (uint32_t)count, &wanted);
+    want_leaves(txn, *path, forward, (uint32_t)count, wanted);
+}
+
+uint32_t
+tree_scan_begin(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count)
+{
+    struct wanted wanted;
+
+    cache_enter(txn->fast, txn->slot);
+    scan_want(txn, path, forward, count, &wanted);
+    cache_leave(txn->slot);
+    qsort(wanted.ids, wanted.count, sizeof(wanted.ids[0]), ftk_u64_order);
+    cache_scan_begin(txn->cache, wanted.ids, wanted.count);
+    return wanted.leaves;
+}
+
+uint32_t
+tree_scan_on(kiln_txn *txn, const struct tree_path *path, bool forward, uint64_t count)
+{
+    struct wanted wanted;
+
+    scan_want(txn, path, forward, count, &wanted);
     cache_scan_ahead(txn->cache, wanted.ids, wanted.count);
     return wanted.leaves;
 }

@@ -67,7 +67,8 @@ enum { MERGER_SLOTS = 64 }; /* collections share them by number; they guide only
 /* The merging of layers: engine/tree/layers_policy.c and engine/maintain/merger.h. */
 struct db_merger {
     /* under the writer lock */
-    uint64_t tick_bytes; /* written to a collection between two runs of the policy */
+    uint64_t tick_bytes;  /* written to a collection between two runs of the policy */
+    uint64_t page_visits; /* cache hits when the policy last looked at them */
     uint64_t stamps;
     uint64_t test_draws;
 

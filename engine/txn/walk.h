@@ -39,6 +39,7 @@ struct tree_walk {
     uint32_t missed;  /* leaves that batches found missing */
     /* Since the last layers_tick: */
     uint64_t put_bytes;
+    uint32_t puts;
     uint32_t read, copied; /* leaves */
 
     uint64_t missing; /* a leaf that had to be waited for, and that the writer is yet to come to */
