@@ -22,7 +22,7 @@ enum {
     TIERS = 16,
     TIER_SLACK = 16,              /* layers beyond the fan-in, before writers help to merge */
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
-    ABSORB_PART = 4,              /* a base absorbs layers with less than this part of its keys */
+    ABSORB_PART = 4,              /* of the base: the most that absorbed layers may touch or add */
     SAMPLES = 4,                  /* keys of a sealed front that are looked up in older layers */
     PIECE_BYTES_MIN = 64 << 10,
 };
@@ -137,6 +137,52 @@ entries_between(const struct layers *layers, uint32_t from, uint32_t to)
     return entries;
 }
 
+/* Widen [bounds[0], bounds[1]] to include the keys of a tree. */
+static ftk_status
+span_add(kiln_txn *txn, const struct tree *run, kiln_slice bounds[2],
+         uint8_t bytes[2][NODE_KEY_BUFFER])
+{
+    for (int last = 0; last < 2 && run->height > 0; last++) {
+        uint8_t key[NODE_KEY_BUFFER];
+        struct tree_path path;
+        uint32_t size;
+        ftk_status rc = tree_descend_edge(txn, run, last, 0, &path);
+
+        if (rc != FTK_OK)
+            return rc;
+        size = node_key(tree_node(txn, path.page[path.depth - 1]), path.pos[path.depth - 1], key);
+        txn_leave(txn);
+        if (bounds[last].data == NULL ||
+            (ftk_bytes_compare(key, size, bounds[last].data, bounds[last].size) > 0) == last)
+            bounds[last] = (kiln_slice){memcpy(bytes[last], key, size), size};
+    }
+    return FTK_OK;
+}
+
+/* Would the layers [1, count) leave most leaves of the base alone?  They do if they have few keys,
+ * or if these lie close together.  Otherwise new, full leaves are cheaper. */
+static bool
+base_absorbs(kiln_txn *txn, const struct layers *layers, uint32_t count)
+{
+    const struct tree *base = &layers->items[0].trees[LAYER_PUTS];
+    const uint64_t entries = entries_between(layers, 1, count);
+    uint8_t bytes[2][NODE_KEY_BUFFER];
+    kiln_slice bounds[2] = {{NULL, 0}, {NULL, 0}};
+    uint64_t between;
+
+    if (is_tested(txn))
+        return test_draw(txn, 2) == 0;
+    if (entries < layers->items[0].bytes / txn->db->page_bytes)
+        return true;
+    if (entries * ABSORB_PART >= base->keys)
+        return false;
+    for (uint32_t i = 2; i < 2 * count; i++)
+        if (span_add(txn, &layers->items[i / 2].trees[i % 2], bounds, bytes) != FTK_OK)
+            return false;
+    return tree_range_estimate(txn, base, bounds[0], bounds[1], &between) == FTK_OK &&
+           between * ABSORB_PART < base->keys;
+}
+
 /* Merge `count` idle layers from position `first` on.  There are fewer than LAYERS_MAX. */
 static ftk_status
 merge_begin(kiln_txn *txn, struct tree *tree, uint32_t first, uint32_t count)
@@ -145,14 +191,10 @@ merge_begin(kiln_txn *txn, struct tree *tree, uint32_t first, uint32_t count)
     struct layers *layers = tree->layers;
     struct layer *output = &layers->items[first];
     const uint8_t settles = output->flags & LAYER_SETTLES;
-    bool absorbs;
 
     if (rc != FTK_OK)
         return rc;
-    absorbs = is_tested(txn) ? test_draw(txn, 2) == 0
-                             : entries_between(layers, 1, count) * ABSORB_PART <
-                                   layer_entries(&layers->items[0]);
-    if (first == 0 && count > 1 && absorbs && is_plain(output)) {
+    if (first == 0 && count > 1 && is_plain(output) && base_absorbs(txn, layers, count)) {
         output->inputs = (uint8_t)(count - 1);
         output->flags |= LAYER_ABSORBS;
         return FTK_OK;
@@ -370,6 +412,17 @@ out:
     return rc;
 }
 
+/* A merge can be given up at any point.  The base's is kept unless its output would be rewritten. */
+static bool
+is_superseded(const struct layers *layers, uint32_t position)
+{
+    const uint32_t end = 1u + layers->items[0].inputs;
+
+    return position > 0 ||
+           ((layers->items[0].flags & LAYER_ABSORBS) == 0 &&
+            entries_between(layers, end, layers->count) * 32 > entries_between(layers, 0, end));
+}
+
 ftk_status
 layers_settle(kiln_txn *txn, struct tree *tree)
 {
@@ -382,8 +435,7 @@ layers_settle(kiln_txn *txn, struct tree *tree)
     layers = tree->layers;
     for (uint32_t i = 0; i + 1 < layers->count; i++) {
         layers->items[i].flags |= LAYER_SETTLES;
-        /* A merge can be given up at any point, and the base's takes its layers anyway. */
-        if (i > 0 && layers->count < LAYERS_MAX)
+        if (layers->count < LAYERS_MAX && is_superseded(layers, i))
             layers->items[i].inputs = 0;
     }
     rc = layers_plan(txn, tree);
