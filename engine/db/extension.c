@@ -223,3 +223,18 @@ extension_fetch(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t co
     *fetched_out = 0;
     return rc == FTK_OK ? tree_fetch_with_values(txn, tree, keys, count, fetched_out) : rc;
 }
+
+ftk_status
+extension_count_estimate(kiln_txn *txn, kiln_coll coll, uint64_t *count_out, bool *exact_out)
+{
+    struct tree *tree;
+    ftk_status rc = txn_tree(txn, coll, &tree);
+
+    *count_out = 0;
+    *exact_out = false;
+    if (rc != FTK_OK)
+        return rc;
+    *count_out = tree->layers != NULL ? tree->layers->keys : tree->keys;
+    *exact_out = tree->layers == NULL || tree->layers->exact;
+    return FTK_OK;
+}

@@ -169,6 +169,9 @@ ftk_status extension_peek(kiln_txn *txn, kiln_coll coll, kiln_slice key,
 void extension_peek_end(kiln_txn *txn, const struct extension_peek *peek);
 /* May the transaction have lent these bytes?  Then its next calls may take them away. */
 bool extension_lends(const kiln_txn *txn, const void *data);
+/* As kiln_coll_count, but it reads no keys.  With layers the count may be an estimate. */
+ftk_status extension_count_estimate(kiln_txn *txn, kiln_coll coll, uint64_t *count_out,
+                                    bool *exact_out);
 size_t extension_page_bytes(const kiln_txn *txn);
 /* Grows when a read of a key waits for a page that comes alone. */
 uint64_t extension_misses(const kiln_txn *txn);

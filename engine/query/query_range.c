@@ -441,9 +441,10 @@ query_range_estimate(struct kiln_query *query, struct query_range *range)
     uint32_t samples = range->span_count < SPANS_SAMPLED ? range->span_count : SPANS_SAMPLED;
     double entries, sum = 0;
     uint64_t total;
+    bool exact;
     ftk_status rc;
 
-    FTK_TRY(kiln_coll_count(query->txn, range->index->index->coll, &total));
+    FTK_TRY(extension_count_estimate(query->txn, range->index->index->coll, &total, &exact));
     if (range->spans == NULL) {
         sum = (double)total;
         samples = 1;

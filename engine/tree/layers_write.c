@@ -24,11 +24,18 @@ unchecked_add(struct layers *layers, uint64_t added)
     layers->unchecked += added;
 }
 
+/* A container's count is always exact, also after a replay, because every query asks for it. */
+static bool
+keeps_count(const struct tree *tree)
+{
+    return tree->reserved && (tree->flags & CATALOG_KEYS_ONLY) == 0;
+}
+
 ftk_status
 layers_put(kiln_txn *txn, struct tree *tree, kiln_slice key, const struct node_value *value,
            uint32_t flags)
 {
-    const bool counts = flags == LAYERS_PUT_COUNTED || value->large;
+    const bool counts = flags == LAYERS_PUT_COUNTED || value->large || keeps_count(tree);
     const bool looks = flags == KILN_PUT_INSERT || flags == KILN_PUT_UPDATE || counts;
     bool found = false;
     struct layer *front;
@@ -101,7 +108,7 @@ lookups_fetch(kiln_txn *txn, const struct tree *tree, const struct logged_batch 
     return layers_fetch(txn, tree, batch->keys + at, count, &fetched);
 }
 
-/* Stop at the first key in ascending order that exists, or that does not. */
+/* Look each key up, in ascending order, and stop at the first that the flags refuse. */
 static ftk_status
 checked_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch, size_t *done)
 {
@@ -133,7 +140,7 @@ layers_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *bat
     ftk_status rc = FTK_OK;
 
     *done_out = 0;
-    if (batch->flags != KILN_PUT_REPLACE)
+    if (batch->flags != KILN_PUT_REPLACE || keeps_count(tree))
         return checked_put_many(txn, tree, batch, done_out);
     while (rc == FTK_OK && rest.count > 0) {
         size_t count = rest.count, done;
