@@ -270,7 +270,7 @@ query_bind(struct kiln_query *query, const kiln_query_args *args)
         cond->test = TEST_TYPICAL;
         cond->count = 1;
         cond->list_has_null = false;
-        if (args != NULL)
+        if (args != NULL && args->values != NULL)
             rc = cond_bind(&binding, cond, &args->values[cond->parameter]);
     }
     return rc;
