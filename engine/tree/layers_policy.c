@@ -550,11 +550,13 @@ is_amplified(const kiln_txn *txn, const struct tree *tree, const struct tree_wal
     const uint64_t page_bytes = txn->db->page_bytes;
     const uint64_t leaves_min = AMPLIFICATION_MIN * walk->put_bytes / page_bytes;
     struct space_stats space;
+    uint64_t pages;
 
     if (walk->copied <= leaves_min || txn->writer.read_back || space_is_full(txn->db->space))
         return false;
     space_stats(txn->db->space, &space);
-    if ((space.pages_live + txn->writer.born.list.count) * page_bytes <= cache_limit() / 2)
+    pages = space.pages_live + txn->writer.born.list.count - txn->writer.dead.count;
+    if (pages * page_bytes <= cache_limit() / 2)
         return false;
     return (walk->read > leaves_min && !cache_reads_around(txn->cache)) ||
            is_rarely_read(txn, tree, walk);
