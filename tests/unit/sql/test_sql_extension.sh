@@ -36,9 +36,9 @@ static kiln_node *node;
 static kiln_status replica_open(const char *name, const kiln_options *unused, kiln_db **db)
 {
     kiln_node_options options = {sizeof(options), KILN_NODE_FOUND, .listen = "127.0.0.1:$port"};
-    (void)unused;
-    return kiln_node_open("node", &options, &node) || kiln_node_db(node, name, KILN_CREATE, db) ||
-           kiln_node_lead(node, name, 0, 60000);
+    (void)name, (void)unused;
+    return kiln_node_open("node", &options, &node) || kiln_node_db(node, "shop", KILN_CREATE, db) ||
+           kiln_node_lead(node, "shop", 0, 60000);
 }
 #define kiln_open replica_open
 #define kiln_close(db) (kiln_close(db) || kiln_node_close(node))
@@ -60,13 +60,10 @@ expect "the nested fields" $'1\nAlien\nHeat\n["crime","heist"]|Warner Bros.' "$(
     } | sqlite3 2>&1
 )"
 
-python3 - <<'END' || faults=1
+# Some builds of Python cannot load extensions.  That of Debian can.
+/usr/bin/python3 - <<'END' || faults=1
 import sqlite3
 import subprocess
-import sys
-
-if not hasattr(sqlite3.Connection, "enable_load_extension"):
-    sys.exit(0)
 
 
 def connect():
