@@ -338,10 +338,13 @@ workload_measure(enum workload workload, const char *place)
         if (device)
             native_evict();
         for (enum side side = NATIVE; side < (workload == JOIN ? QUERY : SIDES); side++) {
+            /* With a small cache, kiln_query must not find what SQL has just read. */
+            bool apart = place != NULL && side == QUERY;
             double start = now();
-            sums[side] = side_run(side, workload, &prepared, round * times, times);
+            sums[side] =
+                side_run(side, workload, &prepared, round * times + apart * records, times);
             seconds[side] = now() - start;
-            require(sums[side] == sums[NATIVE], "the results differ");
+            require(apart || sums[side] == sums[NATIVE], "the results differ");
             if (round == 1 || seconds[NATIVE] / seconds[side] < worst[side])
                 worst[side] = seconds[NATIVE] / seconds[side];
         }

@@ -113,9 +113,10 @@ comparison(const char *alias)
         operand(name);
         text(" AND ");
         operand(name);
-    } else if (form == 12) {
+    } else if (form == 12 &&
+               name != 'k') { /* SQLite 3.40 loses rows of a LEFT JOIN on rowid LIKE */
         text(ONE_OF(" GLOB 'a*'", " LIKE 'a%'", " LIKE '%B'", " GLOB '1*'"));
-    } else if (form == 13) {
+    } else if (form <= 13) {
         sqlite3_str_appendf(out, " IN (SELECT %c FROM t%u WHERE j < 2)", name, below(2));
     } else {
         text(ONE_OF(" IN (", " IN (", " NOT IN ("));
@@ -296,8 +297,7 @@ definition(void)
         char first = column_plain(), second = column_plain();
         sqlite3_str_appendf(out, "CREATE INDEX n%u ON t%u(%c", index, table, first);
         text(ONE_OF("", "", " DESC"));
-        /* With one column twice in an index, SQLite 3.40 loses rows of a LEFT JOIN. */
-        if (below(2) == 0 && second != first)
+        if (below(2) == 0)
             sqlite3_str_appendf(out, ", %c", second);
         text(")");
     } else if (form < 6) {
