@@ -14,8 +14,8 @@
  * kiln's, in the worst of the rounds.  An INSERT case is one transaction and its checkpoint.
  *
  * The last cases give both sides a cache of a tenth of kiln's file, and SQLite no mmap.  In "OS"
- * both read through the operating system's cache.  In "device" kiln uses direct I/O, and SQLite's
- * file is evicted from that cache before each round.
+ * both files are in the operating system's cache, and are read from there.  In "device" kiln uses
+ * direct I/O, and SQLite's file is evicted from that cache before each round.
  */
 #include <fcntl.h>
 #include <sqlite3.h>
@@ -297,6 +297,19 @@ native_evict(void)
     close(descriptor);
 }
 
+/* Brings a file into the operating system's cache. */
+static void
+file_read(const char *path)
+{
+    static char buffer[1 << 20];
+    int descriptor = open(path, O_RDONLY | O_CLOEXEC);
+
+    require(descriptor >= 0, "open");
+    while (read(descriptor, buffer, sizeof(buffer)) > 0)
+        continue;
+    close(descriptor);
+}
+
 static double
 side_run(enum side side, enum workload workload, const struct prepared *prepared, uint64_t first,
          uint64_t times)
@@ -515,6 +528,8 @@ main(int argc, char **argv)
     uint64_t tenth = found.st_size / 10 > 4 << 20 ? (uint64_t)found.st_size / 10 : 4 << 20;
     printf("with a cache of %.0f MiB for %.0f MiB of data:\n", (double)tenth / 0x1p20,
            (double)found.st_size / 0x1p20);
+    file_read(file);
+    file_read(native_path_name);
     queries_measure("OS", KILN_NO_DIRECT_IO, tenth);
     queries_measure("device", 0, tenth);
     if (keep == NULL) {
