@@ -126,6 +126,23 @@ KILN_API void kiln_sql_heap_limit(uint64_t bytes);
 /* Does the text end with a complete statement and its semicolon?  For shells. */
 KILN_API bool kiln_sql_complete(const char *text);
 
+typedef enum kiln_sql_kind {
+    KILN_SQL_EMPTY,   /* the text has only blanks, comments and semicolons */
+    KILN_SQL_READS,   /* any statement that is none of the following */
+    KILN_SQL_WRITES,  /* INSERT, REPLACE, UPDATE, DELETE, DROP, ALTER, or CREATE without TEMP */
+    KILN_SQL_BEGIN,
+    KILN_SQL_COMMIT,
+    KILN_SQL_ROLLBACK /* without TO */
+} kiln_sql_kind;
+
+/* Classify the first statement of a text by its keywords, without a database.  *used_out is set to
+ * its length.  The statement is not validated, so only a read transaction or KILN_SQL_READONLY
+ * guarantees that nothing is written. */
+KILN_API kiln_sql_kind kiln_sql_classify(const char *text, size_t *used_out);
+
+/* Is any statement of the text KILN_SQL_WRITES? */
+KILN_API bool kiln_sql_text_writes(const char *text);
+
 /* Run all statements of a text, discard their rows, and stop at the first error. */
 KILN_API kiln_status kiln_sql_exec(kiln_sql *sql, const char *text);
 

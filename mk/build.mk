@@ -7,7 +7,7 @@ LIB_SONAME   := libkiln.so.$(SOVERSION)
 # dlclose must not unmap the library: its threads and thread-exit handlers may still run.
 # The records layer calls the library's own public functions, and does so directly.
 LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
-INTERNAL     := $(BUILD)/internal/libnet.a $(BUILD)/internal/libkiln.a
+INTERNAL     := $(BUILD)/internal/libsql.a $(BUILD)/internal/libnet.a $(BUILD)/internal/libkiln.a
 OFFLINE      := $(BUILD)/internal/liboffline.a
 INTERNAL_AUX := $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft

@@ -6,9 +6,9 @@ SQL_SRC       := $(filter-out %/sql_extension.c,$(SQL_ALL_SRC))
 SQL_OBJ       := $(call obj,$(SQL_SRC))
 # The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.
 SQL_EXTENSION_OBJ := $(patsubst %.c,$(BUILD)/obj/extension/%.o, \
-                     $(filter-out %/sql_guard.c %/sql_session.c %/sql_statement.c,$(SQL_ALL_SRC)))
+                     $(filter-out %/sql_classify.c %/sql_guard.c %/sql_session.c %/sql_statement.c,$(SQL_ALL_SRC)))
 SQL_LIBS      := -lsqlite3
-SQL_INTERNAL  := $(BUILD)/internal/libsql.a
+LIBS_AS_NEEDED += $(SQL_LIBS)
 SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
 SQL_SHARED    := $(BUILD)/lib/libkiln-sql.so.$(VERSION)
 SQL_SONAME    := libkiln-sql.so.$(SOVERSION)
@@ -24,8 +24,7 @@ $(BUILD)/obj/extension/%.o: %.c $(BUILD)/flags
 	$(call say,CC,$<)
 	$(Q)$(CC) $(CPPFLAGS_ALL) $(CFLAGS_ALL) -DKILN_SQL_EXTENSION -MMD -MP -c -o $@ $<
 
-# For programs of this tree: add it before $(INTERNAL), and link with $(SQL_LIBS).
-$(SQL_INTERNAL): $(SQL_OBJ)
+$(BUILD)/internal/libsql.a: $(SQL_OBJ)
 
 $(SQL_STATIC): $(SQL_OBJ)
 	@mkdir -p $(@D)
@@ -51,11 +50,6 @@ $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
 	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-rpath,'$$ORIGIN' -o $@ \
 	    $(SQL_EXTENSION_OBJ) $(LDFLAGS_ALL) -L$(@D) -lkiln
-
-SQL_TESTS := $(filter $(BUILD)/tests/unit/sql/% $(BUILD)/tests/crash/test_sql%,$(TESTS)) \
-             $(BUILD)/tests/bench/usable/usable_sql
-$(SQL_TESTS): $(SQL_INTERNAL)
-$(SQL_TESTS): TEST_LDFLAGS := $(SQL_LIBS)
 
 .PHONY: install-sql uninstall-sql
 install: install-sql

@@ -29,7 +29,9 @@ prompt_make(EditLine *line)
     struct utils_editor *editor = editor_of(line);
     const struct utils_shell *shell = editor->shell;
 
-    if (shell->savepoints > 0)
+    if (shell->continues)
+        snprintf(editor->prompt, sizeof(editor->prompt), " ...> ");
+    else if (shell->savepoints > 0)
         snprintf(editor->prompt, sizeof(editor->prompt), "kiln*%u> ", shell->savepoints);
     else
         snprintf(editor->prompt, sizeof(editor->prompt),

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "kiln_sql.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_terminal.h"
@@ -236,14 +237,12 @@ words_run(struct utils_shell *shell, const struct utils_words *words)
 }
 
 static int
-line_run(struct utils_shell *shell, const char *line, size_t size)
+command_line_run(struct utils_shell *shell, const char *line, size_t size)
 {
     const struct utils_call none = {.shell = shell};
-    struct utils_guard guard; /* for messages that repeat a word */
     struct utils_words words;
     int result = UTILS_USAGE;
 
-    utils_guard_begin(&guard, &stderr);
     if (utils_words_split(line, size, false, &words) != FTK_OK)
         utils_complain(&none, "%s", kiln_error_last()->text);
     else if (words.count == 0 && (words.input != NULL || words.output != NULL))
@@ -251,6 +250,104 @@ line_run(struct utils_shell *shell, const char *line, size_t size)
     else
         result = words.count > 0 ? words_run(shell, &words) : UTILS_OK;
     utils_words_release(&words);
+    return result;
+}
+
+/* ---- SQL ------------------------------------------------------------------------------------- */
+
+/* A keyword that is also a command, such as `commit`, begins SQL only in a line that ends with a
+ * semicolon; `delete` also needs `from`. */
+static bool
+begins_sql(const char *line)
+{
+    static const char *const keywords[] = {
+        "alter",  "begin",  "commit",  "create",   "delete", "drop",   "end",    "explain",
+        "insert", "pragma", "replace", "rollback", "select", "update", "values", "with"};
+    char word[16] = "", *words[] = {word};
+    size_t size, end;
+    bool is_keyword = false;
+    int used;
+
+    line += strspn(line, " \t");
+    size = strcspn(line, " \t\r\n;(*");
+    memcpy(word, line, size < sizeof(word) ? size : 0);
+    for (size_t i = 0; i < sizeof(keywords) / sizeof(keywords[0]); i++)
+        is_keyword |= strcasecmp(word, keywords[i]) == 0;
+    if (!is_keyword || utils_command_find(1, words, &used) == NULL)
+        return is_keyword || strncmp(line, "-- ", 3) == 0;
+    for (end = strlen(line); strchr(" \t\r\n", line[end - 1]) != NULL;)
+        end--;
+    if (strcmp(word, "delete") == 0)
+        return line[end - 1] == ';' &&
+               strncasecmp(line + size + strspn(line + size, " \t"), "from ", 5) == 0;
+    return line[end - 1] == ';' && strchr(line, '#') == NULL;
+}
+
+/* Each statement is a command.  BEGIN, COMMIT and ROLLBACK are begin, commit and abort. */
+static int
+statements_run(struct utils_shell *shell, char *text)
+{
+    static char names[][8] = {[KILN_SQL_READS] = "sql",
+                              [KILN_SQL_WRITES] = "sql",
+                              [KILN_SQL_BEGIN] = "begin",
+                              [KILN_SQL_COMMIT] = "commit",
+                              [KILN_SQL_ROLLBACK] = "abort"};
+    static char no_options[] = "--";
+    int result = UTILS_OK;
+    kiln_sql_kind kind;
+    size_t used;
+
+    for (; result == UTILS_OK && (kind = kiln_sql_classify(text, &used)) != KILN_SQL_EMPTY;
+         text += used) {
+        bool is_sql = kind == KILN_SQL_READS || kind == KILN_SQL_WRITES;
+        char *list[] = {names[kind], no_options, text, NULL}, after = text[used];
+        const struct utils_words words = {.words = list, .count = is_sql ? 3 : 1};
+
+        text[used] = 0;
+        result = words_run(shell, &words);
+        text[used] = after;
+    }
+    return result;
+}
+
+/* Lines collect in `sql` until they end with a semicolon.  An empty text, which is Ctrl-C,
+ * discards them. */
+static int
+sql_line_run(struct utils_shell *shell, struct ftk_buffer *sql, const char *line, size_t size)
+{
+    const struct utils_call none = {.shell = shell};
+    int result = UTILS_OK;
+    size_t used;
+
+    ftk_buffer_add(sql, line, size + 1);
+    if (sql->failed)
+        result = utils_complain(&none, "out of memory for the statement");
+    else if (strlen(line) != size)
+        result = utils_complain(&none, "the statement contains a zero byte");
+    if (result == UTILS_OK && size > 0) {
+        char *text = (char *)sql->bytes;
+        bool is_comment = !shell->continues && kiln_sql_classify(text, &used) == KILN_SQL_EMPTY;
+
+        sql->size--;
+        shell->continues = !is_comment && !(strchr(line, ';') != NULL && kiln_sql_complete(text));
+        if (shell->continues)
+            return UTILS_OK;
+        result = statements_run(shell, text);
+    }
+    shell->continues = false;
+    ftk_buffer_release(sql);
+    return result;
+}
+
+static int
+line_run(struct utils_shell *shell, struct ftk_buffer *sql, const char *line, size_t size)
+{
+    struct utils_guard guard; /* for messages that repeat a word */
+    int result;
+
+    utils_guard_begin(&guard, &stderr);
+    result = shell->continues || begins_sql(line) ? sql_line_run(shell, sql, line, size)
+                                                  : command_line_run(shell, line, size);
     utils_guard_end(&guard);
     return result;
 }
@@ -258,7 +355,7 @@ line_run(struct utils_shell *shell, const char *line, size_t size)
 /* ---- the shell ------------------------------------------------------------------------------- */
 
 static int
-terminal_run(struct utils_shell *shell)
+terminal_run(struct utils_shell *shell, struct ftk_buffer *sql)
 {
     struct utils_editor editor;
     ftk_status status = utils_editor_open(&editor, shell);
@@ -268,14 +365,14 @@ terminal_run(struct utils_shell *shell)
         printf("kiln %s; \"help\" lists the commands, Tab completes, Ctrl-D exits.\n",
                kiln_version());
     while (status == FTK_OK && !shell->ended && (line = utils_editor_read(&editor)) != NULL)
-        (void)line_run(shell, line, strlen(line)); /* the user has seen what became of it */
+        (void)line_run(shell, sql, line, strlen(line)); /* the user has seen the outcome */
     utils_editor_close(&editor);
     return status == FTK_OK ? UTILS_OK : utils_fail(shell->call, status, "terminal");
 }
 
 /* The exit status is that of the first command that fails. */
 static int
-script_run(struct utils_shell *shell)
+script_run(struct utils_shell *shell, struct ftk_buffer *sql)
 {
     bool goes_on = utils_given(shell->call, UTILS_KEEP_GOING);
     int result = UTILS_OK, own;
@@ -292,11 +389,14 @@ script_run(struct utils_shell *shell)
             break;
         }
         shell->line++;
-        own = line_run(shell, line, (size_t)size);
+        own = line_run(shell, sql, line, (size_t)size);
         if (result == UTILS_OK)
             result = own;
     }
     free(line);
+    if (shell->continues && result == UTILS_OK)
+        result =
+            utils_complain(shell->call, "the last statement has no semicolon, and did not run");
     return result;
 }
 
@@ -335,6 +435,7 @@ utils_shell(const struct utils_call *call)
 {
     static char memory[] = "memory";
     struct utils_shell shell = {.call = call};
+    struct ftk_buffer sql = {0};
     bool at_terminal = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
     kiln_status status;
     int result;
@@ -349,7 +450,9 @@ utils_shell(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     utils_interrupt_catch(SIGINT, false);
-    result = at_terminal ? terminal_run(&shell) : script_run(&shell);
+    result = at_terminal ? terminal_run(&shell, &sql) : script_run(&shell, &sql);
+    ftk_buffer_release(&sql);
+    kiln_sql_close(shell.sql);
     utils_interrupt_forget();
     if ((shell.txn != NULL && shell.txn_writes) ||
         (shell.link != NULL && utils_link_txn(shell.link) >= UTILS_LINK_WRITING)) {

@@ -85,6 +85,10 @@ const struct utils_command utils_commands[] = {
     {"index count", "DIR INDEX " VALUES " [--estimate]",
      "Print the number of index entries that match a search.", 2, 2 + KILN_INDEX_PARTS_MAX,
      LOCAL "from to through prefix estimate json", utils_index_count, READS},
+    {"sql", "DIR [TEXT [VALUE ...]] [--parameters JSON] [--create] [--json | --human | --csv ...]",
+     "Run SQL statements, or those of standard input, as one transaction.", 1, INT_MAX,
+     LOCAL "parameters create read-only json human csv separator escape-formulas", utils_sql,
+     UTILS_TAKES_ADDRESS | WRITES},
 
     {.name = "Schema"},
     {"container define", "DIR CONTAINER [--create] [--versions] [--defaults JSON]",

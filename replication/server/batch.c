@@ -17,7 +17,11 @@ enum { AGE_KEY_BYTES = 9, KEPT_HEAD_BYTES = 17 };
 bool
 batch_check(struct batch *batch, struct resp_out out)
 {
-    batch->writes = false;
+    batch->writes = batch->is_sql && batch_sql_writes(batch->arguments[0]);
+    if (batch->is_sql && batch->count % 2 == 0)
+        resp_error(out, "ERR each parameter needs a type and a value");
+    if (batch->is_sql)
+        return batch->count % 2 == 1;
     for (size_t n = 0; n < batch->count;) {
         struct ftk_span name = batch->arguments[n++];
         const struct batch_operation *operation = batch_operation_find(name);
@@ -191,6 +195,8 @@ operations_run(const struct batch *batch, struct batch_step *step)
 {
     size_t count = 0;
 
+    if (batch->is_sql)
+        return batch__sql_run(batch, step);
     for (size_t n = 0; n < batch->count; count++)
         n += 1 + batch_operation_find(batch->arguments[n])->arity;
     resp_array(step->out, count);
@@ -311,7 +317,7 @@ out:
 struct batch *
 batch_run_together(struct batch *first, kiln_db *db)
 {
-    struct batch_step step = {.writer = true};
+    struct batch_step step = {.db = db, .writer = true};
     struct batch *rest = NULL;
     bool deposed;
     ftk_status rc;
@@ -343,7 +349,7 @@ out:
 void
 batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
 {
-    struct batch_step step = {.out = out};
+    struct batch_step step = {.db = db, .out = out};
     ftk_status rc;
 
     if (batch->writes) {

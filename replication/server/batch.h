@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/server/batch.h -- a batch: operations on the records of one database that run as one
- * transaction.  The operations are listed in docs/commands.md.  Only kiln.h is used, so a batch
- * runs on any thread and on any database.
+ * transaction.  The operations are listed in docs/commands.md.  Only the public API is used, so a
+ * batch runs on any thread and on any database.
  */
 #ifndef REPLICATION_BATCH_H
 #define REPLICATION_BATCH_H
@@ -23,6 +23,7 @@ struct batch {
     size_t count;
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;
+    bool is_sql;    /* the arguments are those of KILN.SQL instead */
     bool writes;    /* set by batch_check */
     uint64_t after; /* likewise: the highest token of an AFTER */
 
@@ -34,6 +35,8 @@ struct batch {
 
 /* Check names and argument counts.  Returns false after writing the error reply. */
 bool batch_check(struct batch *batch, struct resp_out out);
+/* Does the text of a KILN.SQL need a write transaction? */
+bool batch_sql_writes(struct ftk_span text);
 /* Run a checked batch, and write its one reply to an empty buffer.  It waits for the commit. */
 void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
 /*
@@ -51,6 +54,7 @@ ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span
 /* ---- for the operations ---- */
 
 struct batch_step {
+    kiln_db *db;
     kiln_txn *txn;
     const struct ftk_span *arguments; /* of the operation, without its name */
     kiln_container container;         /* with BATCH_CONTAINER */

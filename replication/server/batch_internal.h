@@ -18,6 +18,8 @@ ftk_status batch__number(struct ftk_span text, const char *what, int64_t max, ui
 ftk_status batch__field(struct batch_step *step, struct ftk_span text, kiln_field *field_out);
 ftk_status batch__index(struct batch_step *step, kiln_index *index_out); /* the first argument */
 
+ftk_status batch__sql_run(const struct batch *batch, struct batch_step *step);
+
 ftk_status batch__too_big(void);
 /* These return `status`.  After an error the caller discards the whole reply. */
 ftk_status batch__number_reply(struct batch_step *step, ftk_status status, const uint64_t *number);

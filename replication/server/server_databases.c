@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * replication/server/server_databases.c -- KILN.DB and KILN.TXN: named databases.
+ * replication/server/server_databases.c -- KILN.DB, KILN.TXN and KILN.SQL: named databases.
  *
  * A batch is a call that runs alone in its session.  A linearizable read first passes the node's
  * read barrier.  Then a thread of the host runs the transaction and writes the reply.
@@ -250,7 +250,7 @@ server__db_list(struct command *command)
     server__elements(command, &elements);
 }
 
-/* ---- KILN.TXN ---- */
+/* ---- KILN.TXN and KILN.SQL ---- */
 
 static struct resp_out
 reply_of(struct call *call)
@@ -309,7 +309,7 @@ command_rebuild(const struct call *call, const struct batch *batch, struct ftk_b
         resp_bulk(out, batch->client.bytes, batch->client.size);
         resp_text(out, sequence);
     }
-    resp_text(out, "KILN.TXN");
+    resp_text(out, batch->is_sql ? "KILN.SQL" : "KILN.TXN");
     resp_text(out, entry.name);
     for (size_t n = 0; n < batch->count; n++)
         resp_bulk(out, batch->arguments[n].bytes, batch->arguments[n].size);
@@ -490,6 +490,14 @@ span_copy(struct ftk_buffer *buffer, struct ftk_span span)
     return copy;
 }
 
+static bool
+is_sql(const struct command *command)
+{
+    struct ftk_span name = command->arguments[0].bytes;
+
+    return name.size == 8 && strncasecmp((const char *)name.bytes, "KILN.SQL", 8) == 0;
+}
+
 /* Copy the batch, which must outlive the session's input.  NULL: out of memory. */
 static struct hosted *
 hosted_build(const struct command *command, struct ftk_buffer *bytes)
@@ -507,6 +515,7 @@ hosted_build(const struct command *command, struct ftk_buffer *bytes)
     *hosted = (struct hosted){.job = {.run = hosted_run, .done = hosted_done}};
     hosted->batch = (struct batch){.arguments = hosted->arguments,
                                    .count = count,
+                                   .is_sql = is_sql(command),
                                    .client = span_copy(bytes, command->head.client),
                                    .sequence = command->head.sequence};
     for (size_t n = 0; n < count; n++)
@@ -563,7 +572,9 @@ server__batch_is_elsewhere(const struct command *command, uint32_t *group_out, b
     node_group_status(server->options.node, entry.id, &status);
     *group_out = entry.id;
     *reads_out = !status.writable;
-    for (size_t n = 2; *reads_out && n < command->count;) {
+    if (*reads_out && is_sql(command))
+        *reads_out = !batch_sql_writes(command->arguments[2].bytes);
+    for (size_t n = 2; *reads_out && !is_sql(command) && n < command->count;) {
         const struct batch_operation *operation = batch_operation_find(command->arguments[n].bytes);
 
         *reads_out = operation != NULL && (operation->flags & BATCH_WRITES) == 0;

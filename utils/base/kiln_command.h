@@ -80,6 +80,7 @@ struct utils_service {
     ftk_status (*commit)(struct utils_service *service, uint64_t count);
 };
 
+struct kiln_sql;
 struct utils_link;
 
 /* What a shell keeps between its commands. */
@@ -93,6 +94,8 @@ struct utils_shell {
     uint32_t savepoints; /* those that the user has set */
     uint64_t line;       /* of a script, from 1; 0 at a terminal */
     bool ended;
+    bool continues;                /* a SQL statement awaits its next line */
+    struct kiln_sql *sql;          /* kept between commands, if it `owns` */
     struct utils_link *link;       /* to the database, if DIR is an address */
     struct utils_service *service; /* in kilnd */
 };
@@ -259,6 +262,7 @@ int utils_index_status(const struct utils_call *call);
 int utils_index_wait(const struct utils_call *call);
 int utils_alter(const struct utils_call *call); /* rename, suspend, resume */
 int utils_drop(const struct utils_call *call);
+int utils_sql(const struct utils_call *call);
 int utils_compact(const struct utils_call *call);
 int utils_settle(const struct utils_call *call);
 int utils_backup(const struct utils_call *call);

@@ -54,6 +54,7 @@ UTILS_OPTION(NO_HEADER, "no-header", NULL, "the first row is data; the fields ar
 UTILS_OPTION(NULL, "null", "WORDS", "values that mean null, such as NA,NULL")
 UTILS_OPTION(PAGE_SIZE, "page-size", "SIZE",
              "page size of the new database, 4K to 64K (as the source)")
+UTILS_OPTION(PARAMETERS, "parameters", "JSON", "values of SQL parameters, as an array or an object")
 UTILS_OPTION(PASSWORD_FILE, "password-file", "FILE",
              "file whose first line is the cluster's password")
 UTILS_OPTION(PREFIX, "prefix", "KEY", "only keys that begin with these bytes")

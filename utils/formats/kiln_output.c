@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ftk/text_decode.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
@@ -568,6 +569,77 @@ json_listed_write(struct utils_output *output, kiln_txn *txn, const kiln_record 
     }
     rc =
         utils_record_line(out, txn, output->part, column_named(output, UTILS_KEY_ID) != 0 ? id : 0);
+out:
+    return rc;
+}
+
+/* ---- rows that are not records --------------------------------------------------------------- */
+
+void
+utils_output_forget(struct utils_output *output)
+{
+    output->listed = true;
+    ftk_buffer_clear(&output->columns);
+    ftk_buffer_clear(&output->grid.widths);
+}
+
+/* The members of a JSON object must differ, so a repeated name gets its column's number. */
+ftk_status
+utils_output_name(struct utils_output *output, const char *name)
+{
+    int size = (int)ftk_utf8_prefix(name, strnlen(name, KILN_NAME_MAX));
+    struct column column = {.type = 0};
+
+    snprintf(column.key, sizeof(column.key), "%.*s", size, name);
+    size = (int)ftk_utf8_prefix(name, strnlen(name, KILN_NAME_MAX / 2));
+    for (uint32_t number = (uint32_t)column_count(output) + 1;
+         output->form == UTILS_FORM_JSON && column_named(output, column.key) != 0; number++)
+        snprintf(column.key, sizeof(column.key), "%.*s:%" PRIu32, size, name, number);
+    ftk_buffer_add(&output->columns, &column, sizeof(column));
+    return ftk_buffer_status(&output->columns);
+}
+
+static ftk_status
+json_row_write(const struct utils_output *output, const kiln_item *items, struct ftk_buffer *out)
+{
+    for (size_t i = 0; i < column_count(output); i++) {
+        const char *key = column_at(output, i + 1)->key;
+
+        ftk_buffer_u8(out, i == 0 ? '{' : ',');
+        utils_value_json(out, &(kiln_item){.type = KILN_TEXT, .data = {key, strlen(key)}});
+        ftk_buffer_u8(out, ':');
+        if (items[i].type == KILN_GROUP)
+            ftk_buffer_add(out, items[i].data.data, items[i].data.size);
+        else
+            utils_value_json(out, &items[i]);
+    }
+    ftk_buffer_add(out, "}\n", 2);
+    return ftk_buffer_status(out);
+}
+
+ftk_status
+utils_output_row(struct utils_output *output, const kiln_item *items, struct ftk_buffer *out)
+{
+    ftk_status rc;
+
+    if (output->form == UTILS_FORM_JSON)
+        return json_row_write(output, items, out);
+    FTK_TRY(row_begin(output));
+    for (size_t i = 0; i < column_count(output); i++) {
+        struct cell *cell;
+
+        if (items[i].type == 0)
+            continue;
+        column_at(output, i + 1)->type = items[i].type;
+        cell = cell_begin(output, i + 1, items[i].type == KILN_TEXT);
+        if (items[i].type == KILN_GROUP)
+            ftk_buffer_add(&output->text, items[i].data.data, items[i].data.size);
+        else
+            utils_value_write(&output->text, &items[i]);
+        cell_end(output, cell);
+    }
+    FTK_TRY(ftk_buffer_status(&output->text));
+    rc = output->form == UTILS_FORM_CSV ? csv_row_write(output, out) : table_row_add(output, out);
 out:
     return rc;
 }

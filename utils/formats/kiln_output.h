@@ -65,4 +65,14 @@ ftk_status utils_output_record(struct utils_output *output, kiln_txn *txn,
                                const kiln_record *record, uint64_t id, struct ftk_buffer *out);
 ftk_status utils_output_end(struct utils_output *output, struct ftk_buffer *out);
 
+/*
+ * For rows that are not records.  Forget the columns, name the new ones, and pass the rows between
+ * utils_output_begin and utils_output_end.  A row has one item for each column.  Type 0 is null,
+ * and the data of a KILN_GROUP is valid JSON.
+ */
+void utils_output_forget(struct utils_output *output);
+ftk_status utils_output_name(struct utils_output *output, const char *name);
+ftk_status utils_output_row(struct utils_output *output, const kiln_item *items,
+                            struct ftk_buffer *out);
+
 #endif

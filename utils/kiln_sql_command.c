@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/kiln_sql_command.c -- kiln sql.
+ *
+ * Like any command, it is one transaction, or one savepoint of the shell's transaction.  BEGIN,
+ * COMMIT and ROLLBACK in its text therefore act on a savepoint.  In kilnd the SQL is untrusted.
+ */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ftk/text_decode.h"
+#include "kiln_sql.h"
+#include "utils/base/kiln_address.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_link.h"
+#include "utils/formats/kiln_output.h"
+
+enum {
+    FLUSH_BYTES = 64 << 10,
+    SCRIPT_BYTES_MAX = 1 << 30,
+    SERVED_TIME_MS = 5 * 60 * 1000,
+    SERVED_MEMORY_BYTES = 64 << 20,
+};
+#define BLOCK "kiln_begin" /* the savepoint that stands for BEGIN */
+
+struct script {
+    const struct utils_call *call;
+    const char *text;
+    json_t *parameters; /* an array, an object, or NULL: the arguments are the values */
+    size_t taken;       /* positional values */
+    kiln_sql *sql;
+    bool in_block;
+    struct utils_output output;
+    struct ftk_buffer values, out;
+};
+
+static ftk_status
+sql_status(const struct script *script, kiln_status status)
+{
+    return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(script->sql));
+}
+
+/* ---- parameters ---- */
+
+static size_t
+positional_count(const struct script *script)
+{
+    int count = script->call->argument_count;
+
+    if (script->parameters != NULL)
+        return json_array_size(script->parameters);
+    return count > 2 ? (size_t)count - 2 : 0;
+}
+
+static kiln_datum
+datum_of_json(const json_t *value)
+{
+    if (json_is_string(value))
+        return (kiln_datum){KILN_TEXT, (uint32_t)json_string_length(value),
+                            .data = json_string_value(value)};
+    if (json_is_real(value))
+        return (kiln_datum){KILN_DOUBLE, .real = json_real_value(value)};
+    if (json_is_null(value))
+        return (kiln_datum){0};
+    return (kiln_datum){KILN_INT, .integer = json_is_true(value) + json_integer_value(value)};
+}
+
+static ftk_status
+parameter_take(struct script *script, const char *name, kiln_datum *datum_out)
+{
+    const json_t *value;
+
+    if (json_is_object(script->parameters)) {
+        value = name != NULL ? json_object_get(script->parameters, name + 1) : NULL;
+        if (value == NULL)
+            return FTK_FAIL(FTK_INVALID, "--parameters has no value for %s", name ? name : "?");
+    } else if (script->taken == positional_count(script)) {
+        return FTK_FAIL(FTK_INVALID, "parameter %zu has no value", script->taken + 1);
+    } else if (script->parameters != NULL) {
+        value = json_array_get(script->parameters, script->taken++);
+    } else {
+        const char *text = script->call->arguments[2 + script->taken++];
+
+        *datum_out = (kiln_datum){KILN_TEXT, (uint32_t)strlen(text), .data = text};
+        return FTK_OK;
+    }
+    if (json_is_array(value) || json_is_object(value))
+        return FTK_FAIL(FTK_INVALID, "a parameter must be a string, a number, a boolean or null");
+    *datum_out = datum_of_json(value);
+    return FTK_OK;
+}
+
+static ftk_status
+parameters_bind(struct script *script, kiln_sql_statement *statement)
+{
+    uint32_t count = kiln_sql_parameter_count(statement);
+    ftk_status rc;
+
+    ftk_buffer_clear(&script->values);
+    for (uint32_t i = 0; i < count; i++) {
+        kiln_datum datum;
+
+        FTK_TRY(parameter_take(script, kiln_sql_parameter_name(statement, i), &datum));
+        ftk_buffer_add(&script->values, &datum, sizeof(datum));
+    }
+    FTK_TRY(ftk_buffer_status(&script->values));
+    rc = sql_status(script, kiln_sql_start(statement, (void *)script->values.bytes, count));
+out:
+    return rc;
+}
+
+/* ---- rows ---- */
+
+static bool
+is_json(const kiln_datum *datum)
+{
+    json_t *value = json_loadb(datum->data, datum->size, JSON_ALLOW_NUL, NULL);
+
+    json_decref(value);
+    return value != NULL && memchr(datum->data, '\n', datum->size) == NULL;
+}
+
+/* The declared type is only a hint: a UNION reports that of one of its arms. */
+static kiln_item
+item_of(const kiln_datum *datum, const char *declared)
+{
+    kiln_item item = {.type = (kiln_type)datum->type};
+
+    if (datum->type == KILN_DOUBLE)
+        item.real = datum->real;
+    else if (datum->type == KILN_INT)
+        item.integer = datum->integer;
+    else if (datum->type != 0)
+        item.data = (kiln_slice){datum->data, datum->size};
+    if (item.type == KILN_TEXT && ftk_utf8_prefix(datum->data, datum->size) != datum->size)
+        item.type = KILN_BYTES;
+    if (declared == NULL)
+        return item;
+    if (item.type == KILN_INT && (uint64_t)item.integer <= 1 && strcasestr(declared, "BOOL"))
+        item.type = KILN_BOOL;
+    if (item.type == KILN_TEXT && (strcasestr(declared, "JSON") || strcasestr(declared, "ARRAY")) &&
+        is_json(datum))
+        item.type = KILN_GROUP;
+    return item;
+}
+
+static ftk_status
+out_flush(struct script *script)
+{
+    ftk_status rc = ftk_buffer_status(&script->out);
+
+    if (rc == FTK_OK && script->out.size > 0 &&
+        fwrite(script->out.bytes, 1, script->out.size, stdout) != script->out.size)
+        rc = FTK_FAIL(FTK_IO, "standard output: %s", strerror(errno));
+    ftk_buffer_clear(&script->out);
+    return rc;
+}
+
+static ftk_status
+row_print(struct script *script, const kiln_sql_statement *statement, const kiln_datum *row)
+{
+    ftk_status rc;
+
+    ftk_buffer_clear(&script->values);
+    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++) {
+        kiln_item item = item_of(&row[i], kiln_sql_column_type(statement, i));
+
+        ftk_buffer_add(&script->values, &item, sizeof(item));
+    }
+    FTK_TRY(ftk_buffer_status(&script->values));
+    FTK_TRY(utils_output_row(&script->output, (void *)script->values.bytes, &script->out));
+    if (script->out.size >= FLUSH_BYTES)
+        rc = out_flush(script);
+out:
+    return rc;
+}
+
+static ftk_status
+rows_print(struct script *script, kiln_sql_statement *statement)
+{
+    const kiln_datum *row;
+    kiln_status status = kiln_sql_step(statement, &row);
+    ftk_status rc = FTK_OK;
+
+    utils_output_forget(&script->output);
+    if (status != KILN_OK && status != KILN_NOTFOUND)
+        return sql_status(script, status);
+    if (kiln_sql_column_count(statement) == 0)
+        return FTK_OK;
+    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+        FTK_TRY(utils_output_name(&script->output, kiln_sql_column_name(statement, i)));
+    FTK_TRY(utils_output_begin(&script->output, &script->out));
+    for (; status == KILN_OK; status = kiln_sql_step(statement, &row))
+        FTK_TRY(row_print(script, statement, row));
+    if (status != KILN_NOTFOUND)
+        FTK_TRY(sql_status(script, status));
+    FTK_TRY(utils_output_end(&script->output, &script->out));
+    rc = out_flush(script);
+out:
+    return rc;
+}
+
+/* ---- statements ---- */
+
+static ftk_status
+block_run(struct script *script, kiln_sql_kind kind)
+{
+    const char *text = kind == KILN_SQL_BEGIN    ? "SAVEPOINT " BLOCK
+                       : kind == KILN_SQL_COMMIT ? "RELEASE " BLOCK
+                                                 : "ROLLBACK TO " BLOCK "; RELEASE " BLOCK;
+
+    if (script->in_block == (kind == KILN_SQL_BEGIN))
+        return FTK_FAIL(FTK_STATE, "%s",
+                        script->in_block ? "BEGIN cannot be nested; use SAVEPOINT"
+                                         : "there is no BEGIN before this statement");
+    script->in_block = !script->in_block;
+    return sql_status(script, kiln_sql_exec(script->sql, text));
+}
+
+static ftk_status
+statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_t size)
+{
+    kiln_sql_statement *statement = NULL;
+    ftk_status rc;
+
+    if (kind == KILN_SQL_EMPTY)
+        return FTK_OK;
+    if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
+        return block_run(script, kind);
+    FTK_TRY(utils_interrupt_status());
+    FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
+    FTK_TRY(parameters_bind(script, statement));
+    rc = rows_print(script, statement);
+out:
+    kiln_sql_finalize(statement);
+    return rc;
+}
+
+static int
+statements_run(struct script *script)
+{
+    const char *text = script->text;
+
+    for (size_t number = 1, used; *text != 0; number++, text += used) {
+        kiln_sql_kind kind = kiln_sql_classify(text, &used);
+        ftk_status rc = statement_run(script, kind, text, used);
+        char what[40];
+
+        if (rc == FTK_OK)
+            continue;
+        snprintf(what, sizeof(what), "statement %zu", number);
+        return utils_fail(script->call, rc, what);
+    }
+    if (script->in_block)
+        return utils_complain(script->call, "BEGIN has no COMMIT; nothing was changed");
+    if (script->taken < positional_count(script))
+        return utils_complain(script->call, "there are %zu parameters, but %zu values",
+                              script->taken, positional_count(script));
+    utils_output_warn(script->call, &script->output);
+    if (fflush(stdout) != 0)
+        return utils_complain(script->call, "standard output: %s", strerror(errno));
+    return UTILS_OK;
+}
+
+static int
+interrupted(void *context, uint64_t done, uint64_t total)
+{
+    (void)context, (void)done, (void)total;
+    return utils_interrupted();
+}
+
+/* A shell that owns its database keeps one SQL session, and with it the temporary tables. */
+static int
+session_run(struct script *script, const struct utils_session *session)
+{
+    const struct utils_call *call = script->call;
+    bool kept = call->shell != NULL && call->shell->owns && !utils_is_served(call);
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    kiln_status status;
+    int result;
+
+    options.progress = interrupted;
+    if (utils_is_served(call)) {
+        options.flags = KILN_SQL_UNTRUSTED;
+        options.time_ms_max = SERVED_TIME_MS;
+        options.memory_bytes_max = SERVED_MEMORY_BYTES;
+    }
+    script->sql = kept ? call->shell->sql : NULL;
+    status = script->sql != NULL ? KILN_OK : kiln_sql_open(session->db, &options, &script->sql);
+    if (status == KILN_OK)
+        status = kiln_sql_use(script->sql, session->txn);
+    result = status == KILN_OK ? statements_run(script)
+                               : utils_fail(call, sql_status(script, status), call->arguments[0]);
+    status = script->sql != NULL ? kiln_sql_use(script->sql, NULL) : KILN_OK;
+    if (status != KILN_OK && result == UTILS_OK)
+        result = utils_fail(call, sql_status(script, status), call->arguments[0]);
+    if (kept)
+        call->shell->sql = status == KILN_OK ? script->sql : NULL;
+    if (!kept || status != KILN_OK)
+        kiln_sql_close(script->sql);
+    return result;
+}
+
+static int
+local_run(struct script *script, bool writes)
+{
+    struct utils_session session;
+    int result = utils_begin_database(script->call, writes ? KILN_WRITE : KILN_READ, &session);
+
+    return result != UTILS_OK ? result
+                              : utils_end(script->call, &session, session_run(script, &session));
+}
+
+/* The text travels as an argument, also if it came from standard input. */
+static int
+remote_run(const struct script *script, bool writes)
+{
+    struct utils_call call = *script->call;
+    char *arguments[] = {call.arguments[0], (char *)(uintptr_t)script->text};
+
+    if (call.argument_count == 1) {
+        call.arguments = arguments;
+        call.argument_count = 2;
+    }
+    if (!writes)
+        call.values[UTILS_READ_ONLY] = "";
+    return utils_link_run(&call);
+}
+
+static int
+input_read(const struct utils_call *call, struct ftk_buffer *text)
+{
+    uint8_t *to;
+
+    while (text->size <= SCRIPT_BYTES_MAX && (to = ftk_buffer_reserve(text, FLUSH_BYTES)) != NULL) {
+        size_t size = fread(to, 1, FLUSH_BYTES, stdin);
+
+        if (memchr(to, 0, size) != NULL)
+            return utils_complain(call, "standard input contains a zero byte; SQL must be UTF-8");
+        text->size += size;
+        if (size < FLUSH_BYTES)
+            break;
+    }
+    if (ferror(stdin))
+        return utils_complain(call, "standard input: %s", strerror(errno));
+    if (text->size > SCRIPT_BYTES_MAX)
+        return utils_complain(call, "standard input exceeds the limit of 1 GiB");
+    ftk_buffer_u8(text, 0);
+    return text->failed ? utils_complain(call, "out of memory for the SQL") : UTILS_OK;
+}
+
+static int
+options_take(struct script *script)
+{
+    const struct utils_call *call = script->call;
+    json_error_t error;
+
+    if (!utils_output_options(call, &script->output))
+        return UTILS_USAGE;
+    if (!utils_given(call, UTILS_PARAMETERS))
+        return UTILS_OK;
+    if (call->argument_count > 2)
+        return utils_usage_fault(call, "specify either VALUE or --parameters");
+    script->parameters = json_loads(call->values[UTILS_PARAMETERS], JSON_ALLOW_NUL, &error);
+    if (script->parameters != NULL)
+        return UTILS_OK;
+    utils_complain(call, "--parameters must be a JSON array or object: %s", error.text);
+    return UTILS_USAGE;
+}
+
+int
+utils_sql(const struct utils_call *call)
+{
+    struct script script = {.call = call};
+    struct ftk_buffer input = {0};
+    bool remote =
+        call->shell != NULL ? call->shell->link != NULL : utils_is_url(call->arguments[0]);
+    int result = options_take(&script);
+
+    if (result == UTILS_OK && call->argument_count == 1)
+        result = utils_is_served(call) ? utils_usage_fault(call, "TEXT is missing")
+                                       : input_read(call, &input);
+    if (result == UTILS_OK) {
+        script.text = call->argument_count > 1 ? call->arguments[1] : (const char *)input.bytes;
+        bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE);
+
+        if (writes && utils_given(call, UTILS_READ_ONLY))
+            result = utils_complain(call, "the SQL would write, but access is read-only");
+        else
+            result = remote ? remote_run(&script, writes) : local_run(&script, writes);
+    }
+    json_decref(script.parameters);
+    utils_output_release(&script.output);
+    ftk_buffer_release(&script.values);
+    ftk_buffer_release(&script.out);
+    ftk_buffer_release(&input);
+    return result;
+}
