@@ -405,7 +405,7 @@ native_run(const char *statement_text, bool ordered)
         strchr("IU", statement_text[0]) != NULL || strncmp(statement_text, "DEL", 3) == 0;
     struct outcome outcome = {0};
     sqlite3_stmt *prepared;
-    kiln_datum row[16];
+    kiln_datum row[16] = {{0}};
     int code = sqlite3_prepare_v2(native, statement_text, -1, &prepared, NULL);
 
     if (changes)
