@@ -48,7 +48,8 @@ $(BUILD)/lib/libkiln-sql.so: $(SQL_SHARED)
 
 $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-rpath,'$$ORIGIN' -o $@ \
+	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-soname,$(@F) -o $@ \
+	    -Wl,-rpath,'$$ORIGIN' \
 	    $(SQL_EXTENSION_OBJ) $(LDFLAGS_ALL) -L$(@D) -lkiln
 
 .PHONY: install-sql uninstall-sql
