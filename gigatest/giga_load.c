@@ -17,6 +17,8 @@
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_stop.h"
 
+enum { GROUP = 20 }; /* objects that are generated together */
+
 enum outcome { MORE, COMPLETE, FAILED };
 
 struct worker {
@@ -86,12 +88,19 @@ load_transaction(struct worker *worker, kiln_txn *txn, uint64_t *done_out)
     end = model->plan.count - position;
     end = position + (end < run->options->txn ? end : run->options->txn);
     *done_out = end - position;
-    for (; position < end; position++) {
-        struct giga_state state;
-        uint64_t id = giga_model_load(model, position, &state);
+    while (position < end) { /* in groups, so that the cache misses of the names overlap */
+        struct giga_state states[GROUP];
+        uint64_t ids[GROUP];
+        uint32_t count = 0;
 
-        if (!record_add(worker, txn, id, &state, chosen_by_database))
-            return FAILED;
+        for (; count < GROUP && position < end; count++) {
+            ids[count] = giga_model_load(model, position++, &states[count]);
+            __builtin_prefetch(&run->names->given[states[count].given]);
+            __builtin_prefetch(&run->names->family[states[count].family]);
+        }
+        for (uint32_t i = 0; i < count; i++)
+            if (!record_add(worker, txn, ids[i], &states[i], chosen_by_database))
+                return FAILED;
     }
     return MORE;
 }

@@ -254,6 +254,10 @@ struct node_new {
     uint32_t pos; /* in front of this entry of the leaf: node_places */
     struct node_value value;
 };
+/* Append entries that ascend strictly from the leaf's last one, and whose values are not large.
+ * Returns how many have its prefix and fit. */
+uint32_t node_append_many(struct node node, const struct node_new *puts, uint32_t count,
+                          uint8_t *scratch);
 /* The entries of a leaf with new ones, in ascending order, between them. */
 struct node_woven {
     struct node node;

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "engine/tree/tree.h"
+#include "ftk/bytes_short.h"
 
 static uint64_t
 head_at(kiln_slice key, size_t skip)
@@ -163,15 +164,22 @@ is_in_order(const kiln_slice *keys, const struct batch_item *a, const struct bat
     return order < 0 || (order == 0 && a->index < b->index);
 }
 
-void
+bool
 batch_sort(const kiln_slice *keys, size_t count, struct batch_item *items,
            struct batch_item *scratch)
 {
+    size_t ascending = 1;
+
     FTK_ASSERT(count <= UINT32_MAX);
     for (size_t i = 0; i < count; i++)
-        items[i] = (struct batch_item){.index = (uint32_t)i};
-    if (count > 1)
-        sort_from(keys, count, items, scratch, common_prefix(keys, count));
+        items[i] = (struct batch_item){.head = i, .index = (uint32_t)i};
+    while (ascending < count && ftk_short_below(keys[ascending - 1].data, keys[ascending - 1].size,
+                                                keys[ascending].data, keys[ascending].size))
+        ascending++;
+    if (ascending >= count)
+        return true;
+    sort_from(keys, count, items, scratch, common_prefix(keys, count));
     for (size_t i = 1; i < count; i++)
         FTK_DEBUG_ASSERT(is_in_order(keys, &items[i - 1], &items[i]));
+    return false;
 }

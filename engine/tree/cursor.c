@@ -879,6 +879,8 @@ cursor_open_tree(kiln_txn *txn, struct tree *tree, uint32_t flags, kiln_cursor *
         rc = ftk_alloc(sizeof(*cursor), (void **)&cursor);
     if (rc != FTK_OK)
         return rc;
+    if (tree_is_index(tree))
+        layers_note_scan(txn, tree);
     memset(cursor, 0, offsetof(kiln_cursor, key));
     cursor->has_low = cursor->has_high = false;
     cursor->low_size = cursor->high_size = 0;

@@ -223,6 +223,16 @@ layers_note_write(kiln_txn *txn, struct tree *tree, struct tree_walk *walk, uint
         layers_tick(txn, tree);
 }
 
+/* Record that a cursor reads the collection. */
+static inline void
+layers_note_scan(const kiln_txn *txn, const struct tree *tree)
+{
+    _Atomic bool *scanned = &txn->db->merger.scanned[tree->id % MERGER_SLOTS];
+
+    if (!atomic_load_explicit(scanned, memory_order_relaxed))
+        atomic_store_explicit(scanned, true, memory_order_relaxed);
+}
+
 /* Make the front writable, and seal it first if it is full.  `keys` are about to be written. */
 ftk_status layers_front_ready(kiln_txn *txn, struct tree *tree, const kiln_slice *keys,
                               size_t count);

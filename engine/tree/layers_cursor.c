@@ -19,12 +19,10 @@ static ftk_status
 scan_ready(kiln_cursor *cursor)
 {
     const struct layers *layers = cursor->tree->layers;
-    _Atomic bool *scanned = &cursor->txn->db->merger.scanned[cursor->tree->id % MERGER_SLOTS];
 
     if (cursor->scan != NULL && cursor->scan->shape == layers->shape)
         return FTK_OK;
-    if (!atomic_load_explicit(scanned, memory_order_relaxed))
-        atomic_store_explicit(scanned, true, memory_order_relaxed);
+    layers_note_scan(cursor->txn, cursor->tree);
     layers_scan_close(cursor->scan);
     cursor->scan = NULL;
     return layers_scan_open(cursor->txn, layers, 0, layers->count, cursor->flags, &cursor->scan);

@@ -17,6 +17,11 @@ enum {
     AMPLIFICATION_MIN =
         4,               /* layers start when the leaves rewritten exceed so many times the puts */
     BASE_CACHE_PART = 8, /* a smaller collection gets no layers */
+    /* An index gets a sorted batch from each commit.  In a front of a few leaves, these keys share
+     * their searches and their page changes. */
+    INDEX_FRONT_BYTES = 64 << 10,
+    INDEX_BASE_BYTES = 16 << 20, /* an index of this size may get layers in any cache */
+    INDEX_RESHAPED_PART = 8,
     FAN_IN = 16,
     FAN_IN_SCANNED = 4, /* while cursors read the collection: a seek reads every layer */
     TIERS = 16,
@@ -54,12 +59,15 @@ front_bytes_default(void)
 
 /* In a test fronts grow with the collection, so that large ones do not take quadratic time. */
 static uint64_t
-front_bytes(const kiln_txn *txn, const struct layers *layers)
+front_bytes(const kiln_txn *txn, const struct tree *tree)
 {
+    const struct layers *layers = tree->layers;
     uint64_t bytes = 0;
 
     if (!is_tested(txn))
-        return front_bytes_default();
+        return tree_is_index(tree) && front_bytes_default() > INDEX_FRONT_BYTES
+                   ? INDEX_FRONT_BYTES
+                   : front_bytes_default();
     for (uint32_t i = 0; i < layers->count; i++)
         bytes += layers->items[i].bytes;
     return (UINT64_C(32) << txn->db->merger.test_seed % 8) + bytes / 32;
@@ -242,7 +250,7 @@ tiers_plan(kiln_txn *txn, struct tree *tree)
     for (uint32_t tier = 0; tier < TIERS && rc == FTK_OK && tree->layers->count < LAYERS_MAX;) {
         uint32_t first, count;
 
-        tree->layers->front_bytes = front_bytes(txn, tree->layers);
+        tree->layers->front_bytes = front_bytes(txn, tree);
         count = tier_find(tree->layers, tier, fan_in, &first);
         if (count == 0)
             tier++;
@@ -400,7 +408,7 @@ layers_front_ready(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, siz
     FTK_TRY(layers_own(txn, tree));
     layers = tree->layers;
     if (FTK_UNLIKELY(layers->front_bytes == 0))
-        layers->front_bytes = front_bytes(txn, layers);
+        layers->front_bytes = front_bytes(txn, tree);
     if (FTK_LIKELY(layers_front(layers)->bytes < layers->front_bytes) ||
         layers->count >= SEALED_MAX || is_frozen(txn) ||
         keys_append(txn, layers_front(layers), keys, count))
@@ -466,9 +474,11 @@ layers_next_merge(const struct layers *layers, uint64_t avoid)
 
 /* Bytes that the writer merges for each byte that it writes.  It grows with the backlog. */
 static uint64_t
-pressure(const kiln_txn *txn, const struct layers *layers)
+pressure(const kiln_txn *txn, const struct tree *tree)
 {
-    const uint64_t front = front_bytes_default(), percent = entries_percent(layers);
+    const struct layers *layers = tree->layers;
+    const uint64_t front = is_tested(txn) ? front_bytes_default() : front_bytes(txn, tree),
+                   percent = entries_percent(layers);
     uint64_t factor = db_merges_in_background(txn->db) ? 0 : 3;
     uint32_t counts[TIERS] = {0};
 
@@ -487,7 +497,7 @@ static void
 merges_help(kiln_txn *txn, struct tree *tree, uint64_t put_bytes)
 {
     struct db_merger *merger = &txn->db->merger;
-    uint64_t owed = put_bytes * pressure(txn, tree->layers);
+    uint64_t owed = put_bytes * pressure(txn, tree);
 
     if (is_frozen(txn) || txn->writer.removes || space_is_full(txn->db->space))
         return;
@@ -562,26 +572,41 @@ is_amplified(const kiln_txn *txn, const struct tree *tree, const struct tree_wal
            is_rarely_read(txn, tree, walk);
 }
 
+/* No cursor has read the index since the last call, and its keys arrive between old ones.  Even in
+ * the cache that costs several times as much as layers do.  Ascending runs reshape no leaves. */
+static bool
+is_index_load(const kiln_txn *txn, const struct tree *tree, const struct tree_walk *walk)
+{
+    _Atomic bool *scanned = &txn->db->merger.scanned[tree->id % MERGER_SLOTS];
+
+    return tree_is_index(tree) && !atomic_exchange_explicit(scanned, false, memory_order_relaxed) &&
+           (uint64_t)walk->reshaped * txn->db->page_bytes > walk->put_bytes / INDEX_RESHAPED_PART &&
+           !txn->writer.read_back && !space_is_full(txn->db->space);
+}
+
 void
 layers_tick(kiln_txn *txn, struct tree *tree)
 {
     _Atomic uint64_t *ticks = &txn->db->merger.ticks[tree->id % MERGER_SLOTS];
     struct tree_walk *walk;
     uint64_t put_bytes;
-    bool starts;
+    bool starts, index_load;
 
     txn_window_hold(txn);
     walk = txn_walk(txn, tree);
-    starts = tree->layers == NULL && !txn->db->read_only &&
-             (is_tested(txn) ? test_draw(txn, 4) == 0 : is_amplified(txn, tree, walk));
+    index_load = tree->layers == NULL && is_index_load(txn, tree, walk);
+    starts =
+        tree->layers == NULL && !txn->db->read_only &&
+        (is_tested(txn) ? test_draw(txn, 4) == 0 : index_load || is_amplified(txn, tree, walk));
     put_bytes = walk->put_bytes;
-    walk->put_bytes = walk->puts = walk->read = walk->copied = 0;
+    walk->put_bytes = walk->puts = walk->read = walk->copied = walk->reshaped = 0;
     txn_window_let(txn);
     if (!is_tested(txn))
         txn->db->merger.tick_bytes = front_bytes_default() / FRONT_TICKS;
     if (starts) {
         const uint64_t bytes = tree_bytes(txn, tree);
-        if (is_tested(txn) || bytes >= cache_limit() / BASE_CACHE_PART)
+        if (is_tested(txn) || bytes >= cache_limit() / BASE_CACHE_PART ||
+            (index_load && bytes >= INDEX_BASE_BYTES))
             (void)layers_start(txn, tree, bytes); /* if it fails, the next tick tries again */
     } else if (tree->layers != NULL) {
         merges_help(txn, tree, put_bytes);

@@ -255,7 +255,7 @@ ftk_status
 layers_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count,
                    uint64_t *deleted_out)
 {
-    const bool is_index = tree->reserved && (tree->flags & CATALOG_KEYS_ONLY) != 0;
+    const bool is_index = tree_is_index(tree);
     const struct logged_batch batch = {.keys = keys, .count = count};
     uint64_t misses = txn->misses;
     size_t ahead = 0;

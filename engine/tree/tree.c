@@ -225,6 +225,7 @@ leaf_split_preferred(const struct tree *tree, struct tree_walk *walk, const stru
         if (walk->down)
             return pos > 0 ? pos : 1;
     }
+    walk->reshaped++;
     return node_split_short(source, node_split_point(source));
 }
 
@@ -391,6 +392,23 @@ tree_append(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
 
     txn_window_hold(txn);
     done = tree->append_leaf != 0 && append_here(txn, tree, key, key_size, value);
+    txn_window_let(txn);
+    return done;
+}
+
+uint32_t
+tree_append_many(kiln_txn *txn, struct tree *tree, const struct node_new *puts, uint32_t count)
+{
+    uint32_t done = 0;
+
+    txn_window_hold(txn);
+    if (tree->append_leaf != 0 && append_here(txn, tree, puts->key, puts->key_size, &puts->value)) {
+        done = node_append_many(tree_node(txn, tree->append_leaf), puts + 1, count - 1,
+                                txn->writer.page_scratch);
+        tree->keys += done;
+        txn->writer.appends += done;
+        done++;
+    }
     txn_window_let(txn);
     return done;
 }

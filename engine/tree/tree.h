@@ -112,6 +112,9 @@ ftk_status tree_delete(kiln_txn *txn, struct tree *tree, const void *key, size_t
 /* Put behind the last key of the tree, where the last put went: false when it is not so simple. */
 bool tree_append(kiln_txn *txn, struct tree *tree, const void *key, size_t key_size,
                  const struct node_value *value);
+/* The same for keys that ascend strictly.  Returns how many went into the last leaf. */
+uint32_t tree_append_many(kiln_txn *txn, struct tree *tree, const struct node_new *puts,
+                          uint32_t count);
 /* Put in the place of a large value, whose reference it was when the key was last looked for. */
 ftk_status tree_put_over_large(kiln_txn *txn, struct tree *tree, kiln_slice key,
                                const struct node_value *value, const uint8_t *ref);
@@ -247,8 +250,22 @@ struct batch_item {
     uint32_t index;
     uint32_t reserved;
 };
-void batch_sort(const kiln_slice *keys, size_t count, struct batch_item *items,
+/* Returns true if the keys already ascend strictly.  Each head is then the index. */
+bool batch_sort(const kiln_slice *keys, size_t count, struct batch_item *items,
                 struct batch_item *scratch);
+
+static inline bool
+tree_is_index(const struct tree *tree)
+{
+    return tree->reserved && (tree->flags & CATALOG_KEYS_ONLY) != 0;
+}
+
+/* Every batch visits most leaves of an index's front, so keeping them full would be wasted. */
+static inline bool
+tree_is_small_front(const struct tree *tree)
+{
+    return tree->part && tree->height <= 2 && (tree->flags & CATALOG_KEYS_ONLY) != 0;
+}
 
 /* ---- engine/tree/tree_ahead.c ---- */
 enum { TREE_AHEAD_MAX = 512 };

@@ -33,6 +33,7 @@ struct batch {
     struct tree_path path;
     bool path_valid; /* in the epoch the slot is in */
     struct tree_ahead *ahead;
+    bool ascends; /* strictly, as the keys were given */
     bool misses;  /* some pages were missing */
     size_t asked; /* what keys before this one will miss was asked for */
     void *pack;   /* memory of node_pack_memory; NULL: the keys are few */
@@ -51,7 +52,7 @@ batch_init(struct batch *batch, kiln_txn *txn, struct tree *tree, uint32_t flags
     batch->order = NULL;
     batch->count = batch->asked = batch->tried = 0;
     batch->pack = NULL;
-    batch->repacks = false;
+    batch->repacks = batch->ascends = false;
     batch->path.depth = 0;
     batch->path.exact = batch->path_valid = batch->misses = false;
     batch->ahead = NULL;
@@ -310,7 +311,7 @@ put_repacked(struct batch *batch, struct together *all)
     repack.puts = all->puts;
     repack.memory = batch->pack;
     repack.replace = batch->flags == KILN_PUT_REPLACE;
-    if (all->count == 0 || all->at[0] < batch->tried ||
+    if (all->count == 0 || all->at[0] < batch->tried || tree_is_small_front(batch->tree) ||
         !tree_repack_begin(batch->txn, batch->tree, &batch->path, &repack, all->count))
         return 0;
     do
@@ -489,6 +490,38 @@ put_single(struct batch *batch, size_t i, size_t *done)
     return rc;
 }
 
+/* Keys from i on, a leaf at a time.  They ascend strictly and follow the tree's last key. */
+static ftk_status
+append_ascending(struct batch *batch, size_t i, size_t *done)
+{
+    struct node_new puts[TREE_WEAVE_MAX];
+    uint32_t at = 0, end = 0; /* puts[at] is key i */
+    ftk_status rc = FTK_OK;
+
+    while (i < batch->count && rc == FTK_OK) {
+        const kiln_slice *keys = batch->keys + batch->order[i].index;
+        const kiln_slice *values = batch->values + batch->order[i].index;
+        uint32_t count;
+
+        if (at == end)
+            for (at = end = 0; end < TREE_WEAVE_MAX && i + end < batch->count; end++)
+                puts[end] = (struct node_new){
+                    .key = keys[end].data,
+                    .key_size = (uint32_t)keys[end].size,
+                    .value = {.data = values[end].data, .size = (uint32_t)values[end].size}};
+        count = tree_append_many(batch->txn, batch->tree, puts + at, end - at);
+        txn_log_puts(batch->txn, batch->tree->id, keys, values, count);
+        *done += count;
+        i += count;
+        at += count;
+        if (at < end) { /* it starts a leaf, or changes the prefix */
+            rc = put_single(batch, i++, done);
+            at++;
+        }
+    }
+    return rc;
+}
+
 /* The last put went to the end of the tree, and key i goes behind it. */
 static bool
 is_append(const struct batch *batch, size_t i)
@@ -509,7 +542,7 @@ is_append(const struct batch *batch, size_t i)
     return append;
 }
 
-/* The first key shows where the batch goes: behind the end (then one by one is fastest), or not. */
+/* The first key shows where the batch goes: behind the end (then no search is needed), or not. */
 static ftk_status
 put_chunk(struct batch *batch, size_t *done)
 {
@@ -529,6 +562,8 @@ put_chunk(struct batch *batch, size_t *done)
         return rc;
     if (!is_append(batch, i))
         return put_sorted(batch, i, done);
+    if (batch->ascends && batch->flags != KILN_PUT_UPDATE)
+        return append_ascending(batch, i, done);
     for (; i < batch->count && rc == FTK_OK; i++) {
         bytes_ahead(batch, i, i + 1);
         rc = put_single(batch, i, done);
@@ -669,7 +704,7 @@ chunks_put(kiln_txn *txn, struct tree *tree, const struct logged_batch *all, siz
     for (size_t at = 0; at < count; at += batch.count) {
         FTK_TRY(chunk_take(&batch, keys + at, values + at, count - at, max));
         batch.asked = 0;
-        batch_sort(batch.keys, batch.count, items, items + max);
+        batch.ascends = batch_sort(batch.keys, batch.count, items, items + max);
         FTK_TRY(txn->writer.logs ? put_chunk(&batch, done_out) : put_read(&batch, done_out));
     }
 out:

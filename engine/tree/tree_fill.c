@@ -118,7 +118,8 @@ tree_fill_behind(kiln_txn *txn, struct tree *tree, const struct tree_path *path,
     struct node left;
 
     FTK_ASSERT(!source->replace);
-    if (pos == 0 || (walk->leaf == page && pos < walk->pos + 1) || /* it goes down */
+    if (pos == 0 || tree_is_small_front(tree) ||
+        (walk->leaf == page && pos < walk->pos + 1) || /* it goes down */
         !tree_path_behind(txn, path, 1, walk->leaf == page ? walk->behind[0] : walk->leaf, &behind))
         return false;
     left = tree_node(txn, behind.page[behind.depth - 1]);
@@ -142,7 +143,7 @@ tree_fill_left(kiln_txn *txn, struct tree *tree, struct tree_path *path)
     struct node node;
     uint32_t leaf = path->depth - 1, count, moved;
 
-    if (!tree_path_behind(txn, path, 1, walk->leaf, &behind) ||
+    if (tree_is_small_front(tree) || !tree_path_behind(txn, path, 1, walk->leaf, &behind) ||
         !tree_path_behind(txn, path, 2, walk->behind[0], &before))
         return;
     node = tree_node(txn, before.page[leaf]);

@@ -356,6 +356,7 @@ tree_repack(kiln_txn *txn, struct tree *tree, struct tree_path *path,
         return 0;
     walk->leaf = plan.first > 0 ? page_ref_id(node_child(parent.page, plan.first - 1)) : 0;
     walk->down = false;
+    walk->reshaped += plan.leaves;
     next_prefetch(txn, parent, &plan, repack->leaves);
     tree_own_parents(txn, tree, path);
     walk_through(txn, tree, path, &plan);

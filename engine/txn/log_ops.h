@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "engine/page/page_format.h"
-#include "ftk/bytes.h"
+#include "ftk/bytes_short.h"
 #include "ftk/status.h"
 #include "kiln.h"
 
@@ -79,7 +79,7 @@ log_op_bytes(enum log_op op, size_t key_size, size_t value_size)
 }
 
 /* Inline: the parts are known where the operation is. */
-static inline uint8_t *
+FTK_INLINE uint8_t *
 log_op_encode(uint8_t *to, const struct log_operation *operation)
 {
     unsigned parts = log_op_parts(operation->op);
@@ -96,14 +96,10 @@ log_op_encode(uint8_t *to, const struct log_operation *operation)
         to = ftk_varint_put(to, operation->value_size);
     if (parts & LOG_PART_OFFSET)
         to = ftk_varint_put(to, operation->offset);
-    if (parts & LOG_PART_KEY) {
-        memcpy(to, operation->key, operation->key_size);
-        to += operation->key_size;
-    }
-    if ((parts & LOG_PART_VALUE) && operation->value_size > 0) {
-        memcpy(to, operation->value, (size_t)operation->value_size);
-        to += operation->value_size;
-    }
+    if (parts & LOG_PART_KEY)
+        to = ftk_short_copy(to, operation->key, operation->key_size);
+    if (parts & LOG_PART_VALUE)
+        to = ftk_short_copy(to, operation->value, (size_t)operation->value_size);
     return to;
 }
 

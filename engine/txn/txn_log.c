@@ -164,6 +164,32 @@ txn_log_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, con
 }
 
 void
+txn_log_puts(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_slice *values,
+             size_t count)
+{
+    struct txn_writer *writer = &txn->writer;
+    uint8_t *to;
+    const uint8_t *end;
+
+    writer->grows = writer->grows || (count > 0 && !writer->removes);
+    writer->op_count += count;
+    if (!writer->logs)
+        return;
+    to = writer->ops + writer->ops_size;
+    end = writer->ops + writer->ops_capacity;
+    for (size_t i = 0; i < count; i++) {
+        FTK_ASSERT(log_op_bytes(OP_PUT, keys[i].size, values[i].size) <= (size_t)(end - to));
+        to = log_op_encode(to, &(struct log_operation){.op = OP_PUT,
+                                                       .coll = coll,
+                                                       .key = keys[i].data,
+                                                       .key_size = keys[i].size,
+                                                       .value = values[i].data,
+                                                       .value_size = values[i].size});
+    }
+    writer->ops_size = (size_t)(to - writer->ops);
+}
+
+void
 txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size)
 {
     op_add(&txn->writer, &(struct log_operation){

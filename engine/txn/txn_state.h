@@ -443,6 +443,8 @@ enum { TXN_SAVEPOINTS_MAX = 1 << 19 };
 ftk_status txn_log_reserve(kiln_txn *txn, size_t bytes);
 void txn_log_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size, const void *value,
                  size_t value_size);
+void txn_log_puts(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_slice *values,
+                  size_t count);
 void txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size);
 void txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice high);
 void txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,

@@ -41,6 +41,7 @@ struct tree_walk {
     uint64_t put_bytes;
     uint32_t puts;
     uint32_t read, copied; /* leaves */
+    uint32_t reshaped;     /* leaves split or repacked because keys arrived between old ones */
 
     uint64_t missing; /* a leaf that had to be waited for, and that the writer is yet to come to */
     uint64_t marks;   /* the walk_bit of that leaf and of each mark, and perhaps more */

@@ -15,6 +15,7 @@
 #include "engine/records/codec/first_layouts.h"
 #include "engine/records/codec/record_utf8.h"
 #include "ftk/bytes.h"
+#include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
 enum { BODY_CAPACITY_FIRST = 256, ITEM_CAPACITY_FIRST = 16 };
@@ -195,8 +196,7 @@ append(struct kiln_record *record, kiln_field field, kiln_type type, const void 
     item->reserved = 0;
     item->offset = (uint32_t)(to - record->body);
     item->bytes = (uint32_t)data_bytes;
-    if (data_bytes > 0)
-        memcpy(to, data, data_bytes);
+    ftk_short_copy(to, data, data_bytes);
     record->body_bytes = item->offset + data_bytes;
     return FTK_OK;
 }

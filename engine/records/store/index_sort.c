@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "engine/records/store/index_keys.h"
-#include "ftk/bytes.h"
+#include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
 void
@@ -105,7 +105,7 @@ is_below(const struct index_batch *batch, const struct index_sort_entry *a,
     return keys_compare(batch, a->change, b->change) < 0;
 }
 
-enum { RUN = 8 };
+enum { RUN = 2 };
 
 static void
 insertion_sort(const struct index_batch *batch, struct index_sort_entry *entries, uint32_t count)
@@ -130,10 +130,15 @@ merge(const struct index_batch *batch, const struct index_sort_entry *from, uint
         memcpy(to, from, count * sizeof(*to));
         return;
     }
-    while (a < middle && b < count)
-        *to++ = is_above(batch, &from[a], &from[b]) ? from[b++] : from[a++];
-    memcpy(to, from + a, (middle - a) * sizeof(*to));
-    memcpy(to + (middle - a), from + b, (count - b) * sizeof(*to));
+    while (a < middle && b < count) { /* without a branch that random keys would mispredict */
+        const uint32_t above = is_above(batch, &from[a], &from[b]);
+
+        *to++ = from[a + ((b - a) & (0u - above))];
+        a += 1 - above;
+        b += above;
+    }
+    for (uint32_t at = a < middle ? a : b, end = a < middle ? middle : count; at < end; at++)
+        *to++ = from[at];
 }
 
 static struct index_sort_entry *
@@ -173,13 +178,27 @@ drop_equal(const struct index_batch *batch, struct index_sort_entry *entries, ui
     return kept;
 }
 
+/* If the keys ascend strictly, `entries` lists them. */
+static bool
+is_ascending(const struct index_batch *batch, struct index_sort_entry *entries)
+{
+    const struct index_change *changes = batch->changes;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        if (i > 0 && !ftk_short_below(batch->keys + changes[i - 1].offset, changes[i - 1].key_bytes,
+                                      batch->keys + changes[i].offset, changes[i].key_bytes))
+            return false;
+        entries[i] = (struct index_sort_entry){.change = i};
+    }
+    return true;
+}
+
 ftk_status
 index_sort(struct index_sorter *sorter, const struct index_batch *batch,
            const struct index_sort_entry **order_out, uint32_t *count_out)
 {
     struct index_sort_entry *entries;
     uint32_t skip;
-    bool ascending = true;
     ftk_status rc;
 
     *order_out = NULL;
@@ -190,20 +209,20 @@ index_sort(struct index_sorter *sorter, const struct index_batch *batch,
     if (rc != FTK_OK)
         return rc;
     entries = sorter->entries;
+    if (is_ascending(batch, entries)) {
+        *order_out = entries;
+        *count_out = batch->count;
+        return FTK_OK;
+    }
     skip = common_bytes(batch);
     FTK_ASSERT(skip <= batch->changes[0].key_bytes && batch->count <= sorter->capacity);
     for (uint32_t i = 0; i < batch->count; i++) {
         entries[i].head = head_of(batch, &batch->changes[i], skip);
         entries[i].change = i;
         entries[i].reserved = 0;
-        ascending = ascending && (i == 0 || is_below(batch, &entries[i - 1], &entries[i]));
     }
-    if (!ascending) {
-        entries = merge_sort(batch, entries, batch->count, entries + sorter->capacity);
-        *count_out = drop_equal(batch, entries, batch->count);
-    } else {
-        *count_out = batch->count;
-    }
+    entries = merge_sort(batch, entries, batch->count, entries + sorter->capacity);
+    *count_out = drop_equal(batch, entries, batch->count);
     FTK_ASSERT(*count_out >= 1 && *count_out <= batch->count);
     for (uint32_t i = 1; i < *count_out; i++)
         FTK_DEBUG_ASSERT(is_below(batch, &entries[i - 1], &entries[i]));
