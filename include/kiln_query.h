@@ -31,7 +31,7 @@ typedef struct kiln_query kiln_query;
 #define KILN_QUERY_KEYS_MAX 64         /* keys of the order; also of the grouping */
 #define KILN_QUERY_LIST_MAX 1048576    /* values in all IN lists of a run together */
 #define KILN_QUERY_TEXT_BYTES_MAX 1073741824 /* of the parameters, counted for each comparison */
-#define KILN_QUERY_WORDS_MAX 256       /* in one parameter of KILN_OP_WORDS */
+#define KILN_QUERY_WORDS_MAX 256       /* in one parameter of KILN_OP_WORDS or KILN_OP_MATCH */
 #define KILN_QUERY_MEMORY_MIN 65536    /* kiln_query_options.memory_bytes */
 
 /* ---- values ---------------------------------------------------------------------------------- */
@@ -65,7 +65,8 @@ typedef struct kiln_datum {
 typedef struct kiln_path {
     const kiln_field *fields;
     uint32_t count;
-    uint32_t collation; /* how texts compare; 0: bytewise */
+    uint32_t collation; /* how texts compare and sort (kiln_text.h); 0: bytewise.  Group keys and
+                           aggregates have none; PREFIX and CONTAINS no language collation */
 } kiln_path;
 
 /* ---- filters --------------------------------------------------------------------------------- */
@@ -87,8 +88,11 @@ typedef enum kiln_op {
                              a null in the list turns false into unknown */
     KILN_OP_PREFIX = 8,   /* a text or bytes value begins with the parameter */
     KILN_OP_CONTAINS = 9, /* ... has the parameter as a substring */
-    KILN_OP_WORDS = 10,   /* a text has every word of the parameter, in any order and case */
+    KILN_OP_WORDS = 10,   /* a text has every word of the parameter, in any order; case and accents
+                             are ignored */
     KILN_OP_EXISTS = 11,  /* the field or group occurs; no parameter; never unknown */
+    KILN_OP_MATCH = 12,   /* a text matches a search pattern with OR, phrases and prefixes, as in
+                             kiln_text_match */
     KILN_OP_AND = 32,     /* of the last `operands` conditions, at least one */
     KILN_OP_OR = 33,
     KILN_OP_NOT = 34,     /* of the last condition */

@@ -40,6 +40,6 @@ CFLAGS_ALL   := -std=c11 $(OPT) -fPIC -fvisibility=hidden -pthread $(WARN_C) $(W
                 $(CFLAGS)
 CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
 LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
-LIBS         := -laio -lxxhash -lz -lpthread -lm
+LIBS         := -laio -lxxhash -lutf8proc -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
 LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lhiredis -ljansson -ledit -lssl -lcrypto

@@ -91,6 +91,9 @@ sql_op_of(int relation)
 {
     switch (relation) {
     case SQL_IN: return KILN_OP_IN;
+    case SQLITE_INDEX_CONSTRAINT_MATCH: return KILN_OP_MATCH;
+    case SQLITE_INDEX_CONSTRAINT_LIKE:
+    case SQLITE_INDEX_CONSTRAINT_GLOB: return KILN_OP_CONTAINS;
     case SQLITE_INDEX_CONSTRAINT_NE: return KILN_OP_NE;
     case SQLITE_INDEX_CONSTRAINT_LT: return KILN_OP_LT;
     case SQLITE_INDEX_CONSTRAINT_LE: return KILN_OP_LE;
@@ -157,6 +160,8 @@ sql_condition_bind(const struct sql_binding *binding, kiln_type type, int relati
                    sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out)
 {
     *datum_out = (kiln_datum){0};
+    if (relation >= SQLITE_INDEX_CONSTRAINT_MATCH && relation <= SQLITE_INDEX_CONSTRAINT_GLOB)
+        return sql_search_bind(binding->sql, relation, value, op_out, datum_out);
     if (relation == SQL_IN)
         return list_bind(binding, type, value, op_out, datum_out);
     if (relation != SQLITE_INDEX_CONSTRAINT_ISNULL && relation != SQLITE_INDEX_CONSTRAINT_ISNOTNULL)

@@ -172,6 +172,7 @@ register_all(kiln_sql *sql)
     SQL_TRY(sql_sqlite(sql, sql->sqlite,
                        sqlite3_create_collation(sql->sqlite, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
                                                 sql_time_collate)));
+    sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
     SQL_TRY(module_register(sql, "kiln_schema", &sql_schema_module));
     SQL_TRY(module_register(sql, "kiln_each", &sql_each_module));
     SQL_TRY(function_register(sql, "kiln_refresh", 0, refresh_function));

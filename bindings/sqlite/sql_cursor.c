@@ -525,8 +525,17 @@ cursor_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
 }
 
 const sqlite3_module sql_table_module = {
-    SQL_TRANSACTION_METHODS,      .xConnect = table_connect, .xBestIndex = sql_vtab_best_index,
-    .xDisconnect = sql_vtab_free, .xOpen = cursor_open,      .xClose = cursor_close,
-    .xFilter = cursor_filter,     .xNext = cursor_next,      .xEof = cursor_eof,
-    .xColumn = cursor_column,     .xRowid = cursor_rowid,    .xUpdate = sql_vtab_update,
+    SQL_TRANSACTION_METHODS,
+    .xConnect = table_connect,
+    .xBestIndex = sql_vtab_best_index,
+    .xDisconnect = sql_vtab_free,
+    .xOpen = cursor_open,
+    .xClose = cursor_close,
+    .xFilter = cursor_filter,
+    .xNext = cursor_next,
+    .xEof = cursor_eof,
+    .xColumn = cursor_column,
+    .xRowid = cursor_rowid,
+    .xUpdate = sql_vtab_update,
+    .xFindFunction = sql_vtab_find_function,
 };

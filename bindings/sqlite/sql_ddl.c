@@ -128,10 +128,16 @@ part_read(const struct sql_table *table, sqlite3_stmt *row, kiln_index_part *par
     if (number < 0 || table->columns[number].path_count == 0)
         return sql_fail(table->sql, KILN_INVALID, "an index can have columns, but no expressions");
     const struct sql_column *column = &table->columns[number];
-    if (column->type == KILN_TEXT && sqlite3_stricmp(collation, "BINARY") != 0)
+    uint32_t transform;
+    kiln_status rc = sql_transform_find(table->sql, collation, &transform);
+    if (rc != KILN_OK)
+        return rc;
+    if (column->type == KILN_TEXT && transform == 0 && sqlite3_stricmp(collation, "BINARY") != 0)
         return sql_fail(table->sql, KILN_INVALID, "an index cannot have the collation %s of %s.%s",
                         collation, table->name, column->name);
     *part_out = part_of(column, sqlite3_column_int(row, PART_DESCENDING) != 0);
+    if (column->type == KILN_TEXT || transform != KILN_NOCASE) /* SQLite ignores that elsewhere */
+        part_out->flags |= transform;
     return KILN_OK;
 }
 
@@ -208,6 +214,7 @@ index_create(const struct ddl *ddl, struct sql_table *table)
     SQL_TRY(sql_table_load(table));
     SQL_TRY(sql_shadow_open(sql, &shadow));
     sqlite3_db_config(shadow, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
+    sql_collations_offer(shadow, SQL_COLLATIONS_INDEX);
     SQL_TRY(sql_run_owned(sql, shadow, sql_table_text(table, SQL_FORM_ALL)));
     SQL_TRY(sql_shadow_run(sql, shadow, ddl->text));
     rc = indexes_mirror(table, shadow);

@@ -36,6 +36,7 @@ enum {
     SQL_PATH_MAX = KILN_RECORD_DEPTH_MAX + 1,
     SQL_COLUMNS_MAX = 2000,
     SQL_MESSAGE_BYTES = 768,
+    SQL_TRANSFORMS_MAX = 8,
     SQL_TIME_BYTES = 48
 };
 
@@ -43,8 +44,10 @@ struct sql_plan;
 
 struct sql_column {
     char *name;
-    char *collation;    /* NULL: the order of kiln's own comparisons */
-    char *default_text; /* an expression; NULL: none */
+    char *collation;                      /* NULL: the order of kiln's own comparisons */
+    uint32_t transform;                   /* of the collation; 0: kiln does not have it */
+    uint32_t indexed[SQL_TRANSFORMS_MAX]; /* the transforms of its index parts, then zeros */
+    char *default_text;                   /* an expression; NULL: none */
     sqlite3_stmt *default_value;
     kiln_field path[SQL_PATH_MAX];
     uint32_t path_count;
@@ -314,6 +317,17 @@ bool sql_double_is_integer(double real, int64_t *integer_out);
 void sql_result(sqlite3_context *context, const kiln_datum *datum);
 int sql_bind(sqlite3_stmt *statement, int number, const kiln_datum *datum,
              sqlite3_destructor_type lifetime);
+
+/* ---- sql_text.c ------------------------------------------------------------------------------ */
+
+enum sql_collations { SQL_COLLATIONS_SESSION, SQL_COLLATIONS_SHADOW, SQL_COLLATIONS_INDEX };
+/* Lets the connection find kiln's transforms as collations. */
+void sql_collations_offer(sqlite3 *sqlite, enum sql_collations use);
+/* The transform of a collation; 0 for BINARY, and for one that kiln does not have. */
+kiln_status sql_transform_find(kiln_sql *sql, const char *collation, uint32_t *transform_out);
+int sql_vtab_find_function(sqlite3_vtab *vtab, int argc, const char *name,
+                           void (**function_out)(sqlite3_context *, int, sqlite3_value **),
+                           void **context_out);
 
 /* ---- sql_json.c ------------------------------------------------------------------------------ */
 

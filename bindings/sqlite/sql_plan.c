@@ -58,15 +58,19 @@ query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query 
 
     for (uint32_t i = 0; i < choice->condition_count; i++) {
         kiln_path path = sql_path_of(table, choice->conditions[i].column);
+        path.collation = choice->conditions[i].collation;
         uint32_t added = sql_condition_terms(plan->ops[i], path, i, terms + options.where_count);
         options.where_count += added;
         operands += added > 0;
     }
     if (operands > 1)
         terms[options.where_count++] = (kiln_term){.op = KILN_OP_AND, .operands = operands};
-    for (uint32_t i = 0; i < choice->order_count; i++)
+    for (uint32_t i = 0; i < choice->order_count; i++) {
         order[i] = (kiln_column){.flags = (choice->descending >> i & 1) != 0 ? KILN_DESCENDING : 0,
                                  .path = sql_path_of(table, choice->order[i])};
+        if (choice->order[i] != SQL_ROWID)
+            order[i].path.collation = table->columns[choice->order[i]].transform;
+    }
     options.flags = KILN_QUERY_FIRST;
     options.where = terms;
     options.columns = purpose == SQL_FOR_COUNT ? &count : plan->columns;
@@ -165,7 +169,8 @@ choice_write(const struct sql_choice *choice, sqlite3_str *text)
     for (uint32_t i = 0; i < choice->condition_count; i++)
         sqlite3_str_appendf(text, " %x.%x.%x", choice->conditions[i].column + 1,
                             choice->conditions[i].relation,
-                            choice->conditions[i].exact + 2 * choice->conditions[i].folded);
+                            choice->conditions[i].exact + 2 * choice->conditions[i].folded +
+                                choice->conditions[i].collation);
     for (uint32_t i = 0; i < choice->order_count; i++)
         sqlite3_str_appendf(text, " %x", choice->order[i] + 1);
     sqlite3_str_appendall(text, "]");
@@ -189,7 +194,8 @@ choice_read(char *at, struct sql_choice *choice)
         choice->conditions[i].column = (int)number_read(&at) - 1;
         choice->conditions[i].relation = (int)number_read(&at);
         uint64_t kind = number_read(&at);
-        choice->conditions[i].exact = kind == 1;
+        choice->conditions[i].exact = (kind & 1) != 0;
+        choice->conditions[i].collation = (uint32_t)kind & KILN_TRANSFORM_MASK;
         choice->conditions[i].folded = kind == 2;
     }
     for (uint32_t i = 0; i < choice->order_count; i++)
@@ -325,8 +331,10 @@ conditions_choose(struct offer *offer)
     struct sql_choice *choice = &offer->choice;
 
     for (int i = 0; i < info->nConstraint && choice->condition_count < SQL_CONDITIONS_MAX; i++) {
-        bool folded = constraint_is_folded(offer, i);
-        if (!folded && !constraint_fits(offer, i))
+        uint32_t collation;
+        bool transformed = sql_text_constraint(offer->table, info, i, &collation);
+        bool folded = !transformed && constraint_is_folded(offer, i);
+        if (!transformed && !folded && !constraint_fits(offer, i))
             continue;
         uint32_t number = choice->condition_count++;
         struct sql_condition *condition = &choice->conditions[number];
@@ -344,13 +352,18 @@ conditions_choose(struct offer *offer)
                            (*literal != NULL && sqlite3_value_type(*literal) == SQLITE_TEXT);
         condition->folded = folded;
         condition->exact &= !folded;
+        condition->collation = collation;
+        if (transformed)
+            condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
         if (sql_condition_is_key(condition) && *literal == NULL)
             choice->flags |= SQL_PLAN_JOINS;
     }
     for (uint32_t i = 0; i < choice->condition_count; i++) {
         struct sql_condition *condition = &choice->conditions[i];
-        /* An inner loop must be free to ignore a long list, instead of reading it each time. */
-        condition->exact &= condition->relation != SQL_IN || (choice->flags & SQL_PLAN_JOINS) == 0;
+        /* An inner loop must be free to ignore a long list, instead of reading it each time.
+         * A hash join leaves text searches to SQLite. */
+        condition->exact &= (condition->relation != SQL_IN && condition->collation == 0) ||
+                            (choice->flags & SQL_PLAN_JOINS) == 0;
         info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
         info->aConstraintUsage[offer->constraints[i]].omit = condition->exact;
         if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
@@ -390,7 +403,11 @@ order_choose(struct offer *offer)
     for (int i = 0; i < info->nOrderBy; i++) {
         choice->order[i] = info->aOrderBy[i].iColumn < 0 ? SQL_ROWID : info->aOrderBy[i].iColumn;
         choice->descending |= (uint32_t)(info->aOrderBy[i].desc != 0) << i;
-        if (!column_is_comparable(offer->table, choice->order[i]))
+        /* Groups are hashed by their bytes, so a collation serves only a plain ORDER BY. */
+        if (!column_is_comparable(offer->table, choice->order[i]) &&
+            (offer->table->columns[choice->order[i]].transform == 0 ||
+             offer->table->columns[choice->order[i]].repeated ||
+             sqlite3_vtab_distinct(offer->info) != 0))
             return;
     }
     choice->order_count = (uint32_t)info->nOrderBy;

@@ -70,18 +70,19 @@ enum { SQL_IN = 1 }; /* in addition to SQLITE_INDEX_CONSTRAINT_*, which start at
 
 /* One term of the WHERE clause: column RELATION value. */
 struct sql_condition {
-    int column;   /* or SQL_ROWID */
-    int relation; /* SQLITE_INDEX_CONSTRAINT_* or SQL_IN */
-    bool exact;   /* SQLite does not check it again */
-    bool folded;  /* an equality by NOCASE or RTRIM, which only a hash join can use */
+    int column;         /* or SQL_ROWID */
+    int relation;       /* SQLITE_INDEX_CONSTRAINT_* or SQL_IN */
+    bool exact;         /* SQLite does not check it again */
+    bool folded;        /* an equality by NOCASE or RTRIM, which only a hash join can use */
+    uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
 };
 
 /* Can it be part of the key of a hash join? */
 static inline bool
 sql_condition_is_key(const struct sql_condition *condition)
 {
-    return condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
-           condition->relation == SQLITE_INDEX_CONSTRAINT_IS;
+    return condition->collation == 0 && (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
+                                         condition->relation == SQLITE_INDEX_CONSTRAINT_IS);
 }
 
 struct sql_binding {
@@ -98,6 +99,15 @@ kiln_status sql_condition_bind(const struct sql_binding *binding, kiln_type type
 bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
 /* Appends the terms of a bound condition; at most two. */
 uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *terms);
+
+/* ---- sql_text.c ------------------------------------------------------------------------------ */
+
+/* Is it a MATCH, or another constraint that an index with a transform serves? */
+bool sql_text_constraint(const struct sql_table *table, sqlite3_index_info *info, int number,
+                         uint32_t *collation_out);
+/* sql_condition_bind for MATCH, LIKE and GLOB.  The last two become a wider KILN_OP_CONTAINS. */
+kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, uint8_t *op_out,
+                            kiln_datum *datum_out);
 
 /* ---- sql_plan.c ------------------------------------------------------------------------------ */
 

@@ -139,6 +139,9 @@ index_text(kiln_sql *sql, const kiln_index_info *index, const char *table, sqlit
             SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
             sqlite3_str_appendf(text, "%s%w", i > 0 ? "." : "", name);
         }
+        if ((part->flags & KILN_TRANSFORM_MASK) != 0)
+            sqlite3_str_appendf(text, "\" COLLATE \"%w",
+                                kiln_transform_name(part->flags & KILN_TRANSFORM_MASK));
         sqlite3_str_appendall(text, (part->flags & KILN_DESCENDING) != 0 ? "\" DESC" : "\"");
     }
     sqlite3_str_appendall(text, ")");

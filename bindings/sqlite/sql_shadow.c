@@ -35,6 +35,7 @@ sql_shadow_open(kiln_sql *sql, sqlite3 **shadow_out)
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_FKEY, 0, NULL);
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, NULL);
     sqlite3_db_config(*shadow_out, SQLITE_DBCONFIG_ENABLE_FTS3_TOKENIZER, 0, NULL);
+    sql_collations_offer(*shadow_out, SQL_COLLATIONS_SHADOW);
     sqlite3_progress_handler(*shadow_out, PROGRESS_STEPS, shadow_progress, sql);
     return KILN_OK;
 }
@@ -119,8 +120,10 @@ column_describe(sqlite3 *shadow, const char *name, sqlite3_stmt *row, struct sql
                        sqlite3_table_column_metadata(shadow, NULL, name, column->name, NULL,
                                                      &collation, NULL, NULL, &autoincrement)));
     table->autoincrement |= autoincrement != 0;
-    if (column->type == KILN_TEXT && sqlite3_stricmp(collation, "BINARY") != 0)
+    if (column->type == KILN_TEXT && sqlite3_stricmp(collation, "BINARY") != 0) {
+        SQL_TRY(sql_transform_find(sql, collation, &column->transform));
         rc = sql_copy(sql, collation, &column->collation);
+    }
 out:
     return rc;
 }

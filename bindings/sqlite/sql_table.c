@@ -164,14 +164,38 @@ out:
     return rc;
 }
 
+static void
+transform_note(struct sql_table *table, const kiln_index_part *part)
+{
+    uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
+
+    for (uint32_t i = 0; i < table->column_count && transform != 0; i++) {
+        struct sql_column *column = &table->columns[i];
+        size_t at = 0;
+
+        if (column->path_count != part->path_count + 1 ||
+            column->path[part->path_count] != part->field ||
+            memcmp(column->path, part->path, part->path_count * sizeof(*part->path)) != 0)
+            continue;
+        while (at + 1 < SQL_TRANSFORMS_MAX && column->indexed[at] != 0 &&
+               column->indexed[at] != transform)
+            at++;
+        column->indexed[at] = transform;
+    }
+}
+
 static int
-unique_note(void *context, const kiln_index_info *index)
+index_note(void *context, const kiln_index_info *index)
 {
     struct sql_table *table = context;
     const kiln_index_part *part = &index->parts[0];
 
     if ((index->container != 0 && index->container != table->container) ||
-        (index->flags & KILN_UNIQUE) == 0 || index->state != KILN_INDEX_READY)
+        index->state != KILN_INDEX_READY)
+        return 0;
+    for (uint32_t p = 0; p < index->part_count; p++)
+        transform_note(table, &index->parts[p]);
+    if ((index->flags & KILN_UNIQUE) == 0)
         return 0;
     table->has_unique = true;
     for (uint32_t i = 0; i < table->column_count && index->part_count == 1; i++) {
@@ -198,7 +222,7 @@ sql_table_load(struct sql_table *table)
         table->inferred |= table->columns[i].type == KILN_GROUP;
     if (table->inferred)
         SQL_TRY(sql_infer(table));
-    SQL_KILN(sql, kiln_index_each(sql->txn, unique_note, table));
+    SQL_KILN(sql, kiln_index_each(sql->txn, index_note, table));
     table->loaded = true;
 out:
     if (rc != KILN_OK)

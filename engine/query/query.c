@@ -59,6 +59,7 @@ work_end(struct kiln_query *query)
         record_init(&query->large);
     }
     buffer_trim(&query->key);
+    buffer_trim(&query->folded);
     buffer_trim(&query->fetch.values);
 }
 
@@ -109,6 +110,7 @@ kiln_query_free(kiln_query *query)
     ftk_buffer_release(&query->key);
     ftk_buffer_release(&query->row);
     ftk_buffer_release(&query->boundary);
+    ftk_buffer_release(&query->folded);
     ftk_buffer_release(&query->fetch.values);
     ftk_buffer_release(&query->plan_text);
     record_release(&query->large);
@@ -188,6 +190,7 @@ run_plan(struct kiln_query *query, kiln_txn *txn, const kiln_query_args *args, b
     ftk_status rc;
 
     run_end(query);
+    ftk_buffer_clear(&query->folded);
     query_arena_reset(&query->run);
     FTK_TRY(args_read(args, &known));
     FTK_TRY(query_bind(query, explains && known.values == NULL ? NULL : &known));

@@ -177,7 +177,7 @@ sieve_choose(const struct kiln_query *query)
 
     for (const struct query_cond *cond = query->conjuncts; cond != NULL; cond = cond->next)
         if ((cond->test == TEST_INSIDE || (cond->test == TEST_TEXT && cond->op == KILN_OP_EQ)) &&
-            query->slots[cond->slot].depth == 1 &&
+            cond->transform == NULL && query->slots[cond->slot].depth == 1 &&
             (best == NULL || query_cond_selectivity(cond) < query_cond_selectivity(best)))
             best = cond;
     return best;
@@ -421,7 +421,7 @@ key_visit(struct kiln_query *query, const struct query_index *index, struct ftk_
                               (part->flags & KILN_DESCENDING) != 0, to, &value);
         if (at == NULL)
             return FTK_FAIL(FTK_CORRUPT, "index '%s': malformed key", index->index->name);
-        if (index->slots[p] == 0)
+        if (index->slots[p] == 0 || part->transform != NULL)
             continue;
         size =
             query_type_is_text(part->type) ? (uint32_t)value.text_bytes : number_store(&value, to);
@@ -582,6 +582,8 @@ query_access_step(struct kiln_query *query)
     if (fetch->next < fetch->count)
         FTK_TRY(fetch_visit(query));
     query->source_done |= plan->exhausted && fetch->next == fetch->count;
+    if (FTK_UNLIKELY(query->folded.failed))
+        rc = ftk_buffer_status(&query->folded);
 out:
     return rc;
 }

@@ -50,7 +50,7 @@ query_slot_is_covered(uint32_t slot, const struct query_index *index)
         return true;
     for (uint32_t p = 0; index != NULL && p < index->index->part_count; p++) {
         const struct index_traits *traits = &index->traits;
-        if (index->slots[p] == slot)
+        if (query_part_serves(index, p, slot, 0))
             return ((traits->repeated | traits->truncated | traits->altered) >> p & 1) == 0;
     }
     return false;
@@ -81,6 +81,7 @@ query_cond_selectivity(const struct query_cond *cond)
     case KILN_OP_IN: return 1 - 1 / (1 + equal * (cond->test == TEST_TYPICAL ? 10 : cond->count));
     case KILN_OP_PREFIX:
     case KILN_OP_CONTAINS:
+    case KILN_OP_MATCH:
     case KILN_OP_WORDS: return 0.05;
     case KILN_OP_EXISTS: return 0.9;
     case KILN_OP_NOT: return 1 - query_cond_selectivity(cond->child);

@@ -118,37 +118,52 @@ struct binding {
     size_t list_values, text_bytes; /* so far, for the limits */
 };
 
+/* Copy a text into the run, as the key of `transform` unless that is NULL. */
 static ftk_status
-text_copy(struct binding *binding, const kiln_datum *value, struct ftk_span *text_out)
+text_copy(struct binding *binding, const struct text_transform *transform, const kiln_datum *value,
+          struct ftk_span *text_out)
 {
-    const void *bytes = value->data;
+    struct ftk_buffer *folded = &binding->query->folded;
+    struct ftk_span text = {value->data, value->size};
+    const void *bytes;
     ftk_status rc;
 
     binding->text_bytes += value->size;
     if (binding->text_bytes > KILN_QUERY_TEXT_BYTES_MAX)
         return FTK_FAIL(FTK_TOOBIG, "query: the text parameters exceed the limit of %d bytes",
                         KILN_QUERY_TEXT_BYTES_MAX);
-    rc = query_arena_copy(&binding->query->run, value->size, &bytes);
-    *text_out = (struct ftk_span){bytes, value->size};
+    if (transform != NULL) {
+        ftk_buffer_clear(folded);
+        text_key_append(transform, text, folded);
+        FTK_TRY(ftk_buffer_status(folded));
+        text = ftk_buffer_span(folded);
+    }
+    bytes = text.bytes;
+    rc = query_arena_copy(&binding->query->run, text.size, &bytes);
+    *text_out = (struct ftk_span){bytes, text.size};
+out:
     return rc;
 }
 
 static ftk_status
-words_bind(struct kiln_query *query, struct query_cond *cond)
+pattern_bind(struct kiln_query *query, struct query_cond *cond)
 {
-    struct ftk_span left = cond->texts[0], word, *words;
+    struct text_word words[KILN_QUERY_WORDS_MAX];
+    struct text_word *words_copy;
+    const void *folded_copy;
+    struct text_pattern *pattern;
     ftk_status rc;
 
-    for (cond->count = 0; query_word_next(&left, &word);)
-        if (++cond->count > KILN_QUERY_WORDS_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "query: parameter %u exceeds the limit of %d words",
-                            cond->parameter, KILN_QUERY_WORDS_MAX);
-    FTK_TRY(QUERY_NEW(&query->run, &words, cond->count));
-    left = cond->texts[0];
-    for (uint32_t i = 0; i < cond->count; i++)
-        query_word_next(&left, &words[i]);
-    cond->texts = words;
-    cond->test = TEST_WORDS;
+    FTK_TRY(QUERY_NEW(&query->run, &pattern, 1));
+    FTK_TRY(text_pattern_parse(cond->texts[0], cond->op == KILN_OP_WORDS, &query->folded, words,
+                               pattern));
+    folded_copy = pattern->folded;
+    FTK_TRY(query_arena_copy(&query->run, query->folded.size, &folded_copy));
+    FTK_TRY(QUERY_NEW(&query->run, &words_copy, pattern->count + 1));
+    pattern->folded = folded_copy;
+    pattern->words = memcpy(words_copy, words, pattern->count * sizeof(*words));
+    cond->pattern = pattern;
+    cond->test = pattern->count > 0 || pattern->plain ? TEST_WORDS : TEST_NEVER;
 out:
     return rc;
 }
@@ -156,15 +171,16 @@ out:
 static ftk_status
 text_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *value)
 {
+    bool has_pattern = cond->op == KILN_OP_WORDS || cond->op == KILN_OP_MATCH;
     struct ftk_span *text;
     ftk_status rc;
 
     FTK_TRY(QUERY_NEW(&binding->query->run, &text, 1));
-    FTK_TRY(text_copy(binding, value, text));
+    FTK_TRY(text_copy(binding, has_pattern ? NULL : cond->transform, value, text));
     cond->texts = text;
     cond->test = TEST_TEXT;
-    if (cond->op == KILN_OP_WORDS)
-        rc = words_bind(binding->query, cond);
+    if (has_pattern)
+        rc = pattern_bind(binding->query, cond);
 out:
     return rc;
 }
@@ -214,7 +230,7 @@ list_bind(struct binding *binding, struct query_cond *cond, const kiln_datum *li
             continue;
         FTK_TRY(value_check(binding->query, cond, value));
         if (is_text) {
-            FTK_TRY(text_copy(binding, value, &texts[count++]));
+            FTK_TRY(text_copy(binding, cond->transform, value, &texts[count++]));
         } else {
             struct nearest near = nearest_of(cond->type, value);
             ranks[count] = near.rank;

@@ -54,7 +54,7 @@ index_ranges_add(struct kiln_query *query, struct query_index *index,
 
     for (uint32_t i = 0; i < atoms->count && leads < LEADS_MAX; i++) {
         const struct query_atom *atom = &atoms->at[i];
-        if (atom->cond->slot != index->slots[0])
+        if (!query_part_serves(index, 0, atom->cond->slot, atom->cond->collation))
             continue;
         mentioned = true;
         FTK_TRY(query_index_prepare(query, index));
@@ -110,8 +110,9 @@ query_stream_of_ids(struct kiln_query *query, const uint64_t *ids, size_t count,
     return rc;
 }
 
-static ftk_status
-range_option(struct kiln_query *query, struct query_range *range, struct query_stream **stream_out)
+ftk_status
+query_stream_of_range(struct kiln_query *query, struct query_range *range,
+                      struct query_stream **stream_out)
 {
     bool keyed = range->single == (1u << range->index->index->part_count) - 1;
     struct query_stream *stream;
@@ -245,11 +246,14 @@ options_list(struct kiln_query *query, const struct query_atoms *atoms, struct q
 
     *options_out = NULL;
     for (struct query_range *range = ranges; range != NULL; range = range->next) {
-        FTK_TRY(range_option(query, range, &option));
+        FTK_TRY(query_stream_of_range(query, range, &option));
         option_insert(option, options_out);
     }
     for (uint32_t i = 0; i < atoms->count; i++) {
-        FTK_TRY(atom_option(query, &atoms->at[i], nesting, &option));
+        if (query_op_searches(atoms->at[i].cond->op))
+            FTK_TRY(query_text_stream(query, atoms, &atoms->at[i], &option));
+        else
+            FTK_TRY(atom_option(query, &atoms->at[i], nesting, &option));
         if (option != NULL)
             option_insert(option, options_out);
     }

@@ -11,8 +11,8 @@ enum { MEMORY_BYTES_DEFAULT = 64 << 20 };
 const char *
 query_op_name(uint32_t op)
 {
-    static const char *const names[] = {"?",  "=",  "!=",     "<",        "<=",    ">",
-                                        ">=", "IN", "PREFIX", "CONTAINS", "WORDS", "EXISTS"};
+    static const char *const names[] = {"?",  "=",      "!=",       "<",     "<=",     ">",    ">=",
+                                        "IN", "PREFIX", "CONTAINS", "WORDS", "EXISTS", "MATCH"};
     static const char *const logical[] = {"AND", "OR", "NOT", "WITHIN"};
 
     return op >= KILN_OP_AND ? logical[op - KILN_OP_AND] : names[op];
@@ -110,8 +110,6 @@ path_compile(struct kiln_query *query, const kiln_path *path, uint32_t *slot_out
                         KILN_RECORD_DEPTH_MAX + 1);
     if (path->count > 0 && path->fields == NULL)
         return FTK_FAIL(FTK_INVALID, "query: the fields of a path are NULL");
-    if (path->collation != 0)
-        return FTK_FAIL(FTK_INVALID, "query: there is no collation %u", path->collation);
     for (uint32_t i = 0; i < path->count && rc == FTK_OK; i++)
         rc = slot_descend(query, path->fields[i], slot_out);
     return rc;
@@ -124,6 +122,17 @@ type_fail(const struct kiln_query *query, const char *operation, uint32_t slot, 
                     query_slot_name(query, slot), query_type_name(query->slots[slot].type));
 }
 
+static ftk_status
+collation_compile(const struct kiln_query *query, uint32_t collation, uint32_t slot,
+                  const struct text_transform **transform_out)
+{
+    ftk_status rc = text_collation_of(collation, transform_out);
+
+    if (rc == FTK_OK && collation != 0 && query->slots[slot].type != KILN_TEXT)
+        rc = type_fail(query, "a collation", slot, "a text");
+    return rc;
+}
+
 /* ---- the filter ------------------------------------------------------------------------------ */
 
 static ftk_status
@@ -133,8 +142,11 @@ leaf_check(struct kiln_query *query, const struct query_cond *cond)
 
     if (cond->op == KILN_OP_EXISTS)
         return FTK_OK;
-    if (cond->op == KILN_OP_WORDS && cond->type != KILN_TEXT)
+    if (cond->op >= KILN_OP_WORDS && cond->type != KILN_TEXT)
         return type_fail(query, name, cond->slot, "a text");
+    if (cond->op >= KILN_OP_PREFIX && text_has_sort_keys(cond->transform))
+        return FTK_FAIL(FTK_INVALID, "query: %s cannot use the language collation '%s'; use 'fold'",
+                        name, cond->transform->name);
     if (cond->op >= KILN_OP_PREFIX && !query_type_is_text(cond->type))
         return type_fail(query, name, cond->slot, "a text or bytes");
     if (cond->type == KILN_GROUP)
@@ -209,7 +221,7 @@ static ftk_status
 term_compile(struct kiln_query *query, const kiln_term *term, struct query_cond **stack_inout)
 {
     struct query_cond *cond = &query->conds[query->cond_count++];
-    bool leaf = term->op >= KILN_OP_EQ && term->op <= KILN_OP_EXISTS;
+    bool leaf = term->op >= KILN_OP_EQ && term->op <= KILN_OP_MATCH;
     ftk_status rc = FTK_OK;
 
     if ((!leaf && (term->op < KILN_OP_AND || term->op > KILN_OP_WITHIN)) || term->reserved != 0)
@@ -219,7 +231,12 @@ term_compile(struct kiln_query *query, const kiln_term *term, struct query_cond 
     if (leaf || term->op == KILN_OP_WITHIN) {
         FTK_TRY(path_compile(query, &term->path, &cond->slot));
         cond->type = query->slots[cond->slot].type;
-        cond->collation = term->path.collation;
+        cond->collation = term->op == KILN_OP_WORDS || term->op == KILN_OP_MATCH
+                              ? KILN_FOLD
+                              : term->path.collation;
+        cond->folded = &query->folded;
+        if (cond->type == KILN_TEXT || term->path.collation != 0)
+            FTK_TRY(collation_compile(query, cond->collation, cond->slot, &cond->transform));
         cond->parameter = term->parameter;
     }
     if (leaf)
@@ -310,6 +327,10 @@ column_compile(struct kiln_query *query, const kiln_column *asked, struct query_
     FTK_TRY(path_compile(query, &asked->path, &column->slot));
     query->slots[column->slot].output = true;
     column->collation = asked->path.collation;
+    FTK_TRY(collation_compile(query, column->collation, column->slot, &column->transform));
+    if (query->grouped && column->collation != 0)
+        FTK_TRY(
+            FTK_FAIL(FTK_INVALID, "query: a group key or an aggregate cannot have a collation"));
     column->select = (uint8_t)asked->select;
     column->type = query->slots[column->slot].type;
     column->descending = asked->flags != 0;
@@ -448,8 +469,9 @@ signature_of(const struct kiln_query *query)
 
     for (uint32_t i = 0; i < query->order.count; i++) {
         const struct query_column *key = &query->order.at[i];
-        signature = signature_add(signature, (uint64_t)key->collation << 32 |
-                                                 (uint64_t)key->select << 1 | key->descending);
+        signature = signature_add(signature, (uint64_t)key->select << 1 | key->descending);
+        if (key->transform != NULL) /* its number is valid in this process only */
+            signature = signature_add(signature, key->transform->digest);
         for (uint32_t slot = key->slot; slot != QUERY_SLOT_ID; slot = query->slots[slot].parent)
             signature = signature_add(signature, query->slots[slot].field);
     }

@@ -128,14 +128,30 @@ dictionary_check(const struct kiln_query *query, bool starts)
     for (uint32_t i = 0; i < query->index_count && !starts; i++) {
         const struct dict_index *then = query->indexes[i].index;
         const struct dict_index *now = dict_index_of(dict, then->number);
-        if (query->indexes[i].used &&
-            (now == NULL || now->state != DICT_INDEX_READY || now->coll != then->coll))
+        if (query->indexes[i].used && (!dict_index_is_usable(now) || now->coll != then->coll))
             return FTK_FAIL(FTK_STATE, "query: index '%.80s' has been dropped", then->name);
     }
     return FTK_OK;
 }
 
 /* ---- the transaction ------------------------------------------------------------------------- */
+
+/* No transformed part gives its value back.  Words and trigrams always repeat, so for their part
+ * `altered` is free to say whether the field itself does. */
+static void
+traits_adapt(const struct dict_index *index, struct index_traits *traits)
+{
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        uint16_t bit = (uint16_t)(1u << p);
+
+        if (text_has_many_keys(index->parts[p].transform)) {
+            traits->altered |= traits->repeated & bit;
+            traits->repeated |= bit;
+        } else if (index->parts[p].transform != NULL) {
+            traits->altered |= bit;
+        }
+    }
+}
 
 ftk_status
 query_index_prepare(struct kiln_query *query, struct query_index *index)
@@ -148,6 +164,7 @@ query_index_prepare(struct kiln_query *query, struct query_index *index)
         FTK_TRY(records_flush_index(query->state,
                                     dict_index_of(query->state->dict, index->index->number)));
     FTK_TRY(index_traits_read(query->state, index->index->number, &index->traits));
+    traits_adapt(index->index, &index->traits);
     index->traits_epoch = query->epoch;
 out:
     return rc;

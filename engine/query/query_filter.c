@@ -53,7 +53,7 @@ text_satisfies(uint32_t op, struct ftk_span text, struct ftk_span other)
     if (op == KILN_OP_PREFIX)
         return text.size >= other.size && memcmp(text.bytes, other.bytes, other.size) == 0;
     if (op == KILN_OP_CONTAINS)
-        return query_contains(text, other);
+        return memmem(text.bytes, text.size, other.bytes, other.size) != NULL;
     order = ftk_bytes_compare(text.bytes, text.size, other.bytes, other.size);
     if (order == 0)
         return op == KILN_OP_LE || op == KILN_OP_GE;
@@ -65,11 +65,18 @@ value_satisfies(const struct query_cond *cond, struct ftk_span payload)
 {
     uint64_t rank;
 
+    if (FTK_UNLIKELY(cond->transform != NULL)) {
+        cond->folded->size = 0;
+        text_key_append(cond->transform, payload, cond->folded);
+        if (cond->folded->failed)
+            return false;
+        payload = ftk_buffer_span(cond->folded);
+    }
     switch (cond->test) {
     case TEST_NEVER: return false;
     case TEST_TEXT: return text_satisfies(cond->op, payload, cond->texts[0]);
     case TEST_TEXTS: return texts_have(cond, payload);
-    case TEST_WORDS: return query_words_match(payload, cond->texts, cond->count);
+    case TEST_WORDS: return text_pattern_matches(cond->pattern, payload);
     default: break;
     }
     rank = query_rank(cond->type,

@@ -20,6 +20,7 @@
 #include "engine/query/query_sort.h"
 #include "engine/records/store/index_traits.h"
 #include "engine/records/store/records_state.h"
+#include "engine/text/text_pattern.h"
 
 enum { QUERY_SLOT_ID = 0 }; /* the record id, of type KILN_DATUM_ID; also the root of the tree */
 
@@ -50,7 +51,7 @@ enum query_test {
     TEST_RANKS, /* the rank is one of `ranks` */
     TEST_TEXT,  /* `op` applied to texts[0] */
     TEST_TEXTS, /* the text is one of `texts` */
-    TEST_WORDS  /* the text has all `texts` as words */
+    TEST_WORDS  /* the text matches `pattern` */
 };
 
 struct query_cond {
@@ -64,7 +65,10 @@ struct query_cond {
     uint32_t count; /* of ranks or texts; lists are ascending and distinct */
     uint64_t low, high;
     const uint64_t *ranks;
-    const struct ftk_span *texts;
+    const struct ftk_span *texts; /* as keys of the collation */
+    const struct text_pattern *pattern;
+    const struct text_transform *transform; /* applied to a text before its test; may be NULL */
+    struct ftk_buffer *folded;              /* for the result: that of the query */
 };
 
 /* A selected column, an order key, a group key or an aggregate. */
@@ -74,6 +78,7 @@ struct query_column {
     uint8_t select; /* kiln_select */
     uint8_t type;   /* of its values */
     bool descending;
+    const struct text_transform *transform; /* of the collation */
 };
 
 struct query_columns {
@@ -91,11 +96,19 @@ struct query_cursor {
 struct query_index {
     const struct dict_index *index;
     uint32_t slots[KILN_INDEX_PARTS_MAX]; /* by part; 0: the query does not use the part */
-    struct index_traits traits;
-    uint64_t traits_epoch; /* query->epoch when they were read */
-    bool used;             /* by the plan of this run */
+    struct index_traits traits;           /* as query_index_prepare adapts them to transforms */
+    uint64_t traits_epoch;                /* query->epoch when they were read */
+    bool used;                            /* by the plan of this run */
     struct query_cursor cursor;
 };
+
+/* Has the part the values of this slot, as keys of this collation or other transform? */
+static inline bool
+query_part_serves(const struct query_index *index, uint32_t part, uint32_t slot, uint32_t collation)
+{
+    return index->slots[part] == slot &&
+           text_number(index->index->parts[part].transform) == collation;
+}
 
 enum { QUERY_FETCH_MAX = 256 };
 
@@ -164,6 +177,7 @@ struct kiln_query {
     uint64_t spooled;                  /* rows offered to the sorter */
     struct ftk_buffer after, position; /* each a position, or empty */
     struct ftk_buffer key, row, boundary;
+    struct ftk_buffer folded; /* a transformed text; a failure is reported after each step */
     struct query_arena scratch;
     struct query_fetch fetch;
     struct query_batch batch;
@@ -189,7 +203,13 @@ query_type_is_text(uint32_t type)
 static inline bool
 query_op_compares(uint32_t op)
 {
-    return op >= KILN_OP_EQ && op <= KILN_OP_WORDS;
+    return op >= KILN_OP_EQ && op <= KILN_OP_MATCH && op != KILN_OP_EXISTS;
+}
+
+static inline bool
+query_op_searches(uint32_t op)
+{
+    return op == KILN_OP_CONTAINS || op == KILN_OP_WORDS || op == KILN_OP_MATCH;
 }
 
 /* ---- query.c --------------------------------------------------------------------------------- */
@@ -232,13 +252,6 @@ void query_context_release(struct kiln_query *query);
 
 /* Give every comparison its test.  `args` NULL: TEST_TYPICAL.  errors: as kiln_query_start. */
 ftk_status query_bind(struct kiln_query *query, const kiln_query_args *args);
-
-/* ---- query_words.c --------------------------------------------------------------------------- */
-
-/* Take the next word off a text.  False: there is none. */
-bool query_word_next(struct ftk_span *text_inout, struct ftk_span *word_out);
-bool query_words_match(struct ftk_span text, const struct ftk_span *words, uint32_t count);
-bool query_contains(struct ftk_span text, struct ftk_span part);
 
 /* ---- query_access.c -------------------------------------------------------------------------- */
 

@@ -18,7 +18,8 @@ constant_part(const struct query_range *range, const struct query_column *key)
     uint32_t constant = range->single & ~(uint32_t)range->index->traits.repeated;
 
     for (uint32_t part = 0; part < range->fixed; part++)
-        if ((constant >> part & 1) != 0 && range->index->slots[part] == key->slot)
+        if ((constant >> part & 1) != 0 &&
+            query_part_serves(range->index, part, key->slot, key->collation))
             return part;
     return NO_PART;
 }
@@ -50,7 +51,8 @@ match_find(const struct kiln_query *query, const struct query_range *range, stru
         at_id = part == index->index->part_count;
         backward = key->descending != part_is_descending(index->index, part);
         if (at_id != (key->slot == QUERY_SLOT_ID) || (directed && backward != match->backward) ||
-            (!at_id && (index->slots[part] != key->slot || (unordered >> part & 1) != 0)))
+            (!at_id && (!query_part_serves(index, part, key->slot, key->collation) ||
+                        (unordered >> part & 1) != 0)))
             return;
         match->backward = backward;
         match->key_of[part++] = (uint8_t)match->keys;

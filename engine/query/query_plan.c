@@ -332,7 +332,8 @@ shortcut_take(struct planner *planner, struct query_range *ranges)
         !ranges->once)
         return false;
     for (uint32_t i = 0; i < planner->atoms.count; i++)
-        if (planner->atoms.at[i].cond->slot == QUERY_SLOT_ID) /* also an OR */
+        if (planner->atoms.at[i].cond->slot == QUERY_SLOT_ID || /* also an OR */
+            query_op_searches(planner->atoms.at[i].cond->op))
             return false;
     index_candidate(planner, ranges, &plan);
     if (plan.sorts && !query->grouped && (query->wanted != UINT64_MAX || query->expected != 0))

@@ -203,11 +203,20 @@ ftk_status query_ranges_list(struct kiln_query *query, const struct query_atoms 
 /* A stream of these ids, which ascend. */
 ftk_status query_stream_of_ids(struct kiln_query *query, const uint64_t *ids, size_t count,
                                struct query_stream **stream_out);
+/* Estimate a range, and make a stream of its ids. */
+ftk_status query_stream_of_range(struct kiln_query *query, struct query_range *range,
+                                 struct query_stream **stream_out);
 /* Estimate the ranges, and choose the cheapest stream; NULL if no index helps.  *share_out: an
  * estimate of the share of the records that satisfy the conjuncts in *known_out. */
 ftk_status query_stream_choose(struct kiln_query *query, const struct query_atoms *atoms,
                                struct query_range *ranges, struct query_stream **stream_out,
                                double *share_out, uint64_t *known_out);
+
+/* ---- query_text.c ---------------------------------------------------------------------------- */
+
+/* The cheapest stream for an atom that searches words or a substring; NULL if no index helps. */
+ftk_status query_text_stream(struct kiln_query *query, const struct query_atoms *atoms,
+                             const struct query_atom *atom, struct query_stream **stream_out);
 
 /* ---- query_explain.c ------------------------------------------------------------------------- */
 

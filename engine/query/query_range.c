@@ -132,7 +132,9 @@ points_find(const struct builder *builder, uint32_t part)
 
     for (uint32_t i = 0; i < builder->atoms->count && slot != 0; i++) {
         const struct query_atom *atom = &builder->atoms->at[i];
-        if (atom->cond->slot == slot && query_atom_has_points(atom) &&
+        if (query_part_serves(builder->range->index, part, atom->cond->slot,
+                              atom->cond->collation) &&
+            query_atom_has_points(atom) &&
             (best == NULL || point_count(atom->cond) < point_count(best->cond)))
             best = atom;
     }
@@ -268,8 +270,8 @@ part_bound(struct builder *builder)
             &builder->atoms->at[second_round ? i - builder->atoms->count : i];
         const struct query_cond *cond = atom->cond;
 
-        if (cond->slot != slot || !op_bounds(cond->op) ||
-            (cond->op == KILN_OP_EXISTS) != second_round)
+        if (!query_part_serves(builder->range->index, part, cond->slot, cond->collation) ||
+            !op_bounds(cond->op) || (cond->op == KILN_OP_EXISTS) != second_round)
             continue;
         if (first != NULL && !second_round && !share_occurrence(builder, first, atom))
             continue;

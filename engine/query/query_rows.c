@@ -136,6 +136,19 @@ row_id(const struct kiln_query *query)
     return query->grouped ? 0 : ftk_get_le64(query->id);
 }
 
+/* Replace a text by its key, which is borrowed from query->folded. */
+FTK_NOINLINE ftk_status
+value_collate(struct kiln_query *query, const struct text_transform *transform, kiln_datum *value)
+{
+    query->folded.size = 0;
+    text_key_append(transform, (struct ftk_span){value->data, value->size}, &query->folded);
+    if (query->folded.size > UINT32_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "query: a sort key exceeds the limit of 4 GiB");
+    value->data = query->folded.bytes;
+    value->size = (uint32_t)query->folded.size;
+    return ftk_buffer_status(&query->folded);
+}
+
 /* Build query->key.  *presorted_out: its bytes that the plan delivers in order. */
 static ftk_status
 key_build(struct kiln_query *query, size_t *presorted_out)
@@ -147,6 +160,8 @@ key_build(struct kiln_query *query, size_t *presorted_out)
     for (uint32_t i = 0; i < query->order.count; i++) {
         kiln_datum value;
         FTK_TRY(column_value(query, &query->order.at[i], &query->scratch, &value));
+        if (FTK_UNLIKELY(query->order.at[i].transform != NULL) && value.type == KILN_TEXT)
+            FTK_TRY(value_collate(query, query->order.at[i].transform, &value));
         query_key_put(&query->key, &query->order.at[i], &value);
         if (i < query->plan.presorted)
             *presorted_out = query->key.size;

@@ -82,7 +82,28 @@ piece_take(struct ftk_reader *reader, uint8_t separator)
     return piece;
 }
 
-/* A part is [-]NAME or [-]GROUP.NAME.  A top-level field whose name has a dot takes precedence. */
+/* Take ":TRANSFORM" off the end of a part, unless the whole is the name of a field. */
+static ftk_status
+transform_take(struct batch_step *step, struct ftk_span *text, kiln_index_part *part)
+{
+    const uint8_t *colon = text->size > 0 ? memrchr(text->bytes, ':', text->size) : NULL;
+    char name[KILN_NAME_MAX + 1];
+    uint32_t transform;
+    size_t size;
+    ftk_status rc;
+
+    if (colon == NULL || batch__field(step, *text, &part->field) == FTK_OK)
+        return FTK_OK;
+    size = (size_t)(colon - text->bytes);
+    FTK_TRY(batch__name((struct ftk_span){colon + 1, text->size - size - 1}, name));
+    FTK_TRY(kiln_transform_find(name, &transform));
+    part->flags |= transform;
+    text->size = size;
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* the colon may be in the name of a nested field */
+}
+
+/* A part is [-][GROUP.]NAME[:TRANSFORM].  A top-level field with a dot in its name is preferred. */
 static ftk_status
 part_take(struct batch_step *step, struct ftk_span text, kiln_field path[KILN_RECORD_DEPTH_MAX],
           kiln_index_part *part)
@@ -92,6 +113,7 @@ part_take(struct batch_step *step, struct ftk_span text, kiln_field path[KILN_RE
 
     if (text.size > 0 && text.bytes[0] == '-' && ftk_reader_u8(&reader) != 0)
         part->flags = KILN_DESCENDING;
+    FTK_TRY(transform_take(step, &reader.left, part));
     rc = batch__field(step, reader.left, &part->field);
     if (rc == FTK_OK || reader.left.size == 0 || text.bytes[text.size - 1] == '.')
         goto out;
@@ -259,6 +281,8 @@ parts_member(struct listing *listing, const kiln_index_info *info)
                                               name, sizeof(name));
             ftk_buffer_printf(text, "%s%s", n > 0 ? "." : "", name);
         }
+        if ((part->flags & KILN_TRANSFORM_MASK) != 0)
+            ftk_buffer_printf(text, ":%s", kiln_transform_name(part->flags & KILN_TRANSFORM_MASK));
     }
     listing->rows.failed |= text->failed;
     resp_text(listing->out, "fields");

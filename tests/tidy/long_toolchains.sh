@@ -42,7 +42,7 @@ check programs clang "${clang[@]}" || fault "clang does not accept the programs"
 # Only headers that do not belong to glibc.
 arch=$(gcc -print-multiarch)
 mkdir "$work/include" "$work/obj"
-for name in libaio.h xxhash.h zlib.h zconf.h linux asm-generic "$arch/asm" uv.h uv jansson.h \
+for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h linux asm-generic "$arch/asm" uv.h uv jansson.h \
     jansson_config.h hiredis curses.h ncurses.h ncurses_dll.h unctrl.h term.h histedit.h editline \
     jemalloc; do
     ln -s "/usr/include/$name" "$work/include/"
@@ -73,7 +73,7 @@ for source in examples/*.c; do
     [[ " ${applications[*]} " != */"$name "* ]] || continue # they take arguments
     mkdir "$work/$name"
     if "${musl[@]}" -static -Iinclude -o "$work/$name/run" "$source" "$work"/obj/*.o \
-        "/usr/lib/$arch"/lib{aio,xxhash,z}.a && (cd "$work/$name" && TMPDIR=. ./run >log); then
+        "/usr/lib/$arch"/lib{aio,xxhash,utf8proc,z}.a && (cd "$work/$name" && TMPDIR=. ./run >log); then
         echo "musl: $name passed"
     else
         fault "musl: $name failed"

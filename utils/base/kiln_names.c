@@ -77,6 +77,8 @@ utils_part_write(struct ftk_buffer *out, kiln_txn *txn, const kiln_index_part *p
         for (const char *at = name; *at != 0; at++)
             ftk_buffer_printf(out, "%s%c", strchr(".:\\", *at) != NULL ? "\\" : "", *at);
     }
+    if ((part->flags & KILN_TRANSFORM_MASK) != 0)
+        ftk_buffer_printf(out, ":%s", kiln_transform_name(part->flags & KILN_TRANSFORM_MASK));
     for (size_t i = 0; i < PART_FLAG_COUNT; i++)
         if ((part->flags & part_flags[i].flag) != 0)
             ftk_buffer_printf(out, "%s", part_flags[i].word);
@@ -111,6 +113,43 @@ utils_field_read(kiln_txn *txn, kiln_container container, const char **at_inout,
     return kiln_container_field_find(txn, container, name, field_out, NULL);
 }
 
+static ftk_status
+part_malformed(void)
+{
+    return FTK_FAIL(FTK_INVALID,
+                    "a part is [GROUP.]...FIELD[:desc][:required], with at most %d groups and at "
+                    "most one of :nocase, :casefold, :unaccent, :fold, :words, :trigrams and "
+                    ":icu-LANGUAGE",
+                    KILN_RECORD_DEPTH_MAX);
+}
+
+/* Take a colon and the flag or transform after it. */
+static ftk_status
+suffix_read(const char **at_inout, uint32_t *flags_inout)
+{
+    char word[KILN_TRANSFORM_NAME_MAX + 3]; /* one that is too long names nothing */
+    size_t size = 1 + strcspn(*at_inout + 1, ":");
+    uint32_t transform = 0;
+    ftk_status rc = FTK_NOTFOUND;
+
+    (void)snprintf(word, sizeof(word), "%.*s", (int)(size < sizeof(word) ? size : sizeof(word)),
+                   *at_inout);
+    *at_inout += size;
+    for (size_t i = 0; i < PART_FLAG_COUNT; i++) {
+        if (strcmp(word, part_flags[i].word) == 0) {
+            *flags_inout |= part_flags[i].flag;
+            return FTK_OK;
+        }
+    }
+    if ((*flags_inout & KILN_TRANSFORM_MASK) == 0)
+        rc = kiln_transform_find(word + 1, &transform);
+    *flags_inout |= transform;
+    return rc == FTK_NOTFOUND &&
+                   (*flags_inout & KILN_TRANSFORM_MASK || strncmp(word, ":icu-", 5) != 0)
+               ? part_malformed()
+               : rc;
+}
+
 ftk_status
 utils_part_read(kiln_txn *txn, kiln_container container, const char *text,
                 kiln_field path[KILN_RECORD_DEPTH_MAX], kiln_index_part *part_out)
@@ -125,19 +164,10 @@ utils_part_read(kiln_txn *txn, kiln_container container, const char *text,
         text++;
         FTK_TRY(utils_field_read(txn, container, &text, ends, "", &part_out->field));
     }
-    for (size_t i = 0; i < (size_t)2 * PART_FLAG_COUNT;
-         i++) { /* twice, so that their order is free */
-        const char *word = part_flags[i % PART_FLAG_COUNT].word;
-
-        if (strncmp(text, word, strlen(word)) == 0) {
-            part_out->flags |= part_flags[i % PART_FLAG_COUNT].flag;
-            text += strlen(word);
-        }
-    }
+    while (*text == ':')
+        FTK_TRY(suffix_read(&text, &part_out->flags));
     if (*text != 0)
-        rc = FTK_FAIL(FTK_INVALID,
-                      "a part is [GROUP.]...FIELD[:desc][:required], with at most %d groups",
-                      KILN_RECORD_DEPTH_MAX);
+        rc = part_malformed();
 out:
     return rc;
 }

@@ -26,8 +26,8 @@ ftk_status utils_field_read(kiln_txn *txn, kiln_container container, const char 
 
 /*
  * A part of an index as text: the groups of its path and its field with dots between, then ":desc"
- * and ":required" where they hold.  A dot, a colon or a backslash of a name has a backslash before
- * it.  part_out->path points to `path`.
+ * and ":required" where they hold, and a colon and the name of its transform.  A dot, a colon or a
+ * backslash of a name has a backslash before it.  part_out->path points to `path`.
  * errors: FTK_INVALID, FTK_NOTFOUND, FTK_NOMEM.
  */
 ftk_status utils_part_write(struct ftk_buffer *out, kiln_txn *txn, const kiln_index_part *part);

@@ -348,13 +348,28 @@ index_write(struct export *export, kiln_index index)
                                                               : EXPORT_BUILDING);
     number_write(export, info.part_count);
     for (const kiln_index_part *part = info.parts; part < info.parts + info.part_count; part++) {
-        number_write(export, part->flags);
+        uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
+        const char *name = kiln_transform_name(transform);
+
+        number_write(export,
+                     part->flags - transform + (transform != 0 ? EXPORT_PART_TRANSFORMED : 0));
         number_write(export, part->path_count);
         for (uint32_t i = 0; i <= part->path_count; i++)
             number_write(export,
                          field_place(export, i < part->path_count ? part->path[i] : part->field));
+        if (transform != 0)
+            utils_frames_write_string(&export->frames, name, strlen(name));
     }
     return step(export, 1);
+}
+
+static int
+transforms_note(void *version, const kiln_index_info *info)
+{
+    for (uint32_t i = 0; i < info->part_count; i++)
+        if ((info->parts[i].flags & KILN_TRANSFORM_MASK) != 0)
+            *(uint32_t *)version = EXPORT_VERSION_TRANSFORMS;
+    return 0;
 }
 
 static ftk_status
@@ -386,6 +401,7 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
                    size_t threads)
 {
     struct export export = {.txn = txn, .progress = progress};
+    uint32_t version;
     bool has_local;
     ftk_status rc;
 
@@ -396,8 +412,9 @@ utils_export_write(kiln_txn *txn, FILE *out, struct utils_progress *progress, ki
     export.total += export.numbers.indexes.size / sizeof(uint64_t);
     FTK_TRY(fields_arrange(&export));
     has_local = export.field_count > 0 && export.field_order[export.field_count - 1] >> 32 != 0;
-    utils_frames_write_begin(&export.frames, out,
-                             has_local ? EXPORT_VERSION_LOCAL_FIELDS : EXPORT_VERSION_FIRST);
+    version = has_local ? EXPORT_VERSION_LOCAL_FIELDS : EXPORT_VERSION_FIRST;
+    FTK_TRY(kiln_index_each(txn, transforms_note, &version));
+    utils_frames_write_begin(&export.frames, out, version);
     number_write(&export, export.total);
     FTK_TRY(export.frames.status);
     FTK_TRY(fields_write(&export, 0));

@@ -280,6 +280,23 @@ field_read(struct import *import, const char *name)
     return field_define(import, 0, name);
 }
 
+/* Replace EXPORT_PART_TRANSFORMED by the transform that the stream names. */
+static ftk_status
+transform_read(struct import *import, uint32_t *flags_inout)
+{
+    char name[KILN_NAME_MAX + 1];
+    uint32_t transform;
+    ftk_status rc;
+
+    if (import->frames.version < EXPORT_VERSION_TRANSFORMS)
+        return utils_frames_malformed(&import->frames, "an index part has unknown flags");
+    FTK_TRY(name_read(import, name));
+    FTK_TRY(kiln_transform_find(name, &transform));
+    *flags_inout = (*flags_inout & ~(uint32_t)EXPORT_PART_TRANSFORMED) | transform;
+out:
+    return rc;
+}
+
 static ftk_status
 index_read(struct import *import, const char *name)
 {
@@ -298,11 +315,14 @@ index_read(struct import *import, const char *name)
     options.part_count = (uint32_t)number_read(import, KILN_INDEX_PARTS_MAX);
     for (uint32_t i = 0; i < options.part_count; i++) {
         parts[i] = (kiln_index_part){.path = paths[i]};
-        parts[i].flags = (uint32_t)number_read(import, KILN_DESCENDING | KILN_REQUIRED);
+        parts[i].flags = (uint32_t)number_read(import, KILN_DESCENDING | KILN_REQUIRED |
+                                                           EXPORT_PART_TRANSFORMED);
         parts[i].path_count = (uint32_t)number_read(import, KILN_RECORD_DEPTH_MAX);
         for (uint32_t depth = 0; depth < parts[i].path_count; depth++)
             paths[i][depth] = known_read(import, &import->fields).number;
         parts[i].field = known_read(import, &import->fields).number;
+        if ((parts[i].flags & EXPORT_PART_TRANSFORMED) != 0)
+            FTK_TRY(transform_read(import, &parts[i].flags));
     }
     FTK_TRY(import->frames.status);
     FTK_TRY(kiln_index_define(import->txn, &options, &index));

@@ -152,6 +152,7 @@ part_object(kiln_txn *txn, const kiln_index_part *part)
 {
     char name[KILN_NAME_MAX + 1];
     json_t *path = json_array();
+    uint32_t transform = part->flags & KILN_TRANSFORM_MASK;
 
     for (uint32_t i = 0; i <= part->path_count; i++) {
         kiln_field field = i < part->path_count ? part->path[i] : part->field;
@@ -159,8 +160,10 @@ part_object(kiln_txn *txn, const kiln_index_part *part)
 
         ftk_json_append(&path, known ? json_string(name) : NULL);
     }
-    return json_pack("{so sb sb}", "path", path, "descending", (part->flags & KILN_DESCENDING) != 0,
-                     "required", (part->flags & KILN_REQUIRED) != 0);
+    return json_pack("{so ss* sb sb}", "path", path, "transform",
+                     transform != 0 ? kiln_transform_name(transform) : NULL, "descending",
+                     (part->flags & KILN_DESCENDING) != 0, "required",
+                     (part->flags & KILN_REQUIRED) != 0);
 }
 
 /* Of an index that is not ready: how far it is, or why it has failed. */

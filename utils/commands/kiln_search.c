@@ -13,6 +13,8 @@
 /* Places of values: the equal ones come first. */
 enum { LOW = KILN_INDEX_PARTS_MAX, HIGH, PREFIX, VALUES_MAX };
 
+enum { MATCHES_MAX = 8192 }; /* ids of a text search that are fetched together */
+
 struct search {
     const struct utils_call *call;
     kiln_txn *txn;
@@ -26,6 +28,9 @@ struct search {
     struct ftk_buffer line;
     struct utils_output output;
     kiln_record *record;
+    const char *pattern; /* of a text search, which uses no cursor; else NULL */
+    uint64_t ids[MATCHES_MAX], id_after;
+    size_t id_count, id_next;
 };
 
 /* ---- the range ------------------------------------------------------------------------------- */
@@ -47,6 +52,20 @@ value_take(struct search *search, const char *text, uint32_t part, uint32_t plac
     rc = utils_error_at(rc, "%s", field.name);
 out:
     return rc;
+}
+
+/* One value for an index of words or trigrams is a text to search for. */
+static const char *
+pattern_of(const struct search *search)
+{
+    const struct utils_call *call = search->call;
+    uint32_t transform = search->index.parts[0].flags & KILN_TRANSFORM_MASK;
+
+    if ((transform != KILN_WORDS && transform != KILN_TRIGRAMS) || call->argument_count != 3 ||
+        search->index.container == 0 || utils_given(call, UTILS_KEYS) ||
+        search->range.low_count + search->range.high_count > 0 || search->range.prefix.data != NULL)
+        return NULL;
+    return call->arguments[2];
 }
 
 static ftk_status
@@ -77,6 +96,12 @@ range_take(struct search *search)
                                        .prefix = search->values[PREFIX].data};
     if (utils_given(call, UTILS_PREFIX) && search->range.prefix.data == NULL)
         search->range.prefix.data = ""; /* the library refuses it for a part that has none */
+    search->pattern = pattern_of(search);
+    if (search->pattern != NULL && utils_given(call, UTILS_REVERSE))
+        rc = FTK_FAIL(FTK_INVALID, "a text search cannot be reversed");
+    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) &&
+             search->after_size != sizeof(uint64_t))
+        rc = FTK_FAIL(FTK_INVALID, "--after: the token is not that of a text search");
 out:
     return rc;
 }
@@ -135,10 +160,46 @@ out:
     return rc;
 }
 
+/* The next record of a text search.  Its token is search->id_after, big-endian. */
 static ftk_status
-cursor_step(const struct search *search, kiln_index_cursor *cursor, uint64_t *id_out,
+match_step(struct search *search, uint64_t *id_out)
+{
+    kiln_slice text = {search->pattern, strlen(search->pattern)};
+    ftk_status rc = FTK_OK;
+
+    if (search->id_next == MATCHES_MAX) {
+        search->id_next = 0;
+        search->id_count = MATCHES_MAX;
+        FTK_TRY(kiln_index_search(search->txn, search->index.index, text, search->id_after,
+                                  search->ids, &search->id_count));
+    }
+    if (search->id_next == search->id_count)
+        FTK_TRY(FTK_ANSWER(FTK_NOTFOUND, "no further record"));
+    *id_out = search->id_after = search->ids[search->id_next++];
+out:
+    return rc;
+}
+
+static ftk_status
+matches_count(struct search *search, uint64_t *count_out)
+{
+    uint64_t id;
+    ftk_status rc;
+
+    search->id_next = MATCHES_MAX;
+    while ((rc = match_step(search, &id)) == FTK_OK)
+        ++*count_out;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* `cursor` is NULL in a text search. */
+static ftk_status
+cursor_step(struct search *search, kiln_index_cursor *cursor, uint64_t *id_out,
             kiln_container *container_out, kiln_item values_out[KILN_INDEX_PARTS_MAX])
 {
+    *container_out = search->index.container;
+    if (cursor == NULL)
+        return match_step(search, id_out);
     return (utils_given(search->call, UTILS_REVERSE) ? kiln_index_cursor_prev
                                                      : kiln_index_cursor_next)(
         cursor, id_out, container_out, values_out, search->index.part_count);
@@ -152,10 +213,12 @@ token_write(struct search *search, kiln_index_cursor *cursor)
     kiln_item values[KILN_INDEX_PARTS_MAX];
     kiln_container container;
     uint64_t id;
-    size_t size;
+    size_t size = sizeof(search->id_after);
     ftk_status rc;
 
-    FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &size));
+    ftk_put_be64(position, search->id_after);
+    if (cursor != NULL)
+        FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &size));
     FTK_TRY(cursor_step(search, cursor, &id, &container, values));
     search->after[utils_put_hex(search->after, position, size)] = 0;
     if (!utils_given(search->call, UTILS_JSON))
@@ -176,7 +239,9 @@ record_take(struct search *search, uint64_t id, kiln_container container, const 
         return kiln_record_get(search->txn, container, id, search->record);
     kiln_record_clear(search->record);
     for (uint32_t i = 0; i < search->index.part_count && rc == FTK_OK; i++)
-        if (values[i].type != 0)
+        if (values[i].type != 0 &&
+            (values[i].type != KILN_BYTES ||
+             (search->index.parts[i].flags & KILN_TRANSFORM_MASK) == 0)) /* no sort key */
             rc = utils_value_append(search->record, search->index.parts[i].field, &values[i]);
     return rc;
 }
@@ -212,9 +277,12 @@ entries_visit(struct search *search, bool measuring)
     uint64_t id, left = search->limit;
     ftk_status rc;
 
-    FTK_TRY(
-        kiln_index_cursor_open_range(search->txn, search->index.index, &search->range, &cursor));
-    if (utils_given(search->call, UTILS_AFTER))
+    search->id_next = MATCHES_MAX;
+    search->id_after = search->after_size > 0 ? ftk_get_be64((const uint8_t *)search->after) : 0;
+    if (search->pattern == NULL)
+        FTK_TRY(kiln_index_cursor_open_range(search->txn, search->index.index, &search->range,
+                                             &cursor));
+    if (cursor != NULL && utils_given(search->call, UTILS_AFTER))
         FTK_TRY(utils_error_at(kiln_index_cursor_resume(cursor, search->after, search->after_size),
                                "--after"));
     if (!measuring)
@@ -288,6 +356,8 @@ search_run(const struct utils_call *call, uint64_t *count_out)
     status = range_take(&search);
     if (status == FTK_OK && count_out == NULL)
         status = entries_write(&search);
+    else if (status == FTK_OK && search.pattern != NULL)
+        status = matches_count(&search, count_out);
     else if (status == FTK_OK && utils_given(call, UTILS_ESTIMATE))
         status =
             kiln_index_range_estimate(search.txn, search.index.index, &search.range, count_out);

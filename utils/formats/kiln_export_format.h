@@ -37,8 +37,9 @@
  *                     minus 0), varint its version if they are kept, items; varint 0
  *      4 index        string name, varint container (0: all), varint flags (1 unique), varint state
  *                     (0 ready, 1 to be built in the background, 2 suspended), varint number
- *                     of parts; for each: varint flags (1 descending, 2 required), varint length of
- *                     the path, so many varint fields, varint field
+ *                     of parts; for each: varint flags (1 descending, 2 required; from version 3
+ *                     on 4 transformed), varint length of the path, so many varint fields, varint
+ *                     field, and if it is transformed string name of the transform
  *
  * 3. Items: for each a varint field and its value; then a varint 0.
  *
@@ -59,7 +60,8 @@
 #define EXPORT_MAGIC "kilnexpt"
 #define EXPORT_VERSION_FIRST 1u
 #define EXPORT_VERSION_LOCAL_FIELDS 2u
-#define EXPORT_VERSION 2u /* the newest; a writer uses the lowest that holds the database */
+#define EXPORT_VERSION_TRANSFORMS 3u
+#define EXPORT_VERSION 3u /* the newest; a writer uses the lowest that holds the database */
 /* Small enough to be summed and copied while it is in the processor's cache. */
 #define EXPORT_FRAME_BYTES_MAX (256u << 10)
 
@@ -85,6 +87,7 @@ enum { /* frozen */
        EXPORT_CONTAINER = 3,
        EXPORT_INDEX = 4
 };
+enum { EXPORT_PART_TRANSFORMED = 4 };                                 /* frozen */
 enum { EXPORT_READY = 0, EXPORT_BUILDING = 1, EXPORT_SUSPENDED = 2 }; /* frozen */
 
 #endif

@@ -9,7 +9,7 @@
  * index is walked and every entry is looked up in its record.
  *
  * An index that is being built is held to rule 13 in that slower way.  Of one that has failed only
- * the task is looked at.
+ * the task is looked at.  So it is if this process cannot make the keys of the index.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -318,7 +318,7 @@ build_check(struct check *check, const struct dict_index *index)
 
     check->index = index;
     FTK_TRY(task_of_index(check->state, index, &check->task));
-    if (index->state == DICT_INDEX_FAILED)
+    if (index->state == DICT_INDEX_FAILED || index->keys != DICT_KEYS_CURRENT)
         goto out;
     while ((check->container = dict_walk_next(&walk)) != NULL) {
         if (check->container->number > check->task.container ||
@@ -374,7 +374,7 @@ all_look(struct check *check)
     while ((container = dict_walk_next(&walk)) != NULL)
         FTK_TRY(container_check(check, container));
     for (uint32_t i = 0; i < dict->index_count; i++)
-        if (dict->indexes[i] != NULL && dict->indexes[i]->state == DICT_INDEX_READY)
+        if (dict_index_is_usable(dict->indexes[i]))
             FTK_TRY(index_check(check, dict->indexes[i]));
 out:
     return rc;
@@ -460,7 +460,8 @@ records_count(kiln_txn *read_txn, uint64_t *count_out)
     FTK_TRY(containers_count(state, count_out));
     dict = state->dict;
     for (uint32_t i = 0; i < dict->index_count; i++) {
-        if (dict->indexes[i] == NULL || dict->indexes[i]->state == DICT_INDEX_FAILED)
+        if (dict->indexes[i] == NULL || dict->indexes[i]->state == DICT_INDEX_FAILED ||
+            dict->indexes[i]->keys != DICT_KEYS_CURRENT)
             continue;
         FTK_TRY(kiln_coll_count(state->txn, dict->indexes[i]->coll, &count));
         *count_out += count;

@@ -260,6 +260,22 @@ out:
 
 /* ---- indexes --------------------------------------------------------------------------------- */
 
+/* Without its transform the index stays empty.  No transform has the digest 0, so a process that
+ * has it rebuilds the index. */
+static ftk_status
+index_defer(struct records_txn *state, kiln_index number)
+{
+    struct dict_index model;
+    ftk_status rc = records_dict_change(state);
+
+    if (rc != FTK_OK)
+        return rc;
+    dict_index_model(dict_index_of(state->dict, number), &model);
+    for (uint32_t p = 0; p < model.part_count; p++)
+        model.parts[p].digest = 0;
+    return dict_index_replace(state, &model);
+}
+
 /* A build that was under way begins anew, in the background as before; one that has failed stays
  * so. */
 static ftk_status
@@ -273,7 +289,8 @@ index_fill(kiln_txn *txn, void *context)
     FTK_ASSERT(mend->state->txn == txn);
     FTK_TRY(records_index_any(mend->state, mend->index, &index));
     if (index->state == DICT_INDEX_READY) {
-        rc = index_build(mend->state, index);
+        rc = dict_index_is_usable(index) ? index_build(mend->state, index)
+                                         : index_defer(mend->state, mend->index);
     } else if (index->state == DICT_INDEX_FAILED) {
         rc = task_of_index(mend->state, index, &task);
     } else {

@@ -391,7 +391,7 @@ parts_make(struct sums *sums, struct records_txn *state, uint64_t *steps_out)
 
     *steps_out = 0;
     for (uint32_t i = 0; i < dict->index_count; i++) {
-        if (dict->indexes[i] == NULL || dict->indexes[i]->state != DICT_INDEX_READY)
+        if (!dict_index_is_usable(dict->indexes[i]))
             continue;
         FTK_TRY(kiln_coll_count(state->txn, dict->indexes[i]->coll, &count));
         FTK_TRY(part_add(sums, (struct part){.index = dict->indexes[i]}));

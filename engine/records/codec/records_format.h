@@ -52,9 +52,9 @@
  *      4+n    4    container        of a local field only
  *
  *    Index row:
- *      0      1    form             DICT_ROW_FORM
+ *      0      1    form             DICT_ROW_FORM; DICT_INDEX_FORM_TEXT if a part has a transform
  *      1      1    state            0 ready, 1 building, 2 suspended, 3 failed (7)
- *      2      1    flags            1 unique
+ *      2      1    flags            1 unique; 2 it was ready, and is being rebuilt
  *      3      1    part_count       1..16
  *      4      2    text_limit       bytes of key that one text or bytes part may take (4)
  *      6      2    reserved         zero
@@ -65,10 +65,13 @@
  *      25     n    name
  *      25+n        part_count parts, each:
  *                  flags       1 byte: 1 descending, 2 required
- *                  collation   1 byte: zero (bytes of the text; others for language-aware keys)
+ *                  transformed 1 byte: 0, or 1 if the last three follow (from data format 6 on)
  *                  path_count  1 byte: 0..32
  *                  path        path_count varints, fields of the groups from the top level down
  *                  field       varint
+ *                  transform   1 byte of size, 1..63, and its name (kiln_text.h)
+ *                  version     1 byte of size, 0..31, and its version, in printable ASCII
+ *                  digest      8 bytes (engine/text/text_transform.h); 0: the entries are lost
  *
  *    Settings row:
  *      0      1    form             DICT_ROW_FORM
@@ -220,6 +223,8 @@
 /* 2. */
 #define DICT_FORMAT 1u
 #define DICT_ROW_FORM 1u
+#define DICT_INDEX_FORM_TEXT 2u
+#define DICT_INDEX_REBUILDING 2u
 
 enum {
     DICT_KIND_HEADER = 0,
@@ -309,8 +314,9 @@ struct dict_traits_row {
 };
 static_assert(sizeof(struct dict_traits_row) == 7, "frozen");
 
-/* An index row at its largest: header, name, parts of 3 bytes and 32 numbers of 5 bytes. */
-#define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 32 * 5))
+/* An index row at its largest: header, name, and parts of 3 bytes, 33 numbers of 5 bytes and a
+ * transform of 64 + 32 + 8. */
+#define DICT_ROW_BYTES_MAX (25 + 255 + KILN_INDEX_PARTS_MAX * (3 + 33 * 5 + 104))
 static_assert(sizeof(struct dict_settings_row) + KILN_DEFAULTS_BYTES_MAX <= DICT_ROW_BYTES_MAX,
               "no row is larger");
 

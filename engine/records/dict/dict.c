@@ -545,6 +545,33 @@ index_end(struct dict_entry *entry)
     dict_entry_release(&((struct dict_index *)entry)->named->entry);
 }
 
+void
+dict_part_transform_set(struct dict_part *part, const struct text_transform *transform)
+{
+    part->transform = transform;
+    if (transform != NULL) {
+        part->digest = transform->digest;
+        memcpy(part->version, transform->version, sizeof(part->version));
+    }
+}
+
+static void
+index_keys_assess(struct dict_index *index)
+{
+    index->keys = DICT_KEYS_CURRENT;
+    index->transformed = false;
+    for (uint32_t i = 0; i < index->part_count; i++) {
+        const struct text_transform *transform = index->parts[i].transform;
+
+        index->transformed |= transform != NULL;
+        if (transform != NULL && transform->problem != NULL)
+            index->keys = DICT_KEYS_UNAVAILABLE;
+        else if (transform != NULL && transform->digest != index->parts[i].digest &&
+                 index->keys == DICT_KEYS_CURRENT)
+            index->keys = DICT_KEYS_OUTDATED;
+    }
+}
+
 /* With copies of its paths behind it. */
 static ftk_status
 index_new(const struct dict_index *model, struct dict_name *named, struct dict_index **index_out)
@@ -560,6 +587,7 @@ index_new(const struct dict_index *model, struct dict_name *named, struct dict_i
     *index = *model;
     atomic_init(&index->entry.references, 1);
     index->entry.end = index_end;
+    index_keys_assess(index);
     dict_entry_retain(&named->entry);
     index->named = named;
     index->name = named->name;
@@ -657,6 +685,7 @@ dict_remove_index(struct dict *dict, uint32_t number)
 
     FTK_ASSERT(index != NULL && dict->indexes[index->position] == index);
     dict->indexes[index->position] = NULL;
+    dict->outdated_count -= dict_index_is_outdated(index);
     FTK_TRY(name_remove(dict, index->named));
     rc = dict_map_remove(&dict->index_map, number);
 out:
@@ -696,6 +725,9 @@ dict_plan(struct dict *dict, uint32_t container)
     struct index_plan *plan;
     ftk_status rc;
 
+    dict->outdated_count = 0;
+    for (uint32_t i = 0; i < dict->index_count; i++)
+        dict->outdated_count += dict_index_is_outdated(dict->indexes[i]);
     if (container != 0)
         return container_plan(dict, container);
     FTK_TRY(index_plan_make(dict, 0, &plan));

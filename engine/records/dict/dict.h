@@ -22,6 +22,7 @@
 #include "engine/records/codec/records_format.h"
 #include "engine/records/dict/dict_map.h"
 #include "engine/records/dict/index_plan.h"
+#include "engine/text/text_transform.h"
 #include "ftk/status.h"
 
 struct dict_part {
@@ -30,7 +31,16 @@ struct dict_part {
     uint8_t flags; /* KILN_DESCENDING, KILN_REQUIRED */
     uint8_t path_count;
     const uint32_t *path;
+    const struct text_transform *transform; /* NULL: none */
+    uint64_t digest;                        /* of the transform that made the entries */
+    char version[TEXT_VERSION_BYTES];       /* likewise */
 };
+
+/* Give the part a transform, in the version of this process. */
+void dict_part_transform_set(struct dict_part *part, const struct text_transform *transform);
+
+/* Can this process make the keys that an index holds? */
+enum { DICT_KEYS_CURRENT, DICT_KEYS_OUTDATED, DICT_KEYS_UNAVAILABLE };
 
 /* A name of a field, container or index. */
 struct dict_name {
@@ -54,6 +64,9 @@ struct dict_index {
     uint32_t container; /* 0: all */
     uint8_t flags;      /* KILN_UNIQUE */
     uint8_t state;      /* DICT_INDEX_* */
+    uint8_t keys;       /* DICT_KEYS_*; not stored */
+    bool rebuilding;    /* it was ready until a transform changed */
+    bool transformed;   /* some part has a transform; not stored */
     uint8_t part_count;
     uint16_t text_limit; /* of the key bytes of one text part */
     struct dict_part parts[KILN_INDEX_PARTS_MAX];
@@ -94,6 +107,7 @@ struct dict {
     uint32_t container_positions; /* given out; those of dropped containers are not given again */
     struct dict_index **indexes;  /* by position; NULL: free */
     uint32_t index_count, index_capacity;
+    uint32_t outdated_count; /* indexes that are dict_index_is_outdated; set with the plans */
     struct index_plan *plan; /* of containers that have no index of their own */
 };
 
@@ -174,8 +188,20 @@ void dict_index_model(const struct dict_index *index, struct dict_index *model_o
 static inline bool
 dict_index_concerns(const struct dict_index *index, uint32_t container)
 {
-    return index != NULL && index->state != DICT_INDEX_FAILED &&
+    return index != NULL && index->state != DICT_INDEX_FAILED && index->keys == DICT_KEYS_CURRENT &&
            (index->container == 0 || index->container == container);
+}
+/* Has it all its entries, with the keys that this process makes?  index may be NULL. */
+static inline bool
+dict_index_is_usable(const struct dict_index *index)
+{
+    return index != NULL && index->state == DICT_INDEX_READY && index->keys == DICT_KEYS_CURRENT;
+}
+/* Must the next writer restart its build?  index may be NULL. */
+static inline bool
+dict_index_is_outdated(const struct dict_index *index)
+{
+    return index != NULL && index->state != DICT_INDEX_FAILED && index->keys == DICT_KEYS_OUTDATED;
 }
 /* Is the field one of its parts, or on the path to one?  index may be NULL. */
 bool dict_index_uses(const struct dict_index *index, uint32_t field);

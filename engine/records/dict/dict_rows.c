@@ -229,7 +229,7 @@ part_take(struct row_reader *reader, struct dict_part *part, uint32_t *path)
     const struct record_types *types = &reader->dict->types;
     const uint8_t *at = reader->at;
 
-    if (reader->end - at < 3 || (at[0] & ~(KILN_DESCENDING | KILN_REQUIRED)) != 0 || at[1] != 0 ||
+    if (reader->end - at < 3 || (at[0] & ~(KILN_DESCENDING | KILN_REQUIRED)) != 0 || at[1] > 1 ||
         at[2] > KILN_RECORD_DEPTH_MAX)
         return false;
     part->flags = at[0];
@@ -246,6 +246,49 @@ part_take(struct row_reader *reader, struct dict_part *part, uint32_t *path)
     return part->type != KILN_GROUP;
 }
 
+/* What follows a part that has a transform. */
+static ftk_status
+transform_take(struct row_reader *reader, struct dict_part *part)
+{
+    struct ftk_reader bytes = {.left = {reader->at, (size_t)(reader->end - reader->at)}};
+    struct ftk_span name = ftk_reader_span(&bytes, ftk_reader_u8(&bytes));
+    struct ftk_span version = ftk_reader_span(&bytes, ftk_reader_u8(&bytes));
+
+    part->digest = ftk_reader_u64(&bytes);
+    for (size_t i = 0; i < version.size; i++)
+        bytes.failed |= version.bytes[i] < ' ' || version.bytes[i] > '~';
+    if (bytes.failed || part->type != KILN_TEXT || version.size >= sizeof(part->version))
+        return row_fail(reader, "index", "malformed transform");
+    memcpy(part->version, version.bytes, version.size);
+    reader->at = bytes.left.bytes;
+    return text_transform_stored(name, &part->transform);
+}
+
+static ftk_status
+parts_take(struct row_reader *reader, uint8_t form, struct dict_index *index,
+           uint32_t paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX])
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < index->part_count; i++) {
+        const uint8_t *first = reader->at;
+
+        if (!part_take(reader, &index->parts[i], paths[i]))
+            FTK_TRY(row_fail(reader, "index", "malformed part"));
+        if (first[1] != 0)
+            FTK_TRY(transform_take(reader, &index->parts[i]));
+        index->transformed |= first[1] != 0;
+        if (index->flags != 0 && text_has_many_keys(index->parts[i].transform))
+            FTK_TRY(row_fail(reader, "index", "malformed part"));
+    }
+    if (form != (index->transformed ? DICT_INDEX_FORM_TEXT : DICT_ROW_FORM))
+        rc = row_fail(reader, "index", "malformed part");
+    else if (index->rebuilding && !index->transformed)
+        rc = row_fail(reader, "index", "malformed row");
+out:
+    return rc;
+}
+
 static ftk_status
 index_row(struct row_reader *reader)
 {
@@ -256,11 +299,13 @@ index_row(struct row_reader *reader)
     const char *name = NULL;
     ftk_status rc = FTK_OK;
 
-    if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) || row->form != DICT_ROW_FORM ||
-        row->state > DICT_INDEX_FAILED || (row->flags & ~KILN_UNIQUE) != 0 ||
-        row->part_count == 0 || row->part_count > KILN_INDEX_PARTS_MAX ||
-        ftk_get_le16(row->reserved_6) != 0 || ftk_get_le32(row->reserved_12) != 0 ||
-        ftk_get_le64(row->position) != 0 || reader->dict->index_map.count == INDEX_COUNT_MAX)
+    if (reader->end - reader->at < (ptrdiff_t)sizeof(*row) ||
+        (row->form != DICT_ROW_FORM && row->form != DICT_INDEX_FORM_TEXT) ||
+        row->state > DICT_INDEX_FAILED ||
+        (row->flags & ~(KILN_UNIQUE | DICT_INDEX_REBUILDING)) != 0 || row->part_count == 0 ||
+        row->part_count > KILN_INDEX_PARTS_MAX || ftk_get_le16(row->reserved_6) != 0 ||
+        ftk_get_le32(row->reserved_12) != 0 || ftk_get_le64(row->position) != 0 ||
+        reader->dict->index_map.count == INDEX_COUNT_MAX)
         return row_fail(reader, "index", "malformed row");
     reader->at += sizeof(*row);
     FTK_TRY(name_take(reader, "index", row->name_bytes, &name));
@@ -268,17 +313,13 @@ index_row(struct row_reader *reader)
     memcpy(name_text, name, row->name_bytes);
     name_text[row->name_bytes] = '\0';
     index.name = name_text;
-    index.flags = row->flags;
+    index.flags = row->flags & KILN_UNIQUE;
+    index.rebuilding = (row->flags & DICT_INDEX_REBUILDING) != 0;
     index.state = row->state;
     index.container = ftk_get_le32(row->container);
     index.text_limit = ftk_get_le16(row->text_limit);
     index.part_count = row->part_count;
-    for (uint32_t i = 0; i < index.part_count; i++) {
-        if (!part_take(reader, &index.parts[i], paths[i])) {
-            rc = row_fail(reader, "index", "malformed part");
-            goto out;
-        }
-    }
+    FTK_TRY(parts_take(reader, row->form, &index, paths));
     if (reader->at != reader->end || reader->number >= reader->dict->index_next ||
         index.text_limit > dict_text_limit(&index) || index.text_limit < KEYCODE_TEXT_LIMIT_MIN ||
         (index.container != 0 && dict_container_of(reader->dict, index.container) == NULL)) {
@@ -292,6 +333,14 @@ out:
     return rc;
 }
 
+static uint8_t *
+sized_put(uint8_t *to, const char *text)
+{
+    *to = (uint8_t)strlen(text);
+    memcpy(to + 1, text, *to);
+    return to + 1 + *to;
+}
+
 size_t
 dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
 {
@@ -303,7 +352,7 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
     memset(row, 0, sizeof(*row));
     row->form = DICT_ROW_FORM;
     row->state = index->state;
-    row->flags = index->flags;
+    row->flags = (uint8_t)(index->flags | (index->rebuilding ? DICT_INDEX_REBUILDING : 0));
     row->part_count = index->part_count;
     ftk_put_le16(row->text_limit, index->text_limit);
     ftk_put_le32(row->container, index->container);
@@ -313,11 +362,17 @@ dict_index_row_put(uint8_t *row_bytes, const struct dict_index *index)
     for (const struct dict_part *part = index->parts; part < index->parts + index->part_count;
          part++) {
         *to++ = part->flags;
-        *to++ = 0;
+        *to++ = part->transform != NULL;
         *to++ = part->path_count;
         for (uint32_t i = 0; i < part->path_count; i++)
             to = ftk_varint_put(to, part->path[i]);
         to = ftk_varint_put(to, part->field);
+        if (part->transform != NULL) {
+            row->form = DICT_INDEX_FORM_TEXT;
+            to = sized_put(sized_put(to, part->transform->name), part->version);
+            ftk_put_le64(to, part->digest);
+            to += 8;
+        }
     }
     FTK_ASSERT((size_t)(to - row_bytes) <= DICT_ROW_BYTES_MAX);
     return (size_t)(to - row_bytes);

@@ -64,17 +64,46 @@ part_slot(struct index_plan *plan, const struct dict_part *part, uint16_t *slot_
     FTK_TRY(edge_of(plan, node, part->field, &edge));
     if (edge->slot == 0)
         edge->slot = (uint16_t)++plan->slot_count;
-    FTK_ASSERT(plan->slot_count <= plan->edge_count && plan->node_count <= plan->edge_count + 1);
+    FTK_ASSERT(plan->slot_count <= plan->edge_count + plan->derived_count &&
+               plan->node_count <= plan->edge_count + 1);
     *slot_out = edge->slot;
 out:
     return rc;
+}
+
+/* Parts with the same source and transform share a slot. */
+static uint16_t
+derived_slot(struct index_plan *plan, uint16_t source, const struct text_transform *transform)
+{
+    uint32_t i = 0;
+
+    if (transform == NULL)
+        return source;
+    while (i < plan->derived_count &&
+           (plan->derived[i].source != source || plan->derived[i].transform != transform))
+        i++;
+    if (i == plan->derived_count)
+        plan->derived[plan->derived_count++] =
+            (struct index_plan_derived){transform, source, (uint16_t)++plan->slot_count};
+    return plan->derived[i].slot;
+}
+
+static void
+refusal_note(struct index_plan *plan, const struct dict_index *index, uint32_t container)
+{
+    if (index == NULL || index->state == DICT_INDEX_FAILED ||
+        (index->container != 0 && index->container != container))
+        return;
+    if (index->keys == DICT_KEYS_UNAVAILABLE ||
+        (plan->refusing == NULL && index->rebuilding && (index->flags & KILN_UNIQUE) != 0))
+        plan->refusing = index;
 }
 
 /* The plan, empty, with room for what its indexes may need. */
 static ftk_status
 plan_new(const struct dict *dict, uint32_t container, struct index_plan **plan_out)
 {
-    size_t edges = 1, uses = 0;
+    size_t edges = 1, uses = 0, derived = 0;
     uint32_t root_count = 0;
     struct index_plan *plan;
     ftk_status rc;
@@ -88,17 +117,20 @@ plan_new(const struct dict *dict, uint32_t container, struct index_plan **plan_o
             const struct dict_part *part = &index->parts[p];
             uint32_t top = part->path_count > 0 ? part->path[0] : part->field;
             edges += part->path_count + 1u;
+            derived += part->transform != NULL;
             root_count = top >= root_count ? top + 1 : root_count;
         }
     }
     if (edges > INDEX_EDGES_MAX + 1)
         edges = INDEX_EDGES_MAX + 1;
-    FTK_TRY(ftk_zalloc(sizeof(*plan) + uses * sizeof(*plan->uses) + edges * sizeof(*plan->edges) +
+    FTK_TRY(ftk_zalloc(sizeof(*plan) + uses * sizeof(*plan->uses) +
+                           derived * sizeof(*plan->derived) + edges * sizeof(*plan->edges) +
                            root_count * sizeof(*plan->root),
                        (void **)&plan));
     atomic_init(&plan->entry.references, 1);
     plan->uses = (struct index_plan_use *)(void *)(plan + 1);
-    plan->edges = (struct index_plan_edge *)(void *)(plan->uses + uses);
+    plan->derived = (struct index_plan_derived *)(void *)(plan->uses + uses);
+    plan->edges = (struct index_plan_edge *)(void *)(plan->derived + derived);
     plan->root = (uint16_t *)(void *)(plan->edges + edges);
     plan->root_count = root_count;
     plan->node_count = 1;
@@ -118,11 +150,14 @@ index_plan_make(const struct dict *dict, uint32_t container, struct index_plan *
     for (uint32_t i = 0; i < dict->index_count; i++) {
         const struct dict_index *index = dict->indexes[i];
         struct index_plan_use *use = &plan->uses[plan->use_count];
+        refusal_note(plan, index, container);
         if (!dict_index_concerns(index, container))
             continue;
         use->index = index;
-        for (uint32_t p = 0; p < index->part_count; p++)
-            FTK_TRY(part_slot(plan, &index->parts[p], &use->slots[p]));
+        for (uint32_t p = 0; p < index->part_count; p++) {
+            FTK_TRY(part_slot(plan, &index->parts[p], &use->sources[p]));
+            use->slots[p] = derived_slot(plan, use->sources[p], index->parts[p].transform);
+        }
         plan->use_count++;
     }
     for (uint32_t i = 1; i <= plan->edge_count; i++) {

@@ -6,6 +6,8 @@
  * a field to another group, to a slot, or nowhere.  A slot gathers the values of one field at one
  * place of the tree; several indexes may use the same slot.  So one pass over a record's items
  * finds the values of all its indexes.
+ *
+ * A *derived* slot gets the keys that a transform makes of the values of another slot.
  */
 #ifndef ENGINE_INDEX_PLAN_H
 #define ENGINE_INDEX_PLAN_H
@@ -18,6 +20,7 @@
 
 struct dict;
 struct dict_index;
+struct text_transform;
 
 struct index_plan_edge {
     uint32_t field;
@@ -29,7 +32,13 @@ struct index_plan_edge {
 
 struct index_plan_use {
     const struct dict_index *index;
-    uint16_t slots[KILN_INDEX_PARTS_MAX]; /* by part */
+    uint16_t slots[KILN_INDEX_PARTS_MAX];   /* by part */
+    uint16_t sources[KILN_INDEX_PARTS_MAX]; /* likewise, before the part's transform */
+};
+
+struct index_plan_derived {
+    const struct text_transform *transform;
+    uint16_t source, slot;
 };
 
 /* In one piece of memory. */
@@ -44,6 +53,9 @@ struct index_plan {
     uint32_t slot_count; /* slots are 1..slot_count */
     struct index_plan_use *uses;
     uint32_t use_count;
+    struct index_plan_derived *derived;
+    uint32_t derived_count;
+    const struct dict_index *refusing; /* an index that forbids writes (invariant 19), or NULL */
 };
 
 /* Indexes of a database, at most: 16 parts each with 33 edges fit 16 bits. */

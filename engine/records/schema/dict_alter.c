@@ -18,20 +18,6 @@ struct alteration {
 
 /* ---- indexes --------------------------------------------------------------------------------- */
 
-ftk_status
-dict_index_replace(struct records_txn *state, const struct dict_index *model)
-{
-    uint8_t row[DICT_ROW_BYTES_MAX];
-    size_t row_bytes = dict_index_row_put(row, model);
-    ftk_status rc = dict_row_put(state, DICT_KIND_INDEX, model->number, row, row_bytes);
-
-    if (rc == FTK_OK)
-        rc = dict_replace_index(state->dict, model);
-    if (rc == FTK_OK)
-        rc = dict_plan(state->dict, model->container);
-    return records_dict_changed(state, rc);
-}
-
 static ftk_status
 index_alter(kiln_txn *txn, void *context)
 {
@@ -48,6 +34,7 @@ index_alter(kiln_txn *txn, void *context)
         model.name = wanted->name;
     else
         model.state = wanted->index_state;
+    model.rebuilding &= model.state == DICT_INDEX_BUILDING || model.state == DICT_INDEX_SUSPENDED;
     rc = dict_index_replace(wanted->state, &model);
 out:
     return rc;

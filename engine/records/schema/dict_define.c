@@ -377,6 +377,7 @@ container_drop(kiln_txn *txn, void *context)
     ftk_status rc;
 
     FTK_ASSERT(state->txn == txn);
+    FTK_TRY(index_plan_admits(state->dict->plan, true));
     if (state->dict->plan->use_count > 0)
         FTK_TRY(index_entries_drop(state, number));
     FTK_TRY(records_dict_change(state));

@@ -5,6 +5,7 @@
  * A listing takes the numbers first and describes one after the other through the public calls, so
  * it holds nothing of the dictionary while a function of the program runs, which may change it.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -109,6 +110,21 @@ build_describe(struct records_txn *state, const struct dict_index *index, kiln_i
     return FTK_OK;
 }
 
+/* The stored state does not say that this process cannot use the index. */
+static void
+stale_describe(const struct dict_index *index, kiln_index_info *info)
+{
+    ftk_status why = index_stale_fail(index);
+
+    (void)snprintf(info->reason, sizeof(info->reason), "%s", ftk_error_last()->text);
+    if (index->keys == DICT_KEYS_UNAVAILABLE) {
+        info->state = KILN_INDEX_FAILED;
+        info->failure = why;
+    } else if (info->state == KILN_INDEX_READY) {
+        info->state = KILN_INDEX_BUILDING;
+    }
+}
+
 kiln_status
 kiln_index_describe(kiln_txn *txn, kiln_index index, kiln_index_info *info_inout)
 {
@@ -125,13 +141,15 @@ kiln_index_describe(kiln_txn *txn, kiln_index index, kiln_index_info *info_inout
     info.flags = found->flags;
     if (found->state != DICT_INDEX_READY)
         FTK_TRY(build_describe(state, found, &info));
+    if (found->keys != DICT_KEYS_CURRENT && found->state != DICT_INDEX_FAILED)
+        stale_describe(found, &info);
     info.part_count = found->part_count;
     for (uint32_t i = 0; i < found->part_count; i++) {
         const struct dict_part *part = &found->parts[i];
 
         FTK_ASSERT(part->path_count <= KILN_RECORD_DEPTH_MAX);
         info.parts[i].field = part->field;
-        info.parts[i].flags = part->flags;
+        info.parts[i].flags = part->flags | text_number(part->transform);
         info.parts[i].path_count = part->path_count;
         memcpy(info.paths[i], part->path, part->path_count * sizeof(*part->path));
     }

@@ -9,13 +9,49 @@
 /* ---- define ---------------------------------------------------------------------------------- */
 
 static ftk_status
+transform_check(const struct dict *dict, uint32_t flags, struct dict_part *part)
+{
+    const struct text_transform *transform;
+    ftk_status rc;
+
+    FTK_TRY(text_transform_of(flags & KILN_TRANSFORM_MASK, &transform));
+    if (transform != NULL && part->type != KILN_TEXT)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "'%s' needs a text, but field '%.80s' is of type %s",
+                         transform->name, dict_field_name(dict, part->field),
+                         dict_type_name(part->type)));
+    dict_part_transform_set(part, transform);
+out:
+    return rc;
+}
+
+/* Two such parts would multiply their keys. */
+static ftk_status
+many_keys_check(const struct dict_index *index)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < index->part_count; i++)
+        count += text_has_many_keys(index->parts[i].transform);
+    if (count > 0 && (index->flags & KILN_UNIQUE) != 0)
+        return FTK_FAIL(FTK_INVALID,
+                        "index '%.80s': an index of words or trigrams cannot be unique",
+                        index->name);
+    if (count > 1)
+        return FTK_FAIL(FTK_INVALID,
+                        "index '%.80s': only one part can have words or trigrams; define an index "
+                        "for each field",
+                        index->name);
+    return FTK_OK;
+}
+
+static ftk_status
 part_check(const struct dict *dict, uint32_t container, const kiln_index_part *part,
            uint32_t number, struct dict_part *part_out)
 {
     const struct record_types *types = &dict->types;
     uint32_t field;
 
-    if ((part->flags & ~(uint32_t)(KILN_DESCENDING | KILN_REQUIRED)) != 0)
+    if ((part->flags & ~(uint32_t)(KILN_DESCENDING | KILN_REQUIRED | KILN_TRANSFORM_MASK)) != 0)
         return FTK_FAIL(FTK_INVALID, "part %u: unknown flags 0x%x", number, part->flags);
     if (part->path_count > KILN_RECORD_DEPTH_MAX || (part->path == NULL && part->path_count > 0))
         return FTK_FAIL(FTK_INVALID, "part %u: the path of %u groups is too long or NULL", number,
@@ -36,7 +72,7 @@ part_check(const struct dict *dict, uint32_t container, const kiln_index_part *p
     part_out->flags = (uint8_t)part->flags;
     part_out->path_count = (uint8_t)part->path_count;
     part_out->path = part->path;
-    return FTK_OK;
+    return transform_check(dict, part->flags, part_out);
 }
 
 /* What the options say, as a dictionary index that borrows from them. */
@@ -68,6 +104,7 @@ options_read(const struct dict *dict, const kiln_index_options *options, struct 
     index->part_count = (uint8_t)options->part_count;
     for (uint32_t i = 0; i < options->part_count; i++)
         FTK_TRY(part_check(dict, index->container, &options->parts[i], i, &index->parts[i]));
+    FTK_TRY(many_keys_check(index));
     index->text_limit = dict_text_limit(index);
     FTK_ASSERT(index->text_limit >= KEYCODE_TEXT_LIMIT_MIN);
 out:
@@ -82,7 +119,7 @@ same_meaning(const struct dict_index *a, const struct dict_index *b)
     for (uint32_t i = 0; i < a->part_count; i++) {
         const struct dict_part *left = &a->parts[i], *right = &b->parts[i];
         if (left->field != right->field || left->flags != right->flags ||
-            left->path_count != right->path_count)
+            left->transform != right->transform || left->path_count != right->path_count)
             return false;
         for (uint32_t p = 0; p < left->path_count; p++) {
             if (left->path[p] != right->path[p])
@@ -177,7 +214,7 @@ kiln_index_define(kiln_txn *txn, const kiln_index_options *options, kiln_index *
     else if (!same_meaning(dict_index_of(state->dict, number), &model))
         rc = FTK_FAIL(FTK_EXISTS, "index '%s' already exists with a different definition",
                       model.name);
-    else if (model.state != DICT_INDEX_READY ||
+    else if (model.state != DICT_INDEX_READY || dict_index_of(state->dict, number)->rebuilding ||
              (rc = records_index(state, number, &found)) == FTK_OK)
         *index_out = number;
 out:

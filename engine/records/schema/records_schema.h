@@ -36,8 +36,7 @@ ftk_status dict_field_rename_check(struct records_txn *state, uint32_t field, co
 /* Inside the definition that drops the container. */
 ftk_status dict_local_fields_drop(struct records_txn *state, uint32_t container);
 
-/* dict_alter.c: inside of a definition, which it ends; and a definition of its own. */
-ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);
+/* dict_alter.c: a definition of its own. */
 ftk_status dict_index_state_set(struct records_txn *state, kiln_index number, uint8_t index_state);
 
 /* index_build.c: entries of all records that are there (one index), or of a container that goes

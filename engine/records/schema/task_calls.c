@@ -23,7 +23,7 @@ kiln_tasks_count(kiln_txn *txn, uint64_t *count_out)
         count += due;
     }
     if (rc == FTK_NOTFOUND) {
-        *count_out = count;
+        *count_out = count + state->dict->outdated_count;
         rc = FTK_OK;
     }
 out:
@@ -123,49 +123,20 @@ out:
     return extension_answer(txn, rc);
 }
 
-struct restart {
-    struct records_txn *state;
-    kiln_index number;
-};
-
-/* Entries that the failed build has left were not kept right since: it gets a new collection. */
-static ftk_status
-restart(kiln_txn *txn, void *context)
-{
-    const struct restart *wanted = context;
-    struct records_txn *state = wanted->state;
-    const struct dict_index *index;
-    struct dict_index model;
-    struct task task;
-    ftk_status rc;
-
-    FTK_TRY(records_dict_change(state));
-    FTK_TRY(records_index_any(state, wanted->number, &index));
-    dict_index_model(index, &model);
-    FTK_TRY(task_plan(state, TASK_KIND_BUILD, model.number, model.container, &task));
-    FTK_TRY(extension_coll_drop(txn, model.coll));
-    FTK_TRY(dict_coll_open(txn, 'i', model.number, KILN_COLL_CREATE, &model.coll));
-    model.state = task.total == 0 ? DICT_INDEX_READY : DICT_INDEX_BUILDING;
-    FTK_TRY(task.total == 0 ? task_remove(txn, task.kind, task.number) : task_add(state, &task));
-    rc = dict_index_replace(state, &model);
-out:
-    return rc;
-}
-
 kiln_status
 kiln_index_resume(kiln_txn *txn, kiln_index index)
 {
-    struct restart wanted = {.number = index};
+    struct records_txn *state;
     const struct dict_index *found;
     ftk_status rc;
 
-    FTK_TRY(records_enter_write(txn, &wanted.state));
-    FTK_TRY(records_index_any(wanted.state, index, &found));
+    FTK_TRY(records_enter_write(txn, &state));
+    FTK_TRY(records_index_any(state, index, &found));
     if (found->state == DICT_INDEX_FAILED) {
-        rc = records_define(wanted.state, restart, &wanted);
+        rc = index_restart(state, found);
     } else if (found->state == DICT_INDEX_SUSPENDED) {
         FTK_TRY(extension_tasks_wake(txn));
-        rc = dict_index_state_set(wanted.state, index, DICT_INDEX_BUILDING);
+        rc = dict_index_state_set(state, index, DICT_INDEX_BUILDING);
     }
 out:
     return extension_answer(txn, rc);

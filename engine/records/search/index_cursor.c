@@ -262,7 +262,7 @@ key_is_beyond(const struct index_span *span, kiln_slice key, bool backward)
 static ftk_status
 whole_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
 {
-    const struct kiln_record *record = &cursor->whole.record;
+    const struct index_scan *scan = &cursor->whole.scan;
     const struct dict_index *index = move->index;
     kiln_item values[KILN_INDEX_PARTS_MAX];
     struct index_combination combination;
@@ -277,7 +277,8 @@ whole_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
         for (uint32_t i = 0; i < index->part_count; i++) {
             values[i] = (kiln_item){.depth = index->parts[i].path_count};
             if (combination.items[i] != INDEX_NO_ITEM)
-                record_item_value(record, &record->items[combination.items[i]], &values[i]);
+                record_item_value(scan->record, &scan->record->items[combination.items[i]],
+                                  &values[i]);
             values[i].field = index->parts[i].field;
         }
         if (!index_range_has(cursor->range, values))
@@ -327,6 +328,9 @@ entry_read(kiln_index_cursor *cursor, struct index_move *move, kiln_slice key)
     rc = index_suffix_get(index, from, end, &move->container, &move->id);
     if (FTK_UNLIKELY(truncated) && rc == FTK_OK)
         rc = whole_read(cursor, move, (kiln_slice){first, (size_t)(from - first)});
+    for (uint32_t i = 0; FTK_UNLIKELY(index->transformed) && i < move->value_count; i++)
+        if (text_has_sort_keys(index->parts[i].transform) && move->values[i].type != 0)
+            move->values[i].type = KILN_BYTES;
     return rc;
 }
 

@@ -131,7 +131,8 @@ values_check(const struct dict_index *index, uint32_t first, const kiln_item *va
         return FTK_FAIL(FTK_INVALID, "index '%s' has %u parts; values for %u were given",
                         index->name, index->part_count, first + count);
     for (uint32_t i = 0, part = first; i < count; i++, part++) {
-        if (values[i].type != 0 && values[i].type != (kiln_type)index->parts[part].type)
+        bool is_key = values[i].type == KILN_BYTES && index->parts[part].transform != NULL;
+        if (values[i].type != 0 && values[i].type != (kiln_type)index->parts[part].type && !is_key)
             return FTK_FAIL(FTK_INVALID,
                             "index '%s': value %u has type %d, but the field has type %d",
                             index->name, part, (int)values[i].type, index->parts[part].type);
@@ -158,7 +159,61 @@ asked_check(const kiln_index_range *asked, const struct dict_index *index)
         rc = FTK_FAIL(FTK_INVALID,
                       "index '%s': a prefix search needs a part %u of type text or bytes",
                       index->name, part);
+    else if (asked->prefix.data != NULL && text_has_sort_keys(index->parts[part].transform))
+        rc = FTK_FAIL(FTK_INVALID,
+                      "index '%.80s': collation '%s' allows no prefix search; use a range",
+                      index->name, index->parts[part].transform->name);
 out:
+    return rc;
+}
+
+/* ---- transforms ------------------------------------------------------------------------------ */
+
+/* Append the key of a text, or else a copy.  Only the size of *text_inout is valid afterwards. */
+static void
+text_convert(const struct text_transform *transform, kiln_slice *text_inout,
+             struct ftk_buffer *keys)
+{
+    size_t before = keys->size;
+
+    if (transform != NULL)
+        text_key_append(transform, (struct ftk_span){text_inout->data, text_inout->size}, keys);
+    else
+        ftk_buffer_add(keys, text_inout->data, text_inout->size);
+    text_inout->size = keys->size - before;
+}
+
+/* Replace the texts of the copy by their keys, of type KILN_BYTES. */
+static ftk_status
+range_transform(struct index_range *range, const struct dict_index *index)
+{
+    kiln_index_range *asked = &range->asked;
+    uint32_t lows_end = asked->equal_count + asked->low_count, count = lows_end + asked->high_count;
+    struct ftk_buffer keys = {0};
+    const uint8_t *at;
+    ftk_status rc;
+
+    ftk_buffer_reserve(&keys, 1);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct dict_part *part = &index->parts[i < lows_end ? i : i - asked->low_count];
+        kiln_item *item = &range->items[i];
+
+        if (index_type_has_text(item->type))
+            text_convert(item->type == KILN_TEXT ? part->transform : NULL, &item->data, &keys);
+        if (item->type == KILN_TEXT && part->transform != NULL)
+            item->type = KILN_BYTES;
+    }
+    if (asked->prefix.data != NULL)
+        text_convert(index->parts[asked->equal_count].transform, &asked->prefix, &keys);
+    rc = ftk_buffer_status(&keys);
+    ftk_free(range->text_long);
+    at = range->text_long = keys.bytes;
+    for (uint32_t i = 0; i < count && rc == FTK_OK; i++) {
+        range->items[i].data.data = at;
+        at += index_type_has_text(range->items[i].type) ? range->items[i].data.size : 0;
+    }
+    if (asked->prefix.data != NULL)
+        asked->prefix.data = at;
     return rc;
 }
 
@@ -300,6 +355,8 @@ index_range_bind(struct index_range *range, const struct dict_index *index)
 {
     ftk_status rc = asked_check(&range->asked, index);
 
+    if (rc == FTK_OK && index->transformed)
+        rc = range_transform(range, index);
     if (rc == FTK_OK)
         range->cut = span_make(&range->asked, index, false, &range->span);
     return rc;
@@ -326,7 +383,8 @@ value_compare(const kiln_item *a, const kiln_item *b)
 
     if (a->type == 0 || b->type == 0)
         return (a->type != 0) - (b->type != 0);
-    FTK_ASSERT(a->type == b->type);
+    FTK_ASSERT(a->type == b->type ||
+               (index_type_has_text(a->type) && index_type_has_text(b->type)));
     if (index_type_has_text(a->type))
         return ftk_bytes_compare(a->data.data, a->data.size, b->data.data, b->data.size);
     a_bytes = (size_t)(scalar_put(a_key, a) - a_key);

@@ -25,6 +25,7 @@ enum { CHAIN_MAX = 16, SLOTS_MIN = 256, SHOWN_BYTES_MAX = 60 };
 struct probe {
     struct records_txn *state;
     const struct dict_index *index;
+    const struct index_plan_use *use;
     const struct kiln_record *record;
     const struct index_scan *scan; /* of the record */
     kiln_container container;
@@ -181,12 +182,17 @@ out:
     return rc;
 }
 
+/* The values before their transforms.  A slot of the view lists its keys in the order of those. */
 static void
 items_get(const struct probe *probe, kiln_item *items)
 {
-    for (uint32_t p = 0; p < probe->index->part_count; p++)
-        record_item_value(probe->record, &probe->record->items[probe->combination.items[p]],
-                          &items[p]);
+    const struct index_scan *scan = probe->scan;
+
+    for (uint32_t p = 0; p < probe->index->part_count; p++) {
+        uint32_t item = probe->combination.items[p] - scan->slots[probe->use->slots[p]].first +
+                        scan->slots[probe->use->sources[p]].first;
+        record_item_value(scan->record, &scan->record->items[item], &items[p]);
+    }
 }
 
 /* Flushes, and compares whole values. */
@@ -220,7 +226,8 @@ combination_probe(struct probe *probe)
     struct index_batch *batch = &probe->state->batches[probe->index->position];
     uint8_t key[KILN_KEY_MAX];
     unsigned flags = 0;
-    uint8_t *end = index_values_put(key, probe->record, probe->index, &probe->combination, &flags);
+    uint8_t *end =
+        index_values_put(key, probe->scan->record, probe->index, &probe->combination, &flags);
     ftk_status rc = FTK_OK;
 
     if ((flags & INDEX_CHANGE_MISSING) != 0)
@@ -294,6 +301,7 @@ index_probe(struct probe *probe, const struct index_plan_use *use)
     ftk_status rc = FTK_OK;
 
     probe->index = use->index;
+    probe->use = use;
     /* Storing a record with more combinations fails. */
     for (uint32_t n = 0; more && n < INDEX_COMBINATIONS_MAX; n++) {
         FTK_TRY(combination_probe(probe));

@@ -68,14 +68,15 @@ key_values(struct records_txn *state, const struct dict_container *container,
                         index->name, container->name);
     FTK_TRY(index_scan_values(&state->scan, state->dict, plan, record));
     for (uint32_t p = 0; p < index->part_count; p++) {
-        const struct index_slot *slot = &state->scan.slots[use->slots[p]];
+        const struct index_slot *slot = &state->scan.slots[use->sources[p]];
         if (slot->count != 1)
             FTK_TRY(FTK_FAIL(FTK_CONSTRAINT,
                              "index '%.80s': the record has %u values of field '%.80s', but "
                              "needs exactly one",
                              index->name, slot->count,
                              dict_field_name(state->dict, index->parts[p].field)));
-        record_item_value(record, &record->items[slot->first], &values_out[p]);
+        record_item_value(state->scan.record, &state->scan.record->items[slot->first],
+                          &values_out[p]);
     }
 out:
     return rc;

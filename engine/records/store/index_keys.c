@@ -15,6 +15,8 @@ index_scan_release(struct index_scan *scan)
 {
     ftk_free(scan->slots);
     ftk_free(scan->next);
+    ftk_free(scan->view.items);
+    ftk_buffer_release(&scan->view_bytes);
     memset(scan, 0, sizeof(*scan));
 }
 
@@ -76,7 +78,7 @@ index_required_check(const struct index_scan *scan, const struct dict *dict,
 {
     for (uint32_t p = 0; p < use->index->part_count; p++) {
         const struct dict_part *part = &use->index->parts[p];
-        if ((part->flags & KILN_REQUIRED) != 0 && scan->slots[use->slots[p]].count == 0)
+        if ((part->flags & KILN_REQUIRED) != 0 && scan->slots[use->sources[p]].count == 0)
             return FTK_FAIL(FTK_CONSTRAINT,
                             "index '%.80s' requires field '%.80s', which the record lacks",
                             use->index->name, dict_field_name(dict, part->field));
@@ -132,7 +134,7 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
         if (rc != FTK_OK)
             return rc;
     }
-    return FTK_OK;
+    return FTK_UNLIKELY(plan->derived_count > 0) ? index_scan_derive(scan, plan) : FTK_OK;
 }
 
 ftk_status
@@ -401,7 +403,7 @@ traits_see(struct index_traits *traits, const struct index_scan *scan,
         uint32_t item = combination->items[p];
         uint16_t bit = (uint16_t)(1u << p);
 
-        if (FTK_UNLIKELY(scan->repeats) && scan->slots[use->slots[p]].count > 1)
+        if (FTK_UNLIKELY(scan->repeats) && scan->slots[use->sources[p]].count > 1)
             traits->repeated |= bit;
         if (index->parts[p].type == KILN_DOUBLE && item != INDEX_NO_ITEM &&
             double_is_altered(scan->record, &scan->record->items[item]))

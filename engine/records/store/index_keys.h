@@ -23,12 +23,14 @@ struct index_slot {
 };
 
 struct index_scan {
-    const struct kiln_record *record; /* the one scanned; borrowed */
+    const struct kiln_record *record; /* the one scanned, which is borrowed; or `view` */
     struct index_slot *slots;         /* slots[0] is not used */
     uint32_t slot_capacity;
-    bool repeats;   /* some slot has more than one value */
+    bool repeats;   /* some slot may have more than one value */
     uint32_t *next; /* by item: the next value of its slot; valid where count > 1 */
     uint32_t next_capacity;
+    struct kiln_record view;      /* if the plan has transforms (index_derive.c) */
+    struct ftk_buffer view_bytes; /* its body */
 };
 void index_scan_release(struct index_scan *scan);
 
@@ -48,6 +50,9 @@ ftk_status index_scan_values(struct index_scan *scan, const struct dict *dict,
                              const struct index_plan *plan, const struct kiln_record *record);
 ftk_status index_required_check(const struct index_scan *scan, const struct dict *dict,
                                 const struct index_plan_use *use);
+
+/* index_derive.c: the end of a scan whose plan has transforms.  errors: FTK_NOMEM, FTK_TOOBIG. */
+ftk_status index_scan_derive(struct index_scan *scan, const struct index_plan *plan);
 
 /* ---- combinations ---------------------------------------------------------------------------- */
 

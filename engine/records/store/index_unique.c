@@ -47,7 +47,7 @@ text_of(const struct index_whole *whole, const struct dict_index *index,
 
     if ((type != KILN_TEXT && type != KILN_BYTES) || combination->items[part] == INDEX_NO_ITEM)
         return NULL;
-    return &whole->record.items[combination->items[part]];
+    return &whole->scan.record->items[combination->items[part]];
 }
 
 static uint64_t
@@ -59,7 +59,7 @@ texts_sum(const struct index_whole *whole, const struct dict_index *index,
     for (uint32_t p = 0; p < index->part_count; p++) {
         const struct record_item *item = text_of(whole, index, combination, p);
         if (item != NULL)
-            sum = ftk_checksum(whole->record.body + item->offset, item->bytes, sum + 1);
+            sum = ftk_checksum(whole->scan.record->body + item->offset, item->bytes, sum + 1);
     }
     return sum;
 }
@@ -73,8 +73,8 @@ texts_equal(const struct index_whole *left, const struct index_combination *a,
     for (uint32_t p = 0; p < index->part_count; p++) {
         const struct record_item *x = text_of(left, index, a, p), *y = text_of(right, index, b, p);
         FTK_ASSERT((x == NULL) == (y == NULL)); /* the key tells a missing value */
-        if (x != NULL && ftk_bytes_compare(left->record.body + x->offset, x->bytes,
-                                           right->record.body + y->offset, y->bytes) != 0)
+        if (x != NULL && ftk_bytes_compare(left->scan.record->body + x->offset, x->bytes,
+                                           right->scan.record->body + y->offset, y->bytes) != 0)
             return false;
     }
     return true;

@@ -63,7 +63,7 @@ values_learn(struct index_whole *whole, const struct dict_index *index,
         whole->first[p] = (uint32_t)count;
         *first = (struct whole_value){0, slot->count == 0 ? INDEX_NO_ITEM : item};
         for (uint32_t i = 0; i < slot->count && slot->count > 1; i++) {
-            uint8_t *end = index_value_put(key, &whole->record, index, p, item);
+            uint8_t *end = index_value_put(key, whole->scan.record, index, p, item);
             first[i] = (struct whole_value){ftk_checksum(key, (size_t)(end - key), 0), item};
             item = i + 1 < slot->count ? whole->scan.next[item] : item;
         }
@@ -145,7 +145,7 @@ has_key(const struct index_whole *whole, const struct dict_index *index, kiln_sl
 
     for (uint32_t p = 0; p < index->part_count; p++)
         combination->items[p] = whole->values[whole->at[p]].item;
-    bytes = (size_t)(index_values_put(key, &whole->record, index, combination, &flags) - key);
+    bytes = (size_t)(index_values_put(key, whole->scan.record, index, combination, &flags) - key);
     return bytes == values.size && memcmp(key, values.data, bytes) == 0;
 }
 

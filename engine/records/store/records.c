@@ -203,7 +203,7 @@ batches_push(struct records_txn *state, const struct index_scan *scan,
 {
     const struct index_plan *plan = dict_plan_of(state->dict, container);
     const struct index_plan_use *use = plan->uses;
-    ftk_status rc = FTK_OK;
+    ftk_status rc = index_plan_admits(plan, flags == INDEX_CHANGE_DELETE);
 
     for (; use < plan->uses + plan->use_count && rc == FTK_OK; use++) {
         struct index_batch *batch = &state->batches[use->index->position];
@@ -283,6 +283,7 @@ records_indexes_begin(struct records_txn *state, const struct dict_container *co
     ftk_status rc = FTK_OK;
 
     batches_mark(state, plan);
+    FTK_TRY(index_plan_admits(plan, false));
     for (use = plan->uses; use < plan->uses + plan->use_count; use++) {
         if (edits != NULL && !records_edits_touch(edits, use->index))
             continue;

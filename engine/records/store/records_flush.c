@@ -297,5 +297,9 @@ records_enter_write(kiln_txn *txn, struct records_txn **state_out)
     FTK_ASSERT(rc != FTK_OK || *state_out != NULL);
     if (rc == FTK_OK && !(*state_out)->write)
         rc = FTK_FAIL(FTK_READONLY, "a read transaction cannot change records");
-    return rc == FTK_OK ? extension_check_write(txn) : rc;
+    if (rc == FTK_OK)
+        rc = extension_check_write(txn);
+    if (rc == FTK_OK && FTK_UNLIKELY((*state_out)->dict->outdated_count > 0))
+        rc = indexes_renew(*state_out);
+    return rc;
 }

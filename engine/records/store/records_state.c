@@ -162,7 +162,8 @@ batch_memory(const struct index_batch *batch)
 static size_t
 scan_memory(const struct index_scan *scan)
 {
-    return scan->slot_capacity * sizeof(*scan->slots) + scan->next_capacity * sizeof(*scan->next);
+    return scan->slot_capacity * sizeof(*scan->slots) + scan->next_capacity * sizeof(*scan->next) +
+           scan->view.item_capacity * sizeof(*scan->view.items) + scan->view_bytes.capacity;
 }
 
 static size_t
@@ -665,7 +666,10 @@ records_index(const struct records_txn *state, kiln_index number,
                                       [DICT_INDEX_FAILED] = "its build has failed"};
     ftk_status rc = records_index_any(state, number, index_out);
 
-    if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->state != DICT_INDEX_READY))
+    if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->keys != DICT_KEYS_CURRENT) &&
+        (*index_out)->state != DICT_INDEX_FAILED)
+        rc = index_stale_fail(*index_out);
+    else if (rc == FTK_OK && FTK_UNLIKELY((*index_out)->state != DICT_INDEX_READY))
         rc = FTK_FAIL(FTK_STATE, "index '%s' is not ready: %s", (*index_out)->name,
                       why[(*index_out)->state]);
     return rc;

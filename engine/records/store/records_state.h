@@ -343,6 +343,27 @@ bool index_whole_next(struct index_whole *whole, const struct dict_index *index,
 ftk_status index_flush(struct records_txn *state, const struct dict_index *index,
                        struct index_batch *batch);
 
+/* index_renew.c */
+/* Inside of a definition, which it ends: change the row of an index. */
+ftk_status dict_index_replace(struct records_txn *state, const struct dict_index *model);
+/* Discard the entries and build it again, with the transforms of this process.  A definition. */
+ftk_status index_restart(struct records_txn *state, const struct dict_index *index);
+/* Restart all outdated indexes. */
+ftk_status indexes_renew(struct records_txn *state);
+bool indexes_may_be_outdated(kiln_txn *read_txn);
+/* The error for an index whose keys are not current, or that is index_plan.refusing. */
+ftk_status index_stale_fail(const struct dict_index *index);
+
+/* Before a record of the plan changes.  A delete cannot offend a unique index. */
+static inline ftk_status
+index_plan_admits(const struct index_plan *plan, bool deletes)
+{
+    if (FTK_LIKELY(plan->refusing == NULL) ||
+        (deletes && plan->refusing->keys == DICT_KEYS_CURRENT))
+        return FTK_OK;
+    return index_stale_fail(plan->refusing);
+}
+
 /* index_unique.c */
 /* Have two entries these values, as far as the key holds them? */
 ftk_status index_unique_shared(struct records_txn *state, const struct dict_index *index,

@@ -27,7 +27,7 @@ tasks_may_be_there(kiln_txn *read_txn)
 {
     kiln_coll coll;
 
-    return tasks_open(read_txn, 0, &coll) != FTK_NOTFOUND;
+    return tasks_open(read_txn, 0, &coll) != FTK_NOTFOUND || indexes_may_be_outdated(read_txn);
 }
 
 /* ---- read ------------------------------------------------------------------------------------ */
@@ -164,7 +164,8 @@ task_is_due(struct records_txn *state, const struct task *task, bool *due_out)
         return FTK_FAIL(FTK_CORRUPT, "tasks: index %u is not being built", task->number);
     if (index->state == DICT_INDEX_FAILED)
         rc = kiln_coll_count(state->txn, index->coll, &count);
-    *due_out = index->state == DICT_INDEX_BUILDING || count > 0;
+    *due_out =
+        (index->state == DICT_INDEX_BUILDING && index->keys == DICT_KEYS_CURRENT) || count > 0;
     return rc;
 }
 

@@ -56,7 +56,7 @@ $(eval $(call peer,sqlite,sqlite3.h,-lsqlite3))
 LIBKILN := $(wildcard $(BUILD)/lib/libkiln.a)
 ifneq ($(LIBKILN),)
 PEERS += kiln
-LIBS  += -laio $(if $(SANITIZE),,-ljemalloc) -lxxhash -lz -lm
+LIBS  += -laio $(if $(SANITIZE),,-ljemalloc) -lxxhash -lutf8proc -lz -lm
 endif
 
 upper = $(shell echo '$(1)' | tr a-z A-Z)
