@@ -5,10 +5,10 @@
 const assert = require('node:assert/strict');
 const {execFileSync} = require('node:child_process');
 const {once} = require('node:events');
-const {mkdtempSync, rmSync} = require('node:fs');
+const {copyFileSync, mkdtempSync, rmSync, writeFileSync} = require('node:fs');
 const {createServer} = require('node:net');
 const {tmpdir} = require('node:os');
-const {join} = require('node:path');
+const {dirname, join} = require('node:path');
 const test = require('node:test');
 const kiln = require('kiln');
 
@@ -115,6 +115,38 @@ test('databases come from embedded ones and from backups', async (context) => {
     await assert.rejects(node.restoreDatabase('x', join(folder, 'missing')), /missing/);
     await assert.rejects(node.add('nonsense'), /HOST:PORT/);
     assert.throws(() => kiln.openNode(join(folder, 'other'), {}), /listen must be a string/);
+});
+
+test('nodes use TLS, and reload their certificates', async (context) => {
+    const folder = mkdtempSync(join(tmpdir(), 'kiln-')), addresses = await freeAddresses(2);
+    const program = join(dirname(process.env.KILN_LIBRARY), '..', 'bin', 'kiln');
+    const file = (name) => join(folder, 'tls', name);
+    execFileSync(program, ['cluster', 'certs', file(''), '127.0.0.1']);
+    const tls = {
+        tlsCa: file('ca.pem'), tlsCert: file('node-127.0.0.1.pem'),
+        tlsKey: file('node-127.0.0.1.key'),
+    };
+    const start = (i, options) => kiln.openNode(join(folder, `node${i}`),
+        {listen: addresses[i], found: i === 0, timeoutMs, ...options}).on('log', () => {});
+    assert.throws(() => start(0, {tlsCa: tls.tlsCa}), /a certificate and a key/);
+    const nodes = [start(0, tls), start(1, tls)];
+    context.after(async () => {
+        for (const node of nodes)
+            await node.close();
+        rmSync(folder, {recursive: true});
+    });
+    copyFileSync(tls.tlsCert, file('kept'));
+    writeFileSync(tls.tlsCert, 'broken');
+    await assert.rejects(nodes[0].reload(), /cannot read the TLS certificate/);
+    await nodes[0].lead(undefined, {timeoutMs});
+    assert.equal(await nodes[0].addReadReplica(addresses[1]), 2);
+    copyFileSync(file('kept'), tls.tlsCert);
+    await Promise.all(nodes.map((node) => node.reload()));
+    const db = await nodes[0].database('shop', {create: true});
+    await nodes[0].lead('shop', {timeoutMs});
+    const after = (await db.writeAsync(addPerson('Ada'))).token;
+    const replica = await nodes[1].database('shop');
+    assert.deepEqual(await replica.readAsync(names, {after, timeoutMs}), ['Ada']);
 });
 
 test('the exit closes a node', async (context) => {
