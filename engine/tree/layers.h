@@ -36,7 +36,7 @@ struct layers {
     bool reshaped;        /* every catalog row must be written */
     bool exact;           /* `keys` is a count, not an estimate */
     uint64_t keys;        /* visible ones */
-    uint64_t unchecked;   /* keys of the front that were counted as new without a lookup */
+    uint64_t unchecked;   /* of those, counted as new without a lookup or a sample */
     uint64_t shape;       /* changes when anything but the front's trees does */
     uint64_t front_bytes; /* the front is sealed at this size; 0: not computed yet */
     struct layer items[];
@@ -191,6 +191,7 @@ struct layers_piece {
         uint64_t stamp;
         uint64_t keys[2], taken[2]; /* of its puts and its deletes: before, and in this piece */
     } input[LAYERS_MAX];
+    uint64_t sampled, sampled_old; /* unchecked keys, and how many of them were probably not new */
     uint32_t high_size;
     uint8_t high[NODE_KEY_BUFFER];
     uint64_t read_bytes, bytes;  /* layers_weight of what it takes, and of what it keeps */

@@ -184,6 +184,10 @@ piece_apply(kiln_txn *txn, struct tree *tree, void *context)
         FTK_TRY(value_retire_prepare(txn, piece->dead.bytes + at, 0, true));
         value_retire(txn);
     }
+    if (!layers->exact && piece->sampled <= layers->unchecked) {
+        layers->unchecked -= piece->sampled;
+        layers->keys -= piece->sampled_old < layers->keys ? piece->sampled_old : layers->keys;
+    }
     if (piece->last) {
         layers->count -= piece->inputs;
         memmove(output + 1, output + 1 + piece->inputs,

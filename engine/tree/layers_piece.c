@@ -11,7 +11,9 @@
 
 enum {
     ABSORBED_KEYS_MAX = 2048, /* of a piece: each may change another leaf of the base */
-    RECORD_HEAD_BYTES = 5,    /* key size (2), value size (2), large (1) */
+    SAMPLES = 8,
+    SAMPLED_PART = 64,     /* of the keys: so many must be unchecked before a sample is taken */
+    RECORD_HEAD_BYTES = 5, /* key size (2), value size (2), large (1) */
 };
 
 struct builder {
@@ -197,6 +199,42 @@ base_fetch(const struct builder *builder, const struct tree *base, uint32_t kind
     return rc;
 }
 
+/* Puts without a lookup were counted as new keys.  Look a few recent ones up, to correct the
+ * estimate.  That waits for the device, so it is done here and not by the writer.  An error only
+ * postpones it. */
+static void
+count_sample(kiln_txn *txn, const struct tree *tree, struct layers_piece *piece)
+{
+    const struct layers *layers = tree->layers;
+    uint8_t bytes[SAMPLES * NODE_KEY_MAX];
+    size_t offsets[2 * SAMPLES + 1];
+    kiln_entries samples = {
+        .capacity = SAMPLES, .offsets = offsets, .bytes = bytes, .bytes_capacity = sizeof(bytes)};
+    uint32_t recent = layers->count - 1;
+    uint64_t old = 0;
+
+    piece->sampled = piece->sampled_old = 0;
+    if (layers->exact || layers->unchecked <= layers->keys / SAMPLED_PART ||
+        (tree->flags & CATALOG_KEYS_ONLY) != 0) /* the keys put into an index are new */
+        return;
+    while (recent > 1 && layers->items[recent].trees[LAYER_PUTS].keys <= SAMPLES)
+        recent--;
+    if (tree_points(txn, &layers->items[recent].trees[LAYER_PUTS], (kiln_slice){"", 0},
+                    (kiln_slice){NULL, 0}, &samples) != FTK_OK ||
+        samples.count == 0)
+        return;
+    for (size_t i = 0; i < samples.count; i++) {
+        const kiln_slice key = {bytes + offsets[2 * i], offsets[2 * i + 1] - offsets[2 * i]};
+        bool found;
+
+        if (layers_contain(txn, layers, recent, key, &found) != FTK_OK)
+            return;
+        old += found;
+    }
+    piece->sampled = layers->unchecked;
+    piece->sampled_old = layers->unchecked * old / samples.count;
+}
+
 static void
 piece_begin(struct layers_piece *piece, const struct layer *output)
 {
@@ -229,6 +267,7 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
 
     FTK_ASSERT(output->inputs > 0 && bytes > 0);
     piece_begin(piece, output);
+    count_sample(txn, tree, piece);
     if (piece->absorbs)
         keys_max =
             tree_fetch_max(txn) < ABSORBED_KEYS_MAX ? tree_fetch_max(txn) + 1 : ABSORBED_KEYS_MAX;

@@ -28,7 +28,6 @@ enum {
     TIER_SLACK = 16,              /* layers beyond the fan-in, before writers help to merge */
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
     ABSORB_PART = 4,              /* of the base: the most that absorbed layers may touch or add */
-    SAMPLES = 4,                  /* keys of a sealed front that are looked up in older layers */
     PIECE_BYTES_MIN = 64 << 10,
 };
 
@@ -336,31 +335,6 @@ out:
 
 /* ---- sealing --------------------------------------------------------------------------------- */
 
-/* The front's keys were counted as new.  Correct the estimate by looking a few of them up. */
-static void
-estimate_sample(kiln_txn *txn, struct tree *tree)
-{
-    struct layers *layers = tree->layers;
-    uint8_t bytes[SAMPLES * NODE_KEY_MAX];
-    size_t offsets[2 * SAMPLES + 1];
-    kiln_entries samples = {
-        .capacity = SAMPLES, .offsets = offsets, .bytes = bytes, .bytes_capacity = sizeof(bytes)};
-    uint64_t old = 0;
-
-    if (layers->exact || layers->unchecked == 0 || (tree->flags & CATALOG_KEYS_ONLY) != 0 ||
-        tree_points(txn, &layers_front(layers)->trees[LAYER_PUTS], (kiln_slice){"", 0},
-                    (kiln_slice){NULL, 0}, &samples) != FTK_OK)
-        return;
-    for (size_t i = 0; i < samples.count; i++) {
-        const kiln_slice key = {bytes + offsets[2 * i], offsets[2 * i + 1] - offsets[2 * i]};
-        bool found;
-
-        if (layers_contain(txn, layers, layers->count - 1, key, &found) == FTK_OK && found)
-            old += layers->unchecked / samples.count;
-    }
-    layers->keys -= old < layers->keys ? old : layers->keys;
-}
-
 static ftk_status
 front_seal(kiln_txn *txn, struct tree *tree)
 {
@@ -368,8 +342,6 @@ front_seal(kiln_txn *txn, struct tree *tree)
 
     if (rc != FTK_OK)
         return rc;
-    estimate_sample(txn, tree);
-    tree->layers->unchecked = 0;
     (void)layers_insert(txn, tree, tree->layers->count);
     return FTK_OK;
 }
