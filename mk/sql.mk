@@ -13,10 +13,14 @@ SQL_STATIC    := $(BUILD)/lib/libkiln-sql.a
 SQL_SHARED    := $(BUILD)/lib/libkiln-sql.so.$(VERSION)
 SQL_SONAME    := libkiln-sql.so.$(SOVERSION)
 SQL_EXTENSION := $(BUILD)/lib/kiln_sqlite.so
+# For Python and Node: empty libraries that depend on libkiln-sql and on one engine.  Loading one
+# connects the two without making the engine's dependencies global in the interpreter.
+SQL_LOCAL     := $(BUILD)/lib/libkiln-sql-local.so.$(SOVERSION)
+SQL_CLUSTER   := $(BUILD)/lib/libkiln-sql-cluster.so.$(SOVERSION)
 
 .PHONY: sql
 all build-tests: sql
-sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION)
+sql: $(SQL_STATIC) $(BUILD)/lib/libkiln-sql.so $(SQL_EXTENSION) $(SQL_LOCAL)
 	@:
 
 $(BUILD)/obj/extension/%.o: %.c $(BUILD)/flags
@@ -46,6 +50,13 @@ $(BUILD)/lib/libkiln-sql.so: $(SQL_SHARED)
 	$(Q)ln -sf $(<F) $(@D)/$(SQL_SONAME)
 	$(Q)ln -sf $(SQL_SONAME) $@
 
+kilnd: $(SQL_CLUSTER)
+$(SQL_LOCAL): $(BUILD)/lib/libkiln-sql.so $(BUILD)/lib/libkiln.so
+$(SQL_CLUSTER): $(BUILD)/lib/libkiln-sql.so $(BUILD)/lib/libkiln-cluster.so
+$(SQL_LOCAL) $(SQL_CLUSTER):
+	$(call say,LD,$@)
+	$(Q)$(CC) -shared -Wl,-soname,$(@F) -Wl,-rpath,'$$ORIGIN' -o $@ $(LDFLAGS_ALL) -Wl,--no-as-needed $^
+
 $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
 	$(call say,LD,$@)
 	$(Q)$(CC) -shared $(if $(SANITIZE),,-Wl,-z,defs) -Wl,-z,nodelete -Wl,-soname,$(@F) -o $@ \
@@ -54,10 +65,11 @@ $(SQL_EXTENSION): $(SQL_EXTENSION_OBJ) $(BUILD)/lib/libkiln.so
 
 .PHONY: install-sql uninstall-sql
 install: install-sql
-install-sql: sql
+install-sql: all
 	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig'
 	install -m 644 $(SQL_STATIC) '$(DESTDIR)$(LIBDIR)/'
-	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) '$(DESTDIR)$(LIBDIR)/'
+	install -m 755 $(SQL_SHARED) $(SQL_EXTENSION) $(SQL_LOCAL) '$(DESTDIR)$(LIBDIR)/'
+	[ ! -f '$(SQL_CLUSTER)' ] || install -m 755 $(SQL_CLUSTER) '$(DESTDIR)$(LIBDIR)/'
 	ln -sf $(notdir $(SQL_SHARED)) '$(DESTDIR)$(LIBDIR)/$(SQL_SONAME)'
 	ln -sf $(SQL_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln-sql.so'
 	sed -e 's|@LIBS@|$(SQL_LIBS)|' -e 's|-lkiln$$|&-sql|' -e 's|^Name: .*|&-sql|' \
@@ -68,4 +80,4 @@ install-sql: sql
 uninstall: uninstall-sql
 uninstall-sql:
 	rm -f $(foreach file,libkiln-sql.a libkiln-sql.so $(SQL_SONAME) $(notdir $(SQL_SHARED)) \
-	    $(notdir $(SQL_EXTENSION)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')
+	    $(notdir $(SQL_EXTENSION) $(SQL_LOCAL) $(SQL_CLUSTER)) pkgconfig/kiln-sql.pc,'$(DESTDIR)$(LIBDIR)/$(file)')
