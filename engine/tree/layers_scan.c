@@ -1,56 +1,89 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/tree/layers_scan.c -- see engine/tree/layers_scan.h.  The runs form a binary heap. */
+/* engine/tree/layers_scan.c -- see engine/tree/layers_scan.h.  The runs form a loser tree. */
 #include "engine/tree/layers_scan.h"
 
 #include "ftk/mem.h"
 
 enum {
     PINS_PART = 32, /* of the cache: the most that the scans of a transaction keep pinned */
+    KEY_PIECE = 16,
     FETCH_MAX = 2 * LAYERS_MAX,
     AHEAD_TIMES = 4, /* a run reads ahead so many times the leaves that it has passed */
 };
 
-/* ---- the heap -------------------------------------------------------------------------------- */
+static_assert(2 * LAYERS_MAX <= UINT8_MAX + 1, "a run's number fits a byte");
 
-static bool
-tie_precedes(const struct layers_scan *scan, const struct layers_run *a, const struct layers_run *b)
+/* ---- the tournament -------------------------------------------------------------------------- */
+
+/* Does run `a` come before run `b`, which has the same head? */
+FTK_NOINLINE bool
+tie_precedes(const struct layers_scan *scan, uint32_t a, uint32_t b)
 {
-    int order =
-        ftk_bytes_compare(a->cursor->key, a->cursor->key_size, b->cursor->key, b->cursor->key_size);
+    const kiln_cursor *left = scan->runs[a].cursor, *right = scan->runs[b].cursor;
+    int order;
 
+    if (!left->positioned || !right->positioned)
+        return left->positioned;
+    order = ftk_bytes_compare(left->key, left->key_size, right->key, right->key_size);
     return order == 0 ? a > b : (order < 0) == scan->forward;
 }
 
+/* `head` is that of run `b`. */
 static inline bool
-precedes(const struct layers_scan *scan, const struct layers_run *a, const struct layers_run *b)
+precedes(const struct layers_scan *scan, uint32_t a, uint32_t b, struct layers_head head)
 {
-    return FTK_LIKELY(a->head != b->head) ? a->head < b->head : tie_precedes(scan, a, b);
+    const struct layers_head own = scan->runs[a].head;
+
+    if (FTK_UNLIKELY(((own.high ^ head.high) | (own.low ^ head.low)) == 0))
+        return tie_precedes(scan, a, b);
+    return (own.high < head.high) | ((own.high == head.high) & (own.low < head.low));
 }
 
 static inline void
-sift_down(struct layers_scan *scan, uint32_t at)
+top_set(struct layers_scan *scan, uint32_t winner)
 {
-    struct layers_run **heap = scan->heap, *run = heap[at];
+    scan->losers[0] = (uint8_t)winner;
+    scan->top = scan->runs[winner].cursor->positioned ? &scan->runs[winner] : NULL;
+}
 
-    for (uint32_t child; (child = 2 * at + 1) < scan->heap_count; at = child) {
-        if (child + 1 < scan->heap_count)
-            child += precedes(scan, heap[child + 1], heap[child]);
-        if (!precedes(scan, heap[child], run))
-            break;
-        heap[at] = heap[child];
+/* The winner has moved on.  Masks select the next one, because a branch would be unpredictable. */
+static inline void
+tournament_replay(struct layers_scan *scan)
+{
+    uint32_t winner = scan->losers[0];
+    struct layers_head head = scan->runs[winner].head;
+
+    for (uint32_t match = (winner + scan->count) / 2; match > 0; match /= 2) {
+        const uint32_t other = scan->losers[match];
+        const uint64_t mask = 0 - (uint64_t)precedes(scan, other, winner, head);
+        const uint32_t swap = (other ^ winner) & (uint32_t)mask;
+
+        head.high ^= (head.high ^ scan->runs[other].head.high) & mask;
+        head.low ^= (head.low ^ scan->runs[other].head.low) & mask;
+        scan->losers[match] = (uint8_t)(other ^ swap);
+        winner ^= swap;
     }
-    heap[at] = run;
+    top_set(scan, winner);
 }
 
 static void
-heap_build(struct layers_scan *scan)
+tournament_play(struct layers_scan *scan)
 {
-    scan->heap_count = 0;
+    uint8_t winners[4 * LAYERS_MAX];
+
+    scan->top = NULL;
+    if (scan->count == 0)
+        return;
     for (uint32_t i = 0; i < scan->count; i++)
-        if (scan->runs[i].cursor->positioned)
-            scan->heap[scan->heap_count++] = &scan->runs[i];
-    for (uint32_t i = scan->heap_count / 2; i-- > 0;)
-        sift_down(scan, i);
+        winners[scan->count + i] = (uint8_t)i;
+    for (size_t match = scan->count - 1; match > 0; match--) {
+        const uint8_t a = winners[2 * match], b = winners[2 * match + 1];
+        const bool first = precedes(scan, a, b, scan->runs[b].head);
+
+        winners[match] = first ? a : b;
+        scan->losers[match] = first ? b : a;
+    }
+    top_set(scan, winners[1]);
 }
 
 /* ---- one run --------------------------------------------------------------------------------- */
@@ -58,12 +91,31 @@ heap_build(struct layers_scan *scan)
 static inline void
 head_set(const struct layers_scan *scan, struct layers_run *run)
 {
-    uint32_t size = run->cursor->key_size;
-    uint64_t head = ftk_get_be64(run->cursor->key);
+    static const uint8_t masks[2 * sizeof(run->head)] = {255, 255, 255, 255, 255, 255, 255, 255,
+                                                         255, 255, 255, 255, 255, 255, 255, 255};
+    const uint8_t *key = run->cursor->key;
+    const size_t size = run->cursor->key_size;
+    const uint8_t *mask = masks + (size < sizeof(run->head) ? sizeof(run->head) - size : 0);
+    const uint64_t flip = scan->forward ? 0 : UINT64_MAX;
 
-    if (FTK_UNLIKELY(size < sizeof(head)))
-        head &= ~(UINT64_MAX >> 8 * size);
-    run->head = scan->forward ? head : ~head;
+    run->head.high = (ftk_get_be64(key) & ftk_get_be64(mask)) ^ flip;
+    run->head.low = (ftk_get_be64(key + 8) & ftk_get_be64(mask + 8)) ^ flip;
+}
+
+/* As node_entry_key.  A short key is copied as a piece of fixed size, so its length is no branch. */
+static inline void
+key_take(kiln_cursor *cursor, const struct node_entry *entry)
+{
+    const uint32_t prefix = node_prefix_bytes(cursor->leaf.page);
+
+    if (entry->suffix_size - entry->head_size > KEY_PIECE || prefix + KEY_PIECE > NODE_KEY_MAX ||
+        cursor->leaf.page + cursor->leaf.bytes - entry->rest < KEY_PIECE) {
+        cursor->key_size = node_entry_key(entry, prefix, cursor->key);
+        return;
+    }
+    memcpy(cursor->key + prefix, entry->head, sizeof(entry->head));
+    memcpy(cursor->key + prefix + entry->head_size, entry->rest, KEY_PIECE);
+    cursor->key_size = prefix + entry->suffix_size;
 }
 
 ftk_status
@@ -86,8 +138,10 @@ run_arrive(const struct layers_scan *scan, struct layers_run *run, ftk_status mo
 {
     ftk_status rc = moved == FTK_OK ? layers_run_pin(run) : moved;
 
-    if (rc != FTK_OK)
+    if (rc != FTK_OK) {
+        run->head = (struct layers_head){UINT64_MAX, UINT64_MAX};
         return rc == FTK_NOTFOUND ? FTK_OK : rc;
+    }
     head_set(scan, run);
     if (scan->unpins)
         cursor_let_go(run->cursor);
@@ -141,7 +195,7 @@ run_step_slow(const struct layers_scan *scan, struct layers_run *run)
 ftk_status
 layers_scan_pop(struct layers_scan *scan)
 {
-    struct layers_run *run = scan->heap[0];
+    struct layers_run *run = scan->top;
     kiln_cursor *cursor = run->cursor;
     uint32_t *pos = &cursor->path.pos[cursor->path.depth - 1];
     uint32_t next = *pos + (scan->forward ? 1 : UINT32_MAX);
@@ -149,17 +203,14 @@ layers_scan_pop(struct layers_scan *scan)
     if (FTK_LIKELY(next < cursor->leaf_count && !scan->unpins && cursor->held_first == 0)) {
         *pos = next; /* the key's buffer has the leaf's prefix */
         node_entry(cursor->leaf, next, &run->entry);
-        cursor->key_size =
-            node_entry_key(&run->entry, node_prefix_bytes(cursor->leaf.page), cursor->key);
+        key_take(cursor, &run->entry);
         head_set(scan, run);
     } else {
         ftk_status rc = run_step_slow(scan, run);
         if (rc != FTK_OK)
             return rc;
-        if (!cursor->positioned)
-            scan->heap[0] = scan->heap[--scan->heap_count];
     }
-    sift_down(scan, 0);
+    tournament_replay(scan);
     return FTK_OK;
 }
 
@@ -219,7 +270,7 @@ layers_scan_seek(struct layers_scan *scan, kiln_slice key, bool forward)
     bool fetched = key.data == NULL || scan->unpins;
 
     scan->forward = forward;
-    scan->heap_count = 0;
+    scan->top = NULL;
     for (uint32_t i = 0; i < scan->count; i++) {
         ftk_status rc = run_seek(scan, &scan->runs[i], key);
         if (rc != FTK_OK)
@@ -229,7 +280,7 @@ layers_scan_seek(struct layers_scan *scan, kiln_slice key, bool forward)
             fetched = true;
         }
     }
-    heap_build(scan);
+    tournament_play(scan);
     return FTK_OK;
 }
 
@@ -255,7 +306,7 @@ layers_scan_refresh(struct layers_scan *scan, const struct layer *front, kiln_sl
         if (rc != FTK_OK)
             return rc;
     }
-    heap_build(scan);
+    tournament_play(scan);
     return FTK_OK;
 }
 
@@ -263,7 +314,7 @@ void
 layers_scan_unplace(struct layers_scan *scan)
 {
     scan->placed = false;
-    scan->heap_count = 0;
+    scan->top = NULL;
     for (uint32_t i = 0; i < scan->count; i++)
         cursor_unposition(scan->runs[i].cursor);
 }
@@ -309,7 +360,7 @@ layers_scan_open(kiln_txn *txn, const struct layers *layers, uint32_t from, uint
     for (uint32_t i = 2 * from; i < 2 * to; i++)
         count += has_run(txn, layers, i / 2, i % 2);
     FTK_TRY(ftk_alloc(sizeof(*scan) + count * sizeof(scan->runs[0]), (void **)&scan));
-    memset(scan, 0, offsetof(struct layers_scan, heap));
+    memset(scan, 0, offsetof(struct layers_scan, losers));
     scan->txn = txn;
     scan->shape = layers->shape;
     for (uint32_t i = 2 * from; i < 2 * to; i++) {

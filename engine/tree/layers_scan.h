@@ -11,8 +11,13 @@
 #include "engine/tree/cursor.h"
 #include "engine/tree/layers.h"
 
+/* The first 16 bytes of a key, inverted in a backward scan.  All ones after a run's end. */
+struct layers_head {
+    uint64_t high, low;
+};
+
 struct layers_run {
-    uint64_t head;           /* the first 8 bytes of its key, inverted in a backward scan */
+    struct layers_head head;
     kiln_cursor *cursor;     /* its `key` is the run's current key */
     struct node_entry entry; /* valid while the cursor pins a leaf */
     uint8_t position, kind;  /* of its layer; LAYER_PUTS or LAYER_DELETES */
@@ -29,8 +34,11 @@ struct layers_scan {
     bool placed;      /* of a cursor: every run is at or after the cursor's key */
     uint64_t shape;   /* of the layers */
     uint64_t changes; /* of a cursor: its tree's, when the runs were placed */
-    uint32_t count, heap_count;
-    struct layers_run *heap[2 * LAYERS_MAX];
+    uint32_t count;
+    struct layers_run *top; /* it has the current entry; NULL: none has */
+    /* The run that lost each match, and at 0 the winner.  Match i is played between the winners of
+     * 2i and 2i + 1, where count + r stands for run r. */
+    uint8_t losers[2 * LAYERS_MAX];
     uint32_t key_size;
     uint8_t key[NODE_KEY_BUFFER]; /* a copy of the key that is being skipped */
     struct layers_run runs[];     /* oldest first */
@@ -62,7 +70,7 @@ ftk_status layers_run_pin(struct layers_run *run);
 static inline struct layers_run *
 layers_scan_top(const struct layers_scan *scan)
 {
-    return scan->heap_count > 0 ? scan->heap[0] : NULL;
+    return scan->top;
 }
 
 static inline kiln_slice
@@ -75,7 +83,7 @@ layers_run_key(const struct layers_run *run)
 static inline bool
 layers_scan_is_at(const struct layers_scan *scan, kiln_slice key)
 {
-    const kiln_cursor *at = scan->heap_count > 0 ? scan->heap[0]->cursor : NULL;
+    const kiln_cursor *at = scan->top != NULL ? scan->top->cursor : NULL;
 
     return at != NULL && at->key_size == key.size &&
            at->key[key.size - 1] == ((const uint8_t *)key.data)[key.size - 1] &&
