@@ -300,6 +300,13 @@ scan_step(struct kiln_query *query)
     else if (plan->sieve != NULL)
         run_sift(query, &run);
     for (uint32_t i = 0; i < run.count; i++) {
+        /* The head of a split record is small, so one leaf can stand for gigabytes of rows. */
+        if (FTK_UNLIKELY(query->batch.arena.used >= QUERY_BATCH_BYTES) && i > 0) {
+            plan->id_low = run.ids[i];
+            plan->exhausted = query->records.stepping = false;
+            read -= run.count - i;
+            break;
+        }
         value_prefetch(run.values[i], run.ahead);
         if (FTK_UNLIKELY(run.values[i].bytes == NULL)) {
             ftk_put_le64(query->id, run.ids[i]);

@@ -28,6 +28,7 @@ void
 query_cursors_close(struct kiln_query *query)
 {
     cursor_drop(&query->records);
+    FTK_ASSERT(query->indexes != NULL || query->index_count == 0);
     for (uint32_t i = 0; i < query->index_count; i++)
         cursor_drop(&query->indexes[i].cursor);
 }

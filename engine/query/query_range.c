@@ -310,11 +310,12 @@ static ftk_status
 spans_make(struct builder *builder)
 {
     struct query_range *range = builder->range;
-    size_t starts[KILN_INDEX_PARTS_MAX + 1];
+    size_t starts[KILN_INDEX_PARTS_MAX + 1] = {0};
     const void *first;
     kiln_key fixed;
     ftk_status rc;
 
+    fixed.size = 0;
     FTK_TRY(query_arena_alloc(&builder->query->run, range->span_count * sizeof(*range->spans),
                               (void **)&range->spans));
     for (uint32_t i = 0; i < range->span_count; i++) {
@@ -322,10 +323,12 @@ spans_make(struct builder *builder)
 
         fixed.size = 0;
         for (uint32_t part = 0; part < range->fixed; part++) {
+            FTK_ASSERT(builder->points[part] != NULL);
             uint32_t count = builder->points[part]->count;
             starts[part] = fixed.size;
             if (count > 1)
                 stride /= count;
+            FTK_ASSERT(stride > 0); /* span_count is the product of the counts */
             point_append(builder, part, count > 1 ? i / stride % count : 0, &fixed);
         }
         starts[range->fixed] = range->spans[i].fixed_bytes = fixed.size;
@@ -356,6 +359,7 @@ query_range_build(struct kiln_query *query, struct query_index *index,
     *range_out = range;
     range->index = index;
     range->span_count = 1;
+    memset((void *)builder.points, 0, sizeof(builder.points));
     builder.query = query;
     builder.atoms = atoms;
     builder.range = range;

@@ -52,6 +52,16 @@ report(struct check *check, const char *format, ...)
     check->calls->finding(check->calls->context, text);
 }
 
+/* What is wrong with data is a finding, and the check goes on. */
+static ftk_status
+finding_of(struct check *check, ftk_status rc)
+{
+    if (rc != FTK_CORRUPT && rc != FTK_CONSTRAINT && rc != FTK_TOOBIG)
+        return rc;
+    report(check, "%s", ftk_error_last()->text);
+    return FTK_OK;
+}
+
 /* ---- records: each key is in its index ------------------------------------------------------- */
 
 static int
@@ -130,6 +140,9 @@ record_check(struct check *check, uint64_t id, const struct kiln_record *record)
         check->gathered -= index_batch_bytes(batch);
         rc = index_keys_push(batch, &state->scan, &plan->uses[i], container->number, id, 0);
         check->gathered += index_batch_bytes(batch);
+        if (rc == FTK_OK)
+            rc = finding_of(check, index_traits_check(state, plan->uses[i].index, id,
+                                                      &batch->traits, &batch->traits_stored));
     }
     /* A record's equal keys are one entry: they lie in the same batch and are counted once. */
     for (uint32_t i = 0; i < state->dict->index_count && check->gathered >= CHECK_BYTES; i++)
@@ -333,16 +346,6 @@ build_check(struct check *check, const struct dict_index *index)
     rc = unique_check(check, index);
 out:
     return rc;
-}
-
-/* What is wrong with data is a finding, and the check goes on. */
-static ftk_status
-finding_of(struct check *check, ftk_status rc)
-{
-    if (rc != FTK_CORRUPT && rc != FTK_CONSTRAINT && rc != FTK_TOOBIG)
-        return rc;
-    report(check, "%s", ftk_error_last()->text);
-    return FTK_OK;
 }
 
 static ftk_status

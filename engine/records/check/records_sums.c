@@ -39,6 +39,7 @@ struct part {
 
 struct sum {
     uint64_t count, hashes;
+    struct index_traits traits; /* the cache of index_traits_check */
 };
 
 struct sums {
@@ -112,6 +113,7 @@ keys_add(struct summer *summer, const struct index_plan_use *use, kiln_container
 
     index_batch_clear(batch);
     FTK_TRY(index_keys_push(batch, &summer->state->scan, use, container, id, 0));
+    FTK_TRY(index_traits_check(summer->state, use->index, id, &batch->traits, &sum->traits));
     if (FTK_LIKELY(batch->count <= 1)) {
         if (batch->count == 1)
             key_add(summer, sum, batch->keys, batch->keys_bytes);

@@ -82,3 +82,28 @@ index_traits_store(struct records_txn *state, kiln_index index, const struct ind
 out:
     return rc;
 }
+
+ftk_status
+index_traits_check(struct records_txn *state, const struct dict_index *index, uint64_t id,
+                   const struct index_traits *seen, struct index_traits *known_inout)
+{
+    struct index_traits stored;
+    ftk_status rc = FTK_OK;
+
+    if (FTK_LIKELY(index_traits_cover(known_inout, seen)))
+        return rc;
+    FTK_TRY(index_traits_read(state, index->number, &stored));
+    *known_inout = stored;
+    if (index_traits_cover(&stored, seen))
+        goto out;
+    *known_inout = (struct index_traits){UINT16_MAX, UINT16_MAX, UINT16_MAX};
+    rc = FTK_FAIL(FTK_CORRUPT,
+                  "index '%s': its traits omit that record %llu has %s value, so queries may be "
+                  "wrong; drop the index and define it again",
+                  index->name, (unsigned long long)id,
+                  (seen->repeated & ~stored.repeated) != 0     ? "a repeated"
+                  : (seen->truncated & ~stored.truncated) != 0 ? "a truncated"
+                                                               : "an altered");
+out:
+    return rc;
+}

@@ -15,6 +15,7 @@
 #include "ftk/status.h"
 #include "kiln.h"
 
+struct dict_index;
 struct records_txn;
 
 /* Each has one bit for each part. */
@@ -50,5 +51,11 @@ index_traits_add(struct records_txn *state, kiln_index index, const struct index
         return FTK_OK;
     return index_traits_store(state, index, seen, stored_inout);
 }
+
+/* For the integrity check: do the stored traits cover `seen`, which record `id` has added to?
+ * *known_inout caches what needs no report, and may be all zero.  errors: FTK_CORRUPT. */
+ftk_status index_traits_check(struct records_txn *state, const struct dict_index *index,
+                              uint64_t id, const struct index_traits *seen,
+                              struct index_traits *known_inout);
 
 #endif

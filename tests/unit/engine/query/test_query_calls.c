@@ -202,6 +202,69 @@ traits_follow_the_records(void)
 }
 
 static void
+finding_keep(void *text, const char *finding)
+{
+    (void)snprintf(text, 256, "%s", finding);
+}
+
+static void
+the_check_finds_a_missing_trait(void)
+{
+    char finding[256] = "";
+    kiln_check_options check = {.size = sizeof(check), .finding = finding_keep, .context = finding};
+    struct records_txn *state;
+
+    database_open(10);
+    record_fill(11);
+    REQUIRE_OK(kiln_record_int(record, TENS, 1)); /* the same entry again */
+    REQUIRE_OK(kiln_record_add(txn, container, record, &(uint64_t){0}));
+    REQUIRE_OK(kiln_txn_commit(txn));
+    CHECK_STATUS(kiln_check(db, &check), KILN_OK);
+    REQUIRE_OK(kiln_txn_begin(db, KILN_WRITE, &txn));
+    REQUIRE_OK(records_enter_write(txn, &state));
+    REQUIRE_OK(index_traits_create(state, indexes[TENS]));
+    REQUIRE_OK(kiln_txn_commit(txn));
+    CHECK_STATUS(kiln_check(db, &check), KILN_CORRUPT);
+    CHECK_HAS(finding, "index 'tens': its traits omit that record 11 has a repeated value");
+    txn = NULL;
+    database_close();
+}
+
+/* The heads of split records are small, so one leaf has them all. */
+static void
+large_records_come_in_small_batches(void)
+{
+    static char text[300 << 10];
+    const kiln_column name = {.path = path(NAME)};
+    uint64_t next = 1;
+    kiln_query *query;
+    kiln_rows rows;
+
+    database_open(RECORDS);
+    memset(text, 'a', sizeof(text));
+    for (int64_t serial = RECORDS / 2; serial < RECORDS / 2 + 12; serial++) {
+        record_fill(serial);
+        REQUIRE_OK(kiln_record_text(record, NAME, text, sizeof(text)));
+        REQUIRE_OK(kiln_record_update(txn, container, (uint64_t)serial, record));
+    }
+    REQUIRE_OK(kiln_txn_commit(txn));
+    REQUIRE_OK(kiln_txn_begin(db, KILN_READ, &txn));
+    REQUIRE_OK(compile((kiln_query_options){.columns = &name, .column_count = 1}, &query));
+    REQUIRE_OK(kiln_query_start(query, txn, NULL));
+    while (next <= RECORDS + 1 && kiln_query_next(query, txn, 0, &rows) == KILN_OK) {
+        size_t bytes = 0;
+        for (uint32_t i = 0; i < rows.count; i++) {
+            CHECK_EQ(rows.ids[i], next++);
+            bytes += rows.values[i].size;
+        }
+        CHECK(bytes <= sizeof(text));
+    }
+    CHECK_EQ(next, RECORDS + 1);
+    kiln_query_free(query);
+    database_close();
+}
+
+static void
 ids_beyond_the_budget_become_a_scan(void)
 {
     const kiln_term term = compare(TENS, KILN_OP_LT, 0);
@@ -458,6 +521,7 @@ a_malformed_record_is_reported(void)
 }
 
 TEST_MAIN("query_calls", TEST(the_plan_follows_the_values), TEST(traits_follow_the_records),
+          TEST(the_check_finds_a_missing_trait), TEST(large_records_come_in_small_batches),
           TEST(ids_beyond_the_budget_become_a_scan), TEST(bad_queries_are_refused),
           TEST(bad_arguments_are_refused), TEST(runs_are_canceled_and_spills_fail_cleanly),
           TEST(runs_survive_writes), TEST(drops_end_a_run), TEST(a_malformed_record_is_reported))
