@@ -228,7 +228,7 @@ KILN_API kiln_status kiln_txn_commit_token(kiln_txn *txn, kiln_token *token_out)
  *   KILN_OK        it took effect, and new readers of this replica see it
  *   KILN_NOTFOUND  it did not take effect, and never will
  *   KILN_TIMEOUT   this replica does not know yet; ask again
- *   KILN_IN_DOUBT  more than 256 leaders have committed since, so it is forgotten
+ *   KILN_IN_DOUBT  more than 256 leaders have committed since, or its log entry was lost
  *   KILN_INVALID   the database is not replicated, or the token is zero
  */
 KILN_API kiln_status kiln_token_wait(kiln_db *db, kiln_token token, uint32_t timeout_ms);

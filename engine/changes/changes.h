@@ -78,6 +78,7 @@ struct changes_cursor {
     uint64_t term;     /* of the last entry */
     uint64_t sequence; /* of the last commit */
     bool inside;       /* a transaction has begun and not ended */
+    uint64_t skipped;  /* the last sequence that the stream has left out; 0: none */
 };
 
 /*

@@ -179,7 +179,7 @@ piece_read(struct ftk_reader *reader, struct changes_cursor *cursor, uint64_t ap
                         piece->flags);
     if ((piece->flags & PIECE_FIRST) && piece->sequence > cursor->sequence + 1 &&
         piece->sequence - 1 <= applied)
-        cursor->sequence = piece->sequence - 1;
+        cursor->sequence = cursor->skipped = piece->sequence - 1;
     if (reader->failed || piece->sequence != cursor->sequence + 1 ||
         !(cursor->inside || (piece->flags & PIECE_FIRST)))
         return FTK_FAIL(FTK_CORRUPT,

@@ -18,7 +18,8 @@ struct position {
     uint8_t note[POSITION_NOTE_MAX]; /* the configuration in force there */
 };
 
-/* The last terms that had commits, oldest first, each with its first sequence. */
+/* The last terms that had commits, oldest first, each with its first sequence.  The term 0 stands
+ * for commits whose log entries were lost. */
 struct history {
     uint32_t count;
     struct {
@@ -51,6 +52,7 @@ struct database {
     struct position saved; /* in the position file */
     struct history history;
     char refusal[FTK_ERROR_TEXT_MAX];
+    uint64_t lead_sequence; /* of the data, when this node last began to accept writers */
     uint64_t writer_term;
 
     struct ftk_mutex save_mutex; /* held while the position file is written; taken first */
@@ -73,7 +75,8 @@ bool position_decode(struct ftk_reader *reader, struct position *position_out,
 ftk_status position_load(struct database *database);
 /* The engine has a checkpoint at or after this position.  An older one than `saved` is ignored. */
 ftk_status position_save(struct database *database, const struct position *position);
-void history_add(struct history *history, uint64_t term, uint64_t first);
+/* An entry of `term` has advanced the sequence to `first` or beyond, skipping up to `skipped`. */
+void history_add(struct history *history, uint64_t term, uint64_t first, uint64_t skipped);
 
 /* database_machine.c */
 extern const struct node_machine_ops database__machine;

@@ -70,7 +70,7 @@ entry_apply(struct database *database, const struct machine_entry *entry, struct
     }
     if (at->cursor.sequence > before) {
         ftk_mutex_lock(&database->mutex);
-        history_add(&database->history, entry->term, before + 1);
+        history_add(&database->history, entry->term, before + 1, at->cursor.skipped);
         ftk_mutex_unlock(&database->mutex);
     }
 out:
@@ -272,10 +272,13 @@ lead(void *state, const struct node_leadership *now)
 
     ftk_mutex_lock(&database->mutex);
     refusal_write(database, now);
-    if (now->term == 0 && database->changes != NULL)
+    if (now->term == 0 && database->changes != NULL) {
         changes_follow(database->changes, database->refusal);
-    else if (now->term != 0 && now->term != database->writer_term)
+    } else if (now->term != 0 && now->term != database->writer_term) {
+        database->lead_sequence = changes_published(database->changes);
         changes_lead(database->changes, now->term);
+        ftk_cond_broadcast(&database->applied);
+    }
     database->writer_term = now->term;
     ftk_mutex_unlock(&database->mutex);
     if (options->lead != NULL)
@@ -327,7 +330,18 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
 
 /* ---- the outcome of a commit ---- */
 
-/* The mutex is held. */
+static ftk_status
+outcome_lost(uint64_t sequence)
+{
+    return FTK_FAIL(FTK_IN_DOUBT,
+                    "the database has a commit %" PRIu64 ", but its log entry and term were lost",
+                    sequence);
+}
+
+/*
+ * The data can be ahead of the position: while the log is applied again, and for good after a sole
+ * voter has lost the end of its log.  The mutex is held.
+ */
 static ftk_status
 outcome_of(const struct database *database, uint64_t term, uint64_t sequence)
 {
@@ -335,7 +349,10 @@ outcome_of(const struct database *database, uint64_t term, uint64_t sequence)
     const struct history *history = &database->history;
     uint32_t count = history->count;
 
-    if (sequence > at->sequence && (term == 0 || at->term <= term))
+    if (sequence > at->sequence && sequence <= database->lead_sequence)
+        return term == 0 ? FTK_OK : outcome_lost(sequence);
+    if (sequence > at->sequence &&
+        (term == 0 || at->term <= term || sequence <= changes_published(database->changes)))
         return FTK_FAIL(FTK_TIMEOUT, "this replica of %s has not reached commit %" PRIu64 " yet",
                         database->name, sequence);
     if (term == 0)
@@ -345,6 +362,8 @@ outcome_of(const struct database *database, uint64_t term, uint64_t sequence)
     if (count == 0 && history->count == DATABASE_TERMS_MAX)
         return FTK_FAIL(FTK_IN_DOUBT, "commit %" PRIu64 " is older than the last %d leaders",
                         sequence, DATABASE_TERMS_MAX);
+    if (count > 0 && sequence <= at->sequence && history->at[count - 1].term == 0)
+        return outcome_lost(sequence);
     if (count > 0 && sequence <= at->sequence && history->at[count - 1].term == term)
         return FTK_OK;
     return FTK_FAIL(FTK_NOTFOUND, "commit %" PRIu64 " of term %" PRIu64 " did not take effect",

@@ -20,15 +20,25 @@ position_copy(struct position *to, const struct position *from)
     memcpy(to, from, offsetof(struct position, note) + from->note_size);
 }
 
-void
-history_add(struct history *history, uint64_t term, uint64_t first)
+static void
+history_push(struct history *history, uint64_t term, uint64_t first)
 {
-    if (history->count > 0 && history->at[history->count - 1].term >= term)
-        return;
     if (history->count == DATABASE_TERMS_MAX)
         memmove(history->at, history->at + 1, --history->count * sizeof(history->at[0]));
     history->at[history->count].term = term;
     history->at[history->count++].first = first;
+}
+
+void
+history_add(struct history *history, uint64_t term, uint64_t first, uint64_t skipped)
+{
+    if (history->count > 0 && history->at[history->count - 1].term >= term)
+        return;
+    if (skipped >= first) {
+        history_push(history, 0, first);
+        first = skipped + 1;
+    }
+    history_push(history, term, first);
 }
 
 void
@@ -58,6 +68,7 @@ position_decode(struct ftk_reader *reader, struct position *position, struct his
     position->cursor.term = ftk_reader_u64(reader);
     position->cursor.sequence = ftk_reader_u64(reader);
     position->cursor.inside = false;
+    position->cursor.skipped = 0;
     position->note_size = ftk_reader_u32(reader);
     if (format != FORMAT || position->index == 0 || position->note_size > POSITION_NOTE_MAX)
         return false;

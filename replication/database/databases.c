@@ -352,7 +352,8 @@ database_found(struct database *database, const struct catalog_database *entry)
     FTK_TRY(database__engine_open(database, !entry->seeded));
     FTK_ASSERT(entry->members.size <= POSITION_NOTE_MAX);
     first->index = 1;
-    first->cursor = (struct changes_cursor){1, changes_published(database->changes), false};
+    first->cursor =
+        (struct changes_cursor){.term = 1, .sequence = changes_published(database->changes)};
     first->note_size = (uint32_t)entry->members.size;
     memcpy(first->note, entry->members.bytes, entry->members.size);
     position_copy(&database->at, first);

@@ -796,22 +796,32 @@ sole_voter_continues_after_losing_the_end_of_its_log(void)
 {
     kiln_options large_pages = {.size = sizeof(large_pages), .page_bytes = 65536};
     kiln_stat stat = {.size = sizeof(stat)};
+    kiln_token kept, lost, later;
 
     embedded_open();
     embedded_options.database = &large_pages;
     embedded_found(1);
     CHECK(kiln_stat_get(embedded[0].db, &stat) == KILN_OK && stat.page_bytes != 65536);
-    write_on(0, put, 1);
+    kept = write_on(0, put, 1);
     embedded_stop(0);
     in_first_node("cp -r log old && cp databases/shop*/position .");
     embedded_restart(0);
-    write_on(0, put, 2);
+    lost = write_on(0, put, 2);
     embedded_stop(0);
     in_first_node("rm -r log && mv old log && mv position databases/shop*/");
     embedded_restart(0);
-    write_on(0, put, 3);
+    embedded_stop(0); /* so that the next term is later than the lost one */
+    embedded_restart(0);
+    embedded_lead(0);
+    CHECK_STATUS(kiln_token_wait(embedded[0].db, lost, EMBEDDED_WAIT_MS), KILN_IN_DOUBT);
+    later = write_on(0, put, 3);
     embedded_add(1);
     embedded_check_equal(0);
+    for (int n = 0; n < 2; n++) {
+        CHECK_OK(kiln_token_wait(embedded[n].db, kept, EMBEDDED_WAIT_MS));
+        CHECK_STATUS(kiln_token_wait(embedded[n].db, lost, EMBEDDED_WAIT_MS), KILN_IN_DOUBT);
+        CHECK_OK(kiln_token_wait(embedded[n].db, later, EMBEDDED_WAIT_MS));
+    }
     CHECK(has(embedded[1].db, 2) && has(embedded[1].db, 3));
     embedded_close();
 }
