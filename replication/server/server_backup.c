@@ -24,7 +24,8 @@ struct backup_stream {
     struct node_job job; /* first */
     struct backup_stream *next;
     struct server *server;
-    struct session *session; /* NULL: the stream is to be closed */
+    struct session *session;          /* NULL: the stream is to be closed */
+    char scope[CATALOG_NAME_MAX + 1]; /* on which each command needs the admin right */
     bool restores;
     bool busy;   /* a job has the fields from `step` on */
     bool issued; /* the running command has submitted its job */
@@ -138,7 +139,7 @@ stream_of(const struct session *session)
 
 /* These two write the error when they return NULL. */
 static struct backup_stream *
-stream_new(struct command *command, bool restores)
+stream_new(struct command *command, struct ftk_span scope, bool restores)
 {
     struct server *server = command->server;
     struct backup_stream *stream = NULL;
@@ -163,6 +164,8 @@ stream_new(struct command *command, bool restores)
                                      .session = command->session,
                                      .restores = restores,
                                      .active_ms = server->now_ms};
+    FTK_ASSERT(scope.size < sizeof(stream->scope));
+    memcpy(stream->scope, scope.bytes, scope.size);
     return server->streams = stream;
 }
 
@@ -171,12 +174,18 @@ stream_continue(struct command *command, bool restores)
 {
     struct backup_stream *stream = stream_of(command->session);
 
-    if (stream != NULL && stream->restores == restores) {
-        stream->active_ms = command->server->now_ms;
-        return stream;
+    if (stream == NULL || stream->restores != restores) {
+        resp_error(command->out, "STATE this connection has no %s",
+                   restores ? "restore" : "backup");
+        return NULL;
     }
-    resp_error(command->out, "STATE this connection has no %s", restores ? "restore" : "backup");
-    return NULL;
+    if (!stream->issued && !command->session->waiting && /* the command begins */
+        !server__may(command, users_span(stream->scope), USERS_ADMIN)) {
+        stream->session = NULL;
+        return NULL;
+    }
+    stream->active_ms = command->server->now_ms;
+    return stream;
 }
 
 void
@@ -247,7 +256,7 @@ backup_options_take(struct command *command, size_t n, kiln_backup_options *opti
 
 /* The reply is the most by which this node lags, in milliseconds; -1 if that is not known. */
 static void
-backup_begin(struct command *command, uint32_t group, size_t first_option)
+backup_begin(struct command *command, uint32_t group, struct ftk_span scope, size_t first_option)
 {
     const struct server_host *host = &command->server->options.host;
     kiln_backup_options options = KILN_BACKUP_OPTIONS_INIT;
@@ -257,7 +266,7 @@ backup_begin(struct command *command, uint32_t group, size_t first_option)
     ftk_status rc = FTK_OK;
 
     if (!backup_options_take(command, first_option, &options, &since) ||
-        (stream = stream_new(command, false)) == NULL)
+        (stream = stream_new(command, scope, false)) == NULL)
         return;
     stream->since = since;
     options.since = options.since != NULL ? &stream->since : NULL;
@@ -284,13 +293,13 @@ server__backup_database(struct command *command)
     uint32_t group = server__database_group(command, 2);
 
     if (group != 0)
-        backup_begin(command, group, 3);
+        backup_begin(command, group, command->arguments[2].bytes, 3);
 }
 
 void
 server__backup_redis(struct command *command)
 {
-    backup_begin(command, 1, 2);
+    backup_begin(command, 1, users_span(USERS_ALL), 2);
 }
 
 static ftk_status
@@ -327,7 +336,7 @@ server__restore_begin(struct command *command)
         return;
     if (catalog_find(node_catalog(server->options.node), entry.name, &other)) {
         resp_error(command->out, "EXISTS database %s already exists", entry.name);
-    } else if ((stream = stream_new(command, true)) != NULL) {
+    } else if ((stream = stream_new(command, users_span(entry.name), true)) != NULL) {
         stream->entry = entry;
         stream->entry.nonce = ftk_random_next(&server->random) | 1;
         resp_status(command->out, "OK");

@@ -72,6 +72,8 @@ server__reset(struct command *command)
     struct session *session = command->session;
 
     server__transaction_end(session);
+    server__shell_close(session);
+    server__stream_abandon(session);
     ftk_free(session->name);
     session->name = NULL;
     session->resp3 = session->read_only = session->no_evict = command->silent = false;

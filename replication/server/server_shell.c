@@ -172,13 +172,32 @@ server__shell_write(struct command *command)
     request_run(command, SHELL_WRITE);
 }
 
+/* The user, or the user's rights, may have changed since the command began.  Returns false after
+ * writing the error. */
+static bool
+may_continue(struct command *command)
+{
+    struct ftk_reader reader = catalog_begin(node_catalog(command->server->options.node));
+    struct catalog_database entry;
+
+    while (catalog_next(&reader, &entry))
+        if (entry.id == command->session->shell.group)
+            return server__may(command, users_span(entry.name), USERS_READ);
+    resp_error(command->out, "NOTFOUND the database was dropped");
+    return false;
+}
+
 void
 server__shell_more(struct command *command)
 {
-    if (command->session->shell.running)
+    struct session *session = command->session;
+
+    if (!session->shell.running)
+        resp_error(command->out, "STATE no command is running");
+    else if (session->waiting || may_continue(command))
         reply_await(command);
     else
-        resp_error(command->out, "STATE no command is running");
+        server__shell_close(session);
 }
 
 void

@@ -67,6 +67,15 @@ expect $'reader\tshop=read @redis=read' kiln_as root cluster user list "$(addres
 expect 'one user must have the admin right' kiln_as root cluster user remove "$(address 0)" root
 grep -rqaF -e root-secret -e writer-secret 0 1 ./[01].log && fail "a password is stored"
 
+tls_version() { timeout 60 openssl s_client -connect "$1" "$2" -CAfile tls/ca.pem \
+    -cert tls/node-127.0.0.1.pem -key tls/node-127.0.0.1.key </dev/null; }
+if command -v openssl >/dev/null; then
+    for port in "${ports[0]}" $((ports[0] + 10000)); do
+        expect 'alert protocol version' tls_version "127.0.0.1:$port" -tls1_2
+    done
+    soon has_logged 0 'does not support TLS 1.3'
+fi
+
 for name in shop private; do expect created kiln_as root cluster create "$(address 0)" $name; done
 expect OK as writer 1 set k v
 expect v as reader 1 get k
@@ -99,6 +108,18 @@ commit() { as root 0 kiln.cluster status | grep -o ' commit=[0-9]*'; }
 before=$(commit)
 expect NOPERM as reader 0 -x set value <large
 [ "$(commit)" = "$before" ] || fail "a refused value went through the log"
+
+# Backups and restores run over TLS.  Each part of a stream, or of a command's output, needs the right.
+kiln_as root put "kiln://$(address 0)/private" c secret --file large --create || fail "put"
+kiln_as root backup "kiln://$(address 1)/shop" shop.backup >backup.log 2>&1 || fail "backup"
+kiln_as root restore "$url-twin" shop.backup >backup.log 2>&1 || fail "restore"
+expect v kiln_as root get "$url-twin" c k
+expect 'needs the admin right on shop' kiln_as writer backup "$url" refused.backup
+then_reader() { printf '%s\n' "$1" 'auth reader reader-secret' "$2" | as root 0 | tail -n 3; }
+expect 'admin right on private' then_reader 'kiln.backup database private' 'kiln.backup next'
+expect 'admin right on @all' then_reader 'kiln.backup redis' 'kiln.backup next'
+expect 'admin right on new' then_reader 'kiln.restore begin new' 'kiln.restore data x'
+expect 'read right on private' then_reader "kiln.shell read private $url -1 0 get c secret" 'kiln.shell more'
 
 # Changes apply to open connections, and to a transaction that is already queued.
 coproc open { as writer 0; }
