@@ -249,6 +249,7 @@ run(struct kilnd *kilnd)
         (struct kilnd_shells){&kilnd->host, text(kilnd, KILND_DIR), kilnd->bell, NULL, 0};
     code = serve(kilnd);
     host_stop(&kilnd->host, "the node has stopped");
+    kilnd_shells_stop(&kilnd->shells);
     kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
     kilnd_shells_close(&kilnd->shells);

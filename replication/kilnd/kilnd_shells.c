@@ -220,6 +220,8 @@ shell_work(void *context)
         since_ns = ftk_clock_ns();
         eventfd_write(shell->shells->bell, 1);
     }
+    ftk_buffer_release(&shell->request.bytes); /* it may have arrived as the wait timed out */
+    shell->submitted = false;
     ftk_mutex_unlock(&shell->mutex);
     kiln_txn_abort(shell->state.txn);
     (void)kiln_close(shell->state.db); /* it only releases the handle */
@@ -357,6 +359,13 @@ kilnd_shells_turn(struct kilnd_shells *shells)
             ftk_mutex_unlock(&shell->mutex);
         }
     }
+}
+
+void
+kilnd_shells_stop(struct kilnd_shells *shells)
+{
+    for (struct server_shell *shell = shells->first; shell != NULL; shell = shell->next)
+        shell_close(shell);
 }
 
 void

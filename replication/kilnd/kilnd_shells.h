@@ -22,6 +22,8 @@ extern const struct server_shell_ops kilnd_shell_ops;
 
 /* Call in each turn.  It frees closed shells, and ends idle writers on a deposed leader. */
 void kilnd_shells_turn(struct kilnd_shells *shells);
+/* Call before waiting for other threads, which may need the writer lock that a shell holds. */
+void kilnd_shells_stop(struct kilnd_shells *shells);
 /* After server_close.  It waits for the threads. */
 void kilnd_shells_close(struct kilnd_shells *shells);
 
