@@ -214,6 +214,20 @@ commit_run(struct run *run, const struct utils_call *call)
     return utils_complain(call, "the transaction is lost, and has no effect");
 }
 
+/* Every command that takes a collection takes it first, and only a rename takes two. */
+static bool
+names_requests(const struct utils_call *call)
+{
+    int last = call->command->run == utils_collection_rename ? 2 : 1;
+
+    if (strncmp(call->command->synopsis, "DIR COLLECTION", strlen("DIR COLLECTION")) != 0)
+        return false;
+    for (int i = 1; i <= last && i < call->argument_count; i++)
+        if (utils_coll_is_reserved(call->arguments[i]))
+            return true;
+    return false;
+}
+
 /* Why the command cannot run; NULL: it can. */
 static const char *
 obstacle(const struct utils_call *call)
@@ -235,6 +249,8 @@ obstacle(const struct utils_call *call)
     if (utils_given(call, UTILS_MAX_RECORD) &&
         !ftk_number_parse(&record, call->values[UTILS_MAX_RECORD], &bytes, words))
         return "with an address, --max-record is a size of at most 256M";
+    if (names_requests(call))
+        return "the collection kiln.requests is reserved";
     if ((flags & UTILS_NOT_IN_TXN) != 0 && call->shell->txn != NULL)
         return "a transaction is open; commit or abort it first";
     if ((flags & UTILS_ONLY_IN_TXN) != 0 && call->shell->txn == NULL &&

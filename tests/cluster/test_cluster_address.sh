@@ -147,6 +147,23 @@ served put c file --file "$PWD/pairs.txt" >/dev/null
 [[ $(served backup "$PWD/stolen") = *'needs a directory'* && ! -e stolen ]] || fail "backup"
 [[ $(ask "$(leader)" kiln.shell read shop "$db" -1 0 put c a b) = *read-only* ]] || fail "READ writes"
 
+# The terminal is the client's, not the server's.
+on_terminal() { ask "$(leader)" kiln.shell read shop "$db" -1 2 "$@" | head -c 2000 | tr -d '\0'; }
+[[ $(on_terminal export) = *'an export is binary'* ]] || fail "export writes to a terminal"
+[[ $(on_terminal list) = *"$("$kiln" list "$db" --human | head -n 1)"* ]] || fail "list on a terminal"
+
+# Request ids are out of a command's reach, and an import leaves out those of another database.
+says 'is reserved' collection drop "$db" kiln.requests
+says 'is reserved' collection rename "$db" c kiln.requests
+"$kiln" backup "${db}2" - 2>backup.log | "$kiln" restore restored - >restore.log || fail "restore"
+"$kiln" export restored | "$kiln" import "${db}3" --create >import.log 2>&1 || fail "import"
+[ "$("$kiln" list "${db}3")" = "$("$kiln" list "${db}2")" ] || fail "the import differs"
+
+# RESET ends a transaction.
+printf '%s\n' "kiln.shell write shop $db -1 0 "{begin,'put c reset 1'} reset \
+    "kiln.shell write shop $db -1 0 commit" | ask "$(leader)" >reset.log
+has_logged reset 'transaction is lost' || fail "a transaction survives RESET"
+
 # A repeated request prints the same, and changes nothing.
 once() { ask "$(leader)" kiln.once me 1 kiln.shell write shop "$db" -1 0 record put p '{}'; }
 count=$("$kiln" count "$db" p)
@@ -200,3 +217,24 @@ reader=$!
 soon test -s begun.txt
 node_stop "$(leader)"
 kill $holder $reader
+
+# ---- a batch that waits for the writer lock ----
+
+nodes_kill
+node_start 3 --new
+db=kiln://$(address 3)/shop
+"$kiln" put "$db" c key old --create || fail "put"
+mkfifo held
+"$kiln" shell "$db" >held.txt 2>&1 <held &
+exec 3>held
+
+# A node that stops does not wait for the transaction's idle limit of 60 seconds.
+printf 'begin\nput c key held\nget c key\n' >&3
+soon grep -q held held.txt
+ask 3 kiln.txn shop keyput c key waiting >waiting.txt 3>&- &
+has_batch() { [[ $(ask 3 client list) = *cmd=kiln.txn* ]]; }
+soon has_batch
+start=$SECONDS
+node_stop 3
+[ $((SECONDS - start)) -lt 50 ] || fail "the node has waited for the transaction"
+exec 3>&-

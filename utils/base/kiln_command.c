@@ -419,12 +419,18 @@ utils_batch_resumed(const struct utils_session *session)
     return session->served != NULL ? session->served->service->resumed : 0;
 }
 
+bool
+utils_coll_is_reserved(const char *name)
+{
+    return utils_thread != NULL && strcmp(name, "kiln.requests") == 0;
+}
+
 kiln_status
 utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size, kiln_coll *coll_out)
 {
     kiln_status status = kiln_coll_next(txn, after, name, name_size, coll_out);
 
-    if (status == KILN_OK && utils_thread != NULL && strcmp(name, "kiln.requests") == 0)
+    if (status == KILN_OK && utils_coll_is_reserved(name))
         status = kiln_coll_next(txn, *coll_out, name, name_size, coll_out);
     return status;
 }

@@ -206,7 +206,9 @@ void utils_txn_abort(struct utils_session *session);
 kiln_status utils_batch_commit(struct utils_session *session, uint64_t count);
 uint64_t utils_batch_resumed(const struct utils_session *session);
 
-/* As kiln_coll_next.  In kilnd it skips the collection of request ids. */
+/* In kilnd, the collection of request ids is reserved. */
+bool utils_coll_is_reserved(const char *name);
+/* As kiln_coll_next, but it skips a reserved collection. */
 kiln_status utils_coll_next(kiln_txn *txn, kiln_coll after, char *name, size_t name_size,
                             kiln_coll *coll_out);
 

@@ -446,7 +446,7 @@ utils_export(const struct utils_call *call)
 
     if (!utils_threads_take(call, &threads))
         return UTILS_USAGE;
-    if (isatty(STDOUT_FILENO)) {
+    if (utils_is_terminal(STDOUT_FILENO)) {
         utils_complain(call, "an export is binary: redirect it to a file or a pipe");
         return UTILS_USAGE;
     }

@@ -148,7 +148,7 @@ value_put(struct import *import, kiln_coll coll, kiln_slice key)
         return import->frames.status;
     }
     value = utils_frames_read_slice(&import->frames, (size_t)size);
-    if (import->frames.status != FTK_OK)
+    if (import->frames.status != FTK_OK || coll == 0)
         return import->frames.status;
     return kiln_put(import->txn, coll, key.data, key.size, value.data, value.size,
                     KILN_PUT_REPLACE);
@@ -159,10 +159,11 @@ collection_read(struct import *import, const char *name)
 {
     uint8_t keys[2][KILN_KEY_MAX];
     kiln_slice key, before = {NULL, 0};
-    kiln_coll coll;
+    kiln_coll coll = 0; /* another database's request ids are read, and not stored */
     ftk_status rc;
 
-    FTK_TRY(kiln_coll_open(import->txn, name, KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE, &coll));
+    if (!utils_coll_is_reserved(name))
+        FTK_TRY(kiln_coll_open(import->txn, name, KILN_COLL_CREATE | KILN_COLL_EXCLUSIVE, &coll));
     for (; (key.size = (size_t)number_read(import, KILN_KEY_MAX)) != 0; before = key) {
         uint8_t *own = keys[before.data == keys[0]];
 

@@ -288,8 +288,9 @@ int
 utils_list(const struct utils_call *call)
 {
     struct list list = {.json = utils_given(call, UTILS_JSON),
-                        .human = utils_given(call, UTILS_HUMAN) ||
-                                 (!utils_given(call, UTILS_JSON) && isatty(STDOUT_FILENO))};
+                        .human =
+                            utils_given(call, UTILS_HUMAN) ||
+                            (!utils_given(call, UTILS_JSON) && utils_is_terminal(STDOUT_FILENO))};
     kiln_stat stat = {.size = sizeof(stat)};
     struct utils_session session;
     ftk_status status;
