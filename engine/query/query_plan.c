@@ -202,8 +202,10 @@ index_is_complete(struct planner *planner, const struct query_index *index, bool
             *complete_out |= planner->atoms.at[i].cond->slot == index->slots[p];
     }
     if (!*complete_out && index->index->container != 0) {
-        FTK_TRY(kiln_coll_count(planner->query->txn, index->index->coll, &entries));
-        *complete_out = entries == planner->query->record_count;
+        bool exact;
+        FTK_TRY(
+            extension_count_estimate(planner->query->txn, index->index->coll, &entries, &exact));
+        *complete_out = exact && entries == planner->query->record_count;
     }
 out:
     return rc;
