@@ -27,7 +27,7 @@ function(kiln_read name)
     separate_arguments(words UNIX_COMMAND "${words}")
     set(kiln_${name} "${words}" PARENT_SCOPE)
 endfunction()
-foreach(name VERSION LIB_SRC LIBS LIB_LINK CPPFLAGS_ALL OPT DEPS_PRODUCT)
+foreach(name VERSION LIB_SRC SQL_SRC SQL_LIBS LIBS LIB_LINK CPPFLAGS_ALL OPT DEPS_PRODUCT)
     kiln_read(${name})
 endforeach()
 
@@ -37,7 +37,7 @@ project(kiln VERSION ${kiln_VERSION} LANGUAGES C)
 list(TRANSFORM kiln_LIB_SRC REPLACE "/[^/]*$" "" OUTPUT_VARIABLE kiln_folders)
 list(REMOVE_DUPLICATES kiln_folders)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
-    mk/flags.mk mk/sources.mk ${kiln_folders})
+    mk/flags.mk mk/sources.mk bindings/sqlite ${kiln_folders})
 
 include(CheckLibraryExists)
 foreach(flag IN LISTS kiln_LIBS)
@@ -87,6 +87,28 @@ foreach(target kiln_shared kiln_static)
 endforeach()
 add_library(kiln::kiln ALIAS kiln_shared)
 add_library(kiln::kiln_static ALIAS kiln_static)
+
+# SQL is compiled, and SQLite is needed, only if a program links one of these two.
+add_library(kiln_sql_objects OBJECT EXCLUDE_FROM_ALL ${kiln_SQL_SRC})
+foreach(property C_STANDARD C_EXTENSIONS C_VISIBILITY_PRESET POSITION_INDEPENDENT_CODE UNITY_BUILD
+                 INTERPROCEDURAL_OPTIMIZATION INCLUDE_DIRECTORIES COMPILE_OPTIONS)
+    get_target_property(value kiln_objects ${property})
+    set_target_properties(kiln_sql_objects PROPERTIES ${property} "${value}")
+endforeach()
+set(kiln_sql_object "${PROJECT_BINARY_DIR}/kiln-sql${CMAKE_C_OUTPUT_EXTENSION}")
+add_custom_command(OUTPUT "${kiln_sql_object}"
+    COMMAND "${CMAKE_LINKER}" -r -o "${kiln_sql_object}" $<TARGET_OBJECTS:kiln_sql_objects>
+    COMMAND "${CMAKE_OBJCOPY}" --localize-hidden "${kiln_sql_object}"
+    DEPENDS kiln_sql_objects $<TARGET_OBJECTS:kiln_sql_objects>
+    COMMAND_EXPAND_LISTS VERBATIM)
+add_library(kiln_sql_archive STATIC EXCLUDE_FROM_ALL "${kiln_sql_object}")
+set_target_properties(kiln_sql_archive PROPERTIES OUTPUT_NAME kiln-sql LINKER_LANGUAGE C)
+add_library(kiln_sql INTERFACE)
+target_link_libraries(kiln_sql INTERFACE kiln_sql_archive kiln_shared ${kiln_SQL_LIBS} m)
+add_library(kiln_sql_static INTERFACE)
+target_link_libraries(kiln_sql_static INTERFACE kiln_sql_archive kiln_static ${kiln_SQL_LIBS})
+add_library(kiln::sql ALIAS kiln_sql)
+add_library(kiln::sql_static ALIAS kiln_sql_static)
 
 option(KILN_INSTALL "Install libkiln.so and its licence with the enclosing project" ON)
 if(KILN_INSTALL)

@@ -14,13 +14,15 @@ print-%:
 # What a wheel or an npm package contains, copied to BUNDLE_DIR: see packaging/bundle.sh.
 # The library is libkiln-cluster where libraft can be had.
 .PHONY: bundle
-bundle: $(LIB_SHARED) $(PROGRAMS)
+bundle: $(LIB_SHARED) $(PROGRAMS) $(SQL_LOCAL)
 	$(if $(BUNDLE_DIR),,$(error make bundle needs BUNDLE_DIR))
 	$(Q)install -d '$(BUNDLE_DIR)'
-	$(Q)library='$(CLUSTER_SHARED)'; if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
-	    $(MAKE) --no-print-directory -s "$$library" || exit 1; \
-	else library='$(LIB_SHARED)'; echo 'This package has no replication: it needs libraft.' >&2; fi; \
-	install -s -m 755 "$$library" '$(BUNDLE_DIR)/libkiln.so'
+	$(Q)library='$(CLUSTER_SHARED)' sql='$(SQL_CLUSTER)'; if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
+	    $(MAKE) --no-print-directory -s "$$sql" || exit 1; \
+	else library='$(LIB_SHARED)' sql='$(SQL_LOCAL)'; \
+	    echo 'This package has no replication: it needs libraft.' >&2; fi; \
+	install -s -m 755 "$$library" '$(BUNDLE_DIR)/libkiln.so' && \
+	install -s -m 755 "$$sql" '$(BUILD)/lib/$(SQL_SONAME)' '$(BUNDLE_DIR)/'
 	$(Q)install -s -m 755 $(PROGRAMS) '$(BUNDLE_DIR)/'
 
 .PHONY: wheel npm deb test-packages

@@ -94,5 +94,5 @@ test-long:
 test-node:
 	@$(MAKE) --no-print-directory deps
 	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm
-	@$(MAKE) --no-print-directory $(PAR) $(BUILD)/lib/libkiln-cluster.so $(BUILD)/bin/kiln
+	@$(MAKE) --no-print-directory $(PAR) $(SQL_CLUSTER) $(BUILD)/bin/kiln
 	@bash tests/bindings/run_node.sh '$(BUILD)'

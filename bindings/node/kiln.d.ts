@@ -74,7 +74,37 @@ export interface BackupOptions {
 /** The numbers of a struct of kiln.h, with their names in camel case. */
 export type Figures = {readonly [name: string]: Integer};
 
+/** An array for `?`, or an object for `:name`.  A safe integer is bound as an integer. */
+export type SqlParameters = readonly (Scalar | null)[] | {readonly [name: string]: Scalar | null};
+
+/** By column name.  Dates, groups and repeated fields come as strings. */
+export interface SqlRow {
+    [column: string]: string | bigint | number | Buffer | null;
+}
+
+export interface SqlResult<R = SqlRow> extends Array<R> {
+    readonly columns: string[];
+    /** The rows that were inserted, updated or deleted. */
+    readonly changes: Integer;
+    /** After an INSERT, the key of the last row. */
+    readonly lastId: bigint;
+}
+
+export interface SqlOptions {
+    /** For each statement; then KILN_TIMEOUT. */
+    timeoutMs?: number;
+}
+
 export interface Database {
+    /** Transaction.sql inside `read`, or inside `write` if the text writes. */
+    sql<R = SqlRow>(text: string, parameters?: SqlParameters, options?: SqlOptions): SqlResult<R>;
+    /**
+     * A read, which must be one statement, runs in the thread pool, and `signal` cancels it.  A
+     * write is Transaction.sql inside writeAsync, and can be aborted only until it starts.
+     */
+    sqlAsync<R = SqlRow>(text: string, parameters?: SqlParameters,
+        options?: SqlOptions & {signal?: AbortSignal}): Promise<SqlResult<R>>;
+
     /** Calls the function with a snapshot, which ends when it returns.  It must not be async. */
     read<T>(work: (txn: Transaction) => T): T;
     readAsync<T>(work: (txn: Transaction) => T | PromiseLike<T>, options?: ReadOptions): Promise<T>;
@@ -135,6 +165,15 @@ export interface Transaction {
     abort(): void;
     /** Calls the function, and rolls its changes back if it throws.  It must not be async. */
     savepoint<T>(work: (txn: Transaction) => T): T;
+
+    /**
+     * Runs SQL, which changes nothing if it fails.  A text without parameters may have several
+     * statements, and the result is that of the last.
+     */
+    sql<R = SqlRow>(text: string, parameters?: SqlParameters, options?: SqlOptions): SqlResult<R>;
+    /** The same, but a read transaction fetches the rows in batches while they are iterated. */
+    sqlRows<R = SqlRow>(text: string, parameters?: SqlParameters, options?: SqlOptions):
+        IterableIterator<R>;
 
     /** These three are KILN_NOTFOUND for what is not there and not to be made. */
     collection(name: string, options?: {create?: boolean}): Collection;

@@ -12,6 +12,7 @@ const {ClusterNode} = require('./kiln_cluster.js');
 const {runWriter, guardNesting} = require('./kiln_nesting.js');
 const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
+const {sqlWrites, sqlAll, sqlEach, sqlReadAsync} = require('./kiln_sql.js');
 const {KeyFormat, typeNamed} = require('./kiln_values.js');
 
 const OPEN_FLAGS = {
@@ -181,6 +182,20 @@ class Transaction {
         if (this.isOpen)
             check(c.savepoint_release(this.#session.handle()));
         return result;
+    }
+
+    sql(text, parameters = [], options = {}) {
+        const run = () => sqlAll(this.#access, text, parameters, options);
+        if (!this.#session.writes || !sqlWrites(text))
+            return run();
+        this.#access.fields.forget();
+        return /;\s*[^\s;]/.test(text) ? this.savepoint(run) : run(); // one statement is atomic
+    }
+
+    // A writer fetches all rows first, because the program may write between them.
+    sqlRows(text, parameters = [], options = {}) {
+        return this.#session.writes ? this.sql(text, parameters, options).values()
+            : sqlEach(this.#access, text, parameters, options);
     }
 
     collection(name, options = {}) {
@@ -364,6 +379,22 @@ class Database {
             }
         };
         return guardNesting(this.#connection, (verify) => this.#connection.track(run(verify)));
+    }
+
+    sql(text, parameters = [], options = {}) {
+        const run = (txn) => txn.sql(text, parameters, options);
+        return sqlWrites(text) ? this.write(run) : this.read(run);
+    }
+
+    async sqlAsync(text, parameters = [], options = {}) {
+        const {signal, timeoutMs} = known(options, ['signal', 'timeoutMs']);
+        const connection = this.#connection;
+        if (!sqlWrites(text))
+            return connection.track(sqlReadAsync(connection, text, parameters, options));
+        return this.writeAsync((txn) => {
+            signal?.throwIfAborted();
+            return txn.sql(text, parameters, {timeoutMs});
+        });
     }
 
     #replica() {

@@ -28,6 +28,7 @@ const constants = {
     CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
     CALL_BACKUP: 6,
     NODE_FOUND: 1, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
+    SQL_EMPTY: 0,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
 };
 
@@ -84,6 +85,10 @@ const declarations = {
     kiln_group_info: `u64 size u32 id leader role cluster_version u64 term lag_ms snapshots
         u32 member_count members[1056]`,
     kiln_token: 'u64 term sequence',
+    kiln_datum: 'u32 type size i64 integer',
+    kiln_rows: 'ptr values ids u32 count last',
+    kiln_sql_options: `u64 size u32 flags durability wait_ms time_ms_max
+        u64 memory_bytes_max result_bytes_max ptr progress progress_context`,
 };
 
 // The result, then the parameters; names are without their kiln_ prefix.
@@ -151,6 +156,17 @@ const clusterPrototypes = {
     inbox_new: 'u32 ptr ptr', inbox_take: 'u32 ptr u32 ptr ptr', inbox_free: 'void ptr',
 };
 
+// Those of libkiln-sql.
+const sqlPrototypes = {
+    sql_open: 'u32 ptr ptr ptr', sql_close: 'void ptr', sql_use: 'u32 ptr ptr',
+    sql_error: 'ptr ptr', sql_in_transaction: 'u8 ptr', sql_last_id: 'i64 ptr',
+    sql_interrupt: 'void ptr', sql_classify: 'u32 ptr ptr', sql_text_writes: 'u8 ptr',
+    sql_exec: 'u32 ptr ptr',
+    sql_prepare: 'u32 ptr ptr u64 ptr ptr', sql_finalize: 'void ptr', sql_changes: 'u64 ptr',
+    sql_parameter_count: 'u32 ptr', sql_parameter_name: 'ptr ptr u32', sql_start: 'u32 ptr ptr u32',
+    sql_column_count: 'u32 ptr', sql_column_name: 'ptr ptr u32', sql_next: 'u32 ptr u32 ptr',
+};
+
 const WIDTHS = {u8: 1, u32: 4, i32: 4, u64: 8, i64: 8, f64: 8, ptr: 8};
 
 // Places the members as a C compiler does: {bytes, members: {name: {type, offset, bytes, array}}}.
@@ -179,4 +195,5 @@ module.exports = {
     SONAME, constants, mapValues,
     structs: mapValues(declarations, layOut), functions: mapValues(prototypes, words),
     clusterFunctions: mapValues(clusterPrototypes, words),
+    sqlFunctions: mapValues(sqlPrototypes, words),
 };

@@ -44,6 +44,8 @@ class Connection {
     pending = new Set(); // promises of asynchronous work
     inPool = 0; // calls that other threads are making
     writer = new Turn(1);
+    sqlSessions = []; // idle ones (kiln_sql.js)
+    sqlRuns = new Set(); // statements of sqlAsync
     closers = 0; // calls of closeAsync that wait
 
     constructor(address) {
@@ -106,16 +108,19 @@ class Connection {
         }
     }
 
+    // Rule 4.  `work` makes one call in the pool.
+    async long(work) {
+        await longWork.take();
+        try {
+            await work();
+        } finally {
+            longWork.give();
+        }
+    }
+
     offloadLong(memory, call, ...parameters) {
-        const run = async () => {
-            await longWork.take();
-            try {
-                await this.offload(memory, call, this.handle(), ...parameters);
-            } finally {
-                longWork.give();
-            }
-        };
-        return this.track(run());
+        const work = () => this.offload(memory, call, this.handle(), ...parameters);
+        return this.track(this.long(work));
     }
 
     abortAll() {
@@ -129,6 +134,8 @@ class Connection {
         if (this.#address === 0)
             return;
         this.abortAll();
+        for (const session of this.sqlSessions.splice(0))
+            session.close();
         const status = this.closeHandle(this.#address);
         if (status !== K.STATE) {
             this.#address = 0;
@@ -152,7 +159,9 @@ class Connection {
     // A call in the pool keeps its database open (rule 5), so a checkpoint saves the lazy commits.
     closeAtExit() {
         this.abortAll();
-        if (this.inPool === 0) {
+        for (const run of this.sqlRuns)
+            run.interrupt();
+        if (this.inPool === 0 && this.sqlRuns.size === 0) {
             this.pending.clear();
             this.closeUnasked();
         } else {

@@ -5,11 +5,11 @@
 // garbage collector does not move; what kiln lends is copied before anything else is done.
 'use strict';
 
-const {existsSync} = require('node:fs');
-const {join} = require('node:path');
+const {existsSync, realpathSync} = require('node:fs');
+const {dirname, join} = require('node:path');
 const {isUint8Array} = require('node:util').types;
 const koffi = require('koffi');
-const {SONAME, constants: K, structs, functions, clusterFunctions, mapValues} =
+const {SONAME, constants: K, structs, functions, clusterFunctions, sqlFunctions, mapValues} =
     require('./kiln_abi.js');
 
 if (koffi.sizeof('void *') !== 8 || require('node:os').endianness() !== 'LE')
@@ -25,33 +25,35 @@ try {
 // The npm package contains the library.  A copy of this folder alone uses the system's, and prefers
 // libkiln-cluster, which contains all of libkiln.  `deep` binds it to the libuv and OpenSSL that it
 // was linked with, rather than to Node's own.  It would also bypass a preloaded allocator.
+const LOAD_OPTIONS = {deep: !process.env.LD_PRELOAD};
+const bundled = join(__dirname, 'native', 'libkiln.so');
+const libraryName = process.env.KILN_LIBRARY || (existsSync(bundled) ? bundled : SONAME);
+
 function load() {
-    const options = {deep: !process.env.LD_PRELOAD};
-    const bundled = join(__dirname, 'native', 'libkiln.so');
-    const name = process.env.KILN_LIBRARY || (existsSync(bundled) ? bundled : SONAME);
     try {
-        if (name === SONAME)
-            return koffi.load(SONAME.replace('libkiln', 'libkiln-cluster'), options);
+        if (libraryName === SONAME)
+            return koffi.load(SONAME.replace('libkiln', 'libkiln-cluster'), LOAD_OPTIONS);
     } catch {
         // libkiln may be installed alone.
     }
     try {
-        return koffi.load(name, options);
+        return koffi.load(libraryName, LOAD_OPTIONS);
     } catch (cause) {
-        throw new Error(`cannot load ${name}: ${cause.message}. Install the missing library, ` +
+        throw new Error(`cannot load ${libraryName}: ${cause.message}. Install the missing library, ` +
             'or set KILN_LIBRARY to the path of libkiln.so', {cause});
     }
 }
 
 const library = load();
+const folder = libraryName.includes('/') ? dirname(realpathSync(libraryName)) : '';
 const slice = koffi.struct({data: 'uintptr_t', size: 'size_t'});
 const TYPES = {
     u8: 'uint8_t', u32: 'uint32_t', i32: 'int32_t', u64: 'uint64_t', i64: 'int64_t', f64: 'double',
     void: 'void', ptr: 'uintptr_t', str: 'const char *', slice,
     token: koffi.struct({term: 'uint64_t', sequence: 'uint64_t'}),
 };
-const declare = (table) => mapValues(table, ([result, ...parameters], name) =>
-    library.func(`kiln_${name}`, TYPES[result], parameters.map((type) => TYPES[type])));
+const declare = (table, from = library) => mapValues(table, ([result, ...parameters], call) =>
+    from.func(`kiln_${call}`, TYPES[result], parameters.map((type) => TYPES[type])));
 const c = declare(functions);
 
 // Adds the functions of kiln_cluster.h to `c`.
@@ -62,6 +64,25 @@ function declareCluster() {
     } catch {
         throw new KilnError(K.UNSUPPORTED, 'the loaded library has no replication: install ' +
             'libkiln-cluster, or set KILN_LIBRARY to the path of libkiln-cluster.so');
+    }
+}
+
+// Adds the functions of kiln_sql.h to `c`.  The file depends on libkiln-sql and on the engine that
+// is already loaded (mk/sql.mk).
+function declareSql() {
+    if (c.sql_open !== undefined)
+        return;
+    let kind = 'cluster';
+    try {
+        declareCluster();
+    } catch {
+        kind = 'local';
+    }
+    try {
+        const file = join(folder, SONAME.replace('libkiln', `libkiln-sql-${kind}`));
+        Object.assign(c, declare(sqlFunctions, koffi.load(file, LOAD_OPTIONS)));
+    } catch (cause) {
+        throw new KilnError(K.UNSUPPORTED, `SQL is not available: ${cause.message}`);
     }
 }
 
@@ -351,5 +372,5 @@ function cancelAtCleanup(key) {
 
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
-    known, isUint8Array, handOver, cancelAtCleanup, declareCluster,
+    known, isUint8Array, handOver, cancelAtCleanup, declareCluster, declareSql,
 };

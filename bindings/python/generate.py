@@ -97,10 +97,11 @@ def main():
             headers.type(name)
     prototypes = [headers.prototype(name) for name in used if name in headers.functions]
     table = ["PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {", *prototypes, "}"]
-    cluster = (HERE.parents[1] / "include" / "kiln_cluster.h").read_text()
+    cluster = "".join((HERE.parents[1] / "include" / header).read_text()
+                      for header in ("kiln_cluster.h", "kiln_sql.h"))
     optional = [f'"{name}"' for name in used
                 if name in headers.functions and re.search(rf"KILN_API [^;(]*\b{name}\(", cluster)]
-    table += ["", "# Only libkiln-cluster has these.",
+    table += ["", "# Only libkiln-cluster or libkiln-sql has these.",
               wrapped(f"OPTIONAL = {{{', '.join(optional)}}}")]
     parts = [TOP + "\n" + "\n".join(constants), *headers.declared.values(), "\n".join(table)]
     target.write_text("\n\n\n".join(parts) + "\n")

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The build backend (PEP 517) of the Python package.  It needs only the standard library.
 
-A wheel contains the package, libkiln.so, and the commands kiln and gigatest, which make builds.
+A wheel contains the package, its libraries, and the commands kiln and gigatest, built by make.
 An sdist contains kiln's source tree.  If this folder has been copied out of the tree, the wheel
 contains the package alone, which then uses the system's libkiln.
 
@@ -42,7 +42,7 @@ def _native_files() -> dict[str, bytes]:
     with tempfile.TemporaryDirectory() as folder:
         if subprocess.run(["sh", BUNDLE, folder], check=False).returncode != 0:
             sys.exit("kiln: the build of the library failed; the cause is printed above")
-        return {("kiln/" if path.suffix == ".so" else f"{STEM}.data/scripts/") + path.name:
+        return {("kiln/" if ".so" in path.suffixes else f"{STEM}.data/scripts/") + path.name:
                 path.read_bytes() for path in sorted(Path(folder).iterdir())}
 
 

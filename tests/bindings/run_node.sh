@@ -20,6 +20,7 @@ export NODE_PATH=$PWD/node_modules KILN_LIBRARY=$build/lib/libkiln-cluster.so
 node --expose-gc "$source/tests/bindings/node_cases.js"
 node "$source/tests/bindings/node_exits.js"
 node "$source/tests/bindings/node_model.js"
+node "$source/tests/bindings/node_sql.js"
 node "$source/tests/bindings/node_cluster.js"
 
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |

@@ -22,6 +22,7 @@ commands_run() {
     rm -rf tool.db
     plain "$1/kiln" put --create tool.db capitals Norway Oslo
     plain "$1/kiln" get tool.db capitals Norway | grep -q Oslo
+    plain "$1/kiln" sql tool.db 'SELECT 6 * 7' | grep -q 42
     plain "$1/kiln" check tool.db
 }
 
@@ -39,6 +40,7 @@ python_runs() {
             txn.container("people", create=True).add({"name": "Ada"})
         with kiln.open("python.db") as db, db.read() as txn:
             assert txn.container("people")[1] == {"name": "Ada"}
+            assert list(txn.sql("SELECT name FROM people")) == [("Ada",)]
         assert sys.prefix in kiln._library.lib._name
         assert importlib.metadata.version("kiln") == kiln.__version__'
 }
@@ -69,6 +71,7 @@ node_runs() {
         const db = kiln.open('node.db', {create: true});
         db.write((txn) => txn.container('people', {create: true}).add({name: 'Ada'}));
         assert.deepEqual(db.read((txn) => txn.container('people').get(1)), {name: 'Ada'});
+        assert.deepEqual(db.sql('SELECT name FROM people'), [{name: 'Ada'}]);
         assert.equal(require('$1/package.json').version, kiln.version);"
     commands_run node_modules/.bin
     cmp "node_modules/$1/LICENSE" "$repo/LICENSE"
@@ -100,11 +103,20 @@ foreach(library kiln kiln_static)
     add_executable(with_\${library} $repo/examples/first.c)
     target_link_libraries(with_\${library} PRIVATE kiln::\${library})
 endforeach()
+foreach(library sql sql_static)
+    add_executable(with_\${library} sql.c)
+    target_link_libraries(with_\${library} PRIVATE kiln::\${library})
+endforeach()
 END
+    sed -n '/^```c$/,/^```$/{/^```/!p}' "$repo/docs/sql.md" >"$1/sql.c"
     cmake -S "$1" -B "$1/made" -DCMAKE_INSTALL_PREFIX="$PWD/$1/installed"
     cmake --build "$1/made" -j "$JOBS"
     first_runs "$1/made/with_kiln"
     first_runs "$1/made/with_kiln_static"
+    for program in with_sql with_sql_static; do
+        rm -rf shop.db
+        plain "$1/made/$program" | grep -qx 'Rome 8'
+    done
     nm -g --defined-only "$(find "$1/made" -name libkiln.a)" >symbols.txt
     grep -q ' kiln_open$' symbols.txt
     [ "$(grep -c ' [A-Z] ' symbols.txt)" = "$(grep -c ' [A-Z] kiln_' symbols.txt)" ]

@@ -27,6 +27,7 @@ from ._library import (CanceledError, ConflictError, ConstraintError, CorruptErr
                        VersionError)
 from ._records import Container, Patch
 from ._rescue import Loss, LossKind, rescue
+from ._sql import Row, Rows
 
 __all__ = [
     "BackupInfo", "CanceledError", "Collection", "ConflictError", "ConstraintError", "Container",
@@ -35,9 +36,9 @@ __all__ = [
     "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
     "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node", "NotFoundError",
     "NotLeaderError", "Page", "Part", "Patch", "Range", "ReadOnlyError", "Record",
-    "ReplicatedDatabase", "ReplicatedTransaction", "RestoreReport", "StateError", "TimedOutError",
-    "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError",
-    "backup_info", "cache_limit", "open", "open_node", "prune_archive", "remove", "rescue",
-    "restore", "verify_backup",
+    "ReplicatedDatabase", "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "StateError",
+    "TimedOutError", "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError",
+    "VersionError", "backup_info", "cache_limit", "open", "open_node", "prune_archive", "remove",
+    "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())

@@ -24,6 +24,7 @@ from ._library import (Callbacks, CanceledError, CorruptError, NotFoundError, Pa
                        StateError, address, as_name, as_path, check, decode, found, interrupts, lib,
                        milliseconds, number, sized, unsigned)
 from ._records import Container
+from ._sql import Parameters, Rows, writes
 
 _SLICE_MS = 200  # a wait looks so often for signals and for the close
 
@@ -182,6 +183,17 @@ class Database:
         options = sized(c.kiln_txn_options, kind=c.KILN_WRITE,
                         durability=Durability(durability) if durability else 0)
         return self._begin(options, timeout, label)
+
+    def sql(self, text: str, parameters: Parameters = ()) -> Rows:
+        """Run SQL in a transaction of its own; the arguments are those of Transaction.sql().
+
+        A write has committed when this returns.  A read holds its snapshot until its rows are
+        exhausted, closed or collected.
+        """
+        if not writes(text):
+            return Rows(self.read(), text, parameters, owns=True)
+        with self.write() as transaction:
+            return Rows(transaction, text, parameters, owns=False)
 
     def _begin(self, options: c.kiln_txn_options, timeout: float | None,
                label: str | None) -> "Transaction":
@@ -397,7 +409,24 @@ class Transaction:
         Its iterators go on there, behind what they have read ahead.
         """
         self._jump()
+        self._handle.end_leases()
         check(lib.kiln_txn_renew(self._txn))
+
+    def sql(self, text: str, parameters: Parameters = ()) -> Rows:
+        """Run SQL in this transaction.  If it fails, it has changed nothing.
+
+        `parameters` is a sequence for `?`, or a mapping for `:name`.  A text without parameters may
+        have several statements, and the result is that of the last.  A reader fetches its rows in
+        batches while they are iterated; a writer fetches all at once.
+        """
+        changes = self._handle.write and writes(text)
+        several = changes and ";" in text.rstrip("; \t\n")
+        try:
+            with self.savepoint() if several else contextlib.nullcontext():
+                return Rows(self, text, parameters, owns=False)
+        finally:
+            if changes:
+                self._jump()
 
     @reading
     def flush(self) -> None:

@@ -68,6 +68,7 @@ class TxnHandle:
         self.thread = threading.current_thread()  # under gevent, one for each greenlet
         self.native_thread = threading.get_native_id() if write else 0
         self.children: set[Child] = set()
+        self.leases: set[Child] = set()  # SQL statements, which end before the transaction
         self.dropped: list[Child] = []  # by finalizers, which may run inside of any call
         self.loops: dict[Child, int] = {}  # over records, with their container; 0: any
         self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
@@ -76,11 +77,21 @@ class TxnHandle:
     def commit_pointer(self, pointer: int) -> None:
         check(lib.kiln_txn_commit(pointer))
 
+    def end_leases(self) -> None:
+        for lease in list(self.leases):
+            lease.close(self)
+
     def end(self, commit: bool = False) -> None:
         me = threading.get_ident()
         with self.lock:
             if self.busy:
                 raise StateError(_BUSY)
+            if self.leases:  # an exception in this step leaves the transaction open
+                try:
+                    self.busy = me
+                    self.end_leases()
+                finally:
+                    self.busy = 0
             try:
                 self.busy = me
                 self.changes += 1
@@ -136,6 +147,7 @@ class DbHandle:
         self.calls: dict[object, int] = {}  # the thread of each
         self.transactions: set[TxnHandle] = set()
         self.greenlets: deque[object] = deque()  # waiting for the writer lock (rule 8)
+        self.sql_sessions: list[Any] = []  # idle ones (_sql.py)
         self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
         self.after_close: Callable[[], None] = lambda: None
@@ -205,6 +217,8 @@ class DbHandle:
                     if time.monotonic() > deadline:
                         return
                     time.sleep(0.001)
+                while self.sql_sessions:
+                    self.sql_sessions.pop().close()
                 pointer, self.pointer.value = self.pointer.value, None
                 status = self.close_pointer(pointer) if pointer else c.KILN_OK
                 if status == c.KILN_STATE:
@@ -231,6 +245,7 @@ def _forget_all() -> None:
                 child.pointer.value = None
             txn.pointer.value, txn.lock, txn.busy, txn.ended = None, threading.RLock(), 0, _FORKED
             txn.is_taken = True
+        db.sql_sessions.clear()
         db.pointer.value, db.lock, db.ended = None, threading.RLock(), _FORKED
     databases.clear()
 

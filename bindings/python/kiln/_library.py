@@ -31,8 +31,7 @@ def _library_name() -> str:
     return f"libkiln.so.{c.KILN_VERSION_MAJOR}"
 
 
-def _load() -> ct.CDLL:
-    name = os.environ.get("KILN_LIBRARY") or _library_name()
+def _load(name: str) -> ct.CDLL:
     try:
         library = ct.CDLL(name)
         for function, (result, parameters) in c.PROTOTYPES.items():
@@ -46,7 +45,9 @@ def _load() -> ct.CDLL:
     return library
 
 
-lib = _load()
+_name = os.environ.get("KILN_LIBRARY") or _library_name()
+lib = _load(_name)
+library_folder = os.path.dirname(os.path.realpath(_name)) if os.sep in _name else ""
 
 
 class Error(Exception):
@@ -173,6 +174,10 @@ class InDoubtError(Error):
 _ERRORS = {kind.status: kind for kind in Error.__subclasses__()}
 
 
+def error_of(status: int) -> type[Error]:
+    return _ERRORS.get(status, Error)
+
+
 def decode(text: bytes | None) -> str:
     return (text or b"").decode(errors="surrogateescape")
 
@@ -183,7 +188,7 @@ def check(status: int) -> None:
         return
     interrupts.raise_pending()
     last = c.kiln_error.from_address(lib.kiln_error_last())
-    kind = _ERRORS.get(status, Error)
+    kind = error_of(status)
     if last.status != status:  # a finalizer or a signal handler has called kiln since
         raise kind(decode(lib.kiln_status_text(status)))
     error = kind((last.text or b"").decode(errors="replace"))

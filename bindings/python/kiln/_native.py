@@ -568,6 +568,32 @@ class kiln_restore_report(ct.Structure):
     ]
 
 
+class kiln_rows(ct.Structure):
+    _fields_ = [
+        ("values", ct.c_void_p),
+        ("ids", ct.c_void_p),
+        ("count", ct.c_uint32),
+        ("last", ct.c_uint32),
+    ]
+
+
+kiln_sql_options_progress = ct.CFUNCTYPE(ct.c_int, ct.c_void_p, ct.c_uint64, ct.c_uint64)
+
+
+class kiln_sql_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("durability", ct.c_int),
+        ("wait_ms", ct.c_uint32),
+        ("time_ms_max", ct.c_uint32),
+        ("memory_bytes_max", ct.c_uint64),
+        ("result_bytes_max", ct.c_uint64),
+        ("progress", kiln_sql_options_progress),
+        ("progress_context", ct.c_void_p),
+    ]
+
+
 class kiln_stall_stat(ct.Structure):
     _fields_ = [
         ("waits", ct.c_uint64),
@@ -876,6 +902,24 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_savepoint_release": (ct.c_int, [ct.c_void_p]),
     "kiln_savepoint_rollback": (ct.c_int, [ct.c_void_p]),
     "kiln_settle": (ct.c_int, [ct.c_void_p, kiln_settle_progress, ct.c_void_p]),
+    "kiln_sql_changes": (ct.c_uint64, [ct.c_void_p]),
+    "kiln_sql_classify": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_sql_close": (None, [ct.c_void_p]),
+    "kiln_sql_column_count": (ct.c_uint32, [ct.c_void_p]),
+    "kiln_sql_column_name": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
+    "kiln_sql_error": (ct.c_char_p, [ct.c_void_p]),
+    "kiln_sql_exec": (ct.c_int, [ct.c_void_p, ct.c_char_p]),
+    "kiln_sql_finalize": (None, [ct.c_void_p]),
+    "kiln_sql_last_id": (ct.c_int64, [ct.c_void_p]),
+    "kiln_sql_next": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
+    "kiln_sql_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_sql_parameter_count": (ct.c_uint32, [ct.c_void_p]),
+    "kiln_sql_parameter_name": (ct.c_char_p, [ct.c_void_p, ct.c_uint32]),
+    "kiln_sql_prepare": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_size_t, ct.c_void_p,
+        ct.c_void_p]),
+    "kiln_sql_start": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_uint32]),
+    "kiln_sql_text_writes": (ct.c_bool, [ct.c_char_p]),
+    "kiln_sql_use": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_stat_get": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
@@ -903,9 +947,13 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_warm": (ct.c_int, [ct.c_void_p, ct.c_uint64, kiln_warm_progress, ct.c_void_p]),
 }
 
-# Only libkiln-cluster has these.
+# Only libkiln-cluster or libkiln-sql has these.
 OPTIONAL = {"kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db",
     "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore",
     "kiln_node_demote", "kiln_node_info", "kiln_node_lead", "kiln_node_open", "kiln_node_promote",
-    "kiln_node_reload", "kiln_node_remove", "kiln_token_wait", "kiln_txn_begin_after",
+    "kiln_node_reload", "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify",
+    "kiln_sql_close", "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_error",
+    "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
+    "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_start",
+    "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait", "kiln_txn_begin_after",
     "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

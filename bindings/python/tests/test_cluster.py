@@ -69,7 +69,10 @@ class Cluster(Case):
         self.assertTrue(third.took_effect(token, timeout=120))
         self.assertFalse(third.took_effect((token.term + 7, token.sequence)))
         self.assertEqual(self.names(first.read(linearizable=True)), ["Bob"])
-        for refused in (second.write, lambda: second.read(linearizable=True)):
+        self.assertEqual(list(second.sql("SELECT name FROM people")), [("Bob",)])
+        self.assertEqual(first.sql("UPDATE people SET name = ?", ["Bob"]).changes, 1)
+        for refused in (second.write, lambda: second.read(linearizable=True),
+                        lambda: second.sql("DELETE FROM people")):
             self.assertRaisesRegex(kiln.NotLeaderError, self.addresses[0], refused)
         with self.assertRaises(kiln.TimedOutError):
             second.read(after=(token.term, token.sequence + 100), timeout=0.01)

@@ -11,13 +11,14 @@ from array import array
 from pathlib import Path
 
 import kiln
-from kiln import _collections, _dictionary, _native
+from kiln import _collections, _dictionary, _native, _sql
 
 PACKAGE = Path(__file__).resolve().parents[1]
 
 # It is C++ because templates can take a prototype apart.  Each type is printed as shape() does it.
 PROGRAM = r"""
 #include <kiln_cluster.h>
+#include <kiln_sql.h>
 #include <iostream>
 #include <string>
 #include <type_traits>
@@ -64,6 +65,9 @@ def call(result, parameters):
 def claims():
     """Expressions of C++, and what the package takes them for."""
     yield "KILN_ABSENT", _collections._ABSENT
+    yield "sizeof(kiln_datum)", _sql._DATUM.size
+    yield "offsetof(kiln_datum, size)", struct.calcsize("I")
+    yield "offsetof(kiln_datum, integer)", struct.calcsize("II")
     for name, (result, parameters) in _native.PROTOTYPES.items():
         yield f"shape<decltype(&{name})>()", call(result, parameters)
     for name, value in vars(_native).items():

@@ -126,6 +126,8 @@ list
 check
 checkpoint
 compact
+settle
+sql 'SELECT count(*) FROM p'
 backup all.backup
 backup info all.backup
 backup prune all.backup --archive .
