@@ -102,7 +102,7 @@ head_set(const struct layers_scan *scan, struct layers_run *run)
     run->head.low = (ftk_get_be64(key + 8) & ftk_get_be64(mask + 8)) ^ flip;
 }
 
-/* As node_entry_key.  A short key is copied as a piece of fixed size, so its length is no branch. */
+/* As node_entry_key.  A short key is copied with a fixed size, so its length is no branch. */
 static inline void
 key_take(kiln_cursor *cursor, const struct node_entry *entry)
 {
