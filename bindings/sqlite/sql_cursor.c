@@ -472,8 +472,9 @@ first_touch(struct cursor *cursor)
     return sql_report(cursor->base.pVtab, rc);
 }
 
+/* A column that the query does not select: JSON, or the text of a MATCH. */
 static int
-json_column(struct cursor *cursor, sqlite3_context *context, int column)
+record_column(struct cursor *cursor, sqlite3_context *context, int column)
 {
     const struct sql_table *table = cursor->plan->table;
     kiln_sql *sql = cursor->sql;
@@ -485,6 +486,13 @@ json_column(struct cursor *cursor, sqlite3_context *context, int column)
     if (rc == KILN_NOTFOUND)
         return SQLITE_OK; /* it was deleted while the statement was open */
     SQL_KILN(sql, rc);
+    if (!sql_column_is_json(&table->columns[column])) {
+        SQL_TRY(sql_occurrences(sql, sql->record, sql_path_of(table, column), &sql->found));
+        kiln_datum text =
+            sql->found.count > 0 ? sql_datum_of_item(sql->found.items) : (kiln_datum){0};
+        sql_result(context, &text);
+        goto out;
+    }
     SQL_TRY(sql_json_of_column(sql, &table->columns[column], sql->record, &json));
     if (json != NULL)
         sqlite3_result_text(context, json, -1, sqlite3_free);
@@ -506,7 +514,7 @@ cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
     if (cursor->plan->choice.used == UINT64_MAX && sqlite3_vtab_nochange(context))
         return SQLITE_OK; /* an UPDATE keeps the column */
     if (slot < 0)
-        return json_column(cursor, context, column);
+        return record_column(cursor, context, column);
     if ((uint32_t)slot < cursor->key_count)
         sql_result(context, &cursor->key[slot]);
     else

@@ -140,6 +140,22 @@ column_select(struct sql_plan *plan, int column)
     plan->columns[plan->width++] = (kiln_column){.path = sql_path_of(plan->table, column)};
 }
 
+/* SQLite counts the column of a MATCH as used, although it may never read it.  If no other column
+ * is used, the rows can come from the index alone, and that one is read on demand. */
+static bool
+uses_only_searched(const struct sql_choice *choice)
+{
+    uint64_t searched = 0;
+
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        const struct sql_condition *condition = &choice->conditions[i];
+        if (condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH && condition->exact &&
+            condition->column < LAST_USED_BIT)
+            searched |= UINT64_C(1) << condition->column;
+    }
+    return (choice->used & ~searched) == 0;
+}
+
 /* The keys of a grouping come first.  A JSON column is read from its record on demand. */
 static kiln_status
 columns_select(struct sql_plan *plan)
@@ -154,6 +170,8 @@ columns_select(struct sql_plan *plan)
     memset(plan->slots, 0xff, table->column_count * sizeof(*plan->slots));
     for (uint32_t i = 0; i < choice->order_count && (choice->flags & SQL_PLAN_GROUPS) != 0; i++)
         column_select(plan, choice->order[i]);
+    if (uses_only_searched(choice))
+        return KILN_OK;
     for (uint32_t i = 0; i < table->column_count; i++)
         if ((choice->used >> (i < LAST_USED_BIT ? i : LAST_USED_BIT) & 1) != 0 &&
             plan->slots[i] < 0 && !sql_column_is_json(&table->columns[i]))

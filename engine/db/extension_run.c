@@ -5,6 +5,15 @@
 #include "engine/page/node_run.h"
 #include "engine/tree/cursor_handle.h"
 
+/* Does the cursor's leaf alone hold the items that follow it? */
+static bool
+runs(const kiln_cursor *cursor)
+{
+    return cursor->positioned && cursor->pinned != 0 && !cursor->renewed && !cursor->deleted &&
+           cursor->changes == cursor->tree->changes && cursor->held_first == 0 &&
+           !cursor->has_high && cursor->tree->layers == NULL;
+}
+
 uint32_t
 extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
                      struct ftk_span *values_out, uintptr_t *ahead_out)
@@ -13,10 +22,7 @@ extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
 
     *ahead_out = 0;
     cursor = cursor_resolve(cursor);
-    if (!cursor->positioned || cursor->pinned == 0 || cursor->renewed || cursor->deleted ||
-        cursor->changes != cursor->tree->changes || cursor->held_first != 0 || cursor->has_high)
-        return 0;
-    if (cursor->tree->layers != NULL)
+    if (!runs(cursor))
         return 0;
     pos = &cursor->path.pos[cursor->path.depth - 1];
     count = node_run(cursor->leaf, *pos + 1, most, keys_out, values_out);
@@ -26,6 +32,23 @@ extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
     if (cursor->scanning && cursor->next_leaf != 0)
         *ahead_out = (uintptr_t)cache_address_hint(cursor->txn->fast, cursor->next_leaf) -
                      (uintptr_t)cursor->leaf.page;
+    return count;
+}
+
+uint32_t
+extension_cursor_tails(kiln_cursor *cursor, uint32_t most, uint32_t key_size, struct ftk_span end,
+                       uint32_t *tails_out)
+{
+    uint32_t *pos, count;
+
+    cursor = cursor_resolve(cursor);
+    if (!runs(cursor))
+        return 0;
+    pos = &cursor->path.pos[cursor->path.depth - 1];
+    count = node_run_tails(cursor->leaf, *pos + 1, most, key_size, end, tails_out);
+    *pos += count;
+    if (cursor->keyed && count > 0)
+        cursor->key_size = node_key(cursor->leaf, *pos, cursor->key);
     return count;
 }
 

@@ -17,6 +17,11 @@
 uint32_t extension_cursor_run(kiln_cursor *cursor, uint32_t most, uint64_t *keys_out,
                               struct ftk_span *values_out, uintptr_t *ahead_out);
 
+/* The same in a collection without values, for keys of `key_size` bytes, at least 4, that are below
+ * `end`.  It gives the last 4 bytes of each key as a big-endian number. */
+uint32_t extension_cursor_tails(kiln_cursor *cursor, uint32_t most, uint32_t key_size,
+                                struct ftk_span end, uint32_t *tails_out);
+
 /* After a seek: only a few items will be read, so the next step prefetches nothing. */
 void extension_cursor_expect_few(kiln_cursor *cursor);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* engine/page/node_run.c -- many entries of a leaf with 8-byte keys, decoded in one loop. */
+/* engine/page/node_run.c -- many entries of a leaf, decoded in one loop. */
 #include "engine/page/node_run.h"
 
 #include "engine/page/node_internal.h"
@@ -39,6 +39,38 @@ node_run(struct node node, uint32_t pos, uint32_t most, uint64_t *keys_out,
             key |= (uint64_t)*at++ << 8 * (left - 1);
         keys_out[count] = key;
         values_out[count] = (struct ftk_span){at, size};
+    }
+    return count;
+}
+
+uint32_t
+node_run_tails(struct node node, uint32_t pos, uint32_t most, uint32_t key_size,
+               struct ftk_span end, uint32_t *tails_out)
+{
+    const uint8_t *page = node.page, *offsets = node_offsets(node.page);
+    uint32_t prefix = node_prefix_bytes(page), suffix = key_size - prefix, count = 0;
+    uint32_t head_bytes = page[PAGE_HEAD_BYTES],
+             in_head = suffix < head_bytes ? suffix : head_bytes;
+    uint32_t rest = suffix - in_head, skipped = rest > 4 ? rest - 4 : 0, stop;
+    uint64_t base = 0;
+    bool exact;
+
+    if ((page[PAGE_FLAGS] & PAGE_KEYS_ONLY) == 0 || prefix >= key_size ||
+        suffix >= KEY_LENGTH_ESCAPE)
+        return 0;
+    stop = node_lower_bound(node, end.bytes, (uint32_t)end.size, &exact);
+    for (uint32_t i = prefix > 4 ? prefix - 4 : 0; i < prefix; i++)
+        base = base << 8 | page[PAGE_HEADER_BYTES + i];
+    base <<= 8 * in_head;
+    for (; count < most && pos < stop; count++, pos++) {
+        const uint8_t *body = page + ftk_get_le16(offsets + (size_t)2 * pos);
+        uint32_t tail = (uint32_t)(base | node_head(page, pos) >> 8 * (head_bytes - in_head));
+
+        if (FTK_UNLIKELY(body[0] != suffix))
+            break;
+        for (uint32_t i = skipped; i < rest; i++)
+            tail = tail << 8 | body[1 + i];
+        tails_out[count] = tail;
     }
     return count;
 }

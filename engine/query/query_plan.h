@@ -101,6 +101,7 @@ struct query_stream {
     struct ftk_buffer memory;         /* holds `ids`, unless they are parameters */
     struct query_stream *next_loaded; /* of the streams that have memory */
     uint32_t block, hits;             /* of a keyed stream */
+    uint32_t stepped; /* ids of its block that were read one by one, at 16 times the cost */
     bool last_block;
 };
 

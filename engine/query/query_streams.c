@@ -7,10 +7,11 @@
  */
 #include <stdlib.h>
 
+#include "engine/db/extension_run.h"
 #include "engine/query/query_internal.h"
 #include "ftk/mem.h"
 
-enum { BLOCK_MIN = 4, BLOCK_FIRST = 32, BLOCK_MAX = 512, RADIX_COUNT_MIN = 64 };
+enum { BLOCK_MIN = 4, BLOCK_FIRST = 32, BLOCK_MAX = 1024, RADIX_COUNT_MIN = 64 };
 
 void
 query_streams_release(struct query_plan *plan)
@@ -184,6 +185,30 @@ keyed_open(struct kiln_query *query, struct query_stream *stream)
     return FTK_OK;
 }
 
+/* The stream's last id is that of `key`.  Append the ids that follow it in its leaf and are encoded
+ * in as many bytes: their keys differ from it as the ids do. */
+static uint32_t
+leaf_ids_read(struct query_stream *stream, struct ftk_span key, uint64_t *ids)
+{
+    uint64_t id = ids[stream->count - 1];
+    uint32_t width = id < KEYCODE_BASE_2 ? 2 : id < KEYCODE_BASE_3 ? 3 : 4;
+    uint32_t tails[BLOCK_MAX], first, count;
+    uint8_t end[KILN_KEY_MAX];
+
+    if (id < KEYCODE_BASE_1 || id >= KEYCODE_BASE_4 || key.size <= 4 || key.size > sizeof(end))
+        return 0;
+    first = ftk_get_be32(key.bytes + key.size - 4);
+    memcpy(end, key.bytes, key.size - width);
+    end[key.size - width] = width == 2 ? 0x20 : width == 3 ? 0xc0 : 0xf8; /* records_format.h, 4 */
+    count = extension_cursor_tails(stream->range->index->cursor.handle,
+                                   stream->block - (uint32_t)stream->count, (uint32_t)key.size,
+                                   (struct ftk_span){end, key.size - width + 1}, tails);
+    for (uint32_t i = 0; i < count; i++)
+        ids[stream->count + i] = id + (tails[i] - first);
+    stream->count += count;
+    return count;
+}
+
 /* Read a block of ids, from `id` on.  Blocks grow while the seeks use them well. */
 static ftk_status
 block_read(struct kiln_query *query, struct query_stream *stream, uint64_t id)
@@ -196,11 +221,11 @@ block_read(struct kiln_query *query, struct query_stream *stream, uint64_t id)
     uint64_t *ids;
     ftk_status rc;
 
-    if (stream->count > 0 && stream->hits >= stream->count / 8 + 1)
+    if (stream->count > 0 && stream->hits >= (stream->stepped + stream->count / 16) / 8 + 1)
         stream->block = stream->block < BLOCK_MAX ? 2 * stream->block : BLOCK_MAX;
     else if (stream->count > 0)
         stream->block = stream->block > BLOCK_MIN ? stream->block / 2 : BLOCK_MIN;
-    stream->count = stream->at = stream->hits = 0;
+    stream->count = stream->at = stream->hits = stream->stepped = 0;
     memcpy(start, span.start.bytes, span.start.size);
     end =
         index_suffix_put(start + span.start.size, range.index->index, query->options.container, id);
@@ -211,8 +236,15 @@ block_read(struct kiln_query *query, struct query_stream *stream, uint64_t id)
     stream->ids = ids;
     FTK_TRY(query_walk_begin(query, &walk));
     while (stream->count < stream->block &&
-           (rc = query_walk_next(query, &walk, &key, &ids[stream->count])) == FTK_OK)
+           (rc = query_walk_next(query, &walk, &key, &ids[stream->count])) == FTK_OK) {
+        uint32_t more;
+
         stream->count++;
+        stream->stepped++;
+        more = leaf_ids_read(stream, key, ids);
+        query->stat.entries_read += more;
+        query->work += more;
+    }
     stream->last_block = rc == FTK_NOTFOUND;
     if (rc == FTK_NOTFOUND)
         rc = FTK_OK;

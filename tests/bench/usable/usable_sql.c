@@ -13,11 +13,16 @@
  * reads every value of the result; the results must agree.  A ratio is SQLite's time divided by
  * kiln's, in the worst of the rounds.  An INSERT case is one transaction and its checkpoint.
  *
+ * The word cases search texts of 12 words, drawn from 65,536 with Zipf's distribution, and return
+ * the ids.  The peer is FTS5 without positions (detail=none), merged into one segment.  One word is
+ * in 0.1 to 1 % of the texts; the second of two is in 1 to 10 %.
+ *
  * The last cases give both sides a cache of a tenth of kiln's file, and SQLite no mmap.  In "OS"
  * both files are in the operating system's cache, and are read from there.  In "device" kiln uses
  * direct I/O, and SQLite's file is evicted from that cache before each round.
  */
 #include <fcntl.h>
+#include <math.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +34,7 @@
 
 enum { ROUNDS = 3, TIME_MAX = 1000000000, REGIONS = 100, CITIES = 1000, PATH_BYTES = 1024 };
 enum { CUSTOMER, AT, EMAIL, CITY, AMOUNT, QUANTITY, STATUS, NOTE, FIELDS };
-enum workload { POINT, RANGE, COUNT, SCAN, GROUP, JOIN, WORKLOADS };
+enum workload { POINT, RANGE, COUNT, SCAN, GROUP, JOIN, WORD, WORDS, WORKLOADS };
 enum side { NATIVE, SQL, QUERY, SIDES };
 
 static const struct {
@@ -58,7 +63,13 @@ static const struct {
               "SELECT sum(amount) FROM customers c JOIN orders ON customer = c.rowid "
               "WHERE region = ?",
               12,
-              {2.7, 0}}};
+              {2.7, 0}},
+    [WORD] = {"words: one, against FTS5",
+              "SELECT rowid FROM texts WHERE body MATCH ?",
+              400,
+              {1.5, 1.5}},
+    [WORDS] = {
+        "words: two, against FTS5", "SELECT rowid FROM texts WHERE body MATCH ?", 400, {1.5, 1.5}}};
 
 static const char *const field_names[] = {"customer", "at",       "email",  "city",
                                           "amount",   "quantity", "status", "note"};
@@ -143,6 +154,34 @@ order_make(uint64_t number, kiln_datum *values)
     values[NOTE] = (kiln_datum){.type = KILN_TEXT, .size = sizeof(note), .data = note};
 }
 
+/* Word number `rank` and a space: 7 bytes. */
+static void
+word_write(char *text, uint64_t rank)
+{
+    (void)letters(text, draw(rank, FIELDS), 6);
+    text[6] = ' ';
+}
+
+static kiln_datum
+body_of(uint64_t number)
+{
+    static char text[12 * 7];
+
+    for (size_t i = 0; i < 12; i++)
+        word_write(text + 7 * i, (uint64_t)exp2((double)(draw(number, i) >> 40) / 0x1p20));
+    return (kiln_datum){.type = KILN_TEXT, .size = sizeof(text) - 1, .data = text};
+}
+
+static kiln_datum
+pattern_of(uint64_t x, uint32_t count)
+{
+    static char text[2 * 7];
+
+    word_write(text, 100 + x % 1000);
+    word_write(text + 7, 10 + x / 1000 % 90);
+    return (kiln_datum){.type = KILN_TEXT, .size = 7 * count - 1, .data = text};
+}
+
 static uint32_t
 parameters_make(enum workload workload, uint64_t number, kiln_datum *values)
 {
@@ -151,6 +190,8 @@ parameters_make(enum workload workload, uint64_t number, kiln_datum *values)
     values[0] = workload == POINT ? email_of(x % records)
                                   : integer(x % (workload == JOIN ? REGIONS : TIME_MAX / 10 * 9));
     values[1] = integer((uint64_t)values[0].integer + TIME_MAX / 10);
+    if (workload >= WORD)
+        values[0] = pattern_of(x, workload == WORD ? 1 : 2);
     if (workload == SCAN) {
         values[0] = integer(7);
         values[1] = integer(990);
@@ -237,6 +278,23 @@ query_run(const struct prepared *prepared, const kiln_datum *values, uint64_t li
         sum += values_sum(rows.values, (size_t)rows.count * prepared->width);
     require(rc == KILN_OK || rc == KILN_NOTFOUND, "kiln_query_next");
     return sum;
+}
+
+static void
+search_prepare(struct prepared *prepared)
+{
+    kiln_field body;
+    kiln_term term = {.op = KILN_OP_MATCH, .path = {.fields = &body, .count = 1}};
+    kiln_query_options options = {.size = sizeof(options),
+                                  .where = &term,
+                                  .where_count = 1,
+                                  .columns = &(kiln_column){0},
+                                  .column_count = 1};
+
+    OK(kiln_container_find(prepared->txn, "texts", &options.container));
+    OK(kiln_container_field_find(prepared->txn, options.container, "body", &body, NULL));
+    prepared->width = 1;
+    OK(kiln_query_new(prepared->txn, &options, &prepared->query));
 }
 
 static void
@@ -341,10 +399,13 @@ workload_measure(enum workload workload, const char *place)
                    place != NULL ? ": " : "", workloads[workload].name);
     if (strncmp(name, only, strlen(only)) != 0)
         return;
-    OK(sqlite3_prepare_v2(native, text, -1, &prepared.native, NULL));
+    OK(sqlite3_prepare_v2(native, workload >= WORD ? "SELECT rowid FROM texts(?)" : text, -1,
+                          &prepared.native, NULL));
     OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &prepared.sql));
     OK(kiln_txn_begin(db, KILN_READ, &prepared.txn));
-    if (workload != JOIN)
+    if (workload >= WORD)
+        search_prepare(&prepared);
+    else if (workload != JOIN)
         query_prepare(workload, &prepared);
     for (uint64_t round = 0; round <= ROUNDS; round++) {
         double seconds[SIDES], sums[SIDES];
@@ -482,9 +543,70 @@ queries_measure(const char *place, uint32_t flags, uint64_t cache_bytes)
     if (place == NULL)
         OK(kiln_warm(db, 0, NULL, NULL));
     both_exec("BEGIN");
-    for (enum workload workload = POINT; workload < WORKLOADS; workload++)
+    for (enum workload workload = POINT; workload < WORD; workload++)
         if (place == NULL || workload == RANGE || workload == SCAN || workload == JOIN)
             workload_measure(workload, place);
+    both_exec("COMMIT");
+    both_close();
+}
+
+static void
+orders_measure(void)
+{
+    char file[2 * PATH_BYTES];
+    struct stat found;
+    bool inserts = strncmp("INSERT", only, strlen(only)) == 0;
+    if (inserts)
+        load(true);
+    if (inserts || access(native_path_name, F_OK) != 0)
+        load(false);
+    queries_measure(NULL, 0, (uint64_t)1 << 30);
+    (void)snprintf(file, sizeof(file), "%s/data.kdb", kiln_path_name);
+    OK(stat(file, &found));
+    uint64_t tenth = found.st_size / 10 > 4 << 20 ? (uint64_t)found.st_size / 10 : 4 << 20;
+    printf("with a cache of %.0f MiB for %.0f MiB of data:\n", (double)tenth / 0x1p20,
+           (double)found.st_size / 0x1p20);
+    file_read(file);
+    file_read(native_path_name);
+    queries_measure("OS", KILN_NO_DIRECT_IO, tenth);
+    queries_measure("device", 0, tenth);
+}
+
+/* In databases of their own, which replace those of the orders. */
+static void
+words_measure(bool loads)
+{
+    static const char text[] = "INSERT INTO texts VALUES (?)";
+    struct prepared prepared = {0};
+
+    if (loads)
+        both_remove();
+    both_open(0, (uint64_t)1 << 30, true);
+    if (loads) {
+        OK(sqlite3_exec(native, "CREATE VIRTUAL TABLE texts USING fts5(body, detail = none)", NULL,
+                        NULL, NULL));
+        OK(kiln_sql_exec(sql, "CREATE TABLE texts(body TEXT)"));
+        OK(sqlite3_prepare_v2(native, text, -1, &prepared.native, NULL));
+        OK(kiln_sql_prepare(sql, text, strlen(text), NULL, &prepared.sql));
+        both_exec("BEGIN");
+        for (uint64_t number = 0; number < records; number++) {
+            kiln_datum body = body_of(number);
+            (void)native_run(prepared.native, &body, 1);
+            (void)sql_run(prepared.sql, &body, 1);
+        }
+        both_exec("COMMIT");
+        kiln_sql_finalize(prepared.sql);
+        sqlite3_finalize(prepared.native);
+        OK(kiln_sql_exec(sql, "CREATE INDEX by_word ON texts(body COLLATE words)"));
+        OK(kiln_checkpoint(db));
+        OK(sqlite3_exec(native,
+                        "INSERT INTO texts(texts) VALUES ('optimize'); PRAGMA wal_checkpoint", NULL,
+                        NULL, NULL));
+    }
+    OK(kiln_warm(db, 0, NULL, NULL));
+    both_exec("BEGIN");
+    workload_measure(WORD, NULL);
+    workload_measure(WORDS, NULL);
     both_exec("COMMIT");
     both_close();
 }
@@ -494,7 +616,6 @@ main(int argc, char **argv)
 {
     const char *temporary = getenv("TMPDIR"), *keep = NULL;
     char directory[PATH_BYTES / 2], file[2 * PATH_BYTES];
-    struct stat found;
 
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--small") == 0)
@@ -517,21 +638,11 @@ main(int argc, char **argv)
         "%llu records, SQLite %s; speed as a multiple of SQLite's (target)\n%-34s %10s %18s %18s\n",
         (unsigned long long)records, sqlite3_libversion(), "", "SQLite, us", "SQL on kiln",
         "kiln_query");
-    bool inserts = strncmp("INSERT", only, strlen(only)) == 0;
-    if (inserts)
-        load(true);
-    if (inserts || access(native_path_name, F_OK) != 0)
-        load(false);
-    queries_measure(NULL, 0, (uint64_t)1 << 30);
-    (void)snprintf(file, sizeof(file), "%s/data.kdb", kiln_path_name);
-    OK(stat(file, &found));
-    uint64_t tenth = found.st_size / 10 > 4 << 20 ? (uint64_t)found.st_size / 10 : 4 << 20;
-    printf("with a cache of %.0f MiB for %.0f MiB of data:\n", (double)tenth / 0x1p20,
-           (double)found.st_size / 0x1p20);
-    file_read(file);
-    file_read(native_path_name);
-    queries_measure("OS", KILN_NO_DIRECT_IO, tenth);
-    queries_measure("device", 0, tenth);
+    bool words_only = only[0] == 'w';
+    if (!words_only)
+        orders_measure();
+    if (words_only || only[0] == '\0')
+        words_measure(!words_only || access(native_path_name, F_OK) != 0);
     if (keep == NULL) {
         both_remove();
         (void)snprintf(file, sizeof(file), "%s/rfl", kiln_path_name);
