@@ -108,7 +108,7 @@ const struct utils_command utils_commands[] = {
      "Drop a field from the dictionary and from all records.", 2, 2, LOCAL "container background",
      utils_drop, WRITES},
     {"index define", "DIR NAME CONTAINER PART ... [--unique] [--background]",
-     "Define and build an index; a part is [GROUP.]FIELD[:desc][:required].", 4,
+     "Define and build an index; a part is [GROUP.]FIELD[:desc][:required][:fold|:words|...].", 4,
      3 + KILN_INDEX_PARTS_MAX, LOCAL "unique background", utils_index_define, WRITES},
     {"index rename", "DIR INDEX NEW_NAME", "Rename an index.", 3, 3, LOCAL, utils_alter, WRITES},
     {"index drop", "DIR INDEX [--background]", "Drop an index.", 2, 2, LOCAL "background",

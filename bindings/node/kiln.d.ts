@@ -236,8 +236,12 @@ export type Edit =
     | {append: Path; value: Fields};
 
 /** A field, or the names of the groups that lead to it and its own. */
+export type Transform =
+    'nocase' | 'casefold' | 'unaccent' | 'fold' | 'words' | 'trigrams' | `icu-${string}`;
+
 export type IndexPart =
-    string | {field: string | readonly string[]; descending?: boolean; required?: boolean};
+    string | {field: string | readonly string[]; descending?: boolean; required?: boolean;
+        transform?: Transform};
 
 /** A `version` is the one that the record must have, else KILN_CONFLICT: see keepVersions. */
 export interface Container<R extends object = Fields> extends Iterable<[Integer, R]> {
@@ -294,6 +298,8 @@ export interface IndexEntry<R> {
 
 export interface Index<R extends object = Fields> extends Iterable<IndexEntry<R>> {
     count(range?: IndexRange): number;
+    /** Ids above `after` that match a pattern (words) or a substring (trigrams), ascending. */
+    search(text: string, options?: {after?: Integer; limit?: Integer}): Integer[];
     entries(range?: IndexWalk): IterableIterator<IndexEntry<R>>;
     /** `after` is undefined on the last page. */
     page(range: IndexWalk & {limit: Integer}): {entries: IndexEntry<R>[]; after?: Buffer};

@@ -136,6 +136,7 @@ const prototypes = {
     record_cursor_next: 'u32 ptr ptr ptr', record_cursor_prev: 'u32 ptr ptr ptr',
     record_cursor_close: 'void ptr',
     index_define: 'u32 ptr ptr ptr', index_find: 'u32 ptr ptr ptr', index_drop: 'u32 ptr u32',
+    index_search: 'u32 ptr u32 slice u64 ptr ptr', transform_find: 'u32 ptr ptr',
     index_describe: 'u32 ptr u32 ptr', index_range_count: 'u32 ptr u32 ptr ptr',
     index_cursor_open_range: 'u32 ptr u32 ptr ptr', index_cursor_close: 'void ptr',
     index_cursor_next: 'u32 ptr ptr ptr ptr u32', index_cursor_prev: 'u32 ptr ptr ptr ptr u32',

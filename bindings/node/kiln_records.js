@@ -9,6 +9,7 @@ const {begun, listOf} = require('./kiln_collections.js');
 const {typeNamed, typeOf, itemOf, valueOf, itemArray} = require('./kiln_values.js');
 
 const ITEMS_FIRST = 32;
+const IDS_FIRST = 256;
 const EDITS = new Map([
     ['set', K.EDIT_SET], ['remove', K.EDIT_REMOVE], ['insert', K.EDIT_INSERT],
     ['append', K.EDIT_APPEND], ['increment', K.EDIT_INCREMENT],
@@ -385,16 +386,19 @@ class Container {
     }
 
     #partOf(memory, given) {
-        const {field, descending, required} = typeof given === 'string' ? {field: given}
-            : known(given, ['field', 'descending', 'required']);
+        const {field, descending, required, transform} = typeof given === 'string' ? {field: given}
+            : known(given, ['field', 'descending', 'required', 'transform']);
         const numbers = arrayOf(field).map((name) => this.#fields.need(name).number);
         if (numbers.length === 0)
             throw new TypeError('a field path must not be empty');
         const path = memory.block(4 * numbers.length);
         numbers.forEach((number, i) => path.write('u32', number, 4 * i));
+        const code = memory.word().write('u32', 0);
+        if (transform !== undefined)
+            check(c.transform_find(memory.name(transform), code.address));
         return {
             field: numbers.at(-1), path: path.address, path_count: numbers.length - 1,
-            flags: (descending ? K.DESCENDING : 0) | (required ? K.REQUIRED : 0),
+            flags: (descending ? K.DESCENDING : 0) | (required ? K.REQUIRED : 0) | code.read('u32'),
         };
     }
 
@@ -475,6 +479,26 @@ class Index {
 
     count(range = {}) {
         return this.#ask(c.index_range_count, known(range, CONDITIONS));
+    }
+
+    search(text, options = {}) {
+        const {after = 0, limit} = known(options, ['after', 'limit']);
+        const most = limitOf(limit), ids = [];
+        integer(after, 'after');
+        for (let full = true; full && ids.length < most;) {
+            const wanted = Math.min(Math.max(IDS_FIRST, 3 * ids.length), most - ids.length);
+            full = scope((memory) => {
+                const {address, size} = memory.bytes(text, 'the text');
+                const batch = memory.block(8 * wanted), count = memory.word().write('u64', wanted);
+                check(c.index_search(this.#session.handle(), this.#number, {data: address, size},
+                    ids.at(-1) ?? after, batch.address, count.address));
+                const given = count.read('u64');
+                for (let i = 0; i < given; i++)
+                    ids.push(batch.read('u64', 8 * i));
+                return given === wanted;
+            });
+        }
+        return ids;
     }
 
     // Opens a cursor, and returns it with a function that gives its next entry.

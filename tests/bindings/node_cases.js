@@ -42,6 +42,20 @@ test('a loop goes on behind the rollback of a savepoint', scratch((txn) => {
     }
 }));
 
+test('indexes fold texts, and search words', scratch((txn) => {
+    const container = people(txn);
+    for (let i = 0; i < 600; i++)
+        container.add({name: i === 2 ? 'Zoë Saldaña' : `Person ${i}`});
+    const folded = container.defineIndex('folded', [{field: 'name', transform: 'fold'}]);
+    const words = container.defineIndex('words', [{field: 'name', transform: 'words'}]);
+    assert.deepEqual(ids(folded.entries({equal: 'ZOE SALDANA'})), [3]);
+    assert.deepEqual(words.search('sald* OR "person 0"'), [1, 3]);
+    assert.equal(words.search('person').length, 599);
+    assert.deepEqual(words.search('person', {after: 1, limit: 2}), [2, 4]);
+    refused('INVALID', () => folded.search('zoe'));
+    refused('NOTFOUND', () => container.defineIndex('x', [{field: 'name', transform: 'none'}]));
+}));
+
 test('a batch may come in one buffer or object', scratch((txn) => {
     function* refilled(holder, count) {
         for (holder[0] = 0; holder[0] < count; holder[0]++)

@@ -524,10 +524,12 @@ class Transaction:
             fields.define(name, as_type(part.type), c.KILN_FIELD_INFERRED)
         path = (ct.c_uint32 * len(groups))(*(fields.find(each, {})[0] for each in groups))
         paths.append(path)
+        transform = 0 if part.transform is None else number(
+            lib.kiln_transform_find, as_name(part.transform), kind=ct.c_uint32)
         return c.kiln_index_part(field=fields.find(name)[0], path=ct.addressof(path),
                                  path_count=len(path),
                                  flags=(c.KILN_DESCENDING if part.descending else 0)
-                                 | (c.KILN_REQUIRED if part.required else 0))
+                                 | (c.KILN_REQUIRED if part.required else 0) | transform)
 
     @writing
     def define_field(self, name: str, kind: Type | type, *, container: str | None = None) -> None:

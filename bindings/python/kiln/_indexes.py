@@ -23,12 +23,14 @@ class Part:
     """A part of an index: a field, or the names that lead through groups to one.
 
     `type` defines the field if the database does not know it yet.  A record without a `required`
-    field is refused.
+    field is refused.  `transform` makes the keys of a text: "nocase", "casefold", "unaccent",
+    "fold", "words", "trigrams", or a language such as "icu-de".
     """
     path: str | tuple[str, ...]
     type: Type | type | None = None
     descending: bool = False
     required: bool = False
+    transform: str | None = None
 
 
 class IndexState(enum.IntEnum):
@@ -90,10 +92,12 @@ class Index:
         for part, path in zip(info.parts[:info.part_count], info.paths):
             names = tuple(self._dictionary.name(field)
                           for field in [*path[:part.path_count], part.field])
+            transform = part.flags & c.KILN_TRANSFORM_MASK
             parts.append(Part(names if part.path_count else names[0],
                               Type(self._dictionary.describe(part.field).type),
                               bool(part.flags & c.KILN_DESCENDING),
-                              bool(part.flags & c.KILN_REQUIRED)))
+                              bool(part.flags & c.KILN_REQUIRED),
+                              decode(lib.kiln_transform_name(transform)) if transform else None))
         container = (name_of(lib.kiln_container_name, self._txn, info.container)
                      if info.container else None)
         return IndexInfo(decode(info.name), container, tuple(parts),
@@ -109,6 +113,27 @@ class Index:
             items.add(0, 0 if value is None else fitting(str(part.path), part.type, value), 0,
                       value)
         return items
+
+    @reading
+    def search(self, text: str, *, after: int = 0, limit: int | None = None) -> list[int]:
+        """The ids above `after` of the matching records, in ascending order.
+
+        For an index of words, `text` is a pattern such as 'red fo* OR "lazy dog"'.  For one of
+        trigrams it is a substring.  Case and accents are ignored.
+        """
+        if not 0 <= operator.index(after) < 1 << 64 or (limit is not None and limit < 0):
+            raise InvalidError("after must be a record id, and limit must not be negative")
+        pattern, ids = Slice(str.encode(text)), list[int]()
+        while limit is None or len(ids) < limit:
+            wanted = max(BATCH, 3 * len(ids))
+            wanted = wanted if limit is None else min(wanted, limit - len(ids))
+            batch, count = (ct.c_uint64 * wanted)(), ct.c_size_t(wanted)
+            check(lib.kiln_index_search(self._txn, self._number, pattern,
+                                        ids[-1] if ids else after, batch, ct.byref(count)))
+            ids += batch[:count.value]
+            if count.value < wanted:
+                break
+        return ids
 
     @reading
     def range(self, *equal: Any, low: Any = None, high: Any = None, low_exclusive: bool = False,

@@ -107,6 +107,7 @@ KILN_STATE = 14
 KILN_TEXT = 1
 KILN_TIMEOUT = 12
 KILN_TOOBIG = 13
+KILN_TRANSFORM_MASK = 0xffff00
 KILN_TRUNCATED = 18
 KILN_UNIQUE = 1
 KILN_UNSUPPORTED = 17
@@ -821,6 +822,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_index_range_estimate": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p]),
     "kiln_index_rename": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_char_p]),
     "kiln_index_resume": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
+    "kiln_index_search": (ct.c_int, [ct.c_void_p, ct.c_uint32, kiln_slice, ct.c_uint64, ct.c_void_p,
+        ct.c_void_p]),
     "kiln_index_suspend": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_index_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32, kiln_index_wait_progress,
         ct.c_void_p]),
@@ -924,6 +927,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_status_text": (ct.c_char_p, [ct.c_int]),
     "kiln_tasks_wait": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_token_wait": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32]),
+    "kiln_transform_find": (ct.c_int, [ct.c_char_p, ct.c_void_p]),
+    "kiln_transform_name": (ct.c_char_p, [ct.c_uint32]),
     "kiln_txn_abort": (None, [ct.c_void_p]),
     "kiln_txn_begin_after": (ct.c_int, [ct.c_void_p, kiln_token, ct.c_uint32, ct.c_void_p]),
     "kiln_txn_begin_linearizable": (ct.c_int, [ct.c_void_p, ct.c_void_p]),

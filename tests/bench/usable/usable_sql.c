@@ -598,6 +598,7 @@ words_measure(bool loads)
         kiln_sql_finalize(prepared.sql);
         sqlite3_finalize(prepared.native);
         OK(kiln_sql_exec(sql, "CREATE INDEX by_word ON texts(body COLLATE words)"));
+        OK(kiln_settle(db, NULL, NULL));
         OK(kiln_checkpoint(db));
         OK(sqlite3_exec(native,
                         "INSERT INTO texts(texts) VALUES ('optimize'); PRAGMA wal_checkpoint", NULL,

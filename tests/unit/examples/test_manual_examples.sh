@@ -54,6 +54,8 @@ for page in docs/guide.md docs/records.md; do
     [ -n "${KILN_SANITIZE:-}" ] || expect python $page
 done
 
+[ -n "${KILN_SANITIZE:-}" ] || expect python docs/text.md
+
 # The check can fail: a page that shows the wrong output is noticed.
 sed 's/^Oslo$/Bergen/' "$KILN_SRC/README.md" >wrong.md
 if check c "$PWD/wrong.md" >/dev/null; then
