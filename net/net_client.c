@@ -204,6 +204,8 @@ net_address_split(const char *address, char host[NET_ADDRESS_MAX], int *port_out
     long port = size > 0 && colon[1] >= '0' && colon[1] <= '9' ? strtol(colon + 1, &end, 10) : 0;
 
     *port_out = 0;
+    if (strncmp(address, "kiln://", strlen("kiln://")) == 0)
+        return FTK_FAIL(FTK_INVALID, "\"%s\": give only HOST:PORT here, without kiln://", address);
     if (port < 1 || port > 65535 || *end != 0 || strlen(address) >= NET_ADDRESS_MAX)
         return FTK_FAIL(FTK_INVALID, "\"%s\" is not an address such as 127.0.0.1:7379", address);
     if (size > 2 && address[0] == '[' && address[size - 1] == ']') {
@@ -248,6 +250,11 @@ authenticate(redisContext *connection, const char *address, const char *user, co
     else if (is_error(reply, "WRONGPASS"))
         rc = FTK_FAIL(FTK_INVALID, "%s rejected the %spassword", address,
                       user != NULL ? "user or the " : "");
+    else if (user == NULL && is_error(reply, "ERR AUTH <password> called without"))
+        rc = FTK_FAIL(FTK_INVALID,
+                      "%s has no default password: give --user or KILN_USER, or no password if the "
+                      "cluster has no users",
+                      address);
     else if (is_error(reply, "TRYAGAIN") || is_error(reply, "CLUSTERDOWN") ||
              is_error(reply, "ERR max number of clients"))
         rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);
@@ -278,7 +285,12 @@ tls_begin(SSL_CTX *context, redisContext *connection, const char *address, const
         if (tls_failed(connection, result) != REDIS_OK)
             return net_failure(connection, address);
     }
-    if ((reply = net_command(connection, "PING")) == NULL)
+    reply = net_command(connection, "PING");
+    if (reply == NULL && strstr(connection->errstr, "requires a certificate") != NULL)
+        return FTK_FAIL(FTK_INVALID,
+                        "%s: %s: see --tls-cert, or check that this is not the peer port", address,
+                        connection->errstr);
+    if (reply == NULL)
         return net_failure(connection, address);
     if (is_error(reply, "ERR max number of clients"))
         rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);

@@ -123,8 +123,9 @@ identity_admit(struct node *node)
     if (self->id == 0 && node->options.found)
         rc = found_check(node);
     else if (self->id == 0 && position.index > 0)
-        rc = FTK_FAIL(FTK_CORRUPT, "the node has a database but not its log: " OLD_COPY_ADVICE
-                                   "; or, to create a cluster from restored data, use --new");
+        rc = FTK_FAIL(FTK_CORRUPT,
+                      "the node has a database but not its log. If the data was recovered or "
+                      "restored, start it with --new; otherwise " OLD_COPY_ADVICE);
     else if (self->old_copy)
         rc = FTK_FAIL(FTK_STATE, "node %" PRIu32 " was found to be an old copy: " OLD_COPY_ADVICE,
                       self->id);

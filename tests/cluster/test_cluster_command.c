@@ -22,6 +22,8 @@ wrong_command_lines_are_refused(void)
     CLUSTER(2, "usage: kiln cluster demo", "demo now");
     CLUSTER(2, "is not an address", "status localhost");
     CLUSTER(2, "is not an address", "status a:1,");
+    CLUSTER(2, "without kiln://", "status kiln://%s", ADDRESS(0));
+    CLUSTER(2, "without kiln://", "user list kiln://%s/shop", ADDRESS(0));
     CLUSTER(2, "is not an address", "join a:1 b:65536");
     CLUSTER(2, "is not an address", "replace a:1 2 3");
     CLUSTER(2, "is not the id", "remove a:1 0");
@@ -67,6 +69,8 @@ changes_that_cannot_be_are_refused(void)
     rig_found(0);
     rig_start(1);
     CLUSTER(1, "is not in a cluster yet", "status %s", ADDRESS(1));
+    RIG_SHELL(0, "umask 077; echo sesame >password");
+    CLUSTER(1, "give --user", "status %s --password-file password", ADDRESS(0));
     CLUSTER(1, "refused the change", "remove %s 9", ADDRESS(0));
     CLUSTER(1, "the last voter", "remove %s 1", ADDRESS(0));
     CLUSTER(1, "refused the change", "transfer %s 9", ADDRESS(0));
@@ -101,7 +105,7 @@ password_is_sent_to_every_node(void)
     RIG_SHELL(0, "umask 077; echo 'open %%s sesame' >right; echo barley >wrong");
     rig_found(0);
     rig_start(1);
-    CLUSTER(1, "requires a password", "status %s", ADDRESS(0));
+    CLUSTER(1, "requires a password: see --user and", "status %s", ADDRESS(0));
     CLUSTER(1, "rejected the password", "status %s --password-file wrong", ADDRESS(0));
     CLUSTER(0, "node 2 at", "join %s %s --password-file right", ADDRESS(0), ADDRESS(1));
     RIG_UNTIL(rig_shell("$KILN cluster status %s --password-file right", ADDRESS(1)) == 0);

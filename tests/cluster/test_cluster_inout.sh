@@ -142,6 +142,11 @@ survivor() {
     "$kiln" cluster recover 0 bare --without-log >out.log
     [ $? = 6 ] || fail "no exit status for losses"
 
+    timeout 20 "$KILN_BUILD/bin/kilnd" --dir 2 --listen "$(address 0)" 2>refused.log
+    has_logged refused 'recovered or restored, start it with --new' || fail "no advice for a recovered node"
+    refuses "write $(url 0 shop)" list "$(address 0)/shop"
+    refuses "write $(url 0 shop)" put "$(address 0)/shop" notes k v --create
+
     node_start 2 --new
     node_start 3
     nodes_join 2 3

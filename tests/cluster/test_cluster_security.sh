@@ -44,7 +44,7 @@ status=("$kiln" cluster status "$(address 0)")
 url=kiln://$(address 0)/shop
 
 expect 'requires TLS' env KILN_TLS_CA= KILN_TLS_CERT= KILN_TLS_KEY= "${status[@]}"
-expect 'requires a certificate' env KILN_TLS_CERT= KILN_TLS_KEY= "${status[@]}"
+expect 'requires a certificate: see --tls-cert' env KILN_TLS_CERT= KILN_TLS_KEY= "${status[@]}"
 expect "not signed by this cluster's CA" "${status[@]}" --tls-ca other/ca.pem
 expect 'refused our certificate' "${status[@]}" --tls-cert other/client-app.pem --tls-key other/client-app.key
 expect 'does not name the host' "$kiln" cluster status "localhost:${ports[0]}"

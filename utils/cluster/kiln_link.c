@@ -120,7 +120,8 @@ ask(struct utils_link *link, int count, const char **words, const size_t *sizes,
     if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
         return FTK_FAIL(FTK_IO, "%s: %s", node, text);
     if (utils_reply_is(reply, "NOAUTH"))
-        return FTK_FAIL(FTK_INVALID, "%s requires a password: see --password-file", node);
+        return FTK_FAIL(FTK_INVALID, "%s requires a password: see --user and --password-file",
+                        node);
     if (utils_reply_is(reply, "ERR unknown command"))
         return FTK_FAIL(FTK_INVALID, "%s is not a kilnd that runs commands: upgrade it", node);
     return FTK_FAIL(utils_reply_is(reply, "NOTFOUND") ? FTK_NOTFOUND

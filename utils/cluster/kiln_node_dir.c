@@ -13,6 +13,7 @@
 #include "replication/offline/offline.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_beside.h"
+#include "utils/cluster/kiln_remote.h"
 #include "utils/cluster/kiln_remote_backup.h"
 
 enum { NONCE_DIGITS = 16 };
@@ -167,8 +168,8 @@ opens_dir(const struct utils_call *call)
            !utils_is_url(call->arguments[0]) && strlen(call->arguments[0]) < PATH_MAX;
 }
 
-int
-utils_node_dir_run(const struct utils_call *call)
+static int
+dir_run(const struct utils_call *call)
 {
     char parent[PATH_MAX], name[PATH_MAX], path[PATH_MAX];
     const char *databases;
@@ -191,6 +192,30 @@ utils_node_dir_run(const struct utils_call *call)
                               "directory in %s",
                               call->arguments[0], databases);
     return count == 1 ? run_on(call, path) : command_run(call);
+}
+
+/* Whether `path` begins with HOST:PORT, and no file has that name. */
+static bool
+resembles_address(const char *path)
+{
+    char first[UTILS_ADDRESS_MAX], host[UTILS_ADDRESS_MAX];
+    int port;
+
+    snprintf(first, sizeof(first), "%.*s", (int)strcspn(path, "/"), path);
+    return access(first, F_OK) != 0 && utils_address_split(first, host, &port) == FTK_OK;
+}
+
+int
+utils_node_dir_run(const struct utils_call *call)
+{
+    int result = dir_run(call);
+
+    if (result == UTILS_FAILED && call->shell == NULL && call->argument_count > 0 &&
+        strncmp(call->command->synopsis, "DIR", strlen("DIR")) == 0 &&
+        resembles_address(call->arguments[0]))
+        utils_complain(call, "note: for a database of a cluster, write kiln://%s",
+                       call->arguments[0]);
+    return result;
 }
 
 /* ---- kiln cluster recover ---- */

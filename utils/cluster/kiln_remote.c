@@ -60,7 +60,8 @@ call(redisContext *connection, const char *address, int type, redisReply **reply
         return rc;
     }
     if (utils_reply_is(reply, "NOAUTH"))
-        rc = FTK_FAIL(FTK_INVALID, "%s requires a password: see --password-file", address);
+        rc = FTK_FAIL(FTK_INVALID, "%s requires a password: see --user and --password-file",
+                      address);
     else if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
         rc = FTK_FAIL(FTK_IO, "%s: %s", address, reply->str);
     else if (reply->type != REDIS_REPLY_ERROR || utils_reply_is(reply, "ERR unknown command"))
