@@ -46,7 +46,7 @@ struct offline_extracted {
     uint64_t overflows; /* of both, those whose key or collection name does not fit the engine */
 };
 
-/* Copy the Redis data of `source` into the collections that docs/cluster.md describes. */
+/* Copy the Redis data of `source` into the collections that kiln-cluster(1) describes. */
 ftk_status offline_extract(kiln_db *source, kiln_txn *target, struct offline_extracted *counts_out);
 
 #endif
