@@ -6,14 +6,17 @@
  * first row with GRAINS entries for each piece, or that of the leaves, is fine enough: its entries
  * are taken for equally heavy, and a point is the first key under one of them.  So no more than
  * GRAINS pages of a level are read for each piece, however large the range is.
+ *
+ * A collection with layers takes such points from each layer as samples, and picks among those.
  */
 #include <string.h>
 
-#include "engine/tree/layers.h"
+#include "engine/tree/layers_scan.h"
 #include "ftk/mem.h"
 
 /* The two entries at the ends of a row reach out of the range: an eighth of a piece at most. */
 enum { GRAINS = 16 };
+enum { PIECE_SAMPLES = 4, KEY_BYTES_LIKELY = 32 }; /* of a collection with layers */
 
 /* Entries [from, to) of one page. */
 struct stretch {
@@ -171,29 +174,21 @@ points_take(const struct parting *parting, kiln_entries *points)
                           stretch->from + (uint32_t)(entry - passed), key, &size));
         point_add(parting, (kiln_slice){key, size}, &last, points);
     }
-    if (points->offsets[2 * points->count] > points->bytes_capacity) {
-        points->bytes_needed = points->offsets[2 * points->count];
-        rc = FTK_FAIL(FTK_TRUNCATED, "the points need %zu bytes", points->bytes_needed);
-    }
 out:
     return rc;
 }
 
-ftk_status
-tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
-            kiln_entries *points)
+static ftk_status
+single_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+              kiln_entries *points)
 {
     struct parting parting = {.txn = txn, .low = low, .high = high};
     struct row *row = &parting.row;
     ftk_status rc;
 
-    FTK_ASSERT(low.data != NULL && points->capacity <= KILN_POINTS_MAX);
     points->offsets[0] = points->count = 0;
-    FTK_TRY(in_place_end(txn));
-    if (tree->layers != NULL)
-        tree = layers_largest(tree->layers);
     if (tree->height == 0)
-        goto out;
+        return FTK_OK;
     FTK_TRY(FTK_NEW_ARRAY(&row->stretches, 1));
     row->stretches[row->count++].page = tree->root;
     row->level = tree->height - 1u;
@@ -204,8 +199,176 @@ tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice h
     }
     rc = points_take(&parting, points);
 out:
+    ftk_free(row->stretches);
+    return rc;
+}
+
+/* ---- a collection with layers ---------------------------------------------------------------- */
+
+/* Append up to `wanted` points of one tree to `samples`, as records. */
+static ftk_status
+samples_add(const struct parting *parting, const struct tree *puts, size_t wanted,
+            struct ftk_buffer *samples, size_t *count_inout)
+{
+    kiln_entries points = {.capacity = wanted};
+    size_t needed = wanted * KEY_BYTES_LIKELY;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&points.offsets, 2 * wanted + 1));
+    while (needed > points.bytes_capacity) {
+        FTK_TRY(ftk_realloc(&points.bytes, needed));
+        points.bytes_capacity = needed;
+        FTK_TRY(single_points(parting->txn, puts, parting->low, parting->high, &points));
+        needed = points.offsets[2 * points.count];
+    }
+    for (const size_t *at = points.offsets; at < points.offsets + 2 * points.count; at += 2)
+        layers_record_add(samples, (kiln_slice){(uint8_t *)points.bytes + at[0], at[1] - at[0]},
+                          &(struct node_value){0});
+    *count_inout += points.count;
+    rc = ftk_buffer_status(samples);
+out:
+    ftk_free(points.offsets);
+    ftk_free(points.bytes);
+    return rc;
+}
+
+/* Sample each layer in proportion to its puts in the range, so that all samples weigh the same.
+ * The caller frees *sorted_out, whose keys lie in `samples`. */
+static ftk_status
+samples_take(const struct parting *parting, const struct layers *layers, size_t wanted,
+             struct ftk_buffer *samples, kiln_slice **sorted_out, size_t *count_out)
+{
+    uint64_t puts[LAYERS_MAX], total = 0;
+    struct layers_record record;
+    kiln_slice *keys = NULL;
+    ftk_status rc = FTK_OK;
+
+    *count_out = 0;
+    for (uint32_t i = 0; i < layers->count; i++) {
+        FTK_TRY(tree_range_estimate(parting->txn, &layers->items[i].trees[LAYER_PUTS], parting->low,
+                                    parting->high, &puts[i]));
+        total += puts[i];
+    }
+    for (uint32_t i = 0; i < layers->count && total > GRAINS * wanted; i++) {
+        const size_t share = (size_t)((double)wanted * (double)puts[i] / (double)total + 0.5);
+        if (share > 0)
+            FTK_TRY(samples_add(parting, &layers->items[i].trees[LAYER_PUTS], share, samples,
+                                count_out));
+    }
+    if (*count_out == 0)
+        goto out;
+    FTK_TRY(FTK_NEW_ARRAY(&keys, *count_out));
+    for (size_t i = 0, offset = 0; layers_record_next(samples, &offset, &record); i++)
+        keys[i] = record.key;
+    rc = tree_batch_order(keys, keys, *count_out, sorted_out);
+out:
+    ftk_free(keys);
+    return rc;
+}
+
+/* The scan's current key becomes the next point.  `memory` keeps the last point. */
+static void
+visible_add(const struct parting *parting, const struct layers_scan *scan, kiln_slice *last,
+            uint8_t memory[NODE_KEY_BUFFER], kiln_entries *points)
+{
+    const size_t count = points->count;
+
+    point_add(parting, layers_run_key(layers_scan_top(scan)), last, points);
+    if (points->count > count)
+        last->data = memcpy(memory, last->data, last->size);
+}
+
+/* A sample may be a deleted key, so a point is the first visible key from its sample on. */
+static ftk_status
+sampled_points(const struct parting *parting, const struct layers *layers, struct layers_scan *scan,
+               kiln_entries *points)
+{
+    const size_t pieces = points->capacity + 1;
+    struct ftk_buffer samples = {0};
+    kiln_slice *sorted = NULL, last = parting->low;
+    uint8_t memory[NODE_KEY_BUFFER];
+    size_t count;
+    ftk_status rc;
+
+    FTK_TRY(samples_take(parting, layers, PIECE_SAMPLES * pieces + layers->count, &samples, &sorted,
+                         &count));
+    for (size_t piece = 1; piece < pieces && count >= pieces; piece++) {
+        FTK_TRY(layers_scan_seek(scan, sorted[count * piece / pieces], true));
+        FTK_TRY(layers_scan_visible(scan, parting->high));
+        visible_add(parting, scan, &last, memory, points);
+        if (points->count < piece)
+            break;
+    }
+out:
+    ftk_free(sorted);
+    ftk_buffer_release(&samples);
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* For a range that is small or mostly deleted: read all of it. */
+static ftk_status
+counted_points(const struct parting *parting, const struct tree *tree, struct layers_scan *scan,
+               kiln_entries *points)
+{
+    uint8_t memory[NODE_KEY_BUFFER];
+    kiln_slice last = parting->low;
+    uint64_t keys, pieces;
+    ftk_status rc;
+
+    points->count = 0;
+    FTK_TRY(layers_count(parting->txn, tree, parting->low, parting->high, &keys));
+    pieces = points->capacity < keys ? points->capacity + 1 : keys;
+    FTK_TRY(layers_scan_seek(scan, parting->low, true));
+    for (uint64_t at = 0, piece = 1; piece < pieces; at++) {
+        kiln_slice key;
+
+        FTK_TRY(layers_scan_visible(scan, parting->high));
+        if (at == keys * piece / pieces) {
+            visible_add(parting, scan, &last, memory, points);
+            piece++;
+        }
+        key = layers_run_key(layers_scan_top(scan));
+        key.data = memcpy(scan->key, key.data, key.size);
+        FTK_TRY(layers_scan_skip(scan, key));
+    }
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+layered_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+               kiln_entries *points)
+{
+    const struct parting parting = {.txn = txn, .low = low, .high = high};
+    struct layers_scan *scan = NULL;
+    ftk_status rc;
+
+    FTK_TRY(layers_scan_open(txn, tree->layers, 0, tree->layers->count, 0, &scan));
+    FTK_TRY(sampled_points(&parting, tree->layers, scan, points));
+    if (points->count < points->capacity)
+        rc = counted_points(&parting, tree, scan, points);
+out:
+    layers_scan_close(scan);
+    return rc;
+}
+
+ftk_status
+tree_points(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
+            kiln_entries *points)
+{
+    ftk_status rc;
+
+    FTK_ASSERT(low.data != NULL && points->capacity <= KILN_POINTS_MAX);
+    points->offsets[0] = points->count = 0;
+    FTK_TRY(in_place_end(txn));
+    FTK_TRY(tree->layers != NULL ? layered_points(txn, tree, low, high, points)
+                                 : single_points(txn, tree, low, high, points));
+    if (points->offsets[2 * points->count] > points->bytes_capacity) {
+        points->bytes_needed = points->offsets[2 * points->count];
+        rc = FTK_FAIL(FTK_TRUNCATED, "the points need %zu bytes", points->bytes_needed);
+    }
+out:
     if (rc != FTK_OK)
         points->count = 0;
-    ftk_free(row->stretches);
     return rc;
 }
