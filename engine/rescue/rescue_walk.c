@@ -412,7 +412,8 @@ pair_take(struct rescue *rescue, struct rescue_tree *tree, kiln_slice key,
                                  .low = key,
                                  .count = 1},
                      "%s", ftk_error_last()->text);
-    return FTK_OK;
+    /* The value in an older layer must not stand in for the lost one. */
+    return tree->of_layer ? key_delete(rescue, tree, key) : FTK_OK;
 }
 
 static ftk_status
