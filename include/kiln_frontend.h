@@ -16,7 +16,7 @@ extern "C" {
 
 /*
  * Check that a writer can continue the work of an earlier reader, whose kiln_txn_id is given: that
- * nothing was committed between them.  The commits of tasks (kiln_schema.h) do not count.
+ * nothing was committed between them.  Tasks (kiln_schema.h), merges and compaction do not count.
  *
  * Returns KILN_CONFLICT if something was, and KILN_READONLY for a reader.
  */

@@ -4,6 +4,7 @@
 
 #include "engine/api/api_runtime.h"
 #include "engine/db/txn.h"
+#include "kiln_frontend.h"
 
 static inline bool
 is_bound(kiln_db *db)
@@ -92,6 +93,19 @@ kiln_txn_id(const kiln_txn *txn)
         return 0;
     FTK_ASSERT(!txn->write || txn->writer.birth > txn->snapshot.id); /* it grows with commits */
     return txn->write ? txn->writer.birth : txn->snapshot.id;
+}
+
+kiln_status
+kiln_txn_continues(kiln_txn *txn, uint64_t reader_id)
+{
+    ftk_status rc;
+
+    FTK_TRY(txn_check_write(txn));
+    FTK_TRY(txn_catch_up(txn));
+    if (reader_id < txn->db->changed_id || reader_id > txn->snapshot.id)
+        rc = FTK_FAIL(FTK_CONFLICT, "another writer has committed since the first read");
+out:
+    return txn_answer(txn, rc);
 }
 
 /* A builder's open pages are known to itself alone. */

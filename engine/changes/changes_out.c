@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "engine/changes/changes_internal.h"
+#include "engine/maintain/merger.h"
 #include "engine/maintain/worker.h"
 #include "engine/space/space_revert.h"
 #include "ftk/clock.h"
@@ -467,6 +468,7 @@ changes__fall_back(struct changes *changes, enum commit_state outcome)
     space_revert(db->space, back.published_id, &born, back.snapshot.id, fall_back_install, &back);
     db_publish(db, &back.snapshot);
     changes__pending_end(changes, outcome);
+    (void)merger_recount(db); /* the lost commits may have added or merged layers */
 out:
     space_extents_release(&born);
     return rc;

@@ -287,6 +287,7 @@ newest_take(kiln_txn *txn, bool replays)
         snapshots_reclaim(db, RECLAIM_EXTENTS);
     FTK_ASSERT(db_births(db) > db->newest.id && db->coll_next >= db->newest.coll_next);
     txn->snapshot = db->newest;
+    db->upkeep = false;
     writer_start(&txn->writer, db_birth_take(db));
     catalog_set(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
@@ -556,6 +557,9 @@ end_common(kiln_txn *txn)
     tree_gather_drop(txn);
     if (txn->extension != NULL)
         db_extension_records.txn_end(txn);
+    /* Until the window is shut, other threads may restore its leaves and so change the layers. */
+    if (txn->window != NULL)
+        window_abort(txn);
     if (FTK_UNLIKELY(txn->layers != NULL))
         layers_end(txn);
 }
@@ -615,7 +619,6 @@ txn_drop(kiln_txn *txn)
     FTK_DEBUG_ASSERT((txn_check(txn), true));
     end_common(txn);
     if (txn->write && !txn_is_early(txn)) {
-        window_abort(txn);
         FTK_DEBUG_ASSERT_SOUND(txn_pages_check(txn));
         txn->writer.savepoint_count = 0;
         txn->writer.scope_born = 0;
@@ -708,6 +711,8 @@ commit_pages(kiln_txn *txn, uint64_t id)
     txn->snapshot.catalog_keys = txn->catalog.keys;
     if (db_births(txn->db) <= id)
         db_births_raise(txn->db, id + 1);
+    if (!txn->db->upkeep)
+        txn->db->changed_id = id;
     trees_commit(txn);
     appends_note(txn);
     if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)

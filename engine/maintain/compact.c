@@ -165,6 +165,7 @@ step_apply(struct compaction *compaction, kiln_coll coll)
     ftk_status rc;
 
     FTK_TRY(txn_begin_unlogged(compaction->db, compaction->db->options.txn_timeout_ms, &txn));
+    compaction->db->upkeep = true;
     FTK_TRY(in_place_end(txn));
     FTK_TRY(tree_of(txn, coll, &tree));
     FTK_TRY(tree_part_own(txn, tree, compaction->part, &tree));

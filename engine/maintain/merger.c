@@ -26,6 +26,7 @@ struct stepper {
     bool background;
     kiln_coll coll; /* of the last piece */
     bool layered;   /* the last step saw a collection with layers */
+    bool outdated;  /* its piece was refused */
     uint64_t piece_bytes;
     struct layers_piece *piece;        /* its memory is reused; may be NULL */
     uint64_t ticks[MERGER_SLOTS];      /* db_merger.ticks at the last round */
@@ -60,6 +61,7 @@ write_begin(const struct stepper *stepper, kiln_coll coll, kiln_txn **txn_out,
     FTK_TRY(stepper->background ? db_writer_lock_background(db, &db->merger.ending)
                                 : db_writer_lock(db, db->options.txn_timeout_ms));
     FTK_TRY(txn_begin_unlogged_locked(db, txn_out));
+    db->upkeep = true;
     FTK_TRY(in_place_end(*txn_out));
     rc = txn_tree(*txn_out, coll, tree_out);
 out:
@@ -179,6 +181,7 @@ step(struct stepper *stepper, bool *worked_out)
     settling = rc == FTK_OK && layers_settling(tree->layers);
     if (rc == FTK_OK)
         rc = layers_install(txn, tree, stepper->piece);
+    stepper->outdated = rc == FTK_CONFLICT;
     if (rc == FTK_OK && settling && stepper->piece->last)
         rc = layers_finish(txn, tree);
     rc = write_end(txn, rc);
@@ -305,6 +308,8 @@ run(void *context)
         } else if (worked) {
             retry_ns = 0;
             nap_ns = NAP_NS_MIN;
+            if (stepper.outdated) /* so is the next, until the commit that did it is published */
+                (void)nap(merger, NAP_NS_MIN, false);
         } else {
             /* The commit that woke the thread may not be published yet, so it keeps looking. */
             const bool sleeps = nap_ns >= ROUND_NS && atomic_load(&merger->layers) == 0;
@@ -438,10 +443,9 @@ merger_init(kiln_db *db)
     layers_policy_init(db);
 }
 
-void
-merger_begin(kiln_db *db)
+ftk_status
+merger_recount(kiln_db *db)
 {
-    struct db_merger *merger = &db->merger;
     uint64_t layers = 0;
     kiln_txn *txn;
     ftk_status rc = txn_begin_published(db, &txn);
@@ -450,11 +454,22 @@ merger_begin(kiln_db *db)
         rc = layer_rows_count(txn, &layers);
         txn_abort(txn);
     }
-    atomic_store(&merger->layers, (int64_t)layers);
+    if (rc == FTK_OK)
+        atomic_store(&db->merger.layers, (int64_t)layers);
+    return rc;
+}
+
+void
+merger_begin(kiln_db *db)
+{
+    struct db_merger *merger = &db->merger;
+    const ftk_status rc = merger_recount(db);
+
     ftk_mutex_lock(&merger->mutex);
     merger->begun = db_merges_in_background(db);
     ftk_mutex_unlock(&merger->mutex);
-    if (layers > 0 || rc != FTK_OK) /* the thread finds out what could not be read here */
+    /* The thread finds out what could not be read here. */
+    if (atomic_load(&merger->layers) > 0 || rc != FTK_OK)
         wake(db);
 }
 

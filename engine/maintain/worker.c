@@ -65,6 +65,8 @@ extension_step_write(struct extension_step *step, bool durable, kiln_txn **txn_o
     struct db_worker *worker = &step->db->worker;
     ftk_status rc = step_begin(step, durable, txn_out);
 
+    if (rc == FTK_OK)
+        step->db->upkeep = true;
     if (rc == FTK_OK && worker->job_stale) {
         if (worker->job != NULL)
             db_extension_records.job_end(worker->job);

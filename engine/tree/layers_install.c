@@ -52,6 +52,8 @@ leaf_link(kiln_txn *txn, struct tree *tree, struct node leaf)
 
     if (rc != FTK_OK)
         return rc;
+    if (node_count(tree_node(txn, path.page[path.depth - 1]).page) == 0)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "collection %u: a layer has an empty leaf", tree->id));
     last_size = node_key(tree_node(txn, path.page[path.depth - 1]), path.pos[path.depth - 1], last);
     if (ftk_bytes_compare(last, last_size, first, first_size) >= 0)
         FTK_TRY(mismatch(tree));

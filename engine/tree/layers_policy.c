@@ -85,8 +85,9 @@ layers_piece_bytes(const kiln_txn *txn, uint64_t wanted)
     const uint64_t test = txn->db->merger.test_seed;
     uint64_t most = cache_scan_pages(txn->cache) / 3 * txn->db->page_bytes;
 
-    if (test != 0)
-        return 1 + ftk_random_at(test, txn->snapshot.id) % (UINT64_C(256) << test % 12);
+    if (test != 0) /* not drawn from a snapshot id, which differs from run to run */
+        return 1 + ftk_random_at(test, atomic_load(&txn->db->merger.merged_bytes)) %
+                       (UINT64_C(256) << test % 12);
     if (most < PIECE_BYTES_MIN)
         most = PIECE_BYTES_MIN;
     return wanted < most ? wanted : most;
@@ -144,6 +145,18 @@ entries_between(const struct layers *layers, uint32_t from, uint32_t to)
     return entries;
 }
 
+/* The first or the last entry of a tree with keys.  On FTK_OK inside an epoch. */
+static ftk_status
+edge_find(kiln_txn *txn, const struct tree *tree, bool last, struct tree_path *path)
+{
+    ftk_status rc = tree_descend_edge(txn, tree, last, 0, path);
+
+    if (rc != FTK_OK || node_count(tree_node(txn, path->page[path->depth - 1]).page) > 0)
+        return rc;
+    txn_leave(txn);
+    return FTK_ANSWER(FTK_CORRUPT, "a leaf is empty");
+}
+
 /* Widen [bounds[0], bounds[1]] to include the keys of a tree. */
 static ftk_status
 span_add(kiln_txn *txn, const struct tree *run, kiln_slice bounds[2],
@@ -153,7 +166,7 @@ span_add(kiln_txn *txn, const struct tree *run, kiln_slice bounds[2],
         uint8_t key[NODE_KEY_BUFFER];
         struct tree_path path;
         uint32_t size;
-        ftk_status rc = tree_descend_edge(txn, run, last, 0, &path);
+        ftk_status rc = edge_find(txn, run, last, &path);
 
         if (rc != FTK_OK)
             return rc;
@@ -355,7 +368,7 @@ keys_append(kiln_txn *txn, const struct layer *front, const kiln_slice *keys, si
     bool after = true;
 
     if (puts->height == 0 || front->trees[LAYER_DELETES].height > 0 ||
-        tree_descend_edge(txn, puts, true, 0, &path) != FTK_OK)
+        edge_find(txn, puts, true, &path) != FTK_OK)
         return false;
     for (size_t i = 0; i < count && after; i++)
         after = node_compare(tree_node(txn, path.page[path.depth - 1]), path.pos[path.depth - 1],
@@ -392,7 +405,7 @@ out:
     return rc;
 }
 
-/* A merge can be given up at any point.  The base's is kept unless its output would be rewritten. */
+/* A merge can be given up at any point.  The base's is kept unless its output would be redone. */
 static bool
 is_superseded(const struct layers *layers, uint32_t position)
 {
@@ -501,7 +514,7 @@ tree_bytes(kiln_txn *txn, const struct tree *tree)
     struct node leaf;
     uint64_t bytes;
 
-    if (tree->height == 0 || tree_descend_edge(txn, tree, false, 0, &path) != FTK_OK)
+    if (tree->height == 0 || edge_find(txn, tree, false, &path) != FTK_OK)
         return 0;
     leaf = tree_node(txn, path.page[path.depth - 1]);
     bytes = tree->keys * (node_entry_bytes(leaf) / node_count(leaf.page));

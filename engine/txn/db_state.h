@@ -200,6 +200,8 @@ struct kiln_db {
 
     /* under the writer lock */
     struct db_snapshot newest;
+    uint64_t changed_id; /* the last snapshot that a commit other than upkeep created */
+    bool upkeep;         /* the write transaction is a step of a task, a merge or a compaction */
     _Atomic uint64_t birth_next; /* changed by the holder of the turn, read by any (db_births) */
     uint64_t clock_offset_ns;    /* wall minus monotonic clock at the last timed commit; 0: none */
     uint64_t birth_skip;         /* from what an earlier process left to births of this one */

@@ -417,7 +417,6 @@ write_step(kiln_txn *txn, struct stride *stride, bool *more_out)
     else
         FTK_TRY(stride->job->phase == JOB_APPLY ? apply(stride, &commit) : end(stride));
     if (commit) {
-        task_commit_note(stride->state);
         rc = kiln_txn_commit(txn);
         txn = NULL;
     }

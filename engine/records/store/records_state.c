@@ -15,7 +15,6 @@
 #include "engine/records/store/task.h"
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
-#include "kiln_frontend.h"
 
 enum { HIGHS = 8, DICTS = 16 };
 
@@ -46,9 +45,6 @@ struct records_db {
     struct records_high highs[HIGHS]; /* of the holder of the writer lock */
     uint32_t high_last;
     struct records_version last; /* his too */
-    /* Only tasks have committed from the first of these snapshots to the last task's base and its
-     * result.  Guarded by the writer lock. */
-    uint64_t tasks_from, task_base, task_result;
     struct ftk_mutex mutex;    /* guards dicts, coll_known and dict_coll; taken last of all */
     struct dict *dicts[DICTS]; /* the one used last is the first; then NULL; no version twice */
     bool coll_known;
@@ -700,37 +696,4 @@ records_slices(struct records_txn *state, size_t count, kiln_slice **keys_out,
         memset(*values_out, 0, count * sizeof(**values_out));
 out:
     return rc;
-}
-
-/* ---- commits that change no record ----------------------------------------------------------- */
-
-static bool
-follows_task(const struct records_txn *state)
-{
-    return state->snapshot_id == state->db->task_base ||
-           state->snapshot_id == state->db->task_result;
-}
-
-/* If the commit fails or changes nothing, no snapshot gets its id. */
-void
-task_commit_note(struct records_txn *state)
-{
-    if (!follows_task(state))
-        state->db->tasks_from = state->snapshot_id;
-    state->db->task_base = state->snapshot_id;
-    state->db->task_result = extension_txn_birth(state->txn);
-}
-
-kiln_status
-kiln_txn_continues(kiln_txn *txn, uint64_t reader_id)
-{
-    struct records_txn *state;
-    ftk_status rc;
-
-    FTK_TRY(records_enter_write(txn, &state));
-    if (reader_id != state->snapshot_id &&
-        (!follows_task(state) || reader_id < state->db->tasks_from))
-        rc = FTK_FAIL(FTK_CONFLICT, "another writer has committed since the first read");
-out:
-    return extension_answer(txn, rc);
 }

@@ -109,8 +109,6 @@ struct job {
 
 /* ---- task_build.c ---------------------------------------------------------------------------- */
 
-/* Before the commit of a task's step, for kiln_txn_continues. */
-void task_commit_note(struct records_txn *state);
 /* Inside the turn, before the run's first snapshot. */
 ftk_status build_watch(struct job *job);
 /* These keys are about to be deleted from an index that is not ready. */

@@ -10,6 +10,8 @@
 #include "engine/tree/layers_testing.h"
 #include "ftk/clock.h"
 #include "ftk/random.h"
+#include "ftk/thread.h"
+#include "kiln_frontend.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum { KEYS_MAX = 120000, SMALL_CACHE = 4 << 20, LARGE_BYTES = 5000, VALUE_BYTES = 100 };
@@ -192,6 +194,45 @@ batches_check(kiln_cursor *cursor)
     CHECK_EQ(model_next(i, true), model.keys);
 }
 
+static uint64_t
+model_count(uint64_t from, uint64_t to)
+{
+    uint64_t keys = 0;
+
+    for (uint64_t i = from; i < to; i++)
+        keys += model.versions[i] != 0;
+    return keys;
+}
+
+/* Split points exist, and are missing only if the range has too few keys. */
+static void
+split_check(kiln_txn *txn)
+{
+    enum { POINTS = 3 };
+    const uint32_t from = draw(model.keys), to = from + 1 + draw(model.keys - from) / (1 + draw(4));
+    uint8_t bounds[2][8], bytes[POINTS][8];
+    kiln_entries points = KILN_ENTRIES_INIT;
+    size_t offsets[2 * POINTS + 1];
+    const uint64_t keys = model_count(from, to);
+    uint64_t last = from;
+
+    engine_key(from, bounds[0]);
+    engine_key(to, bounds[1]);
+    points.bytes = bytes;
+    points.bytes_capacity = sizeof(bytes);
+    points.offsets = offsets;
+    points.capacity = POINTS;
+    OK(kiln_range_split(txn, model.coll, &(kiln_slice){bounds[0], 8}, &(kiln_slice){bounds[1], 8},
+                        &points));
+    CHECK_EQ(points.count, keys > POINTS ? POINTS : keys - (keys > 0));
+    for (size_t i = 0; i < points.count; last = ftk_get_be64(bytes[i++])) {
+        const uint64_t point = ftk_get_be64(bytes[i]);
+        REQUIRE(last < point && point < to && model.versions[point] != 0);
+        /* Only a large range has enough samples for even pieces. */
+        CHECK(keys < 5000 || model_count(last, point) < keys / 3 * 2);
+    }
+}
+
 static void
 model_check(kiln_db *db)
 {
@@ -200,6 +241,8 @@ model_check(kiln_db *db)
     kiln_cursor *cursor;
 
     gets_check(txn);
+    for (int i = 0; i < 4; i++)
+        split_check(txn);
     OK(kiln_cursor_open(txn, model.coll, KILN_CURSOR_SCAN, &cursor));
     for (uint32_t i = model.keys; (i = step_check(cursor, i, false)) < model.keys;)
         expected++;
@@ -417,6 +460,124 @@ deletes_work_on_a_full_disk(void)
     OK(kiln_cache_limit(limit));
 }
 
+/* A database with tiny fronts and at least five layers. */
+static kiln_db *
+layered_open(struct simdisk *disk, uint64_t seed)
+{
+    kiln_db *db = forced_open(disk, seed);
+
+    model_begin(db, 600, true);
+    for (uint32_t round = 0; round < 60 || engine_stat(db).layers < 5; round++) {
+        REQUIRE(round < 10000);
+        transaction_run(db);
+    }
+    return db;
+}
+
+static void
+a_writer_continues_a_reader_across_merges(void)
+{
+    struct simdisk *disk = disk_new();
+    kiln_db *db = layered_open(disk, test_seed());
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    const uint64_t reader_id = kiln_txn_id(txn);
+
+    kiln_txn_abort(txn);
+    OK(kiln_compact(db, NULL, NULL));
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_txn_continues(txn, reader_id));
+    OK(model_put(txn, 0, KILN_PUT_REPLACE));
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_WRITE);
+    STATUS(kiln_txn_continues(txn, reader_id), KILN_CONFLICT);
+    kiln_txn_abort(txn);
+    engine_end(disk, db);
+}
+
+static void
+abort_run(void *txn)
+{
+    kiln_txn_abort(txn);
+}
+
+/* A reader that restores a leaf holds the window's mutex, and changes a tree of the front. */
+static void
+an_abort_keeps_the_layers_until_its_window_is_shut(void)
+{
+    struct simdisk *disk = disk_new();
+    kiln_db *db = layered_open(disk, 8 * test_seed() + 7);
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+    struct ftk_thread thread = {0};
+    kiln_txn *txn;
+
+    options.kind = KILN_WRITE;
+    options.durability = KILN_LAZY;
+    for (uint32_t round = 0;; round++) {
+        REQUIRE(round < 10000);
+        OK(kiln_txn_begin_with(db, &options, &txn));
+        OK(model_put(txn, 0, KILN_PUT_REPLACE));
+        if (txn->layers != NULL && txn->window != NULL && txn->window->leaf_count > 0)
+            break;
+        OK(kiln_txn_commit(txn));
+    }
+    ftk_mutex_lock(&db->window.mutex);
+    OK(ftk_thread_start(&thread, "abort", abort_run, txn));
+    ftk_clock_sleep_ns(200000000);
+    CHECK(txn->layers != NULL);
+    ftk_mutex_unlock(&db->window.mutex);
+    ftk_thread_join(&thread);
+    engine_end(disk, db);
+}
+
+/* Ask for a settle, and build its first piece as the thread does. */
+static void
+piece_prepare(kiln_db *db, struct layers_piece *piece)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    struct tree *tree;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    REQUIRE_OK(layers_settle(txn, tree));
+    OK(kiln_txn_commit(txn));
+    txn = engine_begin(db, KILN_READ);
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    REQUIRE(layers_next_merge(tree->layers, 0) == 0);
+    REQUIRE_OK(layers_piece_build(txn, tree, 0, UINT64_MAX, piece));
+    kiln_txn_abort(txn);
+}
+
+/* Between building and installing, the inputs lose keys, or a compaction moves their values. */
+static void
+a_piece_of_changed_inputs_is_refused(void)
+{
+    struct simdisk *disk = disk_new();
+    kiln_db *db = layered_open(disk, test_seed());
+    const kiln_slice low = {"", 0}, open = {NULL, 0};
+    struct layers_piece *piece;
+
+    REQUIRE_OK(FTK_NEW(&piece));
+    piece_prepare(db, piece);
+    for (int change = 2; change >= 0; change--) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        struct tree *tree, *part;
+        uint64_t deleted;
+
+        REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+        if (change == 2)
+            OK(tree_delete_range(txn, tree, low, open, &deleted));
+        if (change == 1)
+            OK(tree_part_own(txn, tree, LAYER_TREES + LAYER_PUTS, &part));
+        STATUS(layers_install(txn, tree, piece), change > 0 ? FTK_CONFLICT : FTK_OK);
+        if (change > 0)
+            kiln_txn_abort(txn);
+        else
+            OK(kiln_txn_commit(txn));
+    }
+    layers_piece_free(piece);
+    model_check(db);
+    engine_end(disk, db);
+}
+
 static void
 other_check(struct simdisk *disk, const char *path)
 {
@@ -458,17 +619,12 @@ a_copy_and_a_rescue_apply_the_layers(void)
     struct simdisk *disk = disk_new();
     struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
     kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
-    kiln_db *db = forced_open(disk, test_seed());
+    kiln_db *db = layered_open(disk, test_seed());
     kiln_rescue_result result;
     struct ftk_file *file;
     bool reported = false;
     uint64_t page;
 
-    model_begin(db, 600, true);
-    for (uint32_t round = 0; round < 60 || engine_stat(db).layers < 5; round++) {
-        REQUIRE(round < 10000);
-        transaction_run(db);
-    }
     OK(kiln_copy(db, "/copy", NULL));
     page = newest_root(db);
     OK(kiln_close(db));
@@ -489,4 +645,6 @@ a_copy_and_a_rescue_apply_the_layers(void)
 TEST_MAIN("engine_layers", TEST(forced_layers_match_the_model_across_crashes),
           TEST(a_load_beyond_the_cache_gets_layers_and_settles),
           TEST(the_thread_merges_and_settles_an_idle_collection), TEST(deletes_work_on_a_full_disk),
-          TEST(a_copy_and_a_rescue_apply_the_layers))
+          TEST(a_writer_continues_a_reader_across_merges),
+          TEST(an_abort_keeps_the_layers_until_its_window_is_shut),
+          TEST(a_piece_of_changed_inputs_is_refused), TEST(a_copy_and_a_rescue_apply_the_layers))
