@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
+#include "tests/support/layers.h"
 #include "tests/support/world.h"
 
 enum { GENERATIONS = 4, STATES_DEFAULT = 24000 };
@@ -246,10 +247,14 @@ crashes(const struct world_options *options, unsigned percent, uint64_t one_in, 
     struct crasher crasher = {.left = &left, .one_in = one_in, .random = test_random()};
     double seconds;
 
-    while (left > 0) {
-        struct world_options o = *options;
-        o.seed = ftk_random_next(&crasher.random);
-        life(&crasher, &o, steps);
+    /* The last quarter of the states have layers. */
+    for (uint64_t all = left, round = 0; round < 2; round++) {
+        for (left = round == 0 ? all - all / 4 : all / 4; left > 0;) {
+            struct world_options o = *options;
+            o.seed = ftk_random_next(&crasher.random);
+            (void)test_layers_choose(round, o.seed);
+            life(&crasher, &o, steps);
+        }
     }
     seconds = (double)(ftk_clock_ns() - begin) / 1e9;
     printf("    %llu crash states, %.0f/s; %llu in all\n",

@@ -14,6 +14,7 @@
 
 #include "tests/support/record_testing.h"
 
+#include "tests/support/layers.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum {
@@ -263,13 +264,16 @@ records_and_indexes_survive_as_one_commit_left_them(void)
 
     REQUIRE(world != NULL);
     world->random = test_random();
-    world->left = states / 10;
-    while (world->left > 0) {
-        world->one_in = 1 + ftk_random_below(&world->random, 6);
-        world_begin(world);
-        while (world->left > 0 && world->commit < COMMITS_MAX)
-            transaction(world);
-        world_end(world);
+    /* The last 40 % of the states have layers. */
+    for (uint64_t round = 0; round < 2; round++) {
+        for (world->left = states * (round == 0 ? 6 : 4) / 100; world->left > 0;) {
+            world->one_in = 1 + ftk_random_below(&world->random, 6);
+            (void)test_layers_choose(round, test_seed() + world->left);
+            world_begin(world);
+            while (world->left > 0 && world->commit < COMMITS_MAX)
+                transaction(world);
+            world_end(world);
+        }
     }
     printf("    %llu crash states\n", (unsigned long long)states_tried);
     free(world);

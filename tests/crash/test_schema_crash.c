@@ -11,6 +11,7 @@
 
 #include "engine/open/open.h"
 #include "ftk/clock.h"
+#include "tests/support/layers.h"
 #include "tests/support/schema_model.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"
@@ -52,8 +53,10 @@ steps_and_commits_in_any_order_give_the_model(void)
     for (uint64_t round = test_rounds(12); round > 0; round--) {
         struct simdisk *disk = simdisk_new(NULL);
         uint32_t ids = 20 + (uint32_t)ftk_random_below(&random, 700);
-        kiln_db *db = sim_open(disk);
+        kiln_db *db;
 
+        (void)test_layers_choose(round - 1, test_seed());
+        db = sim_open(disk);
         schema_model_init(&model, ftk_random_next(&random), ids, 60);
         while (model.commits < 2 * SCHEMA_ROUND) {
             round_play(db, &random, 2 * ids);
@@ -234,8 +237,10 @@ tasks_end_rightly_after_a_power_cut(void)
 
     for (uint64_t round = test_rounds(3); round > 0; round--) {
         struct simdisk *disk = simdisk_new(NULL);
-        kiln_db *db = sim_open(disk);
+        kiln_db *db;
 
+        (void)test_layers_choose(round - 1, test_seed());
+        db = sim_open(disk);
         schema_model_init(&model, ftk_random_next(&cuts.random), 400, 30);
         REQUIRE_OK(schema_model_write(&model, db, true));
         simdisk_hook(disk, cut_hook, &cuts);

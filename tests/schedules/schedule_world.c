@@ -14,6 +14,9 @@
 
 #include "ftk/clock.h"
 #include "ftk/invariant.h"
+#include "tests/support/layers.h"
+
+enum { LAYERED_STEPS_MAX = 4000000 };
 
 static struct {
     const struct schedule_world *world;
@@ -123,6 +126,8 @@ one_here(uint64_t seed, enum ftk_schedule_kind kind, uint64_t steps_expected)
     struct ftk_random random, system;
 
     now.seed = seed;
+    if (test_layers_choose(seed, 0)) /* a read visits every layer */
+        options.steps_max = LAYERED_STEPS_MAX;
     ftk_random_seed(&random, ~seed);
     ftk_random_seed(&system, seed + 1);
     ftk_random_system_use(random_fill, &system);

@@ -5,7 +5,8 @@
  * 1. The damage is found by the open, by a read or by the check, or it is harmless: no read gives
  *    what the last commit has not.  No acknowledged commit is lost without an error.
  * 2. What a rescue makes passes the check.
- * 3. It has nothing that the last commit it replays has not, outside of lost+found.
+ * 3. It has nothing that the last commit it replays has not, outside of lost+found.  The exception
+ *    is an older pair in the range of a damaged layer, which it reports.
  * 4. It has every pair whose leaf and value are whole, and every commit in front of the damage.
  * 5. It has told of each pair and each commit that it lacks.
  *
@@ -15,6 +16,7 @@
 #include <errno.h>
 
 #include "rfl/rfl_format.h"
+#include "tests/support/layers.h"
 #include "tests/unit/engine/rescue/rescue_testing.h"
 
 enum { DAMAGES = 600, DAMAGES_OF_A_SAMPLE = 150, SECTOR = SIMDISK_SECTOR, SPAN_MAX = 128 << 10 };
@@ -37,6 +39,7 @@ struct damage {
     uint64_t lsn_from, lsn_to; /* the same in the log */
 };
 
+static bool layered; /* the sample was written with forced layers */
 static struct damage damage;
 static struct rescued rescued;
 static uint64_t outcomes[PLACES][OUTCOMES], unplaced, whole;
@@ -284,6 +287,16 @@ is_told(const struct pair *pair)
     return false;
 }
 
+static bool
+may_be_older(const struct pair *pair)
+{
+    for (uint32_t i = 0; i < rescued.count; i++)
+        if (strstr(rescued.told[i].text, "come back") != NULL &&
+            loss_covers(&rescued.told[i].loss, pair))
+            return true;
+    return false;
+}
+
 /* Of a record, all of its pairs count. */
 static bool
 pair_is_whole(const struct sample *sample, const struct pair *pair)
@@ -347,8 +360,8 @@ rescued_judge(const struct sample *sample, bool tell)
     for (const struct pair *pair = got->pairs; pair < got->pairs + got->count; pair++) {
         const struct pair *wanted = listing_find(state, pair);
         if (pair->kind == 'L')
-            HOLDS(was_there(sample, pair));
-        else if (pair->kind != 'U' && !is_made_up(pair))
+            HOLDS(layered || was_there(sample, pair)); /* layers have replaced pairs and filters */
+        else if (pair->kind != 'U' && !is_made_up(pair) && !may_be_older(pair))
             HOLDS(wanted != NULL && wanted->value_hash == pair->value_hash &&
                   wanted->name_hash == pair->name_hash);
     }
@@ -430,6 +443,7 @@ every_damage_is_found_or_harmless_and_all_else_is_rescued(void)
                                 .closed = n % 3 == 1,
                                 .many = n % 4 == 2,
                                 .long_log = n % 24 == 5};
+        layered = test_layers_choose(n + n / 4, test_seed());
         sample_make(&sample, test_seed() + n);
         for (; number < end && number / DAMAGES_OF_A_SAMPLE == n; number++)
             damage_try(&sample, number, only != UINT64_MAX);

@@ -7,10 +7,11 @@
  */
 #include <stdio.h>
 
+#include "tests/support/layers.h"
 #include "tests/support/world.h"
 
 static void
-run(const struct world_options *options, unsigned steps)
+life(const struct world_options *options, unsigned steps)
 {
     struct ftk_random random = test_random();
     struct world world;
@@ -39,6 +40,18 @@ run(const struct world_options *options, unsigned steps)
            (unsigned long long)world.checkpoints, (unsigned long long)world.reopens);
     simdisk_free(world.disk);
     world_release(&world);
+}
+
+/* A third of the steps have layers. */
+static void
+run(const struct world_options *options, unsigned steps)
+{
+    const uint64_t seed = test_seed() + options->keys + options->value_max;
+
+    (void)test_layers_choose(0, seed);
+    life(options, steps - steps / 3);
+    (void)test_layers_choose(1, seed);
+    life(options, steps / 3);
 }
 
 static void

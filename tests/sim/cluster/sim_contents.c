@@ -371,9 +371,12 @@ collection_digest(void *context, kiln_coll coll, const struct tree *tree, const 
     struct digest *digest = context;
     kiln_cursor *cursor = NULL;
     kiln_slice key, value;
+    uint64_t keys;
     ftk_status rc;
 
-    digest->sum = ftk_checksum(name, name_size, digest->sum + coll + tree->keys);
+    (void)tree;
+    FTK_TRY(kiln_coll_count(digest->txn, coll, &keys));
+    digest->sum = ftk_checksum(name, name_size, digest->sum + coll + keys);
     FTK_TRY(kiln_cursor_open(digest->txn, coll, 0, &cursor));
     while ((rc = kiln_cursor_next(cursor)) == FTK_OK) {
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "tests/sim/cluster/simulator.h"
+#include "tests/support/layers.h"
 
 /* Once all is healed, each thing that is waited for comes within this. */
 #define PATIENCE (60 * SIM_SECOND)
@@ -407,9 +408,11 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
     struct sim_plan drawn = sim_plan_draw(plan->seed);
     uint64_t bytes = ftk_mem_bytes();
     double began = thread_seconds();
-    struct sim *sim = sim_open(plan);
     bool passed = false;
+    struct sim *sim;
 
+    (void)test_layers_choose(plan->seed + 2, 0);
+    sim = sim_open(plan);
     if (drawn.duration == plan->duration || plan->database.programs > 0)
         snprintf(replay, sizeof(replay),
                  "replay: KILN_SIM_SEEDS=%" PRIu64 " KILN_SIM_TRACE=1 %s seeds_\n", plan->seed,
@@ -428,6 +431,7 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
     for (int i = 0; i < SIM_COUNTERS; i++)
         totals->counters[i] += sim->counters[i];
     sim_close(sim);
+    test_layers_reset();
     signal(SIGABRT, SIG_DFL);
     if (passed && ftk_mem_bytes() > bytes) {
         printf("\nseed %" PRIu64 " leaks %" PRIu64 " bytes\n", plan->seed, ftk_mem_bytes() - bytes);

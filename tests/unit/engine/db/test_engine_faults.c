@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/support/layers.h"
 #include "tests/support/world.h"
 
 static struct world_options
@@ -93,6 +94,8 @@ each_fault(enum ftk_fault kind, unsigned lives, unsigned steps)
 
     for (unsigned i = 0; i < test_rounds(lives); i++) {
         struct faulty faulty = {ftk_random_next(&random), (enum world_keys)(i % 4), steps};
+        /* Half of the lives have layers, with each shape of keys in turn. */
+        (void)test_layers_choose((i + i / 4 + kind) % 2, faulty.seed);
         faults += test_each_fault(kind, faulty_life, &faulty);
     }
     printf("    %llu faults\n", (unsigned long long)faults);

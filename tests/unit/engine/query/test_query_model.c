@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include "tests/support/layers.h"
 #include "tests/support/test.h"
 #include "tests/unit/engine/query/query_oracle.h"
 
@@ -726,6 +727,7 @@ queries_agree_with_brute_force(void)
     for (uint64_t world = 0; world < worlds; world++) {
         bool large = world % 20 == 3;
 
+        (void)test_layers_choose(world + world / 20, test_seed());
         world_open(large);
         for (uint32_t i = 0; i < (large ? 40 : 80); i++) {
             if (chance(10))

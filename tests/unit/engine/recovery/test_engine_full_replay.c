@@ -103,6 +103,40 @@ one_that_filled_the_disk_is_replayed(void)
     killed_and_opened(keys, "one transaction");
 }
 
+/* The merges pause, and a third of the keys are deleted on the full disk. */
+static void
+layers_on_a_full_disk_lose_nothing(void)
+{
+    const uint64_t limit = cache_limit();
+    uint64_t keys = 0, more = PER_TXN, deleted = 0;
+    uint8_t key[8];
+
+    OK(kiln_cache_limit(4 << 20));
+    begin();
+    simdisk_capacity(disk, simdisk_used(disk) + (24 << 20));
+    while (more == PER_TXN) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        kiln_status rc;
+
+        more = put_until_full(txn, engine_coll(txn, "c"), keys, PER_TXN);
+        rc = kiln_txn_commit(txn);
+        CHECK(rc == KILN_OK || rc == KILN_NOSPACE);
+        more = rc == KILN_OK ? more : 0;
+        keys += more;
+    }
+    CHECK(keys > 5000 && engine_stat(db).layers > 2);
+    while (deleted < keys / 3) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        for (int i = 0; i < PER_TXN; i++) {
+            scattered_key(deleted++, key);
+            OK(kiln_delete(txn, engine_coll(txn, "c"), key, sizeof key));
+        }
+        OK(kiln_txn_commit(txn));
+    }
+    killed_and_opened(keys - deleted, "layers");
+    OK(kiln_cache_limit(limit));
+}
+
 /* Batches leave fuller pages than single puts; the large values, each of which replaces the last,
  * leave the fast replay no room. */
 static void
@@ -179,5 +213,6 @@ what_was_rolled_back_is_not_tried_again(void)
 
 TEST_MAIN("engine_full_replay", TEST(many_transactions_are_replayed),
           TEST(batches_are_replayed_as_batches), TEST(one_that_filled_the_disk_is_replayed),
+          TEST(layers_on_a_full_disk_lose_nothing),
           TEST(a_large_value_that_did_not_fit_is_not_tried_again),
           TEST(what_was_rolled_back_is_not_tried_again))

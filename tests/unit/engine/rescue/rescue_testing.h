@@ -12,6 +12,7 @@
 
 #include "engine/rescue/rescue.h"
 #include "engine/tree/cursor.h"
+#include "engine/tree/layers.h"
 #include "ftk/checksum.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -39,6 +40,7 @@ struct listing {
 static inline ftk_status
 listing_add_pair(struct listing *listing, struct pair pair, kiln_cursor *cursor)
 {
+    const kiln_cursor *source;
     struct node_entry entry;
     kiln_slice key, value;
     ftk_status rc = cursor_item(cursor, &key, &value);
@@ -49,8 +51,9 @@ listing_add_pair(struct listing *listing, struct pair pair, kiln_cursor *cursor)
     pair.value_hash = ftk_checksum(value.data, value.size, 0);
     pair.key = memcpy(malloc(key.size), key.data, pair.key_size = key.size);
     pair.value_size = value.size;
-    pair.leaf = cursor->pinned;
-    node_entry(cursor->leaf, cursor->path.pos[cursor->path.depth - 1], &entry);
+    source = cursor_source(cursor);
+    pair.leaf = source->pinned;
+    node_entry(source->leaf, source->path.pos[source->path.depth - 1], &entry);
     if (entry.large) {
         pair.run = page_get_le48(entry.value + LARGE_REF_PAGE);
         pair.run_pages = value_run_make(listing->txn->db, 0, value.size, 0).pages;
@@ -74,8 +77,10 @@ listing_add(void *context, kiln_coll coll, const struct tree *listed, const uint
     ftk_status rc;
 
     if (tree.flags & CATALOG_KEYS_ONLY) {
-        listing->index_entries += tree.keys;
-        return FTK_OK;
+        uint64_t entries;
+        rc = tree_keys(listing->txn, &tree, &entries);
+        listing->index_entries += entries;
+        return rc;
     }
     if (tree.reserved) {
         pair.kind = (char)name[1];

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/support/layers.h -- gives a share of a random test's rounds forced layers. */
+#ifndef TESTS_SUPPORT_LAYERS_H
+#define TESTS_SUPPORT_LAYERS_H
+
+#include <stdbool.h>
+#include <stdlib.h>
+
+#include "engine/tree/layers_testing.h"
+#include "ftk/random.h"
+
+/*
+ * Call before a round opens its databases.  The second of every four rounds gets tiny fronts and a
+ * merge policy drawn from `seed`.  KILN_TEST_LAYERS=N gives them to every round, or to none if N is
+ * 0.  Returns whether this round has them.
+ */
+static inline bool
+test_layers_choose(uint64_t round, uint64_t seed)
+{
+    const char *text = getenv("KILN_TEST_LAYERS");
+    const uint64_t forced = text != NULL ? strtoull(text, NULL, 10) : round % 4 == 1;
+
+    layers_test_seed = forced == 0 ? 0 : 1 + ftk_random_at(seed + forced, round) / 2;
+    return forced != 0;
+}
+
+/* Call after the last round, so that later cases do not depend on it. */
+static inline void
+test_layers_reset(void)
+{
+    const char *text = getenv("KILN_TEST_LAYERS");
+
+    layers_test_seed = text != NULL ? strtoull(text, NULL, 10) : 0;
+}
+
+#endif
