@@ -14,6 +14,7 @@ enum side {
     SAME,    /* the operand is comparable with the column's values */
     BELOW,   /* it is less than all of them */
     ABOVE,   /* it is greater */
+    BETWEEN, /* it lies just below the converted operand, and equals no value */
     UNKNOWN, /* only SQLite can compare */
     IS_NULL,
     NO_MEMORY
@@ -38,16 +39,19 @@ operand_convert(kiln_type type, sqlite3_value *value, kiln_datum *datum)
         return ABOVE;
     if (type == KILN_TEXT)
         return number ? UNKNOWN : SAME;
-    if (datum->type == KILN_DOUBLE)
-        return ABOVE;
-    if (number) { /* a year */
-        sqlite3_snprintf(sizeof(text), text, "%lld", datum->integer);
+    if (number) { /* such as a year */
+        if (datum->type == KILN_INT)
+            sqlite3_snprintf(sizeof(text), text, "%lld", datum->integer);
+        else
+            sqlite3_snprintf(sizeof(text), text, "%!.15g", datum->real);
         *datum = (kiln_datum){.size = (uint32_t)strlen(text), .data = text};
     }
     int64_t time = 0;
     bool valid = sql_time_parse(datum->data, datum->size, &time);
+    if (!valid)
+        time = sql_time_after(datum->data, datum->size);
     *datum = (kiln_datum){.type = KILN_DATETIME, .integer = time};
-    return valid ? SAME : ABOVE;
+    return valid ? SAME : BETWEEN;
 }
 
 static bool
@@ -112,6 +116,12 @@ comparison_bind(kiln_sql *sql, kiln_type type, int relation, sqlite3_value *valu
 
     switch (side) {
     case SAME: *op_out = type == KILN_BOOL ? bool_convert(op, datum_out) : op; break;
+    case BETWEEN:
+        if (op == KILN_OP_EQ || op == KILN_OP_NE)
+            *op_out = op == KILN_OP_NE ? KILN_OP_EXISTS : SQL_NEVER;
+        else
+            *op_out = order_satisfies(op, -1) ? KILN_OP_LT : KILN_OP_GE;
+        break;
     case UNKNOWN: *op_out = SQL_ALWAYS; break;
     case IS_NULL: *op_out = relation == SQLITE_INDEX_CONSTRAINT_IS ? SQL_MISSING : SQL_NEVER; break;
     case NO_MEMORY: return sql_no_memory(sql);

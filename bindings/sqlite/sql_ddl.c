@@ -128,6 +128,10 @@ part_read(const struct sql_table *table, sqlite3_stmt *row, kiln_index_part *par
     if (number < 0 || table->columns[number].path_count == 0)
         return sql_fail(table->sql, KILN_INVALID, "an index can have columns, but no expressions");
     const struct sql_column *column = &table->columns[number];
+    if (column->type == KILN_GROUP)
+        return sql_fail(table->sql, KILN_INVALID,
+                        "JSON column %s.%s cannot be indexed; index a field in it, as \"%s.name\"",
+                        table->name, column->name, column->name);
     uint32_t transform;
     kiln_status rc = sql_transform_find(table->sql, collation, &transform);
     if (rc != KILN_OK)

@@ -8,13 +8,14 @@
 #include "bindings/sqlite/sql_read_internal.h"
 
 enum { RECORD, POSITION, VALUE, TABLE, PATH };
-enum { CONDITIONS_MAX = 4 };
+enum { CONDITIONS_MAX = 4, TYPICAL_ROWS = 1000000, READ_COST = 10 };
 
 struct cursor {
     sqlite3_vtab_cursor base;
     kiln_sql *sql;
     char *table_name, *path_name;
     kiln_container container;
+    uint64_t id_last; /* later records are skipped, or an INSERT would read its own rows forever */
     kiln_field fields[SQL_PATH_MAX];
     kiln_path path;
     kiln_type type;
@@ -60,6 +61,34 @@ constraint_fits(sqlite3_index_info *info, int number)
            sqlite3_stricmp(sqlite3_vtab_collation(info, number), "BINARY") == 0;
 }
 
+static kiln_status arguments_resolve(struct cursor *cursor, sqlite3_value **argv);
+
+/* Would a search for one value read only the matching records?  An argument that is not known yet
+ * is NULL.  An error is left for xFilter to report. */
+static bool
+value_is_indexed(kiln_sql *sql, sqlite3_value **arguments)
+{
+    struct cursor cursor = {.sql = sql};
+    kiln_plan plan = {.size = sizeof(plan), .flags = KILN_PLAN_FULL_SCAN};
+    kiln_query *query = NULL;
+
+    if (arguments[0] != NULL && arguments[1] != NULL && sql_read(sql) == KILN_OK &&
+        arguments_resolve(&cursor, arguments) == KILN_OK) {
+        kiln_query_options options = sql_query_options(sql, cursor.container);
+        kiln_term term = {.op = KILN_OP_EQ, .path = cursor.path};
+        options.where = &term;
+        options.where_count = 1;
+        if (kiln_query_new(sql->txn, &options, &query) == KILN_OK)
+            (void)kiln_query_plan(query, sql->txn, NULL, &plan);
+    }
+    kiln_query_free(query);
+    sqlite3_free(cursor.table_name);
+    sqlite3_free(cursor.path_name);
+    sql->status = KILN_OK;
+    sql_idle(sql);
+    return (plan.flags & KILN_PLAN_FULL_SCAN) == 0;
+}
+
 /* The code has two characters for each condition: the column, and the relation. */
 static int
 each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
@@ -67,7 +96,8 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     char code[2 * CONDITIONS_MAX + 1] = "";
     unsigned given = 0, mentioned = 0;
     size_t count = 0;
-    double rows = 1e6;
+    sqlite3_value *arguments[2] = {NULL, NULL};
+    double shares[VALUE + 1] = {1, 1, 1}; /* of the rows, by the conditions on each column */
 
     for (int i = 0; i < info->nConstraint; i++) {
         const struct sqlite3_index_constraint *constraint = &info->aConstraint[i];
@@ -78,6 +108,7 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             if (!constraint->usable || (given & bit) != 0)
                 continue;
             given |= bit;
+            (void)sqlite3_vtab_rhs_value(info, i, &arguments[constraint->iColumn - TABLE]);
             info->aConstraintUsage[i].argvIndex = constraint->iColumn - TABLE + 1;
             info->aConstraintUsage[i].omit = 1;
         } else if (count < CONDITIONS_MAX && constraint_fits(info, i)) {
@@ -85,7 +116,7 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             code[2 * count] = constraint->iColumn == RECORD ? 'r' : 'v';
             code[2 * count + 1] = (char)('0' + (list ? SQL_IN : constraint->op));
             info->aConstraintUsage[i].argvIndex = (int)++count + 2;
-            rows /= !equal ? 3 : constraint->iColumn == RECORD ? 1e5 : 1e4;
+            shares[constraint->iColumn] /= !equal ? 3 : constraint->iColumn == RECORD ? 1e5 : 1e4;
         }
     }
     /* SQLite also asks about the branches of an OR, without the arguments. */
@@ -95,8 +126,12 @@ each_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
         return sql_report(vtab, sql_fail(((struct sql_vtab *)vtab)->sql, KILN_INVALID,
                                          "kiln_each needs a table and a path, as in "
                                          "kiln_each('films', 'cast.name')"));
-    info->estimatedRows = (int64_t)rows + 1;
-    info->estimatedCost = rows + 1;
+    double reads = TYPICAL_ROWS * shares[RECORD];
+    info->estimatedRows = (int64_t)(reads * shares[VALUE]) + 1;
+    /* Without an index, an inner loop on `value` would read the whole table each time. */
+    if (shares[VALUE] < 1 && value_is_indexed(((struct sql_vtab *)vtab)->sql, arguments))
+        reads *= shares[VALUE];
+    info->estimatedCost = READ_COST * reads + 1;
     info->idxStr = sqlite3_mprintf("%s", code);
     info->needToFreeIdxStr = 1;
     return info->idxStr != NULL ? SQLITE_OK : SQLITE_NOMEM;
@@ -189,6 +224,7 @@ arguments_resolve(struct cursor *cursor, sqlite3_value **argv)
     cursor->table_name = cursor->path_name = NULL;
     cursor->code = NULL;
     cursor->container = table->container;
+    SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &cursor->id_last));
     SQL_TRY(path_resolve(cursor, name, path));
     SQL_TRY(sql_copy(sql, name, &cursor->table_name));
     rc = sql_copy(sql, path, &cursor->path_name);
@@ -242,6 +278,8 @@ record_next(struct cursor *cursor)
             return rc == KILN_NOTFOUND ? KILN_OK : sql_query_status(sql, rc);
     }
     cursor->id = cursor->rows.ids[cursor->row++];
+    if (cursor->id > cursor->id_last)
+        return KILN_OK;
     rc = kiln_record_get(sql->txn, cursor->container, cursor->id, cursor->record);
     if (rc == KILN_NOTFOUND)
         return KILN_OK;

@@ -149,6 +149,85 @@ out:
     return rc != KILN_OK;
 }
 
+/* ---- kept columns (docs/format.md, 2.8) ------------------------------------------------------ */
+
+/* The key is the name with its terminating zero. */
+static kiln_status
+kept_get(kiln_sql *sql, const char *name, kiln_slice *value_out)
+{
+    kiln_coll coll;
+    kiln_status rc = kiln_coll_open(sql->txn, SQL_DECLARATIONS, 0, &coll);
+
+    if (rc == KILN_OK)
+        rc = kiln_get(sql->txn, coll, name, strlen(name) + 1, value_out);
+    if (rc != KILN_OK)
+        *value_out = (kiln_slice){"", 0};
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+}
+
+kiln_status
+sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    kiln_slice old;
+    kiln_coll coll;
+    kiln_status rc;
+
+    for (uint32_t i = 0; table != NULL && i < table->column_count; i++) {
+        const struct sql_column *column = &table->columns[i];
+        if (column->hidden)
+            break;
+        sqlite3_str_appendf(text, "%c%s", column->repeated ? '*' : '1', column->name);
+        sqlite3_str_appendchar(text, 1, '\0');
+    }
+    size_t size = (size_t)sqlite3_str_length(text);
+    const char *value = size > 0 ? sqlite3_str_value(text) : "";
+    SQL_TRY(sqlite3_str_errcode(text) == SQLITE_OK ? kept_get(sql, name, &old)
+                                                   : sql_no_memory(sql));
+    if (old.size == size && memcmp(old.data, value, size) == 0)
+        goto out;
+    SQL_KILN(sql, kiln_coll_open(sql->txn, SQL_DECLARATIONS, KILN_COLL_CREATE, &coll));
+    if (size == 0)
+        SQL_KILN(sql, kiln_delete(sql->txn, coll, name, strlen(name) + 1));
+    else
+        SQL_KILN(sql,
+                 kiln_put(sql->txn, coll, name, strlen(name) + 1, value, size, KILN_PUT_REPLACE));
+out:
+    sqlite3_free(sqlite3_str_finish(text));
+    return rc;
+}
+
+/* A name that is no longer a field is skipped. */
+static kiln_status
+kept_learn(struct tree *tree)
+{
+    const struct sql_table *table = tree->table;
+    kiln_sql *sql = table->sql;
+    uint32_t node = 0;
+    char *copy = NULL;
+    kiln_slice kept;
+    kiln_status rc;
+
+    SQL_TRY(kept_get(sql, table->name, &kept));
+    copy = sql_alloc(kept.size + 1);
+    if (copy == NULL)
+        return sql_no_memory(sql);
+    memcpy(copy, kept.data, kept.size);
+    for (const char *at = copy; at < copy + kept.size && *at != '\0'; at += strlen(at) + 1) {
+        kiln_item item = {0};
+        rc = kiln_container_field_find(sql->txn, table->container, at + 1, &item.field, &item.type);
+        if (rc == KILN_NOTFOUND || rc == KILN_INVALID)
+            continue;
+        SQL_KILN(sql, rc);
+        SQL_TRY(node_find(tree, 0, node, &item, &node));
+        tree->nodes[node].repeated |= node != 0 && *at == '*';
+    }
+    rc = KILN_OK;
+out:
+    sqlite3_free(copy);
+    return rc;
+}
+
 /* ---- from nodes to columns ------------------------------------------------------------------- */
 
 static kiln_status
@@ -209,6 +288,8 @@ sql_infer(struct sql_table *table)
 
     SQL_TRY(sql_grow(sql, (void *)&tree.nodes, sizeof(*tree.nodes), 0, &tree.capacity));
     tree.nodes[tree.count++] = (struct node){0};
+    if (table->declaration == NULL)
+        SQL_TRY(kept_learn(&tree));
     SQL_TRY(records_learn(&tree));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, table->container, sql->record));
     SQL_TRY(record_learn(&tree, sql->record));

@@ -76,8 +76,9 @@ struct sql_table {
     int key_column;  /* the INTEGER PRIMARY KEY; -1: none */
     int64_t key_max; /* its highest value, while key_epoch is the session's epoch */
     uint64_t key_epoch;
-    uint64_t changes; /* grows with each row that SQL writes */
-    sqlite3 *shadow;  /* evaluates DEFAULT and CHECK; opened on demand */
+    uint64_t kept_epoch; /* the session's epoch when sql_columns_keep last ran */
+    uint64_t changes;    /* grows with each row that SQL writes */
+    sqlite3 *shadow;     /* evaluates DEFAULT and CHECK; opened on demand */
     sqlite3_stmt *check_insert;
     struct sql_plan *plans; /* the idle ones, most recently used first */
 };
@@ -278,6 +279,9 @@ char *sql_table_text(const struct sql_table *table, enum sql_form form);
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
 kiln_status sql_infer(struct sql_table *table);
+/* Stores the columns of a table without a declaration, so that they outlast their last values.
+ * `table` NULL deletes them. */
+kiln_status sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table);
 
 /* ---- sql_shadow.c ---------------------------------------------------------------------------- */
 
@@ -302,6 +306,8 @@ const char *sql_type_name(kiln_type type);
 bool sql_type_parse(const char *declared, kiln_type *type_out, bool *repeated_out);
 bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
 size_t sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES]);
+/* The first instant that sorts after a text that is no date-time. */
+int64_t sql_time_after(const char *text, size_t size);
 int sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b);
 /* The value as it is; texts are borrowed.  False if memory is short. */
 bool sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out);

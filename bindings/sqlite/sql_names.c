@@ -100,6 +100,17 @@ columns_consider(kiln_sql *sql, const char *text, const char *unknown, struct ne
     }
 }
 
+static bool
+is_double_quoted(const char *text, const char *name)
+{
+    char unquoted[SQL_NAME_BYTES];
+
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (at.text[0] == '"' && sql_token_name(at, unquoted) && strcmp(unquoted, name) == 0)
+            return true;
+    return false;
+}
+
 void
 sql_suggest(kiln_sql *sql, const char *text)
 {
@@ -116,6 +127,10 @@ sql_suggest(kiln_sql *sql, const char *text)
             consider(&nearest, "kiln_schema");
     } else if (column != NULL) {
         columns_consider(sql, text, column, &nearest);
+        if (nearest.distance > strlen(column) / 2 && is_double_quoted(text, column)) {
+            sql_message(sql, "%s; if it is a text, write it in single quotes", sql->message);
+            return;
+        }
     } else if (index != NULL && sql->txn != NULL) {
         nearest.unknown = index;
         (void)kiln_index_each(sql->txn, index_consider, &nearest);

@@ -93,6 +93,26 @@ kind_of(const char *text)
     return PLAIN;
 }
 
+/* SQLite would answer these about its own empty database, which would pass for kiln's answer. */
+static kiln_status
+pragma_check(kiln_sql *sql, const char *text)
+{
+    struct sql_token first = sql_token_at(text);
+
+    if (!sql_token_is(first, "PRAGMA"))
+        return KILN_OK;
+    struct sql_token name = sql_token_after(first);
+    if (sql_token_is(name, "main") && sql_token_is(sql_token_after(name), "."))
+        name = sql_token_after(sql_token_after(name));
+    if (sql_token_is(name, "integrity_check") || sql_token_is(name, "quick_check"))
+        return sql_fail(sql, KILN_INVALID,
+                        "this PRAGMA does not see kiln's tables; use kiln check or kiln_check()");
+    if (sql_token_is(name, "index_list") || sql_token_is(name, "table_list"))
+        return sql_fail(sql, KILN_INVALID,
+                        "this PRAGMA does not see kiln's tables; query the table kiln_schema");
+    return KILN_OK;
+}
+
 /* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
 static kiln_status
 statement_compile(kiln_sql_statement *statement)
@@ -157,6 +177,7 @@ kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used
         SQL_TRY(only_statement_check(sql, text + used, text_size - used));
     if (sql_token_at(statement->text).kind == SQL_END)
         goto out;
+    SQL_TRY(pragma_check(sql, statement->text));
     statement->kind = kind_of(statement->text);
     if (statement->kind != DDL)
         SQL_TRY(statement_compile(statement));

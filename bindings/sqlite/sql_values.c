@@ -91,7 +91,37 @@ bytes_compare(const void *a, size_t a_size, const void *b, size_t b_size)
     return order != 0 ? order : (a_size > b_size) - (a_size < b_size);
 }
 
-/* Date-times compare by their instants, and come before all other texts. */
+/* The instants with a year of four digits.  Their texts are in the same order as they are. */
+#define TIME_FIRST INT64_C(-62167219200000000)
+#define TIME_END INT64_C(253402300800000000)
+
+/* For a text that is no date-time, such as '2024-02-31'. */
+static bool
+time_is_before(int64_t time, const void *text, size_t size)
+{
+    char own[SQL_TIME_BYTES];
+
+    if (time < TIME_FIRST || time >= TIME_END)
+        return time < TIME_FIRST;
+    return bytes_compare(own, sql_time_format(time, own), text, size) < 0;
+}
+
+int64_t
+sql_time_after(const char *text, size_t size)
+{
+    int64_t low = TIME_FIRST, high = TIME_END;
+
+    while (low < high) {
+        int64_t middle = low + (high - low) / 2;
+        if (time_is_before(middle, text, size))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Date-times compare by their instants.  Any other text compares with their SQL form. */
 int
 sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b)
 {
@@ -102,8 +132,10 @@ sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void
     (void)unused;
     if (a_valid && b_valid)
         return (a_time > b_time) - (a_time < b_time);
-    if (a_valid || b_valid)
-        return a_valid ? -1 : 1;
+    if (a_valid)
+        return time_is_before(a_time, b, (size_t)b_size) ? -1 : 1;
+    if (b_valid)
+        return time_is_before(b_time, a, (size_t)a_size) ? 1 : -1;
     return bytes_compare(a, (size_t)a_size, b, (size_t)b_size);
 }
 

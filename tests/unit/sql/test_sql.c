@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/unit/sql/test_sql.c -- the scripts of scripts.txt, and the calls of kiln_sql.h. */
+/* tests/unit/sql/test_sql.c -- the scripts of *.txt, and the calls of kiln_sql.h. */
 #include <stdlib.h>
 
 #include "tests/unit/sql/sql_testing.h"
@@ -73,7 +73,7 @@ line_run(char *line, const char *next, kiln_sql *second, kiln_sql *untrusted)
 }
 
 static void
-scripts_give_their_results(void)
+scripts_run(const char *name, int count_min)
 {
     static char text[1 << 16];
     const char *top = getenv("KILN_SRC");
@@ -81,7 +81,7 @@ scripts_give_their_results(void)
     char *rest = NULL;
     int count = 0;
 
-    (void)snprintf(text, sizeof(text), "%s/tests/unit/sql/scripts.txt", top != NULL ? top : ".");
+    (void)snprintf(text, sizeof(text), "%s/tests/unit/sql/%s", top != NULL ? top : ".", name);
     FILE *file = fopen(text, "r");
     REQUIRE(file != NULL);
     text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
@@ -104,7 +104,14 @@ scripts_give_their_results(void)
             finish();
         }
     }
-    CHECK(count > 100);
+    CHECK(count > count_min);
+}
+
+static void
+scripts_give_their_results(void)
+{
+    scripts_run("scripts.txt", 100);
+    scripts_run("edges.txt", 15);
 }
 
 static kiln_sql_statement *
