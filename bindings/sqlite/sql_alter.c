@@ -255,8 +255,11 @@ difference_apply(struct sql_table *table, const struct sql_table *after)
     else if (same < count)
         SQL_TRY(column_change(table, &table->columns[same],
                               after->column_count == count ? &after->columns[same] : NULL));
+    SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     if (table->declaration != NULL || adds)
         SQL_TRY(sql_declaration_put(sql, after->name, after->declaration));
+    else
+        SQL_TRY(sql_columns_keep(sql, after->name, after));
     if (adds)
         rc = column_fill(sql, after, &after->columns[count]);
 out:

@@ -273,9 +273,8 @@ conditions_bind(struct sql_plan *plan, sqlite3_value **argv, bool *never_out)
     for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
         const struct sql_condition *condition = &plan->choice.conditions[i];
         kiln_datum *value = &plan->values[i];
-        binding.list_max = UINT32_MAX;
-        if (!condition->exact)
-            binding.list_max = plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / 4;
+        binding.list_max =
+            plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / plan->choice.condition_count;
         SQL_TRY(sql_condition_bind(&binding, sql_type_of(plan->table, condition->column),
                                    condition->relation, argv[i], &plan->ops[i], value));
         if (!sql_arena_keep(&plan->lists, value))

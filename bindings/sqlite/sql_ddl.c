@@ -412,6 +412,7 @@ dictionary_change(const struct ddl *ddl)
     if (ddl->action == ALTER_TABLE)
         return sql_alter(table, ddl->text, ddl->rest);
     SQL_TRY(sql_declaration_put(sql, table->name, NULL));
+    SQL_TRY(sql_columns_keep(sql, table->name, NULL));
     rc = sql_kiln(sql, kiln_container_drop(sql->txn, table->container));
 out:
     return rc;

@@ -378,10 +378,10 @@ conditions_choose(struct offer *offer)
     }
     for (uint32_t i = 0; i < choice->condition_count; i++) {
         struct sql_condition *condition = &choice->conditions[i];
-        /* An inner loop must be free to ignore a long list, instead of reading it each time.
+        /* SQLite checks IN again, so that a run is free to ignore a list that is too long.
          * A hash join leaves text searches to SQLite. */
-        condition->exact &= (condition->relation != SQL_IN && condition->collation == 0) ||
-                            (choice->flags & SQL_PLAN_JOINS) == 0;
+        condition->exact &= condition->relation != SQL_IN &&
+                            (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
         info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
         info->aConstraintUsage[offer->constraints[i]].omit = condition->exact;
         if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&

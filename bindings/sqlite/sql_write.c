@@ -426,6 +426,10 @@ sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int6
     kiln_status rc = sql_before_write(sql);
 
     table->changes++;
+    if (rc == KILN_OK && table->declaration == NULL && table->kept_epoch != sql->epoch) {
+        rc = sql_columns_keep(sql, table->name, table);
+        table->kept_epoch = rc == KILN_OK ? sql->epoch : 0;
+    }
     if (rc == KILN_OK && argc == 1) {
         table->key_epoch = 0;
         rc = sql_kiln(sql, kiln_record_delete(sql->txn, table->container,
