@@ -25,7 +25,7 @@ struct net_client_options {
     const char *user, *password_file;
 };
 
-/* What a client presents to every node.  All zero: no TLS and no password.  Threads may share it. */
+/* What a client presents to every node.  All zero: no TLS or password.  Threads may share it. */
 struct net_credentials {
     SSL_CTX *tls;
     const char *user; /* borrowed from the options or the environment; NULL: the default user */
