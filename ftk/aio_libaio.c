@@ -12,6 +12,8 @@
  * 5. A system call filter can allow io_setup and refuse the other calls.  The open tries them and
  *    fails, so that its caller can use threads.  If a filter is installed after the open, each
  *    refused I/O is done by plain system calls on the submitting thread.
+ * 6. Without direct I/O, io_submit does the transfer before it returns.  A small read of such a
+ *    file is therefore completed on the submitting thread, which saves two thread switches.
  */
 #include <errno.h>
 #include <libaio.h>
@@ -25,6 +27,7 @@
 
 #define EVENTS_MAX 64
 #define SUBMIT_MAX 64
+#define INLINE_READ_BYTES_MAX 16384u /* rule 6; larger reads are verified on another core */
 /* A quarter of the default fs.aio-max-nr, which all processes of the system share. */
 #define PROCESS_DEPTH_MAX 16384u
 #define AGAIN_SLEEP_NS 100000u
@@ -159,6 +162,10 @@ libaio_submit(struct ftk_aio *base, struct ftk_io **ios, size_t count)
             ftk_status rc = ftk__io_check(io);
             if (rc != FTK_OK) {
                 ftk__io_complete(io, rc);
+                continue;
+            }
+            if (!io->file->direct && io->op == FTK_IO_READ && io->size <= INLINE_READ_BYTES_MAX) {
+                ftk__io_complete(io, ftk__io_finish(io, 0));
                 continue;
             }
             int fd = ftk__native_file(io->file)->fd;
