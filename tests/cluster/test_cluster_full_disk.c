@@ -179,7 +179,8 @@ who_has_filled_the_disk_can_delete_and_go_on(void)
     while (value_set(SMALL, count, 100000))
         count++;
     CHECK(count > 100);
-    CHECK(!value_set(SMALL, count, 1 << 20));
+    while (value_set(SMALL, count, 1 << 20)) /* a checkpoint may have freed some log meanwhile */
+        count++;
     rig_write("GET first");
     for (unsigned key = 0; key < count; key++)
         rig_write("DEL key%u", key);
