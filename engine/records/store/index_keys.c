@@ -391,6 +391,15 @@ double_is_altered(const struct kiln_record *record, const struct record_item *it
     return (ftk_get_be16(bytes) & 0x7ff0) == 0x7ff0 && (item->bytes > 2 || (bytes[1] & 15) != 0);
 }
 
+static inline bool
+has_double(const struct dict_index *index)
+{
+    for (uint32_t p = 0; p < index->part_count; p++)
+        if (index->parts[p].type == KILN_DOUBLE)
+            return true;
+    return false;
+}
+
 /* Add what one combination shows to the traits. */
 static inline void
 traits_see(struct index_traits *traits, const struct index_scan *scan,
@@ -445,7 +454,7 @@ index_keys_push(struct index_batch *batch, const struct index_scan *scan,
         values_end = index_values_put(first, scan->record, index, &combination, &key_flags);
         batch_add(batch, values_end, index_suffix_put(values_end, index, container, id), key_flags);
         FTK_ASSERT(batch->changes[batch->count - 1].key_bytes <= KILN_KEY_MAX); /* text_limit */
-        if (flags == 0)
+        if (flags == 0 && (scan->repeats || key_flags != 0 || has_double(index)))
             traits_see(&batch->traits, scan, use, &combination, key_flags);
     } while (index_combination_next(scan, use, &combination));
     return FTK_OK;

@@ -11,7 +11,7 @@
 
 #include "engine/records/codec/record_edit.h"
 #include "engine/records/store/records_state.h"
-#include "ftk/bytes.h"
+#include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
 /* ---- the highest id -------------------------------------------------------------------------- */
@@ -148,8 +148,7 @@ gather_add(struct records_txn *state, struct record_gather *gather, uint64_t id,
     if (FTK_UNLIKELY(version != 0))
         gather->bodies_bytes =
             (uint32_t)(record_marks_put(gather->bodies + start, version, false) - gather->bodies);
-    if (record->body_bytes > 0)
-        memcpy(gather->bodies + gather->bodies_bytes, record->body, record->body_bytes);
+    ftk_short_copy(gather->bodies + gather->bodies_bytes, record->body, record->body_bytes);
     gather->bodies_bytes += (uint32_t)record->body_bytes;
     ftk_put_be64(&gather->keys[gather->count], id);
     gather->ends[gather->count++] = gather->bodies_bytes;
