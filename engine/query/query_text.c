@@ -22,6 +22,7 @@ struct search {
     uint32_t part;            /* that has the words or trigrams */
     struct query_atoms atoms; /* of the conjunction; the last one is the probe */
     struct query_cond probe;
+    struct ftk_span key;          /* of the probe */
     struct query_stream *streams; /* of the current intersection, ascending by rows */
     bool fails;                   /* the index cannot serve the probes */
 };
@@ -36,7 +37,9 @@ probe_add(struct search *search, const struct ftk_span *key, bool prefix)
 
     search->probe.op = prefix ? KILN_OP_PREFIX : KILN_OP_EQ;
     search->probe.test = key != NULL ? TEST_TEXT : TEST_TYPICAL;
-    search->probe.texts = key;
+    if (key != NULL)
+        search->key = *key;
+    search->probe.texts = &search->key;
     FTK_TRY(query_range_build(search->query, search->index, &search->atoms, NULL, &range));
     search->fails |= range->fixed + (range->bounds > 0) <= search->part;
     if (search->fails)
