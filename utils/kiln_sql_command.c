@@ -346,6 +346,8 @@ input_read(const struct utils_call *call, struct ftk_buffer *text)
         return utils_complain(call, "standard input: %s", strerror(errno));
     if (text->size > SCRIPT_BYTES_MAX)
         return utils_complain(call, "standard input exceeds the limit of 1 GiB");
+    if (text->size == 0 && call->shell != NULL)
+        return utils_usage_fault(call, "specify TEXT, or redirect the input with < FILE");
     ftk_buffer_u8(text, 0);
     return text->failed ? utils_complain(call, "out of memory for the SQL") : UTILS_OK;
 }
@@ -382,7 +384,7 @@ utils_sql(const struct utils_call *call)
         result = utils_is_served(call) ? utils_usage_fault(call, "TEXT is missing")
                                        : input_read(call, &input);
     if (result == UTILS_OK) {
-        script.text = call->argument_count > 1 ? call->arguments[1] : (const char *)input.bytes;
+        script.text = input.bytes != NULL ? (const char *)input.bytes : call->arguments[1];
         bool writes = kiln_sql_text_writes(script.text) || utils_given(call, UTILS_CREATE);
 
         if (writes && utils_given(call, UTILS_READ_ONLY))
