@@ -265,8 +265,8 @@ plots_fit_narrow_screens_and_have_axes(void)
     text = written(giga_report_html_write);
     CHECK_EQ(occurrences(text, "<svg class=\"plot wide\" viewBox=\"0 0 960 "), 7);
     CHECK_EQ(occurrences(text, "<svg class=\"plot narrow\" viewBox=\"0 0 360 "), 7);
-    CHECK_EQ(occurrences(text, "<path class=axis "), 12);
-    CHECK_EQ(occurrences(text, "since the start, seconds"), 12);
+    CHECK_EQ(occurrences(text, "<path class=axis "), 14);
+    CHECK_EQ(occurrences(text, "since the start, seconds"), 14);
     CHECK_HAS(text, "max-width:600px");
     free(text);
     giga_run_release(&run);
