@@ -21,6 +21,7 @@ enum {
 
 struct store {
     struct pb_ctx *ctx;
+    struct pb_open how;
     struct peer_db *db;
     struct peer_session *session;
     struct pb_rng rng;
@@ -30,6 +31,26 @@ struct store {
     struct pb_hist commits;
     struct pb_batch batch;
 };
+
+static int
+store_open(struct store *store)
+{
+    int rc = pb_store_open(store->ctx, store->ctx->dir, &store->how, &store->db);
+
+    return rc == PEER_OK ? store->ctx->ops->session_open(store->db, &store->session) : rc;
+}
+
+static int
+store_close(struct store *store)
+{
+    struct peer_db *db = store->db;
+
+    if (store->session != NULL)
+        store->ctx->ops->session_close(store->session);
+    store->session = NULL;
+    store->db = NULL;
+    return db != NULL ? store->ctx->ops->close(db) : PEER_OK;
+}
 
 static int
 store_settle(struct store *store)
@@ -181,12 +202,13 @@ load_settled(struct store *store)
     pb_metric(ctx, "rate", "/s", (double)store->count / pb_seconds_since(start), PB_HIGHER, true);
     pb_metric(ctx, "settle_seconds", "s", pb_seconds_since(start) - put_seconds, PB_LOWER, false);
     pb_hist_metrics(ctx, &store->commits, "txn_", false);
+    rc = store_close(store); /* so that the size omits the log's spare files */
     pb_io_read(ctx->dir, &after);
     data_bytes = (double)store->count * PB_RECORD_BYTES;
     pb_metric(ctx, "load_write_amp", "x",
               (double)(after.process_bytes - before.process_bytes) / data_bytes, PB_LOWER, true);
     pb_metric(ctx, "load_files", "x", (double)pb_dir_bytes(ctx->dir) / data_bytes, PB_LOWER, true);
-    return PEER_OK;
+    return rc;
 }
 
 static int
@@ -276,6 +298,8 @@ load_read_change(struct store *store)
     int rc = load_settled(store);
 
     if (rc == PEER_OK)
+        rc = store_open(store);
+    if (rc == PEER_OK)
         rc = settled_reads(store);
     if (rc == PEER_OK)
         rc = changes_run(store, "updates", updates_commit, &peak);
@@ -321,20 +345,15 @@ store_run(struct pb_ctx *ctx, bool bulk, int (*run)(struct store *store))
                                 .cache_bytes = ctx->options->big_cache_bytes,
                                 .direct_io = true,
                                 .bulk = bulk};
-    struct store store = {.ctx = ctx, .rng = {ctx->options->seed}};
-    int rc = pb_store_open(ctx, ctx->dir, &how, &store.db), close_rc;
+    struct store store = {.ctx = ctx, .how = how, .rng = {ctx->options->seed}};
+    int rc = pb_batch_init(&store.batch, PB_PER_TXN), close_rc;
 
-    if (rc != PEER_OK)
-        return rc;
-    rc = pb_batch_init(&store.batch, PB_PER_TXN);
     if (rc == PEER_OK)
-        rc = ctx->ops->session_open(store.db, &store.session);
-    if (rc == PEER_OK) {
+        rc = store_open(&store);
+    if (rc == PEER_OK)
         rc = run(&store);
-        ctx->ops->session_close(store.session);
-    }
     pb_batch_release(&store.batch);
-    close_rc = ctx->ops->close(store.db);
+    close_rc = store_close(&store);
     return rc == PEER_OK ? close_rc : rc;
 }
 
