@@ -379,7 +379,8 @@ old_entry_try(struct rescue_scan *scan, struct rescue_entry *entry)
     rc = rescue__entry_take(scan->rescue, entry);
     if (rc == FTK_OK)
         rescue__loss(scan->rescue, (kiln_loss){.coll = entry->tree.coll, .name = entry->tree.name},
-                     "its name is taken from an older catalog that has some of its pages");
+                     "its name is taken from an older catalog that has some of its pages; if it "
+                     "had layers since, older values and deleted keys may have come back");
 out:
     return rc == FTK_EXISTS ? FTK_OK : damage_pass(rc);
 }

@@ -290,10 +290,12 @@ is_told(const struct pair *pair)
 static bool
 may_be_older(const struct pair *pair)
 {
-    for (uint32_t i = 0; i < rescued.count; i++)
+    for (uint32_t i = 0; i < rescued.count && layered; i++) {
+        const kiln_loss *loss = &rescued.told[i].loss;
         if (strstr(rescued.told[i].text, "come back") != NULL &&
-            loss_covers(&rescued.told[i].loss, pair))
+            (loss->kind == KILN_LOSS_NONE ? loss->coll == pair->coll : loss_covers(loss, pair)))
             return true;
+    }
     return false;
 }
 
@@ -376,7 +378,7 @@ rescued_judge(const struct sample *sample, bool tell)
                    pair->key_size, (unsigned long long)(stored != NULL ? stored->leaf : 0));
         HOLDS(is_told(pair));
         if (pair_is_whole(sample, pair) && !is_unplaced(pair, stored))
-            HOLDS(was_told(KILN_LOSS_COLLECTIONS) && pair->kind == 'c' &&
+            HOLDS((layered || was_told(KILN_LOSS_COLLECTIONS)) && pair->kind == 'c' &&
                   ftk_get_be64(pair->key) == 99); /* the list of its parts, which have no name */
     }
     if (rescued.result.losses == 0)
