@@ -65,8 +65,8 @@ typedef struct kiln_datum {
 typedef struct kiln_path {
     const kiln_field *fields;
     uint32_t count;
-    uint32_t collation; /* how texts compare and sort (kiln_text.h); 0: bytewise.  Group keys and
-                           aggregates have none; PREFIX and CONTAINS no language collation */
+    uint32_t collation; /* how texts compare and sort (kiln_transforms.h); 0: bytewise.  Group
+                           keys and aggregates have none; PREFIX and CONTAINS no language one */
 } kiln_path;
 
 /* ---- filters --------------------------------------------------------------------------------- */

@@ -103,7 +103,7 @@ KILN_API kiln_status kiln_container_find(kiln_txn *txn, const char *name,
                                          kiln_container *container_out);
 KILN_API kiln_status kiln_container_drop(kiln_txn *txn, kiln_container container);
 
-enum { /* flags of an index part; a text part may also have one transform (kiln_text.h) */
+enum { /* flags of an index part; a text part may also have one transform (kiln_transforms.h) */
     KILN_DESCENDING = 1,
     KILN_REQUIRED = 2 /* a record without this field is KILN_CONSTRAINT */
 };
@@ -217,6 +217,6 @@ KILN_API void kiln_index_cursor_close(kiln_index_cursor *cursor);
 }
 #endif
 
-#include "kiln_text.h" /* transforms of index parts: folding, collation, words and trigrams */
+#include "kiln_transforms.h" /* transforms of index parts: folding, collation, words and trigrams */
 
 #endif

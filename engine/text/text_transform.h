@@ -14,7 +14,7 @@
 #include "kiln.h"
 
 struct text_transform {
-    uint32_t number; /* as in kiln_text.h */
+    uint32_t number; /* as in kiln_transforms.h */
     char name[KILN_TRANSFORM_NAME_MAX + 1];
     char version[TEXT_VERSION_BYTES];
     uint64_t digest;      /* never 0 */

@@ -216,9 +216,9 @@ key_remove(kiln_txn *txn, struct tree *tree, kiln_slice key)
     const uint64_t test = txn->db->merger.test_seed;
     const bool erases = space_is_full(txn->db->space) ||
                         (test != 0 && (test + key.size + tree->layers->keys) % 8 == 0);
-    ftk_status rc = erases ? FTK_NOSPACE : key_hide(txn, tree, key);
+    ftk_status rc = erases ? FTK_OK : key_hide(txn, tree, key);
 
-    if (rc == FTK_NOSPACE)
+    if (erases || rc == FTK_NOSPACE)
         rc = key_erase(txn, tree, key);
     if (rc == FTK_OK && tree->layers->keys > 0)
         tree->layers->keys--;

@@ -77,7 +77,8 @@ run_delete(struct batch_step *step)
     ftk_status rc = collection_take(step, 0, &coll);
 
     if (rc == FTK_OK)
-        rc = coll != 0 ? kiln_delete(step->txn, coll, key.bytes, key.size) : FTK_NOTFOUND;
+        rc = coll != 0 ? kiln_delete(step->txn, coll, key.bytes, key.size)
+                       : FTK_ANSWER(FTK_NOTFOUND, "there is no such collection");
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
     resp_integer(step->out, rc == FTK_OK);
@@ -97,8 +98,8 @@ run_expect(struct batch_step *step)
         return FTK_FAIL(FTK_INVALID, "the condition is PRESENT or ABSENT");
     rc = collection_take(step, 0, &coll);
     if (rc == FTK_OK)
-        rc =
-            coll != 0 ? kiln_value_size(step->txn, coll, key.bytes, key.size, &size) : FTK_NOTFOUND;
+        rc = coll != 0 ? kiln_value_size(step->txn, coll, key.bytes, key.size, &size)
+                       : FTK_ANSWER(FTK_NOTFOUND, "there is no such collection");
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
     if (absent != (rc == FTK_NOTFOUND))

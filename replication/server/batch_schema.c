@@ -235,7 +235,7 @@ static int
 row_end(struct listing *listing)
 {
     if (listing->step->out.buffer->size + listing->rows.size > BATCH_REPLY_MAX)
-        listing->status = FTK_TOOBIG;
+        listing->status = FTK_ANSWER(FTK_TOOBIG, "the schema exceeds the size limit of a reply");
     return listing->status != FTK_OK;
 }
 

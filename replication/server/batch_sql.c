@@ -174,7 +174,8 @@ statement_run(struct script *script, const char *text, size_t size)
     kiln_sql_statement *statement = NULL;
     ftk_status rc;
 
-    FTK_TRY(sql_status(script, is_late(script, 0, 0) ? KILN_CANCELED : KILN_OK));
+    if (is_late(script, 0, 0))
+        FTK_TRY(sql_status(script, KILN_CANCELED));
     FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
     FTK_TRY(parameters_bind(script, statement));
     rc = result_write(script, statement);

@@ -398,8 +398,9 @@ create_advance(struct command *command, const struct catalog_database *wish)
             return FTK_FAIL(FTK_EXISTS, "database %s already exists", wish->name);
         progress->database = entry.id;
         node_group_status(node, entry.id, &status);
-        return (status.role == NODE_LEADER ? status.writable : status.leader != 0) ? FTK_OK
-                                                                                   : FTK_INUSE;
+        if (status.role == NODE_LEADER ? status.writable : status.leader != 0)
+            return FTK_OK;
+        return FTK_ANSWER(FTK_INUSE, "the new database has no leader yet");
     }
     if (progress->database != 0)
         return FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", wish->name);
@@ -410,7 +411,7 @@ create_advance(struct command *command, const struct catalog_database *wish)
         server->submitted = true;
         rc = node_database_create(node, wish);
     }
-    return rc == FTK_OK ? FTK_INUSE : rc;
+    return rc == FTK_OK ? FTK_ANSWER(FTK_INUSE, "the new database is not confirmed yet") : rc;
 }
 
 void

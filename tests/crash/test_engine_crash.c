@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "ftk/clock.h"
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 #include "tests/support/world.h"
 
 enum { GENERATIONS = 4, STATES_DEFAULT = 24000 };

@@ -14,7 +14,7 @@
 
 #include "tests/support/record_testing.h"
 
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 #include "tests/unit/engine/engine_testing.h"
 
 enum {

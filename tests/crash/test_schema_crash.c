@@ -11,7 +11,7 @@
 
 #include "engine/open/open.h"
 #include "ftk/clock.h"
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 #include "tests/support/schema_model.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/test.h"

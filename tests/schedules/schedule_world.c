@@ -14,7 +14,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/invariant.h"
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 
 enum { LAYERED_STEPS_MAX = 4000000 };
 

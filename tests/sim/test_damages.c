@@ -16,7 +16,7 @@
 #include <errno.h>
 
 #include "rfl/rfl_format.h"
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 #include "tests/unit/engine/rescue/rescue_testing.h"
 
 enum { DAMAGES = 600, DAMAGES_OF_A_SAMPLE = 150, SECTOR = SIMDISK_SECTOR, SPAN_MAX = 128 << 10 };

@@ -69,7 +69,7 @@
  *                  path_count  1 byte: 0..32
  *                  path        path_count varints, fields of the groups from the top level down
  *                  field       varint
- *                  transform   1 byte of size, 1..63, and its name (kiln_text.h)
+ *                  transform   1 byte of size, 1..63, and its name (kiln_transforms.h)
  *                  version     1 byte of size, 0..31, and its version, in printable ASCII
  *                  digest      8 bytes (engine/text/text_transform.h); 0: the entries are lost
  *

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "tests/sim/cluster/simulator.h"
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 
 /* Once all is healed, each thing that is waited for comes within this. */
 #define PATIENCE (60 * SIM_SECOND)

@@ -111,7 +111,7 @@ static void
 scripts_give_their_results(void)
 {
     scripts_run("scripts.txt", 100);
-    scripts_run("edges.txt", 15);
+    scripts_run("edge_cases.txt", 15);
 }
 
 static kiln_sql_statement *

@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 #include "tests/support/world.h"
 
 static struct world_options

@@ -7,7 +7,7 @@
  */
 #include <stdio.h>
 
-#include "tests/support/layers.h"
+#include "tests/support/forced_layers.h"
 #include "tests/support/test.h"
 #include "tests/unit/engine/query/query_oracle.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/support/layers.h -- gives a share of a random test's rounds forced layers. */
-#ifndef TESTS_SUPPORT_LAYERS_H
-#define TESTS_SUPPORT_LAYERS_H
+/* tests/support/forced_layers.h -- gives a share of a random test's rounds forced layers. */
+#ifndef TESTS_SUPPORT_FORCED_LAYERS_H
+#define TESTS_SUPPORT_FORCED_LAYERS_H
 
 #include <stdbool.h>
 #include <stdlib.h>

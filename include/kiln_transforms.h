@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kiln_text.h -- text transforms: folding, collation, words and trigrams.
+ * kiln_transforms.h -- text transforms: folding, collation, words and trigrams.
  * A part of kiln.h, which is the header to include and has the conventions.
  *
  * A transform maps a text to the keys that stand for it in an index.  Add one to the flags of an
@@ -13,8 +13,8 @@
  *
  * Except for kiln_index_search, the functions are thread-safe and need no database.
  */
-#ifndef KILN_TEXT_H
-#define KILN_TEXT_H
+#ifndef KILN_TRANSFORMS_H
+#define KILN_TRANSFORMS_H
 
 #include "kiln.h"
 
