@@ -186,7 +186,7 @@ sim_job_pause(struct sim_host *host, uint64_t delay)
 struct node_job *
 sim_job_current(struct sim *sim)
 {
-    return sim->thread->job;
+    return sim->thread != NULL ? sim->thread->job : NULL;
 }
 
 void

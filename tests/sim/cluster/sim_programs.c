@@ -57,6 +57,8 @@ sim_program_pump(void *context)
     struct sim *sim = host->sim;
     struct sim_program *program = (struct sim_program *)sim_job_current(sim);
 
+    if (program == NULL) /* the simulator itself compacts, and cannot wait */
+        return false;
     ftk_fault_disarm();
     program->polls++;
     if (program->doubt_at == 0 && host->writer_term != program->term)
