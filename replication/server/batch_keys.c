@@ -77,7 +77,7 @@ run_delete(struct batch_step *step)
     ftk_status rc = collection_take(step, 0, &coll);
 
     if (rc == FTK_OK)
-        rc = coll != 0 ? kiln_delete(step->txn, coll, key.bytes, key.size)
+        rc = coll != 0 ? (ftk_status)kiln_delete(step->txn, coll, key.bytes, key.size)
                        : FTK_ANSWER(FTK_NOTFOUND, "there is no such collection");
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
@@ -98,7 +98,7 @@ run_expect(struct batch_step *step)
         return FTK_FAIL(FTK_INVALID, "the condition is PRESENT or ABSENT");
     rc = collection_take(step, 0, &coll);
     if (rc == FTK_OK)
-        rc = coll != 0 ? kiln_value_size(step->txn, coll, key.bytes, key.size, &size)
+        rc = coll != 0 ? (ftk_status)kiln_value_size(step->txn, coll, key.bytes, key.size, &size)
                        : FTK_ANSWER(FTK_NOTFOUND, "there is no such collection");
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return rc;
