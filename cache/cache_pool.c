@@ -83,8 +83,8 @@ budget_max(void)
     return machine_bytes() < BUDGET_BYTES_MAX / 2 ? 2 * machine_bytes() : BUDGET_BYTES_MAX;
 }
 
-/* A quarter of the memory that the process may use. */
-static uint64_t
+/* A quarter of the memory that the process may use.  Not inlined: it would slow cache_limit. */
+static __attribute__((noinline, cold)) uint64_t
 limit_default(void)
 {
     uint64_t usable = ftk_machine_usable_bytes();

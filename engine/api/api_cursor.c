@@ -6,6 +6,7 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/coll.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/tree/cursor_step.h"
 #include "ftk/mem.h"
 
 kiln_status
@@ -58,7 +59,9 @@ ready_to_seek(kiln_cursor *cursor)
 static inline kiln_status
 answer(kiln_cursor *cursor, ftk_status status)
 {
-    return FTK_UNLIKELY(cursor->txn == NULL) ? status : txn_answer(cursor->txn, status);
+    if (FTK_LIKELY(status == FTK_OK))
+        return KILN_OK;
+    return cursor->txn == NULL ? status : txn_answer(cursor->txn, status);
 }
 
 /* For calls that need no place in the tree. */
@@ -88,13 +91,23 @@ kiln_cursor_last(kiln_cursor *handle)
     return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_last(cursor) : rc);
 }
 
+/* Not inlined, so that the common step in kiln_cursor_next saves no registers. */
+static __attribute__((noinline)) kiln_status
+next_checked(kiln_cursor *cursor)
+{
+    ftk_status rc = ready(cursor);
+
+    return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_next(cursor) : rc);
+}
+
 kiln_status
 kiln_cursor_next(kiln_cursor *handle)
 {
     kiln_cursor *cursor = cursor_resolve(handle);
-    ftk_status rc = ready(cursor);
 
-    return answer(cursor, FTK_LIKELY(rc == FTK_OK) ? cursor_next(cursor) : rc);
+    if (FTK_LIKELY(!cursor->renewed && cursor_next_in_leaf(cursor)))
+        return KILN_OK;
+    return next_checked(cursor);
 }
 
 kiln_status
@@ -172,19 +185,29 @@ kiln_cursor_prefix(kiln_cursor *handle, const void *prefix, size_t prefix_size)
         cursor_bounds(cursor, (kiln_slice){prefix_size > 0 ? prefix : "", prefix_size}, above));
 }
 
-kiln_status
-kiln_cursor_item(kiln_cursor *handle, kiln_slice *key_out, kiln_slice *value_out)
+/* Not inlined, so that kiln_cursor_item need not keep its arguments across a call. */
+static __attribute__((noinline)) kiln_status
+item_after_renewal(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
 {
-    kiln_cursor *cursor = cursor_resolve(handle);
     ftk_status rc = ready(cursor);
 
-    if (FTK_LIKELY(rc == FTK_OK))
+    if (rc == FTK_OK)
         return answer(cursor, cursor_item(cursor, key_out, value_out));
     if (key_out != NULL)
         *key_out = (kiln_slice){NULL, 0};
     if (value_out != NULL)
         *value_out = (kiln_slice){NULL, 0};
     return answer(cursor, rc);
+}
+
+kiln_status
+kiln_cursor_item(kiln_cursor *handle, kiln_slice *key_out, kiln_slice *value_out)
+{
+    kiln_cursor *cursor = cursor_resolve(handle);
+
+    if (FTK_UNLIKELY(cursor->renewed))
+        return item_after_renewal(cursor, key_out, value_out);
+    return answer(cursor, cursor_item(cursor, key_out, value_out));
 }
 
 ftk_status

@@ -4,6 +4,7 @@
 #include "engine/db/api_lent.h"
 #include "engine/db/txn.h"
 #include "engine/tree/cursor_handle.h"
+#include "engine/tree/cursor_step.h"
 #include "engine/tree/layers_scan.h"
 #include "engine/txn/txn_state.h"
 
@@ -137,6 +138,8 @@ extension_cursor_step(kiln_cursor *cursor, bool backward, kiln_slice *key_out)
 
     cursor = cursor_resolve(cursor);
     FTK_ASSERT(cursor->positioned && !cursor->renewed);
+    if (FTK_LIKELY(!backward && cursor_next_in_leaf(cursor)))
+        return cursor_item(cursor, key_out, NULL);
     rc = backward ? cursor_prev(cursor) : cursor_next(cursor);
     return rc == FTK_OK ? cursor_item(cursor, key_out, NULL) : rc;
 }

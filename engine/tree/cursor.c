@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "engine/tree/cursor_step.h"
 #include "engine/tree/layers_scan.h"
 #include "ftk/mem.h"
 
@@ -12,12 +13,11 @@ enum {
     AHEAD_STEPS = 4,         /* a part of it for each leaf that they have done */
     LONG_SCAN = 16,          /* leaves: from then on a scan reads further ahead, */
     LONG_AHEAD = 4,          /* times what it has done, and when it has done a part of that, more */
-    AHEAD_ITEMS = 8,         /* prefetched: what the core can have on the way */
-    ITEM_LINES_MAX = 4,      /* of one of them: the rest of a longer one follows by itself */
-    ARRAYS_MAX = 16 * 64,    /* bytes, of the slot arrays of the next leaf */
+    ITEM_LINES_MAX = 4,   /* prefetched of one item: the rest of a longer one follows by itself */
+    ARRAYS_MAX = 16 * 64, /* bytes, of the slot arrays of the next leaf */
 };
 
-static void
+FTK_INLINE void
 release_run(kiln_cursor *cursor)
 {
     if (cursor->held_first != 0)
@@ -25,7 +25,7 @@ release_run(kiln_cursor *cursor)
     cursor->held_first = 0;
 }
 
-static void
+FTK_INLINE void
 unpin(kiln_cursor *cursor)
 {
     release_run(cursor);
@@ -215,16 +215,6 @@ read_ahead(kiln_cursor *cursor, uint64_t parent_id, struct node parent, uint32_t
 
 /* ---- looking ahead: what the next items touch is on its way while this one is looked at ------ */
 
-/* The body of an item: in a leaf filled at random, neighbours in order lie anywhere in the heap. */
-static inline void
-prefetch_item(const kiln_cursor *cursor, const uint8_t *page, uint32_t pos)
-{
-    const uint8_t *body = node_body(page, pos);
-
-    for (uint32_t line = 0; line < cursor->item_lines; line++)
-        FTK_PREFETCH(body + (size_t)line * 64);
-}
-
 /* Where the leaf of this entry lies will be asked one leaf later, and the next entry's after it. */
 static void
 frame_ahead(const kiln_txn *txn, const uint8_t *parent, uint32_t pos)
@@ -263,9 +253,8 @@ scan_leaf(kiln_cursor *cursor, uint64_t next)
         FTK_PREFETCH(cache_address_hint(fast, next) + at);
 }
 
-/* The first items of the next leaf. */
-static void
-prefetch_next_leaf(kiln_cursor *cursor)
+void
+cursor_prefetch_next_leaf(kiln_cursor *cursor)
 {
     kiln_txn *txn = cursor->txn;
 
@@ -273,25 +262,11 @@ prefetch_next_leaf(kiln_cursor *cursor)
     if (cache_use(txn->fast, cursor->next_leaf)) {
         const uint8_t *page = cache_address(txn->fast, cursor->next_leaf);
         uint32_t count = node_level(page) == 0 ? node_count(page) : 0;
-        for (uint32_t pos = 0; pos < AHEAD_ITEMS && pos < count; pos++)
-            prefetch_item(cursor, page, pos);
+        for (uint32_t pos = 0; pos < CURSOR_AHEAD_ITEMS && pos < count; pos++)
+            cursor_prefetch_item(cursor, page, pos);
     }
     cache_leave(txn->slot);
     cursor->next_leaf = 0;
-}
-
-/* The cursor has gone one item forward. */
-static inline void
-look_ahead(kiln_cursor *cursor)
-{
-    uint32_t ahead = *leaf_pos(cursor) + AHEAD_ITEMS;
-
-    if (!cursor->scanning)
-        return;
-    if (FTK_LIKELY(ahead < cursor->leaf_count))
-        prefetch_item(cursor, cursor->leaf.page, ahead);
-    else if (cursor->next_leaf != 0)
-        prefetch_next_leaf(cursor);
 }
 
 /* The first step forward after a seek: a scan begins. */
@@ -315,8 +290,8 @@ scan_begin(kiln_cursor *cursor)
         cache_leave(txn->slot);
     }
     scan_leaf(cursor, next);
-    for (uint32_t i = 1; i <= AHEAD_ITEMS && *leaf_pos(cursor) + i < cursor->leaf_count; i++)
-        prefetch_item(cursor, leaf, *leaf_pos(cursor) + i);
+    for (uint32_t i = 1; i <= CURSOR_AHEAD_ITEMS && *leaf_pos(cursor) + i < cursor->leaf_count; i++)
+        cursor_prefetch_item(cursor, leaf, *leaf_pos(cursor) + i);
 }
 
 /*
@@ -408,19 +383,24 @@ normalize(kiln_cursor *cursor, bool forward)
 /* ---- bounds ---------------------------------------------------------------------------------- */
 
 static ftk_status
-check_bounds(kiln_cursor *cursor, ftk_status rc)
+stop_outside_bounds(kiln_cursor *cursor)
 {
-    struct node node;
+    struct node node = leaf_node(cursor);
 
-    if (rc != FTK_OK || (!cursor->has_low && !cursor->has_high))
-        return rc;
-    node = leaf_node(cursor);
     if (cursor->has_high &&
         node_compare(node, *leaf_pos(cursor), cursor->high, cursor->high_size) >= 0)
         return nothing(cursor);
     if (cursor->has_low && node_compare(node, *leaf_pos(cursor), cursor->low, cursor->low_size) < 0)
         return nothing(cursor);
     return FTK_OK;
+}
+
+FTK_INLINE ftk_status
+check_bounds(kiln_cursor *cursor, ftk_status rc)
+{
+    if (rc != FTK_OK || (!cursor->has_low && !cursor->has_high))
+        return rc;
+    return stop_outside_bounds(cursor);
 }
 
 ftk_status
@@ -455,7 +435,7 @@ seek_raw(kiln_cursor *cursor, const void *key, size_t key_size)
 }
 
 /* The end of a seek.  One that fails leaves the cursor on no item. */
-static ftk_status
+FTK_INLINE ftk_status
 seek_end(kiln_cursor *cursor, ftk_status rc)
 {
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
@@ -607,22 +587,14 @@ next_slow(kiln_cursor *cursor)
         rc = normalize(cursor, true);
     rc = step_end(cursor, true, rc);
     if (rc == FTK_OK)
-        look_ahead(cursor);
+        cursor_look_ahead(cursor, *leaf_pos(cursor));
     return rc;
 }
 
 ftk_status
 cursor_next(kiln_cursor *cursor)
 {
-    if (FTK_LIKELY(cursor->plain)) {
-        uint32_t *pos = leaf_pos(cursor);
-        if (FTK_LIKELY(*pos + 1 < cursor->leaf_count && cursor->held_first == 0)) {
-            ++*pos;
-            look_ahead(cursor);
-            return FTK_OK;
-        }
-    }
-    return next_slow(cursor);
+    return FTK_LIKELY(cursor_next_in_leaf(cursor)) ? FTK_OK : next_slow(cursor);
 }
 
 ftk_status
@@ -700,11 +672,11 @@ cursor_item(kiln_cursor *cursor, kiln_slice *key_out, kiln_slice *value_out)
     ftk_status rc;
     bool at;
 
-    if (key_out != NULL)
-        *key_out = (kiln_slice){NULL, 0};
-    if (value_out != NULL)
-        *value_out = (kiln_slice){NULL, 0};
     if (FTK_UNLIKELY(!cursor->plain)) {
+        if (key_out != NULL)
+            *key_out = (kiln_slice){NULL, 0};
+        if (value_out != NULL)
+            *value_out = (kiln_slice){NULL, 0};
         if (cursor->tree->layers != NULL)
             return layers_cursor_item(cursor, key_out, value_out);
         if (!cursor->positioned || cursor->deleted)

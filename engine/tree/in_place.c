@@ -5,7 +5,7 @@
 /* ---- changes --------------------------------------------------------------------------------- */
 
 /* The leaf is going to change. */
-static void
+FTK_INLINE void
 leaf_touch(kiln_txn *txn, struct tree *tree, uint64_t page)
 {
     FTK_ASSERT(txn_holds_window(txn) && cache_is_dirty(txn->fast, page));

@@ -388,7 +388,7 @@ out:
     return rc;
 }
 
-static inline ftk_status
+FTK_INLINE ftk_status
 move_one(kiln_index_cursor *cursor, struct index_move *move)
 {
     ftk_status rc;
@@ -411,45 +411,63 @@ out:
     return rc;
 }
 
-static inline kiln_status
-give(kiln_index_cursor *cursor, enum place_move way, uint64_t *id_out,
-     kiln_container *container_out, kiln_item *values_out, uint32_t value_max)
+static inline struct index_move
+move_of(enum place_move way, kiln_item *values_out, uint32_t value_max)
 {
     uint32_t room = values_out == NULL                 ? 0
                     : value_max < KILN_INDEX_PARTS_MAX ? value_max
                                                        : KILN_INDEX_PARTS_MAX;
-    struct index_move move = {.backward = way == PLACE_PREV || way == PLACE_LAST,
-                              .from_end = way == PLACE_FIRST || way == PLACE_LAST,
-                              .values = values_out,
-                              .value_count = room};
-    ftk_status rc = index_cursor_resolve(&cursor);
+
+    return (struct index_move){.backward = way == PLACE_PREV || way == PLACE_LAST,
+                               .from_end = way == PLACE_FIRST || way == PLACE_LAST,
+                               .values = values_out,
+                               .value_count = room};
+}
+
+/* `rc` and `cursor` are the results of index_cursor_resolve. */
+FTK_INLINE kiln_status
+give_resolved(ftk_status rc, kiln_index_cursor *cursor, struct index_move *move, uint64_t *id_out,
+              kiln_container *container_out)
+{
+    kiln_item *const values_out = move->values;
+    const uint32_t room = move->value_count;
 
     if (FTK_LIKELY(rc == FTK_OK))
-        rc = extension_answer(cursor->txn, move_one(cursor, &move));
+        rc = extension_answer(cursor->txn, move_one(cursor, move));
     if (id_out != NULL)
-        *id_out = rc == FTK_OK ? move.id : 0;
+        *id_out = rc == FTK_OK ? move->id : 0;
     if (container_out != NULL)
-        *container_out = rc == FTK_OK ? move.container : 0;
-    for (uint32_t i = rc == FTK_OK ? move.value_count : 0; i < room; i++)
+        *container_out = rc == FTK_OK ? move->container : 0;
+    for (uint32_t i = rc == FTK_OK ? move->value_count : 0; i < room; i++)
         values_out[i] = (kiln_item){0};
     return rc;
+}
+
+static kiln_status
+give(kiln_index_cursor *cursor, enum place_move way, uint64_t *id_out,
+     kiln_container *container_out, kiln_item *values_out, uint32_t value_max)
+{
+    struct index_move move = move_of(way, values_out, value_max);
+    ftk_status rc = index_cursor_resolve(&cursor);
+
+    return give_resolved(rc, cursor, &move, id_out, container_out);
 }
 
 kiln_status
 kiln_index_cursor_next(kiln_index_cursor *cursor, uint64_t *id_out, kiln_container *container_out,
                        kiln_item *values_out, uint32_t value_max)
 {
-    const kiln_index_cursor *open = cursor ? extension_cursor_owner((kiln_cursor *)cursor) : NULL;
+    struct index_move move = move_of(PLACE_NEXT, values_out, value_max);
+    ftk_status rc = index_cursor_resolve(&cursor);
     /* After the transaction the layout is unknown; the first one never writes past an array. */
-    enum caller_layout layout = open != NULL ? extension_layout(open->txn) : LAYOUT_FIRST;
+    enum caller_layout layout = rc == FTK_OK ? extension_layout(cursor->txn) : LAYOUT_FIRST;
     kiln_item values[KILN_INDEX_PARTS_MAX];
-    kiln_status rc;
 
     if (FTK_LIKELY(layout == LAYOUT_CURRENT) || values_out == NULL)
-        return give(cursor, PLACE_NEXT, id_out, container_out, values_out, value_max);
-    if (value_max > KILN_INDEX_PARTS_MAX)
-        value_max = KILN_INDEX_PARTS_MAX;
-    rc = give(cursor, PLACE_NEXT, id_out, container_out, values, value_max);
+        return give_resolved(rc, cursor, &move, id_out, container_out);
+    value_max = move.value_count;
+    move.values = values;
+    rc = give_resolved(rc, cursor, &move, id_out, container_out);
     layout_items_write(layout, values, value_max, values_out);
     return rc;
 }

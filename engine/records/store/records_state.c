@@ -589,7 +589,7 @@ records_positions_room(struct records_txn *state)
         state->gather_capacity = capacity;
     }
     if (state->dict->index_count > state->batch_capacity) {
-        capacity = state->dict->index_count + 4;
+        capacity = state->dict->index_count + state->dict->index_count / 4;
         memory = state->batches;
         FTK_TRY(ftk_realloc(&memory, capacity * sizeof(*state->batches)));
         state->batches = memory;
