@@ -243,7 +243,8 @@ ftk_status
 query_sorter_add(struct query_sorter *sorter, struct ftk_span key, struct ftk_span row)
 {
     struct query_sort_entry entry = {head_of(key, 0), sorter->pairs.size};
-    uint8_t *to = ftk_buffer_reserve(&sorter->pairs, 2 * FTK_VARINT_MAX + key.size + row.size);
+    uint8_t *to =
+        ftk_buffer_reserve(&sorter->pairs, key.size + row.size + (size_t)2 * FTK_VARINT_MAX);
 
     if (FTK_UNLIKELY(to == NULL))
         return ftk_buffer_status(&sorter->pairs);

@@ -86,7 +86,7 @@ slice_put(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch, si
     rc = tree_put_many(txn, &front->trees[LAYER_PUTS], batch->keys, batch->values, count,
                        KILN_PUT_REPLACE, done_out);
     added = front->trees[LAYER_PUTS].keys - added;
-    front->bytes += added == 0 ? 0 : bytes * added / count;
+    front->bytes += count == 0 ? 0 : bytes * added / count;
     unchecked_add(tree->layers, added);
     if (rc == FTK_OK)
         layers_note_write(txn, tree, txn_walk(txn, tree), bytes);
