@@ -294,30 +294,61 @@ key_build(struct kiln_query *query)
     return FTK_OK;
 }
 
+/* Is the current record's key one payload that fits in a word?  Such a key is hashed and compared
+ * without being built. */
+static inline bool
+key_is_short(const struct kiln_query *query)
+{
+    const struct query_cell *cell = &query->cells[query->group.at[0].slot];
+
+    return query->group.count == 1 && query->group.at[0].type != KILN_DOUBLE && cell->count > 0 &&
+           cell->size <= sizeof(uint64_t);
+}
+
+/* For one size and seed this is a bijection (the finalizer of SplitMix64), so equal hashes mean
+ * equal payloads. */
+static inline uint64_t
+short_hash(const struct query_cell *cell, uint64_t seed)
+{
+    uint64_t x = query_payload_bits(cell->at, cell->size) + seed * (2 * cell->size + 1);
+
+    x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+    x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
+    return x ^ x >> 31;
+}
+
 /* The group of the current record. */
 static inline ftk_status
 group_find(struct kiln_query *query, struct query_group **group_out)
 {
     struct query_groups *groups = &query->groups;
     const struct ftk_buffer *key = &groups->key;
+    const struct query_cell *cell = &query->cells[query->group.at[0].slot];
+    const bool is_short = key_is_short(query);
     struct query_group *group;
     uint64_t hash;
     size_t at;
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
-    FTK_TRY(key_build(query));
+    if (!is_short)
+        FTK_TRY(key_build(query));
     if (FTK_UNLIKELY(groups->arena.used + groups->capacity * sizeof(void *) > groups->budget))
         FTK_TRY(table_spill(query));
     if (FTK_UNLIKELY(2 * groups->count >= groups->capacity))
         FTK_TRY(table_grow(groups));
     /* The seed varies, so that no fixed set of values makes long probe sequences. */
-    hash = ftk_checksum(key->bytes, key->size, (uintptr_t)query);
+    hash = is_short ? short_hash(cell, (uintptr_t)query)
+                    : ftk_checksum(key->bytes, key->size, (uintptr_t)query);
     for (at = hash & (groups->capacity - 1); (group = groups->table[at]) != NULL;
          at = (at + 1) & (groups->capacity - 1))
-        if (group->hash == hash && group->key_size == key->size &&
-            memcmp(key_of(query, group), key->bytes, key->size) == 0)
+        if (group->hash == hash &&
+            (is_short ? *key_of(query, group) == cell->size + 1
+                      : group->key_size == key->size &&
+                            memcmp(key_of(query, group), key->bytes, key->size) == 0))
             break;
     if (group == NULL) {
+        if (is_short)
+            FTK_TRY(key_build(query));
         FTK_TRY(group_new(query, ftk_buffer_span(key), &group));
         group->hash = hash;
         groups->table[at] = group;
