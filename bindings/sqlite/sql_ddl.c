@@ -490,8 +490,10 @@ sql_ddl(kiln_sql *sql, const char *text)
     if (!sql_token_defines(sql_token_at(text)))
         return sql_fail(sql, KILN_INVALID, "kiln_ddl runs only CREATE, DROP and ALTER");
     head_read(&ddl);
-    if (is_native(&ddl))
+    if (is_native(&ddl)) {
+        sql->has_native_names = true;
         return sql_run(sql, sql->sqlite, text);
+    }
     if (ddl.action == OTHER)
         return sql_fail(sql, KILN_INVALID,
                         "kiln stores no views, triggers or virtual tables; create it in the schema "

@@ -122,6 +122,7 @@ struct kiln_sql {
     size_t table_count;
     uint64_t stamp;
     bool stamp_known;
+    bool has_native_names; /* a temporary or attached object may hide a table */
 
     uint64_t statement_epoch; /* grows when the last cursor closes */
     struct sql_plan *joins;   /* idle plans that hold a hash table */

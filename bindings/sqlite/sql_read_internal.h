@@ -194,6 +194,22 @@ uint64_t sql_rows_expected(const struct sql_choice *choice, uint64_t wanted);
 /* The query for plan->ops, compiled if necessary. */
 kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out);
 
+/* ---- sql_direct.c ---------------------------------------------------------------------------- */
+
+/* For a statement that SQLite has just compiled, with `width` columns.  NULL: it is not direct. */
+struct sql_direct *sql_direct_new(kiln_sql *sql, const char *text, uint32_t width);
+void sql_direct_free(struct sql_direct *direct);
+/* Has its table been replaced? */
+bool sql_direct_is_stale(const struct sql_direct *direct);
+/* Begins a run, which counts as a cursor until sql_direct_end.  False: SQLite must do this run. */
+bool sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters);
+/* Moves to the next row; KILN_NOTFOUND after the last. */
+kiln_status sql_direct_next(struct sql_direct *direct);
+/* Copies the current row, with its texts in the arena. */
+kiln_status sql_direct_read(const struct sql_direct *direct, struct sql_arena *arena,
+                            kiln_datum *row_out);
+void sql_direct_end(struct sql_direct *direct);
+
 /* ---- sql_join.c ------------------------------------------------------------------------------ */
 
 /* Before each run.  Decides whether the run uses the hash table (plan->hashed), and builds it. */

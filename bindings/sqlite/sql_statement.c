@@ -9,13 +9,14 @@ enum kind {
     BEGIN_IMMEDIATE, /* or EXCLUSIVE */
     END              /* COMMIT, or ROLLBACK without TO */
 };
-enum state { READY, RUNNING, FINISHED };
+enum state { READY, RUNNING, RUNNING_DIRECT, FINISHED };
 enum { BATCH_ROWS_DEFAULT = 1024, BATCH_BYTES_MAX = 1 << 20, WINDOW_BYTES_MIN = 4096 };
 
 struct kiln_sql_statement {
     kiln_sql *sql;
     kiln_sql_statement *next, **link;
     sqlite3_stmt *compiled;
+    struct sql_direct *direct; /* NULL: SQLite does every run */
     char *text;
     enum kind kind;
     enum state state;
@@ -23,7 +24,8 @@ struct kiln_sql_statement {
     uint32_t parameter_count;
     uint64_t deadline_ns, result_bytes, changes;
     struct sql_arena parameters, batch;
-    kiln_datum *values; /* the current row or batch */
+    kiln_datum *arguments; /* for `direct`; in `parameters` */
+    kiln_datum *values;    /* the current row or batch */
     uint32_t value_capacity;
 };
 
@@ -136,6 +138,8 @@ statement_compile(kiln_sql_statement *statement)
     statement->changes_rows = statement->kind == PLAIN &&
                               !sqlite3_stmt_readonly(statement->compiled) &&
                               !sqlite3_stmt_isexplain(statement->compiled);
+    sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ATTACH");
+    statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
 out:
     sql_cursor_end(sql);
     return rc;
@@ -199,6 +203,9 @@ kiln_sql_finalize(kiln_sql_statement *statement)
     *statement->link = statement->next;
     if (statement->next != NULL)
         statement->next->link = statement->link;
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    sql_direct_free(statement->direct);
     sqlite3_finalize(statement->compiled);
     sql_arena_free(&statement->parameters);
     sql_arena_free(&statement->batch);
@@ -263,6 +270,8 @@ kiln_sql_reset(kiln_sql_statement *statement)
     kiln_sql *sql = statement->sql;
     bool running = statement->state == RUNNING;
 
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
     statement->state = READY;
     sql->status = KILN_OK;
     return running ? sql_sqlite(sql, sql->sqlite, sqlite3_reset(statement->compiled)) : KILN_OK;
@@ -281,6 +290,11 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
     SQL_TRY(kiln_sql_reset(statement));
     statement->bound = false;
     sql_arena_reset(arena);
+    if (statement->direct != NULL) {
+        statement->arguments = sql_arena_take(arena, value_count * sizeof(*values));
+        if (statement->arguments == NULL)
+            SQL_TRY(sql_no_memory(sql));
+    }
     for (uint32_t i = 0; i < value_count; i++) {
         kiln_datum value = values[i];
         if (value.type > KILN_DATETIME)
@@ -288,6 +302,8 @@ kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t
                              value.type));
         if (!sql_arena_keep(arena, &value))
             SQL_TRY(sql_no_memory(sql));
+        if (statement->direct != NULL)
+            statement->arguments[i] = value;
         int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
         if (code != SQLITE_OK)
             SQL_TRY(sql_sqlite(sql, sql->sqlite, code));
@@ -386,29 +402,62 @@ run_end(kiln_sql_statement *statement, int code)
     return rc;
 }
 
-/* KILN_OK: SQLite has a row. */
+static kiln_status
+direct_step(kiln_sql_statement *statement)
+{
+    kiln_status rc = sql_direct_next(statement->direct);
+
+    statement->sql->running = false;
+    if (rc != KILN_OK) {
+        sql_direct_end(statement->direct);
+        statement->state = FINISHED;
+    }
+    return rc;
+}
+
+/* SQLite's first step has compiled the statement again if its table was replaced. */
+static void
+direct_renew(kiln_sql_statement *statement)
+{
+    if (statement->direct == NULL || !sql_direct_is_stale(statement->direct))
+        return;
+    sql_direct_free(statement->direct);
+    statement->direct =
+        sql_direct_new(statement->sql, statement->text, kiln_sql_column_count(statement));
+}
+
+/* KILN_OK: there is a row. */
 static kiln_status
 row_next(kiln_sql_statement *statement)
 {
     kiln_sql *sql = statement->sql;
+    bool first = statement->state == READY;
     int code = SQLITE_DONE;
     kiln_status rc = KILN_OK;
 
     if (statement->state == FINISHED)
         return KILN_NOTFOUND;
     sql->status = KILN_OK;
-    if (statement->state == READY)
+    if (first) {
         SQL_TRY(run_begin(statement));
-    statement->state = RUNNING;
+        bool direct =
+            statement->direct != NULL && sql_direct_begin(statement->direct, statement->arguments);
+        statement->state = direct ? RUNNING_DIRECT : RUNNING;
+        sql->status = KILN_OK;
+    }
     sql->deadline_ns = statement->deadline_ns;
     sql->running = true;
     sql->stepped = statement->compiled;
+    if (statement->state == RUNNING_DIRECT)
+        return direct_step(statement);
     if (statement->kind == DDL) {
         rc = ddl_step(statement);
     } else if ((code = sqlite3_step(statement->compiled)) != SQLITE_ROW) {
         rc = run_end(statement, code);
     }
     sql->running = false;
+    if (first && rc == KILN_OK)
+        direct_renew(statement);
     if (code == SQLITE_ROW)
         return KILN_OK;
 out:
@@ -423,6 +472,8 @@ out:
 static void
 run_abort(kiln_sql_statement *statement)
 {
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
     if (statement->changes_rows) {
         sqlite3_interrupt(statement->sql->sqlite);
         (void)sqlite3_step(statement->compiled);
@@ -437,14 +488,20 @@ row_read(kiln_sql_statement *statement, uint32_t count, uint32_t width, bool kee
 {
     kiln_sql *sql = statement->sql;
     uint64_t bytes_max = sql->options.result_bytes_max;
+    bool direct = statement->state == RUNNING_DIRECT;
     kiln_status rc;
 
     SQL_TRY(sql_grow(sql, (void *)&statement->values, sizeof(kiln_datum), count + width,
                      &statement->value_capacity));
+    if (direct && !keep)
+        sql_arena_reset(&statement->batch);
+    if (direct)
+        SQL_TRY(sql_direct_read(statement->direct, &statement->batch, statement->values + count));
     for (uint32_t i = 0; i < width; i++) {
         kiln_datum *value = &statement->values[count + i];
-        if (!sql_datum_of_value(sqlite3_column_value(statement->compiled, (int)i), value) ||
-            (keep && !sql_arena_keep(&statement->batch, value)))
+        if (!direct &&
+            (!sql_datum_of_value(sqlite3_column_value(statement->compiled, (int)i), value) ||
+             (keep && !sql_arena_keep(&statement->batch, value))))
             SQL_TRY(sql_no_memory(sql));
         statement->result_bytes += sizeof(*value) + value->size;
     }

@@ -386,8 +386,50 @@ the_programs_own_connection(void)
     finish();
 }
 
-TEST_MAIN("sql", TEST(scripts_give_their_results), TEST(parameters_and_batches),
-          TEST(select_stays_open_across_commits), TEST(statements_run_in_the_programs_transaction),
+/* Runs the statement twice, and checks the last column of its first row. */
+static void
+last_column_check(kiln_sql_statement *statement, uint32_t width, const char *wanted)
+{
+    const kiln_datum *row;
+
+    for (int run = 0; run < 2; run++) {
+        CHECK_EQ(kiln_sql_reset(statement), KILN_OK);
+        REQUIRE_EQ(kiln_sql_step(statement, &row), KILN_OK);
+        REQUIRE_EQ(kiln_sql_column_count(statement), width);
+        REQUIRE_EQ(row[width - 1].type, KILN_TEXT);
+        CHECK_STR(row[width - 1].data, wanted);
+    }
+    CHECK_EQ(kiln_sql_reset(statement), KILN_OK);
+}
+
+static void
+a_direct_select_follows_its_table(void)
+{
+    static const char text[] = "SELECT * FROM t WHERE a = ?";
+    kiln_sql_statement *statement;
+
+    start(NULL);
+    kiln_sql *other = session_open((kiln_sql_options){0});
+    CHECK_STR(ask(sql, "CREATE TABLE t(a INT, b TEXT); INSERT INTO t VALUES (1, 'x'), (2, 'y')"),
+              "");
+    REQUIRE_EQ(kiln_sql_prepare(sql, text, strlen(text), NULL, &statement), KILN_OK);
+    CHECK_EQ(kiln_sql_start(statement, &(kiln_datum){.type = KILN_INT, .integer = 2}, 1), KILN_OK);
+    last_column_check(statement, 2, "y");
+    CHECK_STR(ask(other, "ALTER TABLE t ADD c DATETIME DEFAULT '2024-05-06 07:08:09'"), "");
+    last_column_check(statement, 3, "2024-05-06 07:08:09");
+    CHECK_STR(ask(sql, "BEGIN; ALTER TABLE t DROP c"), "");
+    last_column_check(statement, 2, "y");
+    CHECK_STR(ask(sql, "ROLLBACK"), "");
+    last_column_check(statement, 3, "2024-05-06 07:08:09");
+    CHECK_STR(ask(sql, "CREATE TEMP VIEW t AS SELECT 2 AS a, 'p' AS b, 'q' AS c"), "");
+    CHECK_STR(ask(sql, "SELECT * FROM t WHERE a = 2"), "2|p|q");
+    kiln_sql_close(other);
+    finish();
+}
+
+TEST_MAIN("sql", TEST(scripts_give_their_results), TEST(a_direct_select_follows_its_table),
+          TEST(parameters_and_batches), TEST(select_stays_open_across_commits),
+          TEST(statements_run_in_the_programs_transaction),
           TEST(background_tasks_cause_no_conflict), TEST(secondary_and_read_only_sessions),
           TEST(a_field_that_the_sample_misses_is_found),
           TEST(joins_without_an_index_are_not_quadratic),

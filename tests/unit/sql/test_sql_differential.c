@@ -20,7 +20,9 @@ enum { ROUND_STATEMENTS = 1000, QUICK_ROUNDS = 3, LONG_ROUNDS = 200 };
 
 static struct ftk_random generator;
 static sqlite3_str *out;
-static bool sorting; /* the statement orders or groups */
+static sqlite3_str *arguments;  /* of the parameters, each after a comma */
+static sqlite3_stmt *bound_row; /* 0, and then their values; NULL: there are none */
+static bool sorting;            /* the statement orders or groups */
 static sqlite3 *native;
 static kiln_sql *sql;
 static uint64_t statement_count, failure_count, row_count;
@@ -287,6 +289,40 @@ change(void)
     }
 }
 
+/* Mostly of the pattern in sql_direct.c.  Returns whether the order of the rows is determined. */
+static bool
+simple_select(void)
+{
+    char first = column_plain(), second = column_plain();
+    bool ordered = below(2) == 0;
+
+    if (ordered)
+        sqlite3_str_appendf(out, "SELECT %c, \"%c\"", first, second);
+    else
+        text(ONE_OF("SELECT *", "SELECT c, k", "SELECT count(*)", "SELECT 'k'", "SELECT k u"));
+    sqlite3_str_appendf(out, " FROM t%u", below(2));
+    for (uint32_t i = 0, count = below(3); i < count; i++) {
+        char name = column_any();
+        text(i == 0 ? " WHERE " : below(10) == 0 ? " OR " : " AND ");
+        sqlite3_str_appendf(out, "%c %s ", name, ONE_OF("=", "=", "<", "<=", ">", ">=", "<>"));
+        bool bound = below(2) == 0;
+        sqlite3_str *statement_text = out;
+        if (bound) {
+            text("?");
+            out = arguments;
+            text(", ");
+        }
+        value(below(8) == 0 ? column_any() : name);
+        out = statement_text;
+    }
+    if (ordered) {
+        sqlite3_str_appendf(out, " ORDER BY %c%s", first, ONE_OF("", " ASC", " DESC"));
+        sqlite3_str_appendf(out, ", %c%s", second, ONE_OF("", " DESC"));
+        sqlite3_str_appendf(out, " LIMIT %u", below(80));
+    }
+    return ordered;
+}
+
 /* Column e is there only at times, and shows in SELECT *. */
 static void
 definition(void)
@@ -313,8 +349,10 @@ definition(void)
 static bool
 statement(void)
 {
-    uint32_t form = below(100);
+    uint32_t form = below(125);
 
+    if (form >= 100)
+        return simple_select();
     sorting = form < 25;
     if (form < 15) {
         ordered_select();
@@ -363,22 +401,6 @@ row_add(struct outcome *outcome, const kiln_datum *row, uint32_t width, bool ord
     outcome->rows++;
 }
 
-static struct outcome
-kiln_run(const char *statement_text, bool ordered)
-{
-    struct outcome outcome = {0};
-    kiln_sql_statement *prepared;
-    const kiln_datum *row;
-    kiln_status rc = kiln_sql_prepare(sql, statement_text, strlen(statement_text), NULL, &prepared);
-
-    while (rc == KILN_OK && (rc = kiln_sql_step(prepared, &row)) == KILN_OK)
-        row_add(&outcome, row, kiln_sql_column_count(prepared), ordered);
-    outcome.failed = rc != KILN_NOTFOUND;
-    outcome.changes = outcome.failed ? 0 : kiln_sql_changes(prepared);
-    kiln_sql_finalize(prepared);
-    return outcome;
-}
-
 static kiln_datum
 native_value(sqlite3_stmt *prepared, int i)
 {
@@ -396,6 +418,29 @@ native_value(sqlite3_stmt *prepared, int i)
                         .data = data != NULL ? data : ""};
 }
 
+static struct outcome
+kiln_run(const char *statement_text, bool ordered)
+{
+    struct outcome outcome = {0};
+    kiln_sql_statement *prepared;
+    const kiln_datum *row;
+    kiln_status rc = kiln_sql_prepare(sql, statement_text, strlen(statement_text), NULL, &prepared);
+
+    if (rc == KILN_OK && bound_row != NULL) {
+        kiln_datum values[2];
+        uint32_t count = kiln_sql_parameter_count(prepared);
+        for (uint32_t i = 0; i < count; i++)
+            values[i] = native_value(bound_row, (int)i + 1);
+        rc = kiln_sql_start(prepared, values, count);
+    }
+    while (rc == KILN_OK && (rc = kiln_sql_step(prepared, &row)) == KILN_OK)
+        row_add(&outcome, row, kiln_sql_column_count(prepared), ordered);
+    outcome.failed = rc != KILN_NOTFOUND;
+    outcome.changes = outcome.failed ? 0 : kiln_sql_changes(prepared);
+    kiln_sql_finalize(prepared);
+    return outcome;
+}
+
 /* A native STRICT table keeps the earlier rows of a statement that fails on a type inside BEGIN,
  * so a savepoint undoes them here. */
 static struct outcome
@@ -408,6 +453,8 @@ native_run(const char *statement_text, bool ordered)
     kiln_datum row[16] = {{0}};
     int code = sqlite3_prepare_v2(native, statement_text, -1, &prepared, NULL);
 
+    for (int i = 1; i <= sqlite3_bind_parameter_count(prepared); i++)
+        sqlite3_bind_value(prepared, i, sqlite3_column_value(bound_row, i));
     if (changes)
         sqlite3_exec(native, "SAVEPOINT own", NULL, NULL, NULL);
     while (prepared != NULL && (code = sqlite3_step(prepared)) == SQLITE_ROW) {
@@ -468,7 +515,17 @@ round_run(void)
             insert();
         else
             ordered = statement();
+        if (sqlite3_str_length(arguments) > 0) {
+            char *select = sqlite3_mprintf("SELECT 0%s", sqlite3_str_value(arguments));
+            REQUIRE_EQ(sqlite3_prepare_v2(native, select, -1, &bound_row, NULL), SQLITE_OK);
+            REQUIRE_EQ(sqlite3_step(bound_row), SQLITE_ROW);
+            sqlite3_str_appendf(out, " /* %s */", select);
+            sqlite3_free(select);
+        }
         both_run(sqlite3_str_value(out), ordered);
+        sqlite3_finalize(bound_row);
+        bound_row = NULL;
+        sqlite3_str_reset(arguments);
     }
     both_run("SELECT * FROM t0", false);
     both_run("SELECT * FROM t1", false);
@@ -483,6 +540,7 @@ results_are_those_of_native_tables(void)
     const char *only = getenv("KILN_SQL_ROUND");
 
     out = sqlite3_str_new(NULL);
+    arguments = sqlite3_str_new(NULL);
     uint64_t rounds = test_rounds(getenv("KILN_TEST_LONG") != NULL ? LONG_ROUNDS : QUICK_ROUNDS);
     for (uint64_t round = 0; round < rounds; round++) {
         generator = test_random();
@@ -491,6 +549,7 @@ results_are_those_of_native_tables(void)
             round_run();
     }
     sqlite3_free(sqlite3_str_finish(out));
+    sqlite3_free(sqlite3_str_finish(arguments));
     printf("    %llu statements, %llu refused by both, %llu rows\n",
            (unsigned long long)statement_count, (unsigned long long)failure_count,
            (unsigned long long)row_count);
