@@ -437,6 +437,14 @@ query_make(void)
                      (chance(3) ? KILN_QUERY_NO_INDEX : 0) | (chance(25) ? KILN_QUERY_FIRST : 0);
     options->index = chance(35) ? w.indexes[below(w.index_count)] : 0;
     options->memory_bytes = chance(60) ? KILN_QUERY_MEMORY_MIN : 0;
+    if (chance(8)) { /* a plain count, which an index can often give; it is rare otherwise */
+        condition_add(0, NULL);
+        q.grouped = true;
+        q.key_count = 0;
+        q.columns[options->column_count++] =
+            (kiln_column){.select = KILN_SELECT_COUNT, .path = paths[PATH_ID]};
+        return;
+    }
     if (chance(w.pad_bytes > 100 ? 50 : 88))
         condition_add(below(4), NULL);
     q.grouped = chance(35);
