@@ -108,6 +108,7 @@ foreach(library sql sql_static)
     target_link_libraries(with_\${library} PRIVATE kiln::\${library})
 endforeach()
 END
+    # shellcheck disable=SC2016 # the backquotes are Markdown's
     sed -n '/^```c$/,/^```$/{/^```/!p}' "$repo/docs/sql.md" >"$1/sql.c"
     cmake -S "$1" -B "$1/made" -DCMAKE_INSTALL_PREFIX="$PWD/$1/installed"
     cmake --build "$1/made" -j "$JOBS"

@@ -179,7 +179,8 @@ record_add(void)
     uint64_t other_id = 0;
 
     record_make(stored);
-    stored->id = w.extremes && chance(2) ? (UINT64_C(1) << 63) + w.count * 1000 + below(900) : 0;
+    stored->id =
+        w.extremes && chance(2) ? (UINT64_C(1) << 63) + w.count * UINT64_C(1000) + below(900) : 0;
     if (stored->id == 0 ||
         kiln_record_add(w.txn, w.container, stored->record, &stored->id) != KILN_OK) {
         stored->id = 0;
@@ -574,6 +575,7 @@ row_check(size_t place, uint64_t id, const kiln_datum *values)
             row = other;
     }
     REQUIRE_MSG(row != NULL && !row->seen, "row %zu is wrong or repeated: %s", place, q.plan);
+    FTK_ASSERT(row != NULL); /* for the analyzer */
     REQUIRE_MSG(rows_order(row, &q.rows[place]) == 0, "row %zu is out of order: %s", place, q.plan);
     REQUIRE_MSG(same_columns(row, values, q.options.column_count), "values of row %zu: %s", place,
                 q.plan);
