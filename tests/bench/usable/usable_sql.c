@@ -12,6 +12,7 @@
  * from ANALYZE.  Each side runs its queries in one read transaction, with prepared statements, and
  * reads every value of the result; the results must agree.  A ratio is SQLite's time divided by
  * kiln's, in the worst of the rounds.  An INSERT case is one transaction and its checkpoint.
+ * The queries run twice: on the indexes as the INSERT has left them, and after kiln_settle.
  *
  * The word cases search texts of 12 words, drawn from 65,536 with Zipf's distribution, and return
  * the ids.  The peer is FTS5 without positions (detail=none), merged into one segment.  One word is
@@ -570,6 +571,11 @@ orders_measure(void)
     file_read(native_path_name);
     queries_measure("OS", KILN_NO_DIRECT_IO, tenth);
     queries_measure("device", 0, tenth);
+    printf("in the cache again, after kiln_settle:\n");
+    both_open(0, (uint64_t)1 << 30, true);
+    OK(kiln_settle(db, NULL, NULL));
+    both_close();
+    queries_measure(NULL, 0, (uint64_t)1 << 30);
 }
 
 /* In databases of their own, which replace those of the orders. */
