@@ -12,7 +12,7 @@ icu: $(if $(ICU_LIBS),$(ICU_PLUGIN))
 $(ICU_PLUGIN): $(call obj,$(wildcard icu/*.c))
 	@mkdir -p $(@D)
 	$(call say,LD,$@)
-	$(Q)$(CC) -shared -Wl,-z,nodelete -o $@ $^ $(LDFLAGS_ALL) -Wl,--as-needed $(ICU_LIBS)
+	$(Q)$(CC) -shared -Wl,-soname,$(@F) -Wl,-z,nodelete -o $@ $^ $(LDFLAGS_ALL) -Wl,--as-needed $(ICU_LIBS)
 
 $(filter $(BUILD)/tests/unit/engine/text/%,$(TESTS)): | icu
 
