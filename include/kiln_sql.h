@@ -84,7 +84,7 @@ KILN_API kiln_status kiln_sql_open(kiln_db *db, const kiln_sql_options *options,
 KILN_API void kiln_sql_close(kiln_sql *sql);
 
 /*
- * Make the containers of `db` tables of the program's own SQLite connection.  The program goes on
+ * Make the containers of `db` tables of the program's own SQLite connection.  The program keeps
  * using SQLite's API, and changes the schema with SELECT kiln_ddl('...').  The connection owns the
  * session, which ends with sqlite3_close; kiln_sql_close does nothing.  Of the options, only
  * KILN_SQL_READONLY, durability, wait_ms and memory_bytes_max apply.  sql_out may be NULL.

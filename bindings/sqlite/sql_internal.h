@@ -217,7 +217,7 @@ kiln_status sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql
 kiln_status sql_open_fail(kiln_status status, const char *message);
 const char *sql_open_message(void);
 void sql_release(void *sql);
-/* Should the statement go on?  KILN_CANCELED or KILN_TIMEOUT if not. */
+/* May the statement continue?  KILN_CANCELED or KILN_TIMEOUT if not. */
 kiln_status sql_poll(kiln_sql *sql, uint64_t done, uint64_t total);
 uint64_t sql_now_ns(void);
 

@@ -3,7 +3,7 @@
  * bindings/sqlite/sql_join.c -- a hash join for inner loops that no index serves well.
  *
  * SQLite builds no automatic index on a virtual table.  So a plan counts the records that its runs
- * read in vain.  Once that is as many as the table has, it reads the table into a hash table, keyed
+ * discard.  Once that is as many as the table has, it reads the table into a hash table, keyed
  * by the columns of its equalities.  A join therefore costs a bounded multiple of the better way.
  *
  * A text column may equal a number in several ways: '1', '1.0' and ' 1' can all equal 1.  After

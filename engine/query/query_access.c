@@ -395,7 +395,7 @@ out:
 
 /* ---- an index -------------------------------------------------------------------------------- */
 
-/* Write a number as a record stores it, but for the zero bytes at its end. */
+/* Write a number as a record stores it, without its trailing zero bytes. */
 static uint32_t
 number_store(const struct keycode_part *part, uint8_t *to)
 {

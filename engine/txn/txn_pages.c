@@ -207,7 +207,7 @@ txn_fetch_run(kiln_txn *txn, struct cache_run *run)
 /*
  * The disk is full: a checkpoint frees what only the one before it needed.  A replica refuses the
  * checkpoint while commits are unconfirmed.  That frees nothing, and says nothing about the outcome
- * of this transaction, so the caller goes on to report the full disk.
+ * of this transaction, so the caller then reports the full disk.
  */
 static ftk_status
 reclaim_by_checkpoint(kiln_db *db)

@@ -24,7 +24,7 @@ enum {
     RUNS_MAX = 4,               /* in flight, per database */
     RUN_BATCHES_AIM = 16,       /* so many are worth a commit of their own */
     RUN_WAIT_MS = 2,            /* for more batches */
-    RUN_SKIPS_MAX = 255,        /* runs that do not wait, after waits that were in vain */
+    RUN_SKIPS_MAX = 255,        /* runs that do not wait, after waits that added no batch */
     QUEUE_IDLE_MS = 1000,       /* until an empty queue is forgotten */
     RUN_BYTES_AIM = 1 << 20,    /* of the batches of a run */
 };

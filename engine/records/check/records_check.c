@@ -52,7 +52,7 @@ report(struct check *check, const char *format, ...)
     check->calls->finding(check->calls->context, text);
 }
 
-/* What is wrong with data is a finding, and the check goes on. */
+/* Damaged data is reported as a finding, and the check continues. */
 static ftk_status
 finding_of(struct check *check, ftk_status rc)
 {
