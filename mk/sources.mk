@@ -12,7 +12,7 @@ KILND_SRC   := $(wildcard replication/kilnd/*.c)
 REPL_SRC    := $(filter-out $(KILND_SRC),$(wildcard replication/*.c replication/*/*.c))
 # What the kiln command needs for the directory of a stopped node.  None of it uses libraft.
 OFFLINE_SRC := $(wildcard $(addprefix replication/,catalog.c members.c users.c \
-               $(addsuffix /*.c,database machine offline resp store)))
+               $(addsuffix /*.c,database machine offline partitions resp store)))
 CLUSTER_SRC := $(wildcard tests/sim/cluster/*.c tests/cluster/support/*.c)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 TEST_SRC    := $(wildcard tests/unit/*/test_*.c tests/unit/*/*/test_*.c \
