@@ -20,8 +20,9 @@
 #include "replication/members.h"
 
 #define FRAME_VERSION_MIN 1
-/* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users. */
-#define FRAME_VERSION_MAX 3
+/* Version 2 adds the groups of databases and the kinds ASK_*.  Version 3 adds users.  Version 4
+ * adds partitions, zones and clusters of more than 16 nodes. */
+#define FRAME_VERSION_MAX 4
 #define FRAME_GROUP_WIDE 255u
 #define FRAME_HEADER_BYTES 16u
 #define FRAME_BYTES_MAX ((1u << 20) + 4096) /* a chunk of a snapshot and its numbers */
