@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client.h -- the client library's internal interface: calls, requests and replies.
+ *
+ * A *call* is one call of the public API.  It sends *requests*, each of which is one KILN.TXN or
+ * KILN.SQL for one partition.  Replies are always RESP3.
+ */
+#ifndef CLIENT_H
+#define CLIENT_H
+
+#include "kiln_client.h"
+#include "replication/partitions/partition_map.h"
+#include "replication/resp/resp_write.h"
+
+/* It belongs to one thread. */
+struct client_call {
+    kiln_client *client;
+    const struct partition_map *map; /* constant during the call; it has the schema */
+    uint64_t deadline_ms;            /* of ftk_clock_ns() / 1000000 */
+    bool stale;                      /* any copy may serve reads */
+    const char *node;                /* only this copy may; or NULL */
+    bool outdated;                   /* a request failed because `map` is of no use any more */
+
+    /* A request id that the gateway's client chose; otherwise the library chooses ids. */
+    struct ftk_span id_client;
+    uint64_t id_sequence;
+};
+
+enum client_command {
+    CLIENT_TXN,     /* KILN.TXN partition arguments... */
+    CLIENT_SQL,     /* KILN.SQL partition arguments... */
+    CLIENT_ALTER,   /* KILN.DB ALTER database arguments..., to the cluster's leader */
+    CLIENT_CLUSTER, /* the arguments are a whole command for the cluster's leader */
+};
+
+struct client_request {
+    enum client_command command;
+    uint32_t partition;
+    bool writes;
+    const struct ftk_span *arguments; /* borrowed until client_send returns */
+    size_t count;
+
+    /* The outcome: the reply of the whole command, or an error.  Free it with
+     * kiln_client_reply_free.  It is NULL only if client_send returns FTK_NOMEM. */
+    kiln_reply *reply;
+};
+
+/*
+ * Send the requests in parallel, with retries and failover, and wait for all outcomes.  Several may
+ * name the same partition.  It may be called any number of times in a call.
+ *
+ * Returns FTK_IN_DOUBT if a request is in doubt, and otherwise the error of the first that failed.
+ */
+ftk_status client_send(struct client_call *call, struct client_request *requests, size_t count);
+
+/* ---- replies ---- */
+
+/* Build the tree of one complete reply.  errors: FTK_CORRUPT, FTK_NOMEM. */
+ftk_status client_reply_parse(struct ftk_span bytes, kiln_reply **reply_out);
+/* Write any node of a tree, in the protocol of `out`. */
+void client_reply_write(const kiln_reply *reply, struct resp_out out);
+/* The value of a map's entry; NULL if it has none. */
+const kiln_reply *client_reply_find(const kiln_reply *map, const char *name);
+/* FTK_OK, or the status of an error reply, whose message becomes the thread's last error. */
+ftk_status client_reply_status(const kiln_reply *reply);
+/* Write the thread's last error as an error reply. */
+void client_error_write(ftk_status status, struct resp_out out);
+
+static inline struct ftk_span
+client_reply_span(const kiln_reply *reply)
+{
+    return (struct ftk_span){(const uint8_t *)reply->data, reply->size};
+}
+
+#endif

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_query.h -- reads over all partitions of a partitioned database.
+ *
+ * `words` is an operation's name, in any case, and then its arguments, whose number is right.
+ * A function that succeeds has added one reply to `out`, which is RESP3.  After an error the caller
+ * discards what it has added.
+ */
+#ifndef CLIENT_QUERY_H
+#define CLIENT_QUERY_H
+
+#include "client/client.h"
+
+/*
+ * The only partition that an operation on a range can touch, for example because it names the
+ * partition key; otherwise PARTITION_NONE.  Such an operation is sent there unchanged, so it can be
+ * part of a transaction.  There is no I/O.
+ */
+uint32_t client_query_partition(const struct partition_map *map, const struct ftk_span *words,
+                                size_t count);
+
+/* Run a reading operation on all partitions, and write the reply that one database would give. */
+ftk_status client_query_operation(struct client_call *call, const struct ftk_span *words,
+                                  size_t count, struct resp_out out);
+
+/* Likewise for the arguments of KILN.SQL: the text, then a type and a value for each parameter. */
+ftk_status client_query_sql(struct client_call *call, const struct ftk_span *arguments,
+                            size_t count, struct resp_out out);
+
+#endif

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * kiln_client.h -- a client of one database of a cluster, with or without partitions.
+ *
+ * Link with -lkiln-client.  The library needs neither libkiln nor libkiln-cluster, and a program
+ * may use it together with either.  The conventions are those of kiln.h, except that the message of
+ * a failure comes from kiln_client_error.  The guide is docs/partitions.md.
+ *
+ * The client caches the database's map, sends each request to a node that can serve it, and retries
+ * until the call's timeout.  A write carries a request id, so a retry never applies it twice.
+ * A call that contacts the cluster returns the status of the node's reply, or one of these:
+ *
+ *   KILN_TIMEOUT   no node served the request in time; it had no effect
+ *   KILN_IN_DOUBT  the client could not learn the outcome of a write; it may still take effect
+ *   KILN_NOTFOUND  the database does not exist
+ *   KILN_INVALID   a node rejected the certificate or the password, or the user lacks the right
+ *
+ * Threads may share a client.  A batch, a reply or a loader is for one thread at a time.  The
+ * library starts no thread and changes no signal disposition.  In a forked child, calls on the
+ * parent's client return KILN_STATE.
+ */
+#ifndef KILN_CLIENT_H
+#define KILN_CLIENT_H
+
+#include "kiln.h"
+
+/* clang-format off */ /* laid out by hand */
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+typedef struct kiln_client kiln_client;
+typedef struct kiln_client_batch kiln_client_batch;
+typedef struct kiln_client_loader kiln_client_loader;
+
+/* The failure of this thread's last call.  It is borrowed until the thread's next call. */
+KILN_API const kiln_error *kiln_client_error(void);
+KILN_API const char *kiln_client_status_name(kiln_status status); /* static, such as "TIMEOUT" */
+
+/* ---- replies --------------------------------------------------------------------------------- */
+
+typedef enum kiln_reply_type {
+    KILN_REPLY_NULL = 0,
+    KILN_REPLY_INT = 1,    /* `integer` */
+    KILN_REPLY_DOUBLE = 2, /* `real`, and its text in `data` */
+    KILN_REPLY_BYTES = 3,  /* `data`: a value, or a record as JSON */
+    KILN_REPLY_STATUS = 4, /* `data`, such as "OK" */
+    KILN_REPLY_ARRAY = 5,  /* `elements` */
+    KILN_REPLY_MAP = 6,    /* `elements`: a name, its value, the next name, and so on */
+    KILN_REPLY_ERROR = 7   /* `status`, and in `data` the error's code, a space and its message */
+} kiln_reply_type;
+
+/* A tree in one allocation.  docs/commands.md describes the reply of each operation. */
+typedef struct kiln_reply {
+    kiln_reply_type type;
+    kiln_status status; /* KILN_OK unless it is an error */
+    int64_t integer;
+    double real;
+    const char *data; /* `size` bytes and a terminating zero; never NULL */
+    size_t size;
+    const struct kiln_reply *elements;
+    size_t count; /* of elements */
+} kiln_reply;
+
+KILN_API void kiln_client_reply_free(kiln_reply *reply); /* the root only; NULL is fine */
+
+/* ---- clients --------------------------------------------------------------------------------- */
+
+/* A string that is NULL is taken from the environment: KILN_USER, KILN_PASSWORD_FILE or
+ * KILN_PASSWORD, KILN_TLS_CA, KILN_TLS_CERT and KILN_TLS_KEY.  TLS is used if there is a CA. */
+typedef struct kiln_client_options {
+    size_t size;
+    uint32_t timeout_ms;      /* of a call, with its retries; default 30000 */
+    uint32_t hedge_ms;        /* until a stale read also goes to another copy; default 25 */
+    uint32_t connections_max; /* to all nodes together; default 256, at least 16 */
+    uint32_t reserved;
+    const char *user, *password, *password_file;
+    const char *tls_ca, *tls_cert, *tls_key; /* paths of PEM files */
+} kiln_client_options;
+#define KILN_CLIENT_OPTIONS_INIT {.size = sizeof(kiln_client_options)}
+static inline void kiln_client_options_init(kiln_client_options *options) { KILN_SIZED(options); }
+
+/*
+ * Create a client for `url`, which is "kiln://host:port,host:port/database".  One reachable node is
+ * enough.  The first request connects, so the database need not exist yet.  `options` may be NULL,
+ * and is copied.
+ *
+ * errors: KILN_INVALID (the address, or a TLS file), KILN_NOTFOUND (the password file), KILN_NOMEM.
+ */
+KILN_API kiln_status kiln_client_open(const char *url, const kiln_client_options *options,
+                                      kiln_client **client_out);
+/* Close its loaders first.  No other call may be in progress.  NULL is fine. */
+KILN_API void kiln_client_close(kiln_client *client);
+
+/* Create the database.  With 0 partitions it has none, and every member holds a copy.  0 copies
+ * selects the cluster's default.  errors: KILN_EXISTS, KILN_INVALID. */
+KILN_API kiln_status kiln_client_create(kiln_client *client, uint32_t partitions, uint32_t copies);
+KILN_API kiln_status kiln_client_drop(kiln_client *client);
+
+/* Fetch the map, and return the number of partitions; 0 if the database has none. */
+KILN_API kiln_status kiln_client_partitions(kiln_client *client, uint32_t *count_out);
+
+/*
+ * Find a key or, if `key` is NULL, the record `id`.  Partition n holds the ids that equal n modulo
+ * the number of partitions.  The reply is an array of the partition's number and an array of the
+ * addresses of its copies, with the presumed leader first.  It comes from the cached map.
+ */
+KILN_API kiln_status kiln_client_where(kiln_client *client, const void *key, size_t key_size,
+                                       uint64_t id, kiln_reply **reply_out);
+
+/* ---- batches --------------------------------------------------------------------------------- */
+
+/*
+ * A batch is a list of the operations of KILN.TXN.  Arguments are copied.  If adding an operation
+ * fails, the batch keeps that error and returns it from every call until it is cleared.  So it is
+ * enough to check the call that runs the batch.
+ */
+KILN_API kiln_status kiln_client_batch_new(kiln_client_batch **batch_out);
+KILN_API void kiln_client_batch_clear(kiln_client_batch *batch);
+KILN_API void kiln_client_batch_free(kiln_client_batch *batch); /* NULL is fine */
+
+/* Add any operations: each one's name, then its arguments.  If `sizes` is NULL, the words end with
+ * a zero.  errors: KILN_INVALID (an unknown name, or too few arguments), KILN_NOMEM. */
+KILN_API kiln_status kiln_client_batch_words(kiln_client_batch *batch, size_t count,
+                                             const char *const *words, const size_t *sizes);
+
+/* KEYPUT, KEYGET and KEYDELETE. */
+KILN_API kiln_status kiln_client_batch_key_put(kiln_client_batch *batch, const char *collection,
+                                               const void *key, size_t key_size, const void *value,
+                                               size_t value_size);
+KILN_API kiln_status kiln_client_batch_key_get(kiln_client_batch *batch, const char *collection,
+                                               const void *key, size_t key_size);
+KILN_API kiln_status kiln_client_batch_key_delete(kiln_client_batch *batch, const char *collection,
+                                                  const void *key, size_t key_size);
+
+/* ADD, PUT, GET and DELETE.  `json` ends with a zero. */
+KILN_API kiln_status kiln_client_batch_add(kiln_client_batch *batch, const char *container,
+                                           const char *json);
+KILN_API kiln_status kiln_client_batch_put(kiln_client_batch *batch, const char *container,
+                                           uint64_t id, const char *json);
+KILN_API kiln_status kiln_client_batch_get(kiln_client_batch *batch, const char *container,
+                                           uint64_t id);
+KILN_API kiln_status kiln_client_batch_delete(kiln_client_batch *batch, const char *container,
+                                              uint64_t id);
+
+/* Add a record to a LOAD.  Consecutive records of one container form one operation.  With id 0,
+ * kiln chooses the id.  The operation FIELD returns a field's number. */
+KILN_API kiln_status kiln_client_batch_load(kiln_client_batch *batch, const char *container,
+                                            uint64_t id, const kiln_item *items, size_t count);
+
+/* ---- running batches ------------------------------------------------------------------------- */
+
+enum { /* kiln_client_call.flags */
+    KILN_CLIENT_STALE = 1,    /* any copy may serve reads; otherwise they are linearizable */
+    KILN_CLIENT_PARTITION = 2 /* send all operations to `partition`, and see only its data */
+};
+
+/* The options of one call.  NULL selects the defaults. */
+typedef struct kiln_client_call {
+    size_t size;
+    uint32_t flags;
+    uint32_t timeout_ms; /* default: the client's */
+    uint32_t partition;
+    uint32_t reserved;
+    const char *node;    /* with KILN_CLIENT_STALE: read only the copy at this "host:port" */
+} kiln_client_call;
+#define KILN_CLIENT_CALL_INIT {.size = sizeof(kiln_client_call)}
+static inline void kiln_client_call_init(kiln_client_call *call) { KILN_SIZED(call); }
+
+/*
+ * Run a batch as one transaction.  All its operations must belong to one partition, or all must
+ * change the schema.  The reply is an array with one element for each operation.  It is NULL after
+ * an error.  reply_out may be NULL.
+ *
+ * errors: KILN_INVALID with a message that begins with CROSSPARTITION; the error of the operation
+ * that failed.  Except after KILN_IN_DOUBT, nothing has changed.
+ */
+KILN_API kiln_status kiln_client_transact(kiln_client *client, const kiln_client_batch *batch,
+                                          const kiln_client_call *call, kiln_reply **reply_out);
+
+/*
+ * Divide a batch by partition, and run the parts in parallel.  Each part is a transaction, and the
+ * batch as a whole is not.  A read of all partitions, such as COUNT or SEARCH, returns the merged
+ * result, and cannot share a batch with writes.
+ *
+ * The reply has one element for each operation, in the batch's order.  It is also set after an
+ * error, unless the whole batch was refused: free it in any case.  The operations of a part that
+ * failed have that part's error as their element, and the other operations have taken effect.  LOAD
+ * and KEYDELETERANGE can belong to several parts, so they may take effect partly.
+ *
+ * Returns KILN_IN_DOUBT if any part is in doubt, and otherwise the first error.
+ */
+KILN_API kiln_status kiln_client_split(kiln_client *client, const kiln_client_batch *batch,
+                                       const kiln_client_call *call, kiln_reply **reply_out);
+
+/*
+ * Run SQL statements, as KILN.SQL does.  On a partitioned database they can only read.  A parameter
+ * has type KILN_TEXT, KILN_BYTES, KILN_INT, KILN_BOOL or KILN_DOUBLE; type 0 is NULL.  The reply
+ * has a map of `columns`, `rows`, `changes` and `last_id` for each statement.
+ */
+KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
+                                     const kiln_item *parameters, size_t count,
+                                     const kiln_client_call *call, kiln_reply **reply_out);
+
+/* ---- bulk loads ------------------------------------------------------------------------------ */
+
+/*
+ * A loader buffers writes by partition, and keeps several large requests in flight.  It discards
+ * the replies.  Operations on one key or record apply in order, except that ADD and LOAD may
+ * overtake each other.  The timeout applies to each request.  Requests advance only during the
+ * loader's calls.
+ */
+KILN_API kiln_status kiln_client_loader_open(kiln_client *client, const kiln_client_call *call,
+                                             kiln_client_loader **loader_out);
+
+/*
+ * Copy the batch's operations, which must be writes of keys or records.  The call blocks while the
+ * buffers are full.  Once a request has failed, nothing more is sent and every call returns that
+ * error.  Any subset of the operations since the last flush may then have taken effect.
+ */
+KILN_API kiln_status kiln_client_loader_add(kiln_client_loader *loader,
+                                            const kiln_client_batch *batch);
+/* Wait until all operations have committed. */
+KILN_API kiln_status kiln_client_loader_flush(kiln_client_loader *loader);
+/* Free the loader without flushing it.  NULL is fine. */
+KILN_API void kiln_client_loader_close(kiln_client_loader *loader);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
