@@ -51,8 +51,11 @@ term_of(const struct consensus *c, uint64_t index)
 
 /* ---- configurations ---- */
 
+/* The core's work grows with the square of its servers, and non-voters decide nothing.  So of a
+ * large configuration it gets only the voters and this node. */
 static int
-configuration_of(const struct members *members, struct raft_configuration *configuration_out)
+configuration_of(const struct consensus *c, const struct members *members,
+                 struct raft_configuration *configuration_out)
 {
     int code = 0;
 
@@ -60,6 +63,8 @@ configuration_of(const struct members *members, struct raft_configuration *confi
     for (uint32_t i = 0; code == 0 && i < members->count; i++) {
         char name[16];
 
+        if (members_are_large(members) && !members->at[i].voter && members->at[i].id != c->raft.id)
+            continue;
         snprintf(name, sizeof(name), "%" PRIu32, members->at[i].id);
         code = raft_configuration_add(configuration_out, members->at[i].id, name,
                                       members->at[i].voter ? RAFT_VOTER : RAFT_STANDBY);
@@ -73,7 +78,8 @@ configuration_of(const struct members *members, struct raft_configuration *confi
 
 /* An entry as the core takes it; it is its own batch, to be freed with raft_free. */
 static int
-entry_of(uint64_t term, const struct members *members, struct raft_entry *entry_out)
+entry_of(const struct consensus *c, uint64_t term, const struct members *members,
+         struct raft_entry *entry_out)
 {
     struct raft_configuration configuration;
     int code;
@@ -84,7 +90,7 @@ entry_of(uint64_t term, const struct members *members, struct raft_entry *entry_
         return entry_out->batch == NULL ? RAFT_NOMEM : 0;
     }
     entry_out->type = RAFT_CHANGE;
-    code = configuration_of(members, &configuration);
+    code = configuration_of(c, members, &configuration);
     if (code == 0)
         code = raft_configuration_encode(&configuration, &entry_out->buf);
     raft_configuration_close(&configuration);
@@ -255,11 +261,11 @@ start(struct consensus *c, const struct consensus_options *options, uint64_t now
         entries[i] =
             (struct raft_entry){.term = term_of(c, log->base + 1 + i), .type = RAFT_COMMAND};
         if (members != NULL)
-            code = entry_of(entries[i].term, members, &entries[i]);
+            code = entry_of(c, entries[i].term, members, &entries[i]);
         entries[i].batch = NULL; /* or the core frees it when it fails */
     }
     if (code == 0 && log->base > 0)
-        code = configuration_of(log->members_of(log->context, log->base), &base.configuration);
+        code = configuration_of(c, log->members_of(log->context, log->base), &base.configuration);
     if (code == 0) {
         event.start.term = options->term;
         event.start.voted_for = options->vote;
@@ -383,7 +389,7 @@ append_deliver(struct consensus *c, uint64_t now_ms, const struct consensus_mess
     if (m->count > 0 && m->members != NULL && term_of(c, m->index) == m->index_term)
         code = configuration_settle(c, m->index);
     if (code == 0 && m->count > 0)
-        code = entry_of(m->entries_term, m->members, &entries[0]);
+        code = entry_of(c, m->entries_term, m->members, &entries[0]);
     if (code != 0)
         return code;
     for (uint32_t i = 1; i < m->count; i++)
@@ -548,7 +554,7 @@ consensus_submit(struct consensus *c, uint64_t now_ms, const struct members *mem
 {
     struct raft_entry entry;
     struct raft_event event = {.type = RAFT_SUBMIT, .submit = {&entry, 1}};
-    int code = entry_of(c->raft.current_term, members, &entry);
+    int code = entry_of(c, c->raft.current_term, members, &entry);
 
     FTK_ASSERT(consensus_may_submit(c));
     FTK_ASSERT(members == NULL || (c->raft.configuration_uncommitted_index == 0 &&

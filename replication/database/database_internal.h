@@ -8,7 +8,7 @@
 
 #define POSITION_FILE CHANGES_REPLICA_FILE
 #define STAGING_SUFFIX ".new"
-#define POSITION_NOTE_MAX (MEMBERS_MAX * (27 + 2 * MEMBERS_ADDRESS_MAX) + 22)
+#define POSITION_NOTE_MAX MEMBERS_BYTES_MAX
 
 /* A place in the group's log, from which applying can continue. */
 struct position {

@@ -20,7 +20,7 @@ struct machine;        /* opaque: machine_open to machine_close */
 struct machine_rest;   /* opaque: what is left of a large reply */
 struct machine_export; /* opaque: a pinned snapshot of a shard */
 
-#define MACHINE_NOTE_MAX (16u << 10)
+#define MACHINE_NOTE_MAX (60u << 10)
 #define MACHINE_CHUNK_MAX (1u << 20) /* bytes of a chunk of a snapshot */
 
 /* Shards are numbered from 1.  The store stays the caller's.  Nothing is written. */

@@ -517,6 +517,8 @@ progress_fill(struct group *group, struct node_group_status *status)
         bool self = id == group->node->identity.id;
 
         status->progress[i].connected = self || (peer != NULL && link_is_ready(peer->link));
+        status->progress[i].unneeded = members_are_large(group_members(group->node->groups)) &&
+                                       !self && (peer == NULL || !peer->wanted);
         status->progress[i].match = self ? group->durable : feed != NULL ? feed->match : 0;
     }
 }
@@ -527,23 +529,22 @@ node_group_status(const struct node *node, uint32_t id, struct node_group_status
     struct group *group = group_find(node, id);
 
     FTK_ASSERT(group != NULL);
-    *status = (struct node_group_status){
-        .leader = group_leader(group),
-        .writable = group->database.writer_term != 0,
-        .slot_first = group_is_database(group) ? 0 : slot_first(node, id),
-        .slot_last = group_is_database(group) ? 0 : slot_first(node, id + 1) - 1,
-        .first = group->log.base + 1,
-        .last = group->log.last,
-        .durable = group->durable,
-        .commit = group->commit,
-        .checkpointed = group->checkpointed,
-        .applied = group->applied,
-        .stale_ms = reads_stale_ms(group, node->options.host.now_ms(node->options.host.context)),
-        .fetching = group->fetch.state != FETCH_NONE,
-        .lacks_bytes = group->shortage.lacks_bytes,
-        .members = group_members(group),
-        .members_committed = group_members_committed(group),
-    };
+    memset(status, 0, offsetof(struct node_group_status, progress));
+    status->leader = group_leader(group);
+    status->writable = group->database.writer_term != 0;
+    status->slot_first = group_is_database(group) ? 0 : slot_first(node, id);
+    status->slot_last = group_is_database(group) ? 0 : slot_first(node, id + 1) - 1;
+    status->first = group->log.base + 1;
+    status->last = group->log.last;
+    status->durable = group->durable;
+    status->commit = group->commit;
+    status->checkpointed = group->checkpointed;
+    status->applied = group->applied;
+    status->stale_ms = reads_stale_ms(group, node->options.host.now_ms(node->options.host.context));
+    status->fetching = group->fetch.state != FETCH_NONE;
+    status->lacks_bytes = group->shortage.lacks_bytes;
+    status->members = group_members(group);
+    status->members_committed = group_members_committed(group);
     if (group->consensus != NULL) {
         status->term = consensus_term(group->consensus);
         if (!node->stopped && group->lead_term != 0)

@@ -213,7 +213,7 @@ ftk_status node_change(struct node *node, const struct node_change *change, uint
 
 /* How far a member of the committed configuration is, over all groups, as this node knows it. */
 struct node_member_status {
-    bool read_replica;
+    bool read_replica, standby;
     uint32_t pending; /* groups in which it has not reached its role */
     bool outrun; /* in a group that this node leads, the log was compacted during its snapshot */
 };
@@ -301,8 +301,9 @@ struct node_group_status {
     const struct members *members, *members_committed;
     struct {
         bool connected;
-        uint64_t match;      /* on the leader: the member has all up to here on its disk */
-    } progress[MEMBERS_MAX]; /* of members->at */
+        bool unneeded;  /* this node keeps no link to it, so `connected` says nothing */
+        uint64_t match; /* on the leader: the member has all up to here on its disk */
+    } progress[MEMBERS_CLUSTER_MAX]; /* of members->at; the rest is not set */
 };
 void node_group_status(const struct node *node, uint32_t group,
                        struct node_group_status *status_out);

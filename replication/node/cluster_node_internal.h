@@ -16,11 +16,11 @@
 #include "rfl/streams.h"
 
 #define NEVER UINT64_MAX
-#define PEERS_MAX ((size_t)2 * MEMBERS_MAX) /* members, and those whose removal is not known yet */
-#define REQUEST_WAIT_MS 10000               /* after which a request is given up */
-#define RETRY_MS 200                        /* of a write that found no room */
-#define WINDOW_BYTES (UINT64_C(8) << 20)    /* of entries that a member has not acknowledged */
-#define BEHIND_BYTES (2 * WINDOW_BYTES)     /* of entries that a member lacks, or has to apply */
+#define PEERS_MAX ((size_t)2 * MEMBERS_CLUSTER_MAX) /* members, and those not known as removed */
+#define REQUEST_WAIT_MS 10000                       /* after which a request is given up */
+#define RETRY_MS 200                                /* of a write that found no room */
+#define WINDOW_BYTES (UINT64_C(8) << 20) /* of entries that a member has not acknowledged */
+#define BEHIND_BYTES (2 * WINDOW_BYTES)  /* of entries that a member lacks, or has to apply */
 
 static inline uint64_t
 min_u64(uint64_t a, uint64_t b)
@@ -74,7 +74,7 @@ struct node_link {
     size_t queued;   /* by the host, as of the last turn */
     uint64_t starts; /* of the peer, in its greeting */
     uint64_t heard_ms, sent_ms;
-    uint64_t wanted_ms; /* a bulk link that no fetch wants is closed */
+    uint64_t wanted_ms; /* when it was last needed; the node that dialed it closes it later */
 };
 
 /* The newest run of a peer that this node has met. */
@@ -89,7 +89,7 @@ struct peer {
     uint32_t id; /* 0: the place is free */
     uint8_t uuid[MEMBERS_UUID_BYTES];
     char peer_address[MEMBERS_ADDRESS_MAX], client_address[MEMBERS_ADDRESS_MAX];
-    bool wanted;    /* it is a member, and a link to it is kept up */
+    bool wanted;    /* this node needs a link to it, and keeps one up */
     bool announced; /* the addresses are its own word or an operator's, not the configuration's */
     union {
         struct {
@@ -110,6 +110,9 @@ struct peer {
 /* What a leader knows of another member, and sends it. */
 struct feed {
     uint32_t id;
+    bool voter;     /* in the newest configuration */
+    bool distant;   /* a standby of a large group, which gets few frames (group_voters.c) */
+    uint64_t told;  /* the commit index in the last frame that it was sent */
     uint64_t match; /* it has the leader's log up to here, durable */
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
@@ -158,7 +161,7 @@ struct fetch {
     uint64_t unsaved_bytes; /* of the chunks that no checkpoint has */
     bool last, importing;
     struct machine_position position; /* FETCH_SETTLING: these two are the snapshot's */
-    struct members members;
+    struct members *members;
 };
 
 /* What is known of the room for a snapshot that the group needs. */
@@ -234,7 +237,7 @@ struct group {
     uint64_t beat_ms, beat_commit;
     uint32_t leader_told; /* to the operator */
     uint64_t led_ms;      /* when it last knew of a leader */
-    struct feed feeds[MEMBERS_MAX];
+    struct feed *feeds;
     uint32_t feed_count;
     struct transfer transfer;
     struct group_clock clock;
@@ -310,7 +313,8 @@ struct node {
 
     struct node_link *links;
     struct peer peers[PEERS_MAX];
-    uint32_t peer_end; /* none from here on is wanted */
+    uint32_t peer_end;              /* all places from here on are free */
+    uint16_t peer_hints[PEERS_MAX]; /* by id modulo PEERS_MAX: where that peer was last found */
     bool members_changed;
     struct {
         uint64_t hash, at_ms;
@@ -518,6 +522,20 @@ bool group_takes_requests(struct group *group); /* else they are sent to the lea
 bool group_is_handing_over(const struct group *group);
 void members_turn(struct group *group, bool beat);
 void members_lead_asked(struct group *group, uint32_t peer);
+bool members_has_caught_up(struct group *group, uint32_t id); /* on the leader */
+/* As far as this node knows, the member has its role in every group that follows the first; or,
+ * without `stays`, all have removed it. */
+bool members_others_agree(const struct node *node, uint32_t id, bool stays);
+
+/* group_voters.c */
+/* The first group has committed that the member is not to vote in `group`. */
+bool voters_exclude(const struct group *group, uint32_t id);
+bool voters_are_chosen(const struct node *node); /* the cluster version has standbys */
+/* On the leader of group 1: make the next change of standbys in `members`, and describe it.
+ * NULL: there is none. */
+const char *voters_advance(struct group *first, struct members *members, uint32_t *id_out);
+bool voters_is_distant(const struct group *group, const struct feed *feed);
+uint64_t voters_slack_ms(const struct group *group); /* that this node allows a silent leader */
 
 /* node_catalog.c */
 struct group *group_find(const struct node *node, uint32_t id);  /* NULL: none */

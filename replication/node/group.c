@@ -13,17 +13,20 @@ enum {
     RELUCTANCE_ELECTIONS = 3, /* for so long one that is behind leaves the lead to others */
 };
 _Static_assert(ENTRY_BYTES_MAX <= RFL_ENTRY_MAX, "the log takes every entry");
+_Static_assert(MEMBERS_CLUSTER_BYTES_MAX <= MACHINE_NOTE_MAX &&
+                   MEMBERS_CLUSTER_BYTES_MAX + 64 <= RFL_STATE_MAX,
+               "the state machine and the state record hold every configuration");
 
 const struct members *
 group_members(const struct group *group)
 {
-    return &group_log_configuration(&group->log, group->log.last)->members;
+    return group_log_configuration(&group->log, group->log.last)->members;
 }
 
 const struct members *
 group_members_committed(const struct group *group)
 {
-    return &group_log_configuration(&group->log, group->commit)->members;
+    return group_log_configuration(&group->log, group->commit)->members;
 }
 
 bool
@@ -37,7 +40,7 @@ group_leader(const struct group *group)
 {
     if (group->consensus == NULL || group->node->stopped)
         return 0;
-    return consensus_leader(group->consensus, group->node->now_ms);
+    return consensus_leader(group->consensus, group->node->now_ms - voters_slack_ms(group));
 }
 
 /* ---- sending ---- */
@@ -318,7 +321,8 @@ entries_judge(const struct group *group, const struct frame *append,
         message->count++;
         if (entry.type != MACHINE_NOTE)
             continue;
-        if (members_decode(entry.bytes, members) != FTK_OK)
+        if (members_decode(entry.bytes, members) != FTK_OK ||
+            (group->id != 1 && entry.bytes.size > MEMBERS_BYTES_MAX))
             return FTK_ANSWER(FTK_CORRUPT, "a configuration is malformed");
         if (memcmp(members->cluster, group->node->identity.cluster, MEMBERS_UUID_BYTES) != 0)
             return FTK_ANSWER(FTK_CORRUPT, "a configuration belongs to another cluster");

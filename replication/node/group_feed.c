@@ -49,9 +49,17 @@ loaded_drop(struct feed *feed)
 struct feed *
 feed_find(struct group *group, uint32_t id)
 {
-    for (uint32_t i = 0; i < group->feed_count; i++) {
-        if (group->feeds[i].id == id)
-            return &group->feeds[i];
+    uint32_t low = 0, high = group->feed_count;
+
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+
+        if (group->feeds[middle].id == id)
+            return &group->feeds[middle];
+        if (group->feeds[middle].id < id)
+            low = middle + 1;
+        else
+            high = middle;
     }
     return NULL;
 }
@@ -70,22 +78,28 @@ void
 feeds_renew(struct group *group, uint64_t guess)
 {
     const struct members *members = group_members(group);
-    uint32_t kept = 0;
+    struct feed *feeds;
+    uint32_t count = 0;
 
-    for (uint32_t i = 0; i < group->feed_count; i++) {
-        if (members_find(members, group->feeds[i].id) != NULL)
-            group->feeds[kept++] = group->feeds[i];
-        else
-            loaded_drop(&group->feeds[i]);
-    }
-    group->feed_count = kept;
+    if (!node__check(group->node, FTK_NEW_ARRAY(&feeds, members->count)))
+        return;
     for (uint32_t i = 0; i < members->count; i++) {
         uint32_t id = members->at[i].id;
+        struct feed *old = feed_find(group, id);
 
-        if (id != group->node->identity.id && feed_find(group, id) == NULL)
-            group->feeds[group->feed_count++] = (struct feed){
-                .id = id, .sent = guess, .probing = true, .beat = true, .heard_ms = NEVER};
+        if (id == group->node->identity.id)
+            continue;
+        feeds[count] = (struct feed){
+            .id = id, .sent = guess, .probing = true, .beat = true, .heard_ms = NEVER};
+        if (old != NULL) {
+            feeds[count] = *old;
+            *old = (struct feed){.id = id};
+        }
+        feeds[count++].voter = members->at[i].voter;
     }
+    feeds_close(group);
+    group->feeds = feeds;
+    group->feed_count = count;
 }
 
 void
@@ -93,6 +107,8 @@ feeds_close(struct group *group)
 {
     while (group->feed_count > 0)
         loaded_drop(&group->feeds[--group->feed_count]);
+    ftk_free(group->feeds);
+    group->feeds = NULL;
 }
 
 void
@@ -158,7 +174,7 @@ feeds_quorum_wall_ms(const struct group *group)
     for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
         uint64_t age_ms = node->now_ms - feed->heard_ms;
 
-        if (feed->heard_ms != NEVER && members_is_voter(members, feed->id))
+        if (feed->heard_ms != NEVER && feed->voter)
             clocks[count++] = feed->wall_ms + age_ms + age_ms / WALL_DRIFT + WALL_SLACK_MS +
                               node->options.election_ms;
     }
@@ -178,6 +194,14 @@ feeds_beat(struct group *group)
     uint64_t half_ms = group->node->options.heartbeat_ms / 2;
 
     for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
+        feed->distant = voters_is_distant(group, feed);
+        if (feed->distant && !feed->probing) {
+            /* Just often enough to replace the link's pings. */
+            feed->beat |= (feed->told < group->commit && feed->sent == group->log.last) ||
+                          feed->heard_ms + group->node->options.election_ms <=
+                              group->node->now_ms + 3 * half_ms;
+            continue;
+        }
         /* Entries are answered only after a sync, and an empty frame at once. */
         if (feed->probing || feed->heard_ms + half_ms <= group->node->now_ms ||
             feed->sent_ms + half_ms <= group->node->now_ms)
@@ -308,6 +332,7 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
 
     FTK_ASSERT(frame.index_term != 0);
     feed->sent_ms = group->node->now_ms;
+    feed->told = group->commit;
     if (count == 0) {
         link_send(link, frame);
         return;
@@ -330,13 +355,12 @@ static bool
 feed_is_spare(const struct group *group, const struct feed *feed)
 {
     const struct members *members = group_members(group);
-    bool votes = members_is_voter(members, feed->id);
+    bool votes = feed->voter;
     uint32_t count = members_is_voter(members, group->node->identity.id);
 
     for (const struct feed *other = group->feeds; other < group->feeds + group->feed_count; other++)
         count +=
-            members_is_voter(members, other->id) && feed_is_alive(group, other) &&
-            !other->probing && !other->full &&
+            other->voter && feed_is_alive(group, other) && !other->probing && !other->full &&
             (!votes || other->match > feed->match || (other->match == feed->match && other < feed));
     return count > members_voters(members) / 2;
 }
@@ -346,8 +370,13 @@ feed_is_spare(const struct group *group, const struct feed *feed)
 static bool
 feed_waits(struct group *group, const struct feed *feed)
 {
-    return group_log_weight(&group->log, feed->sent, group->log.last) < FRAME_AIM &&
-           feed_is_spare(group, feed) && !node__due(group->node, feed->entries_ms + SPARE_MS);
+    struct node *node = group->node;
+
+    if (group_log_weight(&group->log, feed->sent, group->log.last) >= FRAME_AIM)
+        return false;
+    if (feed->distant)
+        return !node__due(node, feed->entries_ms + node->options.heartbeat_ms);
+    return feed_is_spare(group, feed) && !node__due(node, feed->entries_ms + SPARE_MS);
 }
 
 static void

@@ -78,12 +78,14 @@ ring_resize(struct group_log *log, size_t capacity)
 static ftk_status
 configuration_add(struct group_log *log, uint64_t index, const struct members *members)
 {
-    ftk_status rc = ftk_realloc((void **)&log->configurations,
-                                (log->configuration_count + 1) * sizeof(*log->configurations));
+    struct group_configuration added = {.index = index};
+    ftk_status rc;
 
-    if (rc == FTK_OK)
-        log->configurations[log->configuration_count++] =
-            (struct group_configuration){index, *members};
+    FTK_TRY(ftk_realloc((void **)&log->configurations,
+                        (log->configuration_count + 1) * sizeof(*log->configurations)));
+    FTK_TRY(members_clone(members, &added.members));
+    log->configurations[log->configuration_count++] = added;
+out:
     return rc;
 }
 
@@ -92,6 +94,8 @@ group_log_release(struct group_log *log)
 {
     group_log_evict(log, log->last);
     ftk_free(log->ring);
+    while (log->configuration_count > 0)
+        ftk_free(log->configurations[--log->configuration_count].members);
     ftk_free(log->configurations);
     *log = (struct group_log){0};
 }
@@ -135,7 +139,7 @@ group_log_cut(struct group_log *log, uint64_t index)
     if (log->evicted > log->last)
         log->evicted = log->last;
     while (log->configurations[log->configuration_count - 1].index >= index)
-        log->configuration_count--;
+        ftk_free(log->configurations[--log->configuration_count].members);
 }
 
 void
@@ -147,6 +151,8 @@ group_log_forget(struct group_log *log, uint64_t index)
     log->base_term = slot(log, index)->term;
     log->base_weight_end = slot(log, index)->weight_end;
     log->base = index;
+    for (size_t i = 0; i < older; i++)
+        ftk_free(log->configurations[i].members);
     log->configuration_count -= older;
     memmove(log->configurations, log->configurations + older,
             log->configuration_count * sizeof(*log->configurations));
@@ -205,7 +211,8 @@ group_log_tail(const struct group_log *log, uint64_t weight)
 const struct group_configuration *
 group_log_configuration(const struct group_log *log, uint64_t index)
 {
-    static const struct group_configuration none;
+    static struct members nobody; /* never written; not const, to keep it out of the binary */
+    static const struct group_configuration none = {0, &nobody};
     size_t count = log->configuration_count;
 
     while (count > 1 && log->configurations[count - 1].index > index)

@@ -35,7 +35,7 @@ struct group_entry {
 
 struct group_configuration {
     uint64_t index;
-    struct members members;
+    struct members *members; /* a clone */
 };
 
 struct group_log {

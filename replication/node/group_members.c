@@ -9,7 +9,8 @@
  * committed one of its own term.  A leader never removes itself: it hands over first.
  *
  * A read replica is a member that is marked in group 1.  Every group keeps it as a non-voter, and
- * demotes it if it votes.  A leader that is marked hands over first.
+ * demotes it if it votes.  A leader that is marked hands over first.  A standby is treated in the
+ * same way, but the leader of group 1 chooses it (group_voters.c).
  *
  * The other groups follow group 1, which lets a member go only when they have.
  */
@@ -21,6 +22,8 @@ enum {
     TRANSFER_ELECTIONS = 2, /* the longest that writes are held up by a hand-over */
     AGAIN_ELECTIONS = 3,    /* until one that nobody has asked for is tried again */
 };
+
+#define TOO_LONG "the list of members would exceed %u bytes; use shorter host names"
 
 static bool
 is_self(const struct group *group, uint32_t id)
@@ -62,10 +65,9 @@ successor(const struct group *group)
     const struct feed *best = NULL;
 
     for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
-        if (members_is_voter(group_members(group), feed->id) && feed_is_alive(group, feed) &&
-            !feed->stalled && !feed->full && !feed->lacks_base &&
-            !is_leaving(group->node, feed->id) && !is_read_replica(group->node, feed->id) &&
-            (best == NULL || feed->match > best->match))
+        if (feed->voter && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
+            !feed->lacks_base && !is_leaving(group->node, feed->id) &&
+            !voters_exclude(group, feed->id) && (best == NULL || feed->match > best->match))
             best = feed;
     }
     return best != NULL ? best->id : 0;
@@ -136,10 +138,12 @@ may_change(const struct group *group)
 }
 
 static void
-change_propose(struct group *group, const struct members *members, uint32_t id, const char *what)
+change_propose(struct group *group, struct members *members, uint32_t id, const char *what)
 {
     struct node *node = group->node;
 
+    if (group->id != 1)
+        members_abridge(members, group_members_committed(node->groups));
     ftk_buffer_clear(&node->scratch);
     members_encode(members, &node->scratch);
     ftk_log(node->options.log, FTK_LOG_INFO, "group %" PRIu32 ": node %" PRIu32 " %s", group->id,
@@ -156,6 +160,13 @@ member_of(struct members *members, uint32_t id)
     return member != NULL ? &members->at[member - members->at] : NULL;
 }
 
+static void
+member_erase(struct members *members, struct member *member)
+{
+    members->count--;
+    memmove(member, member + 1, (size_t)(members->at + members->count - member) * sizeof(*member));
+}
+
 /* Would a majority of the voters answer, without this one (and with `all`, without any that is
  * about to lose its vote)? */
 static bool
@@ -167,7 +178,7 @@ can_spare(struct group *group, uint32_t id, bool all)
     for (const struct member *member = members->at; member < members->at + members->count;
          member++) {
         if (member->voter && member->id != id &&
-            !(all && (member->leaving || member->read_replica))) {
+            !(all && (member->leaving || member->read_replica || member->standby))) {
             voters++;
             alive += is_alive(group, member->id);
         }
@@ -175,15 +186,13 @@ can_spare(struct group *group, uint32_t id, bool all)
     return alive > voters / 2;
 }
 
-/* As far as this node knows, do all groups but the first have it in its role, or, without `stays`,
- * have they let it go? */
-static bool
-others_agree(const struct node *node, uint32_t id, bool stays)
+bool
+members_others_agree(const struct node *node, uint32_t id, bool stays)
 {
     for (const struct group *other = node->groups->next; other != NULL; other = other->next) {
         const struct members *members = group_members_committed(other);
 
-        if (!(stays ? members_is_settled(members, id, is_read_replica(node, id))
+        if (!(stays ? members_is_settled(members, id, voters_exclude(other, id))
                     : members_has_removed(members, id)))
             return false;
     }
@@ -192,8 +201,8 @@ others_agree(const struct node *node, uint32_t id, bool stays)
 
 /* It must have the configuration that names it: a node that is not in its own gives no vote, and
  * its vote may be needed before it hears of another entry. */
-static bool
-has_caught_up(struct group *group, uint32_t id)
+bool
+members_has_caught_up(struct group *group, uint32_t id)
 {
     const struct feed *feed = feed_find(group, id);
     uint64_t named = group_log_configuration(&group->log, group->log.last)->index;
@@ -211,6 +220,8 @@ addresses_renew(struct group *group, struct member *member)
     const struct peer *peer = peer_find(node, member->id);
     const char *peer_address = node->peer_address, *client_address = node->client_address;
 
+    if (member_is_brief(member))
+        return false;
     if (!is_self(group, member->id)) {
         if (peer == NULL || !link_is_ready(peer->link))
             return false;
@@ -227,17 +238,21 @@ addresses_renew(struct group *group, struct member *member)
 
 /* Bring the member nearer to its role, and describe the change; NULL: there is none to make now. */
 static const char *
-role_advance(struct group *group, struct member *member, bool read_replica)
+role_advance(struct group *group, struct member *member, bool nonvoter)
 {
+    if (!nonvoter && members_voters(group_members(group)) == MEMBERS_MAX)
+        return NULL;
     if (member->voter) {
         if (is_self(group, member->id) || !can_spare(group, member->id, false))
             return NULL;
-    } else if (!has_caught_up(group, member->id)) {
+    } else if (!members_has_caught_up(group, member->id)) {
         return NULL;
     }
-    member->voter = !read_replica;
-    member->caught_up = read_replica;
-    return read_replica ? "is a read replica" : "has caught up, and becomes a voter";
+    member->voter = !nonvoter;
+    member->caught_up = nonvoter;
+    if (!nonvoter)
+        return "has caught up, and becomes a voter";
+    return is_read_replica(group->node, member->id) ? "is a read replica" : "is a standby";
 }
 
 /* Make the next change that concerns this one of `members`, and say what it is; NULL: none. */
@@ -245,28 +260,41 @@ static const char *
 member_advance(struct group *group, struct members *members, struct member *member)
 {
     struct node *node = group->node;
-    bool read_replica = is_read_replica(node, member->id);
-    bool settled = members_is_settled(members, member->id, read_replica);
+    bool nonvoter = voters_exclude(group, member->id);
+    bool settled = members_is_settled(members, member->id, nonvoter);
     const char *what;
 
+    if (member_is_brief(member) && member->id >= group_members_committed(node->groups)->id_next)
+        return NULL; /* this node's first group lags, and does not know its role */
     if (is_leaving(node, member->id)) {
         if (is_self(group, member->id) || !can_spare(group, member->id, false) ||
-            (group->id == 1 && !others_agree(node, member->id, false)))
+            (group->id == 1 && !members_others_agree(node, member->id, false)))
             return NULL;
-        members->count--;
-        memmove(member, member + 1,
-                (size_t)(members->at + members->count - member) * sizeof(*member));
+        member_erase(members, member);
         return "is removed";
     }
-    if (!settled && (what = role_advance(group, member, read_replica)) != NULL)
+    if (!settled && (what = role_advance(group, member, nonvoter)) != NULL)
         return what;
-    if (settled && member->replaces != 0 && others_agree(node, member->id, true)) {
+    if (settled && member->replaces != 0 && members_others_agree(node, member->id, true)) {
         if (member_of(members, member->replaces) != NULL)
             member_of(members, member->replaces)->leaving = true;
         member->replaces = 0;
         return "takes over from the member that it replaces";
     }
-    return addresses_renew(group, member) ? "has new addresses" : NULL;
+    if (!addresses_renew(group, member))
+        return NULL;
+    if (group->id != 1 || members_encoded_size(members) <= MEMBERS_CLUSTER_BYTES_MAX)
+        return "has new addresses";
+    node__complain(node, "cannot record the new addresses of node %" PRIu32 ": " TOO_LONG,
+                   member->id, MEMBERS_CLUSTER_BYTES_MAX);
+    *member = *members_find(group_members(group), member->id);
+    return NULL;
+}
+
+static uint32_t
+members_limit(const struct group *group)
+{
+    return voters_are_chosen(group->node) ? MEMBERS_CLUSTER_MAX : MEMBERS_MAX;
 }
 
 /* Each id that group 1 has given passes through the others once, in order. */
@@ -277,11 +305,11 @@ newcomer_follow(struct group *group, struct members *members)
     const struct member *member = members_find(wished, members->id_next);
     bool joins = member != NULL && !member->leaving;
 
-    if (members->id_next >= wished->id_next || (joins && members->count == MEMBERS_MAX))
+    if (members->id_next >= wished->id_next || (joins && members->count == members_limit(group)))
         return;
     if (joins) {
         members->at[members->count] = *member;
-        members->at[members->count].voter = false;
+        members->at[members->count].voter = members->at[members->count].standby = false;
         members->at[members->count].read_replica = members->at[members->count].caught_up = false;
         members->at[members->count++].replaces = 0;
     }
@@ -289,30 +317,44 @@ newcomer_follow(struct group *group, struct members *members)
     change_propose(group, members, members->id_next - 1, joins ? "joins" : "has come and gone");
 }
 
+/* This changes no voter, so a large group does it for many members in one entry. */
+static void
+nonvoters_settle(struct group *group, struct members *members)
+{
+    for (struct member *member = members->at; member < members->at + members->count; member++) {
+        if (!member->voter && !member->caught_up && voters_exclude(group, member->id))
+            member->caught_up = members_has_caught_up(group, member->id);
+    }
+}
+
 static void
 configuration_advance(struct group *group)
 {
     struct members members;
+    const char *what = NULL;
+    uint32_t id = 0;
 
-    memcpy(&members, group_members(group),
-           offsetof(struct members, at) + group_members(group)->count * sizeof(struct member));
-    for (uint32_t i = 0; i < members.count; i++) {
-        uint32_t id = members.at[i].id;
-        const char *what = member_advance(group, &members, &members.at[i]);
-
-        if (what != NULL) {
-            change_propose(group, &members, id, what);
-            return;
-        }
+    members_copy(&members, group_members(group));
+    if (group->id == 1)
+        what = voters_advance(group, &members, &id);
+    for (uint32_t i = 0; what == NULL && i < members.count; i++) {
+        id = members.at[i].id;
+        what = member_advance(group, &members, &members.at[i]);
     }
-    if (group->id != 1)
+    if (what != NULL && members_are_large(&members))
+        nonvoters_settle(group, &members);
+    if (what != NULL)
+        change_propose(group, &members, id, what);
+    else if (group->id != 1)
         newcomer_follow(group, &members);
 }
 
 /* Why this node should not lead; NULL: it may. */
 static const char *
-transfer_reason(const struct node *node, bool slow)
+transfer_reason(const struct group *group, bool slow)
 {
+    const struct node *node = group->node;
+
     if (node->retiring)
         return "this node is stopping";
     if (node__is_stalled(node))
@@ -321,6 +363,8 @@ transfer_reason(const struct node *node, bool slow)
         return "this node is leaving";
     if (is_read_replica(node, node->identity.id))
         return "this node becomes a read replica";
+    if (voters_exclude(group, node->identity.id))
+        return "this node becomes a standby";
     return slow ? "this node's disk is slow" : NULL;
 }
 
@@ -333,7 +377,7 @@ members_turn(struct group *group, bool beat)
     /* A slow disk is acted on between two writes, so that the transfer waits for neither. */
     if (group->transfer.to == 0 && (beat || slow || node->retiring) &&
         node->now_ms >= group->transfer.again_ms) {
-        const char *reason = transfer_reason(node, slow);
+        const char *reason = transfer_reason(group, slow);
 
         if (reason != NULL && successor(group) != 0)
             transfer_begin(group, successor(group), reason);
@@ -378,8 +422,10 @@ join_judge(const struct members *members, const struct member *wish)
     if (wish->read_replica && wish->replaces != 0 &&
         !members_find(members, wish->replaces)->read_replica)
         return FTK_FAIL(FTK_INVALID, "a read replica cannot replace a voter");
-    if (members->count == MEMBERS_MAX || members->id_next == UINT32_MAX)
-        return FTK_FAIL(FTK_STATE, "a cluster has at most %d members", MEMBERS_MAX);
+    if (members->count == MEMBERS_CLUSTER_MAX || members->id_next == UINT32_MAX)
+        return FTK_FAIL(FTK_STATE, "a cluster has at most %d members", MEMBERS_CLUSTER_MAX);
+    if (members_encoded_size(members) + sizeof(*wish) > MEMBERS_CLUSTER_BYTES_MAX)
+        return FTK_FAIL(FTK_STATE, TOO_LONG, MEMBERS_CLUSTER_BYTES_MAX);
     return FTK_OK;
 }
 
@@ -388,8 +434,8 @@ static ftk_status
 join_again(struct group *group, struct members *members, struct member *member,
            const struct member *wish)
 {
-    struct members others = *members;
     struct member moved = *wish;
+    struct members others;
     ftk_status rc;
 
     if (member->leaving)
@@ -397,7 +443,8 @@ join_again(struct group *group, struct members *members, struct member *member,
     if (member->voter || is_alive(group, member->id) ||
         strncmp(member->peer_address, wish->peer_address, MEMBERS_ADDRESS_MAX) == 0)
         return FTK_OK;
-    others.at[member - members->at] = others.at[--others.count];
+    members_copy(&others, members);
+    member_erase(&others, member_of(&others, member->id));
     moved.replaces = members_find(&others, member->replaces) != NULL ? member->replaces : 0;
     rc = may_change(group) ? join_judge(&others, &moved) : change_wait();
     if (rc != FTK_OK)
@@ -411,10 +458,11 @@ join_again(struct group *group, struct members *members, struct member *member,
 static ftk_status
 join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
 {
-    struct members members = *group_members(group);
+    struct members members;
     struct member *member;
     ftk_status rc;
 
+    members_copy(&members, group_members(group));
     for (member = members.at; member < members.at + members.count; member++) {
         if (memcmp(member->uuid, wish->uuid, MEMBERS_UUID_BYTES) != 0)
             continue;
@@ -422,6 +470,8 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
         return join_again(group, &members, member, wish);
     }
     rc = may_change(group) ? join_judge(&members, wish) : change_wait();
+    if (rc == FTK_OK && members.count >= members_limit(group))
+        rc = FTK_FAIL(FTK_STATE, "a cluster has at most %d members", MEMBERS_MAX);
     if (rc == FTK_OK && wish->read_replica)
         rc = catalog_version_require(group->node);
     if (rc != FTK_OK)
@@ -430,6 +480,7 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
     member->id = *id_out = members.id_next++;
     member->voter = member->leaving = member->caught_up = false;
     member->read_replica |= is_read_replica(group->node, wish->replaces);
+    member->standby = voters_are_chosen(group->node);
     members.count++;
     change_propose(group, &members, member->id, "joins as a learner");
     return FTK_OK;
@@ -438,9 +489,11 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
 static ftk_status
 remove_begin(struct group *group, uint32_t id)
 {
-    struct members members = *group_members(group);
-    struct member *member = member_of(&members, id);
+    struct members members;
+    struct member *member;
 
+    members_copy(&members, group_members(group));
+    member = member_of(&members, id);
     if (members_has_removed(&members, id) || (member != NULL && member->leaving))
         return FTK_OK;
     if (!may_change(group))
@@ -460,11 +513,14 @@ remove_begin(struct group *group, uint32_t id)
 static ftk_status
 role_begin(struct group *group, uint32_t id, bool read_replica)
 {
-    struct members members = *group_members(group);
-    struct member *member = member_of(&members, id);
-    bool busy = member != NULL && (member->leaving || member->replaces != 0);
+    struct members members;
+    struct member *member;
     ftk_status rc;
+    bool busy;
 
+    members_copy(&members, group_members(group));
+    member = member_of(&members, id);
+    busy = member != NULL && (member->leaving || member->replaces != 0);
     if (member != NULL && member->read_replica == read_replica)
         return FTK_OK;
     if (!may_change(group))
@@ -482,6 +538,7 @@ role_begin(struct group *group, uint32_t id, bool read_replica)
     if (rc != FTK_OK)
         return rc;
     member->read_replica = read_replica;
+    member->standby |= !read_replica && voters_are_chosen(group->node);
     change_propose(group, &members, id, read_replica ? "is to be demoted" : "is to be promoted");
     return FTK_OK;
 }
@@ -506,6 +563,8 @@ transfer_wish(struct group *group, uint32_t *id)
         return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, *id);
     if (is_read_replica(group->node, *id))
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a read replica; promote it first", *id);
+    if (voters_exclude(group, *id))
+        return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a standby; only a voter can lead", *id);
     if (!members_is_voter(group_members(group), *id) || is_leaving(group->node, *id))
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is a learner, or is leaving", *id);
     if (!feed_is_alive(group, feed) || feed->stalled)
@@ -564,11 +623,12 @@ node_member_status(const struct node *node, uint32_t id)
 {
     struct node_member_status status = {.read_replica = is_read_replica(node, id)};
 
+    status.standby = !status.read_replica && voters_exclude(node->groups, id);
     EACH_GROUP (node, group) {
         const struct feed *feed = feed_find(group, id);
 
         status.pending +=
-            !members_is_settled(group_members_committed(group), id, status.read_replica);
+            !members_is_settled(group_members_committed(group), id, voters_exclude(group, id));
         status.outrun |= feed != NULL && feed->outrun;
     }
     return status;

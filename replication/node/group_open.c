@@ -33,7 +33,7 @@ record_queue(struct group *group, enum rfl_change_kind kind, struct ballot ballo
     ftk_buffer_u32(record, ballot.vote);
     ftk_buffer_u64(record, log->base_term);
     if (log->base > 0)
-        members_encode(&group_log_configuration(log, log->base)->members, record);
+        members_encode(group_log_configuration(log, log->base)->members, record);
     return log_queue_state(
         group->node,
         (struct rfl_change){.kind = kind, .stream = group->stream, .first = log->base + 1});
@@ -66,7 +66,7 @@ members_of(void *context, uint64_t index)
 
     if (index > log->base && group_log_entry(log, index)->type != MACHINE_NOTE)
         return NULL;
-    return &group_log_configuration(log, index)->members;
+    return group_log_configuration(log, index)->members;
 }
 
 static void

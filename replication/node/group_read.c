@@ -178,8 +178,7 @@ round_is_confirmed(struct group *group)
     uint32_t confirmed = 1;
 
     for (uint32_t i = 0; i < group->feed_count; i++)
-        confirmed +=
-            group->feeds[i].round == group->round && members_is_voter(members, group->feeds[i].id);
+        confirmed += group->feeds[i].round == group->round && group->feeds[i].voter;
     return confirmed > members_voters(members) / 2;
 }
 
@@ -191,8 +190,7 @@ round_ask(struct group *group, uint32_t count, uint64_t since)
     uint32_t asked = 0;
 
     for (struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
-        if (asked < count && feed->round >= since && feed->round != group->round &&
-            members_is_voter(group_members(group), feed->id)) {
+        if (asked < count && feed->round >= since && feed->round != group->round && feed->voter) {
             group_send(group, feed->id, round);
             asked++;
         }

@@ -340,7 +340,7 @@ struct import_job {
     struct payload *chunk;
     bool first, last, installed;
     struct machine_position position;
-    struct members members;
+    struct members *members; /* a clone */
 };
 
 ftk_status
@@ -370,6 +370,8 @@ fetch_close(struct group *group)
     for (struct fetch *fetch = &group->fetch; fetch->taken < fetch->received; fetch->taken++)
         payload_drop(fetch->chunks[fetch->taken % FETCH_CHUNKS]);
     ftk_buffer_release(&group->fetch.bookmark);
+    ftk_free(group->fetch.members);
+    group->fetch.members = NULL;
 }
 
 static void
@@ -509,6 +511,7 @@ import_run(struct job *job)
     void *machine = import->group->machine.state;
     uint32_t shard = import->group->id;
     struct ftk_buffer note = {0};
+    struct members members;
     ftk_status rc = FTK_OK;
 
     if (import->first || import->state == FETCH_DISCARDING)
@@ -519,7 +522,8 @@ import_run(struct job *job)
         FTK_TRY(ops->import_end(machine, shard));
         import->installed = true;
         FTK_TRY(ops->position(machine, shard, &import->position, &note));
-        FTK_TRY(members_decode(ftk_buffer_span(&note), &import->members));
+        FTK_TRY(members_decode(ftk_buffer_span(&note), &members));
+        FTK_TRY(members_clone(&members, &import->members));
     }
 out:
     ftk_buffer_release(&note);
@@ -527,7 +531,7 @@ out:
 }
 
 static void
-import_installed(struct group *group, const struct import_job *import)
+import_installed(struct group *group, struct import_job *import)
 {
     struct fetch *fetch = &group->fetch;
     const struct machine_position *at = &import->position;
@@ -540,6 +544,7 @@ import_installed(struct group *group, const struct import_job *import)
     fetch->state = FETCH_SETTLING;
     fetch->position = group->applied = *at;
     fetch->members = import->members;
+    import->members = NULL;
     group->node->catalog_stale |= group->id == 1;
     node__finish_all(group->node, &group->waiters, NODE_UNKNOWN);
     node__observe(group,
@@ -583,6 +588,7 @@ static void
 import_release(struct job *job)
 {
     payload_drop(((struct import_job *)job)->chunk);
+    ftk_free(((struct import_job *)job)->members);
 }
 
 bool
@@ -666,7 +672,8 @@ fetch_turn(struct group *group)
         ftk_log(group->node->options.log, FTK_LOG_INFO,
                 "has installed a snapshot of group %" PRIu32 " at entry %" PRIu64, group->id,
                 fetch->index);
-        group_restore(group, &fetch->position, &fetch->members);
+        group_restore(group, &fetch->position, fetch->members);
+        fetch_close(group);
         node__due(group->node, group->node->now_ms + 1);
     }
 }

@@ -71,6 +71,8 @@ machine_load(const struct group *group, struct node_machine *machine_out)
     ftk_status rc = members_decode(entry->members, &members);
     bool founds = entry->seeded ? entry->founder == self : members_find(&members, self) != NULL;
 
+    if (entry->members.size > MEMBERS_BYTES_MAX)
+        rc = FTK_FAIL(FTK_CORRUPT, "the configuration of database %s is too large", entry->name);
     return rc != FTK_OK ? rc : databases->open(databases->context, entry, founds, machine_out);
 }
 
@@ -422,21 +424,23 @@ static ftk_status
 members_choose(const struct node *node, const struct catalog_database *entry,
                struct ftk_buffer *bytes)
 {
-    struct members members = *group_members_committed(node->groups);
+    struct members members;
     uint32_t count = 0;
 
+    members_copy(&members, group_members_committed(node->groups));
     for (uint32_t i = 0; i < members.count; i++) {
         struct member member = members.at[i];
 
         member.voter &= !entry->seeded || member.id == entry->founder;
         member.replaces = 0;
-        member.read_replica = member.caught_up = false;
+        member.read_replica = member.standby = member.caught_up = false;
         if (!member.leaving)
             members.at[count++] = member;
     }
     members.count = count;
     if (members_voters(&members) == 0)
         return FTK_ANSWER(FTK_INUSE, "the node that creates the database is not a voter");
+    members_abridge(&members, group_members_committed(node->groups));
     members_encode(&members, bytes);
     return ftk_buffer_status(bytes);
 }

@@ -57,7 +57,7 @@ identity_save(struct node *node)
         ftk_buffer_u64(record, self->history[i].nonce);
         ftk_buffer_u64(record, self->history[i].position);
     }
-    for (const struct peer *peer = node->peers; peer < node->peers + PEERS_MAX; peer++) {
+    for (const struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
         if (peer->id == 0 || peer->seen.starts == 0)
             continue;
         ftk_buffer_u32(record, peer->id);
@@ -95,7 +95,7 @@ identity_decode(struct node *node, struct ftk_span record)
         self->history[i].position = ftk_reader_u64(&reader);
     }
     for (uint32_t i = 0; !reader.failed && reader.left.size > 0 && i < PEERS_MAX; i++) {
-        struct peer *peer = &node->peers[i];
+        struct peer *peer = &node->peers[node->peer_end++];
 
         peer->id = ftk_reader_u32(&reader);
         ftk_reader_copy(&reader, peer->uuid, MEMBERS_UUID_BYTES);

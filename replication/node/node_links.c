@@ -6,6 +6,9 @@
  * fetches a snapshot dials a bulk link besides.  Both sides begin with HELLO, the dialer first, and
  * a refusal is said before the link is closed.  Whatever is to be sent waits in link->out until the
  * end of the turn, so receiving never sends.
+ *
+ * Up to 16 nodes are all linked.  In a larger cluster a node wants a link only to the members of
+ * its small groups, and in a large group to the voters, or to all members if it votes there.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,6 +18,7 @@
 enum {
     STRANGERS_MAX = 64,      /* links that have not greeted; the oldest gives way */
     SILENCE_ELECTIONS = 5,   /* a link that brings nothing for so long is dead */
+    UNWANTED_ELECTIONS = 20, /* until a link that this node dialed, and no longer wants, ends */
     REFUSED_ELECTIONS = 4,   /* until one who has refused is dialed again */
     BACKLOG_MAX = 16u << 20, /* bytes; frames beyond it are lost */
     BUFFER_KEPT = 1u << 20,  /* capacity that an empty buffer may keep */
@@ -25,9 +29,15 @@ enum {
 struct peer *
 peer_find(struct node *node, uint32_t id)
 {
-    for (struct peer *peer = node->peers; peer < node->peers + PEERS_MAX; peer++) {
-        if (peer->id == id)
-            return peer;
+    uint16_t *hint = &node->peer_hints[id % PEERS_MAX];
+
+    if (*hint < node->peer_end && node->peers[*hint].id == id)
+        return &node->peers[*hint];
+    for (uint32_t i = 0; i < node->peer_end; i++) {
+        if (node->peers[i].id == id) {
+            *hint = (uint16_t)i;
+            return &node->peers[i];
+        }
     }
     return NULL;
 }
@@ -52,6 +62,8 @@ peer_add(struct node *node, uint32_t id)
     if (peer != NULL)
         return peer;
     peer = peer_find(node, 0);
+    if (peer == NULL && node->peer_end < PEERS_MAX)
+        peer = &node->peers[node->peer_end++];
     for (size_t i = PEERS_MAX; peer == NULL && i-- > 0;)
         peer = peer_is_spare(&node->peers[i]) ? &node->peers[i] : NULL;
     if (peer != NULL)
@@ -466,14 +478,33 @@ node_link_receive(struct node_link *link, struct ftk_span bytes)
 static void
 peer_want(struct node *node, const struct member *member)
 {
-    struct peer *peer = member->id != node->identity.id ? peer_add(node, member->id) : NULL;
+    struct peer *peer;
 
-    if (peer == NULL || peer->wanted)
+    if (member->id == node->identity.id || member_is_brief(member) ||
+        (peer = peer_add(node, member->id)) == NULL || peer->wanted)
         return;
     peer->wanted = true;
     memcpy(peer->uuid, member->uuid, MEMBERS_UUID_BYTES);
     if (!peer->announced)
         memcpy(peer->peer_address, member->peer_address, MEMBERS_ADDRESS_MAX);
+}
+
+/* Those of `members` that this node needs, and whose entry in the first group is committed. */
+static void
+peers_want(struct node *node, const struct members *members)
+{
+    bool all = !members_are_large(members) || members_is_voter(members, node->identity.id);
+
+    for (const struct member *at = members->at; at < members->at + members->count; at++) {
+        const struct member *known, *newest;
+
+        if ((!all && !at->voter) ||
+            (known = members_find(group_members_committed(node->groups), at->id)) == NULL)
+            continue;
+        /* For its addresses: a node that starts does not know yet how much is committed. */
+        newest = members_find(group_members(node->groups), at->id);
+        peer_want(node, newest != NULL ? newest : known);
+    }
 }
 
 /*
@@ -485,7 +516,8 @@ peers_renew(struct node *node)
 {
     const struct members *committed = group_members_committed(node->groups);
 
-    for (struct peer *peer = node->peers; peer < node->peers + PEERS_MAX; peer++) {
+    for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
+        peer->announced &= !members_are_large(committed) || !peer_is_spare(peer);
         peer->wanted = false;
         if (!members_has_removed(committed, peer->id))
             continue;
@@ -498,24 +530,16 @@ peers_renew(struct node *node)
         }
         *peer = (struct peer){0};
     }
-    for (uint32_t i = 0; i < committed->count; i++) {
-        /* For its addresses: a node that starts does not know yet how much is committed. */
-        const struct member *newest =
-            members_find(group_members(node->groups), committed->at[i].id);
-
-        peer_want(node, newest != NULL ? newest : &committed->at[i]);
-    }
+    peers_want(node, committed);
     EACH_GROUP (node, group) {
         const struct members *members = group_members(group);
 
+        peers_want(node, members);
         for (uint32_t i = 0; i < members->count; i++) {
             if (members->at[i].voter && !members_has_removed(committed, members->at[i].id))
                 peer_want(node, &members->at[i]);
         }
     }
-    node->peer_end = 0;
-    for (uint32_t i = 0; i < PEERS_MAX; i++)
-        node->peer_end = node->peers[i].wanted ? i + 1 : node->peer_end;
     node->members_changed = false;
 }
 
@@ -566,6 +590,22 @@ hello_send(struct node_link *link)
     link->wanted_ms = link->node->now_ms;
 }
 
+/* Only the node that dialed a link closes it.  If the other one wants it, that one dials next. */
+static bool
+link_is_unneeded(struct node_link *link)
+{
+    struct node *node = link->node;
+    uint64_t elections = link->bulk ? SILENCE_ELECTIONS : UNWANTED_ELECTIONS;
+
+    if (!link->dialed || link->peer == NULL)
+        return false;
+    if (!link->bulk && (link->peer->wanted || link->state != LINK_UP)) {
+        link->wanted_ms = node->now_ms;
+        return false;
+    }
+    return node__due(node, link->wanted_ms + elections * node->options.election_ms);
+}
+
 void
 links_turn(struct node *node)
 {
@@ -589,7 +629,7 @@ links_turn(struct node *node)
             hello_send(link);
         if (node__due(node, link->heard_ms + silence_ms))
             link_lose(link, "it stopped responding");
-        else if (link->bulk && link->dialed && node__due(node, link->wanted_ms + silence_ms))
+        else if (link_is_unneeded(link))
             link_end(link);
         else if (link_is_ready(link) && node__due(node, link->sent_ms + node->options.election_ms))
             link_send(link,
