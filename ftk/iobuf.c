@@ -71,6 +71,7 @@ struct ftk_iobufs {
     uint32_t memory_align;
     uint64_t bytes_max;
     bool wait_oldest;
+    bool shares_aio;
 
     struct ftk_mutex mutex; /* guards what follows */
     struct ftk_iobuf *available;
@@ -564,7 +565,10 @@ ftk_iobufs_open(const struct ftk_iobufs_options *options, struct ftk_iobufs **bu
     FTK_TRY(FTK_NEW_ARRAY(&bufs->all, bufs->count));
     FTK_TRY(
         ftk_alloc(sizeof(*bufs->parts) * FTK_IO_PARTS_MAX * bufs->count, (void **)&bufs->parts));
-    FTK_TRY(bufs->disk->ops->aio_open(bufs->disk, options->aio_kind, bufs->count, &bufs->aio));
+    bufs->aio = options->aio;
+    bufs->shares_aio = options->aio != NULL;
+    if (!bufs->shares_aio)
+        FTK_TRY(bufs->disk->ops->aio_open(bufs->disk, options->aio_kind, bufs->count, &bufs->aio));
     ftk_mutex_init(&bufs->mutex);
     for (uint32_t i = bufs->count; i-- > 0;) {
         bufs->all[i].bufs = bufs;
@@ -583,12 +587,24 @@ out:
     return rc;
 }
 
+/* A request for more than the bound is granted only when no I/O is in flight. */
+static void
+pending_drain(struct ftk_iobufs *bufs)
+{
+    ftk_mutex_lock(&bufs->mutex);
+    bytes_take(bufs, UINT64_MAX);
+    ftk_mutex_unlock(&bufs->mutex);
+}
+
 void
 ftk_iobufs_close(struct ftk_iobufs *bufs)
 {
     if (bufs == NULL)
         return;
-    bufs->disk->ops->aio_close(bufs->aio); /* every completion has run, its thread is gone */
+    if (bufs->shares_aio)
+        pending_drain(bufs);
+    else
+        bufs->disk->ops->aio_close(bufs->aio); /* every completion has run, its thread is gone */
     for (uint32_t i = 0; i < bufs->count; i++) {
         FTK_ASSERT(bufs->all[i].state == IOBUF_AVAILABLE);
         ftk_free(bufs->all[i].own_memory);

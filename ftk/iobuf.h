@@ -19,7 +19,7 @@
  *    stand behind one who waits for that buffer).  One I/O larger than the bound is let through
  *    when it is alone.
  * 5. A buffer may hold bytes from its acquire on.  Its submit, of no
- *    more than these, does not wait.
+ *    more than these, does not wait, except for a completion when a shared queue is full.
  *
  * Locks: one mutex per manager, held for a few instructions; callbacks run without it.  An owner's
  * callback must not acquire, submit or wait.
@@ -35,6 +35,7 @@ struct ftk_iobuf;  /* one buffer */
 struct ftk_iobufs_options {
     struct ftk_disk *disk;
     enum ftk_aio_kind aio_kind;
+    struct ftk_aio *aio;   /* a queue of `disk` that outlives the manager; NULL: it opens its own */
     uint32_t count;        /* buffers; default 64 */
     uint64_t bytes_max;    /* bytes under way; default 32 MiB */
     uint32_t memory_bytes; /* of each buffer that has memory of its own; default 1 MiB */

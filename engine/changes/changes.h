@@ -33,6 +33,7 @@ struct changes_place {
 struct changes_options {
     struct changes_place place;
     kiln_options database; /* KILN_EXTERNAL_LOG is implied */
+    struct ftk_aio *aio;   /* an I/O queue that outlives the database; NULL: it opens its own */
     uint32_t doubt_ms;     /* how long a commit waits for its outcome after leadership is lost */
     void *context;
     void (*wake)(void *context);    /* from any thread: changes_take has something to return */

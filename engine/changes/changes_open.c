@@ -25,8 +25,11 @@ changes_free(struct changes *changes)
 ftk_status
 changes_open(const char *path, const struct changes_options *options, struct changes **changes_out)
 {
-    struct db_environment environment = {
-        .disk = options->place.disk, .manual = options->place.manual, .external_log = true};
+    struct db_environment environment = {.disk = options->place.disk,
+                                         .manual = options->place.manual,
+                                         .aio = options->aio,
+                                         .small_steps = true,
+                                         .external_log = true};
     struct changes *changes = NULL;
     ftk_status rc;
 

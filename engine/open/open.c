@@ -120,8 +120,7 @@ options_resolve(kiln_db *db, const kiln_options *options)
                                   o->log_context, (enum ftk_log_level)o->log_level};
     db->stalls.log = &db->log_to;
     /* The other callbacks run only on the caller's thread. */
-    if (db_monitor.reports_to_program(o) ||
-        (o->archive != NULL && o->archive != db_archive_to_dir))
+    if (db_monitor.reports_to_program(o) || (o->archive != NULL && o->archive != db_archive_to_dir))
         ftk_thread_expect_callbacks();
     db->read_only = (o->flags & (KILN_OPEN_READONLY | KILN_SECONDARY)) != 0;
 }
@@ -252,7 +251,8 @@ open_storage(kiln_db *db, const struct header *header)
                                   .pages_end = header->pages_end,
                                   .checkpoint = header->checkpoint,
                                   .map_hash = header->map_hash,
-                                  .read_only = db->read_only};
+                                  .read_only = db->read_only,
+                                  .small_steps = db->small_steps};
     ftk_status rc;
 
     FTK_TRY(open_cache(db));
@@ -676,6 +676,7 @@ open_buffers(kiln_db *db)
 
     bufs.disk = db->disk;
     bufs.aio_kind = db->aio_kind;
+    bufs.aio = db->aio;
     bufs.count = db->options.io_depth;
     bufs.bytes_max = (uint64_t)db->options.io_depth << 20;
     return ftk_iobufs_open(&bufs, &db->bufs);
@@ -877,6 +878,8 @@ db_new(const char *path, const kiln_options *options, const struct db_environmen
         db->unnamed = environment->unnamed;
         db->model = environment->model;
         db->aio_kind = environment->aio_kind;
+        db->aio = environment->aio;
+        db->small_steps = environment->small_steps;
         db->filling = environment->filling;
         db->early_bytes_min = environment->early_bytes_min;
     }

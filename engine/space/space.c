@@ -575,6 +575,7 @@ space_open(const struct space_options *options, struct space **space_out)
     FTK_TRY(FTK_NEW(&space));
     ftk_mutex_init(&space->mutex);
     space__grower_init(space);
+    space->grower.small_steps = options->small_steps;
     space->file = options->file;
     space->cache = options->cache;
     space->page_bytes = options->page_bytes;

@@ -76,6 +76,7 @@ struct space_options {
     uint64_t checkpoint; /* number of the header's checkpoint */
     uint64_t map_hash;   /* from the header */
     bool read_only;
+    bool small_steps; /* a small file grows by a quarter, not by 16 MiB: a process has many */
 };
 
 /* errors: FTK_CORRUPT (a map page is damaged, or the maps are not those of the header). */

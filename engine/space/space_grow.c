@@ -29,11 +29,13 @@ enum {
 
 /* So much is added to a file of so many bytes. */
 static uint64_t
-grow_step(uint64_t bytes)
+grow_step(const struct space_grower *grower, uint64_t bytes)
 {
-    uint64_t step = bytes / 8;
+    uint64_t step = bytes / 8, least = GROW_BYTES_MIN;
 
-    step = step < GROW_BYTES_MIN ? GROW_BYTES_MIN : step > GROW_BYTES_MAX ? GROW_BYTES_MAX : step;
+    if (grower->small_steps && bytes / 4 < least)
+        least = bytes / 4 < GROW_BYTES_LAST ? GROW_BYTES_LAST : bytes / 4;
+    step = step < least ? least : step > GROW_BYTES_MAX ? GROW_BYTES_MAX : step;
     return step & ~(uint64_t)(GROW_BYTES_LAST - 1);
 }
 
@@ -47,7 +49,7 @@ step_choose(struct space_grower *grower, uint64_t bytes)
     if (bytes >= FAST_BYTES_FROM && now_ns - grower->asked_ns < FAST_NS)
         fast = 2 * grower->step < FAST_STEP_MAX ? 2 * grower->step : FAST_STEP_MAX;
     grower->bytes = bytes;
-    grower->step = fast > grow_step(bytes) ? fast : grow_step(bytes);
+    grower->step = fast > grow_step(grower, bytes) ? fast : grow_step(grower, bytes);
     grower->asked_ns = now_ns;
 }
 
@@ -111,9 +113,11 @@ space__grow_soon(struct space *space)
 {
     struct space_grower *grower = &space->grower;
     uint64_t bytes = space->pages_file << space->page_shift;
-    uint64_t lead = grower->step > grow_step(bytes) ? grower->step : grow_step(bytes);
+    uint64_t step = grow_step(grower, bytes), lead = grower->step > step ? grower->step : step;
 
     if (!grower->enabled || grower->tried || (space__end_room(space) << space->page_shift) > lead)
+        return;
+    if (grower->small_steps && bytes < GROW_BYTES_MIN) /* not worth a thread yet */
         return;
     ftk_mutex_lock(&grower->mutex);
     if (!grower->by_writer) {
@@ -149,7 +153,8 @@ added_take(struct space_grower *grower)
 static ftk_status
 allocate(struct space *space, uint64_t *bytes_out)
 {
-    uint64_t bytes = space->pages_file << space->page_shift, step = grow_step(bytes);
+    uint64_t bytes = space->pages_file << space->page_shift;
+    uint64_t step = grow_step(&space->grower, bytes);
     ftk_status rc = FTK_OK;
 
     for (;;) {

@@ -42,6 +42,7 @@ struct space_grower { /* space_grow.c */
     struct ftk_cond changed;
     struct ftk_thread thread;
     bool enabled, started, tried; /* the writer's */
+    bool small_steps;             /* of space_options */
     bool ending, asked;           /* guarded by the mutex, as what follows */
     bool by_writer;               /* he grows the file: from space_grow to space_grown */
     uint64_t bytes;               /* length of the file that is to grow */

@@ -162,7 +162,9 @@ struct kiln_db {
     bool made;              /* by this open: it is a database when that succeeds */
     bool replay_spares;     /* with room, not with time: engine/recovery/recovery.c */
     bool replay_short;      /* one that did not has found the disk full */
+    bool small_steps;       /* of db_environment, like `aio` */
     enum ftk_aio_kind aio_kind;
+    struct ftk_aio *aio;
     uint64_t early_bytes_min; /* a shorter log is replayed by the open itself */
 
     _Atomic(struct db_binding *) binding; /* of kiln_thread_bind; NULL: not bound */

@@ -316,6 +316,7 @@ database__engine_open(struct database *database, bool create)
     const struct databases_options *given = &database->set->options;
     struct changes_options options = {.place = given->place,
                                       .database = given->database,
+                                      .aio = given->aio,
                                       .doubt_ms = given->doubt_ms,
                                       .context = database,
                                       .wake = engine_wake,
@@ -327,6 +328,8 @@ database__engine_open(struct database *database, bool create)
     options.database.flags &=
         KILN_NO_DIRECT_IO | KILN_NO_WARM | KILN_NO_COMPACT | KILN_NO_MONITOR | KILN_MANUAL_TASKS;
     options.database.flags |= create ? KILN_CREATE : 0;
+    /* The cluster reports on partitions, and a monitor costs a thread that wakes every second. */
+    options.database.flags |= strchr(database->name, '.') != NULL ? KILN_NO_MONITOR : 0;
     options.database.checkpoint_ms = UINT32_MAX; /* the node decides */
     options.database.recovery_ms = UINT64_MAX;
     options.database.rfl_dir = NULL;

@@ -20,6 +20,7 @@ struct databases_options {
     const char *dir; /* holds one directory for each database; created with the first; copied */
     struct changes_place place;
     kiln_options database; /* of each; flags that concern creation and the log are ignored */
+    struct ftk_aio *aio;   /* the I/O queue of all; borrowed.  NULL: each opens its own */
     uint32_t doubt_ms;
     const struct ftk_log *log; /* may be NULL */
     void *context;

@@ -12,7 +12,7 @@
 #include "replication/store/store.h"
 #include "rfl/streams.h"
 
-enum { LINGER_MS = 10000, DOUBT_ELECTIONS = 4 };
+enum { LINGER_MS = 10000, DOUBT_ELECTIONS = 4, DATABASES_IO_DEPTH = 256 };
 
 ftk_status
 host_open(struct host *host, const struct host_options *options)
@@ -155,6 +155,7 @@ databases_start(struct host *host)
         .context = host,
         .wake = databases_wake,
         .lead = databases_lead};
+    unsigned depth = options.database.io_depth;
     char *absolute = NULL, *path = NULL;
     struct ftk_dir *dir = NULL;
     ftk_status rc;
@@ -170,6 +171,9 @@ databases_start(struct host *host)
     host->dir = absolute;
     absolute = NULL;
     options.dir = path;
+    depth = depth > DATABASES_IO_DEPTH ? depth : DATABASES_IO_DEPTH;
+    FTK_TRY(options.place.disk->ops->aio_open(options.place.disk, FTK_AIO_AUTO, depth, &host->aio));
+    options.aio = host->aio;
     rc = databases_open(&options, &host->databases);
 out:
     ftk_dir_close(dir);
@@ -229,10 +233,12 @@ close_report(const struct host *host, const char *what, ftk_status status)
 ftk_status
 host_close(struct host *host, bool *stuck_out)
 {
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
     *stuck_out = !host__loop_close(host);
-    FTK_KEEP_FIRST(close_report(host, "the databases", databases_close(host->databases, true)));
+    rc = close_report(host, "the databases", databases_close(host->databases, true));
+    if (host->aio != NULL && rc != FTK_STATE) /* else a database is still open */
+        host->aio->disk->ops->aio_close(host->aio);
     machine_close(host->machine);
     if (host->store != NULL)
         host->store->ops->close(host->store);

@@ -79,6 +79,7 @@ struct host {
     struct machine *machine;
     struct rfl_streams *streams;
     struct databases *databases;
+    struct ftk_aio *aio; /* the I/O queue that they share */
     struct node *node;
 };
 

@@ -330,6 +330,38 @@ a_submit_never_stands_behind_an_acquire(void)
 }
 
 static void
+sleeper_closes(void *context)
+{
+    struct sleeper *sleeper = context;
+
+    ftk_iobufs_close(sleeper->bufs);
+    atomic_store(&sleeper->awake, true);
+}
+
+static void
+a_close_on_a_shared_queue_waits_for_its_own_io_only(void)
+{
+    struct ftk_iobufs_options options = FTK_IOBUFS_OPTIONS_INIT;
+    struct sleeper sleeper = {0};
+    struct ftk_iobufs *other;
+
+    options.disk = held_disk();
+    REQUIRE_OK(held_open(options.disk, FTK_AIO_AUTO, 8, &options.aio));
+    REQUIRE_OK(ftk_iobufs_open(&options, &sleeper.bufs));
+    REQUIRE_OK(ftk_iobufs_open(&options, &other));
+    acquire_and_submit(sleeper.bufs, 0, 1, NULL);
+    acquire_and_submit(other, 1, 1, NULL);
+    REQUIRE_OK(ftk_thread_start(&sleeper.thread, "sleeper", sleeper_closes, &sleeper));
+    CHECK(still_asleep(&sleeper));
+    held_end(0, FTK_OK);
+    ftk_thread_join(&sleeper.thread);
+    CHECK_EQ(held_count(), 1);
+    held_end(1, FTK_OK);
+    ftk_iobufs_close(other);
+    held_close(options.aio);
+}
+
+static void
 a_group_waits_for_all_and_reports_the_first_error(void)
 {
     struct ftk_iobufs *bufs = held_bufs(8, 1 << 20, false);
@@ -653,6 +685,7 @@ TEST_MAIN("ftk_iobuf", TEST(any_completion_gives_a_buffer),
           TEST(who_holds_bytes_submits_without_waiting),
           TEST(a_submit_never_stands_behind_an_acquire),
           TEST(a_group_waits_for_all_and_reports_the_first_error),
+          TEST(a_close_on_a_shared_queue_waits_for_its_own_io_only),
           TEST(statistics_tell_what_happened), TEST(the_owner_learns_of_each_end_once),
           TEST(options_that_make_no_sense_are_refused),
           TEST(every_fault_is_reported_and_nothing_leaks), TEST(many_threads_share_the_buffers),
