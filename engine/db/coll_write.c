@@ -4,6 +4,7 @@
 
 #include "engine/db/api_lent.h"
 #include "engine/db/extension.h"
+#include "engine/tree/layers_unsorted.h"
 
 static kiln_status
 drop(kiln_txn *txn, kiln_coll coll, enum writer writer)
@@ -184,6 +185,14 @@ extension_put_many(kiln_txn *txn, kiln_coll coll, struct extension_batch *batch)
     rc = put_many(txn, coll, &logged, EXTENSION, &batch->done);
     txn->writer.read_back = false;
     return rc;
+}
+
+bool
+extension_takes_unsorted(kiln_txn *txn, kiln_coll coll)
+{
+    struct tree *tree;
+
+    return txn_tree(txn, coll, &tree) == FTK_OK && unsorted_is_wanted(txn, tree);
 }
 
 static kiln_status

@@ -36,6 +36,19 @@ part_decode(const kiln_txn *txn, const uint8_t *head, struct tree *part)
            page_ref_id(part->root) < txn->fast->pages_max;
 }
 
+/* An unsorted layer has only chunks, and two numbers in place of its size. */
+static bool
+unsorted_decode(const struct tree *tree, const uint8_t *row, struct layer *layer)
+{
+    layer->bytes = ftk_get_le32(row + LAYER_BYTES);
+    layer->unsorted = ftk_get_le32(row + LAYER_UNSORTED_KEYS);
+    return (tree->flags & CATALOG_KEYS_ONLY) != 0 && layer->inputs == 0 &&
+           (layer->flags & ~LAYER_SETTLES) == LAYER_UNSORTED &&
+           layer->trees[LAYER_PUTS].height == 0 && layer->trees[LAYER_DELETES].height == 0 &&
+           layer->bytes <= LAYER_UNSORTED_BYTES_MAX && layer->unsorted <= layer->bytes / 2 &&
+           (layer->unsorted == 0) == (layer->trees[LAYER_CHUNKS].height == 0);
+}
+
 static bool
 row_decode(const kiln_txn *txn, const struct tree *tree, const uint8_t *row, uint32_t position)
 {
@@ -43,6 +56,8 @@ row_decode(const kiln_txn *txn, const struct tree *tree, const uint8_t *row, uin
     struct layer *layer = &layers->items[position];
 
     layer_init(tree, layer);
+    if ((row[LAYER_FLAGS] & LAYER_UNSORTED) != 0)
+        layer->trees[LAYER_CHUNKS].flags |= CATALOG_KEYS_ONLY;
     for (uint32_t kind = 0; kind < LAYER_TREES; kind++)
         if (!part_decode(txn, row + (size_t)kind * CATALOG_NAME, &layer->trees[kind]))
             return false;
@@ -53,7 +68,16 @@ row_decode(const kiln_txn *txn, const struct tree *tree, const uint8_t *row, uin
     layers->keys = ftk_get_le64(row + LAYER_KEYS); /* the front's row is read last */
     layers->unchecked = ftk_get_le64(row + LAYER_UNCHECKED);
     layers->exact = (row[LAYER_FLAGS] & LAYER_EXACT) != 0;
-    return (row[LAYER_FLAGS] & ~LAYER_FLAGS_KNOWN) == 0 && row[LAYER_COUNT] == layers->count;
+    return (row[LAYER_FLAGS] & ~LAYER_FLAGS_KNOWN) == 0 && row[LAYER_COUNT] == layers->count &&
+           (!layer_is_unsorted(layer) || unsorted_decode(tree, row, layer));
+}
+
+/* It is not the base, and a merge of it has no other input. */
+static bool
+unsorted_is_placed(const struct layer *layer, uint32_t position, uint32_t merge_end)
+{
+    return position > 0 && (position >= merge_end ||
+                            (layer[-1].inputs == 1 && (layer[-1].flags & LAYER_ABSORBS) == 0));
 }
 
 /* Merges do not overlap, and none includes the front. */
@@ -70,8 +94,10 @@ shape_check(const struct tree *tree)
             return malformed(tree, i);
         if ((layer->flags & LAYER_ABSORBS) != 0 && (i > 0 || layer->inputs == 0 || filtered))
             return malformed(tree, i);
-        if ((!filtered && layer->trees[LAYER_FILTER].height > 0) ||
-            (i + 1 == layers->count && layer->flags != 0))
+        if (layer_is_unsorted(layer) ? !unsorted_is_placed(layer, i, merge_end)
+                                     : !filtered && layer->trees[LAYER_FILTER].height > 0)
+            return malformed(tree, i);
+        if (i + 1 == layers->count && layer->flags != 0)
             return malformed(tree, i);
         if (layer->inputs > 0)
             merge_end = i + 1 + layer->inputs;
@@ -199,6 +225,8 @@ row_encode(struct layers *layers, uint32_t position, uint8_t row[LAYER_ROW_BYTES
     }
     ftk_put_le64(row + LAYER_STAMP, layer->stamp);
     ftk_put_le64(row + LAYER_BYTES, layer->bytes);
+    if (layer_is_unsorted(layer))
+        ftk_put_le32(row + LAYER_UNSORTED_KEYS, layer->unsorted);
     row[LAYER_INPUTS] = layer->inputs;
     row[LAYER_FLAGS] = layer->flags;
     row[LAYER_COUNT] = (uint8_t)layers->count;

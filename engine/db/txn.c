@@ -560,7 +560,7 @@ end_common(kiln_txn *txn)
     /* Until the window is shut, other threads may restore its leaves and so change the layers. */
     if (txn->window != NULL)
         window_abort(txn);
-    if (FTK_UNLIKELY(txn->layers != NULL))
+    if (FTK_UNLIKELY(txn->layers != NULL || txn->sorted != NULL))
         layers_end(txn);
 }
 

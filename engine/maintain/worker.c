@@ -9,6 +9,7 @@
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
 #include "engine/maintain/merger.h"
+#include "engine/tree/layers_unsorted.h"
 #include "engine/txn/db_sink.h"
 #include "ftk/clock.h"
 
@@ -400,5 +401,6 @@ worker_release(kiln_db *db)
         db_extension_records.job_end(db->worker.job);
     ftk_cond_release(&db->worker.changed);
     ftk_mutex_release(&db->worker.mutex);
+    sorted_forget(db, 0);
     merger_release(db);
 }

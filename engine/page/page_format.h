@@ -159,7 +159,7 @@ enum { MAP_CHECKPOINT = 32, MAP_GROUP = 40, MAP_RESERVED = 48, MAP_BITS = 64 };
  */
 #define HEADER_MAGIC "kiln.kdb"
 enum {
-    FILE_VERSION = 6,
+    FILE_VERSION = 7,
     FILE_VERSION_OLDEST = 3, /* that is read: later versions only add to it */
     HEADER_MAGIC_AT = 0,
     HEADER_VERSION = 8,
@@ -284,8 +284,20 @@ enum {
  *     86    1 inputs     so many following layers are being merged into this one
  *     87    1 flags      LAYER_*
  *     88    1 count      layers of the collection, 2 to LAYERS_MAX
+ *
+ * With LAYER_UNSORTED (from data format 7 on) the first two trees are empty, and the third has
+ * CATALOG_KEYS_ONLY.  Each of its keys is a chunk: the number of index keys in earlier chunks (4,
+ * big-endian), then index keys, each after its size (1).  `bytes` is then two numbers of 4 bytes:
+ * the size of all chunks without their numbers, and the count of their index keys.
  */
 enum layer_tree { LAYER_PUTS, LAYER_DELETES, LAYER_FILTER, LAYER_TREES };
+enum {
+    LAYER_CHUNKS = LAYER_FILTER,
+    LAYER_UNSORTED_KEYS = 66,
+    LAYER_UNSORTED_BYTES_MAX = 8 << 20,
+    CHUNK_NUMBER_BYTES = 4,
+    CHUNK_KEY_MAX = 255,
+};
 enum {
     LAYERS_MAX = 128,
     LAYER_KEY_BYTES = 6,
@@ -303,7 +315,8 @@ enum {
     LAYER_ABSORBS = 2,  /* an output at position 0 that has older entries of its inputs' keys */
     LAYER_SETTLES = 4,  /* it is to be merged into position 0 */
     LAYER_EXACT = 8,
-    LAYER_FLAGS_KNOWN = 15,
+    LAYER_UNSORTED = 16, /* of an index: its keys are in chunks */
+    LAYER_FLAGS_KNOWN = 31,
 };
 enum { FILTER_LINE_BYTES = 64, FILTER_PROBES = 6 };
 

@@ -48,7 +48,10 @@ entry_get(const kiln_cursor *cursor, struct node_entry *entry_out)
 {
     const kiln_cursor *source = cursor_source(cursor);
 
-    node_entry(source->leaf, source->path.pos[source->path.depth - 1], entry_out);
+    if (source->pinned == 0) /* a key of an unsorted layer */
+        *entry_out = (struct node_entry){.value = source->key};
+    else
+        node_entry(source->leaf, source->path.pos[source->path.depth - 1], entry_out);
 }
 
 static ftk_status

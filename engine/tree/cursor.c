@@ -761,7 +761,7 @@ item_copy(kiln_cursor *cursor, kiln_entries *entries)
     FTK_TRY(cursor_item(cursor, &key, NULL));
     if (FTK_UNLIKELY(cursor->tree->layers != NULL))
         cursor = source_of(cursor);
-    if (!(entries->flags & KILN_ENTRIES_KEYS))
+    if (!(entries->flags & KILN_ENTRIES_KEYS) && cursor->pinned != 0) /* else an unsorted layer */
         node_entry(cursor->leaf, *leaf_pos(cursor), &entry);
     value_size = entry.large ? value_ref_size(entry.value) : entry.value_size;
     if (FTK_UNLIKELY(value_size > KILN_VALUE_MAX))

@@ -2,6 +2,7 @@
 /* engine/tree/layers.c -- the list of a collection's layers: its memory, and changes of shape. */
 #include "engine/tree/layers.h"
 
+#include "engine/tree/layers_unsorted.h"
 #include "ftk/mem.h"
 #include "ftk/random.h"
 
@@ -38,6 +39,7 @@ layers_release(kiln_txn *txn, struct layers *layers)
 void
 layers_end(kiln_txn *txn)
 {
+    sorted_txn_end(txn);
     while (txn->layers != NULL) {
         struct layers *layers = txn->layers;
         txn->layers = layers->next;
@@ -177,6 +179,7 @@ layers_stop(kiln_txn *txn, struct tree *tree)
     pages_move(tree, &tree->layers->items[0].trees[LAYER_PUTS]);
     layers_release(txn, tree->layers);
     tree->layers = NULL;
+    sorted_forget(txn->db, tree->id);
 }
 
 ftk_status

@@ -24,8 +24,9 @@ struct layer {
     struct tree trees[LAYER_TREES]; /* by enum layer_tree */
     uint64_t stamp;                 /* identifies it to the pieces that are built from it */
     uint64_t bytes;                 /* sum of layers_weight, approximately */
+    uint32_t unsorted;              /* keys in its chunks, whose exact size `bytes` then is */
     uint8_t inputs;                 /* it is the output of so many following layers; 0: none */
-    uint8_t flags;                  /* LAYER_FILTERED, LAYER_ABSORBS, LAYER_SETTLES */
+    uint8_t flags;                  /* LAYER_*, except LAYER_EXACT */
 };
 
 /* Owned by the transaction.  A savepoint shares it with the tree until the first change. */
@@ -48,11 +49,24 @@ layers_front(struct layers *layers)
     return &layers->items[layers->count - 1];
 }
 
+/* See engine/tree/layers_unsorted.h. */
+static inline bool
+layer_is_unsorted(const struct layer *layer)
+{
+    return (layer->flags & LAYER_UNSORTED) != 0;
+}
+
+static inline uint64_t
+layer_puts(const struct layer *layer)
+{
+    return layer->trees[LAYER_PUTS].keys + layer->unsorted;
+}
+
 /* Puts and deleted keys. */
 static inline uint64_t
 layer_entries(const struct layer *layer)
 {
-    return layer->trees[LAYER_PUTS].keys + layer->trees[LAYER_DELETES].keys;
+    return layer_puts(layer) + layer->trees[LAYER_DELETES].keys;
 }
 
 /* What an entry counts for in the size of a layer.  A large value counts in part, so that those
@@ -224,6 +238,17 @@ layers_note_write(kiln_txn *txn, struct tree *tree, struct tree_walk *walk, uint
         layers_tick(txn, tree);
 }
 
+/* The index is read or has deletes, so its next keys should go to sorted fronts. */
+static inline void
+layers_keep_sorted(const kiln_txn *txn, const struct tree *tree)
+{
+    enum { KEYS = 1 << 20 };
+    _Atomic uint32_t *due = &txn->db->merger.sorted_keys_due[tree->id % MERGER_SLOTS];
+
+    if (atomic_load_explicit(due, memory_order_relaxed) < KEYS / 2)
+        atomic_store_explicit(due, KEYS, memory_order_relaxed);
+}
+
 /* Record that a cursor reads the collection. */
 static inline void
 layers_note_scan(const kiln_txn *txn, const struct tree *tree)
@@ -232,6 +257,8 @@ layers_note_scan(const kiln_txn *txn, const struct tree *tree)
 
     if (!atomic_load_explicit(scanned, memory_order_relaxed))
         atomic_store_explicit(scanned, true, memory_order_relaxed);
+    if (tree->layers != NULL)
+        layers_keep_sorted(txn, tree);
 }
 
 /* Make the front writable, and seal it first if it is full.  `keys` are about to be written. */

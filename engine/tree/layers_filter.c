@@ -94,6 +94,8 @@ filter_test(kiln_txn *txn, const struct layer *layer, kiln_slice key, bool *mayb
     kiln_slice from = key;
 
     *maybe_out = true;
+    if (layer_is_unsorted(layer))
+        return FTK_OK;
     /* The key's block may be the first of the next leaf. */
     for (int leaves = 0; leaves < 2 && filter->height > 0 && from.size > 0; leaves++) {
         ftk_status rc = tree_descend(txn, filter, from.data, from.size, 0, &path);

@@ -7,6 +7,7 @@
  */
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers_scan.h"
+#include "engine/tree/layers_unsorted.h"
 #include "ftk/mem.h"
 
 enum {
@@ -181,6 +182,25 @@ out:
     return rc;
 }
 
+/* An unsorted layer cannot be cut, so its one piece takes all of it. */
+static ftk_status
+unsorted_take(struct builder *builder, const struct layer *input)
+{
+    struct layers_piece *piece = builder->piece;
+    struct sorted_keys *sorted = NULL;
+    ftk_status rc;
+
+    FTK_TRY(sorted_build(builder->txn, input, &sorted));
+    for (uint32_t i = 0; i < sorted->count; i++)
+        FTK_TRY(entry_keep(builder, LAYER_PUTS, sorted_key(sorted, i), &(struct node_value){0}));
+    piece->read_bytes = piece->bytes;
+    piece->last = true;
+    piece->high_size = 0;
+out:
+    sorted_release(sorted);
+    return rc;
+}
+
 /* Read the base's leaves now, so that the installation does not wait for them. */
 static ftk_status
 base_fetch(const struct builder *builder, const struct tree *base, uint32_t kind)
@@ -271,20 +291,24 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
     if (piece->absorbs)
         keys_max =
             tree_fetch_max(txn) < ABSORBED_KEYS_MAX ? tree_fetch_max(txn) + 1 : ABSORBED_KEYS_MAX;
-    FTK_TRY(layers_scan_open(txn, tree->layers, position + 1, position + 1 + output->inputs,
-                             KILN_CURSOR_SCAN, &scan));
     FTK_TRY(
         ftk_alloc(sizeof(*builder) + 2 * node_pack_memory(txn->db->page_bytes), (void **)&builder));
     *builder = (struct builder){.txn = txn,
                                 .piece = piece,
-                                .scan = scan,
                                 .position = position,
                                 .filtered = (output->flags & LAYER_FILTERED) != 0};
     pack_init(builder, output, LAYER_PUTS);
     pack_init(builder, output, LAYER_DELETES);
-    FTK_TRY(layers_scan_seek(scan, (kiln_slice){"", 0}, true));
-    layers_scan_expect_long(scan);
-    FTK_TRY(entries_take(builder, bytes, keys_max));
+    if (layer_is_unsorted(output + 1)) {
+        FTK_TRY(unsorted_take(builder, output + 1));
+    } else {
+        FTK_TRY(layers_scan_open(txn, tree->layers, position + 1, position + 1 + output->inputs,
+                                 KILN_CURSOR_SCAN, &scan));
+        builder->scan = scan;
+        FTK_TRY(layers_scan_seek(scan, (kiln_slice){"", 0}, true));
+        layers_scan_expect_long(scan);
+        FTK_TRY(entries_take(builder, bytes, keys_max));
+    }
     filter_flush(&builder->filter, (kiln_slice){builder->last, builder->last_size}, &piece->filter);
     for (uint32_t kind = LAYER_PUTS; kind <= LAYER_DELETES; kind++) {
         FTK_TRY(pack_drain(builder, kind, true));

@@ -8,6 +8,7 @@
  */
 #include "engine/tree/layers.h"
 #include "engine/tree/layers_testing.h"
+#include "engine/tree/layers_unsorted.h"
 #include "ftk/random.h"
 
 enum {
@@ -124,13 +125,14 @@ is_plain(const struct layer *layer)
            (layer->flags & LAYER_FILTERED) == 0;
 }
 
-/* The oldest layers that are sealed and in no merge. */
+/* The oldest layers that are sealed, sorted and in no merge. */
 static uint32_t
 idle_prefix(const struct layers *layers)
 {
     uint32_t count = 0;
 
-    while (count + 1 < layers->count && layers->items[count].inputs == 0)
+    while (count + 1 < layers->count && layers->items[count].inputs == 0 &&
+           !layer_is_unsorted(&layers->items[count]))
         count++;
     return count;
 }
@@ -239,7 +241,8 @@ tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in, uint32_t 
         const struct layer *layer = &layers->items[i];
         const uint32_t own = tier_of(layer->bytes, layers->front_bytes, fan_in);
 
-        if (layer->inputs > 0 || (layer->flags & LAYER_SETTLES) != 0 || own > tier) {
+        if (layer->inputs > 0 || (layer->flags & (LAYER_SETTLES | LAYER_UNSORTED)) != 0 ||
+            own > tier) {
             *first_out = i + 1 + layer->inputs;
             found = 0;
         } else if (own == tier && ++found == fan_in) {
@@ -247,6 +250,22 @@ tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in, uint32_t 
         }
     }
     return 0;
+}
+
+/* Each closed unsorted layer gets a merge of its own, which sorts it. */
+static ftk_status
+sorts_plan(kiln_txn *txn, struct tree *tree)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 1; i < tree->layers->count && tree->layers->count < LAYERS_MAX; i++) {
+        const struct layer *layer = &tree->layers->items[i];
+
+        if (layer_is_unsorted(layer) && layer[-1].inputs == 0 && !unsorted_is_open(tree->layers, i))
+            FTK_TRY(merge_begin(txn, tree, i, 1));
+    }
+out:
+    return rc;
 }
 
 static ftk_status
@@ -279,7 +298,7 @@ estimate_clamp(struct layers *layers)
     uint64_t puts = 0, deletes = 0, largest = layers_largest(layers)->keys;
 
     for (uint32_t i = 0; i < layers->count; i++) {
-        puts += layers->items[i].trees[LAYER_PUTS].keys;
+        puts += layer_puts(&layers->items[i]);
         deletes += layers->items[i].trees[LAYER_DELETES].keys;
     }
     if (layers->keys > puts)
@@ -338,6 +357,7 @@ layers_plan(kiln_txn *txn, struct tree *tree)
     }
     if (!tree->layers->exact)
         estimate_clamp(tree->layers);
+    FTK_TRY(sorts_plan(txn, tree));
     inputs = base_inputs(tree->layers);
     if (inputs > 0 && tree->layers->count < LAYERS_MAX)
         FTK_TRY(merge_begin(txn, tree, 0, inputs));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/tree/layers_read.c -- lookups, counts and estimates in a collection with layers. */
 #include "engine/tree/layers_scan.h"
+#include "engine/tree/layers_unsorted.h"
 #include "ftk/mem.h"
 
 enum { COUNTED_KEYS_MAX = 1024 }; /* a smaller estimate is replaced by the count */
@@ -24,6 +25,19 @@ run_descend(kiln_txn *txn, const struct tree *run, kiln_slice key, struct tree_p
     return rc;
 }
 
+/* The path of a key that is found leads to a chunk, which has the same empty value. */
+static ftk_status
+unsorted_descend(kiln_txn *txn, const struct layers *layers, uint32_t position, kiln_slice key,
+                 struct tree_path *path, bool *found_out)
+{
+    ftk_status rc = unsorted_contains(txn, layers, position, key, found_out);
+
+    if (*found_out)
+        rc = tree_descend_edge(txn, &layers->items[position].trees[LAYER_CHUNKS], false, 0, path);
+    path->exact = *found_out = *found_out && rc == FTK_OK;
+    return rc;
+}
+
 /* In the oldest `count` layers.  Inside an epoch if *found_out. */
 static ftk_status
 visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln_slice key,
@@ -36,6 +50,10 @@ visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln
     while (count-- > 0 && !*found_out && !deleted) {
         const struct layer *layer = &layers->items[count];
 
+        if (FTK_UNLIKELY(layer_is_unsorted(layer))) {
+            FTK_TRY(unsorted_descend(txn, layers, count, key, path, found_out));
+            continue;
+        }
         FTK_TRY(filter_test(txn, layer, key, &maybe));
         if (!maybe)
             continue;
@@ -178,6 +196,23 @@ out:
     return rc;
 }
 
+static ftk_status
+unsorted_range_count(kiln_txn *txn, const struct layers *layers, uint32_t position, kiln_slice low,
+                     kiln_slice high, uint64_t *count_out)
+{
+    struct sorted_keys *sorted = NULL;
+    uint32_t from, to;
+    bool exact;
+    ftk_status rc;
+
+    FTK_TRY(sorted_borrow(txn, layers, position, &sorted));
+    from = sorted_rank(sorted, low, &exact);
+    to = high.data != NULL ? sorted_rank(sorted, high, &exact) : sorted->count;
+    *count_out = to > from ? to - from : 0;
+out:
+    return rc;
+}
+
 ftk_status
 layers_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_slice high,
                 uint64_t *count_out)
@@ -188,13 +223,15 @@ layers_estimate(kiln_txn *txn, const struct tree *tree, kiln_slice low, kiln_sli
 
     *count_out = 0;
     for (uint32_t i = 0; i < 2 * layers->count; i++) {
-        const struct tree *run = &layers->items[i / 2].trees[i % 2];
-        uint64_t keys = run->keys;
+        const struct layer *layer = &layers->items[i / 2];
+        uint64_t keys = i % 2 == LAYER_PUTS ? layer_puts(layer) : layer->trees[i % 2].keys;
 
-        if (!is_everything(low, high))
-            FTK_TRY(tree_range_estimate(txn, run, low, high, &keys));
+        puts += i % 2 == LAYER_PUTS ? keys : 0;
+        if (keys > 0 && !is_everything(low, high))
+            FTK_TRY(layer_is_unsorted(layer)
+                        ? unsorted_range_count(txn, layers, i / 2, low, high, &keys)
+                        : tree_range_estimate(txn, &layer->trees[i % 2], low, high, &keys));
         inside[i % 2] += keys;
-        puts += i % 2 == LAYER_PUTS ? run->keys : 0;
     }
     if (inside[LAYER_PUTS] + inside[LAYER_DELETES] <= COUNTED_KEYS_MAX)
         rc = visible_count(txn, layers, low, high, count_out);
@@ -246,10 +283,13 @@ layers_check(kiln_txn *txn, const struct tree *tree)
     const struct layers *layers = tree->layers;
     const kiln_slice open = {NULL, 0};
     uint64_t count = layers->keys;
+    struct sorted_keys *sorted;
     ftk_status rc = FTK_OK;
 
     for (uint32_t i = 0; i < layers->count; i++)
-        if (layers->items[i].trees[LAYER_FILTER].height > 0)
+        if (layer_is_unsorted(&layers->items[i]))
+            FTK_TRY(sorted_borrow(txn, layers, i, &sorted));
+        else if (layers->items[i].trees[LAYER_FILTER].height > 0)
             FTK_TRY(filter_check(txn, tree, i));
     if (layers->exact)
         FTK_TRY(visible_count(txn, layers, open, open, &count));

@@ -2,6 +2,7 @@
 /* engine/tree/layers_scan.c -- see engine/tree/layers_scan.h.  The runs form a loser tree. */
 #include "engine/tree/layers_scan.h"
 
+#include "engine/tree/layers_unsorted.h"
 #include "ftk/mem.h"
 
 enum {
@@ -123,8 +124,11 @@ layers_run_pin(struct layers_run *run)
 {
     kiln_cursor *cursor = run->cursor;
     kiln_slice key;
-    ftk_status rc = cursor_item(cursor, &key, NULL);
+    ftk_status rc;
 
+    if (run->sorted != NULL)
+        return FTK_OK;
+    rc = cursor_item(cursor, &key, NULL);
     if (rc == FTK_STATE || (rc == FTK_OK && key.size == 0))
         return FTK_FAIL(FTK_CORRUPT, "collection %u: a layer has a misplaced key", run->tree.id);
     if (rc == FTK_OK)
@@ -148,11 +152,44 @@ run_arrive(const struct layers_scan *scan, struct layers_run *run, ftk_status mo
     return FTK_OK;
 }
 
+/* Go to a key of an unsorted layer.  The cursor is known by its key alone, and has no leaf. */
+static ftk_status
+sorted_arrive(const struct layers_scan *scan, struct layers_run *run, uint32_t rank)
+{
+    kiln_cursor *cursor = run->cursor;
+    kiln_slice key;
+
+    run->rank = rank;
+    cursor->positioned = cursor->keyed = rank < run->sorted->count;
+    if (!cursor->positioned)
+        return run_arrive(scan, run, FTK_NOTFOUND);
+    key = sorted_key(run->sorted, rank);
+    memcpy(cursor->key, key.data, key.size);
+    cursor->key_size = (uint32_t)key.size;
+    cursor->changes = run->tree.changes - 1;
+    cursor->path.depth = 1;
+    run->entry = (struct node_entry){.value = cursor->key};
+    return run_arrive(scan, run, FTK_OK);
+}
+
+static ftk_status
+sorted_seek(const struct layers_scan *scan, struct layers_run *run, kiln_slice key)
+{
+    uint32_t rank = scan->forward ? 0 : run->sorted->count;
+    bool exact = false;
+
+    if (key.data != NULL)
+        rank = sorted_rank(run->sorted, key, &exact);
+    return sorted_arrive(scan, run, scan->forward || exact ? rank : rank - 1);
+}
+
 static ftk_status
 run_seek(const struct layers_scan *scan, struct layers_run *run, kiln_slice key)
 {
     kiln_cursor *cursor = run->cursor;
 
+    if (run->sorted != NULL)
+        return sorted_seek(scan, run, key);
     run->leaves = run->ahead_at = 0;
     if (key.data == NULL)
         return run_arrive(scan, run, scan->forward ? cursor_first(cursor) : cursor_last(cursor));
@@ -180,8 +217,11 @@ run_step_slow(const struct layers_scan *scan, struct layers_run *run)
 {
     kiln_cursor *cursor = run->cursor;
     const uint64_t leaf = cursor->path.page[cursor->path.depth - 1];
-    ftk_status rc = scan->forward ? cursor_next(cursor) : cursor_prev(cursor);
+    ftk_status rc;
 
+    if (run->sorted != NULL)
+        return sorted_arrive(scan, run, scan->forward ? run->rank + 1 : run->rank - 1);
+    rc = scan->forward ? cursor_next(cursor) : cursor_prev(cursor);
     if (rc == FTK_OK && cursor->pinned != leaf) {
         node_prefetch_heap(cursor->leaf);
         run->leaves++;
@@ -324,6 +364,7 @@ static bool
 has_run(const kiln_txn *txn, const struct layers *layers, uint32_t position, uint32_t kind)
 {
     return layers->items[position].trees[kind].height > 0 ||
+           (kind == LAYER_PUTS && layers->items[position].unsorted > 0) ||
            (txn->write && position + 1 == layers->count);
 }
 
@@ -372,7 +413,12 @@ layers_scan_open(kiln_txn *txn, const struct layers *layers, uint32_t from, uint
         run->position = (uint8_t)(i / 2);
         run->kind = kind;
         run->tree = layers->items[i / 2].trees[kind];
+        run->sorted = NULL;
+        if (layer_is_unsorted(&layers->items[i / 2]))
+            FTK_TRY(sorted_borrow(txn, layers, i / 2, &run->sorted));
         FTK_TRY(cursor_open_tree(txn, &run->tree, flags, &run->cursor));
+        if (run->sorted != NULL)
+            sorted_retain(run->sorted);
         memset(run->cursor->key, 0, sizeof(run->head));
         scan->count++;
     }
@@ -389,7 +435,9 @@ layers_scan_close(struct layers_scan *scan)
 {
     if (scan == NULL)
         return;
-    for (uint32_t i = 0; i < scan->count; i++)
+    for (uint32_t i = 0; i < scan->count; i++) {
         cursor_close(scan->runs[i].cursor);
+        sorted_release(scan->runs[i].sorted);
+    }
     ftk_free(scan);
 }

@@ -18,13 +18,15 @@ struct layers_head {
 
 struct layers_run {
     struct layers_head head;
-    kiln_cursor *cursor;     /* its `key` is the run's current key */
-    struct node_entry entry; /* valid while the cursor pins a leaf */
-    uint8_t position, kind;  /* of its layer; LAYER_PUTS or LAYER_DELETES */
-    uint32_t ahead_max;      /* leaves that it may read ahead */
-    uint64_t leaves;         /* that it has passed since its seek, */
-    uint64_t ahead_at;       /* and at which number it reads ahead again */
-    struct tree tree;        /* a copy, because layers move */
+    kiln_cursor *cursor;        /* its `key` is the run's current key */
+    struct node_entry entry;    /* valid while the cursor pins a leaf */
+    uint8_t position, kind;     /* of its layer; LAYER_PUTS or LAYER_DELETES */
+    uint32_t ahead_max;         /* leaves that it may read ahead */
+    uint64_t leaves;            /* that it has passed since its seek, */
+    uint64_t ahead_at;          /* and at which number it reads ahead again */
+    struct sorted_keys *sorted; /* of an unsorted layer, whose cursor only holds the key; or NULL */
+    uint32_t rank;              /* of the current key in it */
+    struct tree tree;           /* a copy, because layers move */
 };
 
 struct layers_scan {

@@ -6,6 +6,7 @@
  * is visible.  So a write that fails leaves the contents as they were.
  */
 #include "engine/tree/layers_scan.h"
+#include "engine/tree/layers_unsorted.h"
 #include "ftk/mem.h"
 
 enum {
@@ -65,13 +66,28 @@ out:
     return rc;
 }
 
+static ftk_status
+front_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *slice, uint64_t bytes,
+               size_t *done_out)
+{
+    struct layer *front = layers_front(tree->layers);
+    uint64_t added = front->trees[LAYER_PUTS].keys;
+    ftk_status rc = tree_put_many(txn, &front->trees[LAYER_PUTS], slice->keys, slice->values,
+                                  slice->count, KILN_PUT_REPLACE, done_out);
+
+    added = front->trees[LAYER_PUTS].keys - added;
+    front->bytes += slice->count == 0 ? 0 : bytes * added / slice->count;
+    unchecked_add(tree->layers, added);
+    return rc;
+}
+
 /* Put the first keys of a batch that replaces: *count_out of them. */
 static ftk_status
 slice_put(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch, size_t *count_out,
           size_t *done_out)
 {
-    uint64_t bytes = 0, added;
-    struct layer *front;
+    struct logged_batch slice = *batch;
+    uint64_t bytes = 0;
     size_t count = 0;
     ftk_status rc;
 
@@ -79,15 +95,16 @@ slice_put(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch, si
     for (; count < batch->count && bytes < SLICE_BYTES; count++)
         bytes += layers_weight(batch->keys[count].size,
                                &(struct node_value){.size = (uint32_t)batch->values[count].size});
-    *count_out = count;
+    *count_out = slice.count = count;
     FTK_TRY(layers_front_ready(txn, tree, batch->keys, count));
-    front = layers_front(tree->layers);
-    added = front->trees[LAYER_PUTS].keys;
-    rc = tree_put_many(txn, &front->trees[LAYER_PUTS], batch->keys, batch->values, count,
-                       KILN_PUT_REPLACE, done_out);
-    added = front->trees[LAYER_PUTS].keys - added;
-    front->bytes += count == 0 ? 0 : bytes * added / count;
-    unchecked_add(tree->layers, added);
+    if (tree_is_index(tree))
+        rc = unsorted_put_many(txn, tree, &slice, done_out);
+    if (*done_out > 0)
+        unchecked_add(tree->layers, *done_out);
+    else if (rc == FTK_OK)
+        rc = front_put_many(txn, tree, &slice, bytes, done_out);
+    if (rc == FTK_OK && tree_is_index(tree))
+        unsorted_help(txn, tree);
     if (rc == FTK_OK)
         layers_note_write(txn, tree, txn_walk(txn, tree), bytes);
 out:
@@ -191,18 +208,28 @@ out:
     return rc;
 }
 
-/* Remove every put of the key, oldest first.  That frees space, which a full disk needs. */
+/* Remove every put of the key, oldest first.  That frees space, which a full disk needs.
+ * A key in a chunk cannot be removed, and is hidden instead. */
 static ftk_status
 key_erase(kiln_txn *txn, struct tree *tree, kiln_slice key)
 {
-    bool has_put[LAYERS_MAX] = {false};
+    bool has_put[LAYERS_MAX] = {false}, in_chunk;
     struct layers *layers;
     ftk_status rc;
 
     FTK_TRY(layers_reshape(txn, tree));
     layers = tree->layers;
-    for (uint32_t i = 0; i < layers->count; i++)
-        FTK_TRY(put_find(txn, &layers->items[i], key, &has_put[i]));
+    for (uint32_t i = 0; i < layers->count; i++) {
+        if (!layer_is_unsorted(&layers->items[i])) {
+            FTK_TRY(put_find(txn, &layers->items[i], key, &has_put[i]));
+            continue;
+        }
+        FTK_TRY(unsorted_contains(txn, layers, i, key, &in_chunk));
+        if (in_chunk) {
+            rc = key_hide(txn, tree, key);
+            goto out;
+        }
+    }
     for (uint32_t i = 0; i < layers->count; i++)
         if (has_put[i])
             FTK_TRY(tree_delete(txn, &layers->items[i].trees[LAYER_PUTS], key.data, key.size));
@@ -243,6 +270,7 @@ index_delete(kiln_txn *txn, struct tree *tree, kiln_slice key)
     ftk_status rc;
 
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_DELETE, key.size, 0)));
+    layers_keep_sorted(txn, tree);
     FTK_TRY(key_remove(txn, tree, key));
     tree->layers->exact = false;
     txn_log_delete(txn, tree->id, key.data, key.size);
@@ -288,8 +316,11 @@ runs_cut(kiln_txn *txn, struct tree *tree, void *context)
 
     for (uint32_t i = 0; i < 2 * tree->layers->count; i++) {
         struct layer *layer = &tree->layers->items[i / 2];
-        uint64_t entries = layer_entries(layer), deleted;
+        uint64_t entries, deleted;
 
+        if (layer_is_unsorted(layer))
+            FTK_TRY(unsorted_cut(txn, layer, bounds[0], bounds[1]));
+        entries = layer_entries(layer);
         FTK_TRY(tree_delete_range(txn, &layer->trees[i % 2], bounds[0], bounds[1], &deleted));
         if (deleted > 0)
             layer->bytes = layer->bytes / entries * (entries - deleted);

@@ -84,6 +84,9 @@ struct db_merger {
     _Atomic uint64_t thread_stamp, writer_stamp;
     _Atomic uint64_t ticks[MERGER_SLOTS]; /* runs of the policy on a collection with layers */
     _Atomic bool scanned[MERGER_SLOTS];   /* a cursor was used since the last plan */
+    /* Keys that go to sorted fronts before an index may have unsorted layers again. */
+    _Atomic uint32_t sorted_keys_due[MERGER_SLOTS];
+    struct sorted_hold *sorted; /* unsorted layers as readers sorted them; guarded by the mutex */
     _Atomic int64_t layers;
     _Atomic uint64_t merges, merged_bytes;
 };

@@ -193,8 +193,9 @@ struct kiln_txn {
     struct txn_named named;
 
     kiln_cursor *cursors;
-    struct layers *layers; /* a list of all that its trees and savepoints have */
-    uint64_t shapes;       /* counts, for layers.shape */
+    struct layers *layers;      /* a list of all that its trees and savepoints have */
+    uint64_t shapes;            /* counts, for layers.shape */
+    struct sorted_hold *sorted; /* the unsorted layers that it has read */
 
     struct txn_writer writer;
     uint64_t misses;        /* pages and values fetched alone, in all lives of the object */

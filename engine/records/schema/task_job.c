@@ -114,7 +114,10 @@ keys_delete(kiln_txn *txn, kiln_coll coll, uint32_t count)
     }
     kiln_cursor_close(cursor);
     cursor = NULL;
-    FTK_TRY(extension_delete_range(txn, coll, NULL, &high, &deleted));
+    rc = extension_delete_range(txn, coll, NULL, &high, &deleted);
+    if (rc == FTK_NOSPACE) /* the rest of an unsorted layer would need new pages */
+        rc = extension_delete_range(txn, coll, NULL, NULL, &deleted);
+    FTK_TRY(rc);
     if (deleted == 0)
         rc = FTK_FAIL(FTK_CORRUPT, "collection %u has fewer keys than its count says", coll);
 out:

@@ -42,6 +42,19 @@ keys_collect(const struct index_batch *batch, const struct index_sort_entry *ord
     return collected;
 }
 
+/* If the batch has only puts, list their keys in arrival order. */
+static bool
+puts_list(const struct index_batch *batch, kiln_slice *keys)
+{
+    uint32_t flags = 0;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        keys[i] = (kiln_slice){batch->keys + batch->changes[i].offset, batch->changes[i].key_bytes};
+        flags |= batch->changes[i].flags;
+    }
+    return (flags & INDEX_CHANGE_DELETE) == 0;
+}
+
 ftk_status
 index_flush(struct records_txn *state, const struct dict_index *index, struct index_batch *batch)
 {
@@ -54,8 +67,15 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
     if (batch->count == 0)
         goto out;
     FTK_ASSERT(state->write && index->coll != 0);
+    FTK_TRY(records_slices(state, batch->count, &keys, &values));
+    if ((index->flags & KILN_UNIQUE) == 0 && extension_takes_unsorted(state->txn, index->coll) &&
+        puts_list(batch, keys)) {
+        struct extension_batch puts = {.keys = keys, .values = values, .count = batch->count};
+        FTK_TRY(extension_put_many(state->txn, index->coll, &puts));
+        index_batch_clear(batch);
+        goto out;
+    }
     FTK_TRY(index_sort(&state->sorter, batch, &order, &count));
-    FTK_TRY(records_slices(state, count, &keys, &values));
     part = keys_collect(batch, order, count, INDEX_CHANGE_DELETE, keys);
     FTK_ASSERT(part <= count);
     if (FTK_UNLIKELY(index->state != DICT_INDEX_READY))

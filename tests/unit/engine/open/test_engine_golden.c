@@ -5,7 +5,7 @@
  *
  * "closed" was closed properly; "crashed" has transactions that only its log holds.  A new format
  * version adds a directory; those of released versions are never made anew.  Making them:
- *     KILN_GOLDEN_MAKE=v6 build/tests/unit/engine/open/test_engine_golden
+ *     KILN_GOLDEN_MAKE=v7 build/tests/unit/engine/open/test_engine_golden
  */
 #include <errno.h>
 #include <glob.h>
@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#include "engine/records/dict/dict.h"
 #include "engine/tree/layers.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -264,6 +265,77 @@ check_layered(kiln_db *db)
     kiln_txn_abort(txn);
 }
 
+/* Version 7: record i has the age 7 * i mod UNSORTED_RECORDS, and their index an unsorted layer. */
+enum { UNSORTED_RECORDS = 100 };
+
+/* Returns the keys in unsorted layers. */
+static uint32_t
+unsorted_write(kiln_txn *txn)
+{
+    kiln_index_part part = {0};
+    kiln_index_options options = {sizeof options, "unsorted", 0, &part, 1, 0};
+    kiln_record *record;
+    struct tree *tree;
+    uint32_t keys = 0;
+    kiln_index index;
+    kiln_coll coll;
+
+    OK(kiln_field_define(txn, "age", KILN_INT, &part.field));
+    OK(kiln_container_define(txn, "ages", &options.container));
+    OK(kiln_index_define(txn, &options, &index));
+    OK(kiln_record_new(&record));
+    for (uint64_t id = 1; id <= UNSORTED_RECORDS; id++) {
+        kiln_record_clear(record);
+        OK(kiln_record_int(record, part.field, (int64_t)(7 * id % UNSORTED_RECORDS)));
+        OK(kiln_record_add(txn, options.container, record, &id));
+        if (id % 10 == 0)
+            OK(kiln_records_flush(txn));
+    }
+    kiln_record_free(record);
+    OK(dict_coll_open(txn, 'i', index, 0, &coll));
+    REQUIRE_OK(txn_tree(txn, coll, &tree));
+    for (uint32_t i = 0; tree->layers != NULL && i < tree->layers->count; i++)
+        keys += tree->layers->items[i].unsorted;
+    return keys;
+}
+
+static void
+make_unsorted(kiln_db *db)
+{
+    for (uint64_t seed = 1;; seed++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        uint32_t keys;
+
+        REQUIRE(seed < 1000);
+        db->merger.test_seed = seed;
+        db->merger.tick_bytes = 0;
+        keys = unsorted_write(txn);
+        db->merger.test_seed = 0;
+        if (keys >= 20) {
+            OK(kiln_txn_commit(txn));
+            return;
+        }
+        kiln_txn_abort(txn);
+    }
+}
+
+static void
+check_unsorted(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    kiln_index_cursor *cursor;
+    uint64_t id, age = 0;
+    kiln_index index;
+
+    OK(kiln_index_find(txn, "unsorted", &index));
+    REQUIRE_OK(kiln_index_cursor_open(txn, index, NULL, 0, &cursor));
+    for (; kiln_index_cursor_next(cursor, &id, NULL, NULL, 0) == KILN_OK; age++)
+        CHECK_EQ(7 * id % UNSORTED_RECORDS, age);
+    CHECK_EQ(age, UNSORTED_RECORDS);
+    kiln_index_cursor_close(cursor);
+    kiln_txn_abort(txn);
+}
+
 static uint8_t file_bytes[FILE_MAX];
 
 static const char *
@@ -321,6 +393,7 @@ make(const char *to_dir, bool closed)
         make_large(txn);
     OK(kiln_txn_commit(txn));
     make_layered(db);
+    make_unsorted(db);
     OK(kiln_checkpoint(db));
     make_later(db);
     make_added(db);
@@ -503,6 +576,8 @@ check(const char *version, const char *kind)
             check_added(db);
         if (strcmp(version, "v5") >= 0)
             check_local(db);
+        if (strcmp(version, "v7") >= 0)
+            check_unsorted(db);
         if (strcmp(version, "v6") >= 0) {
             check_layered(db);
             OK(kiln_settle(db, NULL, NULL));
@@ -548,6 +623,8 @@ databases_of_every_format_version_can_be_read(void)
     check("v5", "crashed");
     check("v6", "closed");
     check("v6", "crashed");
+    check("v7", "closed");
+    check("v7", "crashed");
 }
 
 /* ---- from version 3 to 4 ---- */

@@ -1,0 +1,414 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/unit/engine/tree/test_engine_unsorted.c -- unsorted layers of an index, against a model. */
+#include "engine/db/extension.h"
+#include "engine/records/dict/dict.h"
+#include "engine/rescue/rescue.h"
+#include "engine/tree/layers_testing.h"
+#include "engine/tree/layers_unsorted.h"
+#include "ftk/random.h"
+#include "kiln_ranges.h"
+#include "tests/unit/engine/engine_testing.h"
+
+enum { IDS_MAX = 150000, SHORT_BYTES = 32, LONG_BYTES = 300 };
+
+/* A record's field begins with its value, which no other record has.  Value 0: it is absent. */
+static struct {
+    uint64_t values[IDS_MAX], last_id, count;
+    kiln_container container;
+    kiln_field field;
+    kiln_index index;
+    kiln_coll coll; /* of the index */
+    struct ftk_random random;
+} model;
+
+static uint32_t
+draw(uint64_t bound)
+{
+    return (uint32_t)ftk_random_below(&model.random, bound);
+}
+
+/* The switch is read at the open. */
+static kiln_db *
+forced_open(struct simdisk *disk, uint64_t seed, uint32_t flags)
+{
+    const uint64_t before = layers_test_seed;
+    kiln_db *db;
+
+    layers_test_seed = seed;
+    db = engine_open(disk, flags);
+    layers_test_seed = before;
+    return db;
+}
+
+static kiln_db *
+model_begin(struct simdisk **disk_out, uint64_t seed)
+{
+    kiln_index_part part = {0};
+    kiln_index_options options = {sizeof(options), "i", 0, &part, 1, 0};
+    kiln_txn *txn;
+    kiln_db *db;
+
+    memset(&model, 0, sizeof(model));
+    ftk_random_seed(&model.random, test_seed() + seed);
+    *disk_out = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    db = forced_open(*disk_out, seed, KILN_CREATE);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_field_define(txn, "f", KILN_BYTES, &model.field));
+    OK(kiln_container_define(txn, "c", &model.container));
+    part.field = model.field;
+    options.container = model.container;
+    OK(kiln_index_define(txn, &options, &model.index));
+    REQUIRE_OK(dict_coll_open(txn, 'i', model.index, 0, &model.coll));
+    OK(kiln_txn_commit(txn));
+    return db;
+}
+
+/* `kept`: the model gets them too. */
+static void
+model_add(kiln_txn *txn, uint32_t count, size_t size, bool kept)
+{
+    uint8_t bytes[LONG_BYTES];
+    kiln_record *record;
+
+    memset(bytes, 'x', sizeof(bytes));
+    REQUIRE_OK(kiln_record_new(&record));
+    for (; count > 0; count--) {
+        const uint64_t value = ftk_random_next(&model.random) | 1;
+        uint64_t id = ++model.last_id;
+
+        REQUIRE(id < IDS_MAX);
+        ftk_put_be64(bytes, value);
+        kiln_record_clear(record);
+        OK(kiln_record_bytes(record, model.field, bytes, size));
+        OK(kiln_record_add(txn, model.container, record, &id));
+        model.values[id] = kept ? value : 0;
+        model.count += kept;
+    }
+    kiln_record_free(record);
+}
+
+/* Mostly a recent one, whose key may still be in a chunk. */
+static void
+record_delete(kiln_txn *txn)
+{
+    const uint64_t id = model.last_id - draw(model.last_id < 50 ? model.last_id : 50);
+
+    STATUS(kiln_record_delete(txn, model.container, id),
+           model.values[id] != 0 ? KILN_OK : KILN_NOTFOUND);
+    model.count -= model.values[id] != 0;
+    model.values[id] = 0;
+}
+
+/* Keys in the index's unsorted layers. */
+static uint64_t
+unsorted_keys(kiln_txn *txn)
+{
+    struct tree *tree;
+    uint64_t keys = 0;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    for (uint32_t i = 0; tree->layers != NULL && i < tree->layers->count; i++)
+        keys += tree->layers->items[i].unsorted;
+    return keys;
+}
+
+static kiln_status
+index_step(kiln_index_cursor *cursor, bool forward, uint64_t *id_out)
+{
+    return forward ? kiln_index_cursor_next(cursor, id_out, NULL, NULL, 0)
+                   : kiln_index_cursor_prev(cursor, id_out, NULL, NULL, 0);
+}
+
+static void
+scan_check(kiln_txn *txn, bool forward)
+{
+    uint64_t id, seen = 0, last = forward ? 0 : UINT64_MAX;
+    kiln_index_cursor *cursor;
+
+    REQUIRE_OK(kiln_index_cursor_open(txn, model.index, NULL, 0, &cursor));
+    while (index_step(cursor, forward, &id) == KILN_OK) {
+        REQUIRE(id <= model.last_id && model.values[id] != 0 && model.values[id] != last &&
+                (model.values[id] > last) == forward);
+        last = model.values[id];
+        seen++;
+    }
+    kiln_index_cursor_close(cursor);
+    REQUIRE_EQ(seen, model.count);
+}
+
+/* Gets, and seeks in both directions, find each key of the index's collection. */
+static void
+keys_check(kiln_txn *txn)
+{
+    kiln_cursor *cursor, *seeker;
+    kiln_slice key, found;
+
+    REQUIRE_OK(kiln_cursor_open(txn, model.coll, 0, &cursor));
+    REQUIRE_OK(kiln_cursor_open(txn, model.coll, 0, &seeker));
+    while (kiln_cursor_next(cursor) == KILN_OK) {
+        OK(kiln_cursor_item(cursor, &key, NULL));
+        if (draw(8) != 0)
+            continue;
+        REQUIRE_OK(kiln_get(txn, model.coll, key.data, key.size, &found));
+        CHECK_EQ(found.size, 0);
+        STATUS(kiln_get(txn, model.coll, key.data, key.size - 1, &found), KILN_NOTFOUND);
+        REQUIRE_OK(draw(2) == 0 ? kiln_cursor_seek(seeker, key.data, key.size)
+                                : kiln_cursor_seek_before(seeker, key.data, key.size));
+        OK(kiln_cursor_item(seeker, &found, NULL));
+        REQUIRE(found.size == key.size && memcmp(found.data, key.data, key.size) == 0);
+    }
+    kiln_cursor_close(seeker);
+    kiln_cursor_close(cursor);
+}
+
+/* Returns the keys that were read from unsorted layers. */
+static uint64_t
+model_check(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    const uint64_t unsorted = unsorted_keys(txn);
+    uint64_t count;
+
+    scan_check(txn, draw(2) == 0);
+    keys_check(txn);
+    OK(kiln_index_count(txn, model.index, &count));
+    CHECK_EQ(count, model.count);
+    kiln_txn_abort(txn);
+    return unsorted;
+}
+
+/* A cursor that stays open sees the keys that later batches append. */
+static void
+open_cursor_check(kiln_txn *txn)
+{
+    kiln_cursor *cursor;
+    uint64_t seen = 0;
+
+    OK(kiln_records_flush(txn));
+    REQUIRE_OK(kiln_cursor_open(txn, model.coll, 0, &cursor));
+    (void)kiln_cursor_first(cursor);
+    model_add(txn, 3, SHORT_BYTES, true);
+    OK(kiln_records_flush(txn));
+    for (kiln_status rc = kiln_cursor_first(cursor); rc == KILN_OK; rc = kiln_cursor_next(cursor))
+        seen++;
+    CHECK_EQ(seen, model.count);
+    kiln_cursor_close(cursor);
+}
+
+/* Read keys that are then rolled back, and replace them with as many others. */
+static void
+rollback_check(kiln_txn *txn)
+{
+    uint64_t count;
+
+    OK(kiln_savepoint(txn));
+    model_add(txn, 4, SHORT_BYTES, false);
+    OK(kiln_index_count(txn, model.index, &count));
+    CHECK_EQ(count, model.count + 4);
+    OK(kiln_savepoint_rollback(txn));
+    model_add(txn, 4, SHORT_BYTES, true);
+    scan_check(txn, true);
+}
+
+static void
+transaction_run(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    const uint32_t kind = draw(16);
+
+    model_add(txn, 1 + draw(kind == 0 ? 80 : 6), kind == 1 ? LONG_BYTES : SHORT_BYTES, true);
+    if (kind == 2 || kind == 3)
+        record_delete(txn);
+    if (kind == 4)
+        rollback_check(txn);
+    if (kind == 5)
+        open_cursor_check(txn);
+    OK(kiln_txn_commit(txn));
+}
+
+static void
+forced_unsorted_layers_match_the_model_across_crashes(void)
+{
+    for (uint64_t seed = test_seed() + 1; seed <= test_seed() + test_rounds(4); seed++) {
+        struct simdisk *disk;
+        kiln_db *db = model_begin(&disk, seed);
+        uint64_t unsorted = 0;
+
+        for (uint32_t round = 1; round <= 200; round++) {
+            transaction_run(db);
+            if (round % 4 == 0)
+                unsorted += model_check(db);
+            if (round % 15 == 0)
+                OK(kiln_checkpoint(db));
+            if (round % 40 != 0)
+                continue;
+            engine_check(db);
+            db_abandon(db);
+            db = forced_open(disk, seed, 0);
+        }
+        CHECK(unsorted > 0);
+        OK(kiln_compact(db, NULL, NULL));
+        CHECK_EQ(engine_stat(db).layers, 0);
+        model_check(db);
+        engine_end(disk, db);
+    }
+}
+
+static uint64_t
+db_unsorted_keys(kiln_db *db)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    const uint64_t keys = unsorted_keys(txn);
+
+    kiln_txn_abort(txn);
+    return keys;
+}
+
+/* A database with at least ten keys in unsorted layers. */
+static kiln_db *
+unsorted_begin(struct simdisk **disk_out)
+{
+    kiln_db *db = model_begin(disk_out, test_seed() + 1);
+
+    for (uint32_t round = 0; round < 20 || db_unsorted_keys(db) < 10; round++) {
+        REQUIRE(round < 5000);
+        transaction_run(db);
+    }
+    return db;
+}
+
+static void
+other_check(struct simdisk *disk, const char *path)
+{
+    struct db_environment environment = {.disk = simdisk_disk(disk), .manual = true};
+    kiln_options options = engine_options(0);
+    kiln_txn *txn;
+    kiln_db *db;
+
+    REQUIRE_OK(db_open(path, &options, &environment, &db));
+    OK(kiln_tasks_wait(db, 100000));
+    txn = engine_begin(db, KILN_READ);
+    scan_check(txn, true);
+    kiln_txn_abort(txn);
+    engine_check(db);
+    OK(kiln_close(db));
+}
+
+static void
+a_copy_a_rescue_and_a_read_only_open_have_all_keys(void)
+{
+    kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
+    kiln_rescue_result result;
+    struct simdisk *disk;
+    kiln_db *db = unsorted_begin(&disk);
+
+    OK(kiln_copy(db, "/copy", NULL));
+    OK(kiln_close(db));
+    other_check(disk, "/copy");
+    REQUIRE_OK(rescue_run("/db", "/rescued", &options,
+                          &(struct db_environment){.disk = simdisk_disk(disk), .manual = true},
+                          &result));
+    CHECK_EQ(result.losses, 0);
+    other_check(disk, "/rescued");
+    db = forced_open(disk, 0, KILN_OPEN_READONLY);
+    CHECK(model_check(db) >= 10);
+    OK(kiln_close(db));
+    simdisk_free(disk);
+}
+
+static void
+a_range_delete_and_a_drop_remove_unsorted_keys(void)
+{
+    const kiln_slice low = {"\x80", 1}, high = {"\xff", 1};
+    uint64_t inside, deleted, count, estimate;
+    struct simdisk *disk;
+    kiln_db *db = unsorted_begin(&disk);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    struct tree *tree;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    OK(layers_count(txn, tree, low, high, &inside));
+    OK(layers_estimate(txn, tree, low, high, &estimate));
+    CHECK(inside > 0 && inside < model.count && estimate > inside / 2 && estimate < 2 * inside);
+    OK(extension_delete_range(txn, model.coll, &low, &high, &deleted));
+    OK(layers_count(txn, tree, (kiln_slice){"", 0}, (kiln_slice){"\xff\xff", 2}, &count));
+    CHECK(deleted == inside && count == model.count - inside);
+    kiln_txn_abort(txn);
+    CHECK(model_check(db) >= 10);
+    txn = engine_begin(db, KILN_WRITE);
+    OK(kiln_index_drop(txn, model.index));
+    OK(kiln_txn_commit(txn));
+    OK(kiln_tasks_wait(db, 100000));
+    engine_end(disk, db);
+}
+
+/* Each of these chunks contradicts the layer's row or itself. */
+static void
+a_malformed_chunk_is_reported(void)
+{
+    static const kiln_slice chunks[] = {{"\xff\0\0\0", 4},
+                                        {"\xff\0\0\0\0a", 6},
+                                        {"\xff\0\0\0\2a", 6},
+                                        {"\xff\0\0\0\1a", 6},
+                                        {"\xff\0\0\0\1a\1b", 8}};
+    struct simdisk *disk;
+    kiln_db *db = unsorted_begin(&disk);
+
+    for (size_t i = 0; i < sizeof(chunks) / sizeof(*chunks); i++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        struct tree *tree, *part;
+        uint32_t position = 0;
+
+        REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+        while (tree->layers->items[position].unsorted == 0)
+            position++;
+        REQUIRE_OK(tree_part_own(txn, tree, position * LAYER_TREES + LAYER_CHUNKS, &part));
+        OK(tree_put(txn, part, chunks[i].data, chunks[i].size,
+                    &(struct node_value){.data = (const uint8_t *)""}, KILN_PUT_REPLACE));
+        tree->layers->items[position].unsorted++;
+        tree->layers->items[position].bytes += i == 3 ? 3 : chunks[i].size - CHUNK_NUMBER_BYTES;
+        STATUS(layers_check(txn, tree), FTK_CORRUPT);
+        kiln_txn_abort(txn);
+    }
+    engine_end(disk, db);
+}
+
+/* Returns the most keys that unsorted layers had. */
+static uint64_t
+load(kiln_db *db, uint32_t records)
+{
+    uint64_t most = 0;
+
+    for (; records > 0; records -= 100) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+        model_add(txn, 100, SHORT_BYTES, true);
+        most = unsorted_keys(txn) > most ? unsorted_keys(txn) : most;
+        OK(kiln_txn_commit(txn));
+    }
+    return most;
+}
+
+static void
+an_index_is_unsorted_only_until_it_is_read(void)
+{
+    const uint64_t limit = cache_limit();
+    struct simdisk *disk;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(8 << 20));
+    db = model_begin(&disk, 0);
+    CHECK(load(db, 60000) > 1000);
+    CHECK(model_check(db) > 0);
+    (void)load(db, 15000);
+    CHECK_EQ(load(db, 5000), 0);
+    OK(kiln_settle(db, NULL, NULL));
+    model_check(db);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
+TEST_MAIN("engine_unsorted", TEST(forced_unsorted_layers_match_the_model_across_crashes),
+          TEST(a_copy_a_rescue_and_a_read_only_open_have_all_keys),
+          TEST(a_range_delete_and_a_drop_remove_unsorted_keys), TEST(a_malformed_chunk_is_reported),
+          TEST(an_index_is_unsorted_only_until_it_is_read))
