@@ -36,7 +36,8 @@ extern "C" {
 
 #define KILN_ADDRESS_BYTES 128 /* of "host:port", with its terminating zero */
 #define KILN_DB_NAME_MAX 63    /* letters, digits, '_' and '-' */
-#define KILN_MEMBERS_MAX 16
+#define KILN_MEMBERS_MAX 16    /* in a kiln_group_info */
+#define KILN_NODES_MAX 256     /* in a cluster */
 
 typedef struct kiln_node kiln_node;
 
@@ -116,7 +117,8 @@ KILN_API const kiln_error *kiln_node_error(kiln_node *node);
 /*
  * Add the new node that listens at `address`, and wait until it votes in every database.  Call it
  * on the cluster's leader (kiln_node_lead).  `replaces` is the id of a member that leaves once the
- * new one votes, or 0.  id_out may be NULL.
+ * new one votes, or 0.  id_out may be NULL.  From cluster version 4 on, which the 17th member
+ * brings, only three or five members vote.  The others catch up and remain *standbys*.
  *
  * errors: KILN_NOT_LEADER, KILN_INVALID, KILN_NOTFOUND, KILN_STATE (too many members);
  * KILN_TIMEOUT, after which the change may continue and the call may be repeated.  Like all calls
@@ -144,7 +146,7 @@ KILN_API kiln_status kiln_node_demote(kiln_node *node, uint32_t id);
 
 typedef struct kiln_member {
     uint32_t id;
-    bool voter;     /* otherwise it is a read replica, or still catching up */
+    bool voter;     /* otherwise it is a read replica, a standby, or still catching up */
     bool connected; /* with this node */
     char address[KILN_ADDRESS_BYTES], client_address[KILN_ADDRESS_BYTES];
     bool read_replica;
@@ -165,14 +167,20 @@ typedef struct kiln_group_info {
 static inline void kiln_group_info_init(kiln_group_info *info) { KILN_SIZED(info); }
 
 /* The leader and members of a database, or with NULL of the cluster, as this node knows them.
+ * Of more than KILN_MEMBERS_MAX members, only the voters are listed.
  * errors: KILN_NOTFOUND, KILN_INVALID. */
 KILN_API kiln_status kiln_node_info(kiln_node *node, const char *database,
                                     kiln_group_info *info_inout);
 
+/* List all members, by ascending id.  A capacity of KILN_NODES_MAX is always enough.
+ * errors: as kiln_node_info; KILN_TRUNCATED (*count_out is the capacity that is needed). */
+KILN_API kiln_status kiln_node_members(kiln_node *node, const char *database, kiln_member *members,
+                                       uint32_t capacity, uint32_t *count_out);
+
 enum { KILN_LEAD_ASK = 1 }; /* flag: ask the leader to hand over */
 
 /* Wait until this node leads a database, or with NULL the cluster.  timeout_ms 0xffffffff: forever.
- * errors: KILN_TIMEOUT, KILN_NOTFOUND, KILN_INVALID, KILN_STATE (a read replica asks). */
+ * errors: KILN_TIMEOUT, KILN_NOTFOUND, KILN_INVALID, KILN_STATE (a non-voter asks). */
 KILN_API kiln_status kiln_node_lead(kiln_node *node, const char *database, uint32_t flags,
                                     uint32_t timeout_ms);
 

@@ -15,7 +15,7 @@ const SONAME = 'libkiln.so.0';
 const constants = {
     OK: 0, NOTFOUND: 1, EXISTS: 2, INVALID: 3, TIMEOUT: 12, TOOBIG: 13, STATE: 14, TRUNCATED: 18,
     CONSTRAINT: 19, CONFLICT: 21, UNSUPPORTED: 17, IN_DOUBT: 23,
-    FULL: 1, OS: 2, LAZY: 3,
+    FULL: 1, OS: 2, LAZY: 3, NODES_MAX: 256,
     CREATE: 1, EXCLUSIVE: 2, OPEN_READONLY: 4, SECONDARY: 4096, MEMORY: 8192,
     READ: 0, WRITE: 1, COLL_CREATE: 1, PUT_REPLACE: 0, PUT_INSERT: 1, ENTRIES_KEYS: 1,
     TEXT: 1, INT: 2, DOUBLE: 3, BOOL: 4, BYTES: 5, DATETIME: 6, GROUP: 7,
@@ -147,7 +147,7 @@ const prototypes = {
 const clusterPrototypes = {
     node_open: 'u32 ptr ptr ptr', node_close: 'u32 ptr', node_error: 'ptr ptr',
     node_add_read_replica: 'u32 ptr ptr ptr', node_promote: 'u32 ptr u32',
-    node_demote: 'u32 ptr u32',
+    node_demote: 'u32 ptr u32', node_members: 'u32 ptr ptr ptr u32 ptr',
     node_add: 'u32 ptr ptr u32 ptr', node_remove: 'u32 ptr u32', node_info: 'u32 ptr ptr ptr',
     node_lead: 'u32 ptr ptr u32 u32', node_db: 'u32 ptr ptr u32 ptr',
     node_db_import: 'u32 ptr ptr ptr ptr', node_db_restore: 'u32 ptr ptr ptr ptr',

@@ -285,8 +285,11 @@ class ClusterNode extends EventEmitter {
             const name = database === undefined ? 0 : memory.name(database);
             const info = memory.sized('kiln_group_info');
             check(c.node_info(this.#open().handle(), name, info.address));
-            const members = Array.from({length: info.get('member_count')}, (_, i) =>
-                memberAt(info.addressOf('members') + i * structs.kiln_member.bytes));
+            const listed = memory.array('kiln_member', K.NODES_MAX), count = memory.word();
+            check(c.node_members(this.#open().handle(), name, listed.address, K.NODES_MAX,
+                count.address));
+            const members = Array.from({length: count.read('u32')}, (_, i) =>
+                memberAt(listed.address + i * structs.kiln_member.bytes));
             const lagMs = info.get('lag_ms');
             return {
                 id: info.get('id'), isLeader: info.get('role') === K.LEADER,

@@ -20,6 +20,15 @@ struct group_call {
     kiln_group_info info;
 };
 
+struct list_call {
+    struct call call;
+    const char *name;
+    kiln_member *members;
+    uint32_t capacity, count;
+};
+
+_Static_assert(KILN_NODES_MAX == MEMBERS_CLUSTER_MAX, "kiln_cluster.h states the limit");
+
 /* ---- adding and removing ---- */
 
 static ftk_status
@@ -216,36 +225,63 @@ is_leader(const struct node_group_status *status, uint32_t group)
     return group == 1 ? status->role == NODE_LEADER : status->writable;
 }
 
+static kiln_member
+member_export(struct node *node, const struct node_group_status *status, uint32_t n)
+{
+    const struct member *member = &status->members->at[n];
+    kiln_member result = {.id = member->id,
+                          .voter = member->voter,
+                          .connected = status->progress[n].connected,
+                          .read_replica = node_member_status(node, member->id).read_replica};
+    struct node_group_status first;
+
+    if (member_is_brief(member)) {
+        node_group_status(node, 1, &first);
+        member = members_find(first.members, member->id);
+    }
+    if (member != NULL) {
+        memcpy(result.address, member->peer_address, KILN_ADDRESS_BYTES);
+        memcpy(result.client_address, member->client_address, KILN_ADDRESS_BYTES);
+    }
+    return result;
+}
+
+/* `name` NULL: the first group. */
+static ftk_status
+status_get(struct node *node, const char *name, uint32_t *group_out,
+           struct node_group_status *status_out)
+{
+    struct catalog_database entry = {.id = 1};
+    bool found = name == NULL || catalog_find(node_catalog(node), name, &entry);
+
+    *group_out = found ? entry.id : 1;
+    node_group_status(node, *group_out, status_out);
+    return found ? FTK_OK : FTK_FAIL(FTK_NOTFOUND, "this node has no database %s", name);
+}
+
 static ftk_status
 info_step(struct call *call, struct node *node)
 {
     struct group_call *ask = (struct group_call *)call;
-    struct catalog_database entry = {.id = 1};
     kiln_group_info *info = &ask->info;
     struct node_group_status status;
     struct node_status self;
+    uint32_t group;
+    ftk_status rc = status_get(node, ask->name, &group, &status);
 
-    if (ask->name != NULL && !catalog_find(node_catalog(node), ask->name, &entry))
-        return FTK_FAIL(FTK_NOTFOUND, "this node has no database %s", ask->name);
+    if (rc != FTK_OK)
+        return rc;
     node_status(node, &self);
-    node_group_status(node, entry.id, &status);
     info->id = self.id;
     info->leader = status.leader;
-    info->role = is_leader(&status, entry.id) ? KILN_LEADER : KILN_FOLLOWER;
+    info->role = is_leader(&status, group) ? KILN_LEADER : KILN_FOLLOWER;
     info->cluster_version = self.version;
     info->term = status.term;
     info->lag_ms = status.stale_ms;
     info->snapshots = self.snapshots_installed;
-    info->member_count = status.members->count;
-    for (uint32_t i = 0; i < info->member_count; i++) {
-        const struct member *member = &status.members->at[i];
-
-        info->members[i].id = member->id;
-        info->members[i].voter = member->voter;
-        info->members[i].read_replica = node_member_status(node, member->id).read_replica;
-        info->members[i].connected = status.progress[i].connected;
-        memcpy(info->members[i].address, member->peer_address, KILN_ADDRESS_BYTES);
-        memcpy(info->members[i].client_address, member->client_address, KILN_ADDRESS_BYTES);
+    for (uint32_t i = 0; i < status.members->count; i++) {
+        if (status.members->at[i].voter || !members_are_large(status.members))
+            info->members[info->member_count++] = member_export(node, &status, i);
     }
     return FTK_OK;
 }
@@ -269,6 +305,39 @@ out:
 }
 
 static ftk_status
+list_step(struct call *call, struct node *node)
+{
+    struct list_call *list = (struct list_call *)call;
+    struct node_group_status status;
+    uint32_t group;
+    ftk_status rc = status_get(node, list->name, &group, &status);
+
+    if (rc != FTK_OK)
+        return rc;
+    list->count = status.members->count;
+    for (uint32_t i = 0; i < list->count && i < list->capacity; i++)
+        list->members[i] = member_export(node, &status, i);
+    if (list->count > list->capacity)
+        rc = FTK_FAIL(FTK_TRUNCATED, "there are %" PRIu32 " members, but the array holds %" PRIu32,
+                      list->count, list->capacity);
+    return rc;
+}
+
+kiln_status
+kiln_node_members(kiln_node *node, const char *database, kiln_member *members, uint32_t capacity,
+                  uint32_t *count_out)
+{
+    struct list_call list = {
+        .call.step = list_step, .name = database, .members = members, .capacity = capacity};
+    ftk_status rc = database != NULL ? catalog_name_check(database) : FTK_OK;
+
+    if (rc == FTK_OK)
+        rc = call_run(node, &list.call, 0);
+    *count_out = list.count;
+    return rc;
+}
+
+static ftk_status
 lead_step(struct call *call, struct node *node)
 {
     struct group_call *ask = (struct group_call *)call;
@@ -285,6 +354,8 @@ lead_step(struct call *call, struct node *node)
     node_status(node, &self);
     if (ask->asks && node_member_status(node, self.id).read_replica)
         return FTK_ANSWER(FTK_STATE, "a read replica cannot lead: promote it first");
+    if (ask->asks && node_member_status(node, self.id).standby)
+        return FTK_ANSWER(FTK_STATE, "this node is a standby; only a voter can lead");
     if (ask->asks && call_may_ask(call))
         node_ask_lead(node, entry.id);
     (void)call_not_leader(node, entry.id);

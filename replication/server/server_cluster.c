@@ -71,6 +71,13 @@ is_reachable(const struct server *server, const struct node_group_status *status
     return status->members->at[n].id == server->id || status->progress[n].connected;
 }
 
+/* A node of a large cluster knows nothing about the members to which it needs no link. */
+static bool
+seems_alive(const struct server *server, const struct node_group_status *status, uint32_t n)
+{
+    return is_reachable(server, status, n) || status->progress[n].unneeded;
+}
+
 static uint64_t
 offset_of(const struct server *server, const struct node_group_status *status, uint32_t n)
 {
@@ -165,7 +172,7 @@ shards_node(struct command *command, const struct node_group_status *status, uin
     resp_text(out, "replication-offset");
     resp_integer(out, (int64_t)offset_of(command->server, status, n));
     resp_text(out, "health");
-    if (!is_reachable(command->server, status, n))
+    if (!seems_alive(command->server, status, n))
         resp_text(out, "fail");
     else
         resp_text(out, member->voter || member->caught_up ? "online" : "loading");
@@ -241,7 +248,7 @@ server__cluster_nodes(struct command *command)
 
     master_of(server, 1, &status);
     for (uint32_t n = 0; n < status.members->count; n++) {
-        nodes_line(server, &status.members->at[n], is_reachable(server, &status, n), &text);
+        nodes_line(server, &status.members->at[n], seems_alive(server, &status, n), &text);
         ftk_buffer_u8(&text, '\n');
     }
     if (members_find(status.members, server->id) == NULL) {
@@ -287,7 +294,7 @@ server__cluster_replicas(struct command *command)
 
         if (leads_some(server, status.members->at[n].id))
             continue;
-        nodes_line(server, &status.members->at[n], is_reachable(server, &status, n), &text);
+        nodes_line(server, &status.members->at[n], seems_alive(server, &status, n), &text);
         server__text(command, &text, false);
     }
 }
@@ -426,7 +433,7 @@ static int64_t
 acknowledged(const struct session *session)
 {
     const struct server *server = session->server;
-    uint32_t fewest = MEMBERS_MAX;
+    uint32_t fewest = UINT32_MAX;
 
     for (uint32_t group = 1; group <= server->groups; group++) {
         struct node_group_status status;
@@ -437,7 +444,7 @@ acknowledged(const struct session *session)
         if ((leads || written > 0) && count < fewest)
             fewest = count;
     }
-    return fewest < MEMBERS_MAX ? fewest : 0;
+    return fewest < UINT32_MAX ? fewest : 0;
 }
 
 /* It is run again and again until it ends: with enough replicas, with its time, with the node's

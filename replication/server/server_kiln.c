@@ -68,14 +68,15 @@ server__kiln_status(struct command *command)
         char uuid[SERVER_ID_CHARACTERS + 1];
 
         server__hex(member->uuid, uuid);
-        ftk_buffer_printf(&text,
-                          "member id=%u uuid=%s voter=%d leaving=%d replaces=%u peer=%s client=%s"
-                          " connected=%d match=%" PRIu64 " read_replica=%d pending=%u outrun=%d\n",
-                          member->id, uuid, member->voter, member->leaving, member->replaces,
-                          member->peer_address, member->client_address,
-                          self || group.progress[n].connected,
-                          self ? group.durable : group.progress[n].match, member->read_replica,
-                          progress.pending, progress.outrun);
+        ftk_buffer_printf(
+            &text,
+            "member id=%u uuid=%s voter=%d leaving=%d replaces=%u peer=%s client=%s"
+            " connected=%d match=%" PRIu64 " read_replica=%d pending=%u outrun=%d"
+            " standby=%d\n",
+            member->id, uuid, member->voter, member->leaving, member->replaces,
+            member->peer_address, member->client_address, self || group.progress[n].connected,
+            self ? group.durable : group.progress[n].match, member->read_replica, progress.pending,
+            progress.outrun, member->standby && !member->read_replica);
     }
     server__text(command, &text, false);
 }

@@ -463,6 +463,10 @@ snapshots_serve_a_new_member_and_one_that_lags(void)
     embedded_check_equal(0);
     CHECK_OK(kiln_node_info(embedded[0].node, "shop", &info));
     CHECK_EQ(info.member_count, 2);
+    CHECK_STATUS(kiln_node_members(embedded[0].node, "shop", info.members, 1, &info.member_count),
+                 KILN_TRUNCATED);
+    CHECK_OK(kiln_node_members(embedded[0].node, NULL, info.members, 2, &info.member_count));
+    CHECK(info.member_count == 2 && info.members[1].id == 3 && info.members[1].voter);
     index_check(embedded[2].db, 601);
     embedded_close();
 }

@@ -57,7 +57,7 @@ is_outrun(struct run *run, const struct utils_member *member)
 static bool
 has_its_role(const struct utils_member *member)
 {
-    return member->pending == 0 && member->voter != member->read_replica;
+    return member->pending == 0 && member->voter != (member->read_replica || member->standby);
 }
 
 static void

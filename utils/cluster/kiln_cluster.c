@@ -5,11 +5,14 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <string.h>
 
 #include "ftk/clock.h"
 #include "ftk/json.h"
+#include "ftk/mem.h"
 #include "ftk/number.h"
+#include "ftk/thread.h"
 #include "utils/base/kiln_command.h"
 #include "utils/cluster/kiln_change.h"
 
@@ -17,6 +20,7 @@ enum {
     ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */
     CHANGE_MS = 5 * 60 * 1000, /* without --timeout */
     LOOK_EVERY_NS = 25 * 1000 * 1000,
+    SURVEY_THREADS = 31, /* that ask members for their status, besides the main thread */
 };
 
 struct job {
@@ -102,6 +106,40 @@ row_ask(const struct job *job, const struct utils_view *view, struct row *row)
                  member->client);
 }
 
+struct survey {
+    const struct job *job;
+    const struct utils_view *view;
+    struct row *rows;
+    atomic_size_t next;
+};
+
+static void
+survey_run(void *context)
+{
+    struct survey *survey = context;
+
+    for (size_t i; (i = atomic_fetch_add(&survey->next, 1)) < survey->view->count;) {
+        survey->rows[i].member = &survey->view->members[i];
+        row_ask(survey->job, survey->view, &survey->rows[i]);
+    }
+}
+
+/* Concurrently, because each member of a lost zone costs a timeout. */
+static void
+rows_ask(const struct job *job, const struct utils_view *view, struct row *rows)
+{
+    struct survey survey = {.job = job, .view = view, .rows = rows};
+    struct ftk_thread threads[SURVEY_THREADS] = {0};
+    size_t count = 0;
+
+    while (count < SURVEY_THREADS && count + 2 < view->count &&
+           ftk_thread_start(&threads[count], "status", survey_run, &survey) == FTK_OK)
+        count++;
+    survey_run(&survey);
+    while (count > 0)
+        ftk_thread_join(&threads[--count]);
+}
+
 static void
 rows_merge(const struct utils_view *view, struct row *rows)
 {
@@ -119,6 +157,8 @@ row_role(const struct row *row)
 {
     if (row->member->voter)
         return row->own.role;
+    if (row->member->standby && row->member->pending == 0)
+        return "standby";
     return row->member->read_replica ? "replica" : "learner";
 }
 
@@ -159,7 +199,7 @@ row_print(const struct utils_view *view, const struct row *row, int width)
         if (own->lacks_bytes > 0)
             printf(": free %s more", ftk_bytes_text(number, own->lacks_bytes));
     }
-    if (member->voter && member->read_replica)
+    if (member->voter && (member->read_replica || member->standby))
         printf("; being demoted");
     if (member->leaving)
         printf("; leaving");
@@ -206,6 +246,7 @@ member_json(const struct utils_view *view, const struct row *row)
     ftk_json_set(&json, "peer_address", ftk_json_text(member->peer));
     ftk_json_set(&json, "voter", json_boolean(member->voter));
     ftk_json_set(&json, "read_replica", json_boolean(member->read_replica));
+    ftk_json_set(&json, "standby", json_boolean(member->standby));
     ftk_json_set(&json, "outrun", json_boolean(row->outrun));
     ftk_json_set(&json, "leaving", json_boolean(member->leaving));
     ftk_json_set(&json, "replaces", ftk_json_count(member->replaces));
@@ -246,7 +287,7 @@ json_print(const struct utils_view *view, const struct row *rows)
 int
 utils_cluster_status(const struct utils_call *call)
 {
-    struct row rows[UTILS_MEMBERS_MAX] = {0};
+    struct row *rows;
     struct utils_view view;
     struct job job;
     int result = job_begin(call, &job);
@@ -259,20 +300,22 @@ utils_cluster_status(const struct utils_call *call)
     rc = utils_route_leader(&job.route, &view);
     if (rc != FTK_OK && rc != FTK_NOTFOUND)
         return utils_complain(call, "%s", ftk_error_last()->text);
-    for (size_t i = 0; i < view.count; i++) {
-        rows[i].member = &view.members[i];
-        row_ask(&job, &view, &rows[i]);
-    }
+    if (FTK_NEW_ARRAY(&rows, view.count + 1) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    rows_ask(&job, &view, rows);
     rows_merge(&view, rows);
     for (size_t i = 0; i < view.count; i++) {
         if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
             result = UTILS_DEGRADED;
     }
+    if (rc != FTK_OK)
+        result = UTILS_LEADERLESS;
     if (!utils_given(call, UTILS_JSON))
         table_print(&view, rows);
     else if (!json_print(&view, rows))
-        return utils_complain(call, "out of memory for JSON");
-    return rc == FTK_OK ? result : UTILS_LEADERLESS;
+        result = utils_complain(call, "out of memory for JSON");
+    ftk_free(rows);
+    return result;
 }
 
 /* ---- changes -------------------------------------------------------------------------------- */
@@ -302,16 +345,18 @@ unfinished(const struct job *job)
     return UTILS_UNFINISHED;
 }
 
-/* A replacement has the role of the member that it replaces. */
+/* The cluster may choose the role: that of a member that is replaced, or standby. */
 static const char *
-role_of(struct job *job, uint64_t id)
+role_of(struct job *job, uint64_t id, const char *asked)
 {
     const struct utils_member *member = NULL;
     struct utils_view leader;
 
     if (utils_route_leader(&job->route, &leader) == FTK_OK)
         member = utils_view_member(&leader, id);
-    return member != NULL && member->read_replica ? "read replica" : "voter";
+    if (member == NULL)
+        return asked;
+    return member->read_replica ? "read replica" : member->standby ? "standby" : "voter";
 }
 
 static int
@@ -329,6 +374,8 @@ change_run(struct job *job, struct utils_change change)
         return unfinished(job);
     if (rc != FTK_OK)
         return utils_complain(job->call, "%s", ftk_error_last()->text);
+    if (change.kind == UTILS_ROLE || change.kind == UTILS_JOIN)
+        role = role_of(job, id, role);
     printf("node %" PRIu64, id);
     if (change.kind == UTILS_ROLE)
         printf(" is a %s\n", role);
@@ -337,8 +384,7 @@ change_run(struct job *job, struct utils_change change)
     else if (change.id == 0)
         printf(" at %s is a %s\n", change.address, role);
     else
-        printf(" at %s is a %s in place of node %" PRIu64 "\n", change.address, role_of(job, id),
-               change.id);
+        printf(" at %s is a %s in place of node %" PRIu64 "\n", change.address, role, change.id);
     fflush(stdout);
     return UTILS_OK;
 }
@@ -501,8 +547,12 @@ moved_tell(const struct job *job, const struct utils_view *views, size_t count)
 
     for (const struct utils_view *to = views; to < views + count; to++) {
         for (const struct utils_view *of = views; of < views + count; of++) {
+            const struct utils_member *member = utils_view_member(to, of->id);
             redisReply *reply;
 
+            /* In a large cluster the others dial a voter, which then records their addresses. */
+            if (to->count > UTILS_MEMBERS_FEW && (member == NULL || !member->voter))
+                continue;
             FTK_TRY(utils_ask(&job->route.access, to->address, &reply,
                               "KILN.CLUSTER LOCATE %llu %s", (unsigned long long)of->id,
                               of->peer_address));
@@ -531,10 +581,37 @@ moved_are_known(struct job *job, const struct utils_view *views, size_t count)
     return FTK_OK;
 }
 
+static int
+locate_run(struct job *job, struct utils_view *views, size_t count)
+{
+    const struct utils_call *call = job->call;
+
+    for (size_t i = 0; i < count; i++) {
+        if (utils_view_ask(&job->route.access, job->route.addresses[i], &views[i]) != FTK_OK)
+            return utils_complain(call, "%s", ftk_error_last()->text);
+        if (views[i].id == 0)
+            return utils_complain(call, "%s is not a member of a cluster", views[i].address);
+        if (strcmp(views[i].cluster, views[0].cluster) != 0)
+            return utils_complain(call, "%s and %s belong to different clusters", views[0].address,
+                                  views[i].address);
+    }
+    if (moved_tell(job, views, count) != FTK_OK)
+        return utils_complain(call, "%s", ftk_error_last()->text);
+    while (moved_are_known(job, views, count) != FTK_OK) {
+        if (ftk_clock_ns() >= job->deadline_ns)
+            return unfinished(job);
+        progress_show(job, ftk_error_last()->text);
+        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+    }
+    for (size_t i = 0; i < count; i++)
+        printf("node %" PRIu64 " is at %s\n", views[i].id, views[i].client_address);
+    return UTILS_OK;
+}
+
 int
 utils_cluster_locate(const struct utils_call *call)
 {
-    struct utils_view views[UTILS_MEMBERS_MAX];
+    struct utils_view *views;
     struct job job;
     int result = job_begin(call, &job);
     size_t count = job.route.count;
@@ -545,24 +622,9 @@ utils_cluster_locate(const struct utils_call *call)
         utils_complain(call, "specify 2 to %d members, separated by commas", UTILS_MEMBERS_MAX);
         return UTILS_USAGE;
     }
-    for (size_t i = 0; i < count; i++) {
-        if (utils_view_ask(&job.route.access, job.route.addresses[i], &views[i]) != FTK_OK)
-            return utils_complain(call, "%s", ftk_error_last()->text);
-        if (views[i].id == 0)
-            return utils_complain(call, "%s is not a member of a cluster", views[i].address);
-        if (strcmp(views[i].cluster, views[0].cluster) != 0)
-            return utils_complain(call, "%s and %s belong to different clusters", views[0].address,
-                                  views[i].address);
-    }
-    if (moved_tell(&job, views, count) != FTK_OK)
+    if (FTK_NEW_ARRAY(&views, count) != FTK_OK)
         return utils_complain(call, "%s", ftk_error_last()->text);
-    while (moved_are_known(&job, views, count) != FTK_OK) {
-        if (ftk_clock_ns() >= job.deadline_ns)
-            return unfinished(&job);
-        progress_show(&job, ftk_error_last()->text);
-        ftk_clock_sleep_ns(LOOK_EVERY_NS);
-    }
-    for (size_t i = 0; i < count; i++)
-        printf("node %" PRIu64 " is at %s\n", views[i].id, views[i].client_address);
-    return UTILS_OK;
+    result = locate_run(&job, views, count);
+    ftk_free(views);
+    return result;
 }

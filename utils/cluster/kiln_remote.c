@@ -139,19 +139,13 @@ static const struct field view_fields[] = {
 };
 
 static const struct field member_fields[] = {
-    TEXT(utils_member, uuid),
-    TEXT(utils_member, peer),
-    TEXT(utils_member, client),
-    NUMBER(utils_member, id),
-    NUMBER(utils_member, voter),
-    NUMBER(utils_member, leaving),
-    NUMBER(utils_member, replaces),
-    NUMBER(utils_member, connected),
-    NUMBER(utils_member, match),
-    NUMBER(utils_member, read_replica),
-    NUMBER(utils_member, pending),
-    NUMBER(utils_member, outrun),
-    {NULL, 0, 0},
+    TEXT(utils_member, uuid),       TEXT(utils_member, peer),
+    TEXT(utils_member, client),     NUMBER(utils_member, id),
+    NUMBER(utils_member, voter),    NUMBER(utils_member, leaving),
+    NUMBER(utils_member, replaces), NUMBER(utils_member, connected),
+    NUMBER(utils_member, match),    NUMBER(utils_member, read_replica),
+    NUMBER(utils_member, standby),  NUMBER(utils_member, pending),
+    NUMBER(utils_member, outrun),   {NULL, 0, 0},
 };
 
 /* Words "name<sign>value".  Other names are passed over: a later kilnd may tell more. */
@@ -186,7 +180,7 @@ utils_view_ask(const struct utils_access *access, const char *address, struct ut
     char *rest, *line;
     ftk_status rc;
 
-    memset(view, 0, sizeof(*view));
+    memset(view, 0, offsetof(struct utils_view, members));
     snprintf(view->address, sizeof(view->address), "%s", address);
     FTK_TRY(utils_connect(access, address, &connection));
     FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &node, "KILN.NODE"));
@@ -195,10 +189,12 @@ utils_view_ask(const struct utils_access *access, const char *address, struct ut
         goto out;
     FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &status, "KILN.CLUSTER STATUS"));
     for (line = strtok_r(status->str, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
-        if (strncmp(line, "node ", 5) == 0)
+        if (strncmp(line, "node ", 5) == 0) {
             fields_take(line, '=', view_fields, view);
-        else if (strncmp(line, "member ", 7) == 0 && view->count < UTILS_MEMBERS_MAX)
+        } else if (strncmp(line, "member ", 7) == 0 && view->count < UTILS_MEMBERS_MAX) {
+            view->members[view->count] = (struct utils_member){0};
             fields_take(line, '=', member_fields, &view->members[view->count++]);
+        }
     }
 out:
     freeReplyObject(node);
@@ -288,8 +284,11 @@ route_ask(struct utils_route *route, struct utils_view *view)
     if (strcmp(route->cluster, view->cluster) != 0)
         return FTK_FAIL(FTK_IO, "%s is a member of another cluster", address);
     for (size_t i = 0; i < view->count; i++) {
-        size_t place = route_learn(route, view->members[i].client);
+        size_t place;
 
+        if (view->count > UTILS_MEMBERS_FEW && !view->members[i].voter)
+            continue;
+        place = route_learn(route, view->members[i].client);
         if (view->members[i].id == view->leader && !utils_view_leads(view))
             route->current = place;
     }

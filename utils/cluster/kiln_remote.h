@@ -14,7 +14,8 @@
 
 #define UTILS_ADDRESS_MAX NET_ADDRESS_MAX
 #define UTILS_UUID_MAX 33 /* 32 hexadecimal digits and the zero */
-#define UTILS_MEMBERS_MAX 16
+#define UTILS_MEMBERS_MAX 256
+#define UTILS_MEMBERS_FEW 16 /* up to so many are all asked for the leader; of more, the voters */
 
 struct utils_access {
     uint64_t wait_ms;                          /* for a connection, and for each answer */
@@ -50,7 +51,7 @@ const char *utils_reply_moved(const redisReply *reply);
 
 struct utils_member {
     uint64_t id, voter, leaving, replaces, connected, match;
-    uint64_t read_replica, pending, outrun;
+    uint64_t read_replica, standby, pending, outrun;
     char uuid[UTILS_UUID_MAX], peer[UTILS_ADDRESS_MAX], client[UTILS_ADDRESS_MAX];
 };
 
@@ -63,7 +64,7 @@ struct utils_view {
     uint64_t leader, term, first, last, durable, commit, applied, keys, stale_ms;
     uint64_t fetching, lacks_bytes, stalled, changing;
     size_t count;
-    struct utils_member members[UTILS_MEMBERS_MAX];
+    struct utils_member members[UTILS_MEMBERS_MAX]; /* only `count` are set */
 };
 
 ftk_status utils_view_ask(const struct utils_access *access, const char *address,
@@ -86,7 +87,7 @@ struct utils_route {
     struct utils_access access;
     char cluster[UTILS_UUID_MAX]; /* of the first member that has answered; others are ignored */
     size_t count, current;
-    char addresses[4 * UTILS_MEMBERS_MAX][UTILS_ADDRESS_MAX];
+    char addresses[UTILS_MEMBERS_MAX + 4 * UTILS_MEMBERS_FEW][UTILS_ADDRESS_MAX];
 };
 
 /* It is the next to be asked. */

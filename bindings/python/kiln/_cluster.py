@@ -277,9 +277,12 @@ class Node:
         """The leader and members of a database, or without a name of the cluster."""
         info = sized(c.kiln_group_info)
         check(self._handle.call(lib.kiln_node_info, _optional(database), ct.byref(info)))
+        listed, count = (c.kiln_member * c.KILN_NODES_MAX)(), ct.c_uint32()
+        check(self._handle.call(lib.kiln_node_members, _optional(database), listed, len(listed),
+                                ct.byref(count)))
         members = tuple(Member(each.id, each.voter, each.connected, decode(each.address),
                                decode(each.client_address), each.read_replica)
-                        for each in info.members[:info.member_count])
+                        for each in listed[:count.value])
         leader = next((member for member in members if member.id == info.leader), None)
         return GroupInfo(info.id, info.role == c.KILN_LEADER, leader, members, info.term,
                          None if info.lag_ms == (1 << 64) - 1 else info.lag_ms / 1000)

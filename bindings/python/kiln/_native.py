@@ -81,6 +81,7 @@ KILN_LOSS_VALUE = 2
 KILN_LOW_EXCLUSIVE = 1
 KILN_MEMORY = 8192
 KILN_NAME_MAX = 255
+KILN_NODES_MAX = 256
 KILN_NODE_FOUND = 1
 KILN_NOMEM = 4
 KILN_NOSPACE = 6
@@ -855,6 +856,8 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_node_demote": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_node_info": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p]),
     "kiln_node_lead": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_uint32, ct.c_uint32]),
+    "kiln_node_members": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_uint32,
+        ct.c_void_p]),
     "kiln_node_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
     "kiln_node_promote": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_node_reload": (ct.c_int, [ct.c_void_p]),
@@ -955,10 +958,10 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
 # Only libkiln-cluster or libkiln-sql has these.
 OPTIONAL = {"kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db",
     "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore",
-    "kiln_node_demote", "kiln_node_info", "kiln_node_lead", "kiln_node_open", "kiln_node_promote",
-    "kiln_node_reload", "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify",
-    "kiln_sql_close", "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_error",
-    "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
-    "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_start",
-    "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait", "kiln_txn_begin_after",
-    "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+    "kiln_node_demote", "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open",
+    "kiln_node_promote", "kiln_node_reload", "kiln_node_remove", "kiln_sql_changes",
+    "kiln_sql_classify", "kiln_sql_close", "kiln_sql_column_count", "kiln_sql_column_name",
+    "kiln_sql_error", "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next",
+    "kiln_sql_open", "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare",
+    "kiln_sql_start", "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait",
+    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
