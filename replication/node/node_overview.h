@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_overview.h -- the recent state of all nodes and partitions.
+ *
+ * Each partition's leader reports to the cluster's leader.  Any other node fetches the collected
+ * reports from there while they are wanted.  Names, zones, plans and moves are in node_layout, and
+ * addresses in the members of group 1.  All calls are made on the loop.
+ */
+#ifndef REPLICATION_NODE_OVERVIEW_H
+#define REPLICATION_NODE_OVERVIEW_H
+
+#include "replication/node/node_partitions.h"
+
+#define OVERVIEW_MEMBERS_MAX (PARTITION_COPIES_MAX + 1)
+#define OVERVIEW_RESULT_MAX 4096 /* bytes */
+
+struct overview_member {
+    uint32_t id;
+    bool voter, alive; /* alive: it responds to the partition's leader */
+    uint64_t lag;      /* committed log entries that it lacks */
+};
+
+struct overview_partition {
+    uint32_t group;
+    uint32_t leader;   /* 0: none has reported recently; the other fields are the last known */
+    uint64_t heard_ms; /* on the cluster's leader: when the report arrived */
+    uint64_t term, commit;
+    uint64_t bytes;    /* of the leader's copy */
+    uint32_t revision; /* of the layout, which the committed configuration follows */
+    uint32_t member_count;
+    struct overview_member members[OVERVIEW_MEMBERS_MAX]; /* of the committed configuration */
+    uint64_t schema_version;                              /* these two: see node_schema_report */
+    struct ftk_buffer schema_result;                      /* only on the cluster's leader */
+};
+
+struct overview_node {
+    uint32_t id;
+    bool reachable; /* from the cluster's leader */
+};
+
+struct overview {
+    /* Since the cluster's leader sent it; 0 on that leader; UINT64_MAX: none has arrived yet. */
+    uint64_t age_ms;
+    uint32_t node_count, partition_count;
+    struct overview_node *nodes;           /* the members of the cluster, by ascending id */
+    struct overview_partition *partitions; /* those that have reported, by ascending group */
+};
+
+/*
+ * The newest overview that this node has; borrowed until the next call that is not const.  If it is
+ * older than OVERVIEW_FRESH_MS, the next turn asks the cluster's leader for another.  A caller that
+ * needs a recent one therefore calls again after later turns, for a bounded time.
+ */
+#define OVERVIEW_FRESH_MS 250
+const struct overview *node_overview(struct node *node);
+/* NULL: that partition has not reported. */
+const struct overview_partition *overview_find(const struct overview *overview, uint32_t group);
+
+/* The local copy of a partition has applied this version of its database's schema.  While this node
+ * leads the group, its reports carry the version and the opaque result, which is copied and has at
+ * most OVERVIEW_RESULT_MAX bytes.  Neither survives a restart.  errors: FTK_NOTFOUND, FTK_NOMEM. */
+ftk_status node_schema_report(struct node *node, uint32_t group, uint64_t version,
+                              struct ftk_span result);
+
+#endif

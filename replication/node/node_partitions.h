@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_partitions.h -- a node's partitioned databases.  All calls are made on the
+ * loop.  Partition n of a database is the group `id + n`.  A node has that group (node_has_group)
+ * only while it hosts a copy.
+ */
+#ifndef REPLICATION_NODE_PARTITIONS_H
+#define REPLICATION_NODE_PARTITIONS_H
+
+#include "replication/node/cluster_node.h"
+#include "replication/partitions/layout.h"
+
+/* The decoded layout of node_catalog, and borrowed like it.  It includes each database's schema. */
+const struct layout *node_layout(const struct node *node);
+
+/*
+ * The calls below propose a change of the catalog, on the leader of group 1.  A proposal may be
+ * lost, so repeat the call until node_layout shows the result.  errors of all: FTK_INUSE (not
+ * proposed: this node does not lead, or another change is in flight), FTK_TOOBIG (the catalog is
+ * full), FTK_NOMEM.
+ */
+
+/* Of `wish`, the name, nonce and the two counts are used.  node_database_drop removes it again.
+ * errors: FTK_EXISTS, FTK_INVALID, FTK_STATE (too few zones), FTK_VERSION (a member is too old). */
+ftk_status node_partitions_create(struct node *node, const struct layout_database *wish);
+
+/* Replace the schema of the database `id`, if its schema_version is still `version`.  The new
+ * schema gets `version + 1`.  errors: FTK_NOTFOUND, FTK_STATE (it has another version). */
+ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
+                            struct ftk_span schema);
+
+enum node_plan_kind {
+    NODE_PLAN_REBALANCE, /* give every node its fair share */
+    NODE_PLAN_NODE,      /* change a node's zone, weight or draining state */
+    NODE_PLAN_PIN,       /* choose the nodes of one partition */
+    NODE_PLAN_CANCEL,    /* forget planned moves, undo those in flight, and end unfinished drains */
+};
+
+struct node_plan_change {
+    enum node_plan_kind kind;
+    bool dry_run; /* compute the result, and propose nothing */
+
+    uint32_t node;   /* NODE_PLAN_NODE; in a dry run, 0 stands for the next node that joins */
+    uint32_t weight; /* 0: unchanged */
+    bool sets_zone, sets_draining, draining;
+    bool balances; /* also rebalance; otherwise only the copies that must move do */
+    char zone[LAYOUT_ZONE_MAX + 1];
+
+    struct partition_name name; /* NODE_PLAN_PIN */
+    uint32_t node_count;        /* 0: rebalancing may move the partition again */
+    uint32_t nodes[PARTITION_COPIES_MAX]; /* the preferred leader first */
+};
+
+/* Change the plan.  The cluster then makes the moves by itself, whichever node leads.
+ * owner: release the result, which is the proposed layout, or empty after an error.
+ * errors: FTK_NOTFOUND, FTK_INVALID, FTK_STATE (refused, with the reason), FTK_VERSION. */
+ftk_status node_plan_change(struct node *node, const struct node_plan_change *change,
+                            struct layout *result_out);
+
+#endif
