@@ -12,7 +12,7 @@
 #include "ftk/log.h"
 #include "replication/node/node_machine.h"
 
-#define DATABASES_DIR_NAME_BYTES (CATALOG_NAME_MAX + sizeof(".0123456789abcdef.new"))
+#define DATABASES_DIR_NAME_BYTES (PARTITION_NAME_BYTES + sizeof(".0123456789abcdef.new"))
 
 struct databases; /* opaque: databases_open to databases_close */
 
