@@ -30,10 +30,16 @@ partition_of_key(struct ftk_span key, uint32_t count)
 uint32_t
 partition_of_integer(int64_t key, uint32_t count)
 {
-    char text[24];
-    int size = snprintf(text, sizeof(text), "%" PRId64, key);
+    uint64_t rest = key < 0 ? 0 - (uint64_t)key : (uint64_t)key;
+    uint8_t text[24];
+    size_t at = sizeof(text);
 
-    return partition_of_key((struct ftk_span){(const uint8_t *)text, (size_t)size}, count);
+    do
+        text[--at] = (uint8_t)('0' + rest % 10);
+    while ((rest /= 10) != 0);
+    if (key < 0)
+        text[--at] = '-';
+    return (uint32_t)(ftk_checksum(text + at, sizeof(text) - at, 0) % count);
 }
 
 uint64_t

@@ -35,8 +35,7 @@ enum partition_type partition_type_find(struct ftk_span name); /* in any case; 0
 
 /* ---- one schema ---- */
 
-/* An id identifies one definition: a container that is dropped and defined again gets a new one.
- * It is not the engine's number of the container or index, which differs between partitions. */
+/* An id is the number of a container or index in every partition.  It is never given again. */
 struct partition_container {
     const char *name;
     uint32_t id;
@@ -67,7 +66,7 @@ struct partition_index {
     struct partition_index_part parts[PARTITION_SCHEMA_PARTS_MAX];
 };
 
-/* Names are borrowed from the decoded bytes.  Each array is in the order of definition.  All zero
+/* Names are borrowed from the decoded bytes.  Each array ascends by id or number.  All zero
  * is an empty schema. */
 struct partition_schema {
     uint32_t id_last, field_last; /* the highest ever given */

@@ -18,6 +18,10 @@ bool
 batch_check(struct batch *batch, struct resp_out out)
 {
     batch->writes = batch->is_sql && batch_sql_writes(batch->arguments[0]);
+    if (batch->writes && batch->partition_count > 0) {
+        resp_error(out, "READONLY SQL can only read a partitioned database; write with KILN.TXN");
+        return false;
+    }
     if (batch->is_sql && batch->count % 2 == 0)
         resp_error(out, "ERR each parameter needs a type and a value");
     if (batch->is_sql)
@@ -34,6 +38,11 @@ batch_check(struct batch *batch, struct resp_out out)
         }
         if (batch->count - n < operation->arity) {
             resp_error(out, "ERR %s needs %zu arguments", operation->name, operation->arity);
+            return false;
+        }
+        if ((operation->flags & BATCH_SCHEMA) && batch->partition_count > 0) {
+            resp_error(out, "INVALID %s cannot be sent to one partition; use KILN.DB ALTER",
+                       operation->name);
             return false;
         }
         batch->writes |= (operation->flags & BATCH_WRITES) != 0;
@@ -214,7 +223,8 @@ operations_run(const struct batch *batch, struct batch_step *step)
             return FTK_FAIL(rc, "operation %zu (%s): %.220s", number, operation->name, cause.text);
         }
     }
-    return ftk_buffer_status(step->out.buffer);
+    return step->rules.lacks_fields ? batch__fields_lacking(step)
+                                    : ftk_buffer_status(step->out.buffer);
 }
 
 static ftk_status
@@ -223,6 +233,8 @@ changes_make(const struct batch *batch, struct batch_step *step)
     struct kept kept = {0};
     ftk_status rc;
 
+    if (batch->partition_count > 0)
+        FTK_TRY(batch__rules_load(batch, step));
     if (batch->client.size > 0)
         FTK_TRY(kept_find(batch, step, &kept));
     if (kept.repeated)
@@ -248,6 +260,27 @@ error_reply(struct resp_out out, ftk_status status)
     resp_error(out, "%s %s", code, cause.text);
 }
 
+/* The batch itself has failed.  In a partition whose schema lags, the lag may be the cause. */
+static void
+failure_reply(const struct batch *batch, struct batch_step *step, ftk_status status)
+{
+    struct ftk_buffer *reply = step->out.buffer;
+
+    if (step->rules.count > 0 && step->rules.version < batch->schema_version) {
+        error_reply(step->out, FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema"));
+    } else if (step->code == NULL) {
+        error_reply(step->out, status);
+    } else { /* the text may be too long for resp_error */
+        ftk_buffer_release(reply);
+        ftk_buffer_printf(reply, "-%s ", step->code);
+        if (strcmp(step->code, "NOFIELD") == 0)
+            ftk_buffer_add(reply, step->text.bytes, step->text.size);
+        else
+            ftk_buffer_printf(reply, "%s", ftk_error_last()->text);
+        ftk_buffer_add(reply, "\r\n", 2);
+    }
+}
+
 static ftk_status
 step_open(struct batch_step *step)
 {
@@ -267,6 +300,7 @@ step_close(struct batch_step *step)
         kiln_record_free(step->records[i]);
     ftk_buffer_release(&step->items);
     ftk_buffer_release(&step->text);
+    ftk_buffer_release(&step->rules.containers);
 }
 
 /*
@@ -289,6 +323,7 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
     for (size_t bytes = 0; batch != NULL && bytes <= BATCH_REPLY_MAX; batch = batch->next) {
         step->out = batch->out;
         step->changed = false;
+        step->code = NULL;
         if (savepoints)
             FTK_TRY(kiln_savepoint(step->txn));
         rc = changes_make(batch, step);
@@ -296,7 +331,7 @@ writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step
             goto out;
         batch->failed = rc != FTK_OK;
         if (batch->failed)
-            error_reply(batch->out, rc);
+            failure_reply(batch, step, rc);
         rc = FTK_OK;
         if (savepoints)
             FTK_TRY(batch->failed ? kiln_savepoint_rollback(step->txn)
@@ -362,9 +397,11 @@ batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
     }
     FTK_TRY(step_open(&step));
     FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
+    if (batch->partition_count > 0)
+        FTK_TRY(batch__rules_load(batch, &step));
     rc = operations_run(batch, &step);
 out:
     if (rc != FTK_OK)
-        error_reply(out, rc);
+        failure_reply(batch, &step, rc);
     step_close(&step);
 }

@@ -23,9 +23,11 @@ struct batch {
     size_t count;
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;
-    bool is_sql;    /* the arguments are those of KILN.SQL instead */
-    bool writes;    /* set by batch_check */
-    uint64_t after; /* likewise: the highest token of an AFTER */
+    uint32_t partition, partition_count; /* of the database; 0 and 0 if it is not a partition */
+    uint64_t schema_version; /* of a partition: partition_schema_state.version in the catalog */
+    bool is_sql;             /* the arguments are those of KILN.SQL instead */
+    bool writes;             /* set by batch_check */
+    uint64_t after;          /* likewise: the highest token of an AFTER */
 
     /* For batch_run_together. */
     struct batch *next;
@@ -53,6 +55,18 @@ ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span
 
 /* ---- for the operations ---- */
 
+struct partition_schema;
+
+/* What a partition enforces (batch_partition.c).  All zero: the database is not a partition. */
+struct batch_rules {
+    uint32_t partition, count;
+    uint64_t version;             /* of the schema that the partition has applied */
+    kiln_field field_last;        /* of that schema */
+    struct ftk_buffer containers; /* the stored rules */
+    kiln_field key;               /* the partition key of batch_step.container; 0: none */
+    bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
+};
+
 struct batch_step {
     kiln_db *db;
     kiln_txn *txn;
@@ -62,6 +76,9 @@ struct batch_step {
     kiln_record *records[3];          /* scratch */
     struct ftk_buffer items, text;    /* scratch */
     struct resp_out out;
+    struct batch_rules rules;
+    const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
+    const char *code;                      /* of the error reply; NULL: the name of the status */
     bool writer;
     bool changed; /* the batch has begun an operation that writes */
 };
@@ -71,6 +88,9 @@ enum { /* batch_operation.flags */
        BATCH_CONTAINER = 2, /* the first argument names a container */
        BATCH_ID = 4,        /* the second is the id of a record */
        BATCH_AFTER = 8,     /* its argument is a token */
+       BATCH_OWN_ID = 16,   /* in a partition, that id must be the partition's */
+       BATCH_OWN_KEY = 32,  /* likewise the second argument, which is a key */
+       BATCH_SCHEMA = 64,   /* it changes the schema */
 };
 
 struct batch_operation {

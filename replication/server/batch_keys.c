@@ -9,6 +9,13 @@
 
 _Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
 
+bool
+batch__is_reserved(const struct batch_step *step, const char *collection)
+{
+    return strcmp(collection, BATCH_REQUESTS) == 0 ||
+           (step->rules.count > 0 && strcmp(collection, BATCH_RULES) == 0);
+}
+
 /* The first argument names it.  *coll_out is 0 if it does not exist. */
 static ftk_status
 collection_take(struct batch_step *step, uint32_t flags, kiln_coll *coll_out)
@@ -18,8 +25,8 @@ collection_take(struct batch_step *step, uint32_t flags, kiln_coll *coll_out)
 
     *coll_out = 0;
     FTK_TRY(batch__name(step->arguments[0], name));
-    if (strcmp(name, BATCH_REQUESTS) == 0)
-        FTK_TRY(FTK_FAIL(FTK_INVALID, "the collection " BATCH_REQUESTS " is reserved"));
+    if (batch__is_reserved(step, name))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the collection %.20s is reserved", name));
     rc = kiln_coll_open(step->txn, name, flags, coll_out);
 out:
     return rc == FTK_NOTFOUND ? FTK_OK : rc;
@@ -279,11 +286,11 @@ run_drop(struct batch_step *step)
 }
 
 const struct batch_operation batch__key_operations[] = {
-    {"KEYGET", 2, 0, run_get},
-    {"KEYPUT", 3, BATCH_WRITES, run_put},
-    {"KEYDELETE", 2, BATCH_WRITES, run_delete},
-    {"KEYEXPECT", 3, 0, run_expect},
-    {"KEYEQUALS", 3, 0, run_equals},
+    {"KEYGET", 2, BATCH_OWN_KEY, run_get},
+    {"KEYPUT", 3, BATCH_WRITES | BATCH_OWN_KEY, run_put},
+    {"KEYDELETE", 2, BATCH_WRITES | BATCH_OWN_KEY, run_delete},
+    {"KEYEXPECT", 3, BATCH_OWN_KEY, run_expect},
+    {"KEYEQUALS", 3, BATCH_OWN_KEY, run_equals},
     {"KEYRANGE", 4, 0, run_range},
     {"KEYREVRANGE", 4, 0, run_reverse_range},
     {"KEYCOUNT", 3, 0, run_count},

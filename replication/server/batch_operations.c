@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "replication/partitions/partition_schema.h"
 #include "replication/resp/resp_parse.h"
 #include "replication/server/batch_internal.h"
 
@@ -42,12 +43,17 @@ batch__number(struct ftk_span text, const char *what, int64_t max, uint64_t *num
 ftk_status
 batch__field(struct batch_step *step, struct ftk_span text, kiln_field *field_out)
 {
+    const struct partition_field *field;
     char name[KILN_NAME_MAX + 1];
-    kiln_type type;
     ftk_status rc;
 
     FTK_TRY(batch__name(text, name));
-    rc = kiln_container_field_find(step->txn, step->container, name, field_out, &type);
+    if (step->schema == NULL)
+        rc = kiln_container_field_find(step->txn, step->container, name, field_out, NULL);
+    else if ((field = partition_field_find(step->schema, step->container, text)) != NULL)
+        *field_out = field->number;
+    else
+        rc = FTK_FAIL(FTK_NOTFOUND, "there is no field '%.200s'", name);
 out:
     return rc;
 }
@@ -144,13 +150,50 @@ batch__ok_reply(struct batch_step *step, ftk_status status)
 
 /* ---- changes ---- */
 
+/* Read a record to store into step->records[0].  A partition defines missing fields only to learn
+ * their names and types. */
+static ftk_status
+record_take(struct batch_step *step, struct ftk_span json, uint64_t *id_out)
+{
+    if (step->rules.count > 0) {
+        ftk_status rc = json_take(step, json, 0, step->records[0], id_out);
+
+        if (rc != FTK_NOTFOUND)
+            return rc;
+        step->rules.lacks_fields = true;
+    }
+    return json_take(step, json, KILN_JSON_DEFINE, step->records[0], id_out);
+}
+
+/* Apply a partition's rules to step->records[0], which is new or `replaces` record step->id. */
+static ftk_status
+record_place(struct batch_step *step, bool replaces, uint64_t *id_inout)
+{
+    kiln_item *items = NULL;
+    uint64_t last = 0;
+    size_t count = 0;
+    ftk_status rc = FTK_OK;
+
+    if (step->rules.key != 0)
+        FTK_TRY(items_of(step, step->records[0], &items, &count));
+    if (replaces)
+        FTK_TRY(batch__key_keep(step, items, count));
+    if (*id_inout == 0)
+        FTK_TRY(kiln_container_id_last(step->txn, step->container, &last));
+    rc = batch__record_place(step, items, count, last, id_inout);
+out:
+    return rc;
+}
+
 static ftk_status
 run_add(struct batch_step *step)
 {
     uint64_t id;
     ftk_status rc;
 
-    FTK_TRY(json_take(step, step->arguments[1], KILN_JSON_DEFINE, step->records[0], &id));
+    FTK_TRY(record_take(step, step->arguments[1], &id));
+    if (step->rules.count > 0)
+        FTK_TRY(record_place(step, false, &id));
     rc = kiln_record_add(step->txn, step->container, step->records[0], &id);
     rc = batch__number_reply(step, rc, &id);
 out:
@@ -163,7 +206,9 @@ run_put(struct batch_step *step)
     bool added;
     ftk_status rc;
 
-    FTK_TRY(json_take(step, step->arguments[2], KILN_JSON_DEFINE, step->records[0], NULL));
+    FTK_TRY(record_take(step, step->arguments[2], NULL));
+    if (step->rules.count > 0)
+        FTK_TRY(record_place(step, true, &step->id));
     FTK_TRY(kiln_record_upsert(step->txn, step->container, step->id, step->records[0], &added));
     resp_integer(step->out, added);
 out:
@@ -190,8 +235,10 @@ run_patch(struct batch_step *step)
     size_t count, fields = 0;
     ftk_status rc;
 
-    FTK_TRY(json_take(step, step->arguments[2], KILN_JSON_DEFINE, step->records[0], NULL));
+    FTK_TRY(record_take(step, step->arguments[2], NULL));
     FTK_TRY(items_of(step, step->records[0], &items, &count));
+    if (step->rules.count > 0)
+        FTK_TRY(batch__key_keep(step, items, count));
     for (size_t i = 0; i < count; i++) {
         if (fields == 0 || (items[i].depth == 0 && items[i].field != paths[fields - 1].field)) {
             if (fields == FIELDS_MAX)
@@ -215,6 +262,8 @@ run_unset(struct batch_step *step)
     kiln_edit edit = {.kind = KILN_EDIT_REMOVE, .path_count = 1, .path = &path};
     ftk_status rc = batch__field(step, step->arguments[2], &path.field);
 
+    if (rc == FTK_OK && path.field == step->rules.key)
+        rc = batch__key_change_refuse(step);
     return rc != FTK_OK ? rc : patch(step, &edit, 1);
 }
 
@@ -256,21 +305,27 @@ run_load(struct batch_step *step)
 {
     enum { ITEMS_MAX = 65536 };
     struct ftk_reader reader = {.left = step->arguments[1]};
+    uint64_t last = 0;
     int64_t added = 0;
     ftk_status rc = FTK_OK;
 
+    if (step->rules.count > 0)
+        FTK_TRY(kiln_container_id_last(step->txn, step->container, &last));
     for (; reader.left.size > 0; added++) {
         uint64_t id = ftk_reader_varint(&reader), count = ftk_reader_varint(&reader);
         kiln_item *items;
 
         if (reader.failed || count > reader.left.size || count > ITEMS_MAX)
-            return FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has over %d items",
-                            ITEMS_MAX);
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has over %d items",
+                             ITEMS_MAX));
         ftk_buffer_clear(&step->items);
         items = (void *)ftk_buffer_reserve(&step->items, (count + 1) * sizeof(*items));
         FTK_TRY(ftk_buffer_status(&step->items));
         for (size_t i = 0; i < count; i++)
             FTK_TRY(item_decode(&reader, &items[i]));
+        if (step->rules.count > 0)
+            FTK_TRY(batch__record_place(step, items, count, last, &id));
+        last = id > last ? id : last;
         kiln_record_clear(step->records[0]);
         FTK_TRY(kiln_record_append(step->records[0], items, count));
         FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
@@ -519,7 +574,7 @@ out:
 
 /* ---- the table ---- */
 
-enum { RECORD = BATCH_CONTAINER | BATCH_ID };
+enum { RECORD = BATCH_CONTAINER | BATCH_ID | BATCH_OWN_ID };
 
 static const struct batch_operation operations[] = {
     {"GET", 2, RECORD, run_get},
@@ -531,7 +586,7 @@ static const struct batch_operation operations[] = {
     {"LOAD", 2, BATCH_WRITES | BATCH_CONTAINER, run_load},
     {"EXPECT", 3, RECORD, run_expect},
     {"COUNT", 1, BATCH_CONTAINER, run_count},
-    {"SCAN", 3, RECORD, run_scan},
+    {"SCAN", 3, BATCH_CONTAINER | BATCH_ID, run_scan},
     {"SEARCH", 6, 0, run_search},
     {"ENTRIES", 6, 0, run_entries},
     {"TOKEN", 0, 0, run_token},
@@ -564,6 +619,8 @@ batch_operation_run(const struct batch_operation *operation, struct batch_step *
     }
     if (operation->flags & BATCH_ID)
         FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
+    if (step->rules.count > 0)
+        FTK_TRY(batch__rules_check(operation, step));
     FTK_TRY(operation->run(step));
     if (step->out.buffer->size > BATCH_REPLY_MAX)
         rc = batch__too_big();

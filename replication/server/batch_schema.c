@@ -2,10 +2,8 @@
 /* replication/server/batch_schema.c -- a batch's operations that define and list the schema. */
 #include <string.h>
 
+#include "replication/partitions/partition_schema.h"
 #include "replication/server/batch_internal.h"
-
-static const char *const type_names[] = {"",     "text",  "int",      "double",
-                                         "bool", "bytes", "datetime", "group"};
 
 /* ---- containers and fields ---- */
 
@@ -32,17 +30,22 @@ run_drop_container(struct batch_step *step)
     return batch__ok_reply(step, kiln_container_drop(step->txn, step->container));
 }
 
+static ftk_status
+run_partition_key(struct batch_step *step)
+{
+    (void)step;
+    return FTK_FAIL(FTK_STATE, "the database is not partitioned");
+}
+
 /* The arguments are the name and the type.  Container 0: the field is shared. */
 static ftk_status
 field_define(struct batch_step *step, kiln_container container, const struct ftk_span *arguments)
 {
     char name[KILN_NAME_MAX + 1];
-    int type = KILN_GROUP;
+    enum partition_type type = partition_type_find(arguments[1]);
     kiln_field field;
     ftk_status rc;
 
-    while (type > 0 && !batch__is_word(arguments[1], type_names[type]))
-        type--;
     if (type == 0)
         return FTK_FAIL(FTK_INVALID, "a type is text, int, double, bool, bytes, datetime or group");
     FTK_TRY(batch__name(arguments[0], name));
@@ -129,23 +132,33 @@ out:
     return rc;
 }
 
+ftk_status
+batch__parts(struct batch_step *step, struct ftk_span text, struct batch_parts *parts)
+{
+    struct ftk_reader list = {.left = text};
+    ftk_status rc = FTK_OK;
+
+    *parts = (struct batch_parts){0};
+    for (uint32_t n = 0; rc == FTK_OK && list.left.size > 0; n = ++parts->count) {
+        if (n == KILN_INDEX_PARTS_MAX)
+            return FTK_FAIL(FTK_INVALID, "an index has at most %d parts", KILN_INDEX_PARTS_MAX);
+        rc = part_take(step, piece_take(&list, ','), parts->paths[n], &parts->at[n]);
+    }
+    return rc;
+}
+
 static ftk_status
 index_define(struct batch_step *step, uint32_t flags)
 {
-    kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
-    kiln_index_part parts[KILN_INDEX_PARTS_MAX] = {0};
+    struct batch_parts parts;
     char name[KILN_NAME_MAX + 1];
-    kiln_index_options options = {sizeof(options), name, step->container, parts, 0, flags};
-    struct ftk_reader list = {.left = step->arguments[2]};
+    kiln_index_options options = {sizeof(options), name, step->container, parts.at, 0, flags};
     kiln_index index;
     ftk_status rc;
 
     FTK_TRY(batch__name(step->arguments[1], name));
-    for (uint32_t n = 0; list.left.size > 0; n = ++options.part_count) {
-        if (n == KILN_INDEX_PARTS_MAX)
-            FTK_TRY(FTK_FAIL(FTK_INVALID, "an index has at most %d parts", KILN_INDEX_PARTS_MAX));
-        FTK_TRY(part_take(step, piece_take(&list, ','), paths[n], &parts[n]));
-    }
+    FTK_TRY(batch__parts(step, step->arguments[2], &parts));
+    options.part_count = parts.count;
     rc = batch__ok_reply(step, kiln_index_define(step->txn, &options, &index));
 out:
     return rc;
@@ -239,16 +252,30 @@ row_end(struct listing *listing)
     return listing->status != FTK_OK;
 }
 
+static void
+key_member(struct listing *listing, kiln_container container)
+{
+    kiln_field key = batch__key_of(listing->step, container);
+    char name[KILN_NAME_MAX + 1] = "";
+
+    if (key != 0 && listing->status == FTK_OK)
+        listing->status = kiln_field_name(listing->step->txn, key, name, sizeof(name));
+    text_member(listing, "partition_key", key != 0 ? name : NULL);
+}
+
 static int
 container_row(void *context, const kiln_container_info *info)
 {
     struct listing *listing = context;
+    bool partitioned = listing->step->rules.count > 0;
     uint64_t count = 0;
 
     listing->status = kiln_container_count(listing->step->txn, info->container, &count);
-    row_begin(listing, info->name, 2);
+    row_begin(listing, info->name, partitioned ? 3 : 2);
     number_member(listing, "records", count);
     number_member(listing, "versions", (info->flags & KILN_CONTAINER_VERSIONS) != 0);
+    if (partitioned)
+        key_member(listing, info->container);
     return row_end(listing);
 }
 
@@ -259,7 +286,7 @@ field_row(void *context, const kiln_field_info *info)
 
     row_begin(listing, info->name, 3);
     number_member(listing, "number", info->field);
-    text_member(listing, "type", type_names[info->type]);
+    text_member(listing, "type", partition_type_name((enum partition_type)info->type));
     container_member(listing, info->container);
     return row_end(listing);
 }
@@ -317,7 +344,7 @@ collection_rows(struct listing *listing)
     while ((rc = kiln_coll_next(txn, coll, name, sizeof(name), &coll)) == FTK_OK) {
         uint64_t count = 0;
 
-        if (strcmp(name, BATCH_REQUESTS) == 0)
+        if (batch__is_reserved(listing->step, name))
             continue;
         listing->status = kiln_coll_count(txn, coll, &count);
         row_begin(listing, name, 1);
@@ -358,19 +385,20 @@ out:
     return rc;
 }
 
-enum { CHANGE = BATCH_WRITES | BATCH_CONTAINER };
+enum { DEFINITION = BATCH_WRITES | BATCH_SCHEMA, CHANGE = DEFINITION | BATCH_CONTAINER };
 
 const struct batch_operation batch__schema_operations[] = {
-    {"CONTAINER", 1, BATCH_WRITES, run_container},
+    {"CONTAINER", 1, DEFINITION, run_container},
     {"VERSIONS", 1, CHANGE, run_versions},
-    {"FIELD", 2, BATCH_WRITES, run_field},
+    {"PARTITIONKEY", 2, CHANGE, run_partition_key},
+    {"FIELD", 2, DEFINITION, run_field},
     {"LOCALFIELD", 3, CHANGE, run_local_field},
     {"INDEX", 3, CHANGE, run_index},
     {"UNIQUE", 3, CHANGE, run_unique},
     {"BUILDINDEX", 3, CHANGE, run_build_index},
     {"BUILDUNIQUE", 3, CHANGE, run_build_unique},
     {"DROPCONTAINER", 1, CHANGE, run_drop_container},
-    {"DROPINDEX", 1, BATCH_WRITES, run_drop_index},
+    {"DROPINDEX", 1, DEFINITION, run_drop_index},
     {"SCHEMA", 0, 0, run_schema},
     {NULL, 0, 0, NULL},
 };
