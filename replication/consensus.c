@@ -600,6 +600,20 @@ consensus_suspect(struct consensus *c, uint64_t now_ms, uint32_t delay_ms)
         c->ahead_ms += raft_timeout(&c->raft) - soon;
 }
 
+void
+consensus_heard(struct consensus *c, uint64_t now_ms, uint64_t at_ms)
+{
+    /* Core: a leader's timer starts only when its contacts are an election time old. */
+    if (c->raft.state == RAFT_LEADER)
+        at_ms += c->raft.election_timeout;
+    if (at_ms > now_ms)
+        at_ms = now_ms;
+    if (at_ms > c->heard_ms)
+        c->heard_ms = at_ms;
+    if (at_ms + c->ahead_ms > c->raft.election_timer_start)
+        c->raft.election_timer_start = at_ms + c->ahead_ms;
+}
+
 enum consensus_role
 consensus_role(const struct consensus *c)
 {
@@ -638,6 +652,13 @@ consensus_leader(const struct consensus *c, uint64_t now_ms)
     if (c->raft.state == RAFT_LEADER)
         return (uint32_t)c->raft.id;
     return now_ms < c->heard_ms + c->raft.election_timeout ? c->leader : 0;
+}
+
+uint32_t
+consensus_followed(const struct consensus *c, uint64_t *heard_ms_out)
+{
+    *heard_ms_out = c->heard_ms;
+    return c->leader;
 }
 
 uint64_t

@@ -99,6 +99,9 @@ ftk_status consensus_transfer(struct consensus *consensus, uint64_t now_ms, uint
 void consensus_release(struct consensus *consensus, uint64_t now_ms, uint64_t index);
 /* A follower has reason to think its leader dead: its deadline comes within delay_ms. */
 void consensus_suspect(struct consensus *consensus, uint64_t now_ms, uint32_t delay_ms);
+/* Something other than this group's messages shows that, at `at_ms`, the leader still led; or on
+ * the leader, that a quorum still followed. */
+void consensus_heard(struct consensus *consensus, uint64_t now_ms, uint64_t at_ms);
 
 enum consensus_role { CONSENSUS_FOLLOWER, CONSENSUS_CANDIDATE, CONSENSUS_LEADER };
 enum consensus_role consensus_role(const struct consensus *consensus);
@@ -108,6 +111,8 @@ uint64_t consensus_commit(const struct consensus *consensus); /* never goes back
 bool consensus_may_submit(const struct consensus *consensus);
 /* 0: none has been heard within an election time. */
 uint32_t consensus_leader(const struct consensus *consensus, uint64_t now_ms);
+/* The leader that a follower last heard, however long ago; 0: none, or it is suspected. */
+uint32_t consensus_followed(const struct consensus *consensus, uint64_t *heard_ms_out);
 /* Of one that does not lead.  UINT64_MAX: not before its log is durable. */
 uint64_t consensus_deadline(const struct consensus *consensus);
 

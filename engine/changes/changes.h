@@ -36,7 +36,7 @@ struct changes_options {
     struct ftk_aio *aio;   /* an I/O queue that outlives the database; NULL: it opens its own */
     uint32_t doubt_ms;     /* how long a commit waits for its outcome after leadership is lost */
     void *context;
-    void (*wake)(void *context);    /* from any thread: changes_take has something to return */
+    void (*wake)(void *context);    /* from any thread: changes_take or changes_health has news */
     void (*release)(void *context); /* the program has called kiln_close */
     /* With place.manual, in place of a wait: run the simulation a little, or return false to give
      * up.  May be NULL: then every commit returns FTK_IN_DOUBT at once. */

@@ -525,6 +525,14 @@ sink_release(kiln_db *db)
     options->release(options->context);
 }
 
+static void
+sink_failed(kiln_db *db)
+{
+    const struct changes_options *options = &changes_of(db)->options;
+
+    options->wake(options->context);
+}
+
 const struct db_sink_ops changes__sink_ops = {.admit = sink_admit,
                                               .fragment = sink_fragment,
                                               .abort = sink_abort,
@@ -532,4 +540,5 @@ const struct db_sink_ops changes__sink_ops = {.admit = sink_admit,
                                               .submit = sink_submit,
                                               .wait = sink_wait,
                                               .checkpoint = sink_checkpoint,
+                                              .failed = sink_failed,
                                               .release = sink_release};

@@ -32,6 +32,8 @@ struct db_sink_ops {
     /* Check that a checkpoint may begin; with `pinned`, wait until its snapshot is published.
      * errors: FTK_IN_DOUBT, after which a later checkpoint may succeed. */
     ftk_status (*checkpoint)(kiln_db *db, bool pinned);
+    /* From any thread: the database now refuses writes. */
+    void (*failed)(kiln_db *db);
     /* kiln_close: the program releases its handle. */
     void (*release)(kiln_db *db);
 };

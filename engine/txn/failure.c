@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* engine/txn/failure.c -- the first final error, after which the database refuses writes. */
+#include "engine/txn/db_sink.h"
 #include "engine/txn/db_state.h"
 #include "engine/txn/events.h"
 #include "ftk/fork.h"
@@ -17,6 +18,8 @@ db_fail(kiln_db *db, ftk_status status)
                    FTK_LOG_ERROR, "%s now refuses writes: %s", db->path, db->error.text);
     }
     ftk_mutex_unlock(&db->error_mutex);
+    if (db->sink != NULL)
+        db->sink->ops->failed(db);
     return status;
 }
 

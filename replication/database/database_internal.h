@@ -33,6 +33,10 @@ struct databases {
     struct ftk_mutex mutex; /* guards the list, and `handles` and `dropped` of each database */
     struct database *first;
     struct ftk_mutex seed_mutex; /* held while a seed becomes a database, or is removed */
+
+    struct ftk_mutex woken_mutex; /* guards what follows; no lock is taken under it */
+    size_t woken_count;           /* node_databases.woken */
+    uint32_t woken[NODE_WOKEN_MAX];
 };
 
 struct database {

@@ -297,9 +297,29 @@ engine_release(void *context)
 static void
 engine_wake(void *context)
 {
-    const struct databases_options *options = &((struct database *)context)->set->options;
+    const struct database *database = context;
+    struct databases *set = database->set;
 
-    options->wake(options->context);
+    ftk_mutex_lock(&set->woken_mutex);
+    if (set->woken_count < NODE_WOKEN_MAX)
+        set->woken[set->woken_count] = database->id;
+    set->woken_count++;
+    ftk_mutex_unlock(&set->woken_mutex);
+    set->options.wake(set->options.context);
+}
+
+static size_t
+table_woken(void *context, uint32_t ids_out[NODE_WOKEN_MAX])
+{
+    struct databases *set = context;
+    size_t count;
+
+    ftk_mutex_lock(&set->woken_mutex);
+    count = set->woken_count;
+    memcpy(ids_out, set->woken, sizeof(set->woken));
+    set->woken_count = 0;
+    ftk_mutex_unlock(&set->woken_mutex);
+    return count;
 }
 
 static bool
@@ -454,6 +474,7 @@ databases_open(const struct databases_options *options, struct databases **set_o
     set->options = *options;
     ftk_mutex_init(&set->mutex);
     ftk_mutex_init(&set->seed_mutex);
+    ftk_mutex_init(&set->woken_mutex);
     *set_out = set;
     set = NULL;
 out:
@@ -464,7 +485,8 @@ out:
 struct node_databases
 databases_table(struct databases *set)
 {
-    return (struct node_databases){set, table_open, table_drop, table_sweep, table_seeds};
+    return (struct node_databases){set,         table_open,  table_drop,
+                                   table_sweep, table_seeds, table_woken};
 }
 
 void
@@ -495,6 +517,7 @@ databases_close(struct databases *set, bool checkpoint)
         return FTK_ANSWER(FTK_STATE, "a database cannot be closed: a transaction is open");
     ftk_mutex_release(&set->mutex);
     ftk_mutex_release(&set->seed_mutex);
+    ftk_mutex_release(&set->woken_mutex);
     ftk_free(set->dir);
     ftk_free(set);
     return rc;

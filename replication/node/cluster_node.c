@@ -170,6 +170,7 @@ group__job_submit(struct group *group, struct job *job, enum node_lane lane)
 {
     job->group = group;
     group->jobs++;
+    group_stir(group);
     node__job_submit(job, lane);
 }
 
@@ -262,6 +263,8 @@ group_abandon(struct group *group)
     group->proposal_bytes = 0;
     if (group_is_database(group))
         database_role_turn(group);
+    if (group->database.dropped)
+        quiet_forget(group);
 }
 
 static void
@@ -303,10 +306,7 @@ work(struct node *node)
 {
     room_turn(node);
     links_turn(node);
-    EACH_GROUP (node, group) {
-        if (!node->stopped)
-            group_turn(group);
-    }
+    groups_turn(node);
     if (node->stopped)
         return;
     identity_turn(node);
@@ -388,6 +388,7 @@ node_open(const struct node_options *options, struct node **node_out)
         group->id = group->stream = (uint32_t)(group - node->groups) + 1;
         group->next = group->id < node->options.groups ? group + 1 : NULL;
         group->machine = (struct node_machine){&node_redis_machine, node->options.machine};
+        group_stir(group);
     }
     FTK_TRY(identity_open(node));
     EACH_SHARD (node, group)
@@ -411,6 +412,7 @@ out:
 void
 group_release(struct group *group)
 {
+    quiet_forget(group);
     feeds_close(group);
     fetch_close(group);
     consensus_close(group->consensus);

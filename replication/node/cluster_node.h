@@ -276,6 +276,7 @@ struct node_status {
     bool stalled; /* the log or the state cannot be written, and it tries again: a full disk */
     uint64_t writes_at_commit; /* of the writes, those that were answered before apply */
     uint64_t writes, reads, reads_on_loop, entries, read_rounds, applies, checkpoints, elections;
+    uint64_t quiet_starts; /* how often a group has become quiet */
     uint64_t snapshots_served, snapshots_installed, snapshot_bytes;
     uint64_t links, links_refused, frames_refused;
 };

@@ -83,6 +83,15 @@ struct sighting {
     struct frame_start start;
 };
 
+/* The quiet groups that this node shares with a peer (group_quiet.c). */
+struct peer_pulse {
+    uint64_t led, followed; /* digests of those that this node leads, and that the peer leads */
+    uint64_t vouched_ms;    /* of the last pulse that matched */
+    uint64_t heard_ms;      /* the same, or when pulses began to be expected */
+    bool expected;          /* there are such groups */
+    bool objects;           /* the next pulse has FRAME_WAKE */
+};
+
 enum { PEER_LINKS = 5 };
 
 struct peer {
@@ -101,6 +110,7 @@ struct peer {
     uint32_t version;               /* of frames, by its last greeting; 0: there was none */
     uint64_t dial_ms, bulk_dial_ms; /* not before */
     uint64_t greeting_ms;           /* from the last dial that was answered to that answer */
+    struct peer_pulse pulse;
     struct sighting seen;
     uint64_t earlier[FRAME_STARTS_MAX - 1]; /* nonces of the runs before it, by its greeting */
 };
@@ -118,6 +128,7 @@ struct feed {
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
     bool lacks_base, full, behind, stalled, cramped;
     bool outrun; /* the log was compacted past its snapshot, and it has not caught up since */
+    bool quiet;  /* it has been told that the group is quiet */
     bool beat;   /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
     uint64_t entries_ms; /* when it was last sent entries */
@@ -208,11 +219,20 @@ struct group_database {
     uint64_t full_ms; /* until then it counts as full, because a writer has lacked space */
 };
 
+struct group_quiet {
+    struct group *next;   /* in the list of active groups */
+    bool listed;          /* it is in that list */
+    uint32_t leader;      /* 0: the group is not quiet */
+    uint64_t term, index; /* the current term and the last index */
+    uint64_t since_ms;    /* when they last changed, or the group last woke */
+};
+
 struct group {
     struct node *node;
     struct group *next; /* shards come first, then databases */
     uint32_t id, stream;
-    uint32_t jobs;               /* that refer to it */
+    uint32_t jobs; /* that refer to it */
+    struct group_quiet quiet;
     struct node_machine machine; /* ops NULL: a database that is not open yet */
     struct group_database database;
     uint64_t held_since; /* node.appended less its own share, when its log last held nothing old */
@@ -277,6 +297,15 @@ struct batch {
     bool has_groups;
 };
 
+struct node_quiet {
+    struct group *active;       /* the groups that take turns */
+    uint64_t beat_ms, sweep_ms; /* of the next ones */
+    uint64_t checked_ms;        /* when pulses last showed that its quiet groups have a quorum */
+    uint64_t members_index;     /* of the first group's committed configuration */
+    bool changed;               /* the peers' digests are out of date */
+    bool restless;              /* as of the last turn */
+};
+
 enum { COMPLAINTS_MAX = 16 };
 
 struct node {
@@ -328,6 +357,7 @@ struct node {
     struct group *dropped; /* databases whose files are not removed yet */
     uint64_t appended;     /* weight of all entries of this run */
     bool databases_full;
+    struct node_quiet quiet;
 
     struct ftk_buffer catalog;
     bool catalog_stale, catalog_loading;  /* a newer one is applied; a checkpoint job reads it */
@@ -347,6 +377,8 @@ struct node {
 #define EACH_DATABASE(node, group)                                                                 \
     for (struct group *group = (node)->groups[(node)->options.groups - 1].next; group != NULL;     \
          group = group->next)
+#define EACH_ACTIVE(node, group)                                                                   \
+    for (struct group *group = (node)->quiet.active; group != NULL; group = group->quiet.next)
 #define EACH_SHARD(node, group)                                                                    \
     for (struct group *group = (node)->groups; group < (node)->groups + (node)->options.groups;    \
          group++)
@@ -355,6 +387,12 @@ static inline bool
 group_is_database(const struct group *group)
 {
     return group->id >= CATALOG_ID_FIRST;
+}
+
+static inline bool
+node__has_databases(const struct node *node)
+{
+    return node->groups[node->options.groups - 1].next != NULL;
 }
 
 /* cluster_node.c */
@@ -469,6 +507,19 @@ uint64_t feeds_quorum_wall_ms(const struct group *group);
 uint64_t feeds_wall_ms(const struct group *group);
 void feeds_beat(struct group *group);
 void feeds_turn(struct group *group);
+
+/* group_quiet.c */
+void groups_turn(struct node *node);     /* of the active groups */
+void group_stir(struct group *group);    /* it gets a turn, and stays quiet if it is */
+void group_wake(struct group *group);    /* it gets turns and heartbeats for an election timeout */
+void quiet_forget(struct group *group);  /* it takes no more turns */
+void quiet_credit(struct group *group);  /* before the group's timers are used */
+void quiet_stepped(struct group *group); /* after each step of its consensus */
+void quiet_beat(struct group *group);    /* at each heartbeat of a leader */
+/* After an APPEND from the leader. */
+void quiet_appended(struct group *group, const struct frame *append, uint32_t from);
+uint64_t quiet_fresh_ms(const struct group *group, struct freshness mark); /* its at_ms by now */
+void pulse_receive(struct node *node, struct peer *peer, const struct frame *pulse);
 
 /* group_clock.c */
 uint64_t clock_floor_ms(const struct group *group); /* 0: the wall clocks alone set the time */

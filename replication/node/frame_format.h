@@ -31,6 +31,8 @@
 /* Flags. */
 enum {
     FRAME_CURRENT = 1,  /* APPEND: the leader has committed in its term, and has not just paused */
+    FRAME_QUIET = 2,    /* APPEND: from now on, pulses stand for the group's heartbeats */
+    FRAME_WAKE = 1,     /* PULSE: the sender's quiet groups differ from the receiver's */
     FRAME_FULL = 1,     /* APPENDED: it has too much to apply and wants no entries */
     FRAME_STALLED = 2,  /* APPENDED: it cannot write, or is about to stop, and should not lead */
     FRAME_CRAMPED = 4,  /* APPENDED: its disk is nearly full */
@@ -47,7 +49,7 @@ enum {
     X(HELLO, 1, 0, true, F(version_min), F(version_max))                                           \
     X(REFUSE, 2, 0, true, F(reason))                                                               \
     X(PING, 3, 0, false, F(position))                                                              \
-    X(APPEND, 4, 1, true, F(term), F(index), F(index_term), F(commit), F(keep), F(entries_term))   \
+    X(APPEND, 4, 3, true, F(term), F(index), F(index_term), F(commit), F(keep), F(entries_term))   \
     X(APPENDED, 5, 15, false, F(term), F(index), F(rejected), F(position), F(wall_ms))             \
     X(VOTE, 6, 3, false, F(term), F(index), F(index_term))                                         \
     X(VOTED, 7, 3, false, F(term))                                                                 \
@@ -60,7 +62,8 @@ enum {
     X(GONE, 14, 0, false, F(snapshot))                                                             \
     X(ASK_LEAD, 15, 0, false, F(term))                                                             \
     X(ASK_CREATE, 16, 1, true, F(index), F(number))                                                \
-    X(ASK_DROP, 17, 0, false, F(number))
+    X(ASK_DROP, 17, 0, false, F(number))                                                           \
+    X(PULSE, 21, 1, false, F(position), F(number))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };

@@ -40,6 +40,8 @@ group_leader(const struct group *group)
 {
     if (group->consensus == NULL || group->node->stopped)
         return 0;
+    if (group->quiet.leader != 0)
+        return group->quiet.leader;
     return consensus_leader(group->consensus, group->node->now_ms - voters_slack_ms(group));
 }
 
@@ -214,6 +216,7 @@ step_finish(struct group *group, const struct consensus_step *step)
 
     if (group->node->stopped)
         return;
+    quiet_stepped(group);
     for (uint32_t i = 0; i < step->message_count; i++)
         message_send(group, &step->messages[i]);
     if (!leads)
@@ -377,6 +380,7 @@ append_receive(struct group *group, const struct frame *frame, struct consensus_
         group->keep = frame->keep;
         if (frame->flags & FRAME_CURRENT)
             reads_note_commit(group, frame->commit);
+        quiet_appended(group, frame, message.peer);
     }
 out:
     return rc;
@@ -397,7 +401,10 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
                                         .granted = frame->flags & FRAME_GRANTED};
     ftk_status rc = FTK_OK;
 
+    quiet_credit(group);
+    group_stir(group);
     switch (frame->kind) {
+    case FRAME_PULSE: pulse_receive(group->node, from, frame); break;
     case FRAME_APPEND:
         message.kind = CONSENSUS_APPEND;
         return append_receive(group, frame, message);
@@ -426,29 +433,56 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
 }
 
 /*
- * The system closes the links of a process that dies, so its followers need not wait out an
- * election time.  They ask one after the other, in the order of their ids.  If the leader lives
- * after all, those who still hear it refuse the pre-vote, and nothing has happened.
+ * The followers ask for votes one after the other, in the order of their ids.  Each database starts
+ * at another place in that order, which spreads the new leaders.  If the leader lives after all,
+ * those who still hear it refuse the pre-vote, and nothing has happened.
  */
-void
-group_link_changed(struct group *group, uint32_t peer, bool up)
+static void
+leader_suspect(struct group *group, uint32_t leader)
 {
     const struct members *members = group_members(group);
     struct node *node = group->node;
-    struct feed *feed = feed_find(group, peer);
-    uint32_t before = 0;
+    uint32_t before = 0, voters = 0;
 
-    if (feed != NULL && up)
-        feed->probing = feed->beat = true;
-    if (up || group_leader(group) != peer)
-        return;
-    for (uint32_t i = 0; i < members->count && members->at[i].id < node->identity.id; i++)
-        before += members->at[i].voter && members->at[i].id != peer;
+    for (const struct member *at = members->at; at < members->at + members->count; at++) {
+        voters += at->voter && at->id != leader;
+        before += at->voter && at->id != leader && at->id < node->identity.id;
+    }
+    if (group_is_database(group) && voters > 0)
+        before = (before + group->id) % voters;
+    group_wake(group);
     consensus_suspect(group->consensus, node->now_ms,
                       (2 * before + 1) * (uint32_t)node->options.heartbeat_ms / 4);
 }
 
+/* The system closes the links of a process that dies, so its followers need not wait out an
+ * election time. */
+void
+group_link_changed(struct group *group, uint32_t peer, bool up)
+{
+    struct feed *feed = feed_find(group, peer);
+
+    if (feed != NULL || group->quiet.leader == peer)
+        group_wake(group);
+    if (feed != NULL && up)
+        feed->probing = feed->beat = true;
+    if (!up && group_leader(group) == peer)
+        leader_suspect(group, peer);
+}
+
 /* ---- the turn ---- */
+
+/* The slowest of many groups would otherwise wait nearly two election timeouts before it asks. */
+static void
+silence_turn(struct group *group)
+{
+    uint64_t heard_ms;
+    uint32_t leader = consensus_followed(group->consensus, &heard_ms);
+
+    if (leader != 0 && node__due(group->node, heard_ms + group->node->options.election_ms) &&
+        members_is_voter(group_members(group), group->node->identity.id))
+        leader_suspect(group, leader);
+}
 
 static bool
 timer_turn(struct group *group)
@@ -463,7 +497,9 @@ timer_turn(struct group *group)
         deadline += RELUCTANCE_ELECTIONS * node->options.election_ms;
     if (!node__due(node, deadline))
         return false;
-    group->beat_ms = node->now_ms + node->options.heartbeat_ms;
+    /* The heartbeats of all groups leave in one packet. */
+    group->beat_ms =
+        node__has_databases(node) ? node->quiet.beat_ms : node->now_ms + node->options.heartbeat_ms;
     group_step(group, consensus_tick(group->consensus, node->now_ms, &step), &step);
     node__due(node, group->beat_ms);
     return true;
@@ -494,9 +530,13 @@ leader_tell(struct group *group)
 void
 group_turn(struct group *group)
 {
-    bool beat = group->consensus != NULL && timer_turn(group) && group->lead_term != 0;
+    bool beat;
 
+    if (group->consensus != NULL && group_is_database(group))
+        silence_turn(group);
+    beat = group->consensus != NULL && timer_turn(group) && group->lead_term != 0;
     if (beat && !group->node->stopped) {
+        quiet_beat(group);
         feeds_beat(group);
         clock_beat(group);
     }

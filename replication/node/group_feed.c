@@ -70,8 +70,8 @@ feed_is_alive(const struct group *group, const struct feed *feed)
     const struct peer *peer = peer_find(group->node, feed->id);
 
     return peer != NULL && link_is_ready(peer->link) && feed->heard_ms != NEVER &&
-           group->node->now_ms - feed->heard_ms <
-               ALIVE_ELECTIONS * group->node->options.election_ms;
+           (feed->quiet || group->node->now_ms - feed->heard_ms <
+                               ALIVE_ELECTIONS * group->node->options.election_ms);
 }
 
 void
@@ -321,7 +321,7 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
     struct frame frame = {.kind = FRAME_APPEND,
                           .version = link->version,
                           .group = group->id,
-                          .flags = current ? FRAME_CURRENT : 0,
+                          .flags = (current ? FRAME_CURRENT : 0) | (feed->quiet ? FRAME_QUIET : 0),
                           .term = group->lead_term,
                           .index = feed->sent,
                           .index_term = group_log_term(log, feed->sent),

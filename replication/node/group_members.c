@@ -79,6 +79,7 @@ transfer_begin(struct group *group, uint32_t to, const char *reason)
     struct node *node = group->node;
     uint64_t until_ms = node->now_ms + TRANSFER_ELECTIONS * node->options.election_ms;
 
+    group_wake(group);
     group->transfer = (struct transfer){
         .to = to,
         .until_ms = until_ms,

@@ -40,6 +40,7 @@ reads_submit(struct node *node, struct node_request *request)
         return false;
     node->read_bytes += request->bytes.size + sizeof(*request);
     group = group_find(node, request->group);
+    group_stir(group);
     request->index = group->answered; /* a local read too sees all that this node has answered */
     queue_add(request->kind == NODE_READ ? &group->reads : &group->reads_local, request);
     return true;
@@ -306,7 +307,7 @@ reads_note_commit(struct group *group, uint64_t commit)
 uint64_t
 reads_stale_ms(const struct group *group, uint64_t now_ms)
 {
-    return group->fresh.index == 0 ? UINT64_MAX : now_ms - group->fresh.at_ms;
+    return group->fresh.index == 0 ? UINT64_MAX : now_ms - quiet_fresh_ms(group, group->fresh);
 }
 
 /* Those that can be made now are added to `ready`; returns how many. */

@@ -123,7 +123,7 @@ write_begin(struct node *node)
     node->writing = node->gathering;
     node->gathering = empty;
     node->writes_begun++;
-    EACH_GROUP (node, group)
+    EACH_ACTIVE (node, group)
         group->writing_last = group->log.last;
 }
 
@@ -172,7 +172,7 @@ write_done(struct job *job)
         ftk_log(node->options.log, FTK_LOG_INFO, "the log is writable again");
     node->log_full = false;
     write_end(node, write->position);
-    EACH_GROUP (node, group) {
+    EACH_ACTIVE (node, group) {
         if (!node->stopped && group->consensus != NULL)
             group_written(group);
     }

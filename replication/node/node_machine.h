@@ -13,6 +13,7 @@
 #include "replication/machine/machine.h"
 
 #define NODE_SNAPSHOT_WINDOW_MAX 48
+#define NODE_WOKEN_MAX 64
 
 /* What a node knows of a database's leader. */
 struct node_leadership {
@@ -75,6 +76,9 @@ struct node_databases {
     /* Before a cluster is founded: add the names of the databases that it starts with, each with a
      * terminating zero.  Their nonce is 0.  errors: FTK_INVALID (there are other directories). */
     ftk_status (*seeds)(void *context, struct ftk_buffer *names);
+    /* The ids of the databases that have new entries or have failed since the last call, and their
+     * number.  If that exceeds NODE_WOKEN_MAX, the others are left out.  It never waits. */
+    size_t (*woken)(void *context, uint32_t ids_out[NODE_WOKEN_MAX]);
 };
 
 #endif

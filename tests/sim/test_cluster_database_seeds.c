@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "replication/node/frame_format.h"
 #include "tests/sim/cluster/simulator.h"
 #include "tests/support/test.h"
 
@@ -93,8 +94,107 @@ follower_asks_for_a_database_before_its_term_is_synced(void)
     cluster_close(sim);
 }
 
+/* ---- an idle database ---- */
+
+static struct {
+    uint64_t count;     /* of the database's frames */
+    uint32_t deaf_host; /* which gets none of them; SIM_HOSTS: there is none */
+} frames;
+
+static bool
+frame_filter(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
+{
+    struct frame frame;
+
+    (void)sim;
+    (void)from;
+    REQUIRE_OK(frame_decode((struct ftk_span){bytes, size}, &frame));
+    frames.count += frame.group == SIM_DATABASE;
+    return frame.group != SIM_DATABASE || to != frames.deaf_host;
+}
+
+static struct sim *
+idle_cluster_open(void)
+{
+    struct sim *sim = quiet_cluster_open();
+
+    frames.deaf_host = SIM_HOSTS;
+    sim->filter = frame_filter;
+    sim_database_start(sim);
+    sim_run_for(sim, SIM_SECOND);
+    sim_database_stop(sim);
+    sim_database_serve(sim);
+    sim_run_for(sim, SIM_SECOND);
+    return sim;
+}
+
+static struct node_group_status
+replica_status(const struct sim_host *host)
+{
+    struct node_group_status status;
+
+    node_group_status(host->node, SIM_DATABASE, &status);
+    return status;
+}
+
+static void
+idle_database_sends_few_frames_stays_fresh_and_compacts_its_log(void)
+{
+    struct sim *sim = idle_cluster_open();
+    uint64_t term = replica_status(sim->hosts).term;
+
+    frames.count = 0;
+    for (uint32_t i = 0; i < 1000; i++) {
+        sim_run_for(sim, 37 * SIM_MS);
+        CHECK(replica_status(&sim->hosts[i % 3]).stale_ms <= 70);
+    }
+    CHECK(frames.count <= 4 * 37); /* a heartbeat to two followers is four frames */
+    for (uint32_t i = 0; i < 3; i++) {
+        struct node_group_status status = replica_status(&sim->hosts[i]);
+
+        CHECK(status.term == term && status.leader != 0 && status.first == status.last + 1);
+    }
+    cluster_close(sim);
+}
+
+static void
+idle_database_fails_over_within_two_election_timeouts(void)
+{
+    struct sim *sim = idle_cluster_open();
+
+    for (uint32_t round = 0; round < 20; round++) {
+        struct sim_host *old = sim_leader(sim, SIM_DATABASE), *new;
+
+        sim_net_split(sim, 1u << old->number, 2 * SIM_SECOND);
+        sim_run_for(sim, 400 * SIM_MS);
+        new = sim_leader(sim, SIM_DATABASE);
+        REQUIRE(new != NULL &&new != old &&replica_status(new).writable);
+        sim_run_for(sim, 300 * SIM_MS);
+        CHECK(replica_status(old).role != NODE_LEADER);
+        sim_run_for(sim, (4000 + 7 * round) * SIM_MS);
+    }
+    cluster_close(sim);
+}
+
+/* The pulses still arrive, but they must not vouch for a log that has changed. */
+static void
+follower_that_misses_the_wake_up_becomes_stale(void)
+{
+    struct sim *sim = idle_cluster_open();
+
+    frames.deaf_host = (sim_leader(sim, SIM_DATABASE)->number + 1) % 3;
+    sim_database_serve(sim);
+    sim_run_for(sim, SIM_SECOND);
+    CHECK(replica_status(&sim->hosts[frames.deaf_host]).stale_ms >= 1000);
+    frames.deaf_host = SIM_HOSTS;
+    cluster_close(sim);
+}
+
 TEST_MAIN("cluster_database_seeds",
           TEST(seeds_have_strictly_serializable_histories_and_equal_replicas),
           TEST(a_seed_replays_exactly),
           TEST(leader_whose_database_cannot_grow_hands_over_and_recovers),
-          TEST(follower_asks_for_a_database_before_its_term_is_synced))
+          TEST(follower_asks_for_a_database_before_its_term_is_synced),
+          TEST(idle_database_sends_few_frames_stays_fresh_and_compacts_its_log),
+          TEST(idle_database_fails_over_within_two_election_timeouts),
+          TEST(follower_that_misses_the_wake_up_becomes_stale))

@@ -149,7 +149,7 @@ sim_database_turned(struct sim_host *host)
         sim_fail(host->sim, "h%u still leads, although its replica refuses writes", host->number);
 }
 
-/* A data file grows in steps of 16 MiB, so a full disk would go unnoticed without this. */
+/* A data file grows ahead of need, so a full disk would go unnoticed without this. */
 void
 sim_database_shrink(struct sim_host *host)
 {

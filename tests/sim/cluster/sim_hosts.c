@@ -270,6 +270,12 @@ close_process(struct sim_host *host)
 {
     host->ending = true;
     sim_jobs_end(host);
+    if (host->node != NULL) {
+        struct node_status status;
+
+        node_status(host->node, &status);
+        host->sim->counters[SIM_DB_QUIET] += status.quiet_starts;
+    }
     node_close(host->node);
     host->node = NULL;
     sim_clients_cut_off(host);

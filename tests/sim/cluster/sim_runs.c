@@ -137,6 +137,10 @@ sim_plan_draw_database(uint64_t seed)
     plan.node.snapshot_chunk_bytes = some_chance(random, 1, 4u << 10, 128u << 10);
     plan.node.snapshot_bytes_per_s = some_chance(random, 3, 1u << 20, 16u << 20);
     plan.net_bytes_per_ms += plan.database.large > 0 ? 10000 : 1000;
+    if (one_in(random, 3)) { /* the database is often quiet */
+        plan.database.think = plan.database.programs * plan.node.election_ms * SIM_MS;
+        plan.duration *= 2;
+    }
     return plan;
 }
 

@@ -107,6 +107,7 @@ enum {
     X(DB_SNAPSHOTS, "snapshots of the database installed")                                         \
     X(DB_READ_REPLICAS, "members that became read replicas")                                       \
     X(DB_SEEDED, "imported databases")                                                             \
+    X(DB_QUIET, "times that a replica became quiet")                                               \
     X(DB_STATES, "replicas compared with the model")
 
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
