@@ -485,6 +485,9 @@ bool cache_kept_next(const struct cache *cache, uint64_t *first_inout, uint64_t 
  */
 ftk_status cache_forget(struct cache *cache, const uint64_t *ids, size_t count);
 
+/* Outside an epoch: give the memory of clean pages that are dead or free back to the system. */
+void cache_trim(struct cache *cache);
+
 /* ---- for the writer (one thread at a time) ---- */
 
 /* Outside an epoch: see that the next `count` calls of cache_new need not wait: memory is charged,

@@ -146,6 +146,18 @@ cache__frames_trim(void)
     }
 }
 
+void
+cache__frames_trim_all(struct cache *cache)
+{
+    for (bool more = true; more;) {
+        ftk_mutex_lock(&all.mutex);
+        more = cache->frames.idle_count > 0;
+        if (more)
+            trim_some(cache, (uint64_t)CACHE__EVICT_PAGES << cache->fast.page_shift);
+        ftk_mutex_unlock(&all.mutex);
+    }
+}
+
 /* ---- blocks; the mutex is held --------------------------------------------------------------- */
 
 /* The next block may be a huge page, with no more than `most` bytes backed then. */

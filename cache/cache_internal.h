@@ -352,7 +352,7 @@ bool cache__over(void);       /* more is used than the limit, which was lowered,
 /* Who is told when memory is wanted and everything is dirty; must not block nor call the cache. */
 void cache__pressure_hook(struct cache *cache, void (*pressure)(void *context), void *context);
 
-void cache__pool_vacate_zones(void);   /* of all caches; outside epochs */
+void cache__pool_vacate_zones(void); /* of all caches; outside epochs */
 /* Repeat an attempt that dirty pages may hinder, while pages become clean.  False: gave up. */
 bool cache__pool_retry(bool (*attempt)(struct cache *cache, uint64_t page_id), struct cache *cache,
                        uint64_t page_id);
@@ -371,6 +371,7 @@ void cache__frames_close(struct cache *cache);
 void cache__memory_take(struct cache *cache, uint64_t page_id, bool raw);
 void cache__memory_give(struct cache *cache, const uint64_t *ids, size_t count);
 void cache__frames_trim(void); /* down to the budget, as far as frames are idle */
+void cache__frames_trim_all(struct cache *cache); /* its idle frames */
 /* One more block is made idle; false: that is not due. */
 bool cache__frames_populate(struct cache *cache);
 

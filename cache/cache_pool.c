@@ -663,6 +663,36 @@ cache_forget(struct cache *cache, const uint64_t *ids, size_t count)
 }
 
 void
+cache_trim(struct cache *cache)
+{
+    uint64_t ids[CACHE__EVICT_PAGES], word = 0, leaf = 1;
+    uint64_t word_end = (atomic_load(&cache->resident.end) + 63) / 64;
+
+    while (leaf != 0) {
+        size_t count = 0;
+
+        while (count + 64 <= CACHE__EVICT_PAGES &&
+               (leaf = cache__bits_next(&cache->resident, &word, word_end)) != 0) {
+            uint64_t dead = atomic_load(cache__leaf(&cache->dead, word));
+
+            for (uint64_t left = leaf; left != 0; left &= left - 1) {
+                unsigned bit = (unsigned)__builtin_ctzll(left);
+
+                ids[count] = word * 64 + bit;
+                if ((dead >> bit & 1) ||
+                    (atomic_load(cache_state(&cache->fast, ids[count])) & CACHE_FREE))
+                    count++;
+            }
+            word++;
+        }
+        ftk_mutex_lock(&pool.mutex);
+        cache__evict_these(cache, ids, count);
+        ftk_mutex_unlock(&pool.mutex);
+    }
+    cache__frames_trim_all(cache);
+}
+
+void
 cache__shrink(void)
 {
     while (cache__over())

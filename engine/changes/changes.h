@@ -6,8 +6,8 @@
  * them committed.  On every replica it applies the committed entries in order.  Transactions are
  * numbered from 1 by their *sequence*, which is the same on all replicas (kiln_txn_applied).
  *
- * Threads: changes_apply, changes_apply_end, changes_rewind, changes_replace and changes_lead are
- * called by one thread at a time.  The other calls may run concurrently with them.
+ * Threads: changes_apply, changes_apply_end, changes_rewind, changes_replace, changes_trim and
+ * changes_lead are called by one thread at a time.  The other calls may run concurrently with them.
  */
 #ifndef ENGINE_CHANGES_H
 #define ENGINE_CHANGES_H
@@ -97,6 +97,8 @@ ftk_status changes_apply(struct changes *changes, struct changes_cursor *cursor,
 /* Publish all complete transactions that were applied.  errors: as changes_apply. */
 ftk_status changes_apply_end(struct changes *changes);
 void changes_rewind(struct changes *changes); /* drop what is applied and not published */
+/* The database is idle: free the memory that it keeps only to make the next write faster. */
+void changes_trim(struct changes *changes);
 
 /* ---- snapshots ---- */
 

@@ -58,7 +58,9 @@ changes__txn_begin(struct changes *changes)
 
     if (changes->txn != NULL)
         return FTK_OK;
-    rc = lock_status(txn_begin_unlogged(changes->db, lock_wait_ms(changes), &changes->txn));
+    rc = changes->replay == NULL ? recovery_stream_open(changes->db, &changes->replay) : FTK_OK;
+    if (rc == FTK_OK)
+        rc = lock_status(txn_begin_unlogged(changes->db, lock_wait_ms(changes), &changes->txn));
     if (rc == FTK_OK) {
         changes->applied = changes->txn->snapshot.applied;
         window_begin(changes->txn, true);

@@ -43,14 +43,11 @@ changes_open(const char *path, const struct changes_options *options, struct cha
     environment.sink = &changes->sink;
     FTK_TRY(db_open(path, &options->database, &environment, &changes->db));
     changes->committed = changes_published(changes);
-    FTK_TRY(recovery_stream_open(changes->db, &changes->replay));
     if (!options->place.manual)
         db_monitor.begin(changes->db);
     *changes_out = changes;
     changes = NULL;
 out:
-    if (changes != NULL)
-        db_free(changes->db);
     changes_free(changes);
     return rc;
 }
@@ -116,6 +113,22 @@ changes_health(struct changes *changes)
     if (rc == FTK_OK && space_refusal_take(changes->db->space))
         rc = FTK_FAIL(FTK_NOSPACE, "%.150s cannot grow: the disk is full", changes->db->path);
     return rc;
+}
+
+void
+changes_trim(struct changes *changes)
+{
+    kiln_db *db = changes->db;
+
+    if (changes->txn == NULL) {
+        recovery_stream_close(changes->replay);
+        changes->replay = NULL;
+    }
+    if (changes->record.size == 0)
+        ftk_buffer_release(&changes->record);
+    for (size_t i = 0; i < DB_IDLE_WRITERS; i++)
+        txn_free(atomic_exchange(&db->idle[i], NULL));
+    cache_trim(db->cache);
 }
 
 /* ---- replacing the contents ---- */

@@ -423,7 +423,41 @@ full_disk_is_no_doubt_while_a_commit_is_pending(void)
     replicas_close();
 }
 
-TEST_MAIN("changes", TEST(lost_commits_leave_no_trace),
+static uint64_t
+backed_bytes(const struct replica *replica)
+{
+    struct cache_stats stats;
+
+    cache_stats(changes_db(replica->changes)->cache, &stats);
+    return stats.backed_bytes;
+}
+
+static void
+trim_frees_memory_and_loses_nothing(void)
+{
+    struct ftk_random random = test_random();
+    struct model model = {0};
+    struct changes *leader;
+
+    replicas_open();
+    leader = elect(0, 1);
+    for (int round = 0; round < 3; round++) {
+        for (int i = 0; i < 10; i++) {
+            write_some(leader, &model, &random);
+            commit_queued(leader, 1);
+        }
+        for (int n = 0; n < 2; n++) {
+            uint64_t before = backed_bytes(&replicas[n]);
+
+            changes_trim(replicas[n].changes);
+            CHECK(backed_bytes(&replicas[n]) < before);
+            replica_check(&replicas[n], &model);
+        }
+    }
+    replicas_close();
+}
+
+TEST_MAIN("changes", TEST(lost_commits_leave_no_trace), TEST(trim_frees_memory_and_loses_nothing),
           TEST(checkpoint_has_only_committed_transactions),
           TEST(snapshot_replaces_the_contents_without_threads),
           TEST(commit_that_arrives_in_a_snapshot_is_not_reported_as_lost),
