@@ -43,7 +43,7 @@ struct database {
     struct database *next;
     struct databases *set;
     uint32_t id;
-    char name[CATALOG_NAME_MAX + 1];
+    char name[PARTITION_NAME_BYTES];
     char *path, *staging_path;
     size_t handles;
     bool dropped;

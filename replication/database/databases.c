@@ -107,21 +107,21 @@ has_position_file(const struct ftk_dir *dir, const char *name)
     return ftk_dir_identify(dir, position, &identity) == FTK_OK;
 }
 
-/* A staged snapshot, a dropped database, or the seed of an import that did not finish. */
+/* A staged snapshot, a dropped database or copy, or the seed of an import that did not finish.
+ * At a start, all others are open. */
 static bool
-is_garbage(const struct ftk_dir *dir, const char *name, struct ftk_span catalog)
+is_garbage(const struct databases *set, const struct ftk_dir *dir, const char *name,
+           struct ftk_span catalog)
 {
     const char *suffix = strrchr(name, '.');
-    struct catalog_database entry;
-    char known[DIR_NAME_BYTES];
 
     if (strlen(name) >= DIR_NAME_BYTES)
         return false;
     if (suffix != NULL && strcmp(suffix, STAGING_SUFFIX) == 0)
         return true;
-    for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &entry);) {
-        dir_name(&entry, "", known);
-        if (strcmp(name, known) == 0)
+    for (const struct database *database = set->first; database != NULL;
+         database = database->next) {
+        if (strcmp(name, strrchr(database->path, '/') + 1) == 0)
             return false;
     }
     if (suffix == NULL)
@@ -168,7 +168,7 @@ table_sweep(void *context, struct ftk_span catalog)
     for (size_t at = 0; at < names.size; at = name_after(&names, at)) {
         const char *name = (const char *)names.bytes + at;
 
-        if (is_garbage(dir, name, catalog) && ftk_path_join(set->dir, name, &path) == FTK_OK) {
+        if (is_garbage(set, dir, name, catalog) && ftk_path_join(set->dir, name, &path) == FTK_OK) {
             databases__dir_remove(set, path);
             ftk_free(path);
         }

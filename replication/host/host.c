@@ -139,7 +139,7 @@ databases_lead(void *context, const char *name, const struct node_leadership *le
 {
     const struct host_owner *owner = &((struct host *)context)->options.owner;
 
-    if (owner->lead != NULL)
+    if (owner->lead != NULL && strchr(name, '.') == NULL) /* a program cannot open a partition */
         owner->lead(owner->context, name, leadership);
 }
 

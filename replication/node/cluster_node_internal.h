@@ -13,6 +13,8 @@
 #include "replication/node/cluster_node.h"
 #include "replication/node/frame_format.h"
 #include "replication/node/group_log.h"
+#include "replication/node/node_overview.h"
+#include "replication/partitions/placement.h"
 #include "rfl/streams.h"
 
 #define NEVER UINT64_MAX
@@ -227,6 +229,17 @@ struct group_quiet {
     uint64_t since_ms;    /* when they last changed, or the group last woke */
 };
 
+/* What only the group of a partition has. */
+struct group_partition {
+    const struct layout_database *database; /* both are in the node's layout; NULL after a drop */
+    const struct layout_partition *layout;
+    uint64_t schema_version;
+    uint64_t reported_term, reported_index; /* of its leadership and its configuration */
+    uint64_t lead_term;
+    uint64_t return_ms; /* when it may hand leadership to the preferred node */
+    uint32_t returns;   /* recent times that it has led instead of that node */
+};
+
 struct group {
     struct node *node;
     struct group *next; /* shards come first, then databases */
@@ -235,6 +248,7 @@ struct group {
     struct group_quiet quiet;
     struct node_machine machine; /* ops NULL: a database that is not open yet */
     struct group_database database;
+    struct group_partition partition;
     uint64_t held_since; /* node.appended less its own share, when its log last held nothing old */
     struct consensus *consensus; /* NULL: the node is no member yet */
     struct group_log log;
@@ -306,6 +320,21 @@ struct node_quiet {
     bool restless;              /* as of the last turn */
 };
 
+struct node_reports {
+    uint64_t term, hash;        /* of group 1, and of the last report that this node sent in it */
+    uint64_t due_ms, repeat_ms; /* of the next report if it differs, and if it does not */
+    struct overview overview;
+    uint32_t capacity; /* of its partitions */
+    bool arrived, wanted;
+    uint64_t arrived_ms, renewed_ms, ask_ms;
+};
+
+struct node_placement {
+    uint64_t due_ms, next_ms; /* of the next review of the layout, at the latest and the earliest */
+    uint64_t yield_ms;        /* until then, other changes of the catalog go first */
+    bool moving;
+};
+
 enum { COMPLAINTS_MAX = 16 };
 
 struct node {
@@ -359,6 +388,9 @@ struct node {
     bool databases_full;
     struct node_quiet quiet;
 
+    struct node_reports reports;
+    struct node_placement placement;
+    struct layout layout; /* of `catalog` */
     struct ftk_buffer catalog;
     bool catalog_stale, catalog_loading;  /* a newer one is applied; a checkpoint job reads it */
     uint64_t catalog_term, catalog_index; /* of the last one that this node proposed */
@@ -393,6 +425,12 @@ static inline bool
 node__has_databases(const struct node *node)
 {
     return node->groups[node->options.groups - 1].next != NULL;
+}
+
+static inline bool
+group_is_partition(const struct group *group)
+{
+    return group->database.entry.partitions != 0;
 }
 
 /* cluster_node.c */
@@ -573,6 +611,7 @@ bool group_takes_requests(struct group *group); /* else they are sent to the lea
 bool group_is_handing_over(const struct group *group);
 void members_turn(struct group *group, bool beat);
 void members_lead_asked(struct group *group, uint32_t peer);
+bool members_can_spare(struct group *group, uint32_t id, bool all);
 bool members_has_caught_up(struct group *group, uint32_t id); /* on the leader */
 /* As far as this node knows, the member has its role in every group that follows the first; or,
  * without `stays`, all have removed it. */
@@ -595,8 +634,45 @@ void catalog_adopt(struct node *node, struct ftk_buffer *newer); /* a checkpoint
 void catalog_asked(struct node *node, uint32_t peer, const struct frame *frame);
 /* On the leader of group 1.  errors: FTK_INUSE (ask again), FTK_VERSION (a member is too old). */
 ftk_status catalog_version_require(struct node *node);
+/* The steps of a change, on the leader of group 1.  errors: FTK_INUSE (ask again), FTK_VERSION,
+ * FTK_EXISTS. */
+ftk_status catalog_change_check(struct node *node);
+ftk_status catalog_support_check(struct node *node, uint32_t version);
+ftk_status catalog_absence_check(const struct node *node, const char *name);
+void catalog_propose(struct node *node, const struct ftk_buffer *next);
+ftk_status catalog_leader_ask(struct node *node, struct frame frame); /* on any other node */
 void catalog_turn(struct node *node);
 void catalog_close(struct node *node);
+
+/* node_placement.c: on the leader of group 1 */
+bool node__reaches(struct node *node, uint32_t id); /* it is this node, or has a link to it */
+ftk_status placement_drop(struct node *node, uint32_t id);
+void placement_schema_asked(struct node *node, const struct frame *frame);
+/* Can the other members take over the copies of this one?  errors: FTK_INUSE, FTK_STATE. */
+ftk_status placement_may_lose(struct node *node, uint32_t id);
+bool placement_has_released(const struct node *node, uint32_t id); /* no copy is left on it */
+bool placement_has_inherited(const struct node *node, const struct member *heir);
+void placement_hasten(struct node *node); /* a report has arrived */
+void placement_turn(struct node *node);
+
+/* node_reports.c */
+ftk_status reports_receive(struct node *node, uint32_t from, const struct frame *frame);
+void reports_hasten(struct node *node);
+void reports_turn(struct node *node);
+void reports_close(struct node *node);
+
+/* group_partition.c; those that return a bool or a number accept any group */
+/* The first configuration.  errors: FTK_WOULDBLOCK (group 1 lags), FTK_NOMEM. */
+ftk_status partition_founders(const struct group *group, struct ftk_buffer *bytes);
+uint64_t partition_first_term(const struct group *group); /* of a copy without a log */
+bool partition_ignores(const struct group *group, const struct frame *frame);
+bool partition_needs_checkpoint(const struct group *group);
+/* On the leader: make the next change of a move in `members`, and describe it; NULL: none. */
+const char *partition_advance(struct group *group, struct members *members, uint32_t *id_out);
+bool partition_has_work(const struct group *group); /* it must not go quiet */
+bool partition_is_departing(const struct group *group, uint32_t id);
+uint32_t partition_preferred(struct group *group); /* that should take over now; 0: none */
+void partition_turn(struct group *group);
 
 /* group_database.c */
 void database_turn(struct group *group);

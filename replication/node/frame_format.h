@@ -63,7 +63,11 @@ enum {
     X(ASK_LEAD, 15, 0, false, F(term))                                                             \
     X(ASK_CREATE, 16, 1, true, F(index), F(number))                                                \
     X(ASK_DROP, 17, 0, false, F(number))                                                           \
-    X(PULSE, 21, 1, false, F(position), F(number))
+    X(REPORT, 18, 0, true, F(term))                                                                \
+    X(ASK_OVERVIEW, 19, 0, false, F(number))                                                       \
+    X(OVERVIEW, 20, 0, true, F(number))                                                            \
+    X(PULSE, 21, 1, false, F(position), F(number))                                                 \
+    X(ASK_SCHEMA, 22, 0, true, F(index), F(number))
 
 #define FRAME_KIND_ENUM(name, number, ...) FRAME_##name = number,
 enum frame_kind { FRAME_KINDS(FRAME_KIND_ENUM, unused) FRAME_KIND_END };

@@ -401,6 +401,8 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
                                         .granted = frame->flags & FRAME_GRANTED};
     ftk_status rc = FTK_OK;
 
+    if (partition_ignores(group, frame))
+        return FTK_OK;
     quiet_credit(group);
     group_stir(group);
     switch (frame->kind) {
@@ -426,6 +428,10 @@ group_receive(struct group *group, struct peer *from, const struct frame *frame)
     case FRAME_ASK_LEAD: members_lead_asked(group, from->id); break;
     case FRAME_ASK_CREATE:
     case FRAME_ASK_DROP: catalog_asked(group->node, from->id, frame); break;
+    case FRAME_REPORT:
+    case FRAME_ASK_OVERVIEW:
+    case FRAME_OVERVIEW:
+    case FRAME_ASK_SCHEMA: return reports_receive(group->node, from->id, frame);
     case FRAME_FETCH: serving_asked(group, from->id, frame); break;
     default: fetch_receive(group, from->id, frame);
     }

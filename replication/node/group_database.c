@@ -333,6 +333,7 @@ save_turn(struct group *group)
     if (database->saving || index <= group->checkpointed)
         return;
     if (group->fetch.state != FETCH_SETTLING && !node__lacks_room(node) &&
+        !partition_needs_checkpoint(group) &&
         weight <= node->options.log_bytes_max / CHECKPOINT_SHARE &&
         !node__due(node, database->checkpoint_ms + CHECKPOINT_MS))
         return;
@@ -355,6 +356,8 @@ database_turn(struct group *group)
     database_role_turn(group);
     if (group->node->stopped)
         return;
+    if (group_is_partition(group))
+        partition_turn(group);
     entries_turn(group);
     propose_turn(group);
     commit_tell(group);

@@ -12,7 +12,8 @@
  * demotes it if it votes.  A leader that is marked hands over first.  A standby is treated in the
  * same way, but the leader of group 1 chooses it (group_voters.c).
  *
- * The other groups follow group 1, which lets a member go only when they have.
+ * The other groups follow group 1, which lets a member go only when they have.  Partitions follow
+ * the layout instead (group_partition.c), and a member is removed only when it has no copy left.
  */
 #include <inttypes.h>
 
@@ -67,7 +68,8 @@ successor(const struct group *group)
     for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
         if (feed->voter && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
             !feed->lacks_base && !is_leaving(group->node, feed->id) &&
-            !voters_exclude(group, feed->id) && (best == NULL || feed->match > best->match))
+            !partition_is_departing(group, feed->id) && !voters_exclude(group, feed->id) &&
+            (best == NULL || feed->match > best->match))
             best = feed;
     }
     return best != NULL ? best->id : 0;
@@ -170,8 +172,8 @@ member_erase(struct members *members, struct member *member)
 
 /* Would a majority of the voters answer, without this one (and with `all`, without any that is
  * about to lose its vote)? */
-static bool
-can_spare(struct group *group, uint32_t id, bool all)
+bool
+members_can_spare(struct group *group, uint32_t id, bool all)
 {
     const struct members *members = group_members(group);
     uint32_t voters = 0, alive = 0;
@@ -193,7 +195,8 @@ members_others_agree(const struct node *node, uint32_t id, bool stays)
     for (const struct group *other = node->groups->next; other != NULL; other = other->next) {
         const struct members *members = group_members_committed(other);
 
-        if (!(stays ? members_is_settled(members, id, voters_exclude(other, id))
+        if (!group_is_partition(other) &&
+            !(stays ? members_is_settled(members, id, voters_exclude(other, id))
                     : members_has_removed(members, id)))
             return false;
     }
@@ -244,7 +247,7 @@ role_advance(struct group *group, struct member *member, bool nonvoter)
     if (!nonvoter && members_voters(group_members(group)) == MEMBERS_MAX)
         return NULL;
     if (member->voter) {
-        if (is_self(group, member->id) || !can_spare(group, member->id, false))
+        if (is_self(group, member->id) || !members_can_spare(group, member->id, false))
             return NULL;
     } else if (!members_has_caught_up(group, member->id)) {
         return NULL;
@@ -267,16 +270,20 @@ member_advance(struct group *group, struct members *members, struct member *memb
 
     if (member_is_brief(member) && member->id >= group_members_committed(node->groups)->id_next)
         return NULL; /* this node's first group lags, and does not know its role */
+    if (group_is_partition(group))
+        return addresses_renew(group, member) ? "has new addresses" : NULL;
     if (is_leaving(node, member->id)) {
-        if (is_self(group, member->id) || !can_spare(group, member->id, false) ||
-            (group->id == 1 && !members_others_agree(node, member->id, false)))
+        if (is_self(group, member->id) || !members_can_spare(group, member->id, false) ||
+            (group->id == 1 && (!members_others_agree(node, member->id, false) ||
+                                !placement_has_released(node, member->id))))
             return NULL;
         member_erase(members, member);
         return "is removed";
     }
     if (!settled && (what = role_advance(group, member, nonvoter)) != NULL)
         return what;
-    if (settled && member->replaces != 0 && members_others_agree(node, member->id, true)) {
+    if (settled && member->replaces != 0 && members_others_agree(node, member->id, true) &&
+        placement_has_inherited(node, member)) {
         if (member_of(members, member->replaces) != NULL)
             member_of(members, member->replaces)->leaving = true;
         member->replaces = 0;
@@ -338,6 +345,8 @@ configuration_advance(struct group *group)
     members_copy(&members, group_members(group));
     if (group->id == 1)
         what = voters_advance(group, &members, &id);
+    else if (group_is_partition(group))
+        what = partition_advance(group, &members, &id);
     for (uint32_t i = 0; what == NULL && i < members.count; i++) {
         id = members.at[i].id;
         what = member_advance(group, &members, &members.at[i]);
@@ -346,7 +355,7 @@ configuration_advance(struct group *group)
         nonvoters_settle(group, &members);
     if (what != NULL)
         change_propose(group, &members, id, what);
-    else if (group->id != 1)
+    else if (group->id != 1 && !group_is_partition(group))
         newcomer_follow(group, &members);
 }
 
@@ -362,6 +371,8 @@ transfer_reason(const struct group *group, bool slow)
         return "this node cannot write";
     if (is_leaving(node, node->identity.id))
         return "this node is leaving";
+    if (partition_is_departing(group, node->identity.id))
+        return "its copy is moving";
     if (is_read_replica(node, node->identity.id))
         return "this node becomes a read replica";
     if (voters_exclude(group, node->identity.id))
@@ -379,8 +390,11 @@ members_turn(struct group *group, bool beat)
     if (group->transfer.to == 0 && (beat || slow || node->retiring) &&
         node->now_ms >= group->transfer.again_ms) {
         const char *reason = transfer_reason(group, slow);
+        uint32_t preferred = partition_preferred(group);
 
-        if (reason != NULL && successor(group) != 0)
+        if (preferred != 0 && !is_leaving(node, preferred) && !is_read_replica(node, preferred))
+            transfer_begin(group, preferred, reason != NULL ? reason : "it is the preferred node");
+        else if (reason != NULL && successor(group) != 0)
             transfer_begin(group, successor(group), reason);
     }
     if (group->transfer.to != 0)
@@ -492,6 +506,7 @@ remove_begin(struct group *group, uint32_t id)
 {
     struct members members;
     struct member *member;
+    ftk_status rc;
 
     members_copy(&members, group_members(group));
     member = member_of(&members, id);
@@ -503,9 +518,12 @@ remove_begin(struct group *group, uint32_t id)
         return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, id);
     if (member->voter && members_voters(&members) == 1)
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is the last voter", id);
-    if (!can_spare(group, id, true))
+    if (!members_can_spare(group, id, true))
         return FTK_FAIL(FTK_STATE,
                         "without node %" PRIu32 " no quorum of voters would be reachable", id);
+    rc = placement_may_lose(group->node, id);
+    if (rc != FTK_OK)
+        return rc;
     member->leaving = true;
     change_propose(group, &members, id, "is marked for removal");
     return FTK_OK;
@@ -532,10 +550,12 @@ role_begin(struct group *group, uint32_t id, bool read_replica)
         busy |= members.at[i].replaces == id;
     if (busy)
         return FTK_FAIL(FTK_STATE, "node %" PRIu32 " is part of a removal or replacement", id);
-    if (read_replica && !can_spare(group, id, true))
+    if (read_replica && !members_can_spare(group, id, true))
         return FTK_FAIL(FTK_STATE,
                         "without node %" PRIu32 " no quorum of voters would be reachable", id);
     rc = read_replica ? catalog_version_require(group->node) : FTK_OK;
+    if (rc == FTK_OK && read_replica)
+        rc = placement_may_lose(group->node, id);
     if (rc != FTK_OK)
         return rc;
     member->read_replica = read_replica;
@@ -629,8 +649,11 @@ node_member_status(const struct node *node, uint32_t id)
         const struct feed *feed = feed_find(group, id);
 
         status.pending +=
+            !group_is_partition(group) &&
             !members_is_settled(group_members_committed(group), id, voters_exclude(group, id));
         status.outrun |= feed != NULL && feed->outrun;
     }
+    if (status.read_replica)
+        status.pending += layout_load(&node->layout, id).hosted;
     return status;
 }

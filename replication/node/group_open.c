@@ -11,8 +11,8 @@
 
 #include "replication/node/cluster_node_internal.h"
 
-/* The record of a database has its id after the format, because streams are used again. */
-enum { FORMAT = 1, FORMAT_DATABASE = 2 };
+/* The record of a database begins with its name instead, because streams are used again. */
+enum { FORMAT = 1 };
 
 struct ballot {
     uint64_t term;
@@ -26,9 +26,10 @@ record_queue(struct group *group, enum rfl_change_kind kind, struct ballot ballo
     const struct group_log *log = &group->log;
 
     ftk_buffer_clear(record);
-    ftk_buffer_u8(record, group_is_database(group) ? FORMAT_DATABASE : FORMAT);
     if (group_is_database(group))
-        ftk_buffer_u32(record, group->id);
+        catalog_owner_write(&group->database.entry, record);
+    else
+        ftk_buffer_u8(record, FORMAT);
     ftk_buffer_u64(record, ballot.term);
     ftk_buffer_u32(record, ballot.vote);
     ftk_buffer_u64(record, log->base_term);
@@ -173,17 +174,16 @@ log_recover(struct group *group, struct ballot *ballot)
 {
     struct rfl_stream_info stream = rfl_stream_info(group->node->options.streams, group->stream);
     struct ftk_reader reader = {.left = stream.state};
-    uint8_t format = ftk_reader_u8(&reader);
+    bool known = group_is_database(group) ? catalog_owner_read(&group->database.entry, &reader)
+                                          : ftk_reader_u8(&reader) == FORMAT;
     struct members members;
     uint64_t base_term;
     ftk_status rc = FTK_OK;
 
-    if (format == FORMAT_DATABASE && ftk_reader_u32(&reader) == group->id)
-        format = FORMAT;
     ballot->term = ftk_reader_u64(&reader);
     ballot->vote = ftk_reader_u32(&reader);
     base_term = ftk_reader_u64(&reader);
-    if ((stream.state.size > 0 && (reader.failed || format != FORMAT)) ||
+    if ((stream.state.size > 0 && (reader.failed || !known)) ||
         (base_term != 0) != (stream.first > 1) || base_term > ballot->term ||
         (ballot->term == 0 && ballot->vote != 0))
         return FTK_FAIL(FTK_CORRUPT, "the record of group %" PRIu32 " is malformed", group->id);
@@ -262,22 +262,13 @@ out:
     return rc;
 }
 
-static bool
-stream_is_own(const struct group *group)
-{
-    struct ftk_reader reader = {
-        .left = rfl_stream_info(group->node->options.streams, group->stream).state};
-
-    return ftk_reader_u8(&reader) == FORMAT_DATABASE && ftk_reader_u32(&reader) == group->id;
-}
-
 ftk_status
 group_open_database(struct group *group, bool fresh)
 {
-    struct ballot ballot = {0};
+    struct ballot ballot = {.term = partition_first_term(group)};
     ftk_status rc = FTK_OK;
 
-    if (!fresh && stream_is_own(group))
+    if (!fresh)
         rc = log_recover(group, &ballot);
     else
         group->save_write = record_queue(group, RFL_RESET, ballot);

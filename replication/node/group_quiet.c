@@ -233,7 +233,8 @@ quiet_beat(struct group *group)
     if (group->quiet.leader != 0 || !group_is_database(group) ||
         node->now_ms < group->quiet.since_ms + node->options.election_ms ||
         group->database.writer_term == 0 || group->commit != group->log.last ||
-        group->transfer.to != 0 || node_is_restless(node) || !feeds_are_idle(group))
+        group->transfer.to != 0 || partition_has_work(group) || node_is_restless(node) ||
+        !feeds_are_idle(group))
         return;
     group->quiet.leader = node->identity.id;
     node->counts.quiet_starts++;

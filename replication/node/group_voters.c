@@ -44,7 +44,8 @@ voters_exclude(const struct group *group, uint32_t id)
 {
     const struct member *member = members_find(group_members_committed(group->node->groups), id);
 
-    return member != NULL && (member->read_replica || member->standby);
+    return member != NULL &&
+           (member->read_replica || (member->standby && !group_is_partition(group)));
 }
 
 /* ---- distant members ---- */

@@ -3,7 +3,9 @@
  * replication/node/node_catalog.c -- groups of databases come and go as the catalog says.
  *
  * A node acts on a catalog only when a checkpoint of the first group has it.  So the catalog that a
- * start finds is never older than the streams and directories of the databases.
+ * start finds is never older than the streams and directories of the databases.  A node has every
+ * unpartitioned database, and the copies of partitions that the layout puts on it.  Each takes a free
+ * stream of the node's log, and a start finds that stream again by its state record.
  *
  *     in the catalog --> opening (a job) --> running --> dropped --> its files are removed (a job)
  */
@@ -44,21 +46,93 @@ group_add(struct node *node, const struct catalog_database *entry, struct group 
     if (node->options.databases.open == NULL)
         return FTK_ANSWER(FTK_UNSUPPORTED, "the cluster has a database, and this node cannot");
     FTK_TRY(FTK_NEW(&group));
-    FTK_TRY(payload_new(entry->members, &group->database.members));
+    if (entry->partitions == 0)
+        FTK_TRY(payload_new(entry->members, &group->database.members));
     group->node = node;
     group->id = entry->id;
-    group->stream = entry->stream;
     group->database.entry = *entry;
-    group->database.entry.members = payload_span(group->database.members);
+    if (entry->partitions == 0)
+        group->database.entry.members = payload_span(group->database.members);
     group->database.checkpoint_ms = node->now_ms;
     group->held_since = node->appended;
     while (last->next != NULL)
         last = last->next;
     *group_out = last->next = group;
+    ftk_log(node->options.log, FTK_LOG_INFO, "database %s is group %" PRIu32, entry->name,
+            entry->id);
     group = NULL;
 out:
     ftk_free(group);
     return rc;
+}
+
+/* A copy's first configuration is not in the catalog.  errors: FTK_WOULDBLOCK, FTK_NOMEM. */
+static ftk_status
+members_prepare(struct group *group)
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc = FTK_OK;
+
+    if (group->database.members != NULL)
+        return FTK_OK;
+    FTK_TRY(partition_founders(group, &bytes));
+    FTK_TRY(payload_new(ftk_buffer_span(&bytes), &group->database.members));
+    group->database.entry.members = payload_span(group->database.members);
+out:
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+static bool
+stream_is_own(const struct group *group, uint32_t stream)
+{
+    struct ftk_reader record = {.left =
+                                    rfl_stream_info(group->node->options.streams, stream).state};
+
+    return catalog_owner_read(&group->database.entry, &record);
+}
+
+/* At a start: the stream that the group had; 0: none. */
+static uint32_t
+stream_find(const struct group *group)
+{
+    if (group->database.entry.stream != 0 && stream_is_own(group, group->database.entry.stream))
+        return group->database.entry.stream;
+    for (uint32_t stream = CATALOG_STREAM_END - 1; stream >= CATALOG_STREAM_FIRST; stream--) {
+        if (stream_is_own(group, stream))
+            return stream;
+    }
+    return 0;
+}
+
+static void
+streams_list(const struct node *node, bool used[CATALOG_STREAM_END])
+{
+    memset(used, 0, CATALOG_STREAM_END * sizeof(bool));
+    EACH_DATABASE (node, group)
+        used[group->stream] = true;
+    used[0] = true;
+}
+
+/* Before cluster version 4, the stream that the catalog names is always free. */
+static bool
+stream_take(struct group *group)
+{
+    uint32_t stream = group->database.entry.stream;
+    bool used[CATALOG_STREAM_END];
+
+    if (group->stream != 0)
+        return true;
+    streams_list(group->node, used);
+    for (uint32_t next = CATALOG_STREAM_END; used[stream] && next > CATALOG_STREAM_FIRST;)
+        stream = --next;
+    if (used[stream])
+        node__complain(group->node,
+                       "cannot open %s yet: a node hosts up to %u databases and copies",
+                       group->database.entry.name, CATALOG_STREAM_END - CATALOG_STREAM_FIRST);
+    else
+        group->stream = stream;
+    return group->stream != 0;
 }
 
 static ftk_status
@@ -71,6 +145,7 @@ machine_load(const struct group *group, struct node_machine *machine_out)
     ftk_status rc = members_decode(entry->members, &members);
     bool founds = entry->seeded ? entry->founder == self : members_find(&members, self) != NULL;
 
+    founds &= entry->since == 0;
     if (entry->members.size > MEMBERS_BYTES_MAX)
         rc = FTK_FAIL(FTK_CORRUPT, "the configuration of database %s is too large", entry->name);
     return rc != FTK_OK ? rc : databases->open(databases->context, entry, founds, machine_out);
@@ -115,14 +190,31 @@ seedless_turn(struct group *group)
     (void)node_database_drop(node, group->id);
 }
 
+/* An earlier copy of the same partition is removed first, because both have the same id. */
+static bool
+may_open(struct group *group)
+{
+    for (const struct group *old = group->node->dropped; old != NULL; old = old->next) {
+        if (old->id == group->id)
+            return false;
+    }
+    return members_prepare(group) == FTK_OK && stream_take(group);
+}
+
 static void
 open_turn(struct group *group)
 {
     struct open_job *open;
 
     if (group->machine.ops != NULL || group->database.busy ||
-        !node__due(group->node, group->database.retry_ms) ||
-        (open = node__job_new(group->node, sizeof(*open))) == NULL)
+        !node__due(group->node, group->database.retry_ms))
+        return;
+    if (!may_open(group)) {
+        group->database.retry_ms = group->node->now_ms + group->node->options.heartbeat_ms;
+        node__due(group->node, group->database.retry_ms);
+        return;
+    }
+    if ((open = node__job_new(group->node, sizeof(*open))) == NULL)
         return;
     open->job.run = open_run;
     open->job.done = open_done;
@@ -145,8 +237,9 @@ group_drop(struct group **place)
     struct group *group = *place;
     struct node *node = group->node;
 
-    ftk_log(node->options.log, FTK_LOG_INFO, "database %s (group %" PRIu32 ") is dropped",
-            group->database.entry.name, group->id);
+    ftk_log(node->options.log, FTK_LOG_INFO, "%s %s (group %" PRIu32 ") is dropped",
+            group_is_partition(group) ? "the copy of" : "database", group->database.entry.name,
+            group->id);
     *place = group->next;
     group->next = node->dropped;
     node->dropped = group;
@@ -154,7 +247,11 @@ group_drop(struct group **place)
     group->lead_term = 0;
     group_abandon(group);
     servings_drop(group);
-    stream_clear(node, group->stream);
+    node->members_changed = true;
+    if (group->stream != 0)
+        stream_clear(node, group->stream);
+    group->partition.database = NULL;
+    group->partition.layout = NULL;
 }
 
 static ftk_status
@@ -207,11 +304,46 @@ dropped_turn(struct node *node)
 /* ---- following the catalog ---- */
 
 static bool
-catalog_has(struct ftk_span catalog, const struct group *group)
+catalog_has(const struct node *node, const struct group *group)
 {
+    const struct layout_database *database = layout_find_group(&node->layout, group->id);
     struct catalog_database entry;
 
-    return catalog_find(catalog, group->database.entry.name, &entry) && entry.id == group->id;
+    if (database != NULL)
+        return catalog_copy(database, group->id - database->id, node->identity.id, &entry) &&
+               entry.since == group->database.entry.since;
+    return catalog_find(node_catalog(node), group->database.entry.name, &entry) &&
+           entry.id == group->id;
+}
+
+/* Add the groups that the catalog has and the node lacks, and point all copies to the layout. */
+static ftk_status
+groups_add(struct node *node)
+{
+    struct ftk_reader reader = catalog_begin(node_catalog(node));
+    const struct layout *layout = &node->layout;
+    struct catalog_database entry;
+    struct group *group;
+    ftk_status rc = FTK_OK;
+
+    while (catalog_next(&reader, &entry)) {
+        if (group_find(node, entry.id) == NULL)
+            FTK_TRY(group_add(node, &entry, &group));
+    }
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            if (!catalog_copy(database, n, node->identity.id, &entry))
+                continue;
+            if ((group = group_find(node, entry.id)) == NULL)
+                FTK_TRY(group_add(node, &entry, &group));
+            group->partition.database = database;
+            group->partition.layout = &database->partitions[n];
+        }
+    }
+out:
+    return rc;
 }
 
 static void
@@ -229,51 +361,75 @@ version_raise(struct node *node)
 void
 catalog_adopt(struct node *node, struct ftk_buffer *newer)
 {
-    struct ftk_span catalog = ftk_buffer_span(newer);
-    struct catalog_database entry;
-    struct group *group;
+    struct layout layout, old = node->layout;
+    ftk_status rc = catalog_check(ftk_buffer_span(newer));
 
-    if (!node__check(node, catalog_check(catalog)))
+    if (rc == FTK_OK)
+        rc = catalog_layout(ftk_buffer_span(newer), &layout);
+    node->catalog_stale |= rc == FTK_NOMEM;
+    if (rc != FTK_OK) {
+        node__check(node, rc == FTK_NOMEM ? FTK_OK : rc);
         return;
+    }
     ftk_buffer_release(&node->catalog);
     node->catalog = *newer;
+    node->layout = layout;
     *newer = (struct ftk_buffer){0};
     version_raise(node);
     for (struct group **place = &node->groups[node->options.groups - 1].next; *place != NULL;) {
-        if (catalog_has(catalog, *place))
+        if (catalog_has(node, *place))
             place = &(*place)->next;
         else
             group_drop(place);
     }
-    for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, &entry);) {
-        if (group_find(node, entry.id) == NULL &&
-            node__check(node, group_add(node, &entry, &group)))
-            ftk_log(node->options.log, FTK_LOG_INFO, "database %s is group %" PRIu32, entry.name,
-                    entry.id);
+    if (node__check(node, groups_add(node))) {
+        EACH_DATABASE (node, group) {
+            if (group->consensus != NULL && partition_has_work(group))
+                group_wake(group);
+        }
     }
+    layout_release(&old);
+    node->placement.due_ms = 0;
+    reports_hasten(node);
+}
+
+/* A group that finds no free stream has never run here, and is opened later like a new one. */
+static ftk_status
+groups_resume(struct node *node)
+{
+    ftk_status rc = FTK_OK;
+
+    EACH_DATABASE (node, group)
+        group->stream = stream_find(group);
+    EACH_DATABASE (node, group) {
+        bool fresh = group->stream == 0;
+
+        if (!stream_take(group))
+            continue;
+        FTK_TRY(members_prepare(group));
+        FTK_TRY(machine_load(group, &group->machine));
+        FTK_TRY(group_open_database(group, fresh));
+    }
+out:
+    return rc;
 }
 
 ftk_status
 catalog_open(struct node *node)
 {
     const struct node_databases *databases = &node->options.databases;
-    bool used[CATALOG_STREAM_END] = {false};
-    struct catalog_database entry;
-    struct ftk_reader reader;
-    struct group *group;
+    bool used[CATALOG_STREAM_END];
     ftk_status rc = FTK_OK;
 
     if (node->identity.id == 0)
         return FTK_OK;
     FTK_TRY(machine_catalog(node->options.machine, &node->catalog));
-    FTK_TRY(catalog_check(ftk_buffer_span(&node->catalog)));
+    FTK_TRY(catalog_check(node_catalog(node)));
+    FTK_TRY(catalog_layout(node_catalog(node), &node->layout));
     version_raise(node);
-    for (reader = catalog_begin(ftk_buffer_span(&node->catalog)); catalog_next(&reader, &entry);) {
-        used[entry.stream] = true;
-        FTK_TRY(group_add(node, &entry, &group));
-        FTK_TRY(machine_load(group, &group->machine));
-        FTK_TRY(group_open_database(group, false));
-    }
+    FTK_TRY(groups_add(node));
+    FTK_TRY(groups_resume(node));
+    streams_list(node, used);
     for (uint32_t stream = CATALOG_STREAM_FIRST; stream < CATALOG_STREAM_END; stream++) {
         if (!used[stream] && rfl_stream_info(node->options.streams, stream).state.size > 0)
             stream_clear(node, stream);
@@ -294,6 +450,10 @@ catalog_turn(struct node *node)
         node->databases_full |= group->database.full || node->now_ms < group->database.full_ms;
     }
     dropped_turn(node);
+    if (!node->stopped)
+        reports_turn(node);
+    if (!node->stopped)
+        placement_turn(node);
 }
 
 void
@@ -304,6 +464,8 @@ catalog_close(struct node *node)
     while (node->dropped != NULL)
         group_free(&node->dropped);
     ftk_buffer_release(&node->catalog);
+    layout_release(&node->layout);
+    reports_close(node);
 }
 
 /* ---- changing the catalog ---- */
@@ -327,21 +489,31 @@ node_catalog_is_current(const struct node *node)
            (node->catalog_term != first->lead_term || first->applied.index >= node->catalog_index);
 }
 
-static ftk_status
-change_check(struct node *node)
+ftk_status
+catalog_change_check(struct node *node)
 {
     struct group *first = node->groups;
 
     if (node->stopped || first->lead_term == 0)
         return FTK_ANSWER(FTK_INUSE, "this node is not the leader");
-    if (!node_catalog_is_current(node) || !writes_may_propose(first) || node->log_full)
-        return FTK_ANSWER(FTK_INUSE,
-                          "another catalog change or leadership transfer is in progress");
+    if (node_catalog_is_current(node) && writes_may_propose(first) && !node->log_full)
+        return FTK_OK;
+    node->placement.yield_ms = node->now_ms + RETRY_MS; /* moves must not starve the caller */
+    return FTK_ANSWER(FTK_INUSE, "another catalog change or leadership transfer is in progress");
+}
+
+ftk_status
+catalog_absence_check(const struct node *node, const char *name)
+{
+    struct catalog_database entry;
+
+    if (catalog_find(node_catalog(node), name, &entry) || layout_find(&node->layout, name) != NULL)
+        return FTK_FAIL(FTK_EXISTS, "database %s already exists", name);
     return FTK_OK;
 }
 
-static void
-change_propose(struct node *node, const struct ftk_buffer *next)
+void
+catalog_propose(struct node *node, const struct ftk_buffer *next)
 {
     struct group *first = node->groups;
 
@@ -351,11 +523,13 @@ change_propose(struct node *node, const struct ftk_buffer *next)
 }
 
 /* The cluster version is raised only if every member supports the new one. */
-static ftk_status
-members_support_check(struct node *node, uint32_t version)
+ftk_status
+catalog_support_check(struct node *node, uint32_t version)
 {
     const struct members *members = group_members(node->groups);
-    const char *what = version == CATALOG_VERSION_USERS ? "users" : "databases and read replicas";
+    const char *what = version == CATALOG_VERSION_PARTITIONS ? "partitions and zones"
+                       : version == CATALOG_VERSION_USERS    ? "users"
+                                                             : "databases and read replicas";
 
     for (uint32_t i = 0; catalog_version(node_catalog(node)) < version && i < members->count; i++) {
         const struct member *member = &members->at[i];
@@ -392,10 +566,10 @@ node_users_set(struct node *node, struct ftk_span users)
 
     FTK_ASSERT(users_are_valid(users));
     node__clock(node);
-    FTK_TRY(change_check(node));
-    FTK_TRY(members_support_check(node, CATALOG_VERSION_USERS));
+    FTK_TRY(catalog_change_check(node));
+    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_USERS));
     FTK_TRY(catalog_set_users(node_catalog(node), users, &next));
-    change_propose(node, &next);
+    catalog_propose(node, &next);
 out:
     ftk_buffer_release(&next);
     return rc;
@@ -409,10 +583,10 @@ catalog_version_require(struct node *node)
 
     if (node->catalog.size > 0)
         return FTK_OK;
-    FTK_TRY(change_check(node));
-    FTK_TRY(members_support_check(node, CATALOG_VERSION_DATABASES));
+    FTK_TRY(catalog_change_check(node));
+    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_DATABASES));
     FTK_TRY(catalog_empty(node_catalog(node), &next));
-    change_propose(node, &next);
+    catalog_propose(node, &next);
     rc = FTK_ANSWER(FTK_INUSE, "the cluster version is being raised");
 out:
     ftk_buffer_release(&next);
@@ -453,16 +627,15 @@ create_propose(struct node *node, const struct catalog_database *wish, uint32_t 
     ftk_status rc;
 
     FTK_TRY(catalog_name_check(wish->name));
-    FTK_TRY(change_check(node));
-    if (catalog_find(node_catalog(node), wish->name, &entry))
-        FTK_TRY(FTK_FAIL(FTK_EXISTS, "database %s already exists", wish->name));
-    FTK_TRY(members_support_check(node, CATALOG_VERSION_DATABASES));
+    FTK_TRY(catalog_change_check(node));
+    FTK_TRY(catalog_absence_check(node, wish->name));
+    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_DATABASES));
     entry = *wish;
     entry.founder = founder;
     FTK_TRY(members_choose(node, &entry, &members));
     entry.members = ftk_buffer_span(&members);
     FTK_TRY(catalog_add(node_catalog(node), &entry, &next));
-    change_propose(node, &next);
+    catalog_propose(node, &next);
 out:
     ftk_buffer_release(&members);
     ftk_buffer_release(&next);
@@ -475,11 +648,13 @@ drop_propose(struct node *node, uint32_t id)
     struct ftk_buffer next = {0};
     ftk_status rc;
 
-    FTK_TRY(change_check(node));
+    if (layout_find_group(&node->layout, id) != NULL)
+        return placement_drop(node, id);
+    FTK_TRY(catalog_change_check(node));
     if (id < CATALOG_ID_FIRST || group_find(node, id) == NULL)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "there is no database %" PRIu32, id));
     FTK_TRY(catalog_remove(node_catalog(node), id, &next));
-    change_propose(node, &next);
+    catalog_propose(node, &next);
 out:
     ftk_buffer_release(&next);
     return rc;
@@ -503,8 +678,8 @@ catalog_asked(struct node *node, uint32_t peer, const struct frame *frame)
                        ftk_error_last()->text);
 }
 
-static ftk_status
-leader_ask(struct node *node, struct frame frame)
+ftk_status
+catalog_leader_ask(struct node *node, struct frame frame)
 {
     uint32_t leader = group_leader(node->groups);
     const struct peer *peer = leader != 0 ? peer_find(node, leader) : NULL;
@@ -514,7 +689,7 @@ leader_ask(struct node *node, struct frame frame)
     if (peer == NULL || !link_is_ready(peer->link))
         return FTK_ANSWER(FTK_INUSE, "the cluster has no leader");
     if (peer->version < CATALOG_VERSION_DATABASES)
-        return members_support_check(node, CATALOG_VERSION_DATABASES);
+        return catalog_support_check(node, CATALOG_VERSION_DATABASES);
     group_send(node->groups, leader, frame);
     return FTK_OK;
 }
@@ -525,12 +700,12 @@ node_database_create(struct node *node, const struct catalog_database *wish)
     node__clock(node);
     if (node->groups->lead_term != 0)
         return create_propose(node, wish, node->identity.id);
-    return leader_ask(node,
-                      (struct frame){.kind = FRAME_ASK_CREATE,
-                                     .flags = wish->seeded ? FRAME_SEEDED : 0,
-                                     .index = catalog_id_next(node_catalog(node)),
-                                     .number = wish->nonce,
-                                     .bytes = {(const uint8_t *)wish->name, strlen(wish->name)}});
+    return catalog_leader_ask(
+        node, (struct frame){.kind = FRAME_ASK_CREATE,
+                             .flags = wish->seeded ? FRAME_SEEDED : 0,
+                             .index = catalog_id_next(node_catalog(node)),
+                             .number = wish->nonce,
+                             .bytes = {(const uint8_t *)wish->name, strlen(wish->name)}});
 }
 
 ftk_status
@@ -539,5 +714,5 @@ node_database_drop(struct node *node, uint32_t id)
     node__clock(node);
     if (node->groups->lead_term != 0)
         return drop_propose(node, id);
-    return leader_ask(node, (struct frame){.kind = FRAME_ASK_DROP, .number = id});
+    return catalog_leader_ask(node, (struct frame){.kind = FRAME_ASK_DROP, .number = id});
 }

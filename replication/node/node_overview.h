@@ -12,7 +12,6 @@
 #include "replication/node/node_partitions.h"
 
 #define OVERVIEW_MEMBERS_MAX (PARTITION_COPIES_MAX + 1)
-#define OVERVIEW_RESULT_MAX 4096 /* bytes */
 
 struct overview_member {
     uint32_t id;
@@ -29,8 +28,7 @@ struct overview_partition {
     uint32_t revision; /* of the layout, which the committed configuration follows */
     uint32_t member_count;
     struct overview_member members[OVERVIEW_MEMBERS_MAX]; /* of the committed configuration */
-    uint64_t schema_version;                              /* these two: see node_schema_report */
-    struct ftk_buffer schema_result;                      /* only on the cluster's leader */
+    uint64_t schema_version;                              /* see node_schema_report */
 };
 
 struct overview_node {
@@ -57,9 +55,8 @@ const struct overview *node_overview(struct node *node);
 const struct overview_partition *overview_find(const struct overview *overview, uint32_t group);
 
 /* The local copy of a partition has applied this version of its database's schema.  While this node
- * leads the group, its reports carry the version and the opaque result, which is copied and has at
- * most OVERVIEW_RESULT_MAX bytes.  Neither survives a restart.  errors: FTK_NOTFOUND, FTK_NOMEM. */
-ftk_status node_schema_report(struct node *node, uint32_t group, uint64_t version,
-                              struct ftk_span result);
+ * leads the group, its reports carry the version.  It is 0 after a restart.
+ * errors: FTK_NOTFOUND (this node has no copy). */
+ftk_status node_schema_report(struct node *node, uint32_t group, uint64_t version);
 
 #endif

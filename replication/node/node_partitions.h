@@ -20,12 +20,13 @@ const struct layout *node_layout(const struct node *node);
  * full), FTK_NOMEM.
  */
 
-/* Of `wish`, the name, nonce and the two counts are used.  node_database_drop removes it again.
+/* Of `wish`, the name, nonce, two counts and schema are used.  node_database_drop drops it.
  * errors: FTK_EXISTS, FTK_INVALID, FTK_STATE (too few zones), FTK_VERSION (a member is too old). */
 ftk_status node_partitions_create(struct node *node, const struct layout_database *wish);
 
 /* Replace the schema of the database `id`, if its schema_version is still `version`.  The new
- * schema gets `version + 1`.  errors: FTK_NOTFOUND, FTK_STATE (it has another version). */
+ * schema gets `version + 1`.  Any other node asks the leader to, and gets no answer.
+ * errors: FTK_NOTFOUND, FTK_STATE (it has another version). */
 ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
                             struct ftk_span schema);
 
@@ -46,8 +47,8 @@ struct node_plan_change {
     bool balances; /* also rebalance; otherwise only the copies that must move do */
     char zone[LAYOUT_ZONE_MAX + 1];
 
-    struct partition_name name; /* NODE_PLAN_PIN */
-    uint32_t node_count;        /* 0: rebalancing may move the partition again */
+    struct partition_name name;           /* NODE_PLAN_PIN */
+    uint32_t node_count;                  /* 0: rebalancing may move the partition again */
     uint32_t nodes[PARTITION_COPIES_MAX]; /* the preferred leader first */
 };
 

@@ -15,8 +15,8 @@
 #define LAYOUT_WEIGHT_DEFAULT 100
 #define LAYOUT_WEIGHT_MAX 10000
 #define LAYOUT_NODES_MAX 1024
-#define LAYOUT_PARTITIONS_MAX 8192    /* of all databases */
-#define LAYOUT_SCHEMA_MAX (64u << 10) /* bytes */
+#define LAYOUT_PARTITIONS_MAX 8192     /* of all databases */
+#define LAYOUT_SCHEMA_MAX (128u << 10) /* bytes */
 
 struct layout_node {
     uint32_t id, weight;

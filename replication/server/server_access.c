@@ -2,7 +2,7 @@
 /* replication/server/server_access.c -- authentication, and the check of a command's rights. */
 #include <stdio.h>
 
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 struct ftk_span
 server__users(const struct server *server)
@@ -137,7 +137,7 @@ server__denial(const struct command *command, const char *name, enum needs needs
         return NULL;
     n = strchr(name, '|') != NULL ? 2 : 1;
     if (n < command->count && command->arguments[n].bytes.bytes != NULL)
-        database = command->arguments[n].bytes;
+        database = server__scope(command->arguments[n].bytes);
     switch (needs) {
     case NEEDS_LOGIN:
     case NEEDS_LOGIN_IF_MEMBER: return NULL;

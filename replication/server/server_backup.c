@@ -9,7 +9,7 @@
 
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 enum {
     STREAMS_MAX = 4,
@@ -293,7 +293,7 @@ server__backup_database(struct command *command)
     uint32_t group = server__database_group(command, 2);
 
     if (group != 0)
-        backup_begin(command, group, command->arguments[2].bytes, 3);
+        backup_begin(command, group, server__scope(command->arguments[2].bytes), 3);
 }
 
 void
@@ -334,7 +334,8 @@ server__restore_begin(struct command *command)
 
     if (!server__database_name(command, 2, entry.name) || !server__leads_catalog(command))
         return;
-    if (catalog_find(node_catalog(server->options.node), entry.name, &other)) {
+    if (catalog_find(node_catalog(server->options.node), entry.name, &other) ||
+        layout_find(node_layout(server->options.node), entry.name) != NULL) {
         resp_error(command->out, "EXISTS database %s already exists", entry.name);
     } else if ((stream = stream_new(command, users_span(entry.name), true)) != NULL) {
         stream->entry = entry;

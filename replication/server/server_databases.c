@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "replication/server/batch.h"
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 enum {
     QUEUE_BYTES_MAX = 64 << 20, /* of the batches in flight, also those of closed sessions */
@@ -61,7 +61,10 @@ server__not_leader(struct server *server, struct resp_out out, uint32_t group)
 
     if (node_has_group(server->options.node, group))
         leader = server__group(server, group, &status);
-    if (leader == NULL)
+    if (!node_has_group(server->options.node, group) &&
+        layout_find_group(node_layout(server->options.node), group) != NULL)
+        server__stale_map(server, out);
+    else if (leader == NULL)
         resp_error(out, "CLUSTERDOWN No leader is known");
     else if (leader->id == server->id)
         resp_error(out, "TRYAGAIN The leader is changing");
@@ -71,24 +74,32 @@ server__not_leader(struct server *server, struct resp_out out, uint32_t group)
 
 /* These three write the error when they return false. */
 bool
+server__hosts_databases(struct command *command)
+{
+    const struct server *server = command->server;
+
+    if (server->options.host.database == NULL)
+        resp_error(command->out, "ERR this node hosts no databases");
+    else if (server->id == 0 || node_failure(server->options.node) != NULL)
+        resp_error(command->out, "CLUSTERDOWN This node is not a working member of a cluster");
+    else
+        return true;
+    return false;
+}
+
+bool
 server__database_name(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1])
 {
     struct ftk_span text = command->arguments[n].bytes;
-    const struct server *server = command->server;
 
     name[0] = 0;
     if (text.size > 0 && text.size <= CATALOG_NAME_MAX && !memchr(text.bytes, 0, text.size)) {
         memcpy(name, text.bytes, text.size);
         name[text.size] = 0;
     }
-    if (server->options.host.database == NULL)
-        resp_error(command->out, "ERR this node hosts no databases");
-    else if (catalog_name_check(name) != FTK_OK)
-        resp_error(command->out, "INVALID %s", ftk_error_last()->text);
-    else if (server->id == 0 || node_failure(server->options.node) != NULL)
-        resp_error(command->out, "CLUSTERDOWN This node is not a working member of a cluster");
-    else
-        return true;
+    if (catalog_name_check(name) == FTK_OK)
+        return server__hosts_databases(command);
+    resp_error(command->out, "INVALID %s", ftk_error_last()->text);
     return false;
 }
 
@@ -107,31 +118,25 @@ server__leads_catalog(struct command *command)
 }
 
 /* Only the cluster's leader reports a missing database, because another node's catalog may lag. */
-static bool
-database_find(struct command *command, const char *name, struct catalog_database *entry_out)
+void
+server__database_missing(struct command *command, const char *name)
 {
-    if (catalog_find(node_catalog(command->server->options.node), name, entry_out))
-        return true;
     if (server__leads_catalog(command))
         resp_error(command->out, "NOTFOUND there is no database %s", name);
-    return false;
 }
 
 uint32_t
 server__database_group(struct command *command, size_t n)
 {
-    char name[CATALOG_NAME_MAX + 1];
-    struct catalog_database entry;
+    struct target target;
 
-    return server__database_name(command, n, name) && database_find(command, name, &entry)
-               ? entry.id
-               : 0;
+    return server__resolve(command, n, &target) ? target.group : 0;
 }
 
 /* ---- KILN.DB ---- */
 
-static bool
-change_may_ask(struct command *command)
+bool
+server__change_may_ask(struct command *command)
 {
     struct progress *progress = &command->session->progress;
     bool due = command->server->now_ms >= progress->ask_ms;
@@ -142,9 +147,8 @@ change_may_ask(struct command *command)
     return due;
 }
 
-/* The command runs again later, unless `status`, that of its proposal, is final or time is up. */
-static void
-change_wait(struct command *command, ftk_status status)
+void
+server__change_wait(struct command *command, ftk_status status)
 {
     struct session *session = command->session;
 
@@ -167,23 +171,41 @@ create_step(struct command *command)
     struct catalog_database wish = {0}, entry;
     struct node_group_status status;
 
-    if (!server__database_name(command, 2, wish.name) ||
-        (progress->database == 0 && !server__leads_catalog(command)))
+    if (!server__database_name(command, 2, wish.name))
+        return;
+    if (command->count > 3) {
+        server__partitions_create(command, wish.name);
+        return;
+    }
+    if (progress->database == 0 && !server__leads_catalog(command))
         return;
     if (progress->database == 0)
         progress->database = ftk_random_next(&server->random) | 1;
     wish.nonce = progress->database;
     if (!catalog_find(node_catalog(node), wish.name, &entry)) {
-        change_wait(command, change_may_ask(command) ? node_database_create(node, &wish) : FTK_OK);
+        server__change_wait(
+            command, server__change_may_ask(command) ? node_database_create(node, &wish) : FTK_OK);
         return;
     }
     node_group_status(node, entry.id, &status);
     if (entry.nonce != wish.nonce)
         resp_error(command->out, "EXISTS database %s already exists", wish.name);
     else if (status.role == NODE_LEADER ? !status.writable : status.leader == 0)
-        change_wait(command, FTK_OK);
+        server__change_wait(command, FTK_OK);
     else
         resp_status(command->out, "OK");
+}
+
+/* The id of a database of either kind; 0: there is none. */
+static uint32_t
+database_id(const struct node *node, const char *name)
+{
+    const struct layout_database *partitioned = layout_find(node_layout(node), name);
+    struct catalog_database entry;
+
+    if (partitioned != NULL)
+        return partitioned->id;
+    return catalog_find(node_catalog(node), name, &entry) ? entry.id : 0;
 }
 
 static void
@@ -191,20 +213,20 @@ drop_step(struct command *command)
 {
     struct progress *progress = &command->session->progress;
     struct node *node = command->server->options.node;
-    struct catalog_database entry;
     char name[CATALOG_NAME_MAX + 1];
     uint32_t id;
 
-    if (!server__database_name(command, 2, name))
+    if (!server__database_name(command, 2, name) ||
+        (progress->database == 0 && !server__leads_catalog(command)))
         return;
-    if (progress->database == 0) {
-        if (!server__leads_catalog(command) || !database_find(command, name, &entry))
-            return;
-        progress->database = entry.id;
-    }
-    id = (uint32_t)progress->database;
-    if (node_has_group(node, id))
-        change_wait(command, change_may_ask(command) ? node_database_drop(node, id) : FTK_OK);
+    id = database_id(node, name);
+    if (progress->database == 0)
+        progress->database = id;
+    if (progress->database == 0)
+        server__database_missing(command, name);
+    else if (id == progress->database)
+        server__change_wait(command, server__change_may_ask(command) ? node_database_drop(node, id)
+                                                                     : FTK_OK);
     else
         resp_status(command->out, "OK");
 }
@@ -223,29 +245,39 @@ server__db_drop(struct command *command)
     command->session->waiting = command->again;
 }
 
+/* Returns how many elements it has added. */
+static size_t
+list_add(struct command *command, const char *name, uint32_t group, struct ftk_buffer *elements)
+{
+    struct resp_out out = {elements, command->out.resp3};
+    struct node_group_status status;
+    const struct member *leader = server__group(command->server, group, &status);
+
+    if (server__right_on(command->session, users_span(name)) == USERS_NONE)
+        return 0;
+    resp_array(out, 2);
+    resp_text(out, name);
+    if (leader != NULL)
+        resp_text(out, leader->client_address);
+    else
+        resp_null(out);
+    return 1;
+}
+
+/* A partitioned database is listed with the cluster's leader, which makes its schema changes. */
 void
 server__db_list(struct command *command)
 {
     struct ftk_reader reader = catalog_begin(node_catalog(command->server->options.node));
+    const struct layout *layout = node_layout(command->server->options.node);
     struct ftk_buffer elements = {0};
-    struct resp_out out = {&elements, command->out.resp3};
     struct catalog_database entry;
     size_t count = 0;
 
-    while (catalog_next(&reader, &entry)) {
-        struct node_group_status status;
-        const struct member *leader = server__group(command->server, entry.id, &status);
-
-        if (server__right_on(command->session, users_span(entry.name)) == USERS_NONE)
-            continue;
-        count++;
-        resp_array(out, 2);
-        resp_text(out, entry.name);
-        if (leader != NULL)
-            resp_text(out, leader->client_address);
-        else
-            resp_null(out);
-    }
+    while (catalog_next(&reader, &entry))
+        count += list_add(command, entry.name, entry.id, &elements);
+    for (uint32_t i = 0; i < layout->database_count; i++)
+        count += list_add(command, layout->databases[i].name, 1, &elements);
     resp_array(command->out, count);
     server__elements(command, &elements);
 }
@@ -289,7 +321,8 @@ hosted_run(struct node_job *job)
     (void)kiln_close(hosted->db); /* it only releases the handle */
 }
 
-/* Add the command that makes the batch.  Returns false if its database is gone. */
+/* Add the command that makes the batch.  Returns false if its database is gone, or is a partition:
+ * those batches are never forwarded. */
 static bool
 command_rebuild(const struct call *call, const struct batch *batch, struct ftk_buffer *bytes)
 {
@@ -500,7 +533,7 @@ is_sql(const struct command *command)
 
 /* Copy the batch, which must outlive the session's input.  NULL: out of memory. */
 static struct hosted *
-hosted_build(const struct command *command, struct ftk_buffer *bytes)
+hosted_build(const struct command *command, const struct target *target, struct ftk_buffer *bytes)
 {
     size_t count = command->count - 2;
     size_t head = sizeof(struct hosted) + count * sizeof(struct ftk_span);
@@ -518,6 +551,10 @@ hosted_build(const struct command *command, struct ftk_buffer *bytes)
                                    .is_sql = is_sql(command),
                                    .client = span_copy(bytes, command->head.client),
                                    .sequence = command->head.sequence};
+    if (target->layout != NULL) {
+        hosted->batch.partition = target->name.partition;
+        hosted->batch.partition_count = target->layout->partition_count;
+    }
     for (size_t n = 0; n < count; n++)
         hosted->arguments[n] = span_copy(bytes, command->arguments[2 + n].bytes);
     return hosted;
@@ -568,7 +605,8 @@ server__batch_is_elsewhere(const struct command *command, uint32_t *group_out, b
     *group_out = 1;
     *reads_out = false;
     if (!catalog_find(node_catalog(server->options.node), name, &entry))
-        return node_leader(server->options.node, 1) != server->id;
+        return server__scope(text).size == text.size && server__partitioned(server, text) == NULL &&
+               node_leader(server->options.node, 1) != server->id;
     node_group_status(server->options.node, entry.id, &status);
     *group_out = entry.id;
     *reads_out = !status.writable;
@@ -587,20 +625,19 @@ void
 server__batch(struct command *command)
 {
     struct server *server = command->server;
-    char name[CATALOG_NAME_MAX + 1];
-    struct catalog_database entry;
     struct ftk_buffer bytes = {0};
+    struct target target;
     struct hosted *hosted;
     struct call *call = NULL;
 
-    if (!server__database_name(command, 1, name) || !database_find(command, name, &entry))
+    if (!server__resolve(command, 1, &target))
         return;
-    if ((hosted = hosted_build(command, &bytes)) == NULL)
+    if ((hosted = hosted_build(command, &target, &bytes)) == NULL)
         resp_error(command->out, "NOMEM out of memory for the batch");
     else if (batch_check(&hosted->batch, command->out) &&
-             server__may(command, users_span(name),
+             server__may(command, users_span(target.name.database),
                          hosted->batch.writes ? USERS_WRITE : USERS_READ) &&
-             batch_admit(command, entry.id, hosted->batch.writes, bytes.capacity))
+             batch_admit(command, target.group, hosted->batch.writes, bytes.capacity))
         call = server__own_call_begin(command, bytes);
     if (call == NULL) {
         ftk_buffer_release(&bytes);
@@ -611,7 +648,7 @@ server__batch(struct command *command)
     hosted->batch.out = reply_of(call);
     server->batch_bytes += bytes.capacity;
     call->request = (struct node_request){
-        .kind = NODE_READ, .group = entry.id, .done = barrier_done, .client = command->session};
+        .kind = NODE_READ, .group = target.group, .done = barrier_done, .client = command->session};
     if (hosted->batch.writes) {
         queue_add(server, hosted);
     } else if (command->session->read_only) {

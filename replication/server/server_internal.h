@@ -478,10 +478,11 @@ void server__batch(struct command *command);
 /* Another node must run the batch: the leader of *group_out. */
 bool server__batch_is_elsewhere(const struct command *command, uint32_t *group_out,
                                 bool *reads_out);
-/* These two write the error when they return false. */
+/* These three write the error when they return false. */
+bool server__hosts_databases(struct command *command);
 bool server__database_name(struct command *command, size_t n, char name[CATALOG_NAME_MAX + 1]);
 bool server__leads_catalog(struct command *command);
-/* The group of the database that argument n names.  0: the error is written. */
+/* The group of the database or partition that argument n names.  0: the error is written. */
 uint32_t server__database_group(struct command *command, size_t n);
 /* May this node serve the session's request?  If not, the error is written. */
 bool server__database_serves(struct command *command, uint32_t group, bool writes);

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 enum { REPLY_MS = 1000 }; /* so that the client can distinguish a slow command from a dead node */
 
@@ -95,6 +95,12 @@ shell_prepare(struct command *command, enum shell_kind kind)
         resp_error(command->out, "STATE the connection is using another database");
         return false;
     }
+    if (kind != SHELL_READ &&
+        layout_find_group(node_layout(command->server->options.node), group) != NULL) {
+        resp_error(command->out, "READONLY this command can only read a partition; write through "
+                                 "the name of its database");
+        return false;
+    }
     if (shell->in_txn)
         return true;
     if (!server__database_serves(command, group, kind != SHELL_READ) ||
@@ -178,8 +184,12 @@ static bool
 may_continue(struct command *command)
 {
     struct ftk_reader reader = catalog_begin(node_catalog(command->server->options.node));
+    const struct layout_database *partitioned = layout_find_group(
+        node_layout(command->server->options.node), command->session->shell.group);
     struct catalog_database entry;
 
+    if (partitioned != NULL)
+        return server__may(command, users_span(partitioned->name), USERS_READ);
     while (catalog_next(&reader, &entry))
         if (entry.id == command->session->shell.group)
             return server__may(command, users_span(entry.name), USERS_READ);

@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 enum {
     MATCH_STEPS_MAX = 512 << 10, /* a step is a byte of a pattern against one of a name: 5 ns */
@@ -237,12 +237,16 @@ static const struct local_command commands[] = {
      "Run any command: DATABASE ADDRESS LINE TERMINALS WORD...", NEEDS_WRITE},
     {"kiln.shell|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
     {"kiln.db", -2, LOCAL_CONTAINER, NULL, "server", "Commands about named databases", NEEDS_LOGIN},
-    {"kiln.db|create", 3, MANAGING, server__db_create, NULL, "Create the database with this NAME",
-     NEEDS_ADMIN},
+    {"kiln.db|create", -3, MANAGING, server__db_create, NULL,
+     "Create a database: NAME [PARTITIONS N [COPIES N]]", NEEDS_ADMIN},
     {"kiln.db|drop", 3, MANAGING, server__db_drop, NULL, "Drop the database with this NAME",
      NEEDS_ADMIN},
     {"kiln.db|list", 2, ALWAYS | LOCAL_NO_MULTI, server__db_list, NULL,
      "Return the databases and their leaders", NEEDS_LOGIN},
+    {"kiln.db|map", 3, ALWAYS | LOCAL_NO_MULTI, server__db_map, NULL,
+     "Return the nodes of each partition of the database with this NAME", NEEDS_READ},
+    {"kiln.db|where", 5, ALWAYS | LOCAL_NO_MULTI, server__db_where, NULL,
+     "Return the partition and nodes of a key or record: NAME KEY KEY | NAME ID ID", NEEDS_READ},
     {"kiln.db|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
     {"kiln.backup", -2, LOCAL_CONTAINER, NULL, "server", "Commands that read a backup of this node",
      NEEDS_LOGIN},
@@ -271,6 +275,9 @@ static const struct local_command commands[] = {
      NEEDS_CLUSTER_ADMIN},
     {"kiln.cluster|locate", 4, MANAGING, server__kiln_locate, NULL,
      "Give this node the new address of a member: ID PEER_ADDRESS", NEEDS_CLUSTER_ADMIN},
+    {"kiln.cluster|plan", -2, MANAGING, server__kiln_plan, NULL,
+     "Show or change where copies should be: [[DRYRUN] REBALANCE | CANCEL | NODE ... | PIN ...]",
+     NEEDS_LOGIN},
     {"kiln.cluster|promote", 3, MANAGING, server__kiln_role, NULL,
      "Start making the read replica with this ID a voter", NEEDS_CLUSTER_ADMIN},
     {"kiln.cluster|remove", 3, MANAGING, server__kiln_remove, NULL,

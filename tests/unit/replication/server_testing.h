@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "replication/machine/request.h"
-#include "replication/node/cluster_node.h"
+#include "replication/node/node_overview.h"
 #include "tests/cluster/support/manual_host.h"
 #include "tests/support/test.h"
 
@@ -143,6 +143,50 @@ node_database_drop(struct node *node, uint32_t id)
 {
     (void)node;
     (void)id;
+    return FTK_UNSUPPORTED;
+}
+
+const struct layout *
+node_layout(const struct node *node)
+{
+    static const struct layout layout;
+
+    (void)node;
+    return &layout;
+}
+
+const struct overview *
+node_overview(struct node *node)
+{
+    static const struct overview overview;
+
+    (void)node;
+    return &overview;
+}
+
+const struct overview_partition *
+overview_find(const struct overview *overview, uint32_t group)
+{
+    (void)overview;
+    (void)group;
+    return NULL;
+}
+
+ftk_status
+node_partitions_create(struct node *node, const struct layout_database *wish)
+{
+    (void)node;
+    (void)wish;
+    return FTK_UNSUPPORTED;
+}
+
+ftk_status
+node_plan_change(struct node *node, const struct node_plan_change *change,
+                 struct layout *result_out)
+{
+    (void)node;
+    (void)change;
+    *result_out = (struct layout){0};
     return FTK_UNSUPPORTED;
 }
 

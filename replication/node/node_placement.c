@@ -1,0 +1,642 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_placement.c -- the cluster's leader changes the layout.
+ *
+ * An operator changes only the plan.  Everything else follows from the catalog, the members of
+ * group 1 and the reports, so a new leader continues where the old one stopped:
+ *
+ *   - A replacement inherits the zone, weight and planned copies of the node that it replaces.
+ *   - The plan drops nodes that are draining, leaving or read replicas.
+ *   - A move begins where the plan differs from the copies, and is cancelled if the plan changes.
+ *   - A move ends when the partition's leader reports its last configuration (group_partition.c).
+ *
+ * Every change works on a *draft*, a private copy of the layout, and proposes it as a whole.
+ */
+#include <inttypes.h>
+
+#include "replication/node/cluster_node_internal.h"
+
+enum {
+    MOVES_PER_TARGET = 2,
+    MOVES_MIN = 4, /* in flight in a cluster, plus one for every MOVES_NODES nodes */
+    MOVES_NODES = 4,
+};
+
+struct draft {
+    struct node *node;
+    struct layout layout;
+    struct placement_nodes members;
+};
+
+bool
+node__reaches(struct node *node, uint32_t id)
+{
+    const struct peer *peer = id != node->identity.id ? peer_find(node, id) : NULL;
+
+    return id == node->identity.id || (peer != NULL && link_is_ready(peer->link));
+}
+
+const struct layout *
+node_layout(const struct node *node)
+{
+    return &node->layout;
+}
+
+/* ---- drafts ---- */
+
+/* The member that replaces `id`; 0: none. */
+static uint32_t
+heir_of(const struct members *members, uint32_t id)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->at[i].replaces == id && !members->at[i].leaving)
+            return members->at[i].id;
+    }
+    return 0;
+}
+
+static bool
+may_hold_copies(const struct members *members, const struct member *member)
+{
+    return !member->leaving && !member->read_replica && heir_of(members, member->id) == 0;
+}
+
+static void
+members_collect(struct draft *draft, uint32_t without)
+{
+    const struct members *members = group_members(draft->node->groups);
+
+    draft->members.count = 0;
+    for (const struct member *member = members->at; member < members->at + members->count;
+         member++) {
+        if (member->id == without || !may_hold_copies(members, member))
+            continue;
+        draft->members.down[draft->members.count] = !node__reaches(draft->node, member->id);
+        draft->members.ids[draft->members.count++] = member->id;
+    }
+}
+
+static bool
+has_entry(const struct layout *layout, uint32_t id)
+{
+    for (uint32_t i = 0; i < layout->node_count; i++) {
+        if (layout->nodes[i].id == id)
+            return true;
+    }
+    return false;
+}
+
+static ftk_status
+inherit(struct layout *layout, uint32_t old, uint32_t heir)
+{
+    struct layout_node entry = layout_node_get(layout, old);
+
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            struct layout_partition *partition = &database->partitions[n];
+
+            if (layout_ids_have(partition->planned, database->copies, heir))
+                continue;
+            for (uint32_t k = 0; k < database->copies; k++)
+                partition->planned[k] = partition->planned[k] == old ? heir : partition->planned[k];
+            partition->leader = partition->leader == old ? heir : partition->leader;
+        }
+    }
+    entry.id = heir;
+    entry.draining = false;
+    return has_entry(layout, old) && !has_entry(layout, heir) ? layout_node_set(layout, &entry)
+                                                              : FTK_OK;
+}
+
+static ftk_status
+draft_open(struct node *node, struct draft *draft)
+{
+    const struct members *members = group_members(node->groups);
+    ftk_status rc;
+
+    draft->node = node;
+    members_collect(draft, 0);
+    FTK_TRY(catalog_layout(node_catalog(node), &draft->layout));
+    for (uint32_t i = draft->layout.node_count; i-- > 0;) {
+        if (members_has_removed(members, draft->layout.nodes[i].id))
+            layout_node_remove(&draft->layout, draft->layout.nodes[i].id);
+    }
+    for (const struct member *member = members->at; member < members->at + members->count;
+         member++) {
+        if (member->replaces != 0 && may_hold_copies(members, member))
+            FTK_TRY(inherit(&draft->layout, member->replaces, member->id));
+    }
+out:
+    return rc;
+}
+
+/* A plan names only members whose entry is committed. */
+static ftk_status
+change_check(struct node *node)
+{
+    ftk_status rc = catalog_change_check(node);
+
+    if (rc == FTK_OK && group_members(node->groups) != group_members_committed(node->groups))
+        rc = FTK_ANSWER(FTK_INUSE, "a membership change is in progress");
+    return rc;
+}
+
+static ftk_status
+draft_begin(struct node *node, struct draft *draft)
+{
+    ftk_status rc;
+
+    draft->layout = (struct layout){0};
+    node__clock(node);
+    FTK_TRY(change_check(node));
+    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_PARTITIONS));
+    rc = draft_open(node, draft);
+out:
+    return rc;
+}
+
+/* Each group of a node needs a stream of its log. */
+static ftk_status
+streams_check(const struct draft *draft)
+{
+    struct ftk_reader reader = catalog_begin(node_catalog(draft->node));
+    uint32_t limit = CATALOG_STREAM_END - CATALOG_STREAM_FIRST;
+    struct catalog_database other;
+
+    while (catalog_next(&reader, &other))
+        limit--;
+    for (uint32_t i = 0; i < draft->members.count; i++) {
+        uint32_t planned = layout_load(&draft->layout, draft->members.ids[i]).planned;
+
+        if (planned > limit)
+            return FTK_FAIL(FTK_TOOBIG,
+                            "node %" PRIu32 " would have %" PRIu32 " copies, but can host %" PRIu32
+                            "; add nodes, or use fewer partitions",
+                            draft->members.ids[i], planned, limit);
+    }
+    return FTK_OK;
+}
+
+static ftk_status
+draft_plan(struct draft *draft, enum placement_goal goal)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; rc == FTK_OK && i < draft->layout.database_count; i++)
+        rc = placement_plan(&draft->layout, &draft->layout.databases[i], &draft->members, goal);
+    return rc;
+}
+
+static ftk_status
+draft_propose(struct draft *draft)
+{
+    struct ftk_buffer next = {0};
+    ftk_status rc = catalog_set_layout(node_catalog(draft->node), &draft->layout, &next);
+
+    if (rc == FTK_OK)
+        catalog_propose(draft->node, &next);
+    ftk_buffer_release(&next);
+    return rc;
+}
+
+/* ---- databases ---- */
+
+static ftk_status
+schema_set(struct layout_database *database, struct ftk_span schema)
+{
+    if (schema.size > LAYOUT_SCHEMA_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the schema of a partitioned database has at most %u KiB",
+                        LAYOUT_SCHEMA_MAX >> 10);
+    database->schema_version++;
+    ftk_buffer_clear(&database->schema);
+    ftk_buffer_add(&database->schema, schema.bytes, schema.size);
+    return ftk_buffer_status(&database->schema);
+}
+
+ftk_status
+node_partitions_create(struct node *node, const struct layout_database *wish)
+{
+    struct layout_database numbered = *wish, *database;
+    struct draft draft;
+    ftk_status rc;
+
+    numbered.id = catalog_id_next(node_catalog(node));
+    FTK_TRY(draft_begin(node, &draft));
+    FTK_TRY(catalog_absence_check(node, wish->name));
+    FTK_TRY(layout_database_add(&draft.layout, &numbered, &database));
+    if (wish->schema.size > 0)
+        FTK_TRY(schema_set(database, ftk_buffer_span(&wish->schema)));
+    FTK_TRY(placement_found(&draft.layout, database, &draft.members));
+    FTK_TRY(streams_check(&draft));
+    rc = draft_propose(&draft);
+out:
+    layout_release(&draft.layout);
+    return rc;
+}
+
+static ftk_status
+database_find(struct draft *draft, uint32_t id, struct layout_database **database_out)
+{
+    *database_out = layout_find_group(&draft->layout, id);
+    if (*database_out == NULL || (*database_out)->id != id)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no database %" PRIu32, id);
+    return FTK_OK;
+}
+
+ftk_status
+placement_drop(struct node *node, uint32_t id)
+{
+    struct layout_database *database;
+    struct draft draft;
+    ftk_status rc;
+
+    FTK_TRY(draft_begin(node, &draft));
+    FTK_TRY(database_find(&draft, id, &database));
+    layout_database_remove(&draft.layout, database);
+    rc = draft_propose(&draft);
+out:
+    layout_release(&draft.layout);
+    return rc;
+}
+
+static ftk_status
+schema_propose(struct node *node, uint32_t id, uint64_t version, struct ftk_span schema)
+{
+    struct layout_database *database;
+    struct draft draft;
+    ftk_status rc;
+
+    FTK_TRY(draft_begin(node, &draft));
+    FTK_TRY(database_find(&draft, id, &database));
+    if (database->schema_version != version)
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the schema of %s has changed meanwhile", database->name));
+    FTK_TRY(schema_set(database, schema));
+    rc = draft_propose(&draft);
+out:
+    layout_release(&draft.layout);
+    return rc;
+}
+
+ftk_status
+node_schema_swap(struct node *node, uint32_t id, uint64_t version, struct ftk_span schema)
+{
+    if (node->groups->lead_term != 0 || schema.size > LAYOUT_SCHEMA_MAX ||
+        layout_find_group(&node->layout, id) == NULL)
+        return schema_propose(node, id, version, schema);
+    node__clock(node);
+    return catalog_leader_ask(
+        node,
+        (struct frame){.kind = FRAME_ASK_SCHEMA, .index = version, .number = id, .bytes = schema});
+}
+
+void
+placement_schema_asked(struct node *node, const struct frame *frame)
+{
+    if (frame->number <= UINT32_MAX &&
+        schema_propose(node, (uint32_t)frame->number, frame->index, frame->bytes) == FTK_TOOBIG)
+        node__complain(node, "cannot store a schema: %s", ftk_error_last()->text);
+}
+
+/* ---- nodes that lose their copies ---- */
+
+static bool
+has_quorum(struct node *node, const uint32_t *ids, uint32_t count)
+{
+    uint32_t up = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        up += node__reaches(node, ids[i]);
+    return up > count / 2;
+}
+
+/* A copy can leave a node only if its partition has a quorum before and after the move. */
+static ftk_status
+quorums_check(const struct draft *draft, uint32_t id)
+{
+    for (uint32_t i = 0; i < draft->layout.database_count; i++) {
+        const struct layout_database *database = &draft->layout.databases[i];
+
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            const struct layout_partition *partition = &database->partitions[n];
+            bool before = has_quorum(draft->node, partition->nodes, database->copies);
+
+            if (!layout_ids_have(partition->nodes, database->copies, id) ||
+                (before && has_quorum(draft->node, partition->planned, database->copies)))
+                continue;
+            return FTK_FAIL(FTK_STATE,
+                            before ? "without node %" PRIu32 ", partition %s.%" PRIu32
+                                     " would have no quorum of reachable copies"
+                                   : "the copy on node %" PRIu32 " cannot move: partition "
+                                     "%s.%" PRIu32 " has no quorum of reachable copies",
+                            id, database->name, n);
+        }
+    }
+    return FTK_OK;
+}
+
+ftk_status
+placement_may_lose(struct node *node, uint32_t id)
+{
+    struct draft draft;
+    ftk_status rc;
+
+    if (node->layout.database_count == 0)
+        return FTK_OK;
+    FTK_TRY(draft_begin(node, &draft));
+    members_collect(&draft, id);
+    FTK_TRY(draft_plan(&draft, PLACEMENT_REPAIR));
+    FTK_TRY(quorums_check(&draft, id));
+    rc = streams_check(&draft);
+out:
+    layout_release(&draft.layout);
+    return rc;
+}
+
+bool
+placement_has_released(const struct node *node, uint32_t id)
+{
+    struct layout_load load = layout_load(&node->layout, id);
+
+    return node_catalog_is_current(node) && load.hosted == 0 && load.planned == 0;
+}
+
+bool
+placement_has_inherited(const struct node *node, const struct member *heir)
+{
+    return node_catalog_is_current(node) &&
+           layout_load(&node->layout, heir->replaces).planned == 0 &&
+           (heir->read_replica || !has_entry(&node->layout, heir->replaces) ||
+            has_entry(&node->layout, heir->id));
+}
+
+/* ---- an operator's changes ---- */
+
+/* A dry run may describe a node that has not joined yet, with the id 0. */
+static ftk_status
+node_edit(struct draft *draft, const struct node_plan_change *change)
+{
+    const struct members *members = group_members(draft->node->groups);
+    bool imagined = change->node == 0 && change->dry_run;
+    uint32_t id = imagined ? members->id_next : change->node;
+    struct layout_node entry = layout_node_get(&draft->layout, id);
+    ftk_status rc;
+
+    if (!imagined && members_find(members, id) == NULL)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, id);
+    if (imagined) {
+        draft->members.down[draft->members.count] = false;
+        draft->members.ids[draft->members.count++] = id;
+    }
+    if (change->sets_zone)
+        memcpy(entry.zone, change->zone, sizeof(entry.zone));
+    entry.weight = change->weight != 0 ? change->weight : entry.weight;
+    entry.draining = change->sets_draining ? change->draining : entry.draining;
+    FTK_TRY(layout_node_set(&draft->layout, &entry));
+    FTK_TRY(draft_plan(draft, change->balances ? PLACEMENT_BALANCE : PLACEMENT_REPAIR));
+    if (change->sets_draining && change->draining)
+        rc = quorums_check(draft, id);
+out:
+    return rc;
+}
+
+static ftk_status
+pin_check(const struct draft *draft, const struct node_plan_change *change, uint32_t copies)
+{
+    if (change->node_count != copies)
+        return FTK_FAIL(FTK_INVALID, "a partition of %s has %" PRIu32 " copies: name as many nodes",
+                        change->name.database, copies);
+    for (uint32_t i = 0; i < copies; i++) {
+        uint32_t id = change->nodes[i];
+
+        if (!layout_ids_have(draft->members.ids, draft->members.count, id) ||
+            layout_node_get(&draft->layout, id).draining)
+            return FTK_FAIL(FTK_STATE,
+                            "node %" PRIu32 " cannot take a copy: it is no member, a read replica, "
+                            "draining or leaving",
+                            id);
+        for (uint32_t k = 0; k < i; k++) {
+            if (placement_same_zone(&draft->layout, change->nodes[k], id))
+                return FTK_FAIL(FTK_STATE, "nodes %" PRIu32 " and %" PRIu32 " are in the same zone",
+                                change->nodes[k], id);
+        }
+    }
+    return FTK_OK;
+}
+
+static ftk_status
+pin_edit(struct draft *draft, const struct node_plan_change *change)
+{
+    struct layout_database *database = layout_find(&draft->layout, change->name.database);
+    struct layout_partition *partition;
+    ftk_status rc = FTK_OK;
+
+    if (database == NULL || change->name.partition >= database->partition_count)
+        return FTK_FAIL(FTK_NOTFOUND, "there is no partition %s.%" PRIu32, change->name.database,
+                        change->name.partition);
+    partition = &database->partitions[change->name.partition];
+    partition->pinned = change->node_count > 0;
+    if (partition->pinned) {
+        FTK_TRY(pin_check(draft, change, database->copies));
+        memcpy(partition->planned, change->nodes, sizeof(partition->planned));
+        partition->leader = change->nodes[0];
+    }
+out:
+    return rc;
+}
+
+/* Copies on unusable nodes must still move, so the plan is repaired afterwards. */
+static ftk_status
+cancel_edit(struct draft *draft)
+{
+    for (uint32_t i = 0; i < draft->layout.database_count; i++) {
+        const struct layout_database *database = &draft->layout.databases[i];
+
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            struct layout_partition *partition = &database->partitions[n];
+
+            partition->pinned &= layout_moves_left(database, partition) == 0;
+            memcpy(partition->planned, partition->nodes, sizeof(partition->planned));
+        }
+    }
+    for (uint32_t i = 0; i < draft->layout.node_count; i++) {
+        struct layout_node *entry = &draft->layout.nodes[i];
+
+        entry->draining &= layout_load(&draft->layout, entry->id).planned == 0;
+    }
+    return draft_plan(draft, PLACEMENT_REPAIR);
+}
+
+ftk_status
+node_plan_change(struct node *node, const struct node_plan_change *change,
+                 struct layout *result_out)
+{
+    struct draft draft;
+    ftk_status rc;
+
+    FTK_TRY(draft_begin(node, &draft));
+    switch (change->kind) {
+    case NODE_PLAN_REBALANCE: FTK_TRY(draft_plan(&draft, PLACEMENT_BALANCE)); break;
+    case NODE_PLAN_NODE: FTK_TRY(node_edit(&draft, change)); break;
+    case NODE_PLAN_PIN: FTK_TRY(pin_edit(&draft, change)); break;
+    case NODE_PLAN_CANCEL: FTK_TRY(cancel_edit(&draft)); break;
+    }
+    FTK_TRY(streams_check(&draft));
+    if (!change->dry_run)
+        rc = draft_propose(&draft);
+out:
+    if (rc != FTK_OK)
+        layout_release(&draft.layout);
+    *result_out = draft.layout;
+    return rc;
+}
+
+/* ---- the leader's own changes ---- */
+
+static bool
+needs_repair(const struct draft *draft)
+{
+    const struct members *members = group_members(draft->node->groups);
+
+    for (uint32_t i = 0, usable = 0; i < members->count; i++) {
+        uint32_t id = members->at[i].id;
+        bool listed = usable < draft->members.count && draft->members.ids[usable] == id;
+
+        usable += listed;
+        if ((!listed || layout_node_get(&draft->layout, id).draining) &&
+            layout_load(&draft->layout, id).planned > 0)
+            return true;
+    }
+    return false;
+}
+
+static void
+move_log(const struct draft *draft, const struct layout_database *database,
+         const struct layout_partition *partition, const char *what)
+{
+    ftk_log(draft->node->options.log, FTK_LOG_INFO,
+            "the move of %s.%td from node %" PRIu32 " to node %" PRIu32 " %s", database->name,
+            partition - database->partitions, partition->move.from, partition->move.to, what);
+}
+
+static void
+move_advance(const struct draft *draft, const struct layout_database *database,
+             struct layout_partition *partition, const struct overview_partition *report)
+{
+    bool moved = false;
+
+    if (report == NULL || report->revision != partition->revision ||
+        report->member_count != database->copies) {
+        if (placement_move_review(database, partition))
+            move_log(draft, database, partition, "is being cancelled");
+        return;
+    }
+    for (uint32_t i = 0; i < report->member_count; i++)
+        moved |= report->members[i].id == partition->move.to;
+    move_log(draft, database, partition, moved ? "is complete" : "is cancelled");
+    placement_move_end(database, partition, moved, report->term, report->commit);
+}
+
+/* The moves in flight that can make progress.  Others must not use up the limit. */
+struct traffic {
+    uint32_t count;
+    uint32_t targets[MOVES_MIN + MEMBERS_CLUSTER_MAX / MOVES_NODES];
+};
+
+static void
+traffic_add(struct traffic *traffic, struct placement_nodes *open, uint32_t target)
+{
+    uint32_t same = 0;
+
+    if (traffic->count < sizeof(traffic->targets) / sizeof(traffic->targets[0]))
+        traffic->targets[traffic->count++] = target;
+    for (uint32_t i = 0; i < traffic->count; i++)
+        same += traffic->targets[i] == target;
+    for (uint32_t i = 0; same >= MOVES_PER_TARGET && i < open->count; i++)
+        open->down[i] |= open->ids[i] == target;
+}
+
+/* The first pass ends moves, and the second begins new ones. */
+static void
+moves_advance(struct draft *draft, const struct layout_database *database, bool begins,
+              struct traffic *traffic)
+{
+    const struct overview *overview = &draft->node->reports.overview;
+    uint32_t limit = MOVES_MIN + draft->members.count / MOVES_NODES;
+
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        struct layout_partition *partition = &database->partitions[n];
+        const struct overview_partition *report;
+        struct layout_move move;
+
+        if (layout_moves_left(database, partition) == 0 || begins != (partition->move.to == 0))
+            continue;
+        report = overview_find(overview, database->id + n);
+        if (!begins)
+            move_advance(draft, database, partition, report);
+        if (report == NULL || report->leader == 0 || (begins && traffic->count >= limit))
+            continue;
+        if (begins &&
+            (move = placement_next_move(&draft->layout, database, partition, &draft->members)).to !=
+                0) {
+            placement_move_begin(partition, move);
+            move_log(draft, database, partition, "begins");
+        }
+        if (partition->move.to != 0 && node__reaches(draft->node, partition->move.to))
+            traffic_add(traffic, &draft->members, partition->move.to);
+    }
+}
+
+static ftk_status
+draft_advance(struct draft *draft)
+{
+    struct ftk_buffer before = {0}, after = {0};
+    struct traffic traffic = {0};
+    ftk_status rc = FTK_OK;
+
+    if (needs_repair(draft) && draft_plan(draft, PLACEMENT_REPAIR) != FTK_OK)
+        node__complain(draft->node, "cannot move copies: %s", ftk_error_last()->text);
+    (void)node_overview(draft->node);
+    for (int pass = 0; pass < 2; pass++) {
+        for (uint32_t i = 0; i < draft->layout.database_count; i++)
+            moves_advance(draft, &draft->layout.databases[i], pass == 1, &traffic);
+    }
+    layout_encode(&draft->node->layout, &before);
+    layout_encode(&draft->layout, &after);
+    if (!before.failed && !after.failed &&
+        (before.size != after.size || memcmp(before.bytes, after.bytes, after.size) != 0))
+        rc = draft_propose(draft);
+    draft->node->placement.moving = traffic.count > 0;
+    ftk_buffer_release(&before);
+    ftk_buffer_release(&after);
+    return rc;
+}
+
+void
+placement_hasten(struct node *node)
+{
+    if (node->placement.moving)
+        node->placement.due_ms = min_u64(node->placement.due_ms, node->placement.next_ms);
+    node__due(node, node->placement.due_ms);
+}
+
+void
+placement_turn(struct node *node)
+{
+    struct node_placement *placement = &node->placement;
+    struct draft draft;
+
+    if (node->groups->lead_term == 0 ||
+        (node->layout.database_count == 0 && node->layout.node_count == 0) ||
+        !node__due(node, placement->due_ms) || !node__due(node, placement->yield_ms) ||
+        !node_catalog_is_current(node))
+        return;
+    placement->due_ms = node->now_ms + node->options.election_ms;
+    placement->next_ms = node->now_ms + node->options.heartbeat_ms;
+    if (change_check(node) != FTK_OK)
+        return;
+    if (draft_open(node, &draft) != FTK_OK || draft_advance(&draft) != FTK_OK)
+        node__complain(node, "cannot move copies, will retry: %s", ftk_error_last()->text);
+    layout_release(&draft.layout);
+}

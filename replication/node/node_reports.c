@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/node/node_reports.c -- reports of partition leaders, and the overview made of them.
+ *
+ * A node sends the cluster's leader one report for all partitions that it leads.  It does so when
+ * the report has changed, at most once per election time, and otherwise every few election times.
+ * A new leader, configuration or schema is reported at once.  Reports are never stored: a
+ * new leader of the cluster gets them all again.  Bytes: docs/wire.md.
+ */
+#include "ftk/checksum.h"
+#include "replication/node/cluster_node_internal.h"
+
+enum {
+    REPEAT_ELECTIONS = 5, /* until an unchanged report is sent again */
+    STALE_ELECTIONS = 15, /* until a partition without reports counts as leaderless */
+    IS_VOTER = 1,
+    IS_ALIVE = 2,
+};
+
+/* ---- bytes ---- */
+
+static void
+partition_write(const struct overview_partition *partition, struct ftk_buffer *bytes)
+{
+    const uint64_t numbers[] = {
+        partition->group, partition->leader,   partition->term,           partition->commit,
+        partition->bytes, partition->revision, partition->schema_version, partition->member_count};
+
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
+        ftk_buffer_varint(bytes, numbers[i]);
+    for (uint32_t i = 0; i < partition->member_count; i++) {
+        const struct overview_member *member = &partition->members[i];
+
+        ftk_buffer_varint(bytes, member->id);
+        ftk_buffer_u8(bytes, (member->voter ? IS_VOTER : 0) | (member->alive ? IS_ALIVE : 0));
+        ftk_buffer_varint(bytes, member->lag);
+    }
+}
+
+static uint64_t
+number_read(struct ftk_reader *reader, uint64_t max)
+{
+    uint64_t number = ftk_reader_varint(reader);
+
+    reader->failed |= number > max;
+    return reader->failed ? 0 : number;
+}
+
+static void
+partition_read(struct ftk_reader *reader, struct overview_partition *partition)
+{
+    *partition = (struct overview_partition){.group = (uint32_t)number_read(reader, UINT32_MAX)};
+    partition->leader = (uint32_t)number_read(reader, UINT32_MAX);
+    partition->term = number_read(reader, CONSENSUS_NUMBER_MAX);
+    partition->commit = number_read(reader, CONSENSUS_NUMBER_MAX);
+    partition->bytes = ftk_reader_varint(reader);
+    partition->revision = (uint32_t)number_read(reader, UINT32_MAX);
+    partition->schema_version = ftk_reader_varint(reader);
+    partition->member_count = (uint32_t)number_read(reader, OVERVIEW_MEMBERS_MAX);
+    for (uint32_t i = 0; i < partition->member_count; i++) {
+        struct overview_member *member = &partition->members[i];
+        uint8_t flags;
+
+        member->id = (uint32_t)number_read(reader, UINT32_MAX);
+        flags = ftk_reader_u8(reader);
+        member->voter = flags & IS_VOTER;
+        member->alive = flags & IS_ALIVE;
+        member->lag = ftk_reader_varint(reader);
+    }
+}
+
+/* ---- the collected reports ---- */
+
+static uint32_t
+partition_search(const struct overview *overview, uint32_t group)
+{
+    uint32_t low = 0, high = overview->partition_count;
+
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+
+        if (overview->partitions[middle].group < group)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+const struct overview_partition *
+overview_find(const struct overview *overview, uint32_t group)
+{
+    uint32_t at = partition_search(overview, group);
+
+    return at < overview->partition_count && overview->partitions[at].group == group
+               ? &overview->partitions[at]
+               : NULL;
+}
+
+/* Without memory the report is lost, as any frame may be. */
+static void
+partition_store(struct node *node, struct overview_partition report)
+{
+    struct overview *overview = &node->reports.overview;
+    uint32_t at = partition_search(overview, report.group);
+
+    if (layout_find_group(&node->layout, report.group) == NULL)
+        return;
+    if (overview_find(overview, report.group) == NULL) {
+        if (overview->partition_count == node->reports.capacity) {
+            uint32_t capacity = 2 * node->reports.capacity + 16;
+
+            if (ftk_realloc((void **)&overview->partitions, capacity * sizeof(report)) != FTK_OK)
+                return;
+            node->reports.capacity = capacity;
+        }
+        memmove(overview->partitions + at + 1, overview->partitions + at,
+                (overview->partition_count++ - at) * sizeof(report));
+        overview->partitions[at] = (struct overview_partition){.group = report.group};
+    }
+    if (report.term < overview->partitions[at].term)
+        return;
+    report.heard_ms = node->now_ms;
+    overview->partitions[at] = report;
+}
+
+static bool
+partitions_store(struct node *node, struct ftk_reader reader)
+{
+    while (!reader.failed && reader.left.size > 0) {
+        struct overview_partition report;
+
+        partition_read(&reader, &report);
+        if (!reader.failed)
+            partition_store(node, report);
+    }
+    return !reader.failed;
+}
+
+static bool
+report_take(struct node *node, uint32_t from, const struct frame *frame)
+{
+    struct overview *overview = &node->reports.overview;
+
+    if (node->groups->lead_term == 0 || node->groups->lead_term != frame->term)
+        return true;
+    for (uint32_t i = 0; i < overview->partition_count; i++) {
+        if (overview->partitions[i].leader == from)
+            overview->partitions[i].leader = 0;
+    }
+    placement_hasten(node);
+    return partitions_store(node, (struct ftk_reader){.left = frame->bytes});
+}
+
+static bool
+nodes_resize(struct overview *overview, uint32_t count)
+{
+    if (count > overview->node_count &&
+        ftk_realloc((void **)&overview->nodes, count * sizeof(*overview->nodes)) != FTK_OK)
+        return false;
+    overview->node_count = count;
+    return true;
+}
+
+/* Forget dropped databases, and on the cluster's leader also leaders that have fallen silent. */
+static void
+overview_renew(struct node *node)
+{
+    const struct members *members = group_members(node->groups);
+    struct overview *overview = &node->reports.overview;
+    bool leads = node->groups->lead_term != 0;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < overview->partition_count; i++) {
+        struct overview_partition *partition = &overview->partitions[i];
+
+        if (leads && partition->leader != 0 &&
+            (!node__reaches(node, partition->leader) ||
+             node->now_ms > partition->heard_ms + STALE_ELECTIONS * node->options.election_ms))
+            partition->leader = 0;
+        if (layout_find_group(&node->layout, partition->group) != NULL)
+            overview->partitions[kept++] = *partition;
+    }
+    overview->partition_count = kept;
+    if (!leads || !nodes_resize(overview, members->count))
+        return;
+    for (uint32_t i = 0; i < members->count; i++)
+        overview->nodes[i] =
+            (struct overview_node){members->at[i].id, node__reaches(node, members->at[i].id)};
+    node->reports.arrived = true;
+    node->reports.arrived_ms = node->now_ms;
+}
+
+const struct overview *
+node_overview(struct node *node)
+{
+    struct node_reports *reports = &node->reports;
+
+    node__clock(node);
+    if (reports->renewed_ms != node->now_ms)
+        overview_renew(node);
+    reports->renewed_ms = node->now_ms;
+    reports->overview.age_ms = reports->arrived ? node->now_ms - reports->arrived_ms : UINT64_MAX;
+    reports->wanted |= reports->overview.age_ms > OVERVIEW_FRESH_MS / 2;
+    return &reports->overview;
+}
+
+static void
+overview_send(struct node *node, uint32_t to)
+{
+    const struct overview *overview = node_overview(node);
+    struct ftk_buffer bytes = {0};
+
+    for (uint32_t i = 0; i < overview->node_count; i++) {
+        ftk_buffer_varint(&bytes, overview->nodes[i].id);
+        ftk_buffer_u8(&bytes, overview->nodes[i].reachable);
+    }
+    for (uint32_t i = 0; i < overview->partition_count && bytes.size < (1u << 20); i++)
+        partition_write(&overview->partitions[i], &bytes);
+    if (!bytes.failed)
+        group_send(node->groups, to,
+                   (struct frame){.kind = FRAME_OVERVIEW,
+                                  .number = overview->node_count,
+                                  .bytes = ftk_buffer_span(&bytes)});
+    ftk_buffer_release(&bytes);
+}
+
+static bool
+overview_take(struct node *node, const struct frame *frame)
+{
+    struct overview *overview = &node->reports.overview;
+    struct ftk_reader reader = {.left = frame->bytes};
+
+    if (frame->number > MEMBERS_CLUSTER_MAX)
+        return false;
+    if (node->groups->lead_term != 0 || !nodes_resize(overview, (uint32_t)frame->number))
+        return true;
+    for (uint32_t i = 0; i < overview->node_count; i++) {
+        overview->nodes[i].id = (uint32_t)number_read(&reader, UINT32_MAX);
+        overview->nodes[i].reachable = ftk_reader_u8(&reader) != 0;
+    }
+    node->reports.arrived = true;
+    node->reports.arrived_ms = node->now_ms;
+    return partitions_store(node, reader);
+}
+
+ftk_status
+reports_receive(struct node *node, uint32_t from, const struct frame *frame)
+{
+    bool valid = frame->group == 1;
+
+    if (valid && frame->kind == FRAME_ASK_SCHEMA)
+        placement_schema_asked(node, frame);
+    else if (valid && frame->kind == FRAME_REPORT)
+        valid = report_take(node, from, frame);
+    else if (valid && frame->kind == FRAME_OVERVIEW)
+        valid = overview_take(node, frame);
+    else if (valid && node->groups->lead_term != 0)
+        overview_send(node, from);
+    return valid ? FTK_OK : FTK_ANSWER(FTK_CORRUPT, "a report about partitions is malformed");
+}
+
+/* ---- this node's report ---- */
+
+static void
+group_describe(struct group *group, struct ftk_buffer *bytes)
+{
+    const struct members *members = group_members_committed(group);
+    struct overview_partition report = {
+        .group = group->id,
+        .leader = group->node->identity.id,
+        .term = group->lead_term,
+        .commit = group->commit,
+        .bytes = group->machine.ops->data_bytes(group->machine.state),
+        .revision = members->revision,
+        .member_count = (uint32_t)min_u64(members->count, OVERVIEW_MEMBERS_MAX),
+        .schema_version = group->partition.schema_version};
+
+    for (uint32_t i = 0; i < report.member_count; i++) {
+        const struct feed *feed = feed_find(group, members->at[i].id);
+        bool self = members->at[i].id == report.leader;
+        uint64_t match = self ? group->commit : feed != NULL ? feed->match : 0;
+
+        report.members[i] =
+            (struct overview_member){.id = members->at[i].id,
+                                     .voter = members->at[i].voter,
+                                     .alive = self || (feed != NULL && feed_is_alive(group, feed)),
+                                     .lag = group->commit - min_u64(match, group->commit)};
+    }
+    partition_write(&report, bytes);
+}
+
+static void
+report_turn(struct node *node, uint32_t leader)
+{
+    struct node_reports *reports = &node->reports;
+    struct frame frame = {.kind = FRAME_REPORT, .term = reports->term};
+    struct ftk_buffer bytes = {0};
+    uint64_t hash;
+
+    EACH_DATABASE (node, group) {
+        if (!group_is_partition(group) || group->database.writer_term == 0)
+            continue;
+        quiet_credit(group);
+        group_describe(group, &bytes);
+    }
+    frame.bytes = ftk_buffer_span(&bytes);
+    hash = ftk_checksum(bytes.bytes, bytes.size, reports->term);
+    if (!bytes.failed &&
+        (hash != reports->hash || (bytes.size > 0 && node->now_ms >= reports->repeat_ms))) {
+        if (leader == node->identity.id)
+            (void)report_take(node, leader, &frame);
+        else
+            group_send(node->groups, leader, frame);
+        reports->hash = hash;
+        reports->repeat_ms = node->now_ms + REPEAT_ELECTIONS * node->options.election_ms;
+    }
+    ftk_buffer_release(&bytes);
+}
+
+void
+reports_hasten(struct node *node)
+{
+    node->reports.due_ms = min_u64(node->reports.due_ms, node->now_ms + 1);
+    node->reports.repeat_ms = 0;
+    node__due(node, node->reports.due_ms);
+}
+
+void
+reports_turn(struct node *node)
+{
+    struct node_reports *reports = &node->reports;
+    uint32_t leader;
+
+    if (node->layout.database_count == 0 && !reports->wanted)
+        return;
+    leader = group_leader(node->groups);
+    if (leader == 0 || !node__reaches(node, leader) || !group_may_send(node->groups))
+        return;
+    if (reports->wanted && node__due(node, reports->ask_ms)) {
+        const struct peer *peer = leader != node->identity.id ? peer_find(node, leader) : NULL;
+
+        reports->wanted = false;
+        reports->ask_ms = node->now_ms + OVERVIEW_FRESH_MS / 2;
+        if (peer != NULL && peer->version >= CATALOG_VERSION_PARTITIONS)
+            group_send(node->groups, leader, (struct frame){.kind = FRAME_ASK_OVERVIEW});
+    }
+    if (node->layout.database_count == 0 ||
+        (reports->term == consensus_term(node->groups->consensus) &&
+         !node__due(node, reports->due_ms)))
+        return;
+    reports->term = consensus_term(node->groups->consensus);
+    reports->due_ms = node->now_ms + node->options.election_ms;
+    report_turn(node, leader);
+}
+
+ftk_status
+node_schema_report(struct node *node, uint32_t id, uint64_t version)
+{
+    struct group *group = group_find(node, id);
+
+    if (group == NULL || !group_is_partition(group))
+        return FTK_ANSWER(FTK_NOTFOUND, "this node has no copy of the partition");
+    if (group->partition.schema_version != version) {
+        group->partition.schema_version = version;
+        node__clock(node);
+        reports_hasten(node);
+    }
+    return FTK_OK;
+}
+
+void
+reports_close(struct node *node)
+{
+    ftk_free(node->reports.overview.partitions);
+    ftk_free(node->reports.overview.nodes);
+}

@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * replication/server/server_plan.c -- KILN.CLUSTER PLAN: show or change where copies should be.
+ *
+ * Every form replies with the resulting plan, as lines of text (docs/commands.md).  A change
+ * replies once it is in the catalog, without waiting for its moves.
+ */
+#include <inttypes.h>
+
+#include "replication/partitions/placement.h"
+#include "replication/server/server_partitions.h"
+
+/* ---- the reply ---- */
+
+static void
+node_describe(const struct layout *layout, uint32_t id, struct ftk_buffer *text)
+{
+    struct layout_node node = layout_node_get(layout, id);
+    struct layout_load load = layout_load(layout, id);
+
+    ftk_buffer_printf(text,
+                      "node id=%" PRIu32 " zone=%s weight=%" PRIu32 " draining=%d copies=%" PRIu32
+                      " planned=%" PRIu32 "\n",
+                      id, node.zone, node.weight, node.draining, load.hosted, load.planned);
+}
+
+static void
+move_describe(const struct layout_database *database, uint32_t n, struct layout_move move,
+              const char *state, struct ftk_buffer *text)
+{
+    ftk_buffer_printf(text,
+                      "move partition=%s.%" PRIu32 " from=%" PRIu32 " to=%" PRIu32 " state=%s\n",
+                      database->name, n, move.from, move.to, state);
+}
+
+/* The moves that have not begun are found by playing them on a copy of the partition. */
+static void
+moves_describe(const struct layout *layout, const struct layout_database *database, uint32_t n,
+               struct ftk_buffer *text)
+{
+    struct layout_partition partition = database->partitions[n];
+    struct placement_nodes targets;
+
+    targets.count = database->copies;
+    memcpy(targets.ids, partition.planned, sizeof(partition.planned));
+    memset(targets.down, 0, PARTITION_COPIES_MAX * sizeof(bool));
+    (void)placement_move_review(database, &partition);
+    if (partition.move.to != 0)
+        move_describe(database, n, partition.move,
+                      partition.move.cancelled ? "cancelling" : "running", text);
+    for (;;) {
+        placement_move_end(database, &partition,
+                           partition.move.to != 0 && !partition.move.cancelled, 0, 0);
+        partition.move = placement_next_move(layout, database, &partition, &targets);
+        if (partition.move.to == 0)
+            return;
+        move_describe(database, n, partition.move, "waiting", text);
+    }
+}
+
+static void
+database_describe(const struct layout *layout, const struct layout_database *database,
+                  const struct overview *overview, struct ftk_buffer *text)
+{
+    uint32_t led = 0, pinned = 0;
+    uint64_t bytes = 0;
+
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        const struct overview_partition *report = overview_find(overview, database->id + n);
+
+        led += report != NULL && report->leader != 0;
+        bytes += report != NULL ? report->bytes : 0;
+        pinned += database->partitions[n].pinned;
+    }
+    ftk_buffer_printf(text,
+                      "database name=%s partitions=%" PRIu32 " copies=%" PRIu32 " led=%" PRIu32
+                      " pinned=%" PRIu32 " bytes=%" PRIu64 "\n",
+                      database->name, database->partition_count, database->copies, led, pinned,
+                      bytes);
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        if (layout_moves_left(database, &database->partitions[n]) > 0)
+            moves_describe(layout, database, n, text);
+    }
+}
+
+static void
+plan_reply(struct command *command, const struct layout *layout)
+{
+    struct node *node = command->server->options.node;
+    const struct overview *overview = node_overview(node);
+    struct node_group_status first;
+    struct ftk_buffer text = {0};
+
+    node_group_status(node, 1, &first);
+    ftk_buffer_printf(&text, "plan epoch=%" PRIu64 "\n", catalog_epoch(node_catalog(node)));
+    for (uint32_t i = 0; i < first.members->count; i++)
+        node_describe(layout, first.members->at[i].id, &text);
+    if (layout_load(layout, first.members->id_next).planned > 0) /* imagined by a dry run */
+        node_describe(layout, first.members->id_next, &text);
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        if (server__right_on(command->session, users_span(database->name)) != USERS_NONE)
+            database_describe(layout, database, overview, &text);
+    }
+    server__text(command, &text, false);
+}
+
+/* ---- parsing; these write the error when they return false ---- */
+
+static bool
+zone_take(struct command *command, size_t n, struct node_plan_change *change)
+{
+    struct ftk_span text = command->arguments[n].bytes;
+
+    change->sets_zone = true;
+    memset(change->zone, 0, sizeof(change->zone));
+    if (text.size > 0 && text.size <= LAYOUT_ZONE_MAX)
+        memcpy(change->zone, text.bytes, text.size);
+    if (strlen(change->zone) == text.size)
+        return true;
+    resp_error(command->out, "INVALID a zone has up to %d letters, digits, '_', '-' or '.'",
+               LAYOUT_ZONE_MAX);
+    return false;
+}
+
+static bool
+node_take(struct command *command, size_t end, struct node_plan_change *change)
+{
+    bool valid = server__number(command, 3, "a node's id", change->dry_run ? 0 : 1, UINT32_MAX,
+                                &change->node);
+
+    for (size_t n = 4; valid && n < end; n++) {
+        struct ftk_span word = command->arguments[n].bytes;
+
+        if (server__is(word, "zone") && n + 1 < end) {
+            valid = zone_take(command, ++n, change);
+        } else if (server__is(word, "weight")) {
+            valid = server__number(command, ++n, "a weight", 1, LAYOUT_WEIGHT_MAX, &change->weight);
+        } else if (server__is(word, "drain") || server__is(word, "undrain")) {
+            change->sets_draining = true;
+            change->draining = server__is(word, "drain");
+        } else if (server__is(word, "rebalance")) {
+            change->balances = true;
+        } else {
+            server__syntax_error(command);
+            valid = false;
+        }
+    }
+    return valid;
+}
+
+static bool
+pin_take(struct command *command, size_t end, struct node_plan_change *change)
+{
+    bool valid = true;
+
+    if (partition_name_parse(command->arguments[3].bytes, &change->name) != FTK_OK ||
+        change->name.partition == PARTITION_NONE || end - 4 > PARTITION_COPIES_MAX) {
+        resp_error(command->out, "INVALID name one partition, such as shop.3, and up to %d nodes",
+                   PARTITION_COPIES_MAX);
+        return false;
+    }
+    for (size_t n = 4; valid && n < end; n++)
+        valid = server__number(command, n, "a node's id", 1, UINT32_MAX,
+                               &change->nodes[change->node_count++]);
+    return valid;
+}
+
+static bool
+change_take(struct command *command, struct node_plan_change *change)
+{
+    size_t n = server__is(command->arguments[2].bytes, "dryrun") ? 3 : 2;
+    struct command rest = *command;
+    struct ftk_span word;
+
+    change->dry_run = n == 3;
+    rest.arguments += change->dry_run;
+    rest.count -= change->dry_run;
+    word = rest.count > 2 ? rest.arguments[2].bytes : (struct ftk_span){0};
+    if (rest.count == 3 && (server__is(word, "rebalance") || server__is(word, "cancel"))) {
+        change->kind = server__is(word, "cancel") ? NODE_PLAN_CANCEL : NODE_PLAN_REBALANCE;
+        return true;
+    }
+    if (rest.count > 3 && server__is(word, "node")) {
+        change->kind = NODE_PLAN_NODE;
+        return node_take(&rest, rest.count, change);
+    }
+    if (rest.count > 3 && server__is(word, "pin")) {
+        change->kind = NODE_PLAN_PIN;
+        return pin_take(&rest, rest.count, change);
+    }
+    server__syntax_error(command);
+    return false;
+}
+
+/* ---- the command ---- */
+
+/* A proposal is committed if the catalog advances while the term lasts.  progress.database is the
+ * epoch that it will have, and progress.ask_ms is its term. */
+static void
+change_step(struct command *command, const struct node_plan_change *change)
+{
+    struct progress *progress = &command->session->progress;
+    struct node *node = command->server->options.node;
+    uint64_t epoch = catalog_epoch(node_catalog(node));
+    struct node_group_status first;
+    struct layout result;
+    ftk_status rc;
+
+    node_group_status(node, 1, &first);
+    if (progress->database != 0) {
+        if (first.term != progress->ask_ms)
+            resp_error(command->out, "UNKNOWN The leader has changed; repeat the command");
+        else if (epoch >= progress->database)
+            plan_reply(command, node_layout(node));
+        else
+            server__change_wait(command, FTK_OK);
+        return;
+    }
+    if (first.role != NODE_LEADER) {
+        server__not_leader(command->server, command->out, 1);
+        return;
+    }
+    rc = node_plan_change(node, change, &result);
+    if (rc == FTK_OK && change->dry_run)
+        plan_reply(command, &result);
+    else if (rc == FTK_INUSE)
+        resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+    else
+        server__change_wait(command, rc);
+    progress->database = epoch + 1;
+    progress->ask_ms = first.term;
+    layout_release(&result);
+}
+
+void
+server__kiln_plan(struct command *command)
+{
+    struct node_plan_change change = {0};
+
+    command->server->submitted |= !command->session->waiting;
+    if (command->count == 2)
+        plan_reply(command, node_layout(command->server->options.node));
+    else if (server__may(command, users_span(USERS_ALL), USERS_ADMIN) &&
+             change_take(command, &change) && server__hosts_databases(command))
+        change_step(command, &change);
+    command->session->waiting = command->again;
+}
