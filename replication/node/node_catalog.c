@@ -4,8 +4,8 @@
  *
  * A node acts on a catalog only when a checkpoint of the first group has it.  So the catalog that a
  * start finds is never older than the streams and directories of the databases.  A node has every
- * unpartitioned database, and the copies of partitions that the layout puts on it.  Each takes a free
- * stream of the node's log, and a start finds that stream again by its state record.
+ * unpartitioned database, and the copies of partitions that the layout puts on it.  Each takes a
+ * free stream of the node's log, and a start finds that stream again by its state record.
  *
  *     in the catalog --> opening (a job) --> running --> dropped --> its files are removed (a job)
  */

@@ -123,7 +123,7 @@ layout_node_set(struct layout *layout, const struct layout_node *node)
     FTK_TRY(node_check(node));
     if (at == layout->node_count || layout->nodes[at].id != node->id) {
         if (layout->node_count == LAYOUT_NODES_MAX)
-            return FTK_FAIL(FTK_TOOBIG, "the catalog holds up to %d nodes", LAYOUT_NODES_MAX);
+            FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the catalog holds up to %d nodes", LAYOUT_NODES_MAX));
         FTK_TRY(ftk_realloc((void **)&layout->nodes, (layout->node_count + 1) * sizeof(*node)));
         memmove(layout->nodes + at + 1, layout->nodes + at,
                 (layout->node_count++ - at) * sizeof(*node));

@@ -149,7 +149,7 @@ shares_compute(struct planner *planner)
     }
 }
 
-/* A share is rounded up first where that avoids a move, and where other databases left a deficit. */
+/* A share is rounded up first where that avoids a move, or makes up for other databases. */
 static void
 quotas_compute(struct planner *planner)
 {

@@ -35,8 +35,8 @@ ftk_status placement_found(const struct layout *layout, struct layout_database *
 bool placement_is_up(const struct placement_nodes *members, uint32_t id);
 bool placement_same_zone(const struct layout *layout, uint32_t a, uint32_t b);
 
-/* The next move of a partition that has none in flight; `to` is 0 if there is none.  No copy moves to
- * a node that is down, and such a node loses its copy first. */
+/* The next move of a partition that has none in flight; `to` is 0 if there is none.  No copy moves
+ * to a node that is down, and such a node loses its copy first. */
 struct layout_move placement_next_move(const struct layout *layout,
                                        const struct layout_database *database,
                                        const struct layout_partition *partition,

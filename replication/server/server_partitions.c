@@ -249,7 +249,7 @@ map_build(struct command *command, struct partition_map *map)
     const struct layout_database *database;
     char name[CATALOG_NAME_MAX + 1];
     struct node_group_status first;
-    uint32_t group = 0;
+    uint32_t group = 0, count;
 
     *map = (struct partition_map){0};
     if (!server__database_name(command, 2, name))
@@ -258,8 +258,8 @@ map_build(struct command *command, struct partition_map *map)
     if (database == NULL && (group = server__database_group(command, 2)) == 0)
         return false;
     node_group_status(server->options.node, 1, &first);
-    if (partition_map_init(map, first.members->count,
-                           database != NULL ? database->partition_count : 1) != FTK_OK) {
+    count = database != NULL ? database->partition_count : 1;
+    if (partition_map_init(map, first.members->count, count) != FTK_OK) {
         resp_error(command->out, "NOMEM out of memory for the map");
         return false;
     }
