@@ -41,6 +41,7 @@ include mk/lint.mk
 include mk/install.mk
 include mk/cluster.mk
 include mk/sql.mk
+include mk/client.mk
 include mk/icu.mk
 include mk/deps.mk
 include mk/packages.mk

@@ -53,6 +53,27 @@ struct client_request {
  */
 ftk_status client_send(struct client_call *call, struct client_request *requests, size_t count);
 
+/* How the error begins when no node has served a request in time. */
+#define CLIENT_UNSERVED "TIMEOUT no node served "
+
+/* ---- for the gateway ---- */
+
+/* As kiln_client_open, but with these credentials.  They are copied, and `tls` gets a reference. */
+struct net_credentials;
+ftk_status client_open(const char *url, const kiln_client_options *options,
+                       const struct net_credentials *credentials, kiln_client **client_out);
+
+enum client_mode {
+    CLIENT_RUN_TRANSACT, /* as kiln_client_transact */
+    CLIENT_RUN_SPLIT,    /* as kiln_client_split */
+    CLIENT_RUN_SQL,      /* the words are the arguments of KILN.SQL */
+};
+
+/* Run a batch in a call that has no map yet.  `pinned` is the partition of all operations, or
+ * PARTITION_NONE. */
+ftk_status client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
+                      const struct ftk_span *words, size_t count, kiln_reply **reply_out);
+
 /* ---- replies ---- */
 
 /* Build the tree of one complete reply.  errors: FTK_CORRUPT, FTK_NOMEM. */

@@ -7,9 +7,10 @@ LIB_SONAME   := libkiln.so.$(SOVERSION)
 # dlclose must not unmap the library: its threads and thread-exit handlers may still run.
 # The records layer calls the library's own public functions, and does so directly.
 LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
+CLIENT       := $(BUILD)/internal/libclient.a
 INTERNAL     := $(BUILD)/internal/libsql.a $(BUILD)/internal/libnet.a $(BUILD)/internal/libkiln.a
 OFFLINE      := $(BUILD)/internal/liboffline.a
-INTERNAL_AUX := $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
+INTERNAL_AUX := $(CLIENT) $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft
 RAFT         := $(RAFT_DIR)/lib/libraft.a
 REPLICATION  := $(BUILD)/internal/libreplication.a $(RAFT)
@@ -47,7 +48,7 @@ say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
 
 # Objects are made anew when the flags change.
 FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
-SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
+SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(CLIENT_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
 $(BUILD)/flags: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
@@ -97,6 +98,7 @@ $(BUILD)/obj/replication/consensus.o: POINTS := -isystem $(RAFT_DIR)/include
 # All symbols: for the tests and for our own programs.
 $(BUILD)/internal/libkiln.a: $(LIB_OBJ)
 $(BUILD)/internal/libnet.a: $(NET_OBJ)
+$(CLIENT): $(CLIENT_OBJ)
 $(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
 $(BUILD)/internal/libutils.a: $(UTILS_OBJ)
 $(BUILD)/internal/libgigatest.a: $(GIGA_OBJ)
@@ -130,9 +132,9 @@ $(BUILD)/lib/libkiln.so: $(LIB_SHARED)
 	$(Q)ln -sf $(<F) $(@D)/$(LIB_SONAME)
 	$(Q)ln -sf $(LIB_SONAME) $@
 
-$(BUILD)/bin/kiln: $(UTILS_OBJ) $(OFFLINE) $(INTERNAL)
-$(BUILD)/bin/gigatest: $(GIGA_OBJ) $(INTERNAL)
-$(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(REPLICATION) $(INTERNAL)
+$(BUILD)/bin/kiln: $(UTILS_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
+$(BUILD)/bin/gigatest: $(GIGA_OBJ) $(CLIENT) $(OFFLINE) $(INTERNAL)
+$(BUILD)/bin/kilnd: $(KILND_OBJ) $(BUILD)/internal/libutils.a $(CLIENT) $(REPLICATION) $(INTERNAL)
 $(BUILD)/bin/kiln $(BUILD)/bin/gigatest $(BUILD)/bin/kilnd:
 	@mkdir -p $(@D)
 	$(call say,LD,$@)

@@ -6,6 +6,7 @@
 LIB_SRC     := $(filter-out $(if $(SCHEDULE),ftk/thread.c,ftk/schedule%), \
                $(wildcard ftk/*.c cache/*.c rfl/*.c engine/*/*.c engine/*/*/*.c))
 NET_SRC     := $(wildcard net/*.c)
+CLIENT_SRC  := $(wildcard client/*.c client/*/*.c)
 UTILS_SRC   := $(wildcard utils/*.c utils/*/*.c)
 GIGA_SRC    := $(wildcard gigatest/*.c)
 KILND_SRC   := $(wildcard replication/kilnd/*.c)
@@ -27,6 +28,7 @@ obj = $(patsubst %,$(BUILD)/obj/%.o,$(basename $(1)))
 
 LIB_OBJ     := $(call obj,$(LIB_SRC))
 NET_OBJ     := $(call obj,$(NET_SRC))
+CLIENT_OBJ  := $(call obj,$(CLIENT_SRC))
 UTILS_OBJ   := $(call obj,$(UTILS_SRC))
 GIGA_OBJ    := $(call obj,$(GIGA_SRC))
 KILND_OBJ   := $(call obj,$(KILND_SRC))

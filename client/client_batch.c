@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_batch.c -- building batches. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/mem.h"
+
+enum { ITEM_HEAD_BYTES_MAX = 2 * FTK_VARINT_MAX + 2, NUMBER_BYTES = 24 };
+
+struct kiln_client_batch {
+    struct ftk_buffer bytes; /* of all words */
+    struct ftk_buffer ends;  /* size_t: where each word ends */
+    bool loading;            /* the last three words are a LOAD of kiln_client_batch_load */
+    struct ftk_error error;
+};
+
+kiln_status
+kiln_client_batch_new(kiln_client_batch **batch_out)
+{
+    return FTK_NEW(batch_out);
+}
+
+void
+kiln_client_batch_clear(kiln_client_batch *batch)
+{
+    ftk_buffer_clear(&batch->bytes);
+    ftk_buffer_clear(&batch->ends);
+    batch->loading = false;
+    batch->error.status = FTK_OK;
+}
+
+void
+kiln_client_batch_free(kiln_client_batch *batch)
+{
+    if (batch == NULL)
+        return;
+    ftk_buffer_release(&batch->bytes);
+    ftk_buffer_release(&batch->ends);
+    ftk_free(batch);
+}
+
+static ftk_status
+kept_error(const kiln_client_batch *batch)
+{
+    if (batch->error.status != FTK_OK)
+        ftk_error_set(&batch->error);
+    return batch->error.status;
+}
+
+/* End the addition of an operation. */
+static kiln_status
+added(kiln_client_batch *batch, ftk_status status)
+{
+    if (status == FTK_OK && (batch->bytes.failed || batch->ends.failed))
+        status = FTK_FAIL(FTK_NOMEM, "out of memory for a batch");
+    if (status != FTK_OK && batch->error.status == FTK_OK)
+        ftk_error_copy(&batch->error, status);
+    return kept_error(batch);
+}
+
+static void
+word_add(kiln_client_batch *batch, const void *bytes, size_t size)
+{
+    (void)ftk_buffer_reserve(&batch->bytes, size); /* so even an empty word has an address */
+    ftk_buffer_add(&batch->bytes, bytes, size);
+    ftk_buffer_add(&batch->ends, &batch->bytes.size, sizeof(size_t));
+    batch->loading = false;
+}
+
+static size_t
+word_count(const kiln_client_batch *batch)
+{
+    return batch->ends.size / sizeof(size_t);
+}
+
+static struct ftk_span
+word_at(const kiln_client_batch *batch, size_t n)
+{
+    const size_t *ends = (const void *)batch->ends.bytes;
+    size_t start = n > 0 ? ends[n - 1] : 0;
+
+    return (struct ftk_span){batch->bytes.bytes + start, ends[n] - start};
+}
+
+ftk_status
+client__batch_spans(const kiln_client_batch *batch, struct ftk_buffer *spans)
+{
+    size_t count = word_count(batch);
+    struct ftk_span *words;
+
+    if (kept_error(batch) != FTK_OK)
+        return batch->error.status;
+    ftk_buffer_clear(spans);
+    if ((words = (void *)ftk_buffer_reserve(spans, count * sizeof(*words))) == NULL)
+        return ftk_buffer_status(spans);
+    for (size_t n = 0; n < count; n++)
+        words[n] = word_at(batch, n);
+    spans->size = count * sizeof(*words);
+    return FTK_OK;
+}
+
+kiln_status
+kiln_client_batch_words(kiln_client_batch *batch, size_t count, const char *const *words,
+                        const size_t *sizes)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t n = 0, next = 0; n < count; n++) {
+        struct ftk_span word = {(const uint8_t *)words[n],
+                                sizes != NULL ? sizes[n] : strlen(words[n])};
+        const struct client_operation *operation;
+
+        if (n == next) {
+            FTK_TRY(client__operation(&word, count - n, &operation));
+            next += 1 + operation->arity;
+        }
+        word_add(batch, word.bytes, word.size);
+    }
+out:
+    return added(batch, rc);
+}
+
+/* Add an operation's name, a container or collection, and `count` further words. */
+static kiln_status
+operation_add(kiln_client_batch *batch, const char *name, const char *target,
+              const kiln_slice *words, size_t count)
+{
+    word_add(batch, name, strlen(name));
+    word_add(batch, target, strlen(target));
+    for (size_t i = 0; i < count; i++)
+        word_add(batch, words[i].data, words[i].size);
+    return added(batch, FTK_OK);
+}
+
+kiln_status
+kiln_client_batch_key_put(kiln_client_batch *batch, const char *collection, const void *key,
+                          size_t key_size, const void *value, size_t value_size)
+{
+    const kiln_slice words[] = {{key, key_size}, {value, value_size}};
+
+    return operation_add(batch, "KEYPUT", collection, words, 2);
+}
+
+kiln_status
+kiln_client_batch_key_get(kiln_client_batch *batch, const char *collection, const void *key,
+                          size_t key_size)
+{
+    return operation_add(batch, "KEYGET", collection, &(kiln_slice){key, key_size}, 1);
+}
+
+kiln_status
+kiln_client_batch_key_delete(kiln_client_batch *batch, const char *collection, const void *key,
+                             size_t key_size)
+{
+    return operation_add(batch, "KEYDELETE", collection, &(kiln_slice){key, key_size}, 1);
+}
+
+kiln_status
+kiln_client_batch_add(kiln_client_batch *batch, const char *container, const char *json)
+{
+    return operation_add(batch, "ADD", container, &(kiln_slice){json, strlen(json)}, 1);
+}
+
+static kiln_status
+by_id_add(kiln_client_batch *batch, const char *name, const char *container, uint64_t id,
+          const char *json)
+{
+    char text[NUMBER_BYTES];
+    const kiln_slice words[] = {{text, (size_t)snprintf(text, sizeof(text), "%" PRIu64, id)},
+                                {json, json != NULL ? strlen(json) : 0}};
+
+    return operation_add(batch, name, container, words, json != NULL ? 2 : 1);
+}
+
+kiln_status
+kiln_client_batch_put(kiln_client_batch *batch, const char *container, uint64_t id,
+                      const char *json)
+{
+    return by_id_add(batch, "PUT", container, id, json != NULL ? json : "");
+}
+
+kiln_status
+kiln_client_batch_get(kiln_client_batch *batch, const char *container, uint64_t id)
+{
+    return by_id_add(batch, "GET", container, id, NULL);
+}
+
+kiln_status
+kiln_client_batch_delete(kiln_client_batch *batch, const char *container, uint64_t id)
+{
+    return by_id_add(batch, "DELETE", container, id, NULL);
+}
+
+/* ---- LOAD: docs/commands.md has its bytes ---- */
+
+static ftk_status
+item_write(struct ftk_buffer *bytes, const kiln_item *item)
+{
+    bool sized = item->type == KILN_TEXT || item->type == KILN_BYTES;
+    uint8_t *at;
+    uint64_t bits;
+
+    if (item->type < KILN_TEXT || item->type > KILN_GROUP || item->depth > UINT8_MAX)
+        return FTK_FAIL(FTK_INVALID, "an item has an invalid type or depth");
+    if (sized && item->data.size > CLIENT_BATCH_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "a value exceeds 2 MiB, the limit of a transaction");
+    if ((at = ftk_buffer_reserve(bytes, ITEM_HEAD_BYTES_MAX + (sized ? item->data.size : 0))) ==
+        NULL)
+        return ftk_buffer_status(bytes);
+    at = ftk_varint_put(at, item->field);
+    *at++ = (uint8_t)item->type;
+    *at++ = (uint8_t)item->depth;
+    if (sized) {
+        at = ftk_varint_put(at, item->data.size);
+        if (item->data.size > 0)
+            memcpy(at, item->data.data, item->data.size);
+        at += item->data.size;
+    } else if (item->type == KILN_BOOL) {
+        *at++ = item->integer != 0;
+    } else if (item->type != KILN_GROUP) {
+        memcpy(&bits, item->type == KILN_DOUBLE ? (const void *)&item->real : &item->integer, 8);
+        ftk_put_le64(at, bits);
+        at += 8;
+    }
+    bytes->size = (size_t)(at - bytes->bytes);
+    return FTK_OK;
+}
+
+kiln_status
+kiln_client_batch_load(kiln_client_batch *batch, const char *container, uint64_t id,
+                       const kiln_item *items, size_t count)
+{
+    struct ftk_span name =
+        batch->loading ? word_at(batch, word_count(batch) - 2) : (struct ftk_span){0};
+    ftk_status rc = FTK_OK;
+
+    if (!batch->loading || name.size != strlen(container) ||
+        memcmp(name.bytes, container, name.size) != 0)
+        FTK_TRY(operation_add(batch, "LOAD", container, &(kiln_slice){"", 0}, 1));
+    batch->loading = true;
+    ftk_buffer_varint(&batch->bytes, id);
+    ftk_buffer_varint(&batch->bytes, count);
+    for (size_t i = 0; i < count; i++)
+        FTK_TRY(item_write(&batch->bytes, &items[i]));
+    memcpy(batch->ends.bytes + batch->ends.size - sizeof(size_t), &batch->bytes.size,
+           sizeof(size_t));
+out:
+    return added(batch, rc);
+}

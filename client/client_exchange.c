@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_exchange.c -- the event loop of a call.  It carries out the decisions of
+ * partition_route.c for many jobs at once, on the calling thread.
+ */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/mem.h"
+
+enum {
+    BUSY_MS = 2,        /* between requests for a connection or an id that other threads hold */
+    FETCH_MS = 50,      /* between the background fetches of a client's map */
+    REJECTIONS_MAX = 3, /* of the credentials, until a job fails */
+    NODE_LOAD_MAX = 8,  /* requests of one exchange at one node */
+};
+
+void
+client__exchange_add(struct client_exchange *exchange, struct client_job *job)
+{
+    kiln_client *client = exchange->call->client;
+    ftk_status rc = client__part_end(&job->part);
+
+    job->next = NULL;
+    *(exchange->first != NULL ? &exchange->last->next : &exchange->first) = job;
+    exchange->last = job;
+    exchange->pending += job != exchange->fetch && job != exchange->define;
+    ftk_mutex_lock(&client->mutex);
+    client__job_begin(exchange, job);
+    ftk_mutex_unlock(&client->mutex);
+    if (rc == FTK_OK && job->single_node == ROUTE_NO_NODE)
+        rc = FTK_FAIL(FTK_INVALID, "the node must be an address such as 127.0.0.1:7379");
+    if (rc != FTK_OK)
+        client__job_end(exchange, job,
+                        client__reply_error("%s %s", ftk_status_name(rc), ftk_error_last()->text));
+}
+
+/* ---- attempts ---- */
+
+/* With the mutex held.  The group is NULL if the job's database is gone. */
+static struct route_view
+view_of(const struct client_exchange *exchange, struct client_job *job)
+{
+    kiln_client *client = exchange->call->client;
+    struct route_view view = {&client->cluster, client->suspect_ms, client__now_ms(),
+                              client->hedge_ms};
+
+    if (job->command != CLIENT_TXN && job->command != CLIENT_SQL)
+        return view;
+    if (client__view(exchange->call)->serial != client->serial)
+        view.group = NULL;
+    else
+        view.group = job->single.count > 0 ? &job->single : &client->groups[job->partition];
+    return view;
+}
+
+static struct client_connection **
+connection_at(struct client_job *job, uint32_t node)
+{
+    for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++)
+        if (job->connections[i] != NULL ? job->connections[i]->node == node : node == ROUTE_NO_NODE)
+            return &job->connections[i];
+    FTK_ASSERT(false);
+    return NULL;
+}
+
+void
+client__attempt_end(struct client_exchange *exchange, struct client_job *job, uint32_t node,
+                    bool keep)
+{
+    struct client_connection **at = connection_at(job, node);
+
+    if (!(*at)->is_probe) {
+        exchange->node_loads.bytes[node]--;
+        exchange->connections--;
+    }
+    client__connection_return(exchange->call->client, *at, keep);
+    *at = NULL;
+}
+
+/* With the mutex held.  An exchange takes about as many connections as the pool can keep for all
+ * nodes, so that a request to every partition reuses them. */
+static bool
+has_share(struct client_exchange *exchange, const struct client_job *job, uint32_t node)
+{
+    const kiln_client *client = exchange->call->client;
+    struct ftk_buffer *loads = &exchange->node_loads;
+    uint32_t half = client->connections_max / 2, share = half / client->cluster.count;
+
+    while (loads->size <= node && !loads->failed)
+        ftk_buffer_u8(loads, 0);
+    if (loads->size <= node)
+        return false;
+    if (job == exchange->fetch || job == exchange->define)
+        return true;
+    return exchange->connections < half &&
+           loads->bytes[node] < (share < 1               ? 1
+                                 : share < NODE_LOAD_MAX ? share
+                                                         : NODE_LOAD_MAX);
+}
+
+static struct ftk_span
+probe_of(struct client_exchange *exchange, const struct client_job *job)
+{
+    const struct client_call *call = exchange->call;
+
+    if (job->command != CLIENT_TXN && job->command != CLIENT_SQL)
+        return client__text("KILN.WATCH\r\n");
+    if (call->map->partitioned)
+        snprintf(exchange->probe, sizeof(exchange->probe),
+                 "KILN.TXN %s.%" PRIu32 "@%" PRIu32 " TOKEN\r\n", call->client->database,
+                 job->partition, call->map->generation);
+    else
+        snprintf(exchange->probe, sizeof(exchange->probe), "KILN.TXN %s TOKEN\r\n",
+                 call->client->database);
+    return client__text(exchange->probe);
+}
+
+static enum route_reply
+reply_classify(const struct client_job *job, const struct client_connection *connection,
+               const kiln_reply *reply, struct ftk_span *address_out)
+{
+    enum route_reply kind;
+
+    *address_out = (struct ftk_span){0};
+    if (reply == NULL)
+        return connection->message.size > 0 ? ROUTE_UNSENT : ROUTE_LOST;
+    if (reply->type != KILN_REPLY_ERROR)
+        return ROUTE_RESULT;
+    kind = route_classify(client_reply_span(reply), address_out);
+    if (job->single.count == 0)
+        return kind;
+    *address_out = (struct ftk_span){0};
+    return kind == ROUTE_STALEMAP ? ROUTE_ERROR : kind;
+}
+
+/* An attempt has ended with a reply, or with the thread's last error. */
+static void
+attempt_report(struct client_exchange *exchange, struct client_job *job,
+               const struct client_connection *connection, ftk_status status, kiln_reply *reply)
+{
+    kiln_client *client = exchange->call->client;
+    struct ftk_span address;
+    enum route_reply kind = reply_classify(job, connection, reply, &address);
+    enum route_verdict verdict = ROUTE_DONE;
+    uint32_t node = connection->node, named;
+    bool is_probe = connection->is_probe;
+    struct route_view view;
+
+    if (reply == NULL)
+        snprintf(job->cause, sizeof(job->cause), "%s", ftk_error_last()->text);
+    else if (kind != ROUTE_RESULT)
+        snprintf(job->cause, sizeof(job->cause), "%s: %.120s", connection->address, reply->data);
+    ftk_mutex_lock(&client->mutex);
+    named = client__node(client, address);
+    view = view_of(exchange, job);
+    client__attempt_end(exchange, job, node, reply != NULL && kind != ROUTE_UNSENT);
+    if (view.group != NULL) {
+        verdict = route_reply(&job->route, &view, node, kind, named);
+    } else if (is_probe || kind != ROUTE_RESULT) { /* job_advance ends the job */
+        job->route.in_doubt |=
+            !is_probe && job->part.writes && (kind == ROUTE_LOST || kind == ROUTE_UNKNOWN);
+        verdict = ROUTE_CONTINUE;
+    }
+    ftk_mutex_unlock(&client->mutex);
+    if (verdict == ROUTE_DONE || verdict == ROUTE_FENCE) {
+        client__job_outcome(exchange, job, verdict, reply);
+        return;
+    }
+    kiln_client_reply_free(reply);
+    job->rejections += status == FTK_INVALID;
+    if (verdict == ROUTE_IN_DOUBT || job->rejections == REJECTIONS_MAX)
+        client__job_fail(exchange, job, client__reply_error("INVALID %s", job->cause));
+}
+
+/* With the mutex held.  NULL: the attempt must wait. */
+static struct client_connection *
+attempt_begin(struct client_exchange *exchange, struct client_job *job,
+              const struct route_view *view, struct route_step step)
+{
+    bool is_probe = step.action == ROUTE_PROBE;
+    struct client_connection *connection = NULL;
+
+    if (is_probe || (has_share(exchange, job, step.node) && client__job_prepare(exchange, job)))
+        connection = client__connection_take(exchange->call->client, step.node, is_probe);
+    if (connection == NULL) { /* another copy may have a free connection */
+        job->route.cursor++;
+        job->route.hint = ROUTE_NO_NODE;
+        return NULL;
+    }
+    *connection_at(job, ROUTE_NO_NODE) = connection;
+    if (!is_probe) {
+        exchange->node_loads.bytes[step.node]++;
+        exchange->connections++;
+    }
+    route_take(&job->route, view, step);
+    return connection;
+}
+
+static void
+attempt_cancel(struct client_exchange *exchange, struct client_job *job,
+               const struct route_view *view, struct route_step step)
+{
+    bool in_doubt = job->route.in_doubt;
+
+    route_take(&job->route, view, step);
+    if ((*connection_at(job, step.node))->message.size > 0)
+        job->route.in_doubt = in_doubt;
+    client__attempt_end(exchange, job, step.node, false);
+}
+
+/* ---- jobs ---- */
+
+static void
+fetch_begin(struct client_exchange *exchange, const struct client_job *job)
+{
+    kiln_client *client = exchange->call->client;
+    uint64_t now_ms = client__now_ms();
+    bool due;
+
+    if (exchange->fetch != NULL || job->any_node || exchange->call->map == NULL)
+        return;
+    ftk_mutex_lock(&client->mutex);
+    if ((due = now_ms >= client->fetch_ms))
+        client->fetch_ms = now_ms + FETCH_MS;
+    ftk_mutex_unlock(&client->mutex);
+    if (!due || FTK_NEW(&exchange->fetch) != FTK_OK)
+        return;
+    client__fetch_init(client, exchange->fetch, job->deadline_ms);
+    client__exchange_add(exchange, exchange->fetch);
+    exchange->fetch->route.hint = ROUTE_NO_NODE; /* any node, because the leader may be cut off */
+}
+
+static void
+job_expire(struct client_exchange *exchange, struct client_job *job)
+{
+    const struct client_call *call = exchange->call;
+    char name[PARTITION_NAME_BYTES + 16];
+
+    if (job->command <= CLIENT_SQL && call->map->partitioned)
+        snprintf(name, sizeof(name), "partition %s.%" PRIu32, call->client->database,
+                 job->partition);
+    else
+        snprintf(name, sizeof(name), "database %s", call->client->database);
+    client__job_fail(exchange, job,
+                     client__reply_error(CLIENT_UNSERVED "%s in time%s%s", name,
+                                         job->cause[0] != 0 ? ": " : "", job->cause));
+}
+
+/* Take the job's steps that are due.  Returns the time of its next one. */
+static uint64_t
+job_advance(struct client_exchange *exchange, struct client_job *job)
+{
+    kiln_client *client = exchange->call->client;
+    struct route_step step = {ROUTE_SEND, 0, 0};
+
+    if (!job->done && client__now_ms() >= job->deadline_ms)
+        job_expire(exchange, job);
+    while (!job->done && !job->defining && step.action != ROUTE_WAIT) {
+        struct client_connection *connection = NULL;
+        struct route_view view;
+        ftk_status rc;
+
+        ftk_mutex_lock(&client->mutex);
+        view = view_of(exchange, job);
+        if (view.group != NULL)
+            step = route_next(&job->route, &view);
+        if (view.group != NULL && step.action == ROUTE_CANCEL)
+            attempt_cancel(exchange, job, &view, step);
+        else if (view.group != NULL && step.action != ROUTE_WAIT &&
+                 (connection = attempt_begin(exchange, job, &view, step)) == NULL)
+            step = (struct route_step){ROUTE_WAIT, 0, view.now_ms + BUSY_MS};
+        ftk_mutex_unlock(&client->mutex);
+        if (view.group == NULL) {
+            exchange->call->outdated = true;
+            client__job_fail(
+                exchange, job,
+                client__reply_error("NOTFOUND database %s was dropped", client->database));
+        } else if (connection != NULL) {
+            rc = client__connection_begin(client, connection, job->route.kind == ROUTE_STALE_READ,
+                                          connection->is_probe ? probe_of(exchange, job)
+                                                               : job->message);
+            if (rc != FTK_OK)
+                attempt_report(exchange, job, connection, rc, NULL);
+        }
+    }
+    if (!job->done && job->route.wants_map)
+        fetch_begin(exchange, job);
+    job->route.wants_map = false;
+    return job->done                                           ? 0
+           : job->defining || step.until_ms > job->deadline_ms ? job->deadline_ms
+                                                               : step.until_ms;
+}
+
+/* An EXISTS means that another client has defined a field with another type, which may do. */
+static void
+define_end(struct client_exchange *exchange, const kiln_reply *reply)
+{
+    bool failed =
+        reply == NULL || (reply->type == KILN_REPLY_ERROR && reply->status != KILN_EXISTS);
+
+    for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
+        if (job->defining && failed && !job->done)
+            client__job_fail(exchange, job,
+                             reply != NULL ? client__reply_error("%s", reply->data) : NULL);
+        job->defining = false;
+    }
+}
+
+/* Unlink the jobs that are done.  Returns true if there were any. */
+static bool
+jobs_collect(struct client_exchange *exchange)
+{
+    struct client_job *fetch = exchange->fetch, *define = exchange->define;
+    struct client_job **helpers[] = {&exchange->fetch, &exchange->define};
+    bool any = false;
+
+    if (define != NULL && define->done)
+        define_end(exchange, define->reply);
+    if (fetch != NULL && fetch->reply != NULL &&
+        (fetch->reply->status == KILN_OK || fetch->reply->status == KILN_NOTFOUND))
+        (void)client__map_offer(exchange->call->client,
+                                fetch->reply->status == KILN_OK ? fetch->reply : NULL);
+    for (struct client_job **at = &exchange->first; *at != NULL;) {
+        any |= (*at)->done;
+        if ((*at)->done) {
+            *at = (*at)->next;
+        } else {
+            exchange->last = *at;
+            at = &(*at)->next;
+        }
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (*helpers[i] != NULL && (*helpers[i])->done) {
+            client__job_release(*helpers[i]);
+            ftk_free(*helpers[i]);
+            *helpers[i] = NULL;
+        }
+    }
+    return any;
+}
+
+/* ---- the loop ---- */
+
+struct owner {
+    struct client_job *job;
+    size_t index; /* of its connection */
+};
+
+static size_t
+polls_build(struct client_exchange *exchange)
+{
+    ftk_buffer_clear(&exchange->polls);
+    ftk_buffer_clear(&exchange->owners);
+    for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
+        for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++) {
+            const struct client_connection *connection = job->connections[i];
+
+            if (connection == NULL)
+                continue;
+            ftk_buffer_add(&exchange->polls,
+                           &(struct pollfd){connection->stream.fd, connection->stream.events, 0},
+                           sizeof(struct pollfd));
+            ftk_buffer_add(&exchange->owners, &(struct owner){job, i}, sizeof(struct owner));
+        }
+    }
+    return exchange->polls.failed || exchange->owners.failed
+               ? 0
+               : exchange->polls.size / sizeof(struct pollfd);
+}
+
+static void
+events_take(struct client_exchange *exchange, uint64_t until_ms)
+{
+    size_t count = polls_build(exchange);
+    struct pollfd *polls = (void *)exchange->polls.bytes;
+    const struct owner *owners = (void *)exchange->owners.bytes;
+    uint64_t now_ms = client__now_ms(), wait_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+
+    if (poll(polls, count, wait_ms < FETCH_MS ? (int)wait_ms : FETCH_MS) <= 0)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        struct client_connection *connection = owners[i].job->connections[owners[i].index];
+        kiln_reply *reply;
+        ftk_status rc;
+
+        if (polls[i].revents == 0 || connection == NULL)
+            continue;
+        rc = client__connection_step(exchange->call->client, connection, &reply);
+        if (rc != FTK_OK || reply != NULL)
+            attempt_report(exchange, owners[i].job, connection, rc, reply);
+    }
+}
+
+void
+client__exchange_turn(struct client_exchange *exchange, bool waits)
+{
+    uint64_t until_ms = waits ? UINT64_MAX : 0;
+
+    /* The caller of a turn that does not wait may have been away, and replies precede timers. */
+    if (!waits)
+        events_take(exchange, 0);
+    for (struct client_job *job = exchange->first; job != NULL; job = job->next) {
+        uint64_t due_ms = job_advance(exchange, job);
+
+        until_ms = due_ms < until_ms ? due_ms : until_ms;
+    }
+    if (!jobs_collect(exchange) && waits) {
+        events_take(exchange, until_ms);
+        (void)jobs_collect(exchange);
+    }
+}
+
+/* A short call would otherwise always end before the map that it has asked for arrives. */
+void
+client__exchange_finish(struct client_exchange *exchange)
+{
+    while (exchange->pending > 0)
+        client__exchange_turn(exchange, true);
+    if (exchange->fetch != NULL)
+        exchange->fetch->deadline_ms = client__now_ms() + exchange->call->client->hedge_ms;
+    while (exchange->fetch != NULL)
+        client__exchange_turn(exchange, true);
+    client__exchange_release(exchange);
+}
+
+void
+client__exchange_release(struct client_exchange *exchange)
+{
+    for (struct client_job *job = exchange->first; job != NULL; job = job->next)
+        if (!job->done)
+            client__job_end(exchange, job, NULL);
+    (void)jobs_collect(exchange);
+    ftk_buffer_release(&exchange->node_loads);
+    ftk_buffer_release(&exchange->polls);
+    ftk_buffer_release(&exchange->owners);
+}
+
+ftk_status
+client__job_run(struct client_call *call, struct client_job *job)
+{
+    struct client_exchange exchange = {.call = call};
+
+    client__exchange_add(&exchange, job);
+    client__exchange_finish(&exchange);
+    return client_reply_status(job->reply);
+}
+
+ftk_status
+client_send(struct client_call *call, struct client_request *requests, size_t count)
+{
+    struct client_exchange exchange = {.call = call};
+    const kiln_reply *worst = NULL;
+    struct client_job *jobs = NULL;
+    ftk_status rc;
+
+    for (size_t i = 0; i < count; i++)
+        requests[i].reply = NULL;
+    FTK_TRY(FTK_NEW_ARRAY(&jobs, count + 1));
+    for (size_t i = 0; i < count; i++) {
+        const struct client_request *request = &requests[i];
+        const struct client_operation *operation;
+
+        jobs[i] = (struct client_job){.command = request->command,
+                                      .partition = request->partition,
+                                      .part = {.writes = request->writes},
+                                      .deadline_ms = call->deadline_ms};
+        client__part_words(&jobs[i].part, request->arguments, request->count);
+        for (size_t n = 0;
+             request->writes && request->command == CLIENT_TXN && n < request->count &&
+             client__operation(request->arguments + n, request->count - n, &operation) == FTK_OK;
+             n += 1 + operation->arity)
+            jobs[i].part.operations++;
+        client__exchange_add(&exchange, &jobs[i]);
+    }
+    client__exchange_finish(&exchange);
+    for (size_t i = 0; i < count; i++) {
+        if (jobs[i].reply == NULL && !requests[i].writes)
+            rc = client_reply_status(NULL);
+        else
+            client__reply_worst(&worst, jobs[i].reply);
+        requests[i].reply = jobs[i].reply;
+        jobs[i].reply = NULL;
+        client__job_release(&jobs[i]);
+    }
+    if (worst != NULL)
+        rc = client_reply_status(worst);
+out:
+    ftk_free(jobs);
+    return rc;
+}

@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_internal.h -- what the files of the client share.  README.md has the rules. */
+#ifndef CLIENT_INTERNAL_H
+#define CLIENT_INTERNAL_H
+
+#include <sys/types.h>
+
+#include "client/client.h"
+#include "ftk/random.h"
+#include "ftk/thread.h"
+#include "net/net_stream.h"
+#include "replication/partitions/partition_route.h"
+#include "replication/partitions/partition_schema.h"
+#include "replication/resp/resp_scan.h"
+
+enum {
+    CLIENT_NODES_MAX = 4096,          /* addresses that a client learns in its life */
+    CLIENT_NODE_CONNECTIONS_MAX = 64, /* for requests */
+    CLIENT_HEAD_BYTES = 320,          /* of a command, before its operations */
+    CLIENT_BATCH_BYTES_MAX = 2 << 20, /* a node's limit, with CLIENT_WORD_BYTES for each word */
+    CLIENT_WORD_BYTES = 16,
+    CLIENT_ID_BYTES = 16,   /* random */
+    CLIENT_SPREAD_RUN = 16, /* consecutive new records that go to one partition */
+};
+
+/* ---- the client: client_open.c, client_map.c ---- */
+
+struct client_node {
+    char address[NET_ADDRESS_MAX];
+    struct net_endpoints endpoints;
+    uint32_t failures;    /* of connections; it selects the endpoint */
+    uint64_t resolve_ms;  /* the earliest time of the next lookup */
+    bool resolved;        /* no connection has failed since the last lookup */
+    uint32_t connections; /* idle or not */
+};
+
+/* A map with its decoded schema.  It never changes, and is freed with its last reference. */
+struct client_view {
+    struct partition_map map; /* first */
+    struct partition_schema schema;
+    uint32_t references;
+    uint64_t serial;  /* it changes when the database is another one */
+    uint32_t *copies; /* node numbers: PARTITION_MAP_COPIES_MAX for each partition */
+};
+
+struct kiln_client {
+    char database[PARTITION_DATABASE_MAX + 1];
+    char id[2 * CLIENT_ID_BYTES + 1];
+    char *user;
+    struct net_credentials credentials;
+    uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
+    pid_t process;
+
+    struct ftk_mutex mutex; /* guards the rest, and the references of views */
+    struct ftk_random random;
+    uint32_t spread; /* the partition of the next records without a key or id */
+    uint32_t node_count;
+    struct client_node *nodes; /* by node number, the seeds first; it moves when it grows */
+    uint64_t *suspect_ms;      /* likewise */
+    uint32_t *members;         /* the nodes of `cluster`: the seeds and those of the map */
+    struct route_group cluster, *groups;
+    struct client_view *view; /* NULL: there is no map yet, or no database */
+    bool view_expired;        /* the next call fetches the map first */
+    uint64_t serial;
+    uint64_t view_ms, fetch_ms;     /* when a map last arrived; the earliest background fetch */
+    struct client_connection *idle; /* the most recently used first */
+    uint32_t connections, busy;
+    uint64_t sequence;                  /* of the last request id */
+    uint64_t slots[PARTITIONS_MAX + 1]; /* bit n: client name n is in use; the last is ALTER's */
+};
+
+uint64_t client__now_ms(void);
+ftk_status client__process_check(const kiln_client *client); /* errors: FTK_STATE, after a fork */
+/* With the mutex held.  Returns ROUTE_NO_NODE if the address is invalid or there is no space. */
+uint32_t client__node(kiln_client *client, struct ftk_span address);
+/* Copy options that begin with their size.  `given` may be NULL. */
+ftk_status client__options_copy(const void *given, void *copy, size_t size);
+
+static inline const struct client_view *
+client__view(const struct client_call *call)
+{
+    return (const struct client_view *)(const void *)call->map;
+}
+
+/* Take the reply to KILN.DB MAP, or NULL if the database does not exist. */
+ftk_status client__map_offer(kiln_client *client, const kiln_reply *reply);
+/* Give the call the client's map.  It is fetched first if it is missing, or older than `age_ms`. */
+ftk_status client__map_take(struct client_call *call, uint64_t age_ms);
+void client__map_release(struct client_call *call);
+
+/* ---- connections: client_pool.c ---- */
+
+struct client_connection {
+    struct net_stream stream;
+    struct client_connection *next; /* while it is idle */
+    uint32_t node;
+    char address[NET_ADDRESS_MAX];
+    uint32_t greetings; /* replies that must arrive before the message is sent */
+    uint32_t skips;     /* replies before that of the message */
+    bool read_only, is_probe;
+    struct ftk_buffer output;
+    struct ftk_span preamble, message; /* what is left to send; the preamble is in `output` */
+    struct ftk_buffer input;
+    struct resp_scanner scanner;
+    size_t scanned;
+};
+
+/* With the mutex held.  NULL: the limits allow no further attempt at this node now. */
+struct client_connection *client__connection_take(kiln_client *client, uint32_t node,
+                                                  bool is_probe);
+/* Connect if necessary, and begin to send.  `message` is borrowed until the connection is returned.
+ * errors: as client__connection_step. */
+ftk_status client__connection_begin(kiln_client *client, struct client_connection *connection,
+                                    bool read_only, struct ftk_span message);
+/* Continue after poll.  *reply_out stays NULL until the reply is complete.
+ * errors: FTK_IO, FTK_INVALID (the node rejects this client), FTK_NOMEM. */
+ftk_status client__connection_step(kiln_client *client, struct client_connection *connection,
+                                   kiln_reply **reply_out);
+/* With the mutex held.  Only a connection whose reply has arrived can be kept. */
+void client__connection_return(kiln_client *client, struct client_connection *connection,
+                               bool keep);
+void client__connections_close(kiln_client *client);
+
+/* ---- operations: client_operations.c ---- */
+
+enum client_scope {
+    CLIENT_BY_KEY,     /* the second argument is a key */
+    CLIENT_BY_ID,      /* or an id */
+    CLIENT_BY_JSON,    /* or a new record */
+    CLIENT_BY_RECORDS, /* or binary records, each with its own partition */
+    CLIENT_BY_OTHERS,  /* it goes with the other operations of its transaction */
+    CLIENT_RANGE,      /* all partitions, unless client_query_partition finds one */
+    CLIENT_SCHEMA,
+};
+
+struct client_operation {
+    const char *name;
+    uint32_t arity;
+    enum client_scope scope;
+    bool writes;
+};
+
+/* The operation that begins at words[0].  errors: FTK_INVALID (unknown, or too few arguments). */
+ftk_status client__operation(const struct ftk_span *words, size_t count,
+                             const struct client_operation **operation_out);
+
+#define CLIENT_ANY PARTITION_NONE
+#define CLIENT_ALL (PARTITION_NONE - 1)
+
+/* It finds the partitions of operations, and calls `piece` for each operation or binary record. */
+struct client_divider {
+    const struct client_view *view;
+    uint32_t pinned; /* the partition of everything, or PARTITION_NONE */
+    bool lenient;    /* a container that the map lacks has no partition key */
+    struct ftk_buffer scratch;
+    /* `partition` may be CLIENT_ANY or CLIENT_ALL. */
+    ftk_status (*piece)(struct client_divider *divider, uint32_t partition,
+                        const struct client_operation *operation, const struct ftk_span *words);
+    uint32_t spread, spread_left;
+};
+
+/* errors: FTK_NOTFOUND (the container), those of partition_record.h, and those of `piece`. */
+ftk_status client__divide(struct client_divider *divider, const struct client_operation *operation,
+                          const struct ftk_span *words);
+/* The partition for the next record that may go anywhere. */
+uint32_t client__spread(struct client_divider *divider, kiln_client *client);
+
+/* The arguments of one command, encoded as they arrive.  All zero is an empty part. */
+struct client_part {
+    struct ftk_buffer bytes; /* CLIENT_HEAD_BYTES for the head, and then the words */
+    size_t words, operations;
+    size_t cost; /* as a node counts it */
+    bool writes;
+    struct ftk_buffer load; /* the container and the records of a LOAD that can still grow */
+    size_t load_name_size, load_tag;
+    bool loading;
+};
+
+void client__part_words(struct client_part *part, const struct ftk_span *words, size_t count);
+/* Consecutive LOADs with the same container and tag become one.  Returns false for such a merge. */
+bool client__part_add(struct client_part *part, const struct client_operation *operation,
+                      const struct ftk_span *words, size_t tag);
+/* errors: FTK_NOMEM, FTK_TOOBIG. */
+ftk_status client__part_end(struct client_part *part);
+void client__part_release(struct client_part *part);
+
+/* ---- batches: client_batch.c ---- */
+
+/* Fill `spans` with the batch's words, or return the error that the batch keeps. */
+ftk_status client__batch_spans(const kiln_client_batch *batch, struct ftk_buffer *spans);
+
+/* ---- jobs: client_job.c, client_exchange.c ---- */
+
+/* A request in progress.  The caller sets the first members, and the others are zero. */
+struct client_job {
+    enum client_command command;
+    uint32_t partition;
+    struct client_part part;
+    uint64_t deadline_ms;
+    bool any_node; /* with CLIENT_CLUSTER: it is a read that every node serves */
+
+    bool done;
+    kiln_reply *reply; /* owned; NULL when done: out of memory */
+
+    struct client_job *next;
+    struct route_state route;
+    struct route_group single; /* with call->node */
+    uint32_t single_node;
+    struct client_connection *connections[ROUTE_ATTEMPTS_MAX];
+    struct ftk_span message; /* in part.bytes; empty until it has its request id */
+    uint32_t slot;           /* of its request id, plus one; 0: none */
+    uint64_t sequence;
+    kiln_reply *fenced;             /* the error that the fence in `part` is to confirm */
+    bool defining;                  /* it waits for the exchange's `define` */
+    uint32_t definitions;           /* that it has asked for in vain */
+    uint64_t missing;               /* a hash of its last NOFIELD */
+    uint32_t rejections;            /* by nodes that refuse the certificate or password */
+    char cause[FTK_ERROR_TEXT_MAX]; /* why the last attempt failed */
+};
+
+/* The jobs of one thread, which drives them with poll.  Set `call`; the rest starts as zero. */
+struct client_exchange {
+    struct client_call *call;
+    struct client_job *first, *last;
+    size_t pending;                    /* of the caller's jobs */
+    uint32_t connections;              /* with requests */
+    struct ftk_buffer node_loads;      /* a byte for each node: its share of those */
+    struct client_job *fetch, *define; /* KILN.DB MAP and ALTER, on behalf of the others */
+    struct ftk_buffer polls, owners;
+    char probe[CLIENT_HEAD_BYTES];
+};
+
+void client__exchange_add(struct client_exchange *exchange, struct client_job *job);
+/* Send what is due, and take what has arrived.  With `waits` it blocks until something happens. */
+void client__exchange_turn(struct client_exchange *exchange, bool waits);
+/* Run until all jobs are done, and release the exchange. */
+void client__exchange_finish(struct client_exchange *exchange);
+/* Abandon the jobs that are not done. */
+void client__exchange_release(struct client_exchange *exchange);
+/* Run one reading job.  Returns the status of its reply. */
+ftk_status client__job_run(struct client_call *call, struct client_job *job);
+void client__job_release(struct client_job *job);
+
+/* For client_exchange.c.  The first three need the mutex. */
+void client__job_begin(struct client_exchange *exchange, struct client_job *job);
+/* Give the job its request id and head.  Returns false while all ids are in use. */
+bool client__job_prepare(struct client_exchange *exchange, struct client_job *job);
+/* Close its connections.  It then has no attempts, and route.in_doubt is exact. */
+void client__job_stop(struct client_exchange *exchange, struct client_job *job);
+/* These take the mutex, and own `reply`.  `fail` reports a doubt instead, if there is one. */
+void client__job_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *reply);
+void client__job_fail(struct client_exchange *exchange, struct client_job *job, kiln_reply *error);
+void client__job_outcome(struct client_exchange *exchange, struct client_job *job,
+                         enum route_verdict verdict, kiln_reply *reply);
+/* With the mutex held. */
+void client__attempt_end(struct client_exchange *exchange, struct client_job *job, uint32_t node,
+                         bool keep);
+/* Build KILN.DB MAP. */
+void client__fetch_init(const kiln_client *client, struct client_job *job, uint64_t deadline_ms);
+
+/* ---- replies: client_reply.c ---- */
+
+/* An error reply.  The text begins with its code.  NULL: out of memory. */
+kiln_reply *client__reply_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+bool client__reply_begins(const kiln_reply *reply, const char *start); /* an error's text */
+/* Keep the worse of *worst and `reply`: a doubt, or else the first error. */
+void client__reply_worst(const kiln_reply **worst, const kiln_reply *reply);
+
+/* ---- calls: client_run.c ---- */
+
+/* `pinned_out` gets the call's partition, or PARTITION_NONE.  The call has no map yet. */
+ftk_status client__call_begin(kiln_client *client, const kiln_client_call *options,
+                              struct client_call *call, uint32_t *pinned_out);
+
+/* client_split.c: run checked operations of a partitioned database, divided by partition.  With an
+ * error, *reply_out is NULL if nothing was sent.  *effect_out: something may have changed. */
+ftk_status client__split(struct client_call *call, const struct ftk_span *words, size_t count,
+                         bool lenient, kiln_reply **reply_out, bool *effect_out);
+/* Prefix the thread's last error with the operation.  `index` starts at 0. */
+ftk_status client__operation_failed(ftk_status status, size_t index,
+                                    const struct client_operation *operation);
+
+static inline struct ftk_span
+client__text(const char *text)
+{
+    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
+}
+
+#endif

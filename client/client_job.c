@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_job.c -- a job's message, its request id and its outcome.
+ *
+ * A partition remembers only the last request of each client name.  So concurrent writes to one
+ * partition use different names, the *slots*, and the lowest free slot is always taken.  A program
+ * therefore takes only as many of a partition's remembered names as it has concurrent writes.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/checksum.h"
+#include "ftk/mem.h"
+
+enum { DEFINITIONS_MAX = 8 }; /* of the same fields, for one job */
+
+#define KEPT_REPLY_TOO_BIG "TOOBIG the reply of a batch with a request id"
+
+/* ---- the message ---- */
+
+static uint64_t *
+slots_of(kiln_client *client, const struct client_job *job)
+{
+    return &client->slots[job->command == CLIENT_ALTER ? PARTITIONS_MAX : job->partition];
+}
+
+void
+client__job_begin(struct client_exchange *exchange, struct client_job *job)
+{
+    const struct client_call *call = exchange->call;
+    kiln_client *client = call->client;
+    bool in_partition = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
+    enum route_kind kind = ROUTE_READ;
+
+    if (job->part.writes)
+        kind = job->command == CLIENT_CLUSTER ? ROUTE_BARE_WRITE : ROUTE_WRITE;
+    else if (job->any_node || (in_partition && call->stale))
+        kind = ROUTE_STALE_READ;
+    route_begin(&job->route, kind, client__now_ms(), (uint32_t)ftk_random_next(&client->random));
+    /* The cluster's leader has the newest map.  A write that cannot be repeated probes first. */
+    if (job->any_node && client->cluster.leader != ROUTE_NO_NODE &&
+        client->suspect_ms[client->cluster.leader] <= job->route.start_ms)
+        job->route.hint = client->cluster.leader;
+    if (kind == ROUTE_BARE_WRITE) {
+        job->route.hint = client->cluster.leader;
+        client->cluster.leader = ROUTE_NO_NODE;
+        client->cluster.confirmed_ms = client->cluster.probe_ms = 0;
+    }
+    if (kind == ROUTE_STALE_READ && in_partition && call->node != NULL) {
+        job->single_node = client__node(client, client__text(call->node));
+        if (job->single_node != ROUTE_NO_NODE)
+            route_group_update(&job->single, &job->single_node, 1);
+    }
+}
+
+static size_t
+head_words(const struct client_call *call, const struct client_job *job, struct resp_out out)
+{
+    struct partition_name name = {.partition = PARTITION_NONE};
+    char text[PARTITION_NAME_BYTES];
+    size_t count = 0;
+
+    if (job->route.kind == ROUTE_WRITE) {
+        resp_text(out, "KILN.ONCE");
+        snprintf(text, sizeof(text), "%s-%" PRIu32, call->client->id, job->slot);
+        if (job->slot != 0)
+            resp_text(out, text);
+        else
+            resp_bulk(out, call->id_client.bytes, call->id_client.size);
+        snprintf(text, sizeof(text), "%" PRIu64,
+                 job->slot != 0 ? job->sequence : call->id_sequence);
+        resp_text(out, text);
+        count = 3;
+    }
+    if (job->command == CLIENT_CLUSTER)
+        return count;
+    memcpy(name.database, call->client->database, sizeof(name.database));
+    if (job->command == CLIENT_ALTER) {
+        resp_text(out, "KILN.DB");
+        count++;
+    } else if (call->map->partitioned) {
+        name.partition = job->partition;
+        name.generation = call->map->generation;
+    }
+    resp_text(out, job->command == CLIENT_ALTER ? "ALTER"
+                   : job->command == CLIENT_SQL ? "KILN.SQL"
+                                                : "KILN.TXN");
+    partition_name_format(&name, text);
+    resp_text(out, text);
+    return count + 2;
+}
+
+bool
+client__job_prepare(struct client_exchange *exchange, struct client_job *job)
+{
+    kiln_client *client = exchange->call->client;
+    uint8_t words[CLIENT_HEAD_BYTES], *start;
+    struct ftk_buffer head = {.bytes = words, .capacity = sizeof(words)}; /* it never grows */
+    uint64_t *slots = slots_of(client, job);
+    size_t count, size;
+
+    if (job->message.size > 0)
+        return true;
+    if (job->route.kind == ROUTE_WRITE && exchange->call->id_client.size == 0 && job->slot == 0) {
+        if (*slots == UINT64_MAX)
+            return false;
+        job->slot = (uint32_t)__builtin_ctzll(~*slots) + 1;
+        *slots |= UINT64_C(1) << (job->slot - 1);
+        job->sequence = ++client->sequence;
+    }
+    count = head_words(exchange->call, job, (struct resp_out){&head, false});
+    size = head.size;
+    resp_array((struct resp_out){&head, false}, count + job->part.words);
+    start = job->part.bytes.bytes + CLIENT_HEAD_BYTES - head.size;
+    memcpy(start, words + size, head.size - size);
+    memcpy(start + head.size - size, words, size);
+    job->message = (struct ftk_span){start, job->part.bytes.size - CLIENT_HEAD_BYTES + head.size};
+    return true;
+}
+
+/* ---- the end ---- */
+
+void
+client__job_stop(struct client_exchange *exchange, struct client_job *job)
+{
+    bool writes = job->route.kind == ROUTE_WRITE || job->route.kind == ROUTE_BARE_WRITE;
+
+    for (size_t i = 0; i < ROUTE_ATTEMPTS_MAX; i++) {
+        const struct client_connection *connection = job->connections[i];
+
+        if (connection == NULL)
+            continue;
+        job->route.in_doubt |= writes && !connection->is_probe && connection->message.size == 0;
+        client__attempt_end(exchange, job, connection->node, false);
+    }
+    job->route.count = 0;
+}
+
+static void
+job_stop(struct client_exchange *exchange, struct client_job *job)
+{
+    ftk_mutex_lock(&exchange->call->client->mutex);
+    client__job_stop(exchange, job);
+    ftk_mutex_unlock(&exchange->call->client->mutex);
+}
+
+void
+client__job_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *reply)
+{
+    kiln_client *client = exchange->call->client;
+
+    ftk_mutex_lock(&client->mutex);
+    client__job_stop(exchange, job);
+    if (job->slot != 0)
+        *slots_of(client, job) &= ~(UINT64_C(1) << (job->slot - 1));
+    ftk_mutex_unlock(&client->mutex);
+    job->slot = 0;
+    job->reply = reply;
+    job->done = true;
+    exchange->pending -= job != exchange->fetch && job != exchange->define;
+}
+
+void
+client__job_fail(struct client_exchange *exchange, struct client_job *job, kiln_reply *error)
+{
+    job_stop(exchange, job);
+    if (job->route.in_doubt && error != NULL) {
+        kiln_reply *doubt = client__reply_error("UNKNOWN the write may or may not take effect:%s",
+                                                error->data + strcspn(error->data, " "));
+
+        kiln_client_reply_free(error);
+        error = doubt;
+    }
+    client__job_end(exchange, job, error);
+}
+
+void
+client__job_release(struct client_job *job)
+{
+    client__part_release(&job->part);
+    kiln_client_reply_free(job->reply);
+    kiln_client_reply_free(job->fenced);
+    job->reply = job->fenced = NULL;
+}
+
+/* ---- errors that are not the outcome yet ---- */
+
+/* Define the fields that a NOFIELD lists.  Other jobs wait for the same definition. */
+static bool
+fields_define(struct client_exchange *exchange, struct client_job *job, const kiln_reply *error)
+{
+    struct ftk_span list = client_reply_span(error), words[3] = {client__text("FIELD")};
+    uint64_t missing = ftk_checksum(list.bytes, list.size, 0);
+    struct client_job *define;
+
+    job_stop(exchange, job);
+    if (exchange->define == NULL) {
+        job->definitions += missing == job->missing;
+        job->missing = missing;
+        if (job->definitions == DEFINITIONS_MAX || FTK_NEW(&define) != FTK_OK)
+            return false;
+        /* It is harmless to repeat, so it needs no request id. */
+        *define = (struct client_job){.command = CLIENT_ALTER, .deadline_ms = job->deadline_ms};
+        while (partition_nofield_next(&list, &words[1], &words[2]))
+            client__part_words(&define->part, words, 3);
+        exchange->define = define;
+        client__exchange_add(exchange, define);
+    }
+    job->defining = true;
+    return true;
+}
+
+/* The fence's reply has another length than the request's, or else another type of element. */
+static void
+fence_begin(struct client_exchange *exchange, struct client_job *job, kiln_reply *error)
+{
+    const struct ftk_span words[] = {client__text("KEYDELETERANGE"), client__text("kiln.fence"),
+                                     client__text("+"), client__text("-")};
+    size_t operations = job->part.operations == 1 ? 2 : 1;
+
+    job_stop(exchange, job);
+    client__part_release(&job->part);
+    for (size_t i = 0; i < operations; i++)
+        client__part_words(&job->part, words, 4);
+    job->part.operations = operations;
+    job->command = CLIENT_TXN;
+    job->message = (struct ftk_span){0};
+    if (client__part_end(&job->part) == FTK_OK)
+        job->fenced = error;
+    else
+        client__job_fail(exchange, job, error);
+}
+
+static void
+fence_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *reply)
+{
+    if (reply->type == KILN_REPLY_ERROR) {
+        client__job_fail(exchange, job, reply);
+        return;
+    }
+    if (reply->count == job->part.operations && reply->elements[0].type == KILN_REPLY_INT) {
+        kiln_client_reply_free(reply);
+        reply = job->fenced;
+        job->fenced = NULL;
+    }
+    client__job_end(exchange, job, reply);
+}
+
+void
+client__job_outcome(struct client_exchange *exchange, struct client_job *job,
+                    enum route_verdict verdict, kiln_reply *reply)
+{
+    bool is_batch = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
+
+    exchange->call->outdated |=
+        client__reply_begins(reply, "WRONGPARTITION ") ||
+        (is_batch && client__reply_begins(reply, "NOTFOUND there is no database"));
+    if (job->fenced != NULL) {
+        fence_end(exchange, job, reply);
+    } else if (is_batch && client__reply_begins(reply, "NOFIELD ") &&
+               fields_define(exchange, job, reply)) {
+        kiln_client_reply_free(reply);
+    } else if (verdict == ROUTE_FENCE && is_batch && job->slot != 0) {
+        fence_begin(exchange, job, reply);
+    } else if (verdict == ROUTE_FENCE && is_batch) {
+        client__job_fail(exchange, job, reply); /* a fence would use up the program's own id */
+    } else if (job->slot != 0 && client__reply_begins(reply, KEPT_REPLY_TOO_BIG)) {
+        job_stop(exchange, job);
+        job->route.kind = ROUTE_BARE_WRITE;
+        job->message = (struct ftk_span){0};
+        kiln_client_reply_free(reply);
+    } else {
+        client__job_end(exchange, job, reply);
+    }
+}

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_map.c -- the nodes that a client knows, and its cached map. */
+#include "client/client_internal.h"
+#include "ftk/mem.h"
+
+uint32_t
+client__node(kiln_client *client, struct ftk_span address)
+{
+    struct client_node node = {0};
+    char host[NET_ADDRESS_MAX];
+    uint32_t count = client->node_count;
+    int port;
+
+    if (address.size == 0 || address.size >= NET_ADDRESS_MAX)
+        return ROUTE_NO_NODE;
+    memcpy(node.address, address.bytes, address.size);
+    for (uint32_t i = 0; i < count; i++)
+        if (strcmp(client->nodes[i].address, node.address) == 0)
+            return i;
+    if (count == CLIENT_NODES_MAX || net_address_split(node.address, host, &port) != FTK_OK ||
+        ftk_realloc((void **)&client->nodes, (count + 1) * sizeof(node)) != FTK_OK ||
+        ftk_realloc((void **)&client->suspect_ms, (count + 1) * sizeof(uint64_t)) != FTK_OK)
+        return ROUTE_NO_NODE;
+    client->nodes[count] = node;
+    client->suspect_ms[count] = 0;
+    return client->node_count++;
+}
+
+/* With the mutex held. */
+static void
+view_release(struct client_view *view)
+{
+    if (view == NULL || --view->references > 0)
+        return;
+    partition_schema_release(&view->schema);
+    partition_map_release(&view->map);
+    ftk_free(view->copies);
+    ftk_free(view);
+}
+
+static ftk_status
+view_decode(const kiln_reply *reply, struct client_view *view)
+{
+    ftk_status rc;
+
+    FTK_TRY(partition_map_decode(client_reply_span(reply), &view->map));
+    FTK_TRY(partition_schema_decode(ftk_buffer_span(&view->map.schema), &view->schema));
+    rc = FTK_NEW_ARRAY(&view->copies, view->map.partition_count * PARTITION_MAP_COPIES_MAX);
+out:
+    return rc;
+}
+
+/* Number the map's nodes.  `members` gets the seeds, and then the nodes that are not seeds. */
+static ftk_status
+nodes_learn(kiln_client *client, struct client_view *view, uint32_t *members, uint32_t *count_out)
+{
+    const struct partition_map *map = &view->map;
+    uint32_t numbers[PARTITION_MAP_NODES_MAX], count = 0;
+
+    for (; count < client->seed_count; count++)
+        members[count] = count;
+    for (uint32_t i = 0; i < map->node_count; i++) {
+        if ((numbers[i] = client__node(client, client__text(map->nodes[i].address))) ==
+            ROUTE_NO_NODE)
+            return FTK_FAIL(FTK_INVALID, "cannot use the address \"%s\" of the map",
+                            map->nodes[i].address);
+        if (numbers[i] >= client->seed_count)
+            members[count++] = numbers[i];
+    }
+    for (size_t p = 0; p < map->partition_count; p++)
+        for (size_t i = 0; i < map->partitions[p].count; i++)
+            view->copies[p * PARTITION_MAP_COPIES_MAX + i] = numbers[map->partitions[p].at[i]];
+    *count_out = count;
+    return FTK_OK;
+}
+
+/* With the mutex held. */
+static ftk_status
+view_install(kiln_client *client, struct client_view *view, bool replaces)
+{
+    const struct partition_map *map = &view->map;
+    struct route_group *groups = NULL;
+    uint32_t *members = NULL, count = 0;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&members, client->seed_count + map->node_count));
+    FTK_TRY(nodes_learn(client, view, members, &count));
+    if (replaces) {
+        FTK_TRY(FTK_NEW_ARRAY(&groups, map->partition_count));
+        ftk_free(client->groups);
+        client->groups = groups;
+        client->serial++;
+    }
+    for (size_t p = 0; p < map->partition_count; p++)
+        route_group_update(&client->groups[p], view->copies + p * PARTITION_MAP_COPIES_MAX,
+                           map->partitions[p].count);
+    route_group_update(&client->cluster, members, count);
+    ftk_free(client->members);
+    client->members = members;
+    members = NULL;
+    view_release(client->view);
+    view->serial = client->serial;
+    view->references++;
+    client->view = view;
+out:
+    ftk_free(members);
+    return rc;
+}
+
+ftk_status
+client__map_offer(kiln_client *client, const kiln_reply *reply)
+{
+    struct client_view *view = NULL;
+    ftk_status rc = reply != NULL ? FTK_NEW(&view) : FTK_OK;
+
+    if (view != NULL) {
+        view->references = 1;
+        rc = view_decode(reply, view);
+    }
+    ftk_mutex_lock(&client->mutex);
+    if (reply == NULL) {
+        view_release(client->view);
+        client->view = NULL;
+        client->serial++;
+    } else if (rc == FTK_OK) {
+        enum route_map verdict =
+            route_map_check(client->view != NULL ? &client->view->map : NULL, &view->map);
+
+        if (verdict != ROUTE_MAP_IGNORE)
+            rc = view_install(client, view, verdict == ROUTE_MAP_REPLACE);
+        client->view_ms = client__now_ms();
+        client->view_expired = false;
+    }
+    view_release(view);
+    ftk_mutex_unlock(&client->mutex);
+    return rc;
+}
+
+void
+client__fetch_init(const kiln_client *client, struct client_job *job, uint64_t deadline_ms)
+{
+    const struct ftk_span words[] = {client__text("KILN.DB"), client__text("MAP"),
+                                     client__text(client->database)};
+
+    *job = (struct client_job){
+        .command = CLIENT_CLUSTER, .any_node = true, .deadline_ms = deadline_ms};
+    client__part_words(&job->part, words, 3);
+}
+
+static ftk_status
+map_fetch(struct client_call *call)
+{
+    struct client_job job;
+    ftk_status rc;
+
+    client__fetch_init(call->client, &job, call->deadline_ms);
+    rc = client__job_run(call, &job);
+    if (rc == FTK_OK)
+        rc = client__map_offer(call->client, job.reply);
+    else if (rc == FTK_NOTFOUND)
+        (void)client__map_offer(call->client, NULL);
+    client__job_release(&job);
+    return rc;
+}
+
+static bool
+view_take(struct client_call *call, uint64_t age_ms)
+{
+    kiln_client *client = call->client;
+
+    ftk_mutex_lock(&client->mutex);
+    if (client->view != NULL && !client->view_expired &&
+        client__now_ms() - client->view_ms < age_ms) {
+        client->view->references++;
+        call->map = &client->view->map;
+    }
+    ftk_mutex_unlock(&client->mutex);
+    return call->map != NULL;
+}
+
+ftk_status
+client__map_take(struct client_call *call, uint64_t age_ms)
+{
+    ftk_status rc = FTK_OK;
+
+    client__map_release(call);
+    while (rc == FTK_OK && !view_take(call, age_ms)) {
+        rc = map_fetch(call);
+        age_ms = UINT64_MAX;
+    }
+    return rc;
+}
+
+void
+client__map_release(struct client_call *call)
+{
+    if (call->map == NULL)
+        return;
+    ftk_mutex_lock(&call->client->mutex);
+    view_release(
+        (struct client_view *)(uintptr_t)call->map); /* NOLINT(performance-no-int-to-ptr) */
+    ftk_mutex_unlock(&call->client->mutex);
+    call->map = NULL;
+}

@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_operations.c -- the partitions of each operation, and the encoding of parts. */
+#include <inttypes.h>
+#include <strings.h>
+
+#include "client/client_internal.h"
+#include "client/client_query.h"
+#include "replication/partitions/partition_record.h"
+#include "replication/resp/resp_parse.h"
+
+/* ---- the table ---- */
+
+static const struct client_operation operations[] = {
+    {"LOAD", 2, CLIENT_BY_RECORDS, true},      {"KEYPUT", 3, CLIENT_BY_KEY, true},
+    {"KEYGET", 2, CLIENT_BY_KEY, false},       {"GET", 2, CLIENT_BY_ID, false},
+    {"ADD", 2, CLIENT_BY_JSON, true},          {"PUT", 3, CLIENT_BY_ID, true},
+    {"PATCH", 3, CLIENT_BY_ID, true},          {"UNSET", 3, CLIENT_BY_ID, true},
+    {"DELETE", 2, CLIENT_BY_ID, true},         {"EXPECT", 3, CLIENT_BY_ID, false},
+    {"KEYDELETE", 2, CLIENT_BY_KEY, true},     {"KEYEXPECT", 3, CLIENT_BY_KEY, false},
+    {"KEYEQUALS", 3, CLIENT_BY_KEY, false},    {"TOKEN", 0, CLIENT_BY_OTHERS, false},
+    {"AFTER", 1, CLIENT_BY_OTHERS, false},     {"COUNT", 1, CLIENT_RANGE, false},
+    {"SCAN", 3, CLIENT_RANGE, false},          {"SEARCH", 6, CLIENT_RANGE, false},
+    {"ENTRIES", 6, CLIENT_RANGE, false},       {"QUERY", 4, CLIENT_RANGE, false},
+    {"KEYRANGE", 4, CLIENT_RANGE, false},      {"KEYREVRANGE", 4, CLIENT_RANGE, false},
+    {"KEYCOUNT", 3, CLIENT_RANGE, false},      {"SCHEMA", 0, CLIENT_RANGE, false},
+    {"KEYDELETERANGE", 3, CLIENT_RANGE, true}, {"DROPCOLLECTION", 1, CLIENT_RANGE, true},
+    {"CONTAINER", 1, CLIENT_SCHEMA, true},     {"VERSIONS", 1, CLIENT_SCHEMA, true},
+    {"FIELD", 2, CLIENT_SCHEMA, true},         {"LOCALFIELD", 3, CLIENT_SCHEMA, true},
+    {"INDEX", 3, CLIENT_SCHEMA, true},         {"UNIQUE", 3, CLIENT_SCHEMA, true},
+    {"BUILDINDEX", 3, CLIENT_SCHEMA, true},    {"BUILDUNIQUE", 3, CLIENT_SCHEMA, true},
+    {"DROPCONTAINER", 1, CLIENT_SCHEMA, true}, {"DROPINDEX", 1, CLIENT_SCHEMA, true},
+    {"PARTITIONKEY", 2, CLIENT_SCHEMA, true},
+};
+
+ftk_status
+client__operation(const struct ftk_span *words, size_t count,
+                  const struct client_operation **operation_out)
+{
+    struct ftk_span name = words[0];
+
+    for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
+        const struct client_operation *row = &operations[i];
+
+        if (strlen(row->name) != name.size ||
+            strncasecmp(row->name, (const char *)name.bytes, name.size) != 0)
+            continue;
+        *operation_out = row;
+        if (count <= row->arity)
+            return FTK_FAIL(FTK_INVALID, "ERR %s needs %" PRIu32 " arguments", row->name,
+                            row->arity);
+        return FTK_OK;
+    }
+    *operation_out = NULL;
+    return FTK_FAIL(FTK_INVALID, "ERR unknown operation '%.*s'",
+                    name.size < 64 ? (int)name.size : 64,
+                    name.size > 0 ? (const char *)name.bytes : "");
+}
+
+ftk_status
+client__operation_failed(ftk_status status, size_t index, const struct client_operation *operation)
+{
+    return FTK_FAIL(status, "operation %zu (%s): %.200s", index + 1, operation->name,
+                    ftk_error_last()->text);
+}
+
+/* ---- dividing ---- */
+
+static ftk_status
+key_find(const struct client_divider *divider, struct ftk_span name,
+         const struct partition_field **key_out)
+{
+    const struct partition_schema *schema = &divider->view->schema;
+    const struct partition_container *container = partition_container_find(schema, name);
+
+    *key_out = container != NULL && container->key != 0 ? partition_field_of(schema, container->key)
+                                                        : NULL;
+    if (container != NULL || divider->lenient || divider->pinned != PARTITION_NONE)
+        return FTK_OK;
+    return FTK_FAIL(FTK_NOTFOUND, "there is no container %.*s",
+                    name.size < 64 ? (int)name.size : 64,
+                    name.size > 0 ? (const char *)name.bytes : "");
+}
+
+static ftk_status
+records_divide(struct client_divider *divider, const struct client_operation *operation,
+               const struct ftk_span *words)
+{
+    struct ftk_span piece[] = {words[0], words[1], words[2]};
+    struct ftk_reader records = {.left = words[2]};
+    const struct partition_field *key;
+    ftk_status rc;
+
+    FTK_TRY(key_find(divider, words[1], &key));
+    if (records.left.size == 0)
+        FTK_TRY(divider->piece(divider, divider->pinned, operation, piece));
+    while (records.left.size > 0) {
+        uint32_t partition;
+
+        piece[2] = records.left;
+        FTK_TRY(partition_of_binary(&records, key, divider->view->map.partition_count, &partition));
+        piece[2].size -= records.left.size;
+        FTK_TRY(divider->piece(divider,
+                               divider->pinned != PARTITION_NONE ? divider->pinned : partition,
+                               operation, piece));
+    }
+out:
+    return rc;
+}
+
+ftk_status
+client__divide(struct client_divider *divider, const struct client_operation *operation,
+               const struct ftk_span *words)
+{
+    const struct partition_map *map = &divider->view->map;
+    uint32_t partition = CLIENT_ANY;
+    const struct partition_field *key;
+    int64_t id;
+    ftk_status rc;
+
+    if (operation->scope == CLIENT_BY_RECORDS)
+        return records_divide(divider, operation, words);
+    if (divider->pinned != PARTITION_NONE) {
+        partition = divider->pinned;
+    } else if (operation->scope == CLIENT_BY_KEY) {
+        partition = partition_of_key(words[2], map->partition_count);
+    } else if (operation->scope == CLIENT_BY_ID) {
+        if (words[2].size == 0 || !resp_number(words[2], &id) || id < 1)
+            return FTK_FAIL(FTK_INVALID, "an id is a number from 1 to %" PRId64, INT64_MAX);
+        partition = partition_of_id((uint64_t)id, map->partition_count);
+    } else if (operation->scope == CLIENT_BY_JSON) {
+        FTK_TRY(key_find(divider, words[1], &key));
+        FTK_TRY(
+            partition_of_json(words[2], key, map->partition_count, &divider->scratch, &partition));
+    } else if (operation->scope == CLIENT_RANGE) {
+        partition = client_query_partition(map, words, 1 + operation->arity);
+        partition = partition != PARTITION_NONE ? partition : CLIENT_ALL;
+    }
+    rc = divider->piece(divider, partition, operation, words);
+out:
+    return rc;
+}
+
+uint32_t
+client__spread(struct client_divider *divider, kiln_client *client)
+{
+    if (divider->spread_left == 0) {
+        ftk_mutex_lock(&client->mutex);
+        divider->spread = client->spread++ % divider->view->map.partition_count;
+        ftk_mutex_unlock(&client->mutex);
+        divider->spread_left = CLIENT_SPREAD_RUN;
+    }
+    divider->spread_left--;
+    return divider->spread;
+}
+
+/* ---- parts ---- */
+
+static void
+words_write(struct client_part *part, const struct ftk_span *words, size_t count)
+{
+    if (part->bytes.size == 0 && ftk_buffer_reserve(&part->bytes, CLIENT_HEAD_BYTES) != NULL)
+        part->bytes.size = CLIENT_HEAD_BYTES;
+    for (size_t i = 0; i < count; i++)
+        resp_bulk((struct resp_out){&part->bytes, false}, words[i].bytes, words[i].size);
+    part->words += count;
+}
+
+static void
+load_end(struct client_part *part)
+{
+    const struct ftk_buffer *load = &part->load;
+
+    if (!part->loading)
+        return;
+    if (!load->failed) {
+        const struct ftk_span words[] = {
+            client__text("LOAD"),
+            {load->bytes, part->load_name_size},
+            {load->bytes + part->load_name_size, load->size - part->load_name_size}};
+
+        words_write(part, words, 3);
+    }
+    part->bytes.failed |= load->failed;
+    part->loading = false;
+    ftk_buffer_release(&part->load);
+}
+
+static void
+cost_add(struct client_part *part, const struct ftk_span *words, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        part->cost += CLIENT_WORD_BYTES + words[i].size;
+}
+
+/* A part that is too large only counts its words, so its memory is bounded. */
+void
+client__part_words(struct client_part *part, const struct ftk_span *words, size_t count)
+{
+    load_end(part);
+    cost_add(part, words, count);
+    if (part->cost <= CLIENT_BATCH_BYTES_MAX)
+        words_write(part, words, count);
+}
+
+bool
+client__part_add(struct client_part *part, const struct client_operation *operation,
+                 const struct ftk_span *words, size_t tag)
+{
+    bool merges = operation->scope == CLIENT_BY_RECORDS && part->loading && !part->load.failed &&
+                  part->load_tag == tag && part->load_name_size == words[1].size &&
+                  memcmp(part->load.bytes, words[1].bytes, words[1].size) == 0;
+
+    part->writes |= operation->writes;
+    part->operations += !merges;
+    if (operation->scope != CLIENT_BY_RECORDS) {
+        client__part_words(part, words, 1 + operation->arity);
+        return true;
+    }
+    if (!merges) {
+        load_end(part);
+        cost_add(part, words, 2);
+        part->cost += CLIENT_WORD_BYTES;
+        (void)ftk_buffer_reserve(&part->load, words[1].size + 1);
+        ftk_buffer_add(&part->load, words[1].bytes, words[1].size);
+        part->load_name_size = words[1].size;
+        part->load_tag = tag;
+        part->loading = true;
+    }
+    if ((part->cost += words[2].size) <= CLIENT_BATCH_BYTES_MAX)
+        ftk_buffer_add(&part->load, words[2].bytes, words[2].size);
+    return !merges;
+}
+
+ftk_status
+client__part_end(struct client_part *part)
+{
+    load_end(part);
+    words_write(part, NULL, 0);
+    if (part->cost > CLIENT_BATCH_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG,
+                        "a transaction has %zu bytes, with %d for each word; the limit is 2 MiB",
+                        part->cost, CLIENT_WORD_BYTES);
+    return ftk_buffer_status(&part->bytes);
+}
+
+void
+client__part_release(struct client_part *part)
+{
+    ftk_buffer_release(&part->bytes);
+    ftk_buffer_release(&part->load);
+    *part = (struct client_part){0};
+}

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_pool.c -- connections.  A node runs the batches of a connection one at a time, so
+ * each attempt has a connection of its own, and returns it to the pool with its reply.
+ */
+#include <openssl/crypto.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/mem.h"
+
+enum {
+    RESOLVE_MS = 1000,          /* between lookups of one host name */
+    REPLY_BYTES_MAX = 16 << 20, /* twice a node's limit */
+    IDLE_BYTES_MAX = 64 << 10,  /* of input buffer that an idle connection keeps */
+    NODE_PROBES_MAX = 2,        /* connections to a node beyond its limit for requests */
+};
+
+/* ---- the pool ---- */
+
+static void
+connection_free(kiln_client *client, struct client_connection *connection)
+{
+    client->nodes[connection->node].connections--;
+    client->connections--;
+    net_stream_close(&connection->stream);
+    if (connection->output.bytes != NULL)
+        OPENSSL_cleanse(connection->output.bytes, connection->output.capacity); /* the password */
+    ftk_buffer_release(&connection->output);
+    ftk_buffer_release(&connection->input);
+    ftk_free(connection);
+}
+
+/* A quarter of all connections is reserved for probes, which free those to silent nodes. */
+struct client_connection *
+client__connection_take(kiln_client *client, uint32_t node, bool is_probe)
+{
+    uint32_t quarter = client->connections_max / 4;
+    uint32_t node_max =
+        quarter < CLIENT_NODE_CONNECTIONS_MAX ? quarter : CLIENT_NODE_CONNECTIONS_MAX;
+    struct client_connection **at = &client->idle, **oldest = NULL, *connection;
+
+    if (client->busy >= client->connections_max - (is_probe ? 0 : quarter))
+        return NULL;
+    for (; *at != NULL && (*at)->node != node; at = &(*at)->next)
+        oldest = at;
+    if ((connection = *at) != NULL) {
+        *at = connection->next;
+    } else {
+        if (client->nodes[node].connections >= node_max + (is_probe ? NODE_PROBES_MAX : 0) ||
+            FTK_NEW(&connection) != FTK_OK)
+            return NULL;
+        if (client->connections == client->connections_max && oldest != NULL) {
+            connection_free(client, *oldest);
+            *oldest = NULL;
+        }
+        connection->stream.fd = -1;
+        connection->node = node;
+        memcpy(connection->address, client->nodes[node].address, NET_ADDRESS_MAX);
+        client->nodes[node].connections++;
+        client->connections++;
+    }
+    client->busy++;
+    connection->is_probe = is_probe;
+    return connection;
+}
+
+void
+client__connection_return(kiln_client *client, struct client_connection *connection, bool keep)
+{
+    client->busy--;
+    if (connection->greetings > 0) {
+        client->nodes[connection->node].failures++;
+        client->nodes[connection->node].resolved = false;
+    }
+    if (!keep || connection->input.size > 0) {
+        connection_free(client, connection);
+        return;
+    }
+    if (connection->input.capacity > IDLE_BYTES_MAX)
+        ftk_buffer_release(&connection->input);
+    connection->next = client->idle;
+    client->idle = connection;
+}
+
+void
+client__connections_close(kiln_client *client)
+{
+    while (client->idle != NULL) {
+        struct client_connection *connection = client->idle;
+
+        client->idle = connection->next;
+        connection_free(client, connection);
+    }
+}
+
+/* ---- connecting ---- */
+
+/* A name is looked up again after a failure, and keeps its old addresses if that lookup fails. */
+static ftk_status
+endpoint_find(kiln_client *client, const struct client_connection *connection,
+              union net_endpoint *endpoint_out)
+{
+    struct net_endpoints found = {0};
+    struct client_node *node;
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&client->mutex);
+    node = &client->nodes[connection->node];
+    if (!node->resolved && client__now_ms() >= node->resolve_ms) {
+        ftk_mutex_unlock(&client->mutex);
+        rc = net_resolve(connection->address, &found);
+        ftk_mutex_lock(&client->mutex);
+        node = &client->nodes[connection->node];
+        node->resolve_ms = client__now_ms() + RESOLVE_MS;
+        node->resolved = rc == FTK_OK;
+        if (rc == FTK_OK)
+            node->endpoints = found;
+    }
+    found = node->endpoints;
+    if (found.count > 0)
+        *endpoint_out = found.at[node->failures % found.count];
+    ftk_mutex_unlock(&client->mutex);
+    if (found.count > 0)
+        return FTK_OK;
+    return rc != FTK_OK ? rc : FTK_FAIL(FTK_IO, "cannot resolve the host name");
+}
+
+/* After READONLY or READWRITE, a node names the leader instead of forwarding to it. */
+static void
+mode_write(struct client_connection *connection, bool read_only)
+{
+    ftk_buffer_printf(&connection->output, "%s\r\n", read_only ? "READONLY" : "READWRITE");
+    connection->read_only = read_only;
+}
+
+/* The message waits for these replies, because after a failed AUTH it would run as another user. */
+static void
+greeting_write(const kiln_client *client, struct client_connection *connection, bool read_only)
+{
+    const struct net_credentials *credentials = &client->credentials;
+    struct resp_out out = {&connection->output, false};
+
+    if (credentials->has_password) {
+        resp_array(out, credentials->user != NULL ? 3 : 2);
+        resp_text(out, "AUTH");
+        if (credentials->user != NULL)
+            resp_text(out, credentials->user);
+        resp_text(out, credentials->password);
+    }
+    ftk_buffer_printf(&connection->output, "HELLO 3\r\n");
+    mode_write(connection, read_only);
+    connection->greetings = 2 + credentials->has_password;
+}
+
+static ftk_status
+greeting_check(const kiln_client *client, struct client_connection *connection,
+               const kiln_reply *reply)
+{
+    const char *error = reply->type == KILN_REPLY_ERROR ? reply->data : NULL;
+
+    if (client__reply_begins(reply, "NOAUTH") && !client->credentials.has_password)
+        return FTK_FAIL(FTK_INVALID, "%s requires a password (NOAUTH)", connection->address);
+    if (client__reply_begins(reply, "NOTMEMBER"))
+        return FTK_FAIL(FTK_IO, "%s: %s", connection->address, error);
+    connection->greetings--;
+    return net_auth_check(connection->address, client->credentials.user, error);
+}
+
+/* ---- an attempt ---- */
+
+static ftk_status
+failed(const struct client_connection *connection, ftk_status status)
+{
+    struct ftk_error cause;
+
+    if (status == FTK_OK)
+        return FTK_OK;
+    ftk_error_copy(&cause, status);
+    return FTK_FAIL(status, "%s: %.200s", connection->address, cause.text);
+}
+
+static bool
+has_output(const struct client_connection *connection)
+{
+    return connection->preamble.size > 0 ||
+           (connection->greetings == 0 && connection->message.size > 0);
+}
+
+static ftk_status
+output_send(struct client_connection *connection)
+{
+    ftk_status rc = net_stream_write(&connection->stream, &connection->preamble);
+
+    if (rc == FTK_OK && connection->preamble.size == 0 && connection->greetings == 0)
+        rc = net_stream_write(&connection->stream, &connection->message);
+    return failed(connection, rc);
+}
+
+ftk_status
+client__connection_begin(kiln_client *client, struct client_connection *connection, bool read_only,
+                         struct ftk_span message)
+{
+    union net_endpoint endpoint;
+    ftk_status rc;
+
+    ftk_buffer_clear(&connection->output);
+    connection->message = message;
+    if (connection->stream.fd >= 0 && !net_stream_is_quiet(&connection->stream))
+        net_stream_close(&connection->stream);
+    if (connection->stream.fd < 0) {
+        greeting_write(client, connection, read_only);
+        FTK_TRY(failed(connection, endpoint_find(client, connection, &endpoint)));
+        FTK_TRY(failed(connection, net_stream_open(&connection->stream, &endpoint,
+                                                   client->credentials.tls, connection->address)));
+    } else if (connection->read_only != read_only) {
+        mode_write(connection, read_only);
+        connection->skips = 1;
+    }
+    if (connection->is_probe) { /* its text is short-lived, so it is copied */
+        size_t size = connection->output.size;
+
+        ftk_buffer_add(&connection->output, message.bytes, message.size);
+        connection->output.size = size;
+        connection->message.bytes = connection->output.bytes + size;
+    }
+    FTK_TRY(ftk_buffer_status(&connection->output));
+    connection->preamble = ftk_buffer_span(&connection->output);
+    rc = output_send(connection);
+out:
+    return rc;
+}
+
+/* Take the next complete reply from the input, if there is one. */
+static ftk_status
+reply_take(struct client_connection *connection, kiln_reply **reply_out)
+{
+    struct ftk_buffer *input = &connection->input;
+    struct ftk_span rest = {input->bytes + connection->scanned, input->size - connection->scanned};
+    enum resp_scan scan = resp_scan(&connection->scanner, &rest);
+    ftk_status rc = FTK_CORRUPT;
+
+    *reply_out = NULL;
+    connection->scanned = input->size - rest.size;
+    if (scan == RESP_SCAN_MORE && input->size <= REPLY_BYTES_MAX)
+        return FTK_OK;
+    if (scan == RESP_SCAN_END)
+        rc = client_reply_parse((struct ftk_span){input->bytes, connection->scanned}, reply_out);
+    ftk_buffer_consume(input, connection->scanned);
+    connection->scanned = 0;
+    if (rc == FTK_CORRUPT)
+        return FTK_FAIL(FTK_INVALID, "%s is not the client address of a kilnd, or it requires TLS",
+                        connection->address);
+    return rc;
+}
+
+ftk_status
+client__connection_step(kiln_client *client, struct client_connection *connection,
+                        kiln_reply **reply_out)
+{
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    *reply_out = NULL;
+    if (has_output(connection))
+        return output_send(connection);
+    FTK_TRY(failed(connection, net_stream_read(&connection->stream, &connection->input)));
+    while (*reply_out == NULL && connection->input.size > 0) {
+        FTK_TRY(reply_take(connection, &reply));
+        if (reply == NULL)
+            break;
+        if (connection->greetings > 0)
+            rc = greeting_check(client, connection, reply);
+        else if (connection->skips > 0)
+            connection->skips--;
+        else
+            *reply_out = reply;
+        if (*reply_out == NULL)
+            kiln_client_reply_free(reply);
+        FTK_TRY(rc);
+    }
+    if (*reply_out == NULL && has_output(connection))
+        rc = output_send(connection);
+out:
+    return rc;
+}

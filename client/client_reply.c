@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_reply.c -- replies as trees, and errors as replies. */
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "ftk/mem.h"
+#include "replication/resp/resp_parse.h"
+
+enum { DEPTH_MAX = 32, ERROR_BYTES = 512, DOUBLE_BYTES_MAX = 400 };
+
+/* ---- errors ---- */
+
+/* Codes that are not names of statuses.  A message keeps such a code. */
+static const struct {
+    const char *start;
+    ftk_status status;
+} codes[] = {
+    {"ERR request is too large", FTK_TOOBIG},
+    {"ERR ", FTK_INVALID},
+    {"CROSSPARTITION ", FTK_INVALID},
+    {"WRONGPARTITION ", FTK_INVALID},
+    {"NOPERM ", FTK_INVALID},
+    {"NOAUTH ", FTK_INVALID},
+    {"NOFIELD ", FTK_NOTFOUND},
+    {"STALEMAP ", FTK_STATE},
+    {"OOM ", FTK_NOSPACE},
+};
+
+static bool
+begins(const char *text, const char *start)
+{
+    return strncmp(text, start, strlen(start)) == 0;
+}
+
+static ftk_status
+code_status(const char *text)
+{
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
+        if (begins(text, codes[i].start))
+            return codes[i].status;
+    return FTK_OK;
+}
+
+static const char *
+code_of(ftk_status status)
+{
+    return status == FTK_IN_DOUBT ? "UNKNOWN" : ftk_status_name(status);
+}
+
+static ftk_status
+error_status(const char *text, const char **message_out)
+{
+    *message_out = text;
+    for (ftk_status status = FTK_NOTFOUND; status <= FTK_IN_DOUBT; status++) {
+        size_t size = strlen(code_of(status));
+
+        if (begins(text, code_of(status)) && text[size] == ' ') {
+            *message_out = text + size + 1;
+            return status;
+        }
+    }
+    return code_status(text) != FTK_OK ? code_status(text) : FTK_INVALID;
+}
+
+ftk_status
+client_reply_status(const kiln_reply *reply)
+{
+    const char *message;
+    ftk_status status;
+
+    if (reply == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a reply");
+    if (reply->type != KILN_REPLY_ERROR)
+        return FTK_OK;
+    status = error_status(reply->data, &message);
+    return FTK_FAIL(status, "%s", message);
+}
+
+void
+client_error_write(ftk_status status, struct resp_out out)
+{
+    struct ftk_error error;
+
+    ftk_error_copy(&error, status);
+    if (code_status(error.text) == status)
+        resp_error(out, "%s", error.text);
+    else
+        resp_error(out, "%s %s", code_of(status), error.text);
+}
+
+kiln_reply *
+client__reply_error(const char *format, ...)
+{
+    struct ftk_buffer bytes = {0};
+    char text[ERROR_BYTES];
+    kiln_reply *reply = NULL;
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    resp_error((struct resp_out){&bytes, true}, "%s", text);
+    (void)client_reply_parse(ftk_buffer_span(&bytes), &reply);
+    ftk_buffer_release(&bytes);
+    return reply;
+}
+
+bool
+client__reply_begins(const kiln_reply *reply, const char *start)
+{
+    return reply != NULL && reply->type == KILN_REPLY_ERROR && begins(reply->data, start);
+}
+
+void
+client__reply_worst(const kiln_reply **worst, const kiln_reply *reply)
+{
+    static const char text[] = "UNKNOWN out of memory for a reply";
+    static const kiln_reply missing = {
+        .type = KILN_REPLY_ERROR, .status = KILN_IN_DOUBT, .data = text, .size = sizeof(text) - 1};
+
+    if (reply == NULL)
+        reply = &missing;
+    if (reply->type == KILN_REPLY_ERROR &&
+        (*worst == NULL || (reply->status == KILN_IN_DOUBT && (*worst)->status != KILN_IN_DOUBT)))
+        *worst = reply;
+}
+
+/* ---- parsing: one pass counts the nodes, and a second fills them from a copy of the bytes ---- */
+
+struct parser {
+    struct ftk_reader reader;
+    kiln_reply *nodes; /* NULL in the first pass */
+    char *copy;        /* of the bytes */
+    const uint8_t *start;
+    size_t count;
+};
+
+static bool
+line_read(struct parser *parser, struct ftk_span *line_out)
+{
+    struct ftk_span left = parser->reader.left;
+    const uint8_t *end = left.size > 0 ? memchr(left.bytes, '\r', left.size) : NULL;
+
+    *line_out = ftk_reader_span(&parser->reader, end != NULL ? (size_t)(end - left.bytes) : 0);
+    ftk_reader_span(&parser->reader, 2);
+    return end != NULL && !parser->reader.failed;
+}
+
+static void
+text_set(const struct parser *parser, kiln_reply *node, kiln_reply_type type, struct ftk_span text)
+{
+    char scratch[DOUBLE_BYTES_MAX], *data;
+    const char *message;
+    kiln_item item;
+
+    if (parser->nodes == NULL)
+        return;
+    data = parser->copy + (text.bytes - parser->start);
+    data[text.size] = 0;
+    *node = (kiln_reply){.type = type, .data = data, .size = text.size};
+    if (type == KILN_REPLY_ERROR)
+        node->status = error_status(data, &message);
+    if (type == KILN_REPLY_DOUBLE && text.size < sizeof(scratch) &&
+        kiln_item_from_text(KILN_DOUBLE, data, text.size, scratch, &item) == KILN_OK)
+        node->real = item.real;
+}
+
+static bool
+node_parse(struct parser *parser, kiln_reply *node, unsigned depth) /* NOLINT(misc-no-recursion) */
+{
+    uint8_t type = ftk_reader_u8(&parser->reader);
+    struct ftk_span line;
+    int64_t number = 0;
+    size_t first = parser->count;
+
+    *node = (kiln_reply){.data = ""};
+    if (!line_read(parser, &line) || depth == DEPTH_MAX)
+        return false;
+    if (type == '+' || type == '-' || type == ',')
+        text_set(parser, node,
+                 type == '+'   ? KILN_REPLY_STATUS
+                 : type == '-' ? KILN_REPLY_ERROR
+                               : KILN_REPLY_DOUBLE,
+                 line);
+    if (type == '+' || type == '-' || type == ',' || type == '_')
+        return true;
+    if (line.size == 0 || !resp_number(line, &number))
+        return false;
+    if (type == ':')
+        *node = (kiln_reply){.type = KILN_REPLY_INT, .integer = number, .data = ""};
+    if (type == ':' || number < 0)
+        return true;
+    if (type == '$' || type == '=') {
+        line = ftk_reader_span(&parser->reader, (uint64_t)number);
+        ftk_reader_span(&parser->reader, 2);
+        text_set(parser, node, KILN_REPLY_BYTES, line);
+        return !parser->reader.failed;
+    }
+    if ((type != '*' && type != '%' && type != '~') || (size_t)number > parser->reader.left.size)
+        return false;
+    node->type = type == '%' ? KILN_REPLY_MAP : KILN_REPLY_ARRAY;
+    node->count = (size_t)number * (type == '%' ? 2 : 1);
+    node->elements = parser->nodes != NULL ? parser->nodes + first : NULL;
+    parser->count += node->count;
+    for (size_t i = 0; i < node->count; i++) {
+        kiln_reply ignored;
+
+        if (!node_parse(parser, parser->nodes != NULL ? &parser->nodes[first + i] : &ignored,
+                        depth + 1))
+            return false;
+    }
+    return true;
+}
+
+ftk_status
+client_reply_parse(struct ftk_span bytes, kiln_reply **reply_out)
+{
+    struct parser parser = {.reader = {.left = bytes}, .start = bytes.bytes, .count = 1};
+    kiln_reply root;
+    ftk_status rc;
+
+    *reply_out = NULL;
+    if (!node_parse(&parser, &root, 0) || !ftk_reader_ended(&parser.reader))
+        return FTK_FAIL(FTK_CORRUPT, "the reply is not valid RESP");
+    FTK_TRY(ftk_alloc(parser.count * sizeof(kiln_reply) + bytes.size, (void **)&parser.nodes));
+    parser.copy = memcpy(parser.nodes + parser.count, bytes.bytes, bytes.size);
+    parser.reader.left = bytes;
+    parser.count = 1;
+    (void)node_parse(&parser, parser.nodes, 0);
+    *reply_out = parser.nodes;
+out:
+    return rc;
+}
+
+void
+kiln_client_reply_free(kiln_reply *reply)
+{
+    ftk_free(reply);
+}
+
+/* ---- using trees ---- */
+
+void
+client_reply_write(const kiln_reply *reply, struct resp_out out) /* NOLINT(misc-no-recursion) */
+{
+    if (reply->type == KILN_REPLY_NULL)
+        resp_null(out);
+    else if (reply->type == KILN_REPLY_INT)
+        resp_integer(out, reply->integer);
+    else if (reply->type == KILN_REPLY_STATUS)
+        resp_status(out, reply->data);
+    else if (reply->type == KILN_REPLY_ERROR)
+        resp_error(out, "%s", reply->data);
+    else if (reply->type == KILN_REPLY_DOUBLE && out.resp3)
+        ftk_buffer_printf(out.buffer, ",%s\r\n", reply->data);
+    else if (reply->type == KILN_REPLY_ARRAY)
+        resp_array(out, reply->count);
+    else if (reply->type == KILN_REPLY_MAP)
+        resp_map(out, reply->count / 2);
+    else
+        resp_bulk(out, reply->data, reply->size);
+    for (size_t i = 0; i < reply->count; i++)
+        client_reply_write(&reply->elements[i], out);
+}
+
+const kiln_reply *
+client_reply_find(const kiln_reply *map, const char *name)
+{
+    for (size_t i = 0; map != NULL && i + 1 < map->count; i += 2)
+        if (strcmp(map->elements[i].data, name) == 0)
+            return &map->elements[i + 1];
+    return NULL;
+}
+
+const kiln_error *
+kiln_client_error(void)
+{
+    static _Thread_local kiln_error error;
+    const struct ftk_error *last = ftk_error_last();
+
+    error = (kiln_error){last->status, last->os_errno, last->file, last->line, last->text};
+    return &error;
+}
+
+const char *
+kiln_client_status_name(kiln_status status)
+{
+    return ftk_status_name(status);
+}

@@ -1,0 +1,394 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_run.c -- running a batch or SQL: as one request, as a schema change, or divided.
+ *
+ * A *round* plans and sends the batch with one map.  If that map turns out to be obsolete before
+ * anything has taken effect, the call fetches a new one and starts another round.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/client_internal.h"
+#include "client/client_query.h"
+#include "ftk/checksum.h"
+#include "ftk/clock.h"
+#include "kiln_sql.h"
+
+enum {
+    ROUNDS_MAX = 8,
+    ROUND_PAUSE_MS = 5,   /* it doubles with each round after the second */
+    SCHEMA_AGE_MS = 1000, /* of the map with which a read of a range is planned */
+    NUMBER_BYTES = 40,
+};
+
+struct run {
+    struct client_divider divider; /* first */
+    struct client_call *call;
+    enum client_mode mode;
+    uint32_t pinned;
+    const struct ftk_span *words;
+    size_t count, operations;
+    size_t scopes[CLIENT_SCHEMA + 1]; /* operations of each */
+    bool writes;
+    uint32_t partition; /* of the transaction so far */
+    bool spans;         /* it has operations of several */
+    bool effect;        /* something may have changed */
+    bool doubts_map;    /* the round's error may be due to an old schema */
+};
+
+ftk_status
+client__call_begin(kiln_client *client, const kiln_client_call *given, struct client_call *call,
+                   uint32_t *pinned_out)
+{
+    kiln_client_call options;
+    ftk_status rc = client__options_copy(given, &options, sizeof(options));
+
+    *call = (struct client_call){
+        .client = client,
+        .deadline_ms =
+            client__now_ms() + (options.timeout_ms != 0 ? options.timeout_ms : client->timeout_ms),
+        .stale = (options.flags & KILN_CLIENT_STALE) != 0,
+        .node = options.node};
+    *pinned_out = options.flags & KILN_CLIENT_PARTITION ? options.partition : PARTITION_NONE;
+    if (rc != FTK_OK || (rc = client__process_check(client)) != FTK_OK)
+        return rc;
+    if ((options.flags & ~(uint32_t)(KILN_CLIENT_STALE | KILN_CLIENT_PARTITION)) != 0)
+        return FTK_FAIL(FTK_INVALID, "the call has unknown flags");
+    if ((options.flags & KILN_CLIENT_PARTITION) && options.partition >= PARTITIONS_MAX)
+        return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, options.partition);
+    if (call->node != NULL && !call->stale)
+        return FTK_FAIL(FTK_INVALID, "a call that names a node needs KILN_CLIENT_STALE");
+    return FTK_OK;
+}
+
+static ftk_status
+operations_check(struct run *run)
+{
+    const struct client_operation *operation;
+    ftk_status rc = FTK_OK;
+
+    for (size_t n = 0; n < run->count; n += 1 + operation->arity) {
+        FTK_TRY(client__operation(run->words + n, run->count - n, &operation));
+        run->operations++;
+        run->scopes[operation->scope]++;
+        run->writes |= operation->writes;
+    }
+out:
+    return rc;
+}
+
+/* ---- one request ---- */
+
+/* The reply of a split batch whose only part has failed. */
+static kiln_reply *
+errors_spread(const kiln_reply *error, size_t count)
+{
+    struct ftk_buffer bytes = {0};
+    kiln_reply *reply = NULL;
+
+    resp_array((struct resp_out){&bytes, true}, count);
+    for (size_t i = 0; i < count; i++)
+        client_reply_write(error, (struct resp_out){&bytes, true});
+    if (!bytes.failed)
+        (void)client_reply_parse(ftk_buffer_span(&bytes), &reply);
+    ftk_buffer_release(&bytes);
+    return reply;
+}
+
+static ftk_status
+whole_send(struct run *run, enum client_command command, uint32_t partition, kiln_reply **reply_out)
+{
+    struct client_request request = {command, partition, run->writes, run->words, run->count, NULL};
+    ftk_status rc = client_send(run->call, &request, 1);
+
+    run->effect = rc == FTK_OK || rc == FTK_IN_DOUBT;
+    if (rc == FTK_OK && (request.reply->type != KILN_REPLY_ARRAY ||
+                         (command != CLIENT_SQL && request.reply->count != run->operations)))
+        rc = FTK_FAIL(run->writes ? FTK_IN_DOUBT : FTK_CORRUPT, "the reply does not fit the batch");
+    if (rc == FTK_OK) {
+        *reply_out = request.reply;
+        return FTK_OK;
+    }
+    if (run->mode == CLIENT_RUN_SPLIT && request.reply != NULL && request.reply->status != KILN_OK)
+        *reply_out = errors_spread(request.reply, run->operations);
+    kiln_client_reply_free(request.reply);
+    return rc;
+}
+
+static ftk_status
+schema_change(struct run *run, kiln_reply **reply_out)
+{
+    kiln_client *client = run->call->client;
+    ftk_status rc;
+
+    if (run->scopes[CLIENT_SCHEMA] != run->operations)
+        return FTK_FAIL(FTK_INVALID, "CROSSPARTITION a schema change concerns all partitions, so "
+                                     "its batch cannot have other operations");
+    rc = whole_send(run, CLIENT_ALTER, 0, reply_out);
+    ftk_mutex_lock(&client->mutex);
+    client->view_expired = true;
+    ftk_mutex_unlock(&client->mutex);
+    return rc;
+}
+
+static ftk_status
+partition_join(struct client_divider *divider, uint32_t partition,
+               const struct client_operation *operation, const struct ftk_span *words)
+{
+    struct run *run = (struct run *)(void *)divider;
+
+    (void)operation, (void)words;
+    run->spans =
+        partition == CLIENT_ALL ||
+        (partition != CLIENT_ANY && run->partition != CLIENT_ANY && partition != run->partition);
+    if (partition == CLIENT_ALL)
+        return FTK_FAIL(FTK_INVALID, "concerns all partitions");
+    if (run->spans)
+        return FTK_FAIL(FTK_INVALID,
+                        "needs partition %" PRIu32 ", but the transaction is in %" PRIu32,
+                        partition, run->partition);
+    if (partition != CLIENT_ANY)
+        run->partition = partition;
+    return FTK_OK;
+}
+
+/* A request id that the program chose must lead to the same partition from every client. */
+static uint32_t
+partition_choose(struct run *run)
+{
+    const struct client_call *call = run->call;
+
+    if (call->id_client.size == 0)
+        return client__spread(&run->divider, call->client);
+    return (
+        uint32_t)((ftk_checksum(call->id_client.bytes, call->id_client.size, 0) % PARTITIONS_MAX +
+                   call->id_sequence % call->map->partition_count) %
+                  call->map->partition_count);
+}
+
+static ftk_status
+transaction_run(struct run *run, kiln_reply **reply_out)
+{
+    const struct client_operation *operation;
+
+    run->partition = CLIENT_ANY;
+    for (size_t n = 0, index = 0; n < run->count; n += 1 + operation->arity, index++) {
+        ftk_status rc;
+
+        (void)client__operation(run->words + n, run->count - n, &operation);
+        rc = client__divide(&run->divider, operation, run->words + n);
+        if (run->spans)
+            return FTK_FAIL(rc, "CROSSPARTITION operation %zu (%s) %.100s", index + 1,
+                            operation->name, ftk_error_last()->text);
+        run->doubts_map = rc != FTK_OK;
+        if (rc != FTK_OK)
+            return client__operation_failed(rc, index, operation);
+    }
+    if (run->scopes[CLIENT_BY_OTHERS] == run->operations)
+        return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "
+                                     "and AFTER need an operation on a key or record");
+    return whole_send(run, CLIENT_TXN,
+                      run->partition != CLIENT_ANY ? run->partition : partition_choose(run),
+                      reply_out);
+}
+
+/* ---- rounds ---- */
+
+static ftk_status
+sql_gather(struct run *run, kiln_reply **reply_out)
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    FTK_TRY(client_query_sql(run->call, run->words, run->count, (struct resp_out){&bytes, true}));
+    FTK_TRY(ftk_buffer_status(&bytes));
+    rc = client_reply_parse(ftk_buffer_span(&bytes), reply_out);
+out:
+    run->doubts_map = rc == FTK_NOTFOUND || rc == FTK_INVALID;
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+static ftk_status
+round_run(struct run *run, kiln_reply **reply_out)
+{
+    const struct partition_map *map = run->call->map;
+    enum client_command command = run->mode == CLIENT_RUN_SQL ? CLIENT_SQL : CLIENT_TXN;
+    ftk_status rc;
+
+    run->divider.view = client__view(run->call);
+    run->call->outdated = run->doubts_map = run->spans = false;
+    if (run->pinned != PARTITION_NONE && run->pinned >= map->partition_count) {
+        run->doubts_map = true;
+        return FTK_FAIL(FTK_INVALID, "there is no partition %" PRIu32, run->pinned);
+    }
+    if (!map->partitioned || run->pinned != PARTITION_NONE)
+        return whole_send(run, command, map->partitioned ? run->pinned : 0, reply_out);
+    if (run->mode == CLIENT_RUN_SQL)
+        return sql_gather(run, reply_out);
+    if (run->scopes[CLIENT_SCHEMA] > 0)
+        return schema_change(run, reply_out);
+    if (map->partition_count == 1)
+        return whole_send(run, command, 0, reply_out);
+    if (run->mode == CLIENT_RUN_TRANSACT || run->scopes[CLIENT_BY_OTHERS] > 0)
+        return transaction_run(run, reply_out);
+    rc = client__split(run->call, run->words, run->count, run->divider.lenient, reply_out,
+                       &run->effect);
+    run->doubts_map = (*reply_out == NULL || run->scopes[CLIENT_RANGE] > 0) &&
+                      (rc == FTK_NOTFOUND || rc == FTK_INVALID || rc == FTK_CONSTRAINT);
+    return rc;
+}
+
+static ftk_status
+rounds_run(struct run *run, kiln_reply **reply_out)
+{
+    struct client_call *call = run->call;
+    bool has_range = run->mode == CLIENT_RUN_SQL || run->scopes[CLIENT_RANGE] > 0;
+    ftk_status rc;
+
+    FTK_TRY(client__map_take(call, UINT64_MAX));
+    if (has_range && call->map->partitioned && run->pinned == PARTITION_NONE)
+        FTK_TRY(client__map_take(call, SCHEMA_AGE_MS));
+    for (unsigned round = 1;; round++) {
+        rc = round_run(run, reply_out);
+        if (call->outdated) {
+            ftk_mutex_lock(&call->client->mutex);
+            call->client->view_expired = true;
+            ftk_mutex_unlock(&call->client->mutex);
+        }
+        if (rc == FTK_OK || run->effect || round == ROUNDS_MAX ||
+            !(call->outdated || (run->doubts_map && round == 1)))
+            break;
+        kiln_client_reply_free(*reply_out);
+        *reply_out = NULL;
+        if (round > 1)
+            ftk_clock_sleep_ns(((uint64_t)ROUND_PAUSE_MS << (round - 2)) * 1000000);
+        run->divider.lenient = true; /* the partition knows best whether a container exists */
+        FTK_TRY(client__map_take(call, 0));
+    }
+out:
+    client__map_release(call);
+    return rc;
+}
+
+ftk_status
+client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
+           const struct ftk_span *words, size_t count, kiln_reply **reply_out)
+{
+    struct run run = {.divider = {.pinned = PARTITION_NONE, .piece = partition_join},
+                      .call = call,
+                      .mode = mode,
+                      .pinned = pinned,
+                      .words = words,
+                      .count = count};
+    struct ftk_buffer *scratch = &run.divider.scratch;
+    ftk_status rc;
+
+    *reply_out = NULL;
+    if (count == 0)
+        return client_reply_parse(client__text("*0\r\n"), reply_out);
+    if (mode == CLIENT_RUN_SQL) {
+        ftk_buffer_add(scratch, words[0].bytes, words[0].size);
+        ftk_buffer_u8(scratch, 0);
+        FTK_TRY(ftk_buffer_status(scratch));
+        run.writes = kiln_sql_text_writes((const char *)scratch->bytes);
+    } else {
+        FTK_TRY(operations_check(&run));
+    }
+    rc = rounds_run(&run, reply_out);
+out:
+    ftk_buffer_release(scratch);
+    return rc;
+}
+
+/* ---- the public calls ---- */
+
+/* It releases `spans`.  `status` is that of filling it. */
+static kiln_status
+spans_run(kiln_client *client, const kiln_client_call *options, enum client_mode mode,
+          struct ftk_buffer *spans, ftk_status status, kiln_reply **reply_out)
+{
+    kiln_reply *reply = NULL;
+    struct client_call call;
+    uint32_t pinned;
+    ftk_status rc;
+
+    FTK_TRY(status);
+    FTK_TRY(client__call_begin(client, options, &call, &pinned));
+    rc = client_run(&call, mode, pinned, (void *)spans->bytes,
+                    spans->size / sizeof(struct ftk_span), &reply);
+out:
+    if (reply_out != NULL)
+        *reply_out = reply;
+    else
+        kiln_client_reply_free(reply);
+    ftk_buffer_release(spans);
+    return rc;
+}
+
+kiln_status
+kiln_client_transact(kiln_client *client, const kiln_client_batch *batch,
+                     const kiln_client_call *call, kiln_reply **reply_out)
+{
+    struct ftk_buffer spans = {0};
+
+    return spans_run(client, call, CLIENT_RUN_TRANSACT, &spans, client__batch_spans(batch, &spans),
+                     reply_out);
+}
+
+kiln_status
+kiln_client_split(kiln_client *client, const kiln_client_batch *batch, const kiln_client_call *call,
+                  kiln_reply **reply_out)
+{
+    struct ftk_buffer spans = {0};
+
+    return spans_run(client, call, CLIENT_RUN_SPLIT, &spans, client__batch_spans(batch, &spans),
+                     reply_out);
+}
+
+/* Set a type and a value.  A number is written to `text`. */
+static ftk_status
+parameter_write(const kiln_item *item, char text[NUMBER_BYTES], struct ftk_span words[2])
+{
+    bool is_int = item->type == KILN_INT || item->type == KILN_BOOL;
+    kiln_item number = {
+        .type = is_int ? KILN_INT : KILN_DOUBLE, .integer = item->integer, .real = item->real};
+
+    words[1] = client__text("");
+    if (item->type == 0) {
+        words[0] = client__text("NULL");
+    } else if (item->type == KILN_TEXT || item->type == KILN_BYTES) {
+        words[0] = client__text(item->type == KILN_TEXT ? "TEXT" : "BYTES");
+        if (item->data.size > 0)
+            words[1] = (struct ftk_span){item->data.data, item->data.size};
+    } else if (is_int || item->type == KILN_DOUBLE) {
+        words[0] = client__text(is_int ? "INT" : "DOUBLE");
+        words[1].bytes = (const uint8_t *)text;
+        return kiln_item_to_text(&number, text, NUMBER_BYTES, &words[1].size);
+    } else {
+        return FTK_FAIL(FTK_INVALID, "a parameter must be text, bytes, a number, a bool or NULL");
+    }
+    return FTK_OK;
+}
+
+kiln_status
+kiln_client_sql(kiln_client *client, const char *text, const kiln_item *parameters, size_t count,
+                const kiln_client_call *call, kiln_reply **reply_out)
+{
+    struct ftk_buffer spans = {0};
+    struct ftk_span *words = NULL;
+    ftk_status rc = FTK_OK;
+
+    if (count > CLIENT_BATCH_BYTES_MAX / (2 * CLIENT_WORD_BYTES))
+        FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the parameters exceed 2 MiB, the limit of a transaction"));
+    words =
+        (void *)ftk_buffer_reserve(&spans, (1 + 2 * count) * sizeof(*words) + count * NUMBER_BYTES);
+    FTK_TRY(ftk_buffer_status(&spans));
+    spans.size = (1 + 2 * count) * sizeof(*words); /* the texts of numbers follow */
+    words[0] = client__text(text);
+    for (size_t i = 0; i < count; i++)
+        FTK_TRY(parameter_write(&parameters[i], (char *)spans.bytes + spans.size + i * NUMBER_BYTES,
+                                &words[1 + 2 * i]));
+out:
+    return spans_run(client, call, CLIENT_RUN_SQL, &spans, rc, reply_out);
+}

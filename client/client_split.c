@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_split.c -- a batch that is divided by partition.
+ *
+ * A *piece* is one operation in one part.  LOAD and the deletion of a range can have several
+ * pieces, whose replies are combined.  A read of all partitions has none: client_query.h runs it.
+ */
+#include "client/client_internal.h"
+#include "client/client_query.h"
+#include "ftk/mem.h"
+
+struct piece {
+    size_t operation; /* its index in the batch */
+    uint32_t partition;
+    uint32_t position; /* in its part */
+};
+
+struct split {
+    struct client_divider divider; /* first */
+    struct client_call *call;
+    struct client_job **jobs; /* by partition; NULL: it has no part */
+    struct ftk_buffer pieces; /* in the batch's order */
+    size_t operation;         /* that is being divided */
+    bool writes, gathers;
+};
+
+static ftk_status
+piece_add(struct split *split, uint32_t partition, const struct client_operation *operation,
+          const struct ftk_span *words)
+{
+    struct client_job **job = &split->jobs[partition];
+    ftk_status rc;
+
+    if (*job == NULL) {
+        FTK_TRY(FTK_NEW(job));
+        (*job)->partition = partition;
+        (*job)->deadline_ms = split->call->deadline_ms;
+    }
+    if (client__part_add(&(*job)->part, operation, words, split->operation))
+        ftk_buffer_add(
+            &split->pieces,
+            &(struct piece){split->operation, partition, (uint32_t)(*job)->part.operations - 1},
+            sizeof(struct piece));
+    rc = ftk_buffer_status(&split->pieces);
+out:
+    return rc;
+}
+
+static ftk_status
+piece_take(struct client_divider *divider, uint32_t partition,
+           const struct client_operation *operation, const struct ftk_span *words)
+{
+    struct split *split = (struct split *)(void *)divider;
+    ftk_status rc = FTK_OK;
+
+    split->writes |= operation->writes;
+    split->gathers |= partition == CLIENT_ALL && !operation->writes;
+    if (partition == CLIENT_ANY)
+        partition = client__spread(divider, split->call->client);
+    if (partition != CLIENT_ALL)
+        return piece_add(split, partition, operation, words);
+    for (uint32_t p = 0; operation->writes && p < split->call->map->partition_count; p++)
+        FTK_TRY(piece_add(split, p, operation, words));
+out:
+    return rc;
+}
+
+static ftk_status
+parts_build(struct split *split, const struct ftk_span *words, size_t count)
+{
+    const struct client_operation *operation;
+    uint32_t partitions = split->call->map->partition_count;
+    ftk_status rc;
+
+    FTK_TRY(ftk_zalloc_array(sizeof(void *), partitions, (void **)&split->jobs));
+    for (size_t n = 0; n < count; n += 1 + operation->arity, split->operation++) {
+        (void)client__operation(words + n, count - n, &operation);
+        if ((rc = client__divide(&split->divider, operation, words + n)) != FTK_OK)
+            return client__operation_failed(rc, split->operation, operation);
+    }
+    if (split->writes && split->gathers)
+        return FTK_FAIL(FTK_INVALID, "CROSSPARTITION a read of all partitions cannot share a batch "
+                                     "with writes");
+    for (uint32_t p = 0; p < partitions; p++)
+        if (split->jobs[p] != NULL)
+            FTK_TRY(client__part_end(&split->jobs[p]->part));
+out:
+    return rc;
+}
+
+/* Returns true if a write may have taken effect. */
+static bool
+parts_send(struct split *split)
+{
+    struct client_exchange exchange = {.call = split->call};
+    uint32_t partitions = split->call->map->partition_count;
+    bool effect = false;
+
+    for (uint32_t p = 0; p < partitions; p++)
+        if (split->jobs[p] != NULL)
+            client__exchange_add(&exchange, split->jobs[p]);
+    client__exchange_finish(&exchange);
+    for (uint32_t p = 0; p < partitions; p++) {
+        const struct client_job *job = split->jobs[p];
+
+        effect |= job != NULL && job->part.writes &&
+                  (job->reply == NULL || job->reply->status == KILN_OK ||
+                   job->reply->status == KILN_IN_DOUBT);
+    }
+    return effect;
+}
+
+/* Write the reply of the operation whose pieces begin at `first`.  Returns their end. */
+static const struct piece *
+pieces_combine(const struct split *split, const struct piece *first,
+               const struct client_operation *operation, struct resp_out out)
+{
+    const struct piece *end = (const void *)(split->pieces.bytes + split->pieces.size), *at = first;
+    const kiln_reply *worst = NULL, *element = NULL;
+    int64_t sum = 0;
+
+    for (; at < end && at->operation == first->operation; at++) {
+        const kiln_reply *reply = split->jobs[at->partition]->reply;
+
+        if (reply == NULL || at->position >= reply->count) {
+            client__reply_worst(&worst, reply != NULL && reply->status != KILN_OK ? reply : NULL);
+        } else {
+            element = &reply->elements[at->position];
+            sum += element->integer;
+        }
+    }
+    if (worst != NULL || at == first + 1)
+        client_reply_write(worst != NULL ? worst : element, out);
+    else
+        resp_integer(out, strcmp(operation->name, "DROPCOLLECTION") == 0 ? sum > 0 : sum);
+    return at;
+}
+
+static void
+replies_write(struct split *split, const struct ftk_span *words, size_t count, struct resp_out out)
+{
+    const struct piece *at = (const void *)split->pieces.bytes;
+    size_t left = split->pieces.size / sizeof(*at);
+    const struct client_operation *operation;
+
+    resp_array(out, split->operation);
+    for (size_t n = 0, index = 0; n < count; n += 1 + operation->arity, index++) {
+        size_t size = out.buffer->size;
+        const struct piece *next;
+        ftk_status rc;
+
+        (void)client__operation(words + n, count - n, &operation);
+        if (left > 0 && at->operation == index) {
+            next = pieces_combine(split, at, operation, out);
+            left -= (size_t)(next - at);
+            at = next;
+        } else if ((rc = client_query_operation(split->call, words + n, 1 + operation->arity,
+                                                out)) != FTK_OK) {
+            out.buffer->size = size;
+            client_error_write(rc, out);
+        }
+    }
+}
+
+ftk_status
+client__split(struct client_call *call, const struct ftk_span *words, size_t count, bool lenient,
+              kiln_reply **reply_out, bool *effect_out)
+{
+    struct split split = {.divider = {.view = client__view(call),
+                                      .pinned = PARTITION_NONE,
+                                      .lenient = lenient,
+                                      .piece = piece_take},
+                          .call = call};
+    const kiln_reply *worst = NULL;
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    *reply_out = NULL;
+    *effect_out = false;
+    FTK_TRY(parts_build(&split, words, count));
+    *effect_out = parts_send(&split);
+    replies_write(&split, words, count, (struct resp_out){&bytes, true});
+    if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK)
+        FTK_TRY(FTK_FAIL(*effect_out ? FTK_IN_DOUBT : FTK_NOMEM, "out of memory for the reply"));
+    for (size_t i = 0; i < (*reply_out)->count; i++)
+        client__reply_worst(&worst, &(*reply_out)->elements[i]);
+    if (worst != NULL)
+        rc = client_reply_status(worst);
+out:
+    for (uint32_t p = 0; split.jobs != NULL && p < call->map->partition_count; p++) {
+        if (split.jobs[p] != NULL)
+            client__job_release(split.jobs[p]);
+        ftk_free(split.jobs[p]);
+    }
+    ftk_free((void *)split.jobs);
+    ftk_buffer_release(&split.pieces);
+    ftk_buffer_release(&split.divider.scratch);
+    ftk_buffer_release(&bytes);
+    return rc;
+}

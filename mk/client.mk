@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: Apache-2.0
+# mk/client.mk -- libkiln-client.  It takes what it needs from the internal archives, and exports
+# only kiln_client_*, so a program can link it together with libkiln or libkiln-cluster.
+
+CLIENT_PARTS  := $(CLIENT_OBJ) $(OFFLINE) $(INTERNAL)
+CLIENT_LIBS   := $(LIBS) -lsqlite3 -ljansson -lssl -lcrypto
+CLIENT_STATIC := $(BUILD)/lib/libkiln-client.a
+CLIENT_SHARED := $(BUILD)/lib/libkiln-client.so.$(VERSION)
+CLIENT_SONAME := libkiln-client.so.$(SOVERSION)
+
+.PHONY: client
+all build-tests: client
+client: $(CLIENT_STATIC) $(BUILD)/lib/libkiln-client.so
+	@:
+
+$(BUILD)/lib/kiln-client.o: $(CLIENT_PARTS)
+	@mkdir -p $(@D)
+	$(Q)$(LD) -r -o $@ $(CLIENT_OBJ) --start-group $(filter %.a,$^) --end-group
+	$(Q)objcopy --wildcard --keep-global-symbol='kiln_client_*' $@
+
+$(CLIENT_STATIC): $(BUILD)/lib/kiln-client.o
+	@rm -f $@
+	$(call say,AR,$@)
+	$(Q)$(AR) rcs $@ $<
+
+$(CLIENT_SHARED): $(BUILD)/lib/kiln-client.o packaging/kiln.map
+	$(call say,LD,$@)
+	$(Q)$(CC) -shared -Wl,-soname,$(CLIENT_SONAME) -Wl,--version-script=packaging/kiln.map \
+	    $(if $(SANITIZE),,-Wl,-z,defs) -o $@ $< $(LIB_LINK) $(LDFLAGS_ALL) -Wl,--as-needed $(CLIENT_LIBS)
+
+$(BUILD)/lib/libkiln-client.so: $(CLIENT_SHARED)
+	$(Q)ln -sf $(<F) $(@D)/$(CLIENT_SONAME)
+	$(Q)ln -sf $(CLIENT_SONAME) $@
+
+.PHONY: install-client uninstall-client
+install: install-client
+install-client: all
+	install -d '$(DESTDIR)$(LIBDIR)/pkgconfig'
+	install -m 644 $(CLIENT_STATIC) '$(DESTDIR)$(LIBDIR)/'
+	install -m 755 $(CLIENT_SHARED) '$(DESTDIR)$(LIBDIR)/'
+	ln -sf $(notdir $(CLIENT_SHARED)) '$(DESTDIR)$(LIBDIR)/$(CLIENT_SONAME)'
+	ln -sf $(CLIENT_SONAME) '$(DESTDIR)$(LIBDIR)/libkiln-client.so'
+	sed -e 's|@LIBS@|$(CLIENT_LIBS)|' -e 's|-lkiln$$|&-client|' -e 's|^Name: .*|&-client|' \
+	    -e 's|^Description: .*|Description: Client of a replicated or partitioned kiln database|' \
+	    packaging/kiln.pc.in | $(CONFIGURE) >'$(DESTDIR)$(LIBDIR)/pkgconfig/kiln-client.pc'
+	chmod 644 '$(DESTDIR)$(LIBDIR)/pkgconfig/kiln-client.pc'
+
+uninstall: uninstall-client
+uninstall-client:
+	rm -f $(foreach file,libkiln-client.a libkiln-client.so $(CLIENT_SONAME) \
+	    $(notdir $(CLIENT_SHARED)) pkgconfig/kiln-client.pc,'$(DESTDIR)$(LIBDIR)/$(file)')

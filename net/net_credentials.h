@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* net/net_credentials.h -- a client's user, password and TLS context, and node addresses. */
+#ifndef NET_CREDENTIALS_H
+#define NET_CREDENTIALS_H
+
+#include "net/net_tls.h"
+
+#define NET_ADDRESS_MAX 128   /* bytes of "host:port", with the terminating zero */
+#define NET_PASSWORD_MAX 4096 /* with the terminating zero */
+
+/*
+ * A member that is NULL is taken from the environment: KILN_TLS_CA, KILN_TLS_CERT, KILN_TLS_KEY,
+ * KILN_USER, and KILN_PASSWORD_FILE or else KILN_PASSWORD.  TLS is used if there is a CA.
+ */
+struct net_client_options {
+    struct net_tls_files tls;
+    const char *user, *password_file;
+    const char *password; /* it takes precedence over any file */
+};
+
+/* What a client presents to every node.  All zero: no TLS or password.  Threads may share it. */
+struct net_credentials {
+    SSL_CTX *tls;
+    const char *user; /* borrowed from the options or the environment; NULL: the default user */
+    bool has_password;
+    char password[NET_PASSWORD_MAX];
+};
+
+/* errors: FTK_INVALID, and those of reading the password file. */
+ftk_status net_credentials_load(const struct net_client_options *options,
+                                struct net_credentials *credentials_out);
+void net_credentials_release(struct net_credentials *credentials);
+
+/* "host:port" or "[host]:port".  errors: FTK_INVALID. */
+ftk_status net_address_split(const char *address, char host_out[NET_ADDRESS_MAX], int *port_out);
+
+/* Check the reply to AUTH.  `error` is its text if it is an error, and otherwise NULL.
+ * errors: FTK_IO (a retry may succeed), FTK_INVALID. */
+ftk_status net_auth_check(const char *address, const char *user, const char *error);
+
+#endif
