@@ -1,25 +1,407 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client/client_query.c -- see client_query.h. */
+/* client/client_query.c -- the reading operations of KILN.TXN over all partitions. */
 #include "client/client_query.h"
+
+#include <jansson.h>
+#include <strings.h>
+
+#include "client/client_groups.h"
+#include "ftk/checksum.h"
+#include "ftk/mem.h"
+#include "replication/partitions/partition_schema.h"
+#include "replication/resp/resp_parse.h"
+
+enum { CHECKSUM_BYTES = 4 };
+
+static bool
+is_word(struct ftk_span text, const char *word)
+{
+    return text.size == strlen(word) && strncasecmp((const char *)text.bytes, word, text.size) == 0;
+}
+
+/* NULL if it is malformed; the partitions will give the reason. */
+static json_t *
+json_of(struct ftk_span text)
+{
+    return text.size > 0 ? json_loadb((const char *)text.bytes, text.size,
+                                      JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL)
+                         : NULL;
+}
+
+static struct ftk_span
+span_of(const json_t *string)
+{
+    return (struct ftk_span){(const uint8_t *)json_string_value(string),
+                             json_string_length(string)};
+}
+
+/* ---- operations that concern one partition ---- */
+
+static uint32_t
+partition_of_value(const struct partition_field *key, const json_t *value, uint32_t count)
+{
+    const json_t *digits = json_object_get(value, "$bytes");
+    uint32_t partition = PARTITION_NONE;
+    struct ftk_span text = span_of(digits);
+    kiln_item item;
+    void *scratch;
+
+    if (key->type == PARTITION_INT && json_is_integer(value))
+        return partition_of_integer(json_integer_value(value), count);
+    if (key->type == PARTITION_TEXT && json_is_string(value))
+        return partition_of_key(span_of(value), count);
+    if (key->type != PARTITION_BYTES || !json_is_string(digits) ||
+        ftk_alloc(text.size + 1, &scratch) != FTK_OK)
+        return PARTITION_NONE;
+    if (kiln_item_from_text(KILN_BYTES, (const char *)text.bytes, text.size, scratch, &item) ==
+        KILN_OK)
+        partition = partition_of_key((struct ftk_span){item.data.data, item.data.size}, count);
+    ftk_free(scratch);
+    return partition;
+}
+
+static uint32_t
+partition_of_search(const struct partition_schema *schema, const struct ftk_span *words,
+                    const json_t *equal, uint32_t count)
+{
+    const struct partition_index *index = partition_index_find(schema, words[1]);
+    int part = index != NULL ? partition_index_key_part(schema, index) : -1;
+    const struct partition_field *key;
+
+    if (part < 0 || json_object_size(equal) <= (size_t)part)
+        return PARTITION_NONE;
+    for (int i = 0; i < part; i++) /* an earlier part may be the same field with a transform */
+        if (index->parts[i].field == index->parts[part].field)
+            return PARTITION_NONE;
+    key = partition_field_of(schema, index->parts[part].field);
+    return partition_of_value(key, json_object_get(equal, key->name), count);
+}
+
+/* The condition is an equality, or an AND that contains one.  jansson limits the depth. */
+static uint32_t /* NOLINTNEXTLINE(misc-no-recursion) */
+partition_of_condition(const struct partition_field *key, const json_t *condition, uint32_t count)
+{
+    struct ftk_span op = span_of(json_array_get(condition, 0));
+    struct ftk_span path = span_of(json_array_get(condition, 1));
+    const json_t *value = json_array_get(condition, 2);
+    uint32_t partition = PARTITION_NONE;
+
+    if (is_word(op, "=") && is_word(path, "$id") && json_is_integer(value))
+        return partition_of_id((uint64_t)json_integer_value(value), count);
+    if (is_word(op, "=") && key != NULL && path.size == strlen(key->name) &&
+        memcmp(path.bytes, key->name, path.size) == 0)
+        return partition_of_value(key, value, count);
+    for (size_t i = 1;
+         is_word(op, "and") && i < json_array_size(condition) && partition == PARTITION_NONE; i++)
+        partition = partition_of_condition(key, json_array_get(condition, i), count);
+    return partition;
+}
 
 uint32_t
 client_query_partition(const struct partition_map *map, const struct ftk_span *words, size_t count)
 {
-    (void)map, (void)words, (void)count;
-    return PARTITION_NONE;
+    bool searches = is_word(words[0], "SEARCH") || is_word(words[0], "ENTRIES");
+    const struct partition_container *container;
+    uint32_t partition = PARTITION_NONE;
+    struct partition_schema schema;
+    json_t *json;
+
+    if ((!searches && !is_word(words[0], "QUERY")) || count < 3 ||
+        partition_schema_decode(ftk_buffer_span(&map->schema), &schema) != FTK_OK)
+        return PARTITION_NONE;
+    json = json_of(words[2]);
+    if (searches)
+        partition = partition_of_search(&schema, words, json, map->partition_count);
+    else if ((container = partition_container_find(&schema, words[1])) != NULL)
+        partition = partition_of_condition(partition_field_of(&schema, container->key),
+                                           json_object_get(json, "where"), map->partition_count);
+    json_decref(json);
+    partition_schema_release(&schema);
+    return partition;
 }
+
+/* ---- lists ---- */
+
+ftk_status
+client_list_add(struct client_list *list, struct ftk_span row, uint8_t kind, struct ftk_span key)
+{
+    if (list->offset > 0) {
+        list->offset--;
+        return FTK_OK;
+    }
+    if (list->rows.size + row.size > CLIENT_LIST_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes",
+                        CLIENT_LIST_BYTES_MAX);
+    ftk_buffer_add(&list->rows, row.bytes, row.size);
+    if (++list->count == list->limit) {
+        ftk_buffer_u8(&list->position, kind);
+        ftk_buffer_add(&list->position, key.bytes, key.size);
+    }
+    list->rows.failed |= list->position.failed;
+    return ftk_buffer_status(&list->rows);
+}
+
+static const struct list_operation {
+    const char *name;
+    size_t limit;    /* its place among the words */
+    size_t position; /* likewise; 0: the operation has none */
+    size_t scope;    /* a position is valid only with the same words from 1 to here */
+} list_operations[] = {
+    {"SCAN", 3, 0, 0},    {"KEYRANGE", 4, 0, 0}, {"KEYREVRANGE", 4, 0, 0}, {"SEARCH", 5, 6, 1},
+    {"ENTRIES", 5, 6, 1}, {"QUERY", 3, 4, 2},    {NULL, 0, 0, 0},
+};
+
+/* A position is a checksum and the contents of client_list.position. */
+static uint32_t
+position_checksum(const struct list_operation *operation, const struct ftk_span *words,
+                  struct ftk_span contents)
+{
+    uint64_t checksum = ftk_checksum(contents.bytes, contents.size, 0);
+
+    for (size_t i = 1; i <= operation->scope; i++)
+        checksum = ftk_checksum(words[i].bytes, words[i].size, checksum);
+    return (uint32_t)checksum;
+}
+
+static ftk_status
+arguments_read(const struct list_operation *operation, const struct ftk_span *words,
+               struct client_list *list)
+{
+    struct ftk_reader position = {.left = words[operation->position]};
+    int64_t limit = 0;
+    uint32_t checksum;
+
+    if (words[operation->limit].size == 0 || !resp_number(words[operation->limit], &limit) ||
+        limit < 1 || limit > PARTITION_PAGE_ROWS_MAX)
+        return FTK_FAIL(FTK_INVALID, "a limit is a number from 1 to %d", PARTITION_PAGE_ROWS_MAX);
+    list->limit = (uint64_t)limit;
+    if (operation->position == 0 || position.left.size == 0)
+        return FTK_OK;
+    checksum = ftk_reader_u32(&position);
+    list->after = position.left;
+    if (position.failed || list->after.size == 0 ||
+        checksum != position_checksum(operation, words, list->after))
+        return FTK_FAIL(FTK_INVALID, "the position is damaged, or is of another index or query");
+    return FTK_OK;
+}
+
+/* Each partition may have a part of every group, and an order of groups needs all of them. */
+static uint64_t
+query_rows_expected(struct ftk_span text, const struct client_list *list, uint32_t partitions)
+{
+    json_t *query = json_of(text);
+    json_int_t offset = json_integer_value(json_object_get(query, "offset"));
+    uint64_t rows = list->limit + (list->after.size == 0 && offset > 0 ? (uint64_t)offset : 0);
+
+    if (json_array_size(json_object_get(query, "group")) > 0)
+        rows = json_array_size(json_object_get(query, "order")) > 0 || rows > UINT32_MAX
+                   ? 0
+                   : rows * partitions;
+    json_decref(query);
+    return rows;
+}
+
+static ftk_status
+list_fill(struct client_stream *stream, struct client_list *list)
+{
+    struct ftk_reader head = {.left = client_stream_head(stream)};
+    uint64_t offset = ftk_reader_varint(&head);
+    struct client_row row;
+    ftk_status rc = FTK_OK;
+
+    list->offset = list->after.size == 0 ? offset : 0;
+    if (head.left.size > 0 && head.left.bytes[0] != 0)
+        return client_groups_list(stream, head, list);
+    while (list->count < list->limit) {
+        FTK_TRY(client_stream_next(stream, &row));
+        if (row.ended)
+            break;
+        FTK_TRY(client_list_add(list, row.bytes, PARTITION_PAGE_AFTER, row.key));
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+list_merge(struct client_reading *reading, const struct list_operation *operation,
+           const struct ftk_span *words, size_t count, struct resp_out out)
+{
+    struct ftk_span sent[CLIENT_STREAM_WORDS_MAX];
+    struct client_stream_options options = {.words = sent, .count = count};
+    struct client_stream *stream = NULL;
+    struct client_list list = {0};
+    ftk_status rc;
+
+    FTK_TRY(arguments_read(operation, words, &list));
+    memcpy(sent, words, count * sizeof(*words));
+    if (operation->position != 0)
+        sent[operation->position] = client_text_span("");
+    if (list.after.size > 0 && list.after.bytes[0] == PARTITION_PAGE_AFTER)
+        options.continuation = list.after;
+    options.descending = is_word(words[0], "KEYREVRANGE");
+    options.rows_expected =
+        is_word(words[0], "QUERY")
+            ? query_rows_expected(words[2], &list, reading->call->map->partition_count)
+            : list.limit;
+    FTK_TRY(client_stream_open(reading, &options, &stream));
+    FTK_TRY(list_fill(stream, &list));
+    if (operation->position != 0) {
+        struct ftk_span position = ftk_buffer_span(&list.position);
+
+        resp_array(out, 2);
+        resp_bulk_begin(out, position.size > 0 ? CHECKSUM_BYTES + position.size : 0);
+        if (position.size > 0)
+            ftk_buffer_u32(out.buffer, position_checksum(operation, words, position));
+        ftk_buffer_add(out.buffer, position.bytes, position.size);
+        resp_bulk_end(out);
+    }
+    resp_array(out, list.count);
+    ftk_buffer_add(out.buffer, list.rows.bytes, list.rows.size);
+out:
+    client_stream_close(stream);
+    ftk_buffer_release(&list.rows);
+    ftk_buffer_release(&list.position);
+    return rc;
+}
+
+/* ---- SCHEMA ---- */
+
+/* The rows with one name, from the partitions that have it. */
+struct namesakes {
+    const kiln_reply **rows;
+    size_t count;
+};
+
+static bool
+replies_equal(const kiln_reply *a, const kiln_reply *b)
+{
+    return a != NULL && b != NULL && a->size == b->size && memcmp(a->data, b->data, a->size) == 0;
+}
+
+/* An index is only as ready as in its worst partition. */
+static size_t
+state_rank(const kiln_reply *row)
+{
+    static const char *const states[] = {"ready", "building", "suspended", "failed"};
+    const kiln_reply *state = client_reply_find(row, "state");
+
+    for (size_t rank = 0; state != NULL && rank < sizeof(states) / sizeof(states[0]); rank++)
+        if (strcmp(state->data, states[rank]) == 0)
+            return rank;
+    return 0;
+}
+
+static void
+schema_row_write(const struct namesakes *same, struct resp_out out)
+{
+    const kiln_reply *worst = same->rows[0];
+
+    for (size_t i = 1; i < same->count; i++)
+        worst = state_rank(same->rows[i]) > state_rank(worst) ? same->rows[i] : worst;
+    resp_map(out, worst->count / 2);
+    for (size_t n = 0; n + 1 < worst->count; n += 2) {
+        const char *name = worst->elements[n].data;
+        kiln_reply value = worst->elements[n + 1];
+
+        if (strcmp(name, "keys") == 0 || strncmp(name, "records", strlen("records")) == 0) {
+            value.integer = 0;
+            for (size_t i = 0; i < same->count; i++)
+                value.integer +=
+                    n + 1 < same->rows[i]->count ? same->rows[i]->elements[n + 1].integer : 0;
+        }
+        resp_text(out, name);
+        client_reply_write(&value, out);
+    }
+}
+
+/* Fields of different containers may have one name.  The row is usually at the same place. */
+static const kiln_reply *
+schema_row_find(const kiln_reply *list, const kiln_reply *row, size_t place)
+{
+    const kiln_reply *name = client_reply_find(row, "name");
+    const kiln_reply *container = client_reply_find(row, "container");
+
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        const kiln_reply *other = &list->elements[(place + i) % list->count];
+
+        if (replies_equal(name, client_reply_find(other, "name")) &&
+            (container == NULL || replies_equal(container, client_reply_find(other, "container"))))
+            return other;
+    }
+    return NULL;
+}
+
+/* A collection exists only in the partitions that have had one of its keys. */
+static ftk_status
+schema_list_write(const struct client_answers *answers, const char *name, struct resp_out out)
+{
+    struct namesakes same = {0};
+    struct ftk_buffer rows = {0};
+    uint64_t count = 0;
+    ftk_status rc;
+
+    FTK_TRY(ftk_zalloc_array(sizeof(void *), answers->count, (void **)&same.rows));
+    for (size_t first = 0; first < answers->count; first++) {
+        const kiln_reply *list = client_reply_find(client_answer(answers, first), name);
+
+        for (size_t n = 0; list != NULL && n < list->count; n++) {
+            bool written = false;
+
+            same.count = 0;
+            for (size_t i = 0; i < answers->count && !written; i++) {
+                const kiln_reply *row = schema_row_find(
+                    client_reply_find(client_answer(answers, i), name), &list->elements[n], n);
+
+                written = row != NULL && i < first;
+                if (row != NULL)
+                    same.rows[same.count++] = row;
+            }
+            if (written || same.count == 0)
+                continue;
+            schema_row_write(&same, (struct resp_out){&rows, out.resp3});
+            count++;
+        }
+    }
+    resp_text(out, name);
+    resp_array(out, count);
+    ftk_buffer_add(out.buffer, rows.bytes, rows.size);
+    rc = ftk_buffer_status(&rows);
+out:
+    ftk_buffer_release(&rows);
+    ftk_free((void *)same.rows);
+    return rc;
+}
+
+/* ---- the dispatcher ---- */
 
 ftk_status
 client_query_operation(struct client_call *call, const struct ftk_span *words, size_t count,
                        struct resp_out out)
 {
-    (void)call, (void)words, (void)count, (void)out;
-    return FTK_FAIL(FTK_UNSUPPORTED, "this read must name one partition");
-}
+    struct client_reading reading = {.call = call};
+    struct client_answers answers = {0};
+    int64_t sum = 0;
+    ftk_status rc;
 
-ftk_status
-client_query_sql(struct client_call *call, const struct ftk_span *arguments, size_t count,
-                 struct resp_out out)
-{
-    return client_query_operation(call, arguments, count, out);
+    for (const struct list_operation *row = list_operations; row->name != NULL; row++)
+        if (is_word(words[0], row->name))
+            return list_merge(&reading, row, words, count, out);
+    if (!is_word(words[0], "SCHEMA") && !is_word(words[0], "COUNT") &&
+        !is_word(words[0], "KEYCOUNT"))
+        return FTK_FAIL(FTK_INVALID, "the operation cannot run on all partitions");
+    FTK_TRY(client_ask(&reading, NULL, words, count, &answers));
+    if (is_word(words[0], "SCHEMA")) {
+        const kiln_reply *lists = client_answer(&answers, 0);
+
+        resp_map(out, lists->count / 2);
+        for (size_t i = 0; i + 1 < lists->count; i += 2)
+            FTK_TRY(schema_list_write(&answers, lists->elements[i].data, out));
+    } else {
+        for (size_t i = 0; i < answers.count; i++)
+            sum += client_answer(&answers, i)->integer;
+        resp_integer(out, sum);
+    }
+out:
+    client_answers_release(&answers);
+    return rc;
 }

@@ -8,14 +8,16 @@
  */
 #include "bindings/sqlite/sql_internal.h"
 
-enum { SAMPLE_RUNS = 64, RUN_RECORDS = 256, NODES_MAX = 4 * SQL_COLUMNS_MAX };
+enum { SAMPLE_RUNS = 64, RUN_RECORDS = 256, NODES_MAX = SQL_SURVEY_NODES_MAX };
 
 /* Node 0 is the record itself, so as a link 0 means none. */
 struct node {
     kiln_field field;
     kiln_type type;
     uint32_t parent, child, sibling;
-    uint64_t visit; /* the occurrence of the parent in which it was seen last */
+    uint32_t previous; /* its earlier sibling in the first record that has it ... */
+    uint64_t id;       /* ... and that record */
+    uint64_t visit;    /* the occurrence of the parent in which it was seen last */
     bool repeated;
 };
 
@@ -24,6 +26,7 @@ struct tree {
     struct node *nodes;
     uint32_t count, capacity;
     uint64_t visits;
+    uint64_t id;        /* of the record that is being read */
     kiln_status status; /* of a callback */
 };
 
@@ -46,8 +49,12 @@ node_find(struct tree *tree, uint32_t parent, uint32_t previous, const kiln_item
     if (rc != KILN_OK)
         return rc;
     uint32_t *link = previous != 0 ? &tree->nodes[previous].sibling : &tree->nodes[parent].child;
-    tree->nodes[tree->count] =
-        (struct node){.field = item->field, .type = item->type, .parent = parent, .sibling = *link};
+    tree->nodes[tree->count] = (struct node){.field = item->field,
+                                             .type = item->type,
+                                             .parent = parent,
+                                             .sibling = *link,
+                                             .previous = previous,
+                                             .id = tree->id};
     *link = *node_out = tree->count++;
     return KILN_OK;
 }
@@ -97,6 +104,7 @@ records_learn(struct tree *tree)
     SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
     bool sample = !table->thorough && table->record_count > (uint64_t)SAMPLE_RUNS * RUN_RECORDS;
     for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
+        tree->id = id;
         SQL_TRY(record_learn(tree, sql->record));
         first = n == 1 ? id : first;
         if (n % RUN_RECORDS != 0)
@@ -228,6 +236,68 @@ out:
     return rc;
 }
 
+/* ---- surveys (sql_partitions.h) -------------------------------------------------------------- */
+
+static kiln_status
+tree_open(struct tree *tree)
+{
+    kiln_status rc =
+        sql_grow(tree->table->sql, (void *)&tree->nodes, sizeof(*tree->nodes), 0, &tree->capacity);
+
+    if (rc == KILN_OK)
+        tree->nodes[tree->count++] = (struct node){0};
+    return rc;
+}
+
+kiln_status
+sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out)
+{
+    struct tree tree = {.table = table};
+    kiln_status rc;
+
+    SQL_TRY(tree_open(&tree));
+    SQL_TRY(records_learn(&tree));
+    survey_out->nodes = sql_alloc(tree.count * sizeof(*survey_out->nodes));
+    if (survey_out->nodes == NULL)
+        SQL_TRY(sql_no_memory(table->sql));
+    for (const struct node *at = tree.nodes + 1; at < tree.nodes + tree.count; at++)
+        survey_out->nodes[survey_out->count++] = (struct sql_survey_node){
+            at->id, at->parent, at->field, tree.nodes[at->previous].field, at->repeated};
+out:
+    sqlite3_free(tree.nodes);
+    return rc;
+}
+
+/* The survey comes from a client, so it is checked. */
+static kiln_status
+survey_learn(struct tree *tree, const struct sql_survey *survey)
+{
+    kiln_sql *sql = tree->table->sql;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct sql_survey_node *given = &survey->nodes[i];
+        kiln_field_info info = {.size = sizeof(info)};
+        uint32_t depth = 0, previous, node;
+
+        if (given->parent > i)
+            return sql_fail(sql, KILN_INVALID, "a node of the survey precedes its group");
+        for (uint32_t at = given->parent; at != 0; at = tree->nodes[at].parent)
+            depth++;
+        previous = tree->nodes[given->parent].child;
+        while (previous != 0 && tree->nodes[previous].field != given->previous)
+            previous = tree->nodes[previous].sibling;
+        SQL_KILN(sql, kiln_field_describe(sql->txn, given->field, &info));
+        SQL_TRY(node_find(tree, given->parent, previous,
+                          &(kiln_item){.field = given->field, .type = info.type}, &node));
+        if (node != i + 1 || depth >= SQL_PATH_MAX)
+            return sql_fail(sql, KILN_INVALID, "the survey repeats a path, or is too large");
+        tree->nodes[node].repeated = given->repeated;
+    }
+out:
+    return rc;
+}
+
 /* ---- from nodes to columns ------------------------------------------------------------------- */
 
 static kiln_status
@@ -279,18 +349,17 @@ node_is_reachable(struct tree *tree, uint32_t node)
 }
 
 kiln_status
-sql_infer(struct sql_table *table)
+sql_infer(struct sql_table *table, const struct sql_survey *survey)
 {
     struct tree tree = {.table = table};
     kiln_sql *sql = table->sql;
     struct sql_column *column;
     kiln_status rc;
 
-    SQL_TRY(sql_grow(sql, (void *)&tree.nodes, sizeof(*tree.nodes), 0, &tree.capacity));
-    tree.nodes[tree.count++] = (struct node){0};
-    if (table->declaration == NULL)
+    SQL_TRY(tree_open(&tree));
+    if (table->declaration == NULL && survey == NULL)
         SQL_TRY(kept_learn(&tree));
-    SQL_TRY(records_learn(&tree));
+    SQL_TRY(survey != NULL ? survey_learn(&tree, survey) : records_learn(&tree));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, table->container, sql->record));
     SQL_TRY(record_learn(&tree, sql->record));
     rc = kiln_index_each(sql->txn, index_learn, &tree);

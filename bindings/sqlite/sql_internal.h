@@ -10,15 +10,8 @@
 
 #include <stdatomic.h>
 
-#ifdef KILN_SQL_EXTENSION
-#include <sqlite3ext.h>
-SQLITE_EXTENSION_INIT3
-#else
-#include <sqlite3.h>
-#endif
-
+#include "bindings/sqlite/sql_partitions.h"
 #include "kiln_frontend.h"
-#include "kiln_sql.h"
 
 #define SQL_TRY(call)                                                                              \
     do {                                                                                           \
@@ -29,7 +22,6 @@ SQLITE_EXTENSION_INIT3
 /* For a call of libkiln, whose message must be copied. */
 #define SQL_KILN(sql, call) SQL_TRY(sql_kiln((sql), (call)))
 
-#define SQL_TIME_COLLATION "kiln_time"
 #define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
 
 enum {
@@ -160,8 +152,6 @@ sql_kiln(kiln_sql *sql, kiln_status status)
     return status == KILN_OK ? KILN_OK : sql_fail(sql, status, "%s", kiln_error_last()->text);
 }
 
-/* Converts the result of a call on `sqlite`.  SQLITE_ROW and SQLITE_DONE are KILN_OK. */
-kiln_status sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code);
 kiln_status sql_run(kiln_sql *sql, sqlite3 *sqlite, const char *text);
 /* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
 kiln_status sql_run_owned(kiln_sql *sql, sqlite3 *sqlite, char *text);
@@ -184,29 +174,6 @@ void sql_duplicate_explain(const struct sql_table *table, const kiln_index_optio
 /* If the unknown column may be in records that a sample has missed, arranges for all records to be
  * read, and returns true. */
 bool sql_look_harder(kiln_sql *sql, const char *text);
-
-/* ---- sql_lexer.c: only finds keywords and names; SQLite parses ------------------------------- */
-
-enum sql_token_kind { SQL_END, SQL_WORD, SQL_QUOTED, SQL_OTHER };
-struct sql_token {
-    enum sql_token_kind kind;
-    const char *text;
-    size_t size;
-};
-/* The first token at or after `at`, which is zero-terminated. */
-struct sql_token sql_token_at(const char *at);
-struct sql_token sql_token_after(struct sql_token token);
-/* Is it this unquoted keyword, or this punctuation? */
-bool sql_token_is(struct sql_token token, const char *word);
-/* Is it CREATE, DROP or ALTER? */
-bool sql_token_defines(struct sql_token token);
-/* The name without quotes.  False if the token is no name, or is too long for kiln. */
-enum { SQL_NAME_BYTES = KILN_NAME_MAX + 16 };
-bool sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES]);
-bool sql_has_keyword(const char *text, const char *word);
-bool sql_has_conflict_clause(const char *text);
-/* The semicolon that ends the first statement, or else the terminating zero. */
-const char *sql_statement_end(const char *text);
 
 /* ---- sql_connection.c ------------------------------------------------------------------------ */
 
@@ -264,6 +231,8 @@ extern const sqlite3_module sql_table_module, sql_schema_module, sql_each_module
 /* ---- sql_table.c, sql_infer.c ---------------------------------------------------------------- */
 
 kiln_status sql_table_load(struct sql_table *table);
+/* With a survey, the columns come from it instead of from a declaration or the records. */
+kiln_status sql_table_load_from(struct sql_table *table, const struct sql_survey *survey);
 void sql_table_unload(struct sql_table *table);
 void sql_table_release(void *table);
 /* A zeroed column at the end; earlier pointers to columns become invalid. */
@@ -279,7 +248,8 @@ char *sql_table_text(const struct sql_table *table, enum sql_form form);
 /* Stores a table's CREATE TABLE statement; NULL deletes it. */
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
-kiln_status sql_infer(struct sql_table *table);
+kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
+kiln_status sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out);
 /* Stores the columns of a table without a declaration, so that they outlast their last values.
  * `table` NULL deletes them. */
 kiln_status sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table);
@@ -310,10 +280,6 @@ size_t sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES]);
 /* The first instant that sorts after a text that is no date-time. */
 int64_t sql_time_after(const char *text, size_t size);
 int sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b);
-/* The value as it is; texts are borrowed.  False if memory is short. */
-bool sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out);
-/* The same, but a text that looks like a number becomes one. */
-bool sql_number_of_value(sqlite3_value *value, kiln_datum *datum_out);
 kiln_datum sql_datum_of_item(const kiln_item *item);
 /* Converts a value that is not null for a scalar column, or refuses it. */
 kiln_status sql_item_of_value(const struct sql_table *table, const struct sql_column *column,
@@ -321,9 +287,6 @@ kiln_status sql_item_of_value(const struct sql_table *table, const struct sql_co
 /* Of values of one type, numbers, or nulls, which come first. */
 int sql_datum_compare(const kiln_datum *a, const kiln_datum *b);
 bool sql_double_is_integer(double real, int64_t *integer_out);
-void sql_result(sqlite3_context *context, const kiln_datum *datum);
-int sql_bind(sqlite3_stmt *statement, int number, const kiln_datum *datum,
-             sqlite3_destructor_type lifetime);
 
 /* ---- sql_text.c ------------------------------------------------------------------------------ */
 
@@ -332,9 +295,6 @@ enum sql_collations { SQL_COLLATIONS_SESSION, SQL_COLLATIONS_SHADOW, SQL_COLLATI
 void sql_collations_offer(sqlite3 *sqlite, enum sql_collations use);
 /* The transform of a collation; 0 for BINARY, and for one that kiln does not have. */
 kiln_status sql_transform_find(kiln_sql *sql, const char *collation, uint32_t *transform_out);
-int sql_vtab_find_function(sqlite3_vtab *vtab, int argc, const char *name,
-                           void (**function_out)(sqlite3_context *, int, sqlite3_value **),
-                           void **context_out);
 
 /* ---- sql_json.c ------------------------------------------------------------------------------ */
 

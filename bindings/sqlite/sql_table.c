@@ -209,6 +209,12 @@ index_note(void *context, const kiln_index_info *index)
 kiln_status
 sql_table_load(struct sql_table *table)
 {
+    return sql_table_load_from(table, NULL);
+}
+
+kiln_status
+sql_table_load_from(struct sql_table *table, const struct sql_survey *survey)
+{
     kiln_sql *sql = table->sql;
     kiln_status rc;
 
@@ -216,12 +222,14 @@ sql_table_load(struct sql_table *table)
         return KILN_OK;
     table->key_column = -1;
     SQL_TRY(sql_read(sql));
-    SQL_TRY(declared_load(table));
+    if (survey == NULL)
+        SQL_TRY(declared_load(table));
     table->inferred = table->declaration == NULL;
     for (uint32_t i = 0; i < table->column_count; i++)
         table->inferred |= table->columns[i].type == KILN_GROUP;
     if (table->inferred)
-        SQL_TRY(sql_infer(table));
+        SQL_TRY(sql_infer(table, survey));
+    table->inferred &= survey == NULL;
     SQL_KILN(sql, kiln_index_each(sql->txn, index_note, table));
     table->loaded = true;
 out:

@@ -163,10 +163,13 @@ aggregate_value(const struct kiln_query *query, const struct query_column *colum
         value_out->size = aggregate->text.size;
     } else {
         value_out->integer = (int64_t)aggregate->number; /* also sum.low, and the bits of real */
-        if (column->select == KILN_SELECT_SUM && column->type == KILN_INT &&
-            aggregate->sum.high != -(value_out->integer < 0))
+        if (column->select != KILN_SELECT_SUM || column->type != KILN_INT ||
+            aggregate->sum.high == -(value_out->integer < 0))
+            return FTK_OK;
+        if (!query->wide_sums)
             return FTK_FAIL(FTK_TOOBIG, "query: the sum of '%.80s' does not fit in 64 bits",
                             query_slot_name(query, column->slot));
+        *value_out = (kiln_datum){KILN_BYTES, sizeof(aggregate->sum), .data = &aggregate->sum};
     }
     return FTK_OK;
 }

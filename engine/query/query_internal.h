@@ -149,6 +149,7 @@ struct kiln_query {
     bool grouped;
     bool counts_only;   /* every aggregate counts records, and there is no group key */
     bool extreme_only;  /* the first record in scan_order decides the only aggregate */
+    bool wide_sums;     /* query_merging_sums_widen */
     uint64_t signature; /* of container and order, for positions */
 
     /* Bound to a dictionary. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replication/server/batch.h -- a batch: operations on the records of one database that run as one
- * transaction.  The operations are listed in docs/commands.md.  Only the public API is used, so a
- * batch runs on any thread and on any database.
+ * transaction.  The operations are listed in docs/commands.md.  A batch runs on any thread and on
+ * any database.
  */
 #ifndef REPLICATION_BATCH_H
 #define REPLICATION_BATCH_H
@@ -67,6 +67,12 @@ struct batch_rules {
     bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
 };
 
+/* The arguments of the batch's last PAGE.  All zero: lists are not paged. */
+struct batch_page {
+    uint64_t rows, bytes;
+    struct ftk_span continuation;
+};
+
 struct batch_step {
     kiln_db *db;
     kiln_txn *txn;
@@ -79,6 +85,7 @@ struct batch_step {
     struct batch_rules rules;
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */
+    struct batch_page page;
     bool writer;
     bool changed; /* the batch has begun an operation that writes */
 };

@@ -58,5 +58,38 @@ ftk_status batch__ok_reply(struct batch_step *step, ftk_status status);
 /* End a list whose elements are in `found`.  `status` is that of the cursor's last move. */
 ftk_status batch__list_reply(struct batch_step *step, ftk_status status, struct ftk_buffer *found,
                              uint64_t count);
+/* Write step->records[0] as JSON to `out`, which is the reply or a future part of it. */
+ftk_status batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out);
+
+/* ---- batch_list.c ---- */
+
+/* The rows of one operation.  An all-zero list can be closed. */
+struct batch_list {
+    struct batch_step *step;
+    struct resp_out out; /* to `rows` */
+    uint64_t count, limit;
+    bool paged;
+    bool resumes; /* the page begins after the sort key `after` */
+    struct ftk_span after;
+    struct ftk_buffer rows, index, next, head; /* the parts of a page */
+    size_t indexed_bytes;                      /* of `rows` */
+};
+
+ftk_status batch__page_run(struct batch_step *step);
+/* A page has the limits of PAGE instead of `limit`. */
+void batch__list_open(struct batch_step *step, uint64_t limit, struct batch_list *list);
+bool batch__list_is_full(const struct batch_list *list);
+/* Count the row that has just been written to list->out. */
+void batch__list_add(struct batch_list *list, struct ftk_span key);
+void batch__list_clear(struct batch_list *list); /* removes the rows */
+/* Write the reply.  `status` is that of the cursor's last move. */
+ftk_status batch__list_end(struct batch_list *list, ftk_status status);
+void batch__list_close(struct batch_list *list);
+
+/* ---- batch_query.c, batch_sql_pages.c ---- */
+
+ftk_status batch__query_run(struct batch_step *step);
+ftk_status batch__sql_table_run(struct batch_step *step);
+ftk_status batch__sql_page_run(struct batch_step *step);
 
 #endif

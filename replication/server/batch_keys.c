@@ -228,49 +228,70 @@ run_delete_range(struct batch_step *step)
     return range_number(step, kiln_delete_range);
 }
 
+/* Replace the bound at which the list begins, so that it continues after a key. */
 static ftk_status
-range_list(struct batch_step *step, kiln_status (*move)(kiln_cursor *cursor))
+range_resume(struct range *range, bool backward, struct ftk_span after)
 {
-    struct ftk_buffer found = {0};
-    struct resp_out out = {&found, step->out.resp3};
+    uint8_t bound[1 + KILN_KEY_MAX] = {'('};
+    ftk_status rc;
+
+    if (after.size > KILN_KEY_MAX)
+        return FTK_FAIL(FTK_INVALID, "the continuation is longer than a key");
+    memcpy(bound + 1, after.bytes, after.size);
+    rc = bound_take((struct ftk_span){bound, 1 + after.size}, backward, range->keys[backward],
+                    backward ? &range->high : &range->low);
+    if (range_is_empty(range))
+        range->coll = 0;
+    return rc;
+}
+
+static ftk_status
+range_list(struct batch_step *step, bool backward)
+{
+    kiln_status (*move)(kiln_cursor *) = backward ? kiln_cursor_prev : kiln_cursor_next;
+    struct batch_list list = {0};
     kiln_cursor *cursor = NULL;
-    uint64_t limit, count = 0;
+    uint64_t limit;
     struct range range;
     ftk_status rc;
 
     FTK_TRY(batch__number(step->arguments[3], "a limit", BATCH_LIMIT_MAX, &limit));
     FTK_TRY(range_take(step, &range));
+    batch__list_open(step, limit, &list);
+    if (list.resumes)
+        FTK_TRY(range_resume(&range, backward, list.after));
     if (range.coll != 0) {
         FTK_TRY(kiln_cursor_open(step->txn, range.coll, 0, &cursor));
         FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
     }
-    for (; cursor != NULL && count < limit && (rc = move(cursor)) == FTK_OK; count++) {
+    while (cursor != NULL && !batch__list_is_full(&list) && (rc = move(cursor)) == FTK_OK) {
         kiln_slice key, value;
 
         FTK_TRY(kiln_cursor_item(cursor, &key, &value));
-        if (step->out.buffer->size + found.size + value.size > BATCH_REPLY_MAX)
+        if (step->out.buffer->size + list.rows.size + value.size > BATCH_REPLY_MAX)
             FTK_TRY(batch__too_big());
-        resp_array(out, 2);
-        resp_bulk(out, key.data, key.size);
-        resp_bulk(out, value.data, value.size);
+        resp_array(list.out, 2);
+        resp_bulk(list.out, key.data, key.size);
+        resp_bulk(list.out, value.data, value.size);
+        batch__list_add(&list, (struct ftk_span){key.data, key.size});
     }
-    rc = batch__list_reply(step, rc, &found, count);
+    rc = batch__list_end(&list, rc);
 out:
     kiln_cursor_close(cursor);
-    ftk_buffer_release(&found);
+    batch__list_close(&list);
     return rc;
 }
 
 static ftk_status
 run_range(struct batch_step *step)
 {
-    return range_list(step, kiln_cursor_next);
+    return range_list(step, false);
 }
 
 static ftk_status
 run_reverse_range(struct batch_step *step)
 {
-    return range_list(step, kiln_cursor_prev);
+    return range_list(step, true);
 }
 
 static ftk_status

@@ -4,6 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "engine/query/query_merging.h"
+#include "replication/partitions/partition_page.h"
 #include "replication/partitions/partition_schema.h"
 #include "replication/resp/resp_parse.h"
 #include "replication/server/batch_internal.h"
@@ -107,9 +109,8 @@ batch__too_big(void)
     return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes", BATCH_REPLY_MAX);
 }
 
-/* Write step->records[0] as JSON to `out`, which is the reply or a future part of it. */
-static ftk_status
-record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
+ftk_status
+batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
 {
     size_t used = out.buffer->size + (out.buffer != step->out.buffer ? step->out.buffer->size : 0);
     size_t size = TEXT_BYTES_FIRST;
@@ -367,7 +368,7 @@ run_get(struct batch_step *step)
     ftk_status rc = kiln_record_get(step->txn, step->container, step->id, step->records[0]);
 
     if (rc != FTK_NOTFOUND)
-        return rc != FTK_OK ? rc : record_reply(step, step->id, step->out);
+        return rc != FTK_OK ? rc : batch__record_reply(step, step->id, step->out);
     resp_null(step->out);
     return FTK_OK;
 }
@@ -396,21 +397,25 @@ static ftk_status
 run_scan(struct batch_step *step)
 {
     kiln_record_cursor *cursor = NULL;
-    struct ftk_buffer found = {0};
-    uint64_t limit, count = 0, id;
+    struct batch_list list = {0};
+    uint64_t limit, id;
+    uint8_t key[8];
     ftk_status rc;
 
     FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
-    FTK_TRY(kiln_record_cursor_open(step->txn, step->container, step->id, &cursor));
-    for (; count < limit; count++) {
+    batch__list_open(step, limit, &list);
+    id = list.resumes ? partition_key_id(list.after) + 1 : step->id;
+    FTK_TRY(kiln_record_cursor_open(step->txn, step->container, id, &cursor));
+    while (!batch__list_is_full(&list)) {
         if ((rc = kiln_record_cursor_next(cursor, &id, step->records[0])) != FTK_OK)
             break;
-        FTK_TRY(record_reply(step, id, (struct resp_out){&found, step->out.resp3}));
+        FTK_TRY(batch__record_reply(step, id, list.out));
+        batch__list_add(&list, partition_id_key(id, key));
     }
-    rc = batch__list_reply(step, rc, &found, count);
+    rc = batch__list_end(&list, rc);
 out:
     kiln_record_cursor_close(cursor);
-    ftk_buffer_release(&found);
+    batch__list_close(&list);
     return rc;
 }
 
@@ -500,32 +505,40 @@ search(struct batch_step *step, bool entries)
     uint32_t parts = 0;
     uint8_t position[KILN_INDEX_POSITION_MAX];
     kiln_index_cursor *cursor = NULL;
-    struct ftk_buffer found = {0};
-    uint64_t limit, count = 0, id;
+    struct batch_list list = {0};
+    uint64_t limit, id;
     size_t position_size = 0;
     kiln_container container;
     ftk_status rc;
 
     FTK_TRY(batch__number(step->arguments[4], "a limit", BATCH_LIMIT_MAX, &limit));
     FTK_TRY(search_open(step, &cursor, &parts));
-    for (; count < limit; count++) {
-        struct resp_out out = {&found, step->out.resp3};
+    batch__list_open(step, limit, &list);
+    if (list.resumes)
+        FTK_TRY(query_merging_entry_resume(cursor, list.after));
+    while (!batch__list_is_full(&list)) {
+        struct ftk_span key;
 
         rc = kiln_index_cursor_next(cursor, &id, &container, values, entries ? parts : 0);
         if (rc != FTK_OK)
             break;
         if (!entries)
             FTK_TRY(kiln_record_get(step->txn, container, id, step->records[0]));
-        FTK_TRY(entries ? entry_reply(step, id, values, parts, out) : record_reply(step, id, out));
+        FTK_TRY(entries ? entry_reply(step, id, values, parts, list.out)
+                        : batch__record_reply(step, id, list.out));
+        FTK_TRY(query_merging_entry_key(cursor, &key));
+        batch__list_add(&list, key);
     }
     if (rc == FTK_OK)
         FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &position_size));
-    resp_array(step->out, 2);
-    resp_bulk(step->out, position, position_size);
-    rc = batch__list_reply(step, rc, &found, count);
+    if (!list.paged) {
+        resp_array(step->out, 2);
+        resp_bulk(step->out, position, position_size);
+    }
+    rc = batch__list_end(&list, rc);
 out:
     kiln_index_cursor_close(cursor);
-    ftk_buffer_release(&found);
+    batch__list_close(&list);
     return rc;
 }
 
@@ -589,6 +602,10 @@ static const struct batch_operation operations[] = {
     {"SCAN", 3, BATCH_CONTAINER | BATCH_ID, run_scan},
     {"SEARCH", 6, 0, run_search},
     {"ENTRIES", 6, 0, run_entries},
+    {"QUERY", 4, BATCH_CONTAINER, batch__query_run},
+    {"PAGE", 3, 0, batch__page_run},
+    {"SQLTABLE", 3, 0, batch__sql_table_run},
+    {"SQLPAGE", 6, 0, batch__sql_page_run},
     {"TOKEN", 0, 0, run_token},
     {"AFTER", 1, BATCH_AFTER, run_after},
     {NULL, 0, 0, NULL},

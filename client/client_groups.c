@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_groups.c -- combines the partial groups of a QUERY.
+ *
+ * They arrive in the order of their group keys, so the parts of a group are adjacent.  If the query
+ * has an order of its own, all groups pass through, and only the first offset + limit are kept.
+ */
+#include "client/client_groups.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <stdlib.h>
+
+#include "ftk/mem.h"
+
+enum { KEPT_BYTES_MAX = 64 << 20, KEPT_MARGIN = 1024 };
+
+struct column {
+    uint8_t select; /* a kiln_select */
+    bool descending;
+    uint32_t collation;
+};
+
+/* A position is the values of the order, then the sort key of the group. */
+struct kept {
+    size_t position_size, row_size;
+    uint8_t bytes[]; /* the position, then the row */
+};
+
+struct groups {
+    struct client_list *list;
+    struct column *columns; /* the selected ones, then the keys of the order */
+    uint64_t select_count, order_count;
+    struct ftk_buffer key, values; /* of the group that is being combined */
+    struct ftk_buffer scratch, position, row;
+    struct ftk_buffer kept; /* pointers */
+    size_t kept_bytes;
+    ftk_status compared; /* the first error of a comparison */
+};
+
+static ftk_status
+columns_read(struct groups *groups, struct ftk_reader head)
+{
+    ftk_status rc;
+
+    groups->select_count = ftk_reader_varint(&head);
+    groups->order_count = ftk_reader_varint(&head);
+    if (groups->select_count > KILN_QUERY_COLUMNS_MAX || groups->order_count > KILN_QUERY_KEYS_MAX)
+        return client_answer_malformed();
+    FTK_TRY(FTK_NEW_ARRAY(&groups->columns, groups->select_count + groups->order_count));
+    for (size_t i = 0; i < groups->select_count + groups->order_count; i++) {
+        struct column *column = &groups->columns[i];
+        struct ftk_span name;
+
+        column->select = ftk_reader_u8(&head);
+        column->descending = ftk_reader_u8(&head) != 0;
+        name = partition_span_get(&head);
+        if (name.size == 0 || name.bytes[name.size - 1] != 0)
+            FTK_TRY(client_answer_malformed());
+        FTK_TRY(kiln_transform_find((const char *)name.bytes, &column->collation));
+    }
+out:
+    return rc;
+}
+
+/* As the engine does: null is least, and NaN greatest. */
+static int
+values_compare(struct groups *groups, uint32_t collation, const kiln_datum *a, const kiln_datum *b)
+{
+    int order = 0;
+
+    if (a->type != b->type)
+        return a->type < b->type ? -1 : 1;
+    if (a->type == KILN_DOUBLE && (isnan(a->real) || isnan(b->real)))
+        return (isnan(a->real) != 0) - (isnan(b->real) != 0);
+    if (a->type == KILN_DOUBLE)
+        return (a->real > b->real) - (a->real < b->real);
+    if (a->type != KILN_TEXT && a->type != KILN_BYTES)
+        return (a->integer > b->integer) - (a->integer < b->integer);
+    if (collation == 0)
+        return ftk_bytes_compare(a->data, a->size, b->data, b->size);
+    if (groups->compared == FTK_OK)
+        groups->compared = kiln_text_compare(collation, (kiln_slice){a->data, a->size},
+                                             (kiln_slice){b->data, b->size}, &order);
+    return order;
+}
+
+/* ---- combining ---- */
+
+/* A sum of integers has a second value: the high half of its 128 bits. */
+static kiln_datum
+value_get(struct ftk_reader *row, const struct column *column, uint64_t *high_out)
+{
+    kiln_datum value = partition_datum_get(row);
+    bool wide = column->select == KILN_SELECT_SUM && value.type == KILN_INT;
+
+    *high_out = wide ? (uint64_t)partition_datum_get(row).integer : 0;
+    return value;
+}
+
+static ftk_status
+part_add(struct groups *groups, struct ftk_span part)
+{
+    struct ftk_reader old = {.left = ftk_buffer_span(&groups->values)}, added = {.left = part};
+    struct ftk_buffer sum = groups->scratch;
+
+    ftk_buffer_clear(&sum);
+    for (size_t i = 0; i < groups->select_count + groups->order_count; i++) {
+        const struct column *column = &groups->columns[i];
+        uint64_t high, other_high;
+        kiln_datum value = value_get(&old, column, &high);
+        kiln_datum other = value_get(&added, column, &other_high);
+        bool adds = column->select == KILN_SELECT_COUNT || column->select == KILN_SELECT_SUM;
+
+        high += other_high;
+        if (value.type == KILN_DATUM_NULL) {
+            value = other;
+        } else if (adds && other.type == KILN_DOUBLE) {
+            value.real += other.real;
+        } else if (adds && other.type == KILN_INT) {
+            value.integer = (int64_t)((uint64_t)value.integer + (uint64_t)other.integer);
+            high += (uint64_t)value.integer < (uint64_t)other.integer;
+        } else if (column->select >= KILN_SELECT_MIN && other.type != KILN_DATUM_NULL) {
+            int order = values_compare(groups, 0, &other, &value);
+
+            value = (column->select == KILN_SELECT_MIN ? order < 0 : order > 0) ? other : value;
+        }
+        partition_datum_put(&sum, &value);
+        if (column->select == KILN_SELECT_SUM && value.type == KILN_INT)
+            partition_datum_put(&sum, &(kiln_datum){KILN_INT, .integer = (int64_t)high});
+    }
+    groups->scratch = groups->values;
+    groups->values = sum;
+    return added.failed ? client_answer_malformed() : ftk_buffer_status(&sum);
+}
+
+/* Convert the combined group to its row and its position. */
+static ftk_status
+group_finish(struct groups *groups)
+{
+    struct ftk_reader values = {.left = ftk_buffer_span(&groups->values)};
+    struct ftk_buffer *json = &groups->scratch;
+    ftk_status rc;
+
+    ftk_buffer_clear(json);
+    ftk_buffer_clear(&groups->position);
+    ftk_buffer_clear(&groups->row);
+    for (size_t i = 0; i < groups->select_count + groups->order_count; i++) {
+        uint64_t high;
+        kiln_datum value = value_get(&values, &groups->columns[i], &high);
+
+        if (groups->columns[i].select == KILN_SELECT_SUM && value.type == KILN_INT &&
+            high != -(uint64_t)(value.integer < 0))
+            return FTK_FAIL(FTK_TOOBIG, "query: a sum does not fit in 64 bits");
+        if (i >= groups->select_count) {
+            partition_datum_put(&groups->position, &value);
+            continue;
+        }
+        ftk_buffer_u8(json, i == 0 ? '[' : ',');
+        FTK_TRY(partition_datum_json(json, &value));
+    }
+    ftk_buffer_u8(json, ']');
+    ftk_buffer_add(&groups->position, groups->key.bytes, groups->key.size);
+    resp_bulk((struct resp_out){&groups->row, true}, json->bytes, json->size);
+    groups->row.failed |= json->failed || groups->position.failed || groups->key.failed;
+    rc = values.failed ? client_answer_malformed() : ftk_buffer_status(&groups->row);
+out:
+    return rc;
+}
+
+/* ---- sorting ---- */
+
+/* Ties are ordered by the group keys, in the direction of the last key of the order. */
+static int
+positions_compare(struct groups *groups, struct ftk_span a, struct ftk_span b)
+{
+    const struct column *key = groups->columns + groups->select_count;
+    struct ftk_reader left = {.left = a}, right = {.left = b};
+    bool descending = false;
+    int order = 0;
+
+    for (size_t i = 0; i < groups->order_count && order == 0; i++) {
+        kiln_datum x = partition_datum_get(&left), y = partition_datum_get(&right);
+
+        order = values_compare(groups, key[i].collation, &x, &y);
+        descending = key[i].descending;
+    }
+    if (order == 0)
+        order =
+            ftk_bytes_compare(left.left.bytes, left.left.size, right.left.bytes, right.left.size);
+    return descending ? (order < 0) - (order > 0) : order;
+}
+
+static int
+kept_compare(const void *left, const void *right, void *groups)
+{
+    const struct kept *a = *(struct kept *const *)left, *b = *(struct kept *const *)right;
+
+    return positions_compare(groups, (struct ftk_span){a->bytes, a->position_size},
+                             (struct ftk_span){b->bytes, b->position_size});
+}
+
+/* Sort the kept groups, and free all but the first `wanted`. */
+static void
+kept_trim(struct groups *groups, uint64_t wanted)
+{
+    struct kept **kept = (struct kept **)(void *)groups->kept.bytes;
+    size_t count = groups->kept.size / sizeof(void *);
+
+    if (count > 1 && wanted > 0)
+        qsort_r((void *)kept, count, sizeof(void *), kept_compare, groups);
+    for (; count > wanted; count--) {
+        groups->kept_bytes -=
+            sizeof(**kept) + kept[count - 1]->position_size + kept[count - 1]->row_size;
+        ftk_free(kept[count - 1]);
+    }
+    groups->kept.size = count * sizeof(void *);
+}
+
+static ftk_status
+group_keep(struct groups *groups)
+{
+    struct ftk_span position = ftk_buffer_span(&groups->position), after = groups->list->after;
+    size_t size = sizeof(struct kept) + position.size + groups->row.size;
+    uint64_t wanted = groups->list->offset + groups->list->limit;
+    struct kept *kept;
+    ftk_status rc;
+
+    if (after.size > 0 &&
+        positions_compare(groups, position, (struct ftk_span){after.bytes + 1, after.size - 1}) <=
+            0)
+        return FTK_OK;
+    (void)ftk_buffer_reserve(&groups->kept, sizeof(void *));
+    FTK_TRY(ftk_buffer_status(&groups->kept));
+    FTK_TRY(ftk_alloc(size, (void **)&kept));
+    *kept = (struct kept){position.size, groups->row.size};
+    memcpy(kept->bytes, position.bytes, position.size);
+    memcpy(kept->bytes + position.size, groups->row.bytes, groups->row.size);
+    ftk_buffer_add(&groups->kept, (const void *)&kept, sizeof(void *));
+    groups->kept_bytes += size;
+    if (groups->kept.size / sizeof(void *) / 2 < wanted + KEPT_MARGIN &&
+        groups->kept_bytes <= 2 * (size_t)KEPT_BYTES_MAX)
+        goto out;
+    kept_trim(groups, wanted);
+    if (groups->kept_bytes > KEPT_BYTES_MAX)
+        rc = FTK_FAIL(FTK_TOOBIG,
+                      "query: the groups up to the offset and limit exceed %d bytes; "
+                      "use a position instead of an offset",
+                      KEPT_BYTES_MAX);
+out:
+    return rc;
+}
+
+static ftk_status
+kept_list(struct groups *groups)
+{
+    ftk_status rc;
+
+    kept_trim(groups, groups->list->offset + groups->list->limit);
+    FTK_TRY(groups->compared);
+    for (size_t i = 0; i < groups->kept.size / sizeof(void *); i++) {
+        const struct kept *kept = ((struct kept **)(void *)groups->kept.bytes)[i];
+
+        FTK_TRY(client_list_add(
+            groups->list, (struct ftk_span){kept->bytes + kept->position_size, kept->row_size},
+            CLIENT_GROUP_AFTER, (struct ftk_span){kept->bytes, kept->position_size}));
+    }
+out:
+    return rc;
+}
+
+ftk_status
+client_groups_list(struct client_stream *stream, struct ftk_reader head, struct client_list *list)
+{
+    struct groups groups = {.list = list};
+    struct client_row part;
+    ftk_status rc;
+
+    FTK_TRY(columns_read(&groups, head));
+    FTK_TRY(client_stream_next(stream, &part));
+    while (!part.ended && list->count < list->limit) {
+        ftk_buffer_clear(&groups.key);
+        ftk_buffer_clear(&groups.values);
+        ftk_buffer_add(&groups.key, part.key.bytes, part.key.size);
+        ftk_buffer_add(&groups.values, part.bytes.bytes, part.bytes.size);
+        FTK_TRY(ftk_buffer_status(&groups.values));
+        while ((rc = client_stream_next(stream, &part)) == FTK_OK && !part.ended &&
+               ftk_bytes_compare(part.key.bytes, part.key.size, groups.key.bytes,
+                                 groups.key.size) == 0)
+            FTK_TRY(part_add(&groups, part.bytes));
+        FTK_TRY(rc);
+        FTK_TRY(group_finish(&groups));
+        FTK_TRY(groups.order_count > 0
+                    ? group_keep(&groups)
+                    : client_list_add(list, ftk_buffer_span(&groups.row), PARTITION_PAGE_AFTER,
+                                      ftk_buffer_span(&groups.key)));
+    }
+    rc = kept_list(&groups);
+out:
+    kept_trim(&groups, 0);
+    ftk_buffer_release(&groups.kept);
+    ftk_buffer_release(&groups.key);
+    ftk_buffer_release(&groups.values);
+    ftk_buffer_release(&groups.scratch);
+    ftk_buffer_release(&groups.position);
+    ftk_buffer_release(&groups.row);
+    ftk_free(groups.columns);
+    return rc;
+}

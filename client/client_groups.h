@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_groups.h -- one page of a merged list, and the groups of a QUERY that fill it. */
+#ifndef CLIENT_GROUPS_H
+#define CLIENT_GROUPS_H
+
+#include "client/client_stream.h"
+
+enum {
+    CLIENT_LIST_BYTES_MAX = 8 << 20, /* as for one database */
+    CLIENT_GROUP_AFTER = 'g',        /* a position among groups that the client has sorted */
+};
+
+struct client_list {
+    uint64_t limit, offset;
+    struct ftk_span after; /* the caller's position, without its checksum */
+
+    uint64_t count;
+    struct ftk_buffer rows;     /* as RESP */
+    struct ftk_buffer position; /* after the last row; it is set once `count` reaches `limit` */
+};
+
+/* Skip the row, or add it.  Its position is `kind` and then `key`.  errors: FTK_TOOBIG, FTK_NOMEM. */
+ftk_status client_list_add(struct client_list *list, struct ftk_span row, uint8_t kind,
+                           struct ftk_span key);
+
+/* Combine a stream of partial groups, sort them, and fill the list.  `head` is that of the pages,
+ * after the offset.  errors: those of the stream; FTK_TOOBIG (a sum, or the groups to sort). */
+ftk_status client_groups_list(struct client_stream *stream, struct ftk_reader head,
+                              struct client_list *list);
+
+#endif

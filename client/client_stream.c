@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_stream.c -- a k-way merge of pages.
+ *
+ * Partitions usually reach the ends of their pages at about the same time.  So when one needs its
+ * next page, the same round of requests fetches a spare page for each that is past half of its own.
+ */
+#include "client/client_stream.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "ftk/mem.h"
+
+enum {
+    ROUND_BYTES = 64 << 20, /* of one page from each partition */
+    HELD_BYTES_MAX = 256 << 20,
+    ROWS_MARGIN = 8,
+    ROWS_GROWTH = 4,
+    PAGE_WORDS = 4,
+    NUMBER_BYTES = 24,
+};
+
+struct fetched {
+    kiln_reply *reply; /* NULL: none */
+    size_t size;
+    struct partition_page page;
+};
+
+struct source {
+    uint32_t partition;
+    struct fetched current, spare;
+    struct ftk_span key, row;
+    uint64_t rows; /* to ask for next */
+    char rows_text[NUMBER_BYTES];
+    struct ftk_span words[PAGE_WORDS + CLIENT_STREAM_WORDS_MAX];
+};
+
+struct client_stream {
+    struct client_reading *reading;
+    struct source *sources;
+    struct client_request *requests;
+    uint32_t *heap; /* the sources that have a row; the least first */
+    uint32_t source_count, heap_count;
+    size_t word_count;
+    bool descending;
+    bool taken; /* the caller has had the row at the top of the heap */
+    char bytes_text[NUMBER_BYTES];
+    struct ftk_buffer head;
+};
+
+ftk_status
+client_answer_malformed(void)
+{
+    return FTK_FAIL(FTK_CORRUPT, "a partition's reply does not have the expected form");
+}
+
+/* An error loses its "operation 2 (NAME): ", which refers to a batch that the user has not sent. */
+static ftk_status
+requests_send(struct client_reading *reading, struct client_request *requests, size_t count,
+              size_t operations)
+{
+    ftk_status rc = count > 0 ? client_send(reading->call, requests, count) : FTK_OK;
+    const char *prefix, *cause;
+    struct ftk_error error;
+
+    reading->requests += count;
+    for (size_t i = 0; rc == FTK_OK && i < count; i++)
+        if (requests[i].reply->count != operations)
+            return client_answer_malformed();
+    if (rc == FTK_OK)
+        return rc;
+    ftk_error_copy(&error, rc);
+    prefix = strstr(error.text, "operation ");
+    cause = prefix != NULL ? strstr(prefix, "): ") : NULL;
+    return cause != NULL ? FTK_FAIL(rc, "%s", cause + 3) : rc;
+}
+
+ftk_status
+client_ask(struct client_reading *reading, const struct client_partitions *partitions,
+           const struct ftk_span *words, size_t count, struct client_answers *answers_out)
+{
+    uint32_t partition_count = reading->call->map->partition_count;
+    ftk_status rc;
+
+    *answers_out = (struct client_answers){0};
+    FTK_TRY(FTK_NEW_ARRAY(&answers_out->requests, partition_count));
+    for (uint32_t i = 0; i < partition_count; i++)
+        if (client_partitions_have(partitions, i))
+            answers_out->requests[answers_out->count++] = (struct client_request){
+                .command = CLIENT_TXN, .partition = i, .arguments = words, .count = count};
+    rc = requests_send(reading, answers_out->requests, answers_out->count, 1);
+out:
+    return rc;
+}
+
+void
+client_answers_release(struct client_answers *answers)
+{
+    for (size_t i = 0; i < answers->count; i++)
+        kiln_client_reply_free(answers->requests[i].reply);
+    ftk_free(answers->requests);
+    *answers = (struct client_answers){0};
+}
+
+/* ---- pages ---- */
+
+static void
+fetched_drop(struct client_stream *stream, struct fetched *fetched)
+{
+    stream->reading->held_bytes -= fetched->size;
+    kiln_client_reply_free(fetched->reply);
+    *fetched = (struct fetched){0};
+}
+
+static bool
+wants_spare(const struct source *source)
+{
+    const struct fetched *current = &source->current;
+
+    return source->spare.reply == NULL && source->words[3].bytes != NULL &&
+           current->page.rows.left.size + current->page.index.left.size <= current->size / 2;
+}
+
+static ftk_status
+spare_take(struct client_stream *stream, struct source *source)
+{
+    struct client_reading *reading = stream->reading;
+    struct fetched *spare = &source->spare;
+    struct partition_page counted;
+    struct ftk_span key, row;
+    ftk_status rc;
+
+    spare->size = spare->reply->elements[1].size;
+    reading->bytes += spare->size;
+    reading->held_bytes += spare->size;
+    if (reading->held_bytes > HELD_BYTES_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the rows that wait to be merged exceed %d bytes",
+                        HELD_BYTES_MAX);
+    FTK_TRY(partition_page_decode(client_reply_span(&spare->reply->elements[1]), &spare->page));
+    for (counted = spare->page; counted.index.left.size > 0; reading->rows++)
+        FTK_TRY(partition_page_row(&counted, &key, &row));
+    source->words[3] = spare->page.next.size > 0 ? spare->page.next : (struct ftk_span){0};
+    source->rows = source->rows < PARTITION_PAGE_ROWS_MAX / ROWS_GROWTH ? source->rows * ROWS_GROWTH
+                                                                        : PARTITION_PAGE_ROWS_MAX;
+out:
+    return rc;
+}
+
+static ftk_status
+spares_fetch(struct client_stream *stream)
+{
+    size_t count = 0;
+    ftk_status rc;
+
+    for (struct source *at = stream->sources; at < stream->sources + stream->source_count; at++) {
+        if (!wants_spare(at))
+            continue;
+        (void)snprintf(at->rows_text, sizeof(at->rows_text), "%" PRIu64, at->rows);
+        at->words[1] = client_text_span(at->rows_text);
+        stream->requests[count++] = (struct client_request){.command = CLIENT_TXN,
+                                                            .partition = at->partition,
+                                                            .arguments = at->words,
+                                                            .count = stream->word_count};
+    }
+    rc = requests_send(stream->reading, stream->requests, count, 2);
+    for (size_t i = 0, n = 0; n < count; i++) {
+        struct source *source = &stream->sources[i];
+
+        if (source->partition != stream->requests[n].partition)
+            continue;
+        source->spare.reply = stream->requests[n++].reply;
+        if (rc == FTK_OK)
+            rc = spare_take(stream, source);
+    }
+    return rc;
+}
+
+/* Move to the source's next row. */
+static ftk_status
+source_advance(struct client_stream *stream, struct source *source, bool *ended_out)
+{
+    ftk_status rc = FTK_OK;
+
+    while (source->current.page.index.left.size == 0) {
+        source->current.page.rows.left.size = 0;
+        if (wants_spare(source))
+            FTK_TRY(spares_fetch(stream));
+        fetched_drop(stream, &source->current);
+        *ended_out = source->spare.reply == NULL;
+        if (*ended_out)
+            goto out;
+        source->current = source->spare;
+        source->spare = (struct fetched){0};
+    }
+    *ended_out = false;
+    rc = partition_page_row(&source->current.page, &source->key, &source->row);
+out:
+    return rc;
+}
+
+/* ---- the merge ---- */
+
+static bool
+precedes(const struct client_stream *stream, uint32_t a, uint32_t b)
+{
+    struct ftk_span left = stream->sources[a].key, right = stream->sources[b].key;
+    int order = ftk_bytes_compare(left.bytes, left.size, right.bytes, right.size);
+
+    return order == 0 ? a < b : (order < 0) != stream->descending;
+}
+
+static void
+heap_sift(struct client_stream *stream, uint32_t at)
+{
+    uint32_t *heap = stream->heap, moved = heap[at];
+
+    for (uint32_t child; (child = 2 * at + 1) < stream->heap_count; at = child) {
+        child += child + 1 < stream->heap_count && precedes(stream, heap[child + 1], heap[child]);
+        if (precedes(stream, moved, heap[child]))
+            break;
+        heap[at] = heap[child];
+    }
+    heap[at] = moved;
+}
+
+/* A partition is asked for a little more than its share of the expected rows. */
+static void
+sources_prepare(struct client_stream *stream, const struct client_stream_options *options)
+{
+    uint64_t rows = options->rows_expected, share = rows / stream->source_count;
+    uint32_t bytes = ROUND_BYTES / stream->source_count;
+
+    share += share / 4 + ROWS_MARGIN;
+    rows = share < rows ? share : rows;
+    rows = rows == 0 || rows > PARTITION_PAGE_ROWS_MAX ? PARTITION_PAGE_ROWS_MAX : rows;
+    (void)snprintf(stream->bytes_text, sizeof(stream->bytes_text), "%u",
+                   bytes < PARTITION_PAGE_BYTES_MAX ? bytes : PARTITION_PAGE_BYTES_MAX);
+    for (struct source *at = stream->sources; at < stream->sources + stream->source_count; at++) {
+        at->rows = rows;
+        at->words[0] = client_text_span("PAGE");
+        at->words[2] = client_text_span(stream->bytes_text);
+        at->words[3] =
+            options->continuation.size > 0 ? options->continuation : client_text_span("");
+        memcpy(at->words + PAGE_WORDS, options->words, options->count * sizeof(*options->words));
+    }
+}
+
+ftk_status
+client_stream_open(struct client_reading *reading, const struct client_stream_options *options,
+                   struct client_stream **stream_out)
+{
+    uint32_t partition_count = reading->call->map->partition_count, count = 0;
+    struct client_stream *stream = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(options->count <= CLIENT_STREAM_WORDS_MAX);
+    *stream_out = NULL;
+    for (uint32_t i = 0; i < partition_count; i++)
+        count += client_partitions_have(options->partitions, i);
+    FTK_TRY(FTK_NEW(&stream));
+    stream->reading = reading;
+    stream->word_count = PAGE_WORDS + options->count;
+    stream->descending = options->descending;
+    FTK_TRY(FTK_NEW_ARRAY(&stream->sources, count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&stream->requests, count + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&stream->heap, count + 1));
+    for (uint32_t i = 0; i < partition_count; i++)
+        if (client_partitions_have(options->partitions, i))
+            stream->sources[stream->source_count++].partition = i;
+    if (count > 0)
+        sources_prepare(stream, options);
+    FTK_TRY(spares_fetch(stream));
+    ftk_buffer_add(&stream->head, stream->sources[0].spare.page.head.bytes,
+                   stream->sources[0].spare.page.head.size);
+    FTK_TRY(ftk_buffer_status(&stream->head));
+    for (uint32_t i = 0; i < count; i++) {
+        bool ended = true;
+
+        FTK_TRY(source_advance(stream, &stream->sources[i], &ended));
+        if (!ended)
+            stream->heap[stream->heap_count++] = i;
+    }
+    for (uint32_t at = stream->heap_count / 2; at-- > 0;)
+        heap_sift(stream, at);
+    *stream_out = stream;
+    stream = NULL;
+out:
+    client_stream_close(stream);
+    return rc;
+}
+
+struct ftk_span
+client_stream_head(const struct client_stream *stream)
+{
+    return ftk_buffer_span(&stream->head);
+}
+
+ftk_status
+client_stream_next(struct client_stream *stream, struct client_row *row_out)
+{
+    bool ended = false;
+    ftk_status rc = FTK_OK;
+
+    *row_out = (struct client_row){.ended = true};
+    if (stream->taken) {
+        FTK_TRY(source_advance(stream, &stream->sources[stream->heap[0]], &ended));
+        if (ended)
+            stream->heap[0] = stream->heap[--stream->heap_count];
+        heap_sift(stream, 0);
+    }
+    stream->taken = stream->heap_count > 0;
+    if (stream->taken) {
+        const struct source *least = &stream->sources[stream->heap[0]];
+
+        *row_out = (struct client_row){least->key, least->row, false};
+    }
+out:
+    return rc;
+}
+
+void
+client_stream_close(struct client_stream *stream)
+{
+    if (stream == NULL)
+        return;
+    for (uint32_t i = 0; i < stream->source_count; i++) {
+        fetched_drop(stream, &stream->sources[i].current);
+        fetched_drop(stream, &stream->sources[i].spare);
+    }
+    ftk_buffer_release(&stream->head);
+    ftk_free(stream->sources);
+    ftk_free(stream->requests);
+    ftk_free(stream->heap);
+    ftk_free(stream);
+}

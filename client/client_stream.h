@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/client_stream.h -- runs one list operation on several partitions, and merges their rows by
+ * sort key.  Rows arrive in pages (partition_page.h), so memory does not grow with the list.
+ */
+#ifndef CLIENT_STREAM_H
+#define CLIENT_STREAM_H
+
+#include "client/client.h"
+#include "replication/partitions/partition_page.h"
+
+/* What all streams of one operation or statement share. */
+struct client_reading {
+    struct client_call *call; /* may be replaced between rows, by a call on the same database */
+    uint64_t requests, rows, bytes; /* that partitions have answered and returned */
+    uint64_t held_bytes;            /* of pages in memory */
+};
+
+/* A set of partitions. */
+struct client_partitions {
+    uint8_t bits[PARTITIONS_MAX / 8];
+};
+
+static inline void
+client_partitions_add(struct client_partitions *set, uint32_t partition)
+{
+    set->bits[partition / 8] |= (uint8_t)(1U << partition % 8);
+}
+
+static inline bool
+client_partitions_have(const struct client_partitions *set, uint32_t partition)
+{
+    return set == NULL || (set->bits[partition / 8] >> partition % 8 & 1) != 0;
+}
+
+static inline struct ftk_span
+client_text_span(const char *text)
+{
+    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
+}
+
+/* The replies of one operation, in the order of the partitions. */
+struct client_answers {
+    struct client_request *requests;
+    size_t count;
+};
+
+/* Run an operation on these partitions; NULL means all.  It fails if any partition does.  Release
+ * the answers also after an error. */
+ftk_status client_ask(struct client_reading *reading, const struct client_partitions *partitions,
+                      const struct ftk_span *words, size_t count,
+                      struct client_answers *answers_out);
+void client_answers_release(struct client_answers *answers);
+
+static inline const kiln_reply *
+client_answer(const struct client_answers *answers, size_t index)
+{
+    return &answers->requests[index].reply->elements[0];
+}
+
+ftk_status client_answer_malformed(void); /* FTK_CORRUPT */
+
+enum { CLIENT_STREAM_WORDS_MAX = 7 };
+
+struct client_stream_options {
+    const struct ftk_span *words; /* the operation; their bytes must outlive the stream */
+    size_t count;
+    const struct client_partitions *partitions; /* NULL: all */
+    struct ftk_span continuation;               /* for the first pages */
+    uint64_t rows_expected;                     /* how many the caller will read; 0: all */
+    bool descending;
+};
+
+/* The spans are borrowed until the stream's next call. */
+struct client_row {
+    struct ftk_span key, bytes;
+    bool ended; /* there is no row */
+};
+
+struct client_stream;
+
+/* Fetch the first pages.  errors: those of the partitions; FTK_TOOBIG (the pages of all streams of
+ * the reading exceed their limit). */
+ftk_status client_stream_open(struct client_reading *reading,
+                              const struct client_stream_options *options,
+                              struct client_stream **stream_out);
+/* The head of the first page.  It is borrowed until the stream is closed. */
+struct ftk_span client_stream_head(const struct client_stream *stream);
+/* Rows with equal keys come in the order of their partitions.  After an error, only close it. */
+ftk_status client_stream_next(struct client_stream *stream, struct client_row *row_out);
+void client_stream_close(struct client_stream *stream); /* NULL is fine */
+
+#endif
