@@ -311,6 +311,12 @@ health(void *state)
     return changes != NULL ? changes_health(changes) : FTK_OK;
 }
 
+static void
+trim(void *state)
+{
+    changes_trim(((struct database *)state)->changes);
+}
+
 /* 48 chunks of 256 KiB in flight are 120 MiB/s over a round trip of 100 ms. */
 const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPSHOT_WINDOW_MAX,
                                                    .position = position_get,
@@ -326,7 +332,8 @@ const struct node_machine_ops database__machine = {.snapshot_window = NODE_SNAPS
                                                    .queued = queued,
                                                    .take = take,
                                                    .data_bytes = data_bytes,
-                                                   .health = health};
+                                                   .health = health,
+                                                   .trim = trim};
 
 /* ---- the outcome of a commit ---- */
 

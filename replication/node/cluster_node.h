@@ -278,7 +278,7 @@ struct node_status {
     uint64_t writes, reads, reads_on_loop, entries, read_rounds, applies, checkpoints, elections;
     uint64_t quiet_starts; /* how often a group has become quiet */
     uint64_t snapshots_served, snapshots_installed, snapshot_bytes;
-    uint64_t links, links_refused, frames_refused;
+    uint64_t links, links_refused, frames_refused, received_bytes;
 };
 void node_status(const struct node *node, struct node_status *status_out);
 

@@ -218,7 +218,9 @@ struct group_database {
     bool dropped;
     uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
     uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms, apply_ms;
-    uint64_t full_ms; /* until then it counts as full, because a writer has lacked space */
+    uint64_t saved_at; /* node.appended when a checkpoint last had all that is applied */
+    uint64_t trimmed;  /* the sum of the applied and checkpointed indexes at the last trim */
+    uint64_t full_ms;  /* until then it counts as full, because a writer has lacked space */
 };
 
 struct group_quiet {
@@ -335,7 +337,7 @@ struct node_placement {
     bool moving;
 };
 
-enum { COMPLAINTS_MAX = 16 };
+enum { COMPLAINTS_MAX = 16, GROUP_HINTS = 1024 };
 
 struct node {
     struct node_options options;
@@ -382,9 +384,10 @@ struct node {
     struct serving *servings;
     uint64_t serve_us; /* the rate allows the next chunk at this time */
 
-    struct group *groups;  /* the shards; groups[0] is group 1 */
-    struct group *dropped; /* databases whose files are not removed yet */
-    uint64_t appended;     /* weight of all entries of this run */
+    struct group *groups;                   /* the shards; groups[0] is group 1 */
+    struct group *group_hints[GROUP_HINTS]; /* by id modulo their number; never a dropped one */
+    struct group *dropped;                  /* databases whose files are not removed yet */
+    uint64_t appended;                      /* weight of all entries of this run */
     bool databases_full;
     struct node_quiet quiet;
 

@@ -18,6 +18,7 @@ enum {
     TELL_MS = 2,  /* without a further entry, after which followers are sent the commit index */
     LOCK_RETRY_MS = 5,     /* while the program holds the writer lock */
     FULL_ELECTIONS = 10,   /* for which a node counts as full after a writer has lacked space */
+    TRIM_ELECTIONS = 10,   /* without a write, after which a database frees its spare memory */
     CHECKPOINT_MS = 30000, /* the longest that applied entries stay without a checkpoint */
     CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
 };
@@ -315,6 +316,7 @@ save_done(struct job *job)
         node->counts.checkpoints++;
         group->checkpointed = ((struct save_job *)job)->index;
         group->database.checkpoint_ms = node->now_ms;
+        group->database.saved_at = node->appended;
     }
 }
 
@@ -328,10 +330,14 @@ save_turn(struct group *group)
     struct node *node = group->node;
     struct save_job *save;
 
-    if (index <= group->checkpointed)
+    if (index <= group->checkpointed) {
         database->checkpoint_ms = node->now_ms;
+        database->saved_at = node->appended;
+    }
     if (database->saving || index <= group->checkpointed)
         return;
+    /* Its entries keep all later segments of the node's log, so those of other groups count too. */
+    weight = max_u64(weight, node->appended - database->saved_at);
     if (group->fetch.state != FETCH_SETTLING && !node__lacks_room(node) &&
         !partition_needs_checkpoint(group) &&
         weight <= node->options.log_bytes_max / CHECKPOINT_SHARE &&
@@ -345,6 +351,41 @@ save_turn(struct group *group)
     save->index = index;
     database->saving = true;
     group__job_submit(group, &save->job, NODE_LANE_READ);
+}
+
+/* ---- idle memory ---- */
+
+static ftk_status
+trim_run(struct job *job)
+{
+    job->group->machine.ops->trim(job->group->machine.state);
+    return FTK_OK;
+}
+
+static void
+trim_done(struct job *job)
+{
+    job->group->database.busy = false;
+}
+
+static void
+trim_turn(struct group *group)
+{
+    struct group_database *database = &group->database;
+    uint64_t mark = group->applied.index + group->checkpointed;
+    struct node *node = group->node;
+    struct job *job;
+
+    if (group->quiet.leader == 0 || database->trimmed == mark || group->jobs > 0 ||
+        group->machine.ops->trim == NULL ||
+        node->now_ms < group->quiet.since_ms + TRIM_ELECTIONS * node->options.election_ms ||
+        (job = node__job_new(node, sizeof(*job))) == NULL)
+        return;
+    job->run = trim_run;
+    job->done = trim_done;
+    database->trimmed = mark;
+    database->busy = true;
+    group__job_submit(group, job, NODE_LANE_READ);
 }
 
 void
@@ -362,4 +403,5 @@ database_turn(struct group *group)
     propose_turn(group);
     commit_tell(group);
     save_turn(group);
+    trim_turn(group);
 }

@@ -25,8 +25,12 @@ struct open_job {
 struct group *
 group_find(const struct node *node, uint32_t id)
 {
+    struct group *hint = node->group_hints[id % GROUP_HINTS];
+
     if (id >= 1 && id <= node->options.groups)
         return &node->groups[id - 1];
+    if (hint != NULL && hint->id == id)
+        return hint;
     EACH_DATABASE (node, group) {
         if (group->id == id)
             return group;
@@ -54,10 +58,11 @@ group_add(struct node *node, const struct catalog_database *entry, struct group 
     if (entry->partitions == 0)
         group->database.entry.members = payload_span(group->database.members);
     group->database.checkpoint_ms = node->now_ms;
-    group->held_since = node->appended;
+    group->held_since = group->database.saved_at = node->appended;
     while (last->next != NULL)
         last = last->next;
-    *group_out = last->next = group;
+    *group_out = last->next = node->group_hints[group->id % GROUP_HINTS] = group;
+    group_stir(group);
     ftk_log(node->options.log, FTK_LOG_INFO, "database %s is group %" PRIu32, entry->name,
             entry->id);
     group = NULL;
@@ -243,6 +248,8 @@ group_drop(struct group **place)
     *place = group->next;
     group->next = node->dropped;
     node->dropped = group;
+    if (node->group_hints[group->id % GROUP_HINTS] == group)
+        node->group_hints[group->id % GROUP_HINTS] = NULL;
     group->database.dropped = true;
     group->lead_term = 0;
     group_abandon(group);
@@ -444,7 +451,9 @@ void
 catalog_turn(struct node *node)
 {
     node->databases_full = false;
-    EACH_DATABASE (node, group) {
+    EACH_ACTIVE (node, group) {
+        if (!group_is_database(group))
+            continue;
         open_turn(group);
         seedless_turn(group);
         node->databases_full |= group->database.full || node->now_ms < group->database.full_ms;

@@ -457,6 +457,7 @@ void
 node_link_receive(struct node_link *link, struct ftk_span bytes)
 {
     node__clock(link->node);
+    link->node->counts.received_bytes += bytes.size;
     if (link->state == LINK_UP)
         link->heard_ms = link->node->now_ms;
     if (link->in.size == 0) {

@@ -53,6 +53,7 @@ struct node_machine_ops {
     bool (*take)(void *state, struct ftk_buffer *entry); /* the next entry of them */
     uint64_t (*data_bytes)(void *state);
     ftk_status (*health)(void *state); /* changes_health */
+    void (*trim)(void *state); /* changes_trim; a job calls it, in place of apply.  May be NULL */
 };
 
 struct node_machine {

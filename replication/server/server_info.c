@@ -168,6 +168,8 @@ info_raft(struct report *report)
     number(report, "raft_snapshots_served", node->snapshots_served);
     number(report, "raft_snapshots_installed", node->snapshots_installed);
     number(report, "raft_snapshot_bytes", node->snapshot_bytes);
+    number(report, "raft_received_bytes", node->received_bytes);
+    number(report, "raft_quiet_starts", node->quiet_starts);
     number(report, "raft_links", node->links);
     number(report, "raft_links_refused", node->links_refused);
     number(report, "raft_frames_refused", node->frames_refused);
