@@ -238,7 +238,12 @@ typedef struct kiln_options {
     uint64_t space_low_bytes;
     void (*event)(void *context, const struct kiln_event *event);
     void *event_context;
+    /* The most threads that merge layers (kiln_settle), up to KILN_MERGE_THREADS_MAX.  They start
+     * on demand.  Default: the processors that the process may use, at most 16. */
+    uint64_t merge_threads;
 } kiln_options;
+
+#define KILN_MERGE_THREADS_MAX 64
 
 #define KILN_OPTIONS_INIT {.size = sizeof(kiln_options)}
 static inline void kiln_options_init(kiln_options *options) { KILN_SIZED(options); }
@@ -631,6 +636,14 @@ KILN_API kiln_status kiln_get_many(kiln_txn *txn, kiln_coll coll, const kiln_sli
                                    void *context);
 KILN_API kiln_status kiln_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
                                       size_t count, uint64_t *deleted_out);
+/*
+ * Delete keys without finding out whether they exist.
+ *
+ * The contents afterwards are those after kiln_delete_many.  In a collection larger than the cache
+ * it is much faster, because it reads no leaf for a key.  After an error some keys may be deleted.
+ */
+KILN_API kiln_status kiln_delete_blind(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
+                                       size_t count);
 
 /* Large values, in pieces.  *size_out: of the whole value. */
 KILN_API kiln_status kiln_value_size(kiln_txn *txn, kiln_coll coll, const void *key,

@@ -117,8 +117,8 @@ typedef struct kiln_stat {
     /* Log segments that are due for the archive and not in it yet, and the calls of the archive
      * function that have failed since its last success (kiln_report.archive_failure_text). */
     uint64_t archive_waiting, archive_failures;
-    /* The layers that all collections have now (kiln_settle); 0: everything is settled.  A
-     * secondary reports 0.  Then the merges that have ended, and the bytes that merges wrote. */
+    /* The layers that all collections have now (kiln_settle); 0: everything is settled.  Then
+     * the merges that have ended, and the bytes that merges wrote. */
     uint64_t layers, merges, merged_bytes;
 } kiln_stat;
 

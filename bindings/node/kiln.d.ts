@@ -48,6 +48,8 @@ export interface OpenOptions {
     lazyMs?: number;
     checkpointMs?: number;
     recoveryMs?: Integer;
+    /** The most threads that merge layers.  The default depends on the processors. */
+    mergeThreads?: number;
     /** How long the open waits, and holds up the event loop, while another process has it. */
     waitMs?: number;
 }
@@ -122,6 +124,8 @@ export interface Database {
 
     /** These four run off the event loop.  Do not await them inside a write transaction. */
     checkpoint(): Promise<void>;
+    /** Merge the layers of every collection now, instead of when it becomes idle. */
+    settle(): Promise<void>;
     compact(): Promise<void>;
     /** To a new file; gives the kiln_backup_info. */
     backup(path: string, options?: BackupOptions): Promise<Figures>;
@@ -215,6 +219,8 @@ export interface Collection extends Iterable<[Buffer, Buffer]> {
     putMany(entries: Iterable<readonly [Bytes, Bytes]>): void;
     /** These two tell how many keys they have removed. */
     deleteMany(keys: Iterable<Bytes>): number;
+    /** Like deleteMany without the count, which is much faster beyond the cache. */
+    deleteBlind(keys: Iterable<Bytes>): void;
     /** A bound that is named but undefined or null is a TypeError; `{}` is all keys. */
     deleteRange(range: Range): number;
     count(range?: Range): number;

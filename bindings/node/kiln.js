@@ -22,6 +22,7 @@ const OPEN_FLAGS = {
 const OPEN_NUMBERS = {
     pageBytes: 'page_bytes', cacheBytes: 'cache_bytes', lazyMs: 'lazy_ms', waitMs: 'wait_ms',
     checkpointMs: 'checkpoint_ms', recoveryMs: 'recovery_ms', memoryBytesMax: 'memory_bytes_max',
+    mergeThreads: 'merge_threads',
 };
 const DURABILITIES = new Map([[undefined, 0], ['full', K.FULL], ['os', K.OS], ['lazy', K.LAZY]]);
 const SHAPE = ['arrays', 'microseconds'];
@@ -409,6 +410,10 @@ class Database {
 
     checkpoint() {
         return this.#connection.offloadLong(null, c.checkpoint);
+    }
+
+    settle() {
+        return this.#connection.offloadLong(null, c.settle, 0, 0);
     }
 
     compact() {

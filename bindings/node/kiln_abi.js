@@ -26,7 +26,7 @@ const constants = {
     KEY_MAX: 1024, NAME_MAX: 255, COLLECTION_NAME_MAX: 255, RECORD_DEPTH_MAX: 32,
     INDEX_POSITION_MAX: 1040, BACKUP_URGENT: 2,
     CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
-    CALL_BACKUP: 6,
+    CALL_BACKUP: 6, CALL_SETTLE: 7,
     NODE_FOUND: 1, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
     SQL_EMPTY: 0,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
@@ -41,7 +41,7 @@ const declarations = {
         u32 rfl_segment_bytes u64 rfl_bytes_max dirty_bytes_max u32 checkpoint_ms io_depth
         txn_timeout_ms ptr log log_context u32 log_level ptr progress progress_context archive
         archive_context u64 recovery_ms memory_bytes_max u32 wait_ms slow_txn_ms
-        u64 reader_age_ms space_low_bytes ptr event event_context`,
+        u64 reader_age_ms space_low_bytes ptr event event_context u64 merge_threads`,
     kiln_txn_options: 'u64 size u32 kind durability timeout_ms',
     kiln_entries: `u64 size u32 flags ptr bytes u64 bytes_capacity ptr offsets
         u64 capacity count bytes_needed`,
@@ -96,6 +96,7 @@ const prototypes = {
     version: 'str', status_name: 'str u32', status_text: 'str u32', error_last: 'ptr',
     db_error: 'ptr ptr', thread_bind: 'u32 ptr', thread_call: 'u32 i32 u32 u32 ptr ptr ptr',
     open: 'u32 ptr ptr ptr', close: 'u32 ptr', checkpoint: 'u32 ptr', refresh: 'u32 ptr',
+    settle: 'u32 ptr ptr ptr', delete_blind: 'u32 ptr u32 ptr u64',
     compact: 'u32 ptr ptr ptr', stat_get: 'u32 ptr ptr', backup: 'u32 ptr ptr ptr',
     backup_info_read: 'u32 ptr ptr', index_wait: 'u32 ptr u32 u32 ptr ptr',
     txn_begin_with: 'u32 ptr ptr ptr', txn_commit: 'u32 ptr', txn_abort: 'void ptr',

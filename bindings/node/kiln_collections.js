@@ -196,6 +196,14 @@ class Collection {
         });
     }
 
+    deleteBlind(keys) {
+        const list = keysOf(keys);
+        scope((memory) => {
+            const {address} = memory.slices(list, 'a key');
+            check(this.#call(c.delete_blind, address, list.length));
+        });
+    }
+
     #overRange(call, range) {
         return scope((memory) => {
             const [low, high] = boundsOf(memory, known(range, BOUNDS));

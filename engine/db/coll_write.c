@@ -228,6 +228,22 @@ kiln_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t c
 }
 
 kiln_status
+kiln_delete_blind(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count)
+{
+    struct api_lent lent = {.keys = keys};
+    struct tree *tree;
+    ftk_status rc;
+
+    FTK_TRY(write_begin(txn, coll, PROGRAM, &tree));
+    FTK_TRY(check_keys(keys, count));
+    FTK_TRY(api_lent_copy(txn, &lent, count));
+    rc = layers_delete_blind(txn, tree, lent.keys, count);
+out:
+    api_lent_free(&lent);
+    return write_answer(txn, rc);
+}
+
+kiln_status
 extension_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, size_t count)
 {
     return delete_many(txn, coll, keys, count, EXTENSION, NULL);

@@ -287,7 +287,7 @@ newest_take(kiln_txn *txn, bool replays)
         snapshots_reclaim(db, RECLAIM_EXTENTS);
     FTK_ASSERT(db_births(db) > db->newest.id && db->coll_next >= db->newest.coll_next);
     txn->snapshot = db->newest;
-    db->upkeep = false;
+    db->upkeep = db->merger.indebted = false;
     writer_start(&txn->writer, db_birth_take(db));
     catalog_set(txn);
     FTK_DEBUG_ASSERT((txn_check(txn), true));
@@ -661,21 +661,6 @@ txn_abort(kiln_txn *txn)
     txn_gone(db);
 }
 
-/* The more pages have died, the sooner the snapshots are looked at again. */
-static void
-reclaim_near(kiln_db *db, const struct space_extents *dead)
-{
-    uint64_t left = db->reclaim_in;
-
-    if (left > 0)
-        left--;
-    for (size_t i = 0; i < dead->count && left > 0; i++) {
-        uint32_t count = space_extent_count(dead->items[i]);
-        left = left > count ? left - count : 0;
-    }
-    db->reclaim_in = (uint32_t)left;
-}
-
 /* The pages of a bulk load are no more bytes than its log, and a checkpoint has them soon: the log
  * need not reach the device before. */
 static void
@@ -718,7 +703,7 @@ commit_pages(kiln_txn *txn, uint64_t id)
     if (txn->writer.logs && txn->writer.op_count <= SHORT_OPS)
         cache_short_txn(txn->cache);
     txn->db->replay.records |= txn->extension != NULL;
-    reclaim_near(txn->db, &txn->writer.dead);
+    snapshots_note_deaths(txn->db, &txn->writer.dead);
     space_commit(txn->db->space, &txn->writer.born.list, &txn->writer.retired_own,
                  &txn->writer.dead, id, become_newest, &publish);
     txn_pages_give_back(txn, &txn->writer.retired_own, 0);
@@ -923,6 +908,7 @@ commit(kiln_txn *txn)
     struct db_promise promise;
     kiln_durability durability = txn->writer.durability;
     uint64_t lsn_end = txn->snapshot.lsn;
+    bool indebted;
     ftk_status rc = FTK_OK;
 
     if (!txn->write || txn_is_early(txn)) { /* what an early one has read is durable */
@@ -951,9 +937,13 @@ commit(kiln_txn *txn)
     promise = promise_add(db, lsn_end, durability);
     commit_window(txn);
     end_common(txn);
+    indebted = db->merger.indebted;
     db_writer_unlock(db);
     txn_idle(txn);
-    return commit_wait(db, &snapshot, &promise, durability);
+    rc = commit_wait(db, &snapshot, &promise, durability);
+    if (FTK_UNLIKELY(indebted) && rc == FTK_OK)
+        db->merger.pace(db);
+    return rc;
 }
 
 ftk_status

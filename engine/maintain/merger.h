@@ -2,13 +2,13 @@
 /*
  * engine/maintain/merger.h -- the thread that merges layers, and settling on request.
  *
- * A *step* builds one piece in a read transaction, and installs it in a write transaction that is
- * not logged.  Merges are recorded in the catalog, so a step needs no state of an earlier one.
+ * Both run the steps of engine/maintain/merge_pool.h, which adds helper threads on demand.  Merges
+ * are recorded in the catalog, so a step needs no state of an earlier one.
  *
  * Invariants
- * 1. No snapshot is held between steps, or while the writer lock is awaited.
- * 2. Once `ending` is set, the thread does not wait for the writer lock.
- * 3. A step that fails has changed nothing.  The thread tries again after a growing pause.
+ * 1. Once `ending` is set, no thread waits for the writer lock, and no helper starts.
+ * 2. A step that fails has changed nothing.  The thread tries again after a growing pause, and
+ *    until it succeeds no writer waits for it.
  *
  * The mutex is a leaf.
  */

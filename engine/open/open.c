@@ -159,6 +159,9 @@ options_check(const kiln_options *o)
         return FTK_FAIL(FTK_INVALID, "KILN_NO_ARCHIVE cannot be combined with an archive callback");
     if (o->io_depth > 4096)
         return FTK_FAIL(FTK_INVALID, "invalid I/O depth %u: the limit is 4096", o->io_depth);
+    if (o->merge_threads > KILN_MERGE_THREADS_MAX)
+        return FTK_FAIL(FTK_INVALID, "merge_threads is %llu: the limit is %d",
+                        (unsigned long long)o->merge_threads, KILN_MERGE_THREADS_MAX);
     return FTK_OK;
 }
 

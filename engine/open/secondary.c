@@ -3,6 +3,7 @@
 #include "engine/open/secondary.h"
 
 #include "engine/db/txn.h"
+#include "engine/maintain/merger.h"
 #include "engine/open/durable_pin.h"
 #include "engine/open/log_place.h"
 #include "engine/open/marked_pages.h"
@@ -221,12 +222,15 @@ out:
 static ftk_status
 refresh(kiln_db *db)
 {
+    const uint64_t before = db_published_id(db);
     ftk_status rc;
 
     ftk_mutex_lock(&db->secondary->mutex);
     rc = replacement_check(db);
     if (rc == FTK_OK)
         rc = step_take(db);
+    if (rc == FTK_OK && db_published_id(db) != before)
+        (void)merger_recount(db); /* after an error, kiln_stat keeps the last count */
     if (rc == FTK_OK) {
         root_mark_add(db->secondary, &db->newest);
         unread_clear(db);

@@ -348,6 +348,7 @@ enum log_kind { LOG_FRAGMENT = 1, LOG_COMMIT = 2 };
  *   OP_SPLICE       varint collection, varint key size, varint size, varint offset, key, bytes:
  *                   they go over the key's value from there on, and may make it longer
  *   OP_COLL_RENAME  varint collection, varint name size, name
+ *   OP_DELETE_BLIND as OP_DELETE, but the key may be absent
  * The last operations of a commit, while the database archives its log; they change nothing:
  *   OP_NUMBER       varint number of its snapshot, where that is above the one in front of the body
  *   OP_TIME         varint nanoseconds since 1970-01-01 UTC; 0 says nothing.  The last one is the
@@ -369,6 +370,7 @@ enum log_op {
     OP_DELETE_RANGE = 11,
     OP_SPLICE = 12,
     OP_COLL_RENAME = 13,
+    OP_DELETE_BLIND = 14,
     OP_TIME = 20,
     OP_NUMBER = 21,
 };

@@ -147,6 +147,7 @@ op_add(struct log_index *index, const struct log_operation *op, struct entry ent
     switch (op->op) {
     case OP_PUT:
     case OP_DELETE:
+    case OP_DELETE_BLIND:
     case OP_LARGE:
     case OP_SPLICE:
         entry.hash = hash_of(op->coll, op->key, op->key_size);
@@ -394,7 +395,7 @@ log_index_get(const struct log_index *index, struct rfl_log *log, const struct l
         *verdict_out = emptied != 0 ? LOG_ABSENT : LOG_UNCHANGED;
     } else if (reading.op.op == OP_SPLICE) {
         rc = FTK_ANSWER(FTK_STATE, "the log has only a partial update of the value");
-    } else if (reading.op.op != OP_DELETE) {
+    } else if (!log_op_deletes_key(reading.op.op)) {
         *verdict_out = LOG_PRESENT;
         FTK_TRY(lookup->choose(lookup->context, reading.op.value_size, &part));
         rc = value_copy(&reading, part);

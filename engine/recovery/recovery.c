@@ -94,7 +94,7 @@ op_change(struct replay *replay, const struct log_operation *op, uint64_t lsn)
 {
     ftk_status rc = FTK_OK;
 
-    if (op->op == OP_DELETE && !key_fits(op))
+    if (log_op_deletes_key(op->op) && !key_fits(op))
         return malformed(lsn, "delete is malformed");
     if (op->op == OP_PUT &&
         (!key_fits(op) || value_is_large(replay->db, op->key_size, op->value_size)))
@@ -322,7 +322,8 @@ apply_op(struct replay *replay, const struct log_operation *op, uint64_t lsn)
         return malformed(lsn, "large value is shorter than its declared size");
     switch (op->op) {
     case OP_PUT: return op_change(replay, op, lsn);
-    case OP_DELETE: return op_change(replay, op, lsn);
+    case OP_DELETE:
+    case OP_DELETE_BLIND: return op_change(replay, op, lsn);
     case OP_COLL_CREATE: return op_coll(replay, op, lsn);
     case OP_COLL_DROP: return op_coll(replay, op, lsn);
     case OP_COLL_CLEAR: return op_coll(replay, op, lsn);

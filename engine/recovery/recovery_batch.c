@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "engine/db/txn.h"
+#include "engine/tree/layers.h"
 #include "engine/tree/tree.h"
 #include "ftk/mem.h"
 #include "ftk/thread.h"
@@ -38,7 +39,8 @@ enum {
 
 /* In place of the size of a value. */
 #define SIZE_DELETE SIZE_MAX
-#define SIZE_LARGE (SIZE_MAX - 1) /* the data are a large_ref */
+#define SIZE_BLIND (SIZE_MAX - 1) /* a delete of a key that may be absent */
+#define SIZE_LARGE (SIZE_MAX - 2) /* the data are a large_ref */
 
 struct gathered { /* for one collection */
     kiln_coll coll;
@@ -110,6 +112,8 @@ single_apply(kiln_txn *txn, struct tree *tree, kiln_slice key, kiln_slice value)
         return tree_delete_many(txn, tree, &key, 1, &deleted);
     if (value.size == SIZE_DELETE)
         return tree_delete(txn, tree, key.data, key.size);
+    if (value.size == SIZE_BLIND)
+        return layers_delete_blind(txn, tree, &key, 1);
     FTK_ASSERT(value.size == SIZE_LARGE);
     return tree_put(txn, tree, key.data, key.size, &ref, KILN_PUT_REPLACE);
 }
@@ -133,6 +137,16 @@ ordered_apply(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
     return rc;
 }
 
+/* With layers, puts of small values and blind deletes read no leaf of the base. */
+static bool
+needs_leaves(const struct tree *tree, const kiln_slice *values, size_t count)
+{
+    for (size_t i = 0; tree->layers != NULL && i < count; i++)
+        if (values[i].size == SIZE_DELETE || values[i].size == SIZE_LARGE)
+            return true;
+    return tree->layers == NULL;
+}
+
 static ftk_status
 mixed_apply(kiln_txn *txn, struct tree *tree, const struct gathered *g)
 {
@@ -143,7 +157,8 @@ mixed_apply(kiln_txn *txn, struct tree *tree, const struct gathered *g)
     FTK_TRY(tree_batch_order(g->keys, g->values, g->count, &ordered));
     for (size_t at = 0, n, fetched; at < g->count; at += n) {
         n = g->count - at < most ? g->count - at : most;
-        FTK_TRY(tree_fetch(txn, tree, ordered + at, n, &fetched));
+        if (needs_leaves(tree, ordered + g->count + at, n))
+            FTK_TRY(tree_fetch(txn, tree, ordered + at, n, &fetched));
         FTK_TRY(ordered_apply(txn, tree, ordered + at, ordered + g->count + at, n));
     }
 out:
@@ -390,6 +405,8 @@ recovery_batch_add(struct recovery_batch *batch, kiln_txn *txn, const struct log
 
     if (op->op == OP_DELETE)
         return add(batch, txn, op->coll, key, (kiln_slice){"", SIZE_DELETE}, 0);
+    if (op->op == OP_DELETE_BLIND)
+        return add(batch, txn, op->coll, key, (kiln_slice){"", SIZE_BLIND}, 0);
     return add(batch, txn, op->coll, key, value, value.size);
 }
 

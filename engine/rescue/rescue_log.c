@@ -160,7 +160,7 @@ op_key(struct replay *replay, const struct log_operation *op)
     memcpy(bytes, op->key, op->key_size);
     FTK_TRY(tree_get_for(replay, op, op->op == OP_PUT || op->op == OP_LARGE, &tree));
     replay->chunk.size = 0;
-    if (op->op == OP_DELETE)
+    if (log_op_deletes_key(op->op))
         rc = logged_delete(draft->txn, tree, key);
     else if (op->op == OP_SPLICE) /* a value that is lost stays so */
         rc = value_splice(draft->txn, tree,
@@ -232,6 +232,7 @@ op_apply(struct replay *replay, const struct log_operation *op)
     switch (op->op) {
     case OP_PUT:
     case OP_DELETE:
+    case OP_DELETE_BLIND:
     case OP_SPLICE:
     case OP_LARGE: return op_key(replay, op);
     case OP_CHUNK: return FTK_OK; /* of a value that is not wanted */

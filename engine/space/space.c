@@ -367,6 +367,19 @@ space_alloc(struct space *space, uint32_t lane)
     return page;
 }
 
+/* The search that follows may pass all words of the map, so it is made only for many pages. */
+void
+space_prefer_low(struct space *space, uint32_t lane, uint64_t pages)
+{
+    enum { WORDS_PER_PAGE = 4 };
+
+    space->low_pages += pages;
+    if (space->low_pages * WORDS_PER_PAGE < space->pages_end / 64 || space->pages_end < LANES_FROM)
+        return;
+    space->low_pages = 0;
+    space->cursors[lane] = 0;
+}
+
 /* ---- runs ------------------------------------------------------------------------------------ */
 
 uint64_t

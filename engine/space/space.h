@@ -103,6 +103,11 @@ ftk_status space_ensure(struct space *space, uint32_t count, bool reserve);
  */
 enum { SPACE_LANES = 8 };
 uint64_t space_alloc(struct space *space, uint32_t lane);
+/*
+ * The lane is about to get so many long-lived pages.  Now and then it returns to the start of the
+ * file, so that these fill the lowest free words and the end of the file empties.
+ */
+void space_prefer_low(struct space *space, uint32_t lane, uint64_t pages);
 /* count contiguous ids; those that were ensured may go into it.  errors: as space_ensure. */
 ftk_status space_alloc_run(struct space *space, uint32_t count, bool reserve, uint64_t *page_out);
 /* Pages that no snapshot ever reached: free again now. */

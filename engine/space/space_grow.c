@@ -19,19 +19,20 @@
 #include "engine/space/space_internal.h"
 
 enum {
+    GROW_PART = 64, /* of the file: up to two such steps are unused */
     GROW_BYTES_MIN = 16 << 20,
     GROW_BYTES_MAX = 1 << 30,
     GROW_BYTES_LAST = 1 << 20,   /* on a nearly full disk */
     FAST_BYTES_FROM = 128 << 20, /* a file from this length on */
     FAST_STEP_MAX = 512 << 20,   /* has its step doubled, up to this, */
-    FAST_NS = 1000000000,        /* when it has used up the last one in this time */
+    FAST_NS = 500000000,         /* when it has used up the last one in this time */
 };
 
 /* So much is added to a file of so many bytes. */
 static uint64_t
 grow_step(const struct space_grower *grower, uint64_t bytes)
 {
-    uint64_t step = bytes / 8, least = GROW_BYTES_MIN;
+    uint64_t step = bytes / GROW_PART, least = GROW_BYTES_MIN;
 
     if (grower->small_steps && bytes / 4 < least)
         least = bytes / 4 < GROW_BYTES_LAST ? GROW_BYTES_LAST : bytes / 4;

@@ -86,6 +86,7 @@ struct space {
     uint64_t pages_end, pages_file;
     uint64_t pages_avail;
     uint64_t cursors[SPACE_LANES]; /* next fit: page id in the word being used */
+    uint64_t low_pages;            /* of space_prefer_low, since a lane last returned */
     uint32_t scan_threshold; /* the last look for a word with so many free pages was in vain ... */
     uint64_t scan_avail;     /* ... and another makes no sense before so many pages are free */
     uint64_t hot_birth;      /* pages born after this snapshot are not on disk: reuse them first */

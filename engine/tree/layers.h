@@ -127,6 +127,10 @@ ftk_status layers_descend(kiln_txn *txn, const struct tree *tree, kiln_slice key
 /* Is the key visible in the oldest `count` layers?  Outside an epoch. */
 ftk_status layers_contain(kiln_txn *txn, const struct layers *layers, uint32_t count,
                           kiln_slice key, bool *found_out);
+/* The same in all layers, for up to TREE_AHEAD_MAX ascending keys of a collection that is no index.
+ * It reads their pages together, and expects most keys in the base. */
+ftk_status layers_contain_many(kiln_txn *txn, const struct layers *layers, const kiln_slice *keys,
+                               size_t count, bool *found_out);
 /* As tree_fetch, for keys in any order. */
 ftk_status layers_fetch(kiln_txn *txn, const struct tree *tree, const kiln_slice *keys,
                         size_t count, size_t *fetched_out);
@@ -160,6 +164,9 @@ ftk_status layers_put_many(kiln_txn *txn, struct tree *tree, const struct logged
 ftk_status layers_delete(kiln_txn *txn, struct tree *tree, kiln_slice key);
 ftk_status layers_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys,
                               size_t count, uint64_t *deleted_out);
+/* As kiln_delete_blind, for a collection with or without layers.  It may start them. */
+ftk_status layers_delete_blind(kiln_txn *txn, struct tree *tree, const kiln_slice *keys,
+                               size_t count);
 ftk_status layers_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high,
                                uint64_t *deleted_out);
 ftk_status layers_clear(kiln_txn *txn, struct tree *tree);
@@ -182,7 +189,7 @@ void filter_flush(struct filter_builder *builder, kiln_slice last, struct ftk_bu
 /* *maybe_out false: the layer has neither a put nor a delete of this key.  Outside an epoch. */
 ftk_status filter_test(kiln_txn *txn, const struct layer *layer, kiln_slice key, bool *maybe_out);
 
-/* ---- layers_piece.c, layers_install.c ---- */
+/* ---- layers_range.c, layers_piece.c, layers_install.c ---- */
 
 /* A key and a value in a buffer of records. */
 struct layers_record {
@@ -193,6 +200,17 @@ void layers_record_add(struct ftk_buffer *records, kiln_slice key, const struct 
 /* The record at *offset_inout, which advances.  False: there are no more. */
 bool layers_record_next(const struct ftk_buffer *records, size_t *offset_inout,
                         struct layers_record *record_out);
+
+/* The keys [low, high) of a merge's inputs.  Size 0: an open end. */
+struct layers_range {
+    uint32_t low_size, high_size;
+    uint8_t low[NODE_KEY_BUFFER], high[NODE_KEY_BUFFER];
+};
+
+/* Set the end of a range from its start, so that it covers about `bytes` of leaves of the merge at
+ * `position`.  It reads none of them.  errors: FTK_NOMEM, and those of reading. */
+ftk_status layers_range_choose(kiln_txn *txn, const struct tree *tree, uint32_t position,
+                               uint64_t bytes, struct layers_range *range_inout);
 
 /* One step of a merge.  It refers to no page of a tree, so it outlives its snapshot. */
 struct layers_piece {
@@ -206,22 +224,26 @@ struct layers_piece {
         uint64_t keys[2], taken[2]; /* of its puts and its deletes: before, and in this piece */
     } input[LAYERS_MAX];
     uint64_t sampled, sampled_old; /* unchecked keys, and how many of them were probably not new */
-    uint32_t high_size;
-    uint8_t high[NODE_KEY_BUFFER];
+    uint32_t low_size, high_size;
+    uint8_t low[NODE_KEY_BUFFER], high[NODE_KEY_BUFFER]; /* no key may be left below `low` */
     uint64_t read_bytes, bytes;  /* layers_weight of what it takes, and of what it keeps */
     struct ftk_buffer output[2]; /* puts and deletes: leaves, or records if it absorbs */
     struct ftk_buffer filter;    /* records */
     struct ftk_buffer dead;      /* large_refs of values that newer entries hide */
 };
 
-/* Build about `bytes` of the merge whose output is at `position`.  `piece` is zeroed, or has been
- * used before.  Any transaction.  errors: FTK_NOMEM, and those of reading. */
+/* Build a range of the merge whose output is at `position`; NULL: it is open at both ends.  Without
+ * an end it takes about `bytes`.  `piece` is zeroed, or has been used before.  Any transaction.
+ * errors: FTK_NOMEM, and those of reading. */
 ftk_status layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position,
-                              uint64_t bytes, struct layers_piece *piece);
+                              uint64_t bytes, const struct layers_range *range,
+                              struct layers_piece *piece);
 void layers_piece_free(struct layers_piece *piece); /* NULL is ignored */
-/* Install all of it or nothing, and start the merges that are due.  It logs nothing.
- * errors: FTK_CONFLICT (the inputs have changed since it was built), and those of a put. */
-ftk_status layers_install(kiln_txn *txn, struct tree *tree, const struct layers_piece *piece);
+/* Install pieces of adjacent ranges, all or none, and start the merges that are due.  It logs
+ * nothing.  errors: FTK_CONFLICT (an earlier range is not installed, or the inputs have changed in
+ * these), and those of a put. */
+ftk_status layers_install(kiln_txn *txn, struct tree *tree,
+                          const struct layers_piece *const *pieces, uint32_t count);
 
 /* ---- layers_policy.c: only speed depends on it ---- */
 

@@ -1,20 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * engine/tree/layers_install.c -- installs a piece: its entries join the output, and its key range
- * leaves the inputs.
+ * engine/tree/layers_install.c -- installs adjacent pieces: their entries join the output, and
+ * their key range leaves the inputs.
  *
  * An input only ever loses keys, and it gets a new stamp when its large values move.  So an input
- * with the same stamp and the same number of keys is the one that the piece was built from.
+ * with the same stamp has the entries that the pieces were built from, if it has no key below their
+ * range and as many keys inside it as they took.
  */
 #include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
-enum { BATCH_KEYS = 512 };
+enum { BATCH_KEYS = 512, TESTED_PIECES = 3 };
 
 struct install {
-    const struct layers_piece *piece;
+    const struct layers_piece *const *pieces;
+    uint32_t count;
     uint32_t position; /* of the output */
 };
+
+static ftk_status
+outdated(void)
+{
+    return FTK_ANSWER(FTK_CONFLICT, "the layers have changed since the piece was built");
+}
 
 static ftk_status
 mismatch(const struct tree *tree)
@@ -24,13 +32,18 @@ mismatch(const struct tree *tree)
 
 /* ---- appending leaves ------------------------------------------------------------------------ */
 
+/* Not the lane of the front, whose pages are short-lived. */
+static uint32_t
+output_lane(const struct tree *tree)
+{
+    return 1 + (txn_lane(tree, 0) + SPACE_LANES / 2 - 1) % (SPACE_LANES - 1);
+}
+
 static struct page_ref
 leaf_copy(kiln_txn *txn, const struct tree *tree, struct node leaf)
 {
-    /* Not the lane of the front, whose pages are short-lived. */
-    const uint32_t lane = 1 + (txn_lane(tree, 0) + SPACE_LANES / 2 - 1) % (SPACE_LANES - 1);
     const uint32_t arrays = node_arrays_end(leaf.page), heap = node_heap_at(leaf);
-    const uint64_t page = txn_page_new(txn, lane);
+    const uint64_t page = txn_page_new(txn, output_lane(tree));
     uint8_t *to = cache_address(txn->fast, page);
 
     ftk_put_le64(to + PAGE_BIRTH, txn->writer.birth);
@@ -72,6 +85,7 @@ leaves_append(kiln_txn *txn, struct tree *tree, const struct ftk_buffer *leaves)
 {
     ftk_status rc = FTK_OK;
 
+    space_prefer_low(txn->db->space, output_lane(tree), leaves->size / txn->db->page_bytes);
     for (size_t at = 0; at < leaves->size; at += txn->db->page_bytes) {
         const struct node leaf = {leaves->bytes + at, txn->db->page_bytes};
 
@@ -146,19 +160,51 @@ out:
 
 /* ---- the inputs ------------------------------------------------------------------------------ */
 
+/* errors: FTK_CONFLICT if the tree has a key below `low`. */
 static ftk_status
-input_cut(kiln_txn *txn, struct layer *input, const struct piece_input *expected, kiln_slice high)
+start_check(kiln_txn *txn, const struct tree *tree, kiln_slice low)
 {
+    struct tree_path path;
+    struct node leaf;
+    bool below;
+    ftk_status rc;
+
+    if (tree->height == 0 || low.size == 0)
+        return FTK_OK;
+    FTK_TRY(tree_descend_edge(txn, tree, false, 0, &path));
+    leaf = tree_node(txn, path.page[path.depth - 1]);
+    below = node_count(leaf.page) > 0 && node_compare(leaf, 0, low.data, (uint32_t)low.size) < 0;
+    txn_leave(txn);
+    if (below)
+        rc = outdated();
+out:
+    return rc;
+}
+
+/* Remove the range of the pieces from input `i`. */
+static ftk_status
+input_cut(kiln_txn *txn, struct layer *input, const struct install *install, uint32_t i)
+{
+    const struct layers_piece *first = install->pieces[0];
+    const struct layers_piece *last = install->pieces[install->count - 1];
+    const kiln_slice high = {last->last ? NULL : last->high, last->high_size};
     const uint64_t entries = layer_entries(input);
     uint64_t removed;
     ftk_status rc = FTK_OK;
 
     for (uint32_t kind = LAYER_PUTS; kind <= LAYER_DELETES; kind++) {
-        if (expected->taken[kind] == 0 && high.data != NULL)
+        struct tree *run = &input->trees[kind];
+        const bool unchanged = run->keys == first->input[i].keys[kind];
+        uint64_t taken = 0;
+
+        for (uint32_t k = 0; k < install->count; k++)
+            taken += install->pieces[k]->input[i].taken[kind];
+        FTK_TRY(start_check(txn, run, (kiln_slice){first->low, first->low_size}));
+        if (taken == 0 && high.data != NULL)
             continue;
-        FTK_TRY(tree_cut_below(txn, &input->trees[kind], high, &removed));
-        if (removed != expected->taken[kind])
-            FTK_TRY(mismatch(&input->trees[kind]));
+        FTK_TRY(tree_cut_below(txn, run, high, &removed));
+        if (removed != taken)
+            FTK_TRY(unchanged ? mismatch(run) : outdated());
     }
     if (layer_entries(input) < entries || high.data == NULL)
         FTK_TRY(tree_cut_below(txn, &input->trees[LAYER_FILTER], high, &removed));
@@ -169,18 +215,11 @@ out:
 }
 
 static ftk_status
-piece_apply(kiln_txn *txn, struct tree *tree, void *context)
+piece_apply(kiln_txn *txn, struct layers *layers, struct layer *output,
+            const struct layers_piece *piece)
 {
-    const struct install *install = context;
-    const struct layers_piece *piece = install->piece;
-    const kiln_slice high = {piece->last ? NULL : piece->high, piece->high_size};
-    struct layers *layers = tree->layers;
-    struct layer *output = &layers->items[install->position];
-    ftk_status rc = FTK_OK;
+    ftk_status rc;
 
-    /* First, while the leaves that the builder has read are still cached. */
-    for (uint32_t i = 0; i < piece->inputs; i++)
-        FTK_TRY(input_cut(txn, output + 1 + i, &piece->input[i], high));
     FTK_TRY(output_fill(txn, output, piece));
     for (size_t at = 0; at < piece->dead.size; at += LARGE_REF_BYTES) {
         FTK_TRY(value_retire_prepare(txn, piece->dead.bytes + at, 0, true));
@@ -190,9 +229,26 @@ piece_apply(kiln_txn *txn, struct tree *tree, void *context)
         layers->unchecked -= piece->sampled;
         layers->keys -= piece->sampled_old < layers->keys ? piece->sampled_old : layers->keys;
     }
-    if (piece->last) {
-        layers->count -= piece->inputs;
-        memmove(output + 1, output + 1 + piece->inputs,
+out:
+    return rc;
+}
+
+static ftk_status
+pieces_apply(kiln_txn *txn, struct tree *tree, void *context)
+{
+    const struct install *install = context;
+    struct layers *layers = tree->layers;
+    struct layer *output = &layers->items[install->position];
+    ftk_status rc = FTK_OK;
+
+    /* First, while the leaves that the builders have read are still cached. */
+    for (uint32_t i = 0; i < output->inputs; i++)
+        FTK_TRY(input_cut(txn, output + 1 + i, install, i));
+    for (uint32_t k = 0; k < install->count; k++)
+        FTK_TRY(piece_apply(txn, layers, output, install->pieces[k]));
+    if (install->pieces[install->count - 1]->last) {
+        layers->count -= output->inputs;
+        memmove(output + 1, output + 1 + output->inputs,
                 (layers->count - install->position - 1) * sizeof(*output));
         output->inputs = 0;
         output->flags &= (uint8_t)~LAYER_ABSORBS;
@@ -216,43 +272,81 @@ output_find(const struct layers *layers, const struct layers_piece *piece)
     output = &layers->items[position];
     if (output->inputs != piece->inputs || ((output->flags & LAYER_ABSORBS) != 0) != piece->absorbs)
         return LAYERS_MAX;
-    for (uint32_t i = 0; i < piece->inputs; i++) {
-        const struct layer *input = output + 1 + i;
-        if (input->stamp != piece->input[i].stamp ||
-            input->trees[LAYER_PUTS].keys != piece->input[i].keys[LAYER_PUTS] ||
-            input->trees[LAYER_DELETES].keys != piece->input[i].keys[LAYER_DELETES])
+    for (uint32_t i = 0; i < piece->inputs; i++)
+        if (output[1 + i].stamp != piece->input[i].stamp)
             return LAYERS_MAX;
-    }
     return position;
 }
 
-ftk_status
-layers_install(kiln_txn *txn, struct tree *tree, const struct layers_piece *piece)
+static void
+progress_add(struct db_merger *merger, const struct layers_piece *piece)
 {
-    struct install install = {piece, output_find(tree->layers, piece)};
+    const uint64_t owed = atomic_load_explicit(&merger->owed, memory_order_relaxed);
+
+    atomic_store_explicit(&merger->owed, owed > piece->read_bytes ? owed - piece->read_bytes : 0,
+                          memory_order_relaxed);
+    atomic_fetch_add_explicit(&merger->merged_bytes,
+                              piece->output[LAYER_PUTS].size + piece->output[LAYER_DELETES].size,
+                              memory_order_relaxed);
+    atomic_fetch_add_explicit(&merger->merges, piece->last, memory_order_relaxed);
+}
+
+ftk_status
+layers_install(kiln_txn *txn, struct tree *tree, const struct layers_piece *const *pieces,
+               uint32_t count)
+{
+    struct install install = {pieces, count, LAYERS_MAX};
     struct txn_writer *writer = &txn->writer;
-    struct db_merger *merger = &txn->db->merger;
     const bool logs = writer->logs, grows = writer->grows;
     const uint64_t op_count = writer->op_count;
     ftk_status rc;
 
-    if (install.position == LAYERS_MAX)
-        return FTK_ANSWER(FTK_CONFLICT, "the layers have changed since the piece was built");
+    FTK_ASSERT(count > 0);
+    for (uint32_t k = 0; k < count; k++) {
+        FTK_ASSERT(k == 0 || (pieces[k]->stamp == pieces[0]->stamp && !pieces[k - 1]->last));
+        install.position = output_find(tree->layers, pieces[k]);
+        if (install.position == LAYERS_MAX)
+            return outdated();
+    }
     writer->logs = false;
-    rc = layers_change(txn, tree, piece_apply, &install);
+    rc = layers_change(txn, tree, pieces_apply, &install);
     writer->logs = logs;
     writer->grows = grows;
     writer->op_count = op_count;
     if (rc != FTK_OK)
         return rc;
-    atomic_fetch_add_explicit(&merger->merged_bytes,
-                              piece->output[LAYER_PUTS].size + piece->output[LAYER_DELETES].size,
-                              memory_order_relaxed);
-    if (!piece->last)
-        return FTK_OK;
-    atomic_fetch_add_explicit(&merger->merges, 1, memory_order_relaxed);
-    (void)layers_plan(txn, tree); /* without memory, the next seal or settle plans */
+    for (uint32_t k = 0; k < count; k++)
+        progress_add(&txn->db->merger, pieces[k]);
+    if (pieces[count - 1]->last)
+        (void)layers_plan(txn, tree); /* without memory, the next seal or settle plans */
     return FTK_OK;
+}
+
+/* A test's writer builds several pieces from one state, as threads do, and installs them in two
+ * groups.  So the simulations cover that, although they have no threads. */
+static ftk_status
+tested_merge_step(kiln_txn *txn, struct tree *tree, uint32_t position, uint64_t bytes)
+{
+    struct layers_piece *pieces[TESTED_PIECES] = {NULL};
+    struct layers_range range = {0};
+    uint32_t count = 0, first;
+    ftk_status rc;
+
+    do {
+        memcpy(range.low, range.high, range.low_size = range.high_size);
+        FTK_TRY(FTK_NEW(&pieces[count]));
+        FTK_TRY(layers_range_choose(txn, tree, position, 1 + bytes / TESTED_PIECES, &range));
+        FTK_TRY(layers_piece_build(txn, tree, position, bytes, &range, pieces[count]));
+    } while (!pieces[count++]->last && range.high_size > 0 && count < TESTED_PIECES);
+    first = 1 + (uint32_t)(bytes % count);
+    FTK_TRY(layers_install(txn, tree, (const struct layers_piece *const *)pieces, first));
+    if (first < count)
+        rc = layers_install(txn, tree, (const struct layers_piece *const *)pieces + first,
+                            count - first);
+out:
+    for (uint32_t k = 0; k < TESTED_PIECES; k++)
+        layers_piece_free(pieces[k]);
+    return rc;
 }
 
 ftk_status
@@ -261,9 +355,11 @@ layers_merge_step(kiln_txn *txn, struct tree *tree, uint32_t position, uint64_t 
     struct layers_piece *piece = NULL;
     ftk_status rc;
 
+    if (txn->db->merger.test_seed != 0 && bytes % 2 != 0)
+        return tested_merge_step(txn, tree, position, bytes);
     FTK_TRY(FTK_NEW(&piece));
-    FTK_TRY(layers_piece_build(txn, tree, position, bytes, piece));
-    rc = layers_install(txn, tree, piece);
+    FTK_TRY(layers_piece_build(txn, tree, position, bytes, NULL, piece));
+    rc = layers_install(txn, tree, &(const struct layers_piece *){piece}, 1);
 out:
     layers_piece_free(piece);
     return rc;

@@ -2,8 +2,8 @@
 /*
  * engine/tree/layers_piece.c -- builds one piece of a merge in private memory.
  *
- * It takes the lowest keys of the inputs and keeps the newest entry of each.  An output at position
- * 0 needs no deleted keys, because nothing is older.
+ * It takes a range of the inputs' keys and keeps the newest entry of each.  An output at position 0
+ * needs no deleted keys, because nothing is older.
  */
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers_scan.h"
@@ -154,7 +154,7 @@ out:
 }
 
 static ftk_status
-entries_take(struct builder *builder, uint64_t bytes, uint64_t keys_max)
+entries_take(struct builder *builder, kiln_slice high, uint64_t bytes, uint64_t keys_max)
 {
     struct layers_piece *piece = builder->piece;
     struct layers_run *run;
@@ -167,7 +167,8 @@ entries_take(struct builder *builder, uint64_t bytes, uint64_t keys_max)
         if (FTK_UNLIKELY(order < 0))
             return FTK_FAIL(FTK_CORRUPT, "collection %u: a layer is out of order", run->tree.id);
         if (order > 0) {
-            if (piece->read_bytes >= bytes || builder->keys++ == keys_max)
+            if (high.size > 0 ? ftk_bytes_compare(key.data, key.size, high.data, high.size) >= 0
+                              : piece->read_bytes >= bytes || builder->keys++ == keys_max)
                 break;
             memcpy(builder->last, key.data, key.size);
             builder->last_size = (uint32_t)key.size;
@@ -277,9 +278,11 @@ piece_begin(struct layers_piece *piece, const struct layer *output)
 
 ftk_status
 layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, uint64_t bytes,
-                   struct layers_piece *piece)
+                   const struct layers_range *range, struct layers_piece *piece)
 {
     const struct layer *output = &tree->layers->items[position];
+    const kiln_slice high = {range != NULL ? range->high : NULL,
+                             range != NULL ? range->high_size : 0};
     uint64_t keys_max = UINT64_MAX;
     struct builder *builder = NULL;
     struct layers_scan *scan = NULL;
@@ -287,6 +290,9 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
 
     FTK_ASSERT(output->inputs > 0 && bytes > 0);
     piece_begin(piece, output);
+    piece->low_size = range != NULL ? range->low_size : 0;
+    if (range != NULL)
+        memcpy(piece->low, range->low, range->low_size);
     count_sample(txn, tree, piece);
     if (piece->absorbs)
         keys_max =
@@ -305,9 +311,9 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
         FTK_TRY(layers_scan_open(txn, tree->layers, position + 1, position + 1 + output->inputs,
                                  KILN_CURSOR_SCAN, &scan));
         builder->scan = scan;
-        FTK_TRY(layers_scan_seek(scan, (kiln_slice){"", 0}, true));
+        FTK_TRY(layers_scan_seek(scan, (kiln_slice){piece->low, piece->low_size}, true));
         layers_scan_expect_long(scan);
-        FTK_TRY(entries_take(builder, bytes, keys_max));
+        FTK_TRY(entries_take(builder, high, bytes, keys_max));
     }
     filter_flush(&builder->filter, (kiln_slice){builder->last, builder->last_size}, &piece->filter);
     for (uint32_t kind = LAYER_PUTS; kind <= LAYER_DELETES; kind++) {

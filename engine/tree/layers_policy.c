@@ -30,6 +30,11 @@ enum {
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
     ABSORB_PART = 4,              /* of the base: the most that absorbed layers may touch or add */
     PIECE_BYTES_MIN = 64 << 10,
+    HIDDEN_PERCENT_MIN = 12, /* see hidden_percent_max */
+    HIDDEN_PERCENT_MAX = 35,
+    DELETE_PART = 4,           /* of a put: what a deleted key counts for, if there are values */
+    PRESSURE_MAX = 24,         /* for hidden entries */
+    OWED_BYTES_MAX = 64 << 20, /* beyond it, a long transaction merges instead of waiting */
 };
 
 /* ---- parameters ------------------------------------------------------------------------------ */
@@ -104,15 +109,39 @@ tier_of(uint64_t bytes, uint64_t front, uint32_t fan_in)
     return tier;
 }
 
-/* Entries for each 100 visible keys. */
+/* Hidden entries for each 100 visible keys. */
 static uint64_t
-entries_percent(const struct layers *layers)
+hidden_percent(const struct layers *layers)
 {
-    uint64_t entries = 0;
+    const bool has_values = (layers->items[0].trees[LAYER_PUTS].flags & CATALOG_KEYS_ONLY) == 0;
+    uint64_t puts = 0, deletes = 0, entries;
+
+    for (uint32_t i = 0; i < layers->count; i++) {
+        puts += layer_puts(&layers->items[i]);
+        deletes += layers->items[i].trees[LAYER_DELETES].keys;
+    }
+    entries = puts + (has_values ? deletes / DELETE_PART : deletes);
+    return entries > layers->keys ? (entries - layers->keys) * 100 / (layers->keys + 1) : 0;
+}
+
+/*
+ * The base joins a merge at this many.  The aim is files of at most 1.5 times the data.  The log
+ * and the pages that await a checkpoint take about twice the cache, so a collection of a few times
+ * that size must be merged sooner.  For a smaller one the aim is out of reach.
+ */
+static uint64_t
+hidden_percent_max(const struct layers *layers)
+{
+    const uint64_t overhead = 2 * cache_limit();
+    uint64_t bytes = 0;
 
     for (uint32_t i = 0; i < layers->count; i++)
-        entries += layer_entries(&layers->items[i]);
-    return entries * 100 / (layers->keys + 1);
+        bytes += layers->items[i].bytes;
+    if (bytes <= overhead)
+        return HIDDEN_PERCENT_MAX;
+    return overhead * 150 / bytes < HIDDEN_PERCENT_MAX - HIDDEN_PERCENT_MIN
+               ? HIDDEN_PERCENT_MAX - overhead * 150 / bytes
+               : HIDDEN_PERCENT_MIN;
 }
 
 /* ---- starting merges ------------------------------------------------------------------------- */
@@ -332,8 +361,8 @@ base_inputs(const struct layers *layers)
 
     if (settling > 0)
         return idle >= settling ? settling : 0;
-    /* About a third of the entries are hidden, and the merge would reach most of those. */
-    if (idle > 2 && entries_percent(layers) >= 135 &&
+    /* Too many entries are hidden, and the merge would reach most of those. */
+    if (idle > 2 && hidden_percent(layers) >= hidden_percent_max(layers) &&
         2 * entries_between(layers, 1, idle) >= entries_between(layers, 1, layers->count))
         return idle;
     return 0;
@@ -477,13 +506,13 @@ layers_next_merge(const struct layers *layers, uint64_t avoid)
     return LAYERS_MAX;
 }
 
-/* Bytes that the writer merges for each byte that it writes.  It grows with the backlog. */
+/* Bytes that must be merged for each byte that is written.  It grows with the backlog. */
 static uint64_t
 pressure(const kiln_txn *txn, const struct tree *tree)
 {
     const struct layers *layers = tree->layers;
-    const uint64_t front = is_tested(txn) ? front_bytes_default() : front_bytes(txn, tree),
-                   percent = entries_percent(layers);
+    const uint64_t front = is_tested(txn) ? front_bytes_default() : front_bytes(txn, tree);
+    const uint64_t hidden = hidden_percent(layers), hidden_max = hidden_percent_max(layers);
     uint64_t factor = db_merges_in_background(txn->db) ? 0 : 3;
     uint32_t counts[TIERS] = {0};
 
@@ -494,7 +523,27 @@ pressure(const kiln_txn *txn, const struct tree *tree)
             factor += 1 + (counts[tier] - FAN_IN - TIER_SLACK) / 8;
     if (layers->count + FAN_IN > SEALED_MAX)
         factor += 4;
-    return factor + (percent >= 170 ? 2 : 0);
+    if (hidden > hidden_max)
+        factor +=
+            2 * (hidden - hidden_max) < PRESSURE_MAX ? 2 * (hidden - hidden_max) : PRESSURE_MAX;
+    return factor;
+}
+
+/* Leave the work to the threads, and wait for them after the commit.  A replicated commit must
+ * not wait, because it would delay other commits. */
+static bool
+debt_add(kiln_txn *txn, const struct tree *tree, uint64_t bytes)
+{
+    struct db_merger *merger = &txn->db->merger;
+
+    if (!atomic_load(&merger->paces) || txn->db->sink != NULL || txn->writer.reserve ||
+        atomic_load_explicit(&merger->owed, memory_order_relaxed) > OWED_BYTES_MAX ||
+        layers_next_merge(tree->layers, 0) == LAYERS_MAX ||
+        (is_tested(txn) && test_draw(txn, 2) == 0))
+        return false;
+    atomic_fetch_add_explicit(&merger->owed, bytes, memory_order_relaxed);
+    merger->indebted = true;
+    return true;
 }
 
 /* Errors are ignored: the write is complete, and a merge that failed has changed nothing. */
@@ -511,6 +560,8 @@ merges_help(kiln_txn *txn, struct tree *tree, uint64_t put_bytes)
             return;
         owed = test_draw(txn, 4) == 0 ? 1 + 16 * put_bytes : 0;
     }
+    if (owed > 0 && debt_add(txn, tree, owed))
+        return;
     while (owed > 0) {
         const uint32_t position = layers_next_merge(
             tree->layers, atomic_load_explicit(&merger->thread_stamp, memory_order_relaxed));

@@ -143,6 +143,80 @@ out:
     return rc;
 }
 
+struct search {
+    kiln_slice keys[TREE_AHEAD_MAX];
+    uint32_t indexes[TREE_AHEAD_MAX]; /* of those in the caller's array */
+    bool hidden[TREE_AHEAD_MAX];      /* a newer layer than that of its put deletes the key */
+};
+
+/* Search the layer's puts for the keys that are not found yet, or its deletes for the others. */
+static ftk_status
+run_search(kiln_txn *txn, const struct layer *layer, uint32_t kind, const struct logged_batch *all,
+           struct search *search, bool *found)
+{
+    size_t count = 0, passed = 0, fetched;
+    struct tree_path path;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < all->count && layer->trees[kind].height > 0; i++) {
+        search->indexes[count] = i;
+        search->keys[count] = all->keys[i];
+        count += found[i] == (kind == LAYER_DELETES) && !search->hidden[i];
+    }
+    if (count == 0)
+        goto out;
+    FTK_TRY(tree_fetch(txn, &layer->trees[LAYER_FILTER], search->keys, count, &fetched));
+    for (size_t i = 0; i < count; i++) {
+        bool maybe;
+
+        FTK_TRY(filter_test(txn, layer, search->keys[i], &maybe));
+        search->indexes[passed] = search->indexes[i];
+        search->keys[passed] = search->keys[i];
+        passed += maybe;
+    }
+    for (size_t i = 0, ahead = 0; i < passed; i++) {
+        const uint64_t misses = txn->misses;
+        bool *hit =
+            kind == LAYER_PUTS ? &found[search->indexes[i]] : &search->hidden[search->indexes[i]];
+
+        FTK_TRY(run_descend(txn, &layer->trees[kind], search->keys[i], &path, hit));
+        if (*hit)
+            txn_leave(txn);
+        if (txn->misses == misses || i < ahead)
+            continue;
+        ahead = passed - i < tree_fetch_max(txn) ? passed : i + tree_fetch_max(txn);
+        FTK_TRY(tree_fetch(txn, &layer->trees[kind], search->keys + i, ahead - i, &fetched));
+    }
+out:
+    return rc;
+}
+
+/* A key with a put, and no delete in a newer layer, is visible.  So most keys are not looked up in
+ * the puts of the newer layers, which are much larger than their deletes. */
+ftk_status
+layers_contain_many(kiln_txn *txn, const struct layers *layers, const kiln_slice *keys,
+                    size_t count, bool *found_out)
+{
+    const struct logged_batch all = {.keys = keys, .count = count};
+    struct search *search = NULL;
+    ftk_status rc;
+
+    FTK_ASSERT(count <= TREE_AHEAD_MAX);
+    memset(found_out, 0, count * sizeof(*found_out));
+    FTK_TRY(FTK_NEW(&search));
+    for (uint32_t i = 0; i < layers->count; i++) {
+        FTK_ASSERT(!layer_is_unsorted(&layers->items[i]));
+        FTK_TRY(run_search(txn, &layers->items[i], LAYER_DELETES, &all, search, found_out));
+        FTK_TRY(run_search(txn, &layers->items[i], LAYER_PUTS, &all, search, found_out));
+    }
+    for (size_t i = 0; i < count; i++)
+        if (search->hidden[i])
+            FTK_TRY(layers_contain(txn, layers, layers->count, keys[i], &found_out[i]));
+out:
+    ftk_free(search);
+    return rc;
+}
+
 /* ---- counts ---------------------------------------------------------------------------------- */
 
 static ftk_status

@@ -12,6 +12,7 @@
 enum {
     SLICE_BYTES = 1 << 20, /* of a batch that go to one front */
     LOOKUP_KEYS = 256,     /* whose pages are read together */
+    BLIND_KEYS = 16384,    /* deleted from a single tree before layers may start */
 };
 
 /* ---- puts ------------------------------------------------------------------------------------ */
@@ -263,45 +264,112 @@ layers_delete(kiln_txn *txn, struct tree *tree, kiln_slice key)
     return found ? key_remove(txn, tree, key) : FTK_ANSWER(FTK_NOTFOUND, "no such key");
 }
 
-/* An index has no filters, and the records layer needs no answer.  So there is no lookup. */
+/* What a delete knows of its key. */
+enum presence { KEY_EXISTS, KEY_OF_INDEX, KEY_UNKNOWN };
+
+/* Delete and log a key without a lookup.  The layers may end afterwards. */
 static ftk_status
-index_delete(kiln_txn *txn, struct tree *tree, kiln_slice key)
+key_delete(kiln_txn *txn, struct tree *tree, kiln_slice key, enum presence presence)
 {
     ftk_status rc;
 
     FTK_TRY(txn_log_reserve(txn, log_op_bytes(OP_DELETE, key.size, 0)));
-    layers_keep_sorted(txn, tree);
+    if (presence == KEY_OF_INDEX)
+        layers_keep_sorted(txn, tree);
     FTK_TRY(key_remove(txn, tree, key));
-    tree->layers->exact = false;
-    txn_log_delete(txn, tree->id, key.data, key.size);
+    tree->layers->exact &= presence == KEY_EXISTS;
+    if (presence == KEY_UNKNOWN)
+        txn_log_delete_blind(txn, tree->id, key);
+    else
+        txn_log_delete(txn, tree->id, key.data, key.size);
     layers_note_write(txn, tree, txn_walk(txn, tree), key.size);
 out:
     return rc;
 }
 
+/* An index has no filters, and the records layer needs no answer.  So there is no lookup. */
+static ftk_status
+counted_delete(kiln_txn *txn, struct tree *tree, kiln_slice key, bool exists, uint64_t *deleted)
+{
+    ftk_status rc = tree->layers != NULL && (exists || tree_is_index(tree))
+                        ? key_delete(txn, tree, key, exists ? KEY_EXISTS : KEY_OF_INDEX)
+                        : logged_delete(txn, tree, key);
+
+    *deleted += rc == FTK_OK;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* Look all keys up together, and then delete those that exist. */
+static ftk_status
+sorted_delete(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count,
+              uint64_t *deleted)
+{
+    bool found[TREE_AHEAD_MAX];
+    kiln_slice *sorted = NULL;
+    ftk_status rc;
+
+    FTK_TRY(tree_batch_order(keys, keys, count, &sorted));
+    FTK_TRY(layers_contain_many(txn, tree->layers, sorted, count, found));
+    for (size_t i = 0; i < count; i++) {
+        const bool repeats = i > 0 && ftk_bytes_compare(sorted[i - 1].data, sorted[i - 1].size,
+                                                        sorted[i].data, sorted[i].size) == 0;
+        if (found[i] && !repeats)
+            FTK_TRY(counted_delete(txn, tree, sorted[i], true, deleted));
+    }
+out:
+    ftk_free(sorted);
+    return rc;
+}
+
+/* One key at a time, until a lookup misses the cache. */
 ftk_status
 layers_delete_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count,
                    uint64_t *deleted_out)
 {
-    const bool is_index = tree_is_index(tree);
-    const struct logged_batch batch = {.keys = keys, .count = count};
-    uint64_t misses = txn->misses;
-    size_t ahead = 0;
+    const uint64_t misses = txn->misses, test = txn->db->merger.test_seed;
     ftk_status rc = FTK_OK;
 
     *deleted_out = 0;
-    for (size_t i = 0; i < count; i++) {
-        if (txn->misses != misses && !is_index)
-            FTK_TRY(lookups_fetch(txn, tree, &batch, i, &ahead));
-        misses = txn->misses;
-        rc = is_index && tree->layers != NULL ? index_delete(txn, tree, keys[i])
-                                              : logged_delete(txn, tree, keys[i]);
-        if (rc != FTK_OK && rc != FTK_NOTFOUND)
-            goto out;
-        *deleted_out += rc == FTK_OK;
+    for (size_t at = 0, n; at < count && rc == FTK_OK; at += n) {
+        const bool together = tree->layers != NULL && !tree_is_index(tree) &&
+                              (txn->misses != misses || (test != 0 && (test + count) % 2 == 0));
+
+        n = !together ? 1 : count - at < TREE_AHEAD_MAX ? count - at : TREE_AHEAD_MAX;
+        rc = together ? sorted_delete(txn, tree, keys + at, n, deleted_out)
+                      : counted_delete(txn, tree, keys[at], false, deleted_out);
     }
-    rc = FTK_OK;
-out:
+    return rc;
+}
+
+/* Unlike other deletes these may start layers, because they then read no leaf. */
+static ftk_status
+single_tree_delete(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count)
+{
+    struct tree_walk *walk = txn_walk(txn, tree);
+    const uint32_t read = walk->read;
+    uint64_t bytes = 0, deleted;
+    ftk_status rc = tree_delete_many(txn, tree, keys, count, &deleted);
+
+    if (rc != FTK_OK)
+        return rc;
+    for (size_t i = 0; i < count; i++)
+        bytes += layers_weight(keys[i].size, &(struct node_value){0});
+    walk->puts += (uint32_t)count - 1;
+    walk->copied += walk->read - read;
+    layers_note_write(txn, tree, walk, bytes);
+    return FTK_OK;
+}
+
+ftk_status
+layers_delete_blind(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, size_t count)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t at = 0, n; at < count && rc == FTK_OK; at += n) {
+        n = tree->layers != NULL ? 1 : count - at < BLIND_KEYS ? count - at : BLIND_KEYS;
+        rc = tree->layers != NULL ? key_delete(txn, tree, keys[at], KEY_UNKNOWN)
+                                  : single_tree_delete(txn, tree, keys + at, n);
+    }
     return rc;
 }
 

@@ -71,15 +71,19 @@ struct db_merger {
     uint64_t page_visits; /* cache hits when the policy last looked at them */
     uint64_t stamps;
     uint64_t test_draws;
+    bool indebted; /* the write transaction has added to `owed`, so its commit calls `pace` */
 
     uint64_t test_seed;        /* layers_test_seed at the open */
     void (*wake)(kiln_db *db); /* a commit has added or merged layers */
+    void (*pace)(kiln_db *db); /* without locks: wait while the merges are behind */
     struct ftk_mutex mutex;
     struct ftk_cond changed;
     struct ftk_thread thread;
     bool begun, running, wanted; /* guarded by the mutex */
     _Atomic bool ending;         /* changed under the mutex */
-    _Atomic uint32_t settlers;   /* calls of merger_settle */
+    struct merge_pool *pool;     /* engine/maintain/merge_pool.h; NULL before the first step */
+    _Atomic bool paces;          /* the thread is merging, so writers may wait for it */
+    _Atomic uint64_t owed;       /* bytes to be merged before those writers continue */
     /* The outputs that the thread and a writer last built pieces for.  Each avoids the other's. */
     _Atomic uint64_t thread_stamp, writer_stamp;
     _Atomic uint64_t ticks[MERGER_SLOTS]; /* runs of the policy on a collection with layers */
@@ -317,6 +321,8 @@ uint64_t db_published_id(kiln_db *db);
 
 /* Free dead pages that no pinned snapshot reaches.  By the holder of the writer's turn. */
 void snapshots_reclaim(kiln_db *db, size_t most); /* extents of dead pages */
+/* At a commit: the more pages have died, the sooner that is done again. */
+void snapshots_note_deaths(kiln_db *db, const struct space_extents *dead);
 
 /* Births are given by the holder of the writer's turn; those of pages on disk are below the
  * next. */

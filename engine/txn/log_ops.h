@@ -31,7 +31,8 @@ log_op_parts(enum log_op op)
 {
     switch (op) {
     case OP_PUT: return LOG_PART_COLL | LOG_PART_KEY | LOG_PART_SIZE | LOG_PART_VALUE;
-    case OP_DELETE: return LOG_PART_COLL | LOG_PART_KEY;
+    case OP_DELETE:
+    case OP_DELETE_BLIND: return LOG_PART_COLL | LOG_PART_KEY;
     case OP_COLL_CREATE: return LOG_PART_COLL | LOG_PART_FLAGS | LOG_PART_KEY;
     case OP_COLL_DROP: return LOG_PART_COLL;
     case OP_COLL_CLEAR: return LOG_PART_COLL;
@@ -48,6 +49,12 @@ log_op_parts(enum log_op op)
     case OP_NUMBER: return LOG_PART_SIZE;
     }
     return 0; /* unknown */
+}
+
+static inline bool
+log_op_deletes_key(enum log_op op)
+{
+    return op == OP_DELETE || op == OP_DELETE_BLIND;
 }
 
 struct log_operation {

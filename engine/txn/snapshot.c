@@ -109,3 +109,17 @@ out:
     if (pins != few)
         ftk_free(pins);
 }
+
+void
+snapshots_note_deaths(kiln_db *db, const struct space_extents *dead)
+{
+    uint64_t left = db->reclaim_in;
+
+    if (left > 0)
+        left--;
+    for (size_t i = 0; i < dead->count && left > 0; i++) {
+        uint32_t count = space_extent_count(dead->items[i]);
+        left = left > count ? left - count : 0;
+    }
+    db->reclaim_in = (uint32_t)left;
+}

@@ -197,6 +197,14 @@ txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size)
 }
 
 void
+txn_log_delete_blind(kiln_txn *txn, kiln_coll coll, kiln_slice key)
+{
+    op_add(&txn->writer,
+           &(struct log_operation){
+               .op = OP_DELETE_BLIND, .coll = coll, .key = key.data, .key_size = key.size});
+}
+
+void
 txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice high)
 {
     FTK_ASSERT((high.data == NULL) == (high.size == 0));

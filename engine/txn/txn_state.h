@@ -447,6 +447,7 @@ void txn_log_put(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size
 void txn_log_puts(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys, const kiln_slice *values,
                   size_t count);
 void txn_log_delete(kiln_txn *txn, kiln_coll coll, const void *key, size_t key_size);
+void txn_log_delete_blind(kiln_txn *txn, kiln_coll coll, kiln_slice key);
 void txn_log_delete_range(kiln_txn *txn, kiln_coll coll, kiln_slice low, kiln_slice high);
 void txn_log_coll_create(kiln_txn *txn, kiln_coll coll, uint8_t flags, const void *name,
                          size_t name_size);

@@ -137,6 +137,9 @@ test('values may be empty or large, and absent is not empty', scratch((txn) => {
     assert.ok([...coll][0][1].equals(large));
     assert.equal(coll.counterAdd('n', -(2n ** 60n)), -(2n ** 60n));
     assert.equal(coll.deleteMany(['n', 'm']), 1);
+    coll.put('n', '1');
+    coll.deleteBlind(['n', 'm']);
+    assert.equal(coll.has('n'), false);
     assert.deepEqual(txn.collections(), ['things']);
 }));
 
@@ -279,7 +282,7 @@ test('writers take turns, beside checkpoints and backups', async () => {
         }, {durability: i % 30 === 1 ? 'full' : 'os'})
             .catch((e) => assert.equal(e.message, 'mine')));
     }
-    work.push(...[1, 2, 3, 4, 5].map(() => db.checkpoint()), db.compact());
+    work.push(...[1, 2, 3, 4, 5].map(() => db.checkpoint()), db.settle(), db.compact());
     refused('STATE', () => db.write(() => {}));
     refused('STATE', () => db.close());
     await Promise.all(work);
@@ -361,7 +364,7 @@ test('the end of a process or a worker closes the database', async () => {
     const db = fresh('exit');
     assert.equal(db.read((txn) => texts(things(txn).keys())), 'process worker');
     db.close();
-    const leave = 'db.compact(); db.checkpoint(); setImmediate(process.exit);';
+    const leave = 'db.settle(); db.compact(); db.checkpoint(); setImmediate(process.exit);';
     execFileSync(process.execPath, ['-e', put('hasty') + leave], {timeout: 60000});
 });
 

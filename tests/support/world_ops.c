@@ -199,16 +199,19 @@ op_delete_many(struct world *world, unsigned c)
     struct batch batch;
     uint64_t deleted = 0, wanted = 0;
     kiln_status rc;
+    bool blind;
 
     batch_make(world, &batch, false);
-    rc = kiln_delete_many(world->txn, world->colls[c], batch.keys, batch.count, &deleted);
+    blind = batch.count % 3 == 0;
+    rc = blind ? kiln_delete_blind(world->txn, world->colls[c], batch.keys, batch.count)
+               : kiln_delete_many(world->txn, world->colls[c], batch.keys, batch.count, &deleted);
     if (!world_ok(world, (ftk_status)rc, "delete_many")) {
         world->maybe = true;
         return false;
     }
     for (uint32_t i = 0; i < batch.count; i++) {
         struct world_value *at = world_value(world, world->work, c, batch.key[i]);
-        wanted += at->size_plus_1 != 0;
+        wanted += at->size_plus_1 != 0 && !blind;
         at->size_plus_1 = 0;
     }
     REQUIRE_EQ(deleted, wanted);

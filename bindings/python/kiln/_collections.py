@@ -290,6 +290,15 @@ class Collection(MutableMapping[bytes, bytes]):
     def _delete_many(self, keys: list[bytes]) -> int:
         return number(lib.kiln_delete_many, self._txn, self._coll, _Slices(keys), len(keys))
 
+    def delete_blind(self, keys: Iterable[Bytes]) -> None:
+        """Remove keys without looking them up, which is much faster beyond the cache."""
+        for batch in batches(_copies(keys), _BATCH):
+            self._delete_blind(batch)
+
+    @writing
+    def _delete_blind(self, keys: list[bytes]) -> None:
+        check(lib.kiln_delete_blind(self._txn, self._coll, _Slices(keys), len(keys)))
+
     # ---- ranges ----
 
     def scan(self, start: Bytes | None = None, stop: Bytes | None = None, *,

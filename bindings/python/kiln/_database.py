@@ -39,7 +39,7 @@ class Durability(enum.IntEnum):
 _TUNING = frozenset((
     "page_bytes", "cache_bytes", "lazy_ms", "rfl_segment_bytes", "rfl_bytes_max", "dirty_bytes_max",
     "checkpoint_ms", "io_depth", "recovery_ms", "memory_bytes_max", "slow_txn_ms", "reader_age_ms",
-    "space_low_bytes"))
+    "space_low_bytes", "merge_threads"))
 
 
 def tune(options: c.kiln_options, tuning: dict[str, int], function: str) -> c.kiln_options:
@@ -78,8 +78,8 @@ def open(path: Path | None = None, *, create: bool = True, exclusive: bool = Fal
     on_event: gets each Event.  Both are called by a thread of their own and may use the database.
     flags: further bits of kiln_options.flags.
     tuning: page_bytes, cache_bytes, lazy_ms, rfl_segment_bytes, rfl_bytes_max, dirty_bytes_max,
-        checkpoint_ms, io_depth, recovery_ms, memory_bytes_max, slow_txn_ms, reader_age_ms and
-        space_low_bytes, as in kiln(3).
+        checkpoint_ms, io_depth, recovery_ms, memory_bytes_max, slow_txn_ms, reader_age_ms,
+        space_low_bytes and merge_threads, as in kiln(3).
     """
     options = sized(c.kiln_options, durability=Durability(durability), rfl_dir=as_path(rfl_dir))
     tune(options, tuning, "open")

@@ -487,6 +487,7 @@ class kiln_options(ct.Structure):
         ("space_low_bytes", ct.c_uint64),
         ("event", kiln_options_event),
         ("event_context", ct.c_void_p),
+        ("merge_threads", ct.c_uint64),
     ]
 
 
@@ -789,6 +790,7 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_cursor_seek": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
     "kiln_cursor_seek_before": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t]),
     "kiln_delete": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
+    "kiln_delete_blind": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t]),
     "kiln_delete_many": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_size_t,
         ct.c_void_p]),
     "kiln_delete_range": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p, ct.c_void_p,

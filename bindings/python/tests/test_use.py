@@ -49,6 +49,8 @@ class Collections(Case):
                 self.assertEqual(coll.get_many(keys), [model.get(key) for key in keys])
                 self.assertEqual(coll.pop(keys[0], None), model.pop(keys[0], None))
                 self.assertEqual(keys[1] in coll, keys[1] in model)
+                coll.delete_blind(keys[2:3])
+                model.pop(keys[2], None)
                 self.assertEqual(coll.delete_many(keys[3:]),
                                  sum(model.pop(key, None) is not None for key in keys[3:]))
                 inside = sorted(pair for pair in model.items() if pair[0].startswith(prefix or b"")

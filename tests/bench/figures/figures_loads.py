@@ -31,6 +31,8 @@ ROWS = [
     ("scans of 100 keys/s during the load", "reads", "scans", True, "lead 0.7"),
     ("random updates/s", "writes", "updates", True, "lead 2"),
     ("random deletes and inserts/s", "writes", "deletes", True, "lead 2"),
+    ("the same; kiln with blind deletes, like RocksDB's", "writes", "blind_deletes", True,
+     "lead 2"),
     ("peak bytes of files for each live byte", "writes", "peak_files", False, "1.5"),
     ("peak memory, MiB", "writes", "rss_max", False, "cache + 64"),
 ]

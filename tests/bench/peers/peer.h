@@ -93,6 +93,8 @@ struct peer_ops {
     int (*del)(struct peer_session *session, struct peer_slice key);
     /* NULL, or del for keys in any order. */
     int (*del_many)(struct peer_session *session, const struct peer_slice *keys, size_t count);
+    /* NULL, or del_many without a lookup.  Only for an engine whose `del` makes one. */
+    int (*del_blind)(struct peer_session *session, const struct peer_slice *keys, size_t count);
     int (*checkpoint)(struct peer_db *db);
     int (*settle)(struct peer_db *db); /* NULL, or: background work done, ready for reading */
     int (*stat)(struct peer_db *db, struct peer_stat *stat_out);

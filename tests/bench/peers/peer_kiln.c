@@ -272,7 +272,7 @@ kiln_peer_del(struct peer_session *session, struct peer_slice key)
 }
 
 static int
-kiln_peer_del_many(struct peer_session *session, const struct peer_slice *keys, size_t count)
+keys_delete(struct peer_session *session, const struct peer_slice *keys, size_t count, bool blind)
 {
     kiln_slice slices[BATCH_MAX];
     kiln_status rc = KILN_OK;
@@ -282,10 +282,23 @@ kiln_peer_del_many(struct peer_session *session, const struct peer_slice *keys, 
 
         for (size_t i = 0; i < batch; i++)
             slices[i] = (kiln_slice){keys[done + i].data, keys[done + i].size};
-        rc = kiln_delete_many(session->txn, session->db->coll, slices, batch, NULL);
+        rc = blind ? kiln_delete_blind(session->txn, session->db->coll, slices, batch)
+                   : kiln_delete_many(session->txn, session->db->coll, slices, batch, NULL);
         done += batch;
     }
-    return result_of("kiln_delete_many", rc);
+    return result_of(blind ? "kiln_delete_blind" : "kiln_delete_many", rc);
+}
+
+static int
+kiln_peer_del_many(struct peer_session *session, const struct peer_slice *keys, size_t count)
+{
+    return keys_delete(session, keys, count, false);
+}
+
+static int
+kiln_peer_del_blind(struct peer_session *session, const struct peer_slice *keys, size_t count)
+{
+    return keys_delete(session, keys, count, true);
 }
 
 static int
@@ -331,6 +344,7 @@ const struct peer_ops peer_kiln = {
     .scan = kiln_peer_scan,
     .del = kiln_peer_del,
     .del_many = kiln_peer_del_many,
+    .del_blind = kiln_peer_del_blind,
     .checkpoint = kiln_peer_checkpoint,
     .settle = kiln_peer_settle,
     .stat = kiln_peer_stat,

@@ -26,6 +26,7 @@ struct store {
     struct peer_session *session;
     struct pb_rng rng;
     uint64_t first, count; /* the numbers of the live records */
+    bool blind;            /* deletes need not find out whether the key exists */
     atomic_ullong loaded;
     atomic_bool load_ended;
     struct pb_hist commits;
@@ -240,7 +241,9 @@ deletes_commit(struct store *store)
     rc = ops->txn_begin(store->session, true);
     if (rc != PEER_OK)
         return rc;
-    if (ops->del_many != NULL)
+    if (store->blind && ops->del_blind != NULL)
+        rc = ops->del_blind(store->session, keys, HALF);
+    else if (ops->del_many != NULL)
         rc = ops->del_many(store->session, keys, HALF);
     for (uint32_t i = 0; i < HALF && rc == PEER_OK && ops->del_many == NULL; i++)
         rc = ops->del(store->session, keys[i]);
@@ -305,6 +308,9 @@ load_read_change(struct store *store)
         rc = changes_run(store, "updates", updates_commit, &peak);
     if (rc == PEER_OK)
         rc = changes_run(store, "deletes", deletes_commit, &peak);
+    store->blind = true;
+    if (rc == PEER_OK)
+        rc = changes_run(store, "blind_deletes", deletes_commit, &peak);
     if (rc != PEER_OK)
         return rc;
     pb_metric(store->ctx, "peak_files", "x", (double)peak / (double)store->count / PB_RECORD_BYTES,

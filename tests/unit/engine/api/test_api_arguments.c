@@ -80,6 +80,7 @@ what_is_to_be_called_read_or_filled_must_be_there(void)
     STATUS(kiln_put_many(txn, coll, NULL, &key, 1, KILN_PUT_REPLACE, NULL), KILN_INVALID);
     STATUS(kiln_put_many(txn, coll, &key, NULL, 1, KILN_PUT_REPLACE, NULL), KILN_INVALID);
     STATUS(kiln_delete_many(txn, coll, NULL, 1, NULL), KILN_INVALID);
+    STATUS(kiln_delete_blind(txn, coll, NULL, 1), KILN_INVALID);
     STATUS(kiln_cursor_open(txn, coll, 2, &cursor), KILN_INVALID);
     CHECK(cursor == NULL);
     OK(kiln_value_write(txn, coll, "k", 1, 0, NULL, NULL));

@@ -79,6 +79,7 @@ changes_are_refused(void)
     REFUSED(kiln_delete(txn, coll, "key", 3));
     REFUSED(kiln_put_many(txn, coll, &key, &key, 1, 0, NULL));
     REFUSED(kiln_delete_many(txn, coll, &key, 1, NULL));
+    REFUSED(kiln_delete_blind(txn, coll, &key, 1));
     REFUSED(kiln_value_write(txn, coll, "key", 3, 0, NULL, &read));
     REFUSED(kiln_coll_open(txn, "made", KILN_COLL_CREATE, &made));
     REFUSED(kiln_coll_drop(txn, coll));

@@ -248,6 +248,21 @@ make_layered(kiln_db *db)
     }
 }
 
+/* Version 7: the log has blind deletes, of a key that exists and of one that does not. */
+static void
+make_blind(kiln_db *db)
+{
+    const kiln_slice keys[] = {{"blind", 5}, {"absent", 6}};
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    kiln_coll coll = engine_coll(txn, "layered");
+    struct tree *tree;
+
+    OK(engine_put(txn, coll, "blind", "put"));
+    OK(kiln_delete_blind(txn, coll, keys, 2));
+    REQUIRE(txn_tree(txn, coll, &tree) == FTK_OK && tree->layers != NULL);
+    OK(kiln_txn_commit(txn));
+}
+
 static void
 check_layered(kiln_db *db)
 {
@@ -260,6 +275,7 @@ check_layered(kiln_db *db)
         snprintf(key, sizeof(key), "key %u", i);
         CHECK_VALUE(txn, coll, key, i % 5 == 0 ? NULL : i % 3 == 0 ? "new" : "old");
     }
+    CHECK_VALUE(txn, coll, "blind", NULL);
     OK(kiln_coll_count(txn, coll, &count));
     CHECK_EQ(count, LAYERED_KEYS - LAYERED_KEYS / 5);
     kiln_txn_abort(txn);
@@ -398,6 +414,7 @@ make(const char *to_dir, bool closed)
     make_later(db);
     make_added(db);
     make_local(db);
+    make_blind(db);
     if (closed)
         OK(kiln_close(db));
     else

@@ -542,7 +542,7 @@ piece_prepare(kiln_db *db, struct layers_piece *piece)
     txn = engine_begin(db, KILN_READ);
     REQUIRE_OK(txn_tree(txn, model.coll, &tree));
     REQUIRE(layers_next_merge(tree->layers, 0) == 0);
-    REQUIRE_OK(layers_piece_build(txn, tree, 0, UINT64_MAX, piece));
+    REQUIRE_OK(layers_piece_build(txn, tree, 0, UINT64_MAX, NULL, piece));
     kiln_txn_abort(txn);
 }
 
@@ -567,7 +567,8 @@ a_piece_of_changed_inputs_is_refused(void)
             OK(tree_delete_range(txn, tree, low, open, &deleted));
         if (change == 1)
             OK(tree_part_own(txn, tree, LAYER_TREES + LAYER_PUTS, &part));
-        STATUS(layers_install(txn, tree, piece), change > 0 ? FTK_CONFLICT : FTK_OK);
+        STATUS(layers_install(txn, tree, &(const struct layers_piece *){piece}, 1),
+               change > 0 ? FTK_CONFLICT : FTK_OK);
         if (change > 0)
             kiln_txn_abort(txn);
         else
