@@ -17,7 +17,7 @@
 #include "gigatest/giga_database.h"
 #include "gigatest/giga_stop.h"
 
-enum { GROUP = 20 }; /* objects that are generated together */
+enum { GROUP = GIGA_PERMUTE_RUN_MAX }; /* objects that are generated together */
 
 enum outcome { MORE, COMPLETE, FAILED };
 
@@ -91,12 +91,13 @@ load_transaction(struct worker *worker, kiln_txn *txn, uint64_t *done_out)
     while (position < end) { /* in groups, so that the cache misses of the names overlap */
         struct giga_state states[GROUP];
         uint64_t ids[GROUP];
-        uint32_t count = 0;
+        const uint32_t count = end - position < GROUP ? (uint32_t)(end - position) : GROUP;
 
-        for (; count < GROUP && position < end; count++) {
-            ids[count] = giga_model_load(model, position++, &states[count]);
-            __builtin_prefetch(&run->names->given[states[count].given]);
-            __builtin_prefetch(&run->names->family[states[count].family]);
+        giga_model_load_run(model, position, count, ids, states);
+        position += count;
+        for (uint32_t i = 0; i < count; i++) {
+            __builtin_prefetch(&run->names->given[states[i].given]);
+            __builtin_prefetch(&run->names->family[states[i].family]);
         }
         for (uint32_t i = 0; i < count; i++)
             if (!record_add(worker, txn, ids[i], &states[i], chosen_by_database))

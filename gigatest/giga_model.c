@@ -47,21 +47,31 @@ age_at_load(const struct giga_model *model, uint64_t id)
     return giga_scale(giga_mix(id ^ (model->plan.seed << 32)), 100);
 }
 
+void
+giga_model_load_run(const struct giga_model *model, uint64_t position, uint32_t count,
+                    uint64_t *ids_out, struct giga_state *states_out)
+{
+    const bool scattered = model->plan.ids == GIGA_IDS_SCATTERED;
+    const bool permuted = scattered || model->plan.order == GIGA_RANDOM;
+
+    if (permuted)
+        giga_permute_run(&model->permute, position, count, ids_out);
+    for (uint32_t i = 0; i < count; i++) {
+        const uint64_t number = permuted ? ids_out[i] : position + i;
+
+        ids_out[i] = 1 + (scattered ? number : position + i);
+        combination_set(&states_out[i], number);
+        states_out[i].age = age_at_load(model, ids_out[i]);
+        states_out[i].alive = true;
+    }
+}
+
 uint64_t
 giga_model_load(const struct giga_model *model, uint64_t position, struct giga_state *state_out)
 {
-    uint64_t number = position;
-    uint64_t id = position + 1;
+    uint64_t id;
 
-    if (model->plan.ids == GIGA_IDS_SCATTERED) {
-        number = giga_permute_forward(&model->permute, position);
-        id = number + 1;
-    } else if (model->plan.order == GIGA_RANDOM) {
-        number = giga_permute_forward(&model->permute, position);
-    }
-    combination_set(state_out, number);
-    state_out->age = age_at_load(model, id);
-    state_out->alive = true;
+    giga_model_load_run(model, position, 1, &id, state_out);
     return id;
 }
 

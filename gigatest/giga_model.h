@@ -63,6 +63,9 @@ bool giga_model_round_add(struct giga_model *model, enum giga_kind kind, uint64_
  * its state, alive. */
 uint64_t giga_model_load(const struct giga_model *model, uint64_t position,
                          struct giga_state *state_out);
+/* The same for up to GIGA_PERMUTE_RUN_MAX objects from `position` on. */
+void giga_model_load_run(const struct giga_model *model, uint64_t position, uint32_t count,
+                         uint64_t *ids_out, struct giga_state *states_out);
 /* The object `id`, 1 <= id <= count, after the load so far and the first `rounds` rounds so far. */
 void giga_model_state(const struct giga_model *model, uint64_t id, uint32_t rounds,
                       struct giga_state *state_out);

@@ -56,6 +56,35 @@ giga_permute_forward(const struct giga_permute *permute, uint64_t index)
     return index;
 }
 
+void
+giga_permute_run(const struct giga_permute *permute, uint64_t first, uint32_t count,
+                 uint64_t *numbers_out)
+{
+    const uint64_t bounds[2] = {permute->rows, permute->columns};
+    uint64_t halves[2][GIGA_PERMUTE_RUN_MAX]; /* rows and columns */
+    uint64_t row = first / permute->columns, column = first % permute->columns;
+
+    for (uint32_t i = 0; i < count; i++) {
+        halves[0][i] = row;
+        halves[1][i] = column;
+        column = column + 1 < permute->columns ? column + 1 : 0;
+        row += column == 0;
+    }
+    for (uint32_t round = 0; round < GIGA_PERMUTE_ROUNDS; round++) {
+        const uint64_t key = permute->keys[round], bound = bounds[round % 2];
+        uint64_t *half = halves[round % 2], *other = halves[1 - round % 2];
+
+        for (uint32_t i = 0; i < count; i++) {
+            const uint64_t sum = half[i] + offset(other[i], key, bound);
+            half[i] = sum >= bound ? sum - bound : sum;
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const uint64_t index = halves[0][i] * permute->columns + halves[1][i];
+        numbers_out[i] = index < permute->count ? index : giga_permute_forward(permute, index);
+    }
+}
+
 uint64_t
 giga_permute_back(const struct giga_permute *permute, uint64_t index)
 {

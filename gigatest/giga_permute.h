@@ -23,6 +23,10 @@ struct giga_permute {
 void giga_permute_init(struct giga_permute *permute, uint64_t count, uint64_t seed);
 /* index < count; the two are each other's inverse */
 uint64_t giga_permute_forward(const struct giga_permute *permute, uint64_t index);
+/* giga_permute_forward of `count` indexes from `first` on, whose computations overlap. */
+enum { GIGA_PERMUTE_RUN_MAX = 20 };
+void giga_permute_run(const struct giga_permute *permute, uint64_t first, uint32_t count,
+                      uint64_t *numbers_out);
 uint64_t giga_permute_back(const struct giga_permute *permute, uint64_t index);
 
 #endif

@@ -20,6 +20,15 @@ bijection_check(uint64_t count, uint64_t seed)
 
         wrong += to >= count || seen[to]++ != 0 || giga_permute_back(&permute, to) != i;
     }
+    for (uint64_t first = 0; first < count; first += GIGA_PERMUTE_RUN_MAX) {
+        uint64_t run[GIGA_PERMUTE_RUN_MAX];
+        const uint64_t size =
+            count - first < GIGA_PERMUTE_RUN_MAX ? count - first : GIGA_PERMUTE_RUN_MAX;
+
+        giga_permute_run(&permute, first, (uint32_t)size, run);
+        for (uint64_t i = 0; i < size; i++)
+            wrong += run[i] != giga_permute_forward(&permute, first + i);
+    }
     CHECK_MSG(wrong == 0, "count %llu seed %llu: %llu wrong", (unsigned long long)count,
               (unsigned long long)seed, (unsigned long long)wrong);
     free(seen);
