@@ -26,28 +26,36 @@ malformed(const struct layer *layer)
                     layer->trees[LAYER_CHUNKS].id);
 }
 
-/* Copy the contents of one chunk to `to`, and list its keys.  False: it is malformed. */
-static bool
-chunk_take(kiln_slice chunk, uint8_t *to, kiln_slice **keys_inout, const kiln_slice *keys_end)
-{
-    const uint8_t *end = to + chunk.size - CHUNK_NUMBER_BYTES;
-    kiln_slice *keys = *keys_inout;
+/* The contents of a layer's chunks, as far as they are read. */
+struct contents {
+    uint8_t *bytes;
+    struct chunk_item *items; /* one for each key */
+    size_t size, count;
+};
 
-    memcpy(to, (const uint8_t *)chunk.data + CHUNK_NUMBER_BYTES, (size_t)(end - to));
-    for (; to < end; to += 1 + *to) {
-        if (*to == 0 || *to >= end - to || keys == keys_end)
+/* False: it is malformed, or more than the layer's row allows. */
+static bool
+chunk_take(const struct layer *layer, kiln_slice chunk, struct contents *all)
+{
+    size_t at = all->size, count = all->count;
+    const size_t end = at + chunk.size - CHUNK_NUMBER_BYTES;
+
+    if (chunk.size <= CHUNK_NUMBER_BYTES || end > layer->bytes)
+        return false;
+    memcpy(all->bytes + at, (const uint8_t *)chunk.data + CHUNK_NUMBER_BYTES, end - at);
+    for (; at < end; at += 1u + all->bytes[at]) {
+        if (all->bytes[at] == 0 || count == layer->unsorted)
             return false;
-        *keys++ = (kiln_slice){to + 1, *to};
+        all->items[count++].low = at;
     }
-    *keys_inout = keys;
-    return true;
+    all->size = end;
+    all->count = count;
+    return at == end;
 }
 
-/* Fill `size` bytes and layer->unsorted keys. */
 static ftk_status
-chunks_read(kiln_txn *txn, const struct layer *layer, uint8_t *bytes, size_t size, kiln_slice *keys)
+chunks_read(kiln_txn *txn, const struct layer *layer, struct contents *all)
 {
-    const kiln_slice *keys_end = keys + layer->unsorted;
     struct tree chunks = layer->trees[LAYER_CHUNKS];
     kiln_cursor *cursor = NULL;
     kiln_slice chunk;
@@ -56,44 +64,24 @@ chunks_read(kiln_txn *txn, const struct layer *layer, uint8_t *bytes, size_t siz
     FTK_TRY(cursor_open_tree(txn, &chunks, KILN_CURSOR_SCAN, &cursor));
     for (rc = cursor_first(cursor); rc == FTK_OK; rc = cursor_next(cursor)) {
         FTK_TRY(cursor_item(cursor, &chunk, NULL));
-        if (chunk.size <= CHUNK_NUMBER_BYTES || chunk.size - CHUNK_NUMBER_BYTES > size ||
-            !chunk_take(chunk, bytes, &keys, keys_end))
+        if (!chunk_take(layer, chunk, all))
             FTK_TRY(malformed(layer));
-        bytes += chunk.size - CHUNK_NUMBER_BYTES;
-        size -= chunk.size - CHUNK_NUMBER_BYTES;
     }
     if (rc == FTK_NOTFOUND)
-        rc = keys == keys_end && size == 0 ? FTK_OK : malformed(layer);
+        rc = all->count == layer->unsorted && all->size == layer->bytes ? FTK_OK : malformed(layer);
 out:
     cursor_close(cursor);
     return rc;
-}
-
-/* A flush that has failed is repeated, so a key may have been put twice. */
-static void
-offsets_fill(struct sorted_keys *sorted, const kiln_slice *keys, const struct batch_item *order,
-             uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        const kiln_slice key = keys[order[i].index];
-
-        if (i > 0 && order[i].head == order[i - 1].head &&
-            key.size == keys[order[i - 1].index].size &&
-            memcmp(key.data, keys[order[i - 1].index].data, key.size) == 0)
-            continue;
-        sorted->offsets[sorted->count++] =
-            (uint32_t)((const uint8_t *)key.data - 1 - sorted->bytes);
-    }
 }
 
 ftk_status
 sorted_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sorted_out)
 {
     const uint32_t count = layer->unsorted;
-    const size_t size = layer->bytes, head = sizeof(**sorted_out) + count * sizeof(uint32_t);
+    const size_t size = layer->bytes + CHUNK_SORT_SLACK;
+    const size_t head = sizeof(**sorted_out) + count * sizeof(uint32_t);
     struct sorted_keys *sorted = NULL;
-    struct batch_item *order = NULL;
-    kiln_slice *keys = NULL;
+    struct contents all = {0};
     ftk_status rc;
 
     *sorted_out = NULL;
@@ -105,16 +93,16 @@ sorted_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sort
                                    .root = layer->trees[LAYER_CHUNKS].root.bits,
                                    .bytes = (uint8_t *)sorted + head,
                                    .memory = head + size};
-    FTK_TRY(ftk_alloc((count + 1u) * sizeof(*keys), (void **)&keys));
-    FTK_TRY(ftk_alloc((count + 1u) * sizeof(*order) * 2, (void **)&order));
-    FTK_TRY(chunks_read(txn, layer, sorted->bytes, size, keys));
-    batch_sort(keys, count, order, order + count);
-    offsets_fill(sorted, keys, order, count);
+    FTK_TRY(ftk_alloc(size, (void **)&all.bytes));
+    FTK_TRY(ftk_alloc((count + 1u) * sizeof(*all.items) * 2, (void **)&all.items));
+    FTK_TRY(chunks_read(txn, layer, &all));
+    memset(all.bytes + all.size, 0, CHUNK_SORT_SLACK);
+    chunk_sort(all.bytes, all.items, count, sorted);
     *sorted_out = sorted;
     sorted = NULL;
 out:
-    ftk_free(order);
-    ftk_free(keys);
+    ftk_free(all.items);
+    ftk_free(all.bytes);
     ftk_free(sorted);
     return rc;
 }

@@ -25,7 +25,7 @@ struct sorted_keys {
     uint32_t count;
     kiln_coll coll;
     uint64_t stamp, root; /* of the layer.  Each change of its keys gives it a new stamp */
-    uint8_t *bytes;       /* the contents of its chunks */
+    uint8_t *bytes;       /* the keys, each after its size */
     size_t memory;        /* allocated in all */
     uint32_t offsets[];   /* of each key's size in `bytes` */
 };
@@ -37,6 +37,19 @@ sorted_key(const struct sorted_keys *sorted, uint32_t i)
 
     return (kiln_slice){at + 1, *at};
 }
+
+/* ---- chunk_sort.c ---- */
+
+enum { CHUNK_SORT_SLACK = 32 }; /* bytes after the last key that may be read or written */
+
+struct chunk_item {
+    uint64_t high, low;
+};
+
+/* Append the distinct keys to `sorted`.  `items` has 2 * count elements.  In the first half, `low`
+ * is the offset of a key's size in `bytes`. */
+void chunk_sort(const uint8_t *bytes, struct chunk_item *items, uint32_t count,
+                struct sorted_keys *sorted);
 
 /* ---- layers_sorted.c: reading.  All outside an epoch. ---- */
 

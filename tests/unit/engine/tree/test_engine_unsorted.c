@@ -373,6 +373,51 @@ a_malformed_chunk_is_reported(void)
     engine_end(disk, db);
 }
 
+static int
+slice_compare(const void *left, const void *right)
+{
+    const kiln_slice *a = left, *b = right;
+
+    return ftk_bytes_compare(a->data, a->size, b->data, b->size);
+}
+
+/* Few different bytes, mostly zeros, give repeated keys and keys that differ only in size. */
+static void
+chunks_are_sorted_as_by_comparison(void)
+{
+    enum { KEYS = 3000, BYTES = KEYS * (1 + CHUNK_KEY_MAX) + CHUNK_SORT_SLACK };
+    static uint8_t bytes[BYTES], out[BYTES];
+    static struct chunk_item items[2 * KEYS];
+    static kiln_slice keys[KEYS];
+    struct sorted_keys *sorted = malloc(sizeof(*sorted) + KEYS * sizeof(*sorted->offsets));
+
+    REQUIRE(sorted != NULL);
+    model.random = test_random();
+    for (uint32_t round = 0; round < 40; round++) {
+        const uint32_t count = draw(KEYS), longest = 1 + draw(round % 2 == 0 ? 30 : CHUNK_KEY_MAX);
+        uint32_t rank = 0;
+
+        for (uint32_t i = 0, at = 0; i < count; at += 1u + bytes[at], i++) {
+            bytes[at] = (uint8_t)(1 + draw(longest));
+            for (uint32_t k = 1; k <= bytes[at]; k++)
+                bytes[at + k] = draw(1 + 3 * round) == 0 ? (uint8_t)(1u << draw(8)) : 0;
+            keys[i] = (kiln_slice){bytes + at + 1, bytes[at]};
+            items[i].low = at;
+        }
+        *sorted = (struct sorted_keys){.bytes = out};
+        chunk_sort(bytes, items, count, sorted);
+        qsort(keys, count, sizeof(*keys), slice_compare);
+        for (uint32_t i = 0; i < count; i++) {
+            if (i > 0 && slice_compare(&keys[i - 1], &keys[i]) == 0)
+                continue;
+            REQUIRE(rank < sorted->count);
+            REQUIRE(slice_compare(&keys[i], (kiln_slice[]){sorted_key(sorted, rank++)}) == 0);
+        }
+        CHECK_EQ(sorted->count, rank);
+    }
+    free(sorted);
+}
+
 /* Returns the most keys that unsorted layers had. */
 static uint64_t
 load(kiln_db *db, uint32_t records)
@@ -411,4 +456,5 @@ an_index_is_unsorted_only_until_it_is_read(void)
 TEST_MAIN("engine_unsorted", TEST(forced_unsorted_layers_match_the_model_across_crashes),
           TEST(a_copy_a_rescue_and_a_read_only_open_have_all_keys),
           TEST(a_range_delete_and_a_drop_remove_unsorted_keys), TEST(a_malformed_chunk_is_reported),
+          TEST(chunks_are_sorted_as_by_comparison),
           TEST(an_index_is_unsorted_only_until_it_is_read))
