@@ -7,6 +7,33 @@
 
 #include "ftk/bytes.h"
 
+/* Four words that overlap to cover 4 to 16 bytes.  The size causes no branch. */
+struct ftk_quad {
+    uint32_t words[4];
+};
+
+static inline struct ftk_quad
+ftk_quad_get(const void *from, size_t size)
+{
+    const uint8_t *bytes = from;
+    const size_t step = size / 8 * 4;
+
+    return (struct ftk_quad){{ftk_get_le32(bytes), ftk_get_le32(bytes + step),
+                              ftk_get_le32(bytes + size - 4 - step),
+                              ftk_get_le32(bytes + size - 4)}};
+}
+
+static inline void
+ftk_quad_put(uint8_t *to, struct ftk_quad quad, size_t size)
+{
+    const size_t step = size / 8 * 4;
+
+    ftk_put_le32(to, quad.words[0]);
+    ftk_put_le32(to + step, quad.words[1]);
+    ftk_put_le32(to + size - 4 - step, quad.words[2]);
+    ftk_put_le32(to + size - 4, quad.words[3]);
+}
+
 /* As memcpy, without a call for up to 32 bytes.  `from` may be NULL if `size` is 0.
  * Returns the end of the copy. */
 static inline uint8_t *
@@ -14,14 +41,15 @@ ftk_short_copy(uint8_t *to, const void *from, size_t size)
 {
     const uint8_t *bytes = from;
 
-    if (size > 32) {
-        memcpy(to, bytes, size);
-    } else if (size > 16) {
-        memcpy(to, bytes, 16);
-        memcpy(to + size - 16, bytes + size - 16, 16);
-    } else if (size >= 8) {
+    if (size - 8 <= 32 - 8) { /* as a quad does */
+        const size_t step = size / 16 * 8;
+
         memcpy(to, bytes, 8);
+        memcpy(to + step, bytes + step, 8);
+        memcpy(to + size - 8 - step, bytes + size - 8 - step, 8);
         memcpy(to + size - 8, bytes + size - 8, 8);
+    } else if (size > 32) {
+        memcpy(to, bytes, size);
     } else if (size >= 4) {
         memcpy(to, bytes, 4);
         memcpy(to + size - 4, bytes + size - 4, 4);

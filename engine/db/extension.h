@@ -194,7 +194,7 @@ struct extension_batch {
     bool read_back; /* each key will be searched for with a cursor, so it should start no layers */
 };
 kiln_status extension_put_many(kiln_txn *txn, kiln_coll coll, struct extension_batch *batch);
-/* A batch of puts to this index would probably be stored unsorted, so sorting it would be wasted. */
+/* A batch of puts to this index would probably be stored unsorted. */
 bool extension_takes_unsorted(kiln_txn *txn, kiln_coll coll);
 kiln_status extension_delete_many(kiln_txn *txn, kiln_coll coll, const kiln_slice *keys,
                                   size_t count);

@@ -43,8 +43,29 @@ prefixed_count(struct node node, const struct node_new *puts, uint32_t count)
     return count;
 }
 
+/* As node_head_of.  A short suffix is read together with the end of its prefix. */
+static inline uint32_t
+head_of(struct form form, const uint8_t *suffix, uint32_t size)
+{
+    if (size >= 4 || form.prefix < 4)
+        return node_head_of(suffix, size, form.head_bytes);
+    return (uint32_t)((uint64_t)ftk_get_be32(suffix + size - 4) << (32 - 8 * size)) >>
+           (32 - 8 * form.head_bytes);
+}
+
+/* The rests of an index's keys differ in size, mostly within the range of a quad. */
+static inline uint8_t *
+rest_copy(uint8_t *to, const uint8_t *rest, size_t size)
+{
+    if (size - 4 <= 12)
+        ftk_quad_put(to, ftk_quad_get(rest, size), size);
+    else if (size > 0)
+        ftk_short_copy(to, rest, size);
+    return to + size;
+}
+
 /* The leaf has slots and space for them. */
-static void
+FTK_INLINE void
 entries_write(struct node node, struct form form, const struct node_new *puts, uint32_t count)
 {
     uint8_t *page = node.page, *body = page + node_heap_at(node);
@@ -56,7 +77,7 @@ entries_write(struct node node, struct form form, const struct node_new *puts, u
         const uint8_t *suffix = puts[i].key + form.prefix;
         const uint32_t size = puts[i].key_size - form.prefix;
         const uint32_t skip = size < form.head_bytes ? size : form.head_bytes;
-        const uint32_t head = node_head_of(suffix, size, form.head_bytes);
+        const uint32_t head = head_of(form, suffix, size);
         const uint32_t value_size = form.valued ? puts[i].value.size : 0;
 
         body -= body_bytes(page, form, size, value_size);
@@ -67,7 +88,7 @@ entries_write(struct node node, struct form form, const struct node_new *puts, u
         ftk_put_le16(offsets + i * 2, (uint16_t)(body - page));
         if (FTK_LIKELY(is_short(form, size, value_size))) {
             *body = (uint8_t)(size | value_size << 3);
-            ftk_short_copy(ftk_short_copy(body + 1, suffix + skip, size - skip), puts[i].value.data,
+            ftk_short_copy(rest_copy(body + 1, suffix + skip, size - skip), puts[i].value.data,
                            value_size);
         } else {
             node__body_write(page, body, suffix + skip, size, &puts[i].value);
@@ -79,11 +100,10 @@ entries_write(struct node node, struct form form, const struct node_new *puts, u
     FTK_DEBUG_ASSERT_SOUND(node_check(node));
 }
 
-uint32_t
-node_append_many(struct node node, const struct node_new *puts, uint32_t count, uint8_t *scratch)
+FTK_INLINE uint32_t
+entries_append(struct node node, struct form form, const struct node_new *puts, uint32_t count,
+               uint8_t *scratch)
 {
-    const struct form form = {node_prefix_bytes(node.page), node.page[PAGE_HEAD_BYTES],
-                              !(node.page[PAGE_FLAGS] & PAGE_KEYS_ONLY)};
     const uint32_t slot = form.head_bytes + 2, space = node.bytes - node_used_bytes(node);
     uint32_t fit = 0, bodies = 0;
 
@@ -101,4 +121,18 @@ node_append_many(struct node node, const struct node_new *puts, uint32_t count, 
         return 0;
     entries_write(node, form, puts, fit);
     return fit;
+}
+
+/* Containers and indexes get loops in which their form is constant. */
+uint32_t
+node_append_many(struct node node, const struct node_new *puts, uint32_t count, uint8_t *scratch)
+{
+    const struct form form = {node_prefix_bytes(node.page), node.page[PAGE_HEAD_BYTES],
+                              !(node.page[PAGE_FLAGS] & PAGE_KEYS_ONLY)};
+
+    if (form.head_bytes == 2 && form.valued)
+        return entries_append(node, (struct form){form.prefix, 2, true}, puts, count, scratch);
+    if (form.head_bytes == 4 && !form.valued)
+        return entries_append(node, (struct form){form.prefix, 4, false}, puts, count, scratch);
+    return entries_append(node, form, puts, count, scratch);
 }

@@ -254,10 +254,13 @@ ftk_status
 logged_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *batch,
                 size_t *done_out)
 {
+    size_t bound = 0; /* of each key and its value */
     bool large = false;
 
     *done_out = 0;
     for (size_t i = 0; i < batch->count; i++)
+        bound |= (batch->keys[i].size + batch->values[i].size) | batch->values[i].size;
+    for (size_t i = 0; i < batch->count && bound > txn->db->inline_max; i++)
         large |= value_is_large(txn->db, batch->keys[i].size, batch->values[i].size);
     if (large)
         return put_each(txn, tree, batch, done_out);

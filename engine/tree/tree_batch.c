@@ -19,6 +19,7 @@ enum {
     CHUNK = 32768,            /* keys sorted at a time: bounds memory */
     CHUNK_UNLOGGED = 4194304, /* where nothing waits for the log: a replay */
     CHUNK_BYTES = 384 << 10,  /* their bytes: what a log record can carry */
+    ENTRY_BYTES_LIKELY = 128, /* in the log */
     GROUP = 32,               /* keys whose leaves are looked up ahead */
     TOGETHER_PAGES = 4,       /* what is put together would fill no more than these */
 };
@@ -625,9 +626,18 @@ static size_t
 chunk_keys(const kiln_txn *txn, const kiln_slice *keys, const kiln_slice *values, size_t left,
            size_t max, size_t *bytes_out)
 {
+    const size_t most = left < max ? left : max;
     size_t bytes = 0, n = 0;
 
-    while (n < left && n < max) {
+    if (values != NULL && most <= CHUNK_BYTES / ENTRY_BYTES_LIKELY) { /* usually all fit */
+        for (size_t i = 0; i < most; i++)
+            bytes += keys[i].size + values[i].size;
+        *bytes_out = bytes + most * log_op_bytes(OP_PUT, 0, 0);
+        if (*bytes_out <= CHUNK_BYTES)
+            return most;
+        bytes = 0;
+    }
+    while (n < most) {
         size_t more = values != NULL ? log_op_bytes(OP_PUT, keys[n].size, values[n].size)
                                      : log_op_bytes(OP_DELETE, keys[n].size, 0);
         if (n > 0 && bytes + more > CHUNK_BYTES && txn->writer.logs)
@@ -728,8 +738,8 @@ tree_put_many(kiln_txn *txn, struct tree *tree, const kiln_slice *keys, const ki
     if (rc != FTK_OK || tree->part)
         return rc;
     for (size_t i = 0; i < count; i++)
-        bytes +=
-            layers_weight(keys[i].size, &(struct node_value){.size = (uint32_t)values[i].size});
+        bytes += keys[i].size + values[i].size;
+    bytes += count * layers_weight(0, &(struct node_value){0});
     walk->puts += (uint32_t)count;
     walk->copied += walk->read - read; /* a batch reads only leaves that it changes */
     layers_note_write(txn, tree, walk, bytes);

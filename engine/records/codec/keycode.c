@@ -13,7 +13,6 @@
 
 #include <string.h>
 
-#include "ftk/bytes_short.h"
 #include "ftk/checksum.h"
 #include "ftk/status.h"
 
@@ -220,16 +219,6 @@ word_specials(uint64_t word)
     return (word - 3 * ones) & ~word & (0x80 * ones);
 }
 
-/* A text of 4 to 16 bytes needs no escape. */
-static inline bool
-is_plain(const uint8_t *text, size_t size)
-{
-    if (size >= 8)
-        return (word_specials(ftk_get_le64(text)) | word_specials(ftk_get_le64(text + size - 8))) ==
-               0;
-    return word_specials((uint64_t)ftk_get_le32(text) << 32 | ftk_get_le32(text + size - 4)) == 0;
-}
-
 uint8_t *
 keycode_text_put(uint8_t *to, const void *text, size_t text_bytes, size_t limit,
                  bool *truncated_inout)
@@ -241,12 +230,8 @@ keycode_text_put(uint8_t *to, const void *text, size_t text_bytes, size_t limit,
 
     FTK_ASSERT(limit >= KEYCODE_TEXT_LIMIT_MIN); /* so there is room for an end */
     FTK_ASSERT(text != NULL || text_bytes == 0);
-    if (text_bytes - 4 <= 12 && text_bytes + KEYCODE_CUT_BYTES <= limit &&
-        is_plain(from, text_bytes)) {
-        to = ftk_short_copy(to, from, text_bytes);
-        *to++ = KEYCODE_END;
-        return to;
-    }
+    if (keycode_plain_put(to, text, text_bytes, limit))
+        return to + text_bytes + 1;
     while (from_end - from >= 8 && to_last - to >= 8) {
         memcpy(&word, from, 8);
         if (word_specials(word) != 0)

@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "engine/records/codec/records_format.h"
+#include "ftk/bytes_short.h"
 
 /* Numbers of containers and records, up to KEYCODE_NUMBER_BYTES_MAX bytes. */
 uint8_t *keycode_number_put(uint8_t *to, uint64_t number);
@@ -37,6 +38,27 @@ uint8_t *keycode_bool_put(uint8_t *to, bool value);
  */
 uint8_t *keycode_text_put(uint8_t *to, const void *text, size_t text_bytes, size_t limit,
                           bool *truncated_inout);
+
+/* The same in text_bytes + 1 bytes, if the text has 4 to 16 and none of them needs an escape. */
+static inline bool
+keycode_plain_put(uint8_t *to, const void *text, size_t text_bytes, size_t limit)
+{
+    const uint32_t ones = 0x01010101;
+    uint32_t specials = 0;
+    struct ftk_quad quad;
+
+    if (text_bytes - 4 > 12 || text_bytes + KEYCODE_CUT_BYTES > limit)
+        return false;
+    quad = ftk_quad_get(text, text_bytes);
+    for (size_t i = 0; i < 4; i++)
+        specials |= (quad.words[i] - 3 * ones) & ~quad.words[i];
+    if ((specials & 0x80 * ones) != 0)
+        return false;
+    ftk_quad_put(to, quad, text_bytes);
+    to[text_bytes] = KEYCODE_END;
+    return true;
+}
+
 /* shapes: buffer has room for end - from bytes. */
 const uint8_t *keycode_text_get(const uint8_t *from, const uint8_t *end, uint8_t flip,
                                 uint8_t *buffer, size_t *text_bytes_out, bool *truncated_out);

@@ -201,8 +201,36 @@ append(struct kiln_record *record, kiln_field field, kiln_type type, const void 
     return FTK_OK;
 }
 
-kiln_status
-kiln_record_text(kiln_record *record, kiln_field field, const char *text, size_t text_size)
+/* The usual item has a head of one byte, and the record has space for it. */
+static inline bool
+takes_short(const struct kiln_record *record, kiln_field field)
+{
+    const size_t end_max = RECORD_ITEM_HEAD_MAX + RECORD_LENGTH_DIRECT_MAX;
+
+    return record != NULL && field - 1 < RECORD_FIELD_DIRECT_MAX &&
+           record->body_bytes + end_max <= record->body_capacity &&
+           record->body_bytes + end_max <= RECORD_BYTES_MAX &&
+           record->item_count < record->item_capacity;
+}
+
+/* After takes_short.  Returns the place of its payload. */
+static inline uint8_t *
+append_short(struct kiln_record *record, kiln_field field, kiln_type type, size_t data_bytes)
+{
+    const size_t at = record->body_bytes;
+    uint8_t *to = record->body + at;
+
+    record->items[record->item_count++] = (struct record_item){.field = field,
+                                                               .type = (uint8_t)type,
+                                                               .depth = (uint8_t)record->depth,
+                                                               .offset = (uint32_t)at + 1,
+                                                               .bytes = (uint32_t)data_bytes};
+    record->body_bytes = at + 1 + data_bytes;
+    return head_put(to, field, (unsigned)data_bytes);
+}
+
+FTK_NOINLINE ftk_status
+append_text(struct kiln_record *record, kiln_field field, const char *text, size_t text_size)
 {
     size_t good;
 
@@ -216,20 +244,46 @@ kiln_record_text(kiln_record *record, kiln_field field, const char *text, size_t
 }
 
 kiln_status
+kiln_record_text(kiln_record *record, kiln_field field, const char *text, size_t text_size)
+{
+    if (text_size - 4 <= RECORD_LENGTH_DIRECT_MAX - 4 && text != NULL &&
+        takes_short(record, field)) {
+        const struct ftk_quad quad = ftk_quad_get(text, text_size);
+
+        if (((quad.words[0] | quad.words[1] | quad.words[2] | quad.words[3]) & 0x80808080) == 0) {
+            ftk_quad_put(append_short(record, field, KILN_TEXT, text_size), quad, text_size);
+            return KILN_OK;
+        }
+    }
+    return append_text(record, field, text, text_size);
+}
+
+kiln_status
 kiln_record_bytes(kiln_record *record, kiln_field field, const void *data, size_t data_size)
 {
     return append(record, field, KILN_BYTES, data, data_size);
 }
 
-static ftk_status
-append_int(struct kiln_record *record, kiln_field field, kiln_type type, int64_t value)
+FTK_NOINLINE ftk_status
+append_word(struct kiln_record *record, kiln_field field, kiln_type type, uint64_t word,
+            size_t data_bytes)
 {
-    uint64_t zigzag = (uint64_t)value << 1 ^ (value < 0 ? UINT64_MAX : 0);
     uint8_t data[8];
 
-    ftk_put_le64(data, zigzag);
-    return append(record, field, type, data,
-                  zigzag == 0 ? 0 : (71u - (unsigned)__builtin_clzll(zigzag)) / 8);
+    ftk_put_le64(data, word);
+    return append(record, field, type, data, data_bytes);
+}
+
+static inline ftk_status
+append_int(struct kiln_record *record, kiln_field field, kiln_type type, int64_t value)
+{
+    const uint64_t zigzag = (uint64_t)value << 1 ^ (value < 0 ? UINT64_MAX : 0);
+    const size_t data_bytes = zigzag == 0 ? 0 : (71u - (unsigned)__builtin_clzll(zigzag)) / 8;
+
+    if (!takes_short(record, field))
+        return append_word(record, field, type, zigzag, data_bytes);
+    ftk_put_le64(append_short(record, field, type, data_bytes), zigzag);
+    return FTK_OK;
 }
 
 kiln_status

@@ -5,6 +5,7 @@
  */
 #include "engine/records/codec/keycode.h"
 #include "engine/records/store/task.h"
+#include "ftk/bytes_short.h"
 
 /* ---- what a key says ------------------------------------------------------------------------- */
 
@@ -55,6 +56,27 @@ puts_list(const struct index_batch *batch, kiln_slice *keys)
     return (flags & INDEX_CHANGE_DELETE) == 0;
 }
 
+/* A small batch whose samples ascend is probably sorted.  The tree verifies that anyway. */
+static bool
+seems_sorted(const struct index_batch *batch)
+{
+    enum { SAMPLES = 6, KEYS_MAX = 4096 };
+    const struct index_change *last = batch->changes;
+
+    if (batch->count < 2 * SAMPLES || batch->count > KEYS_MAX)
+        return false;
+    for (uint32_t i = 0; i < SAMPLES; i++) {
+        const struct index_change *next =
+            batch->changes + 1 + (batch->count - 2) * i / (SAMPLES - 1);
+
+        if (!ftk_short_below(batch->keys + last->offset, last->key_bytes,
+                             batch->keys + next->offset, next->key_bytes))
+            return false;
+        last = next;
+    }
+    return true;
+}
+
 ftk_status
 index_flush(struct records_txn *state, const struct dict_index *index, struct index_batch *batch)
 {
@@ -68,7 +90,8 @@ index_flush(struct records_txn *state, const struct dict_index *index, struct in
         goto out;
     FTK_ASSERT(state->write && index->coll != 0);
     FTK_TRY(records_slices(state, batch->count, &keys, &values));
-    if ((index->flags & KILN_UNIQUE) == 0 && extension_takes_unsorted(state->txn, index->coll) &&
+    if ((index->flags & KILN_UNIQUE) == 0 &&
+        (seems_sorted(batch) || extension_takes_unsorted(state->txn, index->coll)) &&
         puts_list(batch, keys)) {
         struct extension_batch puts = {.keys = keys, .values = values, .count = batch->count};
         FTK_TRY(extension_put_many(state->txn, index->coll, &puts));

@@ -8,6 +8,8 @@
 #include "ftk/bytes.h"
 #include "ftk/mem.h"
 
+enum { SLOTS_CLEARED = 5 }; /* scan_room allocates more than so many */
+
 /* ---- scan ------------------------------------------------------------------------------------ */
 
 void
@@ -90,13 +92,13 @@ ftk_status
 index_scan_values(struct index_scan *scan, const struct dict *dict, const struct index_plan *plan,
                   const struct kiln_record *record)
 {
-    const struct record_types *types = &dict->types;
+    const struct record_types types = dict->types;
     const struct record_item *item = record->items;
     uint16_t
         nodes[KILN_RECORD_DEPTH_MAX + 1]; /* of the groups around, by depth; 0: not looked into */
     const struct index_plan_edge *edge;
     struct index_slot *slot;
-    uint32_t found;
+    uint32_t found, filled = 0;
     ftk_status rc;
 
     scan->record = record;
@@ -104,9 +106,11 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
     rc = scan_room(scan, plan);
     if (rc != FTK_OK)
         return rc;
-    memset(scan->slots, 0, (plan->slot_count + 1) * sizeof(*scan->slots));
-    for (uint32_t i = 0; i < record->item_count; i++, item++) {
-        if (FTK_UNLIKELY(item->field >= types->count || types->types[item->field] != item->type))
+    memset(scan->slots, 0, SLOTS_CLEARED * sizeof(*scan->slots)); /* without a call */
+    if (plan->slot_count >= SLOTS_CLEARED)
+        memset(scan->slots, 0, (plan->slot_count + 1) * sizeof(*scan->slots));
+    for (uint32_t i = 0, count = record->item_count; i < count; i++, item++) {
+        if (FTK_UNLIKELY(item->field >= types.count || types.types[item->field] != item->type))
             return type_fail(dict, item);
         if (item->depth == 0)
             found = item->field < plan->root_count ? plan->root[item->field] : 0;
@@ -128,12 +132,14 @@ index_scan_values(struct index_scan *scan, const struct dict *dict, const struct
         if (slot->count == 0) {
             slot->first = slot->last = i;
             slot->count = 1;
+            filled++;
             continue;
         }
         rc = slot_repeat(scan, slot, i);
         if (rc != FTK_OK)
             return rc;
     }
+    scan->filled = filled;
     return FTK_UNLIKELY(plan->derived_count > 0) ? index_scan_derive(scan, plan) : FTK_OK;
 }
 
@@ -143,6 +149,8 @@ index_scan(struct index_scan *scan, const struct dict *dict, const struct index_
 {
     ftk_status rc = index_scan_values(scan, dict, plan, record);
 
+    if (rc == FTK_OK && scan->filled == plan->slot_count) /* nothing is missing */
+        return FTK_OK;
     for (uint32_t u = 0; u < plan->use_count && rc == FTK_OK; u++)
         rc = index_required_check(scan, dict, &plan->uses[u]);
     return rc;
@@ -308,13 +316,6 @@ index_batch_clear(struct index_batch *batch)
 }
 
 void
-index_batch_mark(struct index_batch *batch)
-{
-    batch->mark_bytes = batch->keys_bytes;
-    batch->mark_count = batch->count;
-}
-
-void
 index_batch_cut(struct index_batch *batch)
 {
     FTK_ASSERT(batch->mark_bytes <= batch->keys_bytes && batch->mark_count <= batch->count);
@@ -355,13 +356,16 @@ out:
     return rc;
 }
 
+static inline bool
+batch_has_room(const struct index_batch *batch, size_t key_bytes)
+{
+    return batch->keys_capacity - batch->keys_bytes >= key_bytes && batch->count < batch->capacity;
+}
+
 static inline ftk_status
 batch_room(struct index_batch *batch, size_t key_bytes)
 {
-    if (FTK_LIKELY(batch->keys_capacity - batch->keys_bytes >= key_bytes &&
-                   batch->count < batch->capacity))
-        return FTK_OK;
-    return batch_grow(batch, key_bytes);
+    return FTK_LIKELY(batch_has_room(batch, key_bytes)) ? FTK_OK : batch_grow(batch, key_bytes);
 }
 
 /* The key from `first` to `end` is in place; values end at values_end. */
@@ -428,9 +432,9 @@ traits_see(struct index_traits *traits, const struct index_scan *scan,
     }
 }
 
-ftk_status
-index_keys_push(struct index_batch *batch, const struct index_scan *scan,
-                const struct index_plan_use *use, uint32_t container, uint64_t id, uint32_t flags)
+FTK_NOINLINE ftk_status
+combinations_push(struct index_batch *batch, const struct index_scan *scan,
+                  const struct index_plan_use *use, uint32_t container, uint64_t id, uint32_t flags)
 {
     const struct dict_index *index = use->index;
     struct index_combination combination;
@@ -457,6 +461,48 @@ index_keys_push(struct index_batch *batch, const struct index_scan *scan,
         if (flags == 0 && (scan->repeats || key_flags != 0 || has_double(index)))
             traits_see(&batch->traits, scan, use, &combination, key_flags);
     } while (index_combination_next(scan, use, &combination));
+    return FTK_OK;
+}
+
+/* The values of the usual key: each part ascends and has one value, which adds no trait.
+ * NULL: the key is unusual. */
+static inline uint8_t *
+usual_values_put(uint8_t *to, const struct index_scan *scan, const struct index_plan_use *use)
+{
+    const struct dict_index *index = use->index;
+    bool truncated = false;
+
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        const struct index_slot *slot = &scan->slots[use->slots[p]];
+        const struct record_item *item;
+        size_t bytes;
+
+        if (slot->count == 0 || (index->parts[p].flags & KILN_DESCENDING) != 0)
+            return NULL;
+        item = &scan->record->items[slot->first];
+        bytes = item->bytes;
+        if (item->type == KILN_TEXT &&
+            keycode_plain_put(to, scan->record->body + item->offset, bytes, index->text_limit))
+            to += bytes + 1;
+        else if (item->type != KILN_DOUBLE)
+            to = part_put(to, scan->record, item, index->text_limit, &truncated);
+        else
+            return NULL;
+    }
+    return truncated ? NULL : to;
+}
+
+ftk_status
+index_keys_push(struct index_batch *batch, const struct index_scan *scan,
+                const struct index_plan_use *use, uint32_t container, uint64_t id, uint32_t flags)
+{
+    uint8_t *values_end = NULL;
+
+    if (!scan->repeats && batch_has_room(batch, KILN_KEY_MAX))
+        values_end = usual_values_put(batch->keys + batch->keys_bytes, scan, use);
+    if (values_end == NULL)
+        return combinations_push(batch, scan, use, container, id, flags);
+    batch_add(batch, values_end, index_suffix_put(values_end, use->index, container, id), flags);
     return FTK_OK;
 }
 

@@ -26,8 +26,9 @@ struct index_scan {
     const struct kiln_record *record; /* the one scanned, which is borrowed; or `view` */
     struct index_slot *slots;         /* slots[0] is not used */
     uint32_t slot_capacity;
-    bool repeats;   /* some slot may have more than one value */
-    uint32_t *next; /* by item: the next value of its slot; valid where count > 1 */
+    uint32_t filled; /* slots that have a value of the record itself */
+    bool repeats;    /* some slot may have more than one value */
+    uint32_t *next;  /* by item: the next value of its slot; valid where count > 1 */
     uint32_t next_capacity;
     struct kiln_record view;      /* if the plan has transforms (index_derive.c) */
     struct ftk_buffer view_bytes; /* its body */
@@ -119,7 +120,12 @@ struct index_batch {
 void index_batch_release(struct index_batch *batch);
 void index_batch_clear(struct index_batch *batch);
 /* Remember the end; index_batch_cut drops what was added after. */
-void index_batch_mark(struct index_batch *batch);
+static inline void
+index_batch_mark(struct index_batch *batch)
+{
+    batch->mark_bytes = batch->keys_bytes;
+    batch->mark_count = batch->count;
+}
 void index_batch_cut(struct index_batch *batch);
 
 /* Add the keys of the scanned record.  flags: 0 or INDEX_CHANGE_DELETE.

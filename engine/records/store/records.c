@@ -177,7 +177,8 @@ batches_cut(struct records_txn *state, const struct index_plan *plan)
 static ftk_status
 gather_begin(struct records_txn *state, const struct dict_container *container)
 {
-    records_use(state, container);
+    if (!state->gathers[container->position].used)
+        records_use(state, container);
     state->changes++;
     return FTK_UNLIKELY(state->pending_bytes >= RECORDS_PENDING_BYTES_MAX) ? records_flush(state)
                                                                            : FTK_OK;
@@ -196,7 +197,7 @@ batches_count(struct records_txn *state, const struct index_plan *plan)
 }
 
 /* All keys of the scanned record. */
-static ftk_status
+FTK_INLINE ftk_status
 batches_push(struct records_txn *state, const struct index_scan *scan,
              const struct dict_container *container, uint64_t id, uint32_t flags)
 {
