@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/engine/tree/test_engine_unsorted.c -- unsorted layers of an index, against a model. */
+#include <stdlib.h>
+
 #include "engine/db/extension.h"
 #include "engine/records/dict/dict.h"
 #include "engine/rescue/rescue.h"
