@@ -291,6 +291,8 @@ argument_take(struct parser *parser, enum giga_option id, const char *what, cons
         options->html = text;
         return *text != 0 || wrong(parser, "--html: the file name is empty");
     case GIGA_OPT_TXN: return small_take(parser, what, text, 100000000, &options->txn);
+    case GIGA_OPT_PARTITIONS: return small_take(parser, what, text, 1024, &options->partitions);
+    case GIGA_OPT_COPIES: return small_take(parser, what, text, 7, &options->copies);
     case GIGA_OPT_THREADS: return small_take(parser, what, text, 64, &options->threads);
     case GIGA_OPT_IO_DEPTH: return small_take(parser, what, text, 4096, &options->io_depth);
     case GIGA_OPT_SEED: return seed_take(parser, text);
@@ -407,6 +409,8 @@ together(struct parser *parser)
 
     if (options->resume && options->overwrite)
         return wrong(parser, "--resume and --overwrite cannot be combined");
+    if ((options->partitions != 0 || options->copies != 0) && !options->given[GIGA_OPT_CLUSTER])
+        return wrong(parser, "--partitions and --copies need --cluster");
     if (options->given[GIGA_OPT_KEEP] && options->given[GIGA_OPT_REMOVE])
         return wrong(parser, "--keep and --remove cannot be combined");
     if (options->plan.ids == GIGA_IDS_SCATTERED && options->given[GIGA_OPT_ORDER] &&

@@ -18,6 +18,8 @@
 #define GIGA_OPTIONS(X)                                                                            \
     X(DB, "db", "DIR", true, "directory of the database (gigatest.db)")                            \
     X(CLUSTER, "cluster", "ADDRESS", true, "load a cluster of kilnd; --db names its database")     \
+    X(PARTITIONS, "partitions", "N", false, "create the cluster's database with N partitions")     \
+    X(COPIES, "copies", "C", false, "copies of each partition (the cluster's default)")            \
     X(USER, "user", "NAME", true, "authenticate to the cluster as this user")                      \
     X(PASSWORD_FILE, "password-file", "FILE", true, "file whose first line is the password")       \
     X(TLS_CA, "tls-ca", "FILE", true, "connect with TLS, and trust this CA certificate")           \
@@ -80,6 +82,7 @@ struct giga_options {
 
     const char *db, *rfl_dir;
     uint32_t txn, threads, io_depth, page_bytes, segment_bytes, lazy_ms, checkpoint_ms;
+    uint32_t partitions, copies;
     uint64_t cache_bytes, dirty_bytes, log_bytes, interval_ms;
     kiln_durability durability;
     struct giga_phase phases[GIGA_PHASES_MAX];
