@@ -211,6 +211,22 @@ out:
     return rc;
 }
 
+ftk_status
+databases_seed_read(struct databases *set, const struct catalog_database *entry, kiln_db **db_out)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    char *path = NULL;
+    ftk_status rc;
+
+    *db_out = NULL;
+    options.flags = KILN_OPEN_READONLY | KILN_EXTERNAL_LOG | KILN_NO_WARM;
+    FTK_TRY(dir_path(set, entry, "", &path));
+    rc = kiln_open(path, &options, db_out);
+out:
+    ftk_free(path);
+    return rc;
+}
+
 void
 databases_unseed(struct databases *set, const struct catalog_database *entry)
 {

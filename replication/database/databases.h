@@ -51,6 +51,9 @@ ftk_status databases_seed(struct databases *databases, const struct catalog_data
 /* The same from a backup stream.  The caller ends and closes the import. */
 ftk_status databases_seed_open(struct databases *databases, const struct catalog_database *entry,
                                struct changes_import **import_out);
+/* Open a complete seed on the native disk read-only.  Close it with kiln_close. */
+ftk_status databases_seed_read(struct databases *databases, const struct catalog_database *entry,
+                               kiln_db **db_out);
 /* Remove the seed, unless it has become a database.  If the catalog gets the database later, the
  * node drops it. */
 void databases_unseed(struct databases *databases, const struct catalog_database *entry);

@@ -199,6 +199,7 @@ partition_schema_state_encode(const struct partition_schema_state *state, struct
     ftk_buffer_varint(bytes, state->revision);
     ftk_buffer_varint(bytes, state->version);
     ftk_buffer_varint(bytes, state->prepared);
+    ftk_buffer_varint(bytes, state->restoring);
     ftk_buffer_varint(bytes, state->current.size);
     ftk_buffer_add(bytes, state->current.bytes, state->current.size);
     ftk_buffer_varint(bytes, state->pending.size);
@@ -347,6 +348,7 @@ partition_schema_state_decode(struct ftk_span bytes, struct partition_schema_sta
     state.revision = ftk_reader_varint(&reader);
     state.version = ftk_reader_varint(&reader);
     state.prepared = ftk_reader_varint(&reader);
+    state.restoring = number_read(&reader, 0, 1) != 0;
     state.current = ftk_reader_span(&reader, ftk_reader_varint(&reader));
     state.pending = ftk_reader_span(&reader, ftk_reader_varint(&reader));
     state.request = ftk_reader_u64(&reader);

@@ -127,6 +127,7 @@ struct partition_schema_state {
     uint64_t revision; /* grows by one with each new state */
     uint64_t version;  /* the revision that introduced `current` */
     uint64_t prepared; /* the last revision that had `pending` */
+    bool restoring;    /* a restore is filling the database, and batches are refused */
     struct ftk_span current;
     struct ftk_span pending; /* empty: no change is being prepared */
     uint64_t request;        /* of the pending change */

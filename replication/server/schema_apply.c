@@ -14,6 +14,13 @@
 
 #define STATE_KEY "state"
 
+/* How a new index is built. */
+enum build {
+    BUILD_NEVER, /* a trial */
+    BUILD_AS_DEFINED,
+    BUILD_NOW, /* a restore ends with all indexes ready */
+};
+
 struct decoded {
     struct partition_schema_state state;
     struct partition_schema current, pending;
@@ -135,19 +142,19 @@ out:
 /* A committed change cannot be refused.  If the records do not allow one of its indexes, a
  * background build fails for the same reason, and SCHEMA reports it. */
 static ftk_status
-index_commit(kiln_txn *txn, const struct partition_index *index)
+index_commit(kiln_txn *txn, const struct partition_index *index, enum build build)
 {
-    ftk_status rc = index_define(txn, index, index->name, index->background);
+    bool background = build == BUILD_NEVER || (build == BUILD_AS_DEFINED && index->background);
+    ftk_status rc = index_define(txn, index, index->name, background);
 
-    if (rc == FTK_EXISTS || rc == FTK_TOOBIG || rc == FTK_CONSTRAINT)
+    if (!background && (rc == FTK_EXISTS || rc == FTK_TOOBIG || rc == FTK_CONSTRAINT))
         rc = index_define(txn, index, index->name, true);
     return rc;
 }
 
-/* A trial builds no index. */
 static ftk_status
 difference_apply(kiln_txn *txn, const struct decoded *from, const struct partition_schema *to,
-                 bool trial)
+                 enum build build)
 {
     ftk_status rc;
 
@@ -171,7 +178,7 @@ difference_apply(kiln_txn *txn, const struct decoded *from, const struct partiti
         if (is_prepared(from, partition_index_of(&from->pending, index->id)))
             FTK_TRY(kiln_index_rename(txn, index->id, index->name));
         else if (partition_index_of(&from->current, index->id) == NULL)
-            FTK_TRY(trial ? index_define(txn, index, index->name, true) : index_commit(txn, index));
+            FTK_TRY(index_commit(txn, index, build));
     }
 out:
     return rc;
@@ -222,7 +229,7 @@ prepare(kiln_txn *txn, const struct decoded *wanted)
 
     FTK_TRY(keys_check(txn, wanted));
     FTK_TRY(kiln_savepoint(txn));
-    FTK_TRY(difference_apply(txn, &from, &wanted->pending, true));
+    FTK_TRY(difference_apply(txn, &from, &wanted->pending, BUILD_NEVER));
     FTK_TRY(kiln_savepoint_rollback(txn));
     for (uint32_t i = 0; i < wanted->pending.index_count; i++)
         if (schema_change_builds(&wanted->current, &wanted->pending.indexes[i]))
@@ -273,7 +280,8 @@ state_advance(kiln_txn *txn, struct ftk_span state)
     FTK_TRY(decoded_read(state, &wanted));
     if (stored.state.revision >= wanted.state.revision)
         goto out;
-    FTK_TRY(difference_apply(txn, &stored, &wanted.current, false));
+    FTK_TRY(difference_apply(txn, &stored, &wanted.current,
+                             wanted.state.restoring ? BUILD_NOW : BUILD_AS_DEFINED));
     if (wanted.state.pending.size > 0)
         FTK_TRY(prepare(txn, &wanted));
     FTK_TRY(rules_store(txn, coll, &wanted));

@@ -479,7 +479,7 @@ trim_scratch(struct ftk_buffer *buffer)
 uint64_t
 server_turn(struct server *server)
 {
-    uint64_t due_ms, runs_due_ms;
+    uint64_t due_ms, runs_due_ms, schemas_due_ms;
 
     server->now_ms = server->options.host.now_ms(server->options.host.context);
     ready_all(server, &server->retrying);
@@ -493,6 +493,10 @@ server_turn(struct server *server)
     evict(server);
     runs_due_ms = server__batches_start(server);
     server__streams_turn(server);
+    schemas_due_ms = schema_driver_turn(&server->schemas, server->id, server->now_ms);
+    runs_due_ms = schemas_due_ms < runs_due_ms ? schemas_due_ms : runs_due_ms;
+    server->submitted |= server->schemas.acted;
+    server->schemas.acted = false;
     server__drops_submit(server);
     if (server->submitted)
         due_ms = turn_node(server);
@@ -535,6 +539,11 @@ server_open(const struct server_options *options, struct server **server_out)
     if (options->stall_ms_max == 0)
         server->options.stall_ms_max = 30000;
     ftk_random_seed(&server->random, options->seed);
+    server->schemas = (struct schema_driver){.node = options->node,
+                                             .log = options->log,
+                                             .context = options->host.context,
+                                             .database = options->host.database,
+                                             .submit = options->host.submit};
     server->now_ms = server->started_ms = options->host.now_ms(options->host.context);
     link_init(&server->all);
     link_init(&server->ready);
@@ -566,6 +575,7 @@ server_close(struct server *server)
     }
     FTK_ASSERT(server->clients == 0 && server->held_bytes == 0);
     server__streams_close(server);
+    schema_driver_close(&server->schemas);
     while (server->spare != NULL) {
         struct call *call = server->spare;
 

@@ -9,6 +9,7 @@
 
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
+#include "replication/server/partition_copy.h"
 #include "replication/server/server_partitions.h"
 
 enum {
@@ -42,6 +43,9 @@ struct backup_stream {
 
     struct catalog_database entry;
     struct changes_import *import;
+    /* The restore of a partition copies the seed into its group, and then removes it. */
+    uint32_t group; /* 0: the seed becomes a database */
+    struct partition_copy copy;
 };
 
 /* ---- jobs ---- */
@@ -51,7 +55,9 @@ close_step(struct backup_stream *stream)
 {
     changes_export_close(stream->export);
     changes_import_close(stream->import);
-    (void)kiln_close(stream->handle); /* it only releases the handle */
+    (void)kiln_close(stream->handle);    /* it only releases the handle */
+    (void)kiln_close(stream->copy.from); /* it has written nothing */
+    stream->copy.from = NULL;
     if (stream->restores)
         databases_unseed(stream->server->options.host.databases, &stream->entry);
     stream->export = NULL;
@@ -120,7 +126,11 @@ job_await(struct command *command, struct backup_stream *stream,
     command->again = stream->issued = stream->busy;
     if (stream->busy || stream->error.status == FTK_OK)
         return !stream->busy;
-    resp_error(command->out, "%s %s", kiln_status_name(stream->error.status), stream->error.text);
+    resp_error(command->out, "%s %s",
+               stream->error.status == FTK_NOT_LEADER || stream->error.status == FTK_IN_DOUBT
+                   ? "TRYAGAIN"
+                   : kiln_status_name(stream->error.status),
+               stream->error.text);
     stream->session = NULL;
     return false;
 }
@@ -325,6 +335,42 @@ server__backup_next(struct command *command)
 
 /* ---- KILN.RESTORE ---- */
 
+/* Return the partition's schema state if it accepts a stream on this node.  Otherwise write the
+ * error, and return NULL. */
+static const struct ftk_buffer *
+partition_admit(struct command *command, uint32_t group)
+{
+    struct node *node = command->server->options.node;
+    const struct layout_database *database = layout_find_group(node_layout(node), group);
+    struct partition_schema_state state;
+
+    if (database == NULL || !node_has_group(node, group))
+        server__stale_map(command->server, command->out);
+    else if (partition_schema_state_decode(ftk_buffer_span(&database->schema), &state) != FTK_OK ||
+             !state.restoring || state.revision != RESTORE_COPYING)
+        resp_error(command->out, "STATE a partition is restored only with its whole database");
+    else if (server__database_serves(command, group, true))
+        return &database->schema;
+    return NULL;
+}
+
+static void
+partition_begin(struct command *command)
+{
+    struct backup_stream *stream;
+    struct target target;
+
+    if (!server__resolve(command, 2, &target) || partition_admit(command, target.group) == NULL ||
+        (stream = stream_new(command, users_span(target.name.database), true)) == NULL)
+        return;
+    stream->group = target.group;
+    stream->copy.partition = target.name.partition;
+    stream->copy.count = target.layout->partition_count;
+    memcpy(stream->entry.name, target.name.database, sizeof(target.name.database));
+    stream->entry.nonce = ftk_random_next(&command->server->random) | 1;
+    resp_status(command->out, "OK");
+}
+
 void
 server__restore_begin(struct command *command)
 {
@@ -332,6 +378,10 @@ server__restore_begin(struct command *command)
     struct server *server = command->server;
     struct backup_stream *stream;
 
+    if (server__scope(command->arguments[2].bytes).size < command->arguments[2].bytes.size) {
+        partition_begin(command);
+        return;
+    }
     if (!server__database_name(command, 2, entry.name) || !server__leads_catalog(command))
         return;
     if (catalog_find(node_catalog(server->options.node), entry.name, &other) ||
@@ -366,6 +416,11 @@ server__restore_data(struct command *command)
 
     if (stream == NULL)
         return;
+    if (stream->ended) {
+        resp_error(command->out, "STATE the backup has ended");
+        stream->session = NULL;
+        return;
+    }
     if (!stream->issued) {
         ftk_buffer_clear(&stream->chunk);
         ftk_buffer_add(&stream->chunk, bytes.bytes, bytes.size);
@@ -380,6 +435,50 @@ end_step(struct backup_stream *stream)
     if (stream->import == NULL)
         return FTK_ANSWER(FTK_INVALID, "the backup is empty");
     return changes_import_end(stream->import);
+}
+
+/* `chunk` has the schema state. */
+static ftk_status
+copy_step(struct backup_stream *stream)
+{
+    ftk_status rc;
+
+    FTK_TRY(ftk_buffer_status(&stream->chunk));
+    if (stream->copy.from == NULL) {
+        FTK_TRY(end_step(stream));
+        FTK_TRY(databases_seed_read(stream->server->options.host.databases, &stream->entry,
+                                    &stream->copy.from));
+    }
+    stream->copy.to = stream->handle;
+    rc = partition_copy_step(&stream->copy, ftk_buffer_span(&stream->chunk));
+out:
+    return rc;
+}
+
+/* Each END copies one step, so that the client sees progress and a stop need not wait. */
+static void
+partition_end(struct command *command, struct backup_stream *stream)
+{
+    const struct server_host *host = &command->server->options.host;
+    const struct ftk_buffer *state;
+
+    if (!stream->issued) {
+        if ((state = partition_admit(command, stream->group)) != NULL && stream->handle == NULL &&
+            host->database(host->context, stream->group, &stream->handle) != FTK_OK)
+            resp_error(command->out, "TRYAGAIN %s", ftk_error_last()->text);
+        if (state == NULL || stream->handle == NULL) {
+            stream->session = NULL;
+            return;
+        }
+        ftk_buffer_clear(&stream->chunk);
+        ftk_buffer_add(&stream->chunk, state->bytes, state->size);
+        stream->ended = true;
+    }
+    if (!job_await(command, stream, copy_step))
+        return;
+    resp_status(command->out, stream->copy.ended ? "OK" : "MORE");
+    if (stream->copy.ended)
+        stream->session = NULL;
 }
 
 /* Returns FTK_INUSE until the database accepts writers.  Once the catalog has it there is no time
@@ -422,6 +521,10 @@ server__restore_end(struct command *command)
     struct session *session = command->session;
     ftk_status rc;
 
+    if (stream != NULL && stream->group != 0) {
+        partition_end(command, stream);
+        return;
+    }
     if (stream == NULL || (!stream->ended && !job_await(command, stream, end_step)))
         return;
     if (!stream->ended)

@@ -634,7 +634,9 @@ server__batch(struct command *command)
         return;
     if ((hosted = hosted_build(command, &target, &bytes)) == NULL)
         resp_error(command->out, "NOMEM out of memory for the batch");
-    else if (batch_check(&hosted->batch, command->out) &&
+    else if ((target.layout == NULL ||
+              server__partition_admit(command, target.layout, &hosted->batch.schema_version)) &&
+             batch_check(&hosted->batch, command->out) &&
              server__may(command, users_span(target.name.database),
                          hosted->batch.writes ? USERS_WRITE : USERS_READ) &&
              batch_admit(command, target.group, hosted->batch.writes, bytes.capacity))

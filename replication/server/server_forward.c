@@ -17,7 +17,7 @@
 
 #include "ftk/mem.h"
 #include "replication/resp/resp_scan.h"
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 enum {
     PATIENCE_MS = 5000, /* for a leader that accepts the call */
@@ -235,7 +235,8 @@ server__forward_local(struct command *command, const struct local_command *found
     if (found->run == server__batch) {
         if (!server__batch_is_elsewhere(command, &group, &repeatable))
             return false;
-    } else if ((!repeatable && found->run != server__db_create && found->run != server__db_drop) ||
+    } else if ((!repeatable && found->run != server__db_create && found->run != server__db_drop &&
+                found->run != server__db_alter) ||
                node_leader(server->options.node, 1) == server->id) {
         return false;
     }

@@ -358,6 +358,13 @@ take_request_id(struct command *command, const struct local_command *once)
         return false;
     is_exec = server__is(arguments[SERVER_ONCE_ARGUMENTS].bytes, "exec");
     local = server__local_find(arguments[SERVER_ONCE_ARGUMENTS].bytes);
+    if (local != NULL && (local->flags & (LOCAL_CONTAINER | LOCAL_ONCE)) == LOCAL_CONTAINER &&
+        command->count > SERVER_ONCE_ARGUMENTS + 1) {
+        const struct local_command *sub =
+            server__local_find_sub(local, arguments[SERVER_ONCE_ARGUMENTS + 1].bytes);
+
+        local = sub != NULL ? sub : local;
+    }
     if (arguments[1].bytes.size == 0 || arguments[1].bytes.size > REQUEST_CLIENT_MAX) {
         reject(command, "ERR", "the client of a request id has 1 to %u bytes", REQUEST_CLIENT_MAX);
     } else if (!resp_number(arguments[2].bytes, &sequence) || sequence < 0) {

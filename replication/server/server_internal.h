@@ -11,6 +11,7 @@
 #include "replication/node/cluster_node.h"
 #include "replication/resp/resp_parse.h"
 #include "replication/resp/resp_write.h"
+#include "replication/server/schema_driver.h"
 #include "replication/server/server.h"
 #include "replication/server/server_access.h"
 
@@ -122,6 +123,7 @@ struct progress {
         struct {
             uint64_t database; /* the nonce of KILN.DB CREATE, or the id of DROP; 0: not begun */
             uint64_t ask_ms;   /* when that change is proposed again */
+            uint64_t change, revision; /* of KILN.DB ALTER: its request; see server_schema.c */
         };
     };
 };
@@ -235,6 +237,7 @@ struct server {
     struct ftk_buffer batch_queues; /* of struct batch_queue */
     struct server_access access;
     struct backup_stream *streams; /* backups and restores */
+    struct schema_driver schemas;
     struct server_counts counts;
 
     struct call *spare; /* for use again */

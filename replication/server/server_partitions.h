@@ -34,6 +34,27 @@ void server__partitions_create(struct command *command, const char *name);
 void server__db_map(struct command *command);
 void server__db_where(struct command *command);
 
+/* ---- server_schema.c ---- */
+
+void server__db_alter(struct command *command);
+/* May a batch run on a partition of this database?  Returns false after writing the error. */
+bool server__partition_admit(struct command *command, const struct layout_database *database,
+                             uint64_t *schema_version_out);
+
+/* ---- server_restore.c ---- */
+
+enum restore_revision { /* of the schema state */
+                        RESTORE_COPYING =
+                            1, /* the schema has no indexes, and the partitions accept streams */
+                        RESTORE_INDEXING,
+                        RESTORE_DONE,
+};
+
+void server__restore_create(struct command *command);
+void server__restore_renew(struct command *command);
+void server__restore_commit(struct command *command);
+void server__restore_abort(struct command *command);
+
 /* ---- server_plan.c ---- */
 
 void server__kiln_plan(struct command *command);
