@@ -191,6 +191,20 @@ node_plan_change(struct node *node, const struct node_plan_change *change,
 }
 
 ftk_status
+node_schema_swap(struct node *node, uint32_t id, uint64_t version, struct ftk_span schema)
+{
+    (void)node, (void)id, (void)version, (void)schema;
+    return FTK_ANSWER(FTK_NOTFOUND, "the mock has no partitions");
+}
+
+ftk_status
+node_schema_report(struct node *node, uint32_t group, uint64_t version)
+{
+    (void)node, (void)group, (void)version;
+    return FTK_ANSWER(FTK_NOTFOUND, "the mock has no partitions");
+}
+
+ftk_status
 node_locate(struct node *node, uint32_t id, const char *peer_address)
 {
     node->change.member.id = id;
