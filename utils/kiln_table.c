@@ -6,10 +6,12 @@
 
 #include "utils/cluster/kiln_node_dir.h"
 
+#include "utils/cluster/kiln_placement.h"
 #include "utils/cluster/kiln_security.h"
 
 #define LOCAL "cache rfl-dir stale timeout wait "
 #define REMOTE "user password-file tls-ca tls-cert tls-key timeout "
+#define MOVING REMOTE "dry-run background "
 #define OUTPUT "fields limit json human csv separator types escape-formulas "
 #define FORM "[--fields LIST] [--limit N] [--json | --human | --csv ...]"
 #define RANGE "[--from KEY] [--to KEY] [--prefix KEY]"
@@ -188,17 +190,37 @@ const struct utils_command utils_commands[] = {
      utils_cluster_promote, UTILS_NOT_IN_SHELL},
     {"cluster demote", "ADDRESS ID", "Make a voter a read replica, which never votes or leads.", 2,
      2, REMOTE, utils_cluster_demote, UTILS_NOT_IN_SHELL},
-    {"cluster remove", "ADDRESS ID", "Remove a member permanently, whether it is running or not.",
-     2, 2, REMOTE, utils_cluster_remove, UTILS_NOT_IN_SHELL},
-    {"cluster replace", "ADDRESS OLD_ID NEW_ADDRESS",
-     "Add a node, and remove a member as soon as the new node is a voter.", 3, 3, REMOTE,
+    {"cluster remove", "ADDRESS ID [--dry-run]",
+     "Remove a member permanently, whether it is running or not.", 2, 2, REMOTE "dry-run",
+     utils_cluster_remove, UTILS_NOT_IN_SHELL},
+    {"cluster replace", "ADDRESS OLD_ID NEW_ADDRESS [--dry-run]",
+     "Add a node, and remove a member as soon as the new node is a voter.", 3, 3, REMOTE "dry-run",
      utils_cluster_replace, UTILS_NOT_IN_SHELL},
     {"cluster transfer", "ADDRESS [ID]", "Transfer leadership to this member, or to any other.", 1,
      2, REMOTE, utils_cluster_transfer, UTILS_NOT_IN_SHELL},
     {"cluster locate", "ADDRESS,ADDRESS,...",
      "Give members each other's addresses after all of them have moved.", 1, 1, REMOTE,
      utils_cluster_locate, UTILS_NOT_IN_SHELL},
-    {"cluster create", "ADDRESS NAME", "Create an empty replicated database.", 2, 2, REMOTE,
+    {"cluster add", "ADDRESS NEW_ADDRESS ... [--zone NAME] [--weight N] [--dry-run]",
+     "Join new nodes, and move their share of the partitions to them.", 2, INT_MAX,
+     MOVING "zone weight", utils_cluster_add, UTILS_NOT_IN_SHELL},
+    {"cluster drain", "ADDRESS ID [--cancel] [--dry-run]",
+     "Move all copies of partitions off a node.", 2, 2, MOVING "cancel", utils_cluster_drain,
+     UTILS_NOT_IN_SHELL},
+    {"cluster rebalance", "ADDRESS [--cancel] [--dry-run]",
+     "Move copies of partitions until every node has its share.", 1, 1, MOVING "cancel",
+     utils_cluster_rebalance, UTILS_NOT_IN_SHELL},
+    {"cluster set", "ADDRESS ID [--zone NAME] [--weight N] [--dry-run]",
+     "Set the zone or the weight of a node.", 2, 2, MOVING "zone weight", utils_cluster_set,
+     UTILS_NOT_IN_SHELL},
+    {"cluster place", "ADDRESS PARTITION [ID ...] [--dry-run]",
+     "Keep a partition on these nodes, or without ids let it move again.", 2, 9, MOVING,
+     utils_cluster_place, UTILS_NOT_IN_SHELL},
+    {"cluster where", "[ADDRESS] NAME KEY [--id]",
+     "Show the partition and the nodes of a key or record.", 2, 3, REMOTE "id", utils_cluster_where,
+     UTILS_NOT_IN_SHELL},
+    {"cluster create", "[ADDRESS] NAME [--partitions N [--copies N]]",
+     "Create an empty database, on every node or in partitions.", 1, 2, REMOTE "partitions copies",
      utils_cluster_create, UTILS_NOT_IN_SHELL},
     {"cluster list", "ADDRESS", "List the databases of a cluster, each with its leader.", 1, 1,
      REMOTE, utils_cluster_list, UTILS_NOT_IN_SHELL},

@@ -60,7 +60,7 @@ open_step(struct call *call, struct node *node)
     struct catalog_database entry;
     ftk_status rc = call_find(call, open->wish.name, &entry);
 
-    if (rc != FTK_OK && (open->flags & KILN_CREATE) && !open->listed)
+    if (rc != FTK_OK && rc != FTK_UNSUPPORTED && (open->flags & KILN_CREATE) && !open->listed)
         return change_await(open, node);
     if (rc != FTK_OK)
         return rc;

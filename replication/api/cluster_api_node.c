@@ -9,6 +9,7 @@
 #include "engine/db/extension.h"
 #include "replication/api/cluster_api_internal.h"
 #include "replication/host/kilnd_address.h"
+#include "replication/node/node_partitions.h"
 
 enum {
     TIMEOUT_MS_DEFAULT = 30000,
@@ -173,6 +174,9 @@ call_find(struct call *call, const char *name, struct catalog_database *entry)
     *entry = (struct catalog_database){.id = 1};
     if (name == NULL || catalog_find(node_catalog(node), name, entry))
         return FTK_OK;
+    if (layout_find(node_layout(node), name) != NULL)
+        return FTK_FAIL(FTK_UNSUPPORTED,
+                        "database %s is partitioned: use kiln_client.h or the kiln command", name);
     node_group_status(node, 1, &first);
     if (first.members->count == 0)
         return FTK_ANSWER(FTK_WOULDBLOCK, "this node has not been added to a cluster");

@@ -76,6 +76,7 @@ missing_databases_warn(const struct node *node, struct ftk_span catalog)
     struct catalog_database entry, kept;
     struct ftk_buffer old = {0};
     struct ftk_reader reader;
+    struct layout layout;
 
     (void)machine_catalog(node->options.machine, &old); /* catalog_make has checked it */
     for (reader = catalog_begin(ftk_buffer_span(&old)); catalog_next(&reader, &entry);) {
@@ -85,6 +86,12 @@ missing_databases_warn(const struct node *node, struct ftk_span catalog)
                     "kiln://%s/%s FILE",
                     entry.name, node->client_address, entry.name);
     }
+    (void)catalog_layout(ftk_buffer_span(&old), &layout);
+    for (uint32_t i = 0; i < layout.database_count; i++)
+        ftk_log(node->options.log, FTK_LOG_WARNING,
+                "the old cluster also had the partitioned database %s: add nodes, then restore it",
+                layout.databases[i].name);
+    layout_release(&layout);
     ftk_buffer_release(&old);
 }
 

@@ -33,6 +33,7 @@ ftk_status node_schema_swap(struct node *node, uint32_t id, uint64_t version,
 enum node_plan_kind {
     NODE_PLAN_REBALANCE, /* give every node its fair share */
     NODE_PLAN_NODE,      /* change a node's zone, weight or draining state */
+    NODE_PLAN_REPLACE,   /* only as a dry run: the next node that joins replaces `node` */
     NODE_PLAN_PIN,       /* choose the nodes of one partition */
     NODE_PLAN_CANCEL,    /* forget planned moves, undo those in flight, and end unfinished drains */
 };
@@ -41,8 +42,9 @@ struct node_plan_change {
     enum node_plan_kind kind;
     bool dry_run; /* compute the result, and propose nothing */
 
-    uint32_t node;   /* NODE_PLAN_NODE; in a dry run, 0 stands for the next node that joins */
-    uint32_t weight; /* 0: unchanged */
+    uint32_t node;      /* NODE_PLAN_NODE; in a dry run, 0 stands for the next nodes that join */
+    uint32_t newcomers; /* how many those are */
+    uint32_t weight;    /* 0: unchanged */
     bool sets_zone, sets_draining, draining;
     bool balances; /* also rebalance; otherwise only the copies that must move do */
     char zone[LAYOUT_ZONE_MAX + 1];

@@ -373,32 +373,63 @@ placement_has_inherited(const struct node *node, const struct member *heir)
 
 /* ---- an operator's changes ---- */
 
-/* A dry run may describe a node that has not joined yet, with the id 0. */
 static ftk_status
-node_edit(struct draft *draft, const struct node_plan_change *change)
+member_check(const struct draft *draft, uint32_t id)
 {
-    const struct members *members = group_members(draft->node->groups);
-    bool imagined = change->node == 0 && change->dry_run;
-    uint32_t id = imagined ? members->id_next : change->node;
-    struct layout_node entry = layout_node_get(&draft->layout, id);
-    ftk_status rc;
-
-    if (!imagined && members_find(members, id) == NULL)
+    if (members_find(group_members(draft->node->groups), id) == NULL)
         return FTK_FAIL(FTK_NOTFOUND, "there is no node %" PRIu32, id);
-    if (imagined) {
-        draft->members.down[draft->members.count] = false;
-        draft->members.ids[draft->members.count++] = id;
-    }
+    return FTK_OK;
+}
+
+/* For a dry run: add the nth node that will join, and return its id. */
+static uint32_t
+newcomer_add(struct draft *draft, uint32_t n)
+{
+    uint32_t id = group_members(draft->node->groups)->id_next + n;
+
+    draft->members.down[draft->members.count] = false;
+    draft->members.ids[draft->members.count++] = id;
+    return id;
+}
+
+static ftk_status
+entry_edit(struct draft *draft, const struct node_plan_change *change, uint32_t id)
+{
+    struct layout_node entry = layout_node_get(&draft->layout, id);
+
     if (change->sets_zone)
         memcpy(entry.zone, change->zone, sizeof(entry.zone));
     entry.weight = change->weight != 0 ? change->weight : entry.weight;
     entry.draining = change->sets_draining ? change->draining : entry.draining;
-    FTK_TRY(layout_node_set(&draft->layout, &entry));
+    return layout_node_set(&draft->layout, &entry);
+}
+
+static ftk_status
+node_edit(struct draft *draft, const struct node_plan_change *change)
+{
+    ftk_status rc = FTK_OK;
+
+    FTK_ASSERT(change->newcomers <= MEMBERS_CLUSTER_MAX);
+    if (change->node == 0 && change->dry_run) {
+        for (uint32_t n = 0; n < change->newcomers; n++)
+            FTK_TRY(entry_edit(draft, change, newcomer_add(draft, n)));
+    } else {
+        FTK_TRY(member_check(draft, change->node));
+        FTK_TRY(entry_edit(draft, change, change->node));
+    }
     FTK_TRY(draft_plan(draft, change->balances ? PLACEMENT_BALANCE : PLACEMENT_REPAIR));
     if (change->sets_draining && change->draining)
-        rc = quorums_check(draft, id);
+        rc = quorums_check(draft, change->node);
 out:
     return rc;
+}
+
+static ftk_status
+replace_edit(struct draft *draft, uint32_t id)
+{
+    ftk_status rc = member_check(draft, id);
+
+    return rc == FTK_OK ? inherit(&draft->layout, id, newcomer_add(draft, 0)) : rc;
 }
 
 static ftk_status
@@ -475,10 +506,12 @@ node_plan_change(struct node *node, const struct node_plan_change *change,
     struct draft draft;
     ftk_status rc;
 
+    FTK_ASSERT(change->dry_run || change->kind != NODE_PLAN_REPLACE);
     FTK_TRY(draft_begin(node, &draft));
     switch (change->kind) {
     case NODE_PLAN_REBALANCE: FTK_TRY(draft_plan(&draft, PLACEMENT_BALANCE)); break;
     case NODE_PLAN_NODE: FTK_TRY(node_edit(&draft, change)); break;
+    case NODE_PLAN_REPLACE: FTK_TRY(replace_edit(&draft, change->node)); break;
     case NODE_PLAN_PIN: FTK_TRY(pin_edit(&draft, change)); break;
     case NODE_PLAN_CANCEL: FTK_TRY(cancel_edit(&draft)); break;
     }

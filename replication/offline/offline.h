@@ -8,6 +8,7 @@
 
 #define OFFLINE_REDIS_DIR "db"
 #define OFFLINE_DATABASES_DIR "databases"
+#define OFFLINE_PARTITIONS_DIR "partitions"   /* only in a recovered directory */
 #define OFFLINE_LOG_FILE "log/streams.anchor" /* only a node's log has this file */
 
 /*
@@ -27,7 +28,8 @@ struct offline_result {
     uint64_t index, term; /* of the last entry that it contains */
     uint64_t replayed;    /* entries with changes that came from the log */
     uint64_t count;       /* Redis keys, or the sequence of the database's last transaction */
-    uint32_t voters;      /* with the Redis data: of the old cluster */
+    bool is_copy;    /* of a partition: it is in OFFLINE_PARTITIONS_DIR, and not in the cluster */
+    uint32_t voters; /* with the Redis data: of the old cluster */
 };
 
 struct offline_recovery {

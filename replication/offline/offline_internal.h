@@ -19,6 +19,7 @@ struct offline_node {
     const char *dir;
     struct offline_redis redis;
     struct ftk_buffer catalog;
+    struct layout layout;
     struct rfl_streams *streams; /* NULL: the log is not used */
 };
 
@@ -44,6 +45,9 @@ void offline__node_close(struct offline_node *node);
 ftk_status offline__group_find(const struct offline_node *node,
                                const struct catalog_database *entry,
                                struct offline_group *group_out);
+/* The node's copy of partition n; false: it has none. */
+bool offline__copy_find(const struct offline_node *node, const struct layout_database *database,
+                        uint32_t n, struct catalog_database *copy_out);
 /* DIR/databases/NAME */
 ftk_status offline__database_path(const char *dir, const char *name, char **path_out);
 

@@ -3,7 +3,7 @@
 #include "ftk/mem.h"
 #include "replication/offline/offline_internal.h"
 
-enum { RECORD_OF_DATABASE = 2 }; /* the format of a stream's state (node/group_open.c) */
+enum { NODE_ID_OFFSET = 3 + 2 * MEMBERS_UUID_BYTES }; /* in the state of stream 0 */
 
 ftk_status
 offline__redis_open(const char *path, uint32_t flags, struct offline_redis *redis)
@@ -52,7 +52,8 @@ offline__node_open(const char *dir, struct offline_node *node)
         rc = FTK_FAIL(FTK_INVALID, "%.150s is not the directory of a node", dir);
     FTK_TRY(rc);
     FTK_TRY(machine_catalog(node->redis.machine, &node->catalog));
-    rc = catalog_check(ftk_buffer_span(&node->catalog));
+    FTK_TRY(catalog_check(ftk_buffer_span(&node->catalog)));
+    rc = catalog_layout(ftk_buffer_span(&node->catalog), &node->layout);
 out:
     ftk_free(path);
     return rc;
@@ -80,6 +81,7 @@ offline__node_close(struct offline_node *node)
     (void)rfl_streams_close(node->streams); /* neither has written anything */
     (void)offline__redis_close(&node->redis);
     ftk_buffer_release(&node->catalog);
+    layout_release(&node->layout);
     ftk_error_set(&error);
 }
 
@@ -96,14 +98,17 @@ offline__database_path(const char *dir, const char *name, char **path_out)
     return rc;
 }
 
-/* The stream may still hold the entries of a dropped database. */
-static bool
-stream_belongs_to(const struct rfl_stream_info *stream, const struct catalog_database *entry)
+/* Each node chooses a database's stream, and names the owner in its state.  0: there is none. */
+static uint32_t
+stream_find(struct rfl_streams *streams, const struct catalog_database *entry)
 {
-    struct ftk_reader reader = {.left = stream->state};
+    for (uint32_t stream = CATALOG_STREAM_FIRST; stream < CATALOG_STREAM_END; stream++) {
+        struct ftk_reader record = {.left = rfl_stream_info(streams, stream).state};
 
-    return entry == NULL ||
-           (ftk_reader_u8(&reader) == RECORD_OF_DATABASE && ftk_reader_u32(&reader) == entry->id);
+        if (catalog_owner_read(entry, &record))
+            return stream;
+    }
+    return 0;
 }
 
 /* After a snapshot, the log may end before the checkpoint, or contradict it. */
@@ -111,9 +116,11 @@ static void
 log_compare(struct rfl_streams *streams, const struct catalog_database *entry,
             struct offline_group *group)
 {
-    struct rfl_stream_info stream = rfl_stream_info(streams, group->stream);
+    struct rfl_stream_info stream;
 
-    if (!stream_belongs_to(&stream, entry) || stream.last <= group->index)
+    group->stream = entry != NULL ? stream_find(streams, entry) : 1;
+    stream = rfl_stream_info(streams, group->stream);
+    if (group->stream == 0 || stream.last <= group->index)
         return;
     group->gap = stream.first > group->index + 1;
     if (group->gap ||
@@ -136,7 +143,7 @@ offline__group_find(const struct offline_node *node, const struct catalog_databa
     struct machine_position at;
     ftk_status rc;
 
-    *group = (struct offline_group){.stream = entry != NULL ? entry->stream : 1};
+    *group = (struct offline_group){0};
     if (entry != NULL) {
         databases_dir_name(entry, name);
         FTK_TRY(offline__database_path(node->dir, name, &group->path));
@@ -155,14 +162,62 @@ out:
 }
 
 static bool
-entry_find(struct ftk_span catalog, const char *dir_name, struct catalog_database *entry)
+has_position(const struct offline_node *node, const struct catalog_database *copy)
+{
+    struct offline_group group;
+    ftk_status rc = offline__group_find(node, copy, &group);
+
+    ftk_free(group.path);
+    return rc != FTK_OK || group.index != 0;
+}
+
+/* Without the log the node's id is unknown, and only the directories show what it has. */
+bool
+offline__copy_find(const struct offline_node *node, const struct layout_database *database,
+                   uint32_t n, struct catalog_database *copy)
+{
+    const struct layout_partition *partition = &database->partitions[n];
+
+    if (node->streams != NULL) {
+        struct ftk_reader record = {.left = rfl_stream_info(node->streams, 0).state};
+
+        ftk_reader_span(&record, NODE_ID_OFFSET);
+        return catalog_copy(database, n, ftk_reader_u32(&record), copy);
+    }
+    for (uint32_t i = 0; i <= database->copies; i++) {
+        uint32_t id = i < database->copies ? partition->nodes[i] : partition->move.to;
+
+        if (catalog_copy(database, n, id, copy) && has_position(node, copy))
+            return true;
+    }
+    return false;
+}
+
+static bool
+is_in(const struct catalog_database *entry, const char *dir_name)
 {
     char name[DATABASES_DIR_NAME_BYTES];
 
-    for (struct ftk_reader reader = catalog_begin(catalog); catalog_next(&reader, entry);) {
-        databases_dir_name(entry, name);
-        if (strcmp(name, dir_name) == 0)
+    databases_dir_name(entry, name);
+    return strcmp(name, dir_name) == 0;
+}
+
+static bool
+entry_find(const struct offline_node *node, const char *dir_name, struct catalog_database *entry)
+{
+    struct ftk_reader reader = catalog_begin(ftk_buffer_span(&node->catalog));
+
+    while (catalog_next(&reader, entry)) {
+        if (is_in(entry, dir_name))
             return true;
+    }
+    for (uint32_t i = 0; i < node->layout.database_count; i++) {
+        const struct layout_database *database = &node->layout.databases[i];
+
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            if (offline__copy_find(node, database, n, entry) && is_in(entry, dir_name))
+                return true;
+        }
     }
     return false;
 }
@@ -177,7 +232,7 @@ offline_unapplied(const char *dir, const char *name, uint64_t *entries_out)
 
     FTK_TRY(offline__node_open(dir, &node));
     FTK_TRY(offline__log_open(&node));
-    if (name != NULL && !entry_find(ftk_buffer_span(&node.catalog), name, &entry))
+    if (name != NULL && !entry_find(&node, name, &entry))
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "the node's catalog has no database %.100s", name));
     FTK_TRY(offline__group_find(&node, name != NULL ? &entry : NULL, &group));
     if (group.gap)

@@ -179,9 +179,9 @@ out:
 
 /* A damaged database does not keep the others from being recovered. */
 static ftk_status
-database_recover(const struct run *run, const struct catalog_database *entry)
+database_recover(const struct run *run, const char *dir, const struct catalog_database *entry)
 {
-    struct offline_result result = {.name = entry->name};
+    struct offline_result result = {.name = entry->name, .is_copy = entry->partitions != 0};
     struct offline_group group = {0};
     struct catalog_database later;
     struct ftk_error error;
@@ -189,9 +189,10 @@ database_recover(const struct run *run, const struct catalog_database *entry)
     ftk_status rc;
 
     FTK_TRY(offline__group_find(&run->node, entry, &group));
-    FTK_TRY(offline__database_path(run->draft, entry->name, &path));
+    FTK_TRY(ftk_path_join(dir, entry->name, &path));
     result.dropped =
-        !catalog_find(ftk_buffer_span(&run->catalog), entry->name, &later) || later.id != entry->id;
+        !result.is_copy && (!catalog_find(ftk_buffer_span(&run->catalog), entry->name, &later) ||
+                            later.id != entry->id);
     if (group.index == 0)
         result.lost = "this node has no replica of it";
     else
@@ -207,6 +208,51 @@ database_recover(const struct run *run, const struct catalog_database *entry)
 out:
     ftk_free(group.path);
     ftk_free(path);
+    return rc;
+}
+
+/* One node has only some partitions, so its copies cannot become a database of the new cluster. */
+static ftk_status
+copies_recover(const struct run *run, const char *dir, const struct layout_database *database)
+{
+    struct offline_result whole = {.name = database->name};
+    struct catalog_database copy;
+    char lost[FTK_ERROR_TEXT_MAX];
+    uint32_t count = 0;
+
+    for (uint32_t n = 0; n < database->partition_count; n++) {
+        bool hosted = offline__copy_find(&run->node, database, n, &copy);
+        ftk_status rc = hosted ? database_recover(run, dir, &copy) : FTK_OK;
+
+        if (rc != FTK_OK)
+            return rc;
+        count += hosted;
+    }
+    snprintf(lost, sizeof(lost),
+             "it is partitioned, and this node has %u of its %u partitions; restore a backup, or "
+             "load the copies from the survivors into a new database",
+             count, database->partition_count);
+    whole.lost = lost;
+    run->recovery->report(run->recovery->context, &whole);
+    return FTK_OK;
+}
+
+static ftk_status
+partitions_recover(const struct run *run)
+{
+    const struct layout *layout = &run->node.layout;
+    char *dir = NULL;
+    ftk_status rc;
+
+    if (layout->database_count == 0)
+        return FTK_OK;
+    FTK_TRY(ftk_path_join(run->draft, OFFLINE_PARTITIONS_DIR, &dir));
+    FTK_TRY(dir_make(dir));
+    for (uint32_t i = 0; i < layout->database_count; i++)
+        FTK_TRY(copies_recover(run, dir, &layout->databases[i]));
+    rc = dir_sync(dir, NULL);
+out:
+    ftk_free(dir);
     return rc;
 }
 
@@ -228,7 +274,7 @@ draft_fill(struct run *run)
     FTK_TRY(ftk_path_join(run->draft, OFFLINE_DATABASES_DIR, &databases));
     FTK_TRY(dir_make(databases));
     for (reader = catalog_begin(known); catalog_next(&reader, &entry);)
-        FTK_TRY(database_recover(run, &entry));
+        FTK_TRY(database_recover(run, databases, &entry));
     for (reader = catalog_begin(ftk_buffer_span(&run->catalog)); catalog_next(&reader, &entry);) {
         struct offline_result late = {.name = entry.name,
                                       .lost = "it was created just before this node stopped"};
@@ -236,6 +282,7 @@ draft_fill(struct run *run)
         if (entry.id >= catalog_id_next(known))
             recovery->report(recovery->context, &late);
     }
+    FTK_TRY(partitions_recover(run));
     rc = dir_sync(databases, NULL);
 out:
     ftk_free(databases);

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "kiln.h"
-#include "replication/server/server_internal.h"
+#include "replication/server/server_partitions.h"
 
 void
 server__kiln_node(struct command *command)
@@ -72,11 +72,12 @@ server__kiln_status(struct command *command)
             &text,
             "member id=%u uuid=%s voter=%d leaving=%d replaces=%u peer=%s client=%s"
             " connected=%d match=%" PRIu64 " read_replica=%d pending=%u outrun=%d"
-            " standby=%d\n",
+            " standby=%d copies=%u\n",
             member->id, uuid, member->voter, member->leaving, member->replaces,
             member->peer_address, member->client_address, self || group.progress[n].connected,
             self ? group.durable : group.progress[n].match, member->read_replica, progress.pending,
-            progress.outrun, member->standby && !member->read_replica);
+            progress.outrun, member->standby && !member->read_replica,
+            layout_load(node_layout(command->server->options.node), member->id).hosted);
     }
     server__text(command, &text, false);
 }

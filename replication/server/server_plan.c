@@ -10,6 +10,8 @@
 #include "replication/partitions/placement.h"
 #include "replication/server/server_partitions.h"
 
+enum { OVERVIEW_WAIT_MS = 500 };
+
 /* ---- the reply ---- */
 
 static void
@@ -24,19 +26,33 @@ node_describe(const struct layout *layout, uint32_t id, struct ftk_buffer *text)
                       id, node.zone, node.weight, node.draining, load.hosted, load.planned);
 }
 
+static bool
+is_down(const struct overview *overview, uint32_t id)
+{
+    for (uint32_t i = 0; i < overview->node_count; i++) {
+        if (overview->nodes[i].id == id)
+            return !overview->nodes[i].reachable;
+    }
+    return false;
+}
+
 static void
 move_describe(const struct layout_database *database, uint32_t n, struct layout_move move,
-              const char *state, struct ftk_buffer *text)
+              const char *state, const struct overview *overview, struct ftk_buffer *text)
 {
-    ftk_buffer_printf(text,
-                      "move partition=%s.%" PRIu32 " from=%" PRIu32 " to=%" PRIu32 " state=%s\n",
-                      database->name, n, move.from, move.to, state);
+    const struct overview_partition *report = overview_find(overview, database->id + n);
+    const char *stuck = is_down(overview, move.to) && !move.cancelled ? "target" : "";
+
+    ftk_buffer_printf(
+        text, "move partition=%s.%" PRIu32 " from=%" PRIu32 " to=%" PRIu32 " state=%s stuck=%s\n",
+        database->name, n, move.from, move.to, state,
+        report == NULL || report->leader == 0 ? "quorum" : stuck);
 }
 
 /* The moves that have not begun are found by playing them on a copy of the partition. */
 static void
 moves_describe(const struct layout *layout, const struct layout_database *database, uint32_t n,
-               struct ftk_buffer *text)
+               const struct overview *overview, struct ftk_buffer *text)
 {
     struct layout_partition partition = database->partitions[n];
     struct placement_nodes targets;
@@ -47,14 +63,14 @@ moves_describe(const struct layout *layout, const struct layout_database *databa
     (void)placement_move_review(database, &partition);
     if (partition.move.to != 0)
         move_describe(database, n, partition.move,
-                      partition.move.cancelled ? "cancelling" : "running", text);
+                      partition.move.cancelled ? "cancelling" : "running", overview, text);
     for (;;) {
         placement_move_end(database, &partition,
                            partition.move.to != 0 && !partition.move.cancelled, 0, 0);
         partition.move = placement_next_move(layout, database, &partition, &targets);
         if (partition.move.to == 0)
             return;
-        move_describe(database, n, partition.move, "waiting", text);
+        move_describe(database, n, partition.move, "waiting", overview, text);
     }
 }
 
@@ -79,7 +95,7 @@ database_describe(const struct layout *layout, const struct layout_database *dat
                       bytes);
     for (uint32_t n = 0; n < database->partition_count; n++) {
         if (layout_moves_left(database, &database->partitions[n]) > 0)
-            moves_describe(layout, database, n, text);
+            moves_describe(layout, database, n, overview, text);
     }
 }
 
@@ -95,8 +111,11 @@ plan_reply(struct command *command, const struct layout *layout)
     ftk_buffer_printf(&text, "plan epoch=%" PRIu64 "\n", catalog_epoch(node_catalog(node)));
     for (uint32_t i = 0; i < first.members->count; i++)
         node_describe(layout, first.members->at[i].id, &text);
-    if (layout_load(layout, first.members->id_next).planned > 0) /* imagined by a dry run */
-        node_describe(layout, first.members->id_next, &text);
+    for (uint32_t id = first.members->id_next; /* the newcomers of a dry run */
+         layout_load(layout, id).planned > 0 ||
+         (layout->node_count > 0 && id <= layout->nodes[layout->node_count - 1].id);
+         id++)
+        node_describe(layout, id, &text);
     for (uint32_t i = 0; i < layout->database_count; i++) {
         const struct layout_database *database = &layout->databases[i];
 
@@ -130,6 +149,7 @@ node_take(struct command *command, size_t end, struct node_plan_change *change)
     bool valid = server__number(command, 3, "a node's id", change->dry_run ? 0 : 1, UINT32_MAX,
                                 &change->node);
 
+    change->newcomers = 1;
     for (size_t n = 4; valid && n < end; n++) {
         struct ftk_span word = command->arguments[n].bytes;
 
@@ -137,6 +157,9 @@ node_take(struct command *command, size_t end, struct node_plan_change *change)
             valid = zone_take(command, ++n, change);
         } else if (server__is(word, "weight")) {
             valid = server__number(command, ++n, "a weight", 1, LAYOUT_WEIGHT_MAX, &change->weight);
+        } else if (server__is(word, "count") && change->node == 0) {
+            valid = server__number(command, ++n, "the number of new nodes", 1, MEMBERS_CLUSTER_MAX,
+                                   &change->newcomers);
         } else if (server__is(word, "drain") || server__is(word, "undrain")) {
             change->sets_draining = true;
             change->draining = server__is(word, "drain");
@@ -186,6 +209,10 @@ change_take(struct command *command, struct node_plan_change *change)
         change->kind = NODE_PLAN_NODE;
         return node_take(&rest, rest.count, change);
     }
+    if (rest.count == 4 && change->dry_run && server__is(word, "replace")) {
+        change->kind = NODE_PLAN_REPLACE;
+        return server__number(&rest, 3, "a node's id", 1, UINT32_MAX, &change->node);
+    }
     if (rest.count > 3 && server__is(word, "pin")) {
         change->kind = NODE_PLAN_PIN;
         return pin_take(&rest, rest.count, change);
@@ -195,6 +222,22 @@ change_take(struct command *command, struct node_plan_change *change)
 }
 
 /* ---- the command ---- */
+
+/* A node that does not lead first asks for the reports, but does not wait long for them. */
+static void
+show_step(struct command *command)
+{
+    struct server *server = command->server;
+    struct node *node = server->options.node;
+
+    if (!command->session->waiting)
+        command->session->wait_ms = server->now_ms;
+    command->again = node_layout(node)->database_count > 0 &&
+                     node_overview(node)->age_ms > OVERVIEW_FRESH_MS &&
+                     server->now_ms - command->session->wait_ms < OVERVIEW_WAIT_MS;
+    if (!command->again)
+        plan_reply(command, node_layout(node));
+}
 
 /* A proposal is committed if the catalog advances while the term lasts.  progress.database is the
  * epoch that it will have, and progress.ask_ms is its term. */
@@ -222,6 +265,11 @@ change_step(struct command *command, const struct node_plan_change *change)
         server__not_leader(command->server, command->out, 1);
         return;
     }
+    if (node_layout(node)->database_count == 0 && node_catalog_is_current(node) &&
+        (change->kind == NODE_PLAN_REBALANCE || change->kind == NODE_PLAN_CANCEL)) {
+        plan_reply(command, node_layout(node)); /* it must not raise the cluster version */
+        return;
+    }
     rc = node_plan_change(node, change, &result);
     if (rc == FTK_OK && change->dry_run)
         plan_reply(command, &result);
@@ -241,7 +289,7 @@ server__kiln_plan(struct command *command)
 
     command->server->submitted |= !command->session->waiting;
     if (command->count == 2)
-        plan_reply(command, node_layout(command->server->options.node));
+        show_step(command);
     else if (server__may(command, users_span(USERS_ALL), USERS_ADMIN) &&
              change_take(command, &change) && server__hosts_databases(command))
         change_step(command, &change);

@@ -25,6 +25,7 @@ struct run {
     uint64_t leader_first; /* who led at the first look */
     uint64_t id;           /* the member that it is about, once the cluster has named it */
     unsigned refusals;
+    uint64_t deadline_ns;
     bool outrun;        /* a member has reported that; the remedy stays in the message */
     uint64_t outrun_ns; /* when the members are next asked */
     char words[FTK_ERROR_TEXT_MAX]; /* what it waits for */
@@ -211,6 +212,19 @@ request(struct run *run)
     return rc;
 }
 
+/* A node that leaves, or becomes a read replica, first loses its copies of partitions. */
+static void
+copies_describe(struct run *run)
+{
+    const struct utils_member *old = utils_view_member(&run->leader, run->change->id);
+
+    if (old == NULL || old->copies == 0 || !(old->leaving || old->read_replica))
+        return;
+    WAITS(run, "copies left to move off node %" PRIu64 ": %" PRIu64, old->id, old->copies);
+    if (run->change->patience_ns != 0)
+        run->deadline_ns = ftk_clock_ns() + run->change->patience_ns;
+}
+
 static ftk_status
 look(struct run *run, bool *through_out)
 {
@@ -226,6 +240,8 @@ look(struct run *run, bool *through_out)
                                    : transfer_stage(run);
     if (stage == IMPOSSIBLE)
         return FTK_FAIL(FTK_STATE, "%s", run->words);
+    if (stage == UNDER_WAY)
+        copies_describe(run);
     if (stage == THROUGH && run->leader.changing && kind != UTILS_TRANSFER)
         WAITS(run, "the new configuration is not committed yet");
     else
@@ -254,7 +270,7 @@ joiner_ask(struct run *run)
 ftk_status
 utils_change_run(struct utils_route *route, const struct utils_change *change, uint64_t *id_out)
 {
-    struct run run = {.route = route, .change = change};
+    struct run run = {.route = route, .change = change, .deadline_ns = change->deadline_ns};
     bool through = false;
     ftk_status rc = utils_route_leader(route, &run.leader);
 
@@ -271,7 +287,7 @@ utils_change_run(struct utils_route *route, const struct utils_change *change, u
             break;
         if (change->progress != NULL)
             change->progress(change->context, run.words);
-        if (ftk_clock_ns() >= change->deadline_ns)
+        if (ftk_clock_ns() >= run.deadline_ns)
             return FTK_FAIL(FTK_TIMEOUT, "%s", run.words);
         ftk_clock_sleep_ns(LOOK_EVERY_NS);
     }

@@ -22,6 +22,7 @@ struct utils_change {
     uint64_t id;         /* who is replaced (or 0), who is removed, who is to lead (0: any other) */
     bool read_replica;   /* UTILS_JOIN; UTILS_ROLE, which is about member `id` */
     uint64_t deadline_ns;
+    uint64_t patience_ns; /* while copies must move off a node, the deadline is this far away */
     void (*progress)(void *context, const char *words); /* at each look; may be NULL */
     void *context;
 };

@@ -13,28 +13,21 @@
 #include "ftk/mem.h"
 #include "ftk/number.h"
 #include "ftk/thread.h"
-#include "utils/base/kiln_command.h"
-#include "utils/cluster/kiln_change.h"
+#include "utils/cluster/kiln_cluster_job.h"
+#include "utils/cluster/kiln_placement.h"
+#include "utils/cluster/kiln_plan.h"
 
 enum {
     ANSWER_MS = 2000,          /* a node that is silent for so long is passed over */
     CHANGE_MS = 5 * 60 * 1000, /* without --timeout */
-    LOOK_EVERY_NS = 25 * 1000 * 1000,
+    MOVES_SHOWN = 20,
     SURVEY_THREADS = 31, /* that ask members for their status, besides the main thread */
-};
-
-struct job {
-    const struct utils_call *call;
-    struct utils_route route;
-    uint64_t deadline_ns;
-    char shown[FTK_ERROR_TEXT_MAX]; /* the last line of progress */
-    uint64_t shown_ns;
 };
 
 /* ---- arguments ------------------------------------------------------------------------------ */
 
-static bool
-address_is_sound(const struct utils_call *call, const char *address)
+bool
+utils_address_check(const struct utils_call *call, const char *address)
 {
     char host[UTILS_ADDRESS_MAX];
     int port;
@@ -45,8 +38,8 @@ address_is_sound(const struct utils_call *call, const char *address)
     return false;
 }
 
-static bool
-id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
+bool
+utils_id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
 {
     static const struct ftk_number_rule rule = {FTK_NUMBER_COUNT, 1, UINT32_MAX};
     char words[FTK_NUMBER_ERROR_MAX];
@@ -58,28 +51,40 @@ id_take(const struct utils_call *call, const char *text, uint64_t *id_out)
     return false;
 }
 
-/* The first argument is one address, or several with commas between them. */
-static int
-job_begin(const struct utils_call *call, struct job *job)
+int
+utils_job_begin(const struct utils_call *call, char *addresses, struct utils_job *job)
 {
     uint64_t timeout_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
-    char *rest = call->arguments[0];
+    char *rest = addresses;
 
     memset(job, 0, sizeof(*job));
     job->call = call;
     job->route.access.wait_ms = timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS;
-    job->shown_ns = ftk_clock_ns();
+    job->begun_ns = job->shown_ns = ftk_clock_ns();
     job->deadline_ns = job->shown_ns + timeout_ms * 1000000;
     signal(SIGPIPE, SIG_IGN);
     while (rest != NULL) {
         const char *address = strsep(&rest, ",");
 
-        if (!address_is_sound(call, address))
+        if (!utils_address_check(call, address))
             return UTILS_USAGE;
         utils_route_prefer(&job->route, address);
     }
     job->route.current = 0;
     return utils_access_take(call, &job->route.access);
+}
+
+int
+utils_job_begin_optional(const struct utils_call *call, int count, struct utils_job *job)
+{
+    char local[] = "127.0.0.1:7379";
+
+    if (call->argument_count > count)
+        return utils_job_begin(call, call->arguments[0], job);
+    if (strchr(call->arguments[0], ':') == NULL)
+        return utils_job_begin(call, local, job);
+    utils_complain(call, "usage: kiln %s %s", call->command->name, call->command->synopsis);
+    return UTILS_USAGE;
 }
 
 /* ---- status --------------------------------------------------------------------------------- */
@@ -92,7 +97,7 @@ struct row {
 };
 
 static void
-row_ask(const struct job *job, const struct utils_view *view, struct row *row)
+row_ask(const struct utils_job *job, const struct utils_view *view, struct row *row)
 {
     const struct utils_member *member = row->member;
 
@@ -107,7 +112,7 @@ row_ask(const struct job *job, const struct utils_view *view, struct row *row)
 }
 
 struct survey {
-    const struct job *job;
+    const struct utils_job *job;
     const struct utils_view *view;
     struct row *rows;
     atomic_size_t next;
@@ -126,7 +131,7 @@ survey_run(void *context)
 
 /* Concurrently, because each member of a lost zone costs a timeout. */
 static void
-rows_ask(const struct job *job, const struct utils_view *view, struct row *rows)
+rows_ask(const struct utils_job *job, const struct utils_view *view, struct row *rows)
 {
     struct survey survey = {.job = job, .view = view, .rows = rows};
     struct ftk_thread threads[SURVEY_THREADS] = {0};
@@ -209,7 +214,7 @@ row_print(const struct utils_view *view, const struct row *row, int width)
 }
 
 static void
-table_print(const struct utils_view *view, const struct row *rows)
+table_print(const struct utils_view *view, const struct row *rows, const struct utils_plan *plan)
 {
     int width = (int)strlen("address");
     size_t voters = 0, working = 0;
@@ -231,6 +236,10 @@ table_print(const struct utils_view *view, const struct row *rows)
            "durable", "applied", "keys", "state");
     for (size_t i = 0; i < view->count; i++)
         row_print(view, &rows[i], width);
+    if (utils_plan_is_used(plan)) {
+        putchar('\n');
+        utils_plan_print(plan, MOVES_SHOWN);
+    }
 }
 
 static json_t *
@@ -271,7 +280,7 @@ member_json(const struct utils_view *view, const struct row *row)
 
 /* false: memory was refused. */
 static bool
-json_print(const struct utils_view *view, const struct row *rows)
+json_print(const struct utils_view *view, const struct row *rows, const struct utils_plan *plan)
 {
     json_t *json = json_object(), *members = json_array();
 
@@ -281,16 +290,31 @@ json_print(const struct utils_view *view, const struct row *rows)
     for (size_t i = 0; i < view->count; i++)
         ftk_json_append(&members, member_json(view, &rows[i]));
     ftk_json_set(&json, "members", members);
+    if (utils_plan_is_used(plan))
+        ftk_json_set(&json, "placement", utils_plan_json(plan));
     return ftk_json_print(stdout, json, JSON_INDENT(2));
+}
+
+/* The plan stays empty if the node is too old to have one. */
+static void
+plan_ask(const struct utils_job *job, const struct utils_view *view, struct utils_plan *plan_out)
+{
+    redisReply *reply;
+
+    *plan_out = (struct utils_plan){0};
+    if (utils_ask(&job->route.access, view->address, &reply, "KILN.CLUSTER PLAN") == FTK_OK)
+        (void)utils_plan_parse(reply, plan_out);
+    freeReplyObject(reply);
 }
 
 int
 utils_cluster_status(const struct utils_call *call)
 {
     struct row *rows;
+    struct utils_plan plan;
     struct utils_view view;
-    struct job job;
-    int result = job_begin(call, &job);
+    struct utils_job job;
+    int result = utils_job_begin(call, call->arguments[0], &job);
     ftk_status rc;
 
     if (result != UTILS_OK)
@@ -308,23 +332,26 @@ utils_cluster_status(const struct utils_call *call)
         if (rows[i].error[0] != 0 || row_trouble(&view, &rows[i]) != NULL)
             result = UTILS_DEGRADED;
     }
+    plan_ask(&job, &view, &plan);
+    if (!utils_plan_is_led(&plan))
+        result = UTILS_DEGRADED;
     if (rc != FTK_OK)
         result = UTILS_LEADERLESS;
     if (!utils_given(call, UTILS_JSON))
-        table_print(&view, rows);
-    else if (!json_print(&view, rows))
+        table_print(&view, rows, &plan);
+    else if (!json_print(&view, rows, &plan))
         result = utils_complain(call, "out of memory for JSON");
+    utils_plan_release(&plan);
     ftk_free(rows);
     return result;
 }
 
 /* ---- changes -------------------------------------------------------------------------------- */
 
-/* A line whenever the words change, but no more than one a second. */
-static void
-progress_show(void *context, const char *words)
+void
+utils_job_progress(void *context, const char *words)
 {
-    struct job *job = context;
+    struct utils_job *job = context;
     uint64_t now_ns = ftk_clock_ns();
 
     if (now_ns - job->shown_ns < 1000000000 || strcmp(words, job->shown) == 0)
@@ -334,9 +361,8 @@ progress_show(void *context, const char *words)
     fprintf(stderr, "waiting: %s\n", words);
 }
 
-/* The thread's last error says what it has waited for. */
-static int
-unfinished(const struct job *job)
+int
+utils_job_unfinished(const struct utils_job *job)
 {
     utils_complain(job->call,
                    "timed out (%s); the change may still complete, and the same command waits "
@@ -347,7 +373,7 @@ unfinished(const struct job *job)
 
 /* The cluster may choose the role: that of a member that is replaced, or standby. */
 static const char *
-role_of(struct job *job, uint64_t id, const char *asked)
+role_of(struct utils_job *job, uint64_t id, const char *asked)
 {
     const struct utils_member *member = NULL;
     struct utils_view leader;
@@ -359,19 +385,22 @@ role_of(struct job *job, uint64_t id, const char *asked)
     return member->read_replica ? "read replica" : member->standby ? "standby" : "voter";
 }
 
-static int
-change_run(struct job *job, struct utils_change change)
+int
+utils_job_change(struct utils_job *job, struct utils_change change, uint64_t *id_out)
 {
     const char *role = change.read_replica ? "read replica" : "voter";
     uint64_t id;
     ftk_status rc;
 
     change.deadline_ns = job->deadline_ns;
-    change.progress = progress_show;
+    change.progress = utils_job_progress;
     change.context = job;
+    change.patience_ns =
+        utils_given(job->call, UTILS_TIMEOUT) ? 0 : job->deadline_ns - job->begun_ns;
     rc = utils_change_run(&job->route, &change, &id);
+    *id_out = id;
     if (rc == FTK_TIMEOUT)
-        return unfinished(job);
+        return utils_job_unfinished(job);
     if (rc != FTK_OK)
         return utils_complain(job->call, "%s", ftk_error_last()->text);
     if (change.kind == UTILS_ROLE || change.kind == UTILS_JOIN)
@@ -394,17 +423,17 @@ utils_cluster_join(const struct utils_call *call)
 {
     struct utils_change change = {.kind = UTILS_JOIN,
                                   .read_replica = utils_given(call, UTILS_READ_REPLICA)};
-    struct job job;
+    struct utils_job job;
     int result;
 
     for (int i = 1; i < call->argument_count; i++) {
-        if (!address_is_sound(call, call->arguments[i]))
+        if (!utils_address_check(call, call->arguments[i]))
             return UTILS_USAGE;
     }
-    result = job_begin(call, &job);
+    result = utils_job_begin(call, call->arguments[0], &job);
     for (int i = 1; i < call->argument_count && result == UTILS_OK; i++) {
         change.address = call->arguments[i];
-        result = change_run(&job, change);
+        result = utils_job_change(&job, change, &(uint64_t){0});
     }
     return result;
 }
@@ -413,13 +442,15 @@ utils_cluster_join(const struct utils_call *call)
 static int
 change_of_id(const struct utils_call *call, struct utils_change change)
 {
-    struct job job;
+    struct utils_job job;
     int result;
 
-    if (call->argument_count > 1 && !id_take(call, call->arguments[1], &change.id))
+    if (utils_given(call, UTILS_DRY_RUN))
+        return utils_cluster_departure_preview(call);
+    if (call->argument_count > 1 && !utils_id_take(call, call->arguments[1], &change.id))
         return UTILS_USAGE;
-    result = job_begin(call, &job);
-    return result == UTILS_OK ? change_run(&job, change) : result;
+    result = utils_job_begin(call, call->arguments[0], &job);
+    return result == UTILS_OK ? utils_job_change(&job, change, &(uint64_t){0}) : result;
 }
 
 int
@@ -445,7 +476,7 @@ utils_cluster_replace(const struct utils_call *call)
 {
     const char *address = call->arguments[2];
 
-    if (!address_is_sound(call, address))
+    if (!utils_address_check(call, address))
         return UTILS_USAGE;
     return change_of_id(call, (struct utils_change){.kind = UTILS_JOIN, .address = address});
 }
@@ -458,38 +489,55 @@ utils_cluster_transfer(const struct utils_call *call)
 
 /* ---- databases ------------------------------------------------------------------------------ */
 
-/* Send KILN.DB to the leader, and again while it has had no effect.  Returns an exit status. */
+/* One attempt.  Without a reply or an error, the last error says why another is needed. */
 static int
-database_ask(const struct utils_call *call, const char *verb, redisReply **reply_out)
+leader_ask(struct utils_job *job, bool repeatable, int count, const char **words,
+           redisReply **reply_out)
 {
-    const char *format = call->argument_count > 1 ? "KILN.DB %s %s" : "KILN.DB %s";
-    const char *name = call->arguments[call->argument_count - 1];
+    struct utils_access access = job->route.access;
     struct utils_view leader;
-    struct job job;
-    int result = job_begin(call, &job);
+    ftk_status rc = utils_route_leader(&job->route, &leader);
+    int result = UTILS_OK;
+    redisReply *reply;
 
-    while (result == UTILS_OK) {
-        struct utils_access access = job.route.access;
-        ftk_status rc = utils_route_leader(&job.route, &leader);
+    access.wait_ms = utils_given(job->call, UTILS_TIMEOUT) ? job->call->timeout_ms : CHANGE_MS;
+    if (rc == FTK_OK &&
+        (rc = utils_ask_words(&access, leader.address, &reply, count, words)) == FTK_IO &&
+        repeatable)
+        return UTILS_OK;
+    if (rc != FTK_OK)
+        return rc == FTK_NOTFOUND ? UTILS_OK
+                                  : utils_complain(job->call, "%s", ftk_error_last()->text);
+    if (reply->type != REDIS_REPLY_ERROR) {
+        *reply_out = reply;
+        return UTILS_OK;
+    }
+    if (utils_reply_defers(reply) || utils_reply_is(reply, "NOTLEADER") ||
+        (repeatable && utils_reply_is(reply, "UNKNOWN")))
+        FTK_FAIL(FTK_NOTFOUND, "%s", reply->str);
+    else
+        result = utils_complain(job->call, "%s", reply->str);
+    freeReplyObject(reply);
+    return result;
+}
 
-        access.wait_ms = utils_given(call, UTILS_TIMEOUT) ? call->timeout_ms : CHANGE_MS;
-        if (rc == FTK_OK)
-            rc = utils_ask(&access, leader.address, reply_out, format, verb, name);
-        if (rc != FTK_OK && rc != FTK_NOTFOUND)
-            return utils_complain(call, "%s", ftk_error_last()->text);
-        if (rc == FTK_OK && (*reply_out)->type != REDIS_REPLY_ERROR)
-            break;
-        if (rc == FTK_OK) {
-            if (!utils_reply_defers(*reply_out) && !utils_reply_is(*reply_out, "NOTLEADER"))
-                result = utils_complain(call, "%s", (*reply_out)->str);
-            freeReplyObject(*reply_out);
-        }
-        *reply_out = NULL;
-        if (result == UTILS_OK && ftk_clock_ns() >= job.deadline_ns) {
-            utils_complain(call, "timed out waiting for a leader; nothing was changed");
+int
+utils_job_ask(struct utils_job *job, bool repeatable, int count, const char **words,
+              redisReply **reply_out)
+{
+    int result;
+
+    *reply_out = NULL;
+    while ((result = leader_ask(job, repeatable, count, words, reply_out)) == UTILS_OK &&
+           *reply_out == NULL) {
+        if (ftk_clock_ns() >= job->deadline_ns) {
+            utils_complain(job->call, "timed out waiting for a leader (%s)%s",
+                           ftk_error_last()->text, repeatable ? "" : "; nothing was changed");
             return UTILS_LEADERLESS;
         }
-        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+        if (repeatable)
+            utils_job_progress(job, ftk_error_last()->text);
+        ftk_clock_sleep_ns(UTILS_LOOK_EVERY_NS);
     }
     return result;
 }
@@ -497,11 +545,23 @@ database_ask(const struct utils_call *call, const char *verb, redisReply **reply
 static int
 database_change(const struct utils_call *call, const char *verb, const char *done)
 {
+    const char *name = call->arguments[call->argument_count - 1];
+    const char *words[] = {"KILN.DB",
+                           verb,
+                           name,
+                           "PARTITIONS",
+                           call->values[UTILS_PARTITIONS],
+                           "COPIES",
+                           call->values[UTILS_COPIES]};
+    int count = 3 + 2 * utils_given(call, UTILS_PARTITIONS) + 2 * utils_given(call, UTILS_COPIES);
     redisReply *reply = NULL;
-    int result = database_ask(call, verb, &reply);
+    struct utils_job job;
+    int result = utils_job_begin_optional(call, 1, &job);
 
     if (result == UTILS_OK)
-        printf("database %s is %s\n", call->arguments[1], done);
+        result = utils_job_ask(&job, false, count, words, &reply);
+    if (result == UTILS_OK)
+        printf("database %s is %s\n", name, done);
     freeReplyObject(reply);
     return result;
 }
@@ -509,6 +569,11 @@ database_change(const struct utils_call *call, const char *verb, const char *don
 int
 utils_cluster_create(const struct utils_call *call)
 {
+    if (utils_given(call, UTILS_COPIES) && !utils_given(call, UTILS_PARTITIONS)) {
+        utils_complain(call, "--copies needs --partitions: an unpartitioned database has a copy "
+                             "on every node");
+        return UTILS_USAGE;
+    }
     return database_change(call, "CREATE", "created");
 }
 
@@ -522,8 +587,12 @@ int
 utils_cluster_list(const struct utils_call *call)
 {
     redisReply *reply = NULL;
-    int result = database_ask(call, "LIST", &reply);
+    const char *words[] = {"KILN.DB", "LIST"};
+    struct utils_job job;
+    int result = utils_job_begin(call, call->arguments[0], &job);
 
+    if (result == UTILS_OK)
+        result = utils_job_ask(&job, false, 2, words, &reply);
     for (size_t i = 0; result == UTILS_OK && reply != NULL && i < reply->elements; i++) {
         const redisReply *row = reply->element[i];
 
@@ -541,7 +610,7 @@ utils_cluster_list(const struct utils_call *call)
 
 /* A node that has missed a member's joining says that it knows none; that member dials it. */
 static ftk_status
-moved_tell(const struct job *job, const struct utils_view *views, size_t count)
+moved_tell(const struct utils_job *job, const struct utils_view *views, size_t count)
 {
     ftk_status rc = FTK_OK;
 
@@ -565,7 +634,7 @@ out:
 
 /* errors: FTK_NOTFOUND, with what it waits for. */
 static ftk_status
-moved_are_known(struct job *job, const struct utils_view *views, size_t count)
+moved_are_known(struct utils_job *job, const struct utils_view *views, size_t count)
 {
     struct utils_view leader;
 
@@ -582,7 +651,7 @@ moved_are_known(struct job *job, const struct utils_view *views, size_t count)
 }
 
 static int
-locate_run(struct job *job, struct utils_view *views, size_t count)
+locate_run(struct utils_job *job, struct utils_view *views, size_t count)
 {
     const struct utils_call *call = job->call;
 
@@ -599,9 +668,9 @@ locate_run(struct job *job, struct utils_view *views, size_t count)
         return utils_complain(call, "%s", ftk_error_last()->text);
     while (moved_are_known(job, views, count) != FTK_OK) {
         if (ftk_clock_ns() >= job->deadline_ns)
-            return unfinished(job);
-        progress_show(job, ftk_error_last()->text);
-        ftk_clock_sleep_ns(LOOK_EVERY_NS);
+            return utils_job_unfinished(job);
+        utils_job_progress(job, ftk_error_last()->text);
+        ftk_clock_sleep_ns(UTILS_LOOK_EVERY_NS);
     }
     for (size_t i = 0; i < count; i++)
         printf("node %" PRIu64 " is at %s\n", views[i].id, views[i].client_address);
@@ -612,8 +681,8 @@ int
 utils_cluster_locate(const struct utils_call *call)
 {
     struct utils_view *views;
-    struct job job;
-    int result = job_begin(call, &job);
+    struct utils_job job;
+    int result = utils_job_begin(call, call->arguments[0], &job);
     size_t count = job.route.count;
 
     if (result != UTILS_OK)

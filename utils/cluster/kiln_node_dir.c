@@ -43,6 +43,15 @@ is_node(const char *dir)
             (has(dir, OFFLINE_DATABASES_DIR) && !has(dir, OFFLINE_REDIS_DIR "/rfl")));
 }
 
+/* The length of a directory's name without its nonce.  A partition's name contains a dot too. */
+static size_t
+name_length(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot != NULL ? (size_t)(dot - name) : strlen(name);
+}
+
 /* A replica is in NAME or NAME.NONCE, and has a position file.  Returns NULL after the last. */
 static const char *
 replica_next(DIR *listing, const char *databases)
@@ -50,7 +59,7 @@ replica_next(DIR *listing, const char *databases)
     char path[PATH_MAX];
 
     for (struct dirent *entry; listing != NULL && (entry = readdir(listing)) != NULL;) {
-        const char *dot = strchr(entry->d_name, '.');
+        const char *dot = strrchr(entry->d_name, '.');
 
         if ((dot == NULL || strlen(dot + 1) == NONCE_DIGITS) &&
             join(path, databases, entry->d_name) && has(path, "position"))
@@ -67,7 +76,7 @@ replica_find(const char *databases, const char *name, char path[PATH_MAX])
     int count = 0;
 
     for (const char *found; (found = replica_next(listing, databases)) != NULL;) {
-        if (strcspn(found, ".") == strlen(name) && strncmp(found, name, strlen(name)) == 0)
+        if (name_length(found) == strlen(name) && strncmp(found, name, strlen(name)) == 0)
             count += join(path, databases, found);
     }
     if (listing != NULL)
@@ -147,7 +156,7 @@ node_run(const struct utils_call *call, const char *node)
     for (const char *name; (name = replica_next(listing, databases)) != NULL;) {
         if (!checks) {
             utils_complain(call, "note: the node also has the database %s/%.*s", databases,
-                           (int)strcspn(name, "."), name);
+                           (int)name_length(name), name);
         } else if (join(path, databases, name)) {
             if (names)
                 printf("%s:\n", path);
@@ -237,6 +246,9 @@ result_print(void *context, const struct offline_result *result)
     } else if (result->lost != NULL) {
         printf("database %s: LOST: %s\n", result->name, result->lost);
         return;
+    } else if (result->is_copy) {
+        printf("copy " OFFLINE_PARTITIONS_DIR "/%s: transaction %" PRIu64, result->name,
+               result->count);
     } else {
         printf("database %s: transaction %" PRIu64, result->name, result->count);
     }

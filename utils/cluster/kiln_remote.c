@@ -96,6 +96,22 @@ utils_ask(const struct utils_access *access, const char *address, redisReply **r
     return rc;
 }
 
+ftk_status
+utils_ask_words(const struct utils_access *access, const char *address, redisReply **reply_out,
+                int count, const char **words)
+{
+    redisContext *connection;
+    ftk_status rc = utils_connect(access, address, &connection);
+
+    *reply_out = NULL;
+    if (rc != FTK_OK)
+        return rc;
+    *reply_out = redisCommandArgv(connection, count, words, NULL);
+    rc = *reply_out != NULL ? FTK_OK : net_failure(connection, address);
+    redisFree(connection);
+    return rc;
+}
+
 bool
 utils_reply_is(const redisReply *reply, const char *word)
 {
@@ -117,18 +133,10 @@ utils_reply_moved(const redisReply *reply)
 
 /* ---- what a node tells ---------------------------------------------------------------------- */
 
-/* A name, and where its value goes: a number, or a text of at most text_bytes. */
-struct field {
-    const char *name;
-    size_t offset, text_bytes;
-};
+#define NUMBER UTILS_FIELD_NUMBER
+#define TEXT UTILS_FIELD_TEXT
 
-/* clang-format off */
-#define NUMBER(type, name) {#name, offsetof(struct type, name), 0}
-#define TEXT(type, name) {#name, offsetof(struct type, name), sizeof(((struct type *)0)->name)}
-/* clang-format on */
-
-static const struct field view_fields[] = {
+static const struct utils_field view_fields[] = {
     TEXT(utils_view, uuid),       TEXT(utils_view, cluster),       TEXT(utils_view, version),
     TEXT(utils_view, role),       TEXT(utils_view, peer_address),  TEXT(utils_view, client_address),
     NUMBER(utils_view, id),       NUMBER(utils_view, leader),      NUMBER(utils_view, term),
@@ -138,25 +146,32 @@ static const struct field view_fields[] = {
     NUMBER(utils_view, changing), NUMBER(utils_view, lacks_bytes), {NULL, 0, 0},
 };
 
-static const struct field member_fields[] = {
-    TEXT(utils_member, uuid),       TEXT(utils_member, peer),
-    TEXT(utils_member, client),     NUMBER(utils_member, id),
-    NUMBER(utils_member, voter),    NUMBER(utils_member, leaving),
-    NUMBER(utils_member, replaces), NUMBER(utils_member, connected),
-    NUMBER(utils_member, match),    NUMBER(utils_member, read_replica),
-    NUMBER(utils_member, standby),  NUMBER(utils_member, pending),
-    NUMBER(utils_member, outrun),   {NULL, 0, 0},
+static const struct utils_field member_fields[] = {
+    TEXT(utils_member, uuid),
+    TEXT(utils_member, peer),
+    TEXT(utils_member, client),
+    NUMBER(utils_member, id),
+    NUMBER(utils_member, voter),
+    NUMBER(utils_member, leaving),
+    NUMBER(utils_member, replaces),
+    NUMBER(utils_member, connected),
+    NUMBER(utils_member, match),
+    NUMBER(utils_member, read_replica),
+    NUMBER(utils_member, standby),
+    NUMBER(utils_member, pending),
+    NUMBER(utils_member, outrun),
+    NUMBER(utils_member, copies),
+    {NULL, 0, 0},
 };
 
-/* Words "name<sign>value".  Other names are passed over: a later kilnd may tell more. */
-static void
-fields_take(char *text, char sign, const struct field *fields, void *target)
+void
+utils_fields_take(char *text, char sign, const struct utils_field *fields, void *target)
 {
     char *rest, *word;
 
     for (word = strtok_r(text, " \r\n", &rest); word; word = strtok_r(NULL, " \r\n", &rest)) {
         char *value = strchr(word, sign);
-        const struct field *field = fields;
+        const struct utils_field *field = fields;
         uint64_t number;
 
         if (value == NULL)
@@ -184,16 +199,16 @@ utils_view_ask(const struct utils_access *access, const char *address, struct ut
     snprintf(view->address, sizeof(view->address), "%s", address);
     FTK_TRY(utils_connect(access, address, &connection));
     FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &node, "KILN.NODE"));
-    fields_take(node->str, ':', view_fields, view);
+    utils_fields_take(node->str, ':', view_fields, view);
     if (view->id == 0)
         goto out;
     FTK_TRY(call(connection, address, REDIS_REPLY_STRING, &status, "KILN.CLUSTER STATUS"));
     for (line = strtok_r(status->str, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
         if (strncmp(line, "node ", 5) == 0) {
-            fields_take(line, '=', view_fields, view);
+            utils_fields_take(line, '=', view_fields, view);
         } else if (strncmp(line, "member ", 7) == 0 && view->count < UTILS_MEMBERS_MAX) {
             view->members[view->count] = (struct utils_member){0};
-            fields_take(line, '=', member_fields, &view->members[view->count++]);
+            utils_fields_take(line, '=', member_fields, &view->members[view->count++]);
         }
     }
 out:

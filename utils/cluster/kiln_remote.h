@@ -40,6 +40,9 @@ ftk_status utils_connect(const struct utils_access *access, const char *address,
 ftk_status utils_ask(const struct utils_access *access, const char *address, redisReply **reply_out,
                      const char *format, ...);
 
+ftk_status utils_ask_words(const struct utils_access *access, const char *address,
+                           redisReply **reply_out, int count, const char **words);
+
 /* The reply is an error that begins with this word. */
 bool utils_reply_is(const redisReply *reply, const char *word);
 /* The reply is MOVED, CLUSTERDOWN or TRYAGAIN: the command has had no effect; send it again. */
@@ -49,9 +52,24 @@ const char *utils_reply_moved(const redisReply *reply);
 
 /* ---- what a node tells ---- */
 
+/* A name, and where its value goes: a number, or a text of at most text_bytes. */
+struct utils_field {
+    const char *name;
+    size_t offset, text_bytes;
+};
+
+/* clang-format off */
+#define UTILS_FIELD_NUMBER(type, name) {#name, offsetof(struct type, name), 0}
+#define UTILS_FIELD_TEXT(type, name) \
+    {#name, offsetof(struct type, name), sizeof(((struct type *)0)->name)}
+/* clang-format on */
+
+/* Parse words "name<sign>value", which modifies the text.  Unknown names are skipped. */
+void utils_fields_take(char *text, char sign, const struct utils_field *fields, void *target);
+
 struct utils_member {
     uint64_t id, voter, leaving, replaces, connected, match;
-    uint64_t read_replica, standby, pending, outrun;
+    uint64_t read_replica, standby, pending, outrun, copies;
     char uuid[UTILS_UUID_MAX], peer[UTILS_ADDRESS_MAX], client[UTILS_ADDRESS_MAX];
 };
 

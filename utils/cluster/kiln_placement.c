@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/cluster/kiln_placement.c -- kiln cluster add, drain, rebalance, set, place and where.
+ *
+ * Each change is one KILN.CLUSTER PLAN, after which the cluster makes the moves by itself.  The
+ * command then only watches, so it can be interrupted and repeated at any time.
+ */
+#include "utils/cluster/kiln_placement.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "ftk/clock.h"
+#include "utils/cluster/kiln_cluster_job.h"
+#include "utils/cluster/kiln_plan.h"
+
+enum { WORDS_MAX = 16, NUMBER_BYTES = 24, WATCH_LOOKS = 4 };
+
+struct request {
+    int count;
+    const char *words[WORDS_MAX];
+};
+
+static void
+request_add(struct request *request, const char *word)
+{
+    FTK_ASSERT(request->count < WORDS_MAX);
+    request->words[request->count++] = word;
+}
+
+static struct request
+request_begin(bool dry_run, const char *verb)
+{
+    struct request request = {2, {"KILN.CLUSTER", "PLAN"}};
+
+    if (dry_run)
+        request_add(&request, "DRYRUN");
+    if (verb != NULL)
+        request_add(&request, verb);
+    return request;
+}
+
+/* NODE with the zone and weight of the command line. */
+static struct request
+node_request(const struct utils_call *call, bool dry_run, const char *id)
+{
+    struct request request = request_begin(dry_run, "NODE");
+
+    request_add(&request, id);
+    if (utils_given(call, UTILS_ZONE)) {
+        request_add(&request, "ZONE");
+        request_add(&request, call->values[UTILS_ZONE]);
+    }
+    if (utils_given(call, UTILS_WEIGHT)) {
+        request_add(&request, "WEIGHT");
+        request_add(&request, call->values[UTILS_WEIGHT]);
+    }
+    return request;
+}
+
+/* The old plan is released. */
+static int
+plan_ask(struct utils_job *job, struct request request, struct utils_plan *plan)
+{
+    redisReply *reply = NULL;
+    int result = utils_job_ask(job, true, request.count, request.words, &reply);
+
+    utils_plan_release(plan);
+    if (result == UTILS_OK && utils_plan_parse(reply, plan) != FTK_OK)
+        result = utils_complain(job->call, "%s", ftk_error_last()->text);
+    freeReplyObject(reply);
+    return result;
+}
+
+/* ---- watching the moves ---- */
+
+/* Leaves the description as the thread's last error. */
+static void
+moves_describe(const struct utils_plan *plan)
+{
+    size_t running = 0;
+
+    for (size_t i = 0; i < plan->move_count; i++) {
+        const struct utils_plan_move *move = &plan->moves[i];
+
+        running += utils_plan_obstacle(move) == NULL && strcmp(move->state, "waiting") != 0;
+    }
+    FTK_FAIL(FTK_TIMEOUT, "moves left: %zu, of which %zu in flight", plan->move_count, running);
+    if (running == 0 && utils_plan_obstacle(plan->moves) != NULL)
+        FTK_FAIL(FTK_TIMEOUT, "moves left: %zu; %s cannot move to node %" PRIu64 ", because %s",
+                 plan->move_count, plan->moves->partition, plan->moves->to,
+                 utils_plan_obstacle(plan->moves));
+}
+
+/* Moves take as long as their data needs, so only --timeout limits the wait. */
+static int
+moves_await(struct utils_job *job, struct utils_plan *plan)
+{
+    uint64_t patience_ns = job->deadline_ns - job->begun_ns;
+    int result = UTILS_OK;
+
+    while (result == UTILS_OK && plan->move_count > 0) {
+        moves_describe(plan);
+        if (!utils_given(job->call, UTILS_TIMEOUT))
+            job->deadline_ns = ftk_clock_ns() + patience_ns;
+        if (ftk_clock_ns() >= job->deadline_ns)
+            return utils_job_unfinished(job);
+        utils_job_progress(job, ftk_error_last()->text);
+        ftk_clock_sleep_ns((uint64_t)WATCH_LOOKS * UTILS_LOOK_EVERY_NS);
+        result = plan_ask(job, request_begin(false, NULL), plan);
+    }
+    return result;
+}
+
+static int
+plan_run(struct utils_job *job, struct request request)
+{
+    struct utils_plan plan = {0};
+    int result = plan_ask(job, request, &plan);
+    size_t moves = plan.move_count;
+    const char *plural = moves == 1 ? "" : "s";
+
+    if (result == UTILS_OK && utils_given(job->call, UTILS_DRY_RUN)) {
+        utils_plan_print(&plan, SIZE_MAX);
+        printf("dry run: %zu move%s would be needed; nothing was changed\n", moves, plural);
+    } else if (result == UTILS_OK && utils_given(job->call, UTILS_BACKGROUND)) {
+        printf("%zu move%s planned; kiln cluster status shows the progress\n", moves, plural);
+    } else if (result == UTILS_OK && (result = moves_await(job, &plan)) == UTILS_OK) {
+        utils_plan_print(&plan, 0);
+        printf("%zu move%s done\n", moves, plural);
+    }
+    utils_plan_release(&plan);
+    return result;
+}
+
+static int
+command_run(const struct utils_call *call, struct request request)
+{
+    struct utils_job job;
+    int result = utils_job_begin(call, call->arguments[0], &job);
+
+    return result == UTILS_OK ? plan_run(&job, request) : result;
+}
+
+/* ---- the commands ---- */
+
+int
+utils_cluster_rebalance(const struct utils_call *call)
+{
+    return command_run(call,
+                       request_begin(utils_given(call, UTILS_DRY_RUN),
+                                     utils_given(call, UTILS_CANCEL) ? "CANCEL" : "REBALANCE"));
+}
+
+int
+utils_cluster_drain(const struct utils_call *call)
+{
+    struct request request =
+        node_request(call, utils_given(call, UTILS_DRY_RUN), call->arguments[1]);
+    uint64_t id;
+
+    if (!utils_id_take(call, call->arguments[1], &id))
+        return UTILS_USAGE;
+    request_add(&request, utils_given(call, UTILS_CANCEL) ? "UNDRAIN" : "DRAIN");
+    if (utils_given(call, UTILS_CANCEL))
+        request_add(&request, "REBALANCE");
+    return command_run(call, request);
+}
+
+int
+utils_cluster_set(const struct utils_call *call)
+{
+    uint64_t id;
+
+    if (!utils_id_take(call, call->arguments[1], &id))
+        return UTILS_USAGE;
+    if (!utils_given(call, UTILS_ZONE) && !utils_given(call, UTILS_WEIGHT)) {
+        utils_complain(call, "specify --zone, --weight or both");
+        return UTILS_USAGE;
+    }
+    return command_run(call,
+                       node_request(call, utils_given(call, UTILS_DRY_RUN), call->arguments[1]));
+}
+
+int
+utils_cluster_place(const struct utils_call *call)
+{
+    struct request request = request_begin(utils_given(call, UTILS_DRY_RUN), "PIN");
+    uint64_t id;
+
+    request_add(&request, call->arguments[1]);
+    for (int i = 2; i < call->argument_count; i++) {
+        if (!utils_id_take(call, call->arguments[i], &id))
+            return UTILS_USAGE;
+        request_add(&request, call->arguments[i]);
+    }
+    return command_run(call, request);
+}
+
+int
+utils_cluster_departure_preview(const struct utils_call *call)
+{
+    bool replaces = call->argument_count > 2;
+    struct request request = request_begin(true, replaces ? "REPLACE" : "NODE");
+    uint64_t id;
+
+    if (!utils_id_take(call, call->arguments[1], &id))
+        return UTILS_USAGE;
+    request_add(&request, call->arguments[1]);
+    if (!replaces)
+        request_add(&request, "DRAIN");
+    return command_run(call, request);
+}
+
+/* The dry run also checks the zone and the weight, before any node joins. */
+static struct request
+newcomers_request(const struct utils_call *call, char count_text[NUMBER_BYTES])
+{
+    struct request request = node_request(call, true, "0");
+
+    snprintf(count_text, NUMBER_BYTES, "%d", call->argument_count - 1);
+    request_add(&request, "COUNT");
+    request_add(&request, count_text);
+    request_add(&request, "REBALANCE");
+    return request;
+}
+
+static int
+newcomers_add(struct utils_job *job, struct utils_plan *plan)
+{
+    const struct utils_call *call = job->call;
+    bool describes = utils_given(call, UTILS_ZONE) || utils_given(call, UTILS_WEIGHT);
+    int result = UTILS_OK;
+    char text[NUMBER_BYTES];
+    uint64_t id;
+
+    if (describes)
+        result = plan_ask(job, newcomers_request(call, text), plan);
+    for (int i = 1; result == UTILS_OK && i < call->argument_count; i++) {
+        result = utils_job_change(
+            job, (struct utils_change){.kind = UTILS_JOIN, .address = call->arguments[i]}, &id);
+        snprintf(text, sizeof(text), "%" PRIu64, id);
+        if (result == UTILS_OK)
+            result = plan_ask(
+                job, describes ? node_request(call, false, text) : request_begin(false, NULL),
+                plan);
+    }
+    return result;
+}
+
+int
+utils_cluster_add(const struct utils_call *call)
+{
+    struct utils_plan plan = {0};
+    char text[NUMBER_BYTES];
+    struct utils_job job;
+    int result;
+
+    for (int i = 1; i < call->argument_count; i++) {
+        if (!utils_address_check(call, call->arguments[i]))
+            return UTILS_USAGE;
+    }
+    if (utils_given(call, UTILS_DRY_RUN))
+        return command_run(call, newcomers_request(call, text));
+    result = utils_job_begin(call, call->arguments[0], &job);
+    if (result == UTILS_OK)
+        result = newcomers_add(&job, &plan);
+    if (result == UTILS_OK && utils_plan_is_used(&plan))
+        result = plan_run(&job, request_begin(false, "REBALANCE"));
+    utils_plan_release(&plan);
+    return result;
+}
+
+/* ---- where ---- */
+
+static bool
+place_print(const char *name, const redisReply *reply)
+{
+    const redisReply *copies = reply->elements == 2 ? reply->element[1] : NULL;
+
+    if (copies == NULL)
+        return false;
+    if (reply->element[0]->type == REDIS_REPLY_INTEGER)
+        printf("partition %s.%lld\n", name, reply->element[0]->integer);
+    else
+        printf("database %s is not partitioned\n", name);
+    for (size_t i = 0; i < copies->elements; i++) {
+        redisReply **copy = copies->element[i]->element;
+
+        if (copies->element[i]->elements < 3 || copy[1]->str == NULL || copy[2]->str == NULL)
+            return false;
+        printf("node %lld at %s%s%s%s\n", copy[0]->integer, copy[1]->str,
+               copy[2]->len > 0 ? " in zone " : "", copy[2]->str, i == 0 ? ", the leader" : "");
+    }
+    return true;
+}
+
+int
+utils_cluster_where(const struct utils_call *call)
+{
+    char **last = call->arguments + call->argument_count - 2;
+    const char *words[] = {"KILN.DB", "WHERE", last[0], utils_given(call, UTILS_ID) ? "ID" : "KEY",
+                           last[1]};
+    redisReply *reply = NULL;
+    struct utils_job job;
+    int result = utils_job_begin_optional(call, 2, &job);
+
+    if (result == UTILS_OK)
+        result = utils_job_ask(&job, true, 5, words, &reply);
+    if (result == UTILS_OK && !place_print(last[0], reply))
+        result = utils_complain(call, "the reply is not a list of nodes");
+    freeReplyObject(reply);
+    return result;
+}

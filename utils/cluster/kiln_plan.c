@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/cluster/kiln_plan.c -- see kiln_plan.h. */
+#include "utils/cluster/kiln_plan.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "ftk/mem.h"
+#include "ftk/number.h"
+
+static const struct utils_field node_fields[] = {
+    UTILS_FIELD_NUMBER(utils_plan_node, id),
+    UTILS_FIELD_NUMBER(utils_plan_node, weight),
+    UTILS_FIELD_NUMBER(utils_plan_node, draining),
+    UTILS_FIELD_NUMBER(utils_plan_node, copies),
+    UTILS_FIELD_NUMBER(utils_plan_node, planned),
+    UTILS_FIELD_TEXT(utils_plan_node, zone),
+    {NULL, 0, 0},
+};
+
+static const struct utils_field database_fields[] = {
+    UTILS_FIELD_NUMBER(utils_plan_database, partitions),
+    UTILS_FIELD_NUMBER(utils_plan_database, copies),
+    UTILS_FIELD_NUMBER(utils_plan_database, led),
+    UTILS_FIELD_NUMBER(utils_plan_database, pinned),
+    UTILS_FIELD_NUMBER(utils_plan_database, bytes),
+    UTILS_FIELD_TEXT(utils_plan_database, name),
+    {NULL, 0, 0},
+};
+
+static const struct utils_field move_fields[] = {
+    UTILS_FIELD_NUMBER(utils_plan_move, from),    UTILS_FIELD_NUMBER(utils_plan_move, to),
+    UTILS_FIELD_TEXT(utils_plan_move, partition), UTILS_FIELD_TEXT(utils_plan_move, state),
+    UTILS_FIELD_TEXT(utils_plan_move, stuck),     {NULL, 0, 0},
+};
+
+/* ---- parsing ---- */
+
+static bool
+begins(const char *line, const char *word)
+{
+    return strncmp(line, word, strlen(word)) == 0;
+}
+
+static size_t
+lines_count(const char *text, const char *word)
+{
+    size_t count = 0;
+
+    for (const char *at = text; (at = strchr(at, '\n')) != NULL;)
+        count += begins(++at, word);
+    return count;
+}
+
+ftk_status
+utils_plan_parse(redisReply *reply, struct utils_plan *plan)
+{
+    char *rest, *line;
+    ftk_status rc;
+
+    *plan = (struct utils_plan){0};
+    if (reply->type != REDIS_REPLY_STRING || !begins(reply->str, "plan "))
+        return FTK_OK;
+    FTK_TRY(FTK_NEW_ARRAY(&plan->nodes, lines_count(reply->str, "node ") + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&plan->databases, lines_count(reply->str, "database ") + 1));
+    FTK_TRY(FTK_NEW_ARRAY(&plan->moves, lines_count(reply->str, "move ") + 1));
+    for (line = strtok_r(reply->str, "\n", &rest); line; line = strtok_r(NULL, "\n", &rest)) {
+        if (begins(line, "node "))
+            utils_fields_take(line, '=', node_fields, &plan->nodes[plan->node_count++]);
+        else if (begins(line, "database "))
+            utils_fields_take(line, '=', database_fields, &plan->databases[plan->database_count++]);
+        else if (begins(line, "move "))
+            utils_fields_take(line, '=', move_fields, &plan->moves[plan->move_count++]);
+    }
+out:
+    if (rc != FTK_OK)
+        utils_plan_release(plan);
+    return rc;
+}
+
+void
+utils_plan_release(struct utils_plan *plan)
+{
+    ftk_free(plan->nodes);
+    ftk_free(plan->databases);
+    ftk_free(plan->moves);
+    *plan = (struct utils_plan){0};
+}
+
+/* ---- what it says ---- */
+
+bool
+utils_plan_is_used(const struct utils_plan *plan)
+{
+    for (size_t i = 0; i < plan->node_count; i++) {
+        if (plan->nodes[i].zone[0] != 0 || plan->nodes[i].draining || plan->nodes[i].copies > 0)
+            return true;
+    }
+    return plan->database_count > 0;
+}
+
+bool
+utils_plan_is_led(const struct utils_plan *plan)
+{
+    for (size_t i = 0; i < plan->database_count; i++) {
+        if (plan->databases[i].led < plan->databases[i].partitions)
+            return false;
+    }
+    return true;
+}
+
+const char *
+utils_plan_obstacle(const struct utils_plan_move *move)
+{
+    if (move->stuck[0] == 0)
+        return NULL;
+    return strcmp(move->stuck, "target") == 0 ? "its target is down"
+                                              : "the partition has no leader";
+}
+
+static void
+nodes_print(const struct utils_plan *plan)
+{
+    int width = (int)strlen("zone");
+
+    for (size_t i = 0; i < plan->node_count; i++) {
+        if ((int)strlen(plan->nodes[i].zone) > width)
+            width = (int)strlen(plan->nodes[i].zone);
+    }
+    printf("%4s  %-*s  %6s  %6s  %7s\n", "id", width, "zone", "weight", "copies", "planned");
+    for (size_t i = 0; i < plan->node_count; i++) {
+        const struct utils_plan_node *node = &plan->nodes[i];
+        const char *drain = node->copies > 0 ? "  draining" : "  drained";
+
+        printf("%4" PRIu64 "  %-*s  %6" PRIu64 "  %6" PRIu64 "  %7" PRIu64 "%s\n", node->id, width,
+               node->zone[0] != 0 ? node->zone : "-", node->weight, node->copies, node->planned,
+               node->draining ? drain : "");
+    }
+}
+
+static void
+database_print(const struct utils_plan_database *database)
+{
+    char bytes[FTK_NUMBER_TEXT_MAX];
+
+    printf("database %s: %" PRIu64 " partition%s, %" PRIu64 " cop%s of %s", database->name,
+           database->partitions, database->partitions == 1 ? "" : "s", database->copies,
+           database->copies == 1 ? "y" : "ies", ftk_bytes_text(bytes, database->bytes));
+    if (database->pinned > 0)
+        printf("; %" PRIu64 " placed by hand", database->pinned);
+    if (database->led < database->partitions)
+        printf("; %" PRIu64 " WITHOUT A LEADER", database->partitions - database->led);
+    putchar('\n');
+}
+
+/* Moves in flight come first. */
+void
+utils_plan_print(const struct utils_plan *plan, size_t moves_max)
+{
+    size_t shown = 0;
+
+    nodes_print(plan);
+    if (plan->database_count > 0)
+        putchar('\n');
+    for (size_t i = 0; i < plan->database_count; i++)
+        database_print(&plan->databases[i]);
+    for (size_t i = 0; i < 2 * plan->move_count && shown < moves_max; i++) {
+        const struct utils_plan_move *move = &plan->moves[i % plan->move_count];
+        const char *obstacle = utils_plan_obstacle(move);
+
+        if ((strcmp(move->state, "waiting") == 0) != (i >= plan->move_count))
+            continue;
+        printf("move %s from node %" PRIu64 " to node %" PRIu64 ": %s%s%s\n", move->partition,
+               move->from, move->to, move->state, obstacle != NULL ? "; " : "",
+               obstacle != NULL ? obstacle : "");
+        shown++;
+    }
+    if (shown < plan->move_count)
+        printf("... and %zu more\n", plan->move_count - shown);
+}
+
+static json_t *
+rows_json(const void *rows, size_t count, size_t size, const struct utils_field *fields)
+{
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < count; i++) {
+        const char *row = (const char *)rows + i * size;
+        json_t *object = json_object();
+
+        for (const struct utils_field *field = fields; field->name != NULL; field++) {
+            uint64_t number;
+
+            memcpy(&number, row + field->offset, sizeof(number));
+            ftk_json_set(&object, field->name,
+                         field->text_bytes > 0 ? ftk_json_text(row + field->offset)
+                                               : ftk_json_count(number));
+        }
+        ftk_json_append(&array, object);
+    }
+    return array;
+}
+
+json_t *
+utils_plan_json(const struct utils_plan *plan)
+{
+    json_t *json = json_object();
+
+    ftk_json_set(&json, "nodes",
+                 rows_json(plan->nodes, plan->node_count, sizeof(*plan->nodes), node_fields));
+    ftk_json_set(&json, "databases",
+                 rows_json(plan->databases, plan->database_count, sizeof(*plan->databases),
+                           database_fields));
+    ftk_json_set(&json, "moves",
+                 rows_json(plan->moves, plan->move_count, sizeof(*plan->moves), move_fields));
+    return json;
+}
