@@ -71,7 +71,7 @@ out:
     return rc;
 }
 
-/* A copy's first configuration is not in the catalog.  errors: FTK_WOULDBLOCK, FTK_NOMEM. */
+/* A copy's first configuration is not in the catalog, so it is built from its founders. */
 static ftk_status
 members_prepare(struct group *group)
 {

@@ -352,7 +352,7 @@ database_read(struct ftk_reader *reader, struct layout *layout)
     wish.copies = number_read(reader);
     if (reader->failed || layout_find(layout, wish.name) != NULL ||
         (last != NULL && wish.id < last->id + last->partition_count))
-        return FTK_CORRUPT;
+        return FTK_ANSWER(FTK_CORRUPT, "a partitioned database is malformed");
     FTK_TRY(layout_database_add(layout, &wish, &database));
     database->schema_version = ftk_reader_varint(reader);
     schema = ftk_reader_span(reader, number_read(reader));
