@@ -470,6 +470,23 @@ join_again(struct group *group, struct members *members, struct member *member,
     return FTK_OK;
 }
 
+/* A 17th member needs cluster version 4.  The join is asked for again once that is committed. */
+static ftk_status
+growth_allow(struct node *node)
+{
+    struct ftk_buffer next = {0};
+    ftk_status rc;
+
+    FTK_TRY(catalog_change_check(node));
+    FTK_TRY(catalog_support_check(node, CATALOG_VERSION_PARTITIONS));
+    FTK_TRY(catalog_set_layout(node_catalog(node), &node->layout, &next));
+    catalog_propose(node, &next);
+    rc = FTK_ANSWER(FTK_INUSE, "the cluster version is being raised");
+out:
+    ftk_buffer_release(&next);
+    return rc;
+}
+
 static ftk_status
 join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
 {
@@ -486,7 +503,7 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
     }
     rc = may_change(group) ? join_judge(&members, wish) : change_wait();
     if (rc == FTK_OK && members.count >= members_limit(group))
-        rc = FTK_FAIL(FTK_STATE, "a cluster has at most %d members", MEMBERS_MAX);
+        rc = growth_allow(group->node);
     if (rc == FTK_OK && wish->read_replica)
         rc = catalog_version_require(group->node);
     if (rc != FTK_OK)

@@ -12,16 +12,18 @@
  * A standby of a large group is *distant*.  It gets a heartbeat once per election time, and entries
  * at most once per heartbeat.
  */
+#include "ftk/checksum.h"
 #include "replication/node/cluster_node_internal.h"
 
-enum { VERSION_STANDBYS = 4, VOTERS_FEW = 3, VOTERS_MANY = 5, SLACK_ELECTIONS = 2 };
+enum { VOTERS_FEW = 3, VOTERS_MANY = 5, SLACK_ELECTIONS = 2 };
 
 /* Lower is better.  Present voters come first, so that a choice lasts. */
 enum rank { RANK_LEADER, RANK_VOTER, RANK_PROMOTED, RANK_SILENT_VOTER, RANK_STANDBY };
 
 struct candidate {
     uint32_t id;
-    uint64_t zone;
+    uint64_t zone; /* a hash of its name; without one, the id */
+    bool unplaced; /* a standby without a zone, among nodes that have one */
     enum rank rank;
     bool retiring; /* drained or being replaced: it is chosen only if too few others are left */
     bool chosen;
@@ -36,7 +38,7 @@ struct choice {
 bool
 voters_are_chosen(const struct node *node)
 {
-    return catalog_version(node_catalog(node)) >= VERSION_STANDBYS;
+    return catalog_version(node_catalog(node)) >= CATALOG_VERSION_PARTITIONS;
 }
 
 bool
@@ -85,6 +87,16 @@ is_replaced(const struct members *members, uint32_t id)
     return false;
 }
 
+static bool
+has_zones(const struct layout *layout)
+{
+    for (uint32_t i = 0; i < layout->node_count; i++) {
+        if (layout->nodes[i].zone[0] != '\0')
+            return true;
+    }
+    return false;
+}
+
 /* A voter remains a candidate while it is down.  Any other member must be ready to vote. */
 static void
 candidate_add(struct group *first, const struct member *member, struct choice *choice)
@@ -92,6 +104,7 @@ candidate_add(struct group *first, const struct member *member, struct choice *c
     const struct feed *feed = feed_find(first, member->id);
     bool alive = feed != NULL && feed_is_alive(first, feed);
     struct candidate candidate = {.id = member->id, .zone = member->id};
+    struct layout_node place = layout_node_get(&first->node->layout, member->id);
 
     if (member->leaving || member->read_replica)
         return;
@@ -102,7 +115,11 @@ candidate_add(struct group *first, const struct member *member, struct choice *c
         candidate.rank = member->standby ? RANK_STANDBY : RANK_PROMOTED;
     else
         return;
-    candidate.retiring = is_replaced(group_members(first), member->id);
+    if (place.zone[0] != '\0')
+        candidate.zone = ftk_checksum(place.zone, strlen(place.zone), 0);
+    else
+        candidate.unplaced = member->standby && has_zones(&first->node->layout);
+    candidate.retiring = place.draining || is_replaced(group_members(first), member->id);
     choice->at[choice->count++] = candidate;
 }
 
@@ -117,7 +134,7 @@ zone_count(const struct choice *choice, uint64_t zone)
 }
 
 /* Choose the best candidate of the zones that have the fewest voters.  Returns how many voters its
- * zone has now, or 0 if no candidate is left. */
+ * zone has now, or 0 if no candidate is left.  A new node displaces no voter until it has a zone. */
 static uint32_t
 choose_next(struct choice *choice, bool retiring)
 {
@@ -125,7 +142,7 @@ choose_next(struct choice *choice, bool retiring)
     uint32_t best_count = 0;
 
     for (struct candidate *at = choice->at; at < choice->at + choice->count; at++) {
-        uint32_t count = zone_count(choice, at->zone);
+        uint32_t count = zone_count(choice, at->zone) + at->unplaced;
 
         if (!at->chosen && at->retiring == retiring &&
             (best == NULL || count < best_count ||
@@ -138,22 +155,25 @@ choose_next(struct choice *choice, bool retiring)
         return 0;
     best->chosen = true;
     choice->chosen[choice->chosen_count++] = best;
-    return best_count + 1;
+    return zone_count(choice, best->zone);
 }
 
 /* Five voters, unless there are too few candidates or only three survive the loss of any zone. */
 static void
 choose(struct choice *choice)
 {
-    uint32_t largest[VOTERS_MANY] = {0}; /* zone, after each step */
+    uint64_t largest = 0, largest_of_few = 0; /* the most voters in one zone */
 
     for (uint32_t i = 0; i < VOTERS_MANY; i++) {
-        largest[i] = choose_next(choice, false);
-        if (largest[i] == 0 && i < VOTERS_FEW)
-            (void)choose_next(choice, true);
+        uint32_t count = choose_next(choice, false);
+
+        if (count == 0 && i < VOTERS_FEW)
+            count = choose_next(choice, true);
+        largest = max_u64(largest, count);
+        if (i < VOTERS_FEW)
+            largest_of_few = largest;
     }
-    if (largest[VOTERS_MANY - 1] == 0 ||
-        (largest[VOTERS_MANY - 1] > VOTERS_MANY / 2 && largest[VOTERS_FEW - 1] == 1))
+    if (choice->chosen_count < VOTERS_MANY || (largest > VOTERS_MANY / 2 && largest_of_few == 1))
         choice->chosen_count = (uint32_t)min_u64(choice->chosen_count, VOTERS_FEW);
 }
 
