@@ -55,13 +55,14 @@ engine_options(void)
 ftk_status
 sim_database_attach(struct sim_host *host, struct node_databases *table_out)
 {
+    const struct sim_owner *owner = host->sim->plan.owner;
     struct databases_options options = {.dir = "/databases",
                                         .place = {simdisk_disk(host->disk), true},
                                         .database = engine_options(),
                                         .log = &host->log,
                                         .context = host,
                                         .wake = sim_database_wake,
-                                        .pump = sim_program_pump,
+                                        .pump = owner != NULL ? owner->pump : sim_program_pump,
                                         .lead = on_lead};
     ftk_status rc = databases_open(&options, &host->databases);
 

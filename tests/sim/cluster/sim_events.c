@@ -200,6 +200,8 @@ sim_open(const struct sim_plan *plan)
     const char *trace = getenv("KILN_SIM_TRACE");
 
     sim->plan = *plan;
+    sim->hosts = sim_new(plan->hosts * sizeof(*sim->hosts));
+    sim->cut_until = sim_new(sizeof(*sim->cut_until) * plan->hosts * plan->hosts);
     sim->calm = true;
     sim->tracing = trace != NULL && atoi(trace) > 0;
     sim->traces_frames = trace != NULL && atoi(trace) > 1;
@@ -211,7 +213,7 @@ sim_open(const struct sim_plan *plan)
     sim_clients_open(sim);
     sim_database_open(sim);
     sim_operator_open(sim);
-    for (uint32_t i = 0; i < SIM_HOSTS; i++)
+    for (uint32_t i = 0; i < plan->hosts; i++)
         sim_host_init(sim, i);
     return sim;
 }
@@ -219,8 +221,10 @@ sim_open(const struct sim_plan *plan)
 void
 sim_close(struct sim *sim)
 {
-    for (uint32_t i = 0; i < SIM_HOSTS; i++)
+    for (uint32_t i = 0; i < sim->plan.hosts; i++)
         sim_host_release(&sim->hosts[i]);
+    if (sim->plan.owner != NULL)
+        sim->plan.owner->release(sim);
     sim_net_release(sim);
     sim_operator_close(sim);
     sim_database_close(sim);
@@ -231,5 +235,7 @@ sim_close(struct sim *sim)
     ftk_clock_use(NULL, NULL);
     ftk_buffer_release(&sim->events);
     ftk_buffer_release(&sim->failure);
+    ftk_free(sim->cut_until);
+    ftk_free(sim->hosts);
     ftk_free(sim);
 }

@@ -245,7 +245,7 @@ sim_faults_heal(struct sim *sim)
     SIM_TRACE(sim, NULL, "all is healed");
     sim->calm = true;
     sim_net_heal(sim);
-    for (struct sim_host *host = sim->hosts; host < sim->hosts + SIM_HOSTS; host++) {
+    for (struct sim_host *host = sim->hosts; host < sim->hosts + sim->plan.hosts; host++) {
         host->slow_until = host->tear_in = 0;
         sim_host_fill(host, false);
         sim_host_cramp(host, false);

@@ -16,8 +16,8 @@ static void turn(struct sim_host *host);
 
 /* ---- clocks ---- */
 
-static uint64_t
-now_ms(void *context)
+uint64_t
+sim_host_now_ms(void *context)
 {
     struct sim_host *host = context;
 
@@ -29,7 +29,8 @@ wall_ms(void *context)
 {
     struct sim_host *host = context;
 
-    return WALL_START_MS + (uint64_t)host->wall_offset_ms + now_ms(host) - host->clock_base;
+    return WALL_START_MS + (uint64_t)host->wall_offset_ms + sim_host_now_ms(host) -
+           host->clock_base;
 }
 
 bool
@@ -86,7 +87,9 @@ stop_for_failure(struct sim_host *host, const struct ftk_error *failure)
     host->failure = *failure;
     SIM_TRACE(sim, host, "stops: %s", failure->text);
     if (failure->status == FTK_STATE) {
-        if (!host->stranger && !members_has_removed(sim_members(sim, 1), host->id))
+        if (sim->plan.owner != NULL
+                ? !sim->plan.owner->may_be_removed(host)
+                : !host->stranger && !members_has_removed(sim_members(sim, 1), host->id))
             sim_fail(sim, "h%u, a member, is turned away: %s", host->number, failure->text);
         host->wanted = false;
     } else if (sim_host_disk_failed(host) ||
@@ -104,7 +107,9 @@ static void
 turn(struct sim_host *host)
 {
     struct sim *sim = host->sim;
-    uint64_t next_ms = node_turn(host->node), at = NEVER;
+    uint64_t next_ms =
+        sim->plan.owner != NULL ? sim->plan.owner->turn(host) : node_turn(host->node);
+    uint64_t at = NEVER;
     struct node_status status;
 
     if (node_failure(host->node) != NULL) {
@@ -123,9 +128,9 @@ turn(struct sim_host *host)
         sim_host_end(host, SIM_EXIT, sim_spread(&sim->random, SIM_MS, 2 * SIM_SECOND));
         return;
     }
-    if (next_ms <= now_ms(host))
+    if (next_ms <= sim_host_now_ms(host))
         at = sim->now + 20;
-    else if (next_ms - now_ms(host) < UINT32_MAX)
+    else if (next_ms - sim_host_now_ms(host) < UINT32_MAX)
         at = (next_ms - host->clock_base) * 1000 * SIM_MS / host->clock_permille + 1;
     turn_at(host, at);
 }
@@ -241,7 +246,7 @@ open_process(struct sim_host *host)
     if (host->torn == NULL)
         sim_oracle_starting(host);
     options.host = (struct node_host){.context = host,
-                                      .now_ms = now_ms,
+                                      .now_ms = sim_host_now_ms,
                                       .wall_ms = wall_ms,
                                       .submit = sim_job_submit,
                                       .dial = sim_net_dial,
@@ -251,7 +256,9 @@ open_process(struct sim_host *host)
                                       .observe = sim_oracle_observe,
                                       .is_cramped = is_cramped,
                                       .space = sim_store_space};
-    if (sim->plan.database.programs > 0)
+    if (sim->plan.owner != NULL)
+        options.host.observe = sim->plan.owner->observe;
+    if (sim->plan.database.programs > 0 || sim->plan.owner != NULL)
         FTK_TRY(sim_database_attach(host, &options.databases));
     options.streams = host->streams;
     options.machine = host->machine;
@@ -261,6 +268,8 @@ open_process(struct sim_host *host)
     options.peer_address = options.client_address = host->address;
     memset(host->answered, 0, sizeof(host->answered));
     FTK_TRY(node_open(&options, &host->node));
+    if (sim->plan.owner != NULL)
+        rc = sim->plan.owner->open(host);
 out:
     return rc;
 }
@@ -278,6 +287,8 @@ close_process(struct sim_host *host)
     }
     node_close(host->node);
     host->node = NULL;
+    if (host->sim->plan.owner != NULL)
+        host->sim->plan.owner->close(host);
     sim_clients_cut_off(host);
     sim_database_detach(host);
     machine_close(host->machine);

@@ -166,7 +166,7 @@ on_arrival(struct sim *sim, void *subject, uint64_t tag)
         (end->first == NULL || end->first->kind != PACKET_OPEN || host->life != to->life))
         drop_queue(end);
     while (!end->swallows && again == 0 && end->first != NULL && end->first->arrival <= sim->now) {
-        bool cut = sim->cut_until[end->host->number][host->number] > sim->now || !host->powered;
+        bool cut = sim_net_is_cut(sim, end->host->number, host->number) || !host->powered;
         struct packet *packet = NULL;
 
         if (cut && !(sim->plan.cuts_drop && end->first->kind == PACKET_FRAME)) {
@@ -197,7 +197,7 @@ sim_net_dial(void *context, const char *address, struct node_link *link)
     struct end *ends = connection->ends;
     unsigned long number = strtoul(address + 1, NULL, 10);
 
-    FTK_ASSERT(address[0] == 'h' && number < SIM_HOSTS);
+    FTK_ASSERT(address[0] == 'h' && number < sim->plan.hosts);
     for (int i = 0; i < 2; i++) {
         ends[i].connection = connection;
         ends[i].peer = &ends[1 - i];
@@ -223,7 +223,8 @@ send_frame(struct sim *sim, struct end *end, struct ftk_span frame)
     struct packet *packet = packet_new(PACKET_FRAME, frame.bytes, frame.size), *late = end->late;
 
     sim_mix(sim, sim_hash(frame));
-    sim_oracle_frame(end->host, end->peer->host, frame);
+    (sim->plan.owner != NULL ? sim->plan.owner->frame : sim_oracle_frame)(end->host,
+                                                                          end->peer->host, frame);
     if (sim->filter != NULL &&
         !sim->filter(sim, end->host->number, end->peer->host->number, packet->bytes, frame.size)) {
         ftk_free(packet);
@@ -309,6 +310,21 @@ sim_net_abandon(struct sim_host *host, enum sim_end how)
     }
 }
 
+bool
+sim_net_is_cut(const struct sim *sim, uint32_t from, uint32_t to)
+{
+    return sim->cut_until[from * sim->plan.hosts + to] > sim->now;
+}
+
+void
+sim_net_cut_pair(struct sim *sim, uint32_t from, uint32_t to, uint64_t duration)
+{
+    uint64_t *until = &sim->cut_until[from * sim->plan.hosts + to];
+
+    if (*until < sim->now + duration)
+        *until = sim->now + duration;
+}
+
 void
 sim_net_cut(struct sim *sim, uint32_t from, uint32_t to, uint64_t duration)
 {
@@ -316,8 +332,8 @@ sim_net_cut(struct sim *sim, uint32_t from, uint32_t to, uint64_t duration)
               (unsigned long long)(duration / SIM_MS));
     for (uint32_t i = 0; i < SIM_HOSTS; i++)
         for (uint32_t j = 0; j < SIM_HOSTS; j++)
-            if ((from >> i & 1) && (to >> j & 1) && sim->cut_until[i][j] < sim->now + duration)
-                sim->cut_until[i][j] = sim->now + duration;
+            if ((from >> i & 1) && (to >> j & 1))
+                sim_net_cut_pair(sim, i, j, duration);
 }
 
 void
@@ -331,7 +347,7 @@ sim_net_split(struct sim *sim, uint32_t side, uint64_t duration)
 void
 sim_net_heal(struct sim *sim)
 {
-    memset(sim->cut_until, 0, sizeof(sim->cut_until));
+    memset(sim->cut_until, 0, sizeof(*sim->cut_until) * sim->plan.hosts * sim->plan.hosts);
 }
 
 void

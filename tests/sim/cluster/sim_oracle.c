@@ -458,7 +458,7 @@ note_held(struct sim_host *host, uint32_t group)
 void
 sim_oracle_written(struct sim_host *host)
 {
-    if (host->stranger)
+    if (host->stranger || host->sim->plan.owner != NULL)
         return;
     SIM_EACH_GROUP (host->sim, group)
         note_held(host, group);
@@ -467,7 +467,7 @@ sim_oracle_written(struct sim_host *host)
 void
 sim_oracle_starting(struct sim_host *host)
 {
-    if (host->stranger)
+    if (host->stranger || host->sim->plan.owner != NULL)
         return;
     SIM_EACH_GROUP (host->sim, group) {
         struct replica *replica = replica_of(host, group);
@@ -535,6 +535,8 @@ check_status(struct sim_host *host, uint32_t group)
 void
 sim_oracle_turned(struct sim_host *host)
 {
+    if (host->sim->plan.owner != NULL)
+        return;
     sim_database_turned(host);
     SIM_EACH_GROUP (host->sim, group) {
         if (!host->stranger && (group != SIM_DATABASE || replica_of(host, group)->opened))
@@ -545,7 +547,7 @@ sim_oracle_turned(struct sim_host *host)
 void
 sim_oracle_forget(struct sim_host *host)
 {
-    for (uint32_t group = 0; group <= SIM_GROUPS; group++)
+    for (uint32_t group = 0; group <= SIM_GROUPS && host->sim->plan.owner == NULL; group++)
         *replica_of(host, group) = (struct replica){0};
 }
 

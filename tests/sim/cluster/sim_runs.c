@@ -23,6 +23,7 @@ struct sim_plan
 sim_plan_quiet(uint64_t seed, uint32_t nodes)
 {
     return (struct sim_plan){.seed = seed,
+                             .hosts = SIM_HOSTS,
                              .nodes = nodes,
                              .clients = 3,
                              .node = {.groups = 1, .heartbeat_ms = 50, .election_ms = 300},
@@ -377,8 +378,8 @@ on_fatal_signal(int number)
     raise(number);
 }
 
-static double
-thread_seconds(void)
+double
+sim_thread_seconds(void)
 {
     struct timespec now;
 
@@ -411,13 +412,14 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
 {
     struct sim_plan drawn = sim_plan_draw(plan->seed);
     uint64_t bytes = ftk_mem_bytes();
-    double began = thread_seconds();
+    double began = sim_thread_seconds();
     bool passed = false;
     struct sim *sim;
 
     (void)test_layers_choose(plan->seed + 2, 0);
     sim = sim_open(plan);
-    if (drawn.duration == plan->duration || plan->database.programs > 0)
+    if (drawn.duration == plan->duration || plan->database.programs > 0 ||
+        (plan->owner != NULL && plan->partitioned.is_drawn))
         snprintf(replay, sizeof(replay),
                  "replay: KILN_SIM_SEEDS=%" PRIu64 " KILN_SIM_TRACE=1 %s seeds_\n", plan->seed,
                  program_invocation_name);
@@ -425,7 +427,7 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
         snprintf(replay, sizeof(replay), "replay: KILN_SIM_TRACE=1 %s\n", program_invocation_name);
     fflush(stdout);
     signal(SIGABRT, on_fatal_signal);
-    play(sim);
+    (plan->owner != NULL ? plan->owner->play : play)(sim);
     passed = !sim_failed(sim);
     if (!passed)
         printf("\nseed %" PRIu64 " fails %s\n", plan->seed, (const char *)sim->failure.bytes);
@@ -443,13 +445,14 @@ sim_run(const struct sim_plan *plan, struct sim_totals *totals)
     }
     if (!passed)
         fputs(replay, stdout);
-    totals->seconds += thread_seconds() - began;
+    totals->seconds += sim_thread_seconds() - began;
     return passed;
 }
 
 #define SIM_COUNTER_TEXT(name, text) text,
 static const char *const counter_texts[] = {SIM_COUNTER_MAP(SIM_COUNTER_TEXT)
-                                                SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_TEXT)};
+                                                SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_TEXT)
+                                                    SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_TEXT)};
 
 void
 sim_totals_print(const struct sim_totals *totals)
@@ -506,5 +509,11 @@ sim_campaign(uint64_t first, uint64_t last)
 bool
 sim_database_campaign(uint64_t first, uint64_t last)
 {
-    return campaign(first, last, sim_plan_draw_database, SIM_DB_COMMITS, SIM_COUNTERS);
+    return campaign(first, last, sim_plan_draw_database, SIM_DB_COMMITS, SIM_PART_WRITES);
+}
+
+bool
+sim_partitioned_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first, uint64_t last)
+{
+    return campaign(first, last, draw, SIM_PART_WRITES, SIM_COUNTERS);
 }

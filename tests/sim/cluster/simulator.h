@@ -18,7 +18,8 @@
 
 #define SIM_MS UINT64_C(1000)
 #define SIM_SECOND UINT64_C(1000000)
-#define SIM_HOSTS 10 /* seven members and three spare machines */
+#define SIM_HOSTS 10      /* seven members and three spare machines */
+#define SIM_HOSTS_MAX 256 /* of a run with an owner */
 #define SIM_ALL ((1u << SIM_HOSTS) - 1)
 #define SIM_GROUPS 3
 #define SIM_CLIENTS 8
@@ -110,9 +111,32 @@ enum {
     X(DB_QUIET, "times that a replica became quiet")                                               \
     X(DB_STATES, "replicas compared with the model")
 
+/* The same for campaigns with a partitioned database. */
+#define SIM_PARTITIONED_COUNTER_MAP(X)                                                             \
+    X(PART_WRITES, "acknowledged writes to partitions")                                            \
+    X(PART_READS, "reads of partitions")                                                           \
+    X(PART_RETRIES, "writes that were in doubt, and then acknowledged")                            \
+    X(PART_DOUBTS, "writes that stayed in doubt")                                                  \
+    X(PART_FENCES, "fences")                                                                       \
+    X(PART_MISROUTED, "misrouted writes refused")                                                  \
+    X(PART_STALE_MAPS, "requests refused for a stale map")                                         \
+    X(PART_OLD_MAPS, "old maps ignored")                                                           \
+    X(PART_NEW_GENERATIONS, "maps of a database that was created again")                           \
+    X(PART_MOVES, "moves begun or cancelled")                                                      \
+    X(PART_SNAPSHOTS, "partitions restored from a snapshot or checkpoint")                         \
+    X(PART_DRAINS, "drains")                                                                       \
+    X(PART_REMOVALS, "nodes removed")                                                              \
+    X(PART_REPLACEMENTS, "nodes replaced")                                                         \
+    X(PART_WIPES, "of those, after the loss of their disks")                                       \
+    X(PART_ZONE_OUTAGES, "power cuts of a zone")                                                   \
+    X(PART_ZONES_LOST, "runs that end without a zone")                                             \
+    X(PART_LARGE_RUNS, "runs with more than 16 nodes")                                             \
+    X(PART_RECORDS, "stored records compared with the ledger")
+
 #define SIM_COUNTER_ENUM(name, text) SIM_##name,
 enum sim_counter {
-    SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS
+    SIM_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_DATABASE_COUNTER_MAP(SIM_COUNTER_ENUM)
+        SIM_PARTITIONED_COUNTER_MAP(SIM_COUNTER_ENUM) SIM_COUNTERS
 };
 #undef SIM_COUNTER_ENUM
 
@@ -151,9 +175,27 @@ enum sim_moment {
     SIM_MOMENTS
 };
 
+struct sim;
+struct sim_host;
+
+/* What runs on top of the nodes and watches them, in place of the Redis clients and the oracle. */
+struct sim_owner {
+    void (*play)(struct sim *sim);
+    void (*release)(struct sim *sim);          /* after all hosts have ended */
+    ftk_status (*open)(struct sim_host *host); /* after node_open */
+    void (*close)(struct sim_host *host);      /* after node_close */
+    uint64_t (*turn)(struct sim_host *host);   /* in place of node_turn */
+    bool (*pump)(void *host);
+    void (*observe)(void *host, const struct node_event *event);
+    void (*frame)(struct sim_host *host, struct sim_host *to, struct ftk_span frame);
+    bool (*may_be_removed)(const struct sim_host *host);
+};
+
 /* All that distinguishes one run from another, besides its random numbers. */
 struct sim_plan {
     uint64_t seed;
+    const struct sim_owner *owner; /* or NULL */
+    uint32_t hosts;                /* without an owner, SIM_HOSTS */
     uint32_t nodes, clients;
     bool kiln; /* else the store in memory */
     struct node_options node;
@@ -179,6 +221,16 @@ struct sim_plan {
         uint64_t think;
         bool seeded;
     } database;
+    struct {
+        uint32_t zones, partitions, copies, keys;
+        uint32_t plain_after; /* an unpartitioned database is created when this host has joined */
+        uint32_t changes;     /* a bit for each sim_change */
+        uint64_t change_gap;
+        uint32_t aim;       /* chance of an outage after a configuration, catalog or snapshot */
+        uint32_t resets;    /* ... that a client's connection is reset before the reply */
+        uint32_t refreshes; /* ... that a client fetches the map without need */
+        bool is_drawn;      /* from its seed, by sim_plan_partitioned */
+    } partitioned;
 };
 
 /* ---- hosts ---- */
@@ -225,6 +277,7 @@ struct sim_host {
     struct machine *machine;
     struct rfl_streams *streams;
     struct node *node;
+    struct server *server;
     struct databases *databases;
     struct kiln_db *replica;           /* a handle of the replicated database; or NULL */
     uint64_t writer_term;              /* in which that accepts writers; or 0 */
@@ -307,10 +360,10 @@ struct sim {
     bool calm;                 /* no fault begins, and no frame is mangled */
     bool cramps;               /* some host has been cramped */
     struct ftk_buffer failure; /* the first; the run ends with it */
-    struct sim_host hosts[SIM_HOSTS];
+    struct sim_host *hosts;
 
     struct sim_connection *connections;
-    uint64_t cut_until[SIM_HOSTS][SIM_HOSTS]; /* from, to */
+    uint64_t *cut_until; /* by from * plan.hosts + to */
     /* A script sees each frame that is sent, may change it, and loses it by returning false. */
     bool (*filter)(struct sim *sim, uint32_t from, uint32_t to, uint8_t *frame, size_t size);
 
@@ -318,6 +371,7 @@ struct sim {
     struct sim_model *model;
     struct sim_clients *clients;
     struct sim_database *database;
+    struct sim_partitioned *partitioned;
     struct sim_task *tasks;
     struct sim_thread *thread; /* which runs now; NULL: the queue of events */
 };
@@ -365,6 +419,7 @@ uint64_t sim_spread(struct ftk_random *random, uint64_t low, uint64_t high);
 /* ---- sim_hosts.c ---- */
 
 void sim_host_init(struct sim *sim, uint32_t number);
+uint64_t sim_host_now_ms(void *host);
 void sim_host_release(struct sim_host *host);
 void sim_host_start(struct sim_host *host); /* and again whenever it ends, while it is wanted */
 /* The process ends, if there is one.  A host that is wanted starts again after `downtime`. */
@@ -411,6 +466,8 @@ void sim_net_close(void *context, void *socket);
 void sim_net_abandon(struct sim_host *host, enum sim_end how); /* before its node is closed */
 void sim_net_cut(struct sim *sim, uint32_t from, uint32_t to, uint64_t duration); /* one way */
 void sim_net_split(struct sim *sim, uint32_t side, uint64_t duration); /* from all the others */
+void sim_net_cut_pair(struct sim *sim, uint32_t from, uint32_t to, uint64_t duration); /* numbers */
+bool sim_net_is_cut(const struct sim *sim, uint32_t from, uint32_t to);
 void sim_net_heal(struct sim *sim);
 void sim_net_break(struct sim *sim, bool silently); /* some connection */
 void sim_net_release(struct sim *sim);
@@ -531,5 +588,8 @@ void sim_totals_print(const struct sim_totals *totals);
 /* The seeds first..last, up to one that fails.  false also if something was never reached. */
 bool sim_campaign(uint64_t first, uint64_t last);
 bool sim_database_campaign(uint64_t first, uint64_t last);
+bool sim_partitioned_campaign(struct sim_plan (*draw)(uint64_t seed), uint64_t first,
+                              uint64_t last);
+double sim_thread_seconds(void);
 
 #endif

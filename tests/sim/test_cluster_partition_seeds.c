@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tests/sim/test_cluster_partition_seeds.c -- simulated clusters with a partitioned database. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "tests/sim/cluster/sim_partitioned.h"
+#include "tests/support/test.h"
+
+static bool
+is_long(void)
+{
+    return getenv("KILN_TEST_LONG") != NULL;
+}
+
+static void
+seeds_have_linearizable_keys_and_exact_copies(void)
+{
+    CHECK(sim_partitioned_campaign(sim_plan_partitioned, 1, is_long() ? 2000 : 24));
+}
+
+static void
+a_seed_replays_exactly(void)
+{
+    struct sim_plan plan = sim_plan_partitioned(1);
+    struct sim_totals first = {0}, second = {0};
+
+    REQUIRE(sim_run(&plan, &first) && sim_run(&plan, &second));
+    CHECK_EQ(first.hash, second.hash);
+}
+
+static void
+large_cluster_survives_faults_moves_and_the_loss_of_a_zone(void)
+{
+    struct sim_plan plan = is_long() ? sim_plan_large(1, 200, 1000) : sim_plan_large(1, 20, 8);
+    struct sim_totals totals = {0};
+
+    if (!is_long()) {
+        plan.clients = 4;
+        plan.duration = 2 * SIM_SECOND;
+        plan.partitioned.keys = 16;
+    }
+    REQUIRE(sim_run(&plan, &totals));
+    CHECK_EQ(totals.counters[SIM_PART_ZONES_LOST], 1);
+    if (is_long())
+        sim_totals_print(&totals);
+}
+
+TEST_MAIN("cluster_partition_seeds", TEST(seeds_have_linearizable_keys_and_exact_copies),
+          TEST(a_seed_replays_exactly),
+          TEST(large_cluster_survives_faults_moves_and_the_loss_of_a_zone))
