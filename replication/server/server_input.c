@@ -507,12 +507,17 @@ static void
 protocol_error(struct session *session)
 {
     struct server *server = session->server;
+    struct resp_out out = {&server->reply, session->resp3};
 
     server->counts.protocol_errors++;
     ftk_log(server->options.log, FTK_LOG_DEBUG, "client %s: %s", session->address,
             session->parser.error);
     ftk_buffer_clear(&server->reply);
-    resp_error((struct resp_out){&server->reply, session->resp3}, "ERR %s", session->parser.error);
+    /* Until a new node knows whether the cluster has users, it parses only short commands. */
+    if (server->options.password == NULL && !node_knows_users(server->options.node))
+        resp_error(out, "TRYAGAIN This node has not received the cluster's users yet");
+    else
+        resp_error(out, "ERR %s", session->parser.error);
     server__reply(session, &server->reply);
     server__end(session);
 }

@@ -18,7 +18,7 @@ enum { HELD_MAX = 32768 };
 
 static struct node {
     uint32_t id, groups, leaders[2];
-    bool busy, failed, full;
+    bool busy, failed, full, lacks_users;
     struct members members;
     uint64_t match, index;
     struct node_request *held[HELD_MAX]; /* in the order of node_submit */
@@ -103,8 +103,7 @@ node_catalog_is_current(const struct node *node)
 bool
 node_knows_users(const struct node *node)
 {
-    (void)node;
-    return true;
+    return !node->lacks_users;
 }
 
 ftk_status

@@ -301,6 +301,18 @@ a_node_without_a_leader_is_told_where_a_member_is(void)
     end();
 }
 
+/* The cluster may have no users at all, so the client has done nothing wrong. */
+static void
+node_that_lacks_the_users_defers_long_commands(void)
+{
+    begin();
+    played.lacks_users = true;
+    CHECK_HAS(manual_ask(&client, "get a\n"), "-TRYAGAIN");
+    CHECK_HAS(manual_ask(&client, "*11\r\n"), "-TRYAGAIN");
+    CHECK(client.session == NULL);
+    end();
+}
+
 TEST_MAIN("server_turns", TEST(idle_sessions_cost_nothing),
           TEST(a_long_pipeline_takes_turns_with_others),
           TEST(a_large_transaction_takes_turns_and_can_end_in_any),
@@ -310,4 +322,5 @@ TEST_MAIN("server_turns", TEST(idle_sessions_cost_nothing),
           TEST(a_transaction_of_the_servers_commands_takes_turns), TEST(empty_lines_count_as_work),
           TEST(long_patterns_and_many_names_are_refused),
           TEST(the_node_never_has_more_requests_than_it_can_end_in_a_turn),
-          TEST(a_node_without_a_leader_is_told_where_a_member_is))
+          TEST(a_node_without_a_leader_is_told_where_a_member_is),
+          TEST(node_that_lacks_the_users_defers_long_commands))
