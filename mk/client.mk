@@ -32,6 +32,15 @@ $(BUILD)/lib/libkiln-client.so: $(CLIENT_SHARED)
 	$(Q)ln -sf $(<F) $(@D)/$(CLIENT_SONAME)
 	$(Q)ln -sf $(CLIENT_SONAME) $@
 
+# tests/cluster/test_cluster_client.c runs it.
+APPLICATIONS += $(BUILD)/examples/orders
+$(BUILD)/tests/cluster/test_cluster_client: | $(BUILD)/examples/orders $(BUILD)/bin/gigatest
+$(BUILD)/examples/orders: examples/orders.c $(BUILD)/lib/libkiln-client.so
+	@mkdir -p $(@D)
+	$(call say,LD,$@)
+	$(Q)$(CC) -std=c11 $(OPT) -Wall -Wextra $(SAN) -Iinclude -MMD -MP -MF $@.d -o $@ $< \
+	    -L$(BUILD)/lib -Wl,-rpath,'$$ORIGIN/../lib' -lkiln-client
+
 .PHONY: install-client uninstall-client
 install: install-client
 install-client: all

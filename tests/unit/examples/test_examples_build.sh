@@ -22,6 +22,7 @@ for source in "$KILN_SRC"/examples/*.c "$KILN_SRC"/examples/*.cc; do
     esac
     library=kiln
     grep -q kiln_cluster.h "$source" && library=kiln-cluster
+    grep -q kiln_client.h "$source" && library=kiln-client
     # shellcheck disable=SC2086 # words on purpose
     $compile -Wall -Wextra -pedantic -Werror $sanitize -I"$KILN_SRC/include" -o "$name" "$source" \
         -L"$KILN_BUILD/lib" -Wl,-rpath,"$KILN_BUILD/lib" "-l$library" -pthread || { fault "$name: build"; continue; }
