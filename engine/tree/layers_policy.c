@@ -9,6 +9,7 @@
 #include "engine/tree/layers.h"
 #include "engine/tree/layers_testing.h"
 #include "engine/tree/layers_unsorted.h"
+#include "ftk/bytes_short.h"
 #include "ftk/random.h"
 
 enum {
@@ -413,16 +414,18 @@ static bool
 keys_append(kiln_txn *txn, const struct layer *front, const kiln_slice *keys, size_t count)
 {
     const struct tree *puts = &front->trees[LAYER_PUTS];
+    uint8_t last[NODE_KEY_BUFFER];
     struct tree_path path;
     bool after = true;
+    uint32_t size;
 
     if (puts->height == 0 || front->trees[LAYER_DELETES].height > 0 ||
         edge_find(txn, puts, true, &path) != FTK_OK)
         return false;
-    for (size_t i = 0; i < count && after; i++)
-        after = node_compare(tree_node(txn, path.page[path.depth - 1]), path.pos[path.depth - 1],
-                             keys[i].data, (uint32_t)keys[i].size) < 0;
+    size = node_key(tree_node(txn, path.page[path.depth - 1]), path.pos[path.depth - 1], last);
     txn_leave(txn);
+    for (size_t i = 0; i < count && after; i++)
+        after = ftk_short_below(last, size, keys[i].data, keys[i].size);
     return after;
 }
 
