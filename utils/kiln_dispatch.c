@@ -5,6 +5,7 @@
 
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/cluster/kiln_node_dir.h"
 #include "utils/cluster/kiln_remote_backup.h"
@@ -219,6 +220,16 @@ command_route(const struct utils_call *call)
                       ? call->shell->link != NULL && (takes_dir || served)
                       : takes_dir && call->argument_count > 0 && utils_is_url(call->arguments[0]);
 
+    if (command->run == utils_backup_info && utils_is_set(call->arguments[0]))
+        return utils_set_info(call);
+    if (command->run == utils_backup_verify && utils_is_set(call->arguments[0]))
+        return utils_set_verify(call);
+    if (command->run == utils_restore && !remote && utils_is_set(call->arguments[1]))
+        return utils_usage_fault(call, "the backup of a partitioned database is restored to an "
+                                       "address; for one partition, name its file");
+    if (command->run == utils_restore && utils_given(call, UTILS_COPIES) &&
+        !utils_is_set(call->arguments[1]))
+        return utils_usage_fault(call, "--copies needs the backup of a partitioned database");
     if (remote && command->run == utils_backup)
         return utils_remote_backup(call);
     if (remote && command->run == utils_restore)

@@ -158,9 +158,9 @@ const struct utils_command utils_commands[] = {
      "archive lost-log progress json", utils_backup_verify, 0},
     {"restore",
      "DIR FILE ... [--archive DIR] [--lost-log DIR] [--to-time TIME | --to-txn N] [--dry-run] "
-     "[--progress] [--json]",
+     "[--copies N] [--progress] [--json]",
      "Restore a database from a full backup, incremental backups in order, and archived log.", 2,
-     INT_MAX, "cache rfl-dir timeout archive lost-log to-time to-txn dry-run progress json",
+     INT_MAX, "cache rfl-dir timeout archive lost-log to-time to-txn dry-run copies progress json",
      utils_restore, UTILS_NOT_IN_SHELL | UTILS_TAKES_ADDRESS},
 
     {.name = "Maintenance"},

@@ -6,7 +6,6 @@
  */
 #include "utils/cluster/kiln_remote_backup.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
@@ -21,6 +20,7 @@
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
+#include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_remote.h"
 
 enum {
@@ -151,12 +151,6 @@ progress_add(struct stream *stream, const void *bytes, size_t size)
     return utils_interrupt_status();
 }
 
-static ftk_status
-file_fail(const char *path)
-{
-    return FTK_FAIL_OS(ftk_status_of_errno(errno), errno, "%.150s: %s", path, strerror(errno));
-}
-
 /* ---- backup ---- */
 
 struct backup {
@@ -173,7 +167,7 @@ since_read(struct backup *backup, const char *path)
     kiln_backup_info info = {.size = sizeof(info)};
 
     if (file == NULL)
-        return file_fail(path);
+        return utils_file_fail(path);
     backup->since_size = fread(backup->since, 1, sizeof(backup->since), file);
     if (file != stdin)
         fclose(file);
@@ -274,8 +268,8 @@ out:
     return rc;
 }
 
-static ftk_status
-name_sync(const char *path)
+ftk_status
+utils_name_sync(const char *path)
 {
     const char *slash = strrchr(path, '/');
     struct ftk_dir *dir = NULL;
@@ -305,18 +299,19 @@ backup_to_file(struct backup *backup, const char *path)
         return FTK_ANSWER(FTK_INVALID, "the path of the backup is too long");
     descriptor = open(partial, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (descriptor < 0)
-        return file_fail(partial);
+        return utils_file_fail(partial);
     if (lockf(descriptor, F_TLOCK, 0) != 0) {
         close(descriptor);
         return FTK_FAIL(FTK_INUSE, "another backup is writing %.200s", partial);
     }
-    rc = ftruncate(descriptor, 0) == 0 ? backup_receive(backup, descriptor) : file_fail(partial);
+    rc = ftruncate(descriptor, 0) == 0 ? backup_receive(backup, descriptor)
+                                       : utils_file_fail(partial);
     if (rc == FTK_OK && (fsync(descriptor) != 0 || rename(partial, path) != 0))
-        rc = file_fail(path);
+        rc = utils_file_fail(path);
     if (rc != FTK_OK)
         unlink(partial);
     close(descriptor);
-    return rc != FTK_OK ? rc : name_sync(path);
+    return rc != FTK_OK ? rc : utils_name_sync(path);
 }
 
 int
@@ -340,6 +335,8 @@ utils_remote_backup(const struct utils_call *call)
                                        "combined with --json");
     result = stream_begin(call, call->arguments[0], refused, &backup.stream);
     if (result != UTILS_OK)
+        return result;
+    if (utils_partitions_backup(call, backup.level, backup.rate, &result))
         return result;
     if (call->shell == NULL)
         utils_endings_catch();
@@ -468,6 +465,8 @@ utils_remote_restore(const struct utils_call *call)
     struct stream stream;
     int descriptor, result;
 
+    if (utils_is_set(path))
+        return utils_partitions_restore(call);
     if (call->argument_count > 2)
         return utils_usage_fault(call, "an address takes one full backup: restore a chain to a "
                                        "directory, then run kiln copy DIR ADDRESS");
@@ -476,7 +475,7 @@ utils_remote_restore(const struct utils_call *call)
         return result;
     descriptor = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0)
-        return stream_end(&stream, file_fail(path));
+        return stream_end(&stream, utils_file_fail(path));
     result = restore_end(&stream, file_send(&stream, descriptor));
     close(descriptor);
     return result;

@@ -2,6 +2,7 @@
 """Schema changes, backups and restores of a partitioned database on three kilnd processes."""
 import json
 import os
+import shutil
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -146,16 +147,131 @@ def check_a_partition_that_is_down() -> None:
     expect(anywhere("KILN.DB", "DROP", "solo"), "OK")
 
 
+def kiln(*words: str, fails: str | None = None) -> str:
+    """With `fails`, the command must fail with a message that contains it."""
+    done = subprocess.run([BIN + "/kiln", *words], capture_output=True, text=True, timeout=300)
+    assert done.returncode == 0 if fails is None else done.returncode and fails in done.stderr, done
+    return done.stdout
+
+
+def url(name: str) -> str:
+    return "kiln://%s/%s" % (",".join(NODES), name)
+
+
+def contents(name: str) -> list[Any]:
+    return [definitions(name)] + [
+        batch(n, "SCAN", "orders", 1, 999, "ENTRIES", "i0", "{}", "{}", "{}", 999, "",
+              "KEYRANGE", "k", "-", "+", 999, name=name) for n in range(COUNT)]
+
+
+def databases() -> list[bytes]:
+    return sorted(row[0] for row in anywhere("KILN.DB", "LIST"))
+
+
+def check_backups() -> None:
+    for key in range(8):
+        batch(where(key), "KEYPUT", "k", key, "value", "ADD", "orders",
+              json.dumps({"customer": key, "f0": key}))
+    kiln("backup", url("shop"), "full", "--compress")
+    kiln("backup", url("shop"), "full", fails="already exists")
+    kiln("backup", url("shop"), "-", fails="is a directory")
+    before = contents("shop")
+    alter("FIELD late text")
+    kept, deleted = add(5, late="yes")[0], add(5)[0]
+    batch(where(5), "PATCH", "orders", kept, '{"f0":1}', "DELETE", "orders", deleted)
+    report = json.loads(kiln("backup", url("shop"), "more", "--since", "full", "--json"))
+    expect([report["incremental"], report["full_partitions"]], [True, 0])
+    assert "verified: all" in kiln("backup", "verify", "full", "more")
+
+    kiln("restore", url("old"), "full", "--copies", "1")
+    expect(contents("old"), before)
+    kiln("restore", url("new"), "full", "more")
+    expect(contents("new"), contents("shop"))
+    expect(batch(where(5), "ADD", "orders", '{"customer":5}', name="new"), [deleted + COUNT])
+    expect(alter("FIELD later int", "new"), alter("FIELD later int"))
+
+    kiln("restore", url("new"), "full", fails="already exists")
+    kiln("restore", url("bad"), "more", fails="is incremental")
+    kiln("restore", url("bad"), "full", "full", fails="not based on")
+    kiln("restore", url("bad"), "full", "--copies", "4", fails="--copies")
+    kiln("restore", "directory", "full", fails="to an address")
+    expect(anywhere("KILN.RESTORE", "BEGIN", "shop.0"), "-STATE")
+    shutil.copytree("full", "damaged")
+    with open("damaged/2.backup", "r+b") as file:
+        file.seek(-20, os.SEEK_END)
+        file.write(b"oops")
+    kiln("backup", "verify", "damaged", fails="partition 2")
+    kiln("restore", url("bad"), "damaged", fails="partition 2")
+    os.rename("damaged/1.backup", "damaged/2.backup")
+    kiln("restore", url("bad"), "damaged", fails="1.backup")
+    soon(lambda: databases() == [b"new", b"old", b"shop"])
+
+
+def check_backups_without_a_node() -> None:
+    last = list(NODES)[-1]
+    kill(last)
+    kiln("backup", url("old"), "none", "--timeout", "1s", fails="partition ")
+    assert not os.path.exists("none") and not os.path.exists("none.partial")
+    kiln("backup", url("shop"), "most", "--since", "more")
+    assert start(last)
+    kiln("restore", url("newest"), "full", "more", "most", "--copies", "1")
+    expect(contents("newest"), contents("shop"))
+
+
+def check_golden_backups() -> None:
+    golden = os.environ["KILN_SRC"] + "/tests/golden/backup_set1/"
+    kiln("restore", url("golden"), golden + "full", golden + "more")
+    expect(batch(1, "GET", "orders", 1, name="golden"),
+           [b'{"$id":1,"$version":2,"customer":0,"item":"milk"}'])
+    expect(batch(0, "COUNT", "orders", "KEYGET", "carts", 7, name="golden"), [3, b"empty"])
+    expect(batch(0, "ADD", "orders", '{"customer":1,"item":"tea"}', name="golden"), "-EXISTS")
+    expect(batch(0, "ADD", "orders", '{"item":"tea"}', name="golden"), "-CONSTRAINT")
+
+
+def check_a_restore_in_many_steps() -> None:
+    """One partition exceeds a step of the copy.  The long test also kills its leader meanwhile."""
+    count, text = 40 if LONG else 5, "x" * (1 << 20)
+    expect(anywhere("KILN.DB", "CREATE", "big", "PARTITIONS", 1, "COPIES", 1), "OK")
+    alter("CONTAINER c FIELD t text", "big")
+    for n in range(1, count + 1):
+        batch(0, "ADD", "c", json.dumps({"t": text}), name="big")
+        batch(0, "KEYPUT", "k", n, text, name="big")
+    kiln("backup", url("big"), "big")
+    with ThreadPoolExecutor(1) as pool:
+        restore = pool.submit(kiln, "restore", url("big2"), "big", "--copies", "3" if LONG else "1")
+        if LONG:
+            soon(lambda: b"big2" in databases())
+            time.sleep(1)
+            leader = anywhere("KILN.DB", "WHERE", "big2", "ID", 1)[1][0][1].decode()
+            kill(leader)
+            assert start(leader)
+        restore.result()
+    expect(batch(0, "COUNT", "c", "KEYCOUNT", "k", "-", "+", "KEYGET", "k", 5, name="big2"),
+           [count, count, text.encode()])
+
+
+def check_an_abandoned_restore() -> None:
+    assert anywhere("KILN.RESTORE", "CREATE", "left", 1, 3, "") > 0
+    soon(lambda: "restored" in str(Client(list(NODES)[0]).ask("KILN.TXN", "left.0", "TOKEN")))
+    if LONG:
+        soon(lambda: b"left" not in databases())
+
+
 def main() -> None:
+    os.environ["TMPDIR"] = os.getcwd()
     try:
         start_new("--new")
         start_new()
         start_new()
-        assert subprocess.run([BIN + "/kiln", "cluster", "join", *NODES, "--timeout", "60s"],
-                              check=False).returncode == 0
+        kiln("cluster", "join", *NODES, "--timeout", "60s")
         expect(anywhere("KILN.DB", "CREATE", "shop", "PARTITIONS", COUNT, "COPIES", 3), "OK")
         check_changes()
         check_a_partition_that_is_down()
+        check_backups()
+        check_backups_without_a_node()
+        check_golden_backups()
+        check_a_restore_in_many_steps()
+        check_an_abandoned_restore()
     finally:
         for node in NODES.values():
             node.kill()

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/cluster/kiln_backup_set.h -- a backup set: the backup of a partitioned database.  It is a
+ * directory with a manifest and one ordinary backup for each partition.  Bytes: docs/format.md.
+ */
+#ifndef UTILS_KILN_BACKUP_SET_H
+#define UTILS_KILN_BACKUP_SET_H
+
+#include <limits.h>
+
+#include "replication/partitions/partition.h"
+#include "utils/base/kiln_command.h"
+
+struct utils_set_part {
+    uint32_t node; /* whose copy was read; only that copy can give an incremental backup */
+    bool incremental;
+    uint64_t bytes;
+    uint64_t head; /* the checksum of the file's first KILN_BACKUP_MANIFEST_BYTES */
+};
+
+struct utils_set {
+    const char *path; /* borrowed */
+    char database[PARTITION_DATABASE_MAX + 1];
+    uint32_t generation, count, copies;
+    uint64_t begun_ns;
+    uint64_t id;    /* the checksum of the manifest */
+    uint64_t since; /* the id of its base; 0: it is a full backup */
+    struct ftk_buffer schema;
+    struct utils_set_part *parts;
+};
+
+bool utils_is_set(const char *path); /* it is a directory with a manifest */
+/* errors: FTK_FOREIGN, FTK_VERSION, FTK_CORRUPT, and those of files.  Release it in any case. */
+ftk_status utils_set_read(const char *path, struct utils_set *set_out);
+/* Write the manifest durably, and set the id. */
+ftk_status utils_set_write(struct utils_set *set);
+void utils_set_release(struct utils_set *set);
+
+/* PARTITION_NONE gives the manifest's path. */
+ftk_status utils_set_path(const struct utils_set *set, uint32_t partition, char path_out[PATH_MAX]);
+/* Read the start of a partition's file, and check it against the manifest. */
+ftk_status utils_set_head(const struct utils_set *set, uint32_t partition,
+                          uint8_t head_out[KILN_BACKUP_MANIFEST_BYTES]);
+ftk_status utils_file_fail(const char *path); /* from errno */
+
+/* Sets of which each is based on the one before. */
+struct utils_chain {
+    size_t count;
+    struct utils_set *sets;
+};
+
+/* It checks the order, and that each file has its size and head.  Release it in any case. */
+ftk_status utils_chain_read(char *const *paths, size_t count, struct utils_chain *chain_out);
+void utils_chain_release(struct utils_chain *chain);
+/* The first set that a restore of this partition needs. */
+size_t utils_chain_first(const struct utils_chain *chain, uint32_t partition);
+/* Restore a partition to the directory `dir`.  With NULL, only verify it. */
+ftk_status utils_chain_restore(const struct utils_chain *chain, uint32_t partition,
+                               const char *dir);
+
+int utils_set_show(const struct utils_call *call, const struct utils_set *set);
+int utils_set_info(const struct utils_call *call);   /* kiln backup info SET */
+int utils_set_verify(const struct utils_call *call); /* kiln backup verify SET ... */
+
+#endif
