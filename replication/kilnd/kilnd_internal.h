@@ -7,6 +7,7 @@
 #include "replication/kilnd/kilnd_options.h"
 #include "replication/kilnd/kilnd_shells.h"
 #include "replication/kilnd/kilnd_workers.h"
+#include "replication/monitor/monitor.h"
 #include "replication/server/server.h"
 
 struct kilnd {
@@ -23,6 +24,7 @@ struct kilnd {
     struct host host;
     struct kilnd_service clients, leaders;
     struct server *server;
+    struct monitor *monitor; /* NULL without --http-listen */
     struct kilnd_workers workers;
     struct kilnd_shells shells;
 };

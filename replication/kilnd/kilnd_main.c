@@ -81,11 +81,16 @@ static uint64_t
 turn(void *context)
 {
     struct kilnd *kilnd = context;
+    uint64_t monitor_ms, server_ms;
 
     kilnd_workers_finish(&kilnd->workers);
     kilnd__reload_turn(kilnd);
     kilnd_shells_turn(&kilnd->shells);
-    return server_turn(kilnd->server);
+    if (kilnd->monitor == NULL)
+        return server_turn(kilnd->server);
+    monitor_ms = monitor_turn(kilnd->monitor, kilnd->server, host_now_ms(NULL));
+    server_ms = server_turn(kilnd->server);
+    return monitor_ms < server_ms ? monitor_ms : server_ms;
 }
 
 static bool
@@ -134,12 +139,16 @@ exposure_warn(const struct kilnd *kilnd)
 static ftk_status
 clients_listen(struct kilnd *kilnd)
 {
+    const struct monitor_options monitor = {text_or_null(kilnd, KILND_HTTP_LISTEN), kilnd->bell,
+                                            &kilnd->log};
     bool exposed;
     ftk_status rc;
 
     FTK_TRY(
         kilnd_net_listen(kilnd->host.net, text(kilnd, KILND_LISTEN), &kilnd->clients, &exposed));
     exposure_note(kilnd, KILND_LISTEN, exposed);
+    if (monitor.listen != NULL)
+        rc = monitor_open(&monitor, &kilnd->monitor);
 out:
     return rc;
 }
@@ -248,6 +257,7 @@ run(struct kilnd *kilnd)
     kilnd->shells =
         (struct kilnd_shells){&kilnd->host, text(kilnd, KILND_DIR), kilnd->bell, NULL, 0};
     code = serve(kilnd);
+    monitor_close(kilnd->monitor);
     host_stop(&kilnd->host, "the node has stopped");
     kilnd_shells_stop(&kilnd->shells);
     kilnd_workers_close(&kilnd->workers);

@@ -40,6 +40,8 @@ static const struct row rows[KILND_OPTIONS] = {
         "address to which clients are redirected (listen)", {0}},
     [KILND_PEER_ANNOUNCE] = {"peer-announce", ADDRESS, "HOST:PORT", NULL,
         "address that other nodes connect to (peer-listen)", {0}},
+    [KILND_HTTP_LISTEN] = {"http-listen", ADDRESS, "HOST:PORT", NULL,
+        "serve Prometheus metrics and a status page on this address", {0}},
     [KILND_CACHE] = {"cache", NUMBER, "SIZE", "256m",
         "page cache size", {FTK_NUMBER_SIZE, 8 << 20, UINT64_C(1) << 44}},
     [KILND_HEARTBEAT] = {"heartbeat", NUMBER, "TIME", "50ms",
