@@ -95,6 +95,8 @@ $(RAFT): replication/libraft.sh
 $(BUILD)/obj/replication/consensus.o: $(RAFT)
 $(BUILD)/obj/replication/consensus.o: POINTS := -isystem $(RAFT_DIR)/include
 
+$(BUILD)/obj/replication/monitor/monitor_http.o: $(wildcard replication/monitor/status_page.*)
+
 # All symbols: for the tests and for our own programs.
 $(BUILD)/internal/libkiln.a: $(LIB_OBJ)
 $(BUILD)/internal/libnet.a: $(NET_OBJ)

@@ -3,10 +3,11 @@
 
 DEPS_BUILD := gcc g++ make binutils libc6-dev pkg-config libaio-dev libjemalloc-dev libxxhash-dev \
               zlib1g-dev libncurses-dev libcunit1-dev libbenchmark-dev libuv1-dev libhiredis-dev \
-              libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev
+              libjansson-dev libutf8proc-dev libicu-dev libedit-dev libssl-dev libsqlite3-dev \
+              libmicrohttpd-dev
 # What only tests use: the languages that load the library, ip for partitions, redis-cli.
 DEPS_TEST  := wamerican unicode-data iso-codes tzdata python3 nodejs iproute2 redis-tools python3-redis \
-              zsh mypy cmake man-db python3-gevent sqlite3
+              zsh mypy cmake man-db python3-gevent sqlite3 chromium python3-prometheus-client
 DEPS_PEERS := liblmdb-dev librocksdb-dev libleveldb-dev libwiredtiger-dev wiredtiger libdb5.3-dev \
               libsqlite3-dev lmdb-utils fio python3
 # clang's sanitizer runtimes are a package of their own where a clang version wants it so.

@@ -42,4 +42,4 @@ CXXFLAGS_ALL := -std=c++17 $(OPT) -fPIC -pthread $(WARN_BOTH) $(SAN) $(CXXFLAGS)
 LDFLAGS_ALL  := -pthread $(SAN) $(LDFLAGS)
 LIBS         := -laio -lxxhash -lutf8proc -lz -lpthread -lm
 LIBS_PROGRAM := $(PROGRAM_ALLOC) $(LIBS)
-LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lhiredis -ljansson -ledit -lssl -lcrypto
+LIBS_AS_NEEDED := -Wl,--as-needed -lncursesw -ltinfo -luv -lmicrohttpd -lhiredis -ljansson -ledit -lssl -lcrypto

@@ -9,7 +9,7 @@ NET_SRC     := $(wildcard net/*.c)
 CLIENT_SRC  := $(wildcard client/*.c client/*/*.c)
 UTILS_SRC   := $(wildcard utils/*.c utils/*/*.c)
 GIGA_SRC    := $(wildcard gigatest/*.c)
-KILND_SRC   := $(wildcard replication/kilnd/*.c)
+KILND_SRC   := $(wildcard replication/kilnd/*.c replication/monitor/*.c)
 REPL_SRC    := $(filter-out $(KILND_SRC),$(wildcard replication/*.c replication/*/*.c))
 # What the kiln command needs for the directory of a stopped node.  None of it uses libraft.
 OFFLINE_SRC := $(wildcard $(addprefix replication/,catalog.c members.c users.c \

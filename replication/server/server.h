@@ -83,6 +83,9 @@ void session_ended(struct session *session, bool failed);
 void session_upstream_receive(struct session *session, struct ftk_span bytes);
 void session_upstream_ended(struct session *session);
 
+/* Add the text of INFO. */
+void server_info(struct server *server, struct ftk_buffer *text);
+
 /* Some call awaits its reply.  The node may be idle all the same, if the call was forwarded. */
 bool server_is_busy(const struct server *server);
 

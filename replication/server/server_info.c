@@ -260,8 +260,9 @@ waits_for_keyspace(struct command *command)
     return command->again;
 }
 
-void
-server__info(struct command *command)
+/* Add the sections that the command asks for, or without a command all. */
+static void
+sections_add(struct server *server, const struct command *command, struct ftk_buffer *text)
 {
     static const struct {
         const char *name, *title;
@@ -279,19 +280,34 @@ server__info(struct command *command)
         {"cluster", "Cluster", info_cluster},
         {"keyspace", "Keyspace", info_keyspace},
     };
-    struct report report = {.server = command->server};
+    struct report report = {.server = server, .text = *text};
 
-    if (waits_for_keyspace(command))
-        return;
-    node_status(command->server->options.node, &report.node);
+    node_status(server->options.node, &report.node);
     for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
-        if (!asks_for(command, sections[i].name))
+        if (command != NULL && !asks_for(command, sections[i].name))
             continue;
         ftk_buffer_printf(&report.text, "%s# %s\r\n", report.text.size > 0 ? "\r\n" : "",
                           sections[i].title);
         sections[i].add(&report);
     }
-    server__text(command, &report.text, true);
+    *text = report.text;
+}
+
+void
+server_info(struct server *server, struct ftk_buffer *text)
+{
+    sections_add(server, NULL, text);
+}
+
+void
+server__info(struct command *command)
+{
+    struct ftk_buffer text = {0};
+
+    if (waits_for_keyspace(command))
+        return;
+    sections_add(command->server, command, &text);
+    server__text(command, &text, true);
 }
 
 /* ---- CONFIG ---- */

@@ -477,6 +477,7 @@ void server__not_leader(struct server *server, struct resp_out out, uint32_t gro
 void server__db_create(struct command *command);
 void server__db_drop(struct command *command);
 void server__db_list(struct command *command);
+void server__db_status(struct command *command); /* server_status.c */
 void server__batch(struct command *command);
 /* Another node must run the batch: the leader of *group_out. */
 bool server__batch_is_elsewhere(const struct command *command, uint32_t *group_out,

@@ -250,6 +250,8 @@ static const struct local_command commands[] = {
      "Return the nodes of each partition of the database with this NAME", NEEDS_READ},
     {"kiln.db|where", 5, ALWAYS | LOCAL_NO_MULTI, server__db_where, NULL,
      "Return the partition and nodes of a key or record: NAME KEY KEY | NAME ID ID", NEEDS_READ},
+    {"kiln.db|status", -2, ALWAYS | LOCAL_NO_MULTI, server__db_status, NULL,
+     "Return the nodes, partitions and moves as JSON", NEEDS_LOGIN},
     {"kiln.db|help", 2, ALWAYS, help, NULL, "List the subcommands", NEEDS_LOGIN},
     {"kiln.backup", -2, LOCAL_CONTAINER, NULL, "server", "Commands that read a backup of this node",
      NEEDS_LOGIN},

@@ -44,7 +44,7 @@ arch=$(gcc -print-multiarch)
 mkdir "$work/include" "$work/obj"
 for name in libaio.h xxhash.h utf8proc.h zlib.h zconf.h linux asm-generic "$arch/asm" uv.h uv jansson.h \
     jansson_config.h hiredis curses.h ncurses.h ncurses_dll.h unctrl.h term.h histedit.h editline \
-    jemalloc; do
+    jemalloc microhttpd.h; do
     ln -s "/usr/include/$name" "$work/include/"
 done
 cp -rs /usr/include/openssl "/usr/include/$arch/openssl" "$work/include/"
