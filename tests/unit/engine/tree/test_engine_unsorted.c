@@ -7,7 +7,9 @@
 #include "engine/rescue/rescue.h"
 #include "engine/tree/layers_testing.h"
 #include "engine/tree/layers_unsorted.h"
+#include "ftk/mem.h"
 #include "ftk/random.h"
+#include "kiln_backup.h"
 #include "kiln_ranges.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -42,18 +44,15 @@ forced_open(struct simdisk *disk, uint64_t seed, uint32_t flags)
     return db;
 }
 
-static kiln_db *
-model_begin(struct simdisk **disk_out, uint64_t seed)
+static void
+model_define(kiln_db *db, uint64_t seed)
 {
     kiln_index_part part = {0};
     kiln_index_options options = {sizeof(options), "i", 0, &part, 1, 0};
     kiln_txn *txn;
-    kiln_db *db;
 
     memset(&model, 0, sizeof(model));
     ftk_random_seed(&model.random, test_seed() + seed);
-    *disk_out = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
-    db = forced_open(*disk_out, seed, KILN_CREATE);
     txn = engine_begin(db, KILN_WRITE);
     OK(kiln_field_define(txn, "f", KILN_BYTES, &model.field));
     OK(kiln_container_define(txn, "c", &model.container));
@@ -62,6 +61,16 @@ model_begin(struct simdisk **disk_out, uint64_t seed)
     OK(kiln_index_define(txn, &options, &model.index));
     REQUIRE_OK(dict_coll_open(txn, 'i', model.index, 0, &model.coll));
     OK(kiln_txn_commit(txn));
+}
+
+static kiln_db *
+model_begin(struct simdisk **disk_out, uint64_t seed)
+{
+    kiln_db *db;
+
+    *disk_out = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    db = forced_open(*disk_out, seed, KILN_CREATE);
+    model_define(db, seed);
     return db;
 }
 
@@ -266,16 +275,22 @@ db_unsorted_keys(kiln_db *db)
     return keys;
 }
 
-/* A database with at least ten keys in unsorted layers. */
+/* Write until unsorted layers have at least ten keys. */
+static void
+unsorted_await(kiln_db *db)
+{
+    for (uint32_t round = 0; round < 20 || db_unsorted_keys(db) < 10; round++) {
+        REQUIRE(round < 5000);
+        transaction_run(db);
+    }
+}
+
 static kiln_db *
 unsorted_begin(struct simdisk **disk_out)
 {
     kiln_db *db = model_begin(disk_out, test_seed() + 1);
 
-    for (uint32_t round = 0; round < 20 || db_unsorted_keys(db) < 10; round++) {
-        REQUIRE(round < 5000);
-        transaction_run(db);
-    }
+    unsorted_await(db);
     return db;
 }
 
@@ -342,6 +357,125 @@ a_range_delete_and_a_drop_remove_unsorted_keys(void)
     OK(kiln_txn_commit(txn));
     OK(kiln_tasks_wait(db, 100000));
     engine_end(disk, db);
+}
+
+/* One delete in eight acts as on a full disk.  The seed decides which. */
+static void
+a_delete_on_a_full_disk_hides_a_key_in_a_chunk(void)
+{
+    struct simdisk *disk;
+    kiln_db *db = unsorted_begin(&disk);
+
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        uint64_t count, deleted = 0;
+
+        db->merger.test_seed = seed;
+        db->merger.tick_bytes = UINT64_MAX; /* no merge sorts the layer meanwhile */
+        for (uint64_t id = model.last_id; id > 0 && deleted < 30; id--)
+            deleted += kiln_record_delete(txn, model.container, id) == KILN_OK;
+        OK(kiln_index_count(txn, model.index, &count));
+        CHECK_EQ(count, model.count - deleted);
+        kiln_txn_abort(txn);
+    }
+    engine_end(disk, db);
+}
+
+/* A flush that fails is repeated, and a read that fails leaves nothing wrong in the cache. */
+static void
+any_allocation_may_fail(void)
+{
+    struct simdisk *disk;
+    kiln_db *db = unsorted_begin(&disk);
+    uint64_t failures = 0, unsorted = 0, count;
+
+    for (uint64_t round = 0; round < 120; round++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        kiln_status rc;
+
+        model_add(txn, round % 10 == 0 ? 60 : 2, SHORT_BYTES, true);
+        ftk_fault_arm(FTK_FAULT_ALLOC, 1 + draw(12), 1);
+        rc = kiln_index_count(txn, model.index, &count);
+        ftk_fault_arm(FTK_FAULT_ALLOC, 0, 0);
+        CHECK(rc == KILN_NOMEM || (rc == KILN_OK && count == model.count));
+        failures += rc != KILN_OK;
+        unsorted += unsorted_keys(txn);
+        scan_check(txn, true);
+        OK(kiln_txn_commit(txn));
+    }
+    CHECK(failures > 0 && unsorted > 0);
+    engine_end(disk, db);
+}
+
+static void
+a_damaged_chunk_is_reported_and_rescued(void)
+{
+    kiln_rescue_options options = KILN_RESCUE_OPTIONS_INIT;
+    struct simdisk *disk;
+    kiln_db *db = unsorted_begin(&disk);
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    kiln_rescue_result result;
+    uint64_t page = 0, count;
+    struct ftk_file *file;
+    struct tree *tree;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    for (uint32_t i = 0; i < tree->layers->count; i++)
+        if (tree->layers->items[i].unsorted > 0)
+            page = page_ref_id(tree->layers->items[i].trees[LAYER_CHUNKS].root);
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+    REQUIRE_OK(ftk_file_open(simdisk_disk(disk), "/db/data.kdb", 0, &file));
+    REQUIRE_OK(ftk_file_write(file, "damage", 6, page * PAGE_BYTES_DEFAULT));
+    ftk_file_close(file);
+    db = forced_open(disk, 0, KILN_OPEN_READONLY);
+    txn = engine_begin(db, KILN_READ);
+    STATUS(kiln_index_count(txn, model.index, &count), KILN_CORRUPT);
+    kiln_txn_abort(txn);
+    OK(kiln_close(db));
+    REQUIRE_OK(rescue_run("/db", "/rescued", &options,
+                          &(struct db_environment){.disk = simdisk_disk(disk), .manual = true},
+                          &result));
+    CHECK_EQ(result.keys_unplaced, 0);
+    other_check(disk, "/rescued");
+    simdisk_free(disk);
+}
+
+static void
+a_secondary_and_a_restore_have_all_keys(void)
+{
+    const struct db_environment environment = {.manual = true};
+    kiln_backup_options backup = KILN_BACKUP_OPTIONS_INIT;
+    kiln_restore_options restore = KILN_RESTORE_OPTIONS_INIT;
+    kiln_options options = engine_options(KILN_CREATE), follow = engine_options(KILN_SECONDARY);
+    kiln_db *db, *secondary;
+    char path[512];
+
+    options.durability = KILN_OS;
+    REQUIRE_OK(db_open(test_path("db"), &options, &environment, &db));
+    db->merger.test_seed = test_seed() + 1;
+    db->merger.tick_bytes = 0;
+    model_define(db, test_seed());
+    OK(kiln_checkpoint(db));
+    REQUIRE_OK(kiln_open(test_path("db"), &follow, &secondary));
+    for (int refreshes = 0; refreshes < 3; refreshes++) {
+        unsorted_await(db);
+        OK(kiln_checkpoint(db));
+        OK(kiln_refresh(secondary));
+        CHECK(model_check(secondary) >= 10);
+    }
+    OK(kiln_close(secondary));
+    snprintf(path, sizeof(path), "%s", test_path("backup"));
+    backup.path = path;
+    OK(kiln_backup(db, &backup, NULL));
+    OK(kiln_close(db));
+    restore.paths = &backup.path;
+    restore.count = 1;
+    REQUIRE_OK(kiln_restore(test_path("restored"), &restore, NULL));
+    REQUIRE_OK(db_open(test_path("restored"), &options, &environment, &db));
+    model_check(db);
+    engine_check(db);
+    OK(kiln_close(db));
 }
 
 /* Each of these chunks contradicts the layer's row or itself. */
@@ -457,6 +591,9 @@ an_index_is_unsorted_only_until_it_is_read(void)
 
 TEST_MAIN("engine_unsorted", TEST(forced_unsorted_layers_match_the_model_across_crashes),
           TEST(a_copy_a_rescue_and_a_read_only_open_have_all_keys),
-          TEST(a_range_delete_and_a_drop_remove_unsorted_keys), TEST(a_malformed_chunk_is_reported),
+          TEST(a_range_delete_and_a_drop_remove_unsorted_keys),
+          TEST(a_delete_on_a_full_disk_hides_a_key_in_a_chunk), TEST(any_allocation_may_fail),
+          TEST(a_damaged_chunk_is_reported_and_rescued),
+          TEST(a_secondary_and_a_restore_have_all_keys), TEST(a_malformed_chunk_is_reported),
           TEST(chunks_are_sorted_as_by_comparison),
           TEST(an_index_is_unsorted_only_until_it_is_read))
