@@ -143,6 +143,18 @@ kiln_client_batch_key_put(kiln_client_batch *batch, const char *collection, cons
 }
 
 kiln_status
+kiln_client_batch_query(kiln_client_batch *batch, const char *container, const char *json,
+                        uint32_t limit, const void *position, size_t position_size)
+{
+    char text[NUMBER_BYTES];
+    const kiln_slice words[] = {{json, strlen(json)},
+                                {text, (size_t)snprintf(text, sizeof(text), "%" PRIu32, limit)},
+                                {position, position_size}};
+
+    return operation_add(batch, "QUERY", container, words, 3);
+}
+
+kiln_status
 kiln_client_batch_key_get(kiln_client_batch *batch, const char *collection, const void *key,
                           size_t key_size)
 {

@@ -18,7 +18,6 @@ enum { KEPT_BYTES_MAX = 64 << 20, KEPT_MARGIN = 1024 };
 struct column {
     uint8_t select; /* a kiln_select */
     bool descending;
-    uint32_t collation;
 };
 
 /* A position is the values of the order, then the sort key of the group. */
@@ -35,7 +34,6 @@ struct groups {
     struct ftk_buffer scratch, position, row;
     struct ftk_buffer kept; /* pointers */
     size_t kept_bytes;
-    ftk_status compared; /* the first error of a comparison */
 };
 
 static ftk_status
@@ -50,14 +48,9 @@ columns_read(struct groups *groups, struct ftk_reader head)
     FTK_TRY(FTK_NEW_ARRAY(&groups->columns, groups->select_count + groups->order_count));
     for (size_t i = 0; i < groups->select_count + groups->order_count; i++) {
         struct column *column = &groups->columns[i];
-        struct ftk_span name;
 
         column->select = ftk_reader_u8(&head);
         column->descending = ftk_reader_u8(&head) != 0;
-        name = partition_span_get(&head);
-        if (name.size == 0 || name.bytes[name.size - 1] != 0)
-            FTK_TRY(client_answer_malformed());
-        FTK_TRY(kiln_transform_find((const char *)name.bytes, &column->collation));
     }
 out:
     return rc;
@@ -65,10 +58,8 @@ out:
 
 /* As the engine does: null is least, and NaN greatest. */
 static int
-values_compare(struct groups *groups, uint32_t collation, const kiln_datum *a, const kiln_datum *b)
+values_compare(const kiln_datum *a, const kiln_datum *b)
 {
-    int order = 0;
-
     if (a->type != b->type)
         return a->type < b->type ? -1 : 1;
     if (a->type == KILN_DOUBLE && (isnan(a->real) || isnan(b->real)))
@@ -77,12 +68,7 @@ values_compare(struct groups *groups, uint32_t collation, const kiln_datum *a, c
         return (a->real > b->real) - (a->real < b->real);
     if (a->type != KILN_TEXT && a->type != KILN_BYTES)
         return (a->integer > b->integer) - (a->integer < b->integer);
-    if (collation == 0)
-        return ftk_bytes_compare(a->data, a->size, b->data, b->size);
-    if (groups->compared == FTK_OK)
-        groups->compared = kiln_text_compare(collation, (kiln_slice){a->data, a->size},
-                                             (kiln_slice){b->data, b->size}, &order);
-    return order;
+    return ftk_bytes_compare(a->data, a->size, b->data, b->size);
 }
 
 /* ---- combining ---- */
@@ -121,7 +107,7 @@ part_add(struct groups *groups, struct ftk_span part)
             value.integer = (int64_t)((uint64_t)value.integer + (uint64_t)other.integer);
             high += (uint64_t)value.integer < (uint64_t)other.integer;
         } else if (column->select >= KILN_SELECT_MIN && other.type != KILN_DATUM_NULL) {
-            int order = values_compare(groups, 0, &other, &value);
+            int order = values_compare(&other, &value);
 
             value = (column->select == KILN_SELECT_MIN ? order < 0 : order > 0) ? other : value;
         }
@@ -182,7 +168,7 @@ positions_compare(struct groups *groups, struct ftk_span a, struct ftk_span b)
     for (size_t i = 0; i < groups->order_count && order == 0; i++) {
         kiln_datum x = partition_datum_get(&left), y = partition_datum_get(&right);
 
-        order = values_compare(groups, key[i].collation, &x, &y);
+        order = values_compare(&x, &y);
         descending = key[i].descending;
     }
     if (order == 0)
@@ -254,10 +240,9 @@ out:
 static ftk_status
 kept_list(struct groups *groups)
 {
-    ftk_status rc;
+    ftk_status rc = FTK_OK;
 
     kept_trim(groups, groups->list->offset + groups->list->limit);
-    FTK_TRY(groups->compared);
     for (size_t i = 0; i < groups->kept.size / sizeof(void *); i++) {
         const struct kept *kept = ((struct kept **)(void *)groups->kept.bytes)[i];
 

@@ -19,8 +19,10 @@ enum {
     CLIENT_HEAD_BYTES = 320,          /* of a command, before its operations */
     CLIENT_BATCH_BYTES_MAX = 2 << 20, /* a node's limit, with CLIENT_WORD_BYTES for each word */
     CLIENT_WORD_BYTES = 16,
-    CLIENT_ID_BYTES = 16,   /* random */
-    CLIENT_SPREAD_RUN = 16, /* consecutive new records that go to one partition */
+    CLIENT_ID_BYTES = 16, /* random */
+    CLIENT_TABLES_MAX = 64,
+    CLIENT_SCHEMA_AGE_MS = 1000, /* of the map with which a read of a range is planned */
+    CLIENT_SPREAD_RUN = 16,      /* consecutive new records that go to one partition */
 };
 
 /* ---- the client: client_open.c, client_map.c ---- */
@@ -67,6 +69,8 @@ struct kiln_client {
     uint32_t connections, busy;
     uint64_t sequence;                  /* of the last request id */
     uint64_t slots[PARTITIONS_MAX + 1]; /* bit n: client name n is in use; the last is ALTER's */
+    struct ftk_buffer tables[CLIENT_TABLES_MAX]; /* columns for SQL (client_sql_tables.c) */
+    uint32_t tables_stored;
 };
 
 uint64_t client__now_ms(void);

@@ -160,6 +160,8 @@ kiln_client_close(kiln_client *client)
     (void)client__map_offer(client, NULL);
     net_credentials_release(&client->credentials);
     ftk_mutex_release(&client->mutex);
+    for (size_t i = 0; i < CLIENT_TABLES_MAX; i++)
+        ftk_buffer_release(&client->tables[i]);
     ftk_free(client->user);
     ftk_free(client->nodes);
     ftk_free(client->suspect_ms);

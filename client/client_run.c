@@ -16,8 +16,7 @@
 
 enum {
     ROUNDS_MAX = 8,
-    ROUND_PAUSE_MS = 5,   /* it doubles with each round after the second */
-    SCHEMA_AGE_MS = 1000, /* of the map with which a read of a range is planned */
+    ROUND_PAUSE_MS = 5, /* it doubles with each round after the second */
     NUMBER_BYTES = 40,
 };
 
@@ -248,7 +247,7 @@ rounds_run(struct run *run, kiln_reply **reply_out)
 
     FTK_TRY(client__map_take(call, UINT64_MAX));
     if (has_range && call->map->partitioned && run->pinned == PARTITION_NONE)
-        FTK_TRY(client__map_take(call, SCHEMA_AGE_MS));
+        FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
     for (unsigned round = 1;; round++) {
         rc = round_run(run, reply_out);
         if (call->outdated) {

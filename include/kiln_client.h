@@ -31,6 +31,7 @@ extern "C" {
 
 typedef struct kiln_client kiln_client;
 typedef struct kiln_client_batch kiln_client_batch;
+typedef struct kiln_client_cursor kiln_client_cursor;
 typedef struct kiln_client_loader kiln_client_loader;
 
 /* The failure of this thread's last call.  It is borrowed until the thread's next call. */
@@ -143,6 +144,13 @@ KILN_API kiln_status kiln_client_batch_get(kiln_client_batch *batch, const char 
 KILN_API kiln_status kiln_client_batch_delete(kiln_client_batch *batch, const char *container,
                                               uint64_t id);
 
+/* QUERY: filter, order, select and group, as docs/commands.md describes.  Its reply is a position
+ * and up to `limit` rows.  Pass the position back for the next page; it is empty at the start and
+ * at the end. */
+KILN_API kiln_status kiln_client_batch_query(kiln_client_batch *batch, const char *container,
+                                             const char *json, uint32_t limit, const void *position,
+                                             size_t position_size);
+
 /* Add a record to a LOAD.  Consecutive records of one container form one operation.  With id 0,
  * kiln chooses the id.  The operation FIELD returns a field's number. */
 KILN_API kiln_status kiln_client_batch_load(kiln_client_batch *batch, const char *container,
@@ -201,6 +209,27 @@ KILN_API kiln_status kiln_client_split(kiln_client *client, const kiln_client_ba
 KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
                                      const kiln_item *parameters, size_t count,
                                      const kiln_client_call *call, kiln_reply **reply_out);
+
+/*
+ * Read the rows of one SQL statement in pages.  On a partitioned database the result may have any
+ * size.  Otherwise it is one page, of up to 8 MiB.  The arguments are those of kiln_client_sql, and
+ * are copied.  The timeout applies to the open and to each page.  A cursor is for one thread at a
+ * time, and holds nothing on the nodes.  Close it before its client.
+ *
+ * errors: KILN_READONLY (the statement writes), KILN_INVALID (it is malformed, or not alone).
+ */
+KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
+                                          const kiln_item *parameters, size_t count,
+                                          const kiln_client_call *call,
+                                          kiln_client_cursor **cursor_out);
+/*
+ * The next page, of about 1 MiB.  It is a map of `columns`, `rows`, `more` (0 in the last page),
+ * and the totals so far of `requests` to partitions and `rows_received` from them.
+ *
+ * errors: those of the statement, which end it; KILN_STATE (it has ended).
+ */
+KILN_API kiln_status kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out);
+KILN_API void kiln_client_sql_close(kiln_client_cursor *cursor); /* NULL is fine */
 
 /* ---- bulk loads ------------------------------------------------------------------------------ */
 

@@ -31,6 +31,8 @@ NATIVE_TESTS := $(filter $(BUILD)/tests/crash/test_native_%,$(TESTS))
 $(NATIVE_TESTS): $(NATIVE_OBJ)
 $(NATIVE_TESTS): TEST_LDFLAGS := $(NATIVE_WRAPS:%=-Wl,--wrap=%)
 
+$(BUILD)/tests/unit/replication/test_partition_queries: TEST_LDFLAGS := -Wl,--wrap=client_send
+
 # Tests of replication are known by their names; the others do not need libraft.
 REPL_NAMES := cluster consensus kilnd linearizable machine members node resp server store
 REPL_TESTS := $(foreach name,$(REPL_NAMES),$(BUILD)/tests/sim/test_$(name)% \

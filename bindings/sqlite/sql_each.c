@@ -40,12 +40,7 @@ each_connect(sqlite3 *sqlite, void *sql, int argc, const char *const *argv, sqli
     (void)argc;
     (void)argv;
     (void)error_out;
-    /* The key identifies a row, which SQLite needs to combine the branches of an OR. */
-    return sql_vtab_new(sql, NULL,
-                        "CREATE TABLE x(record INTEGER, position INTEGER, value, "
-                        "table_name HIDDEN, path HIDDEN, "
-                        "PRIMARY KEY(record, position, table_name, path)) WITHOUT ROWID",
-                        vtab_out);
+    return sql_vtab_new(sql, NULL, SQL_EACH_DECLARATION, vtab_out);
 }
 
 static bool

@@ -52,6 +52,12 @@ bool sql_table_column(const kiln_sql *sql, const char *table, uint32_t index,
 
 /* ---- in the client ---- */
 
+/* The key of kiln_each identifies a row, which SQLite needs to combine the branches of an OR. */
+#define SQL_EACH_DECLARATION                                                                       \
+    "CREATE TABLE x(record INTEGER, position INTEGER, value, table_name HIDDEN, path HIDDEN, "     \
+    "PRIMARY KEY(record, position, table_name, path)) WITHOUT ROWID"
+#define SQL_SCHEMA_DECLARATION "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, sql TEXT)"
+
 /* Open a connection with kiln's collations and no tables.  Close it also after an error.
  * errors: KILN_NOMEM. */
 kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);

@@ -25,8 +25,7 @@ schema_connect(sqlite3 *sqlite, void *sql, int argc, const char *const *argv,
     (void)argc;
     (void)argv;
     (void)error_out;
-    return sql_vtab_new(sql, NULL, "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, sql TEXT)",
-                        vtab_out);
+    return sql_vtab_new(sql, NULL, SQL_SCHEMA_DECLARATION, vtab_out);
 }
 
 static int

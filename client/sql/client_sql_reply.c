@@ -1,11 +1,114 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* client/sql/client_sql_reply.c -- KILN.SQL on a partitioned database. */
+/* client/sql/client_sql_reply.c -- KILN.SQL on a partitioned database: all rows in one reply. */
+#include <strings.h>
+
 #include "client/client_query.h"
+#include "client/sql/client_sql_internal.h"
+
+enum { NUMBER_BYTES_MAX = 400 };
+
+static bool
+is_type(struct ftk_span text, const char *name)
+{
+    return text.size == strlen(name) && strncasecmp((const char *)text.bytes, name, text.size) == 0;
+}
+
+static ftk_status
+value_encode(struct ftk_span type, struct ftk_span text, struct ftk_buffer *values)
+{
+    kiln_datum datum = {0, (uint32_t)text.size, .data = text.bytes};
+    char scratch[NUMBER_BYTES_MAX];
+    kiln_item item;
+    ftk_status rc;
+
+    if (is_type(type, "TEXT") || is_type(type, "BYTES")) {
+        datum.type = is_type(type, "TEXT") ? KILN_TEXT : KILN_BYTES;
+    } else if (is_type(type, "INT") || is_type(type, "DOUBLE")) {
+        datum.type = is_type(type, "INT") ? KILN_INT : KILN_DOUBLE;
+        if (text.size >= sizeof(scratch))
+            return FTK_FAIL(FTK_INVALID, "a number must be shorter than %zu bytes",
+                            sizeof(scratch));
+        FTK_TRY(kiln_item_from_text((kiln_type)datum.type, (const char *)text.bytes, text.size,
+                                    scratch, &item));
+        datum = datum.type == KILN_INT ? (kiln_datum){KILN_INT, .integer = item.integer}
+                                       : (kiln_datum){KILN_DOUBLE, .real = item.real};
+    } else if (!is_type(type, "NULL")) {
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a type must be TEXT, INT, DOUBLE, BYTES or NULL"));
+    }
+    partition_datum_put(values, &datum);
+    rc = ftk_buffer_status(values);
+out:
+    return rc;
+}
+
+static ftk_status
+statement_run(struct client_call *call, struct ftk_span text, struct ftk_reader *values,
+              struct resp_out out)
+{
+    struct client_reading reading = {.call = call};
+    struct client_sql *sql = NULL;
+    bool more = false;
+    ftk_status rc;
+
+    FTK_TRY(client_sql_open(&reading, text, values, &sql));
+    resp_map(out, 4);
+    FTK_TRY(client_sql_rows(sql, CLIENT_SQL_REPLY_MAX, out, &more));
+    resp_text(out, "changes");
+    resp_integer(out, 0);
+    resp_text(out, "last_id");
+    resp_integer(out, 0);
+    if (more || out.buffer->size > CLIENT_SQL_REPLY_MAX)
+        rc = client_sql_too_big();
+out:
+    client_sql_close(sql);
+    return rc;
+}
+
+static ftk_status
+statements_run(struct client_call *call, const char *text, struct ftk_reader values,
+               struct resp_out out)
+{
+    size_t count = 0, used;
+
+    for (const char *at = text; kiln_sql_classify(at, &used) != KILN_SQL_EMPTY; at += used)
+        count++;
+    resp_array(out, count);
+    for (size_t number = 1; number <= count; number++, text += used) {
+        struct ftk_error cause;
+        ftk_status rc;
+
+        (void)kiln_sql_classify(text, &used);
+        rc = statement_run(call, (struct ftk_span){(const uint8_t *)text, used}, &values, out);
+        if (rc != FTK_OK) {
+            ftk_error_copy(&cause, rc);
+            return FTK_FAIL(rc, "statement %zu: %.220s", number, cause.text);
+        }
+    }
+    if (values.left.size > 0)
+        return FTK_FAIL(FTK_INVALID, "there are more values than parameters");
+    return FTK_OK;
+}
 
 ftk_status
 client_query_sql(struct client_call *call, const struct ftk_span *arguments, size_t count,
                  struct resp_out out)
 {
-    (void)call, (void)arguments, (void)count, (void)out;
-    return FTK_FAIL(FTK_UNSUPPORTED, "SQL cannot read all partitions; name one, as in shop.3");
+    struct ftk_buffer text = {0}, values = {0};
+    ftk_status rc;
+
+    if (count % 2 == 0)
+        return FTK_FAIL(FTK_INVALID, "each parameter needs a type and a value");
+    ftk_buffer_add(&text, arguments[0].bytes, arguments[0].size);
+    ftk_buffer_u8(&text, 0);
+    FTK_TRY(ftk_buffer_status(&text));
+    if (strlen((char *)text.bytes) != arguments[0].size)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the SQL contains a zero byte"));
+    for (size_t i = 1; i < count; i += 2)
+        FTK_TRY(value_encode(arguments[i], arguments[i + 1], &values));
+    rc = statements_run(call, (char *)text.bytes,
+                        (struct ftk_reader){.left = ftk_buffer_span(&values)}, out);
+out:
+    ftk_buffer_release(&text);
+    ftk_buffer_release(&values);
+    return rc;
 }

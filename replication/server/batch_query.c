@@ -332,12 +332,8 @@ head_write(const struct spec *spec, struct ftk_buffer *head)
     ftk_buffer_varint(head, spec->grouped ? spec->select_count : 0);
     ftk_buffer_varint(head, spec->grouped ? spec->order_count : 0);
     for (uint32_t i = 0; spec->grouped && i < spec->select_count + spec->order_count; i++) {
-        const char *collation = kiln_transform_name(columns[i].path.collation);
-
         ftk_buffer_u8(head, (uint8_t)columns[i].select);
         ftk_buffer_u8(head, columns[i].flags != 0);
-        partition_span_put(head,
-                           (struct ftk_span){(const uint8_t *)collation, strlen(collation) + 1});
     }
 }
 
@@ -371,7 +367,7 @@ query_compile(struct spec *spec, struct batch_list *list, kiln_query **query_out
     options.column_count += options.order_count;
     options.order_count = 0;
     for (uint32_t i = 0; i < options.column_count; i++)
-        columns[i].flags = columns[i].path.collation = 0;
+        columns[i].flags = 0;
     FTK_TRY(kiln_query_new(spec->step->txn, &options, query_out));
     query_merging_sums_widen(*query_out);
 out:

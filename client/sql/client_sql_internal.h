@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_internal.h -- one SQL statement over all partitions.  README.md has the
+ * design.
+ */
+#ifndef CLIENT_SQL_INTERNAL_H
+#define CLIENT_SQL_INTERNAL_H
+
+#include "bindings/sqlite/sql_partitions.h"
+#include "client/client_stream.h"
+
+enum { CLIENT_SQL_REPLY_MAX = 8 << 20 }; /* as for one database */
+
+enum remote_kind { REMOTE_RECORDS, REMOTE_EACH, REMOTE_SCHEMA };
+
+/* How current a table's columns are. */
+enum remote_survey {
+    SURVEY_CACHED,   /* from an earlier statement */
+    SURVEY_SAMPLE,   /* from all partitions */
+    SURVEY_THOROUGH, /* from all records */
+};
+
+struct remote_column {
+    const char *name;
+    uint32_t type; /* a kiln_type; KILN_GROUP for any JSON; 0: its values have any type */
+};
+
+/* A table whose rows are in the partitions. */
+struct remote_table {
+    struct remote_table *next;
+    struct client_sql *sql;
+    char name[SQL_NAME_BYTES];
+    enum remote_kind kind;
+    enum remote_survey surveyed;
+    struct ftk_buffer survey; /* merged */
+    kiln_reply *described;    /* it owns the declaration and the names */
+    const char *declaration;
+    struct remote_column *columns;
+    uint32_t column_count;
+    const char *rowid; /* a name of the record id that no column hides */
+    int key_column;    /* the partition key; -1: none */
+    uint64_t records;  /* an estimate */
+};
+
+enum split_kind {
+    SPLIT_NONE,     /* each scan sends the conditions that SQLite offers to it */
+    SPLIT_FILTER,   /* the partitions evaluate WHERE ... */
+    SPLIT_DISTINCT, /* ... and omit duplicate rows */
+    SPLIT_TOP,      /* ... and ORDER BY with LIMIT */
+    SPLIT_GROUPS,   /* ... and partial aggregates */
+};
+
+/* A SELECT from one table, divided between the partitions and the client.  Buffers hold SQL. */
+struct split {
+    enum split_kind kind;
+    struct client_partitions partitions; /* that can have matching rows */
+    struct ftk_buffer source;            /* FROM and WHERE */
+    struct ftk_buffer partials;          /* each partial aggregate, after a comma */
+    struct ftk_buffer declarations;      /* likewise their hidden columns */
+    struct ftk_buffer tail;              /* GROUP BY, or ORDER BY and LIMIT */
+    struct ftk_buffer final;             /* the client's statement */
+    uint32_t partial_count;
+    uint64_t rows_expected; /* 0: all */
+    bool has_where, uses_rowid;
+};
+
+struct client_sql {
+    struct client_reading *reading;
+    sqlite3 *sqlite;
+    kiln_sql *session;
+    sqlite3 *scratch; /* for the rows of inner loops; opened on demand */
+    char *text;
+    struct ftk_buffer values; /* of the parameters, encoded */
+    sqlite3_stmt *original;   /* it gives the names of the columns and parameters */
+    sqlite3_stmt *running;    /* the same, or the split's final statement */
+    struct remote_table *tables;
+    struct split split;
+    struct client_partitions *probe; /* if set, scans only add the partitions that they need */
+    struct ftk_buffer scans;         /* pointers, by the idxNum of xBestIndex */
+    uint32_t cache_count;
+    struct ftk_error failure; /* of a callback from SQLite; status 0: none */
+    bool returned;            /* a row */
+};
+
+/* ---- client_sql_statement.c ---- */
+
+/* Is the text one statement that only reads? */
+ftk_status client_sql_kind_check(const char *text);
+/* Plan one statement.  It takes the values of its parameters from the front of `values`, which has
+ * them as partition_datum_put writes them. */
+ftk_status client_sql_open(struct client_reading *reading, struct ftk_span text,
+                           struct ftk_reader *values, struct client_sql **sql_out);
+/* Write the entries `columns` and `rows` of a result's map.  It stops after the row that reaches
+ * `bytes`.  After an error, only close the statement. */
+ftk_status client_sql_rows(struct client_sql *sql, size_t bytes, struct resp_out out,
+                           bool *more_out);
+void client_sql_close(struct client_sql *sql); /* NULL is fine */
+ftk_status client_sql_too_big(void);
+
+/* Compile a text and bind the statement's parameters.  NULL: it is invalid, or memory is short. */
+sqlite3_stmt *client_sql_try(struct client_sql *sql, const struct ftk_buffer *text);
+/* Bind as many encoded values as the statement has parameters.  They are copied. */
+int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
+
+/* ---- client_sql_tables.c ---- */
+
+/* Make a table known to SQLite, with cached columns if there are any. */
+ftk_status client_sql_table_add(struct client_sql *sql, const char *name);
+struct remote_table *client_sql_table_find(const struct client_sql *sql, const char *name);
+/* Bring all tables to at least this level.  With `partitions`, cached columns are kept if those
+ * partitions have no others.  If *changed_out is set, statements must be compiled again. */
+ftk_status client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
+                                    const struct client_partitions *partitions, bool *changed_out);
+/* Have SQLite ask for the table's declaration again. */
+ftk_status client_sql_table_register(struct remote_table *table);
+/* The surveys for SQLPAGE: that of `only`, or of all tables if it is NULL. */
+void client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
+                              struct ftk_buffer *bytes);
+/* Has the schema a container, or a field, with this name in any case? */
+bool client_sql_schema_has(const struct client_sql *sql, const char *name, bool field);
+void client_sql_tables_free(struct client_sql *sql);
+
+/* ---- client_sql_split.c ---- */
+
+/* Fill sql->split for sql->original.  Unless `fully`, it is at most SPLIT_FILTER. */
+ftk_status client_sql_split(struct client_sql *sql, bool fully);
+void client_sql_split_clear(struct split *split);
+
+/* ---- client_sql_scan.c ---- */
+
+extern const sqlite3_module client_sql_module;
+void client_sql_scans_free(struct client_sql *sql);
+
+/* Append a name in double quotes. */
+void client_sql_name_write(struct ftk_buffer *text, const char *name);
+
+static inline void
+client_sql_append(struct ftk_buffer *text, const struct ftk_buffer *part)
+{
+    ftk_buffer_add(text, part->bytes, part->size);
+    text->failed |= part->failed;
+}
+
+#endif

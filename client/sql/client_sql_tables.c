@@ -1,0 +1,481 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * client/sql/client_sql_tables.c -- the columns of tables, which all partitions must agree on.
+ *
+ * The partitions' surveys (sql_partitions.h) are merged into the survey that one database with all
+ * the records would make.  A client keeps the merged surveys of recent tables, so that a statement
+ * for one partition need not ask the others.
+ */
+#include <stdlib.h>
+
+#include "client/client_internal.h"
+#include "client/sql/client_sql_internal.h"
+#include "ftk/checksum.h"
+#include "ftk/mem.h"
+
+enum { UNKNOWN_RECORDS = 20000 };
+
+/* ---- merging surveys ---- */
+
+struct node {
+    struct sql_survey_node path;
+    uint32_t place;  /* in the survey of the partition that has its first record */
+    uint32_t number; /* before the nodes are sorted */
+};
+
+struct merger {
+    struct ftk_buffer nodes;
+    struct ftk_buffer numbers; /* of a survey's nodes in `nodes`, from 1 */
+    bool grew;                 /* a survey has added a path or a repetition */
+};
+
+static ftk_status
+node_merge(struct merger *merger, struct node added)
+{
+    struct node *nodes = (void *)merger->nodes.bytes;
+    uint32_t count = (uint32_t)(merger->nodes.size / sizeof(*nodes)), at = 0;
+
+    for (uint32_t i = 0; i < count && at == 0; i++) {
+        const struct node *node = &nodes[(added.place + i) % count];
+
+        if (node->path.parent == added.path.parent && node->path.field == added.path.field)
+            at = node->number;
+    }
+    added.number = at != 0 ? at : count + 1;
+    ftk_buffer_add(&merger->numbers, &added.number, sizeof(added.number));
+    if (at != 0) {
+        bool repeated = nodes[at - 1].path.repeated;
+
+        merger->grew |= added.path.repeated && !repeated;
+        if (added.path.id < nodes[at - 1].path.id)
+            nodes[at - 1] = added;
+        nodes[at - 1].path.repeated = repeated || added.path.repeated;
+    } else if (count + 1 == SQL_SURVEY_NODES_MAX) {
+        return FTK_FAIL(FTK_TOOBIG, "the records of a table have over %d paths",
+                        SQL_SURVEY_NODES_MAX - 1);
+    } else {
+        merger->grew = true;
+        ftk_buffer_add(&merger->nodes, &added, sizeof(added));
+    }
+    merger->nodes.failed |= merger->numbers.failed;
+    return ftk_buffer_status(&merger->nodes);
+}
+
+static ftk_status
+survey_merge(struct merger *merger, struct ftk_span survey)
+{
+    struct ftk_reader reader = {.left = survey};
+    ftk_status rc = FTK_OK;
+
+    ftk_buffer_clear(&merger->numbers);
+    for (uint32_t place = 0; reader.left.size > 0 && rc == FTK_OK; place++) {
+        struct node node = {.path.id = ftk_reader_varint(&reader), .place = place};
+        uint64_t parent = ftk_reader_varint(&reader);
+
+        node.path.field = (kiln_field)ftk_reader_varint(&reader);
+        node.path.previous = (kiln_field)ftk_reader_varint(&reader);
+        node.path.repeated = ftk_reader_u8(&reader) != 0;
+        if (reader.failed || parent > place)
+            return client_answer_malformed();
+        if (parent != 0)
+            node.path.parent = ((uint32_t *)(void *)merger->numbers.bytes)[parent - 1];
+        rc = node_merge(merger, node);
+    }
+    return rc;
+}
+
+static int
+node_compare(const void *left, const void *right)
+{
+    const struct node *a = left, *b = right;
+
+    if (a->path.id != b->path.id)
+        return a->path.id < b->path.id ? -1 : 1;
+    return (a->place > b->place) - (a->place < b->place);
+}
+
+static ftk_status
+merger_write(struct merger *merger, struct ftk_buffer *survey)
+{
+    struct node *nodes = (void *)merger->nodes.bytes;
+    uint32_t count = (uint32_t)(merger->nodes.size / sizeof(*nodes)), *sorted = NULL;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW_ARRAY(&sorted, count + 1));
+    if (count > 0)
+        qsort(nodes, count, sizeof(*nodes), node_compare);
+    for (uint32_t i = 0; i < count; i++) {
+        sorted[nodes[i].number] = i + 1;
+        ftk_buffer_varint(survey, nodes[i].path.id);
+        ftk_buffer_varint(survey, sorted[nodes[i].path.parent]);
+        ftk_buffer_varint(survey, nodes[i].path.field);
+        ftk_buffer_varint(survey, nodes[i].path.previous);
+        ftk_buffer_u8(survey, nodes[i].path.repeated);
+    }
+    rc = ftk_buffer_status(survey);
+out:
+    ftk_free(sorted);
+    return rc;
+}
+
+/* ---- columns ---- */
+
+static const char *
+rowid_name(const struct remote_table *table)
+{
+    static const char *const names[] = {"rowid", "_rowid_", "oid"};
+
+    for (size_t n = 0; n < sizeof(names) / sizeof(names[0]); n++) {
+        uint32_t i = 0;
+
+        while (i < table->column_count && sqlite3_stricmp(table->columns[i].name, names[n]) != 0)
+            i++;
+        if (i == table->column_count)
+            return names[n];
+    }
+    return NULL;
+}
+
+/* Take the reply to SQLTABLE ... COLUMNS. */
+static ftk_status
+columns_take(struct remote_table *table, struct ftk_span bytes)
+{
+    const struct partition_container *container;
+    const kiln_reply *list;
+    struct partition_schema schema = {0};
+    ftk_status rc;
+
+    kiln_client_reply_free(table->described);
+    ftk_free(table->columns);
+    table->described = NULL;
+    table->columns = NULL;
+    table->column_count = 0;
+    table->key_column = -1;
+    FTK_TRY(client_reply_parse(bytes, &table->described));
+    if (table->described->count != 3)
+        FTK_TRY(client_answer_malformed());
+    table->declaration = table->described->elements[1].data;
+    list = &table->described->elements[2];
+    FTK_TRY(
+        partition_schema_decode(ftk_buffer_span(&table->sql->reading->call->map->schema), &schema));
+    container =
+        partition_container_find(&schema, client_reply_span(&table->described->elements[0]));
+    FTK_TRY(FTK_NEW_ARRAY(&table->columns, list->count + 1));
+    for (; table->column_count < list->count; table->column_count++) {
+        const kiln_reply *column = list->elements[table->column_count].elements;
+
+        if (list->elements[table->column_count].count != 3)
+            FTK_TRY(client_answer_malformed());
+        table->columns[table->column_count] =
+            (struct remote_column){column[0].data, (uint32_t)column[1].integer};
+        if (container != NULL && container->key != 0 && container->key == column[2].integer)
+            table->key_column = (int)table->column_count;
+    }
+    table->rowid = rowid_name(table);
+    if (table->rowid == NULL)
+        FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
+                         "table %.64s has columns named rowid, _rowid_ and oid, "
+                         "so SQL cannot merge its partitions",
+                         table->name));
+    rc = client_sql_table_register(table);
+out:
+    partition_schema_release(&schema);
+    return rc;
+}
+
+/* ---- the client's cache ---- */
+
+/* An entry is this number, the count of records, the survey, and the reply with the columns. */
+static uint64_t
+cache_key(const struct remote_table *table)
+{
+    const struct partition_map *map = table->sql->reading->call->map;
+
+    return ftk_checksum(table->name, strlen(table->name),
+                        ftk_checksum(map->schema.bytes, map->schema.size, map->generation));
+}
+
+/* With the mutex held.  NULL: there is none. */
+static struct ftk_buffer *
+cache_find(kiln_client *client, uint64_t key)
+{
+    for (struct ftk_buffer *at = client->tables; at < client->tables + CLIENT_TABLES_MAX; at++)
+        if (at->size > 0 && !at->failed && ftk_get_le64(at->bytes) == key)
+            return at;
+    return NULL;
+}
+
+static void
+cache_store(const struct remote_table *table)
+{
+    kiln_client *client = table->sql->reading->call->client;
+    uint64_t key = cache_key(table);
+    struct ftk_buffer *entry;
+
+    ftk_mutex_lock(&client->mutex);
+    entry = cache_find(client, key);
+    if (entry == NULL)
+        entry = &client->tables[client->tables_stored++ % CLIENT_TABLES_MAX];
+    ftk_buffer_clear(entry);
+    ftk_buffer_u64(entry, key);
+    ftk_buffer_u64(entry, table->records);
+    partition_span_put(entry, ftk_buffer_span(&table->survey));
+    client_reply_write(table->described, (struct resp_out){entry, true});
+    ftk_mutex_unlock(&client->mutex);
+}
+
+/* table->described stays NULL if the cache lacks the table. */
+static ftk_status
+cache_load(struct remote_table *table)
+{
+    kiln_client *client = table->sql->reading->call->client;
+    uint64_t key = cache_key(table);
+    struct ftk_buffer copy = {0};
+    const struct ftk_buffer *entry;
+    struct ftk_reader reader;
+    struct ftk_span survey;
+    ftk_status rc = FTK_OK;
+
+    ftk_mutex_lock(&client->mutex);
+    if ((entry = cache_find(client, key)) != NULL)
+        client_sql_append(&copy, entry);
+    ftk_mutex_unlock(&client->mutex);
+    if (copy.size == 0)
+        goto out;
+    reader = (struct ftk_reader){.left = ftk_buffer_span(&copy)};
+    (void)ftk_reader_u64(&reader);
+    table->records = ftk_reader_u64(&reader);
+    survey = partition_span_get(&reader);
+    ftk_buffer_add(&table->survey, survey.bytes, survey.size);
+    FTK_TRY(ftk_buffer_status(&table->survey));
+    rc = columns_take(table, reader.left);
+out:
+    ftk_buffer_release(&copy);
+    return rc;
+}
+
+/* ---- asking the partitions ---- */
+
+static ftk_status
+surveys_merge(struct remote_table *table, const char *action,
+              const struct client_partitions *partitions, struct merger *merger,
+              uint64_t *records_out)
+{
+    struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
+                               client_text_span(action), client_text_span("")};
+    struct client_answers answers;
+    ftk_status rc;
+
+    *records_out = 0;
+    FTK_TRY(client_ask(table->sql->reading, partitions, words, 4, &answers));
+    for (size_t i = 0; i < answers.count; i++) {
+        const kiln_reply *answer = client_answer(&answers, i);
+
+        if (answer->count != 2)
+            FTK_TRY(client_answer_malformed());
+        *records_out += (uint64_t)answer->elements[0].integer;
+        FTK_TRY(survey_merge(merger, client_reply_span(&answer->elements[1])));
+    }
+out:
+    client_answers_release(&answers);
+    return rc;
+}
+
+static ftk_status
+columns_ask(struct remote_table *table)
+{
+    struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
+                               client_text_span("COLUMNS"), ftk_buffer_span(&table->survey)};
+    struct client_partitions first = {{1}};
+    struct client_answers answers;
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    FTK_TRY(client_ask(table->sql->reading, &first, words, 4, &answers));
+    client_reply_write(client_answer(&answers, 0), (struct resp_out){&bytes, true});
+    FTK_TRY(ftk_buffer_status(&bytes));
+    rc = columns_take(table, ftk_buffer_span(&bytes));
+out:
+    ftk_buffer_release(&bytes);
+    client_answers_release(&answers);
+    return rc;
+}
+
+static ftk_status
+table_survey(struct remote_table *table, enum remote_survey level,
+             const struct client_partitions *partitions, bool *changed_out)
+{
+    struct merger merger = {0};
+    struct ftk_buffer survey = {0};
+    uint64_t records;
+    ftk_status rc;
+
+    if (partitions != NULL) {
+        FTK_TRY(survey_merge(&merger, ftk_buffer_span(&table->survey)));
+        merger.grew = false;
+        FTK_TRY(surveys_merge(table, "SAMPLE", partitions, &merger, &records));
+        if (!merger.grew)
+            goto out;
+        ftk_buffer_clear(&merger.nodes);
+    }
+    FTK_TRY(surveys_merge(table, level == SURVEY_THOROUGH ? "ALL" : "SAMPLE", NULL, &merger,
+                          &table->records));
+    FTK_TRY(merger_write(&merger, &survey));
+    table->surveyed = level;
+    if (table->described == NULL ||
+        ftk_bytes_compare(survey.bytes, survey.size, table->survey.bytes, table->survey.size) !=
+            0) {
+        ftk_buffer_release(&table->survey);
+        table->survey = survey;
+        survey = (struct ftk_buffer){0};
+        *changed_out = true;
+        FTK_TRY(columns_ask(table));
+    }
+    cache_store(table);
+out:
+    ftk_buffer_release(&survey);
+    ftk_buffer_release(&merger.nodes);
+    ftk_buffer_release(&merger.numbers);
+    return rc;
+}
+
+ftk_status
+client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
+                         const struct client_partitions *partitions, bool *changed_out)
+{
+    ftk_status rc = FTK_OK;
+
+    *changed_out = false;
+    for (struct remote_table *table = sql->tables; table != NULL && rc == FTK_OK;
+         table = table->next)
+        if (table->kind == REMOTE_RECORDS && table->surveyed < level)
+            rc = table_survey(table, level, partitions, changed_out);
+    return rc;
+}
+
+/* ---- the tables of a statement ---- */
+
+ftk_status
+client_sql_table_register(struct remote_table *table)
+{
+    if (sqlite3_create_module(table->sql->sqlite, table->name, &client_sql_module, table) !=
+        SQLITE_OK)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a table");
+    return FTK_OK;
+}
+
+struct remote_table *
+client_sql_table_find(const struct client_sql *sql, const char *name)
+{
+    struct remote_table *table = sql->tables;
+
+    while (table != NULL && sqlite3_stricmp(table->name, name) != 0)
+        table = table->next;
+    return table;
+}
+
+static ftk_status
+builtin_load(struct remote_table *table)
+{
+    static const struct remote_column each[] = {{"record", KILN_INT},
+                                                {"position", KILN_INT},
+                                                {"value", 0},
+                                                {"table_name", KILN_TEXT},
+                                                {"path", KILN_TEXT}};
+    static const struct remote_column schema[] = {
+        {"type", KILN_TEXT}, {"name", KILN_TEXT}, {"tbl_name", KILN_TEXT}, {"sql", KILN_TEXT}};
+    bool is_each = table->kind == REMOTE_EACH;
+    ftk_status rc;
+
+    table->declaration = is_each ? SQL_EACH_DECLARATION : SQL_SCHEMA_DECLARATION;
+    table->rowid = is_each ? "record" : "rowid";
+    table->records = is_each ? UNKNOWN_RECORDS : 1;
+    table->key_column = -1;
+    FTK_TRY(ftk_alloc(sizeof(each), (void **)&table->columns));
+    table->column_count = (is_each ? sizeof(each) : sizeof(schema)) / sizeof(each[0]);
+    memcpy(table->columns, is_each ? each : schema, table->column_count * sizeof(each[0]));
+    rc = client_sql_table_register(table);
+out:
+    return rc;
+}
+
+static ftk_status
+table_add(struct client_sql *sql, const char *name)
+{
+    struct remote_table *table;
+    bool changed;
+    ftk_status rc;
+
+    FTK_TRY(FTK_NEW(&table));
+    table->next = sql->tables;
+    table->sql = sql;
+    sql->tables = table;
+    sqlite3_snprintf(sizeof(table->name), table->name, "%s", name);
+    table->kind = sqlite3_stricmp(name, "kiln_each") == 0     ? REMOTE_EACH
+                  : sqlite3_stricmp(name, "kiln_schema") == 0 ? REMOTE_SCHEMA
+                                                              : REMOTE_RECORDS;
+    FTK_TRY(table->kind != REMOTE_RECORDS ? builtin_load(table) : cache_load(table));
+    if (table->declaration == NULL)
+        rc = table_survey(table, SURVEY_SAMPLE, NULL, &changed);
+out:
+    return rc;
+}
+
+/* kiln_schema shows the columns of every table. */
+ftk_status
+client_sql_table_add(struct client_sql *sql, const char *name)
+{
+    struct partition_schema schema = {0};
+    ftk_status rc;
+
+    FTK_TRY(table_add(sql, name));
+    if (sql->tables->kind == REMOTE_SCHEMA)
+        FTK_TRY(
+            partition_schema_decode(ftk_buffer_span(&sql->reading->call->map->schema), &schema));
+    for (uint32_t i = 0; i < schema.container_count; i++)
+        if (client_sql_table_find(sql, schema.containers[i].name) == NULL)
+            FTK_TRY(table_add(sql, schema.containers[i].name));
+out:
+    partition_schema_release(&schema);
+    return rc;
+}
+
+bool
+client_sql_schema_has(const struct client_sql *sql, const char *name, bool field)
+{
+    struct partition_schema schema;
+    bool found = false;
+
+    (void)partition_schema_decode(ftk_buffer_span(&sql->reading->call->map->schema), &schema);
+    for (uint32_t i = 0; i < (field ? schema.field_count : schema.container_count); i++)
+        found |=
+            sqlite3_stricmp(name, field ? schema.fields[i].name : schema.containers[i].name) == 0;
+    partition_schema_release(&schema);
+    return found;
+}
+
+void
+client_sql_surveys_write(const struct client_sql *sql, const struct remote_table *only,
+                         struct ftk_buffer *bytes)
+{
+    for (const struct remote_table *table = sql->tables; table != NULL; table = table->next) {
+        if (table->kind != REMOTE_RECORDS || (only != NULL && table != only))
+            continue;
+        partition_span_put(bytes, client_text_span(table->name));
+        partition_span_put(bytes, ftk_buffer_span(&table->survey));
+    }
+}
+
+void
+client_sql_tables_free(struct client_sql *sql)
+{
+    while (sql->tables != NULL) {
+        struct remote_table *table = sql->tables;
+
+        sql->tables = table->next;
+        ftk_buffer_release(&table->survey);
+        kiln_client_reply_free(table->described);
+        ftk_free(table->columns);
+        ftk_free(table);
+    }
+}
