@@ -19,6 +19,8 @@ enum {
     RECLAIM_EXTENTS = 8192, /* of dead pages, in one turn */
     CLOSE_FREE_BYTES_MIN = 32 << 20,
     CLOSE_MOVED_BYTES = 128 << 20,
+    CLOSE_MERGED_MOVED_BYTES = 512 << 20,
+    CLOSE_MERGED_FREE_PART = 16,
     CLOSE_SEEN_BYTES = 1 << 30,
     REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
     REST_NS_MAX = 100000000, /* and so long at a time */
@@ -511,13 +513,32 @@ is_half_empty(kiln_db *db)
            (space.pages_end - space.pages_live) * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
 }
 
+/* A merge needs free space for the pages that await a checkpoint, and leaves it in the middle of
+ * the file.  If this open has merged as much as the database holds, closing the gap costs little
+ * in comparison. */
+static bool
+has_merge_gap(kiln_db *db)
+{
+    struct space_stats space;
+    uint64_t free_pages;
+
+    space_stats(db->space, &space);
+    free_pages = space.pages_end - space.pages_live;
+    return atomic_load(&db->merger.layers) == 0 &&
+           atomic_load(&db->merger.merged_bytes) >= space.pages_live * db->page_bytes &&
+           free_pages >= space.pages_live / CLOSE_MERGED_FREE_PART &&
+           free_pages * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
+}
+
 ftk_status
 compact_at_close(kiln_db *db)
 {
-    struct compact_options options = {.moved_bytes_max = CLOSE_MOVED_BYTES,
+    const bool merged = has_merge_gap(db);
+    struct compact_options options = {.moved_bytes_max =
+                                          merged ? CLOSE_MERGED_MOVED_BYTES : CLOSE_MOVED_BYTES,
                                       .seen_bytes_max = CLOSE_SEEN_BYTES};
 
-    if ((db->options.flags & KILN_NO_COMPACT) || !is_half_empty(db) ||
+    if ((db->options.flags & KILN_NO_COMPACT) || !(merged || is_half_empty(db)) ||
         compact_run(db, &options) == FTK_OK)
         return space_trim(db->space);
     ftk_log(&db->log_to, FTK_LOG_WARNING, "%s: not compacted: %s", db->path,

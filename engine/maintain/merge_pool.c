@@ -20,6 +20,7 @@ enum {
     OWED_PIECES = 2,    /* a writer may be so far ahead of the merges */
     CHECKPOINT_BYTES_MIN = 16 << 20,
     CHECKPOINT_PART = 64, /* of the live pages */
+    CHECKPOINT_NAPS_MAX = 500,
 };
 
 static const uint64_t AWAIT_NS = 100 * MS, HELPER_IDLE_NS = 1000 * MS;
@@ -450,23 +451,42 @@ out:
 
 /*
  * The inputs of a piece become free only after a checkpoint.  The new leaves of a base must be
- * written anyway, so frequent checkpoints cost little and keep the file short.  Under the writer
- * lock.
+ * written anyway, so frequent checkpoints cost little.  They are requested while the file would
+ * otherwise grow.  Only the installing thread calls this.
  */
 static bool
 checkpoint_is_due(kiln_db *db, uint64_t bytes)
 {
     struct merge_pool *pool = db->merger.pool;
     struct space_stats space;
+    uint64_t pages;
 
     pool->base_bytes += bytes;
     if (pool->base_bytes < CHECKPOINT_BYTES_MIN || db->options.dirty_bytes_max != 0)
         return false;
     space_stats(db->space, &space);
-    if (pool->base_bytes < space.pages_live / CHECKPOINT_PART * db->page_bytes)
+    pages = pool->base_bytes / db->page_bytes;
+    if (pages < space.pages_live / CHECKPOINT_PART)
         return false;
     pool->base_bytes = 0;
-    return true;
+    return space.pages_avail < space.pages_pending + 3 * pages;
+}
+
+/* Wait for the running checkpoint, so that the merge does not outrun the device. */
+static void
+checkpoint_await(kiln_db *db)
+{
+    struct checkpointer_stats first, now;
+
+    checkpointer_stats(db->checkpointer, &first);
+    now = first;
+    for (uint32_t naps = 0;
+         naps < CHECKPOINT_NAPS_MAX && now.state != CHECKPOINTER_IDLE &&
+         now.checkpoints == first.checkpoints && !atomic_load(&db->merger.ending);
+         naps++) {
+        ftk_clock_sleep_ns(MS);
+        checkpointer_stats(db->checkpointer, &now);
+    }
 }
 
 /* The pieces of one chain that are installed together. */
@@ -490,12 +510,30 @@ batch_extend(const struct merge_pool *pool, struct batch *batch, struct slot *sl
     }
 }
 
+/* After the installation of pieces into a new base. */
+static void
+base_space_limit(kiln_db *db, const struct batch *batch)
+{
+    uint64_t bytes = 0;
+    bool hides = false;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        bytes += batch->pieces[i]->output[LAYER_PUTS].size;
+        hides |= batch->pieces[i]->bytes < batch->pieces[i]->read_bytes;
+    }
+    if (!checkpoint_is_due(db, bytes))
+        return;
+    if (hides) /* in a load of new keys, the file must grow anyway */
+        checkpoint_await(db);
+    checkpointer_kick(db->checkpointer);
+}
+
 /* *installed_out false: the chain is outdated, or there is an error. */
 static ftk_status
 batch_install(kiln_db *db, bool background, struct batch *batch, bool *installed_out)
 {
     const struct slot *last = batch->slots[batch->count - 1];
-    bool settling, checkpoints = false;
+    bool settling, renews_base = false;
     struct tree *tree;
     kiln_txn *txn;
     ftk_status rc;
@@ -506,10 +544,8 @@ batch_install(kiln_db *db, bool background, struct batch *batch, bool *installed
         batch_extend(db->merger.pool, batch, chain_next(db->merger.pool, last->stamp, last->order));
     ftk_mutex_unlock(&db->merger.mutex);
     settling = layers_settling(tree->layers);
-    if (tree->layers != NULL && tree->layers->items[0].stamp == batch->pieces[0]->stamp &&
-        !batch->pieces[0]->absorbs)
-        for (uint32_t i = 0; i < batch->count; i++)
-            checkpoints |= checkpoint_is_due(db, batch->pieces[i]->output[LAYER_PUTS].size);
+    renews_base = tree->layers != NULL && !batch->pieces[0]->absorbs &&
+                  tree->layers->items[0].stamp == batch->pieces[0]->stamp;
     FTK_TRY(layers_install(txn, tree, batch->pieces, batch->count));
     if (settling && batch->pieces[batch->count - 1]->last)
         rc = layers_finish(txn, tree);
@@ -517,8 +553,8 @@ out:
     *installed_out = rc == FTK_OK;
     rc = merge_write_end(txn, rc);
     *installed_out &= rc == FTK_OK;
-    if (*installed_out && checkpoints)
-        checkpointer_kick(db->checkpointer);
+    if (*installed_out && renews_base)
+        base_space_limit(db, batch);
     return rc;
 }
 

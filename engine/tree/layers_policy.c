@@ -30,8 +30,9 @@ enum {
     TIER_SLACK = 16,              /* layers beyond the fan-in, before writers help to merge */
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
     ABSORB_PART = 4,              /* of the base: the most that absorbed layers may touch or add */
+    ABSORB_LEAF_PART = 8, /* of its leaves, for scattered keys: each is read alone, and may split */
     PIECE_BYTES_MIN = 64 << 10,
-    HIDDEN_PERCENT_MIN = 12, /* see hidden_percent_max */
+    HIDDEN_PERCENT_MIN = 10, /* see hidden_percent_max */
     HIDDEN_PERCENT_MAX = 35,
     DELETE_PART = 4,           /* of a put: what a deleted key counts for, if there are values */
     PRESSURE_MAX = 24,         /* for hidden entries */
@@ -224,7 +225,7 @@ base_absorbs(kiln_txn *txn, const struct layers *layers, uint32_t count)
 
     if (is_tested(txn))
         return test_draw(txn, 2) == 0;
-    if (entries < layers->items[0].bytes / txn->db->page_bytes)
+    if (entries * ABSORB_LEAF_PART < layers->items[0].bytes / txn->db->page_bytes)
         return true;
     if (entries * ABSORB_PART >= base->keys)
         return false;
@@ -528,7 +529,7 @@ pressure(const kiln_txn *txn, const struct tree *tree)
         factor += 4;
     if (hidden > hidden_max)
         factor +=
-            2 * (hidden - hidden_max) < PRESSURE_MAX ? 2 * (hidden - hidden_max) : PRESSURE_MAX;
+            4 * (hidden - hidden_max) < PRESSURE_MAX ? 4 * (hidden - hidden_max) : PRESSURE_MAX;
     return factor;
 }
 
@@ -540,12 +541,13 @@ debt_add(kiln_txn *txn, const struct tree *tree, uint64_t bytes)
     struct db_merger *merger = &txn->db->merger;
 
     if (!atomic_load(&merger->paces) || txn->db->sink != NULL || txn->writer.reserve ||
-        atomic_load_explicit(&merger->owed, memory_order_relaxed) > OWED_BYTES_MAX ||
         layers_next_merge(tree->layers, 0) == LAYERS_MAX ||
         (is_tested(txn) && test_draw(txn, 2) == 0))
         return false;
-    atomic_fetch_add_explicit(&merger->owed, bytes, memory_order_relaxed);
     merger->indebted = true;
+    if (atomic_load_explicit(&merger->owed, memory_order_relaxed) > OWED_BYTES_MAX)
+        return false;
+    atomic_fetch_add_explicit(&merger->owed, bytes, memory_order_relaxed);
     return true;
 }
 

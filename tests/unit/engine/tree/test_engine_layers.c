@@ -5,6 +5,8 @@
  *
  * KILN_TEST_LAYERS=SEED forces layers in every other test program too.
  */
+#include <glob.h>
+
 #include "engine/rescue/rescue.h"
 #include "engine/tree/layers.h"
 #include "engine/tree/layers_testing.h"
@@ -15,6 +17,7 @@
 #include "tests/unit/engine/engine_testing.h"
 
 enum { KEYS_MAX = 120000, SMALL_CACHE = 4 << 20, LARGE_BYTES = 5000, VALUE_BYTES = 100 };
+enum { BATCH_KEYS = 600 };
 
 /* A value begins with its version.  Version 0: the key is absent. */
 static struct {
@@ -92,6 +95,26 @@ model_delete_range(kiln_txn *txn, uint32_t from, uint32_t to)
     CHECK_EQ(deleted, expected);
 }
 
+/* Keys may repeat, and may be absent. */
+static void
+model_delete_many(kiln_txn *txn, uint32_t count, bool blind)
+{
+    static uint8_t bytes[BATCH_KEYS][8];
+    static kiln_slice keys[BATCH_KEYS];
+    uint64_t deleted = 0, expected = 0;
+
+    for (uint32_t k = 0, i = 0; k < count; k++) {
+        i = k % 3 == 2 ? i : draw(model.keys);
+        engine_key(i, bytes[k]);
+        keys[k] = (kiln_slice){bytes[k], 8};
+        expected += model.versions[i] != 0 && !blind;
+        model.versions[i] = 0;
+    }
+    OK(blind ? kiln_delete_blind(txn, model.coll, keys, count)
+             : kiln_delete_many(txn, model.coll, keys, count, &deleted));
+    CHECK_EQ(deleted, expected);
+}
+
 static void
 model_change(kiln_txn *txn)
 {
@@ -103,6 +126,8 @@ model_change(kiln_txn *txn)
         STATUS(model_put(txn, i, KILN_PUT_INSERT), KILN_EXISTS);
     else if (kind < 70)
         OK(model_put(txn, i, KILN_PUT_INSERT));
+    else if (kind < 76)
+        model_delete_many(txn, 1 + draw(6), kind % 2 == 0);
     else if (kind < 99)
         model_delete(txn, i);
     else
@@ -394,6 +419,171 @@ a_load_beyond_the_cache_gets_layers_and_settles(void)
     OK(kiln_cache_limit(limit));
 }
 
+/* Settled, the collection is far larger than the cache. */
+static void
+blind_deletes_read_no_leaves_and_are_replayed(void)
+{
+    const uint64_t limit = cache_limit();
+    struct simdisk *disk = disk_new();
+    uint64_t misses[2];
+    kiln_txn *txn;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(SMALL_CACHE));
+    db = forced_open(disk, 0);
+    model_begin(db, KEYS_MAX, false);
+    txn = engine_begin(db, KILN_WRITE);
+    for (uint32_t i = 0; i < model.keys; i++)
+        OK(model_put(txn, i, KILN_PUT_REPLACE));
+    OK(kiln_txn_commit(txn));
+    for (uint32_t round = 0; engine_stat(db).layers == 0; round++) {
+        REQUIRE(round < 10);
+        txn = engine_begin(db, KILN_WRITE);
+        model_delete_many(txn, BATCH_KEYS, true);
+        OK(kiln_txn_commit(txn));
+    }
+    OK(kiln_checkpoint(db));
+    for (int blind = 1; blind >= 0; blind--) {
+        const uint64_t before = engine_stat(db).cache_misses;
+
+        txn = engine_begin(db, KILN_WRITE);
+        model_delete_many(txn, BATCH_KEYS, blind);
+        OK(kiln_txn_commit(txn));
+        misses[blind] = engine_stat(db).cache_misses - before;
+    }
+    CHECK(misses[1] < misses[0] / 10);
+    db_abandon(db);
+    db = forced_open(disk, 0);
+    model_check(db);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
+/* Without a limit on hidden entries, these updates would add two fifths. */
+static void
+updates_keep_the_pages_near_the_live_data(void)
+{
+    const uint64_t limit = cache_limit();
+    struct simdisk *disk = disk_new();
+    struct space_stats space;
+    uint64_t settled, peak = 0;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(SMALL_CACHE));
+    db = forced_open(disk, 0);
+    model_begin(db, KEYS_MAX, false);
+    for (uint32_t i = 0; i < model.keys;) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        for (const uint32_t end = i + 10000; i < end; i++)
+            OK(model_put(txn, i, KILN_PUT_REPLACE));
+        OK(kiln_txn_commit(txn));
+    }
+    space_stats(db->space, &space);
+    settled = space.pages_live;
+    for (uint32_t round = 0; round < 100; round++) {
+        load(db, 500);
+        space_stats(db->space, &space);
+        peak = space.pages_live > peak ? space.pages_live : peak;
+    }
+    CHECK(engine_stat(db).layers > 0 && peak < settled + settled / 4);
+    model_check(db);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
+static uint32_t
+helper_threads(void)
+{
+    uint32_t count = 0;
+    glob_t found;
+
+    REQUIRE(glob("/proc/self/task/*/comm", 0, NULL, &found) == 0);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        FILE *file = fopen(found.gl_pathv[i], "r");
+        char name[32];
+
+        if (file == NULL) /* the thread has ended */
+            continue;
+        count += fgets(name, sizeof(name), file) != NULL && strcmp(name, "kiln-merge-aid\n") == 0;
+        fclose(file);
+    }
+    globfree(&found);
+    return count;
+}
+
+static int
+helpers_note(void *context, uint64_t done, uint64_t total)
+{
+    const uint32_t count = helper_threads();
+
+    (void)done;
+    (void)total;
+    if (count > *(uint32_t *)context)
+        *(uint32_t *)context = count;
+    return 0;
+}
+
+static void
+helpers_start_on_demand_and_end_when_idle(void)
+{
+    kiln_options options = engine_options(KILN_CREATE);
+    const uint64_t limit = cache_limit(), before = layers_test_seed;
+    uint32_t most = 0;
+    kiln_db *db;
+
+    OK(kiln_cache_limit(SMALL_CACHE));
+    options.durability = KILN_LAZY;
+    options.merge_threads = 3;
+    layers_test_seed = 0;
+    OK(kiln_open(test_path("helpers"), &options, &db));
+    layers_test_seed = before;
+    model_begin(db, KEYS_MAX, false);
+    CHECK_EQ(helper_threads(), 0);
+    for (uint32_t round = 0; round < 8; round++) {
+        load(db, 10000);
+        (void)helpers_note(&most, 0, 0);
+    }
+    OK(kiln_settle(db, helpers_note, &most));
+    CHECK(most >= 1 && most <= 2);
+    CHECK_EQ(engine_stat(db).layers, 0);
+    model_check(db);
+    engine_check(db);
+    for (uint32_t naps = 0; naps < 12000 && helper_threads() > 0; naps++)
+        ftk_clock_sleep_ns(10000000);
+    CHECK_EQ(helper_threads(), 0);
+    OK(kiln_close(db));
+    OK(kiln_cache_limit(limit));
+}
+
+static void
+a_secondary_counts_the_layers_of_each_checkpoint(void)
+{
+    kiln_options options = engine_options(KILN_CREATE), follows = engine_options(KILN_SECONDARY);
+    const uint64_t before = layers_test_seed;
+    kiln_db *db, *secondary;
+
+    options.durability = KILN_LAZY;
+    layers_test_seed = 8 * test_seed() + 3;
+    REQUIRE_OK(
+        db_open(test_path("followed"), &options, &(struct db_environment){.manual = true}, &db));
+    layers_test_seed = before;
+    model_begin(db, 600, false);
+    OK(kiln_checkpoint(db));
+    REQUIRE_OK(kiln_open(test_path("followed"), &follows, &secondary));
+    for (uint32_t round = 0; engine_stat(db).layers < 3; round++) {
+        REQUIRE(round < 10000);
+        transaction_run(db);
+    }
+    for (int settled = 0; settled < 2; settled++) {
+        OK(kiln_checkpoint(db));
+        OK(kiln_refresh(secondary));
+        CHECK_EQ(engine_stat(secondary).layers, engine_stat(db).layers);
+        OK(kiln_settle(db, NULL, NULL));
+    }
+    OK(kiln_close(secondary));
+    OK(kiln_close(db));
+}
+
 static void
 the_thread_merges_and_settles_an_idle_collection(void)
 {
@@ -401,6 +591,9 @@ the_thread_merges_and_settles_an_idle_collection(void)
     const uint64_t before = layers_test_seed;
     kiln_db *db;
 
+    options.merge_threads = KILN_MERGE_THREADS_MAX + 1;
+    STATUS(kiln_open(test_path("threads"), &options, &db), KILN_INVALID);
+    options.merge_threads = 4;
     options.durability = KILN_LAZY;
     layers_test_seed = 8 * test_seed() + 3;
     OK(kiln_open(test_path("threads"), &options, &db));
@@ -579,6 +772,65 @@ a_piece_of_changed_inputs_is_refused(void)
     engine_end(disk, db);
 }
 
+/* Build the first `count` pieces of the base's merge from one snapshot.  False: it has fewer. */
+static bool
+chain_build(kiln_db *db, struct layers_piece **pieces, uint32_t count)
+{
+    kiln_txn *txn = engine_begin(db, KILN_READ);
+    struct layers_range range = {0};
+    struct tree *tree;
+    uint32_t built = 0;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    do { /* of these sizes, the ranges are chosen from keys */
+        const uint64_t bytes = 1024 + (db->merger.test_seed % 4 == 0);
+
+        memcpy(range.low, range.high, range.low_size = range.high_size);
+        REQUIRE_OK(layers_range_choose(txn, tree, 0, bytes, &range));
+        REQUIRE_OK(layers_piece_build(txn, tree, 0, bytes, &range, pieces[built]));
+    } while (range.high_size > 0 && ++built < count);
+    kiln_txn_abort(txn);
+    return built == count;
+}
+
+static void
+pieces_built_ahead_are_installed_only_in_order(void)
+{
+    struct simdisk *disk = disk_new();
+    struct layers_piece *pieces[3];
+    const struct layers_piece *const *chain = (const struct layers_piece *const *)pieces;
+    kiln_db *db = layered_open(disk, test_seed());
+    struct tree *tree;
+    kiln_txn *txn;
+
+    for (int i = 0; i < 3; i++)
+        REQUIRE_OK(FTK_NEW(&pieces[i]));
+    for (uint32_t round = 0;; round++) { /* until the base is rewritten, and does not absorb */
+        REQUIRE(round < 100);
+        piece_prepare(db, pieces[0]);
+        if (chain_build(db, pieces, 3))
+            break;
+        OK(kiln_settle(db, NULL, NULL));
+        for (uint32_t more = 0; engine_stat(db).layers < 5; more++) {
+            REQUIRE(more < 10000);
+            transaction_run(db);
+        }
+    }
+    txn = engine_begin(db, KILN_WRITE);
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    STATUS(layers_install(txn, tree, chain + 1, 1), FTK_CONFLICT);
+    OK(layers_install(txn, tree, chain, 1));
+    STATUS(layers_install(txn, tree, chain, 1), FTK_CONFLICT);
+    STATUS(layers_install(txn, tree, chain + 2, 1), FTK_CONFLICT);
+    OK(layers_install(txn, tree, chain + 1, 2));
+    OK(kiln_txn_commit(txn));
+    for (int i = 0; i < 3; i++)
+        layers_piece_free(pieces[i]);
+    model_check(db);
+    engine_check(db);
+    engine_end(disk, db);
+}
+
 static void
 other_check(struct simdisk *disk, const char *path)
 {
@@ -648,4 +900,10 @@ TEST_MAIN("engine_layers", TEST(forced_layers_match_the_model_across_crashes),
           TEST(the_thread_merges_and_settles_an_idle_collection), TEST(deletes_work_on_a_full_disk),
           TEST(a_writer_continues_a_reader_across_merges),
           TEST(an_abort_keeps_the_layers_until_its_window_is_shut),
-          TEST(a_piece_of_changed_inputs_is_refused), TEST(a_copy_and_a_rescue_apply_the_layers))
+          TEST(a_piece_of_changed_inputs_is_refused),
+          TEST(pieces_built_ahead_are_installed_only_in_order),
+          TEST(blind_deletes_read_no_leaves_and_are_replayed),
+          TEST(updates_keep_the_pages_near_the_live_data),
+          TEST(helpers_start_on_demand_and_end_when_idle),
+          TEST(a_secondary_counts_the_layers_of_each_checkpoint),
+          TEST(a_copy_and_a_rescue_apply_the_layers))
