@@ -24,6 +24,7 @@ struct client_call {
     /* A request id that the gateway's client chose; otherwise the library chooses ids. */
     struct ftk_span id_client;
     uint64_t id_sequence;
+    size_t reply_bytes_max; /* of a split batch that only reads; 0: no limit */
 };
 
 enum client_command {
@@ -53,8 +54,8 @@ struct client_request {
  */
 ftk_status client_send(struct client_call *call, struct client_request *requests, size_t count);
 
-/* How the error begins when no node has served a request in time. */
-#define CLIENT_UNSERVED "TIMEOUT no node served "
+/* How the message of FTK_TIMEOUT begins when no node has served a request in time. */
+#define CLIENT_UNSERVED "no node served "
 
 /* ---- for the gateway ---- */
 
@@ -63,9 +64,13 @@ struct net_credentials;
 ftk_status client_open(const char *url, const kiln_client_options *options,
                        const struct net_credentials *credentials, kiln_client **client_out);
 
+/* Make all calls, now and later, time out within 50 ms.  Any thread may call it. */
+void client_interrupt(kiln_client *client);
+
 enum client_mode {
     CLIENT_RUN_TRANSACT, /* as kiln_client_transact */
     CLIENT_RUN_SPLIT,    /* as kiln_client_split */
+    CLIENT_RUN_GATEWAY,  /* the first if it writes, and otherwise the second */
     CLIENT_RUN_SQL,      /* the words are the arguments of KILN.SQL */
 };
 

@@ -129,6 +129,8 @@ reply_classify(const struct client_job *job, const struct client_connection *con
         return connection->message.size > 0 ? ROUTE_UNSENT : ROUTE_LOST;
     if (reply->type != KILN_REPLY_ERROR)
         return ROUTE_RESULT;
+    if (client__reply_begins(reply, "NOAUTH ")) /* it was signed out, so a new connection is due */
+        return ROUTE_UNSENT;
     kind = route_classify(client_reply_span(reply), address_out);
     if (job->single.count == 0)
         return kind;
@@ -153,6 +155,7 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
         snprintf(job->cause, sizeof(job->cause), "%s", ftk_error_last()->text);
     else if (kind != ROUTE_RESULT)
         snprintf(job->cause, sizeof(job->cause), "%s: %.120s", connection->address, reply->data);
+    exchange->reply_bytes += reply != NULL ? connection->reply_bytes : 0;
     ftk_mutex_lock(&client->mutex);
     named = client__node(client, address);
     view = view_of(exchange, job);
@@ -245,7 +248,7 @@ job_expire(struct client_exchange *exchange, struct client_job *job)
     else
         snprintf(name, sizeof(name), "database %s", call->client->database);
     client__job_fail(exchange, job,
-                     client__reply_error(CLIENT_UNSERVED "%s in time%s%s", name,
+                     client__reply_error("TIMEOUT " CLIENT_UNSERVED "%s in time%s%s", name,
                                          job->cause[0] != 0 ? ": " : "", job->cause));
 }
 
@@ -256,7 +259,10 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     kiln_client *client = exchange->call->client;
     struct route_step step = {ROUTE_SEND, 0, 0};
 
-    if (!job->done && client__now_ms() >= job->deadline_ms)
+    if (!job->done && !job->any_node && exchange->reply_bytes_max != 0 &&
+        exchange->reply_bytes > exchange->reply_bytes_max)
+        client__job_end(exchange, job, client__reply_too_big(exchange->reply_bytes_max));
+    if (!job->done && (client__now_ms() >= job->deadline_ms || client->interrupted))
         job_expire(exchange, job);
     while (!job->done && !job->defining && step.action != ROUTE_WAIT) {
         struct client_connection *connection = NULL;

@@ -52,6 +52,7 @@ struct kiln_client {
     struct net_credentials credentials;
     uint32_t timeout_ms, hedge_ms, connections_max, seed_count;
     pid_t process;
+    atomic_bool interrupted;
 
     struct ftk_mutex mutex; /* guards the rest, and the references of views */
     struct ftk_random random;
@@ -106,7 +107,7 @@ struct client_connection {
     struct ftk_span preamble, message; /* what is left to send; the preamble is in `output` */
     struct ftk_buffer input;
     struct resp_scanner scanner;
-    size_t scanned;
+    size_t scanned, reply_bytes; /* of the input; of the last reply */
 };
 
 /* With the mutex held.  NULL: the limits allow no further attempt at this node now. */
@@ -231,6 +232,8 @@ struct client_exchange {
     struct ftk_buffer node_loads;      /* a byte for each node: its share of those */
     struct client_job *fetch, *define; /* KILN.DB MAP and ALTER, on behalf of the others */
     struct ftk_buffer polls, owners;
+    size_t reply_bytes,
+        reply_bytes_max; /* later reads fail once these exceed a limit that is set */
     char probe[CLIENT_HEAD_BYTES];
 };
 
@@ -266,6 +269,8 @@ void client__fetch_init(const kiln_client *client, struct client_job *job, uint6
 
 /* An error reply.  The text begins with its code.  NULL: out of memory. */
 kiln_reply *client__reply_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* The error of replies that exceed `limit`. */
+kiln_reply *client__reply_too_big(size_t limit);
 bool client__reply_begins(const kiln_reply *reply, const char *start); /* an error's text */
 /* Keep the worse of *worst and `reply`: a doubt, or else the first error. */
 void client__reply_worst(const kiln_reply **worst, const kiln_reply *reply);

@@ -170,6 +170,12 @@ kiln_client_close(kiln_client *client)
     ftk_free(client);
 }
 
+void
+client_interrupt(kiln_client *client)
+{
+    client->interrupted = true;
+}
+
 /* ---- the database ---- */
 
 /* Send KILN.DB `verb` with `count` further words.  Whatever the outcome, the map is obsolete. */

@@ -246,6 +246,7 @@ reply_take(struct client_connection *connection, kiln_reply **reply_out)
         return FTK_OK;
     if (scan == RESP_SCAN_END)
         rc = client_reply_parse((struct ftk_span){input->bytes, connection->scanned}, reply_out);
+    connection->reply_bytes = connection->scanned;
     ftk_buffer_consume(input, connection->scanned);
     connection->scanned = 0;
     if (rc == FTK_CORRUPT)

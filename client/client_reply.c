@@ -106,6 +106,12 @@ client__reply_error(const char *format, ...)
     return reply;
 }
 
+kiln_reply *
+client__reply_too_big(size_t limit)
+{
+    return client__reply_error("TOOBIG the reply of a batch is limited to %zu bytes", limit);
+}
+
 bool
 client__reply_begins(const kiln_reply *reply, const char *start)
 {

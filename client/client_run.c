@@ -294,6 +294,8 @@ client_run(struct client_call *call, enum client_mode mode, uint32_t pinned,
     } else {
         FTK_TRY(operations_check(&run));
     }
+    if (mode == CLIENT_RUN_GATEWAY)
+        run.mode = run.writes ? CLIENT_RUN_TRANSACT : CLIENT_RUN_SPLIT;
     rc = rounds_run(&run, reply_out);
 out:
     ftk_buffer_release(scratch);

@@ -5,6 +5,8 @@
  * A *piece* is one operation in one part.  LOAD and the deletion of a range can have several
  * pieces, whose replies are combined.  A read of all partitions has none: client_query.h runs it.
  */
+#include <stdlib.h>
+
 #include "client/client_internal.h"
 #include "client/client_query.h"
 #include "ftk/mem.h"
@@ -13,6 +15,7 @@ struct piece {
     size_t operation; /* its index in the batch */
     uint32_t partition;
     uint32_t position; /* in its part */
+    bool is_cause;     /* of its part's error */
 };
 
 struct split {
@@ -37,10 +40,10 @@ piece_add(struct split *split, uint32_t partition, const struct client_operation
         (*job)->deadline_ms = split->call->deadline_ms;
     }
     if (client__part_add(&(*job)->part, operation, words, split->operation))
-        ftk_buffer_add(
-            &split->pieces,
-            &(struct piece){split->operation, partition, (uint32_t)(*job)->part.operations - 1},
-            sizeof(struct piece));
+        ftk_buffer_add(&split->pieces,
+                       &(struct piece){split->operation, partition,
+                                       (uint32_t)(*job)->part.operations - 1, false},
+                       sizeof(struct piece));
     rc = ftk_buffer_status(&split->pieces);
 out:
     return rc;
@@ -92,7 +95,8 @@ out:
 static bool
 parts_send(struct split *split)
 {
-    struct client_exchange exchange = {.call = split->call};
+    struct client_exchange exchange = {
+        .call = split->call, .reply_bytes_max = split->writes ? 0 : split->call->reply_bytes_max};
     uint32_t partitions = split->call->map->partition_count;
     bool effect = false;
 
@@ -108,6 +112,40 @@ parts_send(struct split *split)
                    job->reply->status == KILN_IN_DOUBT);
     }
     return effect;
+}
+
+/* A node's error numbers the operations of its part.  Give it the number in the whole batch. */
+static void
+errors_renumber(struct split *split)
+{
+    static const char word[] = " operation ";
+    struct piece *pieces = (void *)split->pieces.bytes;
+    size_t count = split->pieces.size / sizeof(*pieces);
+
+    for (size_t i = 0; i < count; i++) {
+        const kiln_reply *reply = split->jobs[pieces[i].partition]->reply;
+        const char *at =
+            reply != NULL && reply->status != KILN_OK ? strchr(reply->data, ' ') : NULL;
+
+        pieces[i].is_cause = at != NULL && strncmp(at, word, strlen(word)) == 0 &&
+                             strtoul(at + strlen(word), NULL, 10) == pieces[i].position + 1UL;
+    }
+    for (size_t i = 0; i < count; i++) {
+        kiln_reply **reply = &split->jobs[pieces[i].partition]->reply, *renumbered;
+        const char *text;
+        size_t size;
+
+        if (!pieces[i].is_cause)
+            continue;
+        text = (*reply)->data;
+        size = strcspn(text, " ") + strlen(word);
+        renumbered = client__reply_error("%.*s%zu%s", (int)size, text, pieces[i].operation + 1,
+                                         text + size + strspn(text + size, "0123456789"));
+        if (renumbered != NULL) {
+            kiln_client_reply_free(*reply);
+            *reply = renumbered;
+        }
+    }
 }
 
 /* Write the reply of the operation whose pieces begin at `first`.  Returns their end. */
@@ -136,10 +174,11 @@ pieces_combine(const struct split *split, const struct piece *first,
     return at;
 }
 
-static void
+static ftk_status
 replies_write(struct split *split, const struct ftk_span *words, size_t count, struct resp_out out)
 {
     const struct piece *at = (const void *)split->pieces.bytes;
+    size_t limit = split->writes ? 0 : split->call->reply_bytes_max;
     size_t left = split->pieces.size / sizeof(*at);
     const struct client_operation *operation;
 
@@ -159,7 +198,10 @@ replies_write(struct split *split, const struct ftk_span *words, size_t count, s
             out.buffer->size = size;
             client_error_write(rc, out);
         }
+        if (limit != 0 && out.buffer->size > limit)
+            return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %zu bytes", limit);
     }
+    return FTK_OK;
 }
 
 ftk_status
@@ -179,7 +221,8 @@ client__split(struct client_call *call, const struct ftk_span *words, size_t cou
     *effect_out = false;
     FTK_TRY(parts_build(&split, words, count));
     *effect_out = parts_send(&split);
-    replies_write(&split, words, count, (struct resp_out){&bytes, true});
+    errors_renumber(&split);
+    FTK_TRY(replies_write(&split, words, count, (struct resp_out){&bytes, true}));
     if (bytes.failed || client_reply_parse(ftk_buffer_span(&bytes), reply_out) != FTK_OK)
         FTK_TRY(FTK_FAIL(*effect_out ? FTK_IN_DOUBT : FTK_NOMEM, "out of memory for the reply"));
     for (size_t i = 0; i < (*reply_out)->count; i++)

@@ -62,6 +62,7 @@ ftk_status kilnd_net_listen(struct kilnd_net *net, const char *address,
 /* Use this context, which is moved, for services with `tls`.  Unlike the other calls, any thread
  * may make it.  An open connection fails if the new CA does not accept its other end. */
 void kilnd_net_tls_set(struct kilnd_net *net, SSL_CTX *context);
+SSL_CTX *kilnd_net_tls(struct kilnd_net *net); /* the current one; borrowed until the next call */
 /* From now on nothing is accepted or received from clients. */
 void kilnd_net_mute_clients(struct kilnd_net *net);
 

@@ -72,8 +72,8 @@ kilnd_net_tls_set(struct kilnd_net *net, SSL_CTX *context)
     SSL_CTX_free(atomic_exchange(&net->tls_next, context));
 }
 
-static SSL_CTX *
-context_of(struct kilnd_net *net)
+SSL_CTX *
+kilnd_net_tls(struct kilnd_net *net)
 {
     if (atomic_load_explicit(&net->tls_next, memory_order_relaxed) != NULL) {
         SSL_CTX_free(net->tls);
@@ -103,7 +103,7 @@ bio_new(struct kilnd_net *net)
 void
 net__tls_close(struct kilnd_net *net)
 {
-    SSL_CTX_free(context_of(net));
+    SSL_CTX_free(kilnd_net_tls(net));
     BIO_meth_free(net->bio_method);
     ftk_buffer_release(&net->sealed_output);
 }
@@ -282,7 +282,7 @@ void
 net__tls_begin(struct kilnd_socket *socket, const char *host)
 {
     struct kilnd_net *net = socket->net;
-    SSL_CTX *context = context_of(net);
+    SSL_CTX *context = kilnd_net_tls(net);
     BIO *bio = NULL;
     SSL *ssl;
 
@@ -324,7 +324,7 @@ net__tls_end(struct kilnd_socket *socket)
 static void
 trust_renew(struct kilnd_socket *socket)
 {
-    SSL_CTX *context = context_of(socket->net);
+    SSL_CTX *context = kilnd_net_tls(socket->net);
     char reason[NET_TLS_REASON_MAX];
 
     if (socket->tls->generation == socket->net->tls_generation)

@@ -216,6 +216,15 @@ host_submit(void *context, struct node_job *job)
 }
 
 static ftk_status
+host_gateway(void *context, struct gateway_request *request)
+{
+    struct kilnd *kilnd = context;
+
+    return kilnd_gateway_submit(&kilnd->gateway, request,
+                                kilnd->clients.tls ? kilnd_net_tls(kilnd->host.net) : NULL);
+}
+
+static ftk_status
 host_reload(void *context)
 {
     return host_tls_reload(&((struct kilnd *)context)->host);
@@ -268,6 +277,8 @@ kilnd__server_host(struct kilnd *kilnd)
                                 .reload = kilnd->host.peers.tls ? host_reload : NULL,
                                 .database = host_database,
                                 .submit = host_submit,
+                                .gateway =
+                                    kilnd->options.at[KILND_FORWARD].number ? host_gateway : NULL,
                                 .await = host_await,
                                 .databases = kilnd->host.databases,
                                 .redis = kilnd->host.db,

@@ -4,6 +4,7 @@
 #define REPLICATION_KILND_INTERNAL_H
 
 #include "replication/host/host.h"
+#include "replication/kilnd/kilnd_gateway.h"
 #include "replication/kilnd/kilnd_options.h"
 #include "replication/kilnd/kilnd_shells.h"
 #include "replication/kilnd/kilnd_workers.h"
@@ -26,6 +27,7 @@ struct kilnd {
     struct server *server;
     struct monitor *monitor; /* NULL without --http-listen */
     struct kilnd_workers workers;
+    struct kilnd_gateway gateway;
     struct kilnd_shells shells;
 };
 

@@ -84,6 +84,7 @@ turn(void *context)
     uint64_t monitor_ms, server_ms;
 
     kilnd_workers_finish(&kilnd->workers);
+    kilnd_gateway_turn(&kilnd->gateway);
     kilnd__reload_turn(kilnd);
     kilnd_shells_turn(&kilnd->shells);
     if (kilnd->monitor == NULL)
@@ -254,12 +255,14 @@ run(struct kilnd *kilnd)
     kilnd->log =
         (struct ftk_log){kilnd_log_write, log, (enum ftk_log_level)number(kilnd, KILND_LOG_LEVEL)};
     kilnd_workers_init(&kilnd->workers, kilnd->bell);
+    kilnd_gateway_init(&kilnd->gateway, kilnd->bell);
     kilnd->shells =
         (struct kilnd_shells){&kilnd->host, text(kilnd, KILND_DIR), kilnd->bell, NULL, 0};
     code = serve(kilnd);
     monitor_close(kilnd->monitor);
     host_stop(&kilnd->host, "the node has stopped");
     kilnd_shells_stop(&kilnd->shells);
+    kilnd_gateway_close(&kilnd->gateway);
     kilnd_workers_close(&kilnd->workers);
     server_close(kilnd->server);
     kilnd_shells_close(&kilnd->shells);

@@ -14,6 +14,7 @@
 #include "ftk/log.h"
 
 struct databases;
+struct gateway_request;
 struct kiln_db;
 struct node;
 struct node_job;
@@ -46,6 +47,9 @@ struct server_host {
      * the loop, before a turn.  Every submitted job has run before server_close. */
     ftk_status (*database)(void *context, uint32_t id, struct kiln_db **db_out);
     ftk_status (*submit)(void *context, struct node_job *job);
+    /* Run a batch on a whole partitioned database: see server_gateway.h.  It may be NULL.  Every
+     * request has stopped running before server_close. */
+    ftk_status (*gateway)(void *context, struct gateway_request *request);
     /* For jobs: wait until the replica has this commit, or the time is up.  It may be NULL. */
     void (*await)(struct kiln_db *db, uint64_t sequence, uint32_t timeout_ms);
     /* Read the TLS certificates again.  A submitted job calls it.  NULL without TLS. */

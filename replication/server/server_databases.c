@@ -630,7 +630,7 @@ server__batch(struct command *command)
     struct hosted *hosted;
     struct call *call = NULL;
 
-    if (!server__resolve(command, 1, &target))
+    if (server__gateway(command) || !server__resolve(command, 1, &target))
         return;
     if ((hosted = hosted_build(command, &target, &bytes)) == NULL)
         resp_error(command->out, "NOMEM out of memory for the batch");

@@ -313,6 +313,13 @@ upstream_break(struct session *session)
     upstream_close(session);
 }
 
+struct ftk_span
+server__login(const struct session *session)
+{
+    return session->forward != NULL ? ftk_buffer_span(&session->forward->login)
+                                    : (struct ftk_span){0};
+}
+
 void
 server__forward_login(struct session *session, struct ftk_span user, struct ftk_span password)
 {

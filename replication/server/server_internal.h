@@ -234,6 +234,7 @@ struct server {
     uint64_t reads;     /* calls of the kind CALL_READ that are under way */
     uint64_t id_last, held_bytes;
     uint64_t batch_bytes;           /* of the batches in flight */
+    uint64_t gateway_bytes;         /* of those for whole partitioned databases */
     struct ftk_buffer batch_queues; /* of struct batch_queue */
     struct server_access access;
     struct backup_stream *streams; /* backups and restores */
@@ -348,6 +349,7 @@ bool server__forwards(const struct session *session); /* instead of naming the l
 bool server__shows_cluster_support(const struct local_command *found);
 bool server__is_refusal(struct ftk_span reply); /* an error that another attempt may not get */
 /* The session has authenticated, or with an empty password signed out. */
+struct ftk_span server__login(const struct session *session); /* its AUTH command, or empty */
 void server__forward_login(struct session *session, struct ftk_span user, struct ftk_span password);
 /* Forward `count` commands, which are moved, as this call of the session's list. */
 void server__forward(struct call *call, struct ftk_buffer commands, uint32_t count);

@@ -55,6 +55,11 @@ void server__restore_renew(struct command *command);
 void server__restore_commit(struct command *command);
 void server__restore_abort(struct command *command);
 
+/* ---- server_gateway.c ---- */
+
+/* Take a KILN.TXN or KILN.SQL if it names a whole partitioned database, and the host can run it. */
+bool server__gateway(struct command *command);
+
 /* ---- server_plan.c ---- */
 
 void server__kiln_plan(struct command *command);

@@ -1,0 +1,433 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The client's retry rules, against three mock nodes on the loopback interface.  Partition p of the
+ * database "shop" has copies on all nodes, and the map names node p as its leader.
+ */
+#include <arpa/inet.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "client/client.h"
+#include "ftk/thread.h"
+#include "replication/resp/resp_parse.h"
+#include "tests/support/test.h"
+
+enum { NODES = 3, LINKS_MAX = 64, SCRIPT_MAX = 4, LOG_MAX = 4096, LINE_BYTES = 200 };
+
+/* Besides RESP, a node's script may say: */
+#define CLOSE "close"   /* close the connection without a reply */
+#define SILENT "silent" /* never reply */
+#define ONE "*1\r\n:1\r\n"
+#define TWO "*2\r\n:0\r\n:0\r\n"
+
+static struct mock {
+    struct ftk_mutex mutex;
+    struct ftk_thread thread;
+    bool stops;
+    struct pollfd polls[LINKS_MAX]; /* the listeners first */
+    int node_of[LINKS_MAX];
+    struct resp_parser parsers[LINKS_MAX];
+    char addresses[NODES][32], redirects[NODES][48];
+
+    const char *scripts[NODES][SCRIPT_MAX + 1]; /* replies to batches; the last one repeats */
+    const char *probes[NODES];
+    const char *greeting;
+    struct partition_map map;
+    size_t count;
+    char log[LOG_MAX][LINE_BYTES]; /* the node and the words of each batch */
+} mock;
+
+static kiln_client *client;
+static kiln_reply *reply;
+
+/* ---- the nodes ---- */
+
+static const char *
+answer(int node, const char *line, struct ftk_buffer *scratch)
+{
+    const char **script = mock.scripts[node], *next = script[0];
+
+    if (strncmp(line, "HELLO", 5) == 0 || strncmp(line, "READ", 4) == 0)
+        return mock.greeting;
+    if (strncmp(line, "KILN.DB MAP", 11) == 0) {
+        struct ftk_buffer bytes = {0};
+
+        partition_map_encode(&mock.map, &bytes);
+        resp_bulk((struct resp_out){scratch, true}, bytes.bytes, bytes.size);
+        ftk_buffer_release(&bytes);
+        return NULL;
+    }
+    if (strstr(line, " TOKEN") != NULL || strstr(line, "KILN.WATCH") != NULL)
+        return mock.probes[node];
+    if (mock.count < LOG_MAX)
+        snprintf(mock.log[mock.count++], LINE_BYTES, "%d %.190s", node, line);
+    if (script[1] != NULL)
+        memmove((void *)script, (void *)(script + 1), SCRIPT_MAX * sizeof(*script));
+    return next != NULL ? next : SILENT;
+}
+
+static bool
+command_serve(int link)
+{
+    struct resp_parser *parser = &mock.parsers[link];
+    struct ftk_buffer line = {0}, out = {0};
+    const char *text;
+
+    for (size_t n = 0; n < resp_count(parser); n++)
+        ftk_buffer_printf(&line, "%.*s ", (int)resp_bytes(parser, n).size,
+                          (const char *)resp_bytes(parser, n).bytes);
+    resp_next(parser);
+    text = answer(mock.node_of[link], (const char *)line.bytes, &out);
+    if (text != NULL && strcmp(text, CLOSE) != 0 && strcmp(text, SILENT) != 0)
+        ftk_buffer_add(&out, text, strlen(text));
+    (void)send(mock.polls[link].fd, out.bytes, out.size, MSG_NOSIGNAL);
+    ftk_buffer_release(&line);
+    ftk_buffer_release(&out);
+    return text == NULL || strcmp(text, CLOSE) != 0;
+}
+
+static void
+link_serve(int link)
+{
+    static const struct resp_limits limits = {false, 1 << 22, 1 << 22, 1 << 24};
+    uint8_t bytes[16384];
+    ssize_t size = recv(mock.polls[link].fd, bytes, sizeof(bytes), 0);
+    struct ftk_span input = {bytes, size > 0 ? (size_t)size : 0};
+    bool open = size > 0;
+
+    while (open && resp_parse(&mock.parsers[link], &limits, &input) == RESP_COMMAND)
+        open = command_serve(link);
+    if (!open) {
+        close(mock.polls[link].fd);
+        mock.polls[link].fd = -1;
+        resp_release(&mock.parsers[link]);
+        mock.parsers[link] = (struct resp_parser){0};
+    }
+}
+
+static void
+serve(void *context)
+{
+    (void)context;
+    for (bool stops = false; !stops;) {
+        (void)poll(mock.polls, LINKS_MAX, 5);
+        ftk_mutex_lock(&mock.mutex);
+        for (int i = LINKS_MAX - 1; i >= 0; i--) {
+            int link = NODES;
+
+            if (mock.polls[i].revents != 0 && i >= NODES)
+                link_serve(i);
+            if (mock.polls[i].revents == 0 || i >= NODES)
+                continue;
+            while (link < LINKS_MAX - 1 && mock.polls[link].fd >= 0)
+                link++;
+            mock.polls[link].fd = accept(mock.polls[i].fd, NULL, NULL);
+            mock.node_of[link] = i;
+        }
+        stops = mock.stops;
+        ftk_mutex_unlock(&mock.mutex);
+    }
+}
+
+static void
+node_open(int node)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    socklen_t size = sizeof(address);
+    int fd = mock.polls[node].fd = socket(AF_INET, SOCK_STREAM, 0);
+
+    REQUIRE(bind(fd, (struct sockaddr *)&address, size) == 0 && listen(fd, LINKS_MAX) == 0 &&
+            getsockname(fd, (struct sockaddr *)&address, &size) == 0);
+    snprintf(mock.addresses[node], 32, "127.0.0.1:%d", ntohs(address.sin_port));
+    snprintf(mock.redirects[node], 48, "-NOTLEADER 127.0.0.1:%d\r\n", ntohs(address.sin_port));
+    mock.map.nodes[node].id = (uint32_t)node + 1;
+    memcpy(mock.map.nodes[node].address, mock.addresses[node], 32);
+    mock.map.partitions[node] = (struct partition_map_copies){
+        NODES, {(uint16_t)node, (uint16_t)((node + 1) % NODES), (uint16_t)((node + 2) % NODES)}};
+    mock.probes[node] = "-CLUSTERDOWN No leader is known\r\n";
+}
+
+static void
+begin(void)
+{
+    const kiln_client_options options = {
+        .size = sizeof(options), .timeout_ms = 60000, .connections_max = 16};
+    uint32_t partitions;
+    char url[100];
+
+    memset(&mock, 0, sizeof(mock));
+    mock.greeting = "+OK\r\n";
+    ftk_mutex_init(&mock.mutex);
+    REQUIRE_OK(partition_map_init(&mock.map, NODES, NODES));
+    mock.map.epoch = mock.map.generation = 7;
+    mock.map.partitioned = true;
+    for (int i = 0; i < LINKS_MAX; i++)
+        mock.polls[i] = (struct pollfd){-1, POLLIN, 0};
+    for (int node = 0; node < NODES; node++)
+        node_open(node);
+    REQUIRE_OK(ftk_thread_start(&mock.thread, "mock", serve, NULL));
+    snprintf(url, sizeof(url), "kiln://%s/shop", mock.addresses[0]);
+    REQUIRE_OK(kiln_client_open(url, &options, &client));
+    REQUIRE_OK(kiln_client_partitions(client, &partitions));
+    ftk_mutex_lock(&mock.mutex); /* the case holds it, except during calls */
+}
+
+static void
+end(void)
+{
+    kiln_client_close(client);
+    kiln_client_reply_free(reply);
+    reply = NULL;
+    mock.stops = true;
+    ftk_mutex_unlock(&mock.mutex);
+    ftk_thread_join(&mock.thread);
+    for (int i = 0; i < LINKS_MAX; i++) {
+        if (mock.polls[i].fd >= 0)
+            close(mock.polls[i].fd);
+        resp_release(&mock.parsers[i]);
+    }
+    partition_map_release(&mock.map);
+    ftk_mutex_release(&mock.mutex);
+}
+
+#define SCRIPT(node, ...)                                                                          \
+    memcpy((void *)mock.scripts[node], (void *)(const char * [SCRIPT_MAX + 1]){__VA_ARGS__},       \
+           sizeof(mock.scripts[node]))
+
+/* Run the words of `text`, and keep the reply. */
+static ftk_status
+run(bool splits, uint32_t flags, uint32_t timeout_ms, const char *text)
+{
+    const kiln_client_call call = {.size = sizeof(call), .flags = flags, .timeout_ms = timeout_ms};
+    const char *words[32];
+    size_t sizes[32], count = 0;
+    kiln_client_batch *batch;
+    ftk_status rc;
+
+    for (; *text != 0; text += sizes[count] + (text[sizes[count]] == ' '), count++) {
+        words[count] = text;
+        sizes[count] = strcspn(text, " ");
+    }
+    REQUIRE_OK(kiln_client_batch_new(&batch));
+    (void)kiln_client_batch_words(batch, count, words, sizes);
+    kiln_client_reply_free(reply);
+    mock.count = 0;
+    ftk_mutex_unlock(&mock.mutex);
+    rc = (splits ? kiln_client_split : kiln_client_transact)(client, batch, &call, &reply);
+    ftk_mutex_lock(&mock.mutex);
+    kiln_client_batch_free(batch);
+    return rc;
+}
+
+#define RUN(text) run(false, 0, 0, text)
+
+/* Do two logged batches have the same request id? */
+static bool
+same_id(size_t a, size_t b)
+{
+    const char *end = strstr(mock.log[a], " KILN.TXN");
+
+    return strstr(mock.log[a], "KILN.ONCE") != NULL && end != NULL &&
+           strncmp(mock.log[a] + 1, mock.log[b] + 1, (size_t)(end - mock.log[a])) == 0;
+}
+
+/* ---- cases ---- */
+
+static void
+redirect_is_followed_and_remembered(void)
+{
+    begin();
+    SCRIPT(0, mock.redirects[2]);
+    SCRIPT(2, "-TRYAGAIN later\r\n", ONE);
+    CHECK_OK(RUN("DELETE person 3"));
+    CHECK_HAS(mock.log[0], "KILN.TXN shop.0@7 DELETE person 3");
+    CHECK(mock.count == 3 && mock.log[2][0] == '2' && same_id(0, 2));
+    CHECK_OK(RUN("GET person 3"));
+    CHECK(mock.count == 1 && strncmp(mock.log[0], "2 KILN.TXN", 10) == 0);
+    end();
+}
+
+static void
+lost_write_is_repeated_with_its_id(void)
+{
+    static const char *const losses[] = {CLOSE, SILENT, "-UNKNOWN lost\r\n"};
+
+    for (size_t i = 0; i < 3; i++) {
+        begin();
+        SCRIPT(0, losses[i]);
+        SCRIPT(2, ONE);
+        mock.probes[1] = mock.redirects[2];
+        mock.probes[2] = ONE;
+        CHECK_OK(RUN("DELETE person 3"));
+        CHECK(mock.log[mock.count - 1][0] == '2' && same_id(0, mock.count - 1));
+        end();
+    }
+}
+
+static void
+error_after_a_loss_is_confirmed_by_a_fence(void)
+{
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, CLOSE, "-CONFLICT no\r\n", TWO);
+    CHECK_STATUS(RUN("DELETE person 3"), FTK_CONFLICT);
+    CHECK(mock.count == 3 && same_id(0, 2) && strstr(mock.log[2], "DELETE person") == NULL);
+    SCRIPT(0, CLOSE, "-CONFLICT no\r\n", ONE); /* the first attempt has run after all */
+    CHECK_OK(RUN("DELETE person 3"));
+    CHECK(reply != NULL && reply->count == 1 && reply->elements[0].integer == 1);
+    SCRIPT(0, CLOSE, "-NOPERM no\r\n");
+    CHECK_STATUS(RUN("DELETE person 3"), FTK_IN_DOUBT);
+    SCRIPT(0, "-CONFLICT no\r\n");
+    CHECK_STATUS(RUN("DELETE person 3"), FTK_CONFLICT);
+    CHECK_EQ(mock.count, 1);
+    end();
+}
+
+static void
+timeout_says_whether_a_write_may_have_run(void)
+{
+    begin();
+    SCRIPT(0, "-CLUSTERDOWN No leader is known\r\n");
+    SCRIPT(1, SILENT);
+    SCRIPT(2, ONE);
+    /* On a slow machine, the deadline may pass before a write is sent or before it is refused. */
+    if (run(false, 0, 100, "DELETE person 3") != FTK_IN_DOUBT)
+        CHECK_HAS(kiln_client_error()->text, "no node served partition shop.0");
+    CHECK_STATUS(run(false, 0, 50, "GET person 1"), FTK_TIMEOUT);
+    if (run(false, 0, 100, "DELETE person 1") != FTK_IN_DOUBT)
+        CHECK_EQ(mock.count, 0);
+    end();
+}
+
+static void
+large_reply_is_requested_without_an_id(void)
+{
+    static const char too_big[] = "-TOOBIG the reply of a batch with a request id is limited\r\n";
+
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, too_big, ONE);
+    CHECK_OK(RUN("DELETE person 3"));
+    CHECK(mock.count == 2 && strncmp(mock.log[1], "0 KILN.TXN", 10) == 0);
+    SCRIPT(0, too_big, CLOSE, ONE);
+    CHECK_STATUS(RUN("DELETE person 3"), FTK_IN_DOUBT);
+    CHECK_EQ(mock.count, 2);
+    end();
+}
+
+static void
+only_newer_maps_are_taken(void)
+{
+    uint32_t partitions;
+
+    begin();
+    mock.map.epoch = 6;
+    mock.map.generation = 6;
+    ftk_mutex_unlock(&mock.mutex);
+    CHECK_OK(kiln_client_partitions(client, &partitions));
+    ftk_mutex_lock(&mock.mutex);
+    SCRIPT(0, ONE);
+    CHECK_OK(RUN("GET person 3"));
+    CHECK_HAS(mock.log[0], "shop.0@7");
+
+    mock.map.epoch = mock.map.generation = 9; /* it was dropped and created again */
+    mock.map.partitions[0] = (struct partition_map_copies){1, {1}};
+    SCRIPT(0, "-STALEMAP 9 no copy\r\n");
+    SCRIPT(1, ONE);
+    mock.probes[0] = mock.probes[1] = mock.probes[2] = "-STALEMAP 9 no copy\r\n";
+    CHECK_OK(RUN("DELETE person 3"));
+    CHECK_HAS(mock.log[mock.count - 1], "shop.0@9");
+    end();
+}
+
+static void
+stale_read_passes_silent_and_closed_copies(void)
+{
+    begin();
+    SCRIPT(0, SILENT);
+    SCRIPT(1, CLOSE);
+    SCRIPT(2, ONE);
+    for (int i = 0; i < 6; i++)
+        CHECK_OK(run(false, KILN_CLIENT_STALE, 0, "GET person 3"));
+    end();
+}
+
+static void
+split_batch_reports_each_part(void)
+{
+    begin();
+    SCRIPT(0, "*2\r\n:10\r\n:11\r\n");
+    SCRIPT(1, "-CONFLICT operation 2 (EXPECT): record 4 is absent\r\n");
+    SCRIPT(2, ONE);
+    CHECK_STATUS(RUN("DELETE p 3 DELETE p 1"), FTK_INVALID);
+    CHECK_HAS(kiln_client_error()->text, "CROSSPARTITION operation 2 (DELETE)");
+    CHECK_STATUS(RUN("CONTAINER p DELETE p 1"), FTK_INVALID);
+    CHECK_STATUS(run(true, 0, 0, "DELETE p 1 COUNT p"), FTK_INVALID);
+    CHECK_STATUS(RUN("DELETE p"), FTK_INVALID);
+    CHECK(mock.count == 0 && reply == NULL);
+    CHECK_STATUS(run(true, 0, 0, "DELETE p 3 DELETE p 1 DELETE p 2 EXPECT p 4 PRESENT DELETE p 6"),
+                 FTK_CONFLICT);
+    CHECK_STR(kiln_client_error()->text, "operation 4 (EXPECT): record 4 is absent");
+    if (CHECK(reply != NULL && reply->count == 5) && reply != NULL) {
+        const kiln_reply *at = reply->elements;
+
+        CHECK(at[0].integer == 10 && at[2].integer == 1 && at[4].integer == 11);
+        CHECK(at[1].status == KILN_CONFLICT && at[3].type == KILN_REPLY_ERROR);
+    }
+    end();
+}
+
+static void
+missing_fields_are_defined(void)
+{
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, "-EXISTS a race\r\n", TWO);
+    SCRIPT(1, "-NOFIELD text name\tint age\r\n", ONE);
+    CHECK_OK(RUN("PUT person 1 {}"));
+    CHECK_STR(mock.log[1], "0 KILN.DB ALTER shop FIELD name text FIELD age int ");
+    CHECK(mock.count == 3 && same_id(0, 2));
+    SCRIPT(1, "-NOFIELD text name\r\n");
+    CHECK_STATUS(RUN("PUT person 1 {}"), FTK_NOTFOUND);
+    end();
+}
+
+static void
+bad_input_and_bad_servers_are_errors(void)
+{
+    static const char *const urls[] = {"127.0.0.1:1/a",         "kiln://127.0.0.1:1",
+                                       "kiln://127.0.0.1:1,/a", "kiln:///a",
+                                       "kiln://127.0.0.1/a",    "kiln://127.0.0.1:1/a.1"};
+    static const char *const replies[] = {"HTTP/1.1 400\r\n", "*2\r\n:1\r\n:1\r\n", ":x\r\n",
+                                          "+OK\r\n"};
+    kiln_client *other;
+    int status = 0;
+    pid_t child;
+
+    for (size_t i = 0; i < sizeof(urls) / sizeof(urls[0]); i++)
+        CHECK_STATUS(kiln_client_open(urls[i], NULL, &other), FTK_INVALID);
+    begin();
+    mock.probes[0] = ONE;
+    for (size_t i = 0; i < sizeof(replies) / sizeof(replies[0]); i++) {
+        ftk_status rc;
+
+        SCRIPT(0, replies[i]);
+        rc = RUN("GET person 3");
+        CHECK_MSG((rc == FTK_INVALID || rc == FTK_CORRUPT) && reply == NULL, "%s", replies[i]);
+    }
+    if ((child = fork()) == 0)
+        _exit(kiln_client_drop(client));
+    CHECK(waitpid(child, &status, 0) == child && WEXITSTATUS(status) == KILN_STATE);
+
+    end();
+}
+
+TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
+          TEST(lost_write_is_repeated_with_its_id),
+          TEST(error_after_a_loss_is_confirmed_by_a_fence),
+          TEST(timeout_says_whether_a_write_may_have_run),
+          TEST(large_reply_is_requested_without_an_id), TEST(only_newer_maps_are_taken),
+          TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
+          TEST(missing_fields_are_defined), TEST(bad_input_and_bad_servers_are_errors))
