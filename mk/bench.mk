@@ -95,6 +95,8 @@ demo-cluster:
 	@TMPDIR='$(BUILD)' '$(BUILD)/bin/kiln' cluster demo
 	@printf '\nNow the same with indexed records in a replicated database.\n\n'
 	@TMPDIR='$(BUILD)' mk/demo_cluster.sh '$(BUILD)' 200k
+	@printf '\nNow a database that is partitioned over many nodes.\n'
+	@TMPDIR='$(BUILD)' mk/demo_partitions.sh '$(BUILD)' 1m
 
 # A long load with its report: make big COUNT=1g
 COUNT    ?= 100m

@@ -16,7 +16,7 @@ enum { CONNECTIONS_MAX = 32, IDLE_SECONDS = 30, REQUEST_BYTES = 16 << 10 };
 #define EMBED(name, file)                                                                          \
     __asm__(".pushsection .rodata\n" #name ":\n.incbin \"replication/monitor/" file                \
             "\"\n.byte 0\n.popsection");                                                           \
-    extern const char name[] __attribute__((visibility("hidden")))
+    extern const char(name)[] __attribute__((visibility("hidden")))
 
 EMBED(monitor_page, "status_page.html");
 EMBED(monitor_style, "status_page.css");

@@ -73,7 +73,7 @@ static const struct metric copy_metrics[] = {
 };
 /* clang-format on */
 
-#define EACH_METRIC(metric, table)                                                                 \
+#define EACH_METRIC(table)                                                                         \
     for (const struct metric *metric = (table);                                                    \
          metric < (table) + sizeof(table) / sizeof(*metric); metric++)
 
@@ -208,26 +208,24 @@ monitor__metrics_write(const struct monitor_snapshot *snapshot, struct ftk_buffe
     struct ftk_buffer labels = {0};
     double number;
 
-    EACH_METRIC(metric, node_metrics)
-    {
+    EACH_METRIC (node_metrics) {
         if (!monitor__info_number(ftk_buffer_span(&snapshot->info), metric->source, &number))
             continue;
         head_write(text, metric);
         ftk_buffer_printf(text, "kiln_%s %.15g\n", metric->name,
                           metric->divisor > 0 ? number / metric->divisor : number);
     }
-    EACH_METRIC(metric, cluster_metrics)
-    {
+    EACH_METRIC (cluster_metrics) {
         head_write(text, metric);
         sample_write(text, metric, &labels, snapshot->status);
     }
-    EACH_METRIC(metric, member_metrics)
-    members_write(text, metric, snapshot->status, &labels);
-    EACH_METRIC(metric, database_metrics)
-    databases_write(text, metric, snapshot->status, OF_DATABASE, &labels);
-    EACH_METRIC(metric, partition_metrics)
-    databases_write(text, metric, snapshot->status, OF_PARTITION, &labels);
-    EACH_METRIC(metric, copy_metrics)
-    databases_write(text, metric, snapshot->status, OF_COPY, &labels);
+    EACH_METRIC (member_metrics)
+        members_write(text, metric, snapshot->status, &labels);
+    EACH_METRIC (database_metrics)
+        databases_write(text, metric, snapshot->status, OF_DATABASE, &labels);
+    EACH_METRIC (partition_metrics)
+        databases_write(text, metric, snapshot->status, OF_PARTITION, &labels);
+    EACH_METRIC (copy_metrics)
+        databases_write(text, metric, snapshot->status, OF_COPY, &labels);
     ftk_buffer_release(&labels);
 }
