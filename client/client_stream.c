@@ -13,7 +13,7 @@
 #include "ftk/mem.h"
 
 enum {
-    ROUND_BYTES = 64 << 20, /* of one page from each partition */
+    ROUND_BYTES = 64 << 20, /* of one request to each partition; also of their pages */
     HELD_BYTES_MAX = 256 << 20,
     ROWS_MARGIN = 8,
     ROWS_GROWTH = 4,
@@ -60,10 +60,21 @@ static ftk_status
 requests_send(struct client_reading *reading, struct client_request *requests, size_t count,
               size_t operations)
 {
-    ftk_status rc = count > 0 ? client_send(reading->call, requests, count) : FTK_OK;
     const char *prefix, *cause;
     struct ftk_error error;
+    size_t size = 0;
+    ftk_status rc;
 
+    if (count == 0)
+        return FTK_OK;
+    for (size_t i = 0; i < requests->count; i++)
+        size += requests->arguments[i].size;
+    if (size * count > ROUND_BYTES)
+        return FTK_FAIL(
+            FTK_TOOBIG,
+            "a request of %zu bytes for each of %zu partitions exceeds the limit of %d bytes", size,
+            count, ROUND_BYTES);
+    rc = client_send(reading->call, requests, count);
     reading->requests += count;
     for (size_t i = 0; rc == FTK_OK && i < count; i++)
         if (requests[i].reply->count != operations)

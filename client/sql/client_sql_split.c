@@ -420,13 +420,16 @@ aggregate_write(struct select *select, uint32_t name, struct call call, struct f
         partial_write(select, "count", call, text);
         ftk_buffer_printf(text, "), 0)");
     } else {
-        ftk_buffer_printf(text, " (%s(", function);
+        /* Opposite infinities make a partial sum null, and so must be the result. */
+        ftk_buffer_printf(text, " CASE count(*) WHEN count(");
+        partial_write(select, "total", call, text);
+        ftk_buffer_printf(text, ") THEN %s(", function);
         partial_write(select, function, call, text);
         if (is_named(select, name, "avg")) {
             ftk_buffer_printf(text, ") / sum(");
             partial_write(select, "count", call, text);
         }
-        ftk_buffer_printf(text, "))");
+        ftk_buffer_printf(text, ") END");
     }
 }
 

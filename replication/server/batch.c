@@ -206,6 +206,7 @@ operations_run(const struct batch *batch, struct batch_step *step)
 
     if (batch->is_sql)
         return batch__sql_run(batch, step);
+    step->deadline_ns = 0;
     for (size_t n = 0; n < batch->count; count++)
         n += 1 + batch_operation_find(batch->arguments[n])->arity;
     resp_array(step->out, count);

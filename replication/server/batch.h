@@ -86,6 +86,7 @@ struct batch_step {
     const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
     const char *code;                      /* of the error reply; NULL: the name of the status */
     struct batch_page page;
+    uint64_t deadline_ns; /* of the batch's queries; 0: none has begun */
     bool writer;
     bool changed; /* the batch has begun an operation that writes */
 };

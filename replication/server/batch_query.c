@@ -22,7 +22,7 @@ struct spec {
     struct ftk_buffer terms, values, columns, group; /* arrays; the order follows the columns */
     struct ftk_buffer owned;                         /* pointers to free */
     uint32_t select_count, order_count;
-    uint64_t offset, deadline_ns;
+    uint64_t offset;
     bool grouped;
 };
 
@@ -316,11 +316,21 @@ out:
     return rc;
 }
 
+ftk_status
+batch__time_check(struct batch_step *step)
+{
+    if (step->deadline_ns == 0)
+        step->deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000);
+    if (ftk_clock_ns() >= step->deadline_ns)
+        return FTK_FAIL(FTK_TIMEOUT, "the request exceeds the time limit of %d ms", TIME_MS_MAX);
+    return FTK_OK;
+}
+
 static int
-is_late(void *context, const kiln_query_stat *stat)
+is_late(void *step, const kiln_query_stat *stat)
 {
     (void)stat;
-    return ftk_clock_ns() >= ((const struct spec *)context)->deadline_ns;
+    return batch__time_check(step) != FTK_OK;
 }
 
 static void
@@ -354,7 +364,7 @@ query_compile(struct spec *spec, struct batch_list *list, kiln_query **query_out
                                   .group = (const void *)spec->group.bytes,
                                   .group_count = (uint32_t)(spec->group.size / sizeof(kiln_path)),
                                   .progress = is_late,
-                                  .progress_context = spec};
+                                  .progress_context = spec->step};
     ftk_status rc;
 
     FTK_TRY(kiln_query_new(spec->step->txn, &options, query_out));
@@ -449,8 +459,7 @@ out:
 ftk_status
 batch__query_run(struct batch_step *step)
 {
-    struct spec spec = {.step = step,
-                        .deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000)};
+    struct spec spec = {.step = step};
     struct batch_list list = {0};
     kiln_slice position = {0};
     kiln_query *query = NULL;
@@ -460,6 +469,7 @@ batch__query_run(struct batch_step *step)
 
     FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
     batch__list_open(step, limit, &list);
+    FTK_TRY(batch__time_check(step));
     FTK_TRY(spec_read(&spec, step->arguments[1]));
     FTK_TRY(query_compile(&spec, &list, &query));
     FTK_TRY(query_start(&spec, &list, query));
@@ -476,8 +486,8 @@ batch__query_run(struct batch_step *step)
     }
     rc = batch__list_end(&list, rc);
 out:
-    if (rc == FTK_CANCELED && is_late(&spec, NULL))
-        rc = FTK_FAIL(FTK_TIMEOUT, "the query exceeds the time limit of %d ms", TIME_MS_MAX);
+    if (rc == FTK_CANCELED && is_late(step, NULL))
+        rc = FTK_TIMEOUT;
     kiln_query_free(query);
     batch__list_close(&list);
     spec_release(&spec);

@@ -13,12 +13,10 @@
 #include <string.h>
 
 #include "bindings/sqlite/sql_partitions.h"
-#include "ftk/clock.h"
 #include "replication/partitions/partition_page.h"
 #include "replication/server/batch_internal.h"
 
 enum {
-    TIME_MS_MAX = 5000,
     MEMORY_BYTES_MAX = 64 << 20,
     RANGE_AFTER = 'r', /* a continuation with an id, and the number of records in the next range */
     RANGE_DIVISOR = 4,
@@ -28,7 +26,6 @@ enum { SURVEYS, TABLE, BEFORE, CONDITION, AFTER, VALUES }; /* the arguments of S
 struct session {
     struct batch_step *step;
     kiln_sql *sql;
-    uint64_t deadline_ns;
     char table[SQL_NAME_BYTES];
     kiln_container container;
 };
@@ -37,14 +34,14 @@ static int
 is_late(void *context, uint64_t done, uint64_t total)
 {
     (void)done, (void)total;
-    return ftk_clock_ns() >= ((const struct session *)context)->deadline_ns;
+    return batch__time_check(((struct session *)context)->step) != FTK_OK;
 }
 
 static ftk_status
 checked(struct session *session, kiln_status status)
 {
     if (status == KILN_CANCELED && is_late(session, 0, 0))
-        return FTK_FAIL(FTK_TIMEOUT, "a partition exceeds the time limit of %d ms", TIME_MS_MAX);
+        return FTK_TIMEOUT;
     return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(session->sql));
 }
 
@@ -56,7 +53,7 @@ session_open(struct session *session)
 
     if (session->step->writer)
         return FTK_FAIL(FTK_INVALID, "a batch that writes cannot run SQL");
-    session->deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000);
+    FTK_TRY(batch__time_check(session->step));
     options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
     options.memory_bytes_max = MEMORY_BYTES_MAX;
     options.progress = is_late;
@@ -305,8 +302,7 @@ range_list(struct session *session, struct batch_list *list)
         if (records == 0)
             FTK_TRY(kiln_container_count(session->step->txn, session->container, &records));
         records = records > RANGE_DIVISOR ? records / RANGE_DIVISOR : 1;
-        if (is_late(session, 0, 0))
-            FTK_TRY(checked(session, KILN_CANCELED));
+        FTK_TRY(batch__time_check(session->step));
     }
     ftk_buffer_clear(&list->next);
     if (last < INT64_MAX) {

@@ -808,6 +808,10 @@ a_sum_may_overflow_within_a_partition(void)
     for (unsigned i = 0; i < 6; i++)
         record_add("shops", i % 2, text("\"big\":%s9223372036854775807", i % 2 == 0 ? "" : "-"));
     sql_valid("SELECT sum(big) FROM shops", true);
+    record_add("shops", 0, "\"x\":{\"$double\":\"Infinity\"}");
+    record_add("shops", 0, "\"x\":{\"$double\":\"-Infinity\"}");
+    record_add("shops", 1, "\"x\":1.5");
+    sql_valid("SELECT sum(x), total(x), avg(x), max(x) FROM shops", true);
     CU_ASSERT(operation_check("QUERY\tshops\t{\"select\":[\"sum(big)\"]}\t1\t", true) == KILN_OK);
     world_close();
 }
