@@ -67,6 +67,15 @@ bench-replicated:
 	@$(MAKE) --no-print-directory $(PAR) all $(CLUSTERBENCH_LOAD) $(REPLICABENCH)
 	@python3 -B tests/bench/cluster/replicabench.py --build '$(BUILD)' $(BENCH_ARGS)
 
+# Partitioned databases on up to 13 real nodes: the same README.
+PARTITIONBENCH := $(BUILD)/tests/bench/cluster/partitionbench_probe
+build-tests: $(if $(KILN_TEST_LONG),$(PARTITIONBENCH))
+.PHONY: bench-partitions
+bench-partitions:
+	@$(MAKE) --no-print-directory deps
+	@$(MAKE) --no-print-directory $(PAR) all $(PARTITIONBENCH)
+	@python3 -B tests/bench/cluster/partitionbench.py --build '$(BUILD)' $(BENCH_ARGS)
+
 # Measure again, and rewrite the tables and the chart of docs/performance.md (FIGURES: some sections).
 FIGURES ?=
 .PHONY: figures
@@ -74,7 +83,8 @@ figures:
 	@$(MAKE) --no-print-directory deps
 	@sh mk/deps.sh $(DEPS_TEST) $(DEPS_PEERS) sqlite3
 	@sh tests/bench/cluster/clusterbench_peers.sh
-	@$(MAKE) --no-print-directory $(PAR) all $(USABLE_PROGRAMS) $(CLUSTERBENCH_LOAD) $(REPLICABENCH)
+	@$(MAKE) --no-print-directory $(PAR) all $(USABLE_PROGRAMS) $(CLUSTERBENCH_LOAD) $(REPLICABENCH) \
+	    $(PARTITIONBENCH)
 	@$(MAKE) --no-print-directory $(PAR) -C tests/bench/peers BUILD='$(abspath $(BUILD))'
 	@python3 -B tests/bench/figures/figures.py '$(BUILD)' $(FIGURES)
 

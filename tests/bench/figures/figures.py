@@ -64,6 +64,7 @@ REPORTS = {
     "cluster": ["tests/bench/cluster/clusterbench.py --build BUILD --rows writes,reads,gaps "
                 "--seconds 1.5 --rounds 2 --kills 5"],
     "replicated": ["tests/bench/cluster/replicabench.py --build BUILD"],
+    "partitions": ["tests/bench/cluster/partitionbench.py --build BUILD"],
 }
 
 

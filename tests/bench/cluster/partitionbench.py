@@ -1,0 +1,264 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Partitioned databases on real nodes.  See README.md.
+
+The environment variable PARTITIONBENCH_X sets the default of the option --x.
+"""
+
+import argparse
+import contextlib
+import os
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from typing import Any, Callable, Sequence
+
+from clusterbench import MIB, Table, note, number_of
+from clusterbench_systems import Failure, Node, run, until
+from partitionbench_systems import (COPIES, Partitioned, call, cpu_seconds, info, received_bytes,
+                                    stored_bytes)
+from replicabench_systems import running
+
+Options = argparse.Namespace
+
+ELECTION_MS = 300  # kilnd's default
+ZONES = 3
+IDLE_COPIES = 64  # on each node
+IDLE_RECORDS = 2000  # in each partition
+
+
+def scaled(options: Options, number: float) -> int:
+    return max(1000, int(number * options.scale))
+
+
+def add_ratio(table: Table, what: str, pair: tuple[float, float], form: str, base: str,
+              most: float | None) -> None:
+    own, other = pair
+    table.add(what, form.format(own), (base, form.format(other)), f"{own / other:.2f}",
+              f"<= {most}" if most else "", own / other <= most if most else None)
+
+
+def add_zero(table: Table, what: str, count: float, of: float) -> None:
+    table.add(what, f"{count:,.0f}", ("of", f"{of:,.0f}"), asked="0", met=count == 0)
+
+
+def add_pause(table: Table, what: str, pause_ms: float) -> None:
+    table.add(what, f"{pause_ms:.0f} ms", asked=f"<= {2 * ELECTION_MS} ms",
+              met=pause_ms <= 2 * ELECTION_MS)
+
+
+def add_share(table: Table, what: str, values: Sequence[float], form: str) -> None:
+    add_ratio(table, what, (max(values), statistics.mean(values)), form, "fair share", 1.25)
+
+
+def row_scale(options: Options, table: Table) -> None:
+    count = scaled(options, 8e6)
+    costs = []
+    for size in options.nodes:
+        with Partitioned(options, size) as system:
+            before = [(cpu_seconds(node), received_bytes(node)) for node in system.nodes]
+            rate = system.load(count, options.partitions)
+            cpu, received = zip(*((cpu_seconds(node) - seconds, received_bytes(node) - got)
+                                  for node, (seconds, got) in zip(system.nodes, before)))
+            stored = [stored_bytes(node) for node in system.nodes]
+            note(f"syncs: {sum(info(node, 'log_syncs') for node in system.nodes)}")
+        costs.append(1e6 * sum(cpu) / count)
+        table.add(f"{size} nodes, {options.partitions} partitions: load", f"{rate:,.0f}/s")
+        add_share(table, "  most stored by a node", [n / MIB for n in stored], "{:.0f} MiB")
+        add_share(table, "  most received by a node", [n / MIB for n in received], "{:.0f} MiB")
+        add_share(table, "  most CPU time of a node", cpu, "{:.2f} s")
+        add_ratio(table, "  CPU time of all nodes per record", (costs[-1], costs[0]), "{:.2f} us",
+                  f"{options.nodes[0]} nodes", 1.2 if len(costs) > 1 else None)
+
+
+def row_rate(options: Options, table: Table) -> None:
+    count = scaled(options, 3e6)
+    with Partitioned(options, 3) as system:
+        def once(partitions: int) -> tuple[float, float]:
+            before = sum(map(cpu_seconds, system.nodes))
+            rate = system.load(count, partitions, "--remove")
+            return rate, 1e6 * (sum(map(cpu_seconds, system.nodes)) - before) / count
+        own, other = zip(*((once(8), once(0)) for _ in range(options.rounds)))
+    table.add_rates("3 nodes, 8 partitions: load", [rate for rate, _ in own], "no partitions",
+                    [rate for rate, _ in other], 0.9)
+    add_ratio(table, "  CPU time of all nodes per record",
+              max(((a, b) for (_, a), (_, b) in zip(own, other)), key=lambda p: p[0] / p[1]),
+              "{:.2f} us", "no partitions", None)
+
+
+def rate_during(system: Partitioned, wait: Callable[[], object]) -> tuple[float, float]:
+    """The load's rate, and the seconds of the wait."""
+    def records() -> int:
+        return int(call(system.nodes[0], "KILN.TXN", "bench", "COUNT", "person")[0])
+    first, begin = until("the load", records), time.monotonic()
+    wait()
+    last = records()
+    seconds = time.monotonic() - begin
+    return (last - first) / seconds, seconds
+
+
+def row_grow(options: Options, table: Table) -> None:
+    size = options.nodes[-1]
+    with Partitioned(options, size) as system:
+        def data_bytes() -> float:
+            return float(sum(partition["bytes"] for partition in system.database()["partitions"]))
+
+        def add() -> None:
+            run(system.command("join", new.address))
+            system.plan("REBALANCE")
+            while system.database()["moves_left"] > 0:
+                if time.monotonic() > deadline:
+                    raise Failure("the moves do not end")
+                time.sleep(0.2)
+
+        with running(system.load_command("10b", options.partitions)) as load:
+            rate_during(system, lambda: time.sleep(8 * options.seconds))
+            before, _ = rate_during(system, lambda: time.sleep(3 * options.seconds))
+            copies, sizes = system.copies(), [data_bytes()]
+            new = Node(system.dir, size + 1)
+            system.nodes.append(new)
+            system.start(new)
+            deadline = time.monotonic() + options.patience
+            during, seconds = rate_during(system, add)
+            sizes.append(data_bytes())
+            failed = load.poll() is not None  # gigatest ends at the first request that fails
+        table.add(f"a node joins {size} under load", f"{seconds:.1f} s")
+        add_ratio(table, "  copies moved", (len(system.copies() - copies), len(copies) / (size + 1)),
+                  "{:.1f}", "the minimum", 1.2)
+        add_ratio(table, "  snapshots sent",
+                  (sum(info(node, "raft_snapshot_bytes") for node in system.nodes) / MIB,
+                   COPIES * statistics.mean(sizes) / (size + 1) / MIB),
+                  "{:.0f} MiB", "the minimum", 1.2)
+        table.add_rates("  the load meanwhile", [during], "the load before", [before], 0.7)
+        table.add("  failed requests", "some" if failed else "0", asked="0", met=not failed)
+
+
+def fault(system: Partitioned, victims: list[Node], how: signal.Signals,
+          container: str) -> dict[str, float]:
+    """The victims stay away until the probe has read every record back."""
+    with system.probed(container) as results:
+        time.sleep(1)
+        for node in victims:
+            node.process.send_signal(how)
+        time.sleep(max(1, system.options.seconds))
+    for node in victims:
+        node.kill()
+        system.start(node)
+    system.settle()
+    return results
+
+
+def row_loss(options: Options, table: Table) -> None:
+    runs: list[dict[str, float]] = []
+    with Partitioned(options, 2 * ZONES, ZONES) as system:
+        system.create(options.partitions)
+        for what, count in (("a node", 1), ("a zone", 2)):
+            for how, name in ((signal.SIGKILL, "kill -9"), (signal.SIGSTOP, "SIGSTOP")):
+                for turn in range(options.rounds):
+                    runs.append(fault(system, system.nodes[turn % ZONES::ZONES][:count], how,
+                                      f"probe{len(runs)}"))
+                add_pause(table, f"loss of {what} by {name}: longest pause of writes",
+                          max(results["pause_ms"] for results in runs[-options.rounds:]))
+    for what, bad, every in (("acknowledged records lost", "lost", "written"),
+                             ("failed writes", "write_errors", "writes"),
+                             ("failed stale reads", "read_errors", "reads")):
+        add_zero(table, "  " + what, sum(results[bad] for results in runs),
+                 sum(results[every] for results in runs))
+
+
+def idle_failover_ms(system: Partitioned) -> tuple[int, float]:
+    """Stop a node silently.  The number of partitions that it led, and the time until each of them
+    has taken a write."""
+    victim = system.nodes[-1]
+    orphans = [partition for partition in system.database()["partitions"]
+               if partition["leader"] == victim.number]
+    count, begin = len(orphans), time.monotonic()
+    victim.process.send_signal(signal.SIGSTOP)
+    time.sleep(ELECTION_MS / 1000)
+
+    def takes_write(partition: Any) -> bool:
+        for copy in partition["copies"]:
+            with contextlib.suppress(OSError):
+                if copy["node"] != victim.number:
+                    return bool(call(system.nodes[copy["node"] - 1], "KILN.TXN",
+                                     f"bench.{partition['number']}", "ADD", "person", "{}"))
+        return False
+
+    def all_took_writes() -> bool:
+        orphans[:] = [partition for partition in orphans if not takes_write(partition)]
+        return not orphans
+    until("new leaders", all_took_writes)
+    return count, 1000 * (time.monotonic() - begin)
+
+
+def row_idle(options: Options, table: Table) -> None:
+    for size in sorted({options.nodes[0], options.nodes[-1]}):
+        partitions = IDLE_COPIES * size // COPIES
+        with Partitioned(options, size) as system:
+            system.load(scaled(options, IDLE_RECORDS * partitions), partitions)
+            system.settle()
+            time.sleep(2 * options.seconds)
+            before, begin = [cpu_seconds(node) for node in system.nodes], time.monotonic()
+            time.sleep(3 * options.seconds)
+            share = max(cpu_seconds(node) - seconds for node, seconds in zip(system.nodes, before))
+            share *= 100 / (time.monotonic() - begin)
+            memory = max(node.memory("VmRSS") for node in system.nodes) / MIB
+            table.add(f"{size} nodes, each with {IDLE_COPIES} idle copies: most CPU",
+                      f"{share:.2f} %", asked="< 2 %", met=share < 2)
+            table.add("  most memory", f"{memory:.0f} MiB", asked="< 128 MiB", met=memory < 128)
+            count, pause_ms = idle_failover_ms(system)
+            add_pause(table, f"  SIGSTOP to the leader of {count}: pause of writes", pause_ms)
+
+
+ROWS = {"scale": row_scale, "rate": row_rate, "grow": row_grow, "loss": row_loss, "idle": row_idle}
+
+
+def options_parse() -> Options:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+
+    def add(name: str, kind: Callable[[str], object], default: str, text: str) -> None:
+        parser.add_argument("--" + name, type=kind, help=text,
+                            default=os.environ.get("PARTITIONBENCH_" + name.upper(), default))
+    add("build", os.path.abspath, "build", "where kiln was built")
+    add("dir", str, "/var/tmp", "for the nodes' files")
+    add("rows", lambda text: text.split(","), ",".join(ROWS), "which rows are measured")
+    add("nodes", lambda text: [int(word) for word in text.split(",")], "3,6,12", "cluster sizes")
+    add("partitions", number_of(1000), "24", "of the rows scale, grow and loss")
+    add("writers", number_of(1000), "16", "gigatest's threads")
+    add("txn", number_of(1000), "100", "records in a transaction")
+    add("scale", float, "1", "multiplies the numbers of records")
+    add("seconds", float, "3", "the unit of the timed phases")
+    add("rounds", number_of(1000), "2", "of the rows rate and loss; the worst is shown")
+    add("cache", number_of(1024), "256m", "of each node")
+    add("patience", number_of(1000), "300", "seconds for moves and elections")
+    options = parser.parse_args()
+    if not set(options.rows) <= set(ROWS) or options.scale <= 0 or min(options.nodes) < COPIES:
+        parser.error(f"the scale is above 0, a cluster has at least {COPIES} nodes, and the rows "
+                     "are " + ", ".join(ROWS))
+    return options
+
+
+def main() -> int:
+    options = options_parse()
+    table = Table()
+    table.lines[0] = ("what", "kiln", "compared with", "", "ratio", "asked", "")
+    busy = os.getloadavg()[0]
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    with tempfile.TemporaryDirectory(prefix="partitionbench-", dir=options.dir) as top:
+        options.dir = os.path.abspath(top)
+        for name in options.rows:
+            with table.attempt(name):
+                ROWS[name](options, table)
+    print(f"\n{run([options.build + '/bin/kiln', 'version']).strip()}: all nodes and the client on "
+          f"{os.cpu_count()} processors (load before: {busy:.1f});\n{COPIES} copies, "
+          f"{options.writers} writers, {options.txn} records in a transaction.\n")
+    table.print()
+    return 1 if table.failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
