@@ -16,9 +16,10 @@ enum {
     LOOP_ENTRIES_MAX = 64,
     APPLY_MS = 4, /* between the apply jobs of a follower, unless they are large */
     TELL_MS = 2,  /* without a further entry, after which followers are sent the commit index */
-    LOCK_RETRY_MS = 5,     /* while the program holds the writer lock */
-    FULL_ELECTIONS = 10,   /* for which a node counts as full after a writer has lacked space */
-    TRIM_ELECTIONS = 10,   /* without a write, after which a database frees its spare memory */
+    PARTITION_PACE = 5,  /* stretches both for a partition, which gets only a part of the writes */
+    LOCK_RETRY_MS = 5,   /* while the program holds the writer lock */
+    FULL_ELECTIONS = 10, /* for which a node counts as full after a writer has lacked space */
+    TRIM_ELECTIONS = 10, /* without a write, after which a database frees its spare memory */
     CHECKPOINT_MS = 30000, /* the longest that applied entries stay without a checkpoint */
     CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
 };
@@ -34,6 +35,12 @@ struct save_job {
     struct job job;
     uint64_t index;
 };
+
+static uint64_t
+paced_ms(const struct group *group, uint64_t ms)
+{
+    return group_is_partition(group) ? PARTITION_PACE * ms : ms;
+}
 
 /* ---- the role ---- */
 
@@ -100,7 +107,7 @@ static void
 commit_tell(struct group *group)
 {
     if (group->lead_term == 0 || group->database.commit_told == group->commit ||
-        !node__due(group->node, group->database.entry_ms + TELL_MS))
+        !node__due(group->node, group->database.entry_ms + paced_ms(group, TELL_MS)))
         return;
     group->database.commit_told = group->commit;
     for (uint32_t i = 0; i < group->feed_count; i++)
@@ -226,7 +233,7 @@ apply_waits(struct group *group)
 {
     return group->lead_term == 0 && group->fetch.state == FETCH_NONE &&
            group_log_weight(&group->log, group->applied.index, group->commit) < ENTRY_AIM &&
-           !node__due(group->node, group->database.apply_ms + APPLY_MS);
+           !node__due(group->node, group->database.apply_ms + paced_ms(group, APPLY_MS));
 }
 
 static bool

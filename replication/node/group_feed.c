@@ -12,10 +12,11 @@
 #include "replication/node/cluster_node_internal.h"
 
 enum {
-    FRAME_AIM = 256u << 10, /* bytes of entries in a frame, unless one alone has more */
-    BACKLOG_AIM = 1u << 20, /* on a link; a heartbeat waits behind no more than about this */
-    LOAD_AIM = 1u << 20,    /* of entries that are read back at a time */
-    SPARE_MS = 4,           /* between entries for a member that the quorum does not need */
+    FRAME_AIM = 256u << 10,  /* bytes of entries in a frame, unless one alone has more */
+    BACKLOG_AIM = 1u << 20,  /* on a link; a heartbeat waits behind no more than about this */
+    LOAD_AIM = 1u << 20,     /* of entries that are read back at a time */
+    SPARE_MS = 4,            /* between entries for a member that the quorum does not need */
+    PARTITION_SPARE_MS = 20, /* ... of a partition, which gets only a part of the writes */
     ALIVE_ELECTIONS = 2,
     WALL_SLACK_MS = 1000, /* by which good clocks may differ, besides an election time */
     WALL_DRIFT = 1000,    /* and they drift by one part in so many */
@@ -366,17 +367,19 @@ feed_is_spare(const struct group *group, const struct feed *feed)
 }
 
 /* A member that the quorum does not need gets its entries in batches, and so syncs less often.  If
- * one of the others stalls, this member overtakes it within SPARE_MS and takes its place. */
+ * one of the others stalls, this member overtakes it after that wait, and takes its place. */
 static bool
 feed_waits(struct group *group, const struct feed *feed)
 {
+    uint64_t wait_ms = group_is_partition(group) ? PARTITION_SPARE_MS : SPARE_MS;
     struct node *node = group->node;
 
-    if (group_log_weight(&group->log, feed->sent, group->log.last) >= FRAME_AIM)
+    if (group_log_weight(&group->log, feed->sent, group->log.last) >= FRAME_AIM ||
+        group->transfer.to == feed->id)
         return false;
     if (feed->distant)
         return !node__due(node, feed->entries_ms + node->options.heartbeat_ms);
-    return feed_is_spare(group, feed) && !node__due(node, feed->entries_ms + SPARE_MS);
+    return feed_is_spare(group, feed) && !node__due(node, feed->entries_ms + wait_ms);
 }
 
 static void
