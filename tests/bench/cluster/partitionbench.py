@@ -15,7 +15,7 @@ import tempfile
 import time
 from typing import Any, Callable, Sequence
 
-from clusterbench import MIB, Table, note, number_of
+from clusterbench import MIB, Table, number_of
 from clusterbench_systems import Failure, Node, run, until
 from partitionbench_systems import (COPIES, Partitioned, call, cpu_seconds, info, received_bytes,
                                     stored_bytes)
@@ -53,48 +53,62 @@ def add_share(table: Table, what: str, values: Sequence[float], form: str) -> No
     add_ratio(table, what, (max(values), statistics.mean(values)), form, "fair share", 1.25)
 
 
-def row_scale(options: Options, table: Table) -> None:
-    count = scaled(options, 8e6)
+def load_size(options: Options, txn: int, most: float) -> int:
+    """Small transactions are slower, so they get fewer records."""
+    return scaled(options, most * min(1, (txn / 1000) ** 0.5))
+
+
+def scale_measure(options: Options, table: Table, txn: int) -> None:
+    count = load_size(options, txn, 8e6)
     costs = []
     for size in options.nodes:
         with Partitioned(options, size) as system:
             before = [(cpu_seconds(node), received_bytes(node)) for node in system.nodes]
-            rate = system.load(count, options.partitions)
+            rate = system.load(count, options.partitions, txn)
             cpu, received = zip(*((cpu_seconds(node) - seconds, received_bytes(node) - got)
                                   for node, (seconds, got) in zip(system.nodes, before)))
             stored = [stored_bytes(node) for node in system.nodes]
-            note(f"syncs: {sum(info(node, 'log_syncs') for node in system.nodes)}")
         costs.append(1e6 * sum(cpu) / count)
-        table.add(f"{size} nodes, {options.partitions} partitions: load", f"{rate:,.0f}/s")
-        add_share(table, "  most stored by a node", [n / MIB for n in stored], "{:.0f} MiB")
-        add_share(table, "  most received by a node", [n / MIB for n in received], "{:.0f} MiB")
-        add_share(table, "  most CPU time of a node", cpu, "{:.2f} s")
+        table.add(f"{size} nodes, {options.partitions} partitions, transactions of {txn}",
+                  f"{rate:,.0f}/s")
+        if txn == options.txn[0]:
+            add_share(table, "  most stored by a node", [n / MIB for n in stored], "{:.0f} MiB")
+            add_share(table, "  most received by a node", [n / MIB for n in received], "{:.0f} MiB")
+            add_share(table, "  most CPU time of a node", cpu, "{:.2f} s")
         add_ratio(table, "  CPU time of all nodes per record", (costs[-1], costs[0]), "{:.2f} us",
                   f"{options.nodes[0]} nodes", 1.2 if len(costs) > 1 else None)
 
 
-def row_rate(options: Options, table: Table) -> None:
-    count = scaled(options, 3e6)
+def row_scale(options: Options, table: Table) -> None:
+    for txn in options.txn:
+        scale_measure(options, table, txn)
+
+
+def rate_measure(options: Options, table: Table, txn: int) -> None:
+    count = load_size(options, txn, 4e6)
     with Partitioned(options, 3) as system:
         def once(partitions: int) -> tuple[float, float]:
             before = sum(map(cpu_seconds, system.nodes))
-            rate = system.load(count, partitions, "--remove")
+            rate = system.load(count, partitions, txn, "--remove")
             return rate, 1e6 * (sum(map(cpu_seconds, system.nodes)) - before) / count
         own, other = zip(*((once(8), once(0)) for _ in range(options.rounds)))
-    table.add_rates("3 nodes, 8 partitions: load", [rate for rate, _ in own], "no partitions",
-                    [rate for rate, _ in other], 0.9)
+    table.add_rates(f"3 nodes, 8 partitions, transactions of {txn}", [rate for rate, _ in own],
+                    "no partitions", [rate for rate, _ in other], 0.9)
     add_ratio(table, "  CPU time of all nodes per record",
               max(((a, b) for (_, a), (_, b) in zip(own, other)), key=lambda p: p[0] / p[1]),
               "{:.2f} us", "no partitions", None)
 
 
+def row_rate(options: Options, table: Table) -> None:
+    for txn in options.txn:
+        rate_measure(options, table, txn)
+
+
 def rate_during(system: Partitioned, wait: Callable[[], object]) -> tuple[float, float]:
     """The load's rate, and the seconds of the wait."""
-    def records() -> int:
-        return int(call(system.nodes[0], "KILN.TXN", "bench", "COUNT", "person")[0])
-    first, begin = until("the load", records), time.monotonic()
+    first, begin = until("the load", system.records), time.monotonic()
     wait()
-    last = records()
+    last = until("the load", system.records)
     seconds = time.monotonic() - begin
     return (last - first) / seconds, seconds
 
@@ -107,14 +121,14 @@ def row_grow(options: Options, table: Table) -> None:
 
         def add() -> None:
             run(system.command("join", new.address))
-            system.plan("REBALANCE")
+            system.plan("NODE", new.number, "REBALANCE")
             while system.database()["moves_left"] > 0:
                 if time.monotonic() > deadline:
                     raise Failure("the moves do not end")
                 time.sleep(0.2)
 
-        with running(system.load_command("10b", options.partitions)) as load:
-            rate_during(system, lambda: time.sleep(8 * options.seconds))
+        with running(system.load_command("10b", options.partitions, options.txn[0])) as load:
+            rate_during(system, lambda: time.sleep(5 * options.seconds))
             before, _ = rate_during(system, lambda: time.sleep(3 * options.seconds))
             copies, sizes = system.copies(), [data_bytes()]
             new = Node(system.dir, size + 1)
@@ -125,8 +139,9 @@ def row_grow(options: Options, table: Table) -> None:
             sizes.append(data_bytes())
             failed = load.poll() is not None  # gigatest ends at the first request that fails
         table.add(f"a node joins {size} under load", f"{seconds:.1f} s")
-        add_ratio(table, "  copies moved", (len(system.copies() - copies), len(copies) / (size + 1)),
-                  "{:.1f}", "the minimum", 1.2)
+        moved = len(system.copies() - copies)
+        add_ratio(table, "  copies moved", (moved, len(copies) / (size + 1)), "{:.1f}",
+                  "the minimum", 1.2)
         add_ratio(table, "  snapshots sent",
                   (sum(info(node, "raft_snapshot_bytes") for node in system.nodes) / MIB,
                    COPIES * statistics.mean(sizes) / (size + 1) / MIB),
@@ -197,7 +212,7 @@ def row_idle(options: Options, table: Table) -> None:
     for size in sorted({options.nodes[0], options.nodes[-1]}):
         partitions = IDLE_COPIES * size // COPIES
         with Partitioned(options, size) as system:
-            system.load(scaled(options, IDLE_RECORDS * partitions), partitions)
+            system.load(scaled(options, IDLE_RECORDS * partitions), partitions, options.txn[0])
             system.settle()
             time.sleep(2 * options.seconds)
             before, begin = [cpu_seconds(node) for node in system.nodes], time.monotonic()
@@ -215,6 +230,10 @@ def row_idle(options: Options, table: Table) -> None:
 ROWS = {"scale": row_scale, "rate": row_rate, "grow": row_grow, "loss": row_loss, "idle": row_idle}
 
 
+def numbers(text: str) -> list[int]:
+    return [int(word) for word in text.split(",")]
+
+
 def options_parse() -> Options:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.ArgumentDefaultsHelpFormatter)
@@ -225,10 +244,10 @@ def options_parse() -> Options:
     add("build", os.path.abspath, "build", "where kiln was built")
     add("dir", str, "/var/tmp", "for the nodes' files")
     add("rows", lambda text: text.split(","), ",".join(ROWS), "which rows are measured")
-    add("nodes", lambda text: [int(word) for word in text.split(",")], "3,6,12", "cluster sizes")
+    add("nodes", numbers, "3,6,12", "cluster sizes")
     add("partitions", number_of(1000), "24", "of the rows scale, grow and loss")
     add("writers", number_of(1000), "16", "gigatest's threads")
-    add("txn", number_of(1000), "100", "records in a transaction")
+    add("txn", numbers, "1000,100", "records in a transaction; only scale and rate use all")
     add("scale", float, "1", "multiplies the numbers of records")
     add("seconds", float, "3", "the unit of the timed phases")
     add("rounds", number_of(1000), "2", "of the rows rate and loss; the worst is shown")
@@ -255,7 +274,7 @@ def main() -> int:
                 ROWS[name](options, table)
     print(f"\n{run([options.build + '/bin/kiln', 'version']).strip()}: all nodes and the client on "
           f"{os.cpu_count()} processors (load before: {busy:.1f});\n{COPIES} copies, "
-          f"{options.writers} writers, {options.txn} records in a transaction.\n")
+          f"{options.writers} writers.\n")
     table.print()
     return 1 if table.failed else 0
 

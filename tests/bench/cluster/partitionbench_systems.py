@@ -9,6 +9,7 @@ import os
 import socket
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Iterator
 
 from clusterbench_systems import LIBC, Failure, Kiln, Node, run, spawn, until
@@ -73,7 +74,7 @@ class Partitioned(Kiln):
         return "kiln://" + ",".join(node.address for node in self.nodes) + "/bench"
 
     def create(self, partitions: int) -> None:
-        call(self.leader(), "KILN.DB", "CREATE", "bench", "PARTITIONS", partitions, "COPIES", COPIES)
+        run(self.command("create", "bench", "--partitions", partitions, "--copies", COPIES))
         self.settle()
 
     def database(self) -> Any:
@@ -95,23 +96,24 @@ class Partitioned(Kiln):
         return {(partition["number"], copy["node"]) for partition in self.database()["partitions"]
                 for copy in partition["copies"]}
 
-    def on_partition(self, number: int, *words: object) -> Any:
-        """Run a batch on whichever node leads the partition; None if none does."""
-        for node in self.nodes:
-            with contextlib.suppress(OSError):
-                return call(node, "KILN.TXN", f"bench.{number}", *words)
-        return None
+    def records(self) -> int:
+        """Of gigatest's load, as the leaders count them."""
+        def count(partition: Any) -> int:
+            node = self.nodes[(partition["leader"] or 1) - 1]
+            return int(call(node, "KILN.TXN", f"bench.{partition['number']}", "COUNT", "person")[0])
+        with ThreadPoolExecutor(32) as pool:
+            return sum(pool.map(count, self.database()["partitions"]))
 
-    def load_command(self, count: object, partitions: int, *more: object) -> list[object]:
+    def load_command(self, count: object, partitions: int, txn: int) -> list[object]:
         """gigatest creates the database.  With 0 partitions it is an unpartitioned one."""
         return [self.options.build + "/bin/gigatest", count, "--db", "bench", "--quiet",
                 "--cluster", ",".join(node.address for node in self.nodes),
-                "--threads", self.options.writers, "--txn", self.options.txn,
-                *(("--partitions", partitions, "--copies", COPIES) if partitions else ()), *more]
+                "--threads", self.options.writers, "--txn", txn,
+                *(("--partitions", partitions, "--copies", COPIES) if partitions else ())]
 
-    def load(self, count: int, partitions: int, *more: object) -> float:
+    def load(self, count: int, partitions: int, txn: int, *more: object) -> float:
         """Records per second."""
-        report = json.loads(run(self.load_command(count, partitions, "--json", "-", *more)))
+        report = json.loads(run([*self.load_command(count, partitions, txn), "--json", "-", *more]))
         return count / float(report.get("load_seconds", report["seconds"]))
 
     @contextlib.contextmanager
