@@ -13,11 +13,12 @@ import statistics
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Sequence
 
 from clusterbench import MIB, Table, number_of
 from clusterbench_systems import Failure, Node, run, until
-from partitionbench_systems import (COPIES, Partitioned, call, cpu_seconds, info, received_bytes,
+from partitionbench_systems import (COPIES, Partitioned, call, cpu_seconds, received_bytes,
                                     stored_bytes)
 from replicabench_systems import running
 
@@ -116,9 +117,6 @@ def rate_during(system: Partitioned, wait: Callable[[], object]) -> tuple[float,
 def row_grow(options: Options, table: Table) -> None:
     size = options.nodes[-1]
     with Partitioned(options, size) as system:
-        def data_bytes() -> float:
-            return float(sum(partition["bytes"] for partition in system.database()["partitions"]))
-
         def add() -> None:
             run(system.command("join", new.address))
             system.plan("NODE", new.number, "REBALANCE")
@@ -130,22 +128,21 @@ def row_grow(options: Options, table: Table) -> None:
         with running(system.load_command("10b", options.partitions, options.txn[0])) as load:
             rate_during(system, lambda: time.sleep(5 * options.seconds))
             before, _ = rate_during(system, lambda: time.sleep(3 * options.seconds))
-            copies, sizes = system.copies(), [data_bytes()]
+            copies = system.copies()
             new = Node(system.dir, size + 1)
             system.nodes.append(new)
             system.start(new)
             deadline = time.monotonic() + options.patience
             during, seconds = rate_during(system, add)
-            sizes.append(data_bytes())
+            received = received_bytes(new)
+            data = COPIES * sum(partition["bytes"] for partition in system.database()["partitions"])
             failed = load.poll() is not None  # gigatest ends at the first request that fails
         table.add(f"a node joins {size} under load", f"{seconds:.1f} s")
         moved = len(system.copies() - copies)
         add_ratio(table, "  copies moved", (moved, len(copies) / (size + 1)), "{:.1f}",
                   "the minimum", 1.2)
-        add_ratio(table, "  snapshots sent",
-                  (sum(info(node, "raft_snapshot_bytes") for node in system.nodes) / MIB,
-                   COPIES * statistics.mean(sizes) / (size + 1) / MIB),
-                  "{:.0f} MiB", "the minimum", 1.2)
+        add_ratio(table, "  received by the new node", (received / MIB, data / (size + 1) / MIB),
+                  "{:.0f} MiB", "its share of data", 1.2)
         table.add_rates("  the load meanwhile", [during], "the load before", [before], 0.7)
         table.add("  failed requests", "some" if failed else "0", asked="0", met=not failed)
 
@@ -202,9 +199,11 @@ def idle_failover_ms(system: Partitioned) -> tuple[int, float]:
         return False
 
     def all_took_writes() -> bool:
-        orphans[:] = [partition for partition in orphans if not takes_write(partition)]
+        took = list(pool.map(takes_write, orphans))
+        orphans[:] = [partition for partition, done in zip(orphans, took) if not done]
         return not orphans
-    until("new leaders", all_took_writes)
+    with ThreadPoolExecutor(8) as pool:
+        until("new leaders", all_took_writes)
     return count, 1000 * (time.monotonic() - begin)
 
 
