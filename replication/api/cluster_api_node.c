@@ -313,6 +313,7 @@ node_start(kiln_node *owner, const char *path)
         .read_threads = READ_THREADS,
         .lingering_max = LINGERING_MAX,
         .node = {.found = (given->flags & KILN_NODE_FOUND) != 0,
+                 .embedded = true,
                  .peer_address = given->announce,
                  .client_address = given->client_address,
                  .heartbeat_ms = given->heartbeat_ms,

@@ -101,6 +101,7 @@ struct node_options {
      * It starts with the directory's contents, if there are any (group_found.c).
      * Without it a new node waits until a cluster has it join (node_change). */
     bool found;
+    bool embedded; /* it serves no clients, so it gets no copies of partitions */
     const char *peer_address, *client_address; /* as others reach it */
     uint32_t groups;                           /* the same in the whole cluster, for ever; 1 */
     uint64_t heartbeat_ms;                     /* 50 */

@@ -110,6 +110,8 @@ struct peer {
         struct node_link *links[PEER_LINKS];
     };
     uint32_t version;               /* of frames, by its last greeting; 0: there was none */
+    uint64_t epoch;                 /* of its catalog, by its last report */
+    bool embedded;                  /* likewise: node_options.embedded */
     uint64_t dial_ms, bulk_dial_ms; /* not before */
     uint64_t greeting_ms;           /* from the last dial that was answered to that answer */
     struct peer_pulse pulse;
@@ -649,6 +651,7 @@ void catalog_close(struct node *node);
 
 /* node_placement.c: on the leader of group 1 */
 bool node__reaches(struct node *node, uint32_t id); /* it is this node, or has a link to it */
+ftk_status placement_stream_check(const struct node *node); /* for one more database: FTK_TOOBIG */
 ftk_status placement_drop(struct node *node, uint32_t id);
 void placement_schema_asked(struct node *node, const struct frame *frame);
 /* Can the other members take over the copies of this one?  errors: FTK_INUSE, FTK_STATE. */

@@ -7,7 +7,7 @@
  *     catalog:  the move, revision r  .  .  .  .  .  .  .  .  .  .  .  .  .  B instead of A
  *     group:       B is a learner -> B votes -> A is removed -> report --^   A deletes its copy
  *
- * Nodes adopt catalogs at different times, and a node may skip some.  Two rules make that safe.
+ * Nodes adopt catalogs at different times, and a node may skip some.  Three rules make that safe.
  *
  * 1. A configuration records the revision that it follows.  A leader whose layout is older changes
  *    nothing.  So once the report of a move is sent, no leader can add the removed node again.
@@ -15,6 +15,8 @@
  *    or candidate may still count it as a voter.  So a new copy starts at the partition's *floor*,
  *    the term and index at which the last move ended: it rejects earlier terms and snapshots, and
  *    votes for nobody until it has a snapshot.  It then knows that its old copy was removed.
+ * 3. A move begins only when its target has adopted the newest catalog (node_placement.c).  An old
+ *    copy that still ran there could otherwise be promoted, and then be deleted as a voter.
  */
 #include "replication/node/cluster_node_internal.h"
 

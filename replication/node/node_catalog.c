@@ -639,6 +639,7 @@ create_propose(struct node *node, const struct catalog_database *wish, uint32_t 
     FTK_TRY(catalog_change_check(node));
     FTK_TRY(catalog_absence_check(node, wish->name));
     FTK_TRY(catalog_support_check(node, CATALOG_VERSION_DATABASES));
+    FTK_TRY(placement_stream_check(node));
     entry = *wish;
     entry.founder = founder;
     FTK_TRY(members_choose(node, &entry, &members));

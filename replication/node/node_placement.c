@@ -6,7 +6,7 @@
  * group 1 and the reports, so a new leader continues where the old one stopped:
  *
  *   - A replacement inherits the zone, weight and planned copies of the node that it replaces.
- *   - The plan drops nodes that are draining, leaving or read replicas.
+ *   - The plan drops nodes that are draining, leaving, embedded or read replicas.
  *   - A move begins where the plan differs from the copies, and is cancelled if the plan changes.
  *   - A move ends when the partition's leader reports its last configuration (group_partition.c).
  *
@@ -105,9 +105,24 @@ inherit(struct layout *layout, uint32_t old, uint32_t heir)
         }
     }
     entry.id = heir;
-    entry.draining = false;
+    entry.draining = entry.embedded = false;
     return has_entry(layout, old) && !has_entry(layout, heir) ? layout_node_set(layout, &entry)
                                                               : FTK_OK;
+}
+
+/* It is stored, because the next leader must know it even while that node is down. */
+static ftk_status
+embedded_note(struct draft *draft, uint32_t id)
+{
+    const struct peer *peer = id != draft->node->identity.id ? peer_find(draft->node, id) : NULL;
+    struct layout_node entry = layout_node_get(&draft->layout, id);
+    bool was_embedded = entry.embedded;
+
+    if (id == draft->node->identity.id)
+        entry.embedded = draft->node->options.embedded;
+    else if (peer != NULL && (peer->embedded || peer->epoch != 0))
+        entry.embedded = peer->embedded;
+    return entry.embedded != was_embedded ? layout_node_set(&draft->layout, &entry) : FTK_OK;
 }
 
 static ftk_status
@@ -127,6 +142,7 @@ draft_open(struct node *node, struct draft *draft)
          member++) {
         if (member->replaces != 0 && may_hold_copies(members, member))
             FTK_TRY(inherit(&draft->layout, member->replaces, member->id));
+        FTK_TRY(embedded_note(draft, member->id));
     }
 out:
     return rc;
@@ -157,16 +173,38 @@ out:
     return rc;
 }
 
-/* Each group of a node needs a stream of its log. */
-static ftk_status
-streams_check(const struct draft *draft)
+/* Each group of a node needs a stream of its log.  Returns how many are left for copies. */
+static uint32_t
+copies_max(const struct node *node)
 {
-    struct ftk_reader reader = catalog_begin(node_catalog(draft->node));
+    struct ftk_reader reader = catalog_begin(node_catalog(node));
     uint32_t limit = CATALOG_STREAM_END - CATALOG_STREAM_FIRST;
     struct catalog_database other;
 
     while (catalog_next(&reader, &other))
         limit--;
+    return limit;
+}
+
+ftk_status
+placement_stream_check(const struct node *node)
+{
+    const struct members *members = group_members(node->groups);
+    uint32_t limit = copies_max(node);
+
+    for (uint32_t i = 0; node->layout.database_count > 0 && i < members->count; i++) {
+        if (layout_load(&node->layout, members->at[i].id).planned >= limit)
+            return FTK_FAIL(FTK_TOOBIG, "node %" PRIu32 " already hosts %u databases and copies",
+                            members->at[i].id, CATALOG_STREAM_END - CATALOG_STREAM_FIRST);
+    }
+    return FTK_OK;
+}
+
+static ftk_status
+streams_check(const struct draft *draft)
+{
+    uint32_t limit = copies_max(draft->node);
+
     for (uint32_t i = 0; i < draft->members.count; i++) {
         uint32_t planned = layout_load(&draft->layout, draft->members.ids[i]).planned;
 
@@ -442,10 +480,10 @@ pin_check(const struct draft *draft, const struct node_plan_change *change, uint
         uint32_t id = change->nodes[i];
 
         if (!layout_ids_have(draft->members.ids, draft->members.count, id) ||
-            layout_node_get(&draft->layout, id).draining)
+            !layout_node_takes_copies(layout_node_get(&draft->layout, id)))
             return FTK_FAIL(FTK_STATE,
                             "node %" PRIu32 " cannot take a copy: it is no member, a read replica, "
-                            "draining or leaving",
+                            "embedded, draining or leaving",
                             id);
         for (uint32_t k = 0; k < i; k++) {
             if (placement_same_zone(&draft->layout, change->nodes[k], id))
@@ -537,7 +575,7 @@ needs_repair(const struct draft *draft)
         bool listed = usable < draft->members.count && draft->members.ids[usable] == id;
 
         usable += listed;
-        if ((!listed || layout_node_get(&draft->layout, id).draining) &&
+        if ((!listed || !layout_node_takes_copies(layout_node_get(&draft->layout, id))) &&
             layout_load(&draft->layout, id).planned > 0)
             return true;
     }
@@ -590,12 +628,28 @@ traffic_add(struct traffic *traffic, struct placement_nodes *open, uint32_t targ
         open->down[i] |= open->ids[i] == target;
 }
 
-/* The first pass ends moves, and the second begins new ones. */
+/* Rule 3 of group_partition.c. */
+static void
+laggards_exclude(struct draft *draft)
+{
+    uint64_t epoch = catalog_epoch(node_catalog(draft->node));
+
+    for (uint32_t i = 0; i < draft->members.count; i++) {
+        uint32_t id = draft->members.ids[i];
+
+        if (id != draft->node->identity.id && !draft->members.down[i])
+            draft->members.down[i] = peer_find(draft->node, id)->epoch != epoch;
+    }
+}
+
+/* The first pass ends moves.  The second begins new ones, but not in a partition whose last move
+ * ends in this draft: no node has adopted that yet. */
 static void
 moves_advance(struct draft *draft, const struct layout_database *database, bool begins,
               struct traffic *traffic)
 {
     const struct overview *overview = &draft->node->reports.overview;
+    const struct layout_database *adopted = layout_find_group(&draft->node->layout, database->id);
     uint32_t limit = MOVES_MIN + draft->members.count / MOVES_NODES;
 
     for (uint32_t n = 0; n < database->partition_count; n++) {
@@ -603,8 +657,10 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
         const struct overview_partition *report;
         struct layout_move move;
 
-        if (layout_moves_left(database, partition) == 0 || begins != (partition->move.to == 0))
+        if (layout_moves_left(database, partition) == 0 ||
+            begins != (adopted->partitions[n].move.to == 0))
             continue;
+        draft->node->placement.moving = true;
         report = overview_find(overview, database->id + n);
         if (!begins)
             move_advance(draft, database, partition, report);
@@ -631,6 +687,8 @@ draft_advance(struct draft *draft)
     if (needs_repair(draft) && draft_plan(draft, PLACEMENT_REPAIR) != FTK_OK)
         node__complain(draft->node, "cannot move copies: %s", ftk_error_last()->text);
     (void)node_overview(draft->node);
+    laggards_exclude(draft);
+    draft->node->placement.moving = false;
     for (int pass = 0; pass < 2; pass++) {
         for (uint32_t i = 0; i < draft->layout.database_count; i++)
             moves_advance(draft, &draft->layout.databases[i], pass == 1, &traffic);
@@ -640,7 +698,6 @@ draft_advance(struct draft *draft)
     if (!before.failed && !after.failed &&
         (before.size != after.size || memcmp(before.bytes, after.bytes, after.size) != 0))
         rc = draft_propose(draft);
-    draft->node->placement.moving = traffic.count > 0;
     ftk_buffer_release(&before);
     ftk_buffer_release(&after);
     return rc;

@@ -2,10 +2,10 @@
 /*
  * replication/node/node_reports.c -- reports of partition leaders, and the overview made of them.
  *
- * A node sends the cluster's leader one report for all partitions that it leads.  It does so when
- * the report has changed, at most once per election time, and otherwise every few election times.
- * A new leader, configuration or schema is reported at once.  Reports are never stored: a
- * new leader of the cluster gets them all again.  Bytes: docs/wire.md.
+ * A node sends the cluster's leader one report for all partitions that it leads, with the epoch of
+ * its catalog.  It sends a changed report at most once per election time, and an unchanged one
+ * every few election times.  A new leader, configuration, catalog or schema is reported at once.
+ * Reports are not stored: a new leader of the cluster gets them all again.  Bytes: docs/wire.md.
  */
 #include "ftk/checksum.h"
 #include "replication/node/cluster_node_internal.h"
@@ -142,6 +142,12 @@ report_take(struct node *node, uint32_t from, const struct frame *frame)
 {
     struct overview *overview = &node->reports.overview;
 
+    if (from != node->identity.id) {
+        struct peer *peer = peer_find(node, from);
+
+        peer->epoch = max_u64(peer->epoch, frame->number);
+        peer->embedded = frame->flags & FRAME_EMBEDDED;
+    }
     if (node->groups->lead_term == 0 || node->groups->lead_term != frame->term)
         return true;
     for (uint32_t i = 0; i < overview->partition_count; i++) {
@@ -294,7 +300,10 @@ static void
 report_turn(struct node *node, uint32_t leader)
 {
     struct node_reports *reports = &node->reports;
-    struct frame frame = {.kind = FRAME_REPORT, .term = reports->term};
+    struct frame frame = {.kind = FRAME_REPORT,
+                          .flags = node->options.embedded ? FRAME_EMBEDDED : 0,
+                          .term = reports->term,
+                          .number = catalog_epoch(node_catalog(node))};
     struct ftk_buffer bytes = {0};
     uint64_t hash;
 
@@ -306,8 +315,7 @@ report_turn(struct node *node, uint32_t leader)
     }
     frame.bytes = ftk_buffer_span(&bytes);
     hash = ftk_checksum(bytes.bytes, bytes.size, reports->term);
-    if (!bytes.failed &&
-        (hash != reports->hash || (bytes.size > 0 && node->now_ms >= reports->repeat_ms))) {
+    if (!bytes.failed && (hash != reports->hash || node->now_ms >= reports->repeat_ms)) {
         if (leader == node->identity.id)
             (void)report_take(node, leader, &frame);
         else
@@ -330,24 +338,21 @@ void
 reports_turn(struct node *node)
 {
     struct node_reports *reports = &node->reports;
-    uint32_t leader;
+    bool needed = node->layout.database_count > 0 || node->options.embedded;
+    uint32_t leader = needed || reports->wanted ? group_leader(node->groups) : 0;
+    bool leads = leader == node->identity.id;
 
-    if (node->layout.database_count == 0 && !reports->wanted)
-        return;
-    leader = group_leader(node->groups);
-    if (leader == 0 || !node__reaches(node, leader) || !group_may_send(node->groups))
+    if (leader == 0 || !node__reaches(node, leader) || !group_may_send(node->groups) ||
+        (!leads && peer_find(node, leader)->link->version < CATALOG_VERSION_PARTITIONS))
         return;
     if (reports->wanted && node__due(node, reports->ask_ms)) {
-        const struct peer *peer = leader != node->identity.id ? peer_find(node, leader) : NULL;
-
         reports->wanted = false;
         reports->ask_ms = node->now_ms + OVERVIEW_FRESH_MS / 2;
-        if (peer != NULL && peer->version >= CATALOG_VERSION_PARTITIONS)
+        if (!leads)
             group_send(node->groups, leader, (struct frame){.kind = FRAME_ASK_OVERVIEW});
     }
-    if (node->layout.database_count == 0 ||
-        (reports->term == consensus_term(node->groups->consensus) &&
-         !node__due(node, reports->due_ms)))
+    if (!needed || (reports->term == consensus_term(node->groups->consensus) &&
+                    !node__due(node, reports->due_ms)))
         return;
     reports->term = consensus_term(node->groups->consensus);
     reports->due_ms = node->now_ms + node->options.election_ms;

@@ -9,6 +9,7 @@
 /* A partition's flags.  A list of nodes is stored only if it differs from `nodes`. */
 enum { HAS_FOUNDERS = 1, HAS_PLAN = 2, HAS_MOVE = 4, IS_CANCELLED = 8, IS_PINNED = 16 };
 enum { FLAGS_KNOWN = 31 };
+enum { IS_DRAINING = 1, IS_EMBEDDED = 2 }; /* a node's flags */
 
 /* ---- lookups ---- */
 
@@ -255,7 +256,8 @@ layout_encode(const struct layout *layout, struct ftk_buffer *bytes)
 
         ftk_buffer_varint(bytes, node->id);
         ftk_buffer_varint(bytes, node->weight);
-        ftk_buffer_u8(bytes, node->draining);
+        ftk_buffer_u8(bytes,
+                      (node->draining ? IS_DRAINING : 0) | (node->embedded ? IS_EMBEDDED : 0));
         bytes_write(node->zone, strlen(node->zone), bytes);
     }
     for (uint32_t i = 0; i < layout->database_count; i++) {
@@ -374,9 +376,13 @@ layout_decode(struct ftk_span bytes, struct layout *layout)
     *layout = (struct layout){0};
     for (uint32_t i = 0; rc == FTK_OK && !reader.failed && i < count; i++) {
         struct layout_node node = {.id = number_read(&reader)};
+        uint8_t flags;
 
         node.weight = number_read(&reader);
-        node.draining = ftk_reader_u8(&reader) != 0;
+        flags = ftk_reader_u8(&reader);
+        node.draining = flags & IS_DRAINING;
+        node.embedded = flags & IS_EMBEDDED;
+        reader.failed |= flags > (IS_DRAINING | IS_EMBEDDED);
         text_read(&reader, node.zone, LAYOUT_ZONE_MAX);
         reader.failed |= node.id <= (i > 0 ? layout->nodes[i - 1].id : 0);
         rc = layout_node_set(layout, &node);

@@ -20,9 +20,16 @@
 
 struct layout_node {
     uint32_t id, weight;
-    bool draining;                  /* it gets no copies, and its copies are moved away */
+    bool draining; /* it gets no copies, and its copies are moved away */
+    bool embedded; /* likewise, because it runs in a program and serves no clients */
     char zone[LAYOUT_ZONE_MAX + 1]; /* empty: the node is a zone of its own */
 };
+
+static inline bool
+layout_node_takes_copies(struct layout_node node)
+{
+    return !node.draining && !node.embedded;
+}
 
 struct layout_move {
     uint32_t from, to; /* nodes; 0: no move is in flight */

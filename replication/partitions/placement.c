@@ -88,7 +88,7 @@ candidates_collect(struct planner *planner, const struct layout *layout,
         listed = at < layout->node_count && layout->nodes[at].id == members->ids[i]
                      ? &layout->nodes[at]
                      : &(struct layout_node){.weight = LAYOUT_WEIGHT_DEFAULT};
-        if (listed->draining)
+        if (!layout_node_takes_copies(*listed))
             continue;
         *node = (struct candidate){
             .id = members->ids[i], .weight = listed->weight, .down = members->down[i]};

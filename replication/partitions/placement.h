@@ -23,7 +23,7 @@ enum placement_goal {
 
 /*
  * Update the plan and the preferred leaders of one database, with as few changes as it can.  Of
- * `members`, those that are not draining are usable.  A pinned partition is only repaired.
+ * `members`, those that take copies are usable.  A pinned partition is only repaired.
  * errors: FTK_STATE (there are fewer zones than copies), FTK_NOMEM; nothing has changed then.
  */
 ftk_status placement_plan(const struct layout *layout, struct layout_database *database,

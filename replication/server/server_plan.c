@@ -21,9 +21,10 @@ node_describe(const struct layout *layout, uint32_t id, struct ftk_buffer *text)
     struct layout_load load = layout_load(layout, id);
 
     ftk_buffer_printf(text,
-                      "node id=%" PRIu32 " zone=%s weight=%" PRIu32 " draining=%d copies=%" PRIu32
-                      " planned=%" PRIu32 "\n",
-                      id, node.zone, node.weight, node.draining, load.hosted, load.planned);
+                      "node id=%" PRIu32 " zone=%s weight=%" PRIu32
+                      " draining=%d embedded=%d copies=%" PRIu32 " planned=%" PRIu32 "\n",
+                      id, node.zone, node.weight, node.draining, node.embedded, load.hosted,
+                      load.planned);
 }
 
 static bool

@@ -10,13 +10,10 @@
 #include "ftk/number.h"
 
 static const struct utils_field node_fields[] = {
-    UTILS_FIELD_NUMBER(utils_plan_node, id),
-    UTILS_FIELD_NUMBER(utils_plan_node, weight),
-    UTILS_FIELD_NUMBER(utils_plan_node, draining),
-    UTILS_FIELD_NUMBER(utils_plan_node, copies),
-    UTILS_FIELD_NUMBER(utils_plan_node, planned),
-    UTILS_FIELD_TEXT(utils_plan_node, zone),
-    {NULL, 0, 0},
+    UTILS_FIELD_NUMBER(utils_plan_node, id),       UTILS_FIELD_NUMBER(utils_plan_node, weight),
+    UTILS_FIELD_NUMBER(utils_plan_node, draining), UTILS_FIELD_NUMBER(utils_plan_node, embedded),
+    UTILS_FIELD_NUMBER(utils_plan_node, copies),   UTILS_FIELD_NUMBER(utils_plan_node, planned),
+    UTILS_FIELD_TEXT(utils_plan_node, zone),       {NULL, 0, 0},
 };
 
 static const struct utils_field database_fields[] = {
@@ -135,7 +132,9 @@ nodes_print(const struct utils_plan *plan)
 
         printf("%4" PRIu64 "  %-*s  %6" PRIu64 "  %6" PRIu64 "  %7" PRIu64 "%s\n", node->id, width,
                node->zone[0] != 0 ? node->zone : "-", node->weight, node->copies, node->planned,
-               node->draining ? drain : "");
+               node->draining   ? drain
+               : node->embedded ? "  embedded"
+                                : "");
     }
 }
 

@@ -10,7 +10,7 @@
 #define UTILS_PLAN_NAME_BYTES 80
 
 struct utils_plan_node {
-    uint64_t id, weight, draining, copies, planned;
+    uint64_t id, weight, draining, embedded, copies, planned;
     char zone[UTILS_PLAN_NAME_BYTES];
 };
 

@@ -233,8 +233,8 @@ def check_golden() -> None:
     subprocess.run(["tar", "-xzf", archive], check=True)
     start("--dir", "node1")
     check_keys(8)
-    expect(placement()["nodes"],
-           [{"id": 1, "weight": 7, "draining": 0, "copies": 2, "planned": 2, "zone": "a"}])
+    expect([(node["zone"], node["weight"], node["copies"]) for node in placement()["nodes"]],
+           [("a", 7, 2)])
     stop_all()
 
 

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * tests/sim/test_cluster_move_scripts.c -- rare histories of a partition's moves, played step by
+ * step in the simulator, whose oracle watches all along.
+ *
+ * Host n is the member with the id n + 1, and host 0 leads the cluster.
+ */
+#include "replication/node/frame_format.h"
+#include "tests/sim/cluster/sim_partitioned.h"
+#include "tests/sim/cluster/sim_script.h"
+#include "tests/support/test.h"
+
+#define PACE (50 * SIM_MS)
+#define PATIENCE (60 * SIM_SECOND)
+
+static void (*script)(struct sim *sim);
+static uint32_t withheld;   /* the host that gets no entries of the first group; 0: none */
+static bool snapshots_lost; /* so a move begins, but cannot end */
+
+static bool
+filter(struct sim *sim, uint32_t from, uint32_t to, uint8_t *bytes, size_t size)
+{
+    struct frame frame;
+
+    (void)sim;
+    (void)from;
+    FTK_ASSERT(frame_decode((struct ftk_span){bytes, size}, &frame) == FTK_OK);
+    if (frame.kind == FRAME_OFFER)
+        return frame.group == 1 ? to != withheld : !snapshots_lost;
+    return withheld == 0 || to != withheld || frame.group != 1 || frame.kind != FRAME_APPEND ||
+           frame.bytes.size == 0;
+}
+
+static const struct layout_partition *
+partition_of(struct sim *sim)
+{
+    return layout_find(node_layout(H(0)->node), "shop")->partitions;
+}
+
+static bool
+has_copy(struct sim *sim, uint32_t id)
+{
+    return layout_ids_have(partition_of(sim)->nodes, 3, id);
+}
+
+static bool
+is_at_rest(struct sim *sim)
+{
+    return sim_layouts_unrest(sim) == NULL;
+}
+
+static bool
+has_no_move(struct sim *sim)
+{
+    const struct layout_database *database = layout_find(node_layout(H(0)->node), "shop");
+
+    return node_catalog_is_current(H(0)->node) &&
+           layout_moves_left(database, database->partitions) == 0;
+}
+
+static void
+plan_change(struct sim *sim, struct node_plan_change change)
+{
+    struct layout result;
+    ftk_status rc;
+
+    for (int i = 0; (rc = node_plan_change(H(0)->node, &change, &result)) == FTK_INUSE; i++) {
+        REQUIRE(i < 100);
+        sim_run_for(sim, PACE);
+    }
+    REQUIRE_OK(rc);
+    layout_release(&result);
+    sim_host_wake(H(0));
+    sim_run_for(sim, 4 * PACE);
+}
+
+/* The partition is to be on the nodes 1, 2 and this one. */
+static void
+pin(struct sim *sim, uint32_t third)
+{
+    plan_change(sim, (struct node_plan_change){.kind = NODE_PLAN_PIN,
+                                               .name = {.database = "shop"},
+                                               .node_count = 3,
+                                               .nodes = {1, 2, third}});
+}
+
+static void
+play(struct sim *sim)
+{
+    withheld = 0;
+    snapshots_lost = false;
+    sim->partitioned = sim_new(sizeof(*sim->partitioned));
+    sim->filter = filter;
+    sim_admin_form(sim);
+    REQUIRE(sim_run_until(sim, sim_admin_idle, PACE, PATIENCE));
+    sim_admin_create(sim);
+    REQUIRE(sim_run_until(sim, sim_admin_idle, PACE, PATIENCE));
+    pin(sim, 4);
+    REQUIRE(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    script(sim);
+}
+
+static void
+run(void (*played)(struct sim *sim))
+{
+    struct sim_plan plan = sim_plan_quiet(1, 4);
+    struct sim_owner owner = *sim_plan_partitioned(1).owner;
+    struct sim_totals totals = {0};
+
+    script = played;
+    owner.play = play;
+    plan.owner = &owner;
+    plan.hosts = 4;
+    plan.partitioned.partitions = 1;
+    plan.partitioned.copies = 3;
+    CHECK(sim_run(&plan, &totals));
+}
+
+/* Otherwise the old copy would be promoted, and deleted as a voter when the catalog arrives. */
+static void
+old_copy_script(struct sim *sim)
+{
+    withheld = 3;
+    pin(sim, 3);
+    REQUIRE(sim_run_until(sim, has_no_move, PACE, PATIENCE));
+    pin(sim, 4);
+    sim_run_for(sim, 10 * SIM_SECOND);
+    CHECK(has_copy(sim, 3) && partition_of(sim)->move.to == 0);
+    withheld = 0;
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    CHECK(has_copy(sim, 4));
+}
+
+static void
+no_copy_returns_to_a_node_that_still_runs_its_old_one(void)
+{
+    run(old_copy_script);
+}
+
+static void
+dead_target_script(struct sim *sim)
+{
+    snapshots_lost = true;
+    pin(sim, 3);
+    sim_run_for(sim, SIM_SECOND);
+    CHECK_EQ(partition_of(sim)->move.to, 3);
+    sim_host_halt(H(2), SIM_KILL);
+    plan_change(sim, (struct node_plan_change){.kind = NODE_PLAN_CANCEL});
+    CHECK(sim_run_until(sim, has_no_move, PACE, PATIENCE));
+    CHECK(has_copy(sim, 4));
+    snapshots_lost = false;
+    sim_host_start(H(2));
+    pin(sim, 3);
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    CHECK(has_copy(sim, 3));
+}
+
+static void
+move_to_a_dead_target_is_cancelled_and_repeated(void)
+{
+    run(dead_target_script);
+}
+
+static void
+embedded_script(struct sim *sim)
+{
+    sim_host_halt(H(3), SIM_KILL);
+    sim->plan.node.embedded = true;
+    sim_host_start(H(3));
+    sim_run_for(sim, 5 * SIM_SECOND);
+    plan_change(sim, (struct node_plan_change){.kind = NODE_PLAN_REBALANCE});
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    CHECK(!has_copy(sim, 4));
+}
+
+static void
+node_without_a_server_loses_its_copies(void)
+{
+    run(embedded_script);
+}
+
+TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs_its_old_one),
+          TEST(move_to_a_dead_target_is_cancelled_and_repeated),
+          TEST(node_without_a_server_loses_its_copies))
