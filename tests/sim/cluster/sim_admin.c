@@ -231,6 +231,7 @@ alter_step(struct sim_host *leader)
     struct sim_message message = {
         .place = SIM_OUTSIDE, .to = leader, .commands = 1, .context = admin, .done = on_altered};
 
+    leader->sim->partitioned->altered = admin->altered ? leader->sim->now : UINT64_MAX;
     if (admin->altered) {
         admin->altered = false;
         admin->sequence++;

@@ -58,6 +58,7 @@ struct sim_partitioned {
     struct sim_admin *admin;
     struct ftk_buffer ledger; /* struct sim_operation; the index + 1 is the value that it writes */
     struct ftk_buffer groups; /* the oracle's, by id */
+    uint64_t altered;         /* when the last ALTER was acknowledged; UINT64_MAX: one is pending */
     bool routing;             /* the routers begin new operations */
     bool timing;              /* turn_ns is measured */
     struct sim_traffic traffic[SIM_HOSTS_MAX];

@@ -265,7 +265,10 @@ error_take(struct sim_router *router, struct sim_host *from, struct ftk_span err
     enum sim_action action = sim_ledger_at(sim, router->operation)->action;
     bool conflicts = action == SIM_KEY_SWAP && sim_text_begins(error, "CONFLICT");
     bool misrouted = action == SIM_MISROUTED_PUT && sim_text_begins(error, "WRONGPARTITION");
-    bool is_gone = sim_text_begins(error, "NOTFOUND there is no database");
+    /* A map may show a container before its ALTER is acknowledged, and a partition may lack it. */
+    bool is_early = sim_ledger_at(sim, router->operation)->begin < sim->partitioned->altered &&
+                    sim_text_begins(error, "NOTFOUND operation 1 (ADD): there is no container");
+    bool is_gone = is_early || sim_text_begins(error, "NOTFOUND there is no database");
 
     sim->counters[SIM_PART_MISROUTED] += misrouted;
     router->wants_map |= is_gone;
