@@ -23,7 +23,7 @@ struct partition_copy {
     uint8_t key[KILN_KEY_MAX]; /* where the next collection continues */
 };
 
-/* Copy the next few MiB.  `state` is the encoded schema state.  After an error the copy is unusable.
+/* Copy the next few MiB.  `state` is the encoded schema state.  An error ends the copy.
  * errors: FTK_FOREIGN (the backup is not of this partition or schema), and a transaction's. */
 ftk_status partition_copy_step(struct partition_copy *copy, struct ftk_span state);
 

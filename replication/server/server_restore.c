@@ -4,7 +4,7 @@
  * of a partitioned database.  The partitions' streams are in server_backup.c.
  *
  * The database refuses batches while its schema state is `restoring`.  The state's revision tells
- * how far the restore is.  Without RENEW, the cluster's leader drops the database (schema_driver.h).
+ * how far the restore is.  Without RENEW, the cluster's leader drops the database.
  */
 #include "replication/partitions/partition_schema.h"
 #include "replication/server/server_partitions.h"
@@ -158,7 +158,7 @@ commit_advance(struct command *command, const struct layout_database *database,
             rc = node_schema_swap(node, database->id, database->schema_version,
                                   ftk_buffer_span(&next));
     }
-    server__change_wait(command, rc == FTK_STATE ? FTK_INUSE : rc);
+    server__change_wait(command, rc == FTK_STATE ? FTK_OK : rc);
     ftk_buffer_release(&next);
 }
 

@@ -61,6 +61,10 @@ database_find(struct alter *alter)
     struct catalog_database entry;
     ftk_status rc;
 
+    if (!begins && node_failure(node) != NULL) {
+        resp_error(command->out, "UNKNOWN This node has failed during the change");
+        return false;
+    }
     if (!server__database_name(command, 2, name) || (begins && !server__leads_catalog(command)))
         return false;
     alter->database = layout_find(node_layout(node), name);
@@ -99,11 +103,13 @@ propose(struct alter *alter)
                               alter->database->schema_version, ftk_buffer_span(&next));
         command->server->submitted = true;
         progress->proposed |= rc == FTK_OK;
-        rc = rc == FTK_STATE ? FTK_INUSE : rc;
+        if (rc == FTK_STATE)
+            rc = FTK_ANSWER(FTK_INUSE, "the schema has changed meanwhile");
     }
     ftk_buffer_release(&next);
-    command->again = rc == FTK_INUSE || (rc == FTK_OK && !unchanged);
-    if (rc != FTK_OK && rc != FTK_INUSE)
+    /* An error is not final while an earlier proposal may still commit. */
+    command->again = !unchanged && (rc == FTK_INUSE || progress->proposed);
+    if (rc != FTK_OK && !command->again)
         status_reply(command, rc);
     return unchanged;
 }
@@ -168,7 +174,7 @@ partitions_await(struct alter *alter)
         command->again = true;
     else if (!progress->confirmed)
         resp_error(command->out, "%s the change was undone: %s",
-                   kiln_status_name(outcome != NULL ? outcome->status : FTK_STATE),
+                   outcome != NULL ? kiln_status_name(outcome->status) : "STATE",
                    outcome != NULL ? outcome->message : "its cause is no longer stored");
     else if (lagging)
         resp_error(command->out,

@@ -125,7 +125,7 @@ out:
     return rc;
 }
 
-/* A copy that cannot continue the base, as after a snapshot or a move, is replaced by the leader. */
+/* If the copy cannot continue the base, as after a move, the leader gives a full backup. */
 static ftk_status
 partition_attempt(struct utils_job *job)
 {
@@ -337,16 +337,14 @@ is_partitioned(struct utils_jobs *jobs)
 }
 
 bool
-utils_partitions_backup(const struct utils_call *call, uint64_t level, uint64_t rate,
-                        int *result_out)
+utils_partitions_backup(const struct utils_call *call, const struct utils_route *route,
+                        uint64_t level, uint64_t rate, int *result_out)
 {
-    static const enum utils_option refused[] = {UTILS_OPTION_COUNT};
     struct backup backup = {.level = level, .rate = rate};
-    bool handled = true;
+    bool handled;
 
-    if ((*result_out = utils_jobs_open(call, refused, &backup.jobs)) == UTILS_OK)
-        handled = is_partitioned(&backup.jobs);
-    if (*result_out == UTILS_OK && handled) {
+    utils_jobs_open(call, route, &backup.jobs);
+    if ((handled = is_partitioned(&backup.jobs))) {
         if (strcmp(call->arguments[1], "-") == 0)
             *result_out = utils_usage_fault(call, "the backup of a partitioned database is a "
                                                   "directory, and cannot go to standard output");

@@ -3,7 +3,6 @@
 #include "utils/cluster/kiln_partition_jobs.h"
 
 #include <inttypes.h>
-#include <signal.h>
 #include <string.h>
 
 #include "ftk/clock.h"
@@ -12,7 +11,6 @@
 #include "utils/base/kiln_terminal.h"
 
 enum {
-    ANSWER_MS = 10000,        /* for a connection, and each reply before a stream */
     REPLY_MS = 5 * 60 * 1000, /* in a stream, without --timeout */
     PATIENCE_MS = 30000,      /* without --timeout */
     RETRY_NS = 50 * 1000 * 1000,
@@ -22,33 +20,17 @@ enum {
     THREADS_PER_NODE = 2,
 };
 
-int
-utils_jobs_open(const struct utils_call *call, const enum utils_option *refused,
+void
+utils_jobs_open(const struct utils_call *call, const struct utils_route *route,
                 struct utils_jobs *jobs_out)
 {
     bool timed = utils_given(call, UTILS_TIMEOUT);
 
-    *jobs_out =
-        (struct utils_jobs){.call = call, .patience_ms = timed ? call->timeout_ms : PATIENCE_MS};
-    for (; *refused != UTILS_OPTION_COUNT; refused++) {
-        if (!utils_given(call, *refused))
-            continue;
-        utils_complain(call, "--%s does not apply to a partitioned database",
-                       utils_options[*refused].name);
-        return UTILS_USAGE;
-    }
-    if (utils_url_parse(call->arguments[0], &jobs_out->url) != FTK_OK) {
-        utils_complain(call, "%s: %s", call->arguments[0], ftk_error_last()->text);
-        return UTILS_USAGE;
-    }
-    for (size_t i = 0; i < jobs_out->url.count; i++)
-        utils_route_prefer(&jobs_out->route, jobs_out->url.nodes[i]);
-    jobs_out->route.current = 0;
-    jobs_out->route.access.wait_ms = ANSWER_MS;
-    signal(SIGPIPE, SIG_IGN);
+    *jobs_out = (struct utils_jobs){
+        .call = call, .route = *route, .patience_ms = timed ? call->timeout_ms : PATIENCE_MS};
+    (void)utils_url_parse(call->arguments[0], &jobs_out->url);
     if (call->shell == NULL)
         utils_endings_catch();
-    return utils_access_take(call, &jobs_out->route.access);
 }
 
 void
@@ -244,6 +226,8 @@ worker_run(void *context)
                       FTK_FAIL(rc, "partition %" PRIu32 ": %.230s", job.partition, cause.text));
         }
         jobs->done += rc == FTK_OK;
+        if (jobs->release != NULL)
+            jobs->release(&job);
         partition_map_release(&job.own_map);
     }
     jobs->running--;

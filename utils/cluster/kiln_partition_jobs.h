@@ -26,6 +26,7 @@ struct utils_jobs {
 
     void *context;
     ftk_status (*attempt)(struct utils_job *job);
+    void (*release)(struct utils_job *job);      /* after its last attempt; may be NULL */
     ftk_status (*tick)(struct utils_jobs *jobs); /* on the calling thread; may be NULL */
 
     _Atomic uint32_t next, done, running;
@@ -41,6 +42,7 @@ struct utils_job {
     uint32_t failures;               /* of its attempts, without those that met a busy node */
     const struct partition_map *map; /* the newest that it knows */
     char leader[UTILS_ADDRESS_MAX];  /* the node that probably leads */
+    void *kept;                      /* by the attempts, from one to the next */
 
     redisContext *connection;
     char address[UTILS_ADDRESS_MAX]; /* of the connection */
@@ -49,10 +51,9 @@ struct utils_job {
     struct partition_map own_map;
 };
 
-/* Parse the address in the first argument, and take the credentials.  `refused` ends with
- * UTILS_OPTION_COUNT.  Returns an exit status.  Release the jobs in any case. */
-int utils_jobs_open(const struct utils_call *call, const enum utils_option *refused,
-                    struct utils_jobs *jobs_out);
+/* The call's first argument is a valid address, and `route` has its nodes. */
+void utils_jobs_open(const struct utils_call *call, const struct utils_route *route,
+                     struct utils_jobs *jobs_out);
 void utils_jobs_release(struct utils_jobs *jobs);
 /* Replace *map_inout with that node's map of the database. */
 ftk_status utils_map_ask(const struct utils_jobs *jobs, const char *address,

@@ -6,6 +6,7 @@
  * database if this command aborts the restore, or stops renewing it.
  */
 #include <fcntl.h>
+#include <ftw.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +14,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
+#include "ftk/mem.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
@@ -23,6 +25,7 @@ enum {
     CHUNK_BYTES = 96 << 10,
     RETRY_NS = 50 * 1000 * 1000,
     RENEW_MS = 2000,
+    ANSWER_MS = 10000, /* COMMIT replies within five seconds */
     CHAIN_THREADS = 4, /* each needs the space of a partition */
 };
 
@@ -131,31 +134,54 @@ out:
 }
 
 /* A node takes one full backup, so a chain is first merged in a temporary directory. */
+struct merged {
+    char dir[PATH_MAX];
+    kiln_db *db;
+};
+
+static int
+entry_remove(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)status, (void)kind, (void)place;
+    return remove(path);
+}
+
+static void
+merged_remove(struct utils_job *job)
+{
+    struct merged *merged = job->kept;
+
+    if (merged == NULL)
+        return;
+    (void)kiln_close(merged->db); /* it has written nothing */
+    if (merged->dir[0] != 0)
+        (void)nftw(merged->dir, entry_remove, 4, FTW_DEPTH | FTW_PHYS);
+    ftk_free(merged);
+    job->kept = NULL;
+}
+
 static ftk_status
-chain_run(struct utils_job *job)
+merged_create(struct utils_job *job)
 {
     const struct restore *restore = job->jobs->context;
     const char *parent = getenv("TMPDIR");
     kiln_options options = KILN_OPTIONS_INIT;
-    struct ftk_error cause;
+    struct merged *merged;
     char dir[PATH_MAX];
-    kiln_db *db = NULL;
     ftk_status rc;
 
+    merged_remove(job);
+    FTK_TRY(FTK_NEW(&merged));
+    job->kept = merged;
     snprintf(dir, sizeof(dir), "%s/kiln-restore-XXXXXX",
              parent != NULL && parent[0] != 0 ? parent : "/var/tmp");
     if (mkdtemp(dir) == NULL)
-        return utils_file_fail(dir);
+        FTK_TRY(utils_file_fail(dir));
+    memcpy(merged->dir, dir, sizeof(dir));
     options.flags = KILN_OPEN_READONLY | KILN_NO_WARM;
     FTK_TRY(utils_chain_restore(&restore->chain, job->partition, dir));
-    FTK_TRY(kiln_open(dir, &options, &db));
-    rc = stream_run(job, db);
+    rc = kiln_open(dir, &options, &merged->db);
 out:
-    cause = *ftk_error_last();
-    (void)kiln_close(db); /* it has written nothing */
-    (void)kiln_remove(dir, NULL);
-    rmdir(dir);
-    ftk_error_set(&cause);
     return rc;
 }
 
@@ -163,9 +189,15 @@ static ftk_status
 partition_attempt(struct utils_job *job)
 {
     const struct restore *restore = job->jobs->context;
+    const struct merged *merged = job->kept;
+    ftk_status rc = FTK_OK;
 
-    return restore->last->parts[job->partition].incremental ? chain_run(job)
-                                                            : stream_run(job, NULL);
+    if (!restore->last->parts[job->partition].incremental)
+        return stream_run(job, NULL);
+    if (merged == NULL || merged->db == NULL)
+        rc = merged_create(job);
+    merged = job->kept;
+    return rc != FTK_OK ? rc : stream_run(job, merged->db);
 }
 
 /* ---- the cluster's leader ---- */
@@ -262,6 +294,7 @@ restore_run(struct restore *restore)
         FTK_TRY(FTK_FAIL(FTK_NOTFOUND, "database %s was dropped meanwhile", jobs->url.database));
     jobs->context = restore;
     jobs->attempt = partition_attempt;
+    jobs->release = merged_remove;
     jobs->tick = lease_renew;
     FTK_TRY(utils_jobs_run(jobs, restore->chain.count > 1 ? CHAIN_THREADS : UINT32_MAX));
     restore->committing = true;
@@ -287,21 +320,19 @@ failure_report(struct restore *restore)
 }
 
 int
-utils_partitions_restore(const struct utils_call *call)
+utils_partitions_restore(const struct utils_call *call, const struct utils_route *route)
 {
-    static const enum utils_option refused[] = {UTILS_ARCHIVE, UTILS_LOST_LOG,    UTILS_TO_TIME,
-                                                UTILS_TO_TXN,  UTILS_DRY_RUN,     UTILS_RFL_DIR,
-                                                UTILS_JSON,    UTILS_OPTION_COUNT};
     static const struct ftk_number_rule copies = {FTK_NUMBER_COUNT, 1, PARTITION_COPIES_MAX};
     struct restore restore = {0};
-    int result;
+    int result = UTILS_OK;
 
     if (!utils_number(call, UTILS_COPIES, copies, &restore.copies))
         return UTILS_USAGE;
-    result = utils_jobs_open(call, refused, &restore.jobs);
-    if (result == UTILS_OK && restore_run(&restore) != FTK_OK)
+    utils_jobs_open(call, route, &restore.jobs);
+    restore.jobs.route.access.wait_ms = ANSWER_MS;
+    if (restore_run(&restore) != FTK_OK)
         result = failure_report(&restore);
-    else if (result == UTILS_OK)
+    else
         printf("database %s is created, with %" PRIu32 " partitions of %" PRIu64 " %s\n",
                restore.jobs.url.database, restore.last->count, restore.copies,
                restore.copies == 1 ? "copy" : "copies");

@@ -336,7 +336,7 @@ utils_remote_backup(const struct utils_call *call)
     result = stream_begin(call, call->arguments[0], refused, &backup.stream);
     if (result != UTILS_OK)
         return result;
-    if (utils_partitions_backup(call, backup.level, backup.rate, &result))
+    if (utils_partitions_backup(call, &backup.stream.route, backup.level, backup.rate, &result))
         return result;
     if (call->shell == NULL)
         utils_endings_catch();
@@ -465,14 +465,14 @@ utils_remote_restore(const struct utils_call *call)
     struct stream stream;
     int descriptor, result;
 
-    if (utils_is_set(path))
-        return utils_partitions_restore(call);
-    if (call->argument_count > 2)
+    if (call->argument_count > 2 && !utils_is_set(path))
         return utils_usage_fault(call, "an address takes one full backup: restore a chain to a "
                                        "directory, then run kiln copy DIR ADDRESS");
     result = stream_begin(call, call->arguments[0], refused, &stream);
     if (result != UTILS_OK)
         return result;
+    if (utils_is_set(path))
+        return utils_partitions_restore(call, &stream.route);
     descriptor = strcmp(path, "-") == 0 ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
     if (descriptor < 0)
         return stream_end(&stream, utils_file_fail(path));

@@ -9,10 +9,12 @@ int utils_remote_backup(const struct utils_call *call);  /* kiln backup ADDRESS 
 int utils_remote_restore(const struct utils_call *call); /* kiln restore ADDRESS FILE */
 int utils_remote_copy(const struct utils_call *call);    /* kiln copy DIR ADDRESS */
 
+struct utils_route;
+
 /* Back up a partitioned database.  Returns false if the address names none. */
-bool utils_partitions_backup(const struct utils_call *call, uint64_t level, uint64_t rate,
-                             int *result_out);
-int utils_partitions_restore(const struct utils_call *call); /* kiln restore ADDRESS SET ... */
+bool utils_partitions_backup(const struct utils_call *call, const struct utils_route *route,
+                             uint64_t level, uint64_t rate, int *result_out);
+int utils_partitions_restore(const struct utils_call *call, const struct utils_route *route);
 
 ftk_status utils_name_sync(const char *path); /* sync the directory that holds it */
 

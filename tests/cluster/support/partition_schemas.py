@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Schema changes, backups and restores of a partitioned database on three kilnd processes."""
+import glob
 import json
 import os
 import shutil
@@ -205,6 +206,8 @@ def check_backups() -> None:
     os.rename("damaged/1.backup", "damaged/2.backup")
     kiln("restore", url("bad"), "damaged", fails="1.backup")
     soon(lambda: databases() == [b"new", b"old", b"shop"])
+    soon(lambda: not glob.glob("node*/databases/bad*"))
+    assert not glob.glob("kiln-restore-*")
 
 
 def check_backups_without_a_node() -> None:
