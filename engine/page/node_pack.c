@@ -9,6 +9,7 @@
 #include "engine/page/node_pack.h"
 
 #include "engine/page/node_internal.h"
+#include "ftk/bytes_short.h"
 #include "ftk/invariant.h"
 
 enum {
@@ -358,7 +359,7 @@ node_pack_put(struct node_pack *pack, const void *key, uint32_t key_size,
 
     if (pack->count == pack->count_max || at + key_size + value->size > pack->bytes_max)
         return false;
-    memcpy(pack->bytes + at, key, key_size);
+    ftk_short_copy(pack->bytes + at, key, key_size);
     entry_end(pack, key_size, pack->like[PAGE_FLAGS] & PAGE_KEYS_ONLY ? &none : value);
     return true;
 }

@@ -8,6 +8,7 @@
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers_scan.h"
 #include "engine/tree/layers_unsorted.h"
+#include "ftk/bytes_short.h"
 #include "ftk/mem.h"
 
 enum {
@@ -153,24 +154,40 @@ out:
     return rc;
 }
 
+/* As ftk_bytes_compare of the run's key and another.  Their heads usually decide. */
+static inline int
+key_order(const struct layers_run *run, struct layers_head head, kiln_slice other)
+{
+    const struct layers_head own = run->head;
+
+    if (FTK_UNLIKELY(((own.high ^ head.high) | (own.low ^ head.low)) == 0))
+        return ftk_bytes_compare(run->cursor->key, run->cursor->key_size, other.data, other.size);
+    return (own.high > head.high) | ((own.high == head.high) & (own.low > head.low)) ? 1 : -1;
+}
+
 static ftk_status
 entries_take(struct builder *builder, kiln_slice high, uint64_t bytes, uint64_t keys_max)
 {
     struct layers_piece *piece = builder->piece;
+    struct layers_head last = {0, 0}, high_head;
+    uint8_t begin[sizeof(high_head)] = {0};
     struct layers_run *run;
     ftk_status rc = FTK_OK;
 
+    ftk_short_copy(begin, high.data, high.size < sizeof(begin) ? high.size : sizeof(begin));
+    high_head = layers_head_of(begin, high.size);
     while ((run = layers_scan_top(builder->scan)) != NULL) {
         const kiln_slice key = layers_run_key(run);
-        const int order = ftk_bytes_compare(key.data, key.size, builder->last, builder->last_size);
+        const int order = key_order(run, last, (kiln_slice){builder->last, builder->last_size});
 
         if (FTK_UNLIKELY(order < 0))
             return FTK_FAIL(FTK_CORRUPT, "collection %u: a layer is out of order", run->tree.id);
         if (order > 0) {
-            if (high.size > 0 ? ftk_bytes_compare(key.data, key.size, high.data, high.size) >= 0
+            if (high.size > 0 ? key_order(run, high_head, high) >= 0
                               : piece->read_bytes >= bytes || builder->keys++ == keys_max)
                 break;
-            memcpy(builder->last, key.data, key.size);
+            last = run->head;
+            ftk_short_copy(builder->last, key.data, key.size);
             builder->last_size = (uint32_t)key.size;
         }
         FTK_TRY(entry_take(builder, run, order > 0));

@@ -92,15 +92,10 @@ tournament_play(struct layers_scan *scan)
 static inline void
 head_set(const struct layers_scan *scan, struct layers_run *run)
 {
-    static const uint8_t masks[2 * sizeof(run->head)] = {255, 255, 255, 255, 255, 255, 255, 255,
-                                                         255, 255, 255, 255, 255, 255, 255, 255};
-    const uint8_t *key = run->cursor->key;
-    const size_t size = run->cursor->key_size;
-    const uint8_t *mask = masks + (size < sizeof(run->head) ? sizeof(run->head) - size : 0);
+    const struct layers_head head = layers_head_of(run->cursor->key, run->cursor->key_size);
     const uint64_t flip = scan->forward ? 0 : UINT64_MAX;
 
-    run->head.high = (ftk_get_be64(key) & ftk_get_be64(mask)) ^ flip;
-    run->head.low = (ftk_get_be64(key + 8) & ftk_get_be64(mask + 8)) ^ flip;
+    run->head = (struct layers_head){head.high ^ flip, head.low ^ flip};
 }
 
 /* As node_entry_key.  A short key is copied with a fixed size, so its length is no branch. */
@@ -117,6 +112,24 @@ key_take(kiln_cursor *cursor, const struct node_entry *entry)
     memcpy(cursor->key + prefix, entry->head, sizeof(entry->head));
     memcpy(cursor->key + prefix + entry->head_size, entry->rest, KEY_PIECE);
     cursor->key_size = prefix + entry->suffix_size;
+}
+
+/* The same for a short key in the leaf of an index, whose entries all have the same empty value.
+ * False: the entry must be decoded. */
+static inline bool
+index_key_take(kiln_cursor *cursor, uint32_t pos)
+{
+    const uint8_t *page = cursor->leaf.page, *body = node_body(page, pos);
+    const uint32_t prefix = node_prefix_bytes(page), size = *body;
+
+    if ((page[PAGE_FLAGS] & PAGE_KEYS_ONLY) == 0 || page[PAGE_HEAD_BYTES] != 4 ||
+        size > 4 + KEY_PIECE || prefix + KEY_PIECE > NODE_KEY_MAX ||
+        page + cursor->leaf.bytes - body <= KEY_PIECE)
+        return false;
+    ftk_put_be32(cursor->key + prefix, ftk_get_le32(page + node_heads_at(page) + (size_t)pos * 4));
+    memcpy(cursor->key + prefix + 4, body + 1, KEY_PIECE);
+    cursor->key_size = prefix + size;
+    return true;
 }
 
 ftk_status
@@ -242,8 +255,10 @@ layers_scan_pop(struct layers_scan *scan)
 
     if (FTK_LIKELY(next < cursor->leaf_count && !scan->unpins && cursor->held_first == 0)) {
         *pos = next; /* the key's buffer has the leaf's prefix */
-        node_entry(cursor->leaf, next, &run->entry);
-        key_take(cursor, &run->entry);
+        if (!index_key_take(cursor, next)) {
+            node_entry(cursor->leaf, next, &run->entry);
+            key_take(cursor, &run->entry);
+        }
         head_set(scan, run);
     } else {
         ftk_status rc = run_step_slow(scan, run);

@@ -16,10 +16,22 @@ struct layers_head {
     uint64_t high, low;
 };
 
+/* Of a forward scan.  `key` has 16 readable bytes, whatever its size. */
+static inline struct layers_head
+layers_head_of(const uint8_t *key, size_t size)
+{
+    static const uint8_t masks[32] = {255, 255, 255, 255, 255, 255, 255, 255,
+                                      255, 255, 255, 255, 255, 255, 255, 255};
+    const uint8_t *mask = masks + (size < 16 ? 16 - size : 0);
+
+    return (struct layers_head){ftk_get_be64(key) & ftk_get_be64(mask),
+                                ftk_get_be64(key + 8) & ftk_get_be64(mask + 8)};
+}
+
 struct layers_run {
     struct layers_head head;
     kiln_cursor *cursor;        /* its `key` is the run's current key */
-    struct node_entry entry;    /* valid while the cursor pins a leaf */
+    struct node_entry entry;    /* its value is valid while the cursor pins a leaf */
     uint8_t position, kind;     /* of its layer; LAYER_PUTS or LAYER_DELETES */
     uint32_t ahead_max;         /* leaves that it may read ahead */
     uint64_t leaves;            /* that it has passed since its seek, */
