@@ -60,7 +60,7 @@ help:
 	@echo '  dist, clean         write a source archive; remove $(BUILD)'
 	@echo 'Try:'
 	@echo '  demo                load and verify DEMO_COUNT ($(DEMO_COUNT)) records; DEMO_ARGS'
-	@echo '  demo-cluster        start three nodes, kill the leader, verify every write'
+	@echo '  demo-cluster        load clusters, kill and add nodes, verify every record'
 	@echo 'Test (docs/testing.md):'
 	@echo '  test                all suites, with the slow tests shortened'
 	@echo '  test-long           all suites at full size, with a new seed'

@@ -40,6 +40,7 @@ start() {
 start_new() {
     for _ in 1 2 3 4 5 6 7 8; do
         port=$((12000 + RANDOM % 9000 * 2))
+        # shellcheck disable=SC2034 # for the caller
         address=127.0.0.1:$port
         [ -e "$dir/$port.log" ] || ! start "$port" "$@" || return 0
     done
