@@ -30,6 +30,7 @@
 
 #include "cache/cache_internal.h"
 #include "ftk/clock.h"
+#include "ftk/fork.h"
 #include "ftk/interrupt.h"
 #include "ftk/mem.h"
 
@@ -37,6 +38,7 @@
 #define SLEEP_NS_MAX 100000000u /* longest sleep of one call: it comes by again */
 #define RETRY_NS 100000000u     /* after an error that passes */
 #define NEWS_PART 8             /* little is new: changes are shorter than this part of the limit */
+#define SHARE_SHIFT 18   /* dirty bytes are shared in units of 256 KiB, so that commits seldom do */
 #define X_MAX 0.98       /* the factor is at most 49; beyond that memory itself is the limit */
 #define RATE_FIRST 200e6 /* bytes/s, before anything was measured */
 
@@ -69,9 +71,56 @@ struct checkpointer {
     _Atomic uint64_t news;         /* see checkpointer_news */
     _Atomic uint64_t rate;         /* bytes cleaned per second, smoothed */
     _Atomic uint64_t seen_dirtied; /* net pages dirtied, as of the last throttle */
+    _Atomic uint64_t shared;       /* its part of `process.dirty` */
     _Atomic uint64_t debt_ns;
     _Atomic uint64_t throttle_ns, throttles;
 };
+
+/* All caches share one limit, so the dirty pages of others bring a checkpoint forward. */
+static struct {
+    _Atomic int64_t dirty, writers; /* the sum of all `shared`, and how many are not 0 */
+} process;
+
+static void
+process_forget(void)
+{
+    atomic_store(&process.dirty, 0);
+    atomic_store(&process.writers, 0);
+}
+
+FTK_AT_LOAD
+fork_watch(void)
+{
+    ftk_fork_in_child(process_forget);
+}
+
+static void
+dirty_share(struct checkpointer *self, uint64_t bytes)
+{
+    uint64_t now = bytes >> SHARE_SHIFT, before;
+
+    if (!self->threaded || atomic_load_explicit(&self->shared, memory_order_relaxed) == now)
+        return;
+    before = atomic_exchange(&self->shared, now);
+    atomic_fetch_add(&process.dirty, (int64_t)now - (int64_t)before);
+    atomic_fetch_add(&process.writers, (now != 0) - (before != 0));
+}
+
+/* What the other writers leave of `mark`, but at least an equal part. */
+static uint64_t
+mark_part(struct checkpointer *self, uint64_t mark)
+{
+    int64_t writers = atomic_load(&process.writers), own = (int64_t)atomic_load(&self->shared);
+    int64_t others = atomic_load(&process.dirty) - own;
+    uint64_t least;
+
+    writers += own == 0;
+    if (!self->threaded || writers < 2 || others <= 0)
+        return mark;
+    least = mark / (uint64_t)writers;
+    return (uint64_t)others << SHARE_SHIFT < mark - least ? mark - ((uint64_t)others << SHARE_SHIFT)
+                                                          : least;
+}
 
 /*
  * Of dirty pages so many that a checkpoint is due.  Pages in which little has changed, as random
@@ -85,7 +134,7 @@ start_mark(struct checkpointer *self)
 
     if (self->dirty_bytes_max != 0)
         return self->dirty_bytes_max;
-    return news > 0 && news < limit / NEWS_PART ? limit / 4 * 3 : limit / 2;
+    return mark_part(self, news > 0 && news < limit / NEWS_PART ? limit / 4 * 3 : limit / 2);
 }
 
 void
@@ -133,6 +182,7 @@ learn(struct checkpointer *self, const struct cache_write_stats *written)
 {
     uint64_t mark = start_mark(self), left = cache_dirty_bytes(self->cache);
 
+    dirty_share(self, left);
     if (written->ns > 0 && written->bytes >= 1u << 20) {
         uint64_t old = atomic_load(&self->rate);
         uint64_t now = (uint64_t)((double)written->bytes * 1e9 / (double)written->ns);
@@ -476,6 +526,7 @@ checkpointer_throttle(struct checkpointer *self)
     uint64_t dirty = cache_dirty_bytes(self->cache);
 
     note_change(self);
+    dirty_share(self, dirty);
     if (!self->threaded)
         run_if_due(self);
     if (FTK_UNLIKELY(atomic_load(&self->failed) != 0)) {
@@ -555,6 +606,7 @@ checkpointer_close(struct checkpointer *self)
     if (self == NULL)
         return;
     checkpointer_stop(self);
+    dirty_share(self, 0);
     ftk_mutex_release(&self->turn);
     ftk_mutex_release(&self->mutex);
     ftk_cond_release(&self->wake);

@@ -237,6 +237,23 @@ much_dirt_with_little_news_starts_one_later(void)
 }
 
 static void
+dirty_pages_of_other_databases_start_one(void)
+{
+    struct engine large, small;
+
+    REQUIRE_OK(cache_limit_set(64 * MIB));
+    engine_open(&large, true, 0);
+    engine_open_on(&small, ftk_disk_native(), test_path("other"), true, 0);
+    REQUIRE_OK(commit(&large, 0, 24 * MIB / PAGE_BYTES));
+    REQUIRE_OK(commit(&small, 0, 10 * MIB / PAGE_BYTES));
+    REQUIRE_OK(commit(&large, 24 * MIB / PAGE_BYTES, 1));
+    CHECK(wait_for(&large.durable, 1));
+    CHECK_EQ(small.begins, 0);
+    engine_close(&small);
+    engine_close(&large);
+}
+
+static void
 pressure_starts_one(void)
 {
     struct engine e;
@@ -447,7 +464,8 @@ memory_that_a_device_lacks_is_final(void)
 
 TEST_MAIN("checkpointer_triggers", TEST(a_run_covers_what_is_committed),
           TEST(a_run_waits_for_one_that_began_later), TEST(time_and_dirt_start_one),
-          TEST(much_dirt_with_little_news_starts_one_later), TEST(pressure_starts_one),
+          TEST(much_dirt_with_little_news_starts_one_later),
+          TEST(dirty_pages_of_other_databases_start_one), TEST(pressure_starts_one),
           TEST(an_unfinished_transaction_does_not_spin), TEST(the_first_error_is_final),
           TEST(a_shortage_of_memory_passes), TEST(what_keeps_one_from_beginning_passes),
           TEST(what_was_due_is_tried_again_after_a_shortage),
