@@ -374,6 +374,7 @@ struct node {
     uint64_t cramped_ms; /* it is not asked again before */
 
     struct node_link *links;
+    uint64_t links_ms; /* until then no link or peer needs attention */
     struct peer peers[PEERS_MAX];
     uint32_t peer_end;              /* all places from here on are free */
     uint16_t peer_hints[PEERS_MAX]; /* by id modulo PEERS_MAX: where that peer was last found */

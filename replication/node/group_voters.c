@@ -24,6 +24,7 @@ struct candidate {
     uint32_t id;
     uint64_t zone; /* a hash of its name; without one, the id */
     bool unplaced; /* a standby without a zone, among nodes that have one */
+    bool embedded; /* preferred, because its program can write only while it leads */
     enum rank rank;
     bool retiring; /* drained or being replaced: it is chosen only if too few others are left */
     bool chosen;
@@ -119,6 +120,7 @@ candidate_add(struct group *first, const struct member *member, struct choice *c
         candidate.zone = ftk_checksum(place.zone, strlen(place.zone), 0);
     else
         candidate.unplaced = member->standby && has_zones(&first->node->layout);
+    candidate.embedded = place.embedded;
     candidate.retiring = place.draining || is_replaced(group_members(first), member->id);
     choice->at[choice->count++] = candidate;
 }
@@ -133,8 +135,14 @@ zone_count(const struct choice *choice, uint64_t zone)
     return count;
 }
 
+static bool
+is_better(const struct candidate *a, const struct candidate *b)
+{
+    return a->embedded != b->embedded ? a->embedded : a->rank < b->rank;
+}
+
 /* Choose the best candidate of the zones that have the fewest voters.  Returns how many voters its
- * zone has now, or 0 if no candidate is left.  A new node displaces no voter until it has a zone. */
+ * zone has now, or 0 if none is left.  A new node displaces no voter until it has a zone. */
 static uint32_t
 choose_next(struct choice *choice, bool retiring)
 {
@@ -145,8 +153,7 @@ choose_next(struct choice *choice, bool retiring)
         uint32_t count = zone_count(choice, at->zone) + at->unplaced;
 
         if (!at->chosen && at->retiring == retiring &&
-            (best == NULL || count < best_count ||
-             (count == best_count && at->rank < best->rank))) {
+            (best == NULL || count < best_count || (count == best_count && is_better(at, best)))) {
             best = at;
             best_count = count;
         }

@@ -88,6 +88,7 @@ link_end(struct node_link *link)
 {
     struct peer *peer = link->peer;
 
+    link->node->links_ms = 0;
     link->state = LINK_ENDED;
     link->peer = NULL;
     if (peer == NULL)
@@ -151,6 +152,7 @@ link_new(struct node *node)
     link->heard_ms = link->sent_ms = node->now_ms;
     link->next = node->links;
     node->links = link;
+    node->links_ms = 0;
     return link;
 }
 
@@ -250,6 +252,7 @@ link_establish(struct node_link *link, struct peer *peer)
     link->peer = peer;
     link->state = LINK_UP;
     link->hello_owed = !link->dialed;
+    node->links_ms = 0;
     EACH_GROUP (node, group) {
         if (!link->bulk && !node->stopped)
             group_link_changed(group, peer->id, true);
@@ -542,6 +545,7 @@ peers_renew(struct node *node)
         }
     }
     node->members_changed = false;
+    node->links_ms = 0;
 }
 
 ftk_status
@@ -562,6 +566,7 @@ node_locate(struct node *node, uint32_t id, const char *peer_address)
     if (peer->dialing != NULL)
         link_end(peer->dialing);
     peer->dial_ms = dial_time(node, peer);
+    node->links_ms = 0;
     return FTK_OK;
 }
 
@@ -607,15 +612,28 @@ link_is_unneeded(struct node_link *link)
     return node__due(node, link->wanted_ms + elections * node->options.election_ms);
 }
 
-void
-links_turn(struct node *node)
+/* Pings that are nearly due go too, so that a node with many links wakes rarely. */
+static void
+ping_turn(struct node_link *link)
+{
+    struct node *node = link->node;
+    uint64_t due_ms = link->sent_ms + node->options.election_ms;
+
+    if (due_ms < node->now_ms + node->options.heartbeat_ms / 2) {
+        link_send(link, (struct frame){.kind = FRAME_PING, .position = *identity_position(node)});
+        due_ms = node->now_ms + node->options.election_ms;
+    }
+    (void)node__due(node, due_ms);
+}
+
+/* Returns whether some link waits for the log or the socket, and not for a time. */
+static bool
+links_scan(struct node *node)
 {
     const struct node_host *host = &node->options.host;
     uint64_t silence_ms = SILENCE_ELECTIONS * node->options.election_ms;
+    bool waits = false;
 
-    if (node->members_changed)
-        peers_renew(node);
-    identify_turn(node);
     for (struct peer *peer = node->peers; peer < node->peers + node->peer_end; peer++) {
         if (peer->wanted && peer->link == NULL && peer->dialing == NULL &&
             node__due(node, peer->dial_ms))
@@ -628,14 +646,35 @@ links_turn(struct node *node)
             link->queued = host->queued(host->context, link->socket);
         if (link->hello_owed && node->writes_done >= node->identity_write)
             hello_send(link);
+        waits |= link->queued > 0 || link->hello_owed;
         if (node__due(node, link->heard_ms + silence_ms))
             link_lose(link, "it stopped responding");
         else if (link_is_unneeded(link))
             link_end(link);
-        else if (link_is_ready(link) && node__due(node, link->sent_ms + node->options.election_ms))
-            link_send(link,
-                      (struct frame){.kind = FRAME_PING, .position = *identity_position(node)});
+        else if (link_is_ready(link))
+            ping_turn(link);
     }
+    return waits;
+}
+
+/* A voter of a large cluster has hundreds of links, so most turns skip the scan.  Traffic only
+ * postpones a link's deadlines; all other changes reset links_ms. */
+void
+links_turn(struct node *node)
+{
+    uint64_t wake_ms;
+
+    if (node->members_changed)
+        peers_renew(node);
+    identify_turn(node);
+    if (!node__due(node, node->links_ms))
+        return;
+    wake_ms = node->wake_ms;
+    node->links_ms = node->wake_ms = node->now_ms + node->options.election_ms;
+    if (links_scan(node))
+        node->links_ms = 0;
+    node->links_ms = min_u64(node->links_ms, node->wake_ms);
+    node->wake_ms = min_u64(node->wake_ms, wake_ms);
 }
 
 void
@@ -649,6 +688,7 @@ links_flush(struct node *node)
         } else if (link->out.size > 0) {
             host->send(host->context, link->socket, ftk_buffer_span(&link->out));
             link->queued = host->queued(host->context, link->socket);
+            node->links_ms = link->queued > 0 ? 0 : node->links_ms;
             link->sent_ms = node->now_ms;
             ftk_buffer_clear(&link->out);
         }
