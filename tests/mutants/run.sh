@@ -26,7 +26,7 @@ trap 'rm -rf "$copy" "$work/run"' EXIT
 copy_tree() {
     rm -rf "$copy" && mkdir -p "$copy/build" "$copy/tests" || return
     (cd "$KILN_SRC" && cp -a Makefile mk packaging include ftk cache rfl engine net replication utils \
-        gigatest "$copy/" &&
+        client gigatest "$copy/" &&
         cp -a tests/support tests/unit tests/crash tests/sim tests/cluster tests/mutants "$copy/tests/") || return
     for part in obj internal libraft flags sources; do
         [ ! -e "$KILN_BUILD/$part" ] || cp -a "$KILN_BUILD/$part" "$copy/build/" || return

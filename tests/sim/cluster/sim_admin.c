@@ -157,6 +157,8 @@ zone_step(struct sim_host *leader, const struct step *step)
     snprintf(change.zone, sizeof(change.zone), "z%u", sim_zone(step->host));
     if (strcmp(layout_node_get(node_layout(leader->node), change.node).zone, change.zone) == 0)
         return true;
+    if (node_member_status(leader->node, change.node).pending > 0)
+        return false; /* a node that is not reachable yet would get no copies */
     (void)is_refused(leader, plan_propose(leader, &change), "set a zone");
     return false;
 }

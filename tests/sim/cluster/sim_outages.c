@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tests/sim/cluster/sim_outages.c -- the faults of runs with a partitioned database, at any size. */
+/* tests/sim/cluster/sim_outages.c -- the faults of runs with a partitioned database. */
 #include "tests/sim/cluster/sim_partitioned.h"
 
 /* From well below the time of an election to many of them. */

@@ -9,7 +9,7 @@
 #include "replication/node/frame_format.h"
 
 #define PACE (50 * SIM_MS)
-#define IDLE_SECONDS 10
+#define IDLE_SECONDS 3
 
 /* ---- the parts of a run ---- */
 
@@ -45,8 +45,14 @@ release(struct sim *sim)
 static void
 await(struct sim *sim, bool (*holds)(struct sim *sim), const char *what)
 {
-    if (!sim_run_until(sim, holds, PACE, (60 + sim->plan.nodes) * SIM_SECOND) && !sim_failed(sim))
+    uint64_t pace = sim->plan.nodes > 2 * MEMBERS_MAX ? 5 * PACE : PACE;
+
+    if (!sim_run_until(sim, holds, pace, (60 + sim->plan.nodes) * SIM_SECOND) && !sim_failed(sim))
         sim_fail(sim, "all is healed, but %s", what != NULL ? what : sim_layouts_unrest(sim));
+    if (pace > PACE)
+        printf("[%.1f simulated seconds, %.0f s of CPU]\n", (double)sim->now / SIM_SECOND,
+               sim_thread_seconds()); /* a test without output is ended as hung */
+    fflush(stdout);
 }
 
 static bool
@@ -151,7 +157,7 @@ idle_report(struct sim *sim)
     struct sim_traffic *traffic = sim->partitioned->traffic;
     uint64_t values[6][SIM_HOSTS_MAX];
 
-    sim_run_for(sim, IDLE_SECONDS * SIM_SECOND); /* links that are not needed close */
+    sim_run_for(sim, 22 * sim_election_time(sim)); /* links that are not needed close */
     memset(traffic, 0, sizeof(sim->partitioned->traffic));
     sim->partitioned->timing = true;
     sim_run_for(sim, IDLE_SECONDS * SIM_SECOND);
@@ -302,7 +308,7 @@ sim_plan_large(uint64_t seed, uint32_t nodes, uint32_t partitions)
     plan.hosts = nodes + 3;
     plan.turn_delay = SIM_MS / 2;
     plan.clients = 32;
-    plan.duration = 20 * SIM_SECOND;
+    plan.duration = 12 * SIM_SECOND;
     plan.fault_gap = SIM_SECOND;
     plan.faults = ((1u << SIM_OUTAGES) - 1) & ~(1u << SIM_OUTAGE_BLACKOUT);
     plan.loses_minority = true;

@@ -229,7 +229,8 @@ node_group_status(const struct node *node, uint32_t group, struct node_group_sta
         .applied = {.index = node->index},
         .members = &node->members,
         .members_committed = &node->members,
-        .progress = {{true, node->index}, {true, node->match}, {false, 0}}};
+        .progress = {{.connected = true, .match = node->index},
+                     {.connected = true, .match = node->match}}};
 }
 
 /* ---- the play ---- */
