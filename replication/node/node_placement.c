@@ -20,6 +20,7 @@ enum {
     MOVES_PER_TARGET = 2,
     MOVES_MIN = 4, /* in flight in a cluster, plus one for every MOVES_NODES nodes */
     MOVES_NODES = 4,
+    LEADERLESS_ELECTIONS = 15, /* after which a move without a leader no longer counts */
 };
 
 struct draft {
@@ -628,6 +629,15 @@ traffic_add(struct traffic *traffic, struct placement_nodes *open, uint32_t targ
         open->down[i] |= open->ids[i] == target;
 }
 
+/* Many moves change the leader, and must count meanwhile. */
+static bool
+is_led(const struct node *node, const struct overview_partition *report, bool right_now)
+{
+    uint64_t patience_ms = right_now ? 0 : LEADERLESS_ELECTIONS * node->options.election_ms;
+
+    return report != NULL && (report->leader != 0 || node->now_ms < report->heard_ms + patience_ms);
+}
+
 /* Rule 3 of group_partition.c. */
 static void
 laggards_exclude(struct draft *draft)
@@ -664,7 +674,7 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
         report = overview_find(overview, database->id + n);
         if (!begins)
             move_advance(draft, database, partition, report);
-        if (report == NULL || report->leader == 0 || (begins && traffic->count >= limit))
+        if (!is_led(draft->node, report, begins) || (begins && traffic->count >= limit))
             continue;
         if (begins &&
             (move = placement_next_move(&draft->layout, database, partition, &draft->members)).to !=
