@@ -8,7 +8,7 @@
  */
 #include "bindings/sqlite/sql_internal.h"
 
-enum { SAMPLE_RUNS = 64, RUN_RECORDS = 256, NODES_MAX = SQL_SURVEY_NODES_MAX };
+enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16, NODES_MAX = SQL_SURVEY_NODES_MAX };
 
 /* Node 0 is the record itself, so as a link 0 means none. */
 struct node {
@@ -91,8 +91,10 @@ out:
 }
 
 static kiln_status
-records_learn(struct tree *tree)
+records_learn(struct tree *tree, enum sql_survey_extent extent)
 {
+    uint64_t run_records =
+        SQL_SAMPLE_RECORDS / SAMPLE_RUNS / (extent == SQL_SURVEY_FEW ? FEW_DIVISOR : 1);
     struct sql_table *table = tree->table;
     kiln_sql *sql = table->sql;
     kiln_record_cursor *cursor = NULL;
@@ -102,17 +104,17 @@ records_learn(struct tree *tree)
     SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &table->record_count));
     SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
     SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
-    bool sample = !table->thorough && table->record_count > (uint64_t)SAMPLE_RUNS * RUN_RECORDS;
+    bool sample = extent != SQL_SURVEY_ALL && table->record_count > SAMPLE_RUNS * run_records;
     for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
         tree->id = id;
         SQL_TRY(record_learn(tree, sql->record));
         first = n == 1 ? id : first;
-        if (n % RUN_RECORDS != 0)
+        if (n % run_records != 0)
             continue;
         SQL_TRY(sql_poll(sql, n, table->record_count));
-        uint64_t runs = n / RUN_RECORDS, next = first + (last - first) / SAMPLE_RUNS * runs;
+        uint64_t runs = n / run_records, next = first + (last - first) / SAMPLE_RUNS * runs;
         if (sample && runs >= SAMPLE_RUNS - 1)
-            next = last - RUN_RECORDS + 1; /* the newest records */
+            next = last - run_records + 1; /* the newest records */
         if (sample && next > id)
             SQL_KILN(sql, kiln_record_cursor_seek(cursor, next, KILN_SEEK_BEFORE));
     }
@@ -250,13 +252,14 @@ tree_open(struct tree *tree)
 }
 
 kiln_status
-sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out)
+sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
+                 struct sql_survey *survey_out)
 {
     struct tree tree = {.table = table};
     kiln_status rc;
 
     SQL_TRY(tree_open(&tree));
-    SQL_TRY(records_learn(&tree));
+    SQL_TRY(records_learn(&tree, extent));
     survey_out->nodes = sql_alloc(tree.count * sizeof(*survey_out->nodes));
     if (survey_out->nodes == NULL)
         SQL_TRY(sql_no_memory(table->sql));
@@ -359,7 +362,9 @@ sql_infer(struct sql_table *table, const struct sql_survey *survey)
     SQL_TRY(tree_open(&tree));
     if (table->declaration == NULL && survey == NULL)
         SQL_TRY(kept_learn(&tree));
-    SQL_TRY(survey != NULL ? survey_learn(&tree, survey) : records_learn(&tree));
+    SQL_TRY(survey != NULL
+                ? survey_learn(&tree, survey)
+                : records_learn(&tree, table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE));
     SQL_KILN(sql, kiln_container_defaults(sql->txn, table->container, sql->record));
     SQL_TRY(record_learn(&tree, sql->record));
     rc = kiln_index_each(sql->txn, index_learn, &tree);

@@ -249,7 +249,8 @@ char *sql_table_text(const struct sql_table *table, enum sql_form form);
 kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text);
 /* Adds the columns that the records have: all, or for a declared table the nested ones. */
 kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
-kiln_status sql_infer_survey(struct sql_table *table, struct sql_survey *survey_out);
+kiln_status sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
+                             struct sql_survey *survey_out);
 /* Stores the columns of a table without a declaration, so that they outlast their last values.
  * `table` NULL deletes them. */
 kiln_status sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table);

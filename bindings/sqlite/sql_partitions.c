@@ -24,16 +24,16 @@ sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_o
 }
 
 kiln_status
-sql_table_survey(kiln_sql *sql, const char *name, bool thorough, struct sql_survey *survey_out)
+sql_table_survey(kiln_sql *sql, const char *name, enum sql_survey_extent extent,
+                 struct sql_survey *survey_out)
 {
     struct sql_table *table;
     kiln_status rc;
 
     *survey_out = (struct sql_survey){0};
     SQL_TRY(table_take(sql, name, &table));
-    table->thorough = thorough;
     sql->running = true; /* for the progress callback */
-    rc = sql_infer_survey(table, survey_out);
+    rc = sql_infer_survey(table, extent, survey_out);
     sql->running = false;
 out:
     return rc;

@@ -13,7 +13,13 @@
 
 /* ---- in a partition; the session uses the caller's transaction (kiln_sql_use) ---- */
 
-enum { SQL_SURVEY_NODES_MAX = 8000 };
+enum { SQL_SURVEY_NODES_MAX = 8000, SQL_SAMPLE_RECORDS = 16384 };
+
+enum sql_survey_extent {
+    SQL_SURVEY_FEW,    /* a sixteenth of the sample */
+    SQL_SURVEY_SAMPLE, /* up to SQL_SAMPLE_RECORDS */
+    SQL_SURVEY_ALL
+};
 
 /* One path that records have.  A survey lists them in the order in which a scan meets them. */
 struct sql_survey_node {
@@ -39,8 +45,8 @@ struct sql_column_info {
 
 /* errors: KILN_INVALID (no such table; the message has the nearest name). */
 kiln_status sql_table_container(kiln_sql *sql, const char *table, kiln_container *container_out);
-/* Read a sample of the records, or all if `thorough`.  Free the nodes with sqlite3_free. */
-kiln_status sql_table_survey(kiln_sql *sql, const char *table, bool thorough,
+/* Read records.  Free the nodes with sqlite3_free. */
+kiln_status sql_table_survey(kiln_sql *sql, const char *table, enum sql_survey_extent extent,
                              struct sql_survey *survey_out);
 /* Give a table the columns of a survey.  No statement may have used it yet. */
 kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_survey *survey);

@@ -107,8 +107,8 @@ int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
 /* Make a table known to SQLite, with cached columns if there are any. */
 ftk_status client_sql_table_add(struct client_sql *sql, const char *name);
 struct remote_table *client_sql_table_find(const struct client_sql *sql, const char *name);
-/* Bring all tables to at least this level.  With `partitions`, cached columns are kept if those
- * partitions have no others.  If *changed_out is set, statements must be compiled again. */
+/* Bring all tables to at least this level.  Cached columns are kept if `partitions` (NULL: all)
+ * show no others.  If *changed_out is set, statements must be compiled again. */
 ftk_status client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
                                     const struct client_partitions *partitions, bool *changed_out);
 /* Have SQLite ask for the table's declaration again. */

@@ -301,23 +301,41 @@ out:
     return rc;
 }
 
+/*
+ * Have these partitions no columns but the cached ones?  One database would only sample a large
+ * table, so a smaller sample of each partition suffices for it.
+ */
 static ftk_status
-table_survey(struct remote_table *table, enum remote_survey level,
-             const struct client_partitions *partitions, bool *changed_out)
+cache_confirm(struct remote_table *table, const struct client_partitions *partitions,
+              bool *confirmed_out)
 {
+    bool large = table->records > SQL_SAMPLE_RECORDS;
     struct merger merger = {0};
-    struct ftk_buffer survey = {0};
     uint64_t records;
     ftk_status rc;
 
-    if (partitions != NULL) {
-        FTK_TRY(survey_merge(&merger, ftk_buffer_span(&table->survey)));
-        merger.grew = false;
-        FTK_TRY(surveys_merge(table, "SAMPLE", partitions, &merger, &records));
-        if (!merger.grew)
-            goto out;
-        ftk_buffer_clear(&merger.nodes);
-    }
+    *confirmed_out = false;
+    if (!large && partitions == NULL)
+        return FTK_OK;
+    FTK_TRY(survey_merge(&merger, ftk_buffer_span(&table->survey)));
+    merger.grew = false;
+    FTK_TRY(surveys_merge(table, large ? "FEW" : "SAMPLE", partitions, &merger, &records));
+    *confirmed_out = !merger.grew && (partitions != NULL || records > SQL_SAMPLE_RECORDS);
+    if (partitions == NULL)
+        table->records = records;
+out:
+    ftk_buffer_release(&merger.nodes);
+    ftk_buffer_release(&merger.numbers);
+    return rc;
+}
+
+static ftk_status
+table_survey(struct remote_table *table, enum remote_survey level, bool *changed_out)
+{
+    struct merger merger = {0};
+    struct ftk_buffer survey = {0};
+    ftk_status rc;
+
     FTK_TRY(surveys_merge(table, level == SURVEY_THOROUGH ? "ALL" : "SAMPLE", NULL, &merger,
                           &table->records));
     FTK_TRY(merger_write(&merger, &survey));
@@ -346,10 +364,15 @@ client_sql_tables_survey(struct client_sql *sql, enum remote_survey level,
     ftk_status rc = FTK_OK;
 
     *changed_out = false;
-    for (struct remote_table *table = sql->tables; table != NULL && rc == FTK_OK;
-         table = table->next)
-        if (table->kind == REMOTE_RECORDS && table->surveyed < level)
-            rc = table_survey(table, level, partitions, changed_out);
+    for (struct remote_table *table = sql->tables; table != NULL; table = table->next) {
+        bool confirmed = table->kind != REMOTE_RECORDS || table->surveyed >= level;
+
+        if (!confirmed && level == SURVEY_SAMPLE)
+            FTK_TRY(cache_confirm(table, partitions, &confirmed));
+        if (!confirmed)
+            FTK_TRY(table_survey(table, level, changed_out));
+    }
+out:
     return rc;
 }
 
@@ -416,7 +439,7 @@ table_add(struct client_sql *sql, const char *name)
                                                               : REMOTE_RECORDS;
     FTK_TRY(table->kind != REMOTE_RECORDS ? builtin_load(table) : cache_load(table));
     if (table->declaration == NULL)
-        rc = table_survey(table, SURVEY_SAMPLE, NULL, &changed);
+        rc = table_survey(table, SURVEY_SAMPLE, &changed);
 out:
     return rc;
 }

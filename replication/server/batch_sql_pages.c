@@ -105,14 +105,14 @@ out:
 }
 
 static ftk_status
-survey_reply(struct session *session, bool thorough)
+survey_reply(struct session *session, enum sql_survey_extent extent)
 {
     struct batch_step *step = session->step;
     struct sql_survey survey;
     uint64_t records;
     ftk_status rc;
 
-    FTK_TRY(checked(session, sql_table_survey(session->sql, session->table, thorough, &survey)));
+    FTK_TRY(checked(session, sql_table_survey(session->sql, session->table, extent, &survey)));
     FTK_TRY(kiln_container_count(step->txn, session->container, &records));
     ftk_buffer_clear(&step->text);
     for (uint32_t i = 0; i < survey.count; i++) {
@@ -174,10 +174,14 @@ batch__sql_table_run(struct batch_step *step)
     FTK_TRY(table_take(&session, step->arguments[0]));
     if (batch__is_word(action, "COLUMNS"))
         rc = columns_reply(&session);
-    else if (batch__is_word(action, "SAMPLE") || batch__is_word(action, "ALL"))
-        rc = survey_reply(&session, batch__is_word(action, "ALL"));
+    else if (batch__is_word(action, "FEW"))
+        rc = survey_reply(&session, SQL_SURVEY_FEW);
+    else if (batch__is_word(action, "SAMPLE"))
+        rc = survey_reply(&session, SQL_SURVEY_SAMPLE);
+    else if (batch__is_word(action, "ALL"))
+        rc = survey_reply(&session, SQL_SURVEY_ALL);
     else
-        rc = FTK_FAIL(FTK_INVALID, "the action is SAMPLE, ALL or COLUMNS");
+        rc = FTK_FAIL(FTK_INVALID, "the action is FEW, SAMPLE, ALL or COLUMNS");
 out:
     kiln_sql_close(session.sql);
     return rc;

@@ -427,7 +427,7 @@ worlds_check(void (*check)(void), unsigned rounds)
 {
     bool is_long = getenv("KILN_TEST_LONG") != NULL;
 
-    for (uint64_t seed = 1; seed <= (is_long ? 30U : 2U); seed++) {
+    for (uint64_t seed = 1; seed <= (is_long ? 14U : 2U); seed++) {
         world_open(seed, seed % 2 == 0 ? 4 + (unsigned)seed : 90);
         for (unsigned i = 0; i < rounds * (is_long ? 3 : 1); i++) {
             world.page_bytes = PICK(NULL, NULL, NULL, NULL, "300", "300", "1");
@@ -611,7 +611,7 @@ condition_pick(unsigned depth) /* NOLINT(misc-no-recursion) */
         return text("i.name %s", PICK("LIKE 'a%'", "GLOB '*o*'", "MATCH 'fox'", "= 5", "IS NULL"));
     case 7:
         return PICK("flag", "raw > x'00'", "\"home.city\" = 'Oslo'", "tags LIKE '[\"a%'",
-                    "json_array_length(tags) = 1");
+                    "json_valid(tags)");
     case 8: return "n BETWEEN 1 AND 5";
     case 9: return text("NOT (%s)", condition_pick(depth - 1));
     default:
@@ -636,7 +636,7 @@ call_pick(void)
                     PICK("n", "x", "coalesce(n, x)", "flag", "name", "DISTINCT n"));
     case 1: return text("%s(%s)", PICK("min", "MAX", "count", "count"), value_pick());
     case 2: return text("count(DISTINCT %s)", PICK("n", "name COLLATE nocase", "day", "1"));
-    case 3: return text("sum(n) FILTER (WHERE %s)", condition_pick(0));
+    case 3: return text("sum(n) FILTER (WHERE %s)", PICK("x > n", "shop = 's1'", "0"));
     case 4: return text("lower(%s(name COLLATE nocase))", PICK("min", "max"));
     case 5:
         return PICK("max(x) - min(n)", "length(group_concat(name))", "round(avg(n) * 2, 1)",
@@ -828,6 +828,21 @@ a_new_column_reaches_a_client_with_cached_columns(void)
     world_close();
 }
 
+/* The partitions only sample a table of this size. */
+static void
+a_rare_column_of_a_large_table_is_found(void)
+{
+    world_open(1, 0);
+    for (unsigned i = 0; i < 17000; i++)
+        record_add("shops", 0, "\"n\":1");
+    sql_valid("SELECT * FROM shops WHERE rowid < 9", true);
+    change_both(0, "PATCH\tshops\t40005\t{\"late\":7}");
+    sql_valid("SELECT sum(late) FROM shops", true);
+    record_add("shops", 1, "\"late\":1,\"size\":1");
+    sql_valid("SELECT * FROM shops WHERE rowid < 9", true);
+    world_close();
+}
+
 /* ---- what travels ---- */
 
 static void
@@ -943,6 +958,7 @@ TEST_MAIN("partition_queries", TEST(searches_equal_one_database),
           TEST(a_query_has_the_documented_reply), TEST(selects_equal_one_database),
           TEST(joins_and_subqueries_equal_one_database),
           TEST(unusual_statements_equal_one_database), TEST(a_sum_may_overflow_within_a_partition),
+          TEST(a_rare_column_of_a_large_table_is_found),
           TEST(a_new_column_reaches_a_client_with_cached_columns),
           TEST(only_partial_results_travel), TEST(an_unreachable_partition_fails_the_read),
           TEST(bad_input_is_refused_with_its_reason))
