@@ -142,6 +142,10 @@ say 'kiln.user whoami' writer
 echo changed >password
 "$KILN_BUILD/bin/gigatest" 2000 --cluster "$(address 0)" --user writer --password-file password \
     --verify --quiet >gigatest.log 2>&1 || fail "gigatest"
+"$KILN_BUILD/bin/gigatest" 2000 --cluster "$(address 0)" --user writer --password-file password \
+    --overwrite --partitions 2 --copies 1 --quiet >gigatest.log 2>&1 || fail "gigatest --partitions"
+expect 2000 as root 1 kiln.txn gigatest count person
+expect OK as root 0 kiln.db drop gigatest
 expect removed kiln_as root cluster user remove "$(address 0)" writer
 say 'get k' NOAUTH
 

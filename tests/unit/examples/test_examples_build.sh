@@ -36,6 +36,15 @@ for source in "$KILN_SRC"/examples/*.c "$KILN_SRC"/examples/*.cc; do
     [ "$name" = first ] && [ "$(cat first.out)" != Oslo ] && fault "first does not print Oslo"
 done
 
+# The client exports only its own functions, so it links together with libkiln.
+for library in "$KILN_BUILD"/lib/libkiln-client.{a,so}; do
+    nm -g --defined-only "$library" | awk 'NF == 3 && $2 != "A" && $3 !~ /^kiln_client_/' | grep . &&
+        fault "$library exports other symbols"
+done
+${KILN_CC:-gcc} $sanitize -I"$KILN_SRC/include" -o both "$KILN_SRC/examples/orders.c" -u kiln_open \
+    "$KILN_BUILD"/lib/libkiln{-client,}.a -laio -lxxhash -lutf8proc -lz -lm -lsqlite3 -ljansson -lssl \
+    -lcrypto -pthread || fault "libkiln-client.a does not link together with libkiln.a"
+
 # program FILE -- the text of the first ```c block
 program() {
     awk '/^```c$/ { on = 1; next } /^```$/ { if (on) exit } on' "$1"
