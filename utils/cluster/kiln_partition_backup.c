@@ -29,7 +29,7 @@ struct backup {
     struct utils_jobs jobs;
     struct utils_set set, base; /* base.parts NULL: a full backup */
     uint64_t level, rate, begun_ns;
-    _Atomic uint64_t bytes;
+    uint64_t bytes; /* only with a rate, which uses one thread */
     char partial[PATH_MAX];
 };
 
