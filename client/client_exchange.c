@@ -72,6 +72,7 @@ client__attempt_end(struct client_exchange *exchange, struct client_job *job, ui
 {
     struct client_connection **at = connection_at(job, node);
 
+    FTK_ASSERT(*at != NULL);
     if (!(*at)->is_probe) {
         exchange->node_loads.bytes[node]--;
         exchange->connections--;
@@ -206,10 +207,12 @@ static void
 attempt_cancel(struct client_exchange *exchange, struct client_job *job,
                const struct route_view *view, struct route_step step)
 {
+    const struct client_connection *connection = *connection_at(job, step.node);
     bool in_doubt = job->route.in_doubt;
 
+    FTK_ASSERT(connection != NULL);
     route_take(&job->route, view, step);
-    if ((*connection_at(job, step.node))->message.size > 0)
+    if (connection->message.size > 0)
         job->route.in_doubt = in_doubt;
     client__attempt_end(exchange, job, step.node, false);
 }

@@ -122,7 +122,7 @@ client__map_offer(kiln_client *client, const kiln_reply *reply)
         view_release(client->view);
         client->view = NULL;
         client->serial++;
-    } else if (rc == FTK_OK) {
+    } else if (view != NULL && rc == FTK_OK) {
         enum route_map verdict =
             route_map_check(client->view != NULL ? &client->view->map : NULL, &view->map);
 

@@ -230,10 +230,9 @@ users_check(void)
     char url[TEXT_BYTES];
 
     RIG_SHELL(0, "echo secret1 | $KILN cluster user add %s root @all=admin", ADDRESS(0));
-    RIG_UNTIL(
-        rig_shell(
-            "echo secret2 | KILN_USER=root KILN_PASSWORD=secret1 $KILN cluster user add %s reader shop=read",
-            ADDRESS(0)) == 0);
+    RIG_UNTIL(rig_shell("export KILN_USER=root KILN_PASSWORD=secret1; "
+                        "echo secret2 | $KILN cluster user add %s reader shop=read",
+                        ADDRESS(0)) == 0);
     for (int place = 0; place < NODES; place++)
         RIG_UNTIL(strstr(REDIS(place, "%s PING", reader), "WRONGPASS") == NULL);
     CHECK_HAS(REDIS(0, "%s KILN.TXN shop GET person 1001", reader), "\"n\":1");
