@@ -525,9 +525,9 @@ chunks_are_sorted_as_by_comparison(void)
     static uint8_t bytes[BYTES], out[BYTES];
     static struct chunk_item items[2 * KEYS];
     static kiln_slice keys[KEYS];
-    struct sorted_keys *sorted = malloc(sizeof(*sorted) + KEYS * sizeof(*sorted->offsets));
+    struct sorted_keys *sorted;
 
-    REQUIRE(sorted != NULL);
+    REQUIRE_OK(ftk_alloc(sizeof(*sorted) + KEYS * sizeof(*sorted->offsets), (void **)&sorted));
     model.random = test_random();
     for (uint32_t round = 0; round < 40; round++) {
         const uint32_t count = draw(KEYS), longest = 1 + draw(round % 2 == 0 ? 30 : CHUNK_KEY_MAX);
@@ -551,7 +551,7 @@ chunks_are_sorted_as_by_comparison(void)
         }
         CHECK_EQ(sorted->count, rank);
     }
-    free(sorted);
+    ftk_free(sorted);
 }
 
 /* Returns the most keys that unsorted layers had. */
