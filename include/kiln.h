@@ -296,9 +296,9 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * a log of up to 8 MiB or a quarter of the data, and two or three segments at most, unless it is
  * archived.  (While it is open, a database of one key takes 36 MiB: its files grow ahead.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
- * kiln_compact, unless KILN_NO_COMPACT; but no leaf is filled, about 128 MiB are moved at most, the
- * last of the file first, and 1 GiB is looked through for them; a later close goes on.  Of what can
- * fail in that, only a write or a sync is an error of the close.
+ * kiln_compact, unless KILN_NO_COMPACT.  No leaf is filled, at most 1 GiB is searched, and about
+ * 128 MiB are moved; a later close continues.  After heavy merging, a sixteenth of free space is
+ * enough and 512 MiB are moved.  Only a failed write or sync in this is an error of the close.
  */
 KILN_API kiln_status kiln_close(kiln_db *db);
 
