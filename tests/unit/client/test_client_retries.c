@@ -79,6 +79,7 @@ command_serve(int link)
         ftk_buffer_printf(&line, "%.*s ", (int)resp_bytes(parser, n).size,
                           (const char *)resp_bytes(parser, n).bytes);
     resp_next(parser);
+    FTK_ASSERT(line.bytes != NULL);
     text = answer(mock.node_of[link], (const char *)line.bytes, &out);
     if (text != NULL && strcmp(text, CLOSE) != 0 && strcmp(text, SILENT) != 0)
         ftk_buffer_add(&out, text, strlen(text));
