@@ -220,9 +220,10 @@ struct group_database {
     bool dropped;
     uint64_t commit_told, entry_ms; /* of the last empty frames; of the last proposal */
     uint64_t retry_ms, moved_ms, checkpoint_ms, save_retry_ms, apply_ms;
-    uint64_t saved_at; /* node.appended when a checkpoint last had all that is applied */
-    uint64_t trimmed;  /* the sum of the applied and checkpointed indexes at the last trim */
-    uint64_t full_ms;  /* until then it counts as full, because a writer has lacked space */
+    uint64_t health_ms; /* of the next check; 0 once the engine has woken the node */
+    uint64_t saved_at;  /* node.appended when a checkpoint last had all that is applied */
+    uint64_t trimmed;   /* the sum of the applied and checkpointed indexes at the last trim */
+    uint64_t full_ms;   /* until then it counts as full, because a writer has lacked space */
 };
 
 struct group_quiet {

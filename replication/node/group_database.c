@@ -136,8 +136,12 @@ health_turn(struct group *group)
 {
     struct group_database *database = &group->database;
     struct node *node = group->node;
-    ftk_status rc = group->machine.ops->health(group->machine.state);
+    ftk_status rc;
 
+    if (node->now_ms < database->health_ms)
+        return;
+    database->health_ms = node->quiet.beat_ms;
+    rc = group->machine.ops->health(group->machine.state);
     if (rc != FTK_NOSPACE) {
         node__check(node, rc);
     } else if (database->writer_term != 0 && some_voter_has_room(group)) {

@@ -370,8 +370,10 @@ writers_stir(struct node *node, bool *all_inout)
     for (size_t i = 0; i < count && i < NODE_WOKEN_MAX; i++) {
         struct group *group = group_find(node, ids[i]);
 
-        if (group != NULL)
-            list_add(group);
+        if (group == NULL)
+            continue;
+        group->database.health_ms = 0;
+        list_add(group);
     }
 }
 
@@ -392,6 +394,7 @@ groups_stir(struct node *node, bool beat)
         return;
     quiet->sweep_ms = node->now_ms + SWEEP_ELECTIONS * node->options.election_ms;
     EACH_DATABASE (node, group) {
+        group->database.health_ms = 0;
         list_add(group);
         if (wakes)
             group_wake(group);
