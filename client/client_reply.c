@@ -198,9 +198,12 @@ node_parse(struct parser *parser, kiln_reply *node, unsigned depth) /* NOLINT(mi
     if (type == ':' || number < 0)
         return true;
     if (type == '$' || type == '=') {
-        line = ftk_reader_span(&parser->reader, (uint64_t)number);
+        struct ftk_span format = ftk_reader_span(&parser->reader, type == '=' ? 4 : 0);
+        bool blob = type == '=' && format.size == 4 && memcmp(format.bytes, "bin:", 4) == 0;
+
+        line = ftk_reader_span(&parser->reader, (uint64_t)number - format.size);
         ftk_reader_span(&parser->reader, 2);
-        text_set(parser, node, KILN_REPLY_BYTES, line);
+        text_set(parser, node, blob ? KILN_REPLY_BLOB : KILN_REPLY_BYTES, line);
         return !parser->reader.failed;
     }
     if ((type != '*' && type != '%' && type != '~') || (size_t)number > parser->reader.left.size)
@@ -260,6 +263,8 @@ client_reply_write(const kiln_reply *reply, struct resp_out out) /* NOLINT(misc-
         resp_error(out, "%s", reply->data);
     else if (reply->type == KILN_REPLY_DOUBLE && out.resp3)
         ftk_buffer_printf(out.buffer, ",%s\r\n", reply->data);
+    else if (reply->type == KILN_REPLY_BLOB)
+        resp_blob(out, (struct ftk_span){(const uint8_t *)reply->data, reply->size});
     else if (reply->type == KILN_REPLY_ARRAY)
         resp_array(out, reply->count);
     else if (reply->type == KILN_REPLY_MAP)

@@ -48,7 +48,8 @@ typedef enum kiln_reply_type {
     KILN_REPLY_STATUS = 4, /* `data`, such as "OK" */
     KILN_REPLY_ARRAY = 5,  /* `elements` */
     KILN_REPLY_MAP = 6,    /* `elements`: a name, its value, the next name, and so on */
-    KILN_REPLY_ERROR = 7   /* `status`, and in `data` the error's code, a space and its message */
+    KILN_REPLY_ERROR = 7,  /* `status`, and in `data` the error's code, a space and its message */
+    KILN_REPLY_BLOB = 8    /* `data`: a SQL value that is bytes; text is KILN_REPLY_BYTES */
 } kiln_reply_type;
 
 /* A tree in one allocation.  docs/commands.md describes the reply of each operation. */

@@ -14,7 +14,7 @@ print-%:
 # What a wheel or an npm package contains, copied to BUNDLE_DIR: see packaging/bundle.sh.
 # The library is libkiln-cluster where libraft can be had.
 .PHONY: bundle
-bundle: $(LIB_SHARED) $(PROGRAMS) $(SQL_LOCAL)
+bundle: client $(LIB_SHARED) $(PROGRAMS) $(SQL_LOCAL)
 	$(if $(BUNDLE_DIR),,$(error make bundle needs BUNDLE_DIR))
 	$(Q)install -d '$(BUNDLE_DIR)'
 	$(Q)library='$(CLUSTER_SHARED)' sql='$(SQL_CLUSTER)'; if $(MAKE) --no-print-directory -s '$(RAFT)'; then \
@@ -23,6 +23,7 @@ bundle: $(LIB_SHARED) $(PROGRAMS) $(SQL_LOCAL)
 	    echo 'This package has no replication: it needs libraft.' >&2; fi; \
 	install -s -m 755 "$$library" '$(BUNDLE_DIR)/libkiln.so' && \
 	install -s -m 755 "$$sql" '$(BUILD)/lib/$(SQL_SONAME)' '$(BUNDLE_DIR)/'
+	$(Q)install -s -m 755 '$(CLIENT_SHARED)' '$(BUNDLE_DIR)/$(CLIENT_SONAME)'
 	$(Q)install -s -m 755 $(PROGRAMS) '$(BUNDLE_DIR)/'
 
 .PHONY: wheel npm deb test-packages

@@ -96,5 +96,5 @@ test-long:
 test-node:
 	@$(MAKE) --no-print-directory deps
 	@command -v npm >/dev/null || sh mk/deps.sh nodejs npm
-	@$(MAKE) --no-print-directory $(PAR) $(SQL_CLUSTER) $(BUILD)/bin/kiln
+	@$(MAKE) --no-print-directory $(PAR) $(SQL_CLUSTER) $(BUILD)/bin/kiln kilnd client
 	@bash tests/bindings/run_node.sh '$(BUILD)'

@@ -411,3 +411,90 @@ export interface ClusterNode extends EventEmitter {
 
 /** Starts the node in a directory, which is created if it is missing.  Not in a worker. */
 export function openNode(path: string, options: NodeOptions): ClusterNode;
+
+/** A record of a Client.  `version` is 0 unless the container keeps versions. */
+export interface Found {
+    id: Integer;
+    version: Integer;
+    record: Fields;
+}
+
+/** Operations for a Client.  Each method adds one, and its comment names the result. */
+export class Batch {
+    readonly length: number;
+    /** Any one operation of KILN.TXN (docs/commands.md): its reply, with Buffers and BigInts. */
+    operation(name: string, ...words: (Bytes | Integer)[]): this;
+    /** The new id. */
+    add(container: string, record: Fields): this;
+    /** True if it added the record, and false if it replaced one. */
+    put(container: string, id: Integer, record: Fields): this;
+    /** Replaces some top-level fields: the new version. */
+    patch(container: string, id: Integer, fields: Fields): this;
+    /** A Found, or undefined. */
+    get(container: string, id: Integer): this;
+    /** Whether the record existed. */
+    delete(container: string, id: Integer): this;
+    /** Fails the transaction with KILN_CONFLICT unless the condition holds. */
+    expect(container: string, id: Integer, version: Integer | 'PRESENT' | 'ABSENT'): this;
+    count(container: string): this;
+    keyPut(collection: string, key: Bytes, value: Bytes): this;
+    /** A Buffer, or undefined. */
+    keyGet(collection: string, key: Bytes): this;
+    /** Whether the key existed. */
+    keyDelete(collection: string, key: Bytes): this;
+    /** These four change the schema, and cannot share a batch with other operations. */
+    defineContainer(name: string): this;
+    defineField(name: string, type: FieldType): this;
+    partitionKey(container: string, field: string): this;
+    /** A field is written as "home.city", "-age" (descending) or "name:fold". */
+    defineIndex(container: string, name: string, fields: string[], options?: {unique?: boolean}): this;
+}
+
+export interface CallOptions {
+    /** Any copy may serve reads; otherwise they are linearizable within a partition. */
+    stale?: boolean;
+    timeoutMs?: number;
+}
+
+export type ClientValue = null | string | bigint | number | Uint8Array;
+
+/** After any error except KILN_IN_DOUBT, a transaction has had no effect. */
+export interface Client {
+    /** Without partitions, every node has a copy. */
+    create(options?: {partitions?: number; copies?: number}): Promise<void>;
+    drop(): Promise<void>;
+    /** 0 if the database is not partitioned. */
+    partitions(): Promise<number>;
+    /** The addresses of the copies, with the presumed leader first. */
+    where(target: {key: Bytes | Integer} | {id: Integer}): Promise<{partition: number; nodes: string[]}>;
+    /** Operations of one partition, or a schema change, as one transaction. */
+    transact(batch: Batch, options?: CallOptions): Promise<unknown[]>;
+    /** One transaction in each partition, in parallel.  If one fails, the others still take effect.
+     * With `returnErrors`, the operations of a failed part have its KilnError as their result. */
+    split(batch: Batch, options?: CallOptions & {returnErrors?: boolean}): Promise<unknown[]>;
+    /** A bulk load, which is not atomic.  It resolves when all writes have committed. */
+    load(batches: Iterable<Batch> | AsyncIterable<Batch>, options?: CallOptions): Promise<void>;
+    add(container: string, record: Fields): Promise<Integer>;
+    put(container: string, id: Integer, record: Fields): Promise<boolean>;
+    get(container: string, id: Integer, options?: CallOptions): Promise<Found | undefined>;
+    delete(container: string, id: Integer): Promise<boolean>;
+    count(container: string, options?: CallOptions): Promise<Integer>;
+    /** In index order.  `low` and `high` bound the fields after those of `equal`. */
+    search(index: string, range?: {equal?: Fields; low?: Fields; high?: Fields},
+        options?: CallOptions): AsyncGenerator<Found>;
+    /** As QUERY in docs/commands.md.  With `select`, each row is an array. */
+    query(container: string, query?: {where?: unknown[]; select?: string[]; order?: string[]; group?: string[]},
+        options?: CallOptions): AsyncGenerator<Found | unknown[]>;
+    /** One statement that only reads. */
+    sql(text: string, parameters?: (ClientValue | boolean)[],
+        options?: CallOptions): AsyncGenerator<Record<string, ClientValue>>;
+    /** Waits for the calls in progress. */
+    close(): Promise<void>;
+}
+
+/** A client for "kiln://host:port,host:port/database".  The first request connects.  It runs up to
+ * `threads` calls at once (default 8).  Missing credentials come from KILN_USER and so on. */
+export function connect(url: string, options?: {
+    timeoutMs?: number; threads?: number; user?: string; password?: string;
+    tlsCa?: string; tlsCert?: string; tlsKey?: string;
+}): Client;

@@ -14,6 +14,7 @@ const {Collection} = require('./kiln_collections.js');
 const {Fields, Container, Index} = require('./kiln_records.js');
 const {sqlWrites, sqlAll, sqlEach, sqlReadAsync} = require('./kiln_sql.js');
 const {KeyFormat, typeNamed} = require('./kiln_values.js');
+const {Batch, connect} = require('./kiln_client.js');
 
 const OPEN_FLAGS = {
     create: K.CREATE, exclusive: K.EXCLUSIVE, readOnly: K.OPEN_READONLY, secondary: K.SECONDARY,
@@ -476,4 +477,4 @@ const openMemory = (options = {}) => open('memory', {...options, memory: true});
 const openNode = (path, options) => new ClusterNode(path, options, {Database, nativeOptions});
 const version = c.version();
 
-module.exports = {open, openMemory, openNode, version, KeyFormat, KilnError};
+module.exports = {open, openMemory, openNode, connect, version, Batch, KeyFormat, KilnError};

@@ -28,7 +28,9 @@ const constants = {
     CALL_BEGIN: 1, CALL_COMMIT: 2, CALL_CHECKPOINT: 3, CALL_COMPACT: 4, CALL_INDEX_WAIT: 5,
     CALL_BACKUP: 6, CALL_SETTLE: 7,
     NODE_FOUND: 1, LEAD_ASK: 1, LEADER: 1, DB_NAME_MAX: 63, EVENT_LEADER: 11,
-    SQL_EMPTY: 0,
+    SQL_EMPTY: 0, CLIENT_STALE: 1,
+    REPLY_NULL: 0, REPLY_INT: 1, REPLY_DOUBLE: 2, REPLY_ARRAY: 5, REPLY_MAP: 6, REPLY_ERROR: 7,
+    REPLY_BLOB: 8,
     LOG_ERROR: 0, LOG_WARNING: 1, LOG_INFO: 2,
 };
 
@@ -48,6 +50,10 @@ const declarations = {
     kiln_values: 'u64 size ptr bytes u64 bytes_capacity ptr offsets u64 bytes_needed',
     kiln_key: 'u64 size u8 data[1024]',
     kiln_item: `u32 field type depth i64 integer f64 real ptr data.data u64 data.size reserved[2]`,
+    kiln_reply: 'i32 type status i64 integer f64 real ptr data u64 size ptr elements u64 count',
+    kiln_client_call: 'u64 size u32 flags timeout_ms partition reserved ptr node',
+    kiln_client_options: `u64 size u32 timeout_ms hedge_ms connections_max reserved
+        ptr user password password_file tls_ca tls_cert tls_key`,
     kiln_step: 'u32 field nth',
     kiln_edit: 'u32 kind path_count ptr path items u64 item_count ptr record u64 reserved[2]',
     kiln_index_part: 'u32 field ptr path u32 path_count flags u64 reserved[3]',
@@ -169,6 +175,20 @@ const sqlPrototypes = {
     sql_column_count: 'u32 ptr', sql_column_name: 'ptr ptr u32', sql_next: 'u32 ptr u32 ptr',
 };
 
+// Those of libkiln-client.
+const clientPrototypes = {
+    client_error: 'ptr', client_reply_free: 'void ptr', client_open: 'u32 ptr ptr ptr',
+    client_close: 'void ptr', client_create: 'u32 ptr u32 u32', client_drop: 'u32 ptr',
+    client_partitions: 'u32 ptr ptr', client_where: 'u32 ptr ptr u64 u64 ptr',
+    client_batch_new: 'u32 ptr', client_batch_free: 'void ptr',
+    client_batch_words: 'u32 ptr u64 ptr ptr',
+    client_transact: 'u32 ptr ptr ptr ptr', client_split: 'u32 ptr ptr ptr ptr',
+    client_sql_open: 'u32 ptr ptr ptr u64 ptr ptr', client_sql_next: 'u32 ptr ptr',
+    client_sql_close: 'void ptr', client_loader_open: 'u32 ptr ptr ptr',
+    client_loader_add: 'u32 ptr ptr', client_loader_flush: 'u32 ptr',
+    client_loader_close: 'void ptr',
+};
+
 const WIDTHS = {u8: 1, u32: 4, i32: 4, u64: 8, i64: 8, f64: 8, ptr: 8};
 
 // Places the members as a C compiler does: {bytes, members: {name: {type, offset, bytes, array}}}.
@@ -198,4 +218,5 @@ module.exports = {
     structs: mapValues(declarations, layOut), functions: mapValues(prototypes, words),
     clusterFunctions: mapValues(clusterPrototypes, words),
     sqlFunctions: mapValues(sqlPrototypes, words),
+    clientFunctions: mapValues(clientPrototypes, words),
 };

@@ -9,8 +9,10 @@ const {existsSync, realpathSync} = require('node:fs');
 const {dirname, join} = require('node:path');
 const {isUint8Array} = require('node:util').types;
 const koffi = require('koffi');
-const {SONAME, constants: K, structs, functions, clusterFunctions, sqlFunctions, mapValues} =
-    require('./kiln_abi.js');
+const {
+    SONAME, constants: K, structs, functions, clusterFunctions, sqlFunctions, clientFunctions,
+    mapValues,
+} = require('./kiln_abi.js');
 
 if (koffi.sizeof('void *') !== 8 || require('node:os').endianness() !== 'LE')
     throw new Error('the Node binding of kiln needs a 64-bit little-endian machine');
@@ -83,6 +85,19 @@ function declareSql() {
         Object.assign(c, declare(sqlFunctions, koffi.load(file, LOAD_OPTIONS)));
     } catch (cause) {
         throw new KilnError(K.UNSUPPORTED, `SQL is not available: ${cause.message}`);
+    }
+}
+
+// Adds the functions of kiln_client.h to `c`.
+function declareClient() {
+    if (c.client_open !== undefined)
+        return;
+    const name = SONAME.replace('libkiln', 'libkiln-client'), beside = join(folder, name);
+    try {
+        const from = koffi.load(folder && existsSync(beside) ? beside : name, LOAD_OPTIONS);
+        Object.assign(c, declare(clientFunctions, from));
+    } catch (cause) {
+        throw new KilnError(K.UNSUPPORTED, `the client is not available: ${cause.message}`);
     }
 }
 
@@ -372,5 +387,6 @@ function cancelAtCleanup(key) {
 
 module.exports = {
     c, K, Block, Memory, KilnError, scope, copyOf, textAt, check, unless, found, errorOf, integer,
-    known, isUint8Array, handOver, cancelAtCleanup, declareCluster, declareSql,
+    known, isUint8Array, handOver, cancelAtCleanup, declareCluster, declareSql, declareClient,
+    wellFormed,
 };

@@ -77,7 +77,8 @@ class Headers:
         lines = [f"class {name}(ct.Structure):", "    _fields_ = ["]
         for statement in self.structs[name].split(";")[:-1]:
             first, *others = split(statement)
-            for member in [first] + [f"{first.split()[0]} {other}" for other in others]:
+            base = re.match(r"(const )?\w+", first)[0]
+            for member in [first] + [f"{base} {other}" for other in others]:
                 lines.append('        ("%s", %s),' % self.variable(name, member))
         self.declared[name] = "\n".join(lines + ["    ]"])
 
@@ -98,10 +99,10 @@ def main():
     prototypes = [headers.prototype(name) for name in used if name in headers.functions]
     table = ["PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {", *prototypes, "}"]
     cluster = "".join((HERE.parents[1] / "include" / header).read_text()
-                      for header in ("kiln_cluster.h", "kiln_sql.h"))
+                      for header in ("kiln_client.h", "kiln_cluster.h", "kiln_sql.h"))
     optional = [f'"{name}"' for name in used
                 if name in headers.functions and re.search(rf"KILN_API [^;(]*\b{name}\(", cluster)]
-    table += ["", "# Only libkiln-cluster or libkiln-sql has these.",
+    table += ["", "# Only libkiln-client, libkiln-cluster or libkiln-sql has these.",
               wrapped(f"OPTIONAL = {{{', '.join(optional)}}}")]
     parts = [TOP + "\n" + "\n".join(constants), *headers.declared.values(), "\n".join(table)]
     target.write_text("\n\n\n".join(parts) + "\n")

@@ -350,6 +350,8 @@ row_write(sqlite3_stmt *statement, struct resp_out out)
             ftk_buffer_printf(out.buffer, ",%.*s\r\n", (int)size, text);
         } else if (value.type == KILN_INT) {
             resp_integer(out, value.integer);
+        } else if (value.type == KILN_BYTES) {
+            resp_blob(out, (struct ftk_span){value.data, value.size});
         } else if (value.type != KILN_DATUM_NULL) {
             resp_bulk(out, value.data, value.size);
         } else {

@@ -85,15 +85,29 @@ resp_text(struct resp_out out, const char *text)
     resp_bulk(out, text, strlen(text));
 }
 
-void
-resp_verbatim_begin(struct resp_out out, uint64_t size)
+static void
+verbatim_begin(struct resp_out out, const char *format, uint64_t size)
 {
     if (out.resp3) {
         number_line(out, '=', false, size + 4);
-        ftk_buffer_add(out.buffer, "txt:", 4);
+        ftk_buffer_add(out.buffer, format, 4);
     } else {
         resp_bulk_begin(out, size);
     }
+}
+
+void
+resp_verbatim_begin(struct resp_out out, uint64_t size)
+{
+    verbatim_begin(out, "txt:", size);
+}
+
+void
+resp_blob(struct resp_out out, struct ftk_span bytes)
+{
+    verbatim_begin(out, "bin:", bytes.size);
+    ftk_buffer_add(out.buffer, bytes.bytes, bytes.size);
+    resp_bulk_end(out);
 }
 
 void

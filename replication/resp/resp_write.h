@@ -23,6 +23,7 @@ void resp_text(struct resp_out out, const char *text); /* as a bulk string */
 void resp_bulk_begin(struct resp_out out, uint64_t size);
 void resp_bulk_end(struct resp_out out);
 void resp_verbatim_begin(struct resp_out out, uint64_t size);  /* it ends as a bulk string does */
+void resp_blob(struct resp_out out, struct ftk_span bytes); /* as verbatim, in the format "bin" */
 void resp_verbatim(struct resp_out out, struct ftk_span text); /* RESP2: a bulk string */
 void resp_null(struct resp_out out);                           /* in place of a string */
 void resp_null_array(struct resp_out out);

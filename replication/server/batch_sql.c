@@ -129,7 +129,9 @@ row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
             resp_integer(out, row[i].integer);
         else if (row[i].type == KILN_DOUBLE)
             double_write(out, row[i].real);
-        else if (row[i].type == KILN_TEXT || row[i].type == KILN_BYTES)
+        else if (row[i].type == KILN_BYTES)
+            resp_blob(out, (struct ftk_span){row[i].data, row[i].size});
+        else if (row[i].type == KILN_TEXT)
             resp_bulk(out, row[i].data, row[i].size);
         else
             resp_null(out);

@@ -2,12 +2,13 @@
 // Prints C++ that compiles only if bindings/node/kiln_abi.js agrees with the headers.
 'use strict';
 
-const {SONAME, constants, structs, functions, clusterFunctions, sqlFunctions} =
+const {SONAME, constants, structs, functions, clusterFunctions, sqlFunctions, clientFunctions} =
     require('../../bindings/node/kiln_abi.js');
 const {version} = require('../../bindings/node/package.json');
 
 // An integer may differ in its sign only as an enumeration, whose sign is the compiler's choice.
-console.log(`#include <kiln_cluster.h>
+console.log(`#include <kiln_client.h>
+#include <kiln_cluster.h>
 #include <kiln_sql.h>
 #include <type_traits>
 using namespace std;
@@ -38,7 +39,8 @@ version.split('.').forEach((number, i) =>
     holds(`KILN_VERSION_${['MAJOR', 'MINOR', 'PATCH'][i]} == ${number}`));
 for (const [name, value] of Object.entries(constants))
     holds(`KILN_${name} == ${value}`);
-for (const [name, types] of Object.entries({...functions, ...clusterFunctions, ...sqlFunctions}))
+const all = {...functions, ...clusterFunctions, ...sqlFunctions, ...clientFunctions};
+for (const [name, types] of Object.entries(all))
     holds(`fits<${types.map((type) => `${type}_`)}>(kiln_${name})`);
 for (const [struct, {bytes, members}] of Object.entries(structs)) {
     const grows = members.size?.offset === 0 && struct !== 'kiln_key';

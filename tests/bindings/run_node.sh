@@ -22,6 +22,7 @@ node "$source/tests/bindings/node_exits.js"
 node "$source/tests/bindings/node_model.js"
 node "$source/tests/bindings/node_sql.js"
 node "$source/tests/bindings/node_cluster.js"
+node "$source/tests/bindings/node_client.js"
 
 sed -n '/^```js/,/^```$/{/^```/!p}' node_modules/kiln/README.md |
     sed 's/^const kiln = require/import kiln = require/' >readme.ts

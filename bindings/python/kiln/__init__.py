@@ -12,6 +12,8 @@ README.md is a tutorial; kiln(3) has the contracts of the library below.
 """
 from . import _library
 from ._backup import BackupInfo, RestoreReport, backup_info, prune_archive, restore, verify_backup
+from ._batch import Batch
+from ._client import Client, Loader, Place, connect
 from ._cluster import (GroupInfo, Member, Node, ReplicatedDatabase, ReplicatedTransaction, Token,
                        open_node)
 from ._collections import Collection, Cursor
@@ -30,15 +32,16 @@ from ._rescue import Loss, LossKind, rescue
 from ._sql import Row, Rows
 
 __all__ = [
-    "BackupInfo", "CanceledError", "Collection", "ConflictError", "ConstraintError", "Container",
-    "CorruptError", "Cursor", "Database", "Descending", "DiskError", "Durability", "Entry", "Error",
-    "Event", "EventKind", "ExistsError", "FailedError", "ForeignError", "Group", "GroupInfo",
-    "InDoubtError", "InUseError", "Index", "IndexInfo", "IndexState", "InvalidError", "KeyFormat",
-    "Loss", "LossKind", "Member", "NoMemoryError", "NoSpaceError", "Node", "NotFoundError",
-    "NotLeaderError", "Page", "Part", "Patch", "Range", "ReadOnlyError", "Record",
-    "ReplicatedDatabase", "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "StateError",
-    "TimedOutError", "Token", "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError",
-    "VersionError", "backup_info", "cache_limit", "open", "open_node", "prune_archive", "remove",
+    "BackupInfo", "Batch", "CanceledError", "Client", "Collection", "ConflictError",
+    "ConstraintError", "Container", "CorruptError", "Cursor", "Database", "Descending", "DiskError",
+    "Durability", "Entry", "Error", "Event", "EventKind", "ExistsError", "FailedError",
+    "ForeignError", "Group", "GroupInfo", "InDoubtError", "InUseError", "Index", "IndexInfo",
+    "IndexState", "InvalidError", "KeyFormat", "Loader", "Loss", "LossKind", "Member",
+    "NoMemoryError", "NoSpaceError", "Node", "NotFoundError", "NotLeaderError", "Page", "Part",
+    "Patch", "Place", "Range", "ReadOnlyError", "Record", "ReplicatedDatabase",
+    "ReplicatedTransaction", "RestoreReport", "Row", "Rows", "StateError", "TimedOutError", "Token",
+    "TooBigError", "Transaction", "Type", "Unsigned", "UnsupportedError", "VersionError",
+    "backup_info", "cache_limit", "connect", "open", "open_node", "prune_archive", "remove",
     "rescue", "restore", "verify_backup",
 ]
 __version__ = _library.decode(_library.lib.kiln_version())

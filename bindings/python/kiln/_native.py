@@ -11,6 +11,8 @@ KILN_BOOL = 4
 KILN_BYTES = 5
 KILN_CANCELED = 16
 KILN_CHECK_PAGES = 1
+KILN_CLIENT_PARTITION = 2
+KILN_CLIENT_STALE = 1
 KILN_COLLECTION_NAME_MAX = 255
 KILN_COLL_CREATE = 1
 KILN_CONFLICT = 21
@@ -98,6 +100,13 @@ KILN_PUT_UPDATE = 2
 KILN_READ = 0
 KILN_READONLY = 11
 KILN_RECORD_DEPTH_MAX = 32
+KILN_REPLY_ARRAY = 5
+KILN_REPLY_BLOB = 8
+KILN_REPLY_DOUBLE = 2
+KILN_REPLY_ERROR = 7
+KILN_REPLY_INT = 1
+KILN_REPLY_MAP = 6
+KILN_REPLY_NULL = 0
 KILN_REQUIRED = 2
 KILN_RESTORE_DRY_RUN = 1
 KILN_RESTORE_TIME = 1
@@ -173,6 +182,33 @@ class kiln_check_options(ct.Structure):
         ("progress", kiln_check_options_progress),
         ("progress_context", ct.c_void_p),
         ("flags", ct.c_uint32),
+    ]
+
+
+class kiln_client_call(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("flags", ct.c_uint32),
+        ("timeout_ms", ct.c_uint32),
+        ("partition", ct.c_uint32),
+        ("reserved", ct.c_uint32),
+        ("node", ct.c_char_p),
+    ]
+
+
+class kiln_client_options(ct.Structure):
+    _fields_ = [
+        ("size", ct.c_size_t),
+        ("timeout_ms", ct.c_uint32),
+        ("hedge_ms", ct.c_uint32),
+        ("connections_max", ct.c_uint32),
+        ("reserved", ct.c_uint32),
+        ("user", ct.c_char_p),
+        ("password", ct.c_char_p),
+        ("password_file", ct.c_char_p),
+        ("tls_ca", ct.c_char_p),
+        ("tls_cert", ct.c_char_p),
+        ("tls_key", ct.c_char_p),
     ]
 
 
@@ -504,6 +540,19 @@ class kiln_prune_options(ct.Structure):
     ]
 
 
+class kiln_reply(ct.Structure):
+    _fields_ = [
+        ("type", ct.c_int),
+        ("status", ct.c_int),
+        ("integer", ct.c_int64),
+        ("real", ct.c_double),
+        ("data", ct.c_char_p),
+        ("size", ct.c_size_t),
+        ("elements", ct.c_void_p),
+        ("count", ct.c_size_t),
+    ]
+
+
 kiln_rescue_options_loss = ct.CFUNCTYPE(None, ct.c_void_p, ct.c_void_p)
 
 
@@ -748,6 +797,28 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_cache_limit": (ct.c_int, [ct.c_uint64]),
     "kiln_check": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
     "kiln_checkpoint": (ct.c_int, [ct.c_void_p]),
+    "kiln_client_batch_free": (None, [ct.c_void_p]),
+    "kiln_client_batch_new": (ct.c_int, [ct.c_void_p]),
+    "kiln_client_batch_words": (ct.c_int, [ct.c_void_p, ct.c_size_t, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_close": (None, [ct.c_void_p]),
+    "kiln_client_create": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_uint32]),
+    "kiln_client_drop": (ct.c_int, [ct.c_void_p]),
+    "kiln_client_error": (ct.c_void_p, []),
+    "kiln_client_loader_add": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_client_loader_close": (None, [ct.c_void_p]),
+    "kiln_client_loader_flush": (ct.c_int, [ct.c_void_p]),
+    "kiln_client_loader_open": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_open": (ct.c_int, [ct.c_char_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_partitions": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_client_reply_free": (None, [ct.c_void_p]),
+    "kiln_client_split": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_sql_close": (None, [ct.c_void_p]),
+    "kiln_client_sql_next": (ct.c_int, [ct.c_void_p, ct.c_void_p]),
+    "kiln_client_sql_open": (ct.c_int, [ct.c_void_p, ct.c_char_p, ct.c_void_p, ct.c_size_t,
+        ct.c_void_p, ct.c_void_p]),
+    "kiln_client_transact": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_void_p, ct.c_void_p]),
+    "kiln_client_where": (ct.c_int, [ct.c_void_p, ct.c_void_p, ct.c_size_t, ct.c_uint64,
+        ct.c_void_p]),
     "kiln_close": (ct.c_int, [ct.c_void_p]),
     "kiln_coll_clear": (ct.c_int, [ct.c_void_p, ct.c_uint32]),
     "kiln_coll_count": (ct.c_int, [ct.c_void_p, ct.c_uint32, ct.c_void_p]),
@@ -957,13 +1028,19 @@ PROTOTYPES: dict[str, tuple[Any, list[Any]]] = {
     "kiln_warm": (ct.c_int, [ct.c_void_p, ct.c_uint64, kiln_warm_progress, ct.c_void_p]),
 }
 
-# Only libkiln-cluster or libkiln-sql has these.
-OPTIONAL = {"kiln_node_add", "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db",
-    "kiln_node_db_drop", "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore",
-    "kiln_node_demote", "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open",
-    "kiln_node_promote", "kiln_node_reload", "kiln_node_remove", "kiln_sql_changes",
-    "kiln_sql_classify", "kiln_sql_close", "kiln_sql_column_count", "kiln_sql_column_name",
-    "kiln_sql_error", "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next",
-    "kiln_sql_open", "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare",
-    "kiln_sql_start", "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait",
-    "kiln_txn_begin_after", "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}
+# Only libkiln-client, libkiln-cluster or libkiln-sql has these.
+OPTIONAL = {"kiln_client_batch_free", "kiln_client_batch_new", "kiln_client_batch_words",
+    "kiln_client_close", "kiln_client_create", "kiln_client_drop", "kiln_client_error",
+    "kiln_client_loader_add", "kiln_client_loader_close", "kiln_client_loader_flush",
+    "kiln_client_loader_open", "kiln_client_open", "kiln_client_partitions",
+    "kiln_client_reply_free", "kiln_client_split", "kiln_client_sql_close", "kiln_client_sql_next",
+    "kiln_client_sql_open", "kiln_client_transact", "kiln_client_where", "kiln_node_add",
+    "kiln_node_add_read_replica", "kiln_node_close", "kiln_node_db", "kiln_node_db_drop",
+    "kiln_node_db_import", "kiln_node_db_next", "kiln_node_db_restore", "kiln_node_demote",
+    "kiln_node_info", "kiln_node_lead", "kiln_node_members", "kiln_node_open", "kiln_node_promote",
+    "kiln_node_reload", "kiln_node_remove", "kiln_sql_changes", "kiln_sql_classify",
+    "kiln_sql_close", "kiln_sql_column_count", "kiln_sql_column_name", "kiln_sql_error",
+    "kiln_sql_exec", "kiln_sql_finalize", "kiln_sql_last_id", "kiln_sql_next", "kiln_sql_open",
+    "kiln_sql_parameter_count", "kiln_sql_parameter_name", "kiln_sql_prepare", "kiln_sql_start",
+    "kiln_sql_text_writes", "kiln_sql_use", "kiln_token_wait", "kiln_txn_begin_after",
+    "kiln_txn_begin_linearizable", "kiln_txn_commit_token"}

@@ -5,7 +5,6 @@ Each transaction adds a record and puts a key.  Adding is not idempotent, so a r
 effect twice leaves two records.
 """
 import collections
-import ctypes as ct
 import glob
 import json
 import os
@@ -16,55 +15,18 @@ import sys
 import threading
 import time
 
+from kiln import Batch, InDoubtError, TimedOutError, connect
+
 BUILD = sys.argv[1]
 ROUNDS = int(os.environ.get("KILN_FAULT_ROUNDS", "100"))
 RANDOM = random.Random(int(os.environ.get("KILN_SEED", "1")))
 ZONES = dict(enumerate("abcabca", 1))
-PARTITIONS, WRITERS, IN_DOUBT = 12, 4, 23
+PARTITIONS, WRITERS = 12, 4
+COUNTS = {"acknowledged": [1], "in doubt": [0, 1], "without effect": [0]}
 ADDRESSES = {node: "10.0.%d.2:7379" % node for node in ZONES}
 CLUSTER = ",".join(ADDRESSES.values())
 HOLDERS, PROCESSES = {}, {}
-LIB = ct.CDLL(BUILD + "/lib/libkiln-client.so")
-
-
-class Reply(ct.Structure):
-    def value(self):
-        if self.type == 5:
-            return [self.elements[n].value() for n in range(self.count)]
-        return self.integer if self.type == 1 else ct.string_at(self.data, self.size)
-
-
-Reply._fields_ = [("type", ct.c_int), ("status", ct.c_int), ("integer", ct.c_int64),
-                  ("real", ct.c_double), ("data", ct.c_void_p), ("size", ct.c_size_t),
-                  ("elements", ct.POINTER(Reply)), ("count", ct.c_size_t)]
-
-
-class Call(ct.Structure):
-    _fields_ = [("size", ct.c_size_t), ("flags", ct.c_uint32), ("timeout_ms", ct.c_uint32),
-                ("partition", ct.c_uint32), ("reserved", ct.c_uint32), ("node", ct.c_char_p)]
-
-
-class Error(ct.Structure):
-    _fields_ = [("status", ct.c_int), ("errno", ct.c_int), ("file", ct.c_char_p),
-                ("line", ct.c_int), ("text", ct.c_char_p)]
-
-
-LIB.kiln_client_error.restype = ct.POINTER(Error)
-CLIENT = ct.c_void_p()
-
-
-def transact(*words, **options):
-    """Returns the status, and the reply or the message."""
-    batch, reply = ct.c_void_p(), ct.POINTER(Reply)()
-    LIB.kiln_client_batch_new(ct.byref(batch))
-    LIB.kiln_client_batch_words(batch, ct.c_size_t(len(words)),
-                                (ct.c_char_p * len(words))(*(str(w).encode() for w in words)), None)
-    call = Call(size=ct.sizeof(Call), **options)
-    status = LIB.kiln_client_transact(CLIENT, batch, ct.byref(call), ct.byref(reply))
-    value = reply.contents.value() if reply else LIB.kiln_client_error().contents.text
-    LIB.kiln_client_reply_free(reply)
-    LIB.kiln_client_batch_free(batch)
-    return status, value
+CLIENT = connect("kiln://%s/shop" % CLUSTER)
 
 
 def shell(script):
@@ -121,10 +83,15 @@ class Writer(threading.Thread):
 
     def run(self):
         while self.running:
-            record = json.dumps({"n": self.next, "pad": "x" * 200})
-            self.outcomes[self.next], _ = transact(
-                "ADD", "ledger", record, "KEYPUT", "marks", self.next, "",
-                timeout_ms=200 if self.next // WRITERS % 2 else 10000)
+            batch = Batch().add("ledger", {"n": self.next, "pad": "x" * 200})
+            try:
+                CLIENT.options(timeout=0.2 if self.next // WRITERS % 2 else 10).transact(
+                    batch.key_put("marks", b"%d" % self.next, b""))
+                self.outcomes[self.next] = "acknowledged"
+            except InDoubtError:
+                self.outcomes[self.next] = "in doubt"
+            except TimedOutError:
+                self.outcomes[self.next] = "without effect"
             self.next += WRITERS
             time.sleep(0.005)
 
@@ -206,18 +173,9 @@ def settled():
 
 def copy_read(partition, node):
     """The numbers of one copy's records, and its keys."""
-    where = {"flags": 3, "partition": partition, "node": ADDRESSES[node].encode()}
-    records, first = [], 1
-    while True:
-        code, reply = transact("SCAN", "ledger", first, 10000, **where)
-        assert code == 0, (reply, partition, node)
-        records += map(json.loads, reply[0])
-        if len(reply[0]) < 10000:
-            break
-        first = records[-1]["$id"] + 1
-    code, reply = transact("KEYRANGE", "marks", "-", "+", 100000, **where)
-    assert code == 0, (reply, partition, node)
-    return [record["n"] for record in records], [int(pair[0]) for pair in reply[0]]
+    copy = CLIENT.options(stale=True, partition=partition, node=ADDRESSES[node])
+    pairs, = copy.transact(Batch().operation("KEYRANGE", "marks", "-", "+", 100000))
+    return [record["n"] for record in copy.query("ledger")], [int(key) for key, _ in pairs]
 
 
 def verify(outcomes):
@@ -235,8 +193,8 @@ def verify(outcomes):
         stored.update(numbers)
         soon("only the planned nodes have partition %d" % number, lambda: sorted(planned) == sorted(
             int(path.split("/")[0]) for path in glob.glob("*/databases/shop.%d.*" % number)))
-    for n, code in outcomes.items():
-        assert stored.pop(n, 0) in {0: [1], IN_DOUBT: [0, 1]}.get(code, [0]), (n, code)
+    for n, outcome in outcomes.items():
+        assert stored.pop(n, 0) in COUNTS[outcome], (n, outcome)
     assert not stored, stored
 
 
@@ -249,26 +207,24 @@ def main():
                     at=ADDRESSES[1])
         assert done.returncode == 0, done
     assert kiln("create", "shop", "--partitions", PARTITIONS).returncode == 0
-    assert LIB.kiln_client_open(("kiln://%s/shop" % CLUSTER).encode(), None, ct.byref(CLIENT)) == 0
-    assert transact("CONTAINER", "ledger", "FIELD", "n", "int", "FIELD", "pad", "text",
-                    "PARTITIONKEY", "ledger", "n")[0] == 0
+    CLIENT.transact(Batch().define_container("ledger").define_field("n", int)
+                    .partition_key("ledger", "n"))
     writers, tally = [Writer(first) for first in range(WRITERS)], collections.Counter()
     for writer in writers:
         writer.start()
     for _ in range(ROUNDS):
         round_run(tally)
     for writer in writers:
+        assert writer.is_alive(), "a writer has met an unexpected error"
         writer.running = False
     outcomes = {}
     for writer in writers:
         writer.join(120)
         outcomes.update(writer.outcomes)
     verify(outcomes)
-    codes = collections.Counter(outcomes.values())
-    assert codes[0] >= ROUNDS and set(codes) <= {0, 12, IN_DOUBT}, codes
-    print("%d rounds: %s" % (ROUNDS, dict(sorted(tally.items()))))
-    print("transactions: %d acknowledged, %d timed out without effect, %d in doubt"
-          % (codes[0], codes[12], codes[IN_DOUBT]))
+    totals = collections.Counter(outcomes.values())
+    assert totals["acknowledged"] >= ROUNDS, totals
+    print("%d rounds: %s\ntransactions: %s" % (ROUNDS, dict(sorted(tally.items())), dict(totals)))
 
 
 try:

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+// The calls of libkiln-client.  They block, so kiln_client.js runs most of them in worker threads.
+// Each takes and returns plain data, in which a handle is an address.
+'use strict';
+
+const {parentPort, workerData} = require('node:worker_threads');
+const {c, K, Block, KilnError, scope, copyOf, textAt, errorOf, declareClient} =
+    require('./kiln_native.js');
+const {structs} = require('./kiln_abi.js');
+
+function check(status) {
+    if (status !== K.OK)
+        throw errorOf(status, c.client_error());
+}
+
+const plainError = ({status, message}) => ({status, message});
+
+function replyAt(address) {
+    const layout = structs.kiln_reply;
+    const reply = new Block({buffer: copyOf(address, layout.bytes), address}, 0, 0, layout);
+    const items = Array.from({length: reply.get('count')},
+        (_, n) => replyAt(reply.get('elements') + n * layout.bytes));
+    const data = () => new Uint8Array(copyOf(reply.get('data'), reply.get('size')));
+    switch (reply.get('type')) {
+    case K.REPLY_NULL: return null;
+    case K.REPLY_INT: return reply.get('integer');
+    case K.REPLY_DOUBLE: return reply.get('real');
+    case K.REPLY_ARRAY: return items;
+    case K.REPLY_MAP: return new Map(items.flatMap((item, n) =>
+        n % 2 === 0 ? [[Buffer.from(item).toString(), items[n + 1]]] : []));
+    case K.REPLY_ERROR: return {status: reply.get('status'), message: textAt(reply.get('data'))};
+    case K.REPLY_BLOB: return {blob: data()};
+    default: return data();
+    }
+}
+
+// `call` gets the address that receives the reply.  With `partly`, an error may come with a reply.
+function reply(memory, call, partly = false) {
+    const out = memory.word(), status = call(out.address), address = out.read('ptr');
+    try {
+        if (!partly || address === 0)
+            check(status);
+        return replyAt(address);
+    } finally {
+        c.client_reply_free(address);
+    }
+}
+
+function handle(memory, call) {
+    const out = memory.word();
+    check(call(out.address));
+    return out.read('ptr');
+}
+
+function withBatch(memory, words, work) {
+    const batch = handle(memory, c.client_batch_new);
+    try {
+        const addresses = memory.block(8 * words.length), sizes = memory.block(8 * words.length);
+        words.forEach((word, n) => {
+            const {address, size} = memory.bytes(word, 'an argument');
+            addresses.write('ptr', address, 8 * n);
+            sizes.write('u64', size, 8 * n);
+        });
+        check(c.client_batch_words(batch, words.length, addresses.address, sizes.address));
+        return work(batch);
+    } finally {
+        c.client_batch_free(batch);
+    }
+}
+
+const callOptions = (memory, {stale, timeoutMs = 0}) =>
+    memory.sized('kiln_client_call', {flags: stale ? K.CLIENT_STALE : 0, timeout_ms: timeoutMs}).address;
+
+function item(memory, value) {
+    if (value === null)
+        return {};
+    if (typeof value === 'bigint' || typeof value === 'number')
+        return typeof value === 'bigint' ? {type: K.INT, integer: value} : {type: K.DOUBLE, real: value};
+    const {address, size} = memory.bytes(value, 'a parameter');
+    return {type: typeof value === 'string' ? K.TEXT : K.BYTES, 'data.data': address, 'data.size': size};
+}
+
+const calls = {
+    open(memory, url, timeoutMs, texts) {
+        const options = memory.sized('kiln_client_options', {timeout_ms: timeoutMs});
+        for (const [name, text] of Object.entries(texts).filter(([, value]) => value !== undefined))
+            options.set({[name]: memory.name(text, name)});
+        return handle(memory, (out) => c.client_open(memory.name(url, 'the address'), options.address, out));
+    },
+    close: (_, client) => c.client_close(client),
+    create: (_, client, partitions, copies) => check(c.client_create(client, partitions, copies)),
+    drop: (_, client) => check(c.client_drop(client)),
+    partitions: (memory, client) => handle(memory, (out) => c.client_partitions(client, out)),
+    where(memory, client, key, id) {
+        const {address = 0, size = 0} = key === undefined ? {} : memory.bytes(key, 'a key');
+        return reply(memory, (out) => c.client_where(client, address, size, id, out));
+    },
+    transact: (memory, client, options, words) => withBatch(memory, words, (batch) =>
+        reply(memory, (out) => c.client_transact(client, batch, callOptions(memory, options), out))),
+    split: (memory, client, options, words) => withBatch(memory, words, (batch) =>
+        reply(memory, (out) => c.client_split(client, batch, callOptions(memory, options), out), true)),
+    sqlOpen(memory, client, options, text, parameters) {
+        const items = memory.array('kiln_item', parameters.length);
+        parameters.forEach((value, n) => items.set(item(memory, value), n));
+        return handle(memory, (out) => c.client_sql_open(client, memory.name(text, 'the SQL text'),
+            items.address, parameters.length, callOptions(memory, options), out));
+    },
+    sqlNext: (memory, cursor) => reply(memory, (out) => c.client_sql_next(cursor, out)),
+    sqlClose: (_, cursor) => c.client_sql_close(cursor),
+    loaderOpen: (memory, client, options) =>
+        handle(memory, (out) => c.client_loader_open(client, callOptions(memory, options), out)),
+    loaderAdd: (memory, loader, words) =>
+        withBatch(memory, words, (batch) => check(c.client_loader_add(loader, batch))),
+    loaderFlush: (_, loader) => check(c.client_loader_flush(loader)),
+    loaderClose: (_, loader) => c.client_loader_close(loader),
+};
+
+function callHere(name, ...parameters) {
+    declareClient();
+    return scope((memory) => calls[name](memory, ...parameters));
+}
+
+if (workerData === __filename) {
+    parentPort.on('message', (request) => {
+        try {
+            parentPort.postMessage({result: callHere(...request)});
+        } catch (error) {
+            parentPort.postMessage(error instanceof KilnError ? {failure: plainError(error)} : {error});
+        }
+    });
+}
+
+module.exports = {callHere};

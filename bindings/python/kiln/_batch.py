@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Batches of operations for a Client."""
+from collections.abc import Callable
+from typing import Any
+
+from ._dictionary import Type, Values, as_type
+from ._json import from_json, to_json
+from ._library import Bytes, as_bytes, unsigned
+
+Word = str | int | Bytes
+
+
+def as_word(word: Word) -> bytes:
+    if isinstance(word, int):
+        return b"%d" % unsigned(word)
+    return word.encode() if isinstance(word, str) else as_bytes(word)
+
+
+def _same(reply: Any) -> Any:
+    return reply
+
+
+def _nothing(reply: Any) -> None:
+    return None
+
+
+class Batch:
+    """A list of operations for Client.transact(), Client.split() or a Loader.
+
+    Each method adds one operation and returns the batch.  Its docstring names the result.
+    """
+
+    def __init__(self) -> None:
+        self._operations: list[list[bytes]] = []
+        self._readers: list[Callable[[Any], Any]] = []
+
+    def __len__(self) -> int:
+        return len(self._operations)
+
+    def _add(self, reader: Callable[[Any], Any], *words: Word) -> "Batch":
+        self._operations.append([as_word(word) for word in words])
+        self._readers.append(reader)
+        return self
+
+    def operation(self, name: str, *arguments: Word) -> "Batch":
+        """Any one operation of KILN.TXN (docs/commands.md): its reply, with strings as bytes."""
+        return self._add(_same, name, *arguments)
+
+    def add(self, container: str, record: Values, id: int | None = None) -> "Batch":
+        """The new record's id."""
+        text = to_json(record) if id is None else to_json(record, id=unsigned(id))
+        return self._add(int, "ADD", container, text)
+
+    def put(self, container: str, id: int, record: Values) -> "Batch":
+        """True if it added the record, and False if it replaced one."""
+        return self._add(bool, "PUT", container, id, to_json(record))
+
+    def patch(self, container: str, id: int, fields: Values) -> "Batch":
+        """Replace some top-level fields: the new version, or 0 if none are kept."""
+        return self._add(int, "PATCH", container, id, to_json(fields))
+
+    def get(self, container: str, id: int) -> "Batch":
+        """The Record, or None."""
+        return self._add(from_json, "GET", container, id)
+
+    def delete(self, container: str, id: int) -> "Batch":
+        """Whether the record existed."""
+        return self._add(bool, "DELETE", container, id)
+
+    def expect(self, container: str, id: int, version: int | str) -> "Batch":
+        """None.  It fails unless the record has this version, or is "PRESENT" or "ABSENT"."""
+        return self._add(_nothing, "EXPECT", container, id, version)
+
+    def count(self, container: str) -> "Batch":
+        """The number of records."""
+        return self._add(int, "COUNT", container)
+
+    def key_put(self, collection: str, key: Bytes, value: Bytes) -> "Batch":
+        """None."""
+        return self._add(_nothing, "KEYPUT", collection, key, value)
+
+    def key_get(self, collection: str, key: Bytes) -> "Batch":
+        """The value, or None."""
+        return self._add(_same, "KEYGET", collection, key)
+
+    def key_delete(self, collection: str, key: Bytes) -> "Batch":
+        """Whether the key existed."""
+        return self._add(bool, "KEYDELETE", collection, key)
+
+    def define_container(self, name: str) -> "Batch":
+        """None.  Schema changes cannot share a batch with other operations."""
+        return self._add(_nothing, "CONTAINER", name)
+
+    def define_field(self, name: str, kind: Type | type) -> "Batch":
+        """The field's number."""
+        return self._add(int, "FIELD", name, as_type(kind).name.lower())
+
+    def partition_key(self, container: str, field: str) -> "Batch":
+        """None.  The container must be empty."""
+        return self._add(_nothing, "PARTITIONKEY", container, field)
+
+    def define_index(self, container: str, name: str, *fields: str,
+                     unique: bool = False) -> "Batch":
+        """None.  A field is written as "home.city", "-age" (descending) or "name:fold"."""
+        return self._add(_nothing, "UNIQUE" if unique else "INDEX", container, name,
+                         ",".join(fields))
