@@ -28,6 +28,30 @@ a_seed_replays_exactly(void)
     CHECK_EQ(first.hash, second.hash);
 }
 
+/* Each run ends with a check of who votes in the first group and in an unpartitioned database. */
+static void
+voters_follow_drains_removals_and_zones(void)
+{
+    struct sim_totals totals = {0};
+
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        struct sim_plan plan = sim_plan_quiet(seed, 9);
+
+        plan.owner = sim_plan_partitioned(seed).owner;
+        plan.hosts = plan.nodes;
+        plan.duration = plan.think = plan.fault_gap = 3 * SIM_SECOND;
+        plan.faults = 1u << SIM_OUTAGE_STOP;
+        plan.loses_minority = true;
+        plan.partitioned.zones = plan.partitioned.copies = 3;
+        plan.partitioned.partitions = plan.partitioned.keys = plan.partitioned.plain_after = 1;
+        plan.partitioned.changes = 1u << (seed % 2 ? SIM_CHANGE_DRAIN : SIM_CHANGE_REMOVE);
+        plan.partitioned.change_gap = 500 * SIM_MS;
+        REQUIRE(sim_run(&plan, &totals));
+    }
+    CHECK(totals.counters[SIM_PART_DRAINS] > 0 && totals.counters[SIM_PART_REMOVALS] > 0);
+    CHECK_EQ(totals.counters[SIM_PART_ZONES_LOST], 4);
+}
+
 static void
 large_cluster_survives_faults_moves_and_the_loss_of_a_zone(void)
 {
@@ -46,5 +70,5 @@ large_cluster_survives_faults_moves_and_the_loss_of_a_zone(void)
 }
 
 TEST_MAIN("cluster_partition_seeds", TEST(seeds_have_linearizable_keys_and_exact_copies),
-          TEST(a_seed_replays_exactly),
+          TEST(a_seed_replays_exactly), TEST(voters_follow_drains_removals_and_zones),
           TEST(large_cluster_survives_faults_moves_and_the_loss_of_a_zone))
