@@ -129,7 +129,7 @@ class Place(NamedTuple):
 class _Handle:
     """A native object.  It is closed once close() has been called and nothing uses it."""
 
-    def __init__(self, what: str, address: ct.c_void_p, close: Callable[[], None]) -> None:
+    def __init__(self, what: str, address: ct.c_void_p, close: Callable[[], object]) -> None:
         self._what, self._address, self._lock = what, address, threading.RLock()
         self._users, self._closed = 0, False
         self._free = weakref.finalize(self, close)
