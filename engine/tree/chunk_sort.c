@@ -136,7 +136,7 @@ chunk_sort(const uint8_t *bytes, struct chunk_item *items, uint32_t count,
     enum { PIECE = CHUNK_SORT_SLACK };
     uint32_t at = 0;
 
-    keys_sort(bytes, items, items + count, count, 0);
+    keys_sort(bytes, items, (struct chunk_item *)(void *)sorted->bytes, count, 0);
     for (uint32_t i = 0; i < count; i++) {
         const uint8_t *key = bytes + (items[i].low & OFFSET_MASK);
 

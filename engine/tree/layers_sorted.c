@@ -79,22 +79,24 @@ sorted_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sort
 {
     const uint32_t count = layer->unsorted;
     const size_t size = layer->bytes + CHUNK_SORT_SLACK;
-    const size_t head = sizeof(**sorted_out) + count * sizeof(uint32_t);
+    const size_t head = (sizeof(**sorted_out) + count * sizeof(uint32_t) + 7) / 8 * 8;
+    const size_t items = (count + 1u) * sizeof(struct chunk_item);
+    const size_t memory = head + (size > items ? size : items);
     struct sorted_keys *sorted = NULL;
     struct contents all = {0};
     ftk_status rc;
 
     *sorted_out = NULL;
     FTK_TRY(in_place_end(txn)); /* before the tree is copied */
-    FTK_TRY(ftk_alloc(head + size, (void **)&sorted));
+    FTK_TRY(ftk_alloc(memory, (void **)&sorted));
     *sorted = (struct sorted_keys){.references = 1,
                                    .coll = layer->trees[LAYER_CHUNKS].id,
                                    .stamp = layer->stamp,
                                    .root = layer->trees[LAYER_CHUNKS].root.bits,
                                    .bytes = (uint8_t *)sorted + head,
-                                   .memory = head + size};
+                                   .memory = memory};
     FTK_TRY(ftk_alloc(size, (void **)&all.bytes));
-    FTK_TRY(ftk_alloc((count + 1u) * sizeof(*all.items) * 2, (void **)&all.items));
+    FTK_TRY(ftk_alloc(items, (void **)&all.items));
     FTK_TRY(chunks_read(txn, layer, &all));
     memset(all.bytes + all.size, 0, CHUNK_SORT_SLACK);
     chunk_sort(all.bytes, all.items, count, sorted);

@@ -46,8 +46,8 @@ struct chunk_item {
     uint64_t high, low;
 };
 
-/* Append the distinct keys to `sorted`.  `items` has 2 * count elements.  In the first half, `low`
- * is the offset of a key's size in `bytes`. */
+/* Fill `sorted` with the distinct keys.  An item's `low` is the offset of a key's size in `bytes`.
+ * sorted->bytes is also the scratch space, so it is aligned and large enough for the items. */
 void chunk_sort(const uint8_t *bytes, struct chunk_item *items, uint32_t count,
                 struct sorted_keys *sorted);
 
