@@ -88,7 +88,7 @@ void batch__list_close(struct batch_list *list);
 
 /* ---- batch_query.c, batch_sql_pages.c ---- */
 
-/* All queries of a batch share one time limit, which the first call starts.  errors: FTK_TIMEOUT. */
+/* The queries of a batch share a time limit, which the first call starts.  errors: FTK_TIMEOUT. */
 ftk_status batch__time_check(struct batch_step *step);
 ftk_status batch__query_run(struct batch_step *step);
 ftk_status batch__sql_table_run(struct batch_step *step);

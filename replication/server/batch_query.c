@@ -487,7 +487,7 @@ batch__query_run(struct batch_step *step)
     rc = batch__list_end(&list, rc);
 out:
     if (rc == FTK_CANCELED && is_late(step, NULL))
-        rc = FTK_TIMEOUT;
+        rc = batch__time_check(step);
     kiln_query_free(query);
     batch__list_close(&list);
     spec_release(&spec);

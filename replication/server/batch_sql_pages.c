@@ -41,7 +41,7 @@ static ftk_status
 checked(struct session *session, kiln_status status)
 {
     if (status == KILN_CANCELED && is_late(session, 0, 0))
-        return FTK_TIMEOUT;
+        return batch__time_check(session->step);
     return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(session->sql));
 }
 

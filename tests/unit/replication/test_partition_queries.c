@@ -110,7 +110,7 @@ partition_run(const struct client_request *request)
     world.requests++;
     world.asked |= 1U << request->partition;
     if ((int)request->partition == world.down)
-        return client__reply_error(CLIENT_UNSERVED "partition %d", world.down);
+        return client__reply_error("TIMEOUT " CLIENT_UNSERVED "partition %d", world.down);
     memcpy(words.at, request->arguments, request->count * sizeof(*words.at));
     if (paged && world.page_bytes != NULL)
         words.at[2] = client__text(world.page_bytes);
@@ -550,9 +550,9 @@ query_check(void)
         text("\"select\":[\"%s\",\"%s\"],\"group\":[\"%s\",\"n\"],", key, aggregate_pick(), key),
         text("\"select\":[\"%s\"],\"group\":[\"%s\"],\"order\":[\"%s%s\"],", aggregate_pick(), key,
              sign, aggregate_pick()),
-        text(
-            "\"select\":[\"name\",\"%s\"],\"group\":[\"flag\",\"name\"],\"order\":[\"%sname\",\"%scount(x)\"],",
-            aggregate_pick(), sign, other)};
+        text("\"select\":[\"name\",\"%s\"],\"group\":[\"flag\",\"name\"],"
+             "\"order\":[\"%sname\",\"%scount(x)\"],",
+             aggregate_pick(), sign, other)};
     const char *shape = shapes[below(7)];
     bool overflows = strstr(shape, "sum(big)") != NULL; /* in any group, even past the limit */
     const char *line = text("QUERY\titems\t{%s%s\"offset\":%s}\t%s\t", where, shape,
@@ -713,11 +713,10 @@ join_check(void)
                   false);
         break;
     case 1:
-        sql_valid(
-            text(
-                "SELECT s.rowid, count(i.rowid), sum(n) FROM shops s LEFT JOIN items i ON %s AND %s GROUP BY 1",
-                on, where),
-            false);
+        sql_valid(text("SELECT s.rowid, count(i.rowid), sum(n) FROM shops s "
+                       "LEFT JOIN items i ON %s AND %s GROUP BY 1",
+                       on, where),
+                  false);
         break;
     case 2:
         sql_valid(text("SELECT rowid, (SELECT max(x) FROM items i WHERE %s AND %s) FROM shops s",
@@ -730,19 +729,17 @@ join_check(void)
                   false);
         break;
     case 4:
-        sql_valid(
-            text(
-                "WITH t AS (SELECT n, name FROM items i WHERE %s) SELECT * FROM t UNION SELECT size, name FROM shops ORDER BY 1, 2%s",
-                where, limit_pick()),
-            true);
+        sql_valid(text("WITH t AS (SELECT n, name FROM items i WHERE %s) "
+                       "SELECT * FROM t UNION SELECT size, name FROM shops ORDER BY 1, 2%s",
+                       where, limit_pick()),
+                  true);
         break;
     default:
-        sql_valid(
-            text(
-                "SELECT record, position, value, n FROM kiln_each('items', '%s') JOIN items i ON i.rowid = record WHERE %s AND %s",
-                PICK("tags", "n", "home"),
-                PICK("value = 'ada'", "value > 2", "position = 0", "value = i.name"), where),
-            false);
+        sql_valid(text("SELECT record, position, value, n FROM kiln_each('items', '%s') "
+                       "JOIN items i ON i.rowid = record WHERE %s AND %s",
+                       PICK("tags", "n", "home"),
+                       PICK("value = 'ada'", "value > 2", "position = 0", "value = i.name"), where),
+                  false);
     }
 }
 
@@ -780,7 +777,7 @@ unusual_statements_equal_one_database(void)
         "SELECT count(*) FROM items WHERE 0",
         "SELECT count(*) FROM items, json_each(tags) WHERE value = 'ada'",
         "SELECT count(*) FROM items a, items b WHERE a.day = b.day AND b.name MATCH 'fox'",
-        "WITH RECURSIVE r(k) AS (SELECT 0 UNION SELECT n + 1 FROM r JOIN items ON n = k) SELECT * FROM r"};
+        "WITH r(k) AS (SELECT 0 UNION SELECT n + 1 FROM r JOIN items ON n = k) SELECT * FROM r"};
     static const char *const errors[] = {"SELECT nme FROM items",
                                          "SELECT * FROM item",
                                          "SELECT FROM items",
