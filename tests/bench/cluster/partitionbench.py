@@ -56,11 +56,11 @@ def add_share(table: Table, what: str, values: Sequence[float], form: str) -> No
 
 def load_size(options: Options, txn: int, most: float) -> int:
     """Small transactions are slower, so they get fewer records."""
-    return scaled(options, most * min(1, (txn / 1000) ** 0.5))
+    return scaled(options, most * min(1, 0.1 + txn / 1100))
 
 
 def scale_measure(options: Options, table: Table, txn: int) -> None:
-    count = load_size(options, txn, 8e6)
+    count = load_size(options, txn, 6e6)
     costs = []
     for size in options.nodes:
         with Partitioned(options, size) as system:
