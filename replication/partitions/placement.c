@@ -362,14 +362,17 @@ chains_pass(struct planner *planner)
 static void
 copies_plan(struct planner *planner, enum placement_goal goal)
 {
+    FTK_ASSERT(planner->copies > 0);
     memset(planner->holders, 0xff, planner->slots * sizeof(planner->holders[0]));
-    for (uint32_t slot = 0; slot < planner->slots; slot++) {
-        const struct layout_partition *partition =
-            &planner->database->partitions[slot / planner->copies];
-        uint32_t node = candidate_find(planner, partition->planned[slot % planner->copies]);
+    for (uint32_t n = 0, slot = 0; n < planner->database->partition_count; n++) {
+        const uint32_t *planned = planner->database->partitions[n].planned;
 
-        if (node != NONE && may_take(planner, slot, node))
-            slot_give(planner, slot, node);
+        for (uint32_t i = 0; i < planner->copies; i++, slot++) {
+            uint32_t node = candidate_find(planner, planned[i]);
+
+            if (node != NONE && may_take(planner, slot, node))
+                slot_give(planner, slot, node);
+        }
     }
     shares_compute(planner);
     quotas_compute(planner);

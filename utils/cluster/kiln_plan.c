@@ -165,7 +165,8 @@ utils_plan_print(const struct utils_plan *plan, size_t moves_max)
     for (size_t i = 0; i < plan->database_count; i++)
         database_print(&plan->databases[i]);
     for (size_t i = 0; i < 2 * plan->move_count && shown < moves_max; i++) {
-        const struct utils_plan_move *move = &plan->moves[i % plan->move_count];
+        const struct utils_plan_move *move =
+            &plan->moves[i < plan->move_count ? i : i - plan->move_count];
         const char *obstacle = utils_plan_obstacle(move);
 
         if ((strcmp(move->state, "waiting") == 0) != (i >= plan->move_count))
