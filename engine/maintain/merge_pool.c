@@ -16,14 +16,15 @@ enum {
     PIECES_MIN = 4,             /* that fit the budget */
     PIECE_BYTES_MIN = 64 << 10, /* on a full disk */
     PIECE_BYTES = 2 << 20,
-    LAST_KEYS_MAX = 64, /* of a front that is merged under the lock, to end the layers */
-    OWED_PIECES = 2,    /* a writer may be so far ahead of the merges */
+    LAST_KEYS_MAX = 64,            /* of a front that is merged under the lock, to end the layers */
+    OWED_PIECES = 2,               /* a writer may be so far ahead of the merges */
+    OWED_BYTES_CARRIED = 16 << 20, /* over to the next commit, after a short wait */
     CHECKPOINT_BYTES_MIN = 16 << 20,
     CHECKPOINT_PART = 64, /* of the live pages */
     CHECKPOINT_NAPS_MAX = 500,
 };
 
-static const uint64_t AWAIT_NS = 100 * MS, HELPER_IDLE_NS = 1000 * MS;
+static const uint64_t PACE_NS = 5 * MS, AWAIT_NS = 100 * MS, HELPER_IDLE_NS = 1000 * MS;
 
 enum slot_state { SLOT_FREE, SLOT_CHOOSING, SLOT_BUILDING, SLOT_READY, SLOT_INSTALLING };
 
@@ -702,7 +703,8 @@ merge_pool_await(kiln_db *db)
     return moved;
 }
 
-/* The wait ends if the merges stall, for example because another writer keeps the lock. */
+/* A short pause of the merges is spread over several commits.  With a large debt the wait ends only
+ * if they stall, for example because another writer keeps the lock. */
 void
 merge_pool_pace(kiln_db *db)
 {
@@ -718,7 +720,8 @@ merge_pool_pace(kiln_db *db)
     while (waits && is_behind(db) && atomic_load(&merger->paces)) {
         const uint64_t owed = atomic_load_explicit(&merger->owed, memory_order_relaxed);
 
-        if (!ftk_cond_wait_until(&merger->pool->moved, &merger->mutex, deadline_ns))
+        if (!ftk_cond_wait_until(&merger->pool->moved, &merger->mutex,
+                                 owed > OWED_BYTES_CARRIED ? deadline_ns : since_ns + PACE_NS))
             break;
         if (atomic_load_explicit(&merger->owed, memory_order_relaxed) < owed)
             deadline_ns = ftk_clock_ns() + AWAIT_NS;
