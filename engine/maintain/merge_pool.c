@@ -539,6 +539,7 @@ batch_install(kiln_db *db, bool background, struct batch *batch, bool *installed
     kiln_txn *txn;
     ftk_status rc;
 
+    FTK_ASSERT(last != NULL);
     FTK_TRY(merge_write_begin(db, background, last->coll, &txn, &tree));
     ftk_mutex_lock(&db->merger.mutex);
     if (last->stamp != 0)
