@@ -198,12 +198,13 @@ load_settled(struct store *store)
     put_seconds = pb_seconds_since(start);
     if (rc == PEER_OK)
         rc = store_settle(store);
+    if (rc == PEER_OK) /* timed, because a close may compact the files */
+        rc = store_close(store);
     if (rc != PEER_OK)
         return rc;
     pb_metric(ctx, "rate", "/s", (double)store->count / pb_seconds_since(start), PB_HIGHER, true);
     pb_metric(ctx, "settle_seconds", "s", pb_seconds_since(start) - put_seconds, PB_LOWER, false);
     pb_hist_metrics(ctx, &store->commits, "txn_", false);
-    rc = store_close(store); /* so that the size omits the log's spare files */
     pb_io_read(ctx->dir, &after);
     data_bytes = (double)store->count * PB_RECORD_BYTES;
     pb_metric(ctx, "load_write_amp", "x",
