@@ -769,8 +769,6 @@ unusual_statements_equal_one_database(void)
         "SELECT n IS DISTINCT FROM x FROM items ORDER BY rowid DESC LIMIT 4",
         "SELECT n, sum(n) OVER (ORDER BY rowid) FROM items ORDER BY rowid LIMIT 4",
         "SELECT \"SUM\"(n) /* , */, count(), count(ALL x) FROM items -- GROUP BY n",
-        "SELECT ?, :a, count(*) FROM items WHERE n > ? AND name <> :a AND x < ?5 LIMIT ?\t"
-        "BYTES\tb\tTEXT\tada\tINT\t1\tNULL\t\tDOUBLE\t6.5\tINT\t3",
         "SELECT count(*) FROM items WHERE shop = ?; SELECT ?\tTEXT\ts1\tINT\t7",
         "SELECT count(*) FROM items WHERE n BETWEEN 0 AND shop = 's1'",
         "SELECT count(*) FROM items WHERE random() <> 0.5",
@@ -790,6 +788,9 @@ unusual_statements_equal_one_database(void)
                                          "PRAGMA temp_store"};
 
     world_open(1, 60);
+    sql_valid("SELECT ?, :a, count(*) FROM items WHERE n > ? AND name <> :a AND x < ?5 LIMIT ?\t"
+              "BYTES\tb\tTEXT\tada\tINT\t1\tNULL\t\tDOUBLE\t6.5\tINT\t3",
+              true);
     for (size_t i = 0; i < sizeof(lines) / sizeof(*lines); i++)
         sql_valid(lines[i], true);
     for (size_t i = 0; i < sizeof(errors) / sizeof(*errors); i++)
