@@ -4,7 +4,7 @@
 
 #include "ftk/clock.h"
 #include "ftk/mem.h"
-#include "replication/monitor/monitor_internal.h"
+#include "replication/monitor/monitor_http_internal.h"
 #include "replication/server/server_status.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* replication/monitor/monitor_history.c -- the node's rates over the last ten minutes. */
 #include "ftk/json.h"
-#include "replication/monitor/monitor_internal.h"
+#include "replication/monitor/monitor_http_internal.h"
 
 /* Each is the sum of up to two fields of INFO. */
 static const struct {

@@ -8,7 +8,7 @@
 
 #include "ftk/json.h"
 #include "replication/host/kilnd_address.h"
-#include "replication/monitor/monitor_internal.h"
+#include "replication/monitor/monitor_http_internal.h"
 
 enum { CONNECTIONS_MAX = 32, IDLE_SECONDS = 30, REQUEST_BYTES = 16 << 10 };
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "replication/monitor/monitor_internal.h"
+#include "replication/monitor/monitor_http_internal.h"
 
 /* A metric whose name ends in "_total" is a counter, and any other a gauge. */
 struct metric {

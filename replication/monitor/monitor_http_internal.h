@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* replication/monitor/monitor_internal.h -- what the loop hands to the HTTP thread. */
-#ifndef REPLICATION_MONITOR_INTERNAL_H
-#define REPLICATION_MONITOR_INTERNAL_H
+/* replication/monitor/monitor_http_internal.h -- what the loop hands to the HTTP thread. */
+#ifndef REPLICATION_MONITOR_HTTP_INTERNAL_H
+#define REPLICATION_MONITOR_HTTP_INTERNAL_H
 
 #include <jansson.h>
 
