@@ -96,11 +96,10 @@ struct transaction {
     bool open, spoilt; /* by MULTI; by a command that was refused */
     bool writes, whole_shard, costly;
     uint32_t count, count_of_shard; /* commands; those of them that the state machine runs */
-    struct route route;
+    struct route route, watched_route;
     struct ftk_buffer commands;
     struct ftk_buffer watched;
     size_t watched_size; /* of the part of `watched` whose indexes are known */
-    struct route watched_route;
     /* EXEC makes the request of a large transaction in several steps. */
     size_t watched_added, commands_added; /* bytes of each that are in it */
     size_t reply_bytes;                   /* that the server's own commands have made */
@@ -108,7 +107,7 @@ struct transaction {
 
 /* How far the parser's command, one of the state machine, has been dealt with (rule 1). */
 struct progress {
-    size_t routed; /* arguments whose keys are in `route` */
+    uint32_t routed; /* arguments whose keys are in `route` */
     struct route route;
     bool accepted;
     bool confirmed; /* by the read barrier of KILN.SHELL READ */
