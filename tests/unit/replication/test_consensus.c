@@ -3,6 +3,8 @@
  * tests/unit/replication/test_consensus.c -- one member's consensus, with the others played by
  * hand: each habit of libraft's core that replication/consensus.c makes up for.
  */
+#include <stdio.h>
+
 #include "replication/consensus.h"
 #include "tests/support/test.h"
 
@@ -251,8 +253,50 @@ rejection_skips_the_contradicted_term(void)
     consensus_close(f.consensus);
 }
 
-TEST_MAIN("consensus", TEST(sole_voter_leads_in_a_new_term),
-          TEST(refused_pre_vote_tells_the_later_term), TEST(append_below_the_snapshot_is_accepted),
+static ftk_status
+round_trip(const struct members *members, struct members *decoded, size_t *size_out)
+{
+    struct ftk_buffer bytes = {0};
+    ftk_status rc;
+
+    members_encode(members, &bytes);
+    *size_out = bytes.size;
+    rc = members_decode(ftk_buffer_span(&bytes), decoded);
+    ftk_buffer_release(&bytes);
+    return rc;
+}
+
+static void
+largest_configuration_fits_once_it_is_abridged(void)
+{
+    static struct members cluster, members, decoded;
+    size_t size;
+
+    cluster.id_next = (cluster.count = MEMBERS_CLUSTER_MAX) + 1;
+    for (uint32_t i = 0; i < cluster.count; i++) {
+        struct member *member = &cluster.at[i];
+
+        *member = (struct member){.id = i + 1, .voter = i < MEMBERS_MAX};
+        snprintf(member->peer_address, MEMBERS_ADDRESS_MAX, "%0125u:1", i);
+        snprintf(member->client_address, MEMBERS_ADDRESS_MAX, "%0125u:2", i);
+    }
+    CHECK_STATUS(round_trip(&cluster, &decoded, &size), FTK_CORRUPT);
+    CHECK(size > MEMBERS_CLUSTER_BYTES_MAX && size == members_encoded_size(&cluster));
+    members_copy(&members, &cluster);
+    members_abridge(&members, &cluster);
+    REQUIRE_OK(round_trip(&members, &decoded, &size));
+    CHECK(size <= MEMBERS_BYTES_MAX && decoded.count == MEMBERS_CLUSTER_MAX);
+    CHECK(member_is_brief(members_find(&decoded, MEMBERS_CLUSTER_MAX)));
+
+    decoded.at[MEMBERS_MAX].voter = true;
+    members_abridge(&decoded, &cluster);
+    CHECK_STR(decoded.at[MEMBERS_MAX].peer_address, cluster.at[MEMBERS_MAX].peer_address);
+    CHECK_STATUS(round_trip(&decoded, &members, &size), FTK_CORRUPT); /* a 17th voter */
+}
+
+TEST_MAIN("consensus", TEST(largest_configuration_fits_once_it_is_abridged),
+          TEST(sole_voter_leads_in_a_new_term), TEST(refused_pre_vote_tells_the_later_term),
+          TEST(append_below_the_snapshot_is_accepted),
           TEST(cut_goes_back_to_the_configuration_before), TEST(what_no_member_sends_is_refused),
           TEST(vote_is_given_after_an_election_time_of_silence),
           TEST(learner_votes_when_asked_and_never_asks),
