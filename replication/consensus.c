@@ -596,8 +596,12 @@ consensus_suspect(struct consensus *c, uint64_t now_ms, uint32_t delay_ms)
 
     FTK_ASSERT(c->raft.state == RAFT_FOLLOWER);
     c->leader = 0;
+    /* An earlier timer is put off: it could coincide with another member's, and split the vote. */
     if (raft_timeout(&c->raft) > soon)
         c->ahead_ms += raft_timeout(&c->raft) - soon;
+    else if (soon - c->raft.election_timer_start <= UINT64_C(2) * c->raft.election_timeout)
+        c->raft.follower_state.randomized_election_timeout =
+            (unsigned)(soon - c->raft.election_timer_start);
 }
 
 void
