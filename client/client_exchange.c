@@ -470,6 +470,8 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
     FTK_TRY(FTK_NEW_ARRAY(&jobs, count + 1));
     for (size_t i = 0; i < count; i++) {
         const struct client_request *request = &requests[i];
+        bool has_operations =
+            request->writes && (request->command == CLIENT_TXN || request->command == CLIENT_ALTER);
         const struct client_operation *operation;
 
         jobs[i] = (struct client_job){.command = request->command,
@@ -478,10 +480,13 @@ client_send(struct client_call *call, struct client_request *requests, size_t co
                                       .deadline_ms = call->deadline_ms};
         client__part_words(&jobs[i].part, request->arguments, request->count);
         for (size_t n = 0;
-             request->writes && request->command == CLIENT_TXN && n < request->count &&
+             has_operations && n < request->count &&
              client__operation(request->arguments + n, request->count - n, &operation) == FTK_OK;
-             n += 1 + operation->arity)
+             n += 1 + operation->arity) {
             jobs[i].part.operations++;
+            jobs[i].drops |=
+                request->command == CLIENT_ALTER && strncmp(operation->name, "DROP", 4) == 0;
+        }
         client__exchange_add(&exchange, &jobs[i]);
     }
     client__exchange_finish(&exchange);

@@ -92,6 +92,8 @@ ftk_status client__map_offer(kiln_client *client, const kiln_reply *reply);
 /* Give the call the client's map.  It is fetched first if it is missing, or older than `age_ms`. */
 ftk_status client__map_take(struct client_call *call, uint64_t age_ms);
 void client__map_release(struct client_call *call);
+/* The next call fetches the map first. */
+void client__map_expire(kiln_client *client);
 
 /* ---- connections: client_pool.c ---- */
 
@@ -203,6 +205,7 @@ struct client_job {
     struct client_part part;
     uint64_t deadline_ms;
     bool any_node; /* with CLIENT_CLUSTER: it is a read that every node serves */
+    bool drops;    /* with CLIENT_ALTER: it drops a container or an index */
 
     bool done;
     kiln_reply *reply; /* owned; NULL when done: out of memory */

@@ -33,8 +33,11 @@ client__job_begin(struct client_exchange *exchange, struct client_job *job)
     bool in_partition = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
     enum route_kind kind = ROUTE_READ;
 
+    /* The cluster remembers few schema changes, and a drop that ran twice could lose records. */
     if (job->part.writes)
-        kind = job->command == CLIENT_CLUSTER ? ROUTE_BARE_WRITE : ROUTE_WRITE;
+        kind = job->command == CLIENT_CLUSTER || (job->drops && call->id_client.size == 0)
+                   ? ROUTE_BARE_WRITE
+                   : ROUTE_WRITE;
     else if (job->any_node || (in_partition && call->stale))
         kind = ROUTE_STALE_READ;
     route_begin(&job->route, kind, client__now_ms(), (uint32_t)ftk_random_next(&client->random));
@@ -247,15 +250,34 @@ fence_end(struct client_exchange *exchange, struct client_job *job, kiln_reply *
     client__job_end(exchange, job, reply);
 }
 
+/* Does the error of a batch show that the call's map is obsolete? */
+static bool
+contradicts_map(const struct client_call *call, const kiln_reply *reply)
+{
+    if (client__reply_begins(reply, "WRONGPARTITION ") ||
+        client__reply_begins(reply, "NOTFOUND there is no database"))
+        return true;
+    return !call->map->partitioned && (client__reply_begins(reply, "CROSSPARTITION ") ||
+                                       (client__reply_begins(reply, "INVALID database ") &&
+                                        strstr(reply->data, " is partitioned") != NULL));
+}
+
+/* The cluster stores this error with the request id, so it is the outcome of every attempt. */
+static bool
+is_undone(const kiln_reply *error)
+{
+    static const char text[] = " the change was undone: ";
+
+    return strncmp(error->data + strcspn(error->data, " "), text, strlen(text)) == 0;
+}
+
 void
 client__job_outcome(struct client_exchange *exchange, struct client_job *job,
                     enum route_verdict verdict, kiln_reply *reply)
 {
     bool is_batch = job->command == CLIENT_TXN || job->command == CLIENT_SQL;
 
-    exchange->call->outdated |=
-        client__reply_begins(reply, "WRONGPARTITION ") ||
-        (is_batch && client__reply_begins(reply, "NOTFOUND there is no database"));
+    exchange->call->outdated |= is_batch && contradicts_map(exchange->call, reply);
     if (job->fenced != NULL) {
         fence_end(exchange, job, reply);
     } else if (is_batch && client__reply_begins(reply, "NOFIELD ") &&
@@ -263,8 +285,9 @@ client__job_outcome(struct client_exchange *exchange, struct client_job *job,
         kiln_client_reply_free(reply);
     } else if (verdict == ROUTE_FENCE && is_batch && job->slot != 0) {
         fence_begin(exchange, job, reply);
-    } else if (verdict == ROUTE_FENCE && is_batch) {
-        client__job_fail(exchange, job, reply); /* a fence would use up the program's own id */
+    } else if (verdict == ROUTE_FENCE && (is_batch || !is_undone(reply))) {
+        /* A fence would use up the program's own id, and a schema change has none. */
+        client__job_fail(exchange, job, reply);
     } else if (job->slot != 0 && client__reply_begins(reply, KEPT_REPLY_TOO_BIG)) {
         job_stop(exchange, job);
         job->route.kind = ROUTE_BARE_WRITE;

@@ -202,3 +202,11 @@ client__map_release(struct client_call *call)
     ftk_mutex_unlock(&call->client->mutex);
     call->map = NULL;
 }
+
+void
+client__map_expire(kiln_client *client)
+{
+    ftk_mutex_lock(&client->mutex);
+    client->view_expired = true;
+    ftk_mutex_unlock(&client->mutex);
+}

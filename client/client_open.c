@@ -178,7 +178,7 @@ client_interrupt(kiln_client *client)
 
 /* ---- the database ---- */
 
-/* Send KILN.DB `verb` with `count` further words.  Whatever the outcome, the map is obsolete. */
+/* Send KILN.DB `verb` with `count` further words.  After an error, other calls continue. */
 static kiln_status
 database_change(kiln_client *client, const char *verb, const char *const *options, size_t count)
 {
@@ -194,8 +194,10 @@ database_change(kiln_client *client, const char *verb, const char *const *option
         words[3 + i] = client__text(options[i]);
     FTK_TRY(client__call_begin(client, NULL, &call, &pinned));
     rc = client_send(&call, &request, 1);
-    if (rc != FTK_EXISTS)
+    if (rc == FTK_OK)
         (void)client__map_offer(client, NULL);
+    else
+        client__map_expire(client);
 out:
     kiln_client_reply_free(request.reply);
     return rc;

@@ -117,16 +117,13 @@ whole_send(struct run *run, enum client_command command, uint32_t partition, kil
 static ftk_status
 schema_change(struct run *run, kiln_reply **reply_out)
 {
-    kiln_client *client = run->call->client;
     ftk_status rc;
 
     if (run->scopes[CLIENT_SCHEMA] != run->operations)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION a schema change concerns all partitions, so "
                                      "its batch cannot have other operations");
     rc = whole_send(run, CLIENT_ALTER, 0, reply_out);
-    ftk_mutex_lock(&client->mutex);
-    client->view_expired = true;
-    ftk_mutex_unlock(&client->mutex);
+    client__map_expire(run->call->client);
     return rc;
 }
 
@@ -250,11 +247,8 @@ rounds_run(struct run *run, kiln_reply **reply_out)
         FTK_TRY(client__map_take(call, CLIENT_SCHEMA_AGE_MS));
     for (unsigned round = 1;; round++) {
         rc = round_run(run, reply_out);
-        if (call->outdated) {
-            ftk_mutex_lock(&call->client->mutex);
-            call->client->view_expired = true;
-            ftk_mutex_unlock(&call->client->mutex);
-        }
+        if (call->outdated)
+            client__map_expire(call->client);
         if (rc == FTK_OK || run->effect || round == ROUNDS_MAX ||
             !(call->outdated || (run->doubts_map && round == 1)))
             break;

@@ -396,6 +396,83 @@ missing_fields_are_defined(void)
 }
 
 static void
+error_of_a_repeated_schema_change_is_in_doubt(void)
+{
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, CLOSE, "-NOPERM no\r\n");
+    CHECK_STATUS(RUN("CONTAINER c"), FTK_IN_DOUBT);
+    SCRIPT(0, "-UNKNOWN in progress\r\n", "-EXISTS the change was undone: partition 1: no\r\n");
+    CHECK_STATUS(RUN("UNIQUE c u f"), FTK_EXISTS);
+    SCRIPT(0, CLOSE, ONE);
+    CHECK_OK(RUN("CONTAINER c"));
+    end();
+}
+
+/* The cluster may have forgotten its request id, and would then drop the new container. */
+static void
+lost_drop_is_not_repeated(void)
+{
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, CLOSE, TWO);
+    CHECK_STATUS(RUN("DROPCONTAINER c CONTAINER c"), FTK_IN_DOUBT);
+    CHECK_EQ(mock.count, 1);
+    SCRIPT(0, "-TRYAGAIN later\r\n", ONE);
+    CHECK_OK(RUN("DROPINDEX i"));
+    end();
+}
+
+static void
+refused_drop_does_not_disturb_other_calls(void)
+{
+    kiln_client_loader *loader;
+    kiln_client_batch *batch;
+
+    begin();
+    mock.probes[0] = ONE;
+    SCRIPT(0, "-NOPERM no\r\n");
+    SCRIPT(1, ONE);
+    ftk_mutex_unlock(&mock.mutex);
+    REQUIRE_OK(kiln_client_batch_new(&batch));
+    REQUIRE_OK(kiln_client_loader_open(client, NULL, &loader));
+    CHECK_OK(kiln_client_batch_put(batch, "person", 1, "{}"));
+    CHECK_OK(kiln_client_loader_add(loader, batch));
+    CHECK_STATUS(kiln_client_drop(client), FTK_INVALID);
+    CHECK_OK(kiln_client_loader_flush(loader));
+    kiln_client_loader_close(loader);
+    kiln_client_batch_free(batch);
+    ftk_mutex_lock(&mock.mutex);
+    end();
+}
+
+static void
+database_that_has_become_partitioned_is_noticed(void)
+{
+    static const char *const errors[] = {
+        "-CROSSPARTITION operation 2\r\n",
+        "-INVALID database shop is partitioned, and this command takes one partition\r\n"};
+    uint32_t partitions;
+
+    for (size_t i = 0; i < 2; i++) {
+        begin();
+        mock.map.epoch = mock.map.generation = 8;
+        mock.map.partitioned = false;
+        mock.map.partition_count = 1;
+        ftk_mutex_unlock(&mock.mutex);
+        CHECK_OK(kiln_client_partitions(client, &partitions));
+        ftk_mutex_lock(&mock.mutex);
+        mock.map.epoch = mock.map.generation = 9;
+        mock.map.partitioned = true;
+        mock.map.partition_count = NODES;
+        SCRIPT(0, errors[i], ONE);
+        SCRIPT(1, ONE);
+        CHECK_OK(run(true, 0, 0, "DELETE p 3 DELETE p 1"));
+        end();
+    }
+}
+
+static void
 bad_input_and_bad_servers_are_errors(void)
 {
     static const char *const urls[] = {"127.0.0.1:1/a",         "kiln://127.0.0.1:1",
@@ -431,4 +508,7 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(timeout_says_whether_a_write_may_have_run),
           TEST(large_reply_is_requested_without_an_id), TEST(only_newer_maps_are_taken),
           TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
-          TEST(missing_fields_are_defined), TEST(bad_input_and_bad_servers_are_errors))
+          TEST(missing_fields_are_defined), TEST(error_of_a_repeated_schema_change_is_in_doubt),
+          TEST(lost_drop_is_not_repeated), TEST(refused_drop_does_not_disturb_other_calls),
+          TEST(database_that_has_become_partitioned_is_noticed),
+          TEST(bad_input_and_bad_servers_are_errors))
