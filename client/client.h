@@ -25,6 +25,12 @@ struct client_call {
     struct ftk_span id_client;
     uint64_t id_sequence;
     size_t reply_bytes_max; /* of a split batch that only reads; 0: no limit */
+
+    /* For a caller with few threads: see client_stall.c. */
+    void (*stalls)(struct client_call *call); /* called once, when the call begins a long wait */
+    bool may_defer;                           /* it may end early, instead of waiting */
+    bool deferred; /* it has: unless it succeeded or is in doubt, the caller runs it again later */
+    bool stalled, has_sent;
 };
 
 enum client_command {
