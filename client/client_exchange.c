@@ -29,6 +29,7 @@ client__exchange_add(struct client_exchange *exchange, struct client_job *job)
     exchange->pending += job != exchange->fetch && job != exchange->define;
     ftk_mutex_lock(&client->mutex);
     client__job_begin(exchange, job);
+    client__stall_begin(exchange->call, job);
     ftk_mutex_unlock(&client->mutex);
     if (rc == FTK_OK && job->single_node == ROUTE_NO_NODE)
         rc = FTK_FAIL(FTK_INVALID, "the node must be an address such as 127.0.0.1:7379");
@@ -170,6 +171,7 @@ attempt_report(struct client_exchange *exchange, struct client_job *job,
     }
     ftk_mutex_unlock(&client->mutex);
     if (verdict == ROUTE_DONE || verdict == ROUTE_FENCE) {
+        client__stall_end(exchange->call, job);
         client__job_outcome(exchange, job, verdict, reply);
         return;
     }
@@ -265,7 +267,8 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     if (!job->done && !job->any_node && exchange->reply_bytes_max != 0 &&
         exchange->reply_bytes > exchange->reply_bytes_max)
         client__job_end(exchange, job, client__reply_too_big(exchange->reply_bytes_max));
-    if (!job->done && (client__now_ms() >= job->deadline_ms || client->interrupted))
+    if (!job->done && (client__now_ms() >= job->deadline_ms || client->interrupted ||
+                       client__stall_defers(exchange->call, job)))
         job_expire(exchange, job);
     while (!job->done && !job->defining && step.action != ROUTE_WAIT) {
         struct client_connection *connection = NULL;

@@ -45,6 +45,13 @@ struct client_view {
     uint32_t *copies; /* node numbers: PARTITION_MAP_COPIES_MAX for each partition */
 };
 
+/* Of one partition, since its last outcome (client_stall.c). */
+struct client_silence {
+    uint64_t since_ms; /* when a job first waited for it; 0: none has */
+    uint64_t trial_ms; /* the earliest time of the next trial */
+    bool refuses;      /* it is not merely slow */
+};
+
 struct kiln_client {
     char database[PARTITION_DATABASE_MAX + 1];
     char id[2 * CLIENT_ID_BYTES + 1];
@@ -72,6 +79,7 @@ struct kiln_client {
     uint64_t slots[PARTITIONS_MAX + 1]; /* bit n: client name n is in use; the last is ALTER's */
     struct ftk_buffer tables[CLIENT_TABLES_MAX]; /* columns for SQL (client_sql_tables.c) */
     uint32_t tables_stored;
+    struct client_silence silences[PARTITIONS_MAX][2]; /* the second is for stale reads */
 };
 
 uint64_t client__now_ms(void);
@@ -219,6 +227,7 @@ struct client_job {
     uint32_t slot;           /* of its request id, plus one; 0: none */
     uint64_t sequence;
     kiln_reply *fenced;             /* the error that the fence in `part` is to confirm */
+    bool is_trial;                  /* of a silent partition */
     bool defining;                  /* it waits for the exchange's `define` */
     uint32_t definitions;           /* that it has asked for in vain */
     uint64_t missing;               /* a hash of its last NOFIELD */
@@ -267,6 +276,15 @@ void client__attempt_end(struct client_exchange *exchange, struct client_job *jo
                          bool keep);
 /* Build KILN.DB MAP. */
 void client__fetch_init(const kiln_client *client, struct client_job *job, uint64_t deadline_ms);
+
+/* ---- calls that give up their thread: client_stall.c ---- */
+
+/* With the mutex held, when the job's route has begun. */
+void client__stall_begin(struct client_call *call, struct client_job *job);
+/* Call it in every turn.  Returns true if the job must end now; it has had no effect. */
+bool client__stall_defers(struct client_call *call, struct client_job *job);
+/* The job's partition has given an outcome. */
+void client__stall_end(struct client_call *call, const struct client_job *job);
 
 /* ---- replies: client_reply.c ---- */
 

@@ -18,12 +18,17 @@ enum {
     CONNECTIONS_MAX = 128, /* of one client, so each thread can have one to the same node */
     BATCH_MS = 10000,      /* with the wait for a thread */
     LONG_MS = 60000,       /* for SQL and for a change of the schema */
+    STALLED_AIM = 32,      /* with so many stalled requests, further ones may be deferred */
+    DEFER_MS = 100,        /* between rounds that resume deferred requests */
+    DEFER_ROUNDS = 16,     /* in which all get a turn */
 };
 
 struct gateway_client {
     struct gateway_client *next;
+    struct kilnd_gateway *gateway;
     struct ftk_buffer url, login;
-    SSL_CTX *tls; /* the client holds a reference, so the address identifies it */
+    uint32_t generation; /* an unpartitioned map of the name would send requests back here */
+    SSL_CTX *tls;        /* the client holds a reference, so the address identifies it */
     kiln_client *client;
     size_t requests;
     uint64_t used_ms;
@@ -45,29 +50,56 @@ is_long(const struct gateway_request *request)
     return request->is_sql || (first != NULL && (first->flags & BATCH_SCHEMA) != 0);
 }
 
+struct gateway_call {
+    struct client_call call; /* first */
+    struct kilnd_workers *workers;
+};
+
+static void
+call_stall(struct client_call *call)
+{
+    kilnd_workers_stall(((struct gateway_call *)(void *)call)->workers, true);
+}
+
+static void
+reply_write(const struct gateway_request *request, ftk_status status, const kiln_reply *reply)
+{
+    const char *text = ftk_error_last()->text;
+
+    if (status == FTK_OK)
+        client_reply_write(reply, request->out);
+    else if (status == FTK_TIMEOUT && strncmp(text, CLIENT_UNSERVED, strlen(CLIENT_UNSERVED)) == 0)
+        resp_error(request->out, "CLUSTERDOWN %s", text);
+    else
+        client_error_write(status, request->out);
+}
+
 static void
 request_run(struct node_job *job)
 {
     struct gateway_request *request = (struct gateway_request *)(void *)job;
     const struct gateway_client *owner = request->owner;
-    struct client_call call = {.client = owner->client,
-                               .deadline_ms =
-                                   request->start_ms + (is_long(request) ? LONG_MS : BATCH_MS),
-                               .stale = request->stale,
-                               .id_client = request->client,
-                               .id_sequence = request->sequence,
-                               .reply_bytes_max = BATCH_REPLY_MAX};
+    struct kilnd_workers *workers = &owner->gateway->workers;
+    struct gateway_call own = {
+        {.client = owner->client,
+         .deadline_ms = request->start_ms + (is_long(request) ? LONG_MS : BATCH_MS),
+         .stale = request->stale,
+         .id_client = request->client,
+         .id_sequence = request->sequence,
+         .reply_bytes_max = BATCH_REPLY_MAX,
+         .stalls = call_stall,
+         .may_defer = workers->stalled >= STALLED_AIM},
+        workers};
     kiln_reply *reply = NULL;
-    ftk_status rc = client_run(&call, request->is_sql ? CLIENT_RUN_SQL : CLIENT_RUN_GATEWAY,
+    ftk_status rc = client_run(&own.call, request->is_sql ? CLIENT_RUN_SQL : CLIENT_RUN_GATEWAY,
                                PARTITION_NONE, request->arguments, request->count, &reply);
-    const char *text = ftk_error_last()->text;
 
-    if (rc == FTK_OK)
-        client_reply_write(reply, request->out);
-    else if (rc == FTK_TIMEOUT && strncmp(text, CLIENT_UNSERVED, strlen(CLIENT_UNSERVED)) == 0)
-        resp_error(request->out, "CLUSTERDOWN %s", text);
-    else
-        client_error_write(rc, request->out);
+    request->deferred =
+        own.call.deferred && rc != FTK_OK && rc != FTK_IN_DOUBT && now_ms() < own.call.deadline_ms;
+    if (!request->deferred)
+        reply_write(request, rc, reply);
+    if (own.call.stalled)
+        kilnd_workers_stall(workers, false);
     kiln_client_reply_free(reply);
 }
 
@@ -78,7 +110,17 @@ request_done(struct node_job *job)
 {
     struct gateway_request *request = (struct gateway_request *)(void *)job;
     struct gateway_client *owner = request->owner;
+    struct kilnd_gateway *gateway = owner->gateway;
 
+    if (request->deferred) {
+        if (gateway->deferred == NULL)
+            gateway->resume_ms = now_ms() + DEFER_MS;
+        *(gateway->deferred != NULL ? &gateway->deferred_last->next : &gateway->deferred) = job;
+        gateway->deferred_last = job;
+        gateway->deferred_count++;
+        job->next = NULL;
+        return;
+    }
     owner->requests--;
     owner->used_ms = now_ms();
     request->end(request);
@@ -133,14 +175,17 @@ entry_find(struct kilnd_gateway *gateway, const struct gateway_request *request,
 
     if (rc != FTK_OK)
         return rc;
+    wanted->gateway = gateway;
+    wanted->generation = request->generation;
     wanted->tls = tls;
     ftk_buffer_add(&wanted->login, request->login.bytes, request->login.size);
     ftk_buffer_printf(&wanted->url, "kiln://%.*s/%.*s", (int)request->address.size,
                       (const char *)request->address.bytes, (int)request->database.size,
                       (const char *)request->database.bytes);
     FTK_TRY(ftk_buffer_status(&wanted->login));
-    while ((found = *at) != NULL && !(found->tls == tls && is_same(&found->url, &wanted->url) &&
-                                      is_same(&found->login, &wanted->login)))
+    while ((found = *at) != NULL &&
+           !(found->tls == tls && found->generation == wanted->generation &&
+             is_same(&found->url, &wanted->url) && is_same(&found->login, &wanted->login)))
         at = &found->next;
     if (found != NULL) {
         *at = found->next;
@@ -182,12 +227,32 @@ out:
     return rc;
 }
 
-void
+/* While the requests would only be deferred again, few run at a time, because each costs CPU. */
+static void
+deferred_resume(struct kilnd_gateway *gateway)
+{
+    size_t count = gateway->deferred_count;
+
+    if (gateway->workers.stalled >= STALLED_AIM)
+        count = 1 + count / DEFER_ROUNDS;
+    for (; count > 0 && gateway->deferred != NULL; count--) {
+        struct node_job *job = gateway->deferred;
+
+        gateway->deferred = job->next;
+        gateway->deferred_count--;
+        (void)kilnd_workers_submit(&gateway->workers, job); /* a thread has run it, so one exists */
+    }
+    gateway->resume_ms = now_ms() + DEFER_MS;
+}
+
+uint64_t
 kilnd_gateway_turn(struct kilnd_gateway *gateway)
 {
     size_t idle = 0;
 
     kilnd_workers_finish(&gateway->workers);
+    if (gateway->deferred != NULL && now_ms() >= gateway->resume_ms)
+        deferred_resume(gateway);
     for (struct gateway_client **at = &gateway->clients, *entry; (entry = *at) != NULL;) {
         if (entry->requests == 0 &&
             (++idle > IDLE_CLIENTS_MAX || now_ms() - entry->used_ms > IDLE_MS)) {
@@ -198,6 +263,7 @@ kilnd_gateway_turn(struct kilnd_gateway *gateway)
             at = &entry->next;
         }
     }
+    return gateway->deferred != NULL ? gateway->resume_ms : UINT64_MAX;
 }
 
 void

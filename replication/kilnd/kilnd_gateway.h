@@ -14,14 +14,17 @@ struct kilnd_gateway {
     struct kilnd_workers workers;
     struct gateway_client *clients; /* the most recently used first */
     size_t count;
+    struct node_job *deferred, *deferred_last; /* requests that wait without a thread */
+    size_t deferred_count;
+    uint64_t resume_ms; /* when some run again */
 };
 
 void kilnd_gateway_init(struct kilnd_gateway *gateway, int bell);
 /* `tls` is NULL if clients do not use TLS.  errors: there is no thread, memory or client for it. */
 ftk_status kilnd_gateway_submit(struct kilnd_gateway *gateway, struct gateway_request *request,
                                 SSL_CTX *tls);
-/* End the requests that have run, and close unused clients. */
-void kilnd_gateway_turn(struct kilnd_gateway *gateway);
+/* End the requests that have run, and close unused clients.  Returns when it is due again. */
+uint64_t kilnd_gateway_turn(struct kilnd_gateway *gateway);
 /* After host_stop, and before server_close.  The remaining requests are interrupted. */
 void kilnd_gateway_close(struct kilnd_gateway *gateway);
 

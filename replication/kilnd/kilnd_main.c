@@ -81,17 +81,19 @@ static uint64_t
 turn(void *context)
 {
     struct kilnd *kilnd = context;
-    uint64_t monitor_ms, server_ms;
+    uint64_t due_ms, server_ms;
 
     kilnd_workers_finish(&kilnd->workers);
-    kilnd_gateway_turn(&kilnd->gateway);
+    due_ms = kilnd_gateway_turn(&kilnd->gateway);
     kilnd__reload_turn(kilnd);
     kilnd_shells_turn(&kilnd->shells);
-    if (kilnd->monitor == NULL)
-        return server_turn(kilnd->server);
-    monitor_ms = monitor_turn(kilnd->monitor, kilnd->server, host_now_ms(NULL));
+    if (kilnd->monitor != NULL) {
+        uint64_t monitor_ms = monitor_turn(kilnd->monitor, kilnd->server, host_now_ms(NULL));
+
+        due_ms = monitor_ms < due_ms ? monitor_ms : due_ms;
+    }
     server_ms = server_turn(kilnd->server);
-    return monitor_ms < server_ms ? monitor_ms : server_ms;
+    return due_ms < server_ms ? due_ms : server_ms;
 }
 
 static bool

@@ -44,6 +44,7 @@ request_build(const struct command *command, const char *address, struct ftk_buf
         return NULL;
     bytes->size = head;
     *request = (struct gateway_request){
+        .generation = server__partitioned(command->server, database)->id,
         .sequence = command->head.sequence,
         .is_sql = name.size == 8 && strncasecmp((const char *)name.bytes, "KILN.SQL", 8) == 0,
         .stale = command->session->read_only,

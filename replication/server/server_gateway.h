@@ -14,9 +14,11 @@ struct gateway_request {
     struct node_job job; /* the host's; first */
     void *owner;         /* the host's */
     uint64_t start_ms;   /* the host's */
+    bool deferred;       /* the host's */
 
     struct ftk_span address; /* this node's, for clients */
     struct ftk_span database;
+    uint32_t generation;
     struct ftk_span login;  /* the session's AUTH command in RESP, with a user; or empty */
     struct ftk_span client; /* with `sequence`, the request id; empty: none */
     uint64_t sequence;

@@ -1,14 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The client library, the gateway and gigatest, on one cluster with a partitioned database. */
+#include <arpa/inet.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "ftk/thread.h"
 #include "kiln_client.h"
 #include "tests/cluster/support/rig.h"
 
 enum { NODES = 3, PARTITIONS = 4, WRITERS = 4, KEYS = 3000, TEXT_BYTES = 512 };
+enum { WAITERS = 100 }; /* so many that the gateway defers some */
 
 #define ADDRESS(place) (rig_node(place)->address)
 #define MUST(call) RIG_REQUIRE((call) == KILN_OK, "%s: %s", #call, kiln_client_error()->text)
@@ -140,6 +144,81 @@ gateway_check(void)
     CHECK_HAS(REDIS(2, "KILN.TXN shop %s", "FROB"), "ERR unknown operation");
     CHECK_HAS(REDIS(2, "-2 --no-raw KILN.SQL shop %s", "'SELECT 0.5'"), "\"0.5\"");
     CHECK_HAS(REDIS(2, "-3 --no-raw KILN.SQL shop %s", "'SELECT 0.5'"), "(double) 0.5");
+    RIG_SHELL(0,
+              "printf 'READONLY\\nKILN.TXN shop COUNT person\\nKILN.TXN shop KEYPUT k a b\\n' | "
+              "redis-cli -p %s",
+              strrchr(ADDRESS(1), ':') + 1);
+    CHECK_STR(rig_shell_output(), "OK\n101\nOK\n");
+}
+
+/* Send a command to node 0 on a new connection. */
+static struct pollfd
+command_send(const char *command)
+{
+    uint16_t port = (uint16_t)strtoul(strrchr(ADDRESS(0), ':') + 1, NULL, 10);
+    struct sockaddr_in address = {AF_INET, htons(port), {htonl(INADDR_LOOPBACK)}, {0}};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    RIG_REQUIRE(connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
+                    send(fd, command, strlen(command), MSG_NOSIGNAL) == (ssize_t)strlen(command),
+                "cannot send %s", command);
+    return (struct pollfd){fd, POLLIN, 0};
+}
+
+/* Close the connection, and return the first byte of its reply; 0: it has ended without one. */
+static char
+reply_type(struct pollfd connection)
+{
+    char type = 0;
+
+    RIG_UNTIL(poll(&connection, 1, 10) == 1);
+    (void)recv(connection.fd, &type, 1, 0);
+    close(connection.fd);
+    return type;
+}
+
+/* Each partition has one copy, so node 2 takes one with it.  SQL waits for it for a minute. */
+static void
+unavailable_partition_check(void)
+{
+    static struct pollfd waiters[WAITERS];
+    const char *const query = "KILN.SQL solo \"SELECT count(*) FROM c\"\r\n";
+    kiln_client *shop = client;
+    uint64_t healthy = 0;
+    char command[TEXT_BYTES];
+
+    /* A node that is down gets no copy. */
+    RIG_UNTIL(strstr(REDIS(rig_leader(), "KILN.DB %s", "STATUS"), "\"reachable\":false") == NULL);
+    client = client_of("solo");
+    MUST(kiln_client_create(client, NODES, 1));
+    MUST(run(false, 0, "CONTAINER c"));
+    do {
+        kiln_client_reply_free(reply);
+        MUST(kiln_client_where(client, NULL, 0, ++healthy, &reply));
+    } while (strcmp(reply->elements[1].elements[0].data, ADDRESS(2)) == 0 && healthy < NODES);
+    snprintf(command, sizeof(command), "KILN.TXN solo PUT c %d {}\r\n", (int)healthy);
+    rig_kill(2);
+    for (int i = 0; i < WAITERS; i++)
+        waiters[i] = command_send(query);
+    for (int i = 0; i < 3; i++)
+        CHECK_EQ(reply_type(command_send(command)), '*');
+    CHECK_EQ(poll(waiters, WAITERS, 0), 0);
+    rig_start(2);
+    for (int i = 0; i < WAITERS; i++)
+        CHECK_EQ(reply_type(waiters[i]), '*');
+
+    rig_kill(2); /* a node stops although requests wait in its gateway */
+    for (int i = 0; i < WAITERS; i++)
+        waiters[i] = command_send(query);
+    CHECK_EQ(reply_type(command_send(command)), '*');
+    CHECK_EQ(rig_stop(0), 0);
+    for (int i = 0; i < WAITERS; i++)
+        CHECK(reply_type(waiters[i]) != '*');
+    rig_start(0);
+    rig_start(2);
+    CHECK_EQ(number_of("COUNT c"), 1);
+    kiln_client_close(client);
+    client = shop;
 }
 
 struct writer {
@@ -263,6 +342,7 @@ one_cluster_serves_all_clients(void)
     loader_check();
     gateway_check();
     failover_check();
+    unavailable_partition_check();
     programs_check();
     users_check();
     kiln_client_reply_free(reply);

@@ -145,6 +145,20 @@ echo changed >password
 "$KILN_BUILD/bin/gigatest" 2000 --cluster "$(address 0)" --user writer --password-file password \
     --overwrite --partitions 2 --copies 1 --quiet >gigatest.log 2>&1 || fail "gigatest --partitions"
 expect 2000 as root 1 kiln.txn gigatest count person
+spread=kiln://$(address 1)/gigatest
+owner() { KILN_USER=writer KILN_PASSWORD=changed "$kiln" "$@"; } # admin on this database alone
+expect 'right on gigatest' kiln_as reader backup "$spread" refused.set
+for command in 'kiln.txn gigatest.0 count person' 'kiln.db map gigatest' 'kiln.db status gigatest' \
+    'kiln.db where gigatest id 1' 'kiln.db alter gigatest container c' 'kiln.sql gigatest values(1)' \
+    'kiln.backup database gigatest.0' 'kiln.restore begin gigatest.0'; do
+    read -ra words <<<"$command"
+    expect NOPERM as reader 0 "${words[@]}"
+done
+owner backup "$spread" gigatest.set >backup.log 2>&1 || fail "backup of partitions: $(<backup.log)"
+expect 'admin right on other' owner restore "kiln://$(address 0)/other" gigatest.set
+expect OK as root 0 kiln.db drop gigatest
+owner restore "$spread" gigatest.set >backup.log 2>&1 || fail "restore of partitions: $(<backup.log)"
+expect 2000 as root 1 kiln.txn gigatest count person
 expect OK as root 0 kiln.db drop gigatest
 expect removed kiln_as root cluster user remove "$(address 0)" writer
 say 'get k' NOAUTH

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/client.h"
+#include "ftk/clock.h"
 #include "ftk/thread.h"
 #include "replication/resp/resp_parse.h"
 #include "tests/support/test.h"
@@ -473,6 +474,52 @@ database_that_has_become_partitioned_is_noticed(void)
 }
 
 static void
+stall_ignore(struct client_call *call)
+{
+    (void)call;
+}
+
+/* Delete a record as the gateway does when it is short of threads. */
+static ftk_status
+deferrable_run(const char *id, uint64_t timeout_ms, struct client_call *call)
+{
+    const struct ftk_span words[] = {{(const uint8_t *)"DELETE", 6},
+                                     {(const uint8_t *)"p", 1},
+                                     {(const uint8_t *)id, strlen(id)}};
+    ftk_status rc;
+
+    *call = (struct client_call){.client = client,
+                                 .deadline_ms = ftk_clock_ns() / 1000000 + timeout_ms,
+                                 .stalls = stall_ignore,
+                                 .may_defer = true};
+    kiln_client_reply_free(reply);
+    mock.count = 0;
+    ftk_mutex_unlock(&mock.mutex);
+    rc = client_run(call, CLIENT_RUN_GATEWAY, PARTITION_NONE, words, 3, &reply);
+    ftk_mutex_lock(&mock.mutex);
+    return rc;
+}
+
+static void
+only_a_write_without_effect_is_deferred(void)
+{
+    struct client_call call;
+
+    begin();
+    SCRIPT(0, "-CLUSTERDOWN No leader is known\r\n");
+    SCRIPT(1, CLOSE);
+    SCRIPT(2, ONE);
+    CHECK_STATUS(deferrable_run("3", 60000, &call), FTK_TIMEOUT);
+    CHECK(call.stalled && call.deferred);
+    if (deferrable_run("1", 1300, &call) != FTK_IN_DOUBT) /* a slow machine may not send it */
+        CHECK_EQ(mock.count, 0);
+    else
+        CHECK(!call.deferred);
+    CHECK_OK(deferrable_run("2", 60000, &call));
+    end();
+}
+
+static void
 bad_input_and_bad_servers_are_errors(void)
 {
     static const char *const urls[] = {"127.0.0.1:1/a",         "kiln://127.0.0.1:1",
@@ -508,7 +555,8 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(timeout_says_whether_a_write_may_have_run),
           TEST(large_reply_is_requested_without_an_id), TEST(only_newer_maps_are_taken),
           TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
-          TEST(missing_fields_are_defined), TEST(error_of_a_repeated_schema_change_is_in_doubt),
-          TEST(lost_drop_is_not_repeated), TEST(refused_drop_does_not_disturb_other_calls),
+          TEST(missing_fields_are_defined), TEST(only_a_write_without_effect_is_deferred),
+          TEST(error_of_a_repeated_schema_change_is_in_doubt), TEST(lost_drop_is_not_repeated),
+          TEST(refused_drop_does_not_disturb_other_calls),
           TEST(database_that_has_become_partitioned_is_noticed),
           TEST(bad_input_and_bad_servers_are_errors))
