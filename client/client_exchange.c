@@ -270,6 +270,7 @@ job_advance(struct client_exchange *exchange, struct client_job *job)
     if (!job->done && (client__now_ms() >= job->deadline_ms || client->interrupted ||
                        client__stall_defers(exchange->call, job)))
         job_expire(exchange, job);
+    job->defining = job->defining && client__now_ms() < job->defining_ms;
     while (!job->done && !job->defining && step.action != ROUTE_WAIT) {
         struct client_connection *connection = NULL;
         struct route_view view;

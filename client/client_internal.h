@@ -229,6 +229,7 @@ struct client_job {
     kiln_reply *fenced;             /* the error that the fence in `part` is to confirm */
     bool is_trial;                  /* of a silent partition */
     bool defining;                  /* it waits for the exchange's `define` */
+    uint64_t defining_ms;           /* but not beyond this time */
     uint32_t definitions;           /* that it has asked for in vain */
     uint64_t missing;               /* a hash of its last NOFIELD */
     uint32_t rejections;            /* by nodes that refuse the certificate or password */

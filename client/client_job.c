@@ -13,7 +13,10 @@
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
 
-enum { DEFINITIONS_MAX = 8 }; /* of the same fields, for one job */
+enum {
+    DEFINITIONS_MAX = 8, /* of the same fields, for one job */
+    DEFINING_MS = 1000, /* until a job tries again, because ALTER also waits for other partitions */
+};
 
 #define KEPT_REPLY_TOO_BIG "TOOBIG the reply of a batch with a request id"
 
@@ -211,6 +214,7 @@ fields_define(struct client_exchange *exchange, struct client_job *job, const ki
         client__exchange_add(exchange, define);
     }
     job->defining = true;
+    job->defining_ms = client__now_ms() + DEFINING_MS;
     return true;
 }
 

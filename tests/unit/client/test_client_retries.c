@@ -393,6 +393,9 @@ missing_fields_are_defined(void)
     CHECK(mock.count == 3 && same_id(0, 2));
     SCRIPT(1, "-NOFIELD text name\r\n");
     CHECK_STATUS(RUN("PUT person 1 {}"), FTK_NOTFOUND);
+    SCRIPT(0, SILENT); /* ALTER waits for another partition, which has no leader */
+    SCRIPT(1, "-NOFIELD text name\r\n", ONE);
+    CHECK_OK(RUN("PUT person 1 {}"));
     end();
 }
 
