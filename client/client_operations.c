@@ -29,7 +29,8 @@ static const struct client_operation operations[] = {
     {"INDEX", 3, CLIENT_SCHEMA, true},         {"UNIQUE", 3, CLIENT_SCHEMA, true},
     {"BUILDINDEX", 3, CLIENT_SCHEMA, true},    {"BUILDUNIQUE", 3, CLIENT_SCHEMA, true},
     {"DROPCONTAINER", 1, CLIENT_SCHEMA, true}, {"DROPINDEX", 1, CLIENT_SCHEMA, true},
-    {"PARTITIONKEY", 2, CLIENT_SCHEMA, true},
+    {"PARTITIONKEY", 2, CLIENT_SCHEMA, true},  {"FIND", 4, CLIENT_RANGE, false},
+    {"REVFIND", 4, CLIENT_RANGE, false},       {"FINDCOUNT", 2, CLIENT_RANGE, false},
 };
 
 ftk_status

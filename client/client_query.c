@@ -147,8 +147,9 @@ static const struct list_operation {
     size_t position; /* likewise; 0: the operation has none */
     size_t scope;    /* a position is valid only with the same words from 1 to here */
 } list_operations[] = {
-    {"SCAN", 3, 0, 0},    {"KEYRANGE", 4, 0, 0}, {"KEYREVRANGE", 4, 0, 0}, {"SEARCH", 5, 6, 1},
-    {"ENTRIES", 5, 6, 1}, {"QUERY", 3, 4, 2},    {NULL, 0, 0, 0},
+    {"SCAN", 3, 0, 0},   {"KEYRANGE", 4, 0, 0}, {"KEYREVRANGE", 4, 0, 0},
+    {"SEARCH", 5, 6, 1}, {"ENTRIES", 5, 6, 1},  {"QUERY", 3, 4, 2},
+    {"FIND", 3, 4, 1},   {"REVFIND", 3, 4, 1},  {NULL, 0, 0, 0},
 };
 
 /* A position is a checksum and the contents of client_list.position. */
@@ -238,7 +239,7 @@ list_merge(struct client_reading *reading, const struct list_operation *operatio
         sent[operation->position] = client_text_span("");
     if (list.after.size > 0 && list.after.bytes[0] == PARTITION_PAGE_AFTER)
         options.continuation = list.after;
-    options.descending = is_word(words[0], "KEYREVRANGE");
+    options.descending = is_word(words[0], "KEYREVRANGE") || is_word(words[0], "REVFIND");
     options.rows_expected =
         is_word(words[0], "QUERY")
             ? query_rows_expected(words[2], &list, reading->call->map->partition_count)
@@ -387,7 +388,7 @@ client_query_operation(struct client_call *call, const struct ftk_span *words, s
         if (is_word(words[0], row->name))
             return list_merge(&reading, row, words, count, out);
     if (!is_word(words[0], "SCHEMA") && !is_word(words[0], "COUNT") &&
-        !is_word(words[0], "KEYCOUNT"))
+        !is_word(words[0], "KEYCOUNT") && !is_word(words[0], "FINDCOUNT"))
         return FTK_FAIL(FTK_INVALID, "the operation cannot run on all partitions");
     FTK_TRY(client_ask(&reading, NULL, words, count, &answers));
     if (is_word(words[0], "SCHEMA")) {

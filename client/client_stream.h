@@ -12,8 +12,9 @@
 /* What all streams of one operation or statement share. */
 struct client_reading {
     struct client_call *call; /* may be replaced between rows, by a call on the same database */
-    uint64_t requests, rows, bytes; /* that partitions have answered and returned */
-    uint64_t held_bytes;            /* of pages in memory */
+    uint64_t requests, rows, bytes;     /* that partitions have answered and returned */
+    uint64_t held_bytes;                /* of pages in memory */
+    const struct client_binder *binder; /* of a statement's parameters; may be NULL */
 };
 
 /* A set of partitions. */

@@ -339,7 +339,7 @@ head_take(struct run *run, struct utils_thread *thread)
     char error[FTK_NUMBER_ERROR_MAX];
     struct utils_url url;
 
-    if (run->request->count < 3 || utils_url_parse(words[0], &url) != FTK_OK)
+    if (run->request->count < 3 || utils_url_parse_partition(words[0], &url) != FTK_OK)
         return FTK_FAIL(FTK_INVALID, "the address must have the form kiln://HOST:PORT/DATABASE");
     run->shell->dir = words[0];
     run->shell->line = 0;

@@ -15,6 +15,7 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_link.h"
 #include "utils/formats/kiln_output.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum {
     FLUSH_BYTES = 64 << 10,
@@ -27,8 +28,10 @@ enum {
 struct script {
     const struct utils_call *call;
     const char *text;
-    json_t *parameters; /* an array, an object, or NULL: the arguments are the values */
-    size_t taken;       /* positional values */
+    json_t *parameters;  /* an array, an object, or NULL: the arguments are the values */
+    size_t taken;        /* positional values */
+    size_t taken_before; /* by earlier statements */
+    bool begun;          /* a mirror's statement has printed its header */
     kiln_sql *sql;
     bool in_block;
     struct utils_output output;
@@ -157,23 +160,36 @@ out_flush(struct script *script)
     return rc;
 }
 
+/* Column 0 begins a row. */
+static void
+item_add(struct script *script, size_t column, const kiln_datum *datum, const char *declared)
+{
+    kiln_item item = item_of(datum, declared);
+
+    if (column == 0)
+        ftk_buffer_clear(&script->values);
+    ftk_buffer_add(&script->values, &item, sizeof(item));
+}
+
 static ftk_status
-row_print(struct script *script, const kiln_sql_statement *statement, const kiln_datum *row)
+items_print(struct script *script)
 {
     ftk_status rc;
 
-    ftk_buffer_clear(&script->values);
-    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++) {
-        kiln_item item = item_of(&row[i], kiln_sql_column_type(statement, i));
-
-        ftk_buffer_add(&script->values, &item, sizeof(item));
-    }
     FTK_TRY(ftk_buffer_status(&script->values));
     FTK_TRY(utils_output_row(&script->output, (void *)script->values.bytes, &script->out));
     if (script->out.size >= FLUSH_BYTES)
         rc = out_flush(script);
 out:
     return rc;
+}
+
+static ftk_status
+row_print(struct script *script, const kiln_sql_statement *statement, const kiln_datum *row)
+{
+    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+        item_add(script, i, &row[i], kiln_sql_column_type(statement, i));
+    return items_print(script);
 }
 
 static ftk_status
@@ -195,6 +211,64 @@ rows_print(struct script *script, kiln_sql_statement *statement)
         FTK_TRY(row_print(script, statement, row));
     if (status != KILN_NOTFOUND)
         FTK_TRY(sql_status(script, status));
+    FTK_TRY(utils_output_end(&script->output, &script->out));
+    rc = out_flush(script);
+out:
+    return rc;
+}
+
+/* ---- a partitioned database ---- */
+
+static ftk_status
+mirror_parameter(void *context, uint32_t number, const char *name, kiln_datum *datum_out)
+{
+    struct script *script = context;
+
+    if (number == 0)
+        script->taken = script->taken_before;
+    return parameter_take(script, name, datum_out);
+}
+
+static ftk_status
+mirror_column(void *context, const char *name)
+{
+    struct script *script = context;
+
+    return utils_output_name(&script->output, name);
+}
+
+static ftk_status
+mirror_begin(struct script *script)
+{
+    bool begun = script->begun;
+
+    script->begun = true;
+    return begun ? FTK_OK : utils_output_begin(&script->output, &script->out);
+}
+
+static ftk_status
+mirror_row(void *context, const kiln_datum *row, const char *const *types, size_t count)
+{
+    struct script *script = context;
+    ftk_status rc = mirror_begin(script);
+
+    for (size_t i = 0; i < count; i++)
+        item_add(script, i, &row[i], types[i]);
+    return rc != FTK_OK ? rc : items_print(script);
+}
+
+static ftk_status
+mirror_statement_run(struct script *script, kiln_slice text)
+{
+    const struct utils_rows rows = {mirror_parameter, mirror_column, mirror_row, script};
+    ftk_status rc;
+
+    script->taken_before = script->taken;
+    script->begun = false;
+    utils_output_forget(&script->output);
+    FTK_TRY(utils_mirror_sql(script->call->mirror, text, &rows));
+    if (script->output.columns.size > 0)
+        FTK_TRY(mirror_begin(script));
     FTK_TRY(utils_output_end(&script->output, &script->out));
     rc = out_flush(script);
 out:
@@ -226,6 +300,8 @@ statement_run(struct script *script, kiln_sql_kind kind, const char *text, size_
 
     if (kind == KILN_SQL_EMPTY)
         return FTK_OK;
+    if (script->call->mirror != NULL)
+        return mirror_statement_run(script, (kiln_slice){text, size});
     if (kind != KILN_SQL_READS && kind != KILN_SQL_WRITES)
         return block_run(script, kind);
     FTK_TRY(utils_interrupt_status());
@@ -389,6 +465,8 @@ utils_sql(const struct utils_call *call)
 
         if (writes && utils_given(call, UTILS_READ_ONLY))
             result = utils_complain(call, "the SQL would write, but access is read-only");
+        else if (call->mirror != NULL)
+            result = statements_run(&script);
         else
             result = remote ? remote_run(&script, writes) : local_run(&script, writes);
     }

@@ -78,7 +78,7 @@ const struct utils_command utils_commands[] = {
      "Load a CSV or JSON file, or standard input, and print the number of records.", 2, 3,
      LOCAL "json create insert batch csv fields separator progress durability threads dry-run "
            "encoding type null decimal date-format skip no-header quote keep-spaces short-rows "
-           "member max-record",
+           "member max-record new-ids",
      utils_record_load, UTILS_READS_INPUT | UTILS_NAMES_INPUT | WRITES},
     {"index search", "DIR INDEX " VALUES " [--reverse] [--after TOKEN] [--keys] " FORM,
      "Print the records that match the leading parts of an index, and a range on the next.", 2,
@@ -93,9 +93,10 @@ const struct utils_command utils_commands[] = {
      UTILS_TAKES_ADDRESS | WRITES},
 
     {.name = "Schema"},
-    {"container define", "DIR CONTAINER [--create] [--versions] [--defaults JSON]",
+    {"container define",
+     "DIR CONTAINER [--create] [--versions] [--defaults JSON] [--partition-key FIELD]",
      "Define a container of records, or change its settings.", 2, 2,
-     LOCAL "create versions defaults", utils_container_define, WRITES},
+     LOCAL "create versions defaults partition-key", utils_container_define, WRITES},
     {"container rename", "DIR CONTAINER NEW_NAME", "Rename a container.", 3, 3, LOCAL, utils_alter,
      WRITES},
     {"container drop", "DIR CONTAINER [--background]",
@@ -136,7 +137,7 @@ const struct utils_command utils_commands[] = {
      "Write the whole database as one stream that import reads.", 1, 1, LOCAL "progress threads",
      utils_export, READS},
     {"import", "DIR [--create] [--progress]", "Import an export from standard input atomically.", 1,
-     1, LOCAL "json create progress", utils_import, UTILS_READS_INPUT | WRITES},
+     1, LOCAL "json create progress new-ids", utils_import, UTILS_READS_INPUT | WRITES},
     {"copy", "DIR NEW_DIR [--compact] [--page-size SIZE] [--progress]",
      "Copy a database to a directory, in key order and with full pages, or to a cluster.", 2, 2,
      LOCAL "compact page-size progress", utils_copy, UTILS_NOT_IN_TXN},

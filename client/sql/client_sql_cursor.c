@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_cursor.c -- the public calls that read a statement's rows in pages. */
+#include "client/client_command.h"
 #include "client/client_internal.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/mem.h"
@@ -56,9 +57,10 @@ out:
     return rc;
 }
 
-kiln_status
-kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *parameters,
-                     size_t count, const kiln_client_call *call, kiln_client_cursor **cursor_out)
+static ftk_status
+cursor_open(kiln_client *client, const char *text, const kiln_item *parameters, size_t count,
+            const struct client_binder *binder, const kiln_client_call *call,
+            kiln_client_cursor **cursor_out)
 {
     kiln_client_cursor *cursor = NULL;
     struct ftk_buffer values = {0};
@@ -71,6 +73,7 @@ kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *par
     FTK_TRY(FTK_NEW(&cursor));
     FTK_TRY(client__call_begin(client, call, &cursor->call, &pinned));
     cursor->reading.call = &cursor->call;
+    cursor->reading.binder = binder;
     cursor->timeout_ms =
         call != NULL && call->timeout_ms != 0 ? call->timeout_ms : client->timeout_ms;
     if (cursor->call.node != NULL)
@@ -87,6 +90,26 @@ out:
     kiln_client_sql_close(cursor);
     ftk_buffer_release(&values);
     return rc;
+}
+
+kiln_status
+kiln_client_sql_open(kiln_client *client, const char *text, const kiln_item *parameters,
+                     size_t count, const kiln_client_call *call, kiln_client_cursor **cursor_out)
+{
+    return cursor_open(client, text, parameters, count, NULL, call, cursor_out);
+}
+
+ftk_status
+client_cursor_open(kiln_client *client, const char *text, const struct client_binder *binder,
+                   const kiln_client_call *options, kiln_client_cursor **cursor_out)
+{
+    return cursor_open(client, text, NULL, 0, binder, options, cursor_out);
+}
+
+const char *
+client_cursor_type(const kiln_client_cursor *cursor, size_t column)
+{
+    return cursor->sql != NULL ? sqlite3_column_decltype(cursor->sql->original, (int)column) : NULL;
 }
 
 static ftk_status

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* client/sql/client_sql_statement.c -- compiles and runs one statement in the client's SQLite. */
+#include "client/client_command.h"
 #include "client/sql/client_sql_internal.h"
 #include "ftk/clock.h"
 #include "ftk/mem.h"
@@ -166,9 +167,19 @@ static ftk_status
 values_take(struct client_sql *sql, struct ftk_reader *values)
 {
     int count = sqlite3_bind_parameter_count(sql->original);
+    const struct client_binder *binder = sql->reading->binder;
     struct ftk_span first = values->left;
 
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; i < count && binder != NULL; i++) {
+        const char *name = sqlite3_bind_parameter_name(sql->original, i + 1);
+        kiln_datum datum;
+        ftk_status rc = binder->parameter(binder->context, (uint32_t)i, name, &datum);
+
+        if (rc != FTK_OK)
+            return rc;
+        partition_datum_put(&sql->values, &datum);
+    }
+    for (int i = 0; i < count && binder == NULL; i++) {
         if (values->left.size == 0)
             return FTK_FAIL(FTK_INVALID, "its parameter %d has no value", i + 1);
         (void)partition_datum_get(values);

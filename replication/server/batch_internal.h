@@ -11,7 +11,8 @@
 enum { BATCH_LIMIT_MAX = 100000 };
 
 /* Each ends with a row without a name. */
-extern const struct batch_operation batch__key_operations[], batch__schema_operations[];
+extern const struct batch_operation batch__key_operations[], batch__schema_operations[],
+    batch__find_operations[];
 
 bool batch__is_word(struct ftk_span text, const char *word); /* in any case */
 ftk_status batch__name(struct ftk_span text, char name[KILN_NAME_MAX + 1]);

@@ -338,14 +338,33 @@ out:
 
 /* ---- conditions and reads ---- */
 
+/* step->records[0] must have exactly the JSON that GET has returned. */
+static ftk_status
+contents_expect(struct batch_step *step, struct ftk_span json)
+{
+    size_t size = 0;
+    char *text;
+    ftk_status rc;
+
+    ftk_buffer_clear(&step->text);
+    if ((text = (char *)ftk_buffer_reserve(&step->text, json.size + 1)) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
+    rc = kiln_record_to_json(step->txn, step->records[0], step->id, text, json.size + 1, &size);
+    if (rc == FTK_TRUNCATED ||
+        (rc == FTK_OK && (size != json.size || memcmp(text, json.bytes, size) != 0)))
+        return FTK_FAIL(FTK_CONFLICT, "record %" PRIu64 " has changed", step->id);
+    return rc;
+}
+
 static ftk_status
 run_expect(struct batch_step *step)
 {
     bool absent = batch__is_word(step->arguments[2], "absent");
+    bool is_json = step->arguments[2].size > 0 && step->arguments[2].bytes[0] == '{';
     uint64_t version = 0;
     ftk_status rc;
 
-    if (!absent && !batch__is_word(step->arguments[2], "present"))
+    if (!absent && !is_json && !batch__is_word(step->arguments[2], "present"))
         FTK_TRY(batch__number(step->arguments[2], "a condition other than PRESENT or ABSENT",
                               INT64_MAX, &version));
     rc = kiln_record_get(step->txn, step->container, step->id, step->records[0]);
@@ -357,7 +376,7 @@ run_expect(struct batch_step *step)
     if (version != 0 && kiln_record_version(step->records[0]) != version)
         FTK_TRY(FTK_FAIL(FTK_CONFLICT, "record %" PRIu64 " has version %" PRIu64, step->id,
                          kiln_record_version(step->records[0])));
-    rc = batch__ok_reply(step, FTK_OK);
+    rc = batch__ok_reply(step, is_json ? contents_expect(step, step->arguments[2]) : FTK_OK);
 out:
     return rc;
 }
@@ -614,8 +633,8 @@ static const struct batch_operation operations[] = {
 const struct batch_operation *
 batch_operation_find(struct ftk_span name)
 {
-    static const struct batch_operation *const tables[] = {operations, batch__key_operations,
-                                                           batch__schema_operations};
+    static const struct batch_operation *const tables[] = {
+        operations, batch__key_operations, batch__schema_operations, batch__find_operations};
 
     for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++)
         for (const struct batch_operation *row = tables[i]; row->name != NULL; row++)

@@ -46,10 +46,10 @@ node_add(struct utils_url *url, const char *text, size_t size)
     return FTK_OK;
 }
 
-ftk_status
-utils_url_parse(const char *text, struct utils_url *url)
+static ftk_status
+url_parse(const char *text, bool takes_partition, struct utils_url *url)
 {
-    size_t size;
+    size_t size, digits;
     ftk_status rc;
 
     memset(url, 0, sizeof(*url));
@@ -63,11 +63,26 @@ utils_url_parse(const char *text, struct utils_url *url)
     } while (*text == ',');
     text += *text == '/';
     size = strspn(text, NAME_CHARACTERS);
-    if (text[size] != 0 || size >= UTILS_URL_DATABASE_BYTES)
+    digits = takes_partition && text[size] == '.' ? strspn(text + size + 1, DIGITS) : 0;
+    if (digits > 0 && 1 + digits < sizeof(url->partition))
+        memcpy(url->partition, text + size, 1 + digits);
+    if (text[size + strlen(url->partition)] != 0 || size >= UTILS_URL_DATABASE_BYTES)
         FTK_TRY(FTK_FAIL(FTK_INVALID,
                          "a database name must have 1 to %d letters, digits, '_' or '-'",
                          UTILS_URL_DATABASE_BYTES - 1));
     memcpy(url->database, text, size);
 out:
     return rc;
+}
+
+ftk_status
+utils_url_parse(const char *text, struct utils_url *url)
+{
+    return url_parse(text, false, url);
+}
+
+ftk_status
+utils_url_parse_partition(const char *text, struct utils_url *url)
+{
+    return url_parse(text, true, url);
 }

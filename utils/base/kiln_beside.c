@@ -211,6 +211,8 @@ utils_open_reading_again(const struct utils_call *call, kiln_db **db_out)
 static bool
 is_at_hand(const struct utils_call *call)
 {
+    if (call->mirror != NULL)
+        return true;
     return call->shell != NULL && call->shell->db != NULL;
 }
 

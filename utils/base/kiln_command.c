@@ -209,6 +209,8 @@ utils_fail(const struct utils_call *call, kiln_status status, const char *what)
     const kiln_error *error = kiln_error_last();
     const char *words = error->status == status ? error->text : kiln_status_text(status);
 
+    if (call->mirror != NULL && call->mirror->repeats)
+        return UTILS_FAILED;
     return utils_complain(call, "%s: %s (%s)", what, words, kiln_status_name(status));
 }
 
@@ -334,6 +336,15 @@ open_database(const struct utils_call *call, struct utils_session *session)
         utils_open_options(call, utils_given(call, UTILS_CREATE) ? KILN_CREATE : 0);
     kiln_status status;
 
+    if (call->mirror != NULL) {
+        if (shell != NULL && session->kind == KILN_WRITE &&
+            utils_given(shell->call, UTILS_READ_ONLY))
+            return utils_complain(call, "this shell is read-only");
+        session->mirror = call->mirror;
+        session->db = call->mirror->db;
+        session->db_lent = true;
+        return UTILS_OK;
+    }
     if (shell != NULL && session->kind == KILN_WRITE && !shell->owns)
         return utils_complain(call, "this shell is read-only");
     if (shell != NULL && session->kind == KILN_WRITE && shell->txn != NULL && !shell->txn_writes)
@@ -364,7 +375,8 @@ utils_txn_begin(struct utils_session *session)
 
     FTK_ASSERT(session->txn == NULL);
     if (session->lent == NULL)
-        return kiln_txn_begin(session->db, session->kind, &session->txn);
+        return kiln_txn_begin(session->db, session->mirror != NULL ? KILN_WRITE : session->kind,
+                              &session->txn);
     status = session->kind == KILN_WRITE ? kiln_savepoint(session->lent) : KILN_OK;
     if (status == KILN_OK)
         session->txn = session->lent;
@@ -390,6 +402,8 @@ utils_txn_commit(struct utils_session *session)
 
     if (status == KILN_OK)
         status = utils_interrupt_status();
+    if (status == KILN_OK && session->mirror != NULL && session->kind == KILN_WRITE)
+        status = session->mirror->commit(session->mirror, session->txn);
     if (status == KILN_OK && nested)
         status = kiln_savepoint_release(session->txn);
     if (status != KILN_OK)
@@ -490,9 +504,11 @@ utils_end(const struct utils_call *call, struct utils_session *session, int resu
     else
         utils_txn_abort(session);
     if (status != KILN_OK)
-        result = utils_fail(
-            call, status,
-            utils_in_shell_txn(session) || status == KILN_CANCELED ? call->arguments[0] : "commit");
+        result = utils_fail(call, status,
+                            utils_in_shell_txn(session) || session->mirror != NULL ||
+                                    status == KILN_CANCELED
+                                ? call->arguments[0]
+                                : "commit");
     status = session->db_lent ? KILN_OK : kiln_close(session->db);
     if (status != KILN_OK && result == UTILS_OK)
         result = utils_fail(call, status, "close");

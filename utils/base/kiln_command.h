@@ -80,6 +80,15 @@ struct utils_service {
     ftk_status (*commit)(struct utils_service *service, uint64_t count);
 };
 
+/* The temporary database on which a command for a partitioned one runs (utils/mirror). */
+struct utils_mirror {
+    kiln_db *db;
+    /* Send the changes of `txn`, which is about to commit. */
+    ftk_status (*commit)(struct utils_mirror *mirror, kiln_txn *txn);
+    bool repeats; /* the commit has met a conflict; the command fails silently, and runs again */
+    bool changed; /* an import or an addition has taken effect, at least partly */
+};
+
 struct kiln_sql;
 struct utils_link;
 
@@ -104,6 +113,7 @@ struct utils_shell {
 struct utils_call {
     const struct utils_command *command;
     struct utils_shell *shell;              /* NULL: it is in none; else DIR is the shell's */
+    struct utils_mirror *mirror;            /* NULL unless DIR is a partitioned database */
     const char *values[UTILS_OPTION_COUNT]; /* NULL: not given; "": one that takes no value */
     uint64_t batch;                         /* default 10000 */
     uint64_t cache_bytes;
@@ -174,7 +184,8 @@ struct utils_session {
     uint32_t kind;
     bool db_lent;   /* by the shell */
     kiln_txn *lent; /* the shell's, or NULL; in it a savepoint stands for a write transaction */
-    struct utils_shell *served; /* NULL unless `lent` is kilnd's own transaction */
+    struct utils_shell *served;  /* NULL unless `lent` is kilnd's own transaction */
+    struct utils_mirror *mirror; /* the call's; with one, `txn` can always write */
 };
 
 /* The session is inside a transaction that the user has begun. */

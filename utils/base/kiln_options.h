@@ -53,11 +53,14 @@ UTILS_OPTION(LOST_LOG, "lost-log", "DIR", "log directory of the lost database")
 UTILS_OPTION(MAX_RECORD, "max-record", "SIZE", "refuse a longer line, row or JSON record (64M)")
 UTILS_OPTION(MEMBER, "member", "KEY", "the records are in this array of a JSON object")
 UTILS_OPTION(MEMORY, "memory", NULL, "use a temporary in-memory database")
+UTILS_OPTION(NEW_IDS, "new-ids", NULL, "ignore the ids of the input, and choose new ones")
 UTILS_OPTION(NO_HEADER, "no-header", NULL, "the first row is data; the fields are column1, ...")
 UTILS_OPTION(NULL, "null", "WORDS", "values that mean null, such as NA,NULL")
 UTILS_OPTION(PAGE_SIZE, "page-size", "SIZE",
              "page size of the new database, 4K to 64K (as the source)")
 UTILS_OPTION(PARAMETERS, "parameters", "JSON", "values of SQL parameters, as an array or an object")
+UTILS_OPTION(PARTITION_KEY, "partition-key", "FIELD",
+             "the field, NAME[:TYPE], that decides a record's partition")
 UTILS_OPTION(PARTITIONS, "partitions", "N", "spread the database over this many partitions")
 UTILS_OPTION(PASSWORD_FILE, "password-file", "FILE",
              "file whose first line is the cluster's password")

@@ -15,9 +15,11 @@
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
 #include "ftk/random.h"
+#include "kiln_client.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/cluster/kiln_remote.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum {
     REPLY_MS = 10000, /* a node that works replies every second */
@@ -33,11 +35,11 @@ enum {
  *   FTK_IN_DOUBT    the same, but the request may have had an effect
  *   FTK_NOT_LEADER  no effect; try again at the node that is now the route's current one
  *   FTK_NOTFOUND    the database does not exist
- *   other errors    final
+ *   other errors    final, or the link has learnt that the database is partitioned
  */
 
 struct utils_link {
-    struct utils_url url;
+    char database[UTILS_URL_DATABASE_BYTES + sizeof(".1023")]; /* or one of its partitions */
     struct utils_route route;
     redisContext *connection; /* NULL: there is none */
     bool reached;             /* some node has accepted a connection */
@@ -45,6 +47,8 @@ struct utils_link {
     char client[24];          /* with `sequence`, the request id */
     uint64_t sequence;
     enum utils_link_txn txn;
+    bool partitioned;
+    kiln_client *router; /* of a partitioned database, from its first command on */
 };
 
 /* One command, over all its attempts. */
@@ -52,6 +56,7 @@ struct errand {
     const struct utils_call *call;
     struct utils_link *link;
     bool writes, creates;
+    bool probes;             /* it has no command, and a missing database is no error */
     struct ftk_buffer words; /* each ends with a zero byte */
     int word_count;
     int input; /* a file that can be read again; -1: there is no input */
@@ -117,6 +122,10 @@ ask(struct utils_link *link, int count, const char **words, const size_t *sizes,
     }
     if (utils_reply_is(reply, "UNKNOWN"))
         return FTK_FAIL(FTK_IN_DOUBT, "%s: %s", node, text);
+    link->partitioned |=
+        utils_reply_is(reply, "INVALID database ") && strstr(text, " is partitioned") != NULL;
+    if (utils_reply_is(reply, "STALEMAP"))
+        return FTK_FAIL(FTK_IO, "%s has no copy of %s", node, link->database);
     if (utils_reply_defers(reply) || utils_reply_is(reply, "ERR max number of clients"))
         return FTK_FAIL(FTK_IO, "%s: %s", node, text);
     if (utils_reply_is(reply, "NOAUTH"))
@@ -287,7 +296,7 @@ static ftk_status
 input_send(struct errand *errand)
 {
     char *piece = malloc(PIECE_BYTES);
-    const char *words[] = {"KILN.SHELL", "INPUT", errand->link->url.database, piece};
+    const char *words[] = {"KILN.SHELL", "INPUT", errand->link->database, piece};
     size_t sizes[] = {strlen(words[0]), strlen(words[1]), strlen(words[2]), 0};
     off_t offset = errand->input_start;
     uint64_t sum = 0;
@@ -334,7 +343,7 @@ static ftk_status
 attempt(struct errand *errand)
 {
     struct utils_link *link = errand->link;
-    const char *create[] = {"KILN.DB", "CREATE", link->url.database};
+    const char *create[] = {"KILN.DB", "CREATE", link->database};
     redisReply *reply = NULL;
     ftk_status rc;
 
@@ -420,7 +429,7 @@ head_add(struct errand *errand, const char *address)
     }
     word_add(errand, "KILN.SHELL");
     word_add(errand, "%s", errand->writes ? "WRITE" : "READ");
-    word_add(errand, "%s", link->url.database);
+    word_add(errand, "%s", link->database);
     word_add(errand, "%s", address);
     word_add(errand, "%" PRId64, shell != NULL ? (int64_t)shell->line : -1);
     word_add(errand, "%d",
@@ -455,6 +464,8 @@ errand_run(struct errand *errand, const char *address)
     if (rc == FTK_OK)
         rc = attempts(errand);
     ftk_buffer_release(&errand->words);
+    if (errand->link->partitioned || (rc == FTK_NOTFOUND && errand->probes))
+        return UTILS_OK;
     if (rc == FTK_OK && errand->writes && errand->result == UTILS_OK &&
         (fflush(stdout) != 0 || ferror(stdout)))
         return utils_complain(errand->call,
@@ -471,13 +482,28 @@ errand_run(struct errand *errand, const char *address)
 
 /* ---- links ---- */
 
+static ftk_status
+address_take(struct utils_link *link, const char *address)
+{
+    struct utils_url url;
+    ftk_status rc;
+
+    FTK_TRY(utils_url_parse_partition(address, &url));
+    if (url.database[0] == 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the address must end with /DATABASE"));
+    snprintf(link->database, sizeof(link->database), "%s%s", url.database, url.partition);
+    for (size_t i = 0; i < url.count; i++)
+        utils_route_prefer(&link->route, url.nodes[i]);
+out:
+    return rc;
+}
+
 static int
 link_new(const struct utils_call *call, struct utils_link **link_out)
 {
     static const enum utils_option local[] = {UTILS_CACHE, UTILS_RFL_DIR, UTILS_WAIT};
     struct utils_link *link = *link_out = calloc(1, sizeof(*link));
     uint64_t random;
-    ftk_status rc;
 
     if (link == NULL)
         return utils_complain(call, "out of memory for a connection");
@@ -488,15 +514,10 @@ link_new(const struct utils_call *call, struct utils_link **link_out)
             return UTILS_USAGE;
         }
     }
-    rc = utils_url_parse(call->arguments[0], &link->url);
-    if (rc != FTK_OK || link->url.database[0] == 0) {
-        utils_complain(call, "%s: %s", call->arguments[0],
-                       rc == FTK_OK ? "the address must end with /DATABASE"
-                                    : ftk_error_last()->text);
+    if (address_take(link, call->arguments[0]) != FTK_OK) {
+        utils_complain(call, "%s: %s", call->arguments[0], ftk_error_last()->text);
         return UTILS_USAGE;
     }
-    for (size_t i = 0; i < link->url.count; i++)
-        utils_route_prefer(&link->route, link->url.nodes[i]);
     link->route.current = 0;
     link->route.access.wait_ms = REPLY_MS;
     link->stale = utils_given(call, UTILS_STALE);
@@ -526,8 +547,10 @@ utils_link_open(const struct utils_call *call, struct utils_link **link_out)
 void
 utils_link_close(struct utils_link *link)
 {
-    if (link != NULL)
-        redisFree(link->connection);
+    if (link == NULL)
+        return;
+    redisFree(link->connection);
+    kiln_client_close(link->router);
     free(link);
 }
 
@@ -548,9 +571,8 @@ needs_writer(const struct utils_call *call, const struct utils_link *link)
 }
 
 static int
-command_run(const struct utils_call *call, struct utils_link *link)
+served_run(const struct utils_call *call, struct utils_link *link, const char *address)
 {
-    const char *address = call->shell != NULL ? call->shell->dir : call->arguments[0];
     bool names_file = (call->command->flags & UTILS_NAMES_INPUT) != 0 &&
                       call->argument_count == call->command->arguments_max;
     struct errand errand = {.call = call,
@@ -568,6 +590,26 @@ command_run(const struct utils_call *call, struct utils_link *link)
     }
     if (errand.input >= 0)
         close(errand.input);
+    return result;
+}
+
+/* A node's refusal shows that the database is partitioned.  That must be known before any input is
+ * consumed.  A shell knows it from the start. */
+static int
+command_run(const struct utils_call *call, struct utils_link *link)
+{
+    const char *address = call->shell != NULL ? call->shell->dir : call->arguments[0];
+    struct errand probe = {.call = call, .link = link, .probes = true, .input = -1};
+    int result = UTILS_OK;
+
+    if (call->shell == NULL && input_name(call) != NULL) {
+        head_add(&probe, address);
+        result = errand_run(&probe, address);
+    }
+    if (result == UTILS_OK && !link->partitioned)
+        result = served_run(call, link, address);
+    if (result == UTILS_OK && link->partitioned)
+        result = utils_mirror_run(call, link->route.access.credentials, &link->router);
     return result;
 }
 

@@ -54,6 +54,11 @@ out:
 int
 utils_container_define(const struct utils_call *call)
 {
+    if (utils_given(call, UTILS_PARTITION_KEY) && call->mirror == NULL) {
+        utils_complain(call,
+                       "--partition-key needs a partitioned database; see kiln cluster create");
+        return UTILS_USAGE;
+    }
     return change_run(call, container_define);
 }
 

@@ -485,21 +485,33 @@ utils_import(const struct utils_call *call)
     struct utils_progress progress = utils_progress_begin(call, UTILS_EXPORT_UNIT);
     struct utils_session session;
     uint64_t count = 0;
-    ftk_status status;
+    ftk_status status = FTK_OK;
     int result;
 
     if (utils_is_terminal(STDIN_FILENO)) {
         utils_complain(call, "cannot read an export from a terminal: redirect standard input");
         return UTILS_USAGE;
     }
+    if (utils_given(call, UTILS_NEW_IDS) && call->mirror == NULL) {
+        utils_complain(call, "--new-ids needs a partitioned database");
+        return UTILS_USAGE;
+    }
     result = utils_begin_database(call, KILN_WRITE, &session);
     if (result != UTILS_OK)
         return result;
-    status = utils_room_check(call, session.db, (struct utils_need){.measure = stream_measure});
+    if (call->mirror == NULL)
+        status = utils_room_check(call, session.db, (struct utils_need){.measure = stream_measure});
     if (status == FTK_OK)
         status = utils_export_read(session.txn, stdin, &progress, &count);
     utils_progress_end(&progress);
-    if (status == FTK_OK && (status = utils_txn_commit(&session)) == FTK_FAILED)
+    if (status == FTK_OK)
+        status = utils_txn_commit(&session);
+    if (status != FTK_OK && call->mirror != NULL && call->mirror->changed)
+        result =
+            utils_fail(call, status,
+                       "the schema and any part of the data may have been imported; drop those "
+                       "collections and containers before you import again");
+    else if (status == FTK_FAILED && session.txn == NULL)
         result = utils_fail(call, status,
                             "the import is either complete or absent; the next open will show "
                             "which");

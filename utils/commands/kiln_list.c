@@ -10,11 +10,13 @@
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
+#include "utils/mirror/kiln_mirror.h"
 
 #define HUMAN_COLUMNS "%-10s %15s %11s  "
 
 struct list {
     kiln_txn *txn;
+    struct utils_mirror *mirror; /* if it is not NULL, it has the counts, and there are no sizes */
     bool json, human;
     uint64_t page_bytes;
     json_t *objects;         /* of the kind in hand, for --json */
@@ -43,10 +45,10 @@ row_print_human(const struct list *list, const struct row *row)
         FTK_TRY(kiln_coll_stat_get(list->txn, *coll, &stat));
         pages += stat.leaf_pages + stat.inner_pages + stat.large_pages;
     }
-    if (row->coll != 0) {
+    if (row->coll != 0)
         ftk_count_text(count, row->count);
+    if (row->coll != 0 && list->mirror == NULL)
         ftk_bytes_text(size, pages * list->page_bytes);
-    }
     printf(HUMAN_COLUMNS, row->kind, count, size);
     utils_write_escaped(stdout, row->name, strlen(row->name));
     if (list->about.size > 0)
@@ -97,6 +99,8 @@ collections_list(struct list *list)
 
     while ((rc = utils_coll_next(list->txn, row.coll, name, sizeof(name), &row.coll)) == FTK_OK) {
         FTK_TRY(kiln_coll_count(list->txn, row.coll, &row.count));
+        if (list->mirror != NULL)
+            row.count = utils_mirror_count(list->mirror, name, false);
         row.object =
             json_pack("{so so}", "name", ftk_json_text(name), "keys", ftk_json_count(row.count));
         FTK_TRY(row_add(list, &row));
@@ -115,6 +119,7 @@ container_list(struct list *list, kiln_container container)
     kiln_record *record = NULL;
     struct ftk_buffer text = {0};
     json_t *defaults = NULL;
+    const char *key = NULL;
     uint64_t id_last;
     bool versions;
     ftk_status rc;
@@ -122,6 +127,11 @@ container_list(struct list *list, kiln_container container)
     FTK_TRY(kiln_container_describe(list->txn, container, &info));
     FTK_TRY(kiln_container_count(list->txn, container, &row.count));
     FTK_TRY(kiln_container_id_last(list->txn, container, &id_last));
+    if (list->mirror != NULL) {
+        row.count = utils_mirror_count(list->mirror, info.name, true);
+        key = utils_mirror_key_name(list->mirror, info.name);
+        FTK_TRY(utils_mirror_id_last(list->mirror, info.name, &id_last));
+    }
     FTK_TRY(kiln_record_new(&record));
     FTK_TRY(kiln_container_defaults(list->txn, container, record));
     FTK_TRY(utils_record_json(&text, list->txn, record, 0));
@@ -138,6 +148,10 @@ container_list(struct list *list, kiln_container container)
         json_pack("{ss so so so sb sO}", "name", info.name, "number", ftk_json_count(container),
                   "records", ftk_json_count(row.count), "id_last", utils_id_to_json(id_last),
                   "versions", versions, "defaults", defaults);
+    if (key != NULL) {
+        ftk_buffer_printf(&list->about, ", partition key %s", key);
+        ftk_json_set(&row.object, "partition_key", json_string(key));
+    }
     rc = row_add(list, &row);
 out:
     json_decref(defaults);
@@ -195,8 +209,12 @@ index_list(struct list *list, kiln_index index)
     ftk_status rc;
 
     FTK_TRY(kiln_index_describe(list->txn, index, &info));
+    utils_mirror_index_state(list->mirror, &info);
     if (info.state == KILN_INDEX_READY) {
-        FTK_TRY(kiln_index_count(list->txn, index, &row.count));
+        FTK_TRY(list->mirror != NULL
+                    ? utils_find_count(list->mirror,
+                                       &(struct utils_find_options){.index = info.name}, &row.count)
+                    : (ftk_status)kiln_index_count(list->txn, index, &row.count));
         row.coll = info.coll;
     }
     if (info.container != 0)
@@ -304,6 +322,7 @@ utils_list(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     list.txn = session.txn;
+    list.mirror = session.mirror;
     status = kiln_stat_get(session.db, &stat);
     list.page_bytes = stat.page_bytes;
     if (list.human)

@@ -7,6 +7,7 @@
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
+#include "utils/mirror/kiln_mirror.h"
 
 /* A command on the records of the container that its second argument names. */
 struct work {
@@ -170,6 +171,9 @@ record_store(struct work *work)
 {
     struct utils_reader *reader = &work->reader;
 
+    if (reader->id == 0 && work->session.mirror != NULL)
+        return utils_mirror_record_add(&work->session, work->container, reader->record,
+                                       &reader->id);
     if (reader->id == 0 || utils_given(work->call, UTILS_INSERT))
         return kiln_record_add(reader->txn, work->container, reader->record, &reader->id);
     return kiln_record_upsert(reader->txn, work->container, reader->id, reader->record, NULL);

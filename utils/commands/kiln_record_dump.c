@@ -5,6 +5,7 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_output.h"
 #include "utils/formats/kiln_spans.h"
+#include "utils/mirror/kiln_mirror.h"
 
 struct dump {
     /* One for each thread, since writing a row changes it; apart in the processor's cache. */
@@ -64,6 +65,8 @@ records_visit(struct dump *dump, bool measuring)
     dump->measuring = measuring;
     dump->left = dump->limit;
     dump->limit_reached = false;
+    if (dump->session.mirror != NULL)
+        return utils_mirror_records_visit(&dump->session, dump->container, &spans, dump->limit);
     rc = utils_spans_run(&spans, dump->session.txn, dump->container);
     return dump->limit_reached && rc == FTK_CANCELED ? FTK_OK : rc;
 }
@@ -86,7 +89,9 @@ dump_run(struct dump *dump)
     FTK_TRY(lines_print(dump, ftk_buffer_span(&text), 0));
     for (size_t i = 1; i <= UTILS_SPAN_THREADS_MAX; i++)
         FTK_TRY(utils_output_copy(&dump->of[i].output, output));
-    if (utils_given(dump->call, UTILS_PROGRESS))
+    if (utils_given(dump->call, UTILS_PROGRESS) && dump->session.mirror != NULL)
+        dump->total = utils_mirror_count(dump->session.mirror, dump->call->arguments[1], true);
+    else if (utils_given(dump->call, UTILS_PROGRESS))
         FTK_TRY(kiln_container_count(txn, dump->container, &dump->total));
     dump->total = dump->total < dump->limit ? dump->total : dump->limit;
     FTK_TRY(records_visit(dump, false));

@@ -11,6 +11,7 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
 #include "utils/formats/kiln_value.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum { BATCH_ENTRIES = 1024, BATCH_BYTES = 256 << 10 };
 
@@ -127,10 +128,9 @@ json_line(struct scan *scan, kiln_slice key, kiln_slice value)
 }
 
 static ftk_status
-entry_write(struct scan *scan, const size_t *offsets)
+pair_write(void *context, kiln_slice key, kiln_slice value)
 {
-    kiln_slice key = {scan->bytes.bytes + offsets[0], offsets[1] - offsets[0]};
-    kiln_slice value = {scan->bytes.bytes + offsets[1], offsets[2] - offsets[1]};
+    struct scan *scan = context;
     void (*write)(FILE *, const void *, size_t) = scan->hex ? utils_write_hex : utils_write_escaped;
 
     if (scan->json)
@@ -142,6 +142,13 @@ entry_write(struct scan *scan, const size_t *offsets)
     }
     putchar('\n');
     return FTK_OK;
+}
+
+static ftk_status
+entry_write(struct scan *scan, const size_t *offsets)
+{
+    return pair_write(scan, (kiln_slice){scan->bytes.bytes + offsets[0], offsets[1] - offsets[0]},
+                      (kiln_slice){scan->bytes.bytes + offsets[1], offsets[2] - offsets[1]});
 }
 
 /* It ends early when the output has failed, which is reported when the program ends. */
@@ -183,6 +190,12 @@ range_write(const struct utils_call *call, const struct utils_session *session, 
     ftk_status rc;
 
     scan.entries.flags = utils_given(call, UTILS_KEYS) ? KILN_ENTRIES_KEYS : 0;
+    if (session->mirror != NULL && call->command->run == utils_scan) {
+        rc = utils_mirror_keys_visit(
+            session->mirror, &(struct utils_keys){low, high, utils_given(call, UTILS_REVERSE),
+                                                  limit, pair_write, &scan});
+        goto out;
+    }
     FTK_TRY(kiln_cursor_open(session->txn, session->coll, KILN_CURSOR_SCAN, &cursor));
     FTK_TRY(kiln_cursor_bounds(cursor, low, high));
     rc = scan_run(&scan, cursor, utils_given(call, UTILS_REVERSE));
@@ -233,6 +246,12 @@ count_take(const struct utils_call *call, const struct utils_session *session,
         return FTK_FAIL(FTK_INVALID,
                         "'%s' is a container and has no keys; use kiln index count for a range",
                         call->arguments[1]);
+    if (session->mirror != NULL && session->container == 0)
+        return utils_mirror_keys_count(session->mirror, range->low, range->high, count_out);
+    if (session->mirror != NULL) {
+        *count_out = utils_mirror_count(session->mirror, call->arguments[1], true);
+        return FTK_OK;
+    }
     if (session->container != 0)
         return kiln_container_count(session->txn, session->container, count_out);
     if (utils_given(call, UTILS_ESTIMATE))
@@ -274,7 +293,9 @@ utils_delete_range(const struct utils_call *call)
         return result;
     result = utils_end_with(
         call, &session,
-        kiln_delete_range(session.txn, session.coll, &range.low, &range.high, &count));
+        session.mirror != NULL
+            ? (kiln_status)utils_mirror_keys_delete(session.mirror, range.low, range.high, &count)
+            : kiln_delete_range(session.txn, session.coll, &range.low, &range.high, &count));
     return result != UTILS_OK ? result : utils_change_answer(call, "count", count);
 }
 

@@ -9,6 +9,7 @@
 #include "utils/formats/kiln_output.h"
 #include "utils/formats/kiln_record_json.h"
 #include "utils/formats/kiln_value.h"
+#include "utils/mirror/kiln_mirror.h"
 
 /* Places of values: the equal ones come first. */
 enum { LOW = KILN_INDEX_PARTS_MAX, HIGH, PREFIX, VALUES_MAX };
@@ -31,6 +32,8 @@ struct search {
     const char *pattern; /* of a text search, which uses no cursor; else NULL */
     uint64_t ids[MATCHES_MAX], id_after;
     size_t id_count, id_next;
+    const struct utils_session *session;
+    struct utils_find *find; /* in place of a cursor, if the session has a mirror */
 };
 
 /* ---- the range ------------------------------------------------------------------------------- */
@@ -99,11 +102,31 @@ range_take(struct search *search)
     search->pattern = pattern_of(search);
     if (search->pattern != NULL && utils_given(call, UTILS_REVERSE))
         rc = FTK_FAIL(FTK_INVALID, "a text search cannot be reversed");
-    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) &&
+    else if (search->pattern != NULL && utils_given(call, UTILS_AFTER) && call->mirror == NULL &&
              search->after_size != sizeof(uint64_t))
         rc = FTK_FAIL(FTK_INVALID, "--after: the token is not that of a text search");
 out:
     return rc;
+}
+
+static struct utils_find_options
+find_options(const struct search *search)
+{
+    const struct utils_call *call = search->call;
+
+    return (struct utils_find_options){.index = call->arguments[1],
+                                       .equal = call->arguments + 2,
+                                       .equal_count = (size_t)call->argument_count - 2,
+                                       .from = call->values[UTILS_FROM],
+                                       .to = call->values[UTILS_TO],
+                                       .through = call->values[UTILS_THROUGH],
+                                       .prefix = call->values[UTILS_PREFIX],
+                                       .is_text = search->pattern != NULL,
+                                       .reverse = utils_given(call, UTILS_REVERSE),
+                                       .keys = utils_given(call, UTILS_KEYS),
+                                       .estimate = utils_given(call, UTILS_ESTIMATE),
+                                       .limit = search->limit,
+                                       .after = {search->after, search->after_size}};
 }
 
 /* ---- entries --------------------------------------------------------------------------------- */
@@ -198,6 +221,8 @@ cursor_step(struct search *search, kiln_index_cursor *cursor, uint64_t *id_out,
             kiln_container *container_out, kiln_item values_out[KILN_INDEX_PARTS_MAX])
 {
     *container_out = search->index.container;
+    if (search->find != NULL)
+        return utils_find_next(search->find, id_out, values_out);
     if (cursor == NULL)
         return match_step(search, id_out);
     return (utils_given(search->call, UTILS_REVERSE) ? kiln_index_cursor_prev
@@ -217,8 +242,15 @@ token_write(struct search *search, kiln_index_cursor *cursor)
     ftk_status rc;
 
     ftk_put_be64(position, search->id_after);
-    if (cursor != NULL)
+    if (search->find != NULL) {
+        kiln_slice found = utils_find_position(search->find);
+
+        size = found.size < sizeof(position) ? found.size : sizeof(position);
+        if (size > 0)
+            memcpy(position, found.data, size);
+    } else if (cursor != NULL) {
         FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &size));
+    }
     FTK_TRY(cursor_step(search, cursor, &id, &container, values));
     search->after[utils_put_hex(search->after, position, size)] = 0;
     if (!utils_given(search->call, UTILS_JSON))
@@ -236,7 +268,9 @@ record_take(struct search *search, uint64_t id, kiln_container container, const 
     ftk_status rc = FTK_OK;
 
     if (!utils_given(search->call, UTILS_KEYS))
-        return kiln_record_get(search->txn, container, id, search->record);
+        return search->find != NULL
+                   ? utils_find_record(search->find, container, search->record)
+                   : (ftk_status)kiln_record_get(search->txn, container, id, search->record);
     kiln_record_clear(search->record);
     for (uint32_t i = 0; i < search->index.part_count && rc == FTK_OK; i++)
         if (values[i].type != 0 &&
@@ -272,6 +306,7 @@ static ftk_status
 entries_visit(struct search *search, bool measuring)
 {
     kiln_item values[KILN_INDEX_PARTS_MAX];
+    const struct utils_find_options options = find_options(search);
     kiln_index_cursor *cursor = NULL;
     kiln_container container;
     uint64_t id, left = search->limit;
@@ -282,7 +317,9 @@ entries_visit(struct search *search, bool measuring)
     if (search->pattern == NULL)
         FTK_TRY(kiln_index_cursor_open_range(search->txn, search->index.index, &search->range,
                                              &cursor));
-    if (cursor != NULL && utils_given(search->call, UTILS_AFTER))
+    if (search->call->mirror != NULL)
+        FTK_TRY(utils_find_open(search->session, &options, &search->find));
+    else if (cursor != NULL && utils_given(search->call, UTILS_AFTER))
         FTK_TRY(utils_error_at(kiln_index_cursor_resume(cursor, search->after, search->after_size),
                                "--after"));
     if (!measuring)
@@ -300,6 +337,8 @@ entries_visit(struct search *search, bool measuring)
         rc = token_write(search, cursor);
 out:
     kiln_index_cursor_close(cursor);
+    utils_find_close(search->find);
+    search->find = NULL;
     return rc;
 }
 
@@ -344,6 +383,7 @@ static int
 search_run(const struct utils_call *call, uint64_t *count_out)
 {
     struct search search = {.call = call, .index.size = sizeof(search.index), .limit = UINT64_MAX};
+    struct utils_find_options options;
     struct utils_session session;
     ftk_status status;
     int result = options_take(call, &search);
@@ -352,10 +392,14 @@ search_run(const struct utils_call *call, uint64_t *count_out)
         result = utils_begin_database(call, KILN_READ, &session);
     if (result != UTILS_OK)
         return result;
+    search.session = &session;
     search.txn = session.txn;
     status = range_take(&search);
+    options = find_options(&search);
     if (status == FTK_OK && count_out == NULL)
         status = entries_write(&search);
+    else if (status == FTK_OK && session.mirror != NULL)
+        status = utils_find_count(session.mirror, &options, count_out);
     else if (status == FTK_OK && search.pattern != NULL)
         status = matches_count(&search, count_out);
     else if (status == FTK_OK && utils_given(call, UTILS_ESTIMATE))

@@ -15,6 +15,7 @@
 #include "utils/base/kiln_progress.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/mirror/kiln_mirror.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
@@ -22,12 +23,12 @@ struct status {
     const char *name; /* NULL: all */
     bool json;
     json_t *objects;
+    const struct utils_mirror *mirror;
 };
 
 static int
-status_each(void *context, const kiln_index_info *info)
+index_status_write(struct status *status, const kiln_index_info *info)
 {
-    struct status *status = context;
     const char *state = utils_index_state_name(info->state);
     bool failed = info->state == KILN_INDEX_FAILED;
 
@@ -52,6 +53,16 @@ status_each(void *context, const kiln_index_info *info)
     }
     putchar('\n');
     return 0;
+}
+
+static int
+status_each(void *context, const kiln_index_info *info)
+{
+    struct status *status = context;
+    kiln_index_info own = *info;
+
+    utils_mirror_index_state(status->mirror, &own);
+    return index_status_write(status, &own);
 }
 
 static ftk_status
@@ -80,7 +91,8 @@ int
 utils_index_status(const struct utils_call *call)
 {
     struct status status = {.name = call->argument_count > 1 ? call->arguments[1] : NULL,
-                            .json = utils_given(call, UTILS_JSON)};
+                            .json = utils_given(call, UTILS_JSON),
+                            .mirror = call->mirror};
     struct utils_session session;
     ftk_status rc;
     int result = utils_begin_database(call, KILN_READ, &session);
@@ -159,8 +171,8 @@ wait_open(const struct utils_call *call, bool again, struct utils_session *sessi
     kiln_status status = KILN_INUSE; /* a shell that only reads leaves the work to others */
 
     *session = (struct utils_session){.kind = KILN_READ};
-    if (call->shell != NULL && call->shell->owns) {
-        session->db = call->shell->db;
+    if (call->mirror != NULL || (call->shell != NULL && call->shell->owns)) {
+        session->db = call->mirror != NULL ? call->mirror->db : call->shell->db;
         session->db_lent = true;
         return UTILS_OK;
     }

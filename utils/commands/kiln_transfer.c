@@ -25,6 +25,7 @@
 #include "utils/base/kiln_room.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/mirror/kiln_mirror.h"
 
 #define MARK_BEGIN "#kiln dump "
 #define MARK_VERSION "1 "
@@ -112,6 +113,19 @@ dump_item(struct dump *dump, kiln_cursor *cursor)
     return status;
 }
 
+static ftk_status
+dump_pair(void *context, kiln_slice key, kiln_slice value)
+{
+    struct dump *dump = context;
+
+    dump_bytes(dump, key.data, key.size);
+    putchar('\t');
+    dump_bytes(dump, value.data, value.size);
+    putchar('\n');
+    dump->contents.count++;
+    return FTK_OK;
+}
+
 static kiln_status
 dump_all(struct dump *dump)
 {
@@ -144,7 +158,12 @@ utils_dump(const struct utils_call *call)
     if (result != UTILS_OK)
         return result;
     puts(hex ? MARK_BEGIN MARK_VERSION "hex" : MARK_BEGIN MARK_VERSION "escaped");
-    status = dump_all(&dump);
+    if (session.mirror != NULL)
+        status = utils_mirror_keys_visit(
+            session.mirror,
+            &(struct utils_keys){.limit = UINT64_MAX, .visit = dump_pair, .context = &dump});
+    else
+        status = dump_all(&dump);
     if (status != KILN_OK)
         result = utils_fail(call, status, call->arguments[0]);
     else
@@ -171,6 +190,15 @@ struct load {
 static int
 load_fail(const struct load *load, const char *words)
 {
+    uint64_t committed = load->committed, open = 0;
+
+    if (load->session->mirror != NULL)
+        open = utils_mirror_load_settle(load->session->mirror, &committed);
+    if (open > 0)
+        return utils_complain(load->call,
+                              "line %" PRIu64 ": %s; %" PRIu64
+                              " lines are committed, and any of the next %" PRIu64 " may be",
+                              load->line, words, committed, open);
     if (load->in_doubt > 0)
         return utils_complain(load->call,
                               "line %llu: %s; %llu lines are committed, and the next %llu are "
@@ -179,8 +207,7 @@ load_fail(const struct load *load, const char *words)
                               (unsigned long long)load->committed,
                               (unsigned long long)load->in_doubt);
     return utils_complain(load->call, "line %llu: %s; %llu lines are committed",
-                          (unsigned long long)load->line, words,
-                          (unsigned long long)load->committed);
+                          (unsigned long long)load->line, words, (unsigned long long)committed);
 }
 
 static int
@@ -258,8 +285,13 @@ load_item(struct load *load, char *line, size_t size, char *tab)
         load->committed = load->contents.count;
         return UTILS_OK;
     }
-    status = kiln_put(load->session->txn, load->session->coll, line, key_size, tab + 1, value_size,
-                      flags);
+    if (load->session->mirror != NULL)
+        status =
+            utils_mirror_key_load(load->session->mirror, load->call->arguments[1],
+                                  (kiln_slice){line, key_size}, (kiln_slice){tab + 1, value_size});
+    else
+        status = kiln_put(load->session->txn, load->session->coll, line, key_size, tab + 1,
+                          value_size, flags);
     return status == KILN_OK ? UTILS_OK : load_status(load, status);
 }
 
@@ -341,7 +373,7 @@ load_room_check(const struct load *load)
     kiln_status status = kiln_coll_count(load->session->txn, load->session->coll, &count);
 
     need.replaces = count > 0;
-    if (status == KILN_OK)
+    if (status == KILN_OK && load->session->mirror == NULL)
         status = utils_room_check(load->call, load->session->db, need);
     return status == KILN_OK ? UTILS_OK : utils_fail(load->call, status, "0 lines are committed");
 }

@@ -15,6 +15,7 @@
 #include "utils/base/kiln_terminal.h"
 #include "utils/formats/kiln_value.h"
 #include "utils/input/kiln_input.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum { PROGRESS_BYTES_MIN = 32 << 20 }; /* a terminal shows the progress of a larger input */
 
@@ -147,9 +148,20 @@ batch_commit(struct load *load)
 }
 
 static ftk_status
-records_store(struct load *load)
+record_store(const struct load *load, const kiln_record *record, uint64_t id)
 {
     bool insert = utils_given(&load->call, UTILS_INSERT);
+
+    if (load->session.mirror != NULL)
+        return utils_mirror_record_load(&load->session, load->container, record, id, insert);
+    if (id == 0 || insert)
+        return kiln_record_add(load->session.txn, load->container, record, &id);
+    return kiln_record_upsert(load->session.txn, load->container, id, record, NULL);
+}
+
+static ftk_status
+records_store(struct load *load)
+{
     uint64_t batch = load->options.batch, id;
     const kiln_record *record;
     ftk_status rc;
@@ -163,9 +175,9 @@ records_store(struct load *load)
             load->committed = load->done;
             continue;
         }
-        rc = id == 0 || insert
-                 ? kiln_record_add(load->session.txn, load->container, record, &id)
-                 : kiln_record_upsert(load->session.txn, load->container, id, record, NULL);
+        rc = record_store(load, record, utils_given(&load->call, UTILS_NEW_IDS) ? 0 : id);
+        if (utils_mirror_load_failed(load->session.mirror))
+            break;
         if (rc != FTK_OK)
             FTK_TRY(utils_error_at(rc, "line %" PRIu64, utils_input_line(load->input)));
         if (batch != 0 && load->done % batch == 0)
@@ -208,7 +220,7 @@ session_begin(struct load *load)
 
     snprintf(data, sizeof(data), "%s/data.kdb", load->call.arguments[0]);
     if (!load->dry_run || !load->options.create || load->call.shell != NULL ||
-        stat(data, &info) == 0)
+        load->call.mirror != NULL || stat(data, &info) == 0)
         return utils_begin_database(&load->call, KILN_WRITE, session);
     options.flags = KILN_CREATE | KILN_MEMORY | KILN_MANUAL_TASKS;
     *session = (struct utils_session){.kind = KILN_WRITE};
@@ -239,10 +251,16 @@ static int
 load_fail(const struct load *load, ftk_status status)
 {
     const char *path = load->options.name;
+    uint64_t committed = load->committed, open = 0;
+    char others[64] = "";
 
+    if (load->session.mirror != NULL)
+        open = utils_mirror_load_settle(load->session.mirror, &committed);
+    if (open > 0)
+        snprintf(others, sizeof(others), ", and any of the next %" PRIu64 " may be", open);
     /* Not through utils_error_at, which would truncate a long message before its remedy. */
-    return utils_complain(&load->call, "%s: %" PRIu64 " records are committed: %s (%s)",
-                          path != NULL ? path : load->call.arguments[0], load->committed,
+    return utils_complain(&load->call, "%s: %" PRIu64 " records are committed%s: %s (%s)",
+                          path != NULL ? path : load->call.arguments[0], committed, others,
                           ftk_error_last()->status == status ? ftk_error_last()->text
                                                              : kiln_status_text(status),
                           kiln_status_name(status));

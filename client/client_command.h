@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* client/client_command.h -- what the kiln command needs in addition to the public calls. */
+#ifndef CLIENT_COMMAND_H
+#define CLIENT_COMMAND_H
+
+#include "client/client.h"
+#include "kiln_sql.h"
+
+/* Fetch the map, and copy its schema (partition_schema.h) and its number of partitions. */
+ftk_status client_schema_fetch(kiln_client *client, const kiln_client_call *options,
+                               struct ftk_buffer *schema_out, uint32_t *partitions_out);
+
+/* Supplies the parameters of a statement.  They are numbered from 0, and `name` may be NULL.  They
+ * are requested in order, and again if the statement has to be planned again. */
+struct client_binder {
+    ftk_status (*parameter)(void *context, uint32_t number, const char *name, kiln_datum *out);
+    void *context;
+};
+
+/* As kiln_client_sql_open, for a partitioned database. */
+ftk_status client_cursor_open(kiln_client *client, const char *text,
+                              const struct client_binder *binder, const kiln_client_call *options,
+                              kiln_client_cursor **cursor_out);
+/* The declared type of a column, or NULL.  Call it after the first page; it lasts until the close. */
+const char *client_cursor_type(const kiln_client_cursor *cursor, size_t column);
+
+#endif

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/mirror/kiln_mirror.h -- runs the data commands on a partitioned database.
+ *
+ * The command runs in this process, on a *mirror*: a temporary database with the same schema, and
+ * with the keys or records that the command names.  When the command commits, the client library
+ * sends what it has changed.  A command that reads or writes more than it names calls the functions
+ * below if its session has a mirror.
+ *
+ * errors: those of the client library.  A command's collection is its second argument.
+ */
+#ifndef UTILS_KILN_MIRROR_H
+#define UTILS_KILN_MIRROR_H
+
+#include "kiln_sql.h"
+#include "utils/base/kiln_command.h"
+#include "utils/formats/kiln_spans.h"
+
+struct kiln_client;
+struct net_credentials;
+
+/* *client_inout is NULL, or the client of an earlier command with the same address.  The caller
+ * closes it.  Reports errors, and returns an exit status. */
+int utils_mirror_run(const struct utils_call *call, const struct net_credentials *credentials,
+                     struct kiln_client **client_inout);
+
+/* ---- keys ---- */
+
+struct utils_keys {
+    kiln_slice low, high; /* data NULL: an open end */
+    bool reverse;
+    uint64_t limit;
+    ftk_status (*visit)(void *context, kiln_slice key, kiln_slice value);
+    void *context;
+};
+
+/* It ends early, without an error, once standard output has failed. */
+ftk_status utils_mirror_keys_visit(struct utils_mirror *mirror, const struct utils_keys *keys);
+ftk_status utils_mirror_keys_count(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
+                                   uint64_t *count_out);
+ftk_status utils_mirror_keys_delete(struct utils_mirror *mirror, kiln_slice low, kiln_slice high,
+                                    uint64_t *count_out);
+
+/* ---- records ---- */
+
+/* Add a record at once, with an id that its partition chooses. */
+ftk_status utils_mirror_record_add(const struct utils_session *session, kiln_container container,
+                                   const kiln_record *record, uint64_t *id_out);
+/* As utils_spans_run, on the caller's thread.  It reads at most `limit` records. */
+ftk_status utils_mirror_records_visit(const struct utils_session *session, kiln_container container,
+                                      const struct utils_spans *spans, uint64_t limit);
+/* The highest id of an existing record; 0: there is none. */
+ftk_status utils_mirror_id_last(struct utils_mirror *mirror, const char *container,
+                                uint64_t *id_out);
+
+/* ---- loads ---- */
+
+/* Both queue an item.  The session's next commit waits until all items have committed. */
+ftk_status utils_mirror_key_load(struct utils_mirror *mirror, const char *collection,
+                                 kiln_slice key, kiln_slice value);
+/* An id of 0 lets the partition choose one.  Any other replaces its record unless `insert`. */
+ftk_status utils_mirror_record_load(const struct utils_session *session, kiln_container container,
+                                    const kiln_record *record, uint64_t id, bool insert);
+/* True if a request has failed.  The last error then concerns some earlier item. */
+bool utils_mirror_load_failed(const struct utils_mirror *mirror);
+/* After an error, commit the queued items if possible.  The first *committed_out items have taken
+ * effect.  Returns the number of further items, any of which may have.  It keeps the last error. */
+uint64_t utils_mirror_load_settle(struct utils_mirror *mirror, uint64_t *committed_out);
+
+/* ---- the schema ---- */
+
+/* The keys of a collection, or the records of a container, when the command began. */
+uint64_t utils_mirror_count(const struct utils_mirror *mirror, const char *name, bool is_container);
+/* The name of a container's partition key, or NULL. */
+const char *utils_mirror_key_name(const struct utils_mirror *mirror, const char *container);
+/* Replace the state of the mirror's index by that of the database's.  `mirror` may be NULL. */
+void utils_mirror_index_state(const struct utils_mirror *mirror, kiln_index_info *info_inout);
+
+/* ---- searches ---- */
+
+/* A search of an index, in the terms of the command line.  Values are in their text form. */
+struct utils_find_options {
+    const char *index;
+    char *const *equal;
+    size_t equal_count;
+    const char *from, *to, *through, *prefix; /* NULL: not given */
+    bool is_text;                             /* equal[0] is a text to search for */
+    bool reverse, keys, estimate;
+    uint64_t limit;   /* the entries that the caller expects to read */
+    kiln_slice after; /* from utils_find_position, or empty */
+};
+struct utils_find;
+
+ftk_status utils_find_count(struct utils_mirror *mirror, const struct utils_find_options *options,
+                            uint64_t *count_out);
+/* Close *find_out also after an error. */
+ftk_status utils_find_open(const struct utils_session *session,
+                           const struct utils_find_options *options, struct utils_find **find_out);
+/* The values are borrowed until the next call.  Returns FTK_NOTFOUND only at the end. */
+ftk_status utils_find_next(struct utils_find *find, uint64_t *id_out,
+                           kiln_item values_out[KILN_INDEX_PARTS_MAX]);
+/* The record of the last entry, unless options.keys was set. */
+ftk_status utils_find_record(struct utils_find *find, kiln_container container,
+                             kiln_record *record);
+/* Valid after exactly options.limit entries.  It is borrowed until the next call. */
+kiln_slice utils_find_position(const struct utils_find *find);
+void utils_find_close(struct utils_find *find); /* NULL is fine */
+
+/* ---- SQL ---- */
+
+struct utils_rows {
+    /* Parameters are numbered from 0.  They may be requested more than once, in order. */
+    ftk_status (*parameter)(void *context, uint32_t number, const char *name, kiln_datum *out);
+    ftk_status (*column)(void *context, const char *name);
+    /* types[i] is the declared type of column i, or NULL. */
+    ftk_status (*row)(void *context, const kiln_datum *row, const char *const *types, size_t count);
+    void *context;
+};
+
+/* Run one statement that only reads. */
+ftk_status utils_mirror_sql(struct utils_mirror *mirror, kiln_slice text,
+                            const struct utils_rows *rows);
+
+#endif

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * utils/mirror/mirror_copy.c -- copies a whole database into the mirror for kiln export, and out of
+ * it for kiln import.
+ *
+ * An export begins with the number of its items, which concurrent writers would change.  An import
+ * is checked completely before the database changes.  So both need a copy.
+ */
+#include <inttypes.h>
+
+#include "utils/base/kiln_names.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/formats/kiln_value.h"
+#include "utils/mirror/mirror_internal.h"
+
+struct copy {
+    struct mirror *mirror;
+    struct utils_session session; /* its collection or container is the one being copied */
+    kiln_record *record;
+    struct utils_numbers numbers;
+    bool checks; /* nothing is sent */
+};
+
+/* ---- export ---- */
+
+static ftk_status
+pair_keep(void *context, kiln_slice key, kiln_slice value)
+{
+    const struct copy *copy = context;
+
+    return kiln_put(copy->session.txn, copy->session.coll, key.data, key.size, value.data,
+                    value.size, 0);
+}
+
+static ftk_status
+page_keep(void *context, const kiln_reply *page)
+{
+    const struct copy *copy = context;
+    ftk_status rc = FTK_OK;
+    uint64_t id;
+
+    for (size_t i = 0; i < page->count && rc == FTK_OK; i++)
+        rc = mirror__record_read(&copy->session, copy->session.container,
+                                 mirror__slice(&page->elements[i]), true, copy->record, &id);
+    return rc;
+}
+
+ftk_status
+mirror__all_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    struct copy copy = {.mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}};
+    const struct utils_keys keys = {.limit = UINT64_MAX, .visit = pair_keep, .context = &copy};
+    struct utils_session *session = &copy.session;
+    char name[KILN_NAME_MAX + 1];
+    const uint64_t *containers;
+    ftk_status rc;
+
+    if (utils_is_terminal(1)) /* the command refuses it */
+        return FTK_OK;
+    FTK_TRY(kiln_record_new(&copy.record));
+    while ((rc = kiln_coll_next(txn, session->coll, name, sizeof(name), &session->coll)) == FTK_OK)
+        FTK_TRY(mirror__keys_visit(mirror, name, &keys));
+    FTK_TRY(rc == FTK_NOTFOUND ? mirror__schema_fetch(mirror) : rc);
+    FTK_TRY(mirror__fields_copy(mirror, txn));
+    FTK_TRY(utils_numbers_take(txn, &copy.numbers));
+    containers = (const void *)copy.numbers.containers.bytes;
+    for (size_t i = 0; i < copy.numbers.containers.size / sizeof(*containers); i++) {
+        const char *key;
+
+        session->container = (kiln_container)containers[i];
+        FTK_TRY(kiln_container_name(txn, session->container, name, sizeof(name)));
+        FTK_TRY(mirror__pages_visit(mirror, name, UINT64_MAX, page_keep, &copy));
+        if ((key = utils_mirror_key_name(&mirror->base, name)) != NULL)
+            fprintf(stderr, "note: the export does not record that %s has the partition key %s\n",
+                    name, key);
+    }
+    rc = mirror__indexes_copy(mirror, txn);
+out:
+    utils_numbers_release(&copy.numbers);
+    kiln_record_free(copy.record);
+    return rc;
+}
+
+/* ---- import ---- */
+
+static ftk_status
+pair_send(struct copy *copy, const char *name, kiln_cursor *cursor)
+{
+    struct ftk_buffer *value = &copy->mirror->text;
+    kiln_txn *txn = copy->session.txn;
+    uint64_t size;
+    kiln_slice key;
+    ftk_status rc;
+
+    FTK_TRY(utils_interrupt_status());
+    FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
+    FTK_TRY(kiln_value_size(txn, copy->session.coll, key.data, key.size, &size));
+    rc = mirror__size_check(size);
+    if (rc != FTK_OK || copy->checks)
+        goto out;
+    ftk_buffer_clear(value);
+    (void)ftk_buffer_reserve(value, (size_t)size + 1);
+    FTK_TRY(ftk_buffer_status(value));
+    if (size > 0)
+        FTK_TRY(kiln_value_read(txn, copy->session.coll, key.data, key.size, 0, value->bytes,
+                                (size_t)size, &value->size));
+    rc = utils_mirror_key_load(&copy->mirror->base, name, key,
+                               (kiln_slice){value->bytes, value->size});
+out:
+    return rc;
+}
+
+/* The collections of a cluster's own state, and the text of CREATE TABLE, are left out. */
+static ftk_status
+collection_send(struct copy *copy, const char *name)
+{
+    kiln_cursor *cursor = NULL;
+    bool empty = true;
+    ftk_status rc;
+
+    if (mirror__row(copy->mirror, "collections", name) != NULL)
+        return FTK_OK;
+    if (strcmp(name, "kiln.requests") == 0 || strcmp(name, "kiln.partition") == 0 ||
+        strcmp(name, "kiln.sql") == 0) {
+        if (!copy->checks)
+            fprintf(stderr, "note: the collection %s is not imported\n", name);
+        return FTK_OK;
+    }
+    FTK_TRY(kiln_cursor_open(copy->session.txn, copy->session.coll, KILN_CURSOR_SCAN, &cursor));
+    for (; (rc = kiln_cursor_next(cursor)) == FTK_OK; empty = false)
+        FTK_TRY(pair_send(copy, name, cursor));
+    if (rc == FTK_NOTFOUND)
+        rc = empty && !copy->checks ? mirror__collection_create(copy->mirror, name) : FTK_OK;
+out:
+    kiln_cursor_close(cursor);
+    return copy->checks ? utils_error_at(rc, "collection '%.64s'", name) : rc;
+}
+
+static ftk_status
+container_send(struct copy *copy, kiln_container container)
+{
+    struct mirror *mirror = copy->mirror;
+    kiln_container_info info = {.size = sizeof(info)};
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id;
+    bool renumbers;
+    ftk_status rc;
+
+    FTK_TRY(kiln_container_describe(copy->session.txn, container, &info));
+    renumbers =
+        utils_given(mirror->call, UTILS_NEW_IDS) && mirror__awaits_import(mirror, info.name);
+    FTK_TRY(kiln_record_cursor_open(copy->session.txn, container, 0, &cursor));
+    while ((rc = kiln_record_cursor_next(cursor, &id, copy->record)) == FTK_OK) {
+        FTK_TRY(utils_interrupt_status());
+        id = renumbers ? 0 : id;
+        FTK_TRY(copy->checks
+                    ? mirror__record_check(mirror, copy->session.txn, container, copy->record, id)
+                    : utils_mirror_record_load(&copy->session, container, copy->record, id, true));
+        if (!copy->checks && kiln_record_version(copy->record) > 1 && info.flags != 0) {
+            fprintf(stderr, "note: the records of %s get new versions\n", info.name);
+            info.flags = 0;
+        }
+    }
+    if (rc == FTK_NOTFOUND)
+        rc = FTK_OK;
+out:
+    kiln_record_cursor_close(cursor);
+    return copy->checks ? utils_error_at(rc, "container '%.64s'", info.name) : rc;
+}
+
+static ftk_status
+items_send(struct copy *copy)
+{
+    const uint64_t *containers = (const void *)copy->numbers.containers.bytes;
+    struct utils_session *session = &copy->session;
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    session->coll = 0;
+    while ((rc = kiln_coll_next(session->txn, session->coll, name, sizeof(name), &session->coll)) ==
+           FTK_OK)
+        FTK_TRY(collection_send(copy, name));
+    rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+    for (size_t i = 0; i < copy->numbers.containers.size / sizeof(*containers) && rc == FTK_OK; i++)
+        rc = container_send(copy, (kiln_container)containers[i]);
+out:
+    return rc;
+}
+
+ftk_status
+mirror__all_send(struct mirror *mirror, kiln_txn *txn)
+{
+    struct copy copy = {
+        .mirror = mirror, .session = {.txn = txn, .mirror = &mirror->base}, .checks = true};
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&copy.record));
+    FTK_TRY(utils_numbers_take(txn, &copy.numbers));
+    FTK_TRY(items_send(&copy));
+    rc = mirror__schema_send(mirror, txn);
+    mirror->base.changed = rc == FTK_OK || rc == FTK_IN_DOUBT;
+    copy.checks = false;
+    FTK_TRY(rc);
+    FTK_TRY(items_send(&copy));
+    rc = mirror__load_flush(mirror);
+out:
+    utils_numbers_release(&copy.numbers);
+    kiln_record_free(copy.record);
+    return rc;
+}

@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/mirror/mirror_internal.h -- what the files of this folder share. */
+#ifndef UTILS_MIRROR_INTERNAL_H
+#define UTILS_MIRROR_INTERNAL_H
+
+#include <string.h>
+
+#include "client/client_command.h"
+#include "replication/partitions/partition_schema.h"
+#include "utils/mirror/kiln_mirror.h"
+
+enum {
+    MIRROR_PAGE_ROWS = 4096,
+    MIRROR_ITEM_BYTES_MAX = (2 << 20) - 4096, /* a transaction has 2 MiB, with its other words */
+    MIRROR_NUMBER_BYTES = 24,
+};
+
+struct mirror {
+    struct utils_mirror base; /* first */
+    const struct utils_call *call;
+    kiln_client *client;
+    kiln_client_call options;
+    kiln_client_batch *batch;
+    /* Add the operations for the command's changes to `batch`, or send them.  May be NULL. */
+    ftk_status (*send)(struct mirror *mirror, kiln_txn *txn);
+    bool may_repeat;
+
+    uint32_t partition_count;
+    struct ftk_buffer schema_bytes;
+    struct partition_schema schema;
+    struct ftk_buffer numbers; /* uint32_t: by a field's number here, that in the partitions or 0 */
+    kiln_reply *listing;       /* the reply to SCHEMA, if the command needs it */
+
+    kiln_reply *fetched; /* one element for each key or id that the command names */
+    struct ftk_buffer key, ids;
+
+    kiln_client_loader *loader;
+    uint64_t queued, committed; /* items of a load */
+    bool load_failed;
+    kiln_container loading; /* the container of the last loaded record */
+    char loading_name[KILN_NAME_MAX + 1];
+    kiln_field loading_key; /* its partition key, or 0 */
+    struct ftk_buffer items, text;
+};
+
+static inline struct mirror *
+mirror__of(struct utils_mirror *base)
+{
+    return (struct mirror *)(void *)base;
+}
+
+static inline const struct mirror *
+mirror__of_const(const struct utils_mirror *base)
+{
+    return (const struct mirror *)(const void *)base;
+}
+
+static inline struct ftk_span
+mirror__text(const char *text)
+{
+    return (struct ftk_span){(const uint8_t *)text, strlen(text)};
+}
+
+static inline kiln_slice
+mirror__slice(const kiln_reply *reply)
+{
+    return (kiln_slice){reply->data, reply->size};
+}
+
+/* ---- mirror_requests.c ---- */
+
+/* Add one operation to mirror->batch.  An error is returned when the batch runs. */
+#define MIRROR_ADD(mirror, ...)                                                                    \
+    mirror__add(mirror, (const struct ftk_span[]){__VA_ARGS__},                                    \
+                sizeof((const struct ftk_span[]){__VA_ARGS__}) / sizeof(struct ftk_span))
+void mirror__add(struct mirror *mirror, const struct ftk_span *words, size_t count);
+struct ftk_span mirror__number(char text[MIRROR_NUMBER_BYTES], uint64_t number);
+
+/* Run mirror->batch, and clear it.  Both first free *reply_inout, which the caller frees last. */
+ftk_status mirror__split(struct mirror *mirror, kiln_reply **reply_inout);
+ftk_status mirror__transact(struct mirror *mirror, kiln_reply **reply_inout);
+/* Run a batch of one operation whose reply is a number. */
+ftk_status mirror__number_ask(struct mirror *mirror, uint64_t *number_out);
+/* Remove the name of the failed operation from the last error. */
+ftk_status mirror__plain(ftk_status status);
+/* True if a page was too large, and should be requested again with the lowered *rows_inout. */
+bool mirror__page_shrinks(ftk_status status, uint64_t *rows_inout);
+/* Check that a reply is an array of at least `count` elements. */
+ftk_status mirror__array_check(const kiln_reply *reply, size_t count);
+
+/* ---- mirror_schema.c ---- */
+
+ftk_status mirror__schema_fetch(struct mirror *mirror);
+ftk_status mirror__listing_fetch(struct mirror *mirror);
+/* One of the lists of mirror->listing; and its row with this name, or NULL. */
+const kiln_reply *mirror__list(const struct mirror *mirror, const char *list);
+const kiln_reply *mirror__row(const struct mirror *mirror, const char *list, const char *name);
+/* Define in the mirror what it lacks: containers and fields; indexes; empty collections. */
+ftk_status mirror__fields_copy(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__collections_copy(struct mirror *mirror, kiln_txn *txn);
+/* An import may fill a container that has a partition key and no records. */
+bool mirror__awaits_import(const struct mirror *mirror, const char *container);
+ftk_status mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn);
+
+/* ---- mirror_alter.c ---- */
+
+/* Define in the database what only the mirror has, in one schema change. */
+ftk_status mirror__schema_send(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__drop_send(struct mirror *mirror, kiln_txn *txn);
+/* 0: the database lacks the field, as far as is known. */
+uint32_t mirror__field_number(const struct mirror *mirror, kiln_field field);
+ftk_status mirror__field_note(struct mirror *mirror, kiln_field field, uint32_t number);
+
+/* ---- mirror_keys.c, mirror_records.c ---- */
+
+ftk_status mirror__key_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__key_send(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__clear_send(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__collection_drop_send(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__collection_create(struct mirror *mirror, const char *name);
+ftk_status mirror__keys_visit(struct mirror *mirror, const char *collection,
+                              const struct utils_keys *keys);
+
+ftk_status mirror__records_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__records_send(struct mirror *mirror, kiln_txn *txn);
+/* Read a record from its JSON, with its version.  With `keep`, also store it in the mirror. */
+ftk_status mirror__record_read(const struct utils_session *session, kiln_container container,
+                               kiln_slice json, bool keep, kiln_record *record, uint64_t *id_out);
+/* Call `visit` with each page of a container, which is an array of records as JSON. */
+ftk_status mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t limit,
+                               ftk_status (*visit)(void *context, const kiln_reply *page),
+                               void *context);
+
+/* ---- mirror_load.c, mirror_copy.c ---- */
+
+ftk_status mirror__load_flush(struct mirror *mirror);
+ftk_status mirror__load_send(struct mirror *mirror, kiln_txn *txn);
+/* Check that the database can take a record with this id, or with any if it is 0. */
+ftk_status mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_container container,
+                                const kiln_record *record, uint64_t id);
+ftk_status mirror__size_check(uint64_t size);
+
+ftk_status mirror__all_fetch(struct mirror *mirror, kiln_txn *txn);
+ftk_status mirror__all_send(struct mirror *mirror, kiln_txn *txn);
+
+#endif

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/mirror/mirror_records.c -- the records that a command names, and scans of a container. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "utils/formats/kiln_record_json.h"
+#include "utils/formats/kiln_value.h"
+#include "utils/mirror/mirror_internal.h"
+
+/* A field may be newer than the mirror's schema.  Only a stored record can have a version. */
+ftk_status
+mirror__record_read(const struct utils_session *session, kiln_container container, kiln_slice json,
+                    bool keep, kiln_record *record, uint64_t *id_out)
+{
+    kiln_json_reading reading = {.size = sizeof(reading), .container = container};
+    struct mirror *mirror = mirror__of(session->mirror);
+    kiln_txn *txn = session->txn;
+    ftk_status rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
+
+    if (rc == FTK_NOTFOUND) {
+        FTK_TRY(mirror__schema_fetch(mirror));
+        FTK_TRY(mirror__fields_copy(mirror, txn));
+        rc = kiln_record_from_json(txn, json.data, json.size, &reading, record);
+    }
+    *id_out = reading.id;
+    if (rc != FTK_OK || (!keep && reading.version == 0))
+        goto out;
+    if (reading.version != 0)
+        FTK_TRY(kiln_container_keep_versions(txn, container, 0));
+    if (!keep)
+        FTK_TRY(kiln_savepoint(txn));
+    FTK_TRY(kiln_record_restore(txn, container, reading.id, record, reading.version));
+    if (keep)
+        goto out;
+    FTK_TRY(kiln_record_get(txn, container, reading.id, record));
+    rc = kiln_savepoint_rollback(txn);
+out:
+    return rc;
+}
+
+/* ---- the records of get, show, put, patch and delete ---- */
+
+/* The "$id" of a JSON object, or 0.  It is read as with --create, which is then undone. */
+static uint64_t
+json_id(kiln_txn *txn, const char *container, const char *text, kiln_record *record)
+{
+    kiln_json_reading reading = {.size = sizeof(reading), .flags = KILN_JSON_DEFINE};
+
+    if (kiln_savepoint(txn) != KILN_OK)
+        return 0;
+    if (kiln_container_define(txn, container, &reading.container) != KILN_OK ||
+        kiln_record_from_json(txn, text, strlen(text), &reading, record) != KILN_OK)
+        reading.id = 0;
+    (void)kiln_savepoint_rollback(txn); /* it fails only if there is none */
+    return reading.id;
+}
+
+static size_t
+id_count(const struct mirror *mirror)
+{
+    return mirror->ids.size / sizeof(uint64_t);
+}
+
+static uint64_t
+id_at(const struct mirror *mirror, size_t place)
+{
+    return ((const uint64_t *)(const void *)mirror->ids.bytes)[place];
+}
+
+/* The command itself reports a malformed id, and one that no partition can have. */
+static ftk_status
+ids_take(struct mirror *mirror, kiln_txn *txn, kiln_record *record)
+{
+    const struct utils_call *call = mirror->call;
+    int end = call->command->run == utils_record_patch ? 3 : call->argument_count;
+
+    for (int i = 2; i < end; i++) {
+        const char *word = call->arguments[i];
+        uint64_t id = 0;
+
+        if (call->command->run == utils_record_put)
+            id = json_id(txn, call->arguments[1], word, record);
+        else if (utils_id_read(word, strlen(word), &id) != FTK_OK || id > INT64_MAX)
+            id = 0;
+        for (size_t n = 0; n < id_count(mirror) && id != 0; n++)
+            id = id_at(mirror, n) != id ? id : 0;
+        if (id != 0)
+            ftk_buffer_add(&mirror->ids, &id, sizeof(id));
+    }
+    return ftk_buffer_status(&mirror->ids);
+}
+
+ftk_status
+mirror__records_fetch(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct utils_session session = {.txn = txn, .mirror = &mirror->base};
+    const char *name = mirror->call->arguments[1];
+    kiln_container container = 0;
+    kiln_record *record = NULL;
+    uint64_t id;
+    ftk_status rc;
+
+    FTK_TRY(kiln_record_new(&record));
+    if (kiln_container_find(txn, name, &container) != KILN_OK)
+        container = 0;
+    FTK_TRY(ids_take(mirror, txn, record));
+    if (container == 0 || id_count(mirror) == 0)
+        goto out;
+    for (size_t i = 0; i < id_count(mirror); i++)
+        (void)kiln_client_batch_get(mirror->batch, name, id_at(mirror, i));
+    FTK_TRY(mirror__split(mirror, &mirror->fetched));
+    FTK_TRY(mirror__array_check(mirror->fetched, id_count(mirror)));
+    for (size_t i = 0; i < id_count(mirror); i++)
+        if (mirror->fetched->elements[i].type != KILN_REPLY_NULL)
+            FTK_TRY(mirror__record_read(&session, container,
+                                        mirror__slice(&mirror->fetched->elements[i]), true, record,
+                                        &id));
+out:
+    kiln_record_free(record);
+    return rc;
+}
+
+/* The change applies only if the record is still as it was fetched. */
+static ftk_status
+change_add(struct mirror *mirror, kiln_txn *txn, kiln_container container, size_t place,
+           kiln_record *record)
+{
+    const kiln_reply *before = mirror->fetched != NULL ? &mirror->fetched->elements[place] : NULL;
+    struct ftk_span name = mirror__text(mirror->call->arguments[1]), condition;
+    char number[MIRROR_NUMBER_BYTES];
+    struct ftk_span id = mirror__number(number, id_at(mirror, place));
+    ftk_status rc = kiln_record_get(txn, container, id_at(mirror, place), record);
+
+    if (rc == FTK_NOTFOUND) {
+        MIRROR_ADD(mirror, mirror__text("EXPECT"), name, id, mirror__text("PRESENT"));
+        MIRROR_ADD(mirror, mirror__text("DELETE"), name, id);
+        return FTK_OK;
+    }
+    condition = before == NULL || before->type == KILN_REPLY_NULL ? mirror__text("ABSENT")
+                                                                  : client_reply_span(before);
+    ftk_buffer_clear(&mirror->text);
+    FTK_TRY(rc);
+    FTK_TRY(utils_record_json(&mirror->text, txn, record, 0));
+    MIRROR_ADD(mirror, mirror__text("EXPECT"), name, id, condition);
+    MIRROR_ADD(mirror, mirror__text("PUT"), name, id, ftk_buffer_span(&mirror->text));
+out:
+    return rc;
+}
+
+/* Only a deletion names several records. */
+static ftk_status
+one_partition_check(const struct mirror *mirror)
+{
+    for (size_t i = 1; i < id_count(mirror); i++)
+        if (partition_of_id(id_at(mirror, i), mirror->partition_count) !=
+            partition_of_id(id_at(mirror, 0), mirror->partition_count))
+            return FTK_FAIL(FTK_INVALID,
+                            "records %" PRIu64 " and %" PRIu64 " are in different partitions, so "
+                            "they cannot be deleted atomically; delete them one by one",
+                            id_at(mirror, 0), id_at(mirror, i));
+    return FTK_OK;
+}
+
+ftk_status
+mirror__records_send(struct mirror *mirror, kiln_txn *txn)
+{
+    kiln_record *record = NULL;
+    kiln_reply *reply = NULL;
+    kiln_container container;
+    ftk_status rc;
+
+    if (id_count(mirror) == 0)
+        return mirror->base.changed ? FTK_OK : FTK_FAIL(FTK_NOMEM, "out of memory for the id");
+    FTK_TRY(one_partition_check(mirror));
+    FTK_TRY(kiln_record_new(&record));
+    FTK_TRY(kiln_container_find(txn, mirror->call->arguments[1], &container));
+    if (mirror->call->command->run == utils_record_put) {
+        FTK_TRY(kiln_record_get(txn, container, id_at(mirror, 0), record));
+        FTK_TRY(mirror__record_check(mirror, txn, container, record, id_at(mirror, 0)));
+        FTK_TRY(mirror__schema_send(mirror, txn));
+    }
+    for (size_t i = 0; i < id_count(mirror); i++)
+        FTK_TRY(change_add(mirror, txn, container, i, record));
+    rc = mirror__transact(mirror, &reply);
+out:
+    kiln_client_reply_free(reply);
+    kiln_record_free(record);
+    return rc;
+}
+
+ftk_status
+utils_mirror_record_add(const struct utils_session *session, kiln_container container,
+                        const kiln_record *record, uint64_t *id_out)
+{
+    struct mirror *mirror = mirror__of(session->mirror);
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    FTK_TRY(mirror__record_check(mirror, session->txn, container, record, 0));
+    FTK_TRY(mirror__schema_send(mirror, session->txn));
+    ftk_buffer_clear(&mirror->text);
+    FTK_TRY(utils_record_json(&mirror->text, session->txn, record, 0));
+    MIRROR_ADD(mirror, mirror__text("ADD"), mirror__text(mirror->call->arguments[1]),
+               ftk_buffer_span(&mirror->text));
+    FTK_TRY(mirror__transact(mirror, &reply));
+    mirror->base.changed = true;
+    *id_out = (uint64_t)reply->elements[0].integer;
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+/* ---- scans ---- */
+
+/* The first number in a JSON text.  That is the id of a record, or of a row that selects it. */
+static uint64_t
+first_number(const kiln_reply *json)
+{
+    return strtoull(json->data + strcspn(json->data, "0123456789"), NULL, 10);
+}
+
+ftk_status
+mirror__pages_visit(struct mirror *mirror, const char *container, uint64_t limit,
+                    ftk_status (*visit)(void *context, const kiln_reply *page), void *context)
+{
+    char numbers[2][MIRROR_NUMBER_BYTES];
+    uint64_t from = 1, rows = MIRROR_PAGE_ROWS;
+    kiln_reply *reply = NULL;
+    ftk_status rc = FTK_OK;
+
+    while (limit > 0 && from <= INT64_MAX) {
+        const kiln_reply *page;
+
+        rows = limit < rows ? limit : rows;
+        MIRROR_ADD(mirror, mirror__text("SCAN"), mirror__text(container),
+                   mirror__number(numbers[0], from), mirror__number(numbers[1], rows));
+        rc = mirror__split(mirror, &reply);
+        if (mirror__page_shrinks(rc, &rows))
+            continue;
+        FTK_TRY(rc);
+        page = reply->elements;
+        FTK_TRY(visit(context, page));
+        if (page->count < rows)
+            break;
+        limit -= rows;
+        from = first_number(&page->elements[page->count - 1]) + 1;
+    }
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}
+
+struct scan {
+    const struct utils_session *session;
+    const struct utils_spans *spans;
+    kiln_container container;
+    kiln_record *record;
+    struct utils_met met;
+    struct ftk_buffer bytes;
+};
+
+static ftk_status
+page_write(void *context, const kiln_reply *page)
+{
+    struct scan *scan = context;
+    ftk_status rc;
+
+    ftk_buffer_clear(&scan->bytes);
+    for (size_t i = 0; i < page->count; i++) {
+        scan->met.id_before = scan->met.id;
+        FTK_TRY(mirror__record_read(scan->session, scan->container,
+                                    mirror__slice(&page->elements[i]), false, scan->record,
+                                    &scan->met.id));
+        FTK_TRY(scan->spans->write(scan->spans->context, &scan->met, &scan->bytes));
+    }
+    rc = scan->spans->take(scan->spans->context, ftk_buffer_span(&scan->bytes), page->count);
+out:
+    return rc;
+}
+
+ftk_status
+utils_mirror_records_visit(const struct utils_session *session, kiln_container container,
+                           const struct utils_spans *spans, uint64_t limit)
+{
+    struct mirror *mirror = mirror__of(session->mirror);
+    struct scan scan = {.session = session, .spans = spans, .container = container};
+    ftk_status rc = kiln_record_new(&scan.record);
+
+    scan.met = (struct utils_met){.txn = session->txn, .record = scan.record};
+    if (rc == FTK_OK)
+        rc = mirror__pages_visit(mirror, mirror->call->arguments[1], limit, page_write, &scan);
+    kiln_record_free(scan.record);
+    ftk_buffer_release(&scan.bytes);
+    return rc;
+}
+
+ftk_status
+utils_mirror_id_last(struct utils_mirror *base, const char *container, uint64_t *id_out)
+{
+    struct mirror *mirror = mirror__of(base);
+    const kiln_reply *rows;
+    kiln_reply *reply = NULL;
+    ftk_status rc;
+
+    (void)kiln_client_batch_query(mirror->batch, container,
+                                  "{\"select\":[\"$id\"],\"order\":[\"-$id\"]}", 1, "", 0);
+    FTK_TRY(mirror__split(mirror, &reply));
+    FTK_TRY(mirror__array_check(reply->elements, 2));
+    rows = &reply->elements->elements[1];
+    *id_out = rows->count > 0 ? first_number(rows->elements) : 0;
+out:
+    kiln_client_reply_free(reply);
+    return rc;
+}

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/mirror/mirror_run.c -- what each command needs in its mirror, and the mirror's life. */
+#include <errno.h>
+#include <ftw.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#include "ftk/clock.h"
+#include "ftk/mem.h"
+#include "ftk/random.h"
+#include "utils/base/kiln_terminal.h"
+#include "utils/mirror/mirror_internal.h"
+
+enum { ATTEMPTS_MAX = 100, PAUSE_NS_MAX = 1000 * 1000, OPEN_FILES_MAX = 8 };
+
+enum {
+    SCHEMA = 1,  /* the mirror has the containers, fields and indexes */
+    LISTING = 2, /* it has all collections, which takes a request to every partition */
+    ON_DISK = 4, /* it holds a whole database */
+    ALL = SCHEMA | LISTING,
+};
+
+static const struct plan {
+    const char *command;
+    uint32_t flags;
+    ftk_status (*fetch)(struct mirror *mirror, kiln_txn *txn); /* before the command runs */
+    ftk_status (*send)(struct mirror *mirror, kiln_txn *txn);  /* when it commits a change */
+} plans[] = {
+    {"list", ALL, NULL, NULL},
+    {"get", 0, mirror__key_fetch, NULL},
+    {"put", 0, mirror__key_fetch, mirror__key_send},
+    {"delete", 0, mirror__key_fetch, mirror__key_send},
+    {"scan", LISTING, NULL, NULL},
+    {"count", ALL, NULL, NULL},
+    {"collection clear", LISTING, NULL, mirror__clear_send},
+    {"collection drop", LISTING, NULL, mirror__collection_drop_send},
+    {"record show", SCHEMA, mirror__records_fetch, NULL},
+    {"record get", SCHEMA, mirror__records_fetch, NULL},
+    {"record put", SCHEMA, mirror__records_fetch, mirror__records_send},
+    {"record patch", SCHEMA, mirror__records_fetch, mirror__records_send},
+    {"record delete", SCHEMA, mirror__records_fetch, mirror__records_send},
+    {"record dump", ALL, NULL, NULL},
+    {"record load", SCHEMA, NULL, mirror__load_send},
+    {"index search", SCHEMA, NULL, NULL},
+    {"index count", SCHEMA, NULL, NULL},
+    {"sql", 0, NULL, NULL},
+    {"container define", SCHEMA, NULL, mirror__schema_send},
+    {"container drop", SCHEMA, NULL, mirror__drop_send},
+    {"field define", SCHEMA, NULL, mirror__schema_send},
+    {"index define", SCHEMA, NULL, mirror__schema_send},
+    {"index drop", SCHEMA, NULL, mirror__drop_send},
+    {"index status", ALL, NULL, NULL},
+    {"index wait", SCHEMA, mirror__indexes_wait, NULL},
+    {"dump", LISTING, NULL, NULL},
+    {"load", LISTING, NULL, mirror__load_send},
+    {"export", LISTING | ON_DISK, mirror__all_fetch, NULL},
+    {"import", ALL | ON_DISK, NULL, mirror__all_send},
+};
+
+/* ---- refusals ---- */
+
+#define NO_RENAME "a partitioned database cannot rename anything; "
+
+static const struct {
+    const char *command;
+    enum utils_option option; /* UTILS_HELP: with any options */
+    const char *reason;
+} refusals[] = {
+    {"stat", UTILS_HELP,
+     "each partition has its own statistics; name one by adding .0, .1, ... to the address, or "
+     "see kiln cluster status"},
+    {"begin", UTILS_HELP,
+     "no transaction spans partitions, so each command commits by itself; for several writes to "
+     "one partition, use KILN.TXN or the client library"},
+    {"collection rename", UTILS_HELP, NO_RENAME "copy the keys with dump and load"},
+    {"container rename", UTILS_HELP, NO_RENAME "copy the records with record dump and record load"},
+    {"field rename", UTILS_HELP, NO_RENAME "export it, and rename the field in a directory"},
+    {"index rename", UTILS_HELP, NO_RENAME "drop the index and define it again"},
+    {"field drop", UTILS_HELP,
+     "a partitioned database cannot drop a field; export it, and drop the field in a directory"},
+    {"index suspend", UTILS_HELP, "a partitioned database cannot pause a build; drop the index"},
+    {"index resume", UTILS_HELP,
+     "a partitioned database cannot restart a build; drop the index and define it again"},
+    {"container define", UTILS_DEFAULTS,
+     "a partitioned database has no defaults; put the values into each record"},
+    {"load", UTILS_INSERT,
+     "a load into a partitioned database cannot check for existing keys; omit --insert, or use "
+     "kiln put --insert"},
+};
+
+static const char *
+refusal_of(const struct utils_call *call)
+{
+    for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++)
+        if (strcmp(refusals[i].command, call->command->name) == 0 &&
+            (refusals[i].option == UTILS_HELP || utils_given(call, refusals[i].option)))
+            return refusals[i].reason;
+    if (call->command->run == utils_sql && !utils_given(call, UTILS_READ_ONLY))
+        return "SQL can only read a partitioned database; change it with the commands for keys, "
+               "records and indexes";
+    return NULL;
+}
+
+/* ---- one attempt ---- */
+
+static ftk_status
+changes_send(struct utils_mirror *base, kiln_txn *txn)
+{
+    struct mirror *mirror = mirror__of(base);
+    ftk_status rc = mirror->send != NULL ? mirror->send(mirror, txn) : FTK_OK;
+
+    base->repeats = rc == FTK_CONFLICT && mirror->may_repeat;
+    return rc;
+}
+
+static ftk_status
+mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
+{
+    kiln_options options = KILN_OPTIONS_INIT;
+    kiln_txn *txn = NULL;
+    ftk_status rc;
+
+    options.flags = KILN_CREATE | KILN_MANUAL_TASKS | (dir == NULL ? KILN_MEMORY : 0);
+    options.durability = KILN_LAZY;
+    FTK_TRY(kiln_client_batch_new(&mirror->batch));
+    FTK_TRY(kiln_open(dir != NULL ? dir : "mirror", &options, &mirror->base.db));
+    FTK_TRY(kiln_txn_begin(mirror->base.db, KILN_WRITE, &txn));
+    if (plan->flags & LISTING) {
+        FTK_TRY(mirror__listing_fetch(mirror));
+        FTK_TRY(mirror__collections_copy(mirror, txn));
+    }
+    if (plan->flags & SCHEMA) {
+        FTK_TRY(mirror__schema_fetch(mirror));
+        FTK_TRY(mirror__fields_copy(mirror, txn));
+        FTK_TRY(mirror__indexes_copy(mirror, txn));
+    }
+    if (plan->fetch != NULL)
+        FTK_TRY(plan->fetch(mirror, txn));
+    rc = kiln_txn_commit(txn);
+    txn = NULL;
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+static void
+mirror_release(struct mirror *mirror)
+{
+    struct ftk_buffer *buffers[] = {&mirror->schema_bytes, &mirror->numbers, &mirror->key,
+                                    &mirror->ids,          &mirror->items,   &mirror->text};
+
+    kiln_client_loader_close(mirror->loader);
+    kiln_client_batch_free(mirror->batch);
+    kiln_client_reply_free(mirror->listing);
+    kiln_client_reply_free(mirror->fetched);
+    partition_schema_release(&mirror->schema);
+    for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
+        ftk_buffer_release(buffers[i]);
+    if (mirror->base.db != NULL)
+        (void)kiln_close(mirror->base.db); /* it is discarded */
+}
+
+/* Commands decode their arguments in place, so each attempt gets a copy. */
+static ftk_status
+arguments_copy(const struct utils_call *call, char ***copy_out)
+{
+    ftk_status rc;
+
+    FTK_TRY(ftk_zalloc_array(sizeof(char *), (size_t)call->argument_count + 1, (void **)copy_out));
+    for (int i = 0; i < call->argument_count; i++)
+        FTK_TRY(ftk_strdup(call->arguments[i], &(*copy_out)[i]));
+out:
+    return rc;
+}
+
+static int
+attempt(struct mirror *mirror, const struct plan *plan, const char *dir)
+{
+    struct utils_call call = *mirror->call;
+    char **arguments = NULL;
+    ftk_status rc = arguments_copy(&call, &arguments);
+    int result;
+
+    if (rc == FTK_OK)
+        rc = mirror_fill(mirror, plan, dir);
+    if (rc == FTK_OK) {
+        call.arguments = arguments;
+        call.mirror = &mirror->base;
+        result = call.command->run(&call);
+    } else {
+        result = utils_fail(&call, rc, call.arguments[0]);
+        if (rc == FTK_TIMEOUT && call.command->run == utils_index_wait)
+            result = UTILS_UNFINISHED;
+    }
+    mirror_release(mirror);
+    for (size_t i = 0; arguments != NULL && arguments[i] != NULL; i++)
+        ftk_free(arguments[i]);
+    ftk_free((void *)arguments);
+    return result;
+}
+
+/* ---- all attempts ---- */
+
+/* A command runs again if another client has changed what it fetched.  Input is read only once. */
+static int
+attempts(const struct utils_call *call, const struct plan *plan, kiln_client *client,
+         const char *dir)
+{
+    bool reads = plan->send == NULL;
+
+    for (uint64_t count = 1;; count++) {
+        struct mirror mirror = {.base.commit = changes_send,
+                                .call = call,
+                                .client = client,
+                                .options = KILN_CLIENT_CALL_INIT,
+                                .send = plan->send,
+                                .may_repeat = plan->fetch != NULL && count < ATTEMPTS_MAX &&
+                                              !utils_given(call, UTILS_FILE)};
+        uint64_t random;
+        int result;
+
+        mirror.options.flags = reads && utils_given(call, UTILS_STALE) ? KILN_CLIENT_STALE : 0;
+        if (utils_given(call, UTILS_TIMEOUT) && call->command->run != utils_index_wait)
+            mirror.options.timeout_ms = (uint32_t)call->timeout_ms;
+        result = attempt(&mirror, plan, dir);
+        if (!mirror.base.repeats)
+            return result;
+        ftk_random_system(&random, sizeof(random));
+        ftk_clock_sleep_ns(random % (count * PAUSE_NS_MAX));
+    }
+}
+
+static int
+entry_remove(const char *path, const struct stat *info, int type, struct FTW *place)
+{
+    (void)info, (void)type, (void)place;
+    return remove(path);
+}
+
+/* Signals are caught meanwhile, so that the directory is removed. */
+static int
+on_disk_run(const struct utils_call *call, const struct plan *plan, kiln_client *client)
+{
+    const char *parent = getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/var/tmp";
+    void (*before)(int);
+    char dir[PATH_MAX];
+    int result;
+
+    snprintf(dir, sizeof(dir), "%s/kiln-mirror-XXXXXX", parent);
+    if (mkdtemp(dir) == NULL)
+        return utils_complain(call, "cannot create a temporary directory in %s: %s; set TMPDIR",
+                              parent, strerror(errno));
+    before = signal(SIGPIPE, SIG_IGN);
+    if (call->shell == NULL)
+        utils_endings_catch();
+    result = attempts(call, plan, client, dir);
+    if (nftw(dir, entry_remove, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0)
+        utils_complain(call, "warning: cannot remove %s: %s", dir, strerror(errno));
+    signal(SIGPIPE, before);
+    return result;
+}
+
+int
+utils_mirror_run(const struct utils_call *call, const struct net_credentials *credentials,
+                 struct kiln_client **client_inout)
+{
+    const kiln_client_options options = KILN_CLIENT_OPTIONS_INIT;
+    const struct plan *plan = NULL;
+    const char *refusal = refusal_of(call);
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; i < sizeof(plans) / sizeof(plans[0]); i++)
+        if (strcmp(plans[i].command, call->command->name) == 0)
+            plan = &plans[i];
+    if (refusal != NULL || plan == NULL) {
+        utils_complain(call, "%s", refusal != NULL ? refusal : "the database is partitioned");
+        return UTILS_USAGE;
+    }
+    if (*client_inout == NULL)
+        rc = client_open(call->arguments[0], &options, credentials, client_inout);
+    if (rc != FTK_OK)
+        return utils_fail(call, rc, call->arguments[0]);
+    return plan->flags & ON_DISK ? on_disk_run(call, plan, *client_inout)
+                                 : attempts(call, plan, *client_inout, NULL);
+}

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* utils/mirror/mirror_schema.c -- copies the database's schema into the mirror. */
+#include "ftk/clock.h"
+#include "utils/base/kiln_names.h"
+#include "utils/mirror/mirror_internal.h"
+
+enum { POLL_NS = 100 * 1000 * 1000 };
+
+ftk_status
+mirror__schema_fetch(struct mirror *mirror)
+{
+    ftk_status rc;
+
+    partition_schema_release(&mirror->schema);
+    FTK_TRY(client_schema_fetch(mirror->client, &mirror->options, &mirror->schema_bytes,
+                                &mirror->partition_count));
+    rc = partition_schema_decode(ftk_buffer_span(&mirror->schema_bytes), &mirror->schema);
+out:
+    return rc;
+}
+
+/* ---- the listing ---- */
+
+ftk_status
+mirror__listing_fetch(struct mirror *mirror)
+{
+    MIRROR_ADD(mirror, mirror__text("SCHEMA"));
+    return mirror__split(mirror, &mirror->listing);
+}
+
+/* A missing member reads as null. */
+static const kiln_reply *
+member_of(const kiln_reply *map, const char *name)
+{
+    static const kiln_reply null = {.data = ""};
+    const kiln_reply *member = map != NULL ? client_reply_find(map, name) : NULL;
+
+    return member != NULL ? member : &null;
+}
+
+const kiln_reply *
+mirror__list(const struct mirror *mirror, const char *list)
+{
+    return member_of(mirror->listing != NULL ? mirror->listing->elements : NULL, list);
+}
+
+const kiln_reply *
+mirror__row(const struct mirror *mirror, const char *list, const char *name)
+{
+    const kiln_reply *rows = mirror__list(mirror, list);
+
+    for (size_t i = 0; i < rows->count; i++)
+        if (strcmp(member_of(&rows->elements[i], "name")->data, name) == 0)
+            return &rows->elements[i];
+    return NULL;
+}
+
+uint64_t
+utils_mirror_count(const struct utils_mirror *base, const char *name, bool is_container)
+{
+    const kiln_reply *row =
+        mirror__row(mirror__of_const(base), is_container ? "containers" : "collections", name);
+
+    return (uint64_t)member_of(row, is_container ? "records" : "keys")->integer;
+}
+
+const char *
+utils_mirror_key_name(const struct utils_mirror *base, const char *name)
+{
+    const struct partition_schema *schema = &mirror__of_const(base)->schema;
+    const struct partition_container *container =
+        partition_container_find(schema, mirror__text(name));
+
+    return container != NULL && container->key != 0
+               ? partition_field_of(schema, container->key)->name
+               : NULL;
+}
+
+static kiln_index_state
+state_of(const kiln_reply *row)
+{
+    for (kiln_index_state state = KILN_INDEX_BUILDING; state <= KILN_INDEX_FAILED; state++)
+        if (strcmp(member_of(row, "state")->data, utils_index_state_name(state)) == 0)
+            return state;
+    return KILN_INDEX_READY;
+}
+
+/* The listing has the reason of a failure, but not its status. */
+void
+utils_mirror_index_state(const struct utils_mirror *base, kiln_index_info *info)
+{
+    const kiln_reply *row =
+        base != NULL ? mirror__row(mirror__of_const(base), "indexes", info->name) : NULL;
+
+    if (row == NULL)
+        return;
+    info->state = state_of(row);
+    info->records_done = (uint64_t)member_of(row, "records_done")->integer;
+    info->records_total = (uint64_t)member_of(row, "records_total")->integer;
+    snprintf(info->reason, sizeof(info->reason), "%s", member_of(row, "reason")->data);
+    if (info->state == KILN_INDEX_FAILED)
+        info->failure = strstr(info->reason, "unique") != NULL ? KILN_EXISTS : KILN_FAILED;
+}
+
+/* Returns FTK_TIMEOUT while the index `name`, or with NULL any index, is being built. */
+static ftk_status
+builds_check(const struct mirror *mirror, const char *name)
+{
+    const kiln_reply *rows = mirror__list(mirror, "indexes");
+
+    for (const kiln_reply *row = rows->elements; row < rows->elements + rows->count; row++) {
+        if (name != NULL && strcmp(member_of(row, "name")->data, name) != 0)
+            continue;
+        if (state_of(row) == KILN_INDEX_BUILDING)
+            return FTK_FAIL(FTK_TIMEOUT, "timed out; the partitions continue the build");
+        if (name != NULL && state_of(row) != KILN_INDEX_READY)
+            return FTK_FAIL(FTK_STATE, "the build has failed: %.200s",
+                            member_of(row, "reason")->data);
+    }
+    return FTK_OK;
+}
+
+ftk_status
+mirror__indexes_wait(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct utils_call *call = mirror->call;
+    uint64_t start_ns = ftk_clock_ns();
+    ftk_status rc;
+
+    (void)txn;
+    while ((rc = mirror__listing_fetch(mirror)) == FTK_OK) {
+        rc = builds_check(mirror, call->argument_count > 1 ? call->arguments[1] : NULL);
+        if (rc != FTK_TIMEOUT || (utils_given(call, UTILS_TIMEOUT) &&
+                                  (ftk_clock_ns() - start_ns) / 1000000 >= call->timeout_ms))
+            break;
+        ftk_clock_sleep_ns(POLL_NS);
+    }
+    return rc;
+}
+
+/* ---- definitions ---- */
+
+ftk_status
+mirror__collections_copy(struct mirror *mirror, kiln_txn *txn)
+{
+    const kiln_reply *rows = mirror__list(mirror, "collections");
+    ftk_status rc = FTK_OK;
+    kiln_coll coll;
+
+    for (size_t i = 0; i < rows->count && rc == FTK_OK; i++)
+        rc = kiln_coll_open(txn, member_of(&rows->elements[i], "name")->data, KILN_COLL_CREATE,
+                            &coll);
+    return rc;
+}
+
+bool
+mirror__awaits_import(const struct mirror *mirror, const char *container)
+{
+    return mirror->call->command->run == utils_import &&
+           utils_mirror_key_name(&mirror->base, container) != NULL &&
+           utils_mirror_count(&mirror->base, container, true) == 0;
+}
+
+/* The mirror's container for an id of the schema; 0 if the mirror omits it. */
+static kiln_container
+container_here(const struct mirror *mirror, kiln_txn *txn, uint32_t id)
+{
+    const struct partition_container *container = partition_container_of(&mirror->schema, id);
+    kiln_container found;
+
+    if (container == NULL || kiln_container_find(txn, container->name, &found) != KILN_OK)
+        return 0;
+    return found;
+}
+
+ftk_status
+mirror__fields_copy(struct mirror *mirror, kiln_txn *txn)
+{
+    const struct partition_schema *schema = &mirror->schema;
+    kiln_container container;
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < schema->container_count; i++) {
+        if (mirror__awaits_import(mirror, schema->containers[i].name))
+            continue;
+        FTK_TRY(kiln_container_define(txn, schema->containers[i].name, &container));
+        if (schema->containers[i].versions)
+            FTK_TRY(kiln_container_keep_versions(txn, container, 0));
+    }
+    for (uint32_t i = 0; i < schema->field_count; i++) {
+        const struct partition_field *field = &schema->fields[i];
+        kiln_field here;
+
+        container = container_here(mirror, txn, field->container);
+        if (field->container != 0 && container == 0)
+            continue;
+        FTK_TRY(kiln_container_field_define(txn, container, field->name, (kiln_type)field->type,
+                                            container != 0 ? KILN_FIELD_LOCAL : 0, &here));
+        FTK_TRY(mirror__field_note(mirror, here, field->number));
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+field_here(const struct mirror *mirror, kiln_txn *txn, kiln_container container, uint32_t number,
+           kiln_field *field_out)
+{
+    const struct partition_field *field = partition_field_of(&mirror->schema, number);
+
+    if (field == NULL)
+        return FTK_FAIL(FTK_CORRUPT, "an index of the schema has an unknown field");
+    return kiln_container_field_find(txn, container, field->name, field_out, NULL);
+}
+
+static ftk_status
+index_copy(struct mirror *mirror, kiln_txn *txn, const struct partition_index *index)
+{
+    kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
+    kiln_index_part parts[KILN_INDEX_PARTS_MAX];
+    kiln_index_options options = {.size = sizeof(options),
+                                  .name = index->name,
+                                  .container = container_here(mirror, txn, index->container),
+                                  .parts = parts,
+                                  .part_count = index->part_count,
+                                  .flags = index->unique ? KILN_UNIQUE : 0};
+    kiln_index defined;
+    ftk_status rc = FTK_OK;
+
+    if (options.container == 0)
+        return rc;
+    if (mirror->call->command->run == utils_export &&
+        state_of(mirror__row(mirror, "indexes", index->name)) != KILN_INDEX_READY)
+        options.flags |= KILN_BACKGROUND;
+    for (uint32_t i = 0; i < index->part_count; i++) {
+        const struct partition_index_part *part = &index->parts[i];
+
+        parts[i] = (kiln_index_part){.path = paths[i], .path_count = part->path_count};
+        if (part->transform[0] != 0)
+            FTK_TRY(kiln_transform_find(part->transform, &parts[i].flags));
+        parts[i].flags |= part->descending ? KILN_DESCENDING : 0;
+        for (uint32_t depth = 0; depth < part->path_count; depth++)
+            FTK_TRY(
+                field_here(mirror, txn, options.container, part->path[depth], &paths[i][depth]));
+        FTK_TRY(field_here(mirror, txn, options.container, part->field, &parts[i].field));
+    }
+    rc = kiln_index_define(txn, &options, &defined);
+out:
+    return rc;
+}
+
+ftk_status
+mirror__indexes_copy(struct mirror *mirror, kiln_txn *txn)
+{
+    ftk_status rc = FTK_OK;
+
+    for (uint32_t i = 0; i < mirror->schema.index_count && rc == FTK_OK; i++)
+        rc = index_copy(mirror, txn, &mirror->schema.indexes[i]);
+    return rc;
+}
