@@ -16,8 +16,9 @@ enum {
     PIECES_MIN = 4,             /* that fit the budget */
     PIECE_BYTES_MIN = 64 << 10, /* on a full disk */
     PIECE_BYTES = 2 << 20,
-    LAST_KEYS_MAX = 64,            /* of a front that is merged under the lock, to end the layers */
-    OWED_PIECES = 2,               /* a writer may be so far ahead of the merges */
+    SORTS_MAX = 2,      /* in flight: each takes a whole unsorted layer, whatever the budget */
+    LAST_KEYS_MAX = 64, /* of a front that is merged under the lock, to end the layers */
+    OWED_PIECES = 2,    /* a writer may be so far ahead of the merges */
     OWED_BYTES_CARRIED = 16 << 20, /* over to the next commit, after a short wait */
     CHECKPOINT_BYTES_MIN = 16 << 20,
     CHECKPOINT_PART = 64, /* of the live pages */
@@ -30,6 +31,7 @@ enum slot_state { SLOT_FREE, SLOT_CHOOSING, SLOT_BUILDING, SLOT_READY, SLOT_INST
 
 struct slot {
     enum slot_state state;
+    bool sorts; /* its input is an unsorted layer */
     kiln_coll coll;
     uint64_t stamp; /* of the output, which names the chain; 0: in none */
     uint64_t order; /* in which it was claimed */
@@ -47,6 +49,7 @@ struct merge_pool {
     uint32_t threads;                 /* the most, including the one of merger.c */
     uint32_t builders;                /* threads of kiln's own that have a slot to fill */
     uint32_t in_flight;               /* slots that are not free */
+    uint32_t sorts;                   /* of those */
     uint32_t idle;                    /* helpers that wait to be summoned */
     uint32_t summoned;                /* of those */
     bool installing;                  /* a thread does that, or waits for the writer lock */
@@ -233,6 +236,11 @@ slot_free(struct merge_pool *pool, struct slot *slot)
     slot->state = SLOT_FREE;
     slot->stamp = 0;
     pool->in_flight--;
+    if (slot->sorts) { /* its memory exceeds a slot's share */
+        pool->sorts--;
+        layers_piece_free(slot->piece);
+        slot->piece = NULL;
+    }
     pool_moved(pool);
 }
 
@@ -306,9 +314,10 @@ merge_claim(kiln_db *db, struct claim *claim, uint32_t position)
     struct merge_pool *pool = db->merger.pool;
     const uint64_t stamp = claim->tree->layers->items[position].stamp;
     const struct slot *last = chain_last(pool, stamp);
+    const bool sorts = layer_is_unsorted(&claim->tree->layers->items[position + 1]);
     ftk_status rc;
 
-    if (last != NULL && !is_followed(last))
+    if ((last != NULL && !is_followed(last)) || (sorts && pool->sorts == SORTS_MAX))
         return FTK_OK;
     if (last == NULL && pool->installs != claim->installs) { /* the snapshot may be outdated */
         claim->step->worked = true;
@@ -316,6 +325,8 @@ merge_claim(kiln_db *db, struct claim *claim, uint32_t position)
     }
     FTK_TRY(slot_take(pool, &claim->slot));
     claim->slot->state = SLOT_CHOOSING;
+    claim->slot->sorts = sorts;
+    pool->sorts += sorts;
     claim->slot->coll = pool->coll = claim->tree->id;
     claim->slot->stamp = stamp;
     claim->slot->order = ++pool->claims;

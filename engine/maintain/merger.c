@@ -265,6 +265,7 @@ void
 merger_init(kiln_db *db)
 {
     ftk_mutex_init(&db->merger.mutex);
+    ftk_mutex_init(&db->merger.sorting);
     ftk_cond_init(&db->merger.changed);
     db->merger.wake = wake;
     db->merger.pace = merge_pool_pace;
@@ -335,5 +336,6 @@ merger_release(kiln_db *db)
 {
     merge_pool_release(db);
     ftk_cond_release(&db->merger.changed);
+    ftk_mutex_release(&db->merger.sorting);
     ftk_mutex_release(&db->merger.mutex);
 }

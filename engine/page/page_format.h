@@ -286,7 +286,7 @@ enum {
  *     88    1 count      layers of the collection, 2 to LAYERS_MAX
  *
  * With LAYER_UNSORTED (from data format 7 on) the first two trees are empty, and the third has
- * CATALOG_KEYS_ONLY.  Each of its keys is a chunk: the number of index keys in earlier chunks (4,
+ * CATALOG_KEYS_ONLY.  Each of its keys is a chunk: a number above those of earlier chunks (4,
  * big-endian), then index keys, each after its size (1).  `bytes` is then two numbers of 4 bytes:
  * the size of all chunks without their numbers, and the count of their index keys.
  */

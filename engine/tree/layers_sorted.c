@@ -230,6 +230,28 @@ cached_add(struct db_merger *merger, struct sorted_keys *sorted)
     return rc;
 }
 
+/* The caller releases the result, also after an error.  Readers sort one at a time, so many of them
+ * need no more memory than one.  The writer and a reader that must not block do not wait. */
+static ftk_status
+cached_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sorted_out)
+{
+    struct db_merger *merger = &txn->db->merger;
+    const bool waits = !txn->write && !txn->reader.nowait;
+    ftk_status rc = FTK_OK;
+
+    if (waits)
+        ftk_mutex_lock(&merger->sorting);
+    *sorted_out = cached_find(merger, layer);
+    if (*sorted_out == NULL) {
+        FTK_TRY(sorted_build(txn, layer, sorted_out));
+        rc = cached_add(merger, *sorted_out);
+    }
+out:
+    if (waits)
+        ftk_mutex_unlock(&merger->sorting);
+    return rc;
+}
+
 ftk_status
 sorted_borrow(kiln_txn *txn, const struct layers *layers, uint32_t position,
               struct sorted_keys **sorted_out)
@@ -245,10 +267,8 @@ sorted_borrow(kiln_txn *txn, const struct layers *layers, uint32_t position,
     layers_keep_sorted(txn, &layer->trees[LAYER_CHUNKS]);
     holds_prune(txn, layers);
     sorted = cached_find(&txn->db->merger, layer);
-    if (sorted == NULL) {
-        FTK_TRY(sorted_build(txn, layer, &sorted));
-        FTK_TRY(cached_add(&txn->db->merger, sorted));
-    }
+    if (sorted == NULL)
+        FTK_TRY(cached_build(txn, layer, &sorted));
     FTK_TRY(holds_add(&txn->sorted, sorted));
     *sorted_out = sorted;
 out:

@@ -2,6 +2,7 @@
 /* engine/tree/layers_unsorted.c -- writes unsorted layers: engine/tree/layers_unsorted.h. */
 #include "engine/tree/layers_unsorted.h"
 
+#include "engine/tree/cursor.h"
 #include "ftk/bytes_short.h"
 #include "ftk/random.h"
 
@@ -57,14 +58,19 @@ is_full(const kiln_txn *txn, const struct layers *layers, const struct layer *la
            layer->bytes >= cache_limit() / UNSORTED_CACHE_PART;
 }
 
-/* A replay gets large sorted batches anyway, and a delete on a full disk must find its key. */
+/* A sort needs new pages for a whole layer.  A replay must spare them, as on a full disk. */
+static bool
+may_sort(const kiln_txn *txn)
+{
+    return !txn->writer.reserve && !txn->db->read_only && !space_is_full(txn->db->space);
+}
+
 static bool
 is_allowed(const kiln_txn *txn, const struct tree *tree)
 {
     const struct db_merger *merger = &txn->db->merger;
 
-    if (!tree_is_index(tree) || txn->writer.reserve || txn->db->read_only ||
-        space_is_full(txn->db->space))
+    if (!tree_is_index(tree) || !may_sort(txn))
         return false;
     if (merger->test_seed != 0)
         return test_number(txn, tree->layers) % 4 != 0;
@@ -112,7 +118,7 @@ unsorted_help(kiln_txn *txn, struct tree *tree)
     const struct layers *layers = tree->layers;
     uint32_t oldest = 1;
 
-    if (layers == NULL || unsorted_count(layers) < UNSORTED_LAYERS_MAX)
+    if (layers == NULL || unsorted_count(layers) < UNSORTED_LAYERS_MAX || !may_sort(txn))
         return;
     while (!layer_is_unsorted(&layers->items[oldest]))
         oldest++;
@@ -203,6 +209,120 @@ unsorted_put_many(kiln_txn *txn, struct tree *tree, const struct logged_batch *b
         rc = chunk_append(txn, tree, batch, done_out);
 out:
     return rc;
+}
+
+/* ---- deletes on a full disk ------------------------------------------------------------------ */
+
+/* A chunk, and what is left of it without one key. */
+struct erasure {
+    kiln_slice key;
+    uint32_t position; /* of the layer */
+    uint32_t keys;     /* that are removed */
+    size_t size, left; /* of `chunk` and of `rest` */
+    uint8_t chunk[NODE_KEY_MAX], rest[NODE_KEY_MAX];
+};
+
+/* False: the chunk does not have the key. */
+static bool
+erasure_prepare(kiln_slice chunk, struct erasure *erasure)
+{
+    const kiln_slice key = erasure->key;
+    const uint8_t *bytes = chunk.data;
+    size_t at = CHUNK_NUMBER_BYTES;
+
+    if (chunk.size <= at || chunk.size > sizeof(erasure->chunk) ||
+        memmem(bytes, chunk.size, key.data, key.size) == NULL)
+        return false;
+    memcpy(erasure->chunk, bytes, erasure->size = chunk.size);
+    memcpy(erasure->rest, bytes, erasure->left = at);
+    erasure->keys = 0;
+    for (; at < chunk.size && bytes[at] < chunk.size - at; at += 1u + bytes[at]) {
+        if (bytes[at] == key.size && memcmp(bytes + at + 1, key.data, key.size) == 0) {
+            erasure->keys++;
+            continue;
+        }
+        memcpy(erasure->rest + erasure->left, bytes + at, 1u + bytes[at]);
+        erasure->left += 1u + bytes[at];
+    }
+    return erasure->keys > 0;
+}
+
+/* Find the next chunk with the key, from the number in erasure->rest on.  errors: FTK_NOTFOUND. */
+static ftk_status
+erasure_find(kiln_txn *txn, const struct layer *layer, struct erasure *erasure)
+{
+    struct tree chunks = layer->trees[LAYER_CHUNKS];
+    kiln_cursor *cursor = NULL;
+    kiln_slice chunk;
+    ftk_status rc;
+
+    FTK_TRY(cursor_open_tree(txn, &chunks, 0, &cursor));
+    rc = cursor_seek(cursor, erasure->rest, CHUNK_NUMBER_BYTES);
+    for (; rc == FTK_OK; rc = cursor_next(cursor)) {
+        FTK_TRY(cursor_item(cursor, &chunk, NULL));
+        if (erasure_prepare(chunk, erasure))
+            break;
+    }
+out:
+    cursor_close(cursor);
+    return rc;
+}
+
+ftk_status
+unsorted_holds(kiln_txn *txn, const struct layer *layer, kiln_slice key, bool *found_out)
+{
+    const ftk_status rc = erasure_find(txn, layer, &(struct erasure){.key = key});
+
+    *found_out = rc == FTK_OK;
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* The rest keeps the chunk's number, so it takes its place and splits no leaf. */
+static ftk_status
+erasure_apply(kiln_txn *txn, struct layer *layer, const struct erasure *erasure)
+{
+    static const struct node_value none = {.data = (const uint8_t *)""};
+    struct tree *chunks = &layer->trees[LAYER_CHUNKS];
+    ftk_status rc = tree_delete(txn, chunks, erasure->chunk, erasure->size);
+
+    if (rc == FTK_OK && erasure->left > CHUNK_NUMBER_BYTES)
+        rc = tree_put(txn, chunks, erasure->rest, erasure->left, &none, KILN_PUT_REPLACE);
+    layer->unsorted -= erasure->keys;
+    layer->bytes -= erasure->size - erasure->left;
+    return rc;
+}
+
+/* The key may be repeated in later chunks.  All go in one change, because the last is visible. */
+static ftk_status
+erasures_apply(kiln_txn *txn, struct tree *tree, void *context)
+{
+    struct erasure *erasure = context;
+    struct layers *layers = tree->layers;
+    struct layer *layer = &layers->items[erasure->position];
+    const bool removes = txn->writer.removes;
+    ftk_status rc;
+
+    txn->writer.removes = true; /* so a put may use the reserve */
+    while ((rc = erasure_find(txn, layer, erasure)) == FTK_OK)
+        FTK_TRY(erasure_apply(txn, layer, erasure));
+    if (rc != FTK_NOTFOUND)
+        goto out;
+    rc = FTK_OK;
+    layer->stamp = layers_stamp(txn);
+    /* A new front closes the layer.  Otherwise its next chunk could repeat a number. */
+    if (unsorted_is_open(layers, erasure->position) && layers->count < LAYERS_MAX)
+        (void)layers_insert(txn, tree, layers->count);
+out:
+    txn->writer.removes = removes;
+    return rc;
+}
+
+ftk_status
+unsorted_erase(kiln_txn *txn, struct tree *tree, uint32_t position, kiln_slice key)
+{
+    struct erasure erasure = {.key = key, .position = position};
+
+    return layers_change(txn, tree, erasures_apply, &erasure);
 }
 
 /* ---- range deletes --------------------------------------------------------------------------- */

@@ -80,6 +80,11 @@ ftk_status unsorted_put_many(kiln_txn *txn, struct tree *tree, const struct logg
                              size_t *done_out);
 /* After a write: sort a layer if too many await the merge thread.  Errors are ignored. */
 void unsorted_help(kiln_txn *txn, struct tree *tree);
+/* After layers_reshape: as unsorted_contains, but it searches the chunks and sorts nothing. */
+ftk_status unsorted_holds(kiln_txn *txn, const struct layer *layer, kiln_slice key,
+                          bool *found_out);
+/* Remove a key from its chunks, without growth.  As layers_change, it moves tree->layers. */
+ftk_status unsorted_erase(kiln_txn *txn, struct tree *tree, uint32_t position, kiln_slice key);
 /* Inside layers_change: make it an ordinary layer, without its keys in [low, high). */
 ftk_status unsorted_cut(kiln_txn *txn, struct layer *layer, kiln_slice low, kiln_slice high);
 

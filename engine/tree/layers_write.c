@@ -209,31 +209,26 @@ out:
     return rc;
 }
 
-/* Remove every put of the key, oldest first.  That frees space, which a full disk needs.
- * A key in a chunk cannot be removed, and is hidden instead. */
+/* Remove every put of the key, oldest first.  That frees space, which a full disk needs. */
 static ftk_status
 key_erase(kiln_txn *txn, struct tree *tree, kiln_slice key)
 {
-    bool has_put[LAYERS_MAX] = {false}, in_chunk;
-    struct layers *layers;
+    bool has_put[LAYERS_MAX] = {false};
     ftk_status rc;
 
     FTK_TRY(layers_reshape(txn, tree));
-    layers = tree->layers;
-    for (uint32_t i = 0; i < layers->count; i++) {
-        if (!layer_is_unsorted(&layers->items[i])) {
-            FTK_TRY(put_find(txn, &layers->items[i], key, &has_put[i]));
-            continue;
-        }
-        FTK_TRY(unsorted_contains(txn, layers, i, key, &in_chunk));
-        if (in_chunk) {
-            rc = key_hide(txn, tree, key);
-            goto out;
-        }
-    }
-    for (uint32_t i = 0; i < layers->count; i++)
+    for (uint32_t i = 0; i < tree->layers->count; i++)
+        FTK_TRY(layer_is_unsorted(&tree->layers->items[i])
+                    ? unsorted_holds(txn, &tree->layers->items[i], key, &has_put[i])
+                    : put_find(txn, &tree->layers->items[i], key, &has_put[i]));
+    for (uint32_t i = 0; i < tree->layers->count; i++) {
+        struct layer *layer = &tree->layers->items[i];
+
         if (has_put[i])
-            FTK_TRY(tree_delete(txn, &layers->items[i].trees[LAYER_PUTS], key.data, key.size));
+            FTK_TRY(layer_is_unsorted(layer)
+                        ? unsorted_erase(txn, tree, i, key)
+                        : tree_delete(txn, &layer->trees[LAYER_PUTS], key.data, key.size));
+    }
 out:
     return rc;
 }

@@ -91,6 +91,7 @@ struct db_merger {
     /* Keys that go to sorted fronts before an index may have unsorted layers again. */
     _Atomic uint32_t sorted_keys_due[MERGER_SLOTS];
     struct sorted_hold *sorted; /* unsorted layers as readers sorted them; guarded by the mutex */
+    struct ftk_mutex sorting;   /* held by a reader that sorts one; taken before the mutex */
     _Atomic int64_t layers;
     _Atomic uint64_t merges, merged_bytes;
 };

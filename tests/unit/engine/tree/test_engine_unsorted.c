@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "engine/db/extension.h"
+#include "engine/maintain/merge_pool.h"
 #include "engine/records/dict/dict.h"
 #include "engine/rescue/rescue.h"
 #include "engine/tree/layers_testing.h"
@@ -361,7 +362,7 @@ a_range_delete_and_a_drop_remove_unsorted_keys(void)
 
 /* One delete in eight acts as on a full disk.  The seed decides which. */
 static void
-a_delete_on_a_full_disk_hides_a_key_in_a_chunk(void)
+a_delete_on_a_full_disk_removes_a_key_from_its_chunk(void)
 {
     struct simdisk *disk;
     kiln_db *db = unsorted_begin(&disk);
@@ -589,11 +590,211 @@ an_index_is_unsorted_only_until_it_is_read(void)
     OK(kiln_cache_limit(limit));
 }
 
+/* Under the real policy, the index gets layers at once.  They are full at 4 MiB. */
+static kiln_db *
+large_begin(struct simdisk **disk_out, uint32_t records)
+{
+    kiln_db *db = model_begin(disk_out, 0);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    struct tree *tree;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    REQUIRE_OK(layers_start(txn, tree, 0));
+    OK(kiln_txn_commit(txn));
+    (void)load(db, records);
+    REQUIRE(db_unsorted_keys(db) == records);
+    return db;
+}
+
+/* The checkpoints keep the log short, so it is the data file that cannot grow. */
+static void
+disk_fill(struct simdisk *disk, kiln_db *db)
+{
+    static const uint8_t value[900];
+    kiln_status rc = KILN_OK;
+
+    OK(kiln_checkpoint(db));
+    simdisk_capacity(disk, simdisk_used(disk) + (8 << 20));
+    for (uint64_t i = 0; rc == KILN_OK;) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        const kiln_coll coll = engine_coll(txn, "filler");
+        uint8_t key[8];
+
+        REQUIRE(i < 100000);
+        for (const uint64_t end = i + 200; i < end && rc == KILN_OK; i++) {
+            engine_key(i, key);
+            rc = kiln_put(txn, coll, key, sizeof(key), value, sizeof(value), 0);
+        }
+        if (rc == KILN_OK)
+            rc = kiln_txn_commit(txn);
+        else
+            kiln_txn_abort(txn);
+        OK(kiln_checkpoint(db));
+    }
+    REQUIRE(rc == KILN_NOSPACE && space_is_full(db->space));
+}
+
+/* Sorted, the keys would need less than the reserve of a full disk, and then more. */
+static void
+an_unsorted_index_is_dropped_on_a_full_disk(void)
+{
+    for (uint32_t records = 20000; records <= 90000; records += 70000) {
+        struct simdisk *disk;
+        kiln_db *db = large_begin(&disk, records);
+        kiln_txn *txn;
+
+        disk_fill(disk, db);
+        txn = engine_begin(db, KILN_WRITE);
+        OK(kiln_index_drop(txn, model.index));
+        OK(kiln_txn_commit(txn));
+        OK(kiln_tasks_wait(db, 100000));
+        CHECK_EQ(engine_stat(db).layers, 0);
+        db_abandon(db);
+        db = forced_open(disk, 0, 0);
+        OK(kiln_tasks_wait(db, 100000));
+        engine_end(disk, db);
+    }
+}
+
+/* The crash makes a replay repeat the deletes, also on the full disk. */
+static void
+records_with_unsorted_keys_are_deleted_on_a_full_disk(void)
+{
+    struct simdisk *disk;
+    kiln_db *db = large_begin(&disk, 6000);
+
+    disk_fill(disk, db);
+    for (uint64_t id = 1; id <= model.last_id;) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+
+        for (const uint64_t end = id + 2000; id < end; id += 2) {
+            REQUIRE_OK(kiln_record_delete(txn, model.container, id));
+            model.values[id] = 0;
+            model.count--;
+        }
+        REQUIRE_OK(kiln_txn_commit(txn));
+    }
+    CHECK_EQ(model_check(db), model.count);
+    db_abandon(db);
+    db = forced_open(disk, 0, 0);
+    model_check(db);
+    engine_end(disk, db);
+}
+
+struct reader {
+    struct ftk_thread thread;
+    kiln_txn *txn;
+    struct tree *tree;
+    struct sorted_keys *sorted;
+};
+
+static void
+reader_run(void *context)
+{
+    struct reader *reader = context;
+
+    (void)sorted_borrow(reader->txn, reader->tree->layers, 1, &reader->sorted);
+}
+
+/* Otherwise the memory would grow with the number of readers. */
+static void
+concurrent_readers_share_one_sort(void)
+{
+    enum { READERS = 6 };
+    struct reader readers[READERS] = {0};
+    struct simdisk *disk;
+    kiln_db *db = large_begin(&disk, 80000);
+
+    for (int i = 0; i < READERS; i++) {
+        readers[i].txn = engine_begin(db, KILN_READ);
+        REQUIRE_OK(txn_tree(readers[i].txn, model.coll, &readers[i].tree));
+    }
+    for (int i = 0; i < READERS; i++)
+        REQUIRE_OK(ftk_thread_start(&readers[i].thread, "reader", reader_run, &readers[i]));
+    for (int i = 0; i < READERS; i++) {
+        ftk_thread_join(&readers[i].thread);
+        CHECK(readers[i].sorted != NULL && readers[i].sorted == readers[0].sorted);
+    }
+    for (int i = 0; i < READERS; i++)
+        kiln_txn_abort(readers[i].txn);
+    engine_end(disk, db);
+}
+
+/* An index with three unsorted layers, in a cache of 8 MiB.  Nothing has merged them. */
+static kiln_db *
+three_layers_begin(struct simdisk **disk_out)
+{
+    kiln_db *db;
+
+    OK(kiln_cache_limit(8 << 20));
+    db = large_begin(disk_out, 0);
+    db->merger.tick_bytes = UINT64_MAX;
+    (void)load(db, 18000);
+    REQUIRE_EQ(db_unsorted_keys(db), 18000);
+    return db;
+}
+
+/* Otherwise the memory would grow with the numbers of threads and indexes. */
+static void
+the_merge_threads_sort_two_layers_at_a_time(void)
+{
+    const uint64_t limit = cache_limit();
+    struct merge_step step = {.background = false};
+    struct simdisk *disk;
+    kiln_db *db = three_layers_begin(&disk);
+    uint32_t steps = 0;
+    struct tree *tree;
+    kiln_txn *txn;
+
+    REQUIRE_OK(merge_write_begin(db, false, model.coll, &txn, &tree));
+    OK(merge_write_end(txn, layers_settle(txn, tree)));
+    db->options.merge_threads = 8;
+    db->merger.test_seed = 1; /* the steps build ahead, as threads would */
+    for (; !step.installed; steps++)
+        REQUIRE(steps < 10 && merge_pool_step(db, &step) == FTK_OK);
+    CHECK_EQ(steps, 3);
+    db->merger.test_seed = 0;
+    OK(kiln_settle(db, NULL, NULL));
+    CHECK_EQ(model_check(db), 0);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
+/* It may use the reserve of a full disk, which a sort would exhaust. */
+static void
+a_replay_sorts_no_layer(void)
+{
+    const uint64_t limit = cache_limit();
+    struct simdisk *disk;
+    kiln_db *db = three_layers_begin(&disk);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    struct layer *fourth;
+    struct tree *tree;
+
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    REQUIRE_OK(layers_reshape(txn, tree));
+    fourth = layers_insert(txn, tree, tree->layers->count - 1);
+    fourth->flags = LAYER_UNSORTED;
+    txn->writer.reserve = true;
+    unsorted_help(txn, tree);
+    txn->writer.reserve = false;
+    CHECK_EQ(unsorted_keys(txn), model.count);
+    unsorted_help(txn, tree);
+    CHECK(unsorted_keys(txn) < model.count);
+    kiln_txn_abort(txn);
+    engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
 TEST_MAIN("engine_unsorted", TEST(forced_unsorted_layers_match_the_model_across_crashes),
           TEST(a_copy_a_rescue_and_a_read_only_open_have_all_keys),
           TEST(a_range_delete_and_a_drop_remove_unsorted_keys),
-          TEST(a_delete_on_a_full_disk_hides_a_key_in_a_chunk), TEST(any_allocation_may_fail),
+          TEST(a_delete_on_a_full_disk_removes_a_key_from_its_chunk), TEST(any_allocation_may_fail),
           TEST(a_damaged_chunk_is_reported_and_rescued),
           TEST(a_secondary_and_a_restore_have_all_keys), TEST(a_malformed_chunk_is_reported),
           TEST(chunks_are_sorted_as_by_comparison),
-          TEST(an_index_is_unsorted_only_until_it_is_read))
+          TEST(an_index_is_unsorted_only_until_it_is_read),
+          TEST(an_unsorted_index_is_dropped_on_a_full_disk),
+          TEST(records_with_unsorted_keys_are_deleted_on_a_full_disk),
+          TEST(concurrent_readers_share_one_sort),
+          TEST(the_merge_threads_sort_two_layers_at_a_time), TEST(a_replay_sorts_no_layer))
