@@ -345,7 +345,7 @@ static const struct field {
     {"format version 0", HEADER_VERSION, 4, 0, FTK_VERSION},
     {"format version 1", HEADER_VERSION, 4, 1, FTK_VERSION},
     {"format version 2", HEADER_VERSION, 4, 2, FTK_VERSION},
-    {"a later format version", HEADER_VERSION, 4, FILE_VERSION + 1, FTK_VERSION},
+    {"this build reads versions", HEADER_VERSION, 4, FILE_VERSION + 1, FTK_VERSION},
     {"format version 2", HEADER_VERSION, 4, FILE_VERSION_OLDEST - 1, FTK_VERSION},
     {"page size 0", HEADER_PAGE_BYTES, 4, 0, FTK_CORRUPT},
     {"page size 2048", HEADER_PAGE_BYTES, 4, PAGE_BYTES_MIN / 2, FTK_CORRUPT},
