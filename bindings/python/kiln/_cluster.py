@@ -70,9 +70,11 @@ def _wait(attempt: Callable[[int], Any], timeout: float | None) -> int:
 class _ReplicaTxnHandle(TxnHandle):
     token: Token | None = None
 
-    def commit_pointer(self, pointer: int) -> None:
+    def commit_pointer(self) -> None:
         token = c.kiln_token()
-        status = lib.kiln_txn_commit_token(pointer, ct.byref(token))
+        token_out = ct.byref(token)
+        pointer, self.pointer.value = self.pointer.value, None
+        status = lib.kiln_txn_commit_token(pointer, token_out)
         self.token = Token(token.term, token.sequence) if token.sequence else None
         try:
             check(status)
@@ -88,9 +90,7 @@ class _NodeHandle(DbHandle):
         super().__init__()
         self.ended = "the node is closed"
         self.replicas: set[DbHandle] = set()
-
-    def close_pointer(self, pointer: int) -> int:
-        return int(lib.kiln_node_close(pointer))
+        self.close_pointer = lib.kiln_node_close
 
     def _quiet(self) -> bool:
         idle = not self.calls  # a call in progress may still open a replica

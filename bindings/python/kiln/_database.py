@@ -177,8 +177,7 @@ class Database:
 
         Without a timeout it is a StateError if this thread has begun the one that is open.
         """
-        if timeout is None:
-            self._handle.refuse_own_writer()
+        self._handle.refuse_own_writer(may_wait=timeout is not None)
         timeout = self._handle.await_greenlets(timeout)
         options = sized(c.kiln_txn_options, kind=c.KILN_WRITE,
                         durability=Durability(durability) if durability else 0)

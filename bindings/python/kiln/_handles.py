@@ -23,6 +23,7 @@
 """
 import ctypes as ct
 import functools
+import gc
 import os
 import threading
 import time
@@ -74,7 +75,8 @@ class TxnHandle:
         self.scans: dict[Child, Callable[[int, list[bytes]], bool]] = {}  # will it meet these keys?
         self.changes = 0  # grows whenever what an iterator has read ahead may be stale
 
-    def commit_pointer(self, pointer: int) -> None:
+    def commit_pointer(self) -> None:
+        pointer, self.pointer.value = self.pointer.value, None
         check(lib.kiln_txn_commit(pointer))
 
     def end_leases(self) -> None:
@@ -95,14 +97,15 @@ class TxnHandle:
             try:
                 self.busy = me
                 self.changes += 1
-                pointer, self.pointer.value = self.pointer.value, None
-                if commit and pointer and not self.is_taken:
-                    return self.commit_pointer(pointer)
-                lib.kiln_txn_abort(pointer)
+                if commit and self.pointer and not self.is_taken:
+                    return self.commit_pointer()
                 if commit:
                     raise StateError(self.ended)
             finally:
                 try:
+                    pointer, self.pointer.value = self.pointer.value, None
+                    if pointer:
+                        lib.kiln_txn_abort(pointer)
                     for child in list(self.children):
                         child.close(self)
                     self.db.transactions.discard(self)
@@ -150,6 +153,7 @@ class DbHandle:
         self.sql_sessions: list[Any] = []  # idle ones (_sql.py)
         self.place: tuple[int, bytes, bool] | None = None  # native thread, path, read-only
         self.archive_dir: bytes | None = None  # the library reads it until the close
+        self.close_pointer = lib.kiln_close
         self.after_close: Callable[[], None] = lambda: None
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
@@ -168,11 +172,17 @@ class DbHandle:
         interrupts.start()
         return self.call(function, *arguments)
 
-    def refuse_own_writer(self) -> None:
-        for txn in list(self.transactions):
-            if txn.write and txn.pointer and txn.thread is threading.current_thread():
-                raise StateError("deadlock: this call needs the writer lock, which this thread "
-                                 "holds; commit or abort its write transaction first")
+    def _thread_writes(self) -> bool:
+        return any(txn.write and txn.pointer and txn.thread is threading.current_thread()
+                   for txn in list(self.transactions))
+
+    def refuse_own_writer(self, may_wait: bool = False) -> None:
+        if not self.transactions or not self._thread_writes():
+            return
+        gc.collect()  # Ctrl-C at the end of a `with` block can leave its transaction in a cycle
+        if not may_wait and self._thread_writes():
+            raise StateError("deadlock: this call needs the writer lock, which this thread "
+                             "holds; commit or abort its write transaction first")
 
     def _greenlet_writes(self) -> bool:
         return any(txn.write and txn.pointer and txn.thread is not threading.current_thread()
@@ -199,9 +209,6 @@ class DbHandle:
         """For the calls that take the writer lock themselves."""
         self.refuse_own_writer()
         self.await_greenlets()
-
-    def close_pointer(self, pointer: int) -> int:
-        return int(lib.kiln_close(pointer))
 
     def close(self, patience: float = float("inf")) -> None:
         me, deadline = threading.get_ident(), time.monotonic() + patience

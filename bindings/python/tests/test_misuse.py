@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nothing that a program does with the package crashes the interpreter or hangs it."""
+import contextlib
 import copy
 import ctypes as ct
 import functools
@@ -173,11 +174,34 @@ class Misuse(Case):
             except KeyboardInterrupt:
                 pass
             txn = None
+        self.db.write().abort()
         self.db.check()
         with ThreadPoolExecutor(1) as pool, pool.submit(self.db.write).result():
             with self.assertRaises(KeyboardInterrupt):
                 signal.setitimer(signal.ITIMER_REAL, 0.01)
                 self.db.write()
+
+    def test_a_writer_that_only_a_cycle_refers_to_blocks_nothing(self):
+        for timeout in (None, 0):
+            cycle = [self.db.write()]
+            cycle.append(cycle)
+            del cycle
+            self.db.write(timeout=timeout).abort()
+
+    def test_an_interrupt_on_entry_to_any_function_of_a_commit_frees_the_lock(self):
+        def interrupt(*_):
+            if next(calls) == nth:
+                raise KeyboardInterrupt
+
+        self.addCleanup(sys.settrace, None)
+        for nth in range(6):
+            txn, calls = self.db.write(timeout=0), iter(range(100))
+            with contextlib.suppress(KeyboardInterrupt):
+                sys.settrace(interrupt)
+                txn.commit()
+                sys.settrace(None)
+            txn.abort()
+        self.db.write(timeout=0).abort()
 
     def test_fork(self):
         with kiln.open("db") as db, db.write() as txn:
