@@ -5,7 +5,8 @@
 const {Worker} = require('node:worker_threads');
 const {K, KilnError, integer, known, isUint8Array, wellFormed} = require('./kiln_native.js');
 const {callHere} = require('./kiln_client_worker.js');
-const {toJson, recordFromJson, rowFromJson, asBuffer, asText, exact} = require('./kiln_client_values.js');
+const {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText, exact} =
+    require('./kiln_client_values.js');
 
 const WORKER = require.resolve('./kiln_client_worker.js');
 const PAGE_ROWS = 1000;
@@ -245,13 +246,13 @@ class Client {
 
     search(index, range = {}, options = {}) {
         const {equal = {}, low = {}, high = {}} = known(range, ['equal', 'low', 'high']);
-        return this.#pages(recordFromJson, options, 'SEARCH', index, ...[equal, low, high].map(toJson));
+        return this.#pages(recordFromJson, options, 'SEARCH', index, ...[equal, low, high].map(conditionToJson));
     }
 
     query(container, query = {}, options = {}) {
         const read = known(query, ['where', 'select', 'order', 'group']).select?.length ? rowFromJson : recordFromJson;
         const given = Object.entries(query).filter(([, value]) => value?.length !== 0 && value != null);
-        return this.#pages(read, options, 'QUERY', container, toJson(Object.fromEntries(given)));
+        return this.#pages(read, options, 'QUERY', container, conditionToJson(Object.fromEntries(given)));
     }
 
     async* sql(text, parameters = [], options = {}) {

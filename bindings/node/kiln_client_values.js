@@ -31,6 +31,13 @@ function toJson(value) {
         `${JSON.stringify(isSpecial(name) ? `$${name}` : name)}:${toJson(member)}`)}}`;
 }
 
+// In a condition a whole number stays an integer, so that it can select one partition.
+function conditionToJson(value) {
+    const whole = (part) => Array.isArray(part) ? part.map(whole)
+        : Number.isSafeInteger(part) ? BigInt(part) : part;
+    return toJson(Object.fromEntries(Object.entries(value).map(([name, part]) => [name, whole(part)])));
+}
+
 function merged(pieces) {
     const fields = new Map();
     for (const [name, value] of pieces.flatMap(Object.entries))
@@ -70,4 +77,4 @@ function recordFromJson(bytes) {
 
 const rowFromJson = (bytes) => valueOf(parse(bytes));
 
-module.exports = {toJson, recordFromJson, rowFromJson, asBuffer, asText, exact};
+module.exports = {toJson, conditionToJson, recordFromJson, rowFromJson, asBuffer, asText, exact};
