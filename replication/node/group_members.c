@@ -59,20 +59,32 @@ is_read_replica(const struct node *node, uint32_t id)
 
 /* ---- the lead ---- */
 
-/* The voter that can take over soonest; 0: none can. */
+/* The voter that can take over soonest; 0: none can.  `must_stay`: it is to remain a voter. */
 static uint32_t
-successor(const struct group *group)
+successor_find(const struct group *group, bool must_stay)
 {
     const struct feed *best = NULL;
 
     for (const struct feed *feed = group->feeds; feed < group->feeds + group->feed_count; feed++) {
         if (feed->voter && feed_is_alive(group, feed) && !feed->stalled && !feed->full &&
-            !feed->lacks_base && !is_leaving(group->node, feed->id) &&
-            !partition_is_departing(group, feed->id) && !voters_exclude(group, feed->id) &&
+            !feed->lacks_base && !partition_is_departing(group, feed->id) &&
+            !(must_stay &&
+              (is_leaving(group->node, feed->id) || voters_exclude(group, feed->id))) &&
             (best == NULL || feed->match > best->match))
             best = feed;
     }
     return best != NULL ? best->id : 0;
+}
+
+/* A move ends only under another leader than its departing copy, even one that departs later. */
+static uint32_t
+successor(const struct group *group)
+{
+    uint32_t id = successor_find(group, true);
+
+    if (id == 0 && partition_is_departing(group, group->node->identity.id))
+        id = successor_find(group, false);
+    return id;
 }
 
 static void

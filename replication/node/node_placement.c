@@ -45,21 +45,15 @@ node_layout(const struct node *node)
 
 /* ---- drafts ---- */
 
-/* The member that replaces `id`; 0: none. */
-static uint32_t
-heir_of(const struct members *members, uint32_t id)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (members->at[i].replaces == id && !members->at[i].leaving)
-            return members->at[i].id;
-    }
-    return 0;
-}
-
+/* The member `without` counts as leaving, so a node that it was to replace keeps its copies. */
 static bool
-may_hold_copies(const struct members *members, const struct member *member)
+may_hold_copies(const struct members *members, const struct member *member, uint32_t without)
 {
-    return !member->leaving && !member->read_replica && heir_of(members, member->id) == 0;
+    for (const struct member *heir = members->at; heir < members->at + members->count; heir++) {
+        if (heir->replaces == member->id && !heir->leaving && heir->id != without)
+            return false;
+    }
+    return !member->leaving && member->id != without && !member->read_replica;
 }
 
 static void
@@ -70,7 +64,7 @@ members_collect(struct draft *draft, uint32_t without)
     draft->members.count = 0;
     for (const struct member *member = members->at; member < members->at + members->count;
          member++) {
-        if (member->id == without || !may_hold_copies(members, member))
+        if (!may_hold_copies(members, member, without))
             continue;
         draft->members.down[draft->members.count] = !node__reaches(draft->node, member->id);
         draft->members.ids[draft->members.count++] = member->id;
@@ -141,7 +135,7 @@ draft_open(struct node *node, struct draft *draft)
     }
     for (const struct member *member = members->at; member < members->at + members->count;
          member++) {
-        if (member->replaces != 0 && may_hold_copies(members, member))
+        if (member->replaces != 0 && may_hold_copies(members, member, 0))
             FTK_TRY(inherit(&draft->layout, member->replaces, member->id));
         FTK_TRY(embedded_note(draft, member->id));
     }
@@ -381,7 +375,7 @@ placement_may_lose(struct node *node, uint32_t id)
     struct draft draft;
     ftk_status rc;
 
-    if (node->layout.database_count == 0)
+    if (node->layout.database_count == 0 && node_catalog_is_current(node))
         return FTK_OK;
     FTK_TRY(draft_begin(node, &draft));
     members_collect(&draft, id);
@@ -727,8 +721,7 @@ placement_turn(struct node *node)
     struct node_placement *placement = &node->placement;
     struct draft draft;
 
-    if (node->groups->lead_term == 0 ||
-        (node->layout.database_count == 0 && node->layout.node_count == 0) ||
+    if (node->groups->lead_term == 0 || !voters_are_chosen(node) ||
         !node__due(node, placement->due_ms) || !node__due(node, placement->yield_ms) ||
         !node_catalog_is_current(node))
         return;

@@ -5,6 +5,8 @@
  *
  * Host n is the member with the id n + 1, and host 0 leads the cluster.
  */
+#include <stdio.h>
+
 #include "replication/node/frame_format.h"
 #include "tests/sim/cluster/sim_partitioned.h"
 #include "tests/sim/cluster/sim_script.h"
@@ -85,6 +87,42 @@ pin(struct sim *sim, uint32_t third)
 }
 
 static void
+pin_single(struct sim *sim, uint32_t id)
+{
+    plan_change(sim, (struct node_plan_change){.kind = NODE_PLAN_PIN,
+                                               .name = {.database = "shop"},
+                                               .node_count = 1,
+                                               .nodes = {id}});
+}
+
+static ftk_status
+member_change(struct sim *sim, struct node_change change)
+{
+    ftk_status rc;
+    uint32_t id;
+
+    for (int i = 0; (rc = node_change(H(0)->node, &change, &id)) == FTK_INUSE; i++) {
+        REQUIRE(i < 100);
+        sim_run_for(sim, PACE);
+    }
+    sim_host_wake(H(0));
+    sim_run_for(sim, SIM_SECOND);
+    return rc;
+}
+
+static ftk_status
+member_remove(struct sim *sim, uint32_t id)
+{
+    return member_change(sim, (struct node_change){.kind = NODE_REMOVE, .member.id = id});
+}
+
+static bool
+may_be_removed(const struct sim_host *host)
+{
+    return host->id != 1;
+}
+
+static void
 play(struct sim *sim)
 {
     withheld = 0;
@@ -93,27 +131,38 @@ play(struct sim *sim)
     sim->filter = filter;
     sim_admin_form(sim);
     REQUIRE(sim_run_until(sim, sim_admin_idle, PACE, PATIENCE));
-    sim_admin_create(sim);
-    REQUIRE(sim_run_until(sim, sim_admin_idle, PACE, PATIENCE));
-    pin(sim, 4);
-    REQUIRE(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    if (sim->plan.partitioned.copies > 0) {
+        sim_admin_create(sim);
+        REQUIRE(sim_run_until(sim, sim_admin_idle, PACE, PATIENCE));
+        if (sim->plan.partitioned.copies == 3)
+            pin(sim, sim->plan.nodes);
+        REQUIRE(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    }
     script(sim);
 }
 
+/* With no copies, the cluster has no database. */
 static void
-run(void (*played)(struct sim *sim))
+run_with(uint32_t nodes, uint32_t copies, void (*played)(struct sim *sim))
 {
-    struct sim_plan plan = sim_plan_quiet(1, 4);
+    struct sim_plan plan = sim_plan_quiet(1, nodes);
     struct sim_owner owner = *sim_plan_partitioned(1).owner;
     struct sim_totals totals = {0};
 
     script = played;
     owner.play = play;
+    owner.may_be_removed = may_be_removed;
     plan.owner = &owner;
     plan.hosts = 4;
     plan.partitioned.partitions = 1;
-    plan.partitioned.copies = 3;
+    plan.partitioned.copies = copies;
     CHECK(sim_run(&plan, &totals));
+}
+
+static void
+run(void (*played)(struct sim *sim))
+{
+    run_with(4, 3, played);
 }
 
 /* Otherwise the old copy would be promoted, and deleted as a voter when the catalog arrives. */
@@ -179,6 +228,98 @@ node_without_a_server_loses_its_copies(void)
     run(embedded_script);
 }
 
+static void
+embedded_voter_script(struct sim *sim)
+{
+    uint32_t id = layout_find(node_layout(H(0)->node), "shop")->id;
+    uint32_t standby = 1;
+
+    REQUIRE_OK(node_database_drop(H(0)->node, id));
+    sim_host_wake(H(0));
+    sim_run_for(sim, SIM_SECOND);
+    while (members_is_voter(status_of(H(0)).members, H(standby)->id))
+        REQUIRE(++standby < 4);
+    sim_host_halt(H(standby), SIM_KILL);
+    sim->plan.node.embedded = true;
+    sim_host_start(H(standby));
+    sim_run_for(sim, 5 * SIM_SECOND);
+    CHECK(members_is_voter(status_of(H(0)).members, H(standby)->id));
+}
+
+/* A 17th node also leads to version 4 with an empty layout. */
+static void
+embedded_node_votes_in_a_cluster_without_zones_or_partitions(void)
+{
+    run(embedded_voter_script);
+}
+
+static void
+dead_replacement_script(struct sim *sim)
+{
+    struct node_change join = {.kind = NODE_JOIN, .member = {.uuid = {4}, .replaces = 3}};
+
+    snprintf(join.member.peer_address, MEMBERS_ADDRESS_MAX, "%s", H(3)->address);
+    snprintf(join.member.client_address, MEMBERS_ADDRESS_MAX, "%s", H(3)->address);
+    REQUIRE_OK(member_change(sim, join));
+    CHECK(layout_ids_have(partition_of(sim)->planned, 3, 4));
+    CHECK_OK(member_remove(sim, 4));
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    CHECK(has_copy(sim, 3));
+}
+
+static void
+replacement_that_never_starts_can_be_removed(void)
+{
+    run_with(3, 3, dead_replacement_script);
+}
+
+/* The source misses the cancellation, so it promotes the target and hands over to it. */
+static void
+cancelled_leader_script(struct sim *sim)
+{
+    pin_single(sim, 2);
+    REQUIRE(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    snapshots_lost = true;
+    pin_single(sim, 3);
+    REQUIRE_OK(member_remove(sim, 2));
+    withheld = 1;
+    pin_single(sim, 4);
+    sim_run_for(sim, SIM_SECOND);
+    REQUIRE(partition_of(sim)->move.cancelled);
+    snapshots_lost = false;
+    sim_run_for(sim, 2 * SIM_SECOND);
+    withheld = 0;
+    CHECK(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    CHECK_EQ(partition_of(sim)->nodes[0], 4);
+}
+
+static void
+target_of_a_cancelled_move_hands_back_to_a_leaving_source(void)
+{
+    run_with(4, 1, cancelled_leader_script);
+}
+
+static void
+early_removal_script(struct sim *sim)
+{
+    struct layout_database wish = {.name = "shop", .nonce = 1, .partition_count = 1, .copies = 3};
+
+    sim_run_for(sim, SIM_SECOND);
+    REQUIRE_OK(node_partitions_create(H(0)->node, &wish));
+    sim_host_wake(H(0));
+    CHECK_EQ(member_remove(sim, 3), FTK_STATE);
+}
+
+static void
+removal_counts_a_database_that_is_being_created(void)
+{
+    run_with(3, 0, early_removal_script);
+}
+
 TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs_its_old_one),
           TEST(move_to_a_dead_target_is_cancelled_and_repeated),
-          TEST(node_without_a_server_loses_its_copies))
+          TEST(node_without_a_server_loses_its_copies),
+          TEST(embedded_node_votes_in_a_cluster_without_zones_or_partitions),
+          TEST(replacement_that_never_starts_can_be_removed),
+          TEST(target_of_a_cancelled_move_hands_back_to_a_leaving_source),
+          TEST(removal_counts_a_database_that_is_being_created))
