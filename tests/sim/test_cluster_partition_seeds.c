@@ -18,6 +18,29 @@ seeds_have_linearizable_keys_and_exact_copies(void)
     CHECK(sim_partitioned_campaign(sim_plan_partitioned, 1, is_long() ? 2000 : 24));
 }
 
+static struct sim_plan
+plan_with_full_disks(uint64_t seed)
+{
+    struct sim_plan plan = sim_plan_partitioned(seed);
+
+    plan.faults |= 1u << SIM_OUTAGE_FULL_DISK;
+    plan.partitioned.is_drawn = false;
+    return plan;
+}
+
+static void
+full_disks_delay_moves_and_lose_nothing(void)
+{
+    struct sim_totals totals = {0};
+
+    for (uint64_t seed = 1; seed <= (is_long() ? 300 : 4); seed++) {
+        struct sim_plan plan = plan_with_full_disks(seed);
+
+        CHECK(sim_run(&plan, &totals));
+    }
+    CHECK(totals.counters[SIM_STALLS] > 0);
+}
+
 static void
 a_seed_replays_exactly(void)
 {
@@ -70,5 +93,6 @@ large_cluster_survives_faults_moves_and_the_loss_of_a_zone(void)
 }
 
 TEST_MAIN("cluster_partition_seeds", TEST(seeds_have_linearizable_keys_and_exact_copies),
-          TEST(a_seed_replays_exactly), TEST(voters_follow_drains_removals_and_zones),
+          TEST(full_disks_delay_moves_and_lose_nothing), TEST(a_seed_replays_exactly),
+          TEST(voters_follow_drains_removals_and_zones),
           TEST(large_cluster_survives_faults_moves_and_the_loss_of_a_zone))

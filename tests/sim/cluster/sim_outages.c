@@ -80,6 +80,24 @@ power_cut(struct sim *sim, const struct sim_host *victim, bool everywhere)
 }
 
 static void
+on_disk_freed(struct sim *sim, void *host, uint64_t tag)
+{
+    (void)tag;
+    SIM_TRACE(sim, (struct sim_host *)host, "has free space again");
+    sim_host_fill(host, false);
+}
+
+static void
+disk_fill(struct sim *sim, struct sim_host *host)
+{
+    if (host->full || host->node == NULL)
+        return;
+    SIM_TRACE(sim, host, "has a full disk");
+    sim_host_fill(host, true);
+    sim_after(sim, 2 * a_while(sim), on_disk_freed, host, 0);
+}
+
+static void
 strike(struct sim *sim, struct sim_host *host, enum sim_outage outage)
 {
     switch (outage) {
@@ -101,6 +119,7 @@ strike(struct sim *sim, struct sim_host *host, enum sim_outage outage)
         host->slow_delay = a_while(sim) / 8;
         host->slow_until = sim->now + a_while(sim);
         break;
+    case SIM_OUTAGE_FULL_DISK: disk_fill(sim, host); break;
     case SIM_OUTAGE_CONNECTION: sim_net_break(sim, sim_chance(sim, 3)); break;
     case SIM_OUTAGE_OLD_CATALOG: catalog_withhold(sim, host); break;
     case SIM_OUTAGE_ZONE_POWER:
@@ -114,6 +133,8 @@ some_outage(struct sim *sim)
 {
     uint32_t outage;
 
+    if ((sim->plan.faults >> SIM_OUTAGE_FULL_DISK & 1) && sim_chance(sim, 2))
+        return SIM_OUTAGE_FULL_DISK;
     do
         outage = sim_below(sim, SIM_OUTAGES);
     while (!(sim->plan.faults >> outage & 1) ||

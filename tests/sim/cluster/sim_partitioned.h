@@ -29,7 +29,8 @@ enum sim_outage {
     SIM_OUTAGE_ZONE_CUT,
     SIM_OUTAGE_ZONE_POWER,
     SIM_OUTAGE_BLACKOUT,
-    SIM_OUTAGES
+    SIM_OUTAGES,
+    SIM_OUTAGE_FULL_DISK /* only on request; it is then half of the outages */
 };
 
 /* plan.partitioned.changes has a bit for each. */

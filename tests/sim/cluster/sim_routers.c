@@ -269,10 +269,11 @@ error_take(struct sim_router *router, struct sim_host *from, struct ftk_span err
     bool is_early = sim_ledger_at(sim, router->operation)->begin < sim->partitioned->altered &&
                     sim_text_begins(error, "NOTFOUND operation 1 (ADD): there is no container");
     bool is_gone = is_early || sim_text_begins(error, "NOTFOUND there is no database");
+    bool is_full = from->was_full && sim_text_begins(error, "NOSPACE");
 
     sim->counters[SIM_PART_MISROUTED] += misrouted;
     router->wants_map |= is_gone;
-    if (!conflicts && !misrouted && !is_gone) {
+    if (!conflicts && !misrouted && !is_gone && !is_full) {
         sim_fail(sim, "h%u refuses operation %u: %.*s", from->number, router->operation,
                  (int)error.size, (const char *)error.bytes);
     } else if (router->fencing) {
