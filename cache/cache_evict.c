@@ -18,6 +18,7 @@
 #include <assert.h>
 
 #include "cache/cache_internal.h"
+#include "cache/cache_portion.h"
 #include "ftk/spin.h"
 
 #define SCAN_KEEP 3072u /* pages: more than any read-ahead */
@@ -113,7 +114,7 @@ mark_dead(struct cache *cache, struct cache__batch *batch)
 uint64_t
 cache_scan_pages(const struct cache *cache)
 {
-    uint64_t part = (cache_limit() >> cache->fast.page_shift) / 16;
+    uint64_t part = (cache_portion(cache) >> cache->fast.page_shift) / 16;
 
     static_assert(2 * SCAN_KEEP < CACHE__HINTS, "the ring holds those that gather");
     return part < SCAN_KEEP ? part : SCAN_KEEP;

@@ -34,6 +34,7 @@
  */
 
 #include "cache/cache_internal.h"
+#include "cache/cache_portion.h"
 #include "ftk/clock.h"
 #include "ftk/fork.h"
 #include "ftk/mem.h"
@@ -105,6 +106,25 @@ cache_limit(void)
             limit = set; /* somebody has set one meanwhile: the default does not take its place */
     }
     return limit;
+}
+
+uint64_t
+cache_portion(const struct cache *cache)
+{
+    const uint32_t count = atomic_load_explicit(&pool.count, memory_order_relaxed);
+    const uint64_t limit = cache_limit();
+    uint64_t own, all, portion;
+
+    if (FTK_LIKELY(count <= 1))
+        return limit;
+    own = atomic_load_explicit(&cache->used_pages, memory_order_relaxed) << cache->fast.page_shift;
+    all = atomic_load_explicit(&pool.used_bytes, memory_order_relaxed);
+    if (own >= all)
+        return limit;
+    portion = (uint64_t)((double)limit * (double)own / (double)all);
+    if (portion < limit / count)
+        portion = limit / count;
+    return portion > CACHE__LIMIT_BYTES_MIN ? portion : CACHE__LIMIT_BYTES_MIN;
 }
 
 ftk_status

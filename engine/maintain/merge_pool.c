@@ -2,6 +2,7 @@
 /* engine/maintain/merge_pool.c -- see engine/maintain/merge_pool.h. */
 #include "engine/maintain/merge_pool.h"
 
+#include "cache/cache_portion.h"
 #include "engine/db/layer_rows.h"
 #include "engine/db/txn.h"
 #include "ftk/clock.h"
@@ -124,6 +125,19 @@ threads_choose(const kiln_db *db)
     return cpus < THREADS_DEFAULT_MAX ? cpus : THREADS_DEFAULT_MAX;
 }
 
+/* By default, databases divide the processors as they divide the cache.  Each gets at least one. */
+static uint32_t
+threads_allowed(const kiln_db *db)
+{
+    const uint32_t threads = db->merger.pool->threads;
+    uint64_t part;
+
+    if (db->options.merge_threads != 0 || db->merger.test_seed != 0)
+        return threads;
+    part = (cache_portion(db->cache) - 1) / (cache_limit() / threads) + 1;
+    return part < threads ? (uint32_t)part : threads;
+}
+
 /* Invariant 3.  The rest of that part is for read-ahead. */
 static uint64_t
 budget_bytes(const kiln_db *db)
@@ -164,9 +178,10 @@ static bool
 needs_builder(const kiln_db *db)
 {
     const struct merge_pool *pool = db->merger.pool;
-    const bool spares = pool->threads > 1 && !pool->settling && !is_behind(db);
+    const uint32_t threads = threads_allowed(db);
+    const bool spares = threads > 1 && !pool->settling && !is_behind(db);
 
-    return pool->builders + spares < pool->threads && has_free_slot(db);
+    return pool->builders + spares < threads && has_free_slot(db);
 }
 
 /* There may be a range to claim.  If no thread can be started, the others do the work. */

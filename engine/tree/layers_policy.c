@@ -5,7 +5,10 @@
  *
  * Layers of similar size form a *tier*.  Each tier is larger than the one below by the *fan-in*,
  * the number of layers that are merged at once.
+ *
+ * "The cache" is the database's portion of the process's cache (cache/cache_portion.h).
  */
+#include "cache/cache_portion.h"
 #include "engine/tree/layers.h"
 #include "engine/tree/layers_testing.h"
 #include "engine/tree/layers_unsorted.h"
@@ -57,11 +60,17 @@ test_draw(const kiln_txn *txn, uint64_t bound)
 }
 
 static uint64_t
-front_bytes_default(void)
+front_bytes_within(uint64_t cache_bytes)
 {
-    uint64_t part = cache_limit() / FRONT_CACHE_PART;
+    uint64_t part = cache_bytes / FRONT_CACHE_PART;
 
     return part < FRONT_BYTES_MAX ? part : FRONT_BYTES_MAX;
+}
+
+static uint64_t
+front_bytes_default(const kiln_txn *txn)
+{
+    return front_bytes_within(cache_portion(txn->cache));
 }
 
 /* In a test fronts grow with the collection, so that large ones do not take quadratic time. */
@@ -72,9 +81,9 @@ front_bytes(const kiln_txn *txn, const struct tree *tree)
     uint64_t bytes = 0;
 
     if (!is_tested(txn))
-        return tree_is_index(tree) && front_bytes_default() > INDEX_FRONT_BYTES
+        return tree_is_index(tree) && front_bytes_default(txn) > INDEX_FRONT_BYTES
                    ? INDEX_FRONT_BYTES
-                   : front_bytes_default();
+                   : front_bytes_default(txn);
     for (uint32_t i = 0; i < layers->count; i++)
         bytes += layers->items[i].bytes;
     return (UINT64_C(32) << txn->db->merger.test_seed % 8) + bytes / 32;
@@ -84,7 +93,8 @@ void
 layers_policy_init(kiln_db *db)
 {
     db->merger.test_seed = layers_test_seed;
-    db->merger.tick_bytes = layers_test_seed != 0 ? 0 : front_bytes_default() / FRONT_TICKS;
+    db->merger.tick_bytes =
+        layers_test_seed != 0 ? 0 : front_bytes_within(cache_limit()) / FRONT_TICKS;
 }
 
 uint64_t
@@ -132,9 +142,9 @@ hidden_percent(const struct layers *layers)
  * that size must be merged sooner.  For a smaller one the aim is out of reach.
  */
 static uint64_t
-hidden_percent_max(const struct layers *layers)
+hidden_percent_max(const kiln_txn *txn, const struct layers *layers)
 {
-    const uint64_t overhead = 2 * cache_limit();
+    const uint64_t overhead = 2 * cache_portion(txn->cache);
     uint64_t bytes = 0;
 
     for (uint32_t i = 0; i < layers->count; i++)
@@ -357,14 +367,14 @@ layers_settling(const struct layers *layers)
 
 /* How many of the oldest layers should be merged into the base now. */
 static uint32_t
-base_inputs(const struct layers *layers)
+base_inputs(const kiln_txn *txn, const struct layers *layers)
 {
     const uint32_t idle = idle_prefix(layers), settling = settling_count(layers);
 
     if (settling > 0)
         return idle >= settling ? settling : 0;
     /* Too many entries are hidden, and the merge would reach most of those. */
-    if (idle > 2 && hidden_percent(layers) >= hidden_percent_max(layers) &&
+    if (idle > 2 && hidden_percent(layers) >= hidden_percent_max(txn, layers) &&
         2 * entries_between(layers, 1, idle) >= entries_between(layers, 1, layers->count))
         return idle;
     return 0;
@@ -389,7 +399,7 @@ layers_plan(kiln_txn *txn, struct tree *tree)
     if (!tree->layers->exact)
         estimate_clamp(tree->layers);
     FTK_TRY(sorts_plan(txn, tree));
-    inputs = base_inputs(tree->layers);
+    inputs = base_inputs(txn, tree->layers);
     if (inputs > 0 && tree->layers->count < LAYERS_MAX)
         FTK_TRY(merge_begin(txn, tree, 0, inputs));
     rc = tiers_plan(txn, tree);
@@ -515,8 +525,8 @@ static uint64_t
 pressure(const kiln_txn *txn, const struct tree *tree)
 {
     const struct layers *layers = tree->layers;
-    const uint64_t front = is_tested(txn) ? front_bytes_default() : front_bytes(txn, tree);
-    const uint64_t hidden = hidden_percent(layers), hidden_max = hidden_percent_max(layers);
+    const uint64_t front = is_tested(txn) ? front_bytes_default(txn) : front_bytes(txn, tree);
+    const uint64_t hidden = hidden_percent(layers), hidden_max = hidden_percent_max(txn, layers);
     uint64_t factor = db_merges_in_background(txn->db) ? 0 : 3;
     uint32_t counts[TIERS] = {0};
 
@@ -627,7 +637,7 @@ is_amplified(const kiln_txn *txn, const struct tree *tree, const struct tree_wal
         return false;
     space_stats(txn->db->space, &space);
     pages = space.pages_live + txn->writer.born.list.count - txn->writer.dead.count;
-    if (pages * page_bytes <= cache_limit() / 2)
+    if (pages * page_bytes <= cache_portion(txn->cache) / 2)
         return false;
     return (walk->read > leaves_min && !cache_reads_around(txn->cache)) ||
            is_rarely_read(txn, tree, walk);
@@ -663,10 +673,10 @@ layers_tick(kiln_txn *txn, struct tree *tree)
     walk->put_bytes = walk->puts = walk->read = walk->copied = walk->reshaped = 0;
     txn_window_let(txn);
     if (!is_tested(txn))
-        txn->db->merger.tick_bytes = front_bytes_default() / FRONT_TICKS;
+        txn->db->merger.tick_bytes = front_bytes_default(txn) / FRONT_TICKS;
     if (starts) {
         const uint64_t bytes = tree_bytes(txn, tree);
-        if (is_tested(txn) || bytes >= cache_limit() / BASE_CACHE_PART ||
+        if (is_tested(txn) || bytes >= cache_portion(txn->cache) / BASE_CACHE_PART ||
             (index_load && bytes >= INDEX_BASE_BYTES))
             (void)layers_start(txn, tree, bytes); /* if it fails, the next tick tries again */
     } else if (tree->layers != NULL) {

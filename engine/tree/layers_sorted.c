@@ -5,11 +5,12 @@
  * A transaction keeps what it has used, so it sorts no layer twice.  The database keeps the most
  * recent results for later transactions, which matters where nothing merges, as in a secondary.
  */
+#include "cache/cache_portion.h"
 #include "engine/tree/cursor.h"
 #include "engine/tree/layers_unsorted.h"
 #include "ftk/mem.h"
 
-enum { CACHED_BYTES_MAX = 24 << 20 };
+enum { CACHED_BYTES_MAX = 24 << 20, CACHED_PART = 4 };
 
 /* One reference, in the list of a transaction or of the database.  The newest is first. */
 struct sorted_hold {
@@ -213,16 +214,29 @@ cached_find(struct db_merger *merger, const struct layer *layer)
     return sorted;
 }
 
-static ftk_status
-cached_add(struct db_merger *merger, struct sorted_keys *sorted)
+/* A database that shares the process's cache keeps to a part of its portion. */
+static uint64_t
+cached_bytes_max(const kiln_db *db)
 {
+    const uint64_t portion = cache_portion(db->cache);
+
+    return portion < cache_limit() && portion / CACHED_PART < CACHED_BYTES_MAX
+               ? portion / CACHED_PART
+               : CACHED_BYTES_MAX;
+}
+
+static ftk_status
+cached_add(kiln_db *db, struct sorted_keys *sorted)
+{
+    const uint64_t memory_max = cached_bytes_max(db);
+    struct db_merger *merger = &db->merger;
     struct sorted_hold **link = &merger->sorted;
     size_t memory = 0;
     ftk_status rc;
 
     ftk_mutex_lock(&merger->mutex);
     rc = holds_add(link, sorted);
-    while (*link != NULL && (memory += (*link)->sorted->memory) <= CACHED_BYTES_MAX)
+    while (*link != NULL && (memory += (*link)->sorted->memory) <= memory_max)
         link = &(*link)->next;
     while (*link != NULL)
         hold_remove(link);
@@ -244,7 +258,7 @@ cached_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sort
     *sorted_out = cached_find(merger, layer);
     if (*sorted_out == NULL) {
         FTK_TRY(sorted_build(txn, layer, sorted_out));
-        rc = cached_add(merger, *sorted_out);
+        rc = cached_add(txn->db, *sorted_out);
     }
 out:
     if (waits)

@@ -2,6 +2,7 @@
 /* engine/tree/layers_unsorted.c -- writes unsorted layers: engine/tree/layers_unsorted.h. */
 #include "engine/tree/layers_unsorted.h"
 
+#include "cache/cache_portion.h"
 #include "engine/tree/cursor.h"
 #include "ftk/bytes_short.h"
 #include "ftk/random.h"
@@ -55,7 +56,7 @@ is_full(const kiln_txn *txn, const struct layers *layers, const struct layer *la
         layer->unsorted > test_number(txn, layers) / 4 % TESTED_KEYS_MAX + layers->keys / 32)
         return true;
     return layer->bytes >= UNSORTED_BYTES || layer->unsorted >= UNSORTED_KEYS ||
-           layer->bytes >= cache_limit() / UNSORTED_CACHE_PART;
+           layer->bytes >= cache_portion(txn->cache) / UNSORTED_CACHE_PART;
 }
 
 /* A sort needs new pages for a whole layer.  A replay must spare them, as on a full disk. */

@@ -7,6 +7,8 @@
  */
 #include <glob.h>
 
+#include "cache/cache_internal.h"
+#include "cache/cache_portion.h"
 #include "engine/rescue/rescue.h"
 #include "engine/tree/layers.h"
 #include "engine/tree/layers_testing.h"
@@ -416,6 +418,44 @@ a_load_beyond_the_cache_gets_layers_and_settles(void)
     CHECK(shape.used_bytes > shape.leaf_pages * db->page_bytes / 10 * 9);
     model_check(db);
     engine_end(disk, db);
+    OK(kiln_cache_limit(limit));
+}
+
+/* Each database stays below half the cache, and together they are twice its size. */
+static void
+databases_that_share_the_cache_get_layers(void)
+{
+    enum { DATABASES = 8, CACHE = 16 << 20, ROUNDS = 36, PUTS = 1000 };
+    const uint64_t limit = cache_limit(), put_bytes = (uint64_t)ROUNDS * PUTS * (8 + VALUE_BYTES);
+    struct simdisk *disks[DATABASES];
+    kiln_options options = engine_options(KILN_CREATE);
+    const uint64_t before = layers_test_seed;
+    kiln_db *dbs[DATABASES];
+
+    options.dirty_bytes_max = CACHE / 2 / DATABASES; /* as the checkpoint threads would agree */
+    layers_test_seed = 0;
+    OK(kiln_cache_limit(CACHE));
+    for (int i = 0; i < DATABASES; i++) {
+        disks[i] = disk_new();
+        REQUIRE_OK(engine_try_open(disks[i], &options, &dbs[i]));
+        model_begin(dbs[i], KEYS_MAX, false);
+        CHECK(i > 0 || cache_portion(dbs[i]->cache) == CACHE);
+    }
+    layers_test_seed = before;
+    load(dbs[0], 10 * PUTS);
+    CHECK(cache_portion(dbs[0]->cache) > CACHE / 2); /* the others are idle */
+    for (int round = 0; round < ROUNDS; round++)
+        for (int i = 0; i < DATABASES; i++)
+            load(dbs[i], PUTS);
+    for (int i = 0; i < DATABASES; i++) {
+        const uint64_t written = atomic_load(&dbs[i]->cache->cleaned) * dbs[i]->page_bytes;
+
+        CHECK(cache_portion(dbs[i]->cache) < CACHE / 2);
+        CHECK(engine_stat(dbs[i]).layers > 2);
+        CHECK(written < 14 * put_bytes); /* without layers it is 24 times */
+    }
+    for (int i = 0; i < DATABASES; i++)
+        engine_end(disks[i], dbs[i]);
     OK(kiln_cache_limit(limit));
 }
 
@@ -897,6 +937,7 @@ a_copy_and_a_rescue_apply_the_layers(void)
 
 TEST_MAIN("engine_layers", TEST(forced_layers_match_the_model_across_crashes),
           TEST(a_load_beyond_the_cache_gets_layers_and_settles),
+          TEST(databases_that_share_the_cache_get_layers),
           TEST(the_thread_merges_and_settles_an_idle_collection), TEST(deletes_work_on_a_full_disk),
           TEST(a_writer_continues_a_reader_across_merges),
           TEST(an_abort_keeps_the_layers_until_its_window_is_shut),

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* cache/cache_portion.h -- how much of the process's memory limit one cache can count on. */
+#ifndef CACHE_CACHE_PORTION_H
+#define CACHE_CACHE_PORTION_H
+
+#include "cache/cache.h"
+
+/*
+ * The *portion* of a cache, in bytes.  Size a budget by it if every database has such a budget.
+ *
+ * The only cache of a process has the whole limit.  Otherwise the portion is the largest of:
+ *   - the limit times this cache's part of all cached pages, so idle caches cede theirs;
+ *   - the limit divided by the number of caches;
+ *   - the minimum limit.
+ *
+ * It changes as pages are read and evicted, and is not enforced.  The call takes no lock.
+ */
+uint64_t cache_portion(const struct cache *cache);
+
+#endif
