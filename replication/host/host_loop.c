@@ -96,6 +96,7 @@ on_before_sleep(uv_prepare_t *before_sleep)
     struct host *host = before_sleep->data;
     uint64_t begin_ns = ftk_clock_ns(), end_ns, now_ms, deadline_ms;
 
+    kilnd_lanes_finish(host->lanes); /* the lazy jobs */
     kilnd_net_round(host->net, begin_ns / 1000000);
     deadline_ms = host->options.owner.turn(host->options.owner.context);
     ftk_waste_free(&host->waste, WASTE_BYTES + host->waste.bytes / WASTE_SHARE);

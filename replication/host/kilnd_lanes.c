@@ -2,8 +2,8 @@
 /*
  * replication/host/kilnd_lanes.c -- a queue with threads for each lane, and one queue back.
  *
- * Who puts a job into the empty queue back rings the bell afterwards, and the loop takes the whole
- * queue after it has silenced the bell.  So a job in that queue has a ring to come or pending.
+ * The first job in the queue back that is not lazy rings the bell afterwards, and the loop takes the
+ * whole queue after it has silenced the bell.  So each such job has a ring to come or pending.
  * Wake-ups are made without a mutex held: the thread that wakes may take this one's core at once.
  */
 #include "replication/host/kilnd_lanes.h"
@@ -16,6 +16,7 @@
 struct queue {
     struct ftk_mutex mutex;
     struct node_job *first, *last;
+    bool urgent; /* of the queue back: it has a job that is not lazy */
 };
 
 struct lane {
@@ -33,19 +34,20 @@ struct kilnd_lanes {
     struct ftk_thread threads[];
 };
 
-/* true: it was empty. */
+/* true: the job has made the queue urgent. */
 static bool
 queue_add(struct queue *queue, struct node_job *job)
 {
-    bool empty;
+    bool rings;
 
     job->next = NULL;
     ftk_mutex_lock(&queue->mutex);
-    empty = queue->first == NULL;
-    *(empty ? &queue->first : &queue->last->next) = job;
+    rings = !job->lazy && !queue->urgent;
+    queue->urgent |= rings;
+    *(queue->first == NULL ? &queue->first : &queue->last->next) = job;
     queue->last = job;
     ftk_mutex_unlock(&queue->mutex);
-    return empty;
+    return rings;
 }
 
 /* NULL: the lane closes. */
@@ -94,6 +96,7 @@ kilnd_lanes_finish(struct kilnd_lanes *lanes)
     ftk_mutex_lock(&lanes->ended.mutex);
     job = lanes->ended.first;
     lanes->ended.first = NULL;
+    lanes->ended.urgent = false;
     ftk_mutex_unlock(&lanes->ended.mutex);
     for (; job != NULL; job = next) {
         next = job->next;

@@ -39,6 +39,7 @@ struct node_job {
     void (*run)(struct node_job *job);
     void (*done)(struct node_job *job);
     struct node_job *next; /* the host's, from submit to done */
+    bool lazy;             /* `done` may wait until something else wakes the loop */
 };
 
 enum node_event_kind {

@@ -313,6 +313,8 @@ struct batch {
     struct rfl_change *changes;
     struct payload **payloads;
     size_t count, capacity, done;
+    size_t deferred; /* the first changes, which no commit waits for */
+    uint64_t due_ms; /* when those are written even if no other change follows */
     bool has_groups;
 };
 
@@ -497,6 +499,8 @@ uint64_t log_queue(struct node *node, struct rfl_change change, struct payload *
 uint64_t log_queue_state(struct node *node, struct rfl_change change);
 /* The state record that was queued last overtakes a write that waits for room. */
 void log_hasten_state(struct node *node);
+/* The changes queued since `gathering` had `count` may wait briefly to share a later sync. */
+void log_defer(struct node *node, size_t count);
 void log_turn(struct node *node);
 ftk_status log_write_now(struct node *node); /* at the open */
 void log_close(struct node *node);

@@ -369,6 +369,8 @@ message_receive(struct group *group, const struct frame *frame, struct consensus
 static ftk_status
 append_receive(struct group *group, const struct frame *frame, struct consensus_message message)
 {
+    const size_t queued = group->node->gathering.count;
+    const bool same_term = consensus_term(group->consensus) == frame->term;
     struct members members;
     ftk_status rc;
 
@@ -381,6 +383,8 @@ append_receive(struct group *group, const struct frame *frame, struct consensus_
         if (frame->flags & FRAME_CURRENT)
             reads_note_commit(group, frame->commit);
         quiet_appended(group, frame, message.peer);
+        if (group_is_partition(group) && same_term && frame->commit >= group->log.last)
+            log_defer(group->node, queued);
     }
 out:
     return rc;

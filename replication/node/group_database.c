@@ -14,12 +14,12 @@
 enum {
     ENTRY_AIM = 256u << 10,
     LOOP_ENTRIES_MAX = 64,
-    APPLY_MS = 4, /* between the apply jobs of a follower, unless they are large */
-    TELL_MS = 2,  /* without a further entry, after which followers are sent the commit index */
-    PARTITION_PACE = 5,  /* stretches both for a partition, which gets only a part of the writes */
-    LOCK_RETRY_MS = 5,   /* while the program holds the writer lock */
-    FULL_ELECTIONS = 10, /* for which a node counts as full after a writer has lacked space */
-    TRIM_ELECTIONS = 10, /* without a write, after which a database frees its spare memory */
+    APPLY_MS = 4,            /* between the apply jobs of a follower, unless they are large */
+    PARTITION_APPLY_MS = 20, /* ... of a partition, which gets only a part of the writes */
+    TELL_MS = 2, /* without a further entry, after which followers are sent the commit index */
+    LOCK_RETRY_MS = 5,     /* while the program holds the writer lock */
+    FULL_ELECTIONS = 10,   /* for which a node counts as full after a writer has lacked space */
+    TRIM_ELECTIONS = 10,   /* without a write, after which a database frees its spare memory */
     CHECKPOINT_MS = 30000, /* the longest that applied entries stay without a checkpoint */
     CHECKPOINT_SHARE = 4,  /* ... or until they are this part of the log's budget */
 };
@@ -35,12 +35,6 @@ struct save_job {
     struct job job;
     uint64_t index;
 };
-
-static uint64_t
-paced_ms(const struct group *group, uint64_t ms)
-{
-    return group_is_partition(group) ? PARTITION_PACE * ms : ms;
-}
 
 /* ---- the role ---- */
 
@@ -102,12 +96,14 @@ propose_turn(struct group *group)
     }
 }
 
-/* Otherwise readers on followers would see the last commit only after the next heartbeat. */
+/* Otherwise readers on followers would see the last commit only after the next heartbeat.  Those
+ * of a partition do: its entries are so far apart that most would need these frames. */
 static void
 commit_tell(struct group *group)
 {
-    if (group->lead_term == 0 || group->database.commit_told == group->commit ||
-        !node__due(group->node, group->database.entry_ms + paced_ms(group, TELL_MS)))
+    if (group->lead_term == 0 || group_is_partition(group) ||
+        group->database.commit_told == group->commit ||
+        !node__due(group->node, group->database.entry_ms + TELL_MS))
         return;
     group->database.commit_told = group->commit;
     for (uint32_t i = 0; i < group->feed_count; i++)
@@ -235,9 +231,20 @@ entries_release(struct job *job)
 static bool
 apply_waits(struct group *group)
 {
+    const uint64_t wait_ms = group_is_partition(group) ? PARTITION_APPLY_MS : APPLY_MS;
+
     return group->lead_term == 0 && group->fetch.state == FETCH_NONE &&
            group_log_weight(&group->log, group->applied.index, group->commit) < ENTRY_AIM &&
-           !node__due(group->node, group->database.apply_ms + paced_ms(group, APPLY_MS));
+           !node__due(group->node, group->database.apply_ms + wait_ms);
+}
+
+/* A partition's follower that keeps up has nothing to do after an apply, so the job's end does not
+ * wake the loop.  Readers see the new snapshot regardless.  entries_turn bounds the delay. */
+static bool
+apply_is_lazy(const struct group *group)
+{
+    return group_is_partition(group) && group->lead_term == 0 && group->fetch.state == FETCH_NONE &&
+           group_log_weight(&group->log, group->applied.index, group->log.last) < ENTRY_AIM;
 }
 
 static bool
@@ -251,6 +258,7 @@ entries_begin(struct group *group)
         (apply = node__job_new(group->node, sizeof(*apply) + count * each)) == NULL)
         return false;
     group->database.apply_ms = group->node->now_ms;
+    apply->job.base.lazy = apply_is_lazy(group);
     apply->job.run = entries_run;
     apply->job.done = entries_done;
     apply->job.release = entries_release;
@@ -292,13 +300,15 @@ entries_turn(struct group *group)
 {
     struct group_database *database = &group->database;
 
-    if (database->busy || !node__due(group->node, database->retry_ms))
-        return;
-    if (database->writer_term != 0)
-        own_entries_apply(group);
-    if (!group->node->stopped)
-        database->busy = entries_begin(group) || fetch_import(group);
-    database->full &= database->busy;
+    if (!database->busy && node__due(group->node, database->retry_ms)) {
+        if (database->writer_term != 0)
+            own_entries_apply(group);
+        if (!group->node->stopped)
+            database->busy = entries_begin(group) || fetch_import(group);
+        database->full &= database->busy;
+    }
+    if (database->busy && group_is_partition(group))
+        (void)node__due(group->node, group->node->now_ms + PARTITION_APPLY_MS);
 }
 
 /* ---- checkpoints ---- */

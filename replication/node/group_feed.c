@@ -189,6 +189,24 @@ feeds_wall_ms(const struct group *group)
     return max_u64(feeds_quorum_wall_ms(group), clock_floor_ms(group));
 }
 
+/* A partition's entries are often further apart than half a heartbeat.  They still replace its
+ * heartbeats, as long as the gaps stay far below the election timeout. */
+static bool
+feed_needs_beat(const struct group *group, const struct feed *feed)
+{
+    const struct node *node = group->node;
+    uint64_t sent_gap_ms = node->options.heartbeat_ms / 2, heard_gap_ms = sent_gap_ms;
+
+    if (group_is_partition(group) && node->options.election_ms >= 6 * node->options.heartbeat_ms &&
+        node->now_ms < group->database.entry_ms + 2 * node->options.heartbeat_ms) {
+        sent_gap_ms = node->options.heartbeat_ms;
+        heard_gap_ms = 2 * node->options.heartbeat_ms;
+    }
+    /* Entries are answered only after a sync, and an empty frame at once. */
+    return feed->probing || feed->heard_ms + heard_gap_ms <= node->now_ms ||
+           feed->sent_ms + sent_gap_ms <= node->now_ms;
+}
+
 void
 feeds_beat(struct group *group)
 {
@@ -203,10 +221,7 @@ feeds_beat(struct group *group)
                               group->node->now_ms + 3 * half_ms;
             continue;
         }
-        /* Entries are answered only after a sync, and an empty frame at once. */
-        if (feed->probing || feed->heard_ms + half_ms <= group->node->now_ms ||
-            feed->sent_ms + half_ms <= group->node->now_ms)
-            feed->beat = true;
+        feed->beat |= feed_needs_beat(group, feed);
     }
     if (group_is_current(group))
         reads_note_commit(group, group->commit);
@@ -351,6 +366,13 @@ append_send(struct group *group, struct feed *feed, struct node_link *link, uint
     frame_end(&link->out, place);
 }
 
+/* Partitions order their members in both ways, so that no node is in the quorum of all. */
+static bool
+feed_precedes(const struct group *group, const struct feed *a, const struct feed *b)
+{
+    return group_is_partition(group) && group->id % 2 == 1 ? a > b : a < b;
+}
+
 /* Other voters that are at least as far make a quorum with the leader. */
 static bool
 feed_is_spare(const struct group *group, const struct feed *feed)
@@ -360,14 +382,19 @@ feed_is_spare(const struct group *group, const struct feed *feed)
     uint32_t count = members_is_voter(members, group->node->identity.id);
 
     for (const struct feed *other = group->feeds; other < group->feeds + group->feed_count; other++)
-        count +=
-            other->voter && feed_is_alive(group, other) && !other->probing && !other->full &&
-            (!votes || other->match > feed->match || (other->match == feed->match && other < feed));
+        count += other->voter && feed_is_alive(group, other) && !other->probing && !other->full &&
+                 (!votes || other->match > feed->match ||
+                  (other->match == feed->match && feed_precedes(group, other, feed)));
     return count > members_voters(members) / 2;
 }
 
-/* A member that the quorum does not need gets its entries in batches, and so syncs less often.  If
- * one of the others stalls, this member overtakes it after that wait, and takes its place. */
+/*
+ * A member that the quorum does not need gets its entries in batches, and so syncs less often.  If
+ * one of the others stalls, this member overtakes it after that wait, and takes its place.
+ *
+ * A partition's batch often has one entry.  So it also waits for the commit, which lets the member
+ * sync it together with the entries of other groups (log_defer).
+ */
 static bool
 feed_waits(struct group *group, const struct feed *feed)
 {
@@ -379,7 +406,11 @@ feed_waits(struct group *group, const struct feed *feed)
         return false;
     if (feed->distant)
         return !node__due(node, feed->entries_ms + node->options.heartbeat_ms);
-    return feed_is_spare(group, feed) && !node__due(node, feed->entries_ms + wait_ms);
+    if (!feed_is_spare(group, feed))
+        return false;
+    return !node__due(node, feed->entries_ms + wait_ms) ||
+           (group_is_partition(group) && feed->sent >= group->commit &&
+            !node__due(node, group->database.entry_ms + node->options.heartbeat_ms));
 }
 
 static void

@@ -22,7 +22,7 @@ batch_clear(struct batch *batch)
 {
     for (size_t i = 0; i < batch->count; i++)
         payload_drop(batch->payloads[i]);
-    batch->count = batch->done = 0;
+    batch->count = batch->done = batch->deferred = 0;
     batch->has_groups = false;
 }
 
@@ -67,6 +67,28 @@ log_queue_state(struct node *node, struct rfl_change change)
     }
     payload_drop(payload);
     return write;
+}
+
+void
+log_defer(struct node *node, size_t count)
+{
+    struct batch *batch = &node->gathering;
+
+    if (batch->deferred != count)
+        return;
+    if (count == 0)
+        batch->due_ms = node->now_ms + node->options.heartbeat_ms;
+    batch->deferred = batch->count;
+}
+
+static bool
+write_is_due(struct node *node)
+{
+    const struct batch *batch = &node->gathering;
+
+    if (node->log_full)
+        return node__due(node, node->log_retry_ms);
+    return batch->count > batch->deferred || (batch->count > 0 && node__due(node, batch->due_ms));
 }
 
 static void
@@ -185,7 +207,7 @@ log_turn(struct node *node)
 
     if (node->log_busy || (node->stopped && !node->identity.old_copy))
         return;
-    if (node->log_full ? !node__due(node, node->log_retry_ms) : node->gathering.count == 0)
+    if (!write_is_due(node))
         return;
     write = node__job_new(node, sizeof(*write));
     if (write == NULL)
