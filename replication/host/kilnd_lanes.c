@@ -2,8 +2,8 @@
 /*
  * replication/host/kilnd_lanes.c -- a queue with threads for each lane, and one queue back.
  *
- * The first job in the queue back that is not lazy rings the bell afterwards, and the loop takes the
- * whole queue after it has silenced the bell.  So each such job has a ring to come or pending.
+ * The first job in the queue back that is not lazy rings the bell afterwards, and the loop takes
+ * the whole queue after it has silenced the bell.  So each such job has a ring to come or pending.
  * Wake-ups are made without a mutex held: the thread that wakes may take this one's core at once.
  */
 #include "replication/host/kilnd_lanes.h"

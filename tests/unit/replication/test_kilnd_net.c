@@ -408,14 +408,40 @@ no_ended_job_is_left_without_a_ring(void)
 
     REQUIRE_OK(kilnd_lanes_open(3, bell, &lanes));
     for (unsigned i = 0; i < 8; i++) {
-        jobs[i] = (struct counted_job){
-            {job_run, job_done, NULL}, lanes, i < NODE_LANES ? i : NODE_LANE_READ, .left = &left};
+        jobs[i] = (struct counted_job){{.run = job_run, .done = job_done},
+                                       lanes,
+                                       i < NODE_LANES ? i : NODE_LANE_READ,
+                                       .left = &left};
         kilnd_lanes_submit(lanes, jobs[i].lane, &jobs[i].job);
     }
     while (left > 0 && poll(&(struct pollfd){.fd = bell, .events = POLLIN}, 1, WAIT_MS) == 1) {
         eventfd_read(bell, &rings);
         kilnd_lanes_finish(lanes);
     }
+    CHECK_EQ(left, 0);
+    kilnd_lanes_close(lanes);
+    close(bell);
+}
+
+/* Both jobs use one thread, so the lazy one has ended when the other rings. */
+static void
+a_lazy_job_ends_with_the_next_ring(void)
+{
+    int bell = eventfd(0, EFD_NONBLOCK);
+    struct counted_job jobs[2];
+    struct kilnd_lanes *lanes;
+    unsigned left = 2;
+
+    REQUIRE_OK(kilnd_lanes_open(1, bell, &lanes));
+    for (unsigned i = 0; i < 2; i++) {
+        jobs[i] = (struct counted_job){.job = {.run = job_run, .done = job_done, .lazy = i == 0},
+                                       .runs = 1999,
+                                       .dones = 1999,
+                                       .left = &left};
+        kilnd_lanes_submit(lanes, NODE_LANE_LOG, &jobs[i].job);
+    }
+    CHECK_EQ(poll(&(struct pollfd){.fd = bell, .events = POLLIN}, 1, WAIT_MS), 1);
+    kilnd_lanes_finish(lanes);
     CHECK_EQ(left, 0);
     kilnd_lanes_close(lanes);
     close(bell);
@@ -525,5 +551,5 @@ TEST_MAIN("kilnd_net", TEST(a_crowd_is_served_in_parts_and_in_turn),
           TEST(a_client_that_has_ended_its_input_is_answered),
           TEST(a_busy_socket_is_read_once_in_a_round),
           TEST(without_descriptors_the_listeners_rest_and_go_on),
-          TEST(no_ended_job_is_left_without_a_ring),
+          TEST(no_ended_job_is_left_without_a_ring), TEST(a_lazy_job_ends_with_the_next_ring),
           TEST(a_blocked_log_drops_lines_and_counts_them))
