@@ -662,6 +662,7 @@ ftk_status placement_drop(struct node *node, uint32_t id);
 void placement_schema_asked(struct node *node, const struct frame *frame);
 /* Can the other members take over the copies of this one?  errors: FTK_INUSE, FTK_STATE. */
 ftk_status placement_may_lose(struct node *node, uint32_t id);
+ftk_status placement_may_replace(struct node *node, uint32_t id);  /* no quorum: FTK_STATE */
 bool placement_has_released(const struct node *node, uint32_t id); /* no copy is left on it */
 bool placement_has_inherited(const struct node *node, const struct member *heir);
 void placement_hasten(struct node *node); /* a report has arrived */

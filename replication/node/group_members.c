@@ -514,6 +514,8 @@ join_begin(struct group *group, const struct member *wish, uint32_t *id_out)
         return join_again(group, &members, member, wish);
     }
     rc = may_change(group) ? join_judge(&members, wish) : change_wait();
+    if (rc == FTK_OK && wish->replaces != 0)
+        rc = placement_may_replace(group->node, wish->replaces);
     if (rc == FTK_OK && members.count >= members_limit(group))
         rc = growth_allow(group->node);
     if (rc == FTK_OK && wish->read_replica)

@@ -344,26 +344,29 @@ has_quorum(struct node *node, const uint32_t *ids, uint32_t count)
     return up > count / 2;
 }
 
-/* A copy can leave a node only if its partition has a quorum before and after the move. */
+/* A copy can leave a node only if its partition has a quorum before and after the move.  A node's
+ * replacement is not reachable before it joins, so only the first condition applies to it. */
 static ftk_status
-quorums_check(const struct draft *draft, uint32_t id)
+quorums_check(struct node *node, const struct layout *layout, uint32_t id, bool is_replaced)
 {
-    for (uint32_t i = 0; i < draft->layout.database_count; i++) {
-        const struct layout_database *database = &draft->layout.databases[i];
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
 
         for (uint32_t n = 0; n < database->partition_count; n++) {
             const struct layout_partition *partition = &database->partitions[n];
-            bool before = has_quorum(draft->node, partition->nodes, database->copies);
 
-            if (!layout_ids_have(partition->nodes, database->copies, id) ||
-                (before && has_quorum(draft->node, partition->planned, database->copies)))
+            if (!layout_ids_have(partition->nodes, database->copies, id))
                 continue;
-            return FTK_FAIL(FTK_STATE,
-                            before ? "without node %" PRIu32 ", partition %s.%" PRIu32
-                                     " would have no quorum of reachable copies"
-                                   : "the copy on node %" PRIu32 " cannot move: partition "
-                                     "%s.%" PRIu32 " has no quorum of reachable copies",
-                            id, database->name, n);
+            if (!has_quorum(node, partition->nodes, database->copies))
+                return FTK_FAIL(FTK_STATE,
+                                "the copy on node %" PRIu32 " cannot move: partition %s.%" PRIu32
+                                " has no quorum of reachable copies",
+                                id, database->name, n);
+            if (!is_replaced && !has_quorum(node, partition->planned, database->copies))
+                return FTK_FAIL(FTK_STATE,
+                                "without node %" PRIu32 ", partition %s.%" PRIu32
+                                " would have no quorum of reachable copies",
+                                id, database->name, n);
         }
     }
     return FTK_OK;
@@ -380,11 +383,17 @@ placement_may_lose(struct node *node, uint32_t id)
     FTK_TRY(draft_begin(node, &draft));
     members_collect(&draft, id);
     FTK_TRY(draft_plan(&draft, PLACEMENT_REPAIR));
-    FTK_TRY(quorums_check(&draft, id));
+    FTK_TRY(quorums_check(node, &draft.layout, id, false));
     rc = streams_check(&draft);
 out:
     layout_release(&draft.layout);
     return rc;
+}
+
+ftk_status
+placement_may_replace(struct node *node, uint32_t id)
+{
+    return quorums_check(node, &node->layout, id, true);
 }
 
 bool
@@ -452,7 +461,7 @@ node_edit(struct draft *draft, const struct node_plan_change *change)
     }
     FTK_TRY(draft_plan(draft, change->balances ? PLACEMENT_BALANCE : PLACEMENT_REPAIR));
     if (change->sets_draining && change->draining)
-        rc = quorums_check(draft, change->node);
+        rc = quorums_check(draft->node, &draft->layout, change->node, false);
 out:
     return rc;
 }
@@ -462,6 +471,8 @@ replace_edit(struct draft *draft, uint32_t id)
 {
     ftk_status rc = member_check(draft, id);
 
+    if (rc == FTK_OK)
+        rc = placement_may_replace(draft->node, id);
     return rc == FTK_OK ? inherit(&draft->layout, id, newcomer_add(draft, 0)) : rc;
 }
 

@@ -171,6 +171,7 @@ int
 utils_cluster_set(const struct utils_call *call)
 {
     uint64_t id;
+    int result;
 
     if (!utils_id_take(call, call->arguments[1], &id))
         return UTILS_USAGE;
@@ -178,8 +179,11 @@ utils_cluster_set(const struct utils_call *call)
         utils_complain(call, "specify --zone, --weight or both");
         return UTILS_USAGE;
     }
-    return command_run(call,
-                       node_request(call, utils_given(call, UTILS_DRY_RUN), call->arguments[1]));
+    result =
+        command_run(call, node_request(call, utils_given(call, UTILS_DRY_RUN), call->arguments[1]));
+    if (result == UTILS_OK && utils_given(call, UTILS_WEIGHT))
+        puts("a new weight moves copies at the next kiln cluster rebalance");
+    return result;
 }
 
 int

@@ -140,6 +140,7 @@ def check_moves() -> None:
     expect(copies(), {1: 6, 2: 6, 3: 6})
     assert "3 moves done" in ok("add", address, "--zone", "c")
     expect(copies(), {1: 6, 2: 6, 3: 3, 4: 3})
+    assert "next kiln cluster rebalance" in ok("set", 4, "--weight", 100)
     assert "0 moves done" in ok("rebalance")
     ok("drain", 3)
     expect(copies(), {1: 6, 2: 6, 3: 0, 4: 6})
@@ -168,8 +169,13 @@ def check_dead_target() -> None:
 
 
 def check_replace() -> None:
+    ok("create", "single", "--partitions", 1, "--copies", 1)
+    ok("place", "single.0", 2)
     kill(2)
     address = new_node()
+    refused("single.0 has no quorum", "replace", 2, address, "--dry-run")
+    refused("single.0 has no quorum", "replace", 2, address, "--timeout", "30s")
+    ok("drop", "single")
     assert "dry run: 6 moves" in ok("replace", 2, address, "--dry-run")
     ok("replace", 2, address)
     expect([(node["zone"], node["copies"]) for node in placement()["nodes"] if node["id"] == 5],
