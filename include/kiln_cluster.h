@@ -9,6 +9,8 @@
  * each database.  Each database has its own *leader*, the only node that accepts writers.  A commit
  * returns when a quorum (a majority of the voters) has synced it, whatever its kiln_durability.
  *
+ * A *database* here has no partitions.  For a partitioned one, see kiln_client.h.
+ *
  * The handle of a replica is an ordinary kiln_db, with these differences:
  *   - Beginning a writer on a follower is KILN_NOT_LEADER, and the message names the leader.
  *   - If leadership is lost, a change or the commit is KILN_NOT_LEADER: nothing was committed.
