@@ -31,6 +31,7 @@ static const struct client_operation operations[] = {
     {"DROPCONTAINER", 1, CLIENT_SCHEMA, true}, {"DROPINDEX", 1, CLIENT_SCHEMA, true},
     {"PARTITIONKEY", 2, CLIENT_SCHEMA, true},  {"FIND", 4, CLIENT_RANGE, false},
     {"REVFIND", 4, CLIENT_RANGE, false},       {"FINDCOUNT", 2, CLIENT_RANGE, false},
+    {"ROUTED", 4, CLIENT_BY_OTHERS, false},
 };
 
 ftk_status

@@ -120,6 +120,24 @@ client_query_partition(const struct partition_map *map, const struct ftk_span *w
     return partition;
 }
 
+void
+client_query_guard(const struct partition_schema *schema, const struct ftk_span *words,
+                   struct client_guard *guard_out)
+{
+    const struct partition_container *container = NULL;
+    const struct partition_index *index = NULL;
+
+    *guard_out = (struct client_guard){0};
+    if (is_word(words[0], "QUERY"))
+        container = partition_container_find(schema, words[1]);
+    else if (is_word(words[0], "SEARCH") || is_word(words[0], "ENTRIES"))
+        index = partition_index_find(schema, words[1]);
+    if (index != NULL)
+        container = partition_container_of(schema, index->container);
+    if (container != NULL && container->key != 0)
+        client_guard_init(guard_out, container, index);
+}
+
 /* ---- lists ---- */
 
 ftk_status
@@ -390,7 +408,7 @@ client_query_operation(struct client_call *call, const struct ftk_span *words, s
     if (!is_word(words[0], "SCHEMA") && !is_word(words[0], "COUNT") &&
         !is_word(words[0], "KEYCOUNT") && !is_word(words[0], "FINDCOUNT"))
         return FTK_FAIL(FTK_INVALID, "the operation cannot run on all partitions");
-    FTK_TRY(client_ask(&reading, NULL, words, count, &answers));
+    FTK_TRY(client_ask(&reading, NULL, words, count, NULL, &answers));
     if (is_word(words[0], "SCHEMA")) {
         const kiln_reply *lists = client_answer(&answers, 0);
 

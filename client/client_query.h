@@ -9,7 +9,7 @@
 #ifndef CLIENT_QUERY_H
 #define CLIENT_QUERY_H
 
-#include "client/client.h"
+#include "client/client_stream.h"
 
 /*
  * The only partition that an operation on a range can touch, for example because it names the
@@ -18,6 +18,10 @@
  */
 uint32_t client_query_partition(const struct partition_map *map, const struct ftk_span *words,
                                 size_t count);
+/* The guard of an operation that goes to one partition.  It is empty if none is needed. */
+struct partition_schema;
+void client_query_guard(const struct partition_schema *schema, const struct ftk_span *words,
+                        struct client_guard *guard_out);
 
 /* Run a reading operation on all partitions, and write the reply that one database would give. */
 ftk_status client_query_operation(struct client_call *call, const struct ftk_span *words,

@@ -12,6 +12,7 @@
 #include "client/client_query.h"
 #include "ftk/checksum.h"
 #include "ftk/clock.h"
+#include "ftk/mem.h"
 #include "kiln_sql.h"
 
 enum {
@@ -28,6 +29,7 @@ struct run {
     const struct ftk_span *words;
     size_t count, operations;
     size_t scopes[CLIENT_SCHEMA + 1]; /* operations of each */
+    size_t guards;                    /* that follow the operations in `words` */
     bool writes;
     uint32_t partition; /* of the transaction so far */
     bool spans;         /* it has operations of several */
@@ -101,6 +103,8 @@ whole_send(struct run *run, enum client_command command, uint32_t partition, kil
     ftk_status rc = client_send(run->call, &request, 1);
 
     run->effect = rc == FTK_OK || rc == FTK_IN_DOUBT;
+    if (rc == FTK_OK && request.reply->count == run->operations + run->guards)
+        request.reply->count = run->operations;
     if (rc == FTK_OK && (request.reply->type != KILN_REPLY_ARRAY ||
                          (command != CLIENT_SQL && request.reply->count != run->operations)))
         rc = FTK_FAIL(run->writes ? FTK_IN_DOUBT : FTK_CORRUPT, "the reply does not fit the batch");
@@ -162,6 +166,42 @@ partition_choose(struct run *run)
                   call->map->partition_count);
 }
 
+/* Send a transaction, followed by a guard for each read that a partition key has routed. */
+static ftk_status
+guarded_send(struct run *run, uint32_t partition, kiln_reply **reply_out)
+{
+    const struct ftk_span *given = run->words;
+    size_t count = run->count, ranges = run->scopes[CLIENT_RANGE];
+    const struct client_operation *operation;
+    struct client_guard *guards = NULL;
+    struct ftk_span *words = NULL;
+    ftk_status rc;
+
+    if (ranges == 0)
+        return whole_send(run, CLIENT_TXN, partition, reply_out);
+    FTK_TRY(FTK_NEW_ARRAY(&guards, ranges));
+    FTK_TRY(FTK_NEW_ARRAY(&words, count + ranges * CLIENT_GUARD_WORDS));
+    run->words = memcpy(words, given, count * sizeof(*words));
+    for (size_t n = 0; n < count; n += 1 + operation->arity) {
+        (void)client__operation(given + n, count - n, &operation);
+        if (operation->scope != CLIENT_RANGE)
+            continue;
+        client_query_guard(&run->divider.view->schema, given + n, &guards[run->guards]);
+        if (client_guard_words(&guards[run->guards], words + run->count) > 0) {
+            run->count += CLIENT_GUARD_WORDS;
+            run->guards++;
+        }
+    }
+    rc = whole_send(run, CLIENT_TXN, partition, reply_out);
+out:
+    run->words = given;
+    run->count = count;
+    run->guards = 0;
+    ftk_free(words);
+    ftk_free(guards);
+    return rc;
+}
+
 static ftk_status
 transaction_run(struct run *run, kiln_reply **reply_out)
 {
@@ -183,9 +223,8 @@ transaction_run(struct run *run, kiln_reply **reply_out)
     if (run->scopes[CLIENT_BY_OTHERS] == run->operations)
         return FTK_FAIL(FTK_INVALID, "CROSSPARTITION each partition has its own tokens, so TOKEN "
                                      "and AFTER need an operation on a key or record");
-    return whole_send(run, CLIENT_TXN,
-                      run->partition != CLIENT_ANY ? run->partition : partition_choose(run),
-                      reply_out);
+    return guarded_send(run, run->partition != CLIENT_ANY ? run->partition : partition_choose(run),
+                        reply_out);
 }
 
 /* ---- rounds ---- */

@@ -49,6 +49,21 @@ out:
     return rc;
 }
 
+/* A guard is no piece, so its reply is left out. */
+static void
+guard_add(struct split *split, uint32_t partition, const struct ftk_span *words)
+{
+    struct client_part *part = &split->jobs[partition]->part;
+    struct ftk_span sent[CLIENT_GUARD_WORDS];
+    struct client_guard guard;
+
+    client_query_guard(&split->divider.view->schema, words, &guard);
+    if (client_guard_words(&guard, sent) == 0)
+        return;
+    client__part_words(part, sent, CLIENT_GUARD_WORDS);
+    part->operations++;
+}
+
 static ftk_status
 piece_take(struct client_divider *divider, uint32_t partition,
            const struct client_operation *operation, const struct ftk_span *words)
@@ -60,8 +75,12 @@ piece_take(struct client_divider *divider, uint32_t partition,
     split->gathers |= partition == CLIENT_ALL && !operation->writes;
     if (partition == CLIENT_ANY)
         partition = client__spread(divider, split->call->client);
-    if (partition != CLIENT_ALL)
-        return piece_add(split, partition, operation, words);
+    if (partition != CLIENT_ALL) {
+        FTK_TRY(piece_add(split, partition, operation, words));
+        if (operation->scope == CLIENT_RANGE)
+            guard_add(split, partition, words);
+        return FTK_OK;
+    }
     for (uint32_t p = 0; operation->writes && p < split->call->map->partition_count; p++)
         FTK_TRY(piece_add(split, p, operation, words));
 out:

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "ftk/mem.h"
+#include "replication/partitions/partition_schema.h"
 
 enum {
     ROUND_BYTES = 64 << 20, /* of one request to each partition; also of their pages */
@@ -33,7 +34,7 @@ struct source {
     struct ftk_span key, row;
     uint64_t rows; /* to ask for next */
     char rows_text[NUMBER_BYTES];
-    struct ftk_span words[PAGE_WORDS + CLIENT_STREAM_WORDS_MAX];
+    struct ftk_span words[PAGE_WORDS + CLIENT_STREAM_WORDS_MAX + CLIENT_GUARD_WORDS];
 };
 
 struct client_stream {
@@ -42,7 +43,8 @@ struct client_stream {
     struct client_request *requests;
     uint32_t *heap; /* the sources that have a row; the least first */
     uint32_t source_count, heap_count;
-    size_t word_count;
+    size_t word_count, operations; /* of a request */
+    struct client_guard guard;
     bool descending;
     bool taken; /* the caller has had the row at the top of the heap */
     char bytes_text[NUMBER_BYTES];
@@ -53,6 +55,29 @@ ftk_status
 client_answer_malformed(void)
 {
     return FTK_FAIL(FTK_CORRUPT, "a partition's reply does not have the expected form");
+}
+
+void
+client_guard_init(struct client_guard *guard, const struct partition_container *container,
+                  const struct partition_index *index)
+{
+    const uint32_t numbers[] = {index != NULL ? index->id : 0, container->id, container->key};
+
+    guard->index = index != NULL ? index->name : NULL;
+    for (size_t i = 0; i < 3; i++)
+        (void)snprintf(guard->numbers[i], sizeof(guard->numbers[i]), "%" PRIu32, numbers[i]);
+}
+
+size_t
+client_guard_words(const struct client_guard *guard, struct ftk_span *words_out)
+{
+    if (guard == NULL || guard->numbers[0][0] == 0)
+        return 0;
+    words_out[0] = client_text_span("ROUTED");
+    words_out[1] = client_text_span(guard->index != NULL ? guard->index : "");
+    for (size_t i = 0; i < 3; i++)
+        words_out[2 + i] = client_text_span(guard->numbers[i]);
+    return CLIENT_GUARD_WORDS;
 }
 
 /* An error loses its "operation 2 (NAME): ", which refers to a batch that the user has not sent. */
@@ -89,18 +114,24 @@ requests_send(struct client_reading *reading, struct client_request *requests, s
 
 ftk_status
 client_ask(struct client_reading *reading, const struct client_partitions *partitions,
-           const struct ftk_span *words, size_t count, struct client_answers *answers_out)
+           const struct ftk_span *words, size_t count, const struct client_guard *guard,
+           struct client_answers *answers_out)
 {
     uint32_t partition_count = reading->call->map->partition_count;
+    struct ftk_span sent[CLIENT_STREAM_WORDS_MAX + CLIENT_GUARD_WORDS];
+    size_t added;
     ftk_status rc;
 
+    FTK_ASSERT(count <= CLIENT_STREAM_WORDS_MAX);
+    memcpy(sent, words, count * sizeof(*words));
+    added = client_guard_words(guard, sent + count);
     *answers_out = (struct client_answers){0};
     FTK_TRY(FTK_NEW_ARRAY(&answers_out->requests, partition_count));
     for (uint32_t i = 0; i < partition_count; i++)
         if (client_partitions_have(partitions, i))
             answers_out->requests[answers_out->count++] = (struct client_request){
-                .command = CLIENT_TXN, .partition = i, .arguments = words, .count = count};
-    rc = requests_send(reading, answers_out->requests, answers_out->count, 1);
+                .command = CLIENT_TXN, .partition = i, .arguments = sent, .count = count + added};
+    rc = requests_send(reading, answers_out->requests, answers_out->count, 1 + (added > 0));
 out:
     return rc;
 }
@@ -174,7 +205,7 @@ spares_fetch(struct client_stream *stream)
                                                             .arguments = at->words,
                                                             .count = stream->word_count};
     }
-    rc = requests_send(stream->reading, stream->requests, count, 2);
+    rc = requests_send(stream->reading, stream->requests, count, stream->operations);
     for (size_t i = 0, n = 0; n < count; i++) {
         struct source *source = &stream->sources[i];
 
@@ -241,6 +272,7 @@ sources_prepare(struct client_stream *stream, const struct client_stream_options
 {
     uint64_t rows = options->rows_expected, share = rows / stream->source_count;
     uint32_t bytes = ROUND_BYTES / stream->source_count;
+    size_t added;
 
     share += share / 4 + ROWS_MARGIN;
     rows = share < rows ? share : rows;
@@ -254,6 +286,9 @@ sources_prepare(struct client_stream *stream, const struct client_stream_options
         at->words[3] =
             options->continuation.size > 0 ? options->continuation : client_text_span("");
         memcpy(at->words + PAGE_WORDS, options->words, options->count * sizeof(*options->words));
+        added = client_guard_words(&stream->guard, at->words + PAGE_WORDS + options->count);
+        stream->word_count = PAGE_WORDS + options->count + added;
+        stream->operations = 2 + (added > 0);
     }
 }
 
@@ -271,7 +306,8 @@ client_stream_open(struct client_reading *reading, const struct client_stream_op
         count += client_partitions_have(options->partitions, i);
     FTK_TRY(FTK_NEW(&stream));
     stream->reading = reading;
-    stream->word_count = PAGE_WORDS + options->count;
+    if (options->guard != NULL)
+        stream->guard = *options->guard;
     stream->descending = options->descending;
     FTK_TRY(FTK_NEW_ARRAY(&stream->sources, count + 1));
     FTK_TRY(FTK_NEW_ARRAY(&stream->requests, count + 1));

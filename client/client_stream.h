@@ -40,6 +40,25 @@ client_text_span(const char *text)
     return (struct ftk_span){(const uint8_t *)text, strlen(text)};
 }
 
+/*
+ * A *guard* is the operation ROUTED.  It follows a read that a partition key has sent to only some
+ * partitions, and fails with WRONGPARTITION if the partition has another key or index than the map.
+ */
+enum { CLIENT_GUARD_WORDS = 5 };
+
+struct client_guard {
+    const char *index;   /* borrowed from the map; NULL: the read names no index */
+    char numbers[3][11]; /* of the index, the container and its key; empty: there is no guard */
+};
+
+struct partition_container;
+struct partition_index;
+/* `index` may be NULL. */
+void client_guard_init(struct client_guard *guard, const struct partition_container *container,
+                       const struct partition_index *index);
+/* Returns CLIENT_GUARD_WORDS, or 0 if `guard` is NULL or empty.  The words are borrowed from it. */
+size_t client_guard_words(const struct client_guard *guard, struct ftk_span *words_out);
+
 /* The replies of one operation, in the order of the partitions. */
 struct client_answers {
     struct client_request *requests;
@@ -47,9 +66,9 @@ struct client_answers {
 };
 
 /* Run an operation on these partitions; NULL means all.  It fails if any partition does.  Release
- * the answers also after an error. */
+ * the answers also after an error.  `guard` may be NULL. */
 ftk_status client_ask(struct client_reading *reading, const struct client_partitions *partitions,
-                      const struct ftk_span *words, size_t count,
+                      const struct ftk_span *words, size_t count, const struct client_guard *guard,
                       struct client_answers *answers_out);
 void client_answers_release(struct client_answers *answers);
 
@@ -67,6 +86,7 @@ struct client_stream_options {
     const struct ftk_span *words; /* the operation; their bytes must outlive the stream */
     size_t count;
     const struct client_partitions *partitions; /* NULL: all */
+    const struct client_guard *guard;           /* it is copied; may be NULL */
     struct ftk_span continuation;               /* for the first pages */
     uint64_t rows_expected;                     /* how many the caller will read; 0: all */
     bool descending;

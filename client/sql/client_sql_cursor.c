@@ -156,6 +156,8 @@ kiln_client_sql_next(kiln_client_cursor *cursor, kiln_reply **page_out)
     FTK_TRY(client_reply_parse(ftk_buffer_span(&bytes), page_out));
     cursor->ended = !more;
 out:
+    if (cursor->call.outdated)
+        client__map_expire(cursor->call.client);
     ftk_buffer_release(&bytes);
     return rc;
 }

@@ -37,9 +37,10 @@ struct remote_table {
     const char *declaration;
     struct remote_column *columns;
     uint32_t column_count;
-    const char *rowid; /* a name of the record id that no column hides */
-    int key_column;    /* the partition key; -1: none */
-    uint64_t records;  /* an estimate */
+    const char *rowid;         /* a name of the record id that no column hides */
+    int key_column;            /* the partition key; -1: none */
+    struct client_guard guard; /* empty without a key column */
+    uint64_t records;          /* an estimate */
 };
 
 enum split_kind {

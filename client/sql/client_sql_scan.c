@@ -524,6 +524,7 @@ stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
     struct client_stream_options options = {.words = words,
                                             .count = CLIENT_STREAM_WORDS_MAX,
                                             .partitions = &partitions,
+                                            .guard = &table->guard,
                                             .rows_expected = rows_expected};
     ftk_status rc;
 

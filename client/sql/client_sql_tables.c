@@ -151,6 +151,7 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
     table->columns = NULL;
     table->column_count = 0;
     table->key_column = -1;
+    table->guard = (struct client_guard){0};
     FTK_TRY(client_reply_parse(bytes, &table->described));
     if (table->described->count != 3)
         FTK_TRY(client_answer_malformed());
@@ -171,6 +172,8 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (container != NULL && container->key != 0 && container->key == column[2].integer)
             table->key_column = (int)table->column_count;
     }
+    if (container != NULL && table->key_column >= 0)
+        client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
     if (table->rowid == NULL)
         FTK_TRY(FTK_FAIL(FTK_UNSUPPORTED,
@@ -267,7 +270,7 @@ surveys_merge(struct remote_table *table, const char *action,
     ftk_status rc;
 
     *records_out = 0;
-    FTK_TRY(client_ask(table->sql->reading, partitions, words, 4, &answers));
+    FTK_TRY(client_ask(table->sql->reading, partitions, words, 4, &table->guard, &answers));
     for (size_t i = 0; i < answers.count; i++) {
         const kiln_reply *answer = client_answer(&answers, i);
 
@@ -287,14 +290,19 @@ columns_ask(struct remote_table *table)
     struct ftk_span words[] = {client_text_span("SQLTABLE"), client_text_span(table->name),
                                client_text_span("COLUMNS"), ftk_buffer_span(&table->survey)};
     struct client_partitions first = {{1}};
+    struct ftk_span guard[CLIENT_GUARD_WORDS];
     struct client_answers answers;
     struct ftk_buffer bytes = {0};
     ftk_status rc;
 
-    FTK_TRY(client_ask(table->sql->reading, &first, words, 4, &answers));
+    FTK_TRY(client_ask(table->sql->reading, &first, words, 4, NULL, &answers));
     client_reply_write(client_answer(&answers, 0), (struct resp_out){&bytes, true});
     FTK_TRY(ftk_buffer_status(&bytes));
-    rc = columns_take(table, ftk_buffer_span(&bytes));
+    FTK_TRY(columns_take(table, ftk_buffer_span(&bytes)));
+    /* An obsolete key must show now, while the statement can still be planned again. */
+    client_answers_release(&answers);
+    if (client_guard_words(&table->guard, guard) > 0)
+        rc = client_ask(table->sql->reading, &first, guard, CLIENT_GUARD_WORDS, NULL, &answers);
 out:
     ftk_buffer_release(&bytes);
     client_answers_release(&answers);

@@ -50,6 +50,7 @@ ftk_status batch__key_change_refuse(struct batch_step *step);
 /* Write the fields that the batch has defined to step->text, as the error NOFIELD. */
 ftk_status batch__fields_lacking(struct batch_step *step);
 
+ftk_status batch__routed_run(struct batch_step *step); /* also for any other database */
 ftk_status batch__sql_run(const struct batch *batch, struct batch_step *step);
 
 ftk_status batch__too_big(void);

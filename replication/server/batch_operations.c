@@ -623,6 +623,7 @@ static const struct batch_operation operations[] = {
     {"ENTRIES", 6, 0, run_entries},
     {"QUERY", 4, BATCH_CONTAINER, batch__query_run},
     {"PAGE", 3, 0, batch__page_run},
+    {"ROUTED", 4, 0, batch__routed_run},
     {"SQLTABLE", 3, 0, batch__sql_table_run},
     {"SQLPAGE", 6, 0, batch__sql_page_run},
     {"TOKEN", 0, 0, run_token},

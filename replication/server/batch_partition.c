@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "replication/partitions/partition_schema.h"
+#include "replication/resp/resp_parse.h"
 #include "replication/server/batch_internal.h"
 
 enum { RULE_BYTES = 9, NOFIELD_BYTES_MAX = 8 << 10 };
@@ -106,6 +107,38 @@ batch__rules_check(const struct batch_operation *operation, struct batch_step *s
     if (operation->flags & BATCH_OWN_KEY)
         return owner_check(step, "key", partition_of_key(step->arguments[1], step->rules.count));
     return FTK_OK;
+}
+
+static bool
+is_number(struct ftk_span text, uint32_t expected)
+{
+    int64_t number;
+
+    return text.size > 0 && resp_number(text, &number) && number == expected;
+}
+
+/* ROUTED index index-number container-number key-number: see client_guard in client_stream.h. */
+ftk_status
+batch__routed_run(struct batch_step *step)
+{
+    const struct ftk_span *arguments = step->arguments;
+    uint64_t container;
+    kiln_index index = 0;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(arguments[2], "a container's number", UINT32_MAX, &container));
+    if (arguments[0].size > 0 && (rc = batch__index(step, &index)) != FTK_NOTFOUND)
+        FTK_TRY(rc);
+    if (step->rules.count == 0 ||
+        (is_number(arguments[1], index) &&
+         is_number(arguments[3], batch__key_of(step, (kiln_container)container)))) {
+        rc = batch__ok_reply(step, FTK_OK);
+        goto out;
+    }
+    step->code = "WRONGPARTITION";
+    rc = FTK_FAIL(FTK_INVALID, "the partition key or index that chose this partition has changed");
+out:
+    return rc;
 }
 
 static ftk_status

@@ -151,6 +151,68 @@ gateway_check(void)
     CHECK_STR(rig_shell_output(), "OK\n101\nOK\n");
 }
 
+/* Another client creates the container again, so this one's map has the wrong partition key. */
+static void
+changed_key_check(void)
+{
+    const char *const select = "SELECT count(*) FROM moved WHERE a = 1 AND b = 1";
+    kiln_client *reader = client, *other = client_of("shop");
+    kiln_client_cursor *cursor;
+    char text[TEXT_BYTES];
+
+    MUST(run(false, 0, "FIELD a int FIELD b int FIELD c int CONTAINER moved"));
+    for (int way = 0; way < 5; way++) {
+        for (const char *key = "ac"; *key != 0; key++) {
+            client = *key == 'a' ? reader : other;
+            snprintf(text, sizeof(text),
+                     "DROPCONTAINER moved CONTAINER moved PARTITIONKEY moved %c "
+                     "INDEX moved by_ab a,b",
+                     *key);
+            MUST(run(false, 0, text));
+            CHECK_EQ(number_of("COUNT moved"), 0);
+        }
+        for (int c = 0; c < 20; c++) {
+            snprintf(text, sizeof(text), "{\"a\":1,\"b\":1,\"c\":%d}", c);
+            (void)kiln_client_batch_add(batch, "moved", text);
+        }
+        MUST(run(true, 0, ""));
+        client = reader;
+        if (way < 3) {
+            const char *words[] = {"SEARCH", "by_ab", "{\"a\":1}", "{}", "{}", "100", ""};
+            const char *query[] = {"QUERY", "moved", "{\"where\":[\"=\",\"a\",1]}", "100", ""};
+            size_t sizes[7], count = way == 1 ? 5 : 7;
+
+            for (size_t i = 0; i < count; i++)
+                sizes[i] = strlen((way == 1 ? query : words)[i]);
+            (void)kiln_client_batch_words(batch, count, way == 1 ? query : words, sizes);
+            if (way == 2) {
+                CHECK_STATUS(run(false, 0, ""), KILN_INVALID);
+                CHECK_HAS(kiln_client_error()->text, "CROSSPARTITION");
+                continue;
+            }
+            MUST(run(true, 0, ""));
+            CHECK_EQ(reply->elements[0].elements[1].count, 20);
+            continue;
+        }
+        kiln_client_reply_free(reply);
+        if (way == 3) {
+            MUST(kiln_client_sql(client, select, NULL, 0, NULL, &reply));
+            CHECK_EQ(reply->elements[0].elements[3].elements[0].elements[0].integer, 20);
+            continue;
+        }
+        MUST(kiln_client_sql_open(client, select, NULL, 0, NULL, &cursor));
+        MUST(kiln_client_sql_next(cursor, &reply));
+        CHECK_EQ(reply->elements[3].elements[0].elements[0].integer, 20);
+        kiln_client_sql_close(cursor);
+    }
+    /* With a current map, the check adds nothing to a transaction's reply. */
+    MUST(run(false, 0,
+             "ADD moved {\"a\":2,\"c\":77} QUERY moved {\"where\":[\"=\",\"c\",77]} 9  "
+             "TOKEN"));
+    CHECK(reply->count == 3 && reply->elements[1].elements[1].count == 1);
+    kiln_client_close(other);
+}
+
 /* Send a command to node 0 on a new connection. */
 static struct pollfd
 command_send(const char *command)
@@ -341,6 +403,7 @@ one_cluster_serves_all_clients(void)
     records_check(PARTITIONS);
     loader_check();
     gateway_check();
+    changed_key_check();
     failover_check();
     unavailable_partition_check();
     programs_check();

@@ -115,7 +115,7 @@ partition_run(const struct client_request *request)
     if (paged && world.page_bytes != NULL)
         words.at[2] = client__text(world.page_bytes);
     reply = db_run(world.parts[request->partition], words.at, words.count, false);
-    if (paged && reply->count == 2)
+    if (paged && reply->count >= 2)
         CU_ASSERT(partition_page_decode(client_reply_span(&reply->elements[1]), &page) == FTK_OK);
     while (partition_page_row(&page, &key, &row) == FTK_OK)
         world.rows++;
