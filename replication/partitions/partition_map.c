@@ -36,6 +36,7 @@ partition_map_encode(const struct partition_map *map, struct ftk_buffer *bytes)
 {
     ftk_buffer_u8(bytes, MAP_VERSION);
     ftk_buffer_u8(bytes, map->partitioned);
+    ftk_buffer_u64(bytes, map->cluster);
     ftk_buffer_u64(bytes, map->epoch);
     ftk_buffer_u32(bytes, map->generation);
     ftk_buffer_varint(bytes, map->node_count);
@@ -93,6 +94,7 @@ partition_map_decode(struct ftk_span bytes, struct partition_map *map_out)
     struct ftk_reader reader = {.left = bytes};
     uint8_t version = ftk_reader_u8(&reader);
     uint8_t partitioned = ftk_reader_u8(&reader);
+    uint64_t cluster = ftk_reader_u64(&reader);
     uint64_t epoch = ftk_reader_u64(&reader);
     uint32_t generation = ftk_reader_u32(&reader);
     uint64_t nodes = ftk_reader_varint(&reader);
@@ -109,6 +111,7 @@ partition_map_decode(struct ftk_span bytes, struct partition_map *map_out)
         partitions > (partitioned ? PARTITIONS_MAX : 1))
         FTK_TRY(malformed());
     FTK_TRY(partition_map_init(map_out, (uint32_t)nodes, (uint32_t)partitions));
+    map_out->cluster = cluster;
     map_out->epoch = epoch;
     map_out->generation = generation;
     map_out->partitioned = partitioned != 0;

@@ -26,6 +26,7 @@ struct partition_map_copies {
 
 /* A database without partitions has a map too, with `partitioned` false and one partition. */
 struct partition_map {
+    uint64_t cluster;    /* the start of its uuid; epochs and generations count within it */
     uint64_t epoch;      /* of the catalog; a higher one is newer */
     uint32_t generation; /* see struct partition_name */
     bool partitioned;

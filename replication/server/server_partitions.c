@@ -263,6 +263,7 @@ map_build(struct command *command, struct partition_map *map)
         resp_error(command->out, "NOMEM out of memory for the map");
         return false;
     }
+    map->cluster = ftk_get_le64(first.members->cluster);
     map->epoch = catalog_epoch(node_catalog(server->options.node));
     for (uint32_t i = 0; i < first.members->count; i++) {
         map->nodes[i].id = first.members->at[i].id;

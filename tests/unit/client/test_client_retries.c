@@ -345,6 +345,21 @@ only_newer_maps_are_taken(void)
 }
 
 static void
+map_of_a_rebuilt_cluster_is_taken(void)
+{
+    begin();
+    mock.map.cluster++;
+    mock.map.epoch = mock.map.generation = 2;
+    mock.map.partitions[0] = (struct partition_map_copies){1, {1}};
+    SCRIPT(0, "-STALEMAP 2 no copy\r\n");
+    SCRIPT(1, ONE);
+    mock.probes[0] = mock.probes[1] = mock.probes[2] = "-STALEMAP 2 no copy\r\n";
+    if (CHECK_OK(run(false, 0, 20000, "DELETE person 3")))
+        CHECK_HAS(mock.log[mock.count - 1], "shop.0@2");
+    end();
+}
+
+static void
 stale_read_passes_silent_and_closed_copies(void)
 {
     begin();
@@ -557,8 +572,9 @@ TEST_MAIN("client_retries", TEST(redirect_is_followed_and_remembered),
           TEST(error_after_a_loss_is_confirmed_by_a_fence),
           TEST(timeout_says_whether_a_write_may_have_run),
           TEST(large_reply_is_requested_without_an_id), TEST(only_newer_maps_are_taken),
-          TEST(stale_read_passes_silent_and_closed_copies), TEST(split_batch_reports_each_part),
-          TEST(missing_fields_are_defined), TEST(only_a_write_without_effect_is_deferred),
+          TEST(map_of_a_rebuilt_cluster_is_taken), TEST(stale_read_passes_silent_and_closed_copies),
+          TEST(split_batch_reports_each_part), TEST(missing_fields_are_defined),
+          TEST(only_a_write_without_effect_is_deferred),
           TEST(error_of_a_repeated_schema_change_is_in_doubt), TEST(lost_drop_is_not_repeated),
           TEST(refused_drop_does_not_disturb_other_calls),
           TEST(database_that_has_become_partitioned_is_noticed),
