@@ -664,7 +664,9 @@ void placement_schema_asked(struct node *node, const struct frame *frame);
 ftk_status placement_may_lose(struct node *node, uint32_t id);
 ftk_status placement_may_replace(struct node *node, uint32_t id);  /* no quorum: FTK_STATE */
 bool placement_has_released(const struct node *node, uint32_t id); /* no copy is left on it */
-bool placement_has_inherited(const struct node *node, const struct member *heir);
+bool placement_has_inherited(struct node *node, const struct member *heir);
+/* The heir is embedded, and the other nodes have too few zones for its copies.  It logs that. */
+bool placement_refuses_heir(struct node *node, const struct member *heir);
 void placement_hasten(struct node *node); /* a report has arrived */
 void placement_turn(struct node *node);
 

@@ -42,6 +42,7 @@ enum {
     FRAME_GRANTED = 2,  /* VOTED */
     FRAME_LAST = 1,     /* CHUNK */
     FRAME_EMBEDDED = 1, /* REPORT: the sender serves no clients */
+    FRAME_NO_SPACE = 2, /* REPORT: its disk is full, or too full for a copy that it awaits */
     FRAME_SEEDED = 1,   /* ASK_CREATE: the sender has the first contents */
 };
 
@@ -64,7 +65,7 @@ enum {
     X(ASK_LEAD, 15, 0, false, F(term))                                                             \
     X(ASK_CREATE, 16, 1, true, F(index), F(number))                                                \
     X(ASK_DROP, 17, 0, false, F(number))                                                           \
-    X(REPORT, 18, 1, true, F(term), F(number))                                                     \
+    X(REPORT, 18, 3, true, F(term), F(number))                                                     \
     X(ASK_OVERVIEW, 19, 0, false, F(number))                                                       \
     X(OVERVIEW, 20, 0, true, F(number))                                                            \
     X(PULSE, 21, 1, false, F(position), F(number))                                                 \

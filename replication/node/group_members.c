@@ -292,6 +292,10 @@ member_advance(struct group *group, struct members *members, struct member *memb
         member_erase(members, member);
         return "is removed";
     }
+    if (member->replaces != 0 && placement_refuses_heir(node, member)) {
+        member->leaving = true;
+        return "is refused as a replacement, and leaves";
+    }
     if (!settled && (what = role_advance(group, member, nonvoter)) != NULL)
         return what;
     if (settled && member->replaces != 0 && members_others_agree(node, member->id, true) &&

@@ -195,15 +195,18 @@ seedless_turn(struct group *group)
     (void)node_database_drop(node, group->id);
 }
 
-/* An earlier copy of the same partition is removed first, because both have the same id. */
+/* An earlier copy of the same partition is removed first, because both have the same id.  So is the
+ * stream's previous group, whose queued jobs would otherwise read the new group's entries. */
 static bool
 may_open(struct group *group)
 {
+    if (members_prepare(group) != FTK_OK || !stream_take(group))
+        return false;
     for (const struct group *old = group->node->dropped; old != NULL; old = old->next) {
-        if (old->id == group->id)
+        if (old->id == group->id || old->stream == group->stream)
             return false;
     }
-    return members_prepare(group) == FTK_OK && stream_take(group);
+    return true;
 }
 
 static void

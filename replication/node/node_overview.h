@@ -34,6 +34,7 @@ struct overview_partition {
 struct overview_node {
     uint32_t id;
     bool reachable; /* from the cluster's leader */
+    bool full;      /* its disk is full, or too full for a copy that it awaits */
 };
 
 struct overview {
@@ -51,6 +52,7 @@ struct overview {
  */
 #define OVERVIEW_FRESH_MS 250
 const struct overview *node_overview(struct node *node);
+bool overview_is_full(const struct overview *overview, uint32_t id);
 /* NULL: that partition has not reported. */
 const struct overview_partition *overview_find(const struct overview *overview, uint32_t group);
 

@@ -404,10 +404,42 @@ placement_has_released(const struct node *node, uint32_t id)
     return node_catalog_is_current(node) && load.hosted == 0 && load.planned == 0;
 }
 
+/* Only a node's first report says whether it is embedded. */
+static bool
+may_keep_copies(struct node *node, uint32_t id)
+{
+    const struct peer *peer = id != node->identity.id ? peer_find(node, id) : NULL;
+
+    if (id == node->identity.id)
+        return !node->options.embedded;
+    return peer != NULL && peer->epoch != 0 && !peer->embedded;
+}
+
 bool
-placement_has_inherited(const struct node *node, const struct member *heir)
+placement_refuses_heir(struct node *node, const struct member *heir)
+{
+    struct draft draft = {0};
+    bool refuses;
+
+    if (!layout_node_get(&node->layout, heir->id).embedded ||
+        layout_load(&node->layout, heir->id).planned == 0)
+        return false;
+    refuses =
+        draft_open(node, &draft) == FTK_OK && draft_plan(&draft, PLACEMENT_REPAIR) == FTK_STATE;
+    if (refuses)
+        ftk_log(node->options.log, FTK_LOG_WARNING,
+                "node %" PRIu32 " cannot replace node %" PRIu32
+                ", because an embedded node holds no copies: %s",
+                heir->id, heir->replaces, ftk_error_last()->text);
+    layout_release(&draft.layout);
+    return refuses;
+}
+
+bool
+placement_has_inherited(struct node *node, const struct member *heir)
 {
     return node_catalog_is_current(node) &&
+           (layout_load(&node->layout, heir->id).planned == 0 || may_keep_copies(node, heir->id)) &&
            layout_load(&node->layout, heir->replaces).planned == 0 &&
            (heir->read_replica || !has_entry(&node->layout, heir->replaces) ||
             has_entry(&node->layout, heir->id));
@@ -643,7 +675,13 @@ is_led(const struct node *node, const struct overview_partition *report, bool ri
     return report != NULL && (report->leader != 0 || node->now_ms < report->heard_ms + patience_ms);
 }
 
-/* Rule 3 of group_partition.c. */
+static bool
+is_full(const struct draft *draft, uint32_t id)
+{
+    return overview_is_full(&draft->node->reports.overview, id);
+}
+
+/* No move begins to a node that is full or embedded, or that lags (rule 3 of group_partition.c). */
 static void
 laggards_exclude(struct draft *draft)
 {
@@ -654,6 +692,8 @@ laggards_exclude(struct draft *draft)
 
         if (id != draft->node->identity.id && !draft->members.down[i])
             draft->members.down[i] = peer_find(draft->node, id)->epoch != epoch;
+        draft->members.down[i] |=
+            is_full(draft, id) || layout_node_get(&draft->layout, id).embedded;
     }
 }
 
@@ -687,7 +727,8 @@ moves_advance(struct draft *draft, const struct layout_database *database, bool 
             placement_move_begin(partition, move);
             move_log(draft, database, partition, "begins");
         }
-        if (partition->move.to != 0 && node__reaches(draft->node, partition->move.to))
+        if (partition->move.to != 0 && node__reaches(draft->node, partition->move.to) &&
+            !is_full(draft, partition->move.to))
             traffic_add(traffic, &draft->members, partition->move.to);
     }
 }

@@ -15,6 +15,8 @@ enum {
     STALE_ELECTIONS = 15, /* until a partition without reports counts as leaderless */
     IS_VOTER = 1,
     IS_ALIVE = 2,
+    IS_REACHABLE = 1,
+    IS_FULL = 2,
 };
 
 /* ---- bytes ---- */
@@ -97,6 +99,16 @@ overview_find(const struct overview *overview, uint32_t group)
                : NULL;
 }
 
+bool
+overview_is_full(const struct overview *overview, uint32_t id)
+{
+    for (uint32_t i = 0; i < overview->node_count; i++) {
+        if (overview->nodes[i].id == id)
+            return overview->nodes[i].full;
+    }
+    return false;
+}
+
 /* Without memory the report is lost, as any frame may be. */
 static void
 partition_store(struct node *node, struct overview_partition report)
@@ -154,6 +166,10 @@ report_take(struct node *node, uint32_t from, const struct frame *frame)
         if (overview->partitions[i].leader == from)
             overview->partitions[i].leader = 0;
     }
+    for (uint32_t i = 0; i < overview->node_count; i++) {
+        if (overview->nodes[i].id == from)
+            overview->nodes[i].full = frame->flags & FRAME_NO_SPACE;
+    }
     placement_hasten(node);
     return partitions_store(node, (struct ftk_reader){.left = frame->bytes});
 }
@@ -175,6 +191,7 @@ overview_renew(struct node *node)
     const struct members *members = group_members(node->groups);
     struct overview *overview = &node->reports.overview;
     bool leads = node->groups->lead_term != 0;
+    bool full[MEMBERS_CLUSTER_MAX];
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < overview->partition_count; i++) {
@@ -188,11 +205,13 @@ overview_renew(struct node *node)
             overview->partitions[kept++] = *partition;
     }
     overview->partition_count = kept;
+    for (uint32_t i = 0; leads && i < members->count; i++)
+        full[i] = overview_is_full(overview, members->at[i].id);
     if (!leads || !nodes_resize(overview, members->count))
         return;
     for (uint32_t i = 0; i < members->count; i++)
-        overview->nodes[i] =
-            (struct overview_node){members->at[i].id, node__reaches(node, members->at[i].id)};
+        overview->nodes[i] = (struct overview_node){
+            members->at[i].id, node__reaches(node, members->at[i].id), full[i]};
     node->reports.arrived = true;
     node->reports.arrived_ms = node->now_ms;
 }
@@ -219,7 +238,8 @@ overview_send(struct node *node, uint32_t to)
 
     for (uint32_t i = 0; i < overview->node_count; i++) {
         ftk_buffer_varint(&bytes, overview->nodes[i].id);
-        ftk_buffer_u8(&bytes, overview->nodes[i].reachable);
+        ftk_buffer_u8(&bytes, (overview->nodes[i].reachable ? IS_REACHABLE : 0) |
+                                  (overview->nodes[i].full ? IS_FULL : 0));
     }
     for (uint32_t i = 0; i < overview->partition_count && bytes.size < (1u << 20); i++)
         partition_write(&overview->partitions[i], &bytes);
@@ -242,8 +262,12 @@ overview_take(struct node *node, const struct frame *frame)
     if (node->groups->lead_term != 0 || !nodes_resize(overview, (uint32_t)frame->number))
         return true;
     for (uint32_t i = 0; i < overview->node_count; i++) {
+        uint8_t flags;
+
         overview->nodes[i].id = (uint32_t)number_read(&reader, UINT32_MAX);
-        overview->nodes[i].reachable = ftk_reader_u8(&reader) != 0;
+        flags = ftk_reader_u8(&reader);
+        overview->nodes[i].reachable = flags & IS_REACHABLE;
+        overview->nodes[i].full = flags & IS_FULL;
     }
     node->reports.arrived = true;
     node->reports.arrived_ms = node->now_ms;
@@ -296,12 +320,23 @@ group_describe(struct group *group, struct ftk_buffer *bytes)
     partition_write(&report, bytes);
 }
 
+static bool
+lacks_space(const struct node *node)
+{
+    EACH_DATABASE (node, group) {
+        if (group->shortage.lacks_bytes > 0 || node->now_ms < group->shortage.again_ms)
+            return true;
+    }
+    return node__lacks_room(node);
+}
+
 static void
 report_turn(struct node *node, uint32_t leader)
 {
     struct node_reports *reports = &node->reports;
     struct frame frame = {.kind = FRAME_REPORT,
-                          .flags = node->options.embedded ? FRAME_EMBEDDED : 0,
+                          .flags = (node->options.embedded ? FRAME_EMBEDDED : 0) |
+                                   (lacks_space(node) ? FRAME_NO_SPACE : 0),
                           .term = reports->term,
                           .number = catalog_epoch(node_catalog(node))};
     struct ftk_buffer bytes = {0};
@@ -314,7 +349,7 @@ report_turn(struct node *node, uint32_t leader)
         group_describe(group, &bytes);
     }
     frame.bytes = ftk_buffer_span(&bytes);
-    hash = ftk_checksum(bytes.bytes, bytes.size, reports->term);
+    hash = ftk_checksum(bytes.bytes, bytes.size, reports->term) + frame.flags;
     if (!bytes.failed && (hash != reports->hash || node->now_ms >= reports->repeat_ms)) {
         if (leader == node->identity.id)
             (void)report_take(node, leader, &frame);

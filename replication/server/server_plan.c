@@ -42,7 +42,10 @@ move_describe(const struct layout_database *database, uint32_t n, struct layout_
               const char *state, const struct overview *overview, struct ftk_buffer *text)
 {
     const struct overview_partition *report = overview_find(overview, database->id + n);
-    const char *stuck = is_down(overview, move.to) && !move.cancelled ? "target" : "";
+    const char *stuck = move.cancelled                        ? ""
+                        : is_down(overview, move.to)          ? "target"
+                        : overview_is_full(overview, move.to) ? "disk"
+                                                              : "";
 
     ftk_buffer_printf(
         text, "move partition=%s.%" PRIu32 " from=%" PRIu32 " to=%" PRIu32 " state=%s stuck=%s\n",

@@ -7,7 +7,7 @@
  */
 #include <stdio.h>
 
-#include "replication/node/frame_format.h"
+#include "replication/node/cluster_node_internal.h"
 #include "tests/sim/cluster/sim_partitioned.h"
 #include "tests/sim/cluster/sim_script.h"
 #include "tests/support/test.h"
@@ -153,8 +153,8 @@ run_with(uint32_t nodes, uint32_t copies, void (*played)(struct sim *sim))
     owner.play = play;
     owner.may_be_removed = may_be_removed;
     plan.owner = &owner;
-    plan.hosts = 4;
-    plan.partitioned.partitions = 1;
+    plan.hosts = nodes > 4 ? nodes : 4;
+    plan.partitioned.partitions = nodes > 4 ? nodes : 1;
     plan.partitioned.copies = copies;
     CHECK(sim_run(&plan, &totals));
 }
@@ -273,6 +273,33 @@ replacement_that_never_starts_can_be_removed(void)
     run_with(3, 3, dead_replacement_script);
 }
 
+static void
+embedded_replacement_script(struct sim *sim)
+{
+    struct node_change join = {.kind = NODE_JOIN};
+    ftk_status rc;
+
+    sim_host_halt(H(3), SIM_KILL);
+    sim->plan.node.embedded = true;
+    sim_host_start(H(3));
+    for (int i = 0; (rc = node_identify(H(0)->node, H(3)->address, &join.member)) != FTK_OK; i++) {
+        REQUIRE(rc == FTK_WOULDBLOCK && i < 100);
+        sim_host_wake(H(0));
+        sim_run_for(sim, PACE);
+    }
+    join.member.replaces = 3;
+    REQUIRE_OK(member_change(sim, join));
+    sim_run_for(sim, 20 * SIM_SECOND);
+    CHECK(has_copy(sim, 3) && has_no_move(sim));
+    CHECK(members_has_removed(status_of(H(0)).members, 4));
+}
+
+static void
+embedded_node_cannot_replace_the_last_server_of_a_zone(void)
+{
+    run_with(3, 3, embedded_replacement_script);
+}
+
 /* The source misses the cancellation, so it promotes the target and hands over to it. */
 static void
 cancelled_leader_script(struct sim *sim)
@@ -316,10 +343,103 @@ removal_counts_a_database_that_is_being_created(void)
     run_with(3, 0, early_removal_script);
 }
 
+static void
+pin_nth(struct sim *sim, uint32_t n, uint32_t id)
+{
+    plan_change(sim, (struct node_plan_change){.kind = NODE_PLAN_PIN,
+                                               .name = {.database = "shop", .partition = n},
+                                               .node_count = 1,
+                                               .nodes = {id}});
+}
+
+/* Six moves to three full nodes exceed the limit of five.  Group 1 keeps its quorum. */
+static void
+full_targets_script(struct sim *sim)
+{
+    struct sim_host *full[3];
+    uint32_t count = 0, voters = 0, healthy = 0;
+
+    for (uint32_t n = 0; n < 7; n++)
+        pin_nth(sim, n, 1);
+    REQUIRE(sim_run_until(sim, is_at_rest, PACE, PATIENCE));
+    for (uint32_t n = 1; n < 7; n++) {
+        if (count < 3 && (!members_is_voter(status_of(H(0)).members, H(n)->id) || voters++ == 0))
+            full[count++] = H(n);
+        else
+            healthy = H(n)->id;
+    }
+    REQUIRE(count == 3);
+    snapshots_lost = true;
+    for (uint32_t n = 0; n < 6; n++)
+        pin_nth(sim, n, full[n / 2]->id);
+    for (uint32_t n = 0; n < 3; n++)
+        sim_host_fill(full[n], true);
+    snapshots_lost = false;
+    pin_nth(sim, 6, healthy);
+    sim_run_for(sim, 20 * SIM_SECOND);
+    CHECK_EQ(partition_of(sim)[6].nodes[0], healthy);
+    CHECK_EQ(partition_of(sim)[0].move.to, full[0]->id);
+    (void)node_overview(H(healthy - 1)->node);
+    sim_host_wake(H(healthy - 1));
+    sim_run_for(sim, SIM_SECOND);
+    CHECK(overview_is_full(node_overview(H(healthy - 1)->node), full[0]->id));
+    CHECK(!overview_is_full(node_overview(H(healthy - 1)->node), healthy));
+    for (uint32_t n = 0; n < 3; n++)
+        sim_host_fill(full[n], false);
+    CHECK(sim_run_until(sim, is_at_rest, PACE, 5 * PATIENCE));
+}
+
+static void
+moves_to_full_disks_do_not_stop_other_moves(void)
+{
+    run_with(7, 1, full_targets_script);
+}
+
+static void
+database_create(struct sim *sim, const char *name)
+{
+    struct layout_database wish = {.nonce = 1, .partition_count = 1, .copies = 3};
+
+    snprintf(wish.name, sizeof(wish.name), "%s", name);
+    REQUIRE_OK(node_partitions_create(H(0)->node, &wish));
+    sim_host_wake(H(0));
+    sim_run_for(sim, SIM_SECOND);
+}
+
+static void
+queued_job_script(struct sim *sim)
+{
+    const struct group *old, *next;
+
+    sim_run_for(sim, SIM_SECOND);
+    H(2)->lane_delay[NODE_LANE_READ] = 10 * SIM_SECOND;
+    database_create(sim, "old");
+    H(2)->lane_delay[NODE_LANE_READ] = 0;
+    REQUIRE_OK(node_database_drop(H(0)->node, layout_find(node_layout(H(0)->node), "old")->id));
+    sim_host_wake(H(0));
+    sim_run_for(sim, SIM_SECOND);
+    database_create(sim, "shop");
+    old = H(2)->node->dropped;
+    next = group_find(H(2)->node, layout_find(node_layout(H(0)->node), "shop")->id);
+    REQUIRE(old != NULL && old->jobs > 0 && next != NULL);
+    CHECK(next->stream != old->stream || next->consensus == NULL);
+    sim_run_for(sim, 10 * SIM_SECOND);
+    CHECK(next->consensus != NULL);
+}
+
+static void
+stream_is_not_reused_while_its_old_group_has_a_job(void)
+{
+    run_with(3, 0, queued_job_script);
+}
+
 TEST_MAIN("cluster_move_scripts", TEST(no_copy_returns_to_a_node_that_still_runs_its_old_one),
           TEST(move_to_a_dead_target_is_cancelled_and_repeated),
           TEST(node_without_a_server_loses_its_copies),
           TEST(embedded_node_votes_in_a_cluster_without_zones_or_partitions),
           TEST(replacement_that_never_starts_can_be_removed),
+          TEST(embedded_node_cannot_replace_the_last_server_of_a_zone),
           TEST(target_of_a_cancelled_move_hands_back_to_a_leaving_source),
-          TEST(removal_counts_a_database_that_is_being_created))
+          TEST(removal_counts_a_database_that_is_being_created),
+          TEST(moves_to_full_disks_do_not_stop_other_moves),
+          TEST(stream_is_not_reused_while_its_old_group_has_a_job))

@@ -112,6 +112,8 @@ utils_plan_obstacle(const struct utils_plan_move *move)
 {
     if (move->stuck[0] == 0)
         return NULL;
+    if (strcmp(move->stuck, "disk") == 0)
+        return "its target's disk is full";
     return strcmp(move->stuck, "target") == 0 ? "its target is down"
                                               : "the partition has no leader";
 }

@@ -22,7 +22,7 @@ struct utils_plan_database {
 struct utils_plan_move {
     uint64_t from, to;
     char partition[UTILS_PLAN_NAME_BYTES], state[16];
-    char stuck[16]; /* empty, "quorum" or "target" */
+    char stuck[16]; /* empty, "quorum", "target" or "disk" */
 };
 
 /* All zero is an empty plan. */
