@@ -64,6 +64,11 @@ add_await(const struct change_call *add, struct node *node, const struct node_gr
     const struct member *wish = &add->change.member;
     ftk_status rc;
 
+    if (wish->replaces != 0 && members_find(status->members, add->id)->leaving)
+        return FTK_FAIL(FTK_STATE,
+                        "%s cannot replace node %" PRIu32 ": it was removed, or it is embedded and "
+                        "the other nodes have too few zones for that node's copies",
+                        add->address, wish->replaces);
     if (wish->replaces == 0 &&
         members_find(status->members, add->id)->read_replica != wish->read_replica)
         return FTK_FAIL(FTK_STATE, "%s is already node %" PRIu32 ": %s it instead", add->address,
