@@ -131,9 +131,10 @@ struct feed {
     uint64_t sent;  /* the entries up to here are on their way */
     bool probing;   /* it is not known whether it has `sent`: no entries go until it says so */
     bool lacks_base, full, behind, stalled, cramped;
-    bool outrun; /* the log was compacted past its snapshot, and it has not caught up since */
-    bool quiet;  /* it has been told that the group is quiet */
-    bool beat;   /* a frame is to go, with entries or without */
+    uint64_t lacks_ms; /* since when it lacks the base */
+    bool outrun;       /* the log was compacted past its snapshot, and it has not caught up since */
+    bool quiet;        /* it has been told that the group is quiet */
+    bool beat;         /* a frame is to go, with entries or without */
     uint64_t heard_ms, sent_ms;
     uint64_t entries_ms; /* when it was last sent entries */
     uint64_t wall_ms; /* its clock as heard at heard_ms, or the leader's then if that was behind */
@@ -554,6 +555,7 @@ bool feeds_lag(const struct group *group); /* a member that could catch up is be
 uint64_t feeds_quorum_wall_ms(const struct group *group);
 /* The time for entries and reads: the later of that clock and clock_floor_ms. */
 uint64_t feeds_wall_ms(const struct group *group);
+bool feeds_await_checkpoint(const struct group *group); /* before a snapshot is offered */
 void feeds_beat(struct group *group);
 void feeds_turn(struct group *group);
 

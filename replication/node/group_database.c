@@ -341,6 +341,16 @@ save_done(struct job *job)
     }
 }
 
+/* Each copy of a partition scales its limits by 60 to 140 percent.  Otherwise all copies would
+ * write their checkpoints at once, and no quorum could sync its log meanwhile. */
+static uint64_t
+staggered(const struct group *group, uint64_t limit)
+{
+    uint32_t spread = (group->id * 50u + group->node->identity.id * 31u) % 81;
+
+    return group_is_partition(group) ? limit / 100 * (60 + spread) : limit;
+}
+
 /* The entries of an unfinished transaction stay in the log: a restart applies them again. */
 static void
 save_turn(struct group *group)
@@ -360,9 +370,9 @@ save_turn(struct group *group)
     /* Its entries keep all later segments of the node's log, so those of other groups count too. */
     weight = max_u64(weight, node->appended - database->saved_at);
     if (group->fetch.state != FETCH_SETTLING && !node__lacks_room(node) &&
-        !partition_needs_checkpoint(group) &&
-        weight <= node->options.log_bytes_max / CHECKPOINT_SHARE &&
-        !node__due(node, database->checkpoint_ms + CHECKPOINT_MS))
+        !partition_needs_checkpoint(group) && !feeds_await_checkpoint(group) &&
+        weight <= staggered(group, node->options.log_bytes_max / CHECKPOINT_SHARE) &&
+        !node__due(node, database->checkpoint_ms + staggered(group, CHECKPOINT_MS)))
         return;
     if (!node__due(node, database->save_retry_ms) ||
         (save = node__job_new(node, sizeof(*save))) == NULL)

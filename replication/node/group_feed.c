@@ -17,6 +17,7 @@ enum {
     LOAD_AIM = 1u << 20,     /* of entries that are read back at a time */
     SPARE_MS = 4,            /* between entries for a member that the quorum does not need */
     PARTITION_SPARE_MS = 20, /* ... of a partition, which gets only a part of the writes */
+    TAIL_AIM = 4u << 20,     /* of the entries that follow a snapshot */
     ALIVE_ELECTIONS = 2,
     WALL_SLACK_MS = 1000, /* by which good clocks may differ, besides an election time */
     WALL_DRIFT = 1000,    /* and they drift by one part in so many */
@@ -143,11 +144,33 @@ feed_answered(struct group *group, uint32_t id, const struct frame *appended)
     feed->probing = true;
     if (appended->rejected <= group->log.base) {
         feed->beat = !feed->lacks_base;
+        feed->lacks_ms = feed->lacks_base ? feed->lacks_ms : group->node->now_ms;
         feed->lacks_base = true;
         return;
     }
     feed->sent = max_u64(feed->match, min_u64(appended->index, appended->rejected - 1));
     feed->beat = true;
+}
+
+/* A snapshot is the last checkpoint.  A new one costs less than sending and applying a long log. */
+static bool
+offer_waits(const struct group *group, const struct feed *feed)
+{
+    return group_is_partition(group) && feed->lacks_base &&
+           group->database.checkpoint_ms < feed->lacks_ms &&
+           group->node->now_ms < feed->lacks_ms + REQUEST_WAIT_MS &&
+           group->checkpointed < group->applied.index &&
+           group_log_weight(&group->log, group->checkpointed, group->applied.index) > TAIL_AIM;
+}
+
+bool
+feeds_await_checkpoint(const struct group *group)
+{
+    for (uint32_t i = 0; i < group->feed_count; i++) {
+        if (offer_waits(group, &group->feeds[i]))
+            return true;
+    }
+    return false;
 }
 
 bool
@@ -426,7 +449,7 @@ feed_turn(struct group *group, struct feed *feed, struct node_link *link)
     }
     if (feed->beat)
         append_send(group, feed, link, 0);
-    if (feed->beat && feed->lacks_base)
+    if (feed->beat && feed->lacks_base && !offer_waits(group, feed))
         group_send(group, feed->id,
                    (struct frame){.kind = FRAME_OFFER,
                                   .term = group->lead_term,

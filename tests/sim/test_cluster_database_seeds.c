@@ -148,7 +148,7 @@ idle_database_sends_few_frames_stays_fresh_and_compacts_its_log(void)
         sim_run_for(sim, 37 * SIM_MS);
         CHECK(replica_status(&sim->hosts[i % 3]).stale_ms <= 70);
     }
-    CHECK(frames.count <= 4 * 37); /* a heartbeat to two followers is four frames */
+    CHECK(frames.count <= 148); /* 37 heartbeats to two followers, of four frames each */
     for (uint32_t i = 0; i < 3; i++) {
         struct node_group_status status = replica_status(&sim->hosts[i]);
 

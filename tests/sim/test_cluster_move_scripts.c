@@ -421,7 +421,8 @@ queued_job_script(struct sim *sim)
     database_create(sim, "shop");
     old = H(2)->node->dropped;
     next = group_find(H(2)->node, layout_find(node_layout(H(0)->node), "shop")->id);
-    REQUIRE(old != NULL && old->jobs > 0 && next != NULL);
+    FTK_ASSERT(old != NULL && next != NULL);
+    REQUIRE(old->jobs > 0);
     CHECK(next->stream != old->stream || next->consensus == NULL);
     sim_run_for(sim, 10 * SIM_SECOND);
     CHECK(next->consensus != NULL);
