@@ -6,6 +6,7 @@ With KILN_GOLDEN_RECORD set to a path, it records tests/golden/node4 there inste
 import glob
 import json
 import os
+import random
 import subprocess
 import threading
 import time
@@ -133,6 +134,24 @@ def check_create() -> None:
     refused("needs 3 zones", "demote", 3)
 
 
+def check_fresh_snapshot() -> None:
+    """A move sends recent writes in its snapshot, and not as log entries."""
+    def snapshot_bytes() -> int:
+        info = Client(ADDRESSES[1]).ask("INFO", "raft").decode()
+        return int(info.split("raft_snapshot_bytes:")[1].split()[0])
+
+    ok("create", "big", "--partitions", 1, "--copies", 1)
+    ok("place", "big.0", 1)
+    for key in range(6):
+        value = random.Random(key).randbytes(1 << 20)
+        soon(lambda: Client(ADDRESSES[1]).ask("KILN.TXN", "big.0", "KEYPUT", "k", key, value)
+             == ["OK"])
+    before = snapshot_bytes()
+    ok("place", "big.0", 2)
+    assert snapshot_bytes() - before >= 2 << 20
+    ok("drop", "big")
+
+
 def check_moves() -> None:
     """Copies leave node 3 and return to it."""
     address = new_node()
@@ -248,6 +267,7 @@ def main() -> None:
     check_golden()
     new_node("--new")
     check_create()
+    check_fresh_snapshot()
     writer = Writer()
     writer.start()
     check_moves()
