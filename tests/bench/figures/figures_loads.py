@@ -3,7 +3,7 @@
 
 The environment sets the sizes:
   LOADS_PUTS, LOADS_CACHE               random puts and their cache (20m, 256M)
-  LOADS_OBJECTS, LOADS_OBJECTS_CACHE    gigatest's objects and its cache (30m, 256M)
+  LOADS_OBJECTS, LOADS_OBJECTS_CACHE    gigatest's objects and its cache (100m, 1G)
   LOADS_BASELINE                        the gigatest program of an earlier release (none)
   LOADS_PARTS                           some of writes,bulk,reads,ordered,random (all)
 
@@ -63,7 +63,7 @@ class Loads:
         if not set(self.parts) <= set(PARTS):
             sys.exit(f"LOADS_PARTS must list some of {','.join(PARTS)}")
         self.puts = f"--big-n {setting('PUTS', '20m')} --big-cache {setting('CACHE', '256M')}"
-        self.objects = (f"{setting('OBJECTS', '30m')} --cache {setting('OBJECTS_CACHE', '256M')} "
+        self.objects = (f"{setting('OBJECTS', '100m')} --cache {setting('OBJECTS_CACHE', '1G')} "
                         "--durability os")
 
     def measure(self, part: str, name: str, command: str) -> Optional[Report]:
