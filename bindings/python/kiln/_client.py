@@ -182,6 +182,7 @@ class Loader:
             _check(lib.kiln_client_loader_add(loader, native))
 
     def add(self, container: str, record: Values) -> None:
+        """Write one new record."""
         self.write(Batch().add(container, record))
 
     def flush(self) -> None:
@@ -242,6 +243,7 @@ class Client:
             _check(lib.kiln_client_create(client, unsigned(partitions, 32), unsigned(copies, 32)))
 
     def drop(self) -> None:
+        """Drop the database and its data on all nodes."""
         lib = _library()
         with self._handle.use() as client:
             _check(lib.kiln_client_drop(client))
@@ -289,28 +291,36 @@ class Client:
         return self._run(lib.kiln_client_split, batch, return_errors)
 
     def loader(self) -> Loader:
+        """Begin a bulk load."""
         return Loader(self._handle, self._call)
 
     def add(self, container: str, record: Values, id: int | None = None) -> int:
+        """Add a record, and return its id."""
         return int(self.transact(Batch().add(container, record, id))[0])
 
     def put(self, container: str, id: int, record: Values) -> bool:
+        """Add a record (True), or replace it (False)."""
         return bool(self.transact(Batch().put(container, id, record))[0])
 
     def get(self, container: str, id: int) -> Record | None:
+        """The record with this id, or None."""
         record: Record | None = self.transact(Batch().get(container, id))[0]
         return record
 
     def delete(self, container: str, id: int) -> bool:
+        """Delete a record, and return whether it existed."""
         return bool(self.transact(Batch().delete(container, id))[0])
 
     def count(self, container: str) -> int:
+        """The number of records in all partitions."""
         return int(self.split(Batch().count(container))[0])
 
     def key_put(self, collection: str, key: Bytes, value: Bytes) -> None:
+        """Store a value.  A missing collection is created."""
         self.transact(Batch().key_put(collection, key, value))
 
     def key_get(self, collection: str, key: Bytes) -> bytes | None:
+        """The value of a key, or None."""
         value: bytes | None = self.transact(Batch().key_get(collection, key))[0]
         return value
 
