@@ -163,6 +163,13 @@ node_overview(struct node *node)
     return &overview;
 }
 
+bool
+overview_is_full(const struct overview *overview, uint32_t id)
+{
+    (void)overview, (void)id;
+    return false;
+}
+
 const struct overview_partition *
 overview_find(const struct overview *overview, uint32_t group)
 {
