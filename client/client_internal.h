@@ -230,7 +230,7 @@ struct client_job {
     bool is_trial;                  /* of a silent partition */
     bool defining;                  /* it waits for the exchange's `define` */
     uint64_t defining_ms;           /* but not beyond this time */
-    uint32_t definitions;           /* that it has asked for in vain */
+    uint32_t definitions;           /* attempts that defined no missing field */
     uint64_t missing;               /* a hash of its last NOFIELD */
     uint32_t rejections;            /* by nodes that refuse the certificate or password */
     char cause[FTK_ERROR_TEXT_MAX]; /* why the last attempt failed */
