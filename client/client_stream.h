@@ -43,6 +43,7 @@ client_text_span(const char *text)
 /*
  * A *guard* is the operation ROUTED.  It follows a read that a partition key has sent to only some
  * partitions, and fails with WRONGPARTITION if the partition has another key or index than the map.
+ * It also fails if the container was dropped, so SQL adds it to every page of a table.
  */
 enum { CLIENT_GUARD_WORDS = 5 };
 

@@ -39,7 +39,7 @@ struct remote_table {
     uint32_t column_count;
     const char *rowid;         /* a name of the record id that no column hides */
     int key_column;            /* the partition key; -1: none */
-    struct client_guard guard; /* empty without a key column */
+    struct client_guard guard; /* empty if the map lacks the container */
     uint64_t records;          /* an estimate */
 };
 
@@ -107,6 +107,8 @@ int client_sql_bind(sqlite3_stmt *statement, struct ftk_span values);
 
 /* Make a table known to SQLite, with cached columns if there are any. */
 ftk_status client_sql_table_add(struct client_sql *sql, const char *name);
+/* The same for every container that is not known yet. */
+ftk_status client_sql_tables_add_all(struct client_sql *sql);
 struct remote_table *client_sql_table_find(const struct client_sql *sql, const char *name);
 /* Bring all tables to at least this level.  Cached columns are kept if `partitions` (NULL: all)
  * show no others.  If *changed_out is set, statements must be compiled again. */

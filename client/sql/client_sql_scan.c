@@ -511,6 +511,13 @@ route_find(const struct cursor *cursor, uint32_t mask, struct client_partitions 
 
 /* ---- rows ---- */
 
+/* The cost of all requests of the statement so far, in rows. */
+static uint64_t
+cost_so_far(const struct client_sql *sql)
+{
+    return sql->reading->requests * REQUEST_ROWS + sql->reading->rows;
+}
+
 static ftk_status
 stream_open(struct cursor *cursor, uint32_t mask, uint64_t rows_expected)
 {
@@ -750,7 +757,7 @@ scan_filter(sqlite3_vtab_cursor *base, int number, const char *text, int argc, s
     struct cursor *cursor = (struct cursor *)base;
     struct client_sql *sql = cursor->sql;
     struct scan *scan = ((struct scan **)(void *)sql->scans.bytes)[number];
-    uint64_t cost = sql->reading->requests * REQUEST_ROWS + sql->reading->rows;
+    uint64_t cost = cost_so_far(sql);
     ftk_status rc;
 
     (void)text, (void)argc;
@@ -768,7 +775,7 @@ scan_filter(sqlite3_vtab_cursor *base, int number, const char *text, int argc, s
     } else {
         FTK_TRY(stream_open(cursor, cursor->usable,
                             sql->split.kind != SPLIT_NONE ? sql->split.rows_expected : FIRST_ROWS));
-        scan->cost += sql->reading->requests * REQUEST_ROWS + sql->reading->rows - cost;
+        scan->cost += cost_so_far(sql) - cost;
     }
     rc = row_next(cursor);
 out:
@@ -778,7 +785,12 @@ out:
 static int
 scan_next(sqlite3_vtab_cursor *base)
 {
-    return report(((struct cursor *)base)->sql, row_next((struct cursor *)base));
+    struct cursor *cursor = (struct cursor *)base;
+    uint64_t cost = cost_so_far(cursor->sql);
+    ftk_status rc = row_next(cursor);
+
+    cursor->scan->cost += cost_so_far(cursor->sql) - cost;
+    return report(cursor->sql, rc);
 }
 
 static int

@@ -61,6 +61,13 @@ is_named(const struct select *select, uint32_t at, const char *wanted)
 }
 
 static bool
+is_rowid(const struct select *select, uint32_t at)
+{
+    return is_named(select, at, "rowid") || is_named(select, at, "_rowid_") ||
+           is_named(select, at, "oid");
+}
+
+static bool
 is_integer(struct sql_token token)
 {
     return token.size > 0 && strspn(token.text, "0123456789") >= token.size;
@@ -156,6 +163,43 @@ tokens_read(struct select *select, struct ftk_buffer *array)
 
 /* ---- clauses ---- */
 
+/* Is any parameter a modifier of dates that depends on the time zone? */
+static bool
+binds_time_zone(const struct client_sql *sql)
+{
+    struct ftk_reader values = {.left = ftk_buffer_span(&sql->values)};
+
+    while (values.left.size > 0 && !values.failed) {
+        kiln_datum value = partition_datum_get(&values);
+
+        if (value.type == KILN_TEXT &&
+            ((value.size == 9 && sqlite3_strnicmp(value.data, "localtime", 9) == 0) ||
+             (value.size == 3 && sqlite3_strnicmp(value.data, "utc", 3) == 0)))
+            return true;
+    }
+    return false;
+}
+
+/* Could a date function depend on the time zone?  The nodes may have another than the client. */
+static bool
+uses_time_zone(const struct select *select)
+{
+    static const char *const functions[] = {"date",      "time",      "datetime",
+                                            "julianday", "unixepoch", "strftime"};
+    bool is_bound = binds_time_zone(select->sql);
+    uint32_t end = 0; /* of the outermost call */
+
+    for (uint32_t at = 0; at < select->count; at++) {
+        if (at < end && (is_named(select, at, "localtime") || is_named(select, at, "utc") ||
+                         (is_bound && select->tokens[at].parameter != 0)))
+            return true;
+        for (size_t i = 0; i < sizeof(functions) / sizeof(functions[0]) && at >= end; i++)
+            if (is(select, at + 1, "(") && is_named(select, at, functions[i]))
+                end = select->tokens[at + 1].close;
+    }
+    return false;
+}
+
 /* Returns false if the statement has a subquery, or is compound. */
 static bool
 features_find(struct select *select, uint32_t first)
@@ -166,8 +210,7 @@ features_find(struct select *select, uint32_t first)
             return false;
         select->has_window |= is(select, at, "OVER");
         select->is_random |= is_named(select, at, "random") || is_named(select, at, "randomblob");
-        select->split->uses_rowid |= is_named(select, at, "rowid") ||
-                                     is_named(select, at, "_rowid_") || is_named(select, at, "oid");
+        select->split->uses_rowid |= is_rowid(select, at);
     }
     return true;
 }
@@ -287,7 +330,7 @@ result_write(struct select *select, uint32_t token, struct ftk_buffer *text)
 }
 
 /* The partitions' statement has other results, so their numbers and aliases are replaced.  An alias
- * hides a column in ORDER BY, and a column hides an alias in GROUP BY. */
+ * hides a column in ORDER BY, and a column or the rowid hides an alias in GROUP BY. */
 static void
 term_write(struct select *select, struct range term, bool orders, struct ftk_buffer *text)
 {
@@ -307,7 +350,7 @@ term_write(struct select *select, struct range term, bool orders, struct ftk_buf
     if (core.end - core.begin > 1 || select->tokens[core.begin].text.text[0] == '\'' ||
         select->tokens[core.begin].parameter != 0 ||
         (!orders && !is_integer(select->tokens[core.begin].text) &&
-         column_of(select, core.begin) != NULL) ||
+         (column_of(select, core.begin) != NULL || is_rowid(select, core.begin))) ||
         !result_write(select, core.begin, text)) {
         select->refused |= is_numeric(select, core);
         range_write(select, term, text);
@@ -646,7 +689,7 @@ client_sql_split(struct client_sql *sql, bool fully)
     if (sql->tables == NULL || sql->tables->next != NULL || sql->tables->kind != REMOTE_RECORDS)
         return FTK_OK;
     FTK_TRY(tokens_read(&select, &tokens));
-    if (!clauses_find(&select) || !source_write(&select))
+    if (!clauses_find(&select) || uses_time_zone(&select) || !source_write(&select))
         goto out;
     rows = limit_find(&select);
     kind = statements_write(&select, rows, fully && !select.is_random && !select.has_window);

@@ -105,6 +105,19 @@ error_explain(struct client_sql *sql, ftk_status status)
     return status;
 }
 
+/* SQLite reports a missing table with its qualifier, as in "main.t", but a container's name can
+ * have dots too.  Any qualifier is valid for a kiln table. */
+static const char *
+qualifier_skip(const struct client_sql *sql, const char *name)
+{
+    const char *dot = strchr(name, '.');
+
+    if (dot == NULL || client_sql_schema_has(sql, name, false))
+        return name;
+    return strncmp(name, "main.", 5) == 0 || client_sql_schema_has(sql, dot + 1, false) ? dot + 1
+                                                                                        : name;
+}
+
 /* Returns FTK_OK if another attempt may succeed. */
 static ftk_status
 error_resolve(struct client_sql *sql, ftk_status status)
@@ -118,7 +131,7 @@ error_resolve(struct client_sql *sql, ftk_status status)
     struct ftk_error error;
     ftk_status rc;
 
-    table = table != NULL && strncmp(table, "main.", 5) == 0 ? table + 5 : table;
+    table = table != NULL ? qualifier_skip(sql, table) : NULL;
     if (table != NULL && client_sql_table_find(sql, table) == NULL)
         return client_sql_table_add(sql, table);
     ftk_error_copy(&error, status);
@@ -146,20 +159,42 @@ original_compile(struct client_sql *sql)
     }
 }
 
-/* PRAGMA table_info has no error for an unknown table. */
+/* Does a list of one literal text follow? */
+static bool
+has_literal_argument(struct sql_token function)
+{
+    struct sql_token open = sql_token_after(function), argument = sql_token_after(open);
+
+    return sql_token_is(open, "(") && argument.text[0] == '\'' &&
+           sql_token_is(sql_token_after(argument), ")");
+}
+
+/*
+ * Add the tables that SQLite would not report as missing:
+ *   - the argument of table_info or table_xinfo, as a PRAGMA or as a function;
+ *   - a container with the name of a built-in table.
+ */
 static ftk_status
-pragma_prepare(struct client_sql *sql)
+tables_prepare(struct client_sql *sql)
 {
     struct sql_token at = sql_token_at(sql->text);
     char name[SQL_NAME_BYTES];
+    bool describes = false;
     ftk_status rc = FTK_OK;
 
-    if (!sql_token_is(at, "PRAGMA"))
-        return FTK_OK;
-    for (; at.kind != SQL_END && rc == FTK_OK; at = sql_token_after(at))
-        if (sql_token_name(at, name) && client_sql_schema_has(sql, name, false) &&
-            client_sql_table_find(sql, name) == NULL)
+    for (; at.kind != SQL_END && rc == FTK_OK; at = sql_token_after(at)) {
+        if (!sql_token_name(at, name))
+            continue;
+        bool is_function = sqlite3_strlike("pragma_table_%info", name, 0) == 0;
+
+        if (is_function && !has_literal_argument(at))
+            return client_sql_tables_add_all(sql);
+        describes |= is_function || sql_token_is(at, "PRAGMA");
+        if ((describes || sqlite3_stricmp(name, "json_each") == 0 ||
+             sqlite3_stricmp(name, "json_tree") == 0) &&
+            client_sql_schema_has(sql, name, false) && client_sql_table_find(sql, name) == NULL)
             rc = client_sql_table_add(sql, name);
+    }
     return rc;
 }
 
@@ -290,7 +325,7 @@ client_sql_open(struct client_reading *reading, struct ftk_span text, struct ftk
     FTK_TRY(FTK_NEW(&sql));
     sql->reading = reading;
     FTK_TRY(connection_open(sql, text));
-    FTK_TRY(pragma_prepare(sql));
+    FTK_TRY(tables_prepare(sql));
     FTK_TRY(original_compile(sql));
     FTK_TRY(values_take(sql, values));
     FTK_TRY(running_compile(sql, true));

@@ -172,7 +172,7 @@ columns_take(struct remote_table *table, struct ftk_span bytes)
         if (container != NULL && container->key != 0 && container->key == column[2].integer)
             table->key_column = (int)table->column_count;
     }
-    if (container != NULL && table->key_column >= 0)
+    if (container != NULL)
         client_guard_init(&table->guard, container, NULL);
     table->rowid = rowid_name(table);
     if (table->rowid == NULL)
@@ -299,7 +299,7 @@ columns_ask(struct remote_table *table)
     client_reply_write(client_answer(&answers, 0), (struct resp_out){&bytes, true});
     FTK_TRY(ftk_buffer_status(&bytes));
     FTK_TRY(columns_take(table, ftk_buffer_span(&bytes)));
-    /* An obsolete key must show now, while the statement can still be planned again. */
+    /* An obsolete map must show now, while the statement can still be planned again. */
     client_answers_release(&answers);
     if (client_guard_words(&table->guard, guard) > 0)
         rc = client_ask(table->sql->reading, &first, guard, CLIENT_GUARD_WORDS, NULL, &answers);
@@ -452,23 +452,28 @@ out:
     return rc;
 }
 
-/* kiln_schema shows the columns of every table. */
 ftk_status
-client_sql_table_add(struct client_sql *sql, const char *name)
+client_sql_tables_add_all(struct client_sql *sql)
 {
     struct partition_schema schema = {0};
     ftk_status rc;
 
-    FTK_TRY(table_add(sql, name));
-    if (sql->tables->kind == REMOTE_SCHEMA)
-        FTK_TRY(
-            partition_schema_decode(ftk_buffer_span(&sql->reading->call->map->schema), &schema));
+    FTK_TRY(partition_schema_decode(ftk_buffer_span(&sql->reading->call->map->schema), &schema));
     for (uint32_t i = 0; i < schema.container_count; i++)
         if (client_sql_table_find(sql, schema.containers[i].name) == NULL)
             FTK_TRY(table_add(sql, schema.containers[i].name));
 out:
     partition_schema_release(&schema);
     return rc;
+}
+
+/* kiln_schema shows the columns of every table. */
+ftk_status
+client_sql_table_add(struct client_sql *sql, const char *name)
+{
+    ftk_status rc = table_add(sql, name);
+
+    return rc == FTK_OK && sql->tables->kind == REMOTE_SCHEMA ? client_sql_tables_add_all(sql) : rc;
 }
 
 bool

@@ -122,11 +122,18 @@ ftk_status
 batch__routed_run(struct batch_step *step)
 {
     const struct ftk_span *arguments = step->arguments;
+    char name[KILN_NAME_MAX + 1];
     uint64_t container;
     kiln_index index = 0;
     ftk_status rc;
 
     FTK_TRY(batch__number(arguments[2], "a container's number", UINT32_MAX, &container));
+    rc = kiln_container_name(step->txn, (kiln_container)container, name, sizeof(name));
+    if (rc == FTK_NOTFOUND) {
+        step->code = "WRONGPARTITION";
+        rc = FTK_FAIL(FTK_INVALID, "the container was dropped after the read began");
+    }
+    FTK_TRY(rc);
     if (arguments[0].size > 0 && (rc = batch__index(step, &index)) != FTK_NOTFOUND)
         FTK_TRY(rc);
     if (step->rules.count == 0 ||

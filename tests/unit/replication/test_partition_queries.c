@@ -2,440 +2,8 @@
 /*
  * tests/unit/replication/test_partition_queries.c -- reads over partitions equal those of one
  * database with the same records.
- *
- * client_send is replaced (--wrap), and runs each request on a database in memory.  It can shrink
- * the pages, and make a partition unreachable.
  */
-#include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include "client/client_internal.h"
-#include "client/client_query.h"
-#include "replication/partitions/partition_page.h"
-#include "replication/server/batch.h"
-#include "tests/support/test.h"
-
-enum { PARTITIONS = 5, WORDS_MAX = 64, TEXT_BYTES = 2048, SHOPS = 4, NO_PARTITION = -1 };
-
-static struct world {
-    kiln_db *one, *parts[PARTITIONS];
-    struct partition_map map;
-    struct client_call call;
-    struct ftk_random random;
-    uint64_t id_last;
-    const char *page_bytes; /* NULL: as the client asks */
-    int down;
-    uint64_t rows, requests; /* of pages; of all kinds */
-    unsigned asked;          /* a bit for each partition */
-} world;
-
-static unsigned
-below(unsigned bound)
-{
-    return (unsigned)ftk_random_below(&world.random, bound);
-}
-
-#define PICK(...)                                                                                  \
-    ((const char *const[]){                                                                        \
-        __VA_ARGS__}[below(sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *))])
-
-/* The result lasts for the next 63 calls. */
-static __attribute__((format(printf, 1, 2))) const char *
-text(const char *format, ...)
-{
-    static char texts[64][TEXT_BYTES];
-    static unsigned next;
-    char *result = texts[next++ % 64];
-    va_list arguments;
-
-    va_start(arguments, format);
-    CU_ASSERT_FATAL(vsnprintf(result, TEXT_BYTES, format, arguments) < TEXT_BYTES);
-    va_end(arguments);
-    return result;
-}
-
-/* ---- requests ---- */
-
-struct words {
-    struct ftk_span at[WORDS_MAX];
-    size_t count;
-};
-
-/* They are separated by tabs. */
-static struct words
-words_of(const char *line)
-{
-    struct words words = {0};
-
-    for (size_t size;; line += size + 1) {
-        size = strcspn(line, "\t");
-        words.at[words.count++] = (struct ftk_span){(const uint8_t *)line, size};
-        if (line[size] == 0)
-            return words;
-    }
-}
-
-static kiln_reply *
-reply_take(struct ftk_buffer *bytes)
-{
-    kiln_reply *reply = NULL;
-
-    CU_ASSERT_FATAL(client_reply_parse(ftk_buffer_span(bytes), &reply) == FTK_OK);
-    ftk_buffer_release(bytes);
-    return reply;
-}
-
-static kiln_reply *
-db_run(kiln_db *db, const struct ftk_span *words, size_t count, bool is_sql)
-{
-    struct batch batch = {.arguments = words, .count = count, .is_sql = is_sql};
-    struct ftk_buffer bytes = {0};
-
-    if (batch_check(&batch, (struct resp_out){&bytes, true}))
-        batch_run(&batch, db, (struct resp_out){&bytes, true});
-    return reply_take(&bytes);
-}
-
-static kiln_reply *
-partition_run(const struct client_request *request)
-{
-    struct words words = {.count = request->count};
-    bool paged = memcmp(request->arguments[0].bytes, "PAGE", 4) == 0;
-    struct partition_page page = {0};
-    struct ftk_span key, row;
-    kiln_reply *reply;
-
-    world.requests++;
-    world.asked |= 1U << request->partition;
-    if ((int)request->partition == world.down)
-        return client__reply_error("TIMEOUT " CLIENT_UNSERVED "partition %d", world.down);
-    memcpy(words.at, request->arguments, request->count * sizeof(*words.at));
-    if (paged && world.page_bytes != NULL)
-        words.at[2] = client__text(world.page_bytes);
-    reply = db_run(world.parts[request->partition], words.at, words.count, false);
-    if (paged && reply->count >= 2)
-        CU_ASSERT(partition_page_decode(client_reply_span(&reply->elements[1]), &page) == FTK_OK);
-    while (partition_page_row(&page, &key, &row) == FTK_OK)
-        world.rows++;
-    return reply;
-}
-
-/* NOLINTBEGIN(*-reserved-identifier,cert-dcl*) */
-ftk_status __wrap_client_send(struct client_call *call, struct client_request *requests,
-                              size_t count);
-
-ftk_status
-__wrap_client_send(struct client_call *call, struct client_request *requests, size_t count)
-{
-    ftk_status rc = FTK_OK;
-
-    (void)call;
-    for (size_t i = 0; i < count; i++)
-        requests[i].reply = partition_run(&requests[i]);
-    for (size_t i = 0; i < count && rc == FTK_OK; i++)
-        rc = client_reply_status(requests[i].reply);
-    return rc;
-}
-/* NOLINTEND(*-reserved-identifier,cert-dcl*) */
-
-/* The reply has the form of a batch's. */
-static kiln_reply *
-merged_run(const struct words *words, bool is_sql)
-{
-    uint32_t only =
-        is_sql ? PARTITION_NONE : client_query_partition(&world.map, words->at, words->count);
-    struct ftk_buffer bytes = {0};
-    struct resp_out out = {&bytes, true};
-    ftk_status rc;
-
-    world.rows = world.requests = world.asked = 0;
-    if (only != PARTITION_NONE)
-        return partition_run(&(struct client_request){
-            .partition = only, .arguments = words->at, .count = words->count});
-    if (!is_sql)
-        resp_array(out, 1);
-    rc = (is_sql ? client_query_sql : client_query_operation)(&world.call, words->at, words->count,
-                                                              out);
-    if (rc != FTK_OK) {
-        ftk_buffer_clear(&bytes);
-        client_error_write(rc, out);
-    }
-    return reply_take(&bytes);
-}
-
-/* ---- the data ---- */
-
-static void
-change(kiln_db *db, const char *line)
-{
-    struct words words = words_of(line);
-    kiln_reply *reply = db_run(db, words.at, words.count, false);
-
-    if (reply->status != KILN_OK)
-        (void)fprintf(stderr, "%s: %s\n", line, reply->data);
-    CU_ASSERT_FATAL(reply->status == KILN_OK);
-    kiln_client_reply_free(reply);
-}
-
-static void
-change_both(uint32_t partition, const char *line)
-{
-    change(world.one, line);
-    change(world.parts[partition], line);
-}
-
-static uint32_t
-partition_of_shop(unsigned shop)
-{
-    return partition_of_key(client__text(text("s%u", shop)), PARTITIONS);
-}
-
-static void
-record_add(const char *container, uint32_t partition, const char *members)
-{
-    world.id_last = partition_id_next(world.id_last + 1, partition, PARTITIONS);
-    change_both(partition, text("PUT\t%s\t%" PRIu64 "\t{%s}", container, world.id_last, members));
-}
-
-static const char *
-name_pick(void)
-{
-    return PICK("ada", "Ada", "ADA", "bob", "Bob", "\xc3\x89ve", "eve", "", "5", "red fox", "fox");
-}
-
-static const char *
-day_pick(void)
-{
-    return text("202%u-0%u-01T00:00:00%sZ", below(3), 1 + below(3), PICK("", "", ".5"));
-}
-
-/* Doubles are multiples of 1/4, so their sums do not depend on the order. */
-static void
-item_add(void)
-{
-    const char *members[] = {text(",\"n\":%d", (int)below(12) - 3),
-                             text(",\"x\":%.2f", (below(40) - 8.0) / 4),
-                             text(",\"name\":\"%s\"", name_pick()),
-                             text(",\"big\":%s", PICK("9223372036854775807", "-9223372036854775807",
-                                                      "4611686018427387904", "-1", "7")),
-                             text(",\"home\":{\"city\":\"%s\"}", PICK("Oslo", "Rome", "oslo")),
-                             text(",\"day\":{\"$datetime\":\"%s\"}", day_pick()),
-                             text(",\"flag\":%s", PICK("true", "false")),
-                             text(",\"raw\":{\"$bytes\":\"%s\"}", PICK("", "00", "00ff", "61")),
-                             NULL};
-    unsigned shop = below(SHOPS), count = sizeof(members) / sizeof(*members), first = below(count);
-    const char *all = text("\"shop\":\"s%u\"", shop);
-
-    /* The field repeats in only one partition. */
-    members[count - 1] = shop == 0 ? text(",\"tags\":[\"%s\",\"%s\"]", name_pick(), name_pick())
-                                   : text(",\"tags\":\"%s\"", name_pick());
-    for (unsigned i = 0; i < count; i++)
-        all = below(5) == 0 ? all : text("%s%s", all, members[(first + i) % count]);
-    record_add("items", partition_of_shop(shop), all);
-}
-
-/* What routing needs of the schema that world_open defines. */
-static void
-map_build(void)
-{
-    struct partition_container containers[] = {
-        {"items", 1, 1, false}, {"shops", 2, 0, false}, {"empty", 3, 0, false}};
-    struct partition_field fields[] = {
-        {"shop", 1, 0, PARTITION_TEXT}, {"n", 2, 0, PARTITION_INT}, {"late", 13, 0, PARTITION_INT}};
-    struct partition_index index = {"by_shop", 4, 1, .part_count = 2,
-                                    .parts = {{.transform = "", .field = 1},
-                                              {.transform = "", .descending = true, .field = 2}}};
-    struct partition_schema schema = {4, 13, 3, 3, 1, containers, fields, &index};
-    struct ftk_buffer bytes = {0};
-
-    world.map = (struct partition_map){.partitioned = true, .partition_count = PARTITIONS};
-    partition_schema_write(&schema, &bytes);
-    partition_schema_state_encode(
-        &(struct partition_schema_state){1, 1, .current = ftk_buffer_span(&bytes)},
-        &world.map.schema);
-    ftk_buffer_release(&bytes);
-}
-
-static void
-world_open(uint64_t seed, unsigned items)
-{
-    kiln_options options = {.size = sizeof(options), .flags = KILN_CREATE | KILN_MEMORY};
-
-    world = (struct world){.down = NO_PARTITION,
-                           .call = {.map = &world.map, .deadline_ms = UINT64_MAX}};
-    ftk_random_seed(&world.random, seed);
-    CU_ASSERT_FATAL(kiln_client_open("kiln://127.0.0.1:1/unused", NULL, &world.call.client) ==
-                    KILN_OK);
-    map_build();
-    for (int i = 0; i <= PARTITIONS; i++) {
-        kiln_db **db = i < PARTITIONS ? &world.parts[i] : &world.one;
-
-        CU_ASSERT_FATAL(kiln_open(NULL, &options, db) == KILN_OK);
-        change(*db,
-               "CONTAINER\titems\tCONTAINER\tshops\tCONTAINER\tempty\tFIELD\tshop\ttext\t"
-               "FIELD\tn\tint\tFIELD\tx\tdouble\tFIELD\tname\ttext\tFIELD\tbig\tint\t"
-               "FIELD\thome\tgroup\tFIELD\tcity\ttext\tFIELD\tday\tdatetime\tFIELD\tflag\tbool\t"
-               "FIELD\traw\tbytes\tFIELD\ttags\ttext\tFIELD\tsize\tint\tFIELD\tlate\tint");
-        change(*db, "INDEX\titems\tby_shop\tshop,-n\tINDEX\titems\tby_n\tn,-x\t"
-                    "INDEX\titems\tby_name\t-name:fold\tINDEX\titems\tby_tag\ttags\t"
-                    "INDEX\titems\tby_word\tname:words\tINDEX\titems\tby_city\thome.city,day");
-    }
-    for (unsigned i = 0; i < items; i++) {
-        const char *key = text("%.*s", (int)below(4), text("%u", 100 + below(900)));
-
-        item_add();
-        change_both(partition_of_key(client__text(key), PARTITIONS),
-                    text("KEYPUT\t%s\tk%s\t%u", i == 0 ? "single" : "keys", key, i));
-        if (i % 8 == 0)
-            record_add("shops", below(PARTITIONS),
-                       text("\"shop\":\"s%u\",\"size\":%u,\"name\":\"%s\"", below(SHOPS + 1),
-                            below(6), name_pick()));
-    }
-}
-
-static void
-world_close(void)
-{
-    for (int i = 0; i < PARTITIONS; i++)
-        CU_ASSERT(kiln_close(world.parts[i]) == KILN_OK);
-    CU_ASSERT(kiln_close(world.one) == KILN_OK);
-    kiln_client_close(world.call.client);
-    ftk_buffer_release(&world.map.schema);
-}
-
-/* ---- comparing ---- */
-
-static int
-replies_compare(const void *left, const void *right) /* NOLINT(misc-no-recursion) */
-{
-    const kiln_reply *a = left, *b = right;
-    int order = ftk_bytes_compare(a->data, a->size, b->data, b->size);
-
-    if (a->type != b->type || a->count != b->count)
-        return a->type != b->type ? (int)a->type - (int)b->type : a->count < b->count ? -1 : 1;
-    if (a->integer != b->integer)
-        return a->integer < b->integer ? -1 : 1;
-    for (size_t i = 0; i < a->count && order == 0; i++)
-        order = replies_compare(&a->elements[i], &b->elements[i]);
-    return order;
-}
-
-static void
-rows_sort(const kiln_reply *rows)
-{
-    if (rows != NULL && rows->count > 0)
-        qsort((void *)(uintptr_t)rows->elements, rows->count, sizeof(*rows),
-              replies_compare); /* NOLINT(*-int-to-ptr) */
-}
-
-static void
-equal_check(const char *line, const kiln_reply *one, const kiln_reply *merged)
-{
-    struct ftk_buffer shown[2] = {{0}, {0}};
-    bool equal = replies_compare(one, merged) == 0;
-
-    for (int i = 0; i < 2 && !equal; i++) {
-        client_reply_write(i == 0 ? one : merged, (struct resp_out){&shown[i], true});
-        for (size_t n = 0; n < shown[i].size; n++)
-            shown[i].bytes[n] = shown[i].bytes[n] < ' ' ? ' ' : shown[i].bytes[n];
-        (void)fprintf(stderr, "%s\n  %.*s\n", i == 0 ? line : "  but the partitions give",
-                      shown[i].size < 600 ? (int)shown[i].size : 600, shown[i].bytes);
-        ftk_buffer_release(&shown[i]);
-    }
-    CU_ASSERT(equal);
-}
-
-/* With `paged`, the last word is a position, and all pages are compared.  Returns the status. */
-static kiln_status
-operation_check(const char *line, bool paged)
-{
-    struct words words[2] = {words_of(line), words_of(line)};
-    kiln_reply *old[2] = {NULL, NULL};
-    kiln_status status = KILN_OK;
-
-    for (bool more = true; more;) {
-        kiln_reply *got[2] = {db_run(world.one, words[0].at, words[0].count, false),
-                              merged_run(&words[1], false)};
-
-        status = got[0]->status;
-        more = paged && status == KILN_OK && got[1]->status == KILN_OK;
-        if (status == KILN_OK || status != got[1]->status)
-            equal_check(line, more ? &got[0]->elements->elements[1] : got[0],
-                        more ? &got[1]->elements->elements[1] : got[1]);
-        for (int i = 0; i < 2; i++) {
-            if (more)
-                words[i].at[words[i].count - 1] = client_reply_span(got[i]->elements->elements);
-            kiln_client_reply_free(old[i]);
-            old[i] = got[i];
-        }
-        CU_ASSERT(!more ||
-                  (got[0]->elements->elements->size > 0) == (got[1]->elements->elements->size > 0));
-        more = more && got[0]->elements->elements->size > 0 && got[1]->elements->elements->size > 0;
-    }
-    kiln_client_reply_free(old[0]);
-    kiln_client_reply_free(old[1]);
-    return status;
-}
-
-/* The line is the text and its parameters.  Returns the status. */
-static kiln_status
-sql_check(const char *line, bool ordered)
-{
-    struct words words = words_of(line);
-    kiln_reply *one = db_run(world.one, words.at, words.count, true),
-               *merged = merged_run(&words, true);
-    kiln_status status = one->status;
-
-    if (!ordered && one->count > 0 && merged->count > 0) {
-        rows_sort(client_reply_find(one->elements, "rows"));
-        rows_sort(client_reply_find(merged->elements, "rows"));
-    }
-    equal_check(line, one, merged);
-    kiln_client_reply_free(one);
-    kiln_client_reply_free(merged);
-    return status;
-}
-
-static void
-sql_valid(const char *line, bool ordered)
-{
-    kiln_status status = sql_check(line, ordered);
-
-    if (status != KILN_OK)
-        (void)fprintf(stderr, "%s fails with %s\n", line, kiln_status_name(status));
-    CU_ASSERT(status == KILN_OK);
-}
-
-static void
-refusal_check(const char *line, bool is_sql, kiln_status status, const char *reason)
-{
-    struct words words = words_of(line);
-    kiln_reply *reply = merged_run(&words, is_sql);
-    bool refused = reply->status == status && strstr(reply->data, reason) != NULL;
-
-    if (!refused)
-        (void)fprintf(stderr, "%s: %s\n", line, reply->data);
-    CU_ASSERT(refused);
-    kiln_client_reply_free(reply);
-}
-
-/* Run `check` `rounds` times on each of several data sets, with pages of several sizes. */
-static void
-worlds_check(void (*check)(void), unsigned rounds)
-{
-    bool is_long = getenv("KILN_TEST_LONG") != NULL;
-
-    for (uint64_t seed = 1; seed <= (is_long ? 14U : 2U); seed++) {
-        world_open(seed, seed % 2 == 0 ? 4 + (unsigned)seed : 90);
-        for (unsigned i = 0; i < rounds * (is_long ? 3 : 1); i++) {
-            world.page_bytes = PICK(NULL, NULL, NULL, NULL, "300", "300", "1");
-            check();
-        }
-        world_close();
-    }
-}
+#include "tests/unit/replication/partition_world.h"
 
 /* ---- operations ---- */
 
@@ -757,7 +325,12 @@ unusual_statements_equal_one_database(void)
         "SELECT count(*), max(rowid), sum(1) FROM EMPTY",
         "SELECT * FROM kiln_schema",
         "PRAGMA table_xinfo(items)",
+        "SELECT 1; ; PRAGMA table_info(items)",
+        "SELECT * FROM pragma_table_info('items')",
+        "SELECT name FROM pragma_table_xinfo(?)\tTEXT\tshops",
         "SELECT 1; ; SELECT count(*) FROM main.shops",
+        "SELECT count(*) FROM shop.items",
+        "SELECT n AS oid, count(*) FROM items GROUP BY oid ORDER BY 1",
         "SELECT name, max(rowid) FROM items",
         "SELECT shop, n, min(rowid * 2) FROM items GROUP BY shop",
         "SELECT name, count(*) FROM items GROUP BY name COLLATE nocase",
@@ -798,6 +371,39 @@ unusual_statements_equal_one_database(void)
     world_close();
 }
 
+static void
+a_container_may_have_a_name_that_sqlite_uses(void)
+{
+    static const char *const names[] = {"json_each", "main.items"};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        world_open(1, 2);
+        for (int n = 0; n <= PARTITIONS; n++)
+            change(n < PARTITIONS ? world.parts[n] : world.one, text("CONTAINER\t%s", names[i]));
+        map_build(names[i]);
+        record_add(names[i], 1, "\"n\":1");
+        sql_valid(text("SELECT count(*) FROM \"%s\"", names[i]), true);
+        world_close();
+    }
+}
+
+static void
+local_time_is_that_of_the_client(void)
+{
+    world_open(1, 0);
+    zone_set("UTC0");
+    world.zone = "EAST-9";
+    for (unsigned hour = 10; hour < 40; hour += 2)
+        record_add(
+            "shops", 0,
+            text("\"day\":{\"$datetime\":\"2021-01-0%uT%02u:00:00Z\"}", 1 + hour / 24, hour % 24));
+    sql_valid("SELECT date(day, 'localtime'), count(*) FROM shops GROUP BY 1", true);
+    sql_valid("SELECT count(*) FROM shops WHERE time(day, ?) < '12'\tTEXT\tUTC", true);
+    sql_valid("SELECT count(*) FROM shops WHERE date(day) <> 'UTC'", true);
+    CU_ASSERT(world.rows <= PARTITIONS);
+    world_close();
+}
+
 /* In the order of the ids the sum stays small, but that of each partition overflows. */
 static void
 a_sum_may_overflow_within_a_partition(void)
@@ -810,6 +416,9 @@ a_sum_may_overflow_within_a_partition(void)
     record_add("shops", 0, "\"x\":{\"$double\":\"-Infinity\"}");
     record_add("shops", 1, "\"x\":1.5");
     sql_valid("SELECT sum(x), total(x), avg(x), max(x) FROM shops", true);
+    for (unsigned i = 0; i < 2; i++)
+        record_add("shops", 0, "\"x\":{\"$double\":\"NaN\"}");
+    sql_valid("SELECT x FROM shops WHERE x <= 9e999 ORDER BY x DESC LIMIT 2", true);
     CU_ASSERT(operation_check("QUERY\tshops\t{\"select\":[\"sum(big)\"]}\t1\t", true) == KILN_OK);
     world_close();
 }
@@ -838,6 +447,11 @@ a_rare_column_of_a_large_table_is_found(void)
     sql_valid("SELECT sum(late) FROM shops", true);
     record_add("shops", 1, "\"late\":1,\"size\":1");
     sql_valid("SELECT * FROM shops WHERE rowid < 9", true);
+    /* All pages of an inner loop count towards copying its table. */
+    sql_valid("SELECT count(*) FROM shops a CROSS JOIN shops b ON b.rowid > a.rowid "
+              "WHERE a.rowid <= 30",
+              true);
+    CU_ASSERT(world.rows < 4UL * 17000);
     world_close();
 }
 
@@ -920,6 +534,16 @@ an_unreachable_partition_fails_the_read(void)
 }
 
 static void
+a_table_that_is_replaced_fails_the_read(void)
+{
+    world_open(1, 60);
+    world.page_bytes = "1";
+    world.interruption = "DROPCONTAINER\tshops\tCONTAINER\tshops";
+    refusal_check("SELECT name FROM shops", true, KILN_INVALID, "was dropped");
+    world_close();
+}
+
+static void
 bad_input_is_refused_with_its_reason(void)
 {
     world_open(1, 30);
@@ -959,4 +583,6 @@ TEST_MAIN("partition_queries", TEST(searches_equal_one_database),
           TEST(a_rare_column_of_a_large_table_is_found),
           TEST(a_new_column_reaches_a_client_with_cached_columns),
           TEST(only_partial_results_travel), TEST(an_unreachable_partition_fails_the_read),
+          TEST(a_container_may_have_a_name_that_sqlite_uses),
+          TEST(local_time_is_that_of_the_client), TEST(a_table_that_is_replaced_fails_the_read),
           TEST(bad_input_is_refused_with_its_reason))
