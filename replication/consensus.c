@@ -29,7 +29,7 @@ struct consensus {
     struct consensus_log log;
     uint64_t last;     /* of the log */
     uint64_t commit;   /* the core's own begins lower after a start */
-    uint64_t ahead_ms; /* of the core's clock over the owner's: consensus_suspect */
+    uint64_t ahead_ms; /* of the core's clock over the owner's: consensus_suspect, _hasten */
     uint32_t leader;   /* of the present term, last heard at heard_ms; or 0 */
     uint64_t heard_ms;
     uint32_t vain_terms; /* that it has entered since it last knew a leader */
@@ -602,6 +602,16 @@ consensus_suspect(struct consensus *c, uint64_t now_ms, uint32_t delay_ms)
     else if (soon - c->raft.election_timer_start <= UINT64_C(2) * c->raft.election_timeout)
         c->raft.follower_state.randomized_election_timeout =
             (unsigned)(soon - c->raft.election_timer_start);
+}
+
+void
+consensus_hasten(struct consensus *c, uint64_t now_ms, uint32_t delay_ms)
+{
+    uint64_t soon = now_ms + c->ahead_ms + delay_ms;
+
+    FTK_ASSERT(c->raft.state == RAFT_CANDIDATE && c->raft.candidate_state.in_pre_vote);
+    if (raft_timeout(&c->raft) > soon)
+        c->ahead_ms += raft_timeout(&c->raft) - soon;
 }
 
 void

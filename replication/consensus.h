@@ -99,6 +99,8 @@ ftk_status consensus_transfer(struct consensus *consensus, uint64_t now_ms, uint
 void consensus_release(struct consensus *consensus, uint64_t now_ms, uint64_t index);
 /* A follower has reason to think its leader dead: its deadline comes within delay_ms. */
 void consensus_suspect(struct consensus *consensus, uint64_t now_ms, uint32_t delay_ms);
+/* A candidate repeats its pre-vote within delay_ms, unless a quorum has granted it by then. */
+void consensus_hasten(struct consensus *consensus, uint64_t now_ms, uint32_t delay_ms);
 /* Something other than this group's messages shows that, at `at_ms`, the leader still led; or on
  * the leader, that a quorum still followed. */
 void consensus_heard(struct consensus *consensus, uint64_t now_ms, uint64_t at_ms);

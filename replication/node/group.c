@@ -494,6 +494,22 @@ silence_turn(struct group *group)
         leader_suspect(group, leader);
 }
 
+/* A node drops the frames of a database that it has not opened yet.  So until the first election,
+ * which ends term 1, the founder repeats its pre-vote at every heartbeat. */
+static void
+founder_hasten(struct group *group)
+{
+    struct node *node = group->node;
+
+    if (node->stopped || !group_is_database(group) ||
+        group->database.entry.founder != node->identity.id ||
+        consensus_term(group->consensus) != 1 ||
+        consensus_role(group->consensus) != CONSENSUS_CANDIDATE)
+        return;
+    consensus_hasten(group->consensus, node->now_ms, (uint32_t)node->options.heartbeat_ms);
+    node__due(node, consensus_deadline(group->consensus));
+}
+
 static bool
 timer_turn(struct group *group)
 {
@@ -511,6 +527,7 @@ timer_turn(struct group *group)
     group->beat_ms =
         node__has_databases(node) ? node->quiet.beat_ms : node->now_ms + node->options.heartbeat_ms;
     group_step(group, consensus_tick(group->consensus, node->now_ms, &step), &step);
+    founder_hasten(group);
     node__due(node, group->beat_ms);
     return true;
 }

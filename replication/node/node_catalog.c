@@ -171,7 +171,7 @@ open_done(struct job *job)
     group->machine = ((struct open_job *)job)->machine;
     if (!database_job_ended(job, false) || !node__check(node, group_open_database(group, true)))
         return;
-    /* The founder asks for votes first, when the others have had time to open their replicas. */
+    /* The founder asks for votes first.  After a heartbeat, most replicas are open. */
     if (group->database.entry.founder == node->identity.id &&
         consensus_role(group->consensus) == CONSENSUS_FOLLOWER)
         consensus_suspect(group->consensus, node->now_ms, (uint32_t)node->options.heartbeat_ms);

@@ -94,6 +94,24 @@ follower_asks_for_a_database_before_its_term_is_synced(void)
     cluster_close(sim);
 }
 
+/* The other replicas open after the founder's first request for votes, and so never receive it. */
+static void
+founder_leads_a_new_database_within_an_election_timeout(void)
+{
+    struct sim *sim = quiet_cluster_open();
+
+    sim_run_for(sim, SIM_SECOND);
+    sim->hosts[1].lane_delay[NODE_LANE_READ] = 120 * SIM_MS;
+    sim->hosts[2].lane_delay[NODE_LANE_READ] = 120 * SIM_MS;
+    CHECK_OK(node_database_create(sim->hosts[0].node, &(struct catalog_database){.name = "shop"}));
+    sim_run_for(sim, 290 * SIM_MS);
+    CHECK(sim_leader(sim, SIM_DATABASE) == sim->hosts);
+    sim->hosts[1].lane_delay[NODE_LANE_READ] = sim->hosts[2].lane_delay[NODE_LANE_READ] = 0;
+    sim_database_start(sim);
+    sim_run_for(sim, SIM_SECOND);
+    cluster_close(sim);
+}
+
 /* ---- an idle database ---- */
 
 static struct {
@@ -195,6 +213,7 @@ TEST_MAIN("cluster_database_seeds",
           TEST(a_seed_replays_exactly),
           TEST(leader_whose_database_cannot_grow_hands_over_and_recovers),
           TEST(follower_asks_for_a_database_before_its_term_is_synced),
+          TEST(founder_leads_a_new_database_within_an_election_timeout),
           TEST(idle_database_sends_few_frames_stays_fresh_and_compacts_its_log),
           TEST(idle_database_fails_over_within_two_election_timeouts),
           TEST(follower_that_misses_the_wake_up_becomes_stale))
