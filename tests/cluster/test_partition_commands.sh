@@ -194,6 +194,20 @@ done
 wait "${patches[@]}"
 prints "{\"\$id\":$id,\"customer\":99,\"age\":30}" record get "$db" orders "$id"
 
+# ---- a unique index whose build has failed ----
+
+prints '' container define "$db" twins --partition-key customer:int
+first=$("$kiln" record put "$db" twins '{"customer":1}')
+second=$("$kiln" record put "$db" twins '{"customer":1}')
+prints '' index define "$db" failed twins customer --unique --background
+says 'build has failed' index wait "$db" failed
+says 'build has failed' index define "$db" failed twins customer --unique
+"$kiln" put extra-db extra key value --create
+"$kiln" export extra-db | prints 1 import "$db" || exit
+prints "$("$kiln" record dump "$db" twins)" record get "$db" twins "$first" "$second"
+"$kiln" record delete "$db" twins "$first" "$second" >delete.log 2>&1 || fail "delete duplicates"
+prints 0 count "$db" twins
+
 # ---- loads that fail ----
 
 printf '{"customer":101}\n{"customer":102}\n{"age":1}\n' >keyless.json
@@ -213,7 +227,10 @@ says 'cannot rename' field rename "$db" age years
 says 'has no defaults' container define "$db" p --defaults '{"age":1}'
 says ':required' index define "$db" x p age:required
 says 'omit --insert' load "$db" c --insert <pairs.txt
-says 'too large' put "$db" c key --file - < <(head -c 3000000 /dev/zero)
+{
+    says 'too large' put "$db" c key --file -
+    [ "$(wc -c)" -gt 0 ] || fail "put reads all of a value that is too large"
+} < <(head -c 9000000 /dev/zero)
 says 'adding .0' stat "$db"
 says 'can only read a partition' put "$db.1" c key value
 prints 4 count "$db" p

@@ -9,6 +9,7 @@
 #include "utils/base/kiln_beside.h"
 #include "utils/base/kiln_terminal.h"
 #include "utils/base/kiln_text.h"
+#include "utils/mirror/kiln_mirror.h"
 
 enum { PIECE_BYTES = 1 << 20 };
 
@@ -154,6 +155,12 @@ source_read(void *context, void *buffer, size_t buffer_size)
            utils_interrupted();
 }
 
+static kiln_status
+size_check(const struct utils_session *session, uint64_t size)
+{
+    return session->mirror != NULL ? (kiln_status)utils_mirror_size_check(size) : KILN_OK;
+}
+
 static int
 put_source(const struct utils_call *call, const struct utils_session *session, kiln_slice key,
            struct source *source)
@@ -163,7 +170,7 @@ put_source(const struct utils_call *call, const struct utils_session *session, k
     kiln_status status;
 
     while (head_read(source, room) && !is_at_end(source) && (size = size_known(source)) == 0 &&
-           source->head_size <= KILN_VALUE_MAX)
+           source->head_size <= KILN_VALUE_MAX && size_check(session, source->head_size) == KILN_OK)
         room = room < KILN_VALUE_MAX / 2 ? room * 2 : (size_t)KILN_VALUE_MAX + 1;
     if (ferror(source->in))
         return utils_complain(call, "%s: %s", call->values[UTILS_FILE], strerror(errno));
@@ -171,6 +178,8 @@ put_source(const struct utils_call *call, const struct utils_session *session, k
         return utils_complain(call, "%s: out of memory", call->values[UTILS_FILE]);
     if (size == 0)
         size = source->head_size;
+    if ((status = size_check(session, size)) != KILN_OK)
+        return access_fail(call, status);
     status = kiln_value_write(session->txn, session->coll, key.data, key.size, size, source_read,
                               source);
     if (utils_interrupted())

@@ -24,6 +24,9 @@ struct net_credentials;
 int utils_mirror_run(const struct utils_call *call, const struct net_credentials *credentials,
                      struct kiln_client **client_inout);
 
+/* Returns FTK_TOOBIG if a value or record of this size does not fit a request. */
+ftk_status utils_mirror_size_check(uint64_t size);
+
 /* ---- keys ---- */
 
 struct utils_keys {

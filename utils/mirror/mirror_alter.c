@@ -123,6 +123,22 @@ out:
     return rc;
 }
 
+/* An index that the database has is sent again if this command has defined it too.  The partitions
+ * then compare the definitions, and report a build that is unfinished or has failed. */
+static bool
+index_needs_sending(const struct mirror *mirror, const char *name)
+{
+    const struct partition_index *known = partition_index_find(&mirror->schema, mirror__text(name));
+    const struct partition_container *container;
+
+    if (known == NULL)
+        return true;
+    if (mirror->call->command->run == utils_index_define)
+        return strcmp(name, mirror->call->arguments[1]) == 0;
+    container = partition_container_of(&mirror->schema, known->container);
+    return container != NULL && mirror__awaits_import(mirror, container->name);
+}
+
 static ftk_status
 index_add(struct alter *alter, kiln_index index)
 {
@@ -134,8 +150,7 @@ index_add(struct alter *alter, kiln_index index)
     ftk_status rc;
 
     FTK_TRY(kiln_index_describe(alter->txn, index, &info));
-    if (partition_index_find(&mirror->schema, mirror__text(info.name)) != NULL &&
-        mirror->call->command->run != utils_import)
+    if (!index_needs_sending(mirror, info.name))
         goto out;
     if (info.container == 0)
         FTK_TRY(FTK_FAIL(FTK_INVALID, "an index of a partitioned database needs one container"));

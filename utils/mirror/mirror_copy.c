@@ -95,7 +95,7 @@ pair_send(struct copy *copy, const char *name, kiln_cursor *cursor)
     FTK_TRY(utils_interrupt_status());
     FTK_TRY(kiln_cursor_item(cursor, &key, NULL));
     FTK_TRY(kiln_value_size(txn, copy->session.coll, key.data, key.size, &size));
-    rc = mirror__size_check(size);
+    rc = utils_mirror_size_check(size);
     if (rc != FTK_OK || copy->checks)
         goto out;
     ftk_buffer_clear(value);

@@ -139,7 +139,6 @@ ftk_status mirror__load_send(struct mirror *mirror, kiln_txn *txn);
 /* Check that the database can take a record with this id, or with any if it is 0. */
 ftk_status mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_container container,
                                 const kiln_record *record, uint64_t id);
-ftk_status mirror__size_check(uint64_t size);
 
 ftk_status mirror__all_fetch(struct mirror *mirror, kiln_txn *txn);
 ftk_status mirror__all_send(struct mirror *mirror, kiln_txn *txn);

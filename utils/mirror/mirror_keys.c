@@ -94,7 +94,7 @@ value_read(struct mirror *mirror, kiln_txn *txn)
 
     FTK_TRY(kiln_coll_open(txn, mirror->call->arguments[1], 0, &coll));
     FTK_TRY(kiln_value_size(txn, coll, key->bytes, key->size, &size));
-    FTK_TRY(mirror__size_check(size));
+    FTK_TRY(utils_mirror_size_check(size));
     to = ftk_buffer_reserve(&mirror->text, (size_t)size + 1);
     FTK_TRY(ftk_buffer_status(&mirror->text));
     if (size > 0)

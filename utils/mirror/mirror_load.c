@@ -82,14 +82,14 @@ mirror__load_send(struct mirror *mirror, kiln_txn *txn)
 }
 
 ftk_status
-mirror__size_check(uint64_t size)
+utils_mirror_size_check(uint64_t size)
 {
     if (size <= MIRROR_ITEM_BYTES_MAX)
         return FTK_OK;
     return FTK_FAIL(FTK_TOOBIG,
-                    "a value or record of %" PRIu64 " bytes is too large for a partitioned "
-                    "database; the limit is %d",
-                    size, MIRROR_ITEM_BYTES_MAX);
+                    "the value or record is too large for a partitioned database; the limit is %d "
+                    "bytes",
+                    MIRROR_ITEM_BYTES_MAX);
 }
 
 ftk_status
@@ -101,7 +101,7 @@ utils_mirror_key_load(struct utils_mirror *base, const char *collection, kiln_sl
 
     if (key.size == 0 || key.size > KILN_KEY_MAX)
         return FTK_FAIL(FTK_INVALID, "a key has 1 to %d bytes", KILN_KEY_MAX);
-    FTK_TRY(mirror__size_check(value.size));
+    FTK_TRY(utils_mirror_size_check(value.size));
     (void)kiln_client_batch_key_put(mirror->batch, collection, key.data, key.size, value.data,
                                     value.size);
     rc = item_queue(mirror);
@@ -199,7 +199,7 @@ mirror__record_check(struct mirror *mirror, kiln_txn *txn, kiln_container contai
             keys++;
         }
     }
-    FTK_TRY(mirror__size_check(size));
+    FTK_TRY(utils_mirror_size_check(size));
     if (mirror->loading_key != 0)
         rc = key_check(mirror, key, keys, id);
 out:
@@ -231,7 +231,7 @@ utils_mirror_record_load(const struct utils_session *session, kiln_container con
     } else {
         ftk_buffer_clear(&mirror->text);
         FTK_TRY(utils_record_json(&mirror->text, session->txn, record, 0));
-        FTK_TRY(mirror__size_check(mirror->text.size));
+        FTK_TRY(utils_mirror_size_check(mirror->text.size));
         MIRROR_ADD(mirror, mirror__text("PUT"), mirror__text(mirror->loading_name),
                    mirror__number(number, id), ftk_buffer_span(&mirror->text));
     }

@@ -15,9 +15,11 @@
 enum { ATTEMPTS_MAX = 100, PAUSE_NS_MAX = 1000 * 1000, OPEN_FILES_MAX = 8 };
 
 enum {
-    SCHEMA = 1,  /* the mirror has the containers, fields and indexes */
-    LISTING = 2, /* it has all collections, which takes a request to every partition */
-    ON_DISK = 4, /* it holds a whole database */
+    FIELDS = 1,  /* the mirror has the containers and fields */
+    INDEXES = 2, /* it has the indexes, all as if they were built */
+    LISTING = 4, /* it has all collections, which takes a request to every partition */
+    ON_DISK = 8, /* it holds a whole database */
+    SCHEMA = FIELDS | INDEXES,
     ALL = SCHEMA | LISTING,
 };
 
@@ -35,11 +37,11 @@ static const struct plan {
     {"count", ALL, NULL, NULL},
     {"collection clear", LISTING, NULL, mirror__clear_send},
     {"collection drop", LISTING, NULL, mirror__collection_drop_send},
-    {"record show", SCHEMA, mirror__records_fetch, NULL},
-    {"record get", SCHEMA, mirror__records_fetch, NULL},
-    {"record put", SCHEMA, mirror__records_fetch, mirror__records_send},
-    {"record patch", SCHEMA, mirror__records_fetch, mirror__records_send},
-    {"record delete", SCHEMA, mirror__records_fetch, mirror__records_send},
+    {"record show", FIELDS, mirror__records_fetch, NULL},
+    {"record get", FIELDS, mirror__records_fetch, NULL},
+    {"record put", FIELDS, mirror__records_fetch, mirror__records_send},
+    {"record patch", FIELDS, mirror__records_fetch, mirror__records_send},
+    {"record delete", FIELDS, mirror__records_fetch, mirror__records_send},
     {"record dump", ALL, NULL, NULL},
     {"record load", SCHEMA, NULL, mirror__load_send},
     {"index search", SCHEMA, NULL, NULL},
@@ -130,11 +132,12 @@ mirror_fill(struct mirror *mirror, const struct plan *plan, const char *dir)
         FTK_TRY(mirror__listing_fetch(mirror));
         FTK_TRY(mirror__collections_copy(mirror, txn));
     }
-    if (plan->flags & SCHEMA) {
+    if (plan->flags & FIELDS) {
         FTK_TRY(mirror__schema_fetch(mirror));
         FTK_TRY(mirror__fields_copy(mirror, txn));
-        FTK_TRY(mirror__indexes_copy(mirror, txn));
     }
+    if (plan->flags & INDEXES)
+        FTK_TRY(mirror__indexes_copy(mirror, txn));
     if (plan->fetch != NULL)
         FTK_TRY(plan->fetch(mirror, txn));
     rc = kiln_txn_commit(txn);
