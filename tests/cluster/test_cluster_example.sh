@@ -73,6 +73,12 @@ await 2 list "Ada Bob Cleo ok"
 pids[0]=$!
 crash 2
 sign 1 Dan
+
+# The commands that only read work while an embedded node leads the cluster.  A join asks to lead.
+await 1 "join 127.0.0.1:${ports[0]}" ok
+cluster() { "$KILN_BUILD/bin/kiln" cluster "$1" "127.0.0.1:${ports[3]}" "${@:2}" --timeout 60s; }
+[[ $(cluster where book key) = 'database book is not partitioned'* ]]
+[[ $(cluster list) = book* ]]
 crash 0
 crash 1
 

@@ -500,6 +500,8 @@ leader_ask(struct utils_job *job, bool repeatable, int count, const char **words
     int result = UTILS_OK;
     redisReply *reply;
 
+    if (rc == FTK_NOTFOUND && job->reads && leader.leader != 0)
+        rc = FTK_OK; /* an embedded leader has no client port */
     access.wait_ms = utils_given(job->call, UTILS_TIMEOUT) ? job->call->timeout_ms : CHANGE_MS;
     if (rc == FTK_OK &&
         (rc = utils_ask_words(&access, leader.address, &reply, count, words)) == FTK_IO &&
@@ -591,6 +593,7 @@ utils_cluster_list(const struct utils_call *call)
     struct utils_job job;
     int result = utils_job_begin(call, call->arguments[0], &job);
 
+    job.reads = true;
     if (result == UTILS_OK)
         result = utils_job_ask(&job, false, 2, words, &reply);
     for (size_t i = 0; result == UTILS_OK && reply != NULL && i < reply->elements; i++) {

@@ -17,6 +17,7 @@ struct utils_job {
     uint64_t begun_ns, deadline_ns;
     char shown[FTK_ERROR_TEXT_MAX]; /* the last line of progress */
     uint64_t shown_ns;
+    bool reads; /* utils_job_ask may use a follower if it cannot reach the leader */
 };
 
 bool utils_address_check(const struct utils_call *call, const char *address);

@@ -309,6 +309,7 @@ utils_cluster_where(const struct utils_call *call)
     struct utils_job job;
     int result = utils_job_begin_optional(call, 2, &job);
 
+    job.reads = true;
     if (result == UTILS_OK)
         result = utils_job_ask(&job, true, 5, words, &reply);
     if (result == UTILS_OK && !place_print(last[0], reply))
