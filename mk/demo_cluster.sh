@@ -21,7 +21,11 @@ load=$!
 await $load "$dir/load.txt" 'objects'
 # The load is suspended while its leader is looked up, so that a short one cannot finish first.
 kill -STOP $load 2>/dev/null || :
-leader=$("$bin/kiln" cluster list "$nodes" | cut -f 2)
+for _ in $(seq 600); do
+    leader=$("$bin/kiln" cluster list "$nodes" | cut -f 2)
+    [ "$leader" = - ] || break # during an election
+    sleep 0.1
+done
 kill -CONT $load 2>/dev/null || :
 echo "kill -9 of the leader, $leader"
 node_kill "$leader"

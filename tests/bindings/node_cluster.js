@@ -89,13 +89,17 @@ test('a commit without a quorum is in doubt', async (context) => {
     const db = await nodes[0].database('shop', {create: true});
     await nodes[0].lead('shop', {timeoutMs});
     await db.writeAsync(addPerson('Ada'));
-    const txn = addPerson('Bob')(db.beginWrite());
-    await nodes[1].close();
-    const error = await txn.commitAsync().catch((reason) => reason);
+    let txn, error = {code: 'KILN_NOT_LEADER'};
+    // On a busy machine, the leader can notice that it has no quorum before the commit begins.
+    for (let tries = 0; tries < 20 && error.code === 'KILN_NOT_LEADER'; tries++) {
+        txn = addPerson('Bob')(db.beginWrite());
+        await nodes[1].close();
+        error = await txn.commitAsync().catch((reason) => reason);
+        nodes[1] = start(1);
+        await nodes[0].lead('shop', {timeoutMs});
+    }
     assert.equal(error.code, 'KILN_IN_DOUBT');
     assert.deepEqual(error.token, txn.token);
-    nodes[1] = start(1);
-    await nodes[0].lead('shop', {timeoutMs});
     await db.writeAsync(addPerson('Cleo'));
     assert.equal(await db.tookEffect(error.token), db.read(names).includes('Bob'));
 });

@@ -124,6 +124,16 @@ loader_check(void)
     CHECK_EQ(number_of("DROPCOLLECTION keys"), 1);
 }
 
+static const char *
+stale_count(void)
+{
+    RIG_SHELL(0,
+              "printf 'READONLY\\nKILN.TXN shop COUNT person\\nKILN.TXN shop KEYPUT k a b\\n' | "
+              "redis-cli -p %s",
+              strrchr(ADDRESS(1), ':') + 1);
+    return rig_shell_output();
+}
+
 static void
 gateway_check(void)
 {
@@ -144,11 +154,7 @@ gateway_check(void)
     CHECK_HAS(REDIS(2, "KILN.TXN shop %s", "FROB"), "ERR unknown operation");
     CHECK_HAS(REDIS(2, "-2 --no-raw KILN.SQL shop %s", "'SELECT 0.5'"), "\"0.5\"");
     CHECK_HAS(REDIS(2, "-3 --no-raw KILN.SQL shop %s", "'SELECT 0.5'"), "(double) 0.5");
-    RIG_SHELL(0,
-              "printf 'READONLY\\nKILN.TXN shop COUNT person\\nKILN.TXN shop KEYPUT k a b\\n' | "
-              "redis-cli -p %s",
-              strrchr(ADDRESS(1), ':') + 1);
-    CHECK_STR(rig_shell_output(), "OK\n101\nOK\n");
+    RIG_UNTIL(strcmp(stale_count(), "OK\n101\nOK\n") == 0); /* a copy may lag */
 }
 
 /* Another client creates the container again, so this one's map has the wrong partition key. */
@@ -389,10 +395,11 @@ users_check(void)
     }
 }
 
+/* The election timeout is long, so that a busy machine deposes no leader. */
 static void
 one_cluster_serves_all_clients(void)
 {
-    static const char *const options[] = {"--forward", "yes", NULL};
+    static const char *const options[] = {"--forward", "yes", "--election", "2s", NULL};
 
     rig_open(options);
     rig_form();

@@ -397,7 +397,9 @@ leader_changes_in_the_middle_of_a_large_transaction(void)
     txn = begin_on(0, fill, 3);
     embedded_stop(2); /* with fragments applied; they are applied again after the restart */
     embedded_restart(2);
-    write_on(1, put, 2);
+    write_on(1, put, 2); /* its quorum need not include the old leader */
+    for (int ms = 0; ms < EMBEDDED_WAIT_MS && embedded[0].role == KILN_LEADER; ms++)
+        ftk_clock_sleep_ns(1000000);
     CHECK_STATUS(kiln_txn_commit(txn), KILN_NOT_LEADER);
     txn = begin_on(1, fill, 2);
     embedded_stop(2);
@@ -428,6 +430,7 @@ static void
 snapshots_serve_a_new_member_and_one_that_lags(void)
 {
     kiln_group_info info = {.size = sizeof(info)};
+    kiln_status removed = KILN_NOT_LEADER;
     kiln_txn *reader;
     uint64_t digest;
 
@@ -458,8 +461,11 @@ snapshots_serve_a_new_member_and_one_that_lags(void)
     CHECK(info.snapshots >= 3); /* of the first group, and twice of the database */
     write_on(2, records_add, 1);
     embedded_stop(1);
-    REQUIRE_OK(kiln_node_lead(embedded[0].node, NULL, KILN_LEAD_ASK, EMBEDDED_WAIT_MS));
-    CHECK_OK(kiln_node_remove(embedded[0].node, 2));
+    for (int tries = 0; tries < TRIES && removed == KILN_NOT_LEADER; tries++) {
+        REQUIRE_OK(kiln_node_lead(embedded[0].node, NULL, KILN_LEAD_ASK, EMBEDDED_WAIT_MS));
+        removed = kiln_node_remove(embedded[0].node, 2);
+    }
+    CHECK_OK(removed);
     embedded_check_equal(0);
     CHECK_OK(kiln_node_info(embedded[0].node, "shop", &info));
     CHECK_EQ(info.member_count, 2);

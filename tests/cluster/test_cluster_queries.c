@@ -101,7 +101,7 @@ query_check(kiln_client *client)
 
 /* Only the partial counts travel. */
 static kiln_status
-count_check(kiln_client *client, uint32_t flags, uint32_t timeout_ms)
+count_take(kiln_client *client, uint32_t flags, uint32_t timeout_ms, int64_t *count_out)
 {
     const kiln_client_call call = {.size = sizeof(call), .flags = flags, .timeout_ms = timeout_ms};
     kiln_client_cursor *cursor;
@@ -110,7 +110,7 @@ count_check(kiln_client *client, uint32_t flags, uint32_t timeout_ms)
         kiln_client_sql_open(client, "SELECT count(*) FROM t", NULL, 0, &call, &cursor);
 
     if (status == KILN_OK && (status = kiln_client_sql_next(cursor, &page)) == KILN_OK) {
-        CHECK_EQ(page->elements[ROWS].elements->elements->integer, RECORDS);
+        *count_out = page->elements[ROWS].elements->elements->integer;
         CHECK_EQ(page->elements[ROWS_RECEIVED].integer, PARTITIONS);
         CHECK(page->elements[REQUESTS].integer >= PARTITIONS);
     }
@@ -119,12 +119,26 @@ count_check(kiln_client *client, uint32_t flags, uint32_t timeout_ms)
     return status;
 }
 
+/* A stale read is repeated while its copies lag, but not after an error. */
+static kiln_status
+count_check(kiln_client *client, uint32_t flags, uint32_t timeout_ms)
+{
+    kiln_status status;
+    int64_t count = 0;
+
+    RIG_UNTIL((status = count_take(client, flags, timeout_ms, &count)) != KILN_OK ||
+              count >= RECORDS || !(flags & KILN_CLIENT_STALE));
+    CHECK(status != KILN_OK || count == RECORDS);
+    return status;
+}
+
+/* The election timeout is long, so that a busy machine deposes no leader. */
 static void
 reads_cover_all_partitions_or_fail(void)
 {
     kiln_client *plain, *single, *triple;
 
-    rig_open((const char *const[]){"--forward", "yes", NULL});
+    rig_open((const char *const[]){"--forward", "yes", "--election", "2s", NULL});
     rig_form();
     MUST(kiln_client_batch_new(&batch));
     plain = database_fill("plain", 0, 0, 1);

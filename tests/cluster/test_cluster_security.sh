@@ -93,10 +93,11 @@ kiln_as writer put "$url" c k v --create >put.log 2>&1 || fail "put"
 expect v kiln_as reader get "$url" c k
 expect 'needs the write right on shop' kiln_as reader put "$url" c k w
 expect NOPERM as reader 0 kiln.txn shop container c2
-for words in 'put c k w' 'delete c k' 'collection drop c' 'container define c2' 'load c'; do
-    read -ra words <<<"$words"
-    [ "$(as reader 0 kiln.shell read shop "$url" -1 0 "${words[@]}" | head -n 1)" != 0 ] ||
-        fail "KILN.SHELL READ runs ${words[*]}"
+# Any node may lead a database, and a follower runs KILN.SHELL READ only after READONLY.
+shell_read() { printf '%s\n' readonly "kiln.shell read $1 $url -1 0 $2"; } # DATABASE COMMAND
+is_refused() { shell_read shop "$1" | as reader 0 | grep -qa 'this shell is read-only'; }
+for command in 'put c k w' 'delete c k' 'collection drop c' 'container define c2' 'load c'; do
+    soon is_refused "$command"
 done
 expect v kiln_as reader get "$url" c k
 
@@ -111,6 +112,8 @@ expect NOPERM as reader 0 -x set value <large
 
 # Backups and restores run over TLS.  Each part of a stream, or of a command's output, needs the right.
 kiln_as root put "kiln://$(address 0)/private" c secret --file large --create || fail "put"
+has_applied() { "$kiln" get 1/databases/shop c k >get.log 2>&1; }
+soon has_applied # a backup has only what its node has applied
 kiln_as root backup "kiln://$(address 1)/shop" shop.backup >backup.log 2>&1 || fail "backup"
 kiln_as root restore "$url-twin" shop.backup >backup.log 2>&1 || fail "restore"
 expect v kiln_as root get "$url-twin" c k
@@ -119,7 +122,7 @@ then_reader() { printf '%s\n' "$1" 'auth reader reader-secret' "$2" | as root 0 
 expect 'admin right on private' then_reader 'kiln.backup database private' 'kiln.backup next'
 expect 'admin right on @all' then_reader 'kiln.backup redis' 'kiln.backup next'
 expect 'admin right on new' then_reader 'kiln.restore begin new' 'kiln.restore data x'
-expect 'read right on private' then_reader "kiln.shell read private $url -1 0 get c secret" 'kiln.shell more'
+soon prints 'read right on private' then_reader "$(shell_read private 'get c secret')" 'kiln.shell more'
 
 # Changes apply to open connections, and to a transaction that is already queued.
 coproc open { as writer 0; }

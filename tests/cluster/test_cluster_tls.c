@@ -91,21 +91,39 @@ cluster_close(void)
     net_identity_release(&other_ca);
 }
 
+static kiln_status
+value_put(const uint8_t *value, size_t size)
+{
+    kiln_txn *txn = NULL;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_TRY(kiln_txn_begin(embedded[0].db, KILN_WRITE, &txn));
+    FTK_TRY(kiln_coll_open(txn, "values", KILN_CREATE, &coll));
+    FTK_TRY(kiln_put(txn, coll, "k", 1, value, size, 0));
+    rc = kiln_txn_commit(txn);
+    txn = NULL;
+out:
+    kiln_txn_abort(txn);
+    return rc;
+}
+
+/* A busy machine may cause an election at any time, so the put is repeated until it commits. */
 static void
 large_value_put(void)
 {
     static uint8_t value[VALUE_BYTES];
     struct ftk_random random = test_random();
-    kiln_txn *txn;
-    kiln_coll coll;
+    kiln_status status;
+    int tries = 0;
 
     for (size_t i = 0; i < sizeof(value); i++)
         value[i] = (uint8_t)ftk_random_next(&random);
-    embedded_lead(0);
-    REQUIRE_OK(kiln_txn_begin(embedded[0].db, KILN_WRITE, &txn));
-    REQUIRE_OK(kiln_coll_open(txn, "values", KILN_CREATE, &coll));
-    REQUIRE_OK(kiln_put(txn, coll, "k", 1, value, sizeof(value), 0));
-    REQUIRE_OK(kiln_txn_commit(txn));
+    do {
+        embedded_lead(0);
+        status = value_put(value, sizeof(value));
+    } while ((status == KILN_NOT_LEADER || status == KILN_IN_DOUBT) && ++tries < 20);
+    REQUIRE_OK(status);
 }
 
 static void

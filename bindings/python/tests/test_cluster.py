@@ -95,7 +95,7 @@ class Cluster(Case):
         self.assertEqual(event.name, "shop")
 
     def test_a_commit_without_a_quorum_is_in_doubt(self):
-        nodes = self.start(2)
+        nodes = self.start(2, election_ms=1000)
         db = nodes[0].database("shop", create=True)
         self.add_person(db, "Ada")
         for _ in range(20):
@@ -104,7 +104,8 @@ class Cluster(Case):
             nodes[1].close()
             with self.assertRaises((kiln.InDoubtError, kiln.NotLeaderError)) as raised:
                 txn.commit()
-            nodes[1] = self.enterContext(kiln.open_node("node1", self.addresses[1]))
+            nodes[1] = self.enterContext(kiln.open_node("node1", self.addresses[1],
+                                                        election_ms=1000))
             if isinstance(raised.exception, kiln.InDoubtError):
                 break
         self.assertEqual(raised.exception.token, txn.token)

@@ -121,8 +121,8 @@ def check_crash(follower: str, leader: str, third: str) -> None:
 
 
 def main() -> None:
-    first = start("--new", "--election", "1s")
-    second, third = start("--election", "1s"), start("--election", "1s")
+    first = start("--new")
+    second, third = start(), start()
     expect(kiln("join", second, third).returncode, 0)
     check_commands(second)
     check_watch(second)

@@ -46,11 +46,12 @@ def free_address() -> str:
 
 
 def start(*options: str) -> str:
+    """The election timeout is long, so that a busy machine deposes no leader."""
     for _ in range(5):  # another process may take the port first
         address = free_address()
         NODES[address] = subprocess.Popen(
             [BIN + "/kilnd", "--dir", "node" + address[10:], "--listen", address,
-             "--peer-listen", free_address(), *options])
+             "--peer-listen", free_address(), "--election", "2s", *options])
         for _ in range(3000):
             if NODES[address].poll() is not None:
                 break

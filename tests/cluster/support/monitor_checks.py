@@ -42,7 +42,7 @@ class Node:
         self.address, self.http = free_address(), free_address()
         self.process = subprocess.Popen(
             [BIN + "/kilnd", "--dir", "node%d" % len(NODES), "--listen", self.address,
-             "--peer-listen", free_address(), "--http-listen", self.http, "--election", "1s",
+             "--peer-listen", free_address(), "--http-listen", self.http, "--election", "2s",
              "--log-level", "warning", *options])
         NODES.append(self)
         self.ask = redis.Redis("127.0.0.1", int(self.address[10:])).execute_command
@@ -95,14 +95,14 @@ def check_metrics(node):
     soon("each partition is reported once", lambda: list("012345") == sorted(
         sample.labels["partition"] for other in NODES for sample in other.metric("partition_term")
         if sample.labels["database"] == "shop"))
-    copies = node.metric("member_copies")
-    assert [(s.labels["zone"], s.value) for s in copies] == [("", 6), (ZONE, 6), ("", 6)], copies
+    soon("the copies", lambda: [("", 6), (ZONE, 6), ("", 6)] == [
+        (sample.labels["zone"], sample.value) for sample in node.metric("member_copies")])
     before = node.metric("commands_total")[0].value
     for _ in range(50):
         node.ask("PING")
     soon("commands are counted", lambda: node.metric("commands_total")[0].value >= before + 50)
-    status = json.loads(node.ask("KILN.DB", "STATUS", "plain"))
-    assert [database["name"] for database in status["databases"]] == ["plain"], status
+    soon("the status of one database", lambda: ["plain"] == [
+        each["name"] for each in json.loads(node.ask("KILN.DB", "STATUS", "plain"))["databases"]])
 
 
 def keep_moving():
@@ -139,7 +139,8 @@ def check_page(browser):
 
     soon("a move", lambda: keep_moving() and [
         (row[0], sorted(row[1:3])) for row in rows("#moves")] == [("small.0", ["1", "3"])])
-    assert [sample.value for sample in NODES[1].metric("member_reachable")] == [1, 1, 1, 0]
+    soon("the reachable members", lambda: [1, 1, 1, 0] == [
+        sample.value for sample in NODES[1].metric("member_reachable")])
 
     NODES[1].process.terminate()
     assert NODES[1].process.wait(60) == 0

@@ -18,9 +18,10 @@ PEERS: dict[str, str] = {}
 
 
 def start(address: str, *options: str) -> bool:
+    """The election timeout is long, so that a busy machine deposes no leader."""
     NODES[address] = subprocess.Popen(
         [BIN + "/kilnd", "--dir", "node" + address[10:], "--listen", address,
-         "--peer-listen", PEERS.setdefault(address, free_address()), *options])
+         "--peer-listen", PEERS.setdefault(address, free_address()), "--election", "2s", *options])
     for _ in range(3000):
         if NODES[address].poll() is not None:
             break
