@@ -668,6 +668,8 @@ appends_note(const kiln_txn *txn)
 {
     kiln_db *db = txn->db;
 
+    if (db->upkeep && !txn->writer.logs) /* a merge does not interrupt the load */
+        return;
     db->appends_many = txn->writer.appends >= APPENDS_MANY;
     if (!db->appends_many || !txn->writer.logs || txn->writer.durability != KILN_OS) {
         db->appended_bytes = 0;
@@ -785,17 +787,18 @@ promise_failed(kiln_db *db, ftk_status rc)
                        cause.text);
 }
 
-/* Wait until the promise holds, let readers see it, and be slowed if pages pile up. */
+/* Wait until the promise holds, let readers see it, and be slowed if pages pile up.  The promise is
+ * about the log up to `lsn_end`.  That is 0 for a lazy commit that has logged nothing. */
 static ftk_status
 commit_wait(kiln_db *db, const struct db_snapshot *snapshot, const struct db_promise *promise,
-            kiln_durability durability)
+            uint64_t lsn_end, kiln_durability durability)
 {
     ftk_status rc = FTK_OK;
 
     if (db->log != NULL) {
         if (durability == KILN_FULL)
             cache_device_wanted(db->cache);
-        rc = rfl_commit(db->log, snapshot->lsn, rfl_durability_of(durability));
+        rc = rfl_commit(db->log, lsn_end, rfl_durability_of(durability));
         if (rc == FTK_OK && durability != KILN_FULL)
             rc = promises_wait(db, promise, durability);
         if (rc != FTK_OK)
@@ -908,6 +911,7 @@ commit(kiln_txn *txn)
     struct db_promise promise;
     kiln_durability durability = txn->writer.durability;
     uint64_t lsn_end = txn->snapshot.lsn;
+    const bool asks_sync = txn->writer.logs || durability != KILN_LAZY;
     bool indebted;
     ftk_status rc = FTK_OK;
 
@@ -940,7 +944,7 @@ commit(kiln_txn *txn)
     indebted = db->merger.indebted;
     db_writer_unlock(db);
     txn_idle(txn);
-    rc = commit_wait(db, &snapshot, &promise, durability);
+    rc = commit_wait(db, &snapshot, &promise, asks_sync ? lsn_end : 0, durability);
     if (FTK_UNLIKELY(indebted) && rc == FTK_OK)
         db->merger.pace(db);
     return rc;

@@ -268,6 +268,17 @@ is_deferred_after(uint64_t ns)
 }
 
 static void
+unlogged_commit(void)
+{
+    kiln_txn *txn;
+
+    REQUIRE_OK(txn_begin_unlogged(db, 1000, &txn));
+    db->upkeep = true;
+    OK(kiln_put(txn, engine_coll(txn, "unlogged"), "key", 3, "", 0, 0));
+    OK(kiln_txn_commit(txn));
+}
+
+static void
 a_slow_checkpoint_still_covers_a_bulk_load(void)
 {
     static const struct ftk_clock_ops clock = {clock_now, clock_now, clock_sleep};
@@ -286,6 +297,8 @@ a_slow_checkpoint_still_covers_a_bulk_load(void)
     for (uint64_t at = 0; at < 50000; at += 1000)
         put(at, at + 1000);
     CHECK(is_deferred_after(0));
+    unlogged_commit(); /* as that of a merge, it asks for no sync */
+    CHECK(is_deferred_after(0) && db->appends_many);
     hooks = &db->hooks;
     REQUIRE_OK(hooks->begin(db, false, &limit, &due));
     CHECK(due && is_deferred_after(2 * (uint64_t)RFL_DEFER_NS));
