@@ -302,7 +302,7 @@ pb_workload_run pb_cold_scan, pb_cold_gets;
 pb_workload_run pb_commit_full_1t, pb_commit_full_8t, pb_turns_full_1t;
 pb_workload_run pb_mixed, pb_latency, pb_paced;
 pb_workload_run pb_recovery, pb_killed, pb_ckpt, pb_filesize;
-pb_workload_run pb_outgrow_writes, pb_outgrow_bulk, pb_outgrow_reads;
+pb_workload_run pb_outgrow_writes, pb_outgrow_load, pb_outgrow_bulk, pb_outgrow_reads;
 pb_workload_run pb_raw_sync_1t, pb_raw_sync_8t, pb_device;
 
 /* ---- reports --------------------------------------------------------------------------------- */

@@ -371,6 +371,12 @@ pb_outgrow_writes(struct pb_ctx *ctx)
 }
 
 int
+pb_outgrow_load(struct pb_ctx *ctx)
+{
+    return store_run(ctx, false, load_settled);
+}
+
+int
 pb_outgrow_bulk(struct pb_ctx *ctx)
 {
     return store_run(ctx, true, load_settled);

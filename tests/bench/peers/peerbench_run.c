@@ -71,6 +71,7 @@ const struct pb_workload pb_workloads[] = {
     {"outgrow_writes", 0, pb_outgrow_writes,
      "direct I/O: a random load beyond the cache, then reads, updates and deletes", NULL, NULL,
      NULL},
+    {"outgrow_load", 0, pb_outgrow_load, "that load alone", NULL, NULL, NULL},
     {"outgrow_bulk", PB_NEEDS_BULK, pb_outgrow_bulk, "that load by the engine's bulk-load recipe",
      NULL, NULL, NULL},
     {"outgrow_reads", 0, pb_outgrow_reads, "gets and scans during that load", NULL, NULL, NULL},
