@@ -237,21 +237,21 @@ row_encode(struct layers *layers, uint32_t position, uint8_t row[LAYER_ROW_BYTES
     }
 }
 
+/* Write the next row that has changed, and go past it.  The front's always counts as changed. */
 static ftk_status
-row_write(kiln_txn *txn, struct tree *tree, uint32_t position)
+row_write_next(kiln_txn *txn, struct tree *tree, uint32_t *position_inout)
 {
     uint8_t key[LAYER_KEY_BYTES], row[LAYER_ROW_BYTES] = {0};
     const struct node_value value = {.data = row, .size = sizeof(row)};
     struct layers *layers = tree->layers;
-    bool due;
+    uint32_t position = *position_inout;
 
     txn_window_hold(txn); /* restoring a leaf changes its tree's root */
-    due = layers->reshaped || position + 1 == layers->count || is_dirty(&layers->items[position]);
-    if (due)
-        row_encode(layers, position, row);
+    while (!layers->reshaped && position + 1 < layers->count && !is_dirty(&layers->items[position]))
+        position++;
+    row_encode(layers, position, row);
     txn_window_let(txn);
-    if (!due)
-        return FTK_OK;
+    *position_inout = position + 1;
     row_key(tree->id, position, key);
     if (layers->reshaped)
         return tree_put(txn, &txn->catalog, key, sizeof(key), &value, KILN_PUT_REPLACE);
@@ -265,8 +265,8 @@ layer_rows_write(kiln_txn *txn, struct tree *tree)
     uint8_t key[LAYER_KEY_BYTES];
     ftk_status rc = FTK_OK;
 
-    for (uint32_t position = 0; position < count; position++)
-        FTK_TRY(row_write(txn, tree, position));
+    for (uint32_t position = 0; position < count;)
+        FTK_TRY(row_write_next(txn, tree, &position));
     for (uint32_t position = count; position < tree->layer_rows; position++) {
         row_key(tree->id, position, key);
         FTK_TRY(tree_delete(txn, &txn->catalog, key, sizeof(key)));

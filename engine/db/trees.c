@@ -201,12 +201,14 @@ trees_restore(kiln_txn *txn, const struct txn_savepoint *savepoint)
 void
 trees_commit(kiln_txn *txn)
 {
+    if (FTK_UNLIKELY(txn->layers_kept != NULL))
+        layers_forget(txn);
     for (size_t i = 0; i < txn->tree_count; i++) {
         struct tree *tree = txn->trees[i];
         FTK_ASSERT(tree->dropped || !tree->dirty);
         tree->committed = tree->dropped ? 0 : txn->snapshot.id;
-        if (FTK_UNLIKELY(tree->layers != NULL)) /* they are freed with the transaction */
-            tree->committed = 0;
+        if (FTK_UNLIKELY(tree->layers != NULL) && !tree->dropped)
+            layers_keep(txn, tree->layers);
     }
     if (FTK_UNLIKELY(txn->writer.layers_added != 0))
         atomic_fetch_add(&txn->db->merger.layers, txn->writer.layers_added);
@@ -215,13 +217,18 @@ trees_commit(kiln_txn *txn)
 }
 
 bool
-trees_recall(const kiln_txn *txn, kiln_coll coll, struct tree *tree_out)
+trees_recall(kiln_txn *txn, kiln_coll coll, struct tree *tree_out)
 {
     const struct tree *left = txn->trees[txn->tree_count];
+    struct layers *layers = NULL;
 
     if (left->id != coll || left->committed == 0 || left->committed != txn->snapshot.id)
         return false;
+    if (FTK_UNLIKELY(left->layer_rows > 0) && (layers = layers_recall(txn, coll)) == NULL)
+        return false;
     *tree_out = (struct tree){.id = coll,
+                              .layer_rows = left->layer_rows,
+                              .layers = layers,
                               .flags = left->flags,
                               .reserved = left->reserved,
                               .height = left->height,
@@ -250,6 +257,7 @@ trees_release(kiln_txn *txn)
     for (size_t i = 0; i < txn->tree_capacity; i++)
         ftk_free(txn->trees[i]);
     ftk_free(txn->trees);
+    layers_forget(txn);
     ftk_free(txn->tree_slots);
     ftk_free(writer->before);
     txn->trees = NULL;

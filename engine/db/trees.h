@@ -12,7 +12,7 @@
  * 3. A tree object stays where it is until the transaction ends: cursors point to it.
  * 4. The objects stay for the next transaction.  A commit marks them with the snapshot that it has
  *    made, and opening a tree takes the mark off its object.  So who begins with that snapshot, and
- *    opens the same trees in the same order, need not look them up.
+ *    opens the same trees in the same order, need not look them up.  Their layers are kept too.
  */
 #ifndef ENGINE_TREES_H
 #define ENGINE_TREES_H
@@ -34,7 +34,7 @@ void trees_restore(kiln_txn *txn, const struct txn_savepoint *savepoint);
 /* The transaction's snapshot has its final id, and every tree's entry is in its catalog. */
 void trees_commit(kiln_txn *txn);
 /* Behind trees_reserve: a tree that is not open, as the catalog has it.  False: look it up. */
-bool trees_recall(const kiln_txn *txn, kiln_coll coll, struct tree *tree_out);
+bool trees_recall(kiln_txn *txn, kiln_coll coll, struct tree *tree_out);
 
 void trees_start(kiln_txn *txn);   /* none is open */
 void trees_release(kiln_txn *txn); /* the memory */

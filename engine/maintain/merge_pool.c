@@ -17,9 +17,8 @@ enum {
     PIECES_MIN = 4,             /* that fit the budget */
     PIECE_BYTES_MIN = 64 << 10, /* on a full disk */
     PIECE_BYTES = 2 << 20,
-    SORTS_MAX = 2,      /* in flight: each takes a whole unsorted layer, whatever the budget */
-    LAST_KEYS_MAX = 64, /* of a front that is merged under the lock, to end the layers */
-    OWED_PIECES = 2,    /* a writer may be so far ahead of the merges */
+    LAST_KEYS_MAX = 64,            /* of a front that is merged under the lock, to end the layers */
+    OWED_PIECES = 2,               /* a writer may be so far ahead of the merges */
     OWED_BYTES_CARRIED = 16 << 20, /* over to the next commit, after a short wait */
     CHECKPOINT_BYTES_MIN = 16 << 20,
     CHECKPOINT_PART = 64, /* of the live pages */
@@ -47,18 +46,19 @@ struct helper {
 };
 
 struct merge_pool {
-    uint32_t threads;                 /* the most, including the one of merger.c */
-    uint32_t builders;                /* threads of kiln's own that have a slot to fill */
-    uint32_t in_flight;               /* slots that are not free */
-    uint32_t sorts;                   /* of those */
-    uint32_t idle;                    /* helpers that wait to be summoned */
-    uint32_t summoned;                /* of those */
-    bool installing;                  /* a thread does that, or waits for the writer lock */
-    bool settling;                    /* the collection of the last claim settles */
-    kiln_coll coll;                   /* of the last claim */
-    uint64_t piece_bytes;             /* below PIECE_BYTES after running out of space or memory */
+    uint32_t threads;     /* the most, including the one of merger.c */
+    uint32_t builders;    /* threads of kiln's own that have a slot to fill */
+    uint32_t in_flight;   /* slots that are not free */
+    uint32_t idle;        /* helpers that wait to be summoned */
+    uint32_t summoned;    /* of those */
+    bool sorting;         /* a slot sorts, which takes a whole layer whatever the budget */
+    bool installing;      /* a thread does that, or waits for the writer lock */
+    bool settling;        /* the collection of the last claim settles */
+    kiln_coll coll;       /* of the last claim */
+    uint64_t piece_bytes; /* below PIECE_BYTES after running out of space or memory */
     uint64_t claims, installs, moves; /* the last counts any piece that is ready or leaves */
     uint64_t base_bytes;              /* merged into a base since the last checkpoint request */
+    struct layers_piece *sort_piece;  /* while sorting, that slot's own piece; may be NULL */
     struct ftk_cond moved, summons;
     struct helper helpers[KILN_MERGE_THREADS_MAX - 1];
     struct slot *slots[SLOTS]; /* allocated at their first use */
@@ -244,6 +244,17 @@ pool_moved(struct merge_pool *pool)
     ftk_cond_broadcast(&pool->moved);
 }
 
+/* A sort begins or ends.  All use one piece, because its memory exceeds a slot's share. */
+static void
+sort_piece_swap(struct merge_pool *pool, struct slot *slot)
+{
+    struct layers_piece *piece = slot->piece;
+
+    slot->piece = pool->sort_piece;
+    pool->sort_piece = piece;
+    pool->sorting = !pool->sorting;
+}
+
 static void
 slot_free(struct merge_pool *pool, struct slot *slot)
 {
@@ -251,11 +262,8 @@ slot_free(struct merge_pool *pool, struct slot *slot)
     slot->state = SLOT_FREE;
     slot->stamp = 0;
     pool->in_flight--;
-    if (slot->sorts) { /* its memory exceeds a slot's share */
-        pool->sorts--;
-        layers_piece_free(slot->piece);
-        slot->piece = NULL;
-    }
+    if (slot->sorts)
+        sort_piece_swap(pool, slot);
     pool_moved(pool);
 }
 
@@ -332,16 +340,19 @@ merge_claim(kiln_db *db, struct claim *claim, uint32_t position)
     const bool sorts = layer_is_unsorted(&claim->tree->layers->items[position + 1]);
     ftk_status rc;
 
-    if ((last != NULL && !is_followed(last)) || (sorts && pool->sorts == SORTS_MAX))
+    if ((last != NULL && !is_followed(last)) || (sorts && pool->sorting))
         return FTK_OK;
     if (last == NULL && pool->installs != claim->installs) { /* the snapshot may be outdated */
         claim->step->worked = true;
         return FTK_OK;
     }
+    if (sorts && pool->sort_piece == NULL)
+        FTK_TRY(FTK_NEW(&pool->sort_piece));
     FTK_TRY(slot_take(pool, &claim->slot));
     claim->slot->state = SLOT_CHOOSING;
     claim->slot->sorts = sorts;
-    pool->sorts += sorts;
+    if (sorts)
+        sort_piece_swap(pool, claim->slot);
     claim->slot->coll = pool->coll = claim->tree->id;
     claim->slot->stamp = stamp;
     claim->slot->order = ++pool->claims;
@@ -776,6 +787,10 @@ merge_pool_trim(kiln_db *db)
         layers_piece_free(pool->slots[i]->piece);
         pool->slots[i]->piece = NULL;
     }
+    if (pool != NULL) {
+        layers_piece_free(pool->sort_piece);
+        pool->sort_piece = NULL;
+    }
     ftk_mutex_unlock(&db->merger.mutex);
 }
 
@@ -807,6 +822,7 @@ merge_pool_release(kiln_db *db)
         layers_piece_free(pool->slots[i]->piece);
         ftk_free(pool->slots[i]);
     }
+    layers_piece_free(pool->sort_piece);
     ftk_cond_release(&pool->moved);
     ftk_cond_release(&pool->summons);
     ftk_free(pool);

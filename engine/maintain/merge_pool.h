@@ -14,7 +14,7 @@
  * 1. Only speed depends on the pool.  layers_install refuses a piece that does not fit the inputs.
  * 2. The ranges of a chain are adjacent.  So a piece that fails takes all later ones with it.
  * 3. The inputs of all pieces in flight fit the part of the cache that scans may keep.  In
- *    addition, at most two of them sort an unsorted layer.
+ *    addition, at most one of them sorts an unsorted layer.
  * 4. No snapshot is held between steps, or while the writer lock is awaited.
  * 5. A helper starts when there is a range to claim, and ends after a second without one.
  *

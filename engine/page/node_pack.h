@@ -50,6 +50,28 @@ bool node_pack_add(struct node_pack *pack, struct node leaf, const struct node_n
 /* Add an entry after all others.  False: the pack is full.  An empty one has space for any. */
 bool node_pack_put(struct node_pack *pack, const void *key, uint32_t key_size,
                    const struct node_value *value);
+
+enum { NODE_PACK_SHORT_BYTES = 32 };
+
+/* A faster node_pack_put for a pack without values.  The caller writes a key to these
+ * NODE_PACK_SHORT_BYTES, and calls node_pack_short_end.  NULL: the pack is full. */
+static inline uint8_t *
+node_pack_short_begin(const struct node_pack *pack)
+{
+    const uint32_t at = pack->at[pack->count];
+
+    if (pack->count == pack->count_max || at + NODE_PACK_SHORT_BYTES > pack->bytes_max)
+        return NULL;
+    return pack->bytes + at;
+}
+
+static inline void
+node_pack_short_end(struct node_pack *pack, uint32_t key_size)
+{
+    pack->at[pack->count + 1] = pack->at[pack->count] + key_size;
+    pack->count++;
+}
+
 /* Remove the first `count` entries. */
 void node_pack_drop(struct node_pack *pack, uint32_t count);
 

@@ -3,16 +3,16 @@
  * engine/tree/chunk_sort.c -- sorts the keys of an unsorted layer.
  *
  * They exceed the processor's cache, so the sort avoids visiting them: an item holds 13 bytes of
- * its key.  Items are radix sorted from the highest bit that differs.  Those that are still equal
- * get their next 13 bytes, and finally their sizes.
+ * its key.  Items are merge sorted as integers.  Those that are still equal get their next 13
+ * bytes, and finally their sizes.
  */
 #include "engine/tree/layers_unsorted.h"
+#include "engine/tree/merge_words.h"
 
 enum {
     HEAD_BYTES = 13,
     OFFSET_BITS = 24,
-    DIGITS = 256,
-    INSERTED_MAX = 32, /* so few items are sorted by insertion */
+    ITEM_WORDS = sizeof(struct chunk_item) / sizeof(uint64_t),
     PREFETCHED = 8,
 };
 
@@ -20,69 +20,43 @@ static const uint64_t OFFSET_MASK = (UINT64_C(1) << OFFSET_BITS) - 1;
 
 static_assert(LAYER_UNSORTED_BYTES_MAX <= 1 << OFFSET_BITS, "an item holds any offset");
 
-static inline bool
-is_below(struct chunk_item a, struct chunk_item b)
-{
-    return (a.high < b.high) | ((a.high == b.high) & (a.low < b.low));
-}
-
-static void
-insertion_sort(struct chunk_item *items, uint32_t count)
-{
-    for (uint32_t i = 1; i < count; i++) {
-        const struct chunk_item item = items[i];
-        uint32_t j = i;
-
-        for (; j > 0 && is_below(item, items[j - 1]); j--)
-            items[j] = items[j - 1];
-        items[j] = item;
-    }
-}
-
-/* Sort by the 8 bits that begin with the highest one in which the heads differ.  ends[d] is then
- * the end of the items with digit d.  False: all heads are equal. */
 static bool
-distribute(struct chunk_item *items, struct chunk_item *spare, uint32_t count,
-           uint32_t ends[DIGITS])
+is_ascending(const struct chunk_item *items, uint32_t count)
 {
-    uint64_t high = 0, low = 0;
-    unsigned shift;
-
-    for (uint32_t i = 1; i < count; i++) {
-        high |= items[i].high ^ items[0].high;
-        low |= items[i].low ^ items[0].low;
-    }
-    if ((high | (low & ~OFFSET_MASK)) == 0)
-        return false;
-    shift = 56 - (unsigned)__builtin_clzll((high != 0 ? high : low) | (DIGITS - 1));
-    memset(ends, 0, DIGITS * sizeof(*ends));
-    for (uint32_t i = 0; i < count; i++)
-        ends[(uint8_t)((high != 0 ? items[i].high : items[i].low) >> shift)]++;
-    for (uint32_t digit = 0, at = 0; digit < DIGITS; digit++) {
-        at += ends[digit];
-        ends[digit] = at - ends[digit];
-    }
-    for (uint32_t i = 0; i < count; i++)
-        spare[ends[(uint8_t)((high != 0 ? items[i].high : items[i].low) >> shift)]++] = items[i];
-    memcpy(items, spare, count * sizeof(*items));
+    for (uint32_t i = 1; i < count; i++)
+        if (words_below((const uint64_t *)&items[i], (const uint64_t *)&items[i - 1], ITEM_WORDS) !=
+            0)
+            return false;
     return true;
 }
 
-/* Each level of the recursion takes 8 bits of the heads. */
+/* Merge each two adjacent sorted parts of `width` items. */
+static void
+parts_merge(const struct chunk_item *from, struct chunk_item *to, size_t count, size_t width)
+{
+    for (size_t at = 0; at < count; at += 2 * width) {
+        const size_t middle = at + width < count ? at + width : count;
+        const size_t end = middle + width < count ? middle + width : count;
+
+        words_merge((const uint64_t *)(from + at), (const uint64_t *)(from + middle),
+                    (const uint64_t *)(from + middle), (const uint64_t *)(from + end),
+                    (uint64_t *)(to + at), ITEM_WORDS);
+    }
+}
+
+/* Items with equal heads already ascend by their offsets, so a common prefix costs little. */
 static void
 heads_sort(struct chunk_item *items, struct chunk_item *spare, uint32_t count)
 {
-    uint32_t ends[DIGITS];
+    struct chunk_item *arrays[2] = {items, spare};
+    size_t passes = 0;
 
-    if (count <= INSERTED_MAX) {
-        insertion_sort(items, count);
+    if (is_ascending(items, count))
         return;
-    }
-    if (!distribute(items, spare, count, ends))
-        return;
-    for (uint32_t digit = 0, from = 0; from < count; from = ends[digit++])
-        if (ends[digit] - from > 1)
-            heads_sort(items + from, spare, ends[digit] - from);
+    for (size_t width = 1; width < count; width *= 2, passes++)
+        parts_merge(arrays[passes % 2], arrays[1 - passes % 2], count, width);
+    if (passes % 2 != 0)
+        memcpy(items, spare, count * sizeof(*items));
 }
 
 /* The head is the key's bytes from `skip` on, with zeros after its end.  False: no key has any. */

@@ -8,6 +8,34 @@
 
 enum { SPARE_LAYERS = 2 };
 
+static void
+list_add(struct layers **list, struct layers *layers)
+{
+    layers->prev = NULL;
+    layers->next = *list;
+    if (layers->next != NULL)
+        layers->next->prev = layers;
+    *list = layers;
+}
+
+static void
+list_remove(struct layers **list, const struct layers *layers)
+{
+    *(layers->prev != NULL ? &layers->prev->next : list) = layers->next;
+    if (layers->next != NULL)
+        layers->next->prev = layers->prev;
+}
+
+static void
+list_free(struct layers **list)
+{
+    while (*list != NULL) {
+        struct layers *layers = *list;
+        *list = layers->next;
+        ftk_free(layers);
+    }
+}
+
 ftk_status
 layers_new(kiln_txn *txn, uint32_t capacity, struct layers **layers_out)
 {
@@ -17,11 +45,9 @@ layers_new(kiln_txn *txn, uint32_t capacity, struct layers **layers_out)
     *layers_out = NULL;
     if (rc != FTK_OK)
         return rc;
-    *layers = (struct layers){
-        .next = txn->layers, .references = 1, .capacity = capacity, .shape = ++txn->shapes};
-    if (layers->next != NULL)
-        layers->next->prev = layers;
-    *layers_out = txn->layers = layers;
+    *layers = (struct layers){.references = 1, .capacity = capacity, .shape = ++txn->shapes};
+    list_add(&txn->layers, layers);
+    *layers_out = layers;
     return FTK_OK;
 }
 
@@ -30,9 +56,7 @@ layers_release(kiln_txn *txn, struct layers *layers)
 {
     if (layers == NULL || --layers->references > 0)
         return;
-    *(layers->prev != NULL ? &layers->prev->next : &txn->layers) = layers->next;
-    if (layers->next != NULL)
-        layers->next->prev = layers->prev;
+    list_remove(&txn->layers, layers);
     ftk_free(layers);
 }
 
@@ -40,11 +64,42 @@ void
 layers_end(kiln_txn *txn)
 {
     sorted_txn_end(txn);
-    while (txn->layers != NULL) {
-        struct layers *layers = txn->layers;
-        txn->layers = layers->next;
-        ftk_free(layers);
-    }
+    list_free(&txn->layers);
+}
+
+void
+layers_keep(kiln_txn *txn, struct layers *layers)
+{
+    list_remove(&txn->layers, layers);
+    list_add(&txn->layers_kept, layers);
+    txn->layers_kept_id = txn->snapshot.id;
+}
+
+struct layers *
+layers_recall(kiln_txn *txn, kiln_coll coll)
+{
+    struct layers *layers = txn->layers_kept_id == txn->snapshot.id ? txn->layers_kept : NULL;
+
+    while (layers != NULL && layers->items[0].trees[LAYER_PUTS].id != coll)
+        layers = layers->next;
+    if (layers == NULL)
+        return NULL;
+    list_remove(&txn->layers_kept, layers);
+    list_add(&txn->layers, layers);
+    layers->references = 1;
+    layers->reshaped = false;
+    layers->shape = ++txn->shapes;
+    layers->front_bytes = 0;
+    for (struct layer *layer = layers->items; layer < layers->items + layers->count; layer++)
+        for (uint32_t kind = 0; kind < LAYER_TREES; kind++)
+            layer->trees[kind].append_leaf = 0;
+    return layers;
+}
+
+void
+layers_forget(kiln_txn *txn)
+{
+    list_free(&txn->layers_kept);
 }
 
 void

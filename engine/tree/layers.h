@@ -86,6 +86,11 @@ layers_weight(size_t key_size, const struct node_value *value)
 ftk_status layers_new(kiln_txn *txn, uint32_t capacity, struct layers **layers_out);
 void layers_release(kiln_txn *txn, struct layers *layers); /* one reference; NULL is ignored */
 void layers_end(kiln_txn *txn);                            /* frees all of the transaction */
+/* The transaction has committed these layers.  They stay with its object until layers_forget. */
+void layers_keep(kiln_txn *txn, struct layers *layers);
+/* Take the collection's kept layers, if the transaction has their snapshot.  NULL: it has not. */
+struct layers *layers_recall(kiln_txn *txn, kiln_coll coll);
+void layers_forget(kiln_txn *txn);
 /* An empty layer of this collection, without a stamp. */
 void layer_init(const struct tree *tree, struct layer *layer_out);
 uint64_t layers_stamp(kiln_txn *txn); /* a new one */
@@ -230,6 +235,7 @@ struct layers_piece {
     struct ftk_buffer output[2]; /* puts and deletes: leaves, or records if it absorbs */
     struct ftk_buffer filter;    /* records */
     struct ftk_buffer dead;      /* large_refs of values that newer entries hide */
+    struct ftk_buffer sort;      /* memory for sorting an unsorted layer */
 };
 
 /* Build a range of the merge whose output is at `position`; NULL: it is open at both ends.  Without
@@ -281,6 +287,17 @@ layers_note_scan(const kiln_txn *txn, const struct tree *tree)
         atomic_store_explicit(scanned, true, memory_order_relaxed);
     if (tree->layers != NULL)
         layers_keep_sorted(txn, tree);
+}
+
+/* Record that a key is looked up in the collection's layers. */
+static inline void
+layers_note_lookup(const kiln_txn *txn, const struct layers *layers)
+{
+    _Atomic bool *searched =
+        &txn->db->merger.searched[layers->items[0].trees[LAYER_PUTS].id % MERGER_SLOTS];
+
+    if (!atomic_load_explicit(searched, memory_order_relaxed))
+        atomic_store_explicit(searched, true, memory_order_relaxed);
 }
 
 /* Make the front writable, and seal it first if it is full.  `keys` are about to be written. */

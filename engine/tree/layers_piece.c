@@ -6,7 +6,7 @@
  * needs no deleted keys, because nothing is older.
  */
 #include "engine/page/node_pack.h"
-#include "engine/tree/layers_scan.h"
+#include "engine/tree/layers_short.h"
 #include "engine/tree/layers_unsorted.h"
 #include "ftk/bytes_short.h"
 #include "ftk/mem.h"
@@ -200,6 +200,71 @@ out:
     return rc;
 }
 
+/* Keep the newest entry of each key. */
+static ftk_status
+batch_keep(struct builder *builder, const struct short_key *keys, uint32_t count)
+{
+    const struct layers_run *runs = builder->scan->runs;
+    const bool keeps_deletes = builder->position > 0;
+    uint64_t read_bytes = 0, bytes = 0;
+    ftk_status rc = FTK_OK;
+
+    static_assert(sizeof(*keys) == NODE_PACK_SHORT_BYTES, "a key is written whole");
+    for (const struct short_key *key = keys; key < keys + count; key++) {
+        const uint32_t kind = runs[short_key_run(key)].kind, size = short_key_size(key);
+        const uint64_t weight = layers_weight(size, &(struct node_value){0});
+        uint8_t *to;
+
+        read_bytes += weight;
+        if ((key > keys && short_keys_equal(key - 1, key)) ||
+            (kind == LAYER_DELETES && !keeps_deletes))
+            continue;
+        while ((to = node_pack_short_begin(&builder->packs[kind])) == NULL)
+            FTK_TRY(pack_drain(builder, kind, false));
+        short_key_write(key, to);
+        node_pack_short_end(&builder->packs[kind], size);
+        bytes += weight;
+    }
+    builder->piece->read_bytes += read_bytes;
+    builder->piece->bytes += bytes;
+    short_key_write(&keys[count - 1], builder->last);
+    builder->last_size = short_key_size(&keys[count - 1]);
+out:
+    return rc;
+}
+
+/* Take the first keys of an index's piece in batches, and place the scan after them. */
+static ftk_status
+batches_take(struct builder *builder, kiln_slice high, uint64_t bytes)
+{
+    struct layers_piece *piece = builder->piece;
+    struct layers_scan *scan = builder->scan;
+    struct short_merge *merge = NULL;
+    const struct short_key *keys;
+    uint32_t count;
+    ftk_status rc;
+
+    FTK_TRY(short_merge_open(scan, high, bytes / sizeof(*keys), &merge));
+    while (high.size > 0 || piece->read_bytes < bytes) {
+        FTK_TRY(short_merge_next(merge, &keys, &count));
+        if (count == 0)
+            break;
+        FTK_TRY(batch_keep(builder, keys, count));
+    }
+    for (uint32_t i = 0; i < scan->count; i++)
+        piece->input[scan->runs[i].position - builder->position - 1].taken[scan->runs[i].kind] =
+            short_merge_taken(merge, i);
+    builder->last[builder->last_size] = 0; /* the next possible key */
+    rc = layers_scan_seek(scan,
+                          builder->last_size > 0
+                              ? (kiln_slice){builder->last, builder->last_size + 1}
+                              : (kiln_slice){piece->low, piece->low_size},
+                          true);
+out:
+    short_merge_close(merge);
+    return rc;
+}
+
 /* An unsorted layer cannot be cut, so its one piece takes all of it. */
 static ftk_status
 unsorted_take(struct builder *builder, const struct layer *input)
@@ -208,14 +273,13 @@ unsorted_take(struct builder *builder, const struct layer *input)
     struct sorted_keys *sorted = NULL;
     ftk_status rc;
 
-    FTK_TRY(sorted_build(builder->txn, input, &sorted));
+    FTK_TRY(sorted_build_within(builder->txn, input, &piece->sort, &sorted));
     for (uint32_t i = 0; i < sorted->count; i++)
         FTK_TRY(entry_keep(builder, LAYER_PUTS, sorted_key(sorted, i), &(struct node_value){0}));
     piece->read_bytes = piece->bytes;
     piece->last = true;
     piece->high_size = 0;
 out:
-    sorted_release(sorted);
     return rc;
 }
 
@@ -330,6 +394,8 @@ layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position, ui
         builder->scan = scan;
         FTK_TRY(layers_scan_seek(scan, (kiln_slice){piece->low, piece->low_size}, true));
         layers_scan_expect_long(scan);
+        if ((tree->flags & CATALOG_KEYS_ONLY) != 0 && !piece->absorbs && !builder->filtered)
+            FTK_TRY(batches_take(builder, high, bytes));
         FTK_TRY(entries_take(builder, high, bytes, keys_max));
     }
     filter_flush(&builder->filter, (kiln_slice){builder->last, builder->last_size}, &piece->filter);
@@ -356,5 +422,6 @@ layers_piece_free(struct layers_piece *piece)
     ftk_buffer_release(&piece->output[LAYER_DELETES]);
     ftk_buffer_release(&piece->filter);
     ftk_buffer_release(&piece->dead);
+    ftk_buffer_release(&piece->sort);
     ftk_free(piece);
 }

@@ -29,6 +29,10 @@ enum {
     INDEX_RESHAPED_PART = 8,
     FAN_IN = 16,
     FAN_IN_SCANNED = 4, /* while cursors read the collection: a seek reads every layer */
+    /* The highest tier, while nobody reads the collection and there are not too many layers.  A
+     * load then often ends before their merge, which the settling would have repeated. */
+    FAN_IN_TOP = 48,
+    TOP_LAYERS_MAX = 88,
     TIERS = 16,
     TIER_SLACK = 16,              /* layers beyond the fan-in, before writers help to merge */
     SEALED_MAX = LAYERS_MAX - 16, /* with more layers the front just grows */
@@ -119,6 +123,17 @@ tier_of(uint64_t bytes, uint64_t front, uint32_t fan_in)
     for (bytes /= front * (fan_in == FAN_IN ? 4 : 2); bytes > 0 && tier + 1 < TIERS; tier++)
         bytes /= fan_in;
     return tier;
+}
+
+/* The highest tier of the layers above the base and its inputs. */
+static uint32_t
+tier_top(const struct layers *layers, uint64_t front)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 1u + layers->items[0].inputs; i < layers->count; i++)
+        bytes = layers->items[i].bytes > bytes ? layers->items[i].bytes : bytes;
+    return tier_of(bytes, front, FAN_IN);
 }
 
 /* Hidden entries for each 100 visible keys. */
@@ -270,10 +285,11 @@ merge_begin(kiln_txn *txn, struct tree *tree, uint32_t first, uint32_t count)
     return FTK_OK;
 }
 
-/* Find adjacent idle layers: `fan_in` of this tier, and the smaller ones before and between them.
+/* Find adjacent idle layers: `wanted` of this tier, and the smaller ones before and between them.
  * Returns their number, or 0. */
 static uint32_t
-tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in, uint32_t *first_out)
+tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in, uint32_t wanted,
+          uint32_t *first_out)
 {
     uint32_t found = 0;
 
@@ -286,7 +302,7 @@ tier_find(const struct layers *layers, uint32_t tier, uint32_t fan_in, uint32_t 
             own > tier) {
             *first_out = i + 1 + layer->inputs;
             found = 0;
-        } else if (own == tier && ++found == fan_in) {
+        } else if (own == tier && ++found == wanted) {
             return i + 1 - *first_out;
         }
     }
@@ -312,9 +328,16 @@ out:
 static ftk_status
 tiers_plan(kiln_txn *txn, struct tree *tree)
 {
-    _Atomic bool *scanned = &txn->db->merger.scanned[tree->id % MERGER_SLOTS];
-    uint32_t fan_in =
-        atomic_exchange_explicit(scanned, false, memory_order_relaxed) ? FAN_IN_SCANNED : FAN_IN;
+    struct db_merger *merger = &txn->db->merger;
+    const uint32_t slot = tree->id % MERGER_SLOTS;
+    const bool scanned =
+        atomic_exchange_explicit(&merger->scanned[slot], false, memory_order_relaxed);
+    const bool searched =
+        atomic_exchange_explicit(&merger->searched[slot], false, memory_order_relaxed);
+    const bool defers =
+        !scanned && !searched && !is_tested(txn) && tree->layers->count < TOP_LAYERS_MAX;
+    const uint32_t top = defers ? tier_top(tree->layers, front_bytes(txn, tree)) : 0;
+    uint32_t fan_in = scanned ? FAN_IN_SCANNED : FAN_IN;
     ftk_status rc = FTK_OK;
 
     if (is_tested(txn))
@@ -323,7 +346,8 @@ tiers_plan(kiln_txn *txn, struct tree *tree)
         uint32_t first, count;
 
         tree->layers->front_bytes = front_bytes(txn, tree);
-        count = tier_find(tree->layers, tier, fan_in, &first);
+        count = tier_find(tree->layers, tier, fan_in, tier > 0 && tier == top ? FAN_IN_TOP : fan_in,
+                          &first);
         if (count == 0)
             tier++;
         else
@@ -528,13 +552,22 @@ pressure(const kiln_txn *txn, const struct tree *tree)
     const uint64_t front = is_tested(txn) ? front_bytes_default(txn) : front_bytes(txn, tree);
     const uint64_t hidden = hidden_percent(layers), hidden_max = hidden_percent_max(txn, layers);
     uint64_t factor = db_merges_in_background(txn->db) ? 0 : 3;
+    const uint32_t top = tier_top(layers, front);
     uint32_t counts[TIERS] = {0};
 
-    for (uint32_t i = 0; i < layers->count; i++)
-        counts[tier_of(layers->items[i].bytes, front, FAN_IN)]++;
-    for (uint32_t tier = 0; tier < TIERS; tier++)
-        if (counts[tier] > FAN_IN + TIER_SLACK)
-            factor += 1 + (counts[tier] - FAN_IN - TIER_SLACK) / 8;
+    for (uint32_t i = 0; i < layers->count; i++) {
+        const struct layer *layer = &layers->items[i];
+
+        counts[tier_of(layer->bytes, front, FAN_IN)]++;
+        if (layer->inputs >= FAN_IN_TOP) /* it was deferred, so it is no backlog */
+            i += layer->inputs - FAN_IN;
+    }
+    for (uint32_t tier = 0; tier < TIERS; tier++) {
+        const uint32_t most = (tier > 0 && tier == top ? FAN_IN_TOP : FAN_IN) + TIER_SLACK;
+
+        if (counts[tier] > most)
+            factor += 1 + (counts[tier] - most) / 8;
+    }
     if (layers->count + FAN_IN > SEALED_MAX)
         factor += 4;
     if (hidden > hidden_max)

@@ -47,6 +47,8 @@ visible_descend(kiln_txn *txn, const struct layers *layers, uint32_t count, kiln
     ftk_status rc = FTK_OK;
 
     *found_out = false;
+    if (count == layers->count) /* it is not a merge's sample */
+        layers_note_lookup(txn, layers);
     while (count-- > 0 && !*found_out && !deleted) {
         const struct layer *layer = &layers->items[count];
 
@@ -203,6 +205,7 @@ layers_contain_many(kiln_txn *txn, const struct layers *layers, const kiln_slice
 
     FTK_ASSERT(count <= TREE_AHEAD_MAX);
     memset(found_out, 0, count * sizeof(*found_out));
+    layers_note_lookup(txn, layers);
     FTK_TRY(FTK_NEW(&search));
     for (uint32_t i = 0; i < layers->count; i++) {
         FTK_ASSERT(!layer_is_unsorted(&layers->items[i]));

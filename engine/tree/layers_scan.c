@@ -243,6 +243,17 @@ run_step_slow(const struct layers_scan *scan, struct layers_run *run)
     return run_arrive(scan, run, rc);
 }
 
+ftk_status
+layers_run_pass(const struct layers_scan *scan, struct layers_run *run, uint32_t count)
+{
+    kiln_cursor *cursor = run->cursor;
+    uint32_t *pos = &cursor->path.pos[cursor->path.depth - 1];
+
+    FTK_ASSERT(scan->forward && count > 0 && *pos + count <= cursor->leaf_count);
+    *pos += count - 1;
+    return run_step_slow(scan, run);
+}
+
 /* ---- the scan -------------------------------------------------------------------------------- */
 
 ftk_status

@@ -79,6 +79,8 @@ ftk_status layers_scan_skip(struct layers_scan *scan, kiln_slice key);
 ftk_status layers_scan_visible(struct layers_scan *scan, kiln_slice bound);
 /* Pin the run's leaf, which makes run->entry valid. */
 ftk_status layers_run_pin(struct layers_run *run);
+/* Forward: pass `count` entries of the run's pinned leaf.  The scan needs a seek afterwards. */
+ftk_status layers_run_pass(const struct layers_scan *scan, struct layers_run *run, uint32_t count);
 
 /* The run that has the current entry; NULL: the scan has ended. */
 static inline struct layers_run *

@@ -75,39 +75,77 @@ out:
     return rc;
 }
 
-ftk_status
-sorted_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sorted_out)
+/* The memory of a sort.  Each size is a multiple of 8. */
+struct sizes {
+    size_t head, sorted;   /* the result up to its keys, and all of it */
+    size_t items, scratch; /* the items, and those together with the chunks' bytes */
+};
+
+static struct sizes
+sizes_of(const struct layer *layer)
 {
-    const uint32_t count = layer->unsorted;
-    const size_t size = layer->bytes + CHUNK_SORT_SLACK;
-    const size_t head = (sizeof(**sorted_out) + count * sizeof(uint32_t) + 7) / 8 * 8;
-    const size_t items = (count + 1u) * sizeof(struct chunk_item);
-    const size_t memory = head + (size > items ? size : items);
-    struct sorted_keys *sorted = NULL;
-    struct contents all = {0};
+    const size_t count = layer->unsorted, bytes = (layer->bytes + CHUNK_SORT_SLACK + 7) / 8 * 8;
+    const size_t head = (sizeof(struct sorted_keys) + count * sizeof(uint32_t) + 7) / 8 * 8;
+    const size_t items = (count + 1) * sizeof(struct chunk_item);
+
+    return (struct sizes){head, head + (bytes > items ? bytes : items), items, items + bytes};
+}
+
+static ftk_status
+layer_sort(kiln_txn *txn, const struct layer *layer, struct sorted_keys *sorted, void *scratch)
+{
+    const struct sizes sizes = sizes_of(layer);
+    struct contents all = {.bytes = (uint8_t *)scratch + sizes.items, .items = scratch};
     ftk_status rc;
 
-    *sorted_out = NULL;
     FTK_TRY(in_place_end(txn)); /* before the tree is copied */
-    FTK_TRY(ftk_alloc(memory, (void **)&sorted));
     *sorted = (struct sorted_keys){.references = 1,
                                    .coll = layer->trees[LAYER_CHUNKS].id,
                                    .stamp = layer->stamp,
                                    .root = layer->trees[LAYER_CHUNKS].root.bits,
-                                   .bytes = (uint8_t *)sorted + head,
-                                   .memory = memory};
-    FTK_TRY(ftk_alloc(size, (void **)&all.bytes));
-    FTK_TRY(ftk_alloc(items, (void **)&all.items));
+                                   .bytes = (uint8_t *)sorted + sizes.head,
+                                   .memory = sizes.sorted};
     FTK_TRY(chunks_read(txn, layer, &all));
     memset(all.bytes + all.size, 0, CHUNK_SORT_SLACK);
-    chunk_sort(all.bytes, all.items, count, sorted);
+    chunk_sort(all.bytes, all.items, layer->unsorted, sorted);
+out:
+    return rc;
+}
+
+ftk_status
+sorted_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sorted_out)
+{
+    const struct sizes sizes = sizes_of(layer);
+    struct sorted_keys *sorted = NULL;
+    void *scratch = NULL;
+    ftk_status rc;
+
+    *sorted_out = NULL;
+    FTK_TRY(ftk_alloc(sizes.sorted, (void **)&sorted));
+    FTK_TRY(ftk_alloc(sizes.scratch, &scratch));
+    FTK_TRY(layer_sort(txn, layer, sorted, scratch));
     *sorted_out = sorted;
     sorted = NULL;
 out:
-    ftk_free(all.items);
-    ftk_free(all.bytes);
+    ftk_free(scratch);
     ftk_free(sorted);
     return rc;
+}
+
+ftk_status
+sorted_build_within(kiln_txn *txn, const struct layer *layer, struct ftk_buffer *memory,
+                    struct sorted_keys **sorted_out)
+{
+    const struct sizes sizes = sizes_of(layer);
+    const size_t size = sizes.sorted + sizes.scratch;
+
+    if (memory->capacity < size) { /* the next layers will differ a little */
+        ftk_buffer_release(memory);
+        if (ftk_buffer_reserve(memory, size + size / 8) == NULL)
+            return ftk_buffer_status(memory);
+    }
+    *sorted_out = (struct sorted_keys *)(void *)memory->bytes;
+    return layer_sort(txn, layer, *sorted_out, memory->bytes + sizes.sorted);
 }
 
 void

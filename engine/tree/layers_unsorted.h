@@ -55,6 +55,9 @@ void chunk_sort(const uint8_t *bytes, struct chunk_item *items, uint32_t count,
 
 /* Sort the layer.  errors: FTK_NOMEM, FTK_CORRUPT, and those of reading. */
 ftk_status sorted_build(kiln_txn *txn, const struct layer *layer, struct sorted_keys **sorted_out);
+/* The same in `memory`, which can be used again.  The result is not released. */
+ftk_status sorted_build_within(kiln_txn *txn, const struct layer *layer, struct ftk_buffer *memory,
+                               struct sorted_keys **sorted_out);
 /* The same for a reader, through the cache.  The transaction holds the result until it ends or the
  * layer changes.  A caller that needs it for longer retains it. */
 ftk_status sorted_borrow(kiln_txn *txn, const struct layers *layers, uint32_t position,

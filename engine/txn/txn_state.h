@@ -194,6 +194,8 @@ struct kiln_txn {
 
     kiln_cursor *cursors;
     struct layers *layers;      /* a list of all that its trees and savepoints have */
+    struct layers *layers_kept; /* a list of those of the object's last commit, */
+    uint64_t layers_kept_id;    /* whose snapshot this is: db/trees.h, rule 4 */
     uint64_t shapes;            /* counts, for layers.shape */
     struct sorted_hold *sorted; /* the unsorted layers that it has read */
 

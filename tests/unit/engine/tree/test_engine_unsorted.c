@@ -736,7 +736,7 @@ three_layers_begin(struct simdisk **disk_out)
 
 /* Otherwise the memory would grow with the numbers of threads and indexes. */
 static void
-the_merge_threads_sort_two_layers_at_a_time(void)
+the_merge_threads_sort_one_layer_at_a_time(void)
 {
     const uint64_t limit = cache_limit();
     struct merge_step step = {.background = false};
@@ -752,7 +752,7 @@ the_merge_threads_sort_two_layers_at_a_time(void)
     db->merger.test_seed = 1; /* the steps build ahead, as threads would */
     for (; !step.installed; steps++)
         REQUIRE(steps < 10 && merge_pool_step(db, &step) == FTK_OK);
-    CHECK_EQ(steps, 3);
+    CHECK_EQ(steps, 2);
     db->merger.test_seed = 0;
     OK(kiln_settle(db, NULL, NULL));
     CHECK_EQ(model_check(db), 0);
@@ -796,5 +796,5 @@ TEST_MAIN("engine_unsorted", TEST(forced_unsorted_layers_match_the_model_across_
           TEST(an_index_is_unsorted_only_until_it_is_read),
           TEST(an_unsorted_index_is_dropped_on_a_full_disk),
           TEST(records_with_unsorted_keys_are_deleted_on_a_full_disk),
-          TEST(concurrent_readers_share_one_sort),
-          TEST(the_merge_threads_sort_two_layers_at_a_time), TEST(a_replay_sorts_no_layer))
+          TEST(concurrent_readers_share_one_sort), TEST(the_merge_threads_sort_one_layer_at_a_time),
+          TEST(a_replay_sorts_no_layer))
