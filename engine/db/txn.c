@@ -668,7 +668,7 @@ appends_note(const kiln_txn *txn)
 {
     kiln_db *db = txn->db;
 
-    if (db->upkeep && !txn->writer.logs) /* a merge does not interrupt the load */
+    if (db->upkeep && !txn->writer.logs) /* a merge or a compaction does not end the load */
         return;
     db->appends_many = txn->writer.appends >= APPENDS_MANY;
     if (!db->appends_many || !txn->writer.logs || txn->writer.durability != KILN_OS) {

@@ -58,7 +58,8 @@ struct merge_pool {
     uint64_t piece_bytes; /* below PIECE_BYTES after running out of space or memory */
     uint64_t claims, installs, moves; /* the last counts any piece that is ready or leaves */
     uint64_t base_bytes;              /* merged into a base since the last checkpoint request */
-    struct layers_piece *sort_piece;  /* while sorting, that slot's own piece; may be NULL */
+    /* The piece for sorts, or during one the usual piece of its slot.  May be NULL. */
+    struct layers_piece *sort_piece;
     struct ftk_cond moved, summons;
     struct helper helpers[KILN_MERGE_THREADS_MAX - 1];
     struct slot *slots[SLOTS]; /* allocated at their first use */
@@ -253,6 +254,13 @@ sort_piece_swap(struct merge_pool *pool, struct slot *slot)
     slot->piece = pool->sort_piece;
     pool->sort_piece = piece;
     pool->sorting = !pool->sorting;
+}
+
+static void
+sort_piece_free(struct merge_pool *pool)
+{
+    layers_piece_free(pool->sort_piece);
+    pool->sort_piece = NULL;
 }
 
 static void
@@ -674,8 +682,10 @@ merge_pool_step(kiln_db *db, struct merge_step *step)
     /* A piece may have become ready meanwhile, and its builder may rely on this thread. */
     if (rc == FTK_OK && !step->worked && !pool->installing && (ready = ready_find(pool)) != NULL)
         rc = install(db, step, ready);
-    if (rc == FTK_NOSPACE || rc == FTK_NOMEM)
+    if (rc == FTK_NOSPACE || rc == FTK_NOMEM) {
         pool->piece_bytes = PIECE_BYTES_MIN;
+        sort_piece_free(pool);
+    }
     if (pool->in_flight == 0 && (rc != FTK_OK || !step->worked)) {
         atomic_store_explicit(&merger->thread_stamp, 0, memory_order_relaxed);
         atomic_store_explicit(&merger->owed, 0, memory_order_relaxed);
@@ -787,10 +797,8 @@ merge_pool_trim(kiln_db *db)
         layers_piece_free(pool->slots[i]->piece);
         pool->slots[i]->piece = NULL;
     }
-    if (pool != NULL) {
-        layers_piece_free(pool->sort_piece);
-        pool->sort_piece = NULL;
-    }
+    if (pool != NULL)
+        sort_piece_free(pool);
     ftk_mutex_unlock(&db->merger.mutex);
 }
 
@@ -822,7 +830,7 @@ merge_pool_release(kiln_db *db)
         layers_piece_free(pool->slots[i]->piece);
         ftk_free(pool->slots[i]);
     }
-    layers_piece_free(pool->sort_piece);
+    sort_piece_free(pool);
     ftk_cond_release(&pool->moved);
     ftk_cond_release(&pool->summons);
     ftk_free(pool);

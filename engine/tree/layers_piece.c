@@ -169,7 +169,7 @@ static ftk_status
 entries_take(struct builder *builder, kiln_slice high, uint64_t bytes, uint64_t keys_max)
 {
     struct layers_piece *piece = builder->piece;
-    struct layers_head last = {0, 0}, high_head;
+    struct layers_head last = layers_head_of(builder->last, builder->last_size), high_head;
     uint8_t begin[sizeof(high_head)] = {0};
     struct layers_run *run;
     ftk_status rc = FTK_OK;
@@ -255,11 +255,13 @@ batches_take(struct builder *builder, kiln_slice high, uint64_t bytes)
         piece->input[scan->runs[i].position - builder->position - 1].taken[scan->runs[i].kind] =
             short_merge_taken(merge, i);
     builder->last[builder->last_size] = 0; /* the next possible key */
-    rc = layers_scan_seek(scan,
-                          builder->last_size > 0
-                              ? (kiln_slice){builder->last, builder->last_size + 1}
-                              : (kiln_slice){piece->low, piece->low_size},
-                          true);
+    FTK_TRY(layers_scan_seek(scan,
+                             builder->last_size > 0
+                                 ? (kiln_slice){builder->last, builder->last_size + 1}
+                                 : (kiln_slice){piece->low, piece->low_size},
+                             true));
+    if (short_merge_is_blocked(merge))
+        layers_scan_expect_long(scan);
 out:
     short_merge_close(merge);
     return rc;

@@ -559,7 +559,7 @@ pressure(const kiln_txn *txn, const struct tree *tree)
         const struct layer *layer = &layers->items[i];
 
         counts[tier_of(layer->bytes, front, FAN_IN)]++;
-        if (layer->inputs >= FAN_IN_TOP) /* it was deferred, so it is no backlog */
+        if (layer->inputs >= FAN_IN_TOP) /* probably a deferred merge, not a backlog */
             i += layer->inputs - FAN_IN;
     }
     for (uint32_t tier = 0; tier < TIERS; tier++) {

@@ -32,7 +32,7 @@ struct share {
 struct short_merge {
     struct layers_scan *scan;
     struct short_key high; /* exclusive */
-    bool stopped;
+    bool blocked;
     struct short_key *arrays[2];
     struct queue queues[2 * LAYERS_MAX];
     struct share shares[2 * LAYERS_MAX + 1];
@@ -46,7 +46,7 @@ is_below(const struct short_key *a, const struct short_key *b)
 
 /* ---- decoding -------------------------------------------------------------------------------- */
 
-/* It begins with the bytes of a key, which has at most SHORT_KEY_MAX. */
+/* Convert a key's bytes, at most SHORT_KEY_MAX, to its integer form in place. */
 static inline void
 key_convert(struct short_key *key, uint32_t size, uint32_t run)
 {
@@ -132,8 +132,8 @@ queue_fill(struct short_merge *merge, uint32_t number)
             count = cursor->leaf_count - pos;
         if (count > DECODED_MAX)
             count = DECODED_MAX;
-        merge->stopped = !queue_decode(queue, number, cursor->leaf, pos, count);
-        if (merge->stopped)
+        merge->blocked = !queue_decode(queue, number, cursor->leaf, pos, count);
+        if (merge->blocked)
             break;
         FTK_TRY(layers_run_pass(merge->scan, run, count));
     }
@@ -189,7 +189,7 @@ short_merge_next(struct short_merge *merge, const struct short_key **keys_out, u
     ftk_status rc = FTK_OK;
 
     *count_out = 0;
-    for (uint32_t i = 0; i < scan->count && !merge->stopped; i++) {
+    for (uint32_t i = 0; i < scan->count && !merge->blocked; i++) {
         struct short_key after;
 
         FTK_TRY(queue_fill(merge, i));
@@ -198,7 +198,7 @@ short_merge_next(struct short_merge *merge, const struct short_key **keys_out, u
         if (scan->runs[i].cursor->positioned && is_below(&after, &bound))
             bound = after;
     }
-    for (uint32_t i = 0; i < scan->count && !merge->stopped; i++) {
+    for (uint32_t i = 0; i < scan->count && !merge->blocked; i++) {
         struct queue *queue = &merge->queues[i];
         const uint32_t taken = queue_find(queue, &bound) - queue->from;
 
@@ -213,6 +213,12 @@ short_merge_next(struct short_merge *merge, const struct short_key **keys_out, u
         *keys_out = shares_merge(merge, 0, shares, 0);
 out:
     return rc;
+}
+
+bool
+short_merge_is_blocked(const struct short_merge *merge)
+{
+    return merge->blocked;
 }
 
 uint64_t

@@ -61,6 +61,8 @@ void short_merge_close(struct short_merge *merge); /* NULL is ignored */
  * *count_out 0: the merge has stopped.  errors: those of reading. */
 ftk_status short_merge_next(struct short_merge *merge, const struct short_key **keys_out,
                             uint32_t *count_out);
+/* It has stopped at an entry that it cannot take, and not at `high` or the end. */
+bool short_merge_is_blocked(const struct short_merge *merge);
 /* How many keys of this run the batches have had. */
 uint64_t short_merge_taken(const struct short_merge *merge, uint32_t run);
 

@@ -88,7 +88,7 @@ struct db_merger {
     _Atomic uint64_t thread_stamp, writer_stamp;
     _Atomic uint64_t ticks[MERGER_SLOTS]; /* runs of the policy on a collection with layers */
     _Atomic bool scanned[MERGER_SLOTS];   /* a cursor was used since the last plan */
-    _Atomic bool searched[MERGER_SLOTS];  /* so was a lookup */
+    _Atomic bool searched[MERGER_SLOTS];  /* a key was looked up since the last plan */
     /* Keys that go to sorted fronts before an index may have unsorted layers again. */
     _Atomic uint32_t sorted_keys_due[MERGER_SLOTS];
     struct sorted_hold *sorted; /* unsorted layers as readers sorted them; guarded by the mutex */

@@ -5,6 +5,7 @@
 #include "engine/db/coll.h"
 #include "engine/tree/layers_short.h"
 #include "engine/tree/layers_testing.h"
+#include "ftk/mem.h"
 #include "ftk/random.h"
 #include "tests/unit/engine/engine_testing.h"
 
@@ -168,6 +169,36 @@ many_layers_of_unequal_sizes_are_merged(void)
     engine_end(disk, db);
 }
 
+/* Each batch has one key, so the last one ends just before the damage. */
+static void
+a_key_out_of_order_after_the_batches_is_reported(void)
+{
+    struct layers_range range = {.high_size = 1, .high = {UINT8_MAX}};
+    struct simdisk *disk;
+    kiln_db *db = model_open(&disk, 0, COLL_KEYS_ONLY);
+    kiln_txn *txn = engine_begin(db, KILN_WRITE);
+    struct layers_piece *piece;
+    struct tree *tree;
+    uint8_t key[8], *leaf;
+
+    for (uint64_t i = 0; i < 3000; i++) {
+        ftk_put_be64(key, UINT64_C(1) << 60 | i);
+        OK(kiln_put(txn, model.coll, key, sizeof(key), "", 0, KILN_PUT_REPLACE));
+        if (i == 0)
+            front_seal(txn);
+    }
+    REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+    leaf = cache_address(txn->fast, page_ref_id(layers_front(tree->layers)->trees[0].root));
+    leaf = cache_address(txn->fast, page_ref_id(node_child(leaf, 2)));
+    ftk_put_le32(leaf + node_heads_at(leaf), 0);
+    REQUIRE_OK(layers_settle(txn, tree));
+    REQUIRE_OK(FTK_NEW(&piece));
+    STATUS(layers_piece_build(txn, tree, 0, 1, &range, piece), FTK_CORRUPT);
+    layers_piece_free(piece);
+    kiln_txn_abort(txn);
+    engine_end(disk, db);
+}
+
 /* The next writer takes over the list of layers, unless something has happened in between. */
 static void
 a_writer_sees_the_layers_of_the_last_commit(void)
@@ -233,5 +264,6 @@ the_highest_tier_is_merged_later_while_nobody_reads(void)
 
 TEST_MAIN("engine_merges", TEST(forced_merges_of_short_keys_match_the_model),
           TEST(many_layers_of_unequal_sizes_are_merged),
+          TEST(a_key_out_of_order_after_the_batches_is_reported),
           TEST(a_writer_sees_the_layers_of_the_last_commit),
           TEST(the_highest_tier_is_merged_later_while_nobody_reads))
