@@ -6,7 +6,8 @@ usage: figures.py BUILD [SECTION...]
 
 A section replaces the lines between <!-- SECTION --> and <!-- /SECTION -->.  Its raw results stay
 in BUILD/figures.  The section "headline" runs nothing: it draws the chart and writes the README's
-table from those results.
+table from those results.  The section "largest" runs only if it is named: it takes two hours and
+70 GiB of disk.
 """
 import json
 import os
@@ -17,7 +18,7 @@ import tempfile
 from pathlib import Path
 
 from figures_chart import chart
-from figures_loads import Loads
+from figures_loads import SECTIONS as LOADS, Loads
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = ROOT / "docs/performance.md"
@@ -174,19 +175,19 @@ class Figures:
             self.headline()
         elif section == "gigatest":
             replace(PAGE, section, self.gigatest())
-        elif section == "loads":
-            replace(PAGE, section, Loads(self.run, self.raw, short).lines(table))
+        elif section in LOADS:
+            replace(PAGE, section, Loads(section, self.run, self.raw, short).lines(table))
         else:
             replace(PAGE, section, (self.peers if section in PEERS else self.reports)(section))
 
 
 def main():
-    known = [*PEERS, "headline", "gigatest", "loads", *REPORTS]
+    known = [*PEERS, "headline", "gigatest", *LOADS, *REPORTS]
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
         sys.exit(f"{__doc__}\nsections: {' '.join(known)}")
     build = Path(sys.argv[1]).resolve()
     with tempfile.TemporaryDirectory(dir=build) as scratch:
-        for section in sys.argv[2:] or known:
+        for section in sys.argv[2:] or [name for name in known if name != "largest"]:
             Figures(build, scratch).update(section)
 
 

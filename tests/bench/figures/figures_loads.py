@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Loads that outgrow the cache: kiln against RocksDB, and gigatest's two orders.
 
-The environment sets the sizes:
-  LOADS_PUTS, LOADS_CACHE               random puts and their cache (20m, 256M)
-  LOADS_OBJECTS, LOADS_OBJECTS_CACHE    gigatest's objects and its cache (100m, 1G)
-  LOADS_BASELINE                        the gigatest program of an earlier release (none)
-  LOADS_PARTS                           some of writes,bulk,reads,ordered,random (all)
+The environment overrides the settings of a section:
+  LOADS_PUTS, LOADS_CACHE               random puts and their cache
+  LOADS_OBJECTS, LOADS_OBJECTS_CACHE    gigatest's objects and its cache
+  LOADS_BASELINE                        the gigatest program of an earlier release
+  LOADS_PARTS                           the parts to run, separated by commas
 
 A part that is not selected keeps its last raw results, if they have the same sizes.
 """
@@ -15,7 +15,13 @@ import sys
 from pathlib import Path
 from typing import Any, Callable, Optional
 
-PARTS = ["writes", "bulk", "reads", "ordered", "random"]
+SECTIONS = {
+    "loads": {"PUTS": "20m", "CACHE": "256M", "OBJECTS": "100m", "OBJECTS_CACHE": "1G",
+              "PARTS": "writes,bulk,reads,ordered,random,baseline"},
+    "largest": {"PUTS": "100m", "CACHE": "1G", "OBJECTS": "2b", "OBJECTS_CACHE": "1G",
+                "PARTS": "load,bulk,ordered,random,baseline"},
+}
+WORKLOADS = ["writes", "load", "bulk", "reads"]  # parts that peerbench runs; "load" begins "writes"
 Report = dict[str, Any]
 
 # (title, part, metric, higher is better, target)
@@ -38,10 +44,6 @@ ROWS = [
 ]
 
 
-def setting(name: str, default: str) -> str:
-    return os.environ.get(f"LOADS_{name}") or default
-
-
 def last_against_first(report: Report) -> float:
     """The rate of the last twentieth of the objects, divided by that of the first."""
     points = [(0.0, 0.0), *zip(report["series"]["objects"], report["series"]["seconds"])]
@@ -57,14 +59,18 @@ def last_against_first(report: Report) -> float:
 
 
 class Loads:
-    def __init__(self, run: Callable[[str], str], raw: Path, short: Callable[[float], str]):
+    def __init__(self, section: str, run: Callable[[str], str], raw: Path,
+                 short: Callable[[float], str]):
+        settings = {name: os.environ.get(f"LOADS_{name}") or default
+                    for name, default in SECTIONS[section].items()}
         self.run, self.raw, self.short = run, raw, short
-        self.parts = setting("PARTS", ",".join(PARTS)).split(",")
-        if not set(self.parts) <= set(PARTS):
-            sys.exit(f"LOADS_PARTS must list some of {','.join(PARTS)}")
-        self.puts = f"--big-n {setting('PUTS', '20m')} --big-cache {setting('CACHE', '256M')}"
-        self.objects = (f"{setting('OBJECTS', '100m')} --cache {setting('OBJECTS_CACHE', '1G')} "
-                        "--durability os")
+        self.known = SECTIONS[section]["PARTS"].split(",")
+        self.parts = settings["PARTS"].split(",")
+        if not set(self.parts) <= set(self.known):
+            sys.exit(f"LOADS_PARTS must list some of {','.join(self.known)}")
+        self.workloads = [part for part in self.known if part in WORKLOADS]
+        self.puts = f"--big-n {settings['PUTS']} --big-cache {settings['CACHE']}"
+        self.objects = f"{settings['OBJECTS']} --cache {settings['OBJECTS_CACHE']} --durability os"
 
     def measure(self, part: str, name: str, command: str) -> Optional[Report]:
         file = "-".join(word.lstrip("-") for word in f"loads {name}".split()) + ".json"
@@ -76,14 +82,15 @@ class Loads:
     def peers(self) -> tuple[list[str], list[list[str]]]:
         """The head and the rows of the comparison with RocksDB."""
         metrics, version, rows = {}, "", []
-        for part in PARTS[:3]:
+        for part in self.workloads:
             report = self.measure(
                 part, f"{part} {self.puts}",
                 f"BUILD/bin/peerbench --engines kiln,rocksdb --workloads outgrow_{part} "
                 f"{self.puts} --rounds 1 --seconds 3 --touch 0 --max-seconds 7200 --disk-max 100G")
             if report:
                 version = report["engines"]["rocksdb"]
-                metrics.update({(part, run["engine"]): run["metrics"] for run in report["runs"]})
+                metrics.update({("writes" if part == "load" else part, run["engine"]):
+                                run["metrics"] for run in report["runs"]})
         for title, part, metric, higher, target in ROWS:
             own = metrics.get(("writes" if part == "bulk" else part, "kiln"), {}).get(metric)
             peer = metrics.get((part, "rocksdb"), {}).get(metric)
@@ -97,9 +104,9 @@ class Loads:
     def gigatest(self) -> tuple[list[str], list[list[str]]]:
         """The head and the rows of gigatest's runs."""
         runs = [("ordered", "name order", "BUILD/bin/gigatest"),
-                ("random", "random order", "BUILD/bin/gigatest --order random")]
-        if baseline := setting("BASELINE", ""):
-            runs.append(("ordered", "baseline", os.path.abspath(baseline)))
+                ("random", "random order", "BUILD/bin/gigatest --order random --verify")]
+        if baseline := os.environ.get("LOADS_BASELINE"):
+            runs.append(("baseline", "baseline", os.path.abspath(baseline)))
         rows, ordered = [], None
         for part, title, program in runs:
             report = self.measure(part, f"{title} {self.objects}",
@@ -120,6 +127,7 @@ class Loads:
                 "bytes per record", "pages written", "peak memory"], rows
 
     def lines(self, table: Callable[[list[str], list[list[str]]], list[str]]) -> list[str]:
-        return [f"    peerbench --engines kiln,rocksdb --workloads outgrow {self.puts}", "",
+        workloads = ",".join(f"outgrow_{part}" for part in self.workloads)
+        return [f"    peerbench --engines kiln,rocksdb --workloads {workloads} {self.puts}", "",
                 *table(*self.peers()), "", f"    gigatest {self.objects}", "",
                 *table(*self.gigatest())]
