@@ -72,12 +72,13 @@ keys_copy(struct node leaf, uint32_t pos, uint32_t count, uint8_t *to, uint8_t *
     if ((page[PAGE_FLAGS] & PAGE_KEYS_ONLY) == 0 || page[PAGE_HEAD_BYTES] != HEAD_BYTES)
         return false;
     memcpy(begin, page + PAGE_HEADER_BYTES, sizeof(begin));
-    for (size_t i = pos; i < pos + count; i++, to += KEY_BYTES) {
+    for (uint32_t n = 0; n < count; n++, to += KEY_BYTES) {
+        const size_t i = (size_t)pos + n;
         const size_t body = ftk_get_le16(offsets + 2 * i), size = prefix + page[body];
 
         if (FTK_UNLIKELY(size > SHORT_KEY_MAX))
             return false;
-        *sizes++ = (uint8_t)size;
+        sizes[n] = (uint8_t)size;
         memcpy(to, begin, sizeof(begin));
         ftk_put_be32(to + prefix, ftk_get_le32(heads + HEAD_BYTES * i));
         if (FTK_LIKELY(body + KEY_BYTES < leaf.bytes))
