@@ -59,6 +59,7 @@ static struct {
     _Atomic uint64_t machine_bytes; /* 0: not asked for yet */
     _Atomic uint64_t meta_bytes;    /* states of pages, once touched: never given back */
     _Atomic uint64_t waste_bytes;   /* cache_zones.c, rule 4 */
+    _Atomic uint64_t buffer_bytes;  /* of cache_charge_buffers */
     _Alignas(64) _Atomic uint64_t used_bytes;
     _Atomic uint64_t cleaned; /* pages of all caches made evictable; only its change matters */
     _Alignas(64) _Atomic uint64_t lent_bytes; /* granted to readers: see cache_lend */
@@ -140,17 +141,20 @@ cache_limit_set(uint64_t bytes)
 }
 
 /* What pages may use: the limit without the states, which count up to a quarter of it, so that a
- * small cache over a huge file still works.  With the waste they count up to a half. */
+ * small cache over a huge file still works.  With the waste and the buffers they count up to a
+ * half. */
 uint64_t
 cache__budget(void)
 {
     uint64_t limit = cache_limit(), most = budget_max();
     uint64_t meta = atomic_load_explicit(&pool.meta_bytes, memory_order_relaxed);
     uint64_t lost = atomic_load_explicit(&pool.waste_bytes, memory_order_relaxed);
+    uint64_t buffers = atomic_load_explicit(&pool.buffer_bytes, memory_order_relaxed);
 
     if (limit > most)
         limit = most;
     lost += meta < limit / 4 ? meta : limit / 4;
+    lost += buffers < limit / 32 ? buffers : limit / 32;
     return limit - (lost < limit / 2 ? lost : limit / 2);
 }
 
@@ -158,6 +162,13 @@ void
 cache__pool_waste(int64_t bytes)
 {
     atomic_fetch_add_explicit(&pool.waste_bytes, (uint64_t)bytes, memory_order_relaxed);
+}
+
+void
+cache_charge_buffers(int64_t bytes)
+{
+    if (bytes != 0)
+        atomic_fetch_add_explicit(&pool.buffer_bytes, (uint64_t)bytes, memory_order_relaxed);
 }
 
 uint64_t
@@ -193,6 +204,7 @@ pool_begin_anew(void)
     atomic_store(&pool.count, 0);
     atomic_store(&pool.meta_bytes, 0);
     atomic_store(&pool.waste_bytes, 0);
+    atomic_store(&pool.buffer_bytes, 0);
     atomic_store(&pool.used_bytes, 0);
     atomic_store(&pool.lent_bytes, 0);
 }

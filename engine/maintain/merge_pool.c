@@ -439,7 +439,11 @@ claim_build(kiln_txn *txn, const struct claim *claim)
     if (is_followed(slot) || layers_next_merge(claim->tree->layers, slot->stamp) != LAYERS_MAX)
         helper_summon(txn->db);
     ftk_mutex_unlock(&txn->db->merger.mutex);
-    return layers_piece_build(txn, claim->tree, claim->position, bytes, &slot->range, slot->piece);
+    rc = layers_piece_build(txn, claim->tree, claim->position, bytes, &slot->range, slot->piece);
+    layers_piece_charge(slot->piece);
+    if (rc == FTK_OK)
+        layers_install_ahead(txn, claim->tree, claim->position, slot->piece);
+    return rc;
 }
 
 /* The mutex is held, except meanwhile. */

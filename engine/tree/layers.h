@@ -236,6 +236,7 @@ struct layers_piece {
     struct ftk_buffer filter;    /* records */
     struct ftk_buffer dead;      /* large_refs of values that newer entries hide */
     struct ftk_buffer sort;      /* memory for sorting an unsorted layer */
+    uint64_t charged;            /* see layers_piece_charge */
 };
 
 /* Build a range of the merge whose output is at `position`; NULL: it is open at both ends.  Without
@@ -244,7 +245,13 @@ struct layers_piece {
 ftk_status layers_piece_build(kiln_txn *txn, const struct tree *tree, uint32_t position,
                               uint64_t bytes, const struct layers_range *range,
                               struct layers_piece *piece);
+/* Count the piece's buffers against the cache limit, until it is freed. */
+void layers_piece_charge(struct layers_piece *piece);
 void layers_piece_free(struct layers_piece *piece); /* NULL is ignored */
+/* The installation reads the header of every input leaf, under the writer lock.  Call this in the
+ * builder's transaction to read those again that were evicted during the build. */
+void layers_install_ahead(kiln_txn *txn, const struct tree *tree, uint32_t position,
+                          const struct layers_piece *piece);
 /* Install pieces of adjacent ranges, all or none, and start the merges that are due.  It logs
  * nothing.  errors: FTK_CONFLICT (an earlier range is not installed, or the inputs have changed in
  * these), and those of a put. */

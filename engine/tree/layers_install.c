@@ -90,6 +90,9 @@ leaves_append(kiln_txn *txn, struct tree *tree, const struct ftk_buffer *leaves)
         const struct node leaf = {leaves->bytes + at, txn->db->page_bytes};
 
         FTK_TRY(txn_prepare(txn, tree_pages_needed(tree), false));
+        if (at + leaf.bytes < leaves->size) /* another core may have built the next leaf */
+            for (uint32_t line = 0; line < leaf.bytes; line += 64)
+                FTK_PREFETCH(leaf.page + leaf.bytes + line);
         if (tree->height > 0) {
             FTK_TRY(leaf_link(txn, tree, leaf));
         } else {
@@ -212,6 +215,18 @@ input_cut(kiln_txn *txn, struct layer *input, const struct install *install, uin
         input->bytes = input->bytes / entries * layer_entries(input);
 out:
     return rc;
+}
+
+void
+layers_install_ahead(kiln_txn *txn, const struct tree *tree, uint32_t position,
+                     const struct layers_piece *piece)
+{
+    const struct layer *inputs = &tree->layers->items[position + 1];
+
+    for (uint32_t i = 0; i < piece->inputs && !piece->last; i++)
+        if (piece->input[i].taken[LAYER_PUTS] > 0)
+            tree_cut_ahead(txn, &inputs[i].trees[LAYER_PUTS],
+                           (kiln_slice){piece->high, piece->high_size});
 }
 
 static ftk_status

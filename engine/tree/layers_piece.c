@@ -5,6 +5,7 @@
  * It takes a range of the inputs' keys and keeps the newest entry of each.  An output at position 0
  * needs no deleted keys, because nothing is older.
  */
+#include "cache/cache_portion.h"
 #include "engine/page/node_pack.h"
 #include "engine/tree/layers_short.h"
 #include "engine/tree/layers_unsorted.h"
@@ -416,10 +417,22 @@ out:
 }
 
 void
+layers_piece_charge(struct layers_piece *piece)
+{
+    const uint64_t bytes = piece->output[LAYER_PUTS].capacity +
+                           piece->output[LAYER_DELETES].capacity + piece->filter.capacity +
+                           piece->dead.capacity + piece->sort.capacity;
+
+    cache_charge_buffers((int64_t)bytes - (int64_t)piece->charged);
+    piece->charged = bytes;
+}
+
+void
 layers_piece_free(struct layers_piece *piece)
 {
     if (piece == NULL)
         return;
+    cache_charge_buffers(-(int64_t)piece->charged);
     ftk_buffer_release(&piece->output[LAYER_PUTS]);
     ftk_buffer_release(&piece->output[LAYER_DELETES]);
     ftk_buffer_release(&piece->filter);

@@ -17,6 +17,8 @@
 #include "engine/tree/layers.h"
 #include "ftk/mem.h"
 
+enum { AHEAD_LEAVES = 128 };
+
 /* A bound, and its path in the tree as it was. */
 struct edge {
     kiln_slice key; /* data NULL: behind the last key */
@@ -352,4 +354,24 @@ ftk_status
 tree_cut_below(kiln_txn *txn, struct tree *tree, kiln_slice high, uint64_t *removed_out)
 {
     return range_remove(txn, tree, (kiln_slice){"", 0}, high, true, removed_out);
+}
+
+void
+tree_cut_ahead(kiln_txn *txn, const struct tree *tree, kiln_slice high)
+{
+    uint64_t ids[AHEAD_LEAVES];
+    struct tree_path path;
+    size_t count = 0;
+
+    if (tree->height < 2 || tree_descend(txn, tree, high.data, high.size, 0, &path) != FTK_OK)
+        return;
+    for (uint32_t i = 0; i < path.pos[path.depth - 2] && count < AHEAD_LEAVES; i++) {
+        const struct node parent = tree_node(txn, path.page[path.depth - 2]);
+        const uint64_t page = page_ref_id(node_child(parent.page, i));
+
+        if (page < txn->fast->pages_max && cache_is_absent(txn->fast, page))
+            ids[count++] = page;
+    }
+    txn_leave(txn);
+    (void)cache_fetch_many(txn->cache, ids, count, 0);
 }

@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <sys/wait.h>
 
+#include "cache/cache_portion.h"
 #include "tests/unit/cache/test_cache_fixture.h"
 
 #define PAGES 16384u /* 64 MiB */
@@ -103,6 +104,30 @@ two_caches_share_the_limit(void)
     cache_stats(b.cache, &in_b);
     CHECK_EQ(in_b.process_bytes, in_b.used_bytes + in_b.meta_bytes);
     fixture_close(&b);
+}
+
+static uint64_t
+bytes_cached_beside_buffers(int64_t buffer_bytes)
+{
+    struct cache_stats stats;
+    struct fixture f;
+
+    cache_charge_buffers(buffer_bytes);
+    fixture_open(&f, "a", PAGES);
+    REQUIRE_OK(fixture_load(&f, 0, 10000));
+    cache_stats(f.cache, &stats);
+    fixture_close(&f);
+    cache_charge_buffers(-buffer_bytes);
+    return stats.used_bytes;
+}
+
+static void
+buffers_take_a_bounded_part_of_the_limit(void)
+{
+    REQUIRE_OK(cache_limit_set(40 * MIB)); /* the pages take 39.06 MiB */
+    CHECK(bytes_cached_beside_buffers(MIB) <= 39 * MIB);
+    CHECK(bytes_cached_beside_buffers(20 * MIB) >= 36 * MIB);
+    CHECK(bytes_cached_beside_buffers(0) > 39 * MIB);
 }
 
 static void
@@ -705,7 +730,7 @@ a_page_can_be_pinned_once_for_each_grant(void)
 TEST_MAIN("cache_limit", TEST(a_limit_that_is_set_beside_the_first_use_stays),
           TEST(memory_stays_within_the_limit), TEST(a_lowered_limit_is_reached_at_once),
           TEST(two_caches_share_the_limit), TEST(pages_in_use_are_kept),
-          TEST(a_cache_full_of_dirty_pages_says_so),
+          TEST(buffers_take_a_bounded_part_of_the_limit), TEST(a_cache_full_of_dirty_pages_says_so),
           TEST(what_cannot_be_had_at_once_is_not_reserved), TEST(room_that_was_taken_is_not_lost),
           TEST(who_reads_takes_the_reserve_of_a_resting_writer),
           TEST(freed_and_scanned_pages_go_first), TEST(dead_pages_go_before_all_others),
