@@ -297,8 +297,9 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * archived.  (While it is open, a database of one key takes 36 MiB: its files grow ahead.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
  * kiln_compact, unless KILN_NO_COMPACT.  No leaf is filled, at most 1 GiB is searched, and about
- * 128 MiB are moved; a later close continues.  After heavy merging, a sixteenth of free space is
- * enough and 512 MiB are moved.  Only a failed write or sync in this is an error of the close.
+ * 128 MiB are moved; a later close continues.  After heavy merging it may move twice the cache,
+ * from 512 MiB to 2 GiB, and search twice that; it does so if that can shrink the file by a
+ * sixteenth.  Only a failed write or sync in this is an error of the close.
  */
 KILN_API kiln_status kiln_close(kiln_db *db);
 

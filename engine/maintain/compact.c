@@ -2,6 +2,7 @@
 /* engine/maintain/compact.c -- online compaction: engine/maintain/README.md, "Compaction". */
 #include "engine/maintain/compact.h"
 
+#include "cache/cache_portion.h"
 #include "engine/db/early_hooks.h"
 #include "engine/db/extension.h"
 #include "engine/db/txn.h"
@@ -19,7 +20,6 @@ enum {
     RECLAIM_EXTENTS = 8192, /* of dead pages, in one turn */
     CLOSE_FREE_BYTES_MIN = 32 << 20,
     CLOSE_MOVED_BYTES = 128 << 20,
-    CLOSE_MERGED_MOVED_BYTES = 512 << 20,
     CLOSE_MERGED_FREE_PART = 16,
     CLOSE_SEEN_BYTES = 1 << 30,
     REST_TIMES = 4,          /* beside writers it rests so many times as long as it has worked, */
@@ -30,6 +30,9 @@ enum {
         4,       /* a walk sees no more than so many times the pages that its tree can have had */
     CATALOG = 0, /* as the number of a collection */
 };
+
+static const uint64_t CLOSE_MERGED_MOVED_BYTES_MIN = UINT64_C(512) << 20;
+static const uint64_t CLOSE_MERGED_MOVED_BYTES_MAX = UINT64_C(2) << 30;
 
 struct compaction {
     kiln_db *db;
@@ -513,17 +516,30 @@ is_half_empty(kiln_db *db)
            (space.pages_end - space.pages_live) * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
 }
 
+/* The gap grows with the checkpoints, and so with the cache. */
+static uint64_t
+merge_gap_bytes_max(const kiln_db *db)
+{
+    const uint64_t portion = cache_portion(db->cache);
+
+    if (portion > CLOSE_MERGED_MOVED_BYTES_MAX / 2)
+        return CLOSE_MERGED_MOVED_BYTES_MAX;
+    return portion > CLOSE_MERGED_MOVED_BYTES_MIN / 2 ? 2 * portion : CLOSE_MERGED_MOVED_BYTES_MIN;
+}
+
 /* A merge needs free space for the pages that await a checkpoint, and leaves it in the middle of
  * the file.  If this open has merged as much as the database holds, closing the gap costs little
- * in comparison. */
+ * in comparison.  Only as much of the gap counts as moving `bytes_max` can close. */
 static bool
-has_merge_gap(kiln_db *db)
+has_merge_gap(kiln_db *db, uint64_t bytes_max)
 {
     struct space_stats space;
     uint64_t free_pages;
 
     space_stats(db->space, &space);
     free_pages = space.pages_end - space.pages_live;
+    if (free_pages > bytes_max / db->page_bytes)
+        free_pages = bytes_max / db->page_bytes;
     return atomic_load(&db->merger.layers) == 0 &&
            atomic_load(&db->merger.merged_bytes) >= space.pages_live * db->page_bytes &&
            free_pages >= space.pages_live / CLOSE_MERGED_FREE_PART &&
@@ -533,10 +549,10 @@ has_merge_gap(kiln_db *db)
 ftk_status
 compact_at_close(kiln_db *db)
 {
-    const bool merged = has_merge_gap(db);
-    struct compact_options options = {.moved_bytes_max =
-                                          merged ? CLOSE_MERGED_MOVED_BYTES : CLOSE_MOVED_BYTES,
-                                      .seen_bytes_max = CLOSE_SEEN_BYTES};
+    const uint64_t gap_bytes = merge_gap_bytes_max(db);
+    const bool merged = has_merge_gap(db, gap_bytes);
+    struct compact_options options = {.moved_bytes_max = merged ? gap_bytes : CLOSE_MOVED_BYTES,
+                                      .seen_bytes_max = merged ? 2 * gap_bytes : CLOSE_SEEN_BYTES};
 
     if ((db->options.flags & KILN_NO_COMPACT) || !(merged || is_half_empty(db)) ||
         compact_run(db, &options) == FTK_OK)

@@ -263,6 +263,38 @@ the_close_compacts_what_is_half_empty_and_no_other(void)
     engine_end(disk, engine_open(disk, KILN_EXTERNAL_LOG));
 }
 
+/* The file's size after a close, in percent of the pages in use.  A third of the data is dropped. */
+static uint64_t
+percent_after_close(bool merged)
+{
+    struct simdisk *disk = simdisk_new(&(struct simdisk_options){.seed = test_seed()});
+    kiln_db *db = engine_open(disk, KILN_CREATE | KILN_EXTERNAL_LOG);
+    uint64_t live_bytes, percent;
+    struct space_stats space;
+
+    for (uint64_t i = 0; i < 120; i++) {
+        kiln_txn *txn = engine_begin(db, KILN_WRITE);
+        OK(engine_series(txn, engine_coll(txn, i < 40 ? "gone" : "kept"), i * 1000, i * 1000 + 1000,
+                         1000));
+        OK(kiln_txn_commit(txn));
+    }
+    drop(db, "gone");
+    space_stats(db->space, &space);
+    live_bytes = space.pages_live * db->page_bytes;
+    atomic_store(&db->merger.merged_bytes, merged ? 2 * live_bytes : live_bytes / 2);
+    OK(kiln_close(db));
+    percent = 100 * data_bytes(disk) / live_bytes;
+    engine_end(disk, engine_open(disk, KILN_EXTERNAL_LOG));
+    return percent;
+}
+
+static void
+a_close_after_heavy_merging_closes_a_smaller_gap(void)
+{
+    CHECK(percent_after_close(false) > 140);
+    CHECK(percent_after_close(true) < 105);
+}
+
 /* ---- rests ---- */
 
 /* The thread that compacts has a clock of its own, which goes on only with its progress and its
@@ -552,7 +584,8 @@ a_writer_and_readers_agree_with_the_model_meanwhile(void)
     world_release(&world);
 }
 
-TEST_MAIN("engine_compact", TEST(groups_are_given_back_in_steps_that_log_nothing),
+TEST_MAIN("engine_compact", TEST(a_close_after_heavy_merging_closes_a_smaller_gap),
+          TEST(groups_are_given_back_in_steps_that_log_nothing),
           TEST(a_close_behind_a_cancel_keeps_the_groups_of_the_header),
           TEST(records_indexes_and_a_large_catalog_are_moved),
           TEST(large_values_are_found_from_leaves_in_front_in_the_least_cache),
