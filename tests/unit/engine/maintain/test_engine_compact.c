@@ -263,7 +263,7 @@ the_close_compacts_what_is_half_empty_and_no_other(void)
     engine_end(disk, engine_open(disk, KILN_EXTERNAL_LOG));
 }
 
-/* The file's size after a close, in percent of the pages in use.  A third of the data is dropped. */
+/* The file's size after a close, in percent of the pages in use.  A third is dropped first. */
 static uint64_t
 percent_after_close(bool merged)
 {
