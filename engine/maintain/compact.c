@@ -528,8 +528,8 @@ merge_gap_bytes_max(const kiln_db *db)
 }
 
 /* A merge needs free space for the pages that await a checkpoint, and leaves it in the middle of
- * the file.  If this open has merged as much as the database holds, closing the gap costs little
- * in comparison.  Only as much of the gap counts as moving `bytes_max` can close. */
+ * the file.  Closing that gap is worth it if this open's merges have written at least as much.
+ * Only the part of the gap counts that moving `bytes_max` can close. */
 static bool
 has_merge_gap(kiln_db *db, uint64_t bytes_max)
 {
@@ -541,7 +541,7 @@ has_merge_gap(kiln_db *db, uint64_t bytes_max)
     if (free_pages > bytes_max / db->page_bytes)
         free_pages = bytes_max / db->page_bytes;
     return atomic_load(&db->merger.layers) == 0 &&
-           atomic_load(&db->merger.merged_bytes) >= space.pages_live * db->page_bytes &&
+           atomic_load(&db->merger.merged_bytes) >= free_pages * db->page_bytes &&
            free_pages >= space.pages_live / CLOSE_MERGED_FREE_PART &&
            free_pages * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
 }

@@ -281,7 +281,7 @@ percent_after_close(bool merged)
     drop(db, "gone");
     space_stats(db->space, &space);
     live_bytes = space.pages_live * db->page_bytes;
-    atomic_store(&db->merger.merged_bytes, merged ? 2 * live_bytes : live_bytes / 2);
+    atomic_store(&db->merger.merged_bytes, merged ? live_bytes * 3 / 4 : live_bytes / 4);
     OK(kiln_close(db));
     percent = 100 * data_bytes(disk) / live_bytes;
     engine_end(disk, engine_open(disk, KILN_EXTERNAL_LOG));
