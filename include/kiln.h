@@ -157,7 +157,7 @@ enum { /* kiln_options.flags */
     KILN_NO_WARM = 512,     /* what was in the cache when the database was closed is not read again
                                in the background, nor is it remembered what is there now: for a
                                program that is done soon */
-    KILN_NO_COMPACT = 1024, /* kiln_close does not compact a file that is half empty */
+    KILN_NO_COMPACT = 1024, /* kiln_close does not compact the file */
     KILN_REPLAY_FIRST = 2048, /* kiln_open returns when the log is replayed, however long it is */
     KILN_SECONDARY = 4096,    /* read-only, beside the open that writes: see kiln_refresh */
     KILN_MEMORY = 8192,       /* a new database in this process's memory: see kiln_open */
@@ -297,9 +297,10 @@ KILN_API kiln_status kiln_open(const char *path, const kiln_options *options, ki
  * archived.  (While it is open, a database of one key takes 36 MiB: its files grow ahead.)
  * When at least half of data.kdb is free, and that is 32 MiB or more, it is compacted as by
  * kiln_compact, unless KILN_NO_COMPACT.  No leaf is filled, at most 1 GiB is searched, and about
- * 128 MiB are moved; a later close continues.  After heavy merging it may move twice the cache,
- * from 512 MiB to 2 GiB, and search twice that; it does so if that can shrink the file by a
- * sixteenth.  Only a failed write or sync in this is an error of the close.
+ * 128 MiB are moved; a later close continues.  After merges it may move twice this database's
+ * part of the cache, from 512 MiB to 2 GiB, and search twice that.  It does so if that can shrink
+ * the file by a sixteenth, and the merges of this open wrote at least as much as it would free.
+ * Only a failed write or sync in this is an error of the close.
  */
 KILN_API kiln_status kiln_close(kiln_db *db);
 

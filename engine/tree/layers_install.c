@@ -221,12 +221,13 @@ void
 layers_install_ahead(kiln_txn *txn, const struct tree *tree, uint32_t position,
                      const struct layers_piece *piece)
 {
-    const struct layer *inputs = &tree->layers->items[position + 1];
+    const kiln_slice low = {piece->low, piece->low_size}, high = {piece->high, piece->high_size};
+    struct layer *inputs = &tree->layers->items[position + 1];
+    ftk_status rc = FTK_OK; /* the installation meets an error again, and reports it */
 
-    for (uint32_t i = 0; i < piece->inputs && !piece->last; i++)
+    for (uint32_t i = 0; i < piece->inputs && !piece->last && rc == FTK_OK; i++)
         if (piece->input[i].taken[LAYER_PUTS] > 0)
-            tree_cut_ahead(txn, &inputs[i].trees[LAYER_PUTS],
-                           (kiln_slice){piece->high, piece->high_size});
+            rc = tree_cut_ahead(txn, &inputs[i].trees[LAYER_PUTS], low, high);
 }
 
 static ftk_status

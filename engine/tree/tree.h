@@ -200,8 +200,9 @@ ftk_status tree_delete_range(kiln_txn *txn, struct tree *tree, kiln_slice low, k
 /* The same for the keys below `high`, which a merge has moved.  Their large values are not retired,
  * and sparse pages are left for the next cut. */
 ftk_status tree_cut_below(kiln_txn *txn, struct tree *tree, kiln_slice high, uint64_t *removed_out);
-/* Read the leaves just below `high` that are not cached, for a cut that follows.  Only a hint. */
-void tree_cut_ahead(kiln_txn *txn, const struct tree *tree, kiln_slice high);
+/* Read evicted leaves of a range that will be cut: up to 128, under the last parent of the range.
+ * Any transaction.  errors: FTK_NOMEM, and those of reading. */
+ftk_status tree_cut_ahead(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high);
 
 /* ---- engine/tree/tree_get.c ---- */
 /* Finds the entry, and lends its value if it is small; ref gets the reference to a large one. */

@@ -356,22 +356,31 @@ tree_cut_below(kiln_txn *txn, struct tree *tree, kiln_slice high, uint64_t *remo
     return range_remove(txn, tree, (kiln_slice){"", 0}, high, true, removed_out);
 }
 
-void
-tree_cut_ahead(kiln_txn *txn, const struct tree *tree, kiln_slice high)
+ftk_status
+tree_cut_ahead(kiln_txn *txn, struct tree *tree, kiln_slice low, kiln_slice high)
 {
+    struct cut cut = {.txn = txn, .tree = tree, .low.key = low, .high.key = high};
+    struct page_ref *leaves = NULL;
+    uint32_t parent, from, count;
     uint64_t ids[AHEAD_LEAVES];
-    struct tree_path path;
-    size_t count = 0;
+    size_t absent = 0;
+    ftk_status rc;
 
-    if (tree->height < 2 || tree_descend(txn, tree, high.data, high.size, 0, &path) != FTK_OK)
-        return;
-    for (uint32_t i = 0; i < path.pos[path.depth - 2] && count < AHEAD_LEAVES; i++) {
-        const struct node parent = tree_node(txn, path.page[path.depth - 2]);
-        const uint64_t page = page_ref_id(node_child(parent.page, i));
+    if (tree->height < 2)
+        return FTK_OK;
+    FTK_TRY(edges_find(&cut));
+    parent = cut.high.path.depth - 2;
+    FTK_TRY(tree_children_take(txn, cut.high.path.ref[parent], 1, &leaves, &count));
+    from = cut.fork >= parent ? cut.low.path.pos[parent] : 0;
+    for (uint32_t i = from; i < cut.high.path.pos[parent] && i < count; i++) {
+        const uint64_t page = page_ref_id(leaves[i]);
 
-        if (page < txn->fast->pages_max && cache_is_absent(txn->fast, page))
-            ids[count++] = page;
+        if (absent < AHEAD_LEAVES && page < txn->fast->pages_max &&
+            cache_is_absent(txn->fast, page))
+            ids[absent++] = page;
     }
-    txn_leave(txn);
-    (void)cache_fetch_many(txn->cache, ids, count, 0);
+    rc = cache_fetch_many(txn->cache, ids, absent, 0);
+out:
+    ftk_free(leaves);
+    return rc;
 }
