@@ -209,13 +209,18 @@ a_writer_sees_the_layers_of_the_last_commit(void)
     keys_draw(300, SHORT_KEY_MAX);
     for (uint32_t round = 0; round < 40; round++) {
         kiln_txn *txn = engine_begin(db, KILN_WRITE), *reader;
+        struct tree *tree;
 
         model_change(txn, 10);
         front_seal(txn);
+        model_change(txn, 1);
         OK(kiln_txn_commit(txn));
         CHECK(txn->layers_kept != NULL); /* the object is idle, not freed */
         reader = round % 2 == 0 ? engine_begin(db, KILN_READ) : NULL;
         txn = engine_begin(db, KILN_WRITE);
+        /* An append uses no epoch, so it must not look at a leaf that can be evicted. */
+        REQUIRE_OK(txn_tree(txn, model.coll, &tree));
+        CHECK_EQ(layers_front(tree->layers)->trees[LAYER_PUTS].append_leaf, 0);
         OK(kiln_put(txn, model.coll, "aborted", 7, "", 0, KILN_PUT_REPLACE));
         CHECK(txn->layers_kept == NULL);
         front_seal(txn);
