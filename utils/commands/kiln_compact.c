@@ -63,7 +63,7 @@ utils_settle(const struct utils_call *call)
         return utils_json_print(call,
                                 json_pack("{so so}", "layers_before", ftk_json_count(before.layers),
                                           "merged_bytes", ftk_json_count(after.merged_bytes)));
-    printf("%s: merged %llu layers into %s\n", call->arguments[0],
+    printf("%s: merged %llu layers, which wrote %s\n", call->arguments[0],
            (unsigned long long)before.layers, ftk_bytes_text(bytes, after.merged_bytes));
     return UTILS_OK;
 }
