@@ -537,7 +537,7 @@ chunks_are_sorted_as_by_comparison(void)
         for (uint32_t i = 0, at = 0; i < count; at += 1u + bytes[at], i++) {
             bytes[at] = (uint8_t)(1 + draw(longest));
             for (uint32_t k = 1; k <= bytes[at]; k++)
-                bytes[at + k] = draw(1 + 3 * round) == 0 ? (uint8_t)(1u << draw(8)) : 0;
+                bytes[at + k] = (uint8_t)(draw(1 + 3 * round) == 0 ? 1u << draw(8) : 0);
             keys[i] = (kiln_slice){bytes + at + 1, bytes[at]};
             items[i].low = at;
         }
