@@ -6,8 +6,8 @@ usage: figures.py BUILD [SECTION...]
 
 A section replaces the lines between <!-- SECTION --> and <!-- /SECTION -->.  Its raw results stay
 in BUILD/figures.  The section "headline" runs nothing: it draws the chart and writes the README's
-table from those results.  The section "largest" runs only if it is named: it takes two hours and
-70 GiB of disk.
+table from those results.  The section "largest" runs only if it is named: it takes two and a
+half hours and 70 GiB of disk.
 """
 import json
 import os
