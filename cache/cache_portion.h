@@ -17,8 +17,8 @@
  */
 uint64_t cache_portion(const struct cache *cache);
 
-/* Count more buffer memory against the limit, or less if `bytes` is negative.  Pages cede at most
- * 1/32 of the limit to it, as they are evicted.  The call takes no lock. */
+/* Count more buffer memory against the limit, or less if `bytes` is negative.  At most 1/32 of the
+ * limit is counted, and later evictions make the room.  The call takes no lock. */
 void cache_charge_buffers(int64_t bytes);
 
 #endif

@@ -516,7 +516,7 @@ is_half_empty(kiln_db *db)
            (space.pages_end - space.pages_live) * db->page_bytes >= CLOSE_FREE_BYTES_MIN;
 }
 
-/* The gap grows with the checkpoints, and so with the cache. */
+/* The most that a close moves after merges.  The gap that they leave grows with the cache. */
 static uint64_t
 merge_gap_bytes_max(const kiln_db *db)
 {
