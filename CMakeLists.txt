@@ -37,7 +37,7 @@ project(kiln VERSION ${kiln_VERSION} LANGUAGES C)
 list(TRANSFORM kiln_LIB_SRC REPLACE "/[^/]*$" "" OUTPUT_VARIABLE kiln_folders)
 list(REMOVE_DUPLICATES kiln_folders)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
-    mk/flags.mk mk/sources.mk bindings/sqlite ${kiln_folders})
+    mk/flags.mk mk/sources.mk sql ${kiln_folders})
 
 include(CheckLibraryExists)
 foreach(flag IN LISTS kiln_LIBS)

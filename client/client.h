@@ -11,8 +11,8 @@
 #include <stdatomic.h>
 
 #include "kiln_client.h"
-#include "replication/partitions/partition_map.h"
-#include "replication/resp/resp_write.h"
+#include "protocol/partitions/partition_map.h"
+#include "protocol/resp/resp_write.h"
 
 /* It belongs to one thread. */
 struct client_call {

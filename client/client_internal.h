@@ -9,9 +9,9 @@
 #include "ftk/random.h"
 #include "ftk/thread.h"
 #include "net/net_stream.h"
-#include "replication/partitions/partition_route.h"
-#include "replication/partitions/partition_schema.h"
-#include "replication/resp/resp_scan.h"
+#include "protocol/partitions/partition_route.h"
+#include "protocol/partitions/partition_schema.h"
+#include "protocol/resp/resp_scan.h"
 
 enum {
     CLIENT_NODES_MAX = 4096,          /* addresses that a client learns in its life */

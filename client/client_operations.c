@@ -5,8 +5,8 @@
 
 #include "client/client_internal.h"
 #include "client/client_query.h"
-#include "replication/partitions/partition_record.h"
-#include "replication/resp/resp_parse.h"
+#include "protocol/partitions/partition_record.h"
+#include "protocol/resp/resp_parse.h"
 
 /* ---- the table ---- */
 

@@ -8,8 +8,8 @@
 #include "client/client_groups.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "replication/partitions/partition_schema.h"
-#include "replication/resp/resp_parse.h"
+#include "protocol/partitions/partition_schema.h"
+#include "protocol/resp/resp_parse.h"
 
 enum { CHECKSUM_BYTES = 4 };
 

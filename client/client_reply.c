@@ -5,7 +5,7 @@
 
 #include "client/client_internal.h"
 #include "ftk/mem.h"
-#include "replication/resp/resp_parse.h"
+#include "protocol/resp/resp_parse.h"
 
 enum { DEPTH_MAX = 32, ERROR_BYTES = 512, DOUBLE_BYTES_MAX = 400 };
 

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "ftk/mem.h"
-#include "replication/partitions/partition_schema.h"
+#include "protocol/partitions/partition_schema.h"
 
 enum {
     ROUND_BYTES = 64 << 20, /* of one request to each partition; also of their pages */

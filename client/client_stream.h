@@ -7,7 +7,7 @@
 #define CLIENT_STREAM_H
 
 #include "client/client.h"
-#include "replication/partitions/partition_page.h"
+#include "protocol/partitions/partition_page.h"
 
 /* What all streams of one operation or statement share. */
 struct client_reading {

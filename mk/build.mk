@@ -8,7 +8,7 @@ LIB_SONAME   := libkiln.so.$(SOVERSION)
 # The records layer calls the library's own public functions, and does so directly.
 LIB_LINK     := -Wl,-z,nodelete -Wl,-Bsymbolic-functions
 CLIENT       := $(BUILD)/internal/libclient.a
-INTERNAL     := $(BUILD)/internal/libsql.a $(BUILD)/internal/libnet.a $(BUILD)/internal/libkiln.a
+INTERNAL     := $(patsubst %,$(BUILD)/internal/lib%.a,batch protocol sql net kiln)
 OFFLINE      := $(BUILD)/internal/liboffline.a
 INTERNAL_AUX := $(CLIENT) $(OFFLINE) $(BUILD)/internal/libsupport.a $(BUILD)/internal/libutils.a $(BUILD)/internal/libgigatest.a
 RAFT_DIR     ?= $(BUILD)/libraft
@@ -48,7 +48,7 @@ say     = $(if $(Q),$(if $(SILENT),,@printf '  %-5s %s\n' '$(1)' '$(2)'))
 
 # Objects are made anew when the flags change.
 FLAGS_NOW := $(CC) $(CXX) $(CPPFLAGS_ALL) $(CFLAGS_ALL) $(CXXFLAGS_ALL) $(LDFLAGS_ALL)
-SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(CLIENT_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
+SOURCES_NOW := $(LIB_SRC) $(NET_SRC) $(PROTOCOL_SRC) $(BATCH_SRC) $(CLIENT_SRC) $(SUPPORT_SRC) $(UTILS_SRC) $(GIGA_SRC) $(KILND_SRC) $(REPL_SRC) $(CLUSTER_SRC)
 $(BUILD)/flags: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(FLAGS_NOW)' | cmp -s - $@ || printf '%s\n' '$(FLAGS_NOW)' >$@
@@ -100,6 +100,8 @@ $(BUILD)/obj/replication/monitor/monitor_http.o: $(wildcard replication/monitor/
 # All symbols: for the tests and for our own programs.
 $(BUILD)/internal/libkiln.a: $(LIB_OBJ)
 $(BUILD)/internal/libnet.a: $(NET_OBJ)
+$(BUILD)/internal/libprotocol.a: $(PROTOCOL_OBJ)
+$(BUILD)/internal/libbatch.a: $(BATCH_OBJ)
 $(CLIENT): $(CLIENT_OBJ)
 $(BUILD)/internal/libsupport.a: $(SUPPORT_OBJ)
 $(BUILD)/internal/libutils.a: $(UTILS_OBJ)

@@ -2,7 +2,7 @@
 # mk/client.mk -- libkiln-client.  It takes what it needs from the internal archives, and exports
 # only kiln_client_*, so a program can link it together with libkiln or libkiln-cluster.
 
-CLIENT_PARTS  := $(CLIENT_OBJ) $(OFFLINE) $(INTERNAL)
+CLIENT_PARTS  := $(CLIENT_OBJ) $(INTERNAL)
 CLIENT_LIBS   := $(LIBS) -lsqlite3 -ljansson -lssl -lcrypto
 CLIENT_STATIC := $(BUILD)/lib/libkiln-client.a
 CLIENT_SHARED := $(BUILD)/lib/libkiln-client.so.$(VERSION)

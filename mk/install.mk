@@ -51,8 +51,8 @@ install: all
 	set -e; if [ -f '$(BUILD)/bin/kilnd' ]; then \
 	    install -d '$(DESTDIR)$(UNITDIR)'; \
 	    install -m 755 '$(BUILD)/bin/kilnd' '$(DESTDIR)$(BINDIR)/'; \
-	    install -m 644 replication/kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
-	    sed 's|@BINDIR@|$(BINDIR)|' replication/kilnd/kilnd.service.in \
+	    install -m 644 kilnd/kilnd.conf '$(DESTDIR)$(DOCDIR)/'; \
+	    sed 's|@BINDIR@|$(BINDIR)|' kilnd/kilnd.service.in \
 	        >'$(DESTDIR)$(UNITDIR)/kilnd.service'; \
 	    chmod 644 '$(DESTDIR)$(UNITDIR)/kilnd.service'; fi
 	install -d '$(DESTDIR)$(PYTHONDIR)/kiln'

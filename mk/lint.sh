@@ -6,8 +6,8 @@ set -u
 build=$1
 shift
 shopt -s nullglob
-code=({ftk,cache,rfl,net,client,client/*,engine/*,engine/*/*,replication,replication/*,utils,utils/*,gigatest}/*.c)
-every=({ftk,cache,rfl,net,replication,utils,gigatest,include,examples,utils/*,engine/*,engine/*/*,replication/*}/*.[ch]
+code=({ftk,cache,rfl,net,protocol/*,batch,kilnd,client,client/*,engine/*,engine/*/*,replication,replication/*,utils,utils/*,gigatest}/*.c)
+every=({ftk,cache,rfl,net,protocol/*,batch,kilnd,replication,utils,gigatest,include,examples,utils/*,engine/*,engine/*/*,replication/*}/*.[ch]
     tests/{unit/*,unit/*/*,crash,crash/native,sim,sim/cluster,fuzz,schedules,support,cluster,cluster/support}/*.[ch])
 [ ${#code[@]} -gt 0 ] || { echo "lint: there is no source file yet" >&2; exit 1; }
 mkdir -p "$build"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # mk/sql.mk -- libkiln-sql, and the same code as a loadable extension for SQLite.
 
-SQL_ALL_SRC   := $(wildcard bindings/sqlite/*.c)
+SQL_ALL_SRC   := $(wildcard sql/*.c)
 SQL_SRC       := $(filter-out %/sql_extension.c,$(SQL_ALL_SRC))
 SQL_OBJ       := $(call obj,$(SQL_SRC))
 # The extension calls the SQLite that loads it through a table of functions, so it is compiled apart.

@@ -9,8 +9,8 @@
 #ifndef REPLICATION_CATALOG_H
 #define REPLICATION_CATALOG_H
 
+#include "protocol/partitions/layout.h"
 #include "replication/members.h"
-#include "replication/partitions/layout.h"
 #include "replication/users.h"
 
 #define CATALOG_VERSION_DATABASES 2

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "bindings/sqlite/sql_classify.h"
 #include "ftk/thread.h"
+#include "sql/sql_classify.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_streams.h"
 #include "utils/kiln_table.h"

@@ -6,8 +6,8 @@
 #ifndef CLIENT_SQL_INTERNAL_H
 #define CLIENT_SQL_INTERNAL_H
 
-#include "bindings/sqlite/sql_partitions.h"
 #include "client/client_stream.h"
+#include "sql/sql_partitions.h"
 
 enum { CLIENT_SQL_REPLY_MAX = 8 << 20 }; /* as for one database */
 

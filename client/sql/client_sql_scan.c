@@ -298,7 +298,7 @@ condition_add(struct scan *scan, sqlite3_index_info *info, int number)
     return ftk_strdup(collation, &condition->collation);
 }
 
-/* As bindings/sqlite/sql_each.c does.  Returns a code of SQLite. */
+/* As sql/sql_each.c does.  Returns a code of SQLite. */
 static int
 each_arguments_take(struct scan *scan, sqlite3_index_info *info)
 {

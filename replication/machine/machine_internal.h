@@ -10,8 +10,8 @@
 
 #include <stdatomic.h>
 
+#include "protocol/resp/resp_write.h"
 #include "replication/machine/machine_format.h"
-#include "replication/resp/resp_write.h"
 
 #define SPAN(array) ((struct ftk_span){(array), sizeof(array)})
 #define SPAN_EMPTY ((struct ftk_span){(const uint8_t *)"", 0})

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/resp/resp_write.h"
 #include "replication/machine/machine_internal.h"
-#include "replication/resp/resp_write.h"
 
 static void
 number_write(struct resp_out out, uint64_t number)

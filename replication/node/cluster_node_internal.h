@@ -9,12 +9,12 @@
 
 #include "ftk/mem.h"
 #include "ftk/random.h"
+#include "protocol/partitions/placement.h"
 #include "replication/consensus.h"
 #include "replication/node/cluster_node.h"
 #include "replication/node/frame_format.h"
 #include "replication/node/group_log.h"
 #include "replication/node/node_overview.h"
-#include "replication/partitions/placement.h"
 #include "rfl/streams.h"
 
 #define NEVER UINT64_MAX

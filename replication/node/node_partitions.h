@@ -7,8 +7,8 @@
 #ifndef REPLICATION_NODE_PARTITIONS_H
 #define REPLICATION_NODE_PARTITIONS_H
 
+#include "protocol/partitions/layout.h"
 #include "replication/node/cluster_node.h"
-#include "replication/partitions/layout.h"
 
 /* The decoded layout of node_catalog, and borrowed like it.  It includes each database's schema. */
 const struct layout *node_layout(const struct node *node);

@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
+#include "batch/schema_change.h"
 #include "ftk/mem.h"
-#include "replication/server/schema_change.h"
 
 enum {
     SCAN_MS = 20,    /* at least, between scans for partitions that this node has begun to lead */

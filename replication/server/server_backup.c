@@ -7,9 +7,9 @@
  */
 #include <string.h>
 
+#include "batch/partition_copy.h"
 #include "ftk/mem.h"
 #include "replication/database/databases.h"
-#include "replication/server/partition_copy.h"
 #include "replication/server/server_partitions.h"
 
 enum {

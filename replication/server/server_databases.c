@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/server/batch.h"
+#include "batch/batch.h"
 #include "replication/server/server_partitions.h"
 
 enum {

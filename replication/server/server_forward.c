@@ -16,7 +16,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
-#include "replication/resp/resp_scan.h"
+#include "protocol/resp/resp_scan.h"
 #include "replication/server/server_partitions.h"
 
 enum {

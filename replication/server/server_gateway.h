@@ -6,8 +6,8 @@
 #ifndef REPLICATION_SERVER_GATEWAY_H
 #define REPLICATION_SERVER_GATEWAY_H
 
+#include "protocol/resp/resp_write.h"
 #include "replication/node/cluster_node.h"
-#include "replication/resp/resp_write.h"
 #include "replication/server/server_task.h"
 
 /* The server owns it, and it stays valid until `end`.  Any one thread may use it meanwhile. */

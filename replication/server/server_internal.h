@@ -7,11 +7,11 @@
 #define REPLICATION_SERVER_INTERNAL_H
 
 #include "ftk/random.h"
+#include "protocol/resp/resp_parse.h"
+#include "protocol/resp/resp_write.h"
 #include "replication/latency.h"
 #include "replication/machine/request.h"
 #include "replication/node/cluster_node.h"
-#include "replication/resp/resp_parse.h"
-#include "replication/resp/resp_write.h"
 #include "replication/server/schema_driver.h"
 #include "replication/server/server.h"
 #include "replication/server/server_access.h"

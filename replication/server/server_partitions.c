@@ -7,7 +7,7 @@
 
 #include <inttypes.h>
 
-#include "replication/partitions/partition_map.h"
+#include "protocol/partitions/partition_map.h"
 
 enum { COPIES_DEFAULT = 3, OVERVIEW_USEFUL_MS = 2000 };
 

@@ -7,7 +7,7 @@
  */
 #include <inttypes.h>
 
-#include "replication/partitions/placement.h"
+#include "protocol/partitions/placement.h"
 #include "replication/server/server_partitions.h"
 
 enum { OVERVIEW_WAIT_MS = 500 };

@@ -6,7 +6,7 @@
  * The database refuses batches while its schema state is `restoring`.  The state's revision tells
  * how far the restore is.  Without RENEW, the cluster's leader drops the database.
  */
-#include "replication/partitions/partition_schema.h"
+#include "protocol/partitions/partition_schema.h"
 #include "replication/server/server_partitions.h"
 
 enum { COMMIT_WAIT_MS = 5000 };

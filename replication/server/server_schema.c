@@ -4,9 +4,9 @@
  * database, and waits for its outcome.  Once the catalog has the change, schema_driver.h completes
  * it without this command.
  */
+#include "batch/schema_change.h"
 #include "ftk/checksum.h"
 #include "ftk/mem.h"
-#include "replication/server/schema_change.h"
 #include "replication/server/server_partitions.h"
 
 enum { CHANGE_MS = 30000, ASK_MS = 50, FIRST_OPERATION = 3 };

@@ -8,7 +8,7 @@
 #ifndef REPLICATION_SERVER_SHELL_H
 #define REPLICATION_SERVER_SHELL_H
 
-#include "replication/resp/resp_write.h"
+#include "protocol/resp/resp_write.h"
 #include "replication/server/server.h"
 
 struct server_shell; /* the host's */

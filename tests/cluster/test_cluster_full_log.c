@@ -6,7 +6,7 @@
 #include <sys/statvfs.h>
 
 #include "kiln_cluster.h"
-#include "replication/partitions/partition.h"
+#include "protocol/partitions/partition.h"
 #include "tests/cluster/support/rig.h"
 
 enum { VALUE_BYTES = 512 << 10, KEYS = 4, PARTITIONS = 4, TAGS = 8 };

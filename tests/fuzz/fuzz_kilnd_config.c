@@ -5,8 +5,8 @@
  */
 #include <string.h>
 
+#include "kilnd/kilnd_options.h"
 #include "replication/host/kilnd_address.h"
-#include "replication/kilnd/kilnd_options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);
 

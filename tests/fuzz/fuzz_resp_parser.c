@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "ftk/random.h"
-#include "replication/resp/resp_parse.h"
+#include "protocol/resp/resp_parse.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/fuzz/fuzz_resp_scan.c -- replies end at the same bytes, however the stream is split. */
-#include "replication/resp/resp_scan.h"
+#include "protocol/resp/resp_scan.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,7 +8,7 @@
 
 #include <limits.h>
 
-#include "replication/partitions/partition.h"
+#include "protocol/partitions/partition.h"
 #include "utils/base/kiln_command.h"
 
 struct utils_set_part {

@@ -18,7 +18,7 @@
 #include "ftk/clock.h"
 #include "ftk/descriptor.h"
 #include "ftk/mem.h"
-#include "replication/partitions/partition_schema.h"
+#include "protocol/partitions/partition_schema.h"
 #include "utils/cluster/kiln_backup_set.h"
 #include "utils/cluster/kiln_partition_jobs.h"
 #include "utils/cluster/kiln_remote_backup.h"

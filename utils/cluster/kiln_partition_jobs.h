@@ -10,7 +10,7 @@
 
 #include <stdatomic.h>
 
-#include "replication/partitions/partition_map.h"
+#include "protocol/partitions/partition_map.h"
 #include "utils/base/kiln_address.h"
 #include "utils/base/kiln_command.h"
 #include "utils/cluster/kiln_remote.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "client/client_command.h"
-#include "replication/partitions/partition_schema.h"
+#include "protocol/partitions/partition_schema.h"
 #include "utils/mirror/kiln_mirror.h"
 
 enum {

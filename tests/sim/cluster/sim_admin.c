@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/partitions/partition_route.h"
+#include "protocol/partitions/partition_route.h"
 #include "tests/sim/cluster/sim_partitioned.h"
 
 enum step_kind { JOIN, REMOVE, ZONE, PLAN, CREATE, CREATE_PLAIN, DROP, ALTER };

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "batch/batch.h"
 #include "replication/database/databases.h"
-#include "replication/server/batch.h"
 #include "tests/sim/cluster/sim_partitioned.h"
 
 uint32_t

@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "replication/partitions/partition_record.h"
-#include "replication/partitions/partition_route.h"
+#include "protocol/partitions/partition_record.h"
+#include "protocol/partitions/partition_route.h"
 #include "tests/sim/cluster/sim_partitioned.h"
 
 enum { HEDGE_MS = 20, MAP_PAUSE_MS = 20, MAP_WAIT_MS = 500, DEADLINE_ELECTIONS = 12 };

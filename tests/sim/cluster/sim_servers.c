@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "ftk/clock.h"
+#include "protocol/resp/resp_scan.h"
+#include "protocol/resp/resp_write.h"
 #include "replication/database/databases.h"
-#include "replication/resp/resp_scan.h"
-#include "replication/resp/resp_write.h"
 #include "replication/server/server.h"
 #include "tests/sim/cluster/sim_partitioned.h"
 

@@ -12,7 +12,7 @@
 #include "client/client.h"
 #include "ftk/clock.h"
 #include "ftk/thread.h"
-#include "replication/resp/resp_parse.h"
+#include "protocol/resp/resp_parse.h"
 #include "tests/support/test.h"
 
 enum { NODES = 3, LINKS_MAX = 64, SCRIPT_MAX = 4, LOG_MAX = 4096, LINE_BYTES = 200 };

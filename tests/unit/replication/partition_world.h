@@ -15,10 +15,10 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "batch/batch.h"
 #include "client/client_internal.h"
 #include "client/client_query.h"
-#include "replication/partitions/partition_page.h"
-#include "replication/server/batch.h"
+#include "protocol/partitions/partition_page.h"
 #include "tests/support/test.h"
 
 enum { PARTITIONS = 5, WORDS_MAX = 64, TEXT_BYTES = 2048, SHOPS = 4, NO_PARTITION = -1 };

@@ -2,7 +2,7 @@
 /* tests/unit/replication/test_kilnd_heap.c -- the users' parts of SQLite's heap. */
 #include <sqlite3.h>
 
-#include "replication/kilnd/kilnd_heap.h"
+#include "kilnd/kilnd_heap.h"
 #include "tests/support/test.h"
 
 enum { BLOCK_BYTES = 15 << 20, BLOCKS_MAX = KILND_HEAP_BYTES_MAX / BLOCK_BYTES + 1 };

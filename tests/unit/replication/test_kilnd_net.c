@@ -13,9 +13,9 @@
 
 #include "ftk/clock.h"
 #include "ftk/thread.h"
+#include "kilnd/kilnd_log.h"
 #include "replication/host/kilnd_lanes.h"
 #include "replication/host/kilnd_net.h"
-#include "replication/kilnd/kilnd_log.h"
 #include "tests/support/test.h"
 
 enum { ENDS_MAX = 400, WAIT_MS = 60000, LARGE = 24 << 20, LINGERING_MAX = 2 };

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "kilnd/kilnd_options.h"
 #include "replication/host/kilnd_address.h"
-#include "replication/kilnd/kilnd_options.h"
 #include "tests/support/test.h"
 
 static struct kilnd_options options;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tests/unit/replication/test_kilnd_shares.c -- the order in which the jobs of users start. */
-#include "replication/kilnd/kilnd_shares.h"
+#include "kilnd/kilnd_shares.h"
 #include "tests/support/test.h"
 
 enum { JOBS_MAX = 4096 };

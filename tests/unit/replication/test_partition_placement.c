@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "ftk/random.h"
+#include "protocol/partitions/placement.h"
 #include "replication/catalog.h"
-#include "replication/partitions/placement.h"
 #include "tests/support/test.h"
 
 static struct layout layout;

@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "batch/schema_change.h"
 #include "ftk/random.h"
-#include "replication/partitions/partition_record.h"
-#include "replication/server/schema_change.h"
+#include "protocol/partitions/partition_record.h"
 #include "tests/support/test.h"
 
 enum { COUNT = 3, ARGUMENTS_MAX = 64, ALL = (1 << COUNT) - 1 };

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/partitions/partition_map.h"
+#include "protocol/partitions/partition_map.h"
 #include "tests/support/test.h"
 
 static struct ftk_span

@@ -2,7 +2,7 @@
 /* tests/unit/replication/test_resp_parser.c -- commands out of bytes, however those are cut. */
 #include <stdio.h>
 
-#include "replication/resp/resp_parse.h"
+#include "protocol/resp/resp_parse.h"
 #include "tests/support/test.h"
 
 static const struct resp_limits small = {.large_bytes = 8, .piece_bytes = 4, .command_bytes = 4096};

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "replication/server/batch.h"
+#include "batch/batch.h"
 #include "tests/support/test.h"
 
 enum { BATCHES_MAX = 8, ARGUMENTS_MAX = 16 };

@@ -1,0 +1,450 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/batch.c -- the transaction of a batch, and its request id. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "protocol/resp/resp_parse.h"
+
+/*
+ * Request ids are stored in the database, so they commit and replicate with the batch.
+ *   'a' age (big-endian)  the client; the lowest age is evicted first
+ *   'c' client            age (8), sequence (8), RESP3 (1), the reply
+ *   'n'                   the last age
+ */
+enum { AGE_KEY_BYTES = 9, KEPT_HEAD_BYTES = 17 };
+
+bool
+batch_check(struct batch *batch, struct resp_out out)
+{
+    batch->writes = batch->is_sql && batch_sql_writes(batch->arguments[0]);
+    if (batch->writes && batch->partition_count > 0) {
+        resp_error(out, "READONLY SQL can only read a partitioned database; write with KILN.TXN");
+        return false;
+    }
+    if (batch->is_sql && batch->count % 2 == 0)
+        resp_error(out, "ERR each parameter needs a type and a value");
+    if (batch->is_sql)
+        return batch->count % 2 == 1;
+    for (size_t n = 0; n < batch->count;) {
+        struct ftk_span name = batch->arguments[n++];
+        const struct batch_operation *operation = batch_operation_find(name);
+        int64_t token;
+
+        if (operation == NULL) {
+            resp_error(out, "ERR unknown operation '%.*s'", name.size < 64 ? (int)name.size : 64,
+                       name.size > 0 ? (const char *)name.bytes : "");
+            return false;
+        }
+        if (batch->count - n < operation->arity) {
+            resp_error(out, "ERR %s needs %zu arguments", operation->name, operation->arity);
+            return false;
+        }
+        if ((operation->flags & BATCH_SCHEMA) && batch->partition_count > 0) {
+            resp_error(out, "INVALID %s cannot be sent to one partition; use KILN.DB ALTER",
+                       operation->name);
+            return false;
+        }
+        batch->writes |= (operation->flags & BATCH_WRITES) != 0;
+        batch->adds |= batch_operation_adds(operation);
+        if ((operation->flags & BATCH_AFTER) && batch->arguments[n].size > 0 &&
+            resp_number(batch->arguments[n], &token) && token > (int64_t)batch->after)
+            batch->after = (uint64_t)token;
+        n += operation->arity;
+    }
+    return true;
+}
+
+/* ---- request ids ---- */
+
+struct kept {
+    kiln_coll requests;
+    uint8_t key[1 + BATCH_CLIENT_MAX];
+    size_t key_size;
+    uint64_t age;  /* of the client's previous request; 0: there is none */
+    bool repeated; /* the stored reply has been written */
+};
+
+static void
+age_key(uint64_t age, uint8_t key[AGE_KEY_BYTES])
+{
+    key[0] = 'a';
+    for (int i = 1; i < AGE_KEY_BYTES; i++)
+        key[i] = (uint8_t)(age >> (64 - 8 * i));
+}
+
+static ftk_status
+kept_find(const struct batch *batch, struct batch_step *step, struct kept *kept)
+{
+    struct ftk_reader reader;
+    kiln_slice value;
+    uint64_t sequence;
+    ftk_status rc;
+
+    FTK_ASSERT(batch->client.size <= BATCH_CLIENT_MAX);
+    kept->key[0] = 'c';
+    memcpy(kept->key + 1, batch->client.bytes, batch->client.size);
+    kept->key_size = 1 + batch->client.size;
+    FTK_TRY(kiln_coll_open(step->txn, BATCH_REQUESTS, KILN_COLL_CREATE, &kept->requests));
+    rc = kiln_get(step->txn, kept->requests, kept->key, kept->key_size, &value);
+    if (rc != FTK_OK) {
+        rc = rc == FTK_NOTFOUND ? FTK_OK : rc;
+        goto out;
+    }
+    if (value.size <= KEPT_HEAD_BYTES)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_REQUESTS " has an invalid entry"));
+    reader = (struct ftk_reader){.left = {value.data, value.size}};
+    kept->age = ftk_reader_u64(&reader);
+    sequence = ftk_reader_u64(&reader);
+    if (sequence > batch->sequence)
+        FTK_TRY(FTK_FAIL(FTK_STATE, "the request id is older than the client's last, %" PRIu64,
+                         sequence));
+    if (sequence < batch->sequence)
+        goto out;
+    if ((ftk_reader_u8(&reader) != 0) != step->out.resp3)
+        FTK_TRY(
+            FTK_FAIL(FTK_STATE, "the request has committed; its reply is in the other protocol"));
+    ftk_buffer_add(step->out.buffer, reader.left.bytes, reader.left.size);
+    kept->repeated = true;
+out:
+    return rc;
+}
+
+static ftk_status
+kept_evict(kiln_txn *txn, kiln_coll requests)
+{
+    uint8_t key[1 + BATCH_CLIENT_MAX] = {'c'};
+    kiln_cursor *cursor = NULL;
+    kiln_slice age, client;
+    uint64_t count;
+    ftk_status rc;
+
+    FTK_TRY(kiln_coll_count(txn, requests, &count));
+    if (count / 2 <= BATCH_CLIENTS_MAX)
+        goto out;
+    FTK_TRY(kiln_cursor_open(txn, requests, 0, &cursor));
+    FTK_TRY(kiln_cursor_first(cursor));
+    FTK_TRY(kiln_cursor_item(cursor, &age, &client));
+    if (client.size == 0 || client.size > BATCH_CLIENT_MAX)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_REQUESTS " has an invalid entry"));
+    memcpy(key + 1, client.data, client.size);
+    FTK_TRY(kiln_cursor_delete(cursor));
+    rc = kiln_delete(txn, requests, key, 1 + client.size);
+out:
+    kiln_cursor_close(cursor);
+    return rc;
+}
+
+static ftk_status
+kept_store(const struct batch *batch, struct batch_step *step, const struct kept *kept)
+{
+    const struct ftk_buffer *reply = step->out.buffer;
+    struct ftk_buffer *value = &step->text;
+    uint8_t key[AGE_KEY_BYTES];
+    int64_t age;
+    ftk_status rc;
+
+    if (reply->size > BATCH_KEPT_REPLY_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "the reply of a batch with a request id is limited to %d bytes",
+                        BATCH_KEPT_REPLY_MAX);
+    age_key(kept->age, key);
+    if (kept->age != 0)
+        FTK_TRY(kiln_delete(step->txn, kept->requests, key, sizeof(key)));
+    FTK_TRY(kiln_counter_add(step->txn, kept->requests, "n", 1, 1, &age));
+    age_key((uint64_t)age, key);
+    FTK_TRY(kiln_put(step->txn, kept->requests, key, sizeof(key), batch->client.bytes,
+                     batch->client.size, 0));
+    ftk_buffer_clear(value);
+    ftk_buffer_u64(value, (uint64_t)age);
+    ftk_buffer_u64(value, batch->sequence);
+    ftk_buffer_u8(value, step->out.resp3);
+    ftk_buffer_add(value, reply->bytes, reply->size);
+    FTK_TRY(ftk_buffer_status(value));
+    FTK_TRY(kiln_put(step->txn, kept->requests, kept->key, kept->key_size, value->bytes,
+                     value->size, 0));
+    rc = kept_evict(step->txn, kept->requests);
+out:
+    return rc;
+}
+
+ftk_status
+batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out)
+{
+    struct batch_step step = {.txn = txn, .out = {bytes_out, false}};
+    struct kept kept = {0};
+    ftk_status rc;
+
+    ftk_buffer_clear(bytes_out);
+    rc = kept_find(id, &step, &kept);
+    return rc != FTK_OK ? rc : ftk_buffer_status(bytes_out);
+}
+
+ftk_status
+batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes)
+{
+    struct ftk_buffer reply = {0};
+    struct batch_step step = {.txn = txn, .out = {&reply, false}};
+    struct kept kept = {0};
+    ftk_status rc;
+
+    FTK_TRY(kept_find(id, &step, &kept));
+    ftk_buffer_clear(&reply);
+    ftk_buffer_add(&reply, bytes.bytes, bytes.size);
+    FTK_TRY(ftk_buffer_status(&reply));
+    rc = kept_store(id, &step, &kept);
+out:
+    ftk_buffer_release(&reply);
+    ftk_buffer_release(&step.text);
+    return rc;
+}
+
+/* ---- the transaction ---- */
+
+static ftk_status
+operations_run_all(const struct batch *batch, struct batch_step *step)
+{
+    size_t count = 0;
+
+    step->deadline_ns = 0;
+    for (size_t n = 0; n < batch->count; count++)
+        n += 1 + batch_operation_find(batch->arguments[n])->arity;
+    resp_array(step->out, count);
+    for (size_t n = 0, number = 1; n < batch->count; number++) {
+        const struct batch_operation *operation = batch_operation_find(batch->arguments[n]);
+        struct ftk_error cause;
+        ftk_status rc;
+
+        step->arguments = batch->arguments + n + 1;
+        n += 1 + operation->arity;
+        step->stop.adds = batch_operation_adds(operation);
+        if ((rc = batch__stop_check(step)) != FTK_OK)
+            return rc;
+        step->changed |= (operation->flags & BATCH_WRITES) != 0;
+        rc = batch_operation_run(operation, step);
+        if (rc != FTK_OK) {
+            ftk_error_copy(&cause, rc);
+            return FTK_FAIL(rc, "operation %zu (%s): %.220s", number, operation->name, cause.text);
+        }
+    }
+    return step->rules.lacks_fields ? batch__fields_lacking(step)
+                                    : ftk_buffer_status(step->out.buffer);
+}
+
+static ftk_status
+operations_run(const struct batch *batch, struct batch_step *step)
+{
+    batch__stop_begin(step, batch);
+    return batch__stop_end(step, batch->is_sql ? batch__sql_run(batch, step)
+                                               : operations_run_all(batch, step));
+}
+
+static ftk_status
+changes_make(const struct batch *batch, struct batch_step *step)
+{
+    struct kept kept = {0};
+    ftk_status rc;
+
+    if (batch->partition_count > 0)
+        FTK_TRY(batch__rules_load(batch, step));
+    if (batch->client.size > 0)
+        FTK_TRY(kept_find(batch, step, &kept));
+    if (kept.repeated)
+        goto out;
+    FTK_TRY(operations_run(batch, step));
+    FTK_TRY(kiln_records_flush(step->txn));
+    if (batch->client.size > 0)
+        rc = kept_store(batch, step, &kept);
+out:
+    return rc;
+}
+
+/* A batch that has used up its time in the first attempt does not get it again. */
+static ftk_status
+changes_try(const struct batch *batch, struct batch_step *step)
+{
+    if (batch != step->spoiler || step->spoiled.status != FTK_TIMEOUT)
+        return changes_make(batch, step);
+    ftk_error_set(&step->spoiled);
+    return step->spoiled.status;
+}
+
+static void
+error_reply(struct resp_out out, ftk_status status)
+{
+    const char *code = status == FTK_NOT_LEADER ? "TRYAGAIN"
+                       : status == FTK_IN_DOUBT ? "UNKNOWN"
+                                                : kiln_status_name(status);
+    struct ftk_error cause;
+
+    ftk_error_copy(&cause, status);
+    ftk_buffer_release(out.buffer);
+    resp_error(out, "%s %s", code, cause.text);
+}
+
+/* The batch itself has failed.  In a partition whose schema lags, the lag may be the cause. */
+static void
+failure_reply(const struct batch *batch, struct batch_step *step, ftk_status status)
+{
+    struct ftk_buffer *reply = step->out.buffer;
+
+    if (step->rules.count > 0 && step->rules.version < batch->schema_version) {
+        error_reply(step->out, FTK_ANSWER(FTK_NOT_LEADER, "the partition is changing its schema"));
+    } else if (step->code == NULL) {
+        error_reply(step->out, status);
+    } else { /* the text may be too long for resp_error */
+        ftk_buffer_release(reply);
+        ftk_buffer_printf(reply, "-%s ", step->code);
+        if (strcmp(step->code, "NOFIELD") == 0)
+            ftk_buffer_add(reply, step->text.bytes, step->text.size);
+        else
+            ftk_buffer_printf(reply, "%s", ftk_error_last()->text);
+        ftk_buffer_add(reply, "\r\n", 2);
+    }
+}
+
+static ftk_status
+step_open(struct batch_step *step)
+{
+    ftk_status rc = FTK_OK;
+
+    for (size_t i = 0; rc == FTK_OK && i < sizeof(step->records) / sizeof(step->records[0]); i++)
+        rc = kiln_record_new(&step->records[i]);
+    return rc;
+}
+
+static void
+step_close(struct batch_step *step)
+{
+    if (step->txn != NULL)
+        kiln_txn_abort(step->txn);
+    for (size_t i = 0; i < sizeof(step->records) / sizeof(step->records[0]); i++)
+        kiln_record_free(step->records[i]);
+    ftk_buffer_release(&step->items);
+    ftk_buffer_release(&step->text);
+    ftk_buffer_release(&step->rules.containers);
+}
+
+static void
+turn_announce(struct batch_turn *turn, bool executes)
+{
+    if (turn != NULL)
+        turn->executes = executes;
+}
+
+/* A second attempt goes at least as far as the first, so that no slow work is done in vain. */
+static bool
+run_yields(const struct batch *first, const struct batch_step *step)
+{
+    return step->spoiler == NULL && first->turn != NULL && first->turn->yields;
+}
+
+/*
+ * Begin a transaction and run the batches in it.  A batch that fails after a change is rolled back
+ * if there are `savepoints`.  Otherwise its error is returned, with step->changed set.
+ */
+static ftk_status
+writers_try(struct batch *first, kiln_db *db, bool savepoints, struct batch_step *step,
+            struct batch **rest_out)
+{
+    struct batch *batch = first;
+    ftk_status rc;
+
+    *rest_out = NULL;
+    for (struct batch *each = first; each != NULL; each = each->next) {
+        ftk_buffer_release(each->out.buffer);
+        each->failed = false;
+    }
+    FTK_TRY(kiln_txn_begin(db, KILN_WRITE, &step->txn));
+    turn_announce(first->turn, true);
+    for (size_t bytes = 0; batch != NULL && bytes <= BATCH_REPLY_MAX && !run_yields(first, step);
+         batch = batch->next) {
+        step->out = batch->out;
+        step->changed = false;
+        step->code = NULL;
+        if (savepoints)
+            FTK_TRY(kiln_savepoint(step->txn));
+        rc = changes_try(batch, step);
+        step->spoiler = batch == step->spoiler ? NULL : step->spoiler;
+        if (rc != FTK_OK && step->changed && !savepoints) {
+            step->spoiler = batch;
+            ftk_error_copy(&step->spoiled, rc);
+            goto out;
+        }
+        batch->failed = rc != FTK_OK;
+        if (batch->failed)
+            failure_reply(batch, step, rc);
+        rc = FTK_OK;
+        if (savepoints)
+            FTK_TRY(batch->failed ? kiln_savepoint_rollback(step->txn)
+                                  : kiln_savepoint_release(step->txn));
+        bytes += batch->out.buffer->size;
+    }
+    *rest_out = batch;
+out:
+    turn_announce(first->turn, false);
+    return rc;
+}
+
+/*
+ * A savepoint copies pages on every replica, so the first attempt sets none.
+ *
+ * A writer may read commits that no quorum has confirmed.  The transaction therefore commits even
+ * if all batches have failed, which confirms the state that caused their errors.
+ */
+struct batch *
+batch_run_together(struct batch *first, kiln_db *db)
+{
+    struct batch_step step = {.db = db, .stop.full = first->full, .writer = true};
+    struct batch *rest = NULL;
+    bool deposed;
+    ftk_status rc;
+
+    FTK_TRY(step_open(&step));
+    rc = writers_try(first, db, false, &step, &rest);
+    if (rc != FTK_OK && step.changed) {
+        kiln_txn_abort(step.txn);
+        step.txn = NULL;
+        rc = writers_try(first, db, true, &step, &rest);
+    }
+    if (rc != FTK_OK || rest == first)
+        goto out;
+    rc = kiln_txn_commit(step.txn);
+    step.txn = NULL;
+out:
+    deposed = rc == FTK_NOT_LEADER || rc == FTK_IN_DOUBT;
+    for (struct batch *batch = first; rc != FTK_OK && batch != rest; batch = batch->next) {
+        if (!batch->failed) {
+            error_reply(batch->out, rc);
+        } else if (deposed || batch != first) {
+            ftk_buffer_release(batch->out.buffer);
+            resp_error(batch->out, "TRYAGAIN the state that the batch has read was not committed");
+        }
+    }
+    step_close(&step);
+    return rest;
+}
+
+void
+batch_run(const struct batch *batch, kiln_db *db, struct resp_out out)
+{
+    struct batch_step step = {.db = db, .out = out};
+    ftk_status rc;
+
+    if (batch->writes) {
+        struct batch alone = *batch;
+
+        alone.next = NULL;
+        alone.out = out;
+        (void)batch_run_together(&alone, db);
+        return;
+    }
+    FTK_TRY(step_open(&step));
+    FTK_TRY(kiln_txn_begin(db, KILN_READ, &step.txn));
+    if (batch->partition_count > 0)
+        FTK_TRY(batch__rules_load(batch, &step));
+    rc = operations_run(batch, &step);
+out:
+    if (rc != FTK_OK)
+        failure_reply(batch, &step, rc);
+    step_close(&step);
+}

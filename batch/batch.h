@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch.h -- a batch: operations on the records of one database that run as one
+ * transaction.  The operations are listed in docs/commands.md.  A batch runs on any thread and on
+ * any database.
+ */
+#ifndef REPLICATION_BATCH_H
+#define REPLICATION_BATCH_H
+
+#include <stdatomic.h>
+
+#include "kiln.h"
+#include "protocol/resp/resp_write.h"
+
+enum {
+    BATCH_REPLY_MAX = 8 << 20,
+    BATCH_KEPT_REPLY_MAX = 64 << 10, /* of a batch with a request id */
+    BATCH_CLIENTS_MAX = 16384,       /* whose last request a database remembers */
+    BATCH_CLIENT_MAX = 64,           /* bytes of a client's name */
+};
+
+#define BATCH_NO_ROOM                                                                              \
+    "cannot add data, because the disks are nearly full; delete data or add disk space"
+
+/* What the thread that executes a run of batches shares with the thread that has started it. */
+struct batch_turn {
+    atomic_bool executes; /* the run holds the writer lock, and has not begun to commit */
+    atomic_bool yields;   /* the starter sets it: the run is to begin no further batch */
+};
+
+/* All spans are borrowed. */
+struct batch {
+    const struct ftk_span *arguments; /* each operation's name, then its arguments */
+    size_t count;
+    struct ftk_span client; /* with `sequence`, the request id; empty: none */
+    uint64_t sequence;
+    uint32_t partition, partition_count; /* of the database; 0 and 0 if it is not a partition */
+    uint64_t schema_version; /* of a partition: partition_schema_state.version in the catalog */
+    bool is_sql;             /* the arguments are those of KILN.SQL instead */
+    bool writes;             /* set by batch_check */
+    bool adds;               /* likewise: an operation may add data */
+    uint64_t after;          /* likewise: the highest token of an AFTER */
+
+    /* Another thread may set these flags, to stop the batch.  Each may be NULL. */
+    const atomic_bool *canceled; /* no client waits for the reply; a short write still commits */
+    const atomic_bool *revoked;  /* it must have no effect */
+    const atomic_bool *full;     /* adding data fails with OOM; the first batch's holds for a run */
+
+    /* For batch_run_together. */
+    struct batch *next;
+    struct resp_out out; /* an empty buffer */
+    bool failed;
+    struct batch_turn *turn; /* may be NULL; the first batch's holds for the run */
+};
+
+/* Check names and argument counts.  Returns false after writing the error reply. */
+bool batch_check(struct batch *batch, struct resp_out out);
+/* Does the text of a KILN.SQL need a write transaction? */
+bool batch_sql_writes(struct ftk_span text);
+/* Run a checked batch, and write its one reply to an empty buffer.  It waits for the commit. */
+void batch_run(const struct batch *batch, kiln_db *db, struct resp_out out);
+/*
+ * Run a list of checked, writing batches in one transaction, in order.  Each gets the reply that it
+ * would get alone, and one that fails has no effect.  No further batch runs once the run yields,
+ * or the replies exceed BATCH_REPLY_MAX.  Returns the first that has not run, which may be `first`,
+ * or NULL.
+ */
+struct batch *batch_run_together(struct batch *first, kiln_db *db);
+
+/* For a request that is not a batch: read or store the bytes kept under the request id of `id`.
+ * They are empty at first.  errors: FTK_STATE (the client has made a later request). */
+ftk_status batch_recall(const struct batch *id, kiln_txn *txn, struct ftk_buffer *bytes_out);
+ftk_status batch_remember(const struct batch *id, kiln_txn *txn, struct ftk_span bytes);
+
+/* ---- for the operations ---- */
+
+struct partition_schema;
+
+/* What a partition enforces (batch_partition.c).  All zero: the database is not a partition. */
+struct batch_rules {
+    uint32_t partition, count;
+    uint64_t version;             /* of the schema that the partition has applied */
+    kiln_field field_last;        /* of that schema */
+    struct ftk_buffer containers; /* the stored rules */
+    kiln_field key;               /* the partition key of batch_step.container; 0: none */
+    bool lacks_fields;            /* the batch has defined fields, and must be rolled back */
+};
+
+/* The arguments of the batch's last PAGE.  All zero: lists are not paged. */
+struct batch_page {
+    uint64_t rows, bytes;
+    struct ftk_span continuation;
+};
+
+/* Whether and why a batch stops early (batch_stop.c). */
+struct batch_stop {
+    const atomic_bool *canceled, *revoked, *full;
+    bool adds;       /* the running operation or statement may add data */
+    uint32_t checks; /* since it was canceled */
+    enum { BATCH_RUNS, BATCH_CANCELED, BATCH_FULL } cause;
+};
+
+struct batch_step {
+    kiln_db *db;
+    kiln_txn *txn;
+    const struct ftk_span *arguments; /* of the operation, without its name */
+    kiln_container container;         /* with BATCH_CONTAINER */
+    uint64_t id;                      /* with BATCH_ID */
+    kiln_record *records[3];          /* scratch */
+    struct ftk_buffer items, text;    /* scratch */
+    struct resp_out out;
+    struct batch_rules rules;
+    const struct partition_schema *schema; /* if set, fields are looked up here, not in `txn` */
+    const char *code;                      /* of the error reply; NULL: the name of the status */
+    struct batch_page page;
+    uint64_t deadline_ns; /* of the batch's queries; 0: none has begun */
+    struct batch_stop stop;
+    const struct batch *spoiler; /* it has ended the first attempt of the run, with this error: */
+    struct ftk_error spoiled;
+    bool writer;
+    bool changed; /* the batch has begun an operation that writes */
+};
+
+enum { /* batch_operation.flags */
+       BATCH_WRITES = 1,
+       BATCH_CONTAINER = 2, /* the first argument names a container */
+       BATCH_ID = 4,        /* the second is the id of a record */
+       BATCH_AFTER = 8,     /* its argument is a token */
+       BATCH_OWN_ID = 16,   /* in a partition, that id must be the partition's */
+       BATCH_OWN_KEY = 32,  /* likewise the second argument, which is a key */
+       BATCH_SCHEMA = 64,   /* it changes the schema */
+       BATCH_FREES = 128,   /* it writes, but adds no data */
+};
+
+struct batch_operation {
+    const char *name;
+    size_t arity; /* without the name */
+    unsigned flags;
+    ftk_status (*run)(struct batch_step *step);
+};
+
+static inline bool
+batch_operation_adds(const struct batch_operation *operation)
+{
+    return (operation->flags & (BATCH_WRITES | BATCH_FREES)) == BATCH_WRITES;
+}
+
+const struct batch_operation *batch_operation_find(struct ftk_span name); /* NULL: unknown */
+ftk_status batch_operation_run(const struct batch_operation *operation, struct batch_step *step);
+
+#endif

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_find.c -- FIND, REVFIND and FINDCOUNT: the searches of kiln index search
+ * on a partition.  docs/wire.md describes them.
+ */
+#include <jansson.h>
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "engine/query/query_merging.h"
+#include "ftk/mem.h"
+#include "protocol/partitions/partition_page.h"
+
+enum { LOW = KILN_INDEX_PARTS_MAX, HIGH, PREFIX, VALUES_MAX }; /* the equal values come first */
+enum { MATCHES_MAX = 1024, NUMBER_TEXT_MAX = 64 };
+
+struct find {
+    struct batch_step *step;
+    json_t *json;
+    kiln_index_info index;
+    kiln_index_range range;
+    kiln_item values[VALUES_MAX];
+    void *scratch[VALUES_MAX];
+    kiln_slice text; /* of a text search; otherwise its data is NULL */
+    struct batch_list list;
+};
+
+/* `string` is the text form of a value for this part, or NULL. */
+static ftk_status
+value_take(struct find *find, const json_t *string, size_t part, size_t place)
+{
+    kiln_field_info field = {.size = sizeof(field)};
+    size_t size = json_string_length(string);
+    ftk_status rc;
+
+    if (string == NULL)
+        return FTK_OK;
+    if (!json_is_string(string) || part >= find->index.part_count)
+        return FTK_FAIL(FTK_INVALID, "a range needs strings, at most one for each part");
+    FTK_TRY(kiln_field_describe(find->step->txn, find->index.parts[part].field, &field));
+    FTK_TRY(ftk_alloc(size + 1, &find->scratch[place]));
+    rc = kiln_item_from_text(field.type, json_string_value(string), size, find->scratch[place],
+                             &find->values[place]);
+out:
+    return rc;
+}
+
+static ftk_status
+find_open(struct batch_step *step, struct find *find)
+{
+    struct ftk_span text = step->arguments[1];
+    const json_t *equal, *from, *to, *high, *prefix, *pattern;
+    kiln_index index;
+    size_t count;
+    ftk_status rc;
+
+    *find = (struct find){.step = step, .index.size = sizeof(find->index)};
+    FTK_TRY(batch__index(step, &index));
+    FTK_TRY(kiln_index_describe(step->txn, index, &find->index));
+    if (text.size > 0)
+        find->json = json_loadb((const char *)text.bytes, text.size, JSON_ALLOW_NUL, NULL);
+    if (!json_is_object(find->json))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a range must be a JSON object"));
+    equal = json_object_get(find->json, "equal");
+    from = json_object_get(find->json, "from");
+    to = json_object_get(find->json, "to");
+    high = to != NULL ? to : json_object_get(find->json, "through");
+    prefix = json_object_get(find->json, "prefix");
+    pattern = json_object_get(find->json, "text");
+    count = json_array_size(equal);
+    for (size_t i = 0; i < count; i++)
+        FTK_TRY(value_take(find, json_array_get(equal, i), i, i));
+    FTK_TRY(value_take(find, from, count, LOW));
+    FTK_TRY(value_take(find, high, count, HIGH));
+    FTK_TRY(value_take(find, prefix, count, PREFIX));
+    if (prefix != NULL && find->values[PREFIX].type != KILN_TEXT &&
+        find->values[PREFIX].type != KILN_BYTES)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a prefix needs a part of type text or bytes"));
+    find->range = (kiln_index_range){.size = sizeof(find->range),
+                                     .equal = find->values,
+                                     .equal_count = (uint32_t)count,
+                                     .low = &find->values[LOW],
+                                     .low_count = from != NULL,
+                                     .high = &find->values[HIGH],
+                                     .high_count = high != NULL,
+                                     .flags = to != NULL ? KILN_HIGH_EXCLUSIVE : 0,
+                                     .prefix = find->values[PREFIX].data};
+    find->text = (kiln_slice){json_string_value(pattern), json_string_length(pattern)};
+out:
+    return rc;
+}
+
+static void
+find_close(struct find *find)
+{
+    batch__list_close(&find->list);
+    json_decref(find->json);
+    for (size_t i = 0; i < VALUES_MAX; i++)
+        ftk_free(find->scratch[i]);
+}
+
+static ftk_status
+value_reply(struct find *find, const kiln_item *value)
+{
+    struct ftk_buffer *text = &find->step->text;
+    bool sized = value->type == KILN_TEXT || value->type == KILN_BYTES;
+    size_t size = NUMBER_TEXT_MAX + (sized ? 2 * value->data.size : 0);
+    ftk_status rc;
+
+    ftk_buffer_clear(text);
+    (void)ftk_buffer_reserve(text, size);
+    FTK_TRY(ftk_buffer_status(text));
+    if (value->type != 0)
+        FTK_TRY(kiln_item_to_text(value, (char *)text->bytes, size, &text->size));
+    resp_integer(find->list.out, value->type);
+    resp_bulk(find->list.out, text->bytes, text->size);
+out:
+    return rc;
+}
+
+/* A row has either the record or, if `values` is not NULL, those. */
+static ftk_status
+row_reply(struct find *find, uint64_t id, kiln_container container, const kiln_item *values)
+{
+    struct batch_step *step = find->step;
+    uint32_t count = values != NULL ? find->index.part_count : 0;
+    ftk_status rc = FTK_OK;
+
+    resp_array(find->list.out, 2 + 2 * (uint64_t)count);
+    resp_integer(find->list.out, (int64_t)id);
+    if (values == NULL) {
+        FTK_TRY(kiln_record_get(step->txn, container, id, step->records[0]));
+        FTK_TRY(batch__record_reply(step, id, find->list.out));
+    } else {
+        resp_null(find->list.out);
+    }
+    for (uint32_t i = 0; i < count; i++)
+        FTK_TRY(value_reply(find, &values[i]));
+out:
+    return rc;
+}
+
+static ftk_status
+entries_list(struct find *find, bool reverse)
+{
+    bool keys = json_is_true(json_object_get(find->json, "keys"));
+    kiln_item values[KILN_INDEX_PARTS_MAX];
+    kiln_index_cursor *cursor = NULL;
+    kiln_container container;
+    struct ftk_span key;
+    uint64_t id;
+    ftk_status rc;
+
+    FTK_TRY(
+        kiln_index_cursor_open_range(find->step->txn, find->index.index, &find->range, &cursor));
+    if (find->list.resumes)
+        FTK_TRY(query_merging_entry_resume(cursor, find->list.after));
+    while (!batch__list_is_full(&find->list)) {
+        FTK_TRY((reverse ? kiln_index_cursor_prev : kiln_index_cursor_next)(
+            cursor, &id, &container, values, keys ? find->index.part_count : 0));
+        FTK_TRY(row_reply(find, id, container, keys ? values : NULL));
+        FTK_TRY(query_merging_entry_key(cursor, &key));
+        batch__list_add(&find->list, key);
+    }
+out:
+    kiln_index_cursor_close(cursor);
+    return rc;
+}
+
+/* List the matches of a text search or, if count_inout is not NULL, count them. */
+static ftk_status
+matches_visit(struct find *find, uint64_t *count_inout)
+{
+    uint64_t ids[MATCHES_MAX], after = find->list.resumes ? partition_key_id(find->list.after) : 0;
+    size_t count = MATCHES_MAX;
+    uint8_t key[sizeof(uint64_t)];
+    ftk_status rc = FTK_OK;
+
+    while (count == MATCHES_MAX) {
+        FTK_TRY(batch__stop_check(find->step));
+        FTK_TRY(
+            kiln_index_search(find->step->txn, find->index.index, find->text, after, ids, &count));
+        for (size_t i = 0; i < count && count_inout == NULL; i++) {
+            if (batch__list_is_full(&find->list))
+                goto out;
+            FTK_TRY(row_reply(find, ids[i], find->index.container, NULL));
+            batch__list_add(&find->list, partition_id_key(ids[i], key));
+        }
+        if (count_inout != NULL)
+            *count_inout += count;
+        after = count > 0 ? ids[count - 1] : after;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+find_list(struct batch_step *step, bool reverse)
+{
+    struct find find;
+    ftk_status rc;
+
+    FTK_TRY(find_open(step, &find));
+    if (step->page.rows == 0)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the operation must follow PAGE"));
+    if (reverse && find.text.data != NULL)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "a text search cannot be reversed"));
+    batch__list_open(step, 0, &find.list);
+    rc = batch__list_end(&find.list, find.text.data != NULL ? matches_visit(&find, NULL)
+                                                            : entries_list(&find, reverse));
+out:
+    find_close(&find);
+    return rc;
+}
+
+static ftk_status
+run_find(struct batch_step *step)
+{
+    return find_list(step, false);
+}
+
+static ftk_status
+run_reverse_find(struct batch_step *step)
+{
+    return find_list(step, true);
+}
+
+static ftk_status
+run_count(struct batch_step *step)
+{
+    struct find find;
+    const kiln_index_range *range = &find.range;
+    uint64_t count = 0;
+    ftk_status rc;
+
+    FTK_TRY(find_open(step, &find));
+    if (find.text.data != NULL)
+        rc = matches_visit(&find, &count);
+    else if (range->equal_count + range->low_count + range->high_count == 0 &&
+             range->prefix.data == NULL)
+        rc = kiln_index_count(step->txn, find.index.index, &count);
+    else if (json_is_true(json_object_get(find.json, "estimate")))
+        rc = kiln_index_range_estimate(step->txn, find.index.index, range, &count);
+    else
+        rc = kiln_index_range_count(step->txn, find.index.index, range, &count);
+    rc = batch__number_reply(step, rc, &count);
+out:
+    find_close(&find);
+    return rc;
+}
+
+const struct batch_operation batch__find_operations[] = {
+    {"FIND", 4, 0, run_find},
+    {"REVFIND", 4, 0, run_reverse_find},
+    {"FINDCOUNT", 2, 0, run_count},
+    {NULL, 0, 0, NULL},
+};

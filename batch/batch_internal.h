@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/batch_internal.h -- what the files with a batch's operations share. */
+#ifndef REPLICATION_BATCH_INTERNAL_H
+#define REPLICATION_BATCH_INTERNAL_H
+
+#include "batch/batch.h"
+
+#define BATCH_REQUESTS "kiln.requests" /* the collection of request ids */
+#define BATCH_RULES "kiln.partition"   /* the collection with a partition's schema and rules */
+
+enum { BATCH_LIMIT_MAX = 100000 };
+
+/* Each ends with a row without a name. */
+extern const struct batch_operation batch__key_operations[], batch__schema_operations[],
+    batch__find_operations[];
+
+bool batch__is_word(struct ftk_span text, const char *word); /* in any case */
+ftk_status batch__name(struct ftk_span text, char name[KILN_NAME_MAX + 1]);
+ftk_status batch__number(struct ftk_span text, const char *what, int64_t max, uint64_t *number_out);
+ftk_status batch__field(struct batch_step *step, struct ftk_span text, kiln_field *field_out);
+ftk_status batch__index(struct batch_step *step, kiln_index *index_out); /* the first argument */
+
+/* The parts of an index, from text such as "home.city,-age". */
+struct batch_parts {
+    uint32_t count;
+    kiln_index_part at[KILN_INDEX_PARTS_MAX];
+    kiln_field paths[KILN_INDEX_PARTS_MAX][KILN_RECORD_DEPTH_MAX];
+};
+
+ftk_status batch__parts(struct batch_step *step, struct ftk_span text, struct batch_parts *parts);
+bool batch__is_reserved(const struct batch_step *step, const char *collection);
+
+/* ---- batch_partition.c; call these only for a partition ---- */
+
+/* The row BATCH_RULES_KEY is a head, and a rule for each container that has a key or is frozen. */
+#define BATCH_RULES_KEY "rules"
+void batch__rules_head_add(struct ftk_buffer *row, uint64_t version, kiln_field field_last);
+void batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key, bool frozen);
+
+ftk_status batch__rules_load(const struct batch *batch, struct batch_step *step);
+kiln_field batch__key_of(const struct batch_step *step, kiln_container container);
+/* Before an operation runs.  It sets rules.key. */
+ftk_status batch__rules_check(const struct batch_operation *operation, struct batch_step *step);
+/* Check a new record, and choose its id if *id_inout is 0.  `last` is the container's highest. */
+ftk_status batch__record_place(struct batch_step *step, const kiln_item *items, size_t count,
+                               uint64_t last, uint64_t *id_inout);
+/* Fail if these items, of a PUT or PATCH, give the stored record step->id another key. */
+ftk_status batch__key_keep(struct batch_step *step, const kiln_item *items, size_t count);
+ftk_status batch__key_change_refuse(struct batch_step *step);
+/* Write the fields that the batch has defined to step->text, as the error NOFIELD. */
+ftk_status batch__fields_lacking(struct batch_step *step);
+
+ftk_status batch__routed_run(struct batch_step *step); /* also for any other database */
+ftk_status batch__sql_run(const struct batch *batch, struct batch_step *step);
+
+ftk_status batch__too_big(void);
+/* These return `status`.  After an error the caller discards the whole reply. */
+ftk_status batch__number_reply(struct batch_step *step, ftk_status status, const uint64_t *number);
+ftk_status batch__ok_reply(struct batch_step *step, ftk_status status);
+/* End a list whose elements are in `found`.  `status` is that of the cursor's last move. */
+ftk_status batch__list_reply(struct batch_step *step, ftk_status status, struct ftk_buffer *found,
+                             uint64_t count);
+/* Write step->records[0] as JSON to `out`, which is the reply or a future part of it. */
+ftk_status batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out);
+
+/* ---- batch_stop.c ---- */
+
+/* Between these two, the engine's long calls on this thread also stop for the batch's flags.  The
+ * second returns `status`, or the cause of the stop instead of the error that it has led to. */
+void batch__stop_begin(struct batch_step *step, const struct batch *batch);
+ftk_status batch__stop_end(struct batch_step *step, ftk_status status);
+/* errors: FTK_CANCELED, FTK_NOSPACE. */
+ftk_status batch__stop_check(struct batch_step *step);
+
+/* ---- batch_list.c ---- */
+
+/* The rows of one operation.  An all-zero list can be closed. */
+struct batch_list {
+    struct batch_step *step;
+    struct resp_out out; /* to `rows` */
+    uint64_t count, limit;
+    bool paged;
+    bool resumes; /* the page begins after the sort key `after` */
+    struct ftk_span after;
+    struct ftk_buffer rows, index, next, head; /* the parts of a page */
+    size_t indexed_bytes;                      /* of `rows` */
+};
+
+ftk_status batch__page_run(struct batch_step *step);
+/* A page has the limits of PAGE instead of `limit`. */
+void batch__list_open(struct batch_step *step, uint64_t limit, struct batch_list *list);
+bool batch__list_is_full(const struct batch_list *list);
+/* Count the row that has just been written to list->out. */
+void batch__list_add(struct batch_list *list, struct ftk_span key);
+void batch__list_clear(struct batch_list *list); /* removes the rows */
+/* Write the reply.  `status` is that of the cursor's last move. */
+ftk_status batch__list_end(struct batch_list *list, ftk_status status);
+void batch__list_close(struct batch_list *list);
+
+/* ---- batch_query.c, batch_sql_pages.c ---- */
+
+/* The queries of a batch share a time limit, which the first call starts.  errors: FTK_TIMEOUT,
+ * and those of batch__stop_check. */
+ftk_status batch__time_check(struct batch_step *step);
+ftk_status batch__query_run(struct batch_step *step);
+ftk_status batch__sql_table_run(struct batch_step *step);
+ftk_status batch__sql_page_run(struct batch_step *step);
+
+#endif

@@ -1,0 +1,321 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_keys.c -- a batch's operations on key-value collections.  A collection
+ * that does not exist reads as empty.
+ */
+#include <string.h>
+
+#include "batch/batch_internal.h"
+
+_Static_assert(KILN_COLLECTION_NAME_MAX == KILN_NAME_MAX, "batch__name checks both");
+
+bool
+batch__is_reserved(const struct batch_step *step, const char *collection)
+{
+    return strcmp(collection, BATCH_REQUESTS) == 0 ||
+           (step->rules.count > 0 && strcmp(collection, BATCH_RULES) == 0);
+}
+
+/* The first argument names it.  *coll_out is 0 if it does not exist. */
+static ftk_status
+collection_take(struct batch_step *step, uint32_t flags, kiln_coll *coll_out)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    *coll_out = 0;
+    FTK_TRY(batch__name(step->arguments[0], name));
+    if (batch__is_reserved(step, name))
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the collection %.20s is reserved", name));
+    rc = kiln_coll_open(step->txn, name, flags, coll_out);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* The second argument is the key.  value_out->data is NULL if it is absent. */
+static ftk_status
+value_take(struct batch_step *step, kiln_slice *value_out)
+{
+    struct ftk_span key = step->arguments[1];
+    kiln_coll coll;
+    ftk_status rc = collection_take(step, 0, &coll);
+
+    *value_out = (kiln_slice){NULL, 0};
+    if (rc != FTK_OK || coll == 0)
+        return rc;
+    rc = kiln_get(step->txn, coll, key.bytes, key.size, value_out);
+    if (rc == FTK_OK && value_out->size == 0)
+        value_out->data = "";
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+static ftk_status
+run_get(struct batch_step *step)
+{
+    kiln_slice value;
+    ftk_status rc = value_take(step, &value);
+
+    if (rc == FTK_OK && step->out.buffer->size + value.size > BATCH_REPLY_MAX)
+        return batch__too_big();
+    if (rc == FTK_OK && value.data != NULL)
+        resp_bulk(step->out, value.data, value.size);
+    else if (rc == FTK_OK)
+        resp_null(step->out);
+    return rc;
+}
+
+static ftk_status
+run_put(struct batch_step *step)
+{
+    struct ftk_span key = step->arguments[1], value = step->arguments[2];
+    kiln_coll coll;
+    ftk_status rc = collection_take(step, KILN_COLL_CREATE, &coll);
+
+    if (rc == FTK_OK)
+        rc = kiln_put(step->txn, coll, key.bytes, key.size, value.bytes, value.size, 0);
+    return batch__ok_reply(step, rc);
+}
+
+static ftk_status
+run_delete(struct batch_step *step)
+{
+    struct ftk_span key = step->arguments[1];
+    kiln_coll coll;
+    ftk_status rc = collection_take(step, 0, &coll);
+
+    if (rc == FTK_OK)
+        rc = coll != 0 ? (ftk_status)kiln_delete(step->txn, coll, key.bytes, key.size)
+                       : FTK_ANSWER(FTK_NOTFOUND, "there is no such collection");
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    resp_integer(step->out, rc == FTK_OK);
+    return FTK_OK;
+}
+
+static ftk_status
+run_expect(struct batch_step *step)
+{
+    struct ftk_span key = step->arguments[1];
+    bool absent = batch__is_word(step->arguments[2], "absent");
+    uint64_t size;
+    kiln_coll coll;
+    ftk_status rc;
+
+    if (!absent && !batch__is_word(step->arguments[2], "present"))
+        return FTK_FAIL(FTK_INVALID, "the condition is PRESENT or ABSENT");
+    rc = collection_take(step, 0, &coll);
+    if (rc == FTK_OK)
+        rc = coll != 0 ? (ftk_status)kiln_value_size(step->txn, coll, key.bytes, key.size, &size)
+                       : FTK_ANSWER(FTK_NOTFOUND, "there is no such collection");
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    if (absent != (rc == FTK_NOTFOUND))
+        return FTK_FAIL(FTK_CONFLICT, "the key is %s", absent ? "present" : "absent");
+    return batch__ok_reply(step, FTK_OK);
+}
+
+static ftk_status
+run_equals(struct batch_step *step)
+{
+    struct ftk_span wanted = step->arguments[2];
+    kiln_slice value;
+    ftk_status rc = value_take(step, &value);
+
+    if (rc == FTK_OK && value.data == NULL)
+        rc = FTK_FAIL(FTK_CONFLICT, "the key is absent");
+    else if (rc == FTK_OK &&
+             (value.size != wanted.size ||
+              (value.size > 0 && memcmp(value.data, wanted.bytes, value.size) != 0)))
+        rc = FTK_FAIL(FTK_CONFLICT, "the key has another value");
+    return batch__ok_reply(step, rc);
+}
+
+/* ---- ranges ---- */
+
+/* The keys in [low, high).  A bound without data is open. */
+struct range {
+    kiln_coll coll; /* 0: the range is empty */
+    kiln_slice low, high;
+    uint8_t keys[2][KILN_KEY_MAX];
+};
+
+/* Change a key into the smallest greater one.  Returns false if there is none. */
+static bool
+key_advance(uint8_t key[KILN_KEY_MAX], size_t *size_inout)
+{
+    if (*size_inout < KILN_KEY_MAX) {
+        key[(*size_inout)++] = 0;
+        return true;
+    }
+    while (*size_inout > 0 && key[*size_inout - 1] == UINT8_MAX)
+        --*size_inout;
+    if (*size_inout > 0)
+        key[*size_inout - 1]++;
+    return *size_inout > 0;
+}
+
+/* A bound is -, +, [key or (key.  *bound_out has no data if it lies after all keys. */
+static ftk_status
+bound_take(struct ftk_span text, bool upper, uint8_t key[KILN_KEY_MAX], kiln_slice *bound_out)
+{
+    int kind = text.size > 0 ? text.bytes[0] : 0;
+    size_t size = text.size - 1;
+
+    *bound_out = (kiln_slice){NULL, 0};
+    if ((kind == '-' || kind == '+') && size == 0) {
+        bound_out->data = kind == '-' ? key : NULL;
+        return FTK_OK;
+    }
+    if ((kind != '[' && kind != '(') || size > KILN_KEY_MAX)
+        return FTK_FAIL(FTK_INVALID, "a bound is -, +, [key or (key, with a key of up to %d bytes",
+                        KILN_KEY_MAX);
+    memcpy(key, text.bytes + 1, size);
+    if (upper != (kind == '[') || key_advance(key, &size))
+        *bound_out = (kiln_slice){key, size};
+    return FTK_OK;
+}
+
+static bool
+range_is_empty(const struct range *range)
+{
+    size_t shared = range->low.size < range->high.size ? range->low.size : range->high.size;
+    int order;
+
+    if (range->low.data == NULL || range->high.data == NULL)
+        return range->low.data == NULL;
+    order = memcmp(range->low.data, range->high.data, shared);
+    return order > 0 || (order == 0 && range->low.size >= range->high.size);
+}
+
+static ftk_status
+range_take(struct batch_step *step, struct range *range)
+{
+    ftk_status rc;
+
+    FTK_TRY(collection_take(step, 0, &range->coll));
+    FTK_TRY(bound_take(step->arguments[1], false, range->keys[0], &range->low));
+    FTK_TRY(bound_take(step->arguments[2], true, range->keys[1], &range->high));
+    if (range_is_empty(range))
+        range->coll = 0;
+out:
+    return rc;
+}
+
+static ftk_status
+range_number(struct batch_step *step,
+             kiln_status (*apply)(kiln_txn *txn, kiln_coll coll, const kiln_slice *low,
+                                  const kiln_slice *high, uint64_t *count_out))
+{
+    struct range range;
+    uint64_t count = 0;
+    ftk_status rc = range_take(step, &range);
+
+    if (rc == FTK_OK && range.coll != 0)
+        rc = apply(step->txn, range.coll, &range.low, range.high.data != NULL ? &range.high : NULL,
+                   &count);
+    return batch__number_reply(step, rc, &count);
+}
+
+static ftk_status
+run_count(struct batch_step *step)
+{
+    return range_number(step, kiln_range_count);
+}
+
+static ftk_status
+run_delete_range(struct batch_step *step)
+{
+    return range_number(step, kiln_delete_range);
+}
+
+/* Replace the bound at which the list begins, so that it continues after a key. */
+static ftk_status
+range_resume(struct range *range, bool backward, struct ftk_span after)
+{
+    uint8_t bound[1 + KILN_KEY_MAX] = {'('};
+    ftk_status rc;
+
+    if (after.size > KILN_KEY_MAX)
+        return FTK_FAIL(FTK_INVALID, "the continuation is longer than a key");
+    memcpy(bound + 1, after.bytes, after.size);
+    rc = bound_take((struct ftk_span){bound, 1 + after.size}, backward, range->keys[backward],
+                    backward ? &range->high : &range->low);
+    if (range_is_empty(range))
+        range->coll = 0;
+    return rc;
+}
+
+static ftk_status
+range_list(struct batch_step *step, bool backward)
+{
+    kiln_status (*move)(kiln_cursor *) = backward ? kiln_cursor_prev : kiln_cursor_next;
+    struct batch_list list = {0};
+    kiln_cursor *cursor = NULL;
+    uint64_t limit;
+    struct range range;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(step->arguments[3], "a limit", BATCH_LIMIT_MAX, &limit));
+    FTK_TRY(range_take(step, &range));
+    batch__list_open(step, limit, &list);
+    if (list.resumes)
+        FTK_TRY(range_resume(&range, backward, list.after));
+    if (range.coll != 0) {
+        FTK_TRY(kiln_cursor_open(step->txn, range.coll, 0, &cursor));
+        FTK_TRY(kiln_cursor_bounds(cursor, range.low, range.high));
+    }
+    while (cursor != NULL && !batch__list_is_full(&list) && (rc = move(cursor)) == FTK_OK) {
+        kiln_slice key, value;
+
+        FTK_TRY(kiln_cursor_item(cursor, &key, &value));
+        if (step->out.buffer->size + list.rows.size + value.size > BATCH_REPLY_MAX)
+            FTK_TRY(batch__too_big());
+        resp_array(list.out, 2);
+        resp_bulk(list.out, key.data, key.size);
+        resp_bulk(list.out, value.data, value.size);
+        batch__list_add(&list, (struct ftk_span){key.data, key.size});
+    }
+    rc = batch__list_end(&list, rc);
+out:
+    kiln_cursor_close(cursor);
+    batch__list_close(&list);
+    return rc;
+}
+
+static ftk_status
+run_range(struct batch_step *step)
+{
+    return range_list(step, false);
+}
+
+static ftk_status
+run_reverse_range(struct batch_step *step)
+{
+    return range_list(step, true);
+}
+
+static ftk_status
+run_drop(struct batch_step *step)
+{
+    kiln_coll coll;
+    ftk_status rc = collection_take(step, 0, &coll);
+    uint64_t existed = coll != 0;
+
+    if (rc == FTK_OK && coll != 0)
+        rc = kiln_coll_drop(step->txn, coll);
+    return batch__number_reply(step, rc, &existed);
+}
+
+const struct batch_operation batch__key_operations[] = {
+    {"KEYGET", 2, BATCH_OWN_KEY, run_get},
+    {"KEYPUT", 3, BATCH_WRITES | BATCH_OWN_KEY, run_put},
+    {"KEYDELETE", 2, BATCH_WRITES | BATCH_FREES | BATCH_OWN_KEY, run_delete},
+    {"KEYEXPECT", 3, BATCH_OWN_KEY, run_expect},
+    {"KEYEQUALS", 3, BATCH_OWN_KEY, run_equals},
+    {"KEYRANGE", 4, 0, run_range},
+    {"KEYREVRANGE", 4, 0, run_reverse_range},
+    {"KEYCOUNT", 3, 0, run_count},
+    {"KEYDELETERANGE", 3, BATCH_WRITES | BATCH_FREES, run_delete_range},
+    {"DROPCOLLECTION", 1, BATCH_WRITES | BATCH_FREES, run_drop},
+    {NULL, 0, 0, NULL},
+};

@@ -1,0 +1,666 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/batch_operations.c -- a batch's operations on records. */
+#include <inttypes.h>
+#include <string.h>
+#include <strings.h>
+
+#include "batch/batch_internal.h"
+#include "engine/query/query_merging.h"
+#include "protocol/partitions/partition_page.h"
+#include "protocol/partitions/partition_schema.h"
+#include "protocol/resp/resp_parse.h"
+
+enum { TEXT_BYTES_FIRST = 1024 };
+
+/* ---- arguments and replies ---- */
+
+bool
+batch__is_word(struct ftk_span text, const char *word)
+{
+    return text.size > 0 && text.size == strlen(word) &&
+           strncasecmp((const char *)text.bytes, word, text.size) == 0;
+}
+
+ftk_status
+batch__name(struct ftk_span text, char name[KILN_NAME_MAX + 1])
+{
+    name[0] = 0;
+    if (text.size == 0 || text.size > KILN_NAME_MAX || memchr(text.bytes, 0, text.size) != NULL)
+        return FTK_FAIL(FTK_INVALID, "a name has 1 to %d bytes, none of them zero", KILN_NAME_MAX);
+    memcpy(name, text.bytes, text.size);
+    name[text.size] = 0;
+    return FTK_OK;
+}
+
+ftk_status
+batch__number(struct ftk_span text, const char *what, int64_t max, uint64_t *number_out)
+{
+    int64_t number = 0;
+    bool valid = text.size > 0 && resp_number(text, &number) && number >= 1 && number <= max;
+
+    *number_out = (uint64_t)number;
+    return valid ? FTK_OK : FTK_FAIL(FTK_INVALID, "%s is a number from 1 to %" PRId64, what, max);
+}
+
+ftk_status
+batch__field(struct batch_step *step, struct ftk_span text, kiln_field *field_out)
+{
+    const struct partition_field *field;
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    FTK_TRY(batch__name(text, name));
+    if (step->schema == NULL)
+        rc = kiln_container_field_find(step->txn, step->container, name, field_out, NULL);
+    else if ((field = partition_field_find(step->schema, step->container, text)) != NULL)
+        *field_out = field->number;
+    else
+        rc = FTK_FAIL(FTK_NOTFOUND, "there is no field '%.200s'", name);
+out:
+    return rc;
+}
+
+ftk_status
+batch__index(struct batch_step *step, kiln_index *index_out)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    FTK_TRY(batch__name(step->arguments[0], name));
+    rc = kiln_index_find(step->txn, name, index_out);
+out:
+    return rc;
+}
+
+/* id_out may be NULL. */
+static ftk_status
+json_take(struct batch_step *step, struct ftk_span json, uint32_t flags, kiln_record *record,
+          uint64_t *id_out)
+{
+    kiln_json_reading reading = {
+        .size = sizeof(reading), .container = step->container, .flags = flags};
+    ftk_status rc = kiln_record_from_json(step->txn, json.size > 0 ? (const char *)json.bytes : "",
+                                          json.size, &reading, record);
+
+    if (id_out != NULL)
+        *id_out = reading.id;
+    return rc;
+}
+
+/* The items are borrowed from step->items and from the record. */
+static ftk_status
+items_of(struct batch_step *step, const kiln_record *record, kiln_item **items_out,
+         size_t *count_out)
+{
+    ftk_status rc = kiln_record_items(record, NULL, 0, count_out);
+
+    if (rc != FTK_OK && rc != FTK_TRUNCATED)
+        return rc;
+    ftk_buffer_clear(&step->items);
+    *items_out = (void *)ftk_buffer_reserve(&step->items, (*count_out + 1) * sizeof(kiln_item));
+    if (*items_out == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
+    return kiln_record_items(record, *items_out, *count_out, count_out);
+}
+
+ftk_status
+batch__too_big(void)
+{
+    return FTK_FAIL(FTK_TOOBIG, "the reply of a batch is limited to %d bytes", BATCH_REPLY_MAX);
+}
+
+ftk_status
+batch__record_reply(struct batch_step *step, uint64_t id, struct resp_out out)
+{
+    size_t used = out.buffer->size + (out.buffer != step->out.buffer ? step->out.buffer->size : 0);
+    size_t size = TEXT_BYTES_FIRST;
+    ftk_status rc;
+
+    do {
+        char *text;
+
+        ftk_buffer_clear(&step->text);
+        if ((text = (char *)ftk_buffer_reserve(&step->text, size + 1)) == NULL)
+            return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
+        rc = kiln_record_to_json(step->txn, step->records[0], id, text, size + 1, &size);
+        if (used + size > BATCH_REPLY_MAX)
+            return batch__too_big();
+    } while (rc == FTK_TRUNCATED);
+    if (rc == FTK_OK)
+        resp_bulk(out, step->text.bytes, size);
+    return rc;
+}
+
+ftk_status
+batch__number_reply(struct batch_step *step, ftk_status status, const uint64_t *number)
+{
+    if (status == FTK_OK && *number > INT64_MAX)
+        return FTK_FAIL(FTK_TOOBIG, "%" PRIu64 " does not fit a RESP integer", *number);
+    if (status == FTK_OK)
+        resp_integer(step->out, (int64_t)*number);
+    return status;
+}
+
+ftk_status
+batch__ok_reply(struct batch_step *step, ftk_status status)
+{
+    if (status == FTK_OK)
+        resp_status(step->out, "OK");
+    return status;
+}
+
+/* ---- changes ---- */
+
+/* Read a record to store into step->records[0].  A partition defines missing fields only to learn
+ * their names and types. */
+static ftk_status
+record_take(struct batch_step *step, struct ftk_span json, uint64_t *id_out)
+{
+    if (step->rules.count > 0) {
+        ftk_status rc = json_take(step, json, 0, step->records[0], id_out);
+
+        if (rc != FTK_NOTFOUND)
+            return rc;
+        step->rules.lacks_fields = true;
+    }
+    return json_take(step, json, KILN_JSON_DEFINE, step->records[0], id_out);
+}
+
+/* Apply a partition's rules to step->records[0], which is new or `replaces` record step->id. */
+static ftk_status
+record_place(struct batch_step *step, bool replaces, uint64_t *id_inout)
+{
+    kiln_item *items = NULL;
+    uint64_t last = 0;
+    size_t count = 0;
+    ftk_status rc = FTK_OK;
+
+    if (step->rules.key != 0)
+        FTK_TRY(items_of(step, step->records[0], &items, &count));
+    if (replaces)
+        FTK_TRY(batch__key_keep(step, items, count));
+    if (*id_inout == 0)
+        FTK_TRY(kiln_container_id_last(step->txn, step->container, &last));
+    rc = batch__record_place(step, items, count, last, id_inout);
+out:
+    return rc;
+}
+
+static ftk_status
+run_add(struct batch_step *step)
+{
+    uint64_t id;
+    ftk_status rc;
+
+    FTK_TRY(record_take(step, step->arguments[1], &id));
+    if (step->rules.count > 0)
+        FTK_TRY(record_place(step, false, &id));
+    rc = kiln_record_add(step->txn, step->container, step->records[0], &id);
+    rc = batch__number_reply(step, rc, &id);
+out:
+    return rc;
+}
+
+static ftk_status
+run_put(struct batch_step *step)
+{
+    bool added;
+    ftk_status rc;
+
+    FTK_TRY(record_take(step, step->arguments[2], NULL));
+    if (step->rules.count > 0)
+        FTK_TRY(record_place(step, true, &step->id));
+    FTK_TRY(kiln_record_upsert(step->txn, step->container, step->id, step->records[0], &added));
+    resp_integer(step->out, added);
+out:
+    return rc;
+}
+
+static ftk_status
+patch(struct batch_step *step, const kiln_edit *edits, size_t count)
+{
+    uint64_t version = 0;
+    ftk_status rc = kiln_record_patch(step->txn, step->container, step->id, edits, count, &version);
+
+    return batch__number_reply(step, rc, &version);
+}
+
+/* One edit for each top-level field replaces all its occurrences. */
+static ftk_status
+run_patch(struct batch_step *step)
+{
+    enum { FIELDS_MAX = 256 };
+    kiln_edit edits[FIELDS_MAX];
+    kiln_step paths[FIELDS_MAX];
+    kiln_item *items = NULL;
+    size_t count, fields = 0;
+    ftk_status rc;
+
+    FTK_TRY(record_take(step, step->arguments[2], NULL));
+    FTK_TRY(items_of(step, step->records[0], &items, &count));
+    if (step->rules.count > 0)
+        FTK_TRY(batch__key_keep(step, items, count));
+    for (size_t i = 0; i < count; i++) {
+        if (fields == 0 || (items[i].depth == 0 && items[i].field != paths[fields - 1].field)) {
+            if (fields == FIELDS_MAX)
+                FTK_TRY(FTK_FAIL(FTK_TOOBIG, "a patch sets at most %d fields", FIELDS_MAX));
+            paths[fields] = (kiln_step){items[i].field, KILN_EVERY};
+            edits[fields] = (kiln_edit){
+                .kind = KILN_EDIT_SET, .path_count = 1, .path = paths + fields, .items = items + i};
+            fields++;
+        }
+        edits[fields - 1].item_count++;
+    }
+    rc = patch(step, edits, fields);
+out:
+    return rc;
+}
+
+static ftk_status
+run_unset(struct batch_step *step)
+{
+    kiln_step path = {0, KILN_EVERY};
+    kiln_edit edit = {.kind = KILN_EDIT_REMOVE, .path_count = 1, .path = &path};
+    ftk_status rc = batch__field(step, step->arguments[2], &path.field);
+
+    if (rc == FTK_OK && path.field == step->rules.key)
+        rc = batch__key_change_refuse(step);
+    return rc != FTK_OK ? rc : patch(step, &edit, 1);
+}
+
+static ftk_status
+run_delete(struct batch_step *step)
+{
+    ftk_status rc = kiln_record_delete(step->txn, step->container, step->id);
+
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        return rc;
+    resp_integer(step->out, rc == FTK_OK);
+    return FTK_OK;
+}
+
+static ftk_status
+item_decode(struct ftk_reader *reader, kiln_item *item)
+{
+    uint64_t field = ftk_reader_varint(reader), bits;
+    uint8_t type = ftk_reader_u8(reader), depth = ftk_reader_u8(reader);
+
+    *item = (kiln_item){.field = (kiln_field)field, .type = (kiln_type)type, .depth = depth};
+    if (type == KILN_TEXT || type == KILN_BYTES) {
+        struct ftk_span data = ftk_reader_span(reader, ftk_reader_varint(reader));
+
+        item->data = (kiln_slice){data.bytes, data.size};
+    } else if (type == KILN_BOOL) {
+        item->integer = ftk_reader_u8(reader) != 0;
+    } else if (type != KILN_GROUP) {
+        bits = ftk_reader_u64(reader);
+        memcpy(type == KILN_DOUBLE ? (void *)&item->real : (void *)&item->integer, &bits, 8);
+    }
+    if (reader->failed || field > UINT32_MAX || type == 0 || type > KILN_GROUP)
+        return FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has a bad field or type");
+    return FTK_OK;
+}
+
+static ftk_status
+run_load(struct batch_step *step)
+{
+    enum { ITEMS_MAX = 65536 };
+    struct ftk_reader reader = {.left = step->arguments[1]};
+    uint64_t last = 0;
+    int64_t added = 0;
+    ftk_status rc = FTK_OK;
+
+    if (step->rules.count > 0)
+        FTK_TRY(kiln_container_id_last(step->txn, step->container, &last));
+    for (; reader.left.size > 0; added++) {
+        uint64_t id = ftk_reader_varint(&reader), count = ftk_reader_varint(&reader);
+        kiln_item *items;
+
+        if (reader.failed || count > reader.left.size || count > ITEMS_MAX)
+            FTK_TRY(FTK_FAIL(FTK_INVALID, "a binary record is truncated, or has over %d items",
+                             ITEMS_MAX));
+        ftk_buffer_clear(&step->items);
+        items = (void *)ftk_buffer_reserve(&step->items, (count + 1) * sizeof(*items));
+        FTK_TRY(ftk_buffer_status(&step->items));
+        for (size_t i = 0; i < count; i++)
+            FTK_TRY(item_decode(&reader, &items[i]));
+        if (step->rules.count > 0)
+            FTK_TRY(batch__record_place(step, items, count, last, &id));
+        last = id > last ? id : last;
+        kiln_record_clear(step->records[0]);
+        FTK_TRY(kiln_record_append(step->records[0], items, count));
+        FTK_TRY(kiln_record_add(step->txn, step->container, step->records[0], &id));
+    }
+    resp_integer(step->out, added);
+out:
+    return rc;
+}
+
+/* ---- conditions and reads ---- */
+
+/* step->records[0] must have exactly the JSON that GET has returned. */
+static ftk_status
+contents_expect(struct batch_step *step, struct ftk_span json)
+{
+    size_t size = 0;
+    char *text;
+    ftk_status rc;
+
+    ftk_buffer_clear(&step->text);
+    if ((text = (char *)ftk_buffer_reserve(&step->text, json.size + 1)) == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for a record");
+    rc = kiln_record_to_json(step->txn, step->records[0], step->id, text, json.size + 1, &size);
+    if (rc == FTK_TRUNCATED ||
+        (rc == FTK_OK && (size != json.size || memcmp(text, json.bytes, size) != 0)))
+        return FTK_FAIL(FTK_CONFLICT, "record %" PRIu64 " has changed", step->id);
+    return rc;
+}
+
+static ftk_status
+run_expect(struct batch_step *step)
+{
+    bool absent = batch__is_word(step->arguments[2], "absent");
+    bool is_json = step->arguments[2].size > 0 && step->arguments[2].bytes[0] == '{';
+    uint64_t version = 0;
+    ftk_status rc;
+
+    if (!absent && !is_json && !batch__is_word(step->arguments[2], "present"))
+        FTK_TRY(batch__number(step->arguments[2], "a condition other than PRESENT or ABSENT",
+                              INT64_MAX, &version));
+    rc = kiln_record_get(step->txn, step->container, step->id, step->records[0]);
+    if (rc != FTK_OK && rc != FTK_NOTFOUND)
+        goto out;
+    if (absent != (rc == FTK_NOTFOUND))
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "record %" PRIu64 " is %s", step->id,
+                         absent ? "present" : "absent"));
+    if (version != 0 && kiln_record_version(step->records[0]) != version)
+        FTK_TRY(FTK_FAIL(FTK_CONFLICT, "record %" PRIu64 " has version %" PRIu64, step->id,
+                         kiln_record_version(step->records[0])));
+    rc = batch__ok_reply(step, is_json ? contents_expect(step, step->arguments[2]) : FTK_OK);
+out:
+    return rc;
+}
+
+static ftk_status
+run_get(struct batch_step *step)
+{
+    ftk_status rc = kiln_record_get(step->txn, step->container, step->id, step->records[0]);
+
+    if (rc != FTK_NOTFOUND)
+        return rc != FTK_OK ? rc : batch__record_reply(step, step->id, step->out);
+    resp_null(step->out);
+    return FTK_OK;
+}
+
+static ftk_status
+run_count(struct batch_step *step)
+{
+    uint64_t count;
+
+    return batch__number_reply(step, kiln_container_count(step->txn, step->container, &count),
+                               &count);
+}
+
+ftk_status
+batch__list_reply(struct batch_step *step, ftk_status status, struct ftk_buffer *found,
+                  uint64_t count)
+{
+    if (status != FTK_OK && status != FTK_NOTFOUND)
+        return status;
+    resp_array(step->out, count);
+    ftk_buffer_add(step->out.buffer, found->bytes, found->size);
+    return ftk_buffer_status(found);
+}
+
+static ftk_status
+run_scan(struct batch_step *step)
+{
+    kiln_record_cursor *cursor = NULL;
+    struct batch_list list = {0};
+    uint64_t limit, id;
+    uint8_t key[8];
+    ftk_status rc;
+
+    FTK_TRY(batch__number(step->arguments[2], "a limit", BATCH_LIMIT_MAX, &limit));
+    batch__list_open(step, limit, &list);
+    id = list.resumes ? partition_key_id(list.after) + 1 : step->id;
+    FTK_TRY(kiln_record_cursor_open(step->txn, step->container, id, &cursor));
+    while (!batch__list_is_full(&list)) {
+        if ((rc = kiln_record_cursor_next(cursor, &id, step->records[0])) != FTK_OK)
+            break;
+        FTK_TRY(batch__record_reply(step, id, list.out));
+        batch__list_add(&list, partition_id_key(id, key));
+    }
+    rc = batch__list_end(&list, rc);
+out:
+    kiln_record_cursor_close(cursor);
+    batch__list_close(&list);
+    return rc;
+}
+
+/* Argument 1 + n is a JSON object with values for the parts from `first` on, in their order. */
+static ftk_status
+bound_take(struct batch_step *step, size_t n, const kiln_index_info *info, uint32_t first,
+           kiln_item values[KILN_INDEX_PARTS_MAX], uint32_t *count_out)
+{
+    kiln_walk walk;
+    kiln_item item;
+    ftk_status rc;
+
+    FTK_TRY(json_take(step, step->arguments[1 + n], 0, step->records[n], NULL));
+    kiln_walk_begin(&walk, step->records[n]);
+    while (kiln_walk_next(&walk, &item) == KILN_OK) {
+        uint32_t part = first + *count_out;
+
+        if (item.type == KILN_GROUP)
+            continue;
+        if (part >= info->part_count || info->parts[part].field != item.field)
+            FTK_TRY(
+                FTK_FAIL(FTK_INVALID, "the values must name the index's fields in their order"));
+        values[(*count_out)++] = item;
+    }
+out:
+    return rc;
+}
+
+static ftk_status
+search_open(struct batch_step *step, kiln_index_cursor **cursor_out, uint32_t *parts_out)
+{
+    kiln_item equal[KILN_INDEX_PARTS_MAX], low[KILN_INDEX_PARTS_MAX], high[KILN_INDEX_PARTS_MAX];
+    kiln_index_range range = {.size = sizeof(range), .equal = equal, .low = low, .high = high};
+    kiln_index_info info = {.size = sizeof(info)};
+    struct ftk_span position = step->arguments[5];
+    kiln_index index = 0;
+    ftk_status rc;
+
+    FTK_TRY(batch__index(step, &index));
+    FTK_TRY(kiln_index_describe(step->txn, index, &info));
+    step->container = info.container;
+    *parts_out = info.part_count;
+    FTK_TRY(bound_take(step, 0, &info, 0, equal, &range.equal_count));
+    FTK_TRY(bound_take(step, 1, &info, range.equal_count, low, &range.low_count));
+    FTK_TRY(bound_take(step, 2, &info, range.equal_count, high, &range.high_count));
+    FTK_TRY(kiln_index_cursor_open_range(step->txn, index, &range, cursor_out));
+    if (position.size > 0)
+        rc = kiln_index_cursor_resume(*cursor_out, position.bytes, position.size);
+out:
+    return rc;
+}
+
+/* Write an index entry as a JSON array: the record's id, then the values. */
+static ftk_status
+entry_reply(struct batch_step *step, uint64_t id, const kiln_item *values, uint32_t count,
+            struct resp_out out)
+{
+    struct ftk_buffer *text = &step->text;
+    ftk_status rc;
+
+    ftk_buffer_clear(text);
+    ftk_buffer_printf(text, "[%" PRIu64, id);
+    for (uint32_t i = 0; i < count; i++) {
+        bool sized = values[i].type == KILN_TEXT || values[i].type == KILN_BYTES;
+        size_t size = 64 + (sized ? 6 * values[i].data.size : 0); /* if every byte is escaped */
+        char *end;
+
+        if (step->out.buffer->size + out.buffer->size + text->size + size > BATCH_REPLY_MAX)
+            return batch__too_big();
+        ftk_buffer_u8(text, ',');
+        end = (char *)ftk_buffer_reserve(text, size);
+        FTK_TRY(ftk_buffer_status(text));
+        FTK_TRY(kiln_item_to_json(&values[i], end, size, &size));
+        text->size += size;
+    }
+    ftk_buffer_u8(text, ']');
+    FTK_TRY(ftk_buffer_status(text));
+    resp_bulk(out, text->bytes, text->size);
+out:
+    return rc;
+}
+
+static ftk_status
+search(struct batch_step *step, bool entries)
+{
+    kiln_item values[KILN_INDEX_PARTS_MAX];
+    uint32_t parts = 0;
+    uint8_t position[KILN_INDEX_POSITION_MAX];
+    kiln_index_cursor *cursor = NULL;
+    struct batch_list list = {0};
+    uint64_t limit, id;
+    size_t position_size = 0;
+    kiln_container container;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(step->arguments[4], "a limit", BATCH_LIMIT_MAX, &limit));
+    FTK_TRY(search_open(step, &cursor, &parts));
+    batch__list_open(step, limit, &list);
+    if (list.resumes)
+        FTK_TRY(query_merging_entry_resume(cursor, list.after));
+    while (!batch__list_is_full(&list)) {
+        struct ftk_span key;
+
+        rc = kiln_index_cursor_next(cursor, &id, &container, values, entries ? parts : 0);
+        if (rc != FTK_OK)
+            break;
+        if (!entries)
+            FTK_TRY(kiln_record_get(step->txn, container, id, step->records[0]));
+        FTK_TRY(entries ? entry_reply(step, id, values, parts, list.out)
+                        : batch__record_reply(step, id, list.out));
+        FTK_TRY(query_merging_entry_key(cursor, &key));
+        batch__list_add(&list, key);
+    }
+    if (rc == FTK_OK)
+        FTK_TRY(kiln_index_cursor_position(cursor, position, sizeof(position), &position_size));
+    if (!list.paged) {
+        resp_array(step->out, 2);
+        resp_bulk(step->out, position, position_size);
+    }
+    rc = batch__list_end(&list, rc);
+out:
+    kiln_index_cursor_close(cursor);
+    batch__list_close(&list);
+    return rc;
+}
+
+static ftk_status
+run_search(struct batch_step *step)
+{
+    return search(step, false);
+}
+
+static ftk_status
+run_entries(struct batch_step *step)
+{
+    return search(step, true);
+}
+
+/* ---- commit tokens ---- */
+
+/* A token is the sequence number of a commit.  A writer's commit will have the next one. */
+static ftk_status
+run_token(struct batch_step *step)
+{
+    uint64_t sequence = 0;
+    ftk_status rc = kiln_txn_applied(step->txn, &sequence);
+
+    sequence += step->writer;
+    return batch__number_reply(step, rc, &sequence);
+}
+
+static ftk_status
+run_after(struct batch_step *step)
+{
+    uint64_t sequence;
+    int64_t token;
+    ftk_status rc;
+
+    if (step->arguments[0].size == 0 || !resp_number(step->arguments[0], &token) || token < 0)
+        return FTK_FAIL(FTK_INVALID, "a token is a number that TOKEN has returned");
+    FTK_TRY(kiln_txn_applied(step->txn, &sequence));
+    if (sequence < (uint64_t)token)
+        FTK_TRY(
+            FTK_FAIL(FTK_NOT_LEADER, "this replica has only reached commit %" PRIu64, sequence));
+    rc = batch__ok_reply(step, FTK_OK);
+out:
+    return rc;
+}
+
+/* ---- the table ---- */
+
+enum { RECORD = BATCH_CONTAINER | BATCH_ID | BATCH_OWN_ID };
+
+static const struct batch_operation operations[] = {
+    {"GET", 2, RECORD, run_get},
+    {"ADD", 2, BATCH_WRITES | BATCH_CONTAINER, run_add},
+    {"PUT", 3, BATCH_WRITES | RECORD, run_put},
+    {"PATCH", 3, BATCH_WRITES | RECORD, run_patch},
+    {"UNSET", 3, BATCH_WRITES | BATCH_FREES | RECORD, run_unset},
+    {"DELETE", 2, BATCH_WRITES | BATCH_FREES | RECORD, run_delete},
+    {"LOAD", 2, BATCH_WRITES | BATCH_CONTAINER, run_load},
+    {"EXPECT", 3, RECORD, run_expect},
+    {"COUNT", 1, BATCH_CONTAINER, run_count},
+    {"SCAN", 3, BATCH_CONTAINER | BATCH_ID, run_scan},
+    {"SEARCH", 6, 0, run_search},
+    {"ENTRIES", 6, 0, run_entries},
+    {"QUERY", 4, BATCH_CONTAINER, batch__query_run},
+    {"PAGE", 3, 0, batch__page_run},
+    {"ROUTED", 4, 0, batch__routed_run},
+    {"SQLTABLE", 3, 0, batch__sql_table_run},
+    {"SQLPAGE", 6, 0, batch__sql_page_run},
+    {"TOKEN", 0, 0, run_token},
+    {"AFTER", 1, BATCH_AFTER, run_after},
+    {NULL, 0, 0, NULL},
+};
+
+const struct batch_operation *
+batch_operation_find(struct ftk_span name)
+{
+    static const struct batch_operation *const tables[] = {
+        operations, batch__key_operations, batch__schema_operations, batch__find_operations};
+
+    for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++)
+        for (const struct batch_operation *row = tables[i]; row->name != NULL; row++)
+            if (batch__is_word(name, row->name))
+                return row;
+    return NULL;
+}
+
+ftk_status
+batch_operation_run(const struct batch_operation *operation, struct batch_step *step)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc;
+
+    if (operation->flags & BATCH_CONTAINER) {
+        FTK_TRY(batch__name(step->arguments[0], name));
+        FTK_TRY(kiln_container_find(step->txn, name, &step->container));
+    }
+    if (operation->flags & BATCH_ID)
+        FTK_TRY(batch__number(step->arguments[1], "an id", INT64_MAX, &step->id));
+    if (step->rules.count > 0)
+        FTK_TRY(batch__rules_check(operation, step));
+    FTK_TRY(operation->run(step));
+    if (step->out.buffer->size > BATCH_REPLY_MAX)
+        rc = batch__too_big();
+out:
+    return rc;
+}

@@ -1,0 +1,282 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_partition.c -- the rules that a batch obeys in a partition.
+ *
+ * The rules are stored in the partition by the transaction that changes its schema
+ * (schema_apply.c), so they always match the dictionary that a batch sees.  A container is *frozen*
+ * while a pending change relies on its records staying as they are.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "protocol/partitions/partition_schema.h"
+#include "protocol/resp/resp_parse.h"
+
+enum { RULE_BYTES = 9, NOFIELD_BYTES_MAX = 8 << 10 };
+
+struct rule {
+    kiln_field key;
+    bool frozen;
+};
+
+/* ---- the stored rules ---- */
+
+void
+batch__rules_head_add(struct ftk_buffer *row, uint64_t version, kiln_field field_last)
+{
+    ftk_buffer_u64(row, version);
+    ftk_buffer_u32(row, field_last);
+}
+
+void
+batch__rule_add(struct ftk_buffer *row, kiln_container container, kiln_field key, bool frozen)
+{
+    ftk_buffer_u32(row, container);
+    ftk_buffer_u32(row, key);
+    ftk_buffer_u8(row, frozen);
+}
+
+ftk_status
+batch__rules_load(const struct batch *batch, struct batch_step *step)
+{
+    struct batch_rules *rules = &step->rules;
+    struct ftk_reader reader;
+    kiln_slice row;
+    kiln_coll coll;
+    ftk_status rc;
+
+    FTK_ASSERT(batch->partition < batch->partition_count);
+    *rules = (struct batch_rules){.partition = batch->partition,
+                                  .count = batch->partition_count,
+                                  .containers = rules->containers};
+    ftk_buffer_clear(&rules->containers);
+    FTK_TRY(kiln_coll_open(step->txn, BATCH_RULES, 0, &coll));
+    FTK_TRY(kiln_get(step->txn, coll, BATCH_RULES_KEY, strlen(BATCH_RULES_KEY), &row));
+    reader = (struct ftk_reader){.left = {row.data, row.size}};
+    rules->version = ftk_reader_u64(&reader);
+    rules->field_last = ftk_reader_u32(&reader);
+    if (reader.failed || reader.left.size % RULE_BYTES != 0)
+        FTK_TRY(FTK_FAIL(FTK_CORRUPT, "the collection " BATCH_RULES " has an invalid entry"));
+    ftk_buffer_add(&rules->containers, reader.left.bytes, reader.left.size);
+    rc = ftk_buffer_status(&rules->containers);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc; /* the schema is still empty */
+}
+
+static struct rule
+rule_of(const struct batch_step *step, kiln_container container)
+{
+    const struct ftk_buffer *rules = &step->rules.containers;
+
+    FTK_ASSERT(rules->size % RULE_BYTES == 0);
+    for (size_t at = 0; at < rules->size; at += RULE_BYTES)
+        if (ftk_get_le32(rules->bytes + at) == container)
+            return (struct rule){ftk_get_le32(rules->bytes + at + 4), rules->bytes[at + 8] != 0};
+    return (struct rule){0};
+}
+
+kiln_field
+batch__key_of(const struct batch_step *step, kiln_container container)
+{
+    return rule_of(step, container).key;
+}
+
+/* ---- ids and keys ---- */
+
+static ftk_status
+owner_check(struct batch_step *step, const char *what, uint32_t owner)
+{
+    FTK_ASSERT(owner < step->rules.count);
+    if (owner == step->rules.partition)
+        return FTK_OK;
+    step->code = "WRONGPARTITION";
+    return FTK_FAIL(FTK_INVALID, "the %s belongs to partition %u, not %u", what, owner,
+                    step->rules.partition);
+}
+
+ftk_status
+batch__rules_check(const struct batch_operation *operation, struct batch_step *step)
+{
+    struct rule rule = {0};
+
+    if (operation->flags & BATCH_CONTAINER)
+        rule = rule_of(step, step->container);
+    step->rules.key = rule.key;
+    if (rule.frozen && (operation->flags & BATCH_WRITES))
+        return FTK_ANSWER(FTK_NOT_LEADER, "a schema change of the container is in progress");
+    if (operation->flags & BATCH_OWN_ID)
+        return owner_check(step, "id", partition_of_id(step->id, step->rules.count));
+    if (operation->flags & BATCH_OWN_KEY)
+        return owner_check(step, "key", partition_of_key(step->arguments[1], step->rules.count));
+    return FTK_OK;
+}
+
+static bool
+is_number(struct ftk_span text, uint32_t expected)
+{
+    int64_t number;
+
+    return text.size > 0 && resp_number(text, &number) && number == expected;
+}
+
+/* ROUTED index index-number container-number key-number: see client_guard in client_stream.h. */
+ftk_status
+batch__routed_run(struct batch_step *step)
+{
+    const struct ftk_span *arguments = step->arguments;
+    char name[KILN_NAME_MAX + 1];
+    uint64_t container;
+    kiln_index index = 0;
+    ftk_status rc;
+
+    FTK_TRY(batch__number(arguments[2], "a container's number", UINT32_MAX, &container));
+    rc = kiln_container_name(step->txn, (kiln_container)container, name, sizeof(name));
+    if (rc == FTK_NOTFOUND) {
+        step->code = "WRONGPARTITION";
+        rc = FTK_FAIL(FTK_INVALID, "the container was dropped after the read began");
+    }
+    FTK_TRY(rc);
+    if (arguments[0].size > 0 && (rc = batch__index(step, &index)) != FTK_NOTFOUND)
+        FTK_TRY(rc);
+    if (step->rules.count == 0 ||
+        (is_number(arguments[1], index) &&
+         is_number(arguments[3], batch__key_of(step, (kiln_container)container)))) {
+        rc = batch__ok_reply(step, FTK_OK);
+        goto out;
+    }
+    step->code = "WRONGPARTITION";
+    rc = FTK_FAIL(FTK_INVALID, "the partition key or index that chose this partition has changed");
+out:
+    return rc;
+}
+
+static ftk_status
+key_refuse(struct batch_step *step, const char *problem)
+{
+    char name[KILN_NAME_MAX + 1];
+    ftk_status rc = kiln_field_name(step->txn, step->rules.key, name, sizeof(name));
+
+    return rc != FTK_OK ? rc
+                        : FTK_FAIL(FTK_CONSTRAINT, "the partition key '%.80s' %s", name, problem);
+}
+
+ftk_status
+batch__key_change_refuse(struct batch_step *step)
+{
+    return key_refuse(step, "of a record cannot change; delete the record and add it again");
+}
+
+/* Returns the number of the key's values. */
+static size_t
+key_find(const struct batch_step *step, const kiln_item *items, size_t count,
+         const kiln_item **key_out)
+{
+    size_t found = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (items[i].field == step->rules.key && items[i].depth == 0) {
+            *key_out = &items[i];
+            found++;
+        }
+    }
+    return found;
+}
+
+static bool
+is_sized(const kiln_item *item)
+{
+    return item->type == KILN_TEXT || item->type == KILN_BYTES;
+}
+
+ftk_status
+batch__record_place(struct batch_step *step, const kiln_item *items, size_t count, uint64_t last,
+                    uint64_t *id_inout)
+{
+    const struct batch_rules *rules = &step->rules;
+    const kiln_item *key = NULL;
+    ftk_status rc = FTK_OK;
+
+    if (*id_inout != 0)
+        FTK_TRY(owner_check(step, "id", partition_of_id(*id_inout, rules->count)));
+    if (rules->key != 0) {
+        uint32_t owner;
+
+        if (key_find(step, items, count, &key) != 1) {
+            rc = key_refuse(step, "needs exactly one value");
+            goto out;
+        }
+        owner = is_sized(key) ? partition_of_key((struct ftk_span){key->data.data, key->data.size},
+                                                 rules->count)
+                              : partition_of_integer(key->integer, rules->count);
+        if (*id_inout != 0 && owner != rules->partition)
+            FTK_TRY(key_refuse(step, "and the id belong to different partitions; add the record "
+                                     "without an id, and kiln chooses one"));
+        FTK_TRY(owner_check(step, "record's partition key", owner));
+    }
+    if (*id_inout != 0)
+        goto out;
+    *id_inout = last < INT64_MAX ? partition_id_next(last + 1, rules->partition, rules->count) : 0;
+    if (*id_inout == 0 || *id_inout > INT64_MAX)
+        rc = FTK_FAIL(FTK_NOSPACE, "the partition has used all its record ids");
+    FTK_ASSERT(rc != FTK_OK || *id_inout > last);
+out:
+    FTK_ASSERT(rc != FTK_OK || partition_of_id(*id_inout, rules->count) == rules->partition);
+    return rc;
+}
+
+static bool
+values_equal(const kiln_item *a, const kiln_item *b)
+{
+    if (!is_sized(a))
+        return a->integer == b->integer;
+    return a->data.size == b->data.size &&
+           (a->data.size == 0 || memcmp(a->data.data, b->data.data, a->data.size) == 0);
+}
+
+ftk_status
+batch__key_keep(struct batch_step *step, const kiln_item *items, size_t count)
+{
+    const kiln_item *key = NULL;
+    size_t values = key_find(step, items, count, &key);
+    kiln_item stored;
+    ftk_status rc = FTK_OK;
+
+    if (values == 0)
+        return rc;
+    FTK_TRY(kiln_record_get(step->txn, step->container, step->id, step->records[1]));
+    FTK_TRY(kiln_record_find(step->records[1], step->rules.key, 0, &stored));
+    if (values > 1 || !values_equal(key, &stored))
+        rc = batch__key_change_refuse(step);
+out:
+    return rc == FTK_NOTFOUND ? FTK_OK : rc;
+}
+
+/* ---- NOFIELD ---- */
+
+/* A list that is too long is truncated: the client's next attempt reports the rest. */
+static int
+lacking_add(void *context, const kiln_field_info *info)
+{
+    struct batch_step *step = context;
+
+    if (info->field > step->rules.field_last && info->container == 0 &&
+        step->text.size < NOFIELD_BYTES_MAX)
+        ftk_buffer_printf(&step->text, "%s%s %s", step->text.size > 0 ? "\t" : "",
+                          partition_type_name((enum partition_type)info->type), info->name);
+    return 0;
+}
+
+ftk_status
+batch__fields_lacking(struct batch_step *step)
+{
+    ftk_status rc;
+
+    ftk_buffer_clear(&step->text);
+    FTK_TRY(kiln_field_each(step->txn, lacking_add, step));
+    FTK_TRY(ftk_buffer_status(&step->text));
+    step->code = "NOFIELD";
+    rc = FTK_ANSWER(FTK_NOTFOUND, "the batch uses fields that are not defined");
+out:
+    return rc;
+}

@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/batch_sql.c -- KILN.SQL: a batch whose operations are SQL statements.
+ *
+ * Its arguments are the text, and a type and a value for each parameter.  The SQL is untrusted.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "batch/batch_internal.h"
+#include "ftk/clock.h"
+#include "kiln_sql.h"
+#include "sql/sql_classify.h"
+
+enum { TIME_MS_MAX = 5000, MEMORY_BYTES_MAX = 64 << 20, DOUBLE_TEXT_MAX = 40 };
+
+struct script {
+    const struct batch *batch;
+    struct batch_step *step;
+    struct resp_out out;
+    kiln_sql *sql;
+    size_t next; /* the argument with the type of the next parameter */
+    uint64_t deadline_ns;
+    struct ftk_buffer rows, values;
+};
+
+/* A copy with a terminating zero, or NULL. */
+static char *
+text_copy(struct ftk_span text)
+{
+    return strndup(text.size > 0 ? (const char *)text.bytes : "", text.size);
+}
+
+bool
+batch_sql_writes(struct ftk_span text)
+{
+    char *copy = text_copy(text);
+    bool writes = copy == NULL || kiln_sql_text_writes(copy);
+
+    free(copy);
+    return writes;
+}
+
+static int
+is_late(void *context, uint64_t done, uint64_t total)
+{
+    const struct script *script = context;
+
+    (void)done, (void)total;
+    return ftk_clock_ns() >= script->deadline_ns || batch__stop_check(script->step) != FTK_OK;
+}
+
+static ftk_status
+sql_status(const struct script *script, kiln_status status)
+{
+    if (status == KILN_CANCELED && ftk_clock_ns() >= script->deadline_ns)
+        return FTK_FAIL(FTK_TIMEOUT, "the request exceeds the time limit of %d ms", TIME_MS_MAX);
+    return status == KILN_OK ? FTK_OK : FTK_FAIL(status, "%s", kiln_sql_error(script->sql));
+}
+
+static ftk_status
+datum_read(struct ftk_span type, struct ftk_span value, kiln_datum *datum)
+{
+    char scratch[DOUBLE_TEXT_MAX * 10];
+    bool is_int = batch__is_word(type, "INT");
+    kiln_item item;
+    ftk_status rc;
+
+    *datum = (kiln_datum){0};
+    if (batch__is_word(type, "NULL"))
+        return FTK_OK;
+    if (batch__is_word(type, "TEXT") || batch__is_word(type, "BYTES")) {
+        *datum = (kiln_datum){batch__is_word(type, "TEXT") ? KILN_TEXT : KILN_BYTES,
+                              (uint32_t)value.size, .data = value.bytes};
+        return FTK_OK;
+    }
+    if (!is_int && !batch__is_word(type, "DOUBLE"))
+        return FTK_FAIL(FTK_INVALID, "a type must be TEXT, INT, DOUBLE, BYTES or NULL");
+    if (value.size >= sizeof(scratch))
+        return FTK_FAIL(FTK_INVALID, "a number must be shorter than %zu bytes", sizeof(scratch));
+    FTK_TRY(kiln_item_from_text(is_int ? KILN_INT : KILN_DOUBLE, (const char *)value.bytes,
+                                value.size, scratch, &item));
+    *datum = is_int ? (kiln_datum){KILN_INT, .integer = item.integer}
+                    : (kiln_datum){KILN_DOUBLE, .real = item.real};
+out:
+    return rc;
+}
+
+static ftk_status
+parameters_bind(struct script *script, kiln_sql_statement *statement)
+{
+    const struct ftk_span *arguments = script->batch->arguments;
+    uint32_t count = kiln_sql_parameter_count(statement);
+    ftk_status rc;
+
+    ftk_buffer_clear(&script->values);
+    for (uint32_t i = 0; i < count; i++, script->next += 2) {
+        kiln_datum datum;
+
+        if (script->next == script->batch->count)
+            return FTK_FAIL(FTK_INVALID, "parameter %zu has no value", script->next / 2 + 1);
+        FTK_TRY(datum_read(arguments[script->next], arguments[script->next + 1], &datum));
+        ftk_buffer_add(&script->values, &datum, sizeof(datum));
+    }
+    FTK_TRY(ftk_buffer_status(&script->values));
+    rc = sql_status(script, kiln_sql_start(statement, (void *)script->values.bytes, count));
+out:
+    return rc;
+}
+
+static void
+double_write(struct resp_out out, double real)
+{
+    const kiln_item item = {.type = KILN_DOUBLE, .real = real};
+    char text[DOUBLE_TEXT_MAX];
+    size_t size = 0;
+
+    (void)kiln_item_to_text(&item, text, sizeof(text), &size); /* any double fits */
+    if (out.resp3)
+        ftk_buffer_printf(out.buffer, ",%.*s\r\n", (int)size, text);
+    else
+        resp_bulk(out, text, size);
+}
+
+static void
+row_write(struct resp_out out, const kiln_datum *row, uint32_t width)
+{
+    resp_array(out, width);
+    for (uint32_t i = 0; i < width; i++) {
+        if (row[i].type == KILN_INT)
+            resp_integer(out, row[i].integer);
+        else if (row[i].type == KILN_DOUBLE)
+            double_write(out, row[i].real);
+        else if (row[i].type == KILN_BYTES)
+            resp_blob(out, (struct ftk_span){row[i].data, row[i].size});
+        else if (row[i].type == KILN_TEXT)
+            resp_bulk(out, row[i].data, row[i].size);
+        else
+            resp_null(out);
+    }
+}
+
+static ftk_status
+result_write(struct script *script, kiln_sql_statement *statement)
+{
+    struct resp_out out = script->out;
+    const kiln_datum *row;
+    uint64_t count = 0;
+    kiln_status status;
+
+    ftk_buffer_clear(&script->rows);
+    for (; (status = kiln_sql_step(statement, &row)) == KILN_OK; count++) {
+        row_write((struct resp_out){&script->rows, out.resp3}, row,
+                  kiln_sql_column_count(statement));
+        if (out.buffer->size + script->rows.size > BATCH_REPLY_MAX)
+            return batch__too_big();
+    }
+    if (status != KILN_NOTFOUND)
+        return sql_status(script, status);
+    resp_map(out, 4);
+    resp_text(out, "columns");
+    resp_array(out, kiln_sql_column_count(statement));
+    for (uint32_t i = 0; i < kiln_sql_column_count(statement); i++)
+        resp_text(out, kiln_sql_column_name(statement, i));
+    resp_text(out, "rows");
+    resp_array(out, count);
+    ftk_buffer_add(out.buffer, script->rows.bytes, script->rows.size);
+    resp_text(out, "changes");
+    resp_integer(out, (int64_t)kiln_sql_changes(statement));
+    resp_text(out, "last_id");
+    resp_integer(out, kiln_sql_last_id(script->sql));
+    return out.buffer->size > BATCH_REPLY_MAX ? batch__too_big() : ftk_buffer_status(&script->rows);
+}
+
+static ftk_status
+statement_run(struct script *script, const char *text, size_t size)
+{
+    kiln_sql_statement *statement = NULL;
+    ftk_status rc;
+
+    script->step->stop.adds = script->batch->writes && sql_statement_adds(text);
+    FTK_TRY(batch__stop_check(script->step));
+    if (ftk_clock_ns() >= script->deadline_ns)
+        FTK_TRY(sql_status(script, KILN_CANCELED));
+    script->step->changed |= script->batch->writes;
+    FTK_TRY(sql_status(script, kiln_sql_prepare(script->sql, text, size, NULL, &statement)));
+    FTK_TRY(parameters_bind(script, statement));
+    rc = result_write(script, statement);
+out:
+    kiln_sql_finalize(statement);
+    return rc;
+}
+
+static ftk_status
+statements_run(struct script *script, const char *text)
+{
+    size_t count = 0, used;
+
+    for (const char *at = text; kiln_sql_classify(at, &used) != KILN_SQL_EMPTY; at += used)
+        count++;
+    resp_array(script->out, count);
+    for (size_t number = 1; number <= count; number++, text += used) {
+        struct ftk_error cause;
+        ftk_status rc;
+
+        (void)kiln_sql_classify(text, &used);
+        if ((rc = statement_run(script, text, used)) != FTK_OK) {
+            ftk_error_copy(&cause, rc);
+            return FTK_FAIL(rc, "statement %zu: %.220s", number, cause.text);
+        }
+    }
+    if (script->next < script->batch->count)
+        return FTK_FAIL(FTK_INVALID, "there are %zu parameters, but %zu values", script->next / 2,
+                        script->batch->count / 2);
+    return ftk_buffer_status(script->out.buffer);
+}
+
+ftk_status
+batch__sql_run(const struct batch *batch, struct batch_step *step)
+{
+    struct script script = {.batch = batch,
+                            .step = step,
+                            .out = step->out,
+                            .next = 1,
+                            .deadline_ns = ftk_clock_ns() + TIME_MS_MAX * UINT64_C(1000000)};
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    char *text = text_copy(batch->arguments[0]);
+    ftk_status rc;
+
+    if (text == NULL)
+        return FTK_FAIL(FTK_NOMEM, "out of memory for the SQL");
+    if (strlen(text) != batch->arguments[0].size)
+        FTK_TRY(FTK_FAIL(FTK_INVALID, "the SQL contains a zero byte"));
+    options.flags = KILN_SQL_UNTRUSTED | (batch->writes ? 0 : KILN_SQL_READONLY);
+    options.memory_bytes_max = MEMORY_BYTES_MAX;
+    options.result_bytes_max = 4 * (uint64_t)BATCH_REPLY_MAX; /* it counts 16 bytes a value */
+    options.progress = is_late;
+    options.progress_context = &script;
+    FTK_TRY(sql_status(&script, kiln_sql_open(step->db, &options, &script.sql)));
+    FTK_TRY(sql_status(&script, kiln_sql_use(script.sql, step->txn)));
+    FTK_TRY(statements_run(&script, text));
+    rc = sql_status(&script, kiln_sql_use(script.sql, NULL));
+out:
+    kiln_sql_close(script.sql);
+    ftk_buffer_release(&script.rows);
+    ftk_buffer_release(&script.values);
+    free(text);
+    return rc;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* batch/batch_stop.c -- stops a batch for a lost client or right, or a full disk. */
+#include "batch/batch_internal.h"
+#include "ftk/interrupt.h"
+
+/* A client may send a write and leave at once, so a canceled writer passes so many checks.  There
+ * is one for each operation, and one for some thousand steps of a query. */
+enum { WRITER_CHECKS = 64 };
+
+static bool
+is_set(const atomic_bool *flag)
+{
+    return flag != NULL && *flag;
+}
+
+ftk_status
+batch__stop_check(struct batch_step *step)
+{
+    struct batch_stop *stop = &step->stop;
+
+    if (is_set(stop->revoked) ||
+        (is_set(stop->canceled) && (!step->writer || ++stop->checks > WRITER_CHECKS)))
+        stop->cause = BATCH_CANCELED;
+    else if (stop->adds && is_set(stop->full))
+        stop->cause = BATCH_FULL;
+    if (stop->cause == BATCH_FULL)
+        return FTK_ANSWER(FTK_NOSPACE, BATCH_NO_ROOM);
+    if (stop->cause == BATCH_CANCELED)
+        return FTK_ANSWER(FTK_CANCELED,
+                          "the batch was canceled, because its connection is closing");
+    return FTK_OK;
+}
+
+static int
+is_stopped(void *step)
+{
+    return batch__stop_check(step) != FTK_OK;
+}
+
+void
+batch__stop_begin(struct batch_step *step, const struct batch *batch)
+{
+    step->stop =
+        (struct batch_stop){batch->canceled, batch->revoked, step->stop.full, .cause = BATCH_RUNS};
+    ftk_interrupt_set(is_stopped, step);
+}
+
+ftk_status
+batch__stop_end(struct batch_step *step, ftk_status status)
+{
+    ftk_interrupt_set(NULL, NULL);
+    if (status == FTK_OK ? !is_set(step->stop.revoked) : step->stop.cause == BATCH_RUNS)
+        return status;
+    status = batch__stop_check(step);
+    FTK_ASSERT(status != FTK_OK);
+    step->code = status == FTK_NOSPACE ? "OOM" : NULL;
+    return status;
+}

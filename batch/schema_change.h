@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * batch/schema_change.h -- schema changes of a partitioned database.
+ *
+ * The catalog stores the wanted schema, not a list of operations (partition_schema.h).  Each
+ * partition stores the state that it has applied, and applies the difference.  It may therefore
+ * skip states, and repeating a step is harmless.
+ *
+ *                     cannot fail in a partition
+ *     current A ----------------------------------------------> current B
+ *         |                                                       ^
+ *         '--> current A, pending B --- all partitions prepared --'
+ *                      '--- one has failed, or has no leader --> current A
+ *
+ * To *prepare*, a partition does everything that can fail, and nothing that cannot be undone: it
+ * builds indexes, checks its records, and freezes the containers whose records must not change.
+ */
+#ifndef REPLICATION_SCHEMA_CHANGE_H
+#define REPLICATION_SCHEMA_CHANGE_H
+
+#include "batch/batch.h"
+#include "protocol/partitions/partition_schema.h"
+
+/* ---- schema_change.c: no I/O ---- */
+
+/*
+ * Validate a checked batch of schema operations against the current schema.  Write the state that
+ * follows, or nothing if the schema stays the same.  `request` identifies the change, and is not 0.
+ *
+ * errors: FTK_INUSE (another change is pending), and those of the operations.
+ */
+ftk_status schema_change_begin(const struct partition_schema_state *state,
+                               const struct batch *batch, uint64_t request,
+                               struct ftk_buffer *next);
+/* Write the state that commits the pending change, or with an error undoes it. */
+ftk_status schema_change_end(const struct partition_schema_state *state, ftk_status status,
+                             const char *message, struct ftk_buffer *next);
+/* NULL: the change is pending, or not among the last PARTITION_SCHEMA_OUTCOMES_MAX. */
+const struct partition_outcome *schema_change_outcome(const struct partition_schema_state *state,
+                                                      uint64_t request);
+/* Write the reply of a committed change, as KILN.TXN would. */
+ftk_status schema_change_reply(const struct partition_schema_state *state,
+                               const struct batch *batch, struct resp_out out);
+
+/* Does the change from `current` to `pending` freeze this container of `current`? */
+bool schema_change_freezes(const struct partition_schema *current,
+                           const struct partition_schema *pending,
+                           const struct partition_container *container);
+/* Does preparing build this index of `pending`?  The others are defined by the commit. */
+bool schema_change_builds(const struct partition_schema *current,
+                          const struct partition_index *index);
+
+/* ---- schema_apply.c ---- */
+
+/* Bring a partition to an encoded state, and prepare its pending change, in one transaction.  It
+ * waits for the commit.  A partition that has this state or a later one stays as it is. */
+ftk_status schema_apply(kiln_db *db, struct ftk_span state);
+
+#endif

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* kilnd/kilnd_internal.h -- a running kilnd.  Rules: kilnd/README.md. */
+#ifndef REPLICATION_KILND_INTERNAL_H
+#define REPLICATION_KILND_INTERNAL_H
+
+#include "kilnd/kilnd_gateway.h"
+#include "kilnd/kilnd_options.h"
+#include "kilnd/kilnd_shells.h"
+#include "kilnd/kilnd_workers.h"
+#include "replication/host/host.h"
+#include "replication/monitor/monitor.h"
+#include "replication/server/server.h"
+
+struct kilnd {
+    struct kilnd_options options;
+    char password[KILND_VALUE_MAX];
+    const char *exposed; /* a client address that is not loopback, or NULL */
+    struct ftk_log log;
+    int bell; /* rung by lanes and signals */
+
+    bool stop_asked; /* by a client */
+    bool reloading;  /* `reload` is in flight */
+    struct node_job reload;
+
+    struct host host;
+    struct kilnd_service clients, leaders;
+    struct server *server;
+    struct monitor *monitor; /* NULL without --http-listen */
+    struct kilnd_workers workers;
+    struct kilnd_gateway gateway;
+    struct kilnd_shells shells;
+};
+
+/* kilnd_host.c */
+void kilnd__services_init(struct kilnd *kilnd);
+void kilnd__reload_turn(struct kilnd *kilnd); /* after a SIGHUP, reload the certificates */
+
+struct server_host kilnd__server_host(struct kilnd *kilnd);
+
+#endif

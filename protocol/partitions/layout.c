@@ -1,0 +1,426 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* protocol/partitions/layout.c -- see layout.h. */
+#include "protocol/partitions/layout.h"
+
+#include <string.h>
+
+#include "ftk/mem.h"
+
+/* A partition's flags.  A list of nodes is stored only if it differs from `nodes`. */
+enum { HAS_FOUNDERS = 1, HAS_PLAN = 2, HAS_MOVE = 4, IS_CANCELLED = 8, IS_PINNED = 16 };
+enum { FLAGS_KNOWN = 31 };
+enum { IS_DRAINING = 1, IS_EMBEDDED = 2 }; /* a node's flags */
+
+/* ---- lookups ---- */
+
+struct layout_database *
+layout_find(const struct layout *layout, const char *name)
+{
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        if (strcmp(layout->databases[i].name, name) == 0)
+            return &layout->databases[i];
+    }
+    return NULL;
+}
+
+struct layout_database *
+layout_find_group(const struct layout *layout, uint32_t group)
+{
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        struct layout_database *database = &layout->databases[i];
+
+        if (group >= database->id && group - database->id < database->partition_count)
+            return database;
+    }
+    return NULL;
+}
+
+/* The index of the first node whose id is at least `id`. */
+static uint32_t
+node_search(const struct layout *layout, uint32_t id)
+{
+    uint32_t at = 0;
+
+    while (at < layout->node_count && layout->nodes[at].id < id)
+        at++;
+    return at;
+}
+
+struct layout_node
+layout_node_get(const struct layout *layout, uint32_t id)
+{
+    uint32_t at = node_search(layout, id);
+
+    if (at < layout->node_count && layout->nodes[at].id == id)
+        return layout->nodes[at];
+    return (struct layout_node){.id = id, .weight = LAYOUT_WEIGHT_DEFAULT};
+}
+
+bool
+layout_hosts(const struct layout_database *database, const struct layout_partition *partition,
+             uint32_t node, uint32_t *since_out)
+{
+    uint32_t since = partition->revision - partition->move.cancelled;
+    bool hosts = partition->move.to == node && node != 0;
+
+    for (uint32_t i = 0; !hosts && i < database->copies; i++) {
+        hosts = partition->nodes[i] == node;
+        since = partition->since[i];
+    }
+    if (since_out != NULL)
+        *since_out = since;
+    return hosts;
+}
+
+uint32_t
+layout_moves_left(const struct layout_database *database, const struct layout_partition *partition)
+{
+    uint32_t left = 0;
+
+    for (uint32_t i = 0; i < database->copies; i++)
+        left += !layout_ids_have(partition->nodes, database->copies, partition->planned[i]);
+    return left > 0 ? left : partition->move.to != 0;
+}
+
+struct layout_load
+layout_load(const struct layout *layout, uint32_t node)
+{
+    struct layout_load load = {0};
+
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        for (uint32_t n = 0; n < database->partition_count; n++) {
+            load.hosted += layout_hosts(database, &database->partitions[n], node, NULL);
+            load.planned +=
+                layout_ids_have(database->partitions[n].planned, database->copies, node);
+        }
+    }
+    return load;
+}
+
+/* ---- changes ---- */
+
+static ftk_status
+node_check(const struct layout_node *node)
+{
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.";
+
+    if (node->zone[strspn(node->zone, allowed)] != '\0')
+        return FTK_FAIL(FTK_INVALID, "a zone has up to %d letters, digits, '_', '-' or '.'",
+                        LAYOUT_ZONE_MAX);
+    if (node->weight < 1 || node->weight > LAYOUT_WEIGHT_MAX)
+        return FTK_FAIL(FTK_INVALID, "a weight must be 1 to %d", LAYOUT_WEIGHT_MAX);
+    return FTK_OK;
+}
+
+ftk_status
+layout_node_set(struct layout *layout, const struct layout_node *node)
+{
+    uint32_t at = node_search(layout, node->id);
+    ftk_status rc;
+
+    FTK_TRY(node_check(node));
+    if (at == layout->node_count || layout->nodes[at].id != node->id) {
+        if (layout->node_count == LAYOUT_NODES_MAX)
+            FTK_TRY(FTK_FAIL(FTK_TOOBIG, "the catalog holds up to %d nodes", LAYOUT_NODES_MAX));
+        FTK_TRY(ftk_realloc((void **)&layout->nodes, (layout->node_count + 1) * sizeof(*node)));
+        memmove(layout->nodes + at + 1, layout->nodes + at,
+                (layout->node_count++ - at) * sizeof(*node));
+    }
+    layout->nodes[at] = *node;
+out:
+    return rc;
+}
+
+void
+layout_node_remove(struct layout *layout, uint32_t id)
+{
+    uint32_t at = node_search(layout, id);
+
+    if (at < layout->node_count && layout->nodes[at].id == id)
+        memmove(layout->nodes + at, layout->nodes + at + 1,
+                (--layout->node_count - at) * sizeof(*layout->nodes));
+}
+
+static ftk_status
+database_check(const struct layout *layout, const struct layout_database *wish)
+{
+    struct ftk_span text = {(const uint8_t *)wish->name, strlen(wish->name)};
+    uint32_t total = wish->partition_count;
+    struct partition_name name;
+
+    if (partition_name_parse(text, &name) != FTK_OK || name.partition != PARTITION_NONE)
+        return FTK_FAIL(FTK_INVALID,
+                        "a database name must have 1 to %d letters, digits, '_' or '-'",
+                        PARTITION_DATABASE_MAX);
+    if (wish->partition_count < 1 || wish->partition_count > PARTITIONS_MAX)
+        return FTK_FAIL(FTK_INVALID, "a database has 1 to %d partitions", PARTITIONS_MAX);
+    if (wish->copies < 1 || wish->copies > PARTITION_COPIES_MAX)
+        return FTK_FAIL(FTK_INVALID, "a partition has 1 to %d copies", PARTITION_COPIES_MAX);
+    for (uint32_t i = 0; i < layout->database_count; i++)
+        total += layout->databases[i].partition_count;
+    if (total > LAYOUT_PARTITIONS_MAX || wish->id >= UINT32_MAX - wish->partition_count)
+        return FTK_FAIL(FTK_TOOBIG, "a cluster has at most %d partitions", LAYOUT_PARTITIONS_MAX);
+    return FTK_OK;
+}
+
+ftk_status
+layout_database_add(struct layout *layout, const struct layout_database *wish,
+                    struct layout_database **database_out)
+{
+    struct layout_database added = *wish;
+    ftk_status rc;
+
+    *database_out = NULL;
+    added.schema = (struct ftk_buffer){0};
+    added.schema_version = 0;
+    FTK_TRY(database_check(layout, wish));
+    FTK_TRY(ftk_realloc((void **)&layout->databases, (layout->database_count + 1) * sizeof(added)));
+    FTK_TRY(FTK_NEW_ARRAY(&added.partitions, added.partition_count));
+    *database_out = &layout->databases[layout->database_count++];
+    **database_out = added;
+out:
+    return rc;
+}
+
+void
+layout_database_remove(struct layout *layout, struct layout_database *database)
+{
+    FTK_ASSERT((size_t)(database - layout->databases) < layout->database_count);
+    ftk_free(database->partitions);
+    ftk_buffer_release(&database->schema);
+    memmove(database, database + 1,
+            (size_t)(layout->databases + --layout->database_count - database) * sizeof(*database));
+}
+
+void
+layout_release(struct layout *layout)
+{
+    while (layout->database_count > 0)
+        layout_database_remove(layout, &layout->databases[layout->database_count - 1]);
+    ftk_free(layout->databases);
+    ftk_free(layout->nodes);
+    *layout = (struct layout){0};
+}
+
+/* ---- encoding ---- */
+
+static void
+bytes_write(const void *source, size_t size, struct ftk_buffer *bytes)
+{
+    ftk_buffer_varint(bytes, size);
+    ftk_buffer_add(bytes, source, size);
+}
+
+static void
+numbers_write(const uint32_t *numbers, uint32_t count, struct ftk_buffer *bytes)
+{
+    for (uint32_t i = 0; i < count; i++)
+        ftk_buffer_varint(bytes, numbers[i]);
+}
+
+static bool
+ids_are_distinct(const uint32_t *ids, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (ids[i] == 0 || layout_ids_have(ids, i, ids[i]))
+            return false;
+    }
+    return true;
+}
+
+/* Decoding refuses a partition that breaks these rules, so storing one would stop every node. */
+static void
+partition_assert(const struct layout_partition *partition, uint32_t copies)
+{
+    const struct layout_move *move = &partition->move;
+
+    FTK_ASSERT(ids_are_distinct(partition->nodes, copies));
+    FTK_ASSERT(ids_are_distinct(partition->founders, copies));
+    FTK_ASSERT(ids_are_distinct(partition->planned, copies));
+    FTK_ASSERT(layout_ids_have(partition->planned, copies, partition->leader));
+    FTK_ASSERT(move->to != 0 || !move->cancelled);
+    FTK_ASSERT(move->to == 0 || layout_ids_have(partition->nodes, copies, move->from));
+    FTK_ASSERT(!layout_ids_have(partition->nodes, copies, move->to));
+}
+
+static void
+partition_write(const struct layout_partition *partition, uint32_t copies, struct ftk_buffer *bytes)
+{
+    size_t size = copies * sizeof(uint32_t);
+    uint8_t flags = (memcmp(partition->founders, partition->nodes, size) != 0 ? HAS_FOUNDERS : 0) |
+                    (memcmp(partition->planned, partition->nodes, size) != 0 ? HAS_PLAN : 0) |
+                    (partition->move.to != 0 ? HAS_MOVE : 0) |
+                    (partition->move.cancelled ? IS_CANCELLED : 0) |
+                    (partition->pinned ? IS_PINNED : 0);
+
+    partition_assert(partition, copies);
+    ftk_buffer_u8(bytes, flags);
+    ftk_buffer_varint(bytes, partition->revision);
+    ftk_buffer_varint(bytes, partition->leader);
+    numbers_write(partition->nodes, copies, bytes);
+    numbers_write(partition->founders, flags & HAS_FOUNDERS ? copies : 0, bytes);
+    numbers_write(partition->planned, flags & HAS_PLAN ? copies : 0, bytes);
+    if (flags & HAS_MOVE) {
+        ftk_buffer_varint(bytes, partition->move.from);
+        ftk_buffer_varint(bytes, partition->move.to);
+    }
+    if (partition->revision > 0) {
+        numbers_write(partition->since, copies, bytes);
+        ftk_buffer_varint(bytes, partition->floor_term);
+        ftk_buffer_varint(bytes, partition->floor_index);
+    }
+}
+
+void
+layout_encode(const struct layout *layout, struct ftk_buffer *bytes)
+{
+    ftk_buffer_varint(bytes, layout->node_count);
+    for (uint32_t i = 0; i < layout->node_count; i++) {
+        const struct layout_node *node = &layout->nodes[i];
+
+        FTK_ASSERT(i == 0 || node[-1].id < node->id);
+        FTK_ASSERT(node->weight >= 1 && node->weight <= LAYOUT_WEIGHT_MAX);
+        ftk_buffer_varint(bytes, node->id);
+        ftk_buffer_varint(bytes, node->weight);
+        ftk_buffer_u8(bytes,
+                      (node->draining ? IS_DRAINING : 0) | (node->embedded ? IS_EMBEDDED : 0));
+        bytes_write(node->zone, strlen(node->zone), bytes);
+    }
+    for (uint32_t i = 0; i < layout->database_count; i++) {
+        const struct layout_database *database = &layout->databases[i];
+
+        FTK_ASSERT(database->copies >= 1 && database->copies <= PARTITION_COPIES_MAX);
+        bytes_write(database->name, strlen(database->name), bytes);
+        ftk_buffer_varint(bytes, database->id);
+        ftk_buffer_u64(bytes, database->nonce);
+        ftk_buffer_varint(bytes, database->partition_count);
+        ftk_buffer_varint(bytes, database->copies);
+        ftk_buffer_varint(bytes, database->schema_version);
+        bytes_write(database->schema.bytes, database->schema.size, bytes);
+        for (uint32_t n = 0; n < database->partition_count; n++)
+            partition_write(&database->partitions[n], database->copies, bytes);
+    }
+}
+
+/* ---- decoding ---- */
+
+static uint32_t
+number_read(struct ftk_reader *reader)
+{
+    uint64_t number = ftk_reader_varint(reader);
+
+    reader->failed |= number > UINT32_MAX;
+    return (uint32_t)number;
+}
+
+/* `text` is zeroed, and has space for `max` bytes and a terminating zero. */
+static void
+text_read(struct ftk_reader *reader, char *text, size_t max)
+{
+    uint32_t size = number_read(reader);
+
+    if (size <= max)
+        ftk_reader_copy(reader, text, size);
+    reader->failed |= strlen(text) != size;
+}
+
+static void
+ids_read(struct ftk_reader *reader, uint32_t *ids, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        ids[i] = number_read(reader);
+        reader->failed |= ids[i] == 0 || layout_ids_have(ids, i, ids[i]);
+    }
+}
+
+static void
+partition_read(struct ftk_reader *reader, uint32_t copies, struct layout_partition *partition)
+{
+    struct layout_move *move = &partition->move;
+    uint8_t flags = ftk_reader_u8(reader);
+
+    partition->pinned = flags & IS_PINNED;
+    move->cancelled = flags & IS_CANCELLED;
+    partition->revision = number_read(reader);
+    partition->leader = number_read(reader);
+    ids_read(reader, partition->nodes, copies);
+    memcpy(partition->founders, partition->nodes, sizeof(partition->nodes));
+    memcpy(partition->planned, partition->nodes, sizeof(partition->nodes));
+    ids_read(reader, partition->founders, flags & HAS_FOUNDERS ? copies : 0);
+    ids_read(reader, partition->planned, flags & HAS_PLAN ? copies : 0);
+    if (flags & HAS_MOVE) {
+        move->from = number_read(reader);
+        move->to = number_read(reader);
+        reader->failed |= !layout_ids_have(partition->nodes, copies, move->from) || move->to == 0 ||
+                          layout_ids_have(partition->nodes, copies, move->to) ||
+                          partition->revision <= move->cancelled;
+    }
+    if (partition->revision > 0) {
+        for (uint32_t i = 0; i < copies; i++)
+            partition->since[i] = number_read(reader);
+        partition->floor_term = ftk_reader_varint(reader);
+        partition->floor_index = ftk_reader_varint(reader);
+    }
+    reader->failed |= (flags & ~FLAGS_KNOWN) != 0 || (move->cancelled && move->to == 0) ||
+                      !layout_ids_have(partition->planned, copies, partition->leader);
+}
+
+static ftk_status
+database_read(struct ftk_reader *reader, struct layout *layout)
+{
+    const struct layout_database *last =
+        layout->database_count > 0 ? &layout->databases[layout->database_count - 1] : NULL;
+    struct layout_database wish = {0}, *database;
+    struct ftk_span schema;
+    ftk_status rc;
+
+    text_read(reader, wish.name, PARTITION_DATABASE_MAX);
+    wish.id = number_read(reader);
+    wish.nonce = ftk_reader_u64(reader);
+    wish.partition_count = number_read(reader);
+    wish.copies = number_read(reader);
+    if (reader->failed || layout_find(layout, wish.name) != NULL ||
+        (last != NULL && wish.id < last->id + last->partition_count))
+        return FTK_ANSWER(FTK_CORRUPT, "a partitioned database is malformed");
+    FTK_TRY(layout_database_add(layout, &wish, &database));
+    database->schema_version = ftk_reader_varint(reader);
+    schema = ftk_reader_span(reader, number_read(reader));
+    ftk_buffer_add(&database->schema, schema.bytes, schema.size);
+    for (uint32_t n = 0; n < database->partition_count; n++)
+        partition_read(reader, database->copies, &database->partitions[n]);
+    rc = ftk_buffer_status(&database->schema);
+out:
+    return rc;
+}
+
+ftk_status
+layout_decode(struct ftk_span bytes, struct layout *layout)
+{
+    struct ftk_reader reader = {.left = bytes};
+    uint32_t count = bytes.size > 0 ? number_read(&reader) : 0;
+    ftk_status rc = FTK_OK;
+
+    *layout = (struct layout){0};
+    for (uint32_t i = 0; rc == FTK_OK && !reader.failed && i < count; i++) {
+        struct layout_node node = {.id = number_read(&reader)};
+        uint8_t flags;
+
+        node.weight = number_read(&reader);
+        flags = ftk_reader_u8(&reader);
+        node.draining = flags & IS_DRAINING;
+        node.embedded = flags & IS_EMBEDDED;
+        reader.failed |= flags > (IS_DRAINING | IS_EMBEDDED);
+        text_read(&reader, node.zone, LAYOUT_ZONE_MAX);
+        reader.failed |= node.id <= (i > 0 ? layout->nodes[i - 1].id : 0);
+        rc = layout_node_set(layout, &node);
+    }
+    while (rc == FTK_OK && !reader.failed && reader.left.size > 0)
+        rc = database_read(&reader, layout);
+    if (rc == FTK_OK && !reader.failed)
+        return FTK_OK;
+    layout_release(layout);
+    return rc == FTK_NOMEM ? rc : FTK_ANSWER(FTK_CORRUPT, "the layout of partitions is malformed");
+}

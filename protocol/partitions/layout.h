@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * protocol/partitions/layout.h -- the part of the catalog that describes partitioned databases:
+ * the nodes' zones and weights, and the nodes of each partition.  Bytes: docs/wire.md.
+ *
+ * A *copy* is one node's replica of a partition.  The *plan* names the nodes that should have the
+ * copies.  A *move* replaces one copy, and a partition has at most one move in flight.
+ */
+#ifndef REPLICATION_LAYOUT_H
+#define REPLICATION_LAYOUT_H
+
+#include "protocol/partitions/partition.h"
+
+#define LAYOUT_ZONE_MAX 63
+#define LAYOUT_WEIGHT_DEFAULT 100
+#define LAYOUT_WEIGHT_MAX 10000
+#define LAYOUT_NODES_MAX 1024
+#define LAYOUT_PARTITIONS_MAX 8192     /* of all databases */
+#define LAYOUT_SCHEMA_MAX (128u << 10) /* bytes */
+
+struct layout_node {
+    uint32_t id, weight;
+    bool draining; /* it gets no copies, and its copies are moved away */
+    bool embedded; /* likewise, because it runs in a program and serves no clients */
+    char zone[LAYOUT_ZONE_MAX + 1]; /* empty: the node is a zone of its own */
+};
+
+static inline bool
+layout_node_takes_copies(struct layout_node node)
+{
+    return !node.draining && !node.embedded;
+}
+
+struct layout_move {
+    uint32_t from, to; /* nodes; 0: no move is in flight */
+    bool cancelled;    /* it is undone, unless `from` has already left the group */
+};
+
+/* The arrays have as many elements as the database has copies. */
+struct layout_partition {
+    uint32_t revision; /* rises when a move begins or is cancelled */
+    uint32_t nodes[PARTITION_COPIES_MAX];
+    uint32_t since[PARTITION_COPIES_MAX];    /* the revision that created each copy; 0: a founder */
+    uint32_t founders[PARTITION_COPIES_MAX]; /* the group's first configuration */
+    uint32_t planned[PARTITION_COPIES_MAX];
+    uint32_t leader; /* the preferred one, among `planned` */
+    bool pinned;     /* an operator chose the plan, and rebalancing keeps it */
+    struct layout_move move;
+    /* The group had committed this index in this term when its last move ended. */
+    uint64_t floor_term, floor_index;
+};
+
+struct layout_database {
+    char name[PARTITION_DATABASE_MAX + 1];
+    uint32_t id;    /* its generation; partition n is the group id + n */
+    uint64_t nonce; /* random, part of its directories' names */
+    uint32_t partition_count, copies;
+    struct layout_partition *partitions;
+    uint64_t schema_version; /* rises by one with each change of `schema`; 0 at first */
+    struct ftk_buffer schema;
+};
+
+/* All zero is an empty layout. */
+struct layout {
+    uint32_t node_count, database_count;
+    struct layout_node *nodes; /* by ascending id; a node that is missing has the defaults */
+    struct layout_database *databases; /* by ascending id */
+};
+
+void layout_release(struct layout *layout);
+void layout_encode(const struct layout *layout, struct ftk_buffer *bytes);
+/* No bytes give an empty layout.  errors: FTK_CORRUPT, FTK_NOMEM; the layout is empty then. */
+ftk_status layout_decode(struct ftk_span bytes, struct layout *layout_out);
+
+/* These return NULL if there is none. */
+struct layout_database *layout_find(const struct layout *layout, const char *name);
+struct layout_database *layout_find_group(const struct layout *layout, uint32_t group);
+
+struct layout_node layout_node_get(const struct layout *layout, uint32_t id);
+/* errors: FTK_INVALID (zone or weight), FTK_TOOBIG, FTK_NOMEM. */
+ftk_status layout_node_set(struct layout *layout, const struct layout_node *node);
+void layout_node_remove(struct layout *layout, uint32_t id);
+
+/* Add a database whose partitions have no nodes yet.  Of `wish`, the name, id, nonce and the two
+ * counts are used.  errors: FTK_INVALID, FTK_TOOBIG, FTK_NOMEM. */
+ftk_status layout_database_add(struct layout *layout, const struct layout_database *wish,
+                               struct layout_database **database_out);
+void layout_database_remove(struct layout *layout, struct layout_database *database);
+
+static inline bool
+layout_ids_have(const uint32_t *ids, uint32_t count, uint32_t id)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (ids[i] == id)
+            return true;
+    }
+    return false;
+}
+
+/* Does the node have a copy, or is a move creating one there?  since_out may be NULL. */
+bool layout_hosts(const struct layout_database *database, const struct layout_partition *partition,
+                  uint32_t node, uint32_t *since_out);
+/* The number of copies that the plan has yet to create, including that of a move in flight. */
+uint32_t layout_moves_left(const struct layout_database *database,
+                           const struct layout_partition *partition);
+
+struct layout_load {
+    uint32_t hosted, planned; /* copies, over all databases */
+};
+struct layout_load layout_load(const struct layout *layout, uint32_t node);
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * protocol/partitions/partition.h -- the partition of a key or record, and the names of
+ * partitions.  Nodes and clients share these functions.  Stored data depends on their results, so
+ * they never change.
+ */
+#ifndef REPLICATION_PARTITION_H
+#define REPLICATION_PARTITION_H
+
+#include "ftk/buffer.h"
+
+#define PARTITIONS_MAX 1024 /* of one database */
+#define PARTITION_COPIES_MAX 7
+#define PARTITION_DATABASE_MAX 63 /* bytes of a database's name */
+#define PARTITION_NAME_BYTES (PARTITION_DATABASE_MAX + sizeof(".1023@4294967295"))
+#define PARTITION_NONE UINT32_MAX
+
+/* If the key has a non-empty {tag}, as in Redis Cluster, only the tag is hashed. */
+uint32_t partition_of_key(struct ftk_span key, uint32_t count);
+/* An integer partition key is hashed as its decimal text. */
+uint32_t partition_of_integer(int64_t key, uint32_t count);
+
+static inline uint32_t
+partition_of_id(uint64_t id, uint32_t count)
+{
+    return (uint32_t)(id % count);
+}
+
+/* The partition's lowest record id that is at least `from`; 0 if there is none. */
+uint64_t partition_id_next(uint64_t from, uint32_t partition, uint32_t count);
+
+/*
+ * "shop" names a database, "shop.3" one of its partitions, and "shop.3@300" that partition only
+ * while the database has generation 300.  A database that is dropped and created again gets a new
+ * generation, so a client with an old map cannot reach the wrong partition.
+ */
+struct partition_name {
+    char database[PARTITION_DATABASE_MAX + 1];
+    uint32_t partition;  /* PARTITION_NONE: the whole database */
+    uint32_t generation; /* 0: any */
+};
+
+/* errors: FTK_INVALID. */
+ftk_status partition_name_parse(struct ftk_span text, struct partition_name *name_out);
+void partition_name_format(const struct partition_name *name, char text_out[PARTITION_NAME_BYTES]);
+
+#endif

@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * protocol/partitions/partition_schema.h -- the schema of a partitioned database, as the catalog
+ * stores it and the map carries it.  Bytes: docs/wire.md.
+ *
+ * The stored bytes are a *schema state*: the current schema, the schema that is being prepared, if
+ * any, and the outcomes of the last changes.  Clients need only the current schema.
+ */
+#ifndef REPLICATION_PARTITION_SCHEMA_H
+#define REPLICATION_PARTITION_SCHEMA_H
+
+#include "protocol/partitions/partition.h"
+
+enum {
+    PARTITION_SCHEMA_NAME_MAX = 255,
+    PARTITION_SCHEMA_PARTS_MAX = 16,
+    PARTITION_SCHEMA_DEPTH_MAX = 32,
+    PARTITION_SCHEMA_FIELD_MAX = 65535,    /* the highest field number */
+    PARTITION_SCHEMA_BYTES_MAX = 48 << 10, /* of one encoded schema */
+    PARTITION_SCHEMA_OUTCOMES_MAX = 16,
+};
+
+enum partition_type { /* the numbers of kiln_type */
+                      PARTITION_TEXT = 1,
+                      PARTITION_INT,
+                      PARTITION_DOUBLE,
+                      PARTITION_BOOL,
+                      PARTITION_BYTES,
+                      PARTITION_DATETIME,
+                      PARTITION_GROUP,
+};
+
+const char *partition_type_name(enum partition_type type);     /* "text", "int", ... */
+enum partition_type partition_type_find(struct ftk_span name); /* in any case; 0: none */
+
+/* ---- one schema ---- */
+
+/* An id is the number of a container or index in every partition.  It is never given again. */
+struct partition_container {
+    const char *name;
+    uint32_t id;
+    uint32_t key; /* the field number of its partition key; 0: it has none */
+    bool versions;
+};
+
+struct partition_field {
+    const char *name;
+    uint32_t number;    /* the same in all partitions */
+    uint32_t container; /* the id of the container that it is local to; 0: it is shared */
+    enum partition_type type;
+};
+
+struct partition_index_part {
+    const char *transform; /* for kiln_transform_find; "": none */
+    bool descending;
+    uint32_t field;
+    uint32_t path_count;
+    uint32_t path[PARTITION_SCHEMA_DEPTH_MAX]; /* the groups above the field, from the top */
+};
+
+struct partition_index {
+    const char *name;
+    uint32_t id, container;
+    bool unique, background;
+    uint32_t part_count;
+    struct partition_index_part parts[PARTITION_SCHEMA_PARTS_MAX];
+};
+
+/* Names are borrowed from the decoded bytes.  Each array ascends by id or number.  All zero
+ * is an empty schema. */
+struct partition_schema {
+    uint32_t id_last, field_last; /* the highest ever given */
+    uint32_t container_count, field_count, index_count;
+    struct partition_container *containers;
+    struct partition_field *fields;
+    struct partition_index *indexes;
+};
+
+/* Decode the current schema of a state, such as partition_map.schema, which must outlive it.
+ * errors: FTK_VERSION, FTK_CORRUPT, FTK_NOMEM; the schema is empty then. */
+ftk_status partition_schema_decode(struct ftk_span state, struct partition_schema *schema_out);
+void partition_schema_release(struct partition_schema *schema);
+
+/* The lookups return NULL if there is no match. */
+const struct partition_container *partition_container_find(const struct partition_schema *schema,
+                                                           struct ftk_span name);
+const struct partition_container *partition_container_of(const struct partition_schema *schema,
+                                                         uint32_t id);
+/* The field that a name means in the container with this id: the local one, or else the shared one.
+ * Container 0 sees only shared fields. */
+const struct partition_field *partition_field_find(const struct partition_schema *schema,
+                                                   uint32_t container, struct ftk_span name);
+/* With a container's `key`, this returns its partition key. */
+const struct partition_field *partition_field_of(const struct partition_schema *schema,
+                                                 uint32_t number);
+const struct partition_index *partition_index_find(const struct partition_schema *schema,
+                                                   struct ftk_span name);
+const struct partition_index *partition_index_of(const struct partition_schema *schema,
+                                                 uint32_t id);
+/* The position of the part that is exactly the container's partition key, or -1.  A search that
+ * fixes this part concerns one partition. */
+int partition_index_key_part(const struct partition_schema *schema,
+                             const struct partition_index *index);
+
+/* ---- the error NOFIELD ---- */
+
+/*
+ * The error is "NOFIELD " and a list of shared fields, separated by tabs.  Each is a type, a space
+ * and a name: the arguments of FIELD.  Names contain no control characters.
+ *
+ * Read the next field.  `list` starts as the whole error, without RESP's '-' and line end.  Returns
+ * false at the end, and for any other error.
+ */
+bool partition_nofield_next(struct ftk_span *list, struct ftk_span *name_out,
+                            struct ftk_span *type_out);
+
+/* ---- the state ---- */
+
+struct partition_outcome {
+    uint64_t request;    /* identifies the change */
+    ftk_status status;   /* FTK_OK, or why the change was undone */
+    const char *message; /* of a failure; otherwise "" */
+};
+
+/* Spans and messages are borrowed.  Empty bytes decode as all zero. */
+struct partition_schema_state {
+    uint64_t revision; /* grows by one with each new state */
+    uint64_t version;  /* the revision that introduced `current` */
+    uint64_t prepared; /* the last revision that had `pending` */
+    bool restoring;    /* a restore is filling the database, and batches are refused */
+    struct ftk_span current;
+    struct ftk_span pending; /* empty: no change is being prepared */
+    uint64_t request;        /* of the pending change */
+    uint32_t outcome_count;
+    struct partition_outcome outcomes[PARTITION_SCHEMA_OUTCOMES_MAX]; /* the oldest first */
+};
+
+/* errors: FTK_VERSION, FTK_CORRUPT. */
+ftk_status partition_schema_state_decode(struct ftk_span bytes,
+                                         struct partition_schema_state *state_out);
+void partition_schema_state_encode(const struct partition_schema_state *state,
+                                   struct ftk_buffer *bytes);
+
+/* Convert a state's `current` or `pending`.  errors: FTK_CORRUPT, FTK_NOMEM. */
+ftk_status partition_schema_read(struct ftk_span bytes, struct partition_schema *schema_out);
+void partition_schema_write(const struct partition_schema *schema, struct ftk_buffer *bytes);
+
+#endif

@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_alter.c -- ALTER TABLE.
+ *
+ * The statement runs on a shadow, and the table is compared with the result.  A column that is a
+ * local field is renamed or dropped in the dictionary alone.  Other containers may use a shared
+ * field, and groups may contain any field, so in those cases the records are rewritten instead.
+ */
+#include "sql/sql_internal.h"
+
+enum { POLL_RECORDS = 1024 };
+
+/* Moves the top-level occurrences of one field to another; `to` 0 removes them. */
+struct move {
+    struct sql_table *table;
+    kiln_field from, to;
+    kiln_status status;       /* of a callback */
+    kiln_index_info *indexes; /* that use `from` */
+    uint32_t index_count, index_capacity;
+};
+
+/* Rebuilds sql->record in sql->row.  KILN_NOTFOUND, without a message, if it lacks the field. */
+static kiln_status
+record_move(const struct move *move)
+{
+    kiln_sql *sql = move->table->sql;
+    struct sql_items *list = &sql->found;
+    bool inside = false;
+    size_t kept = 0;
+    kiln_item first;
+    kiln_status rc;
+
+    if (kiln_record_find(sql->record, move->from, 0, &first) != KILN_OK)
+        return KILN_NOTFOUND;
+    SQL_TRY(sql_items_get(sql, sql->record, list));
+    for (size_t i = 0; i < list->count; i++) {
+        kiln_item item = list->items[i];
+        inside = item.depth == 0 ? item.field == move->from : inside;
+        if (inside && item.depth == 0)
+            item.field = move->to;
+        if (!inside || move->to != 0)
+            list->items[kept++] = item;
+    }
+    kiln_record_clear(sql->row);
+    rc = sql_kiln(sql, kiln_record_append(sql->row, list->items, kept));
+out:
+    return rc;
+}
+
+static kiln_status
+records_move(const struct move *move)
+{
+    kiln_container container = move->table->container;
+    kiln_sql *sql = move->table->sql;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_container_defaults(sql->txn, container, sql->record));
+    if ((rc = record_move(move)) != KILN_NOTFOUND) {
+        SQL_TRY(rc);
+        SQL_KILN(sql, kiln_container_set_defaults(sql->txn, container, sql->row));
+    }
+    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, container, 0, &cursor));
+    for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
+        if (n % POLL_RECORDS == 0)
+            SQL_TRY(
+                sql_poll(sql, n, n > move->table->record_count ? n : move->table->record_count));
+        if ((rc = record_move(move)) == KILN_NOTFOUND)
+            continue;
+        SQL_TRY(rc);
+        SQL_KILN(sql, kiln_record_update(sql->txn, container, id, sql->row));
+    }
+    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+static int
+index_collect(void *context, const kiln_index_info *index)
+{
+    struct move *move = context;
+    kiln_sql *sql = move->table->sql;
+    bool uses = false;
+
+    for (uint32_t p = 0; p < index->part_count; p++)
+        uses |= move->from ==
+                (index->parts[p].path_count > 0 ? index->parts[p].path[0] : index->parts[p].field);
+    if (!uses || (index->container != 0 && index->container != move->table->container))
+        return 0;
+    if (move->to == 0 || index->container == 0)
+        move->status = sql_fail(sql, KILN_INVALID, "index %s uses the column; drop the index first",
+                                index->name);
+    else
+        move->status = sql_grow(sql, (void *)&move->indexes, sizeof(*index), move->index_count,
+                                &move->index_capacity);
+    if (move->status == KILN_OK)
+        move->indexes[move->index_count++] = *index;
+    return move->status != KILN_OK;
+}
+
+static kiln_status
+indexes_collect(struct move *move)
+{
+    kiln_sql *sql = move->table->sql;
+    kiln_status rc = kiln_index_each(sql->txn, index_collect, move);
+
+    return rc == KILN_CANCELED ? move->status : sql_kiln(sql, rc);
+}
+
+static kiln_status
+index_move(const struct move *move, kiln_index_info *index)
+{
+    kiln_index_options options = {.size = sizeof(options),
+                                  .name = index->name,
+                                  .container = index->container,
+                                  .parts = index->parts,
+                                  .part_count = index->part_count,
+                                  .flags = index->flags};
+
+    for (uint32_t p = 0; p < index->part_count; p++) {
+        kiln_index_part *part = &index->parts[p];
+        kiln_field *top = part->path_count > 0 ? &index->paths[p][0] : &part->field;
+        part->path = index->paths[p];
+        *top = *top == move->from ? move->to : *top;
+    }
+    return sql_kiln(move->table->sql,
+                    kiln_index_define(move->table->sql->txn, &options, &index->index));
+}
+
+static kiln_status
+field_move(struct move *move)
+{
+    kiln_sql *sql = move->table->sql;
+    kiln_status rc;
+
+    SQL_TRY(indexes_collect(move));
+    for (uint32_t i = 0; i < move->index_count; i++)
+        SQL_KILN(sql, kiln_index_drop(sql->txn, move->indexes[i].index));
+    SQL_TRY(records_move(move));
+    for (uint32_t i = 0; i < move->index_count; i++)
+        SQL_TRY(index_move(move, &move->indexes[i]));
+out:
+    sqlite3_free(move->indexes);
+    return rc;
+}
+
+/* A declared table gets a local field.  For an inferred one, programs expect a shared field. */
+static kiln_status
+field_define(const struct sql_table *table, const struct sql_column *column, kiln_field *field_out)
+{
+    kiln_txn *txn = table->sql->txn;
+    kiln_status rc = KILN_EXISTS;
+
+    if (table->declaration != NULL)
+        rc = kiln_container_field_define(txn, table->container, column->name, column->type,
+                                         KILN_FIELD_LOCAL, field_out);
+    if (rc == KILN_EXISTS)
+        rc = kiln_container_field_define(txn, table->container, column->name, column->type, 0,
+                                         field_out);
+    return sql_kiln(table->sql, rc == KILN_EXISTS ? KILN_INVALID : rc);
+}
+
+/* `renamed` NULL drops the column. */
+static kiln_status
+column_change(struct sql_table *table, const struct sql_column *column,
+              const struct sql_column *renamed)
+{
+    kiln_sql *sql = table->sql;
+    kiln_field_info field = {.size = sizeof(field)};
+    struct move move = {.table = table, .from = column->path[0]};
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_field_describe(sql->txn, move.from, &field));
+    if (field.container == 0 || table->inferred) {
+        if (renamed != NULL)
+            SQL_TRY(field_define(table, renamed, &move.to));
+        rc = field_move(&move);
+    } else if (renamed != NULL) {
+        rc = sql_kiln(sql, kiln_field_rename(sql->txn, move.from, renamed->name));
+    } else {
+        SQL_TRY(indexes_collect(&move));
+        rc = sql_kiln(sql, kiln_field_drop(sql->txn, move.from));
+    }
+out:
+    return rc;
+}
+
+/* An UPDATE gives the existing rows the default, and checks the new constraints. */
+static kiln_status
+column_fill(kiln_sql *sql, const struct sql_table *after, const struct sql_column *column)
+{
+    struct sql_table *table;
+    sqlite3_stmt *update = NULL;
+    sqlite3_value *value;
+    char *text = NULL;
+    kiln_status rc = KILN_OK;
+
+    if (column->default_text == NULL && !column->not_null && !after->has_check)
+        return KILN_OK;
+    sql->stamp_known = false;
+    SQL_TRY(sql_sync(sql, NULL));
+    table = sql_table_find(sql, after->name);
+    SQL_TRY(sql_table_load(table));
+    text = sqlite3_mprintf("UPDATE main.\"%w\" SET \"%w\" = ? WHERE \"%w\" IS NULL", table->name,
+                           column->name, column->name);
+    SQL_TRY(text != NULL ? sql_shadow_ask(sql, sql->sqlite, text, NULL, &update)
+                         : sql_no_memory(sql));
+    int number = sql_column_find(table, column->name);
+    if (number >= 0 && table->columns[number].default_text != NULL) {
+        SQL_TRY(sql_default_value(table, &table->columns[number], &value));
+        SQL_TRY(sql_sqlite(sql, sql->sqlite, sqlite3_bind_value(update, 1, value)));
+    }
+    rc = sql_sqlite(sql, sql->sqlite, sqlite3_step(update));
+out:
+    sqlite3_finalize(update);
+    sqlite3_free(text);
+    return rc;
+}
+
+static kiln_status
+table_rename(const struct sql_table *table, const struct sql_table *after)
+{
+    kiln_sql *sql = table->sql;
+    kiln_status rc;
+
+    if (sql_table_find(sql, after->name) != NULL || sql_name_is_reserved(after->name))
+        return sql_fail(sql, KILN_INVALID, "table %s already exists", after->name);
+    SQL_KILN(sql, kiln_container_rename(sql->txn, table->container, after->name));
+    rc = sql_declaration_put(sql, table->name, NULL);
+out:
+    return rc;
+}
+
+/* Adding a column to an inferred table declares the table, because no record has the column yet. */
+static kiln_status
+difference_apply(struct sql_table *table, const struct sql_table *after)
+{
+    kiln_sql *sql = table->sql;
+    uint32_t count = 0, same = 0;
+    kiln_field field;
+    kiln_status rc = KILN_OK;
+
+    while (count < table->column_count && !table->columns[count].hidden)
+        count++;
+    while (same < count && same < after->column_count &&
+           strcmp(table->columns[same].name, after->columns[same].name) == 0)
+        same++;
+    bool adds = after->column_count > count;
+    if (strcmp(table->name, after->name) != 0)
+        SQL_TRY(table_rename(table, after));
+    else if (adds)
+        SQL_TRY(field_define(table, &after->columns[count], &field));
+    else if (same < count)
+        SQL_TRY(column_change(table, &table->columns[same],
+                              after->column_count == count ? &after->columns[same] : NULL));
+    SQL_TRY(sql_columns_keep(sql, table->name, NULL));
+    if (table->declaration != NULL || adds)
+        SQL_TRY(sql_declaration_put(sql, after->name, after->declaration));
+    else
+        SQL_TRY(sql_columns_keep(sql, after->name, after));
+    if (adds)
+        rc = column_fill(sql, after, &after->columns[count]);
+out:
+    return rc;
+}
+
+/* The placeholder column of an empty container must not become part of its declaration. */
+static kiln_status
+placeholder_drop(struct sql_table *table, sqlite3 *shadow)
+{
+    sqlite3_free(table->columns[0].name);
+    table->column_count = 0;
+    return sql_run_owned(table->sql, shadow,
+                         sqlite3_mprintf("ALTER TABLE \"%w\" DROP COLUMN \"$id\"", table->name));
+}
+
+kiln_status
+sql_alter(struct sql_table *current, const char *text, struct sql_token action)
+{
+    kiln_sql *sql = current->sql;
+    /* A private copy, inferred from all records. */
+    struct sql_table table = {.sql = sql, .container = current->container};
+    struct sql_table after = {.sql = sql};
+    bool adds = sql_token_is(action, "ADD");
+    sqlite3 *shadow = NULL;
+    kiln_status rc;
+
+    SQL_TRY(sql_table_load(current)); /* for the nearest name */
+    table.thorough = current->thorough || (adds && current->declaration == NULL);
+    SQL_TRY(sql_copy(sql, current->name, &table.name));
+    SQL_TRY(sql_table_load(&table));
+    SQL_TRY(sql_shadow_open(sql, &shadow));
+    if (table.declaration != NULL)
+        SQL_TRY(sql_shadow_run(sql, shadow, table.declaration));
+    else
+        SQL_TRY(sql_run_owned(sql, shadow, sql_table_text(&table, SQL_FORM_VISIBLE)));
+    SQL_TRY(sql_shadow_run(sql, shadow, text));
+    if (adds && table.columns[0].path_count == 0)
+        SQL_TRY(placeholder_drop(&table, shadow));
+    SQL_TRY(sql_shadow_describe(shadow, &after));
+    rc = difference_apply(&table, &after);
+out:
+    sqlite3_close(shadow);
+    sql_table_unload(&table);
+    sql_table_unload(&after);
+    sqlite3_free(table.name);
+    sqlite3_free(after.name);
+    return rc;
+}

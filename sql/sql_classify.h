@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_classify.h -- what a server must know of a statement before it runs it. */
+#ifndef BINDINGS_SQL_CLASSIFY_H
+#define BINDINGS_SQL_CLASSIFY_H
+
+#include <stdbool.h>
+
+/* May the first statement of the text add data?  Every writing one may, except for DELETE, DROP
+ * and ALTER TABLE ... DROP. */
+bool sql_statement_adds(const char *text);
+bool sql_text_adds(const char *text); /* may any of its statements? */
+
+#endif

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_common.h -- helpers that this folder shares with the client library. */
+#ifndef BINDINGS_SQL_COMMON_H
+#define BINDINGS_SQL_COMMON_H
+
+#ifdef KILN_SQL_EXTENSION
+#include <sqlite3ext.h>
+SQLITE_EXTENSION_INIT3
+#else
+#include <sqlite3.h>
+#endif
+
+#include "kiln_sql.h"
+
+#define SQL_TIME_COLLATION "kiln_time"
+
+/* ---- sql_lexer.c: only finds keywords and names; SQLite parses ------------------------------- */
+
+enum sql_token_kind { SQL_END, SQL_WORD, SQL_QUOTED, SQL_OTHER };
+struct sql_token {
+    enum sql_token_kind kind;
+    const char *text;
+    size_t size;
+};
+/* The first token at or after `at`, which is zero-terminated. */
+struct sql_token sql_token_at(const char *at);
+struct sql_token sql_token_after(struct sql_token token);
+/* Is it this unquoted keyword, or this punctuation? */
+bool sql_token_is(struct sql_token token, const char *word);
+/* Is it CREATE, DROP or ALTER? */
+bool sql_token_defines(struct sql_token token);
+/* The name without quotes.  False if the token is no name, or is too long for kiln. */
+enum { SQL_NAME_BYTES = KILN_NAME_MAX + 16 };
+bool sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES]);
+bool sql_has_keyword(const char *text, const char *word);
+bool sql_has_conflict_clause(const char *text);
+/* The semicolon that ends the first statement, or else the terminating zero. */
+const char *sql_statement_end(const char *text);
+
+/* ---- sql_errors.c, sql_values.c, sql_text.c ---------------------------------------------------- */
+
+/* Converts the result of a call on `sqlite`.  SQLITE_ROW and SQLITE_DONE are KILN_OK. */
+kiln_status sql_sqlite(kiln_sql *sql, sqlite3 *sqlite, int code);
+/* The value as it is; texts are borrowed.  False if memory is short. */
+bool sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out);
+/* The same, but a text that looks like a number becomes one. */
+bool sql_number_of_value(sqlite3_value *value, kiln_datum *datum_out);
+void sql_result(sqlite3_context *context, const kiln_datum *datum);
+int sql_bind(sqlite3_stmt *statement, int number, const kiln_datum *datum,
+             sqlite3_destructor_type lifetime);
+/* xFindFunction, for MATCH. */
+int sql_vtab_find_function(sqlite3_vtab *vtab, int argc, const char *name,
+                           void (**function_out)(sqlite3_context *, int, sqlite3_value **),
+                           void **context_out);
+
+#endif

@@ -1,0 +1,215 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_connection.c -- joins a kiln database to a SQLite connection. */
+#include <stdio.h>
+#include <time.h>
+
+#include "sql/sql_internal.h"
+
+enum { SQLITE_VERSION_MIN = 3038000, MEMORY_BYTES_MIN = 1 << 20 };
+
+static _Thread_local char open_message[SQL_MESSAGE_BYTES];
+
+kiln_status
+sql_open_fail(kiln_status status, const char *message)
+{
+    (void)snprintf(open_message, sizeof(open_message), "%s", message);
+    return status;
+}
+
+const char *
+sql_open_message(void)
+{
+    return open_message;
+}
+
+void
+sql_release(void *session)
+{
+    kiln_sql *sql = session;
+
+    if (--sql->references > 0)
+        return;
+    if (!sql->external)
+        kiln_txn_abort(sql->txn);
+    if (sql->db_release != NULL)
+        sql->db_release(sql->db);
+    kiln_record_free(sql->record);
+    kiln_record_free(sql->part);
+    kiln_record_free(sql->row);
+    sqlite3_free(sql->found.items);
+    sqlite3_free(sql->marks);
+    sqlite3_free(sql->spare_cursor);
+    sqlite3_free((void *)sql->tables);
+    sqlite3_free(sql);
+}
+
+uint64_t
+sql_now_ns(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+kiln_status
+sql_poll(kiln_sql *sql, uint64_t done, uint64_t total)
+{
+    const kiln_sql_options *options = &sql->options;
+
+    if (!sql->running)
+        return KILN_OK;
+    if (atomic_load_explicit(&sql->interrupted, memory_order_relaxed) ||
+        (options->progress != NULL && options->progress(options->progress_context, done, total)))
+        return sql_fail(sql, KILN_CANCELED, "the statement was interrupted");
+    if (sql->deadline_ns != 0 && sql_now_ns() > sql->deadline_ns)
+        return sql_fail(sql, KILN_TIMEOUT, "the statement exceeded the time limit of %u ms",
+                        options->time_ms_max);
+    return KILN_OK;
+}
+
+/* ---- SQL functions --------------------------------------------------------------------------- */
+
+static void
+function_end(sqlite3_context *context, kiln_sql *sql, kiln_status rc)
+{
+    if (rc != KILN_OK) {
+        sqlite3_result_error(context, sql->message, -1);
+        sqlite3_result_error_code(context, sql_code(rc));
+    }
+}
+
+static void
+ddl_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    kiln_sql *sql = sqlite3_user_data(context);
+    char *text = sqlite3_mprintf("%s", sqlite3_value_text(argv[0]));
+    kiln_status rc = text != NULL ? KILN_OK : sql_no_memory(sql);
+
+    (void)argc;
+    sql->status = rc;
+    for (char *at = text; rc == KILN_OK && at != NULL;) {
+        char *end = at + (sql_statement_end(at) - at), *next = *end == ';' ? end + 1 : NULL;
+        *end = '\0';
+        if (sql_token_at(at).kind != SQL_END)
+            rc = sql_ddl(sql, at);
+        at = next;
+    }
+    sqlite3_free(text);
+    function_end(context, sql, rc);
+}
+
+static void
+refresh_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    kiln_sql *sql = sqlite3_user_data(context);
+    kiln_status rc;
+
+    (void)argc;
+    (void)argv;
+    SQL_KILN(sql, kiln_refresh(sql->db));
+    SQL_TRY(sql_refresh(sql));
+    for (size_t i = 0; i < sql->table_count; i++)
+        sql->tables[i]->thorough = true;
+    sql->stamp_known = false;
+    SQL_TRY(sql_sync(sql, NULL));
+    sqlite3_result_int64(context, (int64_t)sql->table_count);
+out:
+    sql_idle(sql);
+    function_end(context, sql, rc);
+}
+
+/* ---- attaching ------------------------------------------------------------------------------- */
+
+static kiln_status
+options_read(const kiln_sql_options *given, kiln_sql_options *options_out)
+{
+    *options_out = (kiln_sql_options)KILN_SQL_OPTIONS_INIT;
+    if (given == NULL)
+        return KILN_OK;
+    if (given->size < sizeof(*given) || given->size > 4096)
+        return sql_open_fail(KILN_INVALID, "kiln_sql_options.size is not set");
+    for (size_t i = sizeof(*given); i < given->size; i++)
+        if (((const char *)given)[i] != 0)
+            return sql_open_fail(KILN_INVALID, "kiln_sql_options has members of a later version");
+    if ((given->flags & ~(uint32_t)(KILN_SQL_READONLY | KILN_SQL_UNTRUSTED)) != 0 ||
+        (unsigned)given->durability > KILN_LAZY)
+        return sql_open_fail(KILN_INVALID, "kiln_sql_options has an unknown flag or durability");
+    if (given->memory_bytes_max != 0 && given->memory_bytes_max < MEMORY_BYTES_MIN)
+        return sql_open_fail(KILN_INVALID, "memory_bytes_max must be 0, or at least 1 MiB");
+    *options_out = *given;
+    return KILN_OK;
+}
+
+/* Each registration holds a reference, which SQLite also releases when the call fails. */
+static kiln_status
+module_register(kiln_sql *sql, const char *name, const sqlite3_module *module)
+{
+    sql->references++;
+    return sql_sqlite(sql, sql->sqlite,
+                      sqlite3_create_module_v2(sql->sqlite, name, module, sql, sql_release));
+}
+
+static kiln_status
+function_register(kiln_sql *sql, const char *name, int argc,
+                  void (*function)(sqlite3_context *, int, sqlite3_value **))
+{
+    sql->references++;
+    return sql_sqlite(sql, sql->sqlite,
+                      sqlite3_create_function_v2(sql->sqlite, name, argc,
+                                                 SQLITE_UTF8 | SQLITE_DIRECTONLY, sql, function,
+                                                 NULL, NULL, sql_release));
+}
+
+static kiln_status
+register_all(kiln_sql *sql)
+{
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_record_new(&sql->record));
+    SQL_KILN(sql, kiln_record_new(&sql->part));
+    SQL_KILN(sql, kiln_record_new(&sql->row));
+    SQL_TRY(sql_sqlite(sql, sql->sqlite,
+                       sqlite3_create_collation(sql->sqlite, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
+                                                sql_time_collate)));
+    sql_collations_offer(sql->sqlite, SQL_COLLATIONS_SESSION);
+    SQL_TRY(module_register(sql, "kiln_schema", &sql_schema_module));
+    SQL_TRY(module_register(sql, "kiln_each", &sql_each_module));
+    SQL_TRY(function_register(sql, "kiln_refresh", 0, refresh_function));
+    if (!sql->owns_sqlite)
+        SQL_TRY(function_register(sql, "kiln_ddl", 1, ddl_function));
+out:
+    return rc;
+}
+
+kiln_status
+sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
+            kiln_sql **sql_out)
+{
+    kiln_sql *sql;
+    kiln_status rc;
+
+    *sql_out = NULL;
+    if (sqlite3_libversion_number() < SQLITE_VERSION_MIN)
+        return sql_open_fail(KILN_UNSUPPORTED, "kiln needs SQLite 3.38 or later");
+    sql = sql_alloc(sizeof(*sql));
+    if (sql == NULL)
+        return sql_open_fail(KILN_NOMEM, "out of memory");
+    sql->sqlite = sqlite;
+    sql->owns_sqlite = owned;
+    sql->db = db;
+    sql->references = 1;
+    sql->epoch = 1;
+    rc = options_read(options, &sql->options);
+    if (rc == KILN_OK) {
+        rc = register_all(sql);
+        *sql_out = sql->references > 1 ? sql : NULL;
+        if (rc == KILN_OK && !owned)
+            rc = sql_refresh(sql);
+        sql_idle(sql);
+        if (rc != KILN_OK)
+            (void)sql_open_fail(rc, sql->message);
+    }
+    sql_release(sql);
+    return rc;
+}

@@ -1,0 +1,548 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_cursor.c -- the module of a table, and its cursor.
+ *
+ * A cursor serves SQLite from a batch of rows, which has one of four sources:
+ *   QUERY   a running kiln_query
+ *   BLANK   a count.  If SQLite reads nothing from the first rows, as for count(*), the others are
+ *           only counted.  Should it read one after all, the query catches up
+ *   GROUPS  all rows, hashed by the keys of a GROUP BY
+ *   JOIN    one bucket of a hash join
+ */
+#include "sql/sql_read_internal.h"
+
+enum source { DONE, QUERY, BLANK, GROUPS, JOIN };
+enum {
+    BLANK_AFTER_ROWS = 64,
+    FIRST_BATCH_ROWS_MAX = 1024,
+    INNER_LIST_MAX = 64,
+    GROUPS_BYTES_DEFAULT = 128 << 20
+};
+
+struct cursor {
+    sqlite3_vtab_cursor base;
+    uint64_t left; /* rows of the batch, with the current one; 0: the end */
+    const kiln_datum *row;
+    const uint64_t *id;
+    uint32_t width;
+    bool touched;       /* SQLite has read from a row of this run */
+    uint32_t key_count; /* so many slots are in `key` instead of the row */
+    const kiln_datum *key;
+    const int *slots;
+    enum source source;
+    kiln_sql *sql;
+    struct sql_plan *plan;
+    const char *code;
+    kiln_query *query;  /* of the current run; NULL: it uses none */
+    bool last;          /* the query has no further batch */
+    uint64_t delivered; /* rows that the query has returned */
+    uint64_t wanted;    /* LIMIT plus OFFSET; 0: unknown */
+    uint64_t blank_count;
+    struct sql_chunk *chunk; /* the next one */
+    uint32_t chunk_row;
+    size_t bucket; /* the next one */
+};
+
+static void
+batch_set(struct cursor *cursor, const kiln_datum *values, const uint64_t *ids, uint64_t count)
+{
+    cursor->row = values;
+    cursor->id = ids;
+    cursor->left = count;
+}
+
+/* ---- QUERY and BLANK ------------------------------------------------------------------------- */
+
+static kiln_status
+query_start(struct cursor *cursor, enum sql_purpose purpose, uint64_t limit, uint64_t offset,
+            kiln_query **query_out)
+{
+    struct sql_plan *plan = cursor->plan;
+    kiln_query_args args = {.size = sizeof(args),
+                            .values = plan->values,
+                            .value_count = plan->choice.condition_count,
+                            .limit = limit,
+                            .offset = offset};
+    kiln_status rc = sql_plan_query(plan, purpose, query_out);
+
+    if (rc != KILN_OK)
+        return rc;
+    kiln_query_expect(
+        *query_out, purpose == SQL_FOR_ROWS ? sql_rows_expected(&plan->choice, cursor->wanted) : 0);
+    return sql_query_status(cursor->sql, kiln_query_start(*query_out, cursor->sql->txn, &args));
+}
+
+static kiln_status
+query_next(struct cursor *cursor, uint32_t row_max)
+{
+    kiln_rows rows;
+    kiln_status rc = cursor->last
+                         ? KILN_NOTFOUND
+                         : kiln_query_next(cursor->query, cursor->sql->txn, row_max, &rows);
+
+    cursor->left = 0;
+    cursor->last = rc != KILN_OK || rows.last != 0;
+    if (rc != KILN_OK)
+        return rc == KILN_NOTFOUND ? KILN_OK : sql_query_status(cursor->sql, rc);
+    batch_set(cursor, rows.values, rows.ids, rows.count);
+    cursor->delivered += rows.count;
+    return KILN_OK;
+}
+
+static kiln_status
+blank_begin(struct cursor *cursor)
+{
+    kiln_query *counter;
+    kiln_rows rows;
+    kiln_status rc;
+
+    SQL_TRY(query_start(cursor, SQL_FOR_COUNT, 0, 0, &counter));
+    SQL_TRY(sql_query_status(cursor->sql, kiln_query_next(counter, cursor->sql->txn, 1, &rows)));
+    uint64_t total = (uint64_t)rows.values[0].integer;
+    cursor->blank_count = total > cursor->delivered ? total - cursor->delivered : 0;
+    cursor->source = BLANK;
+    cursor->left = cursor->blank_count;
+out:
+    return rc;
+}
+
+/* Moves the query to the current row.  cursor->left is 0 if that has been deleted meanwhile. */
+static kiln_status
+blank_end(struct cursor *cursor)
+{
+    uint64_t skipped = cursor->blank_count - cursor->left;
+    kiln_status rc = sql_read(cursor->sql);
+
+    cursor->source = QUERY;
+    while (rc == KILN_OK && (rc = query_next(cursor, 0)) == KILN_OK && cursor->left > 0 &&
+           cursor->left <= skipped)
+        skipped -= cursor->left;
+    if (rc == KILN_OK && cursor->left > 0)
+        batch_set(cursor, cursor->row + skipped * cursor->width, cursor->id + skipped,
+                  cursor->left - skipped);
+    return rc;
+}
+
+static kiln_status
+query_refill(struct cursor *cursor)
+{
+    const struct sql_choice *choice = &cursor->plan->choice;
+    bool past_limit = (choice->flags & SQL_PLAN_SORTS) != 0 && cursor->wanted != 0 &&
+                      cursor->delivered == cursor->wanted;
+    kiln_status rc = KILN_OK;
+
+    cursor->left = 0;
+    if (cursor->last && !past_limit)
+        return KILN_OK;
+    SQL_TRY(sql_read(cursor->sql));
+    if (past_limit) {
+        SQL_TRY(query_start(cursor, SQL_FOR_ROWS, 0, cursor->delivered, &cursor->query));
+        cursor->wanted = 0;
+        cursor->last = false;
+    }
+    if (!cursor->touched && cursor->delivered >= BLANK_AFTER_ROWS && cursor->wanted == 0 &&
+        choice->order_count == 0)
+        rc = blank_begin(cursor);
+    else
+        rc = query_next(cursor, 0);
+out:
+    return rc;
+}
+
+static kiln_status
+query_begin(struct cursor *cursor, enum sql_purpose purpose)
+{
+    bool sorts = (cursor->plan->choice.flags & SQL_PLAN_SORTS) != 0;
+    kiln_status rc = query_start(cursor, purpose, sorts ? cursor->wanted : 0, 0, &cursor->query);
+
+    cursor->source = QUERY;
+    cursor->last = false;
+    cursor->delivered = 0;
+    if (rc != KILN_OK)
+        return rc;
+    return query_next(cursor,
+                      cursor->wanted <= FIRST_BATCH_ROWS_MAX ? (uint32_t)cursor->wanted : 0);
+}
+
+/* ---- GROUPS and JOIN ------------------------------------------------------------------------- */
+
+static void
+groups_refill(struct cursor *cursor)
+{
+    const struct sql_buckets *buckets = &cursor->plan->buckets;
+
+    if (cursor->chunk == NULL && cursor->bucket < buckets->count) {
+        cursor->key = buckets->slots[cursor->bucket]->key;
+        cursor->chunk = buckets->slots[cursor->bucket++]->first;
+    }
+    cursor->left = 0;
+    if (cursor->chunk != NULL) {
+        batch_set(cursor, sql_chunk_values(cursor->chunk), cursor->chunk->ids,
+                  cursor->chunk->count);
+        cursor->chunk = cursor->chunk->next;
+    }
+}
+
+/* Beyond the memory limit it starts again with kiln's sort, which spills. */
+static kiln_status
+groups_begin(struct cursor *cursor)
+{
+    struct sql_plan *plan = cursor->plan;
+    struct sql_buckets *buckets = &plan->buckets;
+    uint64_t bytes_max = cursor->sql->options.memory_bytes_max;
+    uint32_t key_count = plan->choice.order_count;
+    kiln_status rc;
+
+    sql_buckets_free(buckets);
+    buckets->key_count = key_count;
+    buckets->width = plan->width - key_count;
+    SQL_TRY(query_begin(cursor, SQL_FOR_ROWS));
+    while (cursor->left > 0) {
+        const kiln_datum *row = cursor->row;
+        bool fits =
+            sql_buckets_bytes(buckets) <= (bytes_max != 0 ? bytes_max : GROUPS_BYTES_DEFAULT);
+        for (uint64_t i = 0; i < cursor->left && fits; i++, row += plan->width)
+            fits = sql_buckets_add(buckets, row, cursor->id[i], row + key_count);
+        if (!fits) {
+            sql_buckets_free(buckets);
+            rc = query_begin(cursor, SQL_FOR_ORDERED);
+            goto out;
+        }
+        SQL_TRY(query_next(cursor, 0));
+    }
+    sql_buckets_sort(buckets, plan->choice.descending);
+    cursor->source = GROUPS;
+    cursor->key_count = key_count;
+    cursor->width = buckets->width;
+    cursor->chunk = NULL;
+    cursor->bucket = 0;
+    groups_refill(cursor);
+out:
+    return rc;
+}
+
+/* A batch is one row that satisfies the other conditions. */
+static void
+join_refill(struct cursor *cursor)
+{
+    cursor->left = 0;
+    for (; cursor->chunk != NULL; cursor->chunk = cursor->chunk->next, cursor->chunk_row = 0) {
+        while (cursor->chunk_row < cursor->chunk->count) {
+            size_t number = cursor->chunk_row++;
+            const kiln_datum *row = sql_chunk_values(cursor->chunk) + number * cursor->width;
+            if (sql_join_accepts(cursor->plan, cursor->chunk->ids[number], row)) {
+                batch_set(cursor, row, &cursor->chunk->ids[number], 1);
+                return;
+            }
+        }
+    }
+}
+
+static void
+join_begin(struct cursor *cursor)
+{
+    struct sql_bucket *bucket = sql_join_find(cursor->plan);
+
+    cursor->source = JOIN;
+    cursor->chunk = bucket != NULL ? bucket->first : NULL;
+    cursor->chunk_row = 0;
+    join_refill(cursor);
+}
+
+/* ---- starting a run -------------------------------------------------------------------------- */
+
+static void
+run_end(struct cursor *cursor)
+{
+    if (cursor->query != NULL && (cursor->plan->choice.flags & SQL_PLAN_JOINS) != 0)
+        sql_join_account(cursor->plan, cursor->query);
+    cursor->query = NULL;
+    cursor->source = DONE;
+    cursor->left = 0;
+}
+
+/* The values are copied, because a later query of the run needs them too. */
+static kiln_status
+conditions_bind(struct sql_plan *plan, sqlite3_value **argv, bool *never_out)
+{
+    struct sql_binding binding = {.sql = plan->table->sql, .arena = &plan->lists};
+    kiln_status rc = KILN_OK;
+
+    *never_out = false;
+    sql_arena_reset(&plan->lists);
+    for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
+        const struct sql_condition *condition = &plan->choice.conditions[i];
+        kiln_datum *value = &plan->values[i];
+        binding.list_max =
+            plan->runs > 0 ? INNER_LIST_MAX : KILN_QUERY_LIST_MAX / plan->choice.condition_count;
+        SQL_TRY(sql_condition_bind(&binding, sql_type_of(plan->table, condition->column),
+                                   condition->relation, argv[i], &plan->ops[i], value));
+        if (!sql_arena_keep(&plan->lists, value))
+            SQL_TRY(sql_no_memory(binding.sql));
+        if (condition->folded && plan->ops[i] == KILN_OP_EQ)
+            plan->ops[i] = SQL_ALWAYS;
+        /* An id from 2^63 on appears in SQL as a negative rowid. */
+        if (condition->column == SQL_ROWID && plan->ops[i] == KILN_OP_EQ &&
+            value->type == KILN_INT && value->integer < 0)
+            value->type = KILN_DATUM_ID;
+        *never_out |= plan->ops[i] == SQL_NEVER;
+    }
+out:
+    return rc;
+}
+
+static uint64_t
+rows_wanted(const struct sql_choice *choice, sqlite3_value **argv)
+{
+    if ((choice->flags & SQL_PLAN_LIMIT) == 0)
+        return 0;
+    int64_t limit = sqlite3_value_int64(argv[choice->condition_count]), offset = 0;
+    if ((choice->flags & SQL_PLAN_OFFSET) != 0)
+        offset = sqlite3_value_int64(argv[choice->condition_count + 1]);
+    return limit > 0 ? (uint64_t)limit + (uint64_t)(offset > 0 ? offset : 0) : 0;
+}
+
+static kiln_status
+run_begin(struct cursor *cursor, sqlite3_value **argv)
+{
+    struct sql_plan *plan = cursor->plan;
+    bool joins = (plan->choice.flags & SQL_PLAN_JOINS) != 0, never;
+    kiln_status rc;
+
+    cursor->slots = plan->slots;
+    cursor->width = plan->width;
+    cursor->key_count = 0;
+    cursor->touched = false;
+    cursor->wanted = rows_wanted(&plan->choice, argv);
+    SQL_TRY(sql_read(cursor->sql));
+    if (joins)
+        sql_join_validate(plan);
+    SQL_TRY(conditions_bind(plan, argv, &never));
+    if (never)
+        goto out;
+    if (joins)
+        SQL_TRY(sql_join_prepare(plan));
+    if (plan->hashed)
+        join_begin(cursor);
+    else if ((plan->choice.flags & SQL_PLAN_GROUPS) != 0)
+        rc = groups_begin(cursor);
+    else
+        rc = query_begin(cursor, SQL_FOR_ROWS);
+out:
+    return rc;
+}
+
+/* ---- the methods ----------------------------------------------------------------------------- */
+
+static int
+table_connect(sqlite3 *sqlite, void *registered, int argc, const char *const *argv,
+              sqlite3_vtab **vtab_out, char **error_out)
+{
+    struct sql_table *table = registered;
+    kiln_status rc = sql_table_load(table);
+
+    (void)sqlite;
+    (void)argc;
+    (void)argv;
+    sql_idle(table->sql);
+    if (rc != KILN_OK) {
+        *error_out = sqlite3_mprintf("%s", table->sql->message);
+        return sql_code(rc);
+    }
+    char *text = sql_table_text(table, SQL_FORM_VIRTUAL);
+    int code = sql_vtab_new(table->sql, table, text, vtab_out);
+    sqlite3_free(text);
+    return code;
+}
+
+static int
+cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **cursor_out)
+{
+    kiln_sql *sql = ((struct sql_vtab *)vtab)->sql;
+    int code = sql_cursor_begin(vtab);
+
+    if (code != SQLITE_OK)
+        return code;
+    struct cursor *cursor = sql->spare_cursor;
+    if (cursor == NULL)
+        cursor = sqlite3_malloc(sizeof(*cursor));
+    if (cursor == NULL) {
+        sql_cursor_end(sql);
+        return SQLITE_NOMEM;
+    }
+    sql->spare_cursor = NULL;
+    *cursor = (struct cursor){.sql = sql};
+    *cursor_out = &cursor->base;
+    return SQLITE_OK;
+}
+
+static void
+plan_leave(struct cursor *cursor)
+{
+    if (cursor->plan != NULL) {
+        /* Inside BEGIN, a short lookup is likely to be repeated on the same snapshot. */
+        bool again = cursor->sql->pinned && !cursor->sql->writes && cursor->source == QUERY &&
+                     cursor->last && cursor->delivered < BLANK_AFTER_ROWS &&
+                     cursor->plan->choice.order_count == 0;
+        run_end(cursor);
+        sql_plan_return(cursor->plan, !again);
+    }
+    cursor->plan = NULL;
+    cursor->code = NULL;
+}
+
+static int
+cursor_close(sqlite3_vtab_cursor *base)
+{
+    struct cursor *cursor = (struct cursor *)base;
+    kiln_sql *sql = cursor->sql;
+
+    plan_leave(cursor);
+    sqlite3_free(sql->spare_cursor);
+    sql->spare_cursor = cursor;
+    sql_cursor_end(sql);
+    return SQLITE_OK;
+}
+
+static int
+cursor_filter(sqlite3_vtab_cursor *base, int code_offset, const char *text, int argc,
+              sqlite3_value **argv)
+{
+    struct cursor *cursor = (struct cursor *)base;
+    const char *code = text + code_offset;
+    kiln_status rc = KILN_OK;
+
+    (void)argc;
+    if (cursor->code == code) {
+        run_end(cursor);
+    } else {
+        plan_leave(cursor);
+        SQL_TRY(sql_plan_take(((struct sql_vtab *)base->pVtab)->table, code, &cursor->plan));
+        cursor->code = code;
+    }
+    rc = run_begin(cursor, argv);
+out:
+    return sql_report(base->pVtab, rc);
+}
+
+static int
+cursor_refill(struct cursor *cursor)
+{
+    if (cursor->source == QUERY)
+        return sql_report(cursor->base.pVtab, query_refill(cursor));
+    if (cursor->source == GROUPS)
+        groups_refill(cursor);
+    else if (cursor->source == JOIN)
+        join_refill(cursor);
+    else
+        cursor->left = 0;
+    return SQLITE_OK;
+}
+
+static int
+cursor_next(sqlite3_vtab_cursor *base)
+{
+    struct cursor *cursor = (struct cursor *)base;
+
+    if (cursor->left <= 1)
+        return cursor_refill(cursor);
+    cursor->left--;
+    if (cursor->source != BLANK) {
+        cursor->row += cursor->width;
+        cursor->id++;
+    }
+    return SQLITE_OK;
+}
+
+static int
+cursor_eof(sqlite3_vtab_cursor *base)
+{
+    return ((struct cursor *)base)->left == 0;
+}
+
+static int
+first_touch(struct cursor *cursor)
+{
+    kiln_status rc = cursor->source == BLANK ? blank_end(cursor) : KILN_OK;
+
+    if (rc == KILN_OK && cursor->left == 0)
+        rc = sql_fail(cursor->sql, KILN_STATE, "the current row has been deleted");
+    cursor->touched = rc == KILN_OK;
+    return sql_report(cursor->base.pVtab, rc);
+}
+
+/* A column that the query does not select: JSON, or the text of a MATCH. */
+static int
+record_column(struct cursor *cursor, sqlite3_context *context, int column)
+{
+    const struct sql_table *table = cursor->plan->table;
+    kiln_sql *sql = cursor->sql;
+    char *json;
+    kiln_status rc;
+
+    SQL_TRY(sql_read(sql));
+    rc = kiln_record_get(sql->txn, table->container, *cursor->id, sql->record);
+    if (rc == KILN_NOTFOUND)
+        return SQLITE_OK; /* it was deleted while the statement was open */
+    SQL_KILN(sql, rc);
+    if (!sql_column_is_json(&table->columns[column])) {
+        SQL_TRY(sql_occurrences(sql, sql->record, sql_path_of(table, column), &sql->found));
+        kiln_datum text =
+            sql->found.count > 0 ? sql_datum_of_item(sql->found.items) : (kiln_datum){0};
+        sql_result(context, &text);
+        goto out;
+    }
+    SQL_TRY(sql_json_of_column(sql, &table->columns[column], sql->record, &json));
+    if (json != NULL)
+        sqlite3_result_text(context, json, -1, sqlite3_free);
+out:
+    return sql_report(cursor->base.pVtab, rc);
+}
+
+static int
+cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, int column)
+{
+    struct cursor *cursor = (struct cursor *)base;
+    int slot = cursor->slots[column];
+
+    if (!cursor->touched) {
+        int code = first_touch(cursor);
+        if (code != SQLITE_OK)
+            return code;
+    }
+    if (cursor->plan->choice.used == UINT64_MAX && sqlite3_vtab_nochange(context))
+        return SQLITE_OK; /* an UPDATE keeps the column */
+    if (slot < 0)
+        return record_column(cursor, context, column);
+    if ((uint32_t)slot < cursor->key_count)
+        sql_result(context, &cursor->key[slot]);
+    else
+        sql_result(context, &cursor->row[(uint32_t)slot - cursor->key_count]);
+    return SQLITE_OK;
+}
+
+static int
+cursor_rowid(sqlite3_vtab_cursor *base, sqlite3_int64 *rowid_out)
+{
+    struct cursor *cursor = (struct cursor *)base;
+    int code = cursor->touched ? SQLITE_OK : first_touch(cursor);
+
+    *rowid_out = code == SQLITE_OK ? (int64_t)*cursor->id : 0;
+    return code;
+}
+
+const sqlite3_module sql_table_module = {
+    SQL_TRANSACTION_METHODS,
+    .xConnect = table_connect,
+    .xBestIndex = sql_vtab_best_index,
+    .xDisconnect = sql_vtab_free,
+    .xOpen = cursor_open,
+    .xClose = cursor_close,
+    .xFilter = cursor_filter,
+    .xNext = cursor_next,
+    .xEof = cursor_eof,
+    .xColumn = cursor_column,
+    .xRowid = cursor_rowid,
+    .xUpdate = sql_vtab_update,
+    .xFindFunction = sql_vtab_find_function,
+};

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_extension.c -- the entry point of the loadable extension, kiln_sqlite.so.
+ *
+ * It adds kiln_attach(path [, mode]).  A process can open a database for writing only once, so all
+ * connections to one directory share a kiln_db.
+ */
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#ifndef KILN_SQL_EXTENSION
+#define KILN_SQL_EXTENSION
+#endif
+#include "sql/sql_internal.h"
+
+SQLITE_EXTENSION_INIT1
+
+struct shared {
+    struct shared *next;
+    kiln_db *db;
+    pid_t process; /* the child of a fork cannot use its parent's databases */
+    dev_t device;
+    ino_t inode;
+    bool secondary;
+    uint32_t references;
+};
+
+static pthread_mutex_t shared_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct shared *shared_list;
+
+static void
+shared_release(kiln_db *db)
+{
+    pthread_mutex_lock(&shared_mutex);
+    struct shared **link = &shared_list;
+    while ((*link)->db != db)
+        link = &(*link)->next;
+    struct shared *shared = *link;
+    if (--shared->references == 0) {
+        *link = shared->next;
+        (void)kiln_close(db); /* after an error the log still has every commit */
+        free(shared);
+    }
+    pthread_mutex_unlock(&shared_mutex);
+}
+
+/* The caller holds shared_mutex. */
+static kiln_status
+shared_open(const char *path, uint32_t flags, kiln_db **db_out)
+{
+    kiln_options options = {.size = sizeof(options), .flags = flags};
+    bool secondary = (flags & KILN_SECONDARY) != 0;
+    struct stat found = {0};
+    struct shared *shared = stat(path, &found) == 0 ? shared_list : NULL;
+
+    while (shared != NULL && (shared->process != getpid() || shared->device != found.st_dev ||
+                              shared->inode != found.st_ino || (shared->secondary && !secondary)))
+        shared = shared->next;
+    if (shared == NULL) {
+        shared = calloc(1, sizeof(*shared));
+        if (shared == NULL)
+            return sql_open_fail(KILN_NOMEM, "out of memory");
+        kiln_status rc = kiln_open(path, &options, &shared->db);
+        if (rc != KILN_OK) {
+            free(shared);
+            return sql_open_fail(rc, kiln_error_last()->text);
+        }
+        (void)stat(path, &found);
+        *shared = (struct shared){shared_list,  shared->db, getpid(), found.st_dev,
+                                  found.st_ino, secondary,  0};
+        shared_list = shared;
+    }
+    shared->references++;
+    *db_out = shared->db;
+    return KILN_OK;
+}
+
+/* The first column of a statement's first row; -1 if it cannot be compiled. */
+static int
+integer_ask(sqlite3 *sqlite, const char *text)
+{
+    sqlite3_stmt *statement = NULL;
+    int value = -1;
+
+    if (sqlite3_prepare_v2(sqlite, text, -1, &statement, NULL) == SQLITE_OK)
+        value = sqlite3_step(statement) == SQLITE_ROW ? sqlite3_column_int(statement, 0) : 0;
+    sqlite3_finalize(statement);
+    return value;
+}
+
+static kiln_status
+attach(sqlite3 *sqlite, const char *path, const char *mode, kiln_sql **sql_out)
+{
+    kiln_sql_options options = KILN_SQL_OPTIONS_INIT;
+    int wait_ms = integer_ask(sqlite, "PRAGMA busy_timeout");
+    uint32_t flags;
+    kiln_db *db = NULL;
+
+    if (path == NULL || mode == NULL ||
+        (strcmp(mode, "rwc") != 0 && strcmp(mode, "rw") != 0 && strcmp(mode, "ro") != 0))
+        return sql_open_fail(KILN_INVALID, "kiln_attach takes a path, and 'rwc', 'rw' or 'ro'");
+    if (integer_ask(sqlite, "SELECT 1 FROM kiln_schema WHERE 0") >= 0)
+        return sql_open_fail(KILN_STATE, "the connection already has a kiln database");
+    flags = strcmp(mode, "rwc") == 0 ? KILN_CREATE : strcmp(mode, "ro") == 0 ? KILN_SECONDARY : 0;
+    options.flags = flags == KILN_SECONDARY ? KILN_SQL_READONLY : 0;
+    options.wait_ms = wait_ms > 0 ? (uint32_t)wait_ms : 0;
+    pthread_mutex_lock(&shared_mutex);
+    kiln_status rc = shared_open(path, flags, &db);
+    pthread_mutex_unlock(&shared_mutex);
+    if (rc != KILN_OK)
+        return rc;
+    rc = sql_connect(sqlite, false, db, &options, sql_out);
+    if (*sql_out != NULL)
+        (*sql_out)->db_release = shared_release;
+    else
+        shared_release(db);
+    return rc;
+}
+
+static void
+attach_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    const char *mode = argc > 1 ? (const char *)sqlite3_value_text(argv[1]) : "rwc";
+    kiln_sql *sql = NULL;
+
+    if (attach(sqlite3_context_db_handle(context), (const char *)sqlite3_value_text(argv[0]), mode,
+               &sql) == KILN_OK &&
+        sql != NULL)
+        sqlite3_result_int64(context, (int64_t)sql->table_count);
+    else
+        sqlite3_result_error(context, sql_open_message(), -1);
+}
+
+KILN_API int sqlite3_extension_init(sqlite3 *sqlite, char **error_out,
+                                    const sqlite3_api_routines *routines);
+
+int
+sqlite3_extension_init(sqlite3 *sqlite, char **error_out, const sqlite3_api_routines *routines)
+{
+    int code = SQLITE_OK;
+
+    (void)error_out;
+    SQLITE_EXTENSION_INIT2(routines)
+    for (int argc = 1; argc <= 2 && code == SQLITE_OK; argc++)
+        code = sqlite3_create_function(sqlite, "kiln_attach", argc, SQLITE_UTF8 | SQLITE_DIRECTONLY,
+                                       NULL, attach_function, NULL, NULL);
+    return code;
+}

@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_infer.c -- finds the columns of a container from its records.
+ *
+ * The dictionary knows the type of each field, but not which containers use it, nor where it is
+ * nested or repeated.  So the records are read: all of a small container, and evenly spaced runs of
+ * a large one.  Their paths form a tree of nodes.
+ */
+#include "sql/sql_internal.h"
+
+enum { SAMPLE_RUNS = 64, FEW_DIVISOR = 16, NODES_MAX = SQL_SURVEY_NODES_MAX };
+
+/* Node 0 is the record itself, so as a link 0 means none. */
+struct node {
+    kiln_field field;
+    kiln_type type;
+    uint32_t parent, child, sibling;
+    uint32_t previous; /* its earlier sibling in the first record that has it ... */
+    uint64_t id;       /* ... and that record */
+    uint64_t visit;    /* the occurrence of the parent in which it was seen last */
+    bool repeated;
+};
+
+struct tree {
+    struct sql_table *table;
+    struct node *nodes;
+    uint32_t count, capacity;
+    uint64_t visits;
+    uint64_t id;        /* of the record that is being read */
+    kiln_status status; /* of a callback */
+};
+
+/* A new node goes after `previous`, the sibling before it in this record, which keeps the columns
+ * in the order of the records.  *node_out is 0 if the tree is full. */
+static kiln_status
+node_find(struct tree *tree, uint32_t parent, uint32_t previous, const kiln_item *item,
+          uint32_t *node_out)
+{
+    uint32_t at = previous != 0 ? tree->nodes[previous].sibling : 0;
+
+    if (at == 0 || tree->nodes[at].field != item->field)
+        for (at = tree->nodes[parent].child; at != 0 && tree->nodes[at].field != item->field;)
+            at = tree->nodes[at].sibling;
+    *node_out = at;
+    if (at != 0 || tree->count == NODES_MAX)
+        return KILN_OK;
+    kiln_status rc = sql_grow(tree->table->sql, (void *)&tree->nodes, sizeof(*tree->nodes),
+                              tree->count, &tree->capacity);
+    if (rc != KILN_OK)
+        return rc;
+    uint32_t *link = previous != 0 ? &tree->nodes[previous].sibling : &tree->nodes[parent].child;
+    tree->nodes[tree->count] = (struct node){.field = item->field,
+                                             .type = item->type,
+                                             .parent = parent,
+                                             .sibling = *link,
+                                             .previous = previous,
+                                             .id = tree->id};
+    *link = *node_out = tree->count++;
+    return KILN_OK;
+}
+
+static kiln_status
+record_learn(struct tree *tree, const kiln_record *record)
+{
+    struct {
+        uint32_t node, previous;
+        uint64_t visit;
+    } groups[SQL_PATH_MAX + 1];
+    kiln_status rc = KILN_OK;
+    kiln_walk walk;
+    kiln_item item;
+
+    groups[0].node = groups[0].previous = 0;
+    groups[0].visit = ++tree->visits;
+    kiln_walk_begin(&walk, record);
+    while (kiln_walk_next(&walk, &item) == KILN_OK) {
+        uint32_t depth = item.depth, at = 0;
+        if (depth == 0 || groups[depth].node != 0)
+            SQL_TRY(node_find(tree, groups[depth].node, groups[depth].previous, &item, &at));
+        if (at != 0) {
+            tree->nodes[at].repeated |= tree->nodes[at].visit == groups[depth].visit;
+            tree->nodes[at].visit = groups[depth].visit;
+            groups[depth].previous = at;
+        }
+        groups[depth + 1].node = at;
+        groups[depth + 1].previous = 0;
+        groups[depth + 1].visit = ++tree->visits;
+    }
+out:
+    return rc;
+}
+
+static kiln_status
+records_learn(struct tree *tree, enum sql_survey_extent extent)
+{
+    uint64_t run_records =
+        SQL_SAMPLE_RECORDS / SAMPLE_RUNS / (extent == SQL_SURVEY_FEW ? FEW_DIVISOR : 1);
+    struct sql_table *table = tree->table;
+    kiln_sql *sql = table->sql;
+    kiln_record_cursor *cursor = NULL;
+    uint64_t id = 0, first = 0, last = 0;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_container_count(sql->txn, table->container, &table->record_count));
+    SQL_KILN(sql, kiln_container_id_last(sql->txn, table->container, &last));
+    SQL_KILN(sql, kiln_record_cursor_open(sql->txn, table->container, 0, &cursor));
+    bool sample = extent != SQL_SURVEY_ALL && table->record_count > SAMPLE_RUNS * run_records;
+    for (uint64_t n = 1; (rc = kiln_record_cursor_next(cursor, &id, sql->record)) == KILN_OK; n++) {
+        tree->id = id;
+        SQL_TRY(record_learn(tree, sql->record));
+        first = n == 1 ? id : first;
+        if (n % run_records != 0)
+            continue;
+        SQL_TRY(sql_poll(sql, n, table->record_count));
+        uint64_t runs = n / run_records, next = first + (last - first) / SAMPLE_RUNS * runs;
+        if (sample && runs >= SAMPLE_RUNS - 1)
+            next = last - run_records + 1; /* the newest records */
+        if (sample && next > id)
+            SQL_KILN(sql, kiln_record_cursor_seek(cursor, next, KILN_SEEK_BEFORE));
+    }
+    rc = rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+out:
+    kiln_record_cursor_close(cursor);
+    return rc;
+}
+
+static uint32_t
+last_child(const struct tree *tree, uint32_t parent)
+{
+    uint32_t at = tree->nodes[parent].child;
+
+    while (at != 0 && tree->nodes[at].sibling != 0)
+        at = tree->nodes[at].sibling;
+    return at;
+}
+
+/* The path of an index is a column even if no record has it yet. */
+static int
+index_learn(void *context, const kiln_index_info *index)
+{
+    struct tree *tree = context;
+    kiln_sql *sql = tree->table->sql;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t p = 0; p < index->part_count && index->container == tree->table->container; p++) {
+        const kiln_index_part *part = &index->parts[p];
+        for (uint32_t depth = 0, at = 0; depth <= part->path_count; depth++) {
+            kiln_field_info info = {.size = sizeof(info)};
+            kiln_field field = depth < part->path_count ? part->path[depth] : part->field;
+            SQL_KILN(sql, kiln_field_describe(sql->txn, field, &info));
+            SQL_TRY(node_find(tree, at, last_child(tree, at),
+                              &(kiln_item){.field = field, .type = info.type}, &at));
+            if (at == 0)
+                break;
+        }
+    }
+out:
+    tree->status = rc;
+    return rc != KILN_OK;
+}
+
+/* ---- kept columns (docs/format.md, 2.8) ------------------------------------------------------ */
+
+/* The key is the name with its terminating zero. */
+static kiln_status
+kept_get(kiln_sql *sql, const char *name, kiln_slice *value_out)
+{
+    kiln_coll coll;
+    kiln_status rc = kiln_coll_open(sql->txn, SQL_DECLARATIONS, 0, &coll);
+
+    if (rc == KILN_OK)
+        rc = kiln_get(sql->txn, coll, name, strlen(name) + 1, value_out);
+    if (rc != KILN_OK)
+        *value_out = (kiln_slice){"", 0};
+    return rc == KILN_NOTFOUND ? KILN_OK : sql_kiln(sql, rc);
+}
+
+kiln_status
+sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table)
+{
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    kiln_slice old;
+    kiln_coll coll;
+    kiln_status rc;
+
+    for (uint32_t i = 0; table != NULL && i < table->column_count; i++) {
+        const struct sql_column *column = &table->columns[i];
+        if (column->hidden)
+            break;
+        sqlite3_str_appendf(text, "%c%s", column->repeated ? '*' : '1', column->name);
+        sqlite3_str_appendchar(text, 1, '\0');
+    }
+    size_t size = (size_t)sqlite3_str_length(text);
+    const char *value = size > 0 ? sqlite3_str_value(text) : "";
+    SQL_TRY(sqlite3_str_errcode(text) == SQLITE_OK ? kept_get(sql, name, &old)
+                                                   : sql_no_memory(sql));
+    if (old.size == size && memcmp(old.data, value, size) == 0)
+        goto out;
+    SQL_KILN(sql, kiln_coll_open(sql->txn, SQL_DECLARATIONS, KILN_COLL_CREATE, &coll));
+    if (size == 0)
+        SQL_KILN(sql, kiln_delete(sql->txn, coll, name, strlen(name) + 1));
+    else
+        SQL_KILN(sql,
+                 kiln_put(sql->txn, coll, name, strlen(name) + 1, value, size, KILN_PUT_REPLACE));
+out:
+    sqlite3_free(sqlite3_str_finish(text));
+    return rc;
+}
+
+/* A name that is no longer a field is skipped. */
+static kiln_status
+kept_learn(struct tree *tree)
+{
+    const struct sql_table *table = tree->table;
+    kiln_sql *sql = table->sql;
+    uint32_t node = 0;
+    char *copy = NULL;
+    kiln_slice kept;
+    kiln_status rc;
+
+    SQL_TRY(kept_get(sql, table->name, &kept));
+    copy = sql_alloc(kept.size + 1);
+    if (copy == NULL)
+        return sql_no_memory(sql);
+    memcpy(copy, kept.data, kept.size);
+    for (const char *at = copy; at < copy + kept.size && *at != '\0'; at += strlen(at) + 1) {
+        kiln_item item = {0};
+        rc = kiln_container_field_find(sql->txn, table->container, at + 1, &item.field, &item.type);
+        if (rc == KILN_NOTFOUND || rc == KILN_INVALID)
+            continue;
+        SQL_KILN(sql, rc);
+        SQL_TRY(node_find(tree, 0, node, &item, &node));
+        tree->nodes[node].repeated |= node != 0 && *at == '*';
+    }
+    rc = KILN_OK;
+out:
+    sqlite3_free(copy);
+    return rc;
+}
+
+/* ---- surveys (sql_partitions.h) -------------------------------------------------------------- */
+
+static kiln_status
+tree_open(struct tree *tree)
+{
+    kiln_status rc =
+        sql_grow(tree->table->sql, (void *)&tree->nodes, sizeof(*tree->nodes), 0, &tree->capacity);
+
+    if (rc == KILN_OK)
+        tree->nodes[tree->count++] = (struct node){0};
+    return rc;
+}
+
+kiln_status
+sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
+                 struct sql_survey *survey_out)
+{
+    struct tree tree = {.table = table};
+    kiln_status rc;
+
+    SQL_TRY(tree_open(&tree));
+    SQL_TRY(records_learn(&tree, extent));
+    survey_out->nodes = sql_alloc(tree.count * sizeof(*survey_out->nodes));
+    if (survey_out->nodes == NULL)
+        SQL_TRY(sql_no_memory(table->sql));
+    for (const struct node *at = tree.nodes + 1; at < tree.nodes + tree.count; at++)
+        survey_out->nodes[survey_out->count++] = (struct sql_survey_node){
+            at->id, at->parent, at->field, tree.nodes[at->previous].field, at->repeated};
+out:
+    sqlite3_free(tree.nodes);
+    return rc;
+}
+
+/* The survey comes from a client, so it is checked. */
+static kiln_status
+survey_learn(struct tree *tree, const struct sql_survey *survey)
+{
+    kiln_sql *sql = tree->table->sql;
+    kiln_status rc = KILN_OK;
+
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct sql_survey_node *given = &survey->nodes[i];
+        kiln_field_info info = {.size = sizeof(info)};
+        uint32_t depth = 0, previous, node;
+
+        if (given->parent > i)
+            return sql_fail(sql, KILN_INVALID, "a node of the survey precedes its group");
+        for (uint32_t at = given->parent; at != 0; at = tree->nodes[at].parent)
+            depth++;
+        previous = tree->nodes[given->parent].child;
+        while (previous != 0 && tree->nodes[previous].field != given->previous)
+            previous = tree->nodes[previous].sibling;
+        SQL_KILN(sql, kiln_field_describe(sql->txn, given->field, &info));
+        SQL_TRY(node_find(tree, given->parent, previous,
+                          &(kiln_item){.field = given->field, .type = info.type}, &node));
+        if (node != i + 1 || depth >= SQL_PATH_MAX)
+            return sql_fail(sql, KILN_INVALID, "the survey repeats a path, or is too large");
+        tree->nodes[node].repeated = given->repeated;
+    }
+out:
+    return rc;
+}
+
+/* ---- from nodes to columns ------------------------------------------------------------------- */
+
+static kiln_status
+column_of_node(struct tree *tree, uint32_t node)
+{
+    struct sql_table *table = tree->table;
+    kiln_sql *sql = table->sql;
+    char part[KILN_NAME_MAX + 1];
+    struct sql_column *column;
+    kiln_status rc;
+
+    SQL_TRY(sql_column_add(table, &column));
+    column->type = tree->nodes[node].type;
+    column->hidden = tree->nodes[node].parent != 0;
+    for (uint32_t at = node; at != 0; at = tree->nodes[at].parent)
+        column->path_count++;
+    for (uint32_t at = node, depth = column->path_count; at != 0; at = tree->nodes[at].parent) {
+        column->path[--depth] = tree->nodes[at].field;
+        column->repeated |= tree->nodes[at].repeated;
+        SQL_KILN(sql, kiln_field_name(sql->txn, tree->nodes[at].field, part, sizeof(part)));
+        column->name = sqlite3_mprintf(at == node ? "%s" : "%s.%z", part, column->name);
+        if (column->name == NULL)
+            SQL_TRY(sql_no_memory(sql));
+    }
+    while (column->name != NULL &&
+           sql_column_find(table, column->name) != (int)table->column_count - 1)
+        column->name = sqlite3_mprintf("%z:%u", column->name, tree->nodes[node].field);
+    if (column->name == NULL)
+        rc = sql_no_memory(sql);
+out:
+    return rc;
+}
+
+/* Does the node lie in a top-level column?  It inherits that column's repetition. */
+static bool
+node_is_reachable(struct tree *tree, uint32_t node)
+{
+    const struct sql_table *table = tree->table;
+
+    while (tree->nodes[node].parent != 0)
+        node = tree->nodes[node].parent;
+    for (uint32_t i = 0; i < table->column_count && !table->columns[i].hidden; i++) {
+        if (table->columns[i].path[0] == tree->nodes[node].field) {
+            tree->nodes[node].repeated |= table->columns[i].repeated;
+            return true;
+        }
+    }
+    return false;
+}
+
+kiln_status
+sql_infer(struct sql_table *table, const struct sql_survey *survey)
+{
+    struct tree tree = {.table = table};
+    kiln_sql *sql = table->sql;
+    struct sql_column *column;
+    kiln_status rc;
+
+    SQL_TRY(tree_open(&tree));
+    if (table->declaration == NULL && survey == NULL)
+        SQL_TRY(kept_learn(&tree));
+    SQL_TRY(survey != NULL
+                ? survey_learn(&tree, survey)
+                : records_learn(&tree, table->thorough ? SQL_SURVEY_ALL : SQL_SURVEY_SAMPLE));
+    SQL_KILN(sql, kiln_container_defaults(sql->txn, table->container, sql->record));
+    SQL_TRY(record_learn(&tree, sql->record));
+    rc = kiln_index_each(sql->txn, index_learn, &tree);
+    SQL_TRY(rc == KILN_CANCELED ? tree.status : sql_kiln(sql, rc));
+    for (uint32_t at = tree.nodes[0].child; at != 0; at = tree.nodes[at].sibling)
+        if (table->declaration == NULL && table->column_count < SQL_COLUMNS_MAX)
+            SQL_TRY(column_of_node(&tree, at));
+    for (uint32_t at = 1; at < tree.count && table->column_count < SQL_COLUMNS_MAX; at++)
+        if (tree.nodes[at].parent != 0 && node_is_reachable(&tree, at))
+            SQL_TRY(column_of_node(&tree, at));
+    if (table->column_count == 0) { /* SQLite needs a column; this one is the record id */
+        SQL_TRY(sql_column_add(table, &column));
+        column->type = KILN_INT;
+        SQL_TRY(sql_copy(sql, "$id", &column->name));
+    }
+out:
+    sqlite3_free(tree.nodes);
+    return rc;
+}

@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_internal.h -- the state of a session and its tables, and the calls between
+ * the files of this folder.  README.md has the invariants.
+ *
+ * A function that returns a kiln_status has stored its message in the session (sql_fail).
+ */
+#ifndef BINDINGS_SQL_INTERNAL_H
+#define BINDINGS_SQL_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include "kiln_frontend.h"
+#include "sql/sql_partitions.h"
+
+#define SQL_TRY(call)                                                                              \
+    do {                                                                                           \
+        rc = (call);                                                                               \
+        if (rc != KILN_OK)                                                                         \
+            goto out;                                                                              \
+    } while (0)
+/* For a call of libkiln, whose message must be copied. */
+#define SQL_KILN(sql, call) SQL_TRY(sql_kiln((sql), (call)))
+
+#define SQL_DECLARATIONS "kiln.sql" /* the collection: table name -> CREATE TABLE statement */
+
+enum {
+    SQL_PATH_MAX = KILN_RECORD_DEPTH_MAX + 1,
+    SQL_COLUMNS_MAX = 2000,
+    SQL_MESSAGE_BYTES = 768,
+    SQL_TRANSFORMS_MAX = 8,
+    SQL_TIME_BYTES = 48
+};
+
+struct sql_plan;
+
+struct sql_column {
+    char *name;
+    char *collation;                      /* NULL: the order of kiln's own comparisons */
+    uint32_t transform;                   /* of the collation; 0: kiln does not have it */
+    uint32_t indexed[SQL_TRANSFORMS_MAX]; /* the transforms of its index parts, then zeros */
+    char *default_text;                   /* an expression; NULL: none */
+    sqlite3_stmt *default_value;
+    kiln_field path[SQL_PATH_MAX];
+    uint32_t path_count;
+    kiln_type type;
+    bool repeated; /* its value is a JSON array */
+    bool hidden;   /* a nested path */
+    bool not_null;
+    bool unique; /* it is the only part of a unique index */
+};
+
+/* One version of a container as a table.  A change of the dictionary replaces it. */
+struct sql_table {
+    kiln_sql *sql;
+    uint32_t references;
+    kiln_container container;
+    char *name;
+    bool registered;   /* as a module */
+    bool thorough;     /* infer the columns from all records, not from a sample */
+    bool loaded;       /* the members below are set */
+    char *declaration; /* NULL: the columns are inferred */
+    struct sql_column *columns;
+    uint32_t column_count, column_capacity;
+    bool inferred;         /* some columns come from the records */
+    uint64_t record_count; /* at that time */
+    bool has_unique, has_check, autoincrement;
+    int key_column;  /* the INTEGER PRIMARY KEY; -1: none */
+    int64_t key_max; /* its highest value, while key_epoch is the session's epoch */
+    uint64_t key_epoch;
+    uint64_t kept_epoch; /* the session's epoch when sql_columns_keep last ran */
+    uint64_t changes;    /* grows with each row that SQL writes */
+    sqlite3 *shadow;     /* evaluates DEFAULT and CHECK; opened on demand */
+    sqlite3_stmt *check_insert;
+    struct sql_plan *plans; /* the idle ones, most recently used first */
+};
+
+struct sql_vtab {
+    sqlite3_vtab base;
+    kiln_sql *sql;
+    struct sql_table *table; /* NULL for kiln_schema and kiln_each */
+};
+
+struct sql_items {
+    kiln_item *items;
+    size_t count, capacity;
+};
+
+struct kiln_sql {
+    sqlite3 *sqlite;
+    kiln_db *db;
+    kiln_sql_options options;
+    uint32_t references;
+    bool owns_sqlite;
+    void (*db_release)(kiln_db *db); /* may be NULL */
+
+    /* sql_transaction.c */
+    kiln_txn *txn; /* NULL: none */
+    bool writes;   /* txn is a writer of the session's own */
+    bool external; /* txn is the program's */
+    bool joined;   /* SQLite will report the end of its transaction */
+    bool pinned;   /* SQLite's transaction has read from txn */
+    bool no_base;  /* nothing can roll back to the start of SQLite's transaction */
+    bool doomed;   /* a failed statement could not be undone, so the transaction must not commit */
+    bool defined;  /* this transaction has run DDL */
+    uint32_t cursor_count;
+    uint64_t epoch; /* grows whenever the data may have changed, except by SQL's own row writes */
+    uint32_t level_count, levels_covered;
+    uint32_t *marks; /* for each kiln savepoint, the first level that it covers */
+    uint32_t mark_count, mark_capacity;
+
+    /* sql_catalog.c */
+    struct sql_table **tables; /* by name, ignoring case */
+    size_t table_count;
+    uint64_t stamp;
+    bool stamp_known;
+    bool has_native_names; /* a temporary or attached object may hide a table */
+
+    uint64_t statement_epoch; /* grows when the last cursor closes */
+    struct sql_plan *joins;   /* idle plans that hold a hash table */
+    void *spare_cursor;
+    kiln_record *record, *part, *row;
+    struct sql_items found;
+    char number[32];
+
+    /* sql_statement.c and sql_guard.c */
+    kiln_sql_statement *statements;
+    bool running;          /* a statement is inside a step */
+    sqlite3_stmt *stepped; /* NULL for DDL */
+    uint64_t deadline_ns;  /* 0: none */
+    atomic_bool interrupted;
+
+    kiln_status status;
+    char message[SQL_MESSAGE_BYTES];
+};
+
+static inline bool
+sql_column_is_json(const struct sql_column *column)
+{
+    return column->repeated || column->type == KILN_GROUP;
+}
+
+/* ---- sql_errors.c ---------------------------------------------------------------------------- */
+
+__attribute__((format(printf, 2, 3))) void sql_message(kiln_sql *sql, const char *format, ...);
+#define sql_fail(sql, code, ...) (sql_message((sql), __VA_ARGS__), (sql)->status = (code))
+#define sql_no_memory(sql) sql_fail((sql), KILN_NOMEM, "out of memory")
+
+static inline kiln_status
+sql_kiln(kiln_sql *sql, kiln_status status)
+{
+    return status == KILN_OK ? KILN_OK : sql_fail(sql, status, "%s", kiln_error_last()->text);
+}
+
+kiln_status sql_run(kiln_sql *sql, sqlite3 *sqlite, const char *text);
+/* The same with a text from sqlite3_mprintf, which is freed; NULL is KILN_NOMEM. */
+kiln_status sql_run_owned(kiln_sql *sql, sqlite3 *sqlite, char *text);
+int sql_code(kiln_status status);
+/* The result of a method of a virtual table. */
+int sql_report(sqlite3_vtab *vtab, kiln_status status);
+/* Zeroed; free it with sqlite3_free. */
+void *sql_alloc(size_t size);
+/* Makes room for count + 1 elements in the array at *array_inout. */
+kiln_status sql_grow(kiln_sql *sql, void *array_inout, size_t element_size, uint32_t count,
+                     uint32_t *capacity_inout);
+kiln_status sql_copy(kiln_sql *sql, const char *text, char **copy_out);
+
+/* ---- sql_names.c ----------------------------------------------------------------------------- */
+
+/* If the message is about an unknown name in the statement, appends the nearest known one. */
+void sql_suggest(kiln_sql *sql, const char *text);
+/* Adds the value to the message about a unique index that could not be built. */
+void sql_duplicate_explain(const struct sql_table *table, const kiln_index_options *index);
+/* If the unknown column may be in records that a sample has missed, arranges for all records to be
+ * read, and returns true. */
+bool sql_look_harder(kiln_sql *sql, const char *text);
+
+/* ---- sql_connection.c ------------------------------------------------------------------------ */
+
+/* Registers everything with the connection, which then owns the session.  After an error
+ * *sql_out is not NULL if the connection still refers to the database. */
+kiln_status sql_connect(sqlite3 *sqlite, bool owned, kiln_db *db, const kiln_sql_options *options,
+                        kiln_sql **sql_out);
+kiln_status sql_open_fail(kiln_status status, const char *message);
+const char *sql_open_message(void);
+void sql_release(void *sql);
+/* May the statement continue?  KILN_CANCELED or KILN_TIMEOUT if not. */
+kiln_status sql_poll(kiln_sql *sql, uint64_t done, uint64_t total);
+uint64_t sql_now_ns(void);
+
+/* ---- sql_transaction.c ----------------------------------------------------------------------- */
+
+/* Sets sql->txn, by beginning a reader if necessary.  sql_idle ends that, unless it is needed. */
+kiln_status sql_read(kiln_sql *sql);
+void sql_idle(kiln_sql *sql);
+/* Has SQLite report the savepoints and the end of its current transaction. */
+kiln_status sql_join(kiln_sql *sql);
+kiln_status sql_writer_begin(kiln_sql *sql);
+/* Before each change: sets the savepoint that SQLite has asked for since the last one. */
+kiln_status sql_before_write(kiln_sql *sql);
+/* For xOpen and xClose.  The first returns a SQLite code. */
+int sql_cursor_begin(sqlite3_vtab *vtab);
+void sql_cursor_end(kiln_sql *sql);
+int sql_vtab_begin(sqlite3_vtab *vtab);
+int sql_vtab_sync(sqlite3_vtab *vtab);
+int sql_vtab_commit(sqlite3_vtab *vtab);
+int sql_vtab_rollback(sqlite3_vtab *vtab);
+int sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint);
+int sql_vtab_release(sqlite3_vtab *vtab, int savepoint);
+int sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint);
+#define SQL_TRANSACTION_METHODS                                                                    \
+    .iVersion = 2, .xBegin = sql_vtab_begin, .xSync = sql_vtab_sync, .xCommit = sql_vtab_commit,   \
+    .xRollback = sql_vtab_rollback, .xSavepoint = sql_vtab_savepoint,                              \
+    .xRelease = sql_vtab_release, .xRollbackTo = sql_vtab_rollback_to
+
+/* ---- sql_catalog.c --------------------------------------------------------------------------- */
+
+/* Makes the tables match the dictionary of sql->txn.  changed_out may be NULL. */
+kiln_status sql_sync(kiln_sql *sql, bool *changed_out);
+/* The same outside of a statement; it also notices tables that have outgrown their sample. */
+kiln_status sql_refresh(kiln_sql *sql);
+bool sql_name_is_reserved(const char *name);
+struct sql_table *sql_table_find(const kiln_sql *sql, const char *name);
+struct sql_table *sql_table_of_token(const kiln_sql *sql, struct sql_token token);
+/* xConnect and xDisconnect of all modules. */
+int sql_vtab_new(kiln_sql *sql, struct sql_table *table, const char *declaration,
+                 sqlite3_vtab **vtab_out);
+int sql_vtab_free(sqlite3_vtab *vtab);
+extern const sqlite3_module sql_table_module, sql_schema_module, sql_each_module;
+
+/* ---- sql_table.c, sql_infer.c ---------------------------------------------------------------- */
+
+kiln_status sql_table_load(struct sql_table *table);
+/* With a survey, the columns come from it instead of from a declaration or the records. */
+kiln_status sql_table_load_from(struct sql_table *table, const struct sql_survey *survey);
+void sql_table_unload(struct sql_table *table);
+void sql_table_release(void *table);
+/* A zeroed column at the end; earlier pointers to columns become invalid. */
+kiln_status sql_column_add(struct sql_table *table, struct sql_column **column_out);
+int sql_column_find(const struct sql_table *table, const char *name);
+enum sql_form {
+    SQL_FORM_VISIBLE, /* the visible columns */
+    SQL_FORM_ALL,     /* the hidden ones as well, as ordinary columns */
+    SQL_FORM_VIRTUAL  /* for sqlite3_declare_vtab */
+};
+/* A CREATE TABLE statement without constraints; NULL if memory is short. */
+char *sql_table_text(const struct sql_table *table, enum sql_form form);
+/* Stores a table's CREATE TABLE statement; NULL deletes it. */
+kiln_status sql_declaration_put(kiln_sql *sql, const char *name, const char *text);
+/* Adds the columns that the records have: all, or for a declared table the nested ones. */
+kiln_status sql_infer(struct sql_table *table, const struct sql_survey *survey);
+kiln_status sql_infer_survey(struct sql_table *table, enum sql_survey_extent extent,
+                             struct sql_survey *survey_out);
+/* Stores the columns of a table without a declaration, so that they outlast their last values.
+ * `table` NULL deletes them. */
+kiln_status sql_columns_keep(kiln_sql *sql, const char *name, const struct sql_table *table);
+
+/* ---- sql_shadow.c ---------------------------------------------------------------------------- */
+
+kiln_status sql_shadow_open(kiln_sql *sql, sqlite3 **shadow_out);
+/* Runs one statement on a shadow database. */
+kiln_status sql_shadow_run(kiln_sql *sql, sqlite3 *shadow, const char *text);
+/* Prepares a query and binds `name` to ?1. */
+kiln_status sql_shadow_ask(kiln_sql *sql, sqlite3 *shadow, const char *query, const char *name,
+                           sqlite3_stmt **rows_out);
+/* Sets the name, declaration, columns (without fields) and constraints of a zeroed table from the
+ * only table of a shadow database. */
+kiln_status sql_shadow_describe(sqlite3 *shadow, struct sql_table *table);
+/* The value is borrowed until the next call for this column. */
+kiln_status sql_default_value(struct sql_table *table, struct sql_column *column,
+                              sqlite3_value **value_out);
+kiln_status sql_check(struct sql_table *table, const kiln_record *record);
+
+/* ---- sql_values.c ---------------------------------------------------------------------------- */
+
+const char *sql_type_name(kiln_type type);
+/* The field type of a declared type; false if there is none. */
+bool sql_type_parse(const char *declared, kiln_type *type_out, bool *repeated_out);
+bool sql_time_parse(const char *text, size_t size, int64_t *time_out);
+size_t sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES]);
+/* The first instant that sorts after a text that is no date-time. */
+int64_t sql_time_after(const char *text, size_t size);
+int sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b);
+kiln_datum sql_datum_of_item(const kiln_item *item);
+/* Converts a value that is not null for a scalar column, or refuses it. */
+kiln_status sql_item_of_value(const struct sql_table *table, const struct sql_column *column,
+                              sqlite3_value *value, kiln_item *item_out);
+/* Of values of one type, numbers, or nulls, which come first. */
+int sql_datum_compare(const kiln_datum *a, const kiln_datum *b);
+bool sql_double_is_integer(double real, int64_t *integer_out);
+
+/* ---- sql_text.c ------------------------------------------------------------------------------ */
+
+enum sql_collations {
+    SQL_COLLATIONS_SESSION,
+    SQL_COLLATIONS_SHADOW,
+    SQL_COLLATIONS_STORED, /* a shadow of a stored declaration, which may have a misspelled tag */
+    SQL_COLLATIONS_INDEX
+};
+/* Lets the connection find kiln's transforms as collations. */
+void sql_collations_offer(sqlite3 *sqlite, enum sql_collations use);
+/* The transform of a collation; 0 for BINARY, and for one that kiln does not have. */
+kiln_status sql_transform_find(kiln_sql *sql, const char *collation, uint32_t *transform_out);
+
+/* ---- sql_json.c ------------------------------------------------------------------------------ */
+
+kiln_status sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list);
+/* All occurrences of a path in a record, each at depth 0 and followed by its contents. */
+kiln_status sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path,
+                            struct sql_items *found);
+/* Such items as JSON, to be freed with sqlite3_free; NULL for no items. */
+kiln_status sql_json_write(kiln_sql *sql, const kiln_item *items, size_t count, bool as_array,
+                           char **json_out);
+kiln_status sql_json_of_column(kiln_sql *sql, const struct sql_column *column,
+                               const kiln_record *record, char **json_out);
+/* Parses a value of a JSON column into sql->part.  flags: 0 or KILN_JSON_DEFINE. */
+kiln_status sql_json_read(const struct sql_table *table, const struct sql_column *column,
+                          sqlite3_value *value, uint32_t flags);
+
+/* ---- sql_write.c, sql_ddl.c, sql_alter.c, sql_guard.c, sql_session.c ------------------------- */
+
+int sql_vtab_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid_out);
+/* Runs one CREATE, DROP or ALTER statement, atomically. */
+kiln_status sql_ddl(kiln_sql *sql, const char *text);
+/* `action` is the token after the table's name. */
+kiln_status sql_alter(struct sql_table *current, const char *text, struct sql_token action);
+kiln_status sql_guard(kiln_sql *sql);
+kiln_status sql_external_begin(kiln_sql *sql);
+
+/* ---- sql_plan.c ------------------------------------------------------------------------------ */
+
+void sql_plans_free(struct sql_table *table);
+/* Frees the hash tables of idle plans. */
+void sql_joins_free(kiln_sql *sql);
+
+#endif

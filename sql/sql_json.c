@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_json.c -- groups and repeated fields as JSON text. */
+#include "sql/sql_internal.h"
+
+enum { JSON_BYTES_FIRST = 512 };
+
+kiln_status
+sql_items_get(kiln_sql *sql, const kiln_record *record, struct sql_items *list)
+{
+    size_t count = 0;
+    kiln_status rc = kiln_record_items(record, list->items, list->capacity, &count);
+
+    list->count = 0;
+    if (rc == KILN_TRUNCATED) {
+        kiln_item *items = sqlite3_realloc64(list->items, (count + 16) * sizeof(*items));
+        if (items == NULL)
+            return sql_no_memory(sql);
+        list->items = items;
+        list->capacity = count + 16;
+        rc = kiln_record_items(record, list->items, list->capacity, &count);
+    }
+    list->count = rc == KILN_OK ? count : 0;
+    return sql_kiln(sql, rc);
+}
+
+kiln_status
+sql_occurrences(kiln_sql *sql, const kiln_record *record, kiln_path path, struct sql_items *found)
+{
+    uint32_t matched = 0; /* so many fields of the path lead to the current item */
+    kiln_status rc = sql_items_get(sql, record, found);
+    size_t count = found->count;
+
+    found->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        kiln_item item = found->items[i];
+        if (matched > item.depth)
+            matched = item.depth;
+        if (matched == item.depth && matched < path.count && path.fields[matched] == item.field)
+            matched++;
+        if (matched == path.count) {
+            item.depth -= path.count - 1;
+            found->items[found->count++] = item;
+        }
+    }
+    return rc;
+}
+
+/* The items are written as a record, {"name":VALUE}, from which the value is then cut. */
+kiln_status
+sql_json_write(kiln_sql *sql, const kiln_item *items, size_t count, bool as_array, char **json_out)
+{
+    size_t size = JSON_BYTES_FIRST, start = 2;
+    char *json = NULL;
+    kiln_status rc = KILN_OK;
+
+    *json_out = NULL;
+    if (count == 0)
+        return KILN_OK;
+    kiln_record_clear(sql->part);
+    SQL_KILN(sql, kiln_record_append(sql->part, items, count));
+    do {
+        sqlite3_free(json);
+        json = sqlite3_malloc64(size + 1);
+        if (json == NULL)
+            SQL_TRY(sql_no_memory(sql));
+        rc = kiln_record_to_json(sql->txn, sql->part, 0, json, size + 1, &size);
+    } while (rc == KILN_TRUNCATED);
+    SQL_KILN(sql, rc);
+    while (json[start] != '"')
+        start += json[start] == '\\' ? 2 : 1;
+    start += 2;
+    size--;
+    if (as_array && json[start] != '[') {
+        json[--start] = '[';
+        json[size++] = ']';
+    }
+    memmove(json, json + start, size - start);
+    json[size - start] = '\0';
+    *json_out = json;
+    json = NULL;
+out:
+    sqlite3_free(json);
+    return rc;
+}
+
+kiln_status
+sql_json_of_column(kiln_sql *sql, const struct sql_column *column, const kiln_record *record,
+                   char **json_out)
+{
+    kiln_path path = {.fields = column->path, .count = column->path_count};
+    kiln_status rc = sql_occurrences(sql, record, path, &sql->found);
+
+    *json_out = NULL;
+    if (rc != KILN_OK)
+        return rc;
+    return sql_json_write(sql, sql->found.items, sql->found.count, column->repeated, json_out);
+}
+
+/* A text such as `1, "other": 2` would otherwise write another field. */
+static bool
+has_only_field(const kiln_record *record, kiln_field field)
+{
+    kiln_walk walk;
+    kiln_item item;
+
+    kiln_walk_begin(&walk, record);
+    while (kiln_walk_next(&walk, &item) == KILN_OK)
+        if (item.depth == 0 && item.field != field)
+            return false;
+    return true;
+}
+
+kiln_status
+sql_json_read(const struct sql_table *table, const struct sql_column *column, sqlite3_value *value,
+              uint32_t flags)
+{
+    kiln_sql *sql = table->sql;
+    kiln_json_reading reading = {
+        .size = sizeof(reading), .container = table->container, .flags = flags};
+    kiln_field field = column->path[column->path_count - 1];
+    char name[KILN_NAME_MAX + 1], key[6 * KILN_NAME_MAX + 3];
+    const char *text = (const char *)sqlite3_value_text(value);
+    char *json = NULL;
+    size_t size;
+    kiln_status rc;
+
+    SQL_KILN(sql, kiln_field_name(sql->txn, field, name, sizeof(name)));
+    SQL_KILN(sql, kiln_item_to_json(&(kiln_item){.type = KILN_TEXT, .data = {name, strlen(name)}},
+                                    key, sizeof(key), &size));
+    json = sqlite3_mprintf("{%s:%s}", key, text != NULL ? text : "");
+    if (json == NULL)
+        SQL_TRY(sql_no_memory(sql));
+    kiln_record_clear(sql->part);
+    rc = sql_kiln(sql, kiln_record_from_json(sql->txn, json, strlen(json), &reading, sql->part));
+    if (rc == KILN_OK && (!has_only_field(sql->part, field) || reading.id != 0 || text == NULL ||
+                          strlen(text) != (size_t)sqlite3_value_bytes(value)))
+        rc = sql_fail(sql, KILN_INVALID, "it is not one JSON value");
+    if (rc == KILN_OK && reading.array_nulls > 0)
+        rc = sql_fail(sql, KILN_INVALID, "an array cannot hold null");
+    if (rc == KILN_INVALID || rc == KILN_EXISTS)
+        rc = sql_fail(sql, KILN_CONSTRAINT, "cannot store this JSON in %s%s column %s.%s: %s",
+                      sql_type_name(column->type), column->repeated ? " ARRAY" : "", table->name,
+                      column->name, sql->message);
+out:
+    sqlite3_free(json);
+    return rc;
+}

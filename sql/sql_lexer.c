@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_lexer.c -- splits SQL into words, quoted texts and other characters.
+ *
+ * It serves to route a statement by its first words and to find the names in it.  It does not
+ * validate anything.
+ */
+#include "sql/sql_internal.h"
+
+static bool
+is_word_byte(char byte)
+{
+    return (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
+           (byte >= '0' && byte <= '9') || byte == '_' || byte == '$' || (byte & 0x80) != 0;
+}
+
+static const char *
+blanks_skip(const char *at)
+{
+    for (;;) {
+        at += strspn(at, " \t\n\f\r");
+        if (at[0] == '-' && at[1] == '-') {
+            at += strcspn(at, "\n");
+        } else if (at[0] == '/' && at[1] == '*') {
+            const char *end = strstr(at + 2, "*/");
+            at = end != NULL ? end + 2 : at + strlen(at);
+        } else if (strncmp(at, "\xef\xbb\xbf", 3) == 0) { /* a byte order mark */
+            at += 3;
+        } else {
+            return at;
+        }
+    }
+}
+
+struct sql_token
+sql_token_at(const char *at)
+{
+    const char *first = blanks_skip(at), *end = first + 1;
+
+    if (*first == '\0')
+        return (struct sql_token){SQL_END, first, 0};
+    if (is_word_byte(*first)) {
+        while (is_word_byte(*end))
+            end++;
+        return (struct sql_token){SQL_WORD, first, (size_t)(end - first)};
+    }
+    if (strchr("'\"`[", *first) == NULL)
+        return (struct sql_token){SQL_OTHER, first, 1};
+    int close = *first == '[' ? ']' : *first;
+    while ((end = strchr(end, close)) != NULL && close != ']' && end[1] == close)
+        end += 2;
+    if (end == NULL)
+        return (struct sql_token){SQL_OTHER, first, strlen(first)};
+    return (struct sql_token){SQL_QUOTED, first, (size_t)(end + 1 - first)};
+}
+
+struct sql_token
+sql_token_after(struct sql_token token)
+{
+    return sql_token_at(token.text + token.size);
+}
+
+bool
+sql_token_is(struct sql_token token, const char *word)
+{
+    return token.size == strlen(word) && sqlite3_strnicmp(token.text, word, (int)token.size) == 0;
+}
+
+bool
+sql_token_name(struct sql_token token, char name_out[SQL_NAME_BYTES])
+{
+    size_t quotes = token.kind == SQL_QUOTED, size = 0;
+
+    name_out[0] = '\0';
+    if (token.kind != SQL_WORD && token.kind != SQL_QUOTED)
+        return false;
+    for (size_t i = quotes; i < token.size - quotes; i++) {
+        if (size + 1 == SQL_NAME_BYTES)
+            return false;
+        name_out[size++] = token.text[i];
+        name_out[size] = '\0';
+        if (quotes > 0 && token.text[0] != '[' && token.text[i] == token.text[0])
+            i++;
+    }
+    return true;
+}
+
+bool
+sql_has_keyword(const char *text, const char *word)
+{
+    struct sql_token token = sql_token_at(text);
+
+    while (token.kind != SQL_END && !sql_token_is(token, word))
+        token = sql_token_after(token);
+    return token.kind != SQL_END;
+}
+
+bool
+sql_token_defines(struct sql_token token)
+{
+    return sql_token_is(token, "CREATE") || sql_token_is(token, "DROP") ||
+           sql_token_is(token, "ALTER");
+}
+
+bool
+sql_has_conflict_clause(const char *text)
+{
+    for (struct sql_token at = sql_token_at(text); at.kind != SQL_END; at = sql_token_after(at))
+        if (sql_token_is(at, "ON") && sql_token_is(sql_token_after(at), "CONFLICT"))
+            return true;
+    return false;
+}
+
+/* The body of a trigger has semicolons, and ends with one that is followed by END. */
+const char *
+sql_statement_end(const char *text)
+{
+    struct sql_token at = sql_token_at(text), second = sql_token_after(at);
+    bool in_trigger = sql_token_is(at, "CREATE") &&
+                      (sql_token_is(second, "TRIGGER") ||
+                       ((sql_token_is(second, "TEMP") || sql_token_is(second, "TEMPORARY")) &&
+                        sql_token_is(sql_token_after(second), "TRIGGER")));
+
+    for (; at.kind != SQL_END; at = sql_token_after(at)) {
+        if (at.text[0] != ';')
+            continue;
+        if (!in_trigger)
+            break;
+        in_trigger = !sql_token_is(sql_token_after(at), "END");
+    }
+    return at.text;
+}

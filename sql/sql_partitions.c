@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_partitions.c -- tables with imposed columns; sessions without a database. */
+#include "sql/sql_internal.h"
+
+static kiln_status
+table_take(kiln_sql *sql, const char *name, struct sql_table **table_out)
+{
+    *table_out = sql_table_find(sql, name);
+    if (*table_out != NULL)
+        return KILN_OK;
+    (void)sql_fail(sql, KILN_INVALID, "no such table: %s", name);
+    sql_suggest(sql, "");
+    return KILN_INVALID;
+}
+
+kiln_status
+sql_table_container(kiln_sql *sql, const char *name, kiln_container *container_out)
+{
+    struct sql_table *table;
+    kiln_status rc = table_take(sql, name, &table);
+
+    *container_out = rc == KILN_OK ? table->container : 0;
+    return rc;
+}
+
+kiln_status
+sql_table_survey(kiln_sql *sql, const char *name, enum sql_survey_extent extent,
+                 struct sql_survey *survey_out)
+{
+    struct sql_table *table;
+    kiln_status rc;
+
+    *survey_out = (struct sql_survey){0};
+    SQL_TRY(table_take(sql, name, &table));
+    sql->running = true; /* for the progress callback */
+    rc = sql_infer_survey(table, extent, survey_out);
+    sql->running = false;
+out:
+    return rc;
+}
+
+kiln_status
+sql_table_impose(kiln_sql *sql, const char *name, const struct sql_survey *survey)
+{
+    struct sql_table *table;
+    kiln_status rc;
+
+    SQL_TRY(table_take(sql, name, &table));
+    rc = sql_table_load_from(table, survey);
+out:
+    return rc;
+}
+
+char *
+sql_table_declaration(const kiln_sql *sql, const char *name)
+{
+    return sql_table_text(sql_table_find(sql, name), SQL_FORM_VIRTUAL);
+}
+
+bool
+sql_table_column(const kiln_sql *sql, const char *name, uint32_t index,
+                 struct sql_column_info *info_out)
+{
+    const struct sql_table *table = sql_table_find(sql, name);
+
+    if (index >= table->column_count)
+        return false;
+    const struct sql_column *column = &table->columns[index];
+    *info_out =
+        (struct sql_column_info){column->name, column->type,
+                                 column->path_count == 1 ? column->path[0] : 0, column->repeated};
+    return true;
+}
+
+kiln_status
+sql_bare_connect(const char *path, sqlite3 **sqlite_out)
+{
+    int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
+
+    if (sqlite3_open_v2(path, sqlite_out, flags, NULL) != SQLITE_OK ||
+        sqlite3_create_collation(*sqlite_out, SQL_TIME_COLLATION, SQLITE_UTF8, NULL,
+                                 sql_time_collate) != SQLITE_OK)
+        return KILN_NOMEM;
+    sql_collations_offer(*sqlite_out, SQL_COLLATIONS_SESSION);
+    return KILN_OK;
+}
+
+kiln_status
+sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_out)
+{
+    kiln_sql *sql = *sql_out = sql_alloc(sizeof(*sql));
+
+    if (sql == NULL)
+        return KILN_NOMEM;
+    sql->sqlite = sqlite;
+    sql->options = *options;
+    sql->options.flags = KILN_SQL_UNTRUSTED | KILN_SQL_READONLY;
+    sql->running = true;
+    return sql_guard(sql);
+}

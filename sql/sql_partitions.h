@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_partitions.h -- what SQL over a partitioned database needs from this folder.
+ *
+ * A table's columns come from its records, so each partition would find different ones.  Therefore
+ * each partition makes a *survey*, the client merges the surveys, and the partitions then use the
+ * merged one.  The client runs the final stage in a session without a database.
+ */
+#ifndef BINDINGS_SQL_PARTITIONS_H
+#define BINDINGS_SQL_PARTITIONS_H
+
+#include "sql/sql_common.h"
+
+/* ---- in a partition; the session uses the caller's transaction (kiln_sql_use) ---- */
+
+enum { SQL_SURVEY_NODES_MAX = 8000, SQL_SAMPLE_RECORDS = 16384 };
+
+enum sql_survey_extent {
+    SQL_SURVEY_FEW,    /* a sixteenth of the sample */
+    SQL_SURVEY_SAMPLE, /* up to SQL_SAMPLE_RECORDS */
+    SQL_SURVEY_ALL
+};
+
+/* One path that records have.  A survey lists them in the order in which a scan meets them. */
+struct sql_survey_node {
+    uint64_t id;         /* of the first record that has it */
+    uint32_t parent;     /* the number of its group's node, from 1; 0: it is at the top level */
+    kiln_field field;    /* the last of the path */
+    kiln_field previous; /* the field before it in that record and group; 0: none */
+    bool repeated;
+};
+
+struct sql_survey {
+    struct sql_survey_node *nodes;
+    uint32_t count;
+};
+
+/* Strings are borrowed from the session. */
+struct sql_column_info {
+    const char *name;
+    kiln_type type;
+    kiln_field field; /* 0 for a nested path */
+    bool repeated;
+};
+
+/* errors: KILN_INVALID (no such table; the message has the nearest name). */
+kiln_status sql_table_container(kiln_sql *sql, const char *table, kiln_container *container_out);
+/* Read records.  Free the nodes with sqlite3_free. */
+kiln_status sql_table_survey(kiln_sql *sql, const char *table, enum sql_survey_extent extent,
+                             struct sql_survey *survey_out);
+/* Give a table the columns of a survey.  No statement may have used it yet. */
+kiln_status sql_table_impose(kiln_sql *sql, const char *table, const struct sql_survey *survey);
+/* These need sql_table_impose.  The first returns the text for sqlite3_declare_vtab, to be freed
+ * with sqlite3_free, or NULL.  The second returns false after the last column. */
+char *sql_table_declaration(const kiln_sql *sql, const char *table);
+bool sql_table_column(const kiln_sql *sql, const char *table, uint32_t index,
+                      struct sql_column_info *info_out);
+
+/* ---- in the client ---- */
+
+/* The key of kiln_each identifies a row, which SQLite needs to combine the branches of an OR. */
+#define SQL_EACH_DECLARATION                                                                       \
+    "CREATE TABLE x(record INTEGER, position INTEGER, value, table_name HIDDEN, path HIDDEN, "     \
+    "PRIMARY KEY(record, position, table_name, path)) WITHOUT ROWID"
+#define SQL_SCHEMA_DECLARATION "CREATE TABLE x(type TEXT, name TEXT, tbl_name TEXT, sql TEXT)"
+
+/* Open a connection with kiln's collations and no tables.  Close it also after an error.
+ * errors: KILN_NOMEM. */
+kiln_status sql_bare_connect(const char *path, sqlite3 **sqlite_out);
+/* Restrict it as KILN_SQL_UNTRUSTED does.  Of the options, memory_bytes_max and the progress
+ * callback apply.  The session serves only sql_sqlite and kiln_sql_error.  Free it with sqlite3_free
+ * after the connection is closed, also after an error.  errors: KILN_NOMEM. */
+kiln_status sql_bare_guard(sqlite3 *sqlite, const kiln_sql_options *options, kiln_sql **sql_out);
+
+#endif

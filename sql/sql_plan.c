@@ -1,0 +1,560 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_plan.c -- decides what is pushed down to kiln_query, and compiles it.
+ *
+ * xBestIndex makes a choice, asks kiln's planner for its cost, and passes it to xFilter as text.
+ * kiln chooses the index only when the values are bound.
+ */
+#include <stdlib.h>
+
+#include "sql/sql_read_internal.h"
+
+enum { IDLE_PLANS_MAX = 32, LAST_USED_BIT = 63, FOLDED_ROWS = 10, ORDERED_ROWS = 100 };
+
+/* ---- compiling ------------------------------------------------------------------------------- */
+
+static int
+query_progress(void *sql, const kiln_query_stat *stat)
+{
+    uint64_t done = stat->entries_read + stat->records_read;
+
+    return sql_poll(sql, done, done > stat->reads_expected ? done : stat->reads_expected) !=
+           KILN_OK;
+}
+
+kiln_query_options
+sql_query_options(kiln_sql *sql, kiln_container container)
+{
+    return (kiln_query_options){.size = sizeof(kiln_query_options),
+                                .container = container,
+                                .memory_bytes = sql->options.memory_bytes_max,
+                                .progress = query_progress,
+                                .progress_context = sql};
+}
+
+kiln_status
+sql_query_status(kiln_sql *sql, kiln_status status)
+{
+    return status == KILN_CANCELED ? sql->status : sql_kiln(sql, status);
+}
+
+uint64_t
+sql_rows_expected(const struct sql_choice *choice, uint64_t wanted)
+{
+    if (wanted != 0)
+        return wanted;
+    return choice->order_count > 0 && (choice->flags & SQL_PLAN_GROUP_BY) == 0 ? ORDERED_ROWS : 0;
+}
+
+static kiln_status
+query_compile(const struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out)
+{
+    const struct sql_table *table = plan->table;
+    const struct sql_choice *choice = &plan->choice;
+    kiln_query_options options = sql_query_options(table->sql, table->container);
+    kiln_term terms[2 * SQL_CONDITIONS_MAX + 1];
+    kiln_column order[SQL_ORDER_MAX], count = {.select = KILN_SELECT_COUNT};
+    uint32_t operands = 0;
+
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        kiln_path path = sql_path_of(table, choice->conditions[i].column);
+        path.collation = choice->conditions[i].collation;
+        uint32_t added = sql_condition_terms(plan->ops[i], path, i, terms + options.where_count);
+        options.where_count += added;
+        operands += added > 0;
+    }
+    if (operands > 1)
+        terms[options.where_count++] = (kiln_term){.op = KILN_OP_AND, .operands = operands};
+    for (uint32_t i = 0; i < choice->order_count; i++) {
+        order[i] = (kiln_column){.flags = (choice->descending >> i & 1) != 0 ? KILN_DESCENDING : 0,
+                                 .path = sql_path_of(table, choice->order[i])};
+        if (choice->order[i] != SQL_ROWID)
+            order[i].path.collation = table->columns[choice->order[i]].transform;
+    }
+    options.flags = KILN_QUERY_FIRST;
+    options.where = terms;
+    options.columns = purpose == SQL_FOR_COUNT ? &count : plan->columns;
+    options.column_count = purpose == SQL_FOR_COUNT ? 1 : plan->width;
+    options.order = order;
+    if (purpose == SQL_FOR_ORDERED ||
+        (purpose == SQL_FOR_ROWS && (choice->flags & SQL_PLAN_GROUPS) == 0))
+        options.order_count = choice->order_count;
+    if ((choice->flags & SQL_PLAN_SORTS) != 0 && purpose == SQL_FOR_ROWS)
+        options.flags |= KILN_QUERY_PAGED; /* a second run must order ties the same way */
+    return sql_kiln(table->sql, kiln_query_new(table->sql->txn, &options, query_out));
+}
+
+kiln_status
+sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out)
+{
+    struct sql_compiled *compiled = &plan->compiled[purpose];
+    kiln_status rc = KILN_OK;
+
+    if (compiled->query == NULL || memcmp(compiled->ops, plan->ops, sizeof(plan->ops)) != 0) {
+        kiln_query_free(compiled->query);
+        compiled->query = NULL;
+        memcpy(compiled->ops, plan->ops, sizeof(plan->ops));
+        rc = query_compile(plan, purpose, &compiled->query);
+    }
+    *query_out = compiled->query;
+    return rc;
+}
+
+/* ---- plans ----------------------------------------------------------------------------------- */
+
+static void
+plan_clear(struct sql_plan *plan)
+{
+    sql_join_forget(plan);
+    for (int purpose = 0; purpose < SQL_PURPOSES; purpose++)
+        kiln_query_free(plan->compiled[purpose].query);
+    sql_arena_free(&plan->lists);
+    sqlite3_free(plan->code);
+    sqlite3_free(plan->slots);
+    sqlite3_free(plan->columns);
+}
+
+static void
+plans_free(struct sql_plan *plan)
+{
+    while (plan != NULL) {
+        struct sql_plan *next = plan->next;
+        plan_clear(plan);
+        sqlite3_free(plan);
+        plan = next;
+    }
+}
+
+void
+sql_plans_free(struct sql_table *table)
+{
+    plans_free(table->plans);
+    table->plans = NULL;
+}
+
+static void
+column_select(struct sql_plan *plan, int column)
+{
+    if (column != SQL_ROWID)
+        plan->slots[column] = (int)plan->width;
+    plan->columns[plan->width++] = (kiln_column){.path = sql_path_of(plan->table, column)};
+}
+
+/* SQLite counts the column of a MATCH as used, although it may never read it.  If no other column
+ * is used, the rows can come from the index alone, and that one is read on demand. */
+static bool
+uses_only_searched(const struct sql_choice *choice)
+{
+    uint64_t searched = 0;
+
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        const struct sql_condition *condition = &choice->conditions[i];
+        if (condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH && condition->exact &&
+            condition->column < LAST_USED_BIT)
+            searched |= UINT64_C(1) << condition->column;
+    }
+    return (choice->used & ~searched) == 0;
+}
+
+/* The keys of a grouping come first.  A JSON column is read from its record on demand. */
+static kiln_status
+columns_select(struct sql_plan *plan)
+{
+    const struct sql_table *table = plan->table;
+    const struct sql_choice *choice = &plan->choice;
+
+    plan->slots = sql_alloc(table->column_count * sizeof(*plan->slots));
+    plan->columns = sql_alloc((table->column_count + SQL_ORDER_MAX) * sizeof(*plan->columns));
+    if (plan->slots == NULL || plan->columns == NULL)
+        return sql_no_memory(table->sql);
+    memset(plan->slots, 0xff, table->column_count * sizeof(*plan->slots));
+    for (uint32_t i = 0; i < choice->order_count && (choice->flags & SQL_PLAN_GROUPS) != 0; i++)
+        column_select(plan, choice->order[i]);
+    if (uses_only_searched(choice))
+        return KILN_OK;
+    for (uint32_t i = 0; i < table->column_count; i++)
+        if ((choice->used >> (i < LAST_USED_BIT ? i : LAST_USED_BIT) & 1) != 0 &&
+            plan->slots[i] < 0 && !sql_column_is_json(&table->columns[i]))
+            column_select(plan, (int)i);
+    return KILN_OK;
+}
+
+static void
+choice_write(const struct sql_choice *choice, sqlite3_str *text)
+{
+    sqlite3_str_appendf(text, "[%llx %x %x %x %x", (unsigned long long)choice->used, choice->flags,
+                        choice->condition_count, choice->order_count, choice->descending);
+    for (uint32_t i = 0; i < choice->condition_count; i++)
+        sqlite3_str_appendf(text, " %x.%x.%x", choice->conditions[i].column + 1,
+                            choice->conditions[i].relation,
+                            choice->conditions[i].exact + 2 * choice->conditions[i].folded +
+                                choice->conditions[i].collation);
+    for (uint32_t i = 0; i < choice->order_count; i++)
+        sqlite3_str_appendf(text, " %x", choice->order[i] + 1);
+    sqlite3_str_appendall(text, "]");
+}
+
+static uint64_t
+number_read(char **at)
+{
+    return strtoull(*at + 1, at, 16);
+}
+
+static void
+choice_read(char *at, struct sql_choice *choice)
+{
+    choice->used = number_read(&at);
+    choice->flags = (uint32_t)number_read(&at);
+    choice->condition_count = (uint32_t)number_read(&at);
+    choice->order_count = (uint32_t)number_read(&at);
+    choice->descending = (uint32_t)number_read(&at);
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        choice->conditions[i].column = (int)number_read(&at) - 1;
+        choice->conditions[i].relation = (int)number_read(&at);
+        uint64_t kind = number_read(&at);
+        choice->conditions[i].exact = (kind & 1) != 0;
+        choice->conditions[i].collation = (uint32_t)kind & KILN_TRANSFORM_MASK;
+        choice->conditions[i].folded = kind == 2;
+    }
+    for (uint32_t i = 0; i < choice->order_count; i++)
+        choice->order[i] = (int)number_read(&at) - 1;
+}
+
+kiln_status
+sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_out)
+{
+    struct sql_plan **link = &table->plans, *plan;
+    uint32_t passed = 0;
+    kiln_status rc;
+
+    for (; *link != NULL && strcmp((*link)->code, code) != 0; link = &(*link)->next)
+        passed++;
+    *plan_out = *link;
+    if (*link != NULL) {
+        *link = (*link)->next;
+        return KILN_OK;
+    }
+    /* The oldest plan goes, unless a running join still needs its hash table. */
+    for (link = &table->plans; passed >= IDLE_PLANS_MAX && *link != NULL; link = &(*link)->next) {
+        if ((*link)->next == NULL && !(*link)->hashed) {
+            plans_free(*link);
+            *link = NULL;
+            break;
+        }
+    }
+    plan = sql_alloc(sizeof(*plan));
+    if (plan == NULL)
+        return sql_no_memory(table->sql);
+    plan->table = table;
+    SQL_TRY(sql_copy(table->sql, code, &plan->code));
+    choice_read(plan->code, &plan->choice);
+    SQL_TRY(columns_select(plan));
+    *plan_out = plan;
+    plan = NULL;
+out:
+    plans_free(plan);
+    return rc;
+}
+
+void
+sql_plan_return(struct sql_plan *plan, bool stop)
+{
+    for (int purpose = 0; purpose < SQL_PURPOSES && stop; purpose++)
+        if (plan->compiled[purpose].query != NULL)
+            kiln_query_stop(plan->compiled[purpose].query);
+    sql_arena_reset(&plan->lists);
+    if (!plan->hashed && plan->buckets.slots != NULL)
+        sql_buckets_free(&plan->buckets);
+    plan->next = plan->table->plans;
+    plan->table->plans = plan;
+}
+
+/* ---- xBestIndex ------------------------------------------------------------------------------ */
+
+struct offer {
+    struct sql_table *table;
+    sqlite3_index_info *info;
+    struct sql_choice choice;
+    sqlite3_value *literals[SQL_CONDITIONS_MAX]; /* NULL: the value is not known yet */
+    int constraints[SQL_CONDITIONS_MAX];
+    double rows, cost;
+    bool sorts;
+    char *text;
+};
+
+static bool
+column_is_comparable(const struct sql_table *table, int column)
+{
+    return column == SQL_ROWID || (!sql_column_is_json(&table->columns[column]) &&
+                                   table->columns[column].collation == NULL);
+}
+
+static bool
+constraint_fits(const struct offer *offer, int number)
+{
+    const struct sqlite3_index_constraint *constraint = &offer->info->aConstraint[number];
+    int column = constraint->iColumn < 0 ? SQL_ROWID : constraint->iColumn;
+
+    switch (constraint->usable ? constraint->op : 0) {
+    case SQLITE_INDEX_CONSTRAINT_ISNULL:
+    case SQLITE_INDEX_CONSTRAINT_ISNOTNULL:
+        return column != SQL_ROWID && column_is_comparable(offer->table, column);
+    case SQLITE_INDEX_CONSTRAINT_NE: /* SQLite 3.40 does not report its collation */
+        return column_is_comparable(offer->table, column) &&
+               sql_type_of(offer->table, column) != KILN_TEXT &&
+               sql_type_of(offer->table, column) != KILN_DATETIME;
+    case SQLITE_INDEX_CONSTRAINT_EQ:
+    case SQLITE_INDEX_CONSTRAINT_IS:
+    case SQLITE_INDEX_CONSTRAINT_LT:
+    case SQLITE_INDEX_CONSTRAINT_LE:
+    case SQLITE_INDEX_CONSTRAINT_GT:
+    case SQLITE_INDEX_CONSTRAINT_GE: break;
+    default: return false;
+    }
+    if (column != SQL_ROWID && sql_column_is_json(&offer->table->columns[column]))
+        return false;
+    kiln_type type = sql_type_of(offer->table, column);
+    if (type != KILN_TEXT && type != KILN_DATETIME)
+        return true;
+    return sqlite3_stricmp(sqlite3_vtab_collation(offer->info, number),
+                           type == KILN_TEXT ? "BINARY" : SQL_TIME_COLLATION) == 0;
+}
+
+static bool
+constraint_is_folded(const struct offer *offer, int number)
+{
+    const struct sqlite3_index_constraint *constraint = &offer->info->aConstraint[number];
+    const char *collation = sqlite3_vtab_collation(offer->info, number);
+
+    return constraint->usable && constraint->iColumn >= 0 &&
+           (constraint->op == SQLITE_INDEX_CONSTRAINT_EQ ||
+            constraint->op == SQLITE_INDEX_CONSTRAINT_IS) &&
+           !sqlite3_vtab_in(offer->info, number, -1) &&
+           offer->table->columns[constraint->iColumn].type == KILN_TEXT &&
+           !offer->table->columns[constraint->iColumn].repeated &&
+           (sqlite3_stricmp(collation, "NOCASE") == 0 || sqlite3_stricmp(collation, "RTRIM") == 0);
+}
+
+static bool
+relation_has_value(int relation)
+{
+    return relation != SQLITE_INDEX_CONSTRAINT_ISNULL &&
+           relation != SQLITE_INDEX_CONSTRAINT_ISNOTNULL;
+}
+
+static void
+conditions_choose(struct offer *offer)
+{
+    sqlite3_index_info *info = offer->info;
+    struct sql_choice *choice = &offer->choice;
+
+    for (int i = 0; i < info->nConstraint && choice->condition_count < SQL_CONDITIONS_MAX; i++) {
+        uint32_t collation;
+        bool transformed = sql_text_constraint(offer->table, info, i, &collation);
+        bool folded = !transformed && constraint_is_folded(offer, i);
+        if (!transformed && !folded && !constraint_fits(offer, i))
+            continue;
+        uint32_t number = choice->condition_count++;
+        struct sql_condition *condition = &choice->conditions[number];
+        sqlite3_value **literal = &offer->literals[number];
+        offer->constraints[number] = i;
+        condition->column =
+            info->aConstraint[i].iColumn < 0 ? SQL_ROWID : info->aConstraint[i].iColumn;
+        condition->relation = info->aConstraint[i].op;
+        if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && sqlite3_vtab_in(info, i, 1))
+            condition->relation = SQL_IN;
+        else if (sqlite3_vtab_rhs_value(info, i, literal) != SQLITE_OK)
+            *literal = NULL;
+        condition->exact = sql_type_of(offer->table, condition->column) != KILN_TEXT ||
+                           !relation_has_value(condition->relation) ||
+                           (*literal != NULL && sqlite3_value_type(*literal) == SQLITE_TEXT);
+        condition->folded = folded;
+        condition->exact &= !folded;
+        condition->collation = collation;
+        if (transformed)
+            condition->exact = condition->relation == SQLITE_INDEX_CONSTRAINT_MATCH;
+        if (sql_condition_is_key(condition) && *literal == NULL)
+            choice->flags |= SQL_PLAN_JOINS;
+    }
+    for (uint32_t i = 0; i < choice->condition_count; i++) {
+        struct sql_condition *condition = &choice->conditions[i];
+        /* SQLite checks IN again, so that a run is free to ignore a list that is too long.
+         * A hash join leaves text searches to SQLite. */
+        condition->exact &= condition->relation != SQL_IN &&
+                            (condition->collation == 0 || (choice->flags & SQL_PLAN_JOINS) == 0);
+        info->aConstraintUsage[offer->constraints[i]].argvIndex = (int)i + 1;
+        info->aConstraintUsage[offer->constraints[i]].omit = condition->exact;
+        if (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ && condition->exact &&
+            (condition->column == SQL_ROWID || offer->table->columns[condition->column].unique))
+            info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
+    }
+}
+
+/* SQLite applies both itself.  They are only hints, because it may offer them although it filters
+ * the rows further. */
+static void
+limit_choose(struct offer *offer)
+{
+    sqlite3_index_info *info = offer->info;
+    int argument = (int)offer->choice.condition_count;
+
+    for (uint32_t flag = SQL_PLAN_LIMIT; flag <= SQL_PLAN_OFFSET; flag *= 2) {
+        int op =
+            flag == SQL_PLAN_LIMIT ? SQLITE_INDEX_CONSTRAINT_LIMIT : SQLITE_INDEX_CONSTRAINT_OFFSET;
+        for (int i = 0; i < info->nConstraint && (offer->choice.flags & flag) == 0; i++) {
+            if (info->aConstraint[i].usable && info->aConstraint[i].op == op) {
+                info->aConstraintUsage[i].argvIndex = ++argument;
+                offer->choice.flags |= flag;
+            }
+        }
+    }
+}
+
+static void
+order_choose(struct offer *offer)
+{
+    const sqlite3_index_info *info = offer->info;
+    struct sql_choice *choice = &offer->choice;
+
+    if (info->nOrderBy > SQL_ORDER_MAX)
+        return;
+    for (int i = 0; i < info->nOrderBy; i++) {
+        choice->order[i] = info->aOrderBy[i].iColumn < 0 ? SQL_ROWID : info->aOrderBy[i].iColumn;
+        choice->descending |= (uint32_t)(info->aOrderBy[i].desc != 0) << i;
+        /* Groups are hashed by their bytes, so a collation serves only a plain ORDER BY. */
+        if (!column_is_comparable(offer->table, choice->order[i]) &&
+            (offer->table->columns[choice->order[i]].transform == 0 ||
+             offer->table->columns[choice->order[i]].repeated ||
+             sqlite3_vtab_distinct(offer->info) != 0))
+            return;
+    }
+    choice->order_count = (uint32_t)info->nOrderBy;
+}
+
+/* Sets the conditions of a plan for an estimate.  Returns true if all values are known. */
+static bool
+literals_bind(const struct offer *offer, struct sql_plan *plan)
+{
+    struct sql_binding binding = {.sql = offer->table->sql};
+    bool known = true;
+
+    for (uint32_t i = 0; i < plan->choice.condition_count; i++) {
+        const struct sql_condition *condition = &plan->choice.conditions[i];
+        plan->ops[i] = SQL_ALWAYS;
+        if (condition->folded)
+            continue;
+        if ((offer->literals[i] != NULL || !relation_has_value(condition->relation)) &&
+            sql_condition_bind(&binding, sql_type_of(offer->table, condition->column),
+                               condition->relation, offer->literals[i], &plan->ops[i],
+                               &plan->values[i]) == KILN_OK)
+            continue;
+        plan->ops[i] = sql_op_of(condition->relation);
+        known = false;
+    }
+    return known;
+}
+
+static kiln_status
+estimate(struct offer *offer)
+{
+    kiln_sql *sql = offer->table->sql;
+    struct sql_plan plan = {.table = offer->table, .choice = offer->choice};
+    kiln_query_args args = {.size = sizeof(args)};
+    kiln_plan found = {.size = sizeof(found)};
+    kiln_query *query;
+    kiln_status rc;
+
+    if (literals_bind(offer, &plan)) {
+        args.values = plan.values;
+        args.value_count = plan.choice.condition_count;
+    }
+    SQL_TRY(columns_select(&plan));
+    SQL_TRY(sql_plan_query(&plan, SQL_FOR_ROWS, &query));
+    kiln_query_expect(query, sql_rows_expected(&plan.choice, 0));
+    SQL_KILN(sql, kiln_query_plan(query, sql->txn, &args, &found));
+    offer->rows = found.rows > 1 ? found.rows : 1;
+    offer->cost = found.cost + offer->rows;
+    for (uint32_t i = 0; i < plan.choice.condition_count; i++)
+        if (plan.choice.conditions[i].folded && offer->rows > FOLDED_ROWS)
+            offer->rows = FOLDED_ROWS;
+    offer->sorts = (found.flags & KILN_PLAN_SORTS) != 0;
+    sqlite3_free(offer->text);
+    rc = sql_copy(sql, found.text, &offer->text);
+out:
+    plan_clear(&plan);
+    return rc;
+}
+
+/*
+ * The order is consumed if an index gives it, if it is that of a GROUP BY, or if there is a LIMIT.
+ * SQLite does any other sort, because in a join it sorts only once.
+ */
+static kiln_status
+order_decide(struct offer *offer)
+{
+    struct sql_choice *choice = &offer->choice;
+    bool groups = sqlite3_vtab_distinct(offer->info) == 1;
+    kiln_status rc;
+
+    choice->flags |= groups ? SQL_PLAN_GROUP_BY : 0;
+    SQL_TRY(estimate(offer));
+    if (choice->order_count == 0 || (!offer->sorts && !groups))
+        goto out;
+    if (groups) {
+        double ordered_cost = offer->sorts ? -1 : offer->cost;
+        choice->flags |= SQL_PLAN_GROUPS;
+        SQL_TRY(estimate(offer));
+        if (ordered_cost < 0 || offer->cost + offer->rows < ordered_cost)
+            goto out;
+        choice->flags &= ~(uint32_t)SQL_PLAN_GROUPS;
+    } else if ((choice->flags & SQL_PLAN_LIMIT) != 0) {
+        choice->flags |= SQL_PLAN_SORTS;
+        goto out;
+    } else {
+        choice->order_count = 0;
+    }
+    rc = estimate(offer);
+out:
+    return rc;
+}
+
+int
+sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    struct sql_table *table = ((struct sql_vtab *)vtab)->table;
+    struct offer offer = {.table = table, .info = info, .choice = {.used = info->colUsed}};
+    sqlite3_str *text;
+    kiln_status rc;
+
+    conditions_choose(&offer);
+    limit_choose(&offer);
+    order_choose(&offer);
+    SQL_TRY(sql_read(table->sql));
+    rc = order_decide(&offer);
+    /* The dictionary has changed, and xOpen will have the statement compiled again. */
+    if ((rc == KILN_NOTFOUND || rc == KILN_CONSTRAINT) && offer.text == NULL) {
+        offer.rows = offer.cost = 1e6;
+        rc = KILN_OK;
+    }
+    SQL_TRY(rc);
+    if ((info->idxFlags & SQLITE_INDEX_SCAN_UNIQUE) != 0)
+        offer.rows = 1;
+    info->orderByConsumed = offer.choice.order_count > 0;
+    info->estimatedRows = offer.rows < 1e18 ? (int64_t)offer.rows : INT64_MAX;
+    /* A join on equality becomes a hash join at worst, so it must beat the plain scan. */
+    info->estimatedCost =
+        (offer.choice.flags & SQL_PLAN_JOINS) != 0 ? offer.cost * 0.75 : offer.cost;
+    text = sqlite3_str_new(NULL);
+    sqlite3_str_appendf(text, "%s%s ", offer.text != NULL ? offer.text : "",
+                        (offer.choice.flags & SQL_PLAN_GROUPS) != 0 ? ", hash groups" : "");
+    info->idxNum = sqlite3_str_length(text); /* where the code begins */
+    choice_write(&offer.choice, text);
+    info->idxStr = sqlite3_str_finish(text);
+    info->needToFreeIdxStr = 1;
+    if (info->idxStr == NULL)
+        rc = sql_no_memory(table->sql);
+out:
+    sqlite3_free(offer.text);
+    sql_idle(table->sql);
+    return sql_report(vtab, rc);
+}

@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_read_internal.h -- plans, their conditions, and rows in hash buckets. */
+#ifndef BINDINGS_SQL_READ_INTERNAL_H
+#define BINDINGS_SQL_READ_INTERNAL_H
+
+#include "sql/sql_internal.h"
+
+enum { SQL_CONDITIONS_MAX = 16, SQL_ORDER_MAX = 16, SQL_ROWID = -1 };
+
+/* ---- sql_buckets.c --------------------------------------------------------------------------- */
+
+struct sql_arena {
+    struct sql_block *block;
+    char *free;
+    size_t left;
+    uint64_t bytes;
+};
+/* Aligned to 8 bytes; NULL if memory is short. */
+void *sql_arena_take(struct sql_arena *arena, size_t size);
+/* Makes the datum own its text or bytes. */
+bool sql_arena_keep(struct sql_arena *arena, kiln_datum *datum);
+/* Empties it, and keeps one small block. */
+void sql_arena_reset(struct sql_arena *arena);
+void sql_arena_free(struct sql_arena *arena);
+
+/* Some rows of a bucket: capacity ids, then capacity rows of values. */
+struct sql_chunk {
+    struct sql_chunk *next;
+    uint32_t count, capacity;
+    uint64_t ids[];
+};
+
+/* The rows with one key, in the order in which they were added. */
+struct sql_bucket {
+    struct sql_chunk *first, *last;
+    uint64_t hash;
+    kiln_datum key[];
+};
+
+struct sql_buckets {
+    uint32_t key_count, width;
+    struct sql_arena arena;
+    struct sql_bucket **slots; /* a hash table; after sql_buckets_sort, `count` in key order */
+    size_t slot_count, count;
+};
+
+static inline kiln_datum *
+sql_chunk_values(struct sql_chunk *chunk)
+{
+    return (kiln_datum *)(void *)(chunk->ids + chunk->capacity);
+}
+
+/* Copies a key of key_count values and a row of `width`.  False if memory is short. */
+bool sql_buckets_add(struct sql_buckets *buckets, const kiln_datum *key, uint64_t id,
+                     const kiln_datum *values);
+struct sql_bucket *sql_buckets_find(const struct sql_buckets *buckets, const kiln_datum *key);
+/* Bit i of `descending` reverses key i.  Nothing can be added or found afterwards. */
+void sql_buckets_sort(struct sql_buckets *buckets, uint32_t descending);
+uint64_t sql_buckets_bytes(const struct sql_buckets *buckets);
+void sql_buckets_free(struct sql_buckets *buckets);
+
+/* ---- sql_conditions.c ------------------------------------------------------------------------ */
+
+enum {                   /* a bound condition is a kiln_op or one of these */
+       SQL_ALWAYS = 100, /* it cannot be pushed down; SQLite checks it */
+       SQL_NEVER,
+       SQL_MISSING
+};
+enum { SQL_IN = 1 }; /* in addition to SQLITE_INDEX_CONSTRAINT_*, which start at 2 */
+
+/* One term of the WHERE clause: column RELATION value. */
+struct sql_condition {
+    int column;         /* or SQL_ROWID */
+    int relation;       /* SQLITE_INDEX_CONSTRAINT_* or SQL_IN */
+    bool exact;         /* SQLite does not check it again */
+    bool folded;        /* an equality by NOCASE or RTRIM, which only a hash join can use */
+    uint32_t collation; /* not 0: a text search, or a comparison that an index with it serves */
+};
+
+/* Can it be part of the key of a hash join? */
+static inline bool
+sql_condition_is_key(const struct sql_condition *condition)
+{
+    return condition->collation == 0 && (condition->relation == SQLITE_INDEX_CONSTRAINT_EQ ||
+                                         condition->relation == SQLITE_INDEX_CONSTRAINT_IS);
+}
+
+struct sql_binding {
+    kiln_sql *sql;
+    struct sql_arena *arena; /* for lists */
+    uint32_t list_max;       /* a longer list gives SQL_ALWAYS */
+};
+/* The operation for a value of the column's own type. */
+uint8_t sql_op_of(int relation);
+/* Converts SQLite's comparison with a value to one of kiln.  A text is borrowed from the value. */
+kiln_status sql_condition_bind(const struct sql_binding *binding, kiln_type type, int relation,
+                               sqlite3_value *value, uint8_t *op_out, kiln_datum *datum_out);
+/* Does a value satisfy a bound condition other than IN? */
+bool sql_condition_holds(uint8_t op, const kiln_datum *value, const kiln_datum *operand);
+/* Appends the terms of a bound condition; at most two. */
+uint32_t sql_condition_terms(uint8_t op, kiln_path path, uint32_t parameter, kiln_term *terms);
+
+/* ---- sql_text.c ------------------------------------------------------------------------------ */
+
+/* Is it a MATCH, or another constraint that an index with a transform serves? */
+bool sql_text_constraint(const struct sql_table *table, sqlite3_index_info *info, int number,
+                         uint32_t *collation_out);
+/* sql_condition_bind for MATCH, LIKE and GLOB.  The last two become a wider KILN_OP_CONTAINS. */
+kiln_status sql_search_bind(kiln_sql *sql, int relation, sqlite3_value *value, uint8_t *op_out,
+                            kiln_datum *datum_out);
+
+/* ---- sql_plan.c ------------------------------------------------------------------------------ */
+
+enum {
+    SQL_PLAN_GROUPS = 1,   /* the order comes from hashing */
+    SQL_PLAN_SORTS = 2,    /* the order needs a sort, which keeps only the rows up to the limit */
+    SQL_PLAN_LIMIT = 4,    /* LIMIT follows the conditions in the arguments of xFilter ... */
+    SQL_PLAN_OFFSET = 8,   /* ... and then OFFSET */
+    SQL_PLAN_JOINS = 16,   /* it may be the inner loop of a join on equality */
+    SQL_PLAN_GROUP_BY = 32 /* the order is that of a GROUP BY, whatever provides it */
+};
+
+/* What xBestIndex has decided. */
+struct sql_choice {
+    uint64_t used; /* sqlite3_index_info.colUsed */
+    uint32_t flags;
+    uint32_t condition_count, order_count;
+    uint32_t descending; /* a bit for each key of the order */
+    struct sql_condition conditions[SQL_CONDITIONS_MAX];
+    int order[SQL_ORDER_MAX];
+};
+
+enum sql_purpose {
+    SQL_FOR_ROWS,    /* in the order of the choice, unless that comes from hashing */
+    SQL_FOR_ORDERED, /* always in that order */
+    SQL_FOR_COUNT,
+    SQL_PURPOSES
+};
+
+/* A compiled query, for one combination of bound conditions. */
+struct sql_compiled {
+    kiln_query *query;
+    uint8_t ops[SQL_CONDITIONS_MAX];
+};
+
+/* A choice with its queries.  A cursor has it alone; between statements it waits in its table. */
+struct sql_plan {
+    struct sql_plan *next;
+    struct sql_table *table;
+    struct sql_choice choice;
+    char *code;
+    int *slots;           /* by column: its place in a row; -1: it is not selected */
+    kiln_column *columns; /* of a row */
+    uint32_t width;
+    struct sql_compiled compiled[SQL_PURPOSES];
+    uint8_t ops[SQL_CONDITIONS_MAX]; /* of the current run */
+    kiln_datum values[SQL_CONDITIONS_MAX];
+    struct sql_arena lists;
+    struct sql_buckets buckets; /* the groups of a run, or the hash table of a join */
+
+    /* sql_join.c.  These are valid while the three numbers are those of the session and table. */
+    uint64_t statement_epoch, epoch, changes;
+    uint64_t runs, wasted, record_count;
+    bool hashed, loose;
+    struct sql_plan *next_join;
+};
+
+static inline kiln_type
+sql_type_of(const struct sql_table *table, int column)
+{
+    return column == SQL_ROWID ? KILN_INT : table->columns[column].type;
+}
+
+static inline kiln_path
+sql_path_of(const struct sql_table *table, int column)
+{
+    if (column == SQL_ROWID)
+        return (kiln_path){0};
+    return (kiln_path){table->columns[column].path, table->columns[column].path_count, 0};
+}
+
+int sql_vtab_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
+/* An idle plan with this code, or a new one. */
+kiln_status sql_plan_take(struct sql_table *table, const char *code, struct sql_plan **plan_out);
+/* Without `stop` its queries keep their cursors, until the transaction ends. */
+void sql_plan_return(struct sql_plan *plan, bool stop);
+/* Options with the session's limits and progress callback. */
+kiln_query_options sql_query_options(kiln_sql *sql, kiln_container container);
+/* Converts the result of a query call; a cancellation keeps the reason that sql_poll has given. */
+kiln_status sql_query_status(kiln_sql *sql, kiln_status status);
+/* For kiln_query_expect.  `wanted` is LIMIT plus OFFSET, or 0.  SQLite reveals no LIMIT in a join, so
+ * any ORDER BY counts as one that may stop early. */
+uint64_t sql_rows_expected(const struct sql_choice *choice, uint64_t wanted);
+/* The query for plan->ops, compiled if necessary. */
+kiln_status sql_plan_query(struct sql_plan *plan, enum sql_purpose purpose, kiln_query **query_out);
+
+/* ---- sql_direct.c ---------------------------------------------------------------------------- */
+
+/* For a statement that SQLite has just compiled, with `width` columns.  NULL: it is not direct. */
+struct sql_direct *sql_direct_new(kiln_sql *sql, const char *text, uint32_t width);
+void sql_direct_free(struct sql_direct *direct);
+/* Has its table been replaced? */
+bool sql_direct_is_stale(const struct sql_direct *direct);
+/* Begins a run, which counts as a cursor until sql_direct_end.  False: SQLite must do this run. */
+bool sql_direct_begin(struct sql_direct *direct, const kiln_datum *parameters);
+/* Moves to the next row; KILN_NOTFOUND after the last. */
+kiln_status sql_direct_next(struct sql_direct *direct);
+/* Copies the current row, with its texts in the arena. */
+kiln_status sql_direct_read(const struct sql_direct *direct, struct sql_arena *arena,
+                            kiln_datum *row_out);
+void sql_direct_end(struct sql_direct *direct);
+
+/* ---- sql_join.c ------------------------------------------------------------------------------ */
+
+/* Before each run.  Decides whether the run uses the hash table (plan->hashed), and builds it. */
+kiln_status sql_join_prepare(struct sql_plan *plan);
+/* Forgets the earlier runs if they belong to another statement or to other data. */
+void sql_join_validate(struct sql_plan *plan);
+/* After a run that did not use the hash table. */
+void sql_join_account(struct sql_plan *plan, const kiln_query *query);
+/* The rows that may match; NULL: none. */
+struct sql_bucket *sql_join_find(struct sql_plan *plan);
+/* Does such a row satisfy the remaining conditions? */
+bool sql_join_accepts(const struct sql_plan *plan, uint64_t id, const kiln_datum *row);
+void sql_join_forget(struct sql_plan *plan);
+
+#endif

@@ -1,0 +1,555 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_statement.c -- the public calls on a statement. */
+#include "sql/sql_read_internal.h"
+
+enum kind {
+    PLAIN,
+    DDL, /* sql_ddl runs it; SQLite has not compiled it */
+    BEGIN,
+    BEGIN_IMMEDIATE, /* or EXCLUSIVE */
+    END              /* COMMIT, or ROLLBACK without TO */
+};
+enum state { READY, RUNNING, RUNNING_DIRECT, FINISHED };
+enum { BATCH_ROWS_DEFAULT = 1024, BATCH_BYTES_MAX = 1 << 20, WINDOW_BYTES_MIN = 4096 };
+
+struct kiln_sql_statement {
+    kiln_sql *sql;
+    kiln_sql_statement *next, **link;
+    sqlite3_stmt *compiled;
+    struct sql_direct *direct; /* NULL: SQLite does every run */
+    char *text;
+    enum kind kind;
+    enum state state;
+    bool changes_rows, bound;
+    uint32_t parameter_count;
+    uint64_t deadline_ns, result_bytes, changes;
+    struct sql_arena parameters, batch;
+    kiln_datum *arguments; /* for `direct`; in `parameters` */
+    kiln_datum *values;    /* the current row or batch */
+    uint32_t value_capacity;
+};
+
+/* ---- preparing ------------------------------------------------------------------------------- */
+
+/* Copies the first statement.  The text is read in growing windows, so that a long script costs
+ * time in proportion to its length. */
+static kiln_status
+statement_copy(kiln_sql *sql, const char *text, size_t size, size_t *used_out, char **copy_out)
+{
+    size_t size_max = (sql->options.flags & KILN_SQL_UNTRUSTED) != 0 ? KILN_SQL_UNTRUSTED_TEXT_MAX
+                                                                     : KILN_SQL_TEXT_MAX;
+
+    for (size_t window = WINDOW_BYTES_MIN;; window *= 4) {
+        window = window < size ? window : size;
+        window = window <= size_max ? window : size_max + 1;
+        sqlite3_free(*copy_out);
+        char *copy = *copy_out = sqlite3_malloc64(window + 1);
+        if (copy == NULL)
+            return sql_no_memory(sql);
+        if (window > 0)
+            memcpy(copy, text, window);
+        copy[window] = '\0';
+        size_t end = (size_t)(sql_statement_end(copy) - copy);
+        if (end > size_max)
+            return sql_fail(sql, KILN_TOOBIG, "the statement exceeds the limit of %zu bytes",
+                            size_max);
+        if (copy[end] == '\0' && end < window)
+            return sql_fail(sql, KILN_INVALID, "the statement contains a zero byte");
+        if (copy[end] == ';' || window == size) {
+            *used_out = end + (copy[end] == ';');
+            copy[end] = '\0';
+            return KILN_OK;
+        }
+    }
+}
+
+/* Skips empty statements.  *copy_out has no tokens if there is no other. */
+static kiln_status
+statement_find(kiln_sql *sql, const char *text, size_t size, size_t *used_out, char **copy_out)
+{
+    size_t used = 0;
+    kiln_status rc;
+
+    *used_out = 0;
+    do {
+        rc = statement_copy(sql, text + *used_out, size - *used_out, &used, copy_out);
+        *used_out += used;
+    } while (rc == KILN_OK && *used_out < size && sql_token_at(*copy_out).kind == SQL_END);
+    return rc;
+}
+
+static enum kind
+kind_of(const char *text)
+{
+    struct sql_token first = sql_token_at(text);
+
+    if (sql_token_defines(first))
+        return DDL;
+    if (sql_token_is(first, "BEGIN"))
+        return sql_has_keyword(text, "IMMEDIATE") || sql_has_keyword(text, "EXCLUSIVE")
+                   ? BEGIN_IMMEDIATE
+                   : BEGIN;
+    if (sql_token_is(first, "COMMIT") || sql_token_is(first, "END") ||
+        (sql_token_is(first, "ROLLBACK") && !sql_has_keyword(text, "TO")))
+        return END;
+    return PLAIN;
+}
+
+/* SQLite would answer these about its own empty database, which would pass for kiln's answer. */
+static kiln_status
+pragma_check(kiln_sql *sql, const char *text)
+{
+    struct sql_token first = sql_token_at(text);
+
+    if (!sql_token_is(first, "PRAGMA"))
+        return KILN_OK;
+    struct sql_token name = sql_token_after(first);
+    if (sql_token_is(name, "main") && sql_token_is(sql_token_after(name), "."))
+        name = sql_token_after(sql_token_after(name));
+    if (sql_token_is(name, "integrity_check") || sql_token_is(name, "quick_check"))
+        return sql_fail(sql, KILN_INVALID,
+                        "this PRAGMA does not see kiln's tables; use kiln check or kiln_check()");
+    if (sql_token_is(name, "index_list") || sql_token_is(name, "table_list"))
+        return sql_fail(sql, KILN_INVALID,
+                        "this PRAGMA does not see kiln's tables; query the table kiln_schema");
+    return KILN_OK;
+}
+
+/* The reader is held like a cursor's, so that the whole statement is planned on one snapshot. */
+static kiln_status
+statement_compile(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = KILN_OK;
+
+    sql->cursor_count++;
+    for (bool again = true, first = true; again; first = false) {
+        if (statement->kind == PLAIN)
+            SQL_TRY(sql_refresh(sql));
+        rc = sql_sqlite(
+            sql, sql->sqlite,
+            sqlite3_prepare_v2(sql->sqlite, statement->text, -1, &statement->compiled, NULL));
+        again = first && rc == KILN_INVALID && sql_look_harder(sql, statement->text);
+    }
+    if (rc == KILN_INVALID)
+        sql_suggest(sql, statement->text);
+    SQL_TRY(rc);
+    statement->parameter_count = (uint32_t)sqlite3_bind_parameter_count(statement->compiled);
+    statement->changes_rows = statement->kind == PLAIN &&
+                              !sqlite3_stmt_readonly(statement->compiled) &&
+                              !sqlite3_stmt_isexplain(statement->compiled);
+    sql->has_native_names |= sql_token_is(sql_token_at(statement->text), "ATTACH");
+    statement->direct = sql_direct_new(sql, statement->text, kiln_sql_column_count(statement));
+out:
+    sql_cursor_end(sql);
+    return rc;
+}
+
+static kiln_status
+only_statement_check(kiln_sql *sql, const char *rest, size_t size)
+{
+    char *copy = NULL;
+    size_t used;
+    kiln_status rc = size > 0 ? statement_find(sql, rest, size, &used, &copy) : KILN_OK;
+
+    if (rc == KILN_OK && copy != NULL && sql_token_at(copy).kind != SQL_END)
+        rc = sql_fail(sql, KILN_INVALID, "the text has more than one statement");
+    sqlite3_free(copy);
+    return rc;
+}
+
+kiln_status
+kiln_sql_prepare(kiln_sql *sql, const char *text, size_t text_size, size_t *used_out,
+                 kiln_sql_statement **statement_out)
+{
+    kiln_sql_statement *statement = sql_alloc(sizeof(*statement));
+    size_t used = 0;
+    kiln_status rc;
+
+    *statement_out = NULL;
+    sql->status = KILN_OK;
+    if (statement == NULL)
+        return sql_no_memory(sql);
+    statement->sql = sql;
+    statement->link = &sql->statements;
+    statement->next = sql->statements;
+    if (statement->next != NULL)
+        statement->next->link = &statement->next;
+    sql->statements = statement;
+    SQL_TRY(statement_find(sql, text, text_size, &used, &statement->text));
+    if (used_out == NULL)
+        SQL_TRY(only_statement_check(sql, text + used, text_size - used));
+    if (sql_token_at(statement->text).kind == SQL_END)
+        goto out;
+    SQL_TRY(pragma_check(sql, statement->text));
+    statement->kind = kind_of(statement->text);
+    if (statement->kind != DDL)
+        SQL_TRY(statement_compile(statement));
+    statement->bound = statement->parameter_count == 0;
+    *statement_out = statement;
+    statement = NULL;
+out:
+    if (used_out != NULL)
+        *used_out = used;
+    kiln_sql_finalize(statement);
+    return rc;
+}
+
+void
+kiln_sql_finalize(kiln_sql_statement *statement)
+{
+    if (statement == NULL)
+        return;
+    *statement->link = statement->next;
+    if (statement->next != NULL)
+        statement->next->link = statement->link;
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    sql_direct_free(statement->direct);
+    sqlite3_finalize(statement->compiled);
+    sql_arena_free(&statement->parameters);
+    sql_arena_free(&statement->batch);
+    sqlite3_free(statement->values);
+    sqlite3_free(statement->text);
+    sqlite3_free(statement);
+}
+
+bool
+kiln_sql_writes(const kiln_sql_statement *statement)
+{
+    return statement->changes_rows || statement->kind == DDL || statement->kind == BEGIN_IMMEDIATE;
+}
+
+uint32_t
+kiln_sql_parameter_count(const kiln_sql_statement *statement)
+{
+    return statement->parameter_count;
+}
+
+const char *
+kiln_sql_parameter_name(const kiln_sql_statement *statement, uint32_t index)
+{
+    if (index >= statement->parameter_count)
+        return NULL;
+    return sqlite3_bind_parameter_name(statement->compiled, (int)index + 1);
+}
+
+uint32_t
+kiln_sql_column_count(const kiln_sql_statement *statement)
+{
+    return (uint32_t)sqlite3_column_count(statement->compiled);
+}
+
+const char *
+kiln_sql_column_name(const kiln_sql_statement *statement, uint32_t index)
+{
+    if (index >= kiln_sql_column_count(statement))
+        return NULL;
+    return sqlite3_column_name(statement->compiled, (int)index);
+}
+
+const char *
+kiln_sql_column_type(const kiln_sql_statement *statement, uint32_t index)
+{
+    if (index >= kiln_sql_column_count(statement))
+        return NULL;
+    return sqlite3_column_decltype(statement->compiled, (int)index);
+}
+
+uint64_t
+kiln_sql_changes(const kiln_sql_statement *statement)
+{
+    return statement->changes;
+}
+
+/* ---- running --------------------------------------------------------------------------------- */
+
+kiln_status
+kiln_sql_reset(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    bool running = statement->state == RUNNING;
+
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    statement->state = READY;
+    sql->status = KILN_OK;
+    return running ? sql_sqlite(sql, sql->sqlite, sqlite3_reset(statement->compiled)) : KILN_OK;
+}
+
+kiln_status
+kiln_sql_start(kiln_sql_statement *statement, const kiln_datum *values, uint32_t value_count)
+{
+    kiln_sql *sql = statement->sql;
+    struct sql_arena *arena = &statement->parameters;
+    kiln_status rc = KILN_OK;
+
+    if (value_count != statement->parameter_count)
+        return sql_fail(sql, KILN_INVALID, "the statement has %u parameters, but %u were given",
+                        statement->parameter_count, value_count);
+    SQL_TRY(kiln_sql_reset(statement));
+    statement->bound = false;
+    sql_arena_reset(arena);
+    if (statement->direct != NULL) {
+        statement->arguments = sql_arena_take(arena, value_count * sizeof(*values));
+        if (statement->arguments == NULL)
+            SQL_TRY(sql_no_memory(sql));
+    }
+    for (uint32_t i = 0; i < value_count; i++) {
+        kiln_datum value = values[i];
+        if (value.type > KILN_DATETIME)
+            SQL_TRY(sql_fail(sql, KILN_INVALID, "parameter %u has the invalid type %u", i + 1,
+                             value.type));
+        if (!sql_arena_keep(arena, &value))
+            SQL_TRY(sql_no_memory(sql));
+        if (statement->direct != NULL)
+            statement->arguments[i] = value;
+        int code = sql_bind(statement->compiled, (int)i + 1, &value, SQLITE_STATIC);
+        if (code != SQLITE_OK)
+            SQL_TRY(sql_sqlite(sql, sql->sqlite, code));
+    }
+    statement->bound = true;
+out:
+    return rc;
+}
+
+static kiln_status
+run_begin(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    uint64_t time_ns = (uint64_t)sql->options.time_ms_max * 1000000;
+    kiln_status rc = KILN_OK;
+
+    if (!statement->bound)
+        return sql_fail(sql, KILN_INVALID, "the statement has %u parameters, but none were given",
+                        statement->parameter_count);
+    if (sql->external && statement->kind != PLAIN && statement->kind != DDL)
+        return sql_fail(sql, KILN_STATE,
+                        "the program's own transaction is in use; BEGIN, COMMIT "
+                        "and ROLLBACK are not available, but SAVEPOINT is");
+    if ((sql->options.flags & KILN_SQL_READONLY) != 0 && statement->kind == BEGIN_IMMEDIATE)
+        return sql_writer_begin(sql);
+    if (sql->doomed && !sqlite3_get_autocommit(sql->sqlite))
+        SQL_TRY(sql_run(sql, sql->sqlite, "ROLLBACK"));
+    sql->doomed = false;
+    atomic_store_explicit(&sql->interrupted, false, memory_order_relaxed);
+    statement->deadline_ns = time_ns != 0 ? sql_now_ns() + time_ns : 0;
+    statement->result_bytes = statement->changes = 0;
+    if (sql->external) { /* the program may have changed anything */
+        sql->epoch++;
+        SQL_TRY(sql_external_begin(sql));
+        rc = sql_sync(sql, NULL);
+    }
+out:
+    return rc;
+}
+
+static int
+ddl_interrupted(void *sql)
+{
+    return sql_poll(sql, 0, 0) != KILN_OK;
+}
+
+/* Building an index polls the thread's interrupt callback, which a trusted caller may own. */
+static kiln_status
+ddl_step(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    bool untrusted = (sql->options.flags & KILN_SQL_UNTRUSTED) != 0;
+
+    if (untrusted)
+        kiln_interrupt_set(ddl_interrupted, sql);
+    kiln_status rc = sql_ddl(sql, statement->text);
+    if (untrusted)
+        kiln_interrupt_set(NULL, NULL);
+    if (rc == KILN_CANCELED && sql_poll(sql, 0, 0) == KILN_TIMEOUT)
+        rc = KILN_TIMEOUT;
+    return rc;
+}
+
+/* SQLite has run the BEGIN. */
+static kiln_status
+begin_finish(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = KILN_OK;
+
+    sql->no_base = true;
+    if (statement->kind == BEGIN_IMMEDIATE) {
+        SQL_TRY(sql_join(sql));
+        SQL_TRY(sql_writer_begin(sql));
+        rc = sql_sync(sql, NULL);
+    }
+out:
+    if (rc != KILN_OK)
+        (void)sqlite3_exec(sql->sqlite, "ROLLBACK", NULL, NULL, NULL);
+    return rc;
+}
+
+static kiln_status
+run_end(kiln_sql_statement *statement, int code)
+{
+    kiln_sql *sql = statement->sql;
+    kiln_status rc = code == SQLITE_DONE ? KILN_OK : sql_sqlite(sql, sql->sqlite, code);
+
+    sqlite3_reset(statement->compiled);
+    if (rc == KILN_OK && statement->changes_rows)
+        statement->changes = (uint64_t)sqlite3_changes64(sql->sqlite);
+    if (rc == KILN_OK && (statement->kind == BEGIN || statement->kind == BEGIN_IMMEDIATE))
+        rc = begin_finish(statement);
+    if (rc == KILN_INVALID) /* it may have been compiled again */
+        sql_suggest(sql, statement->text);
+    return rc;
+}
+
+static kiln_status
+direct_step(kiln_sql_statement *statement)
+{
+    kiln_status rc = sql_direct_next(statement->direct);
+
+    statement->sql->running = false;
+    if (rc != KILN_OK) {
+        sql_direct_end(statement->direct);
+        statement->state = FINISHED;
+    }
+    return rc;
+}
+
+/* SQLite's first step has compiled the statement again if its table was replaced. */
+static void
+direct_renew(kiln_sql_statement *statement)
+{
+    if (statement->direct == NULL || !sql_direct_is_stale(statement->direct))
+        return;
+    sql_direct_free(statement->direct);
+    statement->direct =
+        sql_direct_new(statement->sql, statement->text, kiln_sql_column_count(statement));
+}
+
+/* KILN_OK: there is a row. */
+static kiln_status
+row_next(kiln_sql_statement *statement)
+{
+    kiln_sql *sql = statement->sql;
+    bool first = statement->state == READY;
+    int code = SQLITE_DONE;
+    kiln_status rc = KILN_OK;
+
+    if (statement->state == FINISHED)
+        return KILN_NOTFOUND;
+    sql->status = KILN_OK;
+    if (first) {
+        SQL_TRY(run_begin(statement));
+        bool direct =
+            statement->direct != NULL && sql_direct_begin(statement->direct, statement->arguments);
+        statement->state = direct ? RUNNING_DIRECT : RUNNING;
+        sql->status = KILN_OK;
+    }
+    sql->deadline_ns = statement->deadline_ns;
+    sql->running = true;
+    sql->stepped = statement->compiled;
+    if (statement->state == RUNNING_DIRECT)
+        return direct_step(statement);
+    if (statement->kind == DDL) {
+        rc = ddl_step(statement);
+    } else if ((code = sqlite3_step(statement->compiled)) != SQLITE_ROW) {
+        rc = run_end(statement, code);
+    }
+    sql->running = false;
+    if (first && rc == KILN_OK)
+        direct_renew(statement);
+    if (code == SQLITE_ROW)
+        return KILN_OK;
+out:
+    statement->state = FINISHED;
+    sql->no_base &= !sqlite3_get_autocommit(sql->sqlite);
+    if (rc == KILN_NOTFOUND) /* something that the statement needs has been dropped */
+        return KILN_INVALID;
+    return rc == KILN_OK ? KILN_NOTFOUND : rc;
+}
+
+/* A reset would commit the rows of an INSERT ... RETURNING, whereas an interrupt undoes them. */
+static void
+run_abort(kiln_sql_statement *statement)
+{
+    if (statement->state == RUNNING_DIRECT)
+        sql_direct_end(statement->direct);
+    if (statement->changes_rows) {
+        sqlite3_interrupt(statement->sql->sqlite);
+        (void)sqlite3_step(statement->compiled);
+    }
+    sqlite3_reset(statement->compiled);
+    statement->state = FINISHED;
+}
+
+/* Appends the current row to statement->values, after `count` values. */
+static kiln_status
+row_read(kiln_sql_statement *statement, uint32_t count, uint32_t width, bool keep)
+{
+    kiln_sql *sql = statement->sql;
+    uint64_t bytes_max = sql->options.result_bytes_max;
+    bool direct = statement->state == RUNNING_DIRECT;
+    kiln_status rc;
+
+    SQL_TRY(sql_grow(sql, (void *)&statement->values, sizeof(kiln_datum), count + width,
+                     &statement->value_capacity));
+    if (direct && !keep)
+        sql_arena_reset(&statement->batch);
+    if (direct)
+        SQL_TRY(sql_direct_read(statement->direct, &statement->batch, statement->values + count));
+    for (uint32_t i = 0; i < width; i++) {
+        kiln_datum *value = &statement->values[count + i];
+        if (!direct &&
+            (!sql_datum_of_value(sqlite3_column_value(statement->compiled, (int)i), value) ||
+             (keep && !sql_arena_keep(&statement->batch, value))))
+            SQL_TRY(sql_no_memory(sql));
+        statement->result_bytes += sizeof(*value) + value->size;
+    }
+    if (bytes_max != 0 && statement->result_bytes > bytes_max)
+        rc = sql_fail(sql, KILN_TOOBIG, "the result exceeds the limit of %llu bytes; use LIMIT",
+                      (unsigned long long)bytes_max);
+out:
+    if (rc != KILN_OK)
+        run_abort(statement);
+    return rc;
+}
+
+kiln_status
+kiln_sql_step(kiln_sql_statement *statement, const kiln_datum **row_out)
+{
+    kiln_status rc = row_next(statement);
+
+    if (row_out == NULL)
+        return rc;
+    if (rc == KILN_OK)
+        rc = row_read(statement, 0, kiln_sql_column_count(statement), false);
+    *row_out = rc == KILN_OK ? statement->values : NULL;
+    return rc;
+}
+
+kiln_status
+kiln_sql_next(kiln_sql_statement *statement, uint32_t row_max, kiln_rows *rows_out)
+{
+    uint32_t count = 0, width = 0;
+    uint64_t bytes_first = 0;
+    kiln_status rc;
+
+    *rows_out = (kiln_rows){0};
+    row_max = row_max != 0 ? row_max : BATCH_ROWS_DEFAULT;
+    sql_arena_reset(&statement->batch);
+    do {
+        rc = row_next(statement);
+        if (rc == KILN_NOTFOUND && count > 0)
+            break;
+        SQL_TRY(rc);
+        if (count == 0) {
+            width = kiln_sql_column_count(statement);
+            bytes_first = statement->result_bytes;
+        }
+        SQL_TRY(row_read(statement, count * width, width, true));
+    } while (++count < row_max && statement->result_bytes - bytes_first <= BATCH_BYTES_MAX);
+    *rows_out = (kiln_rows){.values = statement->values, .count = count, .last = rc != KILN_OK};
+    rc = KILN_OK;
+out:
+    return rc;
+}

@@ -1,0 +1,294 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql/sql_transaction.c -- maps SQLite's transaction to one kiln transaction.
+ *
+ * SQLite calls the methods below once for each table that has been written to, so every method
+ * tolerates being repeated.  It calls none of them for a transaction that only reads.  Therefore
+ * the first read inside BEGIN *joins* the transaction, by an empty DELETE on kiln_schema.
+ *
+ * SQLite's savepoint n is *level* n + 1, and level 0 is the start of the transaction.  A kiln
+ * savepoint flushes buffered records, so it is set only when a write follows.  It then *covers* all
+ * levels that have been opened since the previous write.
+ */
+#include "sql/sql_internal.h"
+
+static kiln_sql *
+session_of(sqlite3_vtab *vtab)
+{
+    return ((struct sql_vtab *)vtab)->sql;
+}
+
+static void
+txn_set(kiln_sql *sql, kiln_txn *txn, bool writes)
+{
+    sql->txn = txn;
+    sql->writes = writes;
+    sql->pinned = false;
+    sql->epoch++;
+}
+
+kiln_status
+sql_read(kiln_sql *sql)
+{
+    kiln_txn *reader;
+
+    if (sql->txn != NULL)
+        return KILN_OK;
+    kiln_status rc = sql_kiln(sql, kiln_txn_begin(sql->db, KILN_READ, &reader));
+    if (rc == KILN_OK)
+        txn_set(sql, reader, false);
+    return rc;
+}
+
+void
+sql_idle(kiln_sql *sql)
+{
+    if (sql->txn == NULL || sql->external || sql->cursor_count > 0 || sql->pinned ||
+        (sql->writes && sql->joined))
+        return;
+    kiln_txn_abort(sql->txn);
+    txn_set(sql, NULL, false);
+}
+
+kiln_status
+sql_join(kiln_sql *sql)
+{
+    return sql->joined ? KILN_OK : sql_run(sql, sql->sqlite, "DELETE FROM kiln_schema WHERE 0");
+}
+
+/* The wait for the writer lock, within the statement's time limit. */
+static uint32_t
+wait_ms(const kiln_sql *sql)
+{
+    if (!sql->running || sql->deadline_ns == 0)
+        return sql->options.wait_ms;
+    uint64_t now = sql_now_ns();
+    uint64_t left_ms = now < sql->deadline_ns ? (sql->deadline_ns - now) / 1000000 : 0;
+    return left_ms < sql->options.wait_ms ? (uint32_t)left_ms : sql->options.wait_ms;
+}
+
+kiln_status
+sql_writer_begin(kiln_sql *sql)
+{
+    kiln_txn_options options = KILN_TXN_OPTIONS_INIT;
+    kiln_txn *writer;
+
+    if ((sql->options.flags & KILN_SQL_READONLY) != 0)
+        return sql_fail(sql, KILN_READONLY, "cannot write: the session is read-only");
+    if (sql->writes || sql->external)
+        return KILN_OK;
+    options.kind = KILN_WRITE;
+    options.durability = sql->options.durability;
+    options.timeout_ms = wait_ms(sql);
+    kiln_status rc = sql_kiln(sql, kiln_txn_begin_with(sql->db, &options, &writer));
+    if (rc != KILN_OK)
+        return rc;
+    if (sql->pinned)
+        rc = sql_kiln(sql, kiln_txn_continues(writer, kiln_txn_id(sql->txn)));
+    if (rc != KILN_OK) {
+        kiln_txn_abort(writer);
+        if (rc != KILN_CONFLICT)
+            return rc;
+        return sql_fail(sql, KILN_CONFLICT,
+                        "cannot write: another writer has committed since this transaction's "
+                        "first read; roll back and repeat it, or use BEGIN IMMEDIATE");
+    }
+    kiln_txn_abort(sql->txn); /* open cursors continue in the writer */
+    txn_set(sql, writer, true);
+    return KILN_OK;
+}
+
+/* ---- cursors --------------------------------------------------------------------------------- */
+
+/* SQLITE_SCHEMA makes sqlite3_step compile the statement again and repeat it. */
+static int
+schema_check(sqlite3_vtab *vtab)
+{
+    struct sql_vtab *own = (struct sql_vtab *)vtab;
+    bool changed = false;
+    int code = sql_report(vtab, sql_sync(own->sql, &changed));
+
+    return code == SQLITE_OK && changed && own->table != NULL ? SQLITE_SCHEMA : code;
+}
+
+int
+sql_cursor_begin(sqlite3_vtab *vtab)
+{
+    kiln_sql *sql = session_of(vtab);
+    bool inside = !sql->external && !sqlite3_get_autocommit(sql->sqlite);
+
+    /* The join fails on a read-only connection, where each statement then has its own snapshot. */
+    if (inside && !sql->joined)
+        (void)sql_join(sql);
+    int code = sql_report(vtab, sql_read(sql));
+    if (code == SQLITE_OK && sql->cursor_count == 0)
+        code = schema_check(vtab);
+    if (code != SQLITE_OK) {
+        sql_idle(sql);
+        return code;
+    }
+    sql->pinned |= inside && sql->joined;
+    sql->cursor_count++;
+    return SQLITE_OK;
+}
+
+void
+sql_cursor_end(kiln_sql *sql)
+{
+    if (--sql->cursor_count > 0)
+        return;
+    sql->statement_epoch++;
+    if (sql->joins != NULL)
+        sql_joins_free(sql);
+    sql_idle(sql);
+}
+
+/* ---- savepoints ------------------------------------------------------------------------------ */
+
+kiln_status
+sql_before_write(kiln_sql *sql)
+{
+    kiln_status rc = KILN_OK;
+
+    if (!sql->writes && !sql->external)
+        return sql_fail(sql, KILN_STATE, "the transaction has already ended");
+    if (sql->levels_covered >= sql->level_count)
+        return KILN_OK;
+    SQL_TRY(sql_grow(sql, &sql->marks, sizeof(*sql->marks), sql->mark_count, &sql->mark_capacity));
+    SQL_KILN(sql, kiln_savepoint(sql->txn));
+    sql->marks[sql->mark_count++] = sql->levels_covered;
+    sql->levels_covered = sql->level_count;
+out:
+    return rc;
+}
+
+/* Releasing a savepoint and rolling back to one need no resources, and cannot fail here. */
+static void
+levels_release(kiln_sql *sql, uint32_t level)
+{
+    for (; sql->mark_count > 0 && sql->marks[sql->mark_count - 1] >= level; sql->mark_count--)
+        (void)kiln_savepoint_release(sql->txn);
+    if (sql->levels_covered > level)
+        sql->levels_covered = level;
+    if (sql->level_count > level)
+        sql->level_count = level;
+}
+
+static void
+levels_rollback(kiln_sql *sql, uint32_t level)
+{
+    while (sql->mark_count > 0 && sql->levels_covered > level) {
+        (void)kiln_savepoint_rollback(sql->txn);
+        sql->levels_covered = sql->marks[--sql->mark_count];
+        sql->epoch++;
+    }
+    sql->level_count = level + 1;
+}
+
+/* A table whose DROP was undone must exist before the next statement is compiled. */
+static void
+tables_restore(kiln_sql *sql)
+{
+    if (sql->defined && !sql->owns_sqlite && sql_read(sql) == KILN_OK)
+        (void)sql_sync(sql, NULL);
+}
+
+int
+sql_vtab_savepoint(sqlite3_vtab *vtab, int savepoint)
+{
+    kiln_sql *sql = session_of(vtab);
+
+    if (sql->level_count < (uint32_t)savepoint + 2)
+        sql->level_count = (uint32_t)savepoint + 2;
+    return SQLITE_OK;
+}
+
+int
+sql_vtab_release(sqlite3_vtab *vtab, int savepoint)
+{
+    levels_release(session_of(vtab), (uint32_t)(savepoint + 1));
+    return SQLITE_OK;
+}
+
+int
+sql_vtab_rollback_to(sqlite3_vtab *vtab, int savepoint)
+{
+    levels_rollback(session_of(vtab), (uint32_t)(savepoint + 1));
+    tables_restore(session_of(vtab));
+    return SQLITE_OK;
+}
+
+/* ---- begin and end --------------------------------------------------------------------------- */
+
+int
+sql_vtab_begin(sqlite3_vtab *vtab)
+{
+    kiln_sql *sql = session_of(vtab);
+
+    if (((struct sql_vtab *)vtab)->table != NULL) {
+        kiln_status rc = sql_writer_begin(sql);
+        int code = sql_report(vtab, rc);
+        if (rc == KILN_TIMEOUT)
+            code = SQLITE_BUSY;
+        if (code == SQLITE_OK)
+            code = schema_check(vtab);
+        if (code != SQLITE_OK) {
+            if (sql->writes && !sql->joined) { /* SQLite will not report a rollback */
+                kiln_txn_abort(sql->txn);
+                txn_set(sql, NULL, false);
+            }
+            return code;
+        }
+    }
+    if (!sql->joined) {
+        bool autocommit = sqlite3_get_autocommit(sql->sqlite);
+        sql->joined = true;
+        sql->level_count = 1;
+        sql->levels_covered = autocommit ? !sql->external : sql->no_base;
+    }
+    return SQLITE_OK;
+}
+
+/* The commit is here, because xCommit cannot fail. */
+int
+sql_vtab_sync(sqlite3_vtab *vtab)
+{
+    kiln_sql *sql = session_of(vtab);
+
+    if (sql->doomed)
+        return sql_report(
+            vtab, sql_fail(sql, KILN_STATE, "an earlier error has rolled the transaction back"));
+    levels_release(sql, 0);
+    if (!sql->writes)
+        return SQLITE_OK;
+    kiln_status rc = sql_kiln(sql, kiln_txn_commit(sql->txn));
+    txn_set(sql, NULL, false);
+    int code = sql_report(vtab, rc);
+    return (code & 0xff) == SQLITE_BUSY ? SQLITE_ERROR : code; /* BUSY would invite a retry */
+}
+
+int
+sql_vtab_commit(sqlite3_vtab *vtab)
+{
+    kiln_sql *sql = session_of(vtab);
+
+    sql->joined = sql->pinned = sql->no_base = sql->defined = sql->doomed = false;
+    sql->level_count = sql->levels_covered = sql->mark_count = 0;
+    sql_idle(sql);
+    return SQLITE_OK;
+}
+
+int
+sql_vtab_rollback(sqlite3_vtab *vtab)
+{
+    kiln_sql *sql = session_of(vtab);
+
+    if (sql->external) {
+        levels_rollback(sql, 0);
+    } else if (sql->writes) {
+        kiln_txn_abort(sql->txn);
+        txn_set(sql, NULL, false);
+    }
+    tables_restore(sql);
+    return sql_vtab_commit(vtab);
+}

@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* sql/sql_values.c -- converts types and values between kiln and SQLite. */
+#include <math.h>
+#include <stdio.h>
+
+#include "sql/sql_internal.h"
+
+enum { SHOWN_CHARACTERS_MAX = 40 };
+
+const char *
+sql_type_name(kiln_type type)
+{
+    switch (type) {
+    case KILN_TEXT: return "TEXT";
+    case KILN_INT: return "INTEGER";
+    case KILN_DOUBLE: return "REAL";
+    case KILN_BOOL: return "BOOLEAN";
+    case KILN_BYTES: return "BLOB";
+    case KILN_DATETIME: return "DATETIME";
+    default: return "JSON";
+    }
+}
+
+/* The first pattern that matches decides, as with SQLite's affinities. */
+bool
+sql_type_parse(const char *declared, kiln_type *type_out, bool *repeated_out)
+{
+    static const struct {
+        const char *pattern;
+        kiln_type type;
+    } types[] = {{"DATE%", KILN_DATETIME}, {"TIMESTAMP%", KILN_DATETIME}, {"BOOL%", KILN_BOOL},
+                 {"JSON%", KILN_GROUP},    {"%INT%", KILN_INT},           {"%CHAR%", KILN_TEXT},
+                 {"%CLOB%", KILN_TEXT},    {"%TEXT%", KILN_TEXT},         {"%BLOB%", KILN_BYTES},
+                 {"%BINARY%", KILN_BYTES}, {"BYTE%", KILN_BYTES},         {"%REAL%", KILN_DOUBLE},
+                 {"%FLOA%", KILN_DOUBLE},  {"%DOUB%", KILN_DOUBLE},       {"NUM%", KILN_DOUBLE},
+                 {"DEC%", KILN_DOUBLE}};
+
+    *repeated_out =
+        sqlite3_strlike("% ARRAY", declared, 0) == 0 || sqlite3_strlike("%[]", declared, 0) == 0;
+    for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++) {
+        *type_out = types[i].type;
+        if (sqlite3_strlike(types[i].pattern, declared, 0) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* ---- date-times ------------------------------------------------------------------------------ */
+
+/* A year or a month alone stands for its first day. */
+bool
+sql_time_parse(const char *text, size_t size, int64_t *time_out)
+{
+    char day[] = "0000-01-01", scratch[SQL_TIME_BYTES + 1];
+    kiln_item item;
+
+    if (size == 4 || size == 7) {
+        text = memcpy(day, text, size);
+        size = sizeof(day) - 1;
+    }
+    if (size == 0 || size > SQL_TIME_BYTES ||
+        kiln_item_from_text(KILN_DATETIME, text, size, scratch, &item) != KILN_OK)
+        return false;
+    *time_out = item.integer;
+    return true;
+}
+
+/* The form of SQLite's datetime(), with microseconds if there are any. */
+size_t
+sql_time_format(int64_t time, char text_out[SQL_TIME_BYTES])
+{
+    kiln_item item = {.type = KILN_DATETIME, .integer = time};
+    size_t size = 0;
+
+    if (kiln_item_to_text(&item, text_out, SQL_TIME_BYTES, &size) != KILN_OK)
+        return 0;
+    char *separator = memchr(text_out, 'T', size);
+    if (separator == NULL)
+        return size;
+    *separator = ' ';
+    size -= text_out[size - 1] == 'Z';
+    return size > 7 && memcmp(text_out + size - 7, ".000000", 7) == 0 ? size - 7 : size;
+}
+
+static int
+bytes_compare(const void *a, size_t a_size, const void *b, size_t b_size)
+{
+    size_t common = a_size < b_size ? a_size : b_size;
+    int order = common > 0 ? memcmp(a, b, common) : 0;
+
+    return order != 0 ? order : (a_size > b_size) - (a_size < b_size);
+}
+
+/* The instants with a year of four digits.  Their texts are in the same order as they are. */
+#define TIME_FIRST INT64_C(-62167219200000000)
+#define TIME_END INT64_C(253402300800000000)
+
+/* For a text that is no date-time, such as '2024-02-31'. */
+static bool
+time_is_before(int64_t time, const void *text, size_t size)
+{
+    char own[SQL_TIME_BYTES];
+
+    if (time < TIME_FIRST || time >= TIME_END)
+        return time < TIME_FIRST;
+    return bytes_compare(own, sql_time_format(time, own), text, size) < 0;
+}
+
+int64_t
+sql_time_after(const char *text, size_t size)
+{
+    int64_t low = TIME_FIRST, high = TIME_END;
+
+    while (low < high) {
+        int64_t middle = low + (high - low) / 2;
+        if (time_is_before(middle, text, size))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Date-times compare by their instants.  Any other text compares with their SQL form. */
+int
+sql_time_collate(void *unused, int a_size, const void *a, int b_size, const void *b)
+{
+    int64_t a_time = 0, b_time = 0;
+    bool a_valid = sql_time_parse(a, (size_t)a_size, &a_time);
+    bool b_valid = sql_time_parse(b, (size_t)b_size, &b_time);
+
+    (void)unused;
+    if (a_valid && b_valid)
+        return (a_time > b_time) - (a_time < b_time);
+    if (a_valid)
+        return time_is_before(a_time, b, (size_t)b_size) ? -1 : 1;
+    if (b_valid)
+        return time_is_before(b_time, a, (size_t)a_size) ? 1 : -1;
+    return bytes_compare(a, (size_t)a_size, b, (size_t)b_size);
+}
+
+/* ---- from SQLite ----------------------------------------------------------------------------- */
+
+bool
+sql_datum_of_value(sqlite3_value *value, kiln_datum *datum_out)
+{
+    switch (sqlite3_value_type(value)) {
+    case SQLITE_INTEGER:
+        *datum_out = (kiln_datum){.type = KILN_INT, .integer = sqlite3_value_int64(value)};
+        return true;
+    case SQLITE_FLOAT:
+        *datum_out = (kiln_datum){.type = KILN_DOUBLE, .real = sqlite3_value_double(value)};
+        return true;
+    case SQLITE_TEXT:
+        datum_out->type = KILN_TEXT;
+        datum_out->data = sqlite3_value_text(value);
+        datum_out->size = (uint32_t)sqlite3_value_bytes(value);
+        return datum_out->data != NULL;
+    case SQLITE_BLOB:
+        datum_out->type = KILN_BYTES;
+        datum_out->data = sqlite3_value_blob(value);
+        datum_out->size = (uint32_t)sqlite3_value_bytes(value);
+        if (datum_out->size == 0)
+            datum_out->data = "";
+        return datum_out->data != NULL;
+    default: *datum_out = (kiln_datum){0}; return true;
+    }
+}
+
+/* SQLite may use the value again, so the conversion works on a copy. */
+bool
+sql_number_of_value(sqlite3_value *value, kiln_datum *datum_out)
+{
+    if (!sql_datum_of_value(value, datum_out))
+        return false;
+    if (datum_out->type != KILN_TEXT)
+        return true;
+    sqlite3_value *copy = sqlite3_value_dup(value);
+    if (copy == NULL)
+        return false;
+    if (sqlite3_value_numeric_type(copy) != SQLITE_TEXT)
+        (void)sql_datum_of_value(copy, datum_out);
+    sqlite3_value_free(copy);
+    return true;
+}
+
+bool
+sql_double_is_integer(double real, int64_t *integer_out)
+{
+    if (!(real >= -0x1p63 && real < 0x1p63) || (double)(int64_t)real != real)
+        return false;
+    *integer_out = (int64_t)real;
+    return true;
+}
+
+static kiln_status
+mismatch_fail(const struct sql_table *table, const struct sql_column *column, sqlite3_value *value,
+              kiln_type type)
+{
+    char shown[4 * SHOWN_CHARACTERS_MAX + 16] = "";
+
+    if (type != KILN_BYTES)
+        sqlite3_snprintf(sizeof(shown), shown, type == KILN_TEXT ? " '%!.*s'" : " %!.*s",
+                         SHOWN_CHARACTERS_MAX, sqlite3_value_text(value));
+    return sql_fail(table->sql, KILN_CONSTRAINT, "cannot store %s value%s in %s column %s.%s",
+                    sql_type_name(type), shown, sql_type_name(column->type), table->name,
+                    column->name);
+}
+
+static bool
+number_convert(kiln_type type, const kiln_datum *datum, kiln_item *item)
+{
+    if (type == KILN_BOOL && datum->type == KILN_TEXT) {
+        item->integer = sqlite3_stricmp(datum->data, "true") == 0;
+        return item->integer != 0 || sqlite3_stricmp(datum->data, "false") == 0;
+    }
+    if (datum->type != KILN_INT && datum->type != KILN_DOUBLE)
+        return false;
+    if (type == KILN_DOUBLE) {
+        item->real = datum->type == KILN_INT ? (double)datum->integer : datum->real;
+        return true;
+    }
+    item->integer = datum->integer;
+    if (datum->type == KILN_DOUBLE &&
+        (!sql_double_is_integer(datum->real, &item->integer) || item->integer == INT64_MIN))
+        return false;
+    return type == KILN_INT || item->integer == 0 || item->integer == 1;
+}
+
+/* The conversions are those of SQLite's STRICT tables. */
+kiln_status
+sql_item_of_value(const struct sql_table *table, const struct sql_column *column,
+                  sqlite3_value *value, kiln_item *item_out)
+{
+    kiln_type type = column->type;
+    bool numeric = type == KILN_INT || type == KILN_DOUBLE || type == KILN_BOOL, fits;
+    kiln_datum datum;
+
+    if (!(numeric ? sql_number_of_value(value, &datum) : sql_datum_of_value(value, &datum)))
+        return sql_no_memory(table->sql);
+    item_out->field = column->path[column->path_count - 1];
+    item_out->type = type;
+    item_out->depth = 0;
+    if (numeric) {
+        fits = number_convert(type, &datum, item_out);
+    } else if (type == KILN_DATETIME) {
+        fits =
+            datum.type == KILN_TEXT && sql_time_parse(datum.data, datum.size, &item_out->integer);
+    } else if (type == KILN_TEXT && (datum.type == KILN_INT || datum.type == KILN_DOUBLE)) {
+        /* A copy, because the conversion would make a shared register a text. */
+        sqlite3_snprintf(sizeof(table->sql->number), table->sql->number, "%lld", datum.integer);
+        if (datum.type == KILN_DOUBLE)
+            sqlite3_snprintf(sizeof(table->sql->number), table->sql->number, "%!.15g", datum.real);
+        item_out->data = (kiln_slice){table->sql->number, strlen(table->sql->number)};
+        fits = true;
+    } else {
+        item_out->data = (kiln_slice){datum.data, datum.size};
+        fits = datum.type == type;
+    }
+    return fits ? KILN_OK : mismatch_fail(table, column, value, (kiln_type)datum.type);
+}
+
+/* ---- from kiln ------------------------------------------------------------------------------- */
+
+kiln_datum
+sql_datum_of_item(const kiln_item *item)
+{
+    kiln_datum datum = {.type = item->type, .integer = item->integer};
+
+    if (item->type == KILN_DOUBLE)
+        datum.real = item->real;
+    if (item->type == KILN_TEXT || item->type == KILN_BYTES) {
+        datum.data = item->data.data;
+        datum.size = (uint32_t)item->data.size;
+    }
+    return datum;
+}
+
+static int
+doubles_compare(double a, double b)
+{
+    if (isnan(a) || isnan(b))
+        return (isnan(a) != 0) - (isnan(b) != 0);
+    return (a > b) - (a < b);
+}
+
+static int
+integer_double_compare(int64_t a, double b)
+{
+    int64_t exact;
+
+    if (sql_double_is_integer(b, &exact))
+        return (a > exact) - (a < exact);
+    return b >= 0x1p63 ? -1 : doubles_compare((double)a, b);
+}
+
+int
+sql_datum_compare(const kiln_datum *a, const kiln_datum *b)
+{
+    if (a->type == KILN_DATUM_NULL || b->type == KILN_DATUM_NULL)
+        return (a->type != KILN_DATUM_NULL) - (b->type != KILN_DATUM_NULL);
+    if (a->type == KILN_TEXT || a->type == KILN_BYTES)
+        return bytes_compare(a->data, a->size, b->data, b->size);
+    if (a->type == KILN_DOUBLE)
+        return b->type == KILN_DOUBLE ? doubles_compare(a->real, b->real)
+                                      : -integer_double_compare(b->integer, a->real);
+    if (b->type == KILN_DOUBLE)
+        return integer_double_compare(a->integer, b->real);
+    return (a->integer > b->integer) - (a->integer < b->integer);
+}
+
+static const char *
+bytes_of(const kiln_datum *datum)
+{
+    return datum->size > 0 ? datum->data : "";
+}
+
+static void
+time_result(sqlite3_context *context, int64_t time)
+{
+    char text[SQL_TIME_BYTES];
+
+    sqlite3_result_text(context, text, (int)sql_time_format(time, text), SQLITE_TRANSIENT);
+}
+
+void
+sql_result(sqlite3_context *context, const kiln_datum *datum)
+{
+    switch (datum->type) {
+    case KILN_INT:
+    case KILN_BOOL: sqlite3_result_int64(context, datum->integer); break;
+    case KILN_DOUBLE: sqlite3_result_double(context, datum->real); break;
+    case KILN_TEXT:
+        sqlite3_result_text64(context, bytes_of(datum), datum->size, SQLITE_TRANSIENT, SQLITE_UTF8);
+        break;
+    case KILN_BYTES:
+        sqlite3_result_blob64(context, bytes_of(datum), datum->size, SQLITE_TRANSIENT);
+        break;
+    case KILN_DATETIME: time_result(context, datum->integer); break;
+    default: break; /* the result is null */
+    }
+}
+
+int
+sql_bind(sqlite3_stmt *statement, int number, const kiln_datum *datum,
+         sqlite3_destructor_type lifetime)
+{
+    char text[SQL_TIME_BYTES];
+
+    switch (datum->type) {
+    case KILN_DATUM_NULL: return sqlite3_bind_null(statement, number);
+    case KILN_INT: return sqlite3_bind_int64(statement, number, datum->integer);
+    case KILN_BOOL: return sqlite3_bind_int(statement, number, datum->integer != 0);
+    case KILN_DOUBLE: return sqlite3_bind_double(statement, number, datum->real);
+    case KILN_TEXT:
+        return sqlite3_bind_text64(statement, number, bytes_of(datum), datum->size, lifetime,
+                                   SQLITE_UTF8);
+    case KILN_BYTES:
+        return sqlite3_bind_blob64(statement, number, bytes_of(datum), datum->size, lifetime);
+    case KILN_DATETIME:
+        return sqlite3_bind_text(statement, number, text,
+                                 (int)sql_time_format(datum->integer, text), SQLITE_TRANSIENT);
+    default: return SQLITE_MISUSE;
+    }
+}
