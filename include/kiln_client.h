@@ -91,6 +91,9 @@ static inline void kiln_client_options_init(kiln_client_options *options) { KILN
  */
 KILN_API kiln_status kiln_client_open(const char *url, const kiln_client_options *options,
                                       kiln_client **client_out);
+/* Create a client for a database that is open in this process.  Close the client first. */
+KILN_API kiln_status kiln_client_attach(kiln_db *db, const kiln_client_options *options,
+                                        kiln_client **client_out);
 /* Close its loaders first.  No other call may be in progress.  NULL is fine. */
 KILN_API void kiln_client_close(kiln_client *client);
 
@@ -160,8 +163,9 @@ KILN_API kiln_status kiln_client_batch_load(kiln_client_batch *batch, const char
 /* ---- running batches ------------------------------------------------------------------------- */
 
 enum { /* kiln_client_call.flags */
-    KILN_CLIENT_STALE = 1,    /* any copy may serve reads; otherwise they are linearizable */
-    KILN_CLIENT_PARTITION = 2 /* send all operations to `partition`, and see only its data */
+    KILN_CLIENT_STALE = 1,     /* any copy may serve reads; otherwise they are linearizable */
+    KILN_CLIENT_PARTITION = 2, /* send all operations to `partition`, and see only its data */
+    KILN_CLIENT_WRITE = 4      /* kiln_client_sql_open may run statements that write */
 };
 
 /* The options of one call.  NULL selects the defaults. */
@@ -172,6 +176,9 @@ typedef struct kiln_client_call {
     uint32_t partition;
     uint32_t reserved;
     const char *node;    /* with KILN_CLIENT_STALE: read only the copy at this "host:port" */
+    /* For SQL: the name of each parameter that is passed, without ':', '@' or '$'.  Names that the
+     * text does not use are ignored.  NULL: the parameters are bound by position. */
+    const char *const *names;
 } kiln_client_call;
 #define KILN_CLIENT_CALL_INIT {.size = sizeof(kiln_client_call)}
 static inline void kiln_client_call_init(kiln_client_call *call) { KILN_SIZED(call); }
@@ -212,10 +219,13 @@ KILN_API kiln_status kiln_client_sql(kiln_client *client, const char *text,
                                      const kiln_client_call *call, kiln_reply **reply_out);
 
 /*
- * Read the rows of one SQL statement in pages.  On a partitioned database the result may have any
- * size.  Otherwise it is one page, of up to 8 MiB.  The arguments are those of kiln_client_sql, and
- * are copied.  The timeout applies to the open and to each page.  A cursor is for one thread at a
- * time, and holds nothing on the nodes.  Close it before its client.
+ * Read the rows of one SQL statement in pages.  The result may have any size.  The arguments are
+ * those of kiln_client_sql, and are copied.  The timeout applies to the open and to each page.  A
+ * cursor is for one thread at a time, and holds nothing on the nodes.  Close it before its client.
+ *
+ * With KILN_CLIENT_WRITE the statement may write, and has committed when the call returns.  A text
+ * without parameters may then have several statements.  They are one transaction, and the rows are
+ * those of the last.
  *
  * errors: KILN_READONLY (the statement writes), KILN_INVALID (it is malformed, or not alone).
  */
@@ -225,7 +235,7 @@ KILN_API kiln_status kiln_client_sql_open(kiln_client *client, const char *text,
                                           kiln_client_cursor **cursor_out);
 /*
  * The next page, of about 1 MiB.  It is a map of `columns`, `rows`, `more` (0 in the last page),
- * and the totals so far of `requests` to partitions and `rows_received` from them.
+ * `changes`, `last_id`, and the totals so far of `requests` to partitions and `rows_received`.
  *
  * errors: those of the statement, which end it; KILN_STATE (it has ended).
  */
