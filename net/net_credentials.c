@@ -6,7 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "ftk/checksum.h"
 #include "ftk/text_file.h"
 
 static const char *
@@ -15,6 +18,67 @@ given_or(const char *given, const char *variable)
     const char *value = given != NULL ? given : getenv(variable);
 
     return value != NULL && value[0] != 0 ? value : NULL;
+}
+
+static bool
+is_regular(const char *path)
+{
+    struct stat status;
+
+    return stat(path, &status) == 0 && S_ISREG(status.st_mode);
+}
+
+/*
+ * Store the absolute path, because the program may change its directory.  Links stay unresolved,
+ * because replacing a link is a common way to replace a file.  Returns false for a pipe, which can
+ * be read only once, and for a descriptor, whose number may be reused for another file.
+ */
+static bool
+path_keep(const char *path, char kept[PATH_MAX])
+{
+    static const char *const descriptors[] = {"/dev/fd/", "/dev/stdin", "/proc/"};
+    bool keeps = is_regular(path) && (path[0] == '/' || getcwd(kept, PATH_MAX) != NULL);
+    size_t size = keeps && path[0] != '/' ? strlen(kept) : 0;
+
+    for (size_t i = 0; i < sizeof(descriptors) / sizeof(descriptors[0]); i++)
+        keeps &= strncmp(path, descriptors[i], strlen(descriptors[i])) != 0;
+    keeps = keeps && (size_t)snprintf(kept + size, PATH_MAX - size, "%s%s", size > 0 ? "/" : "",
+                                      path) < PATH_MAX - size;
+    if (!keeps)
+        kept[0] = 0;
+    return keeps;
+}
+
+/* Contents are compared, because timestamps are too coarse.  0: a file cannot be read. */
+static uint64_t
+tls_checksum(const struct net_credentials *credentials)
+{
+    uint64_t checksum = 0;
+
+    for (size_t i = 0; i < 3 && credentials->tls_paths[i][0] != 0; i++) {
+        const char *path = credentials->tls_paths[i];
+        FILE *file = is_regular(path) ? fopen(path, "re") : NULL;
+        uint8_t bytes[4096];
+
+        if (file == NULL)
+            return 0;
+        while (!feof(file) && !ferror(file))
+            checksum = ftk_checksum(bytes, fread(bytes, 1, sizeof(bytes), file), checksum) | 1;
+        fclose(file);
+    }
+    return checksum;
+}
+
+static ftk_status
+tls_load(const struct net_tls_files *files, struct net_credentials *credentials)
+{
+    const char *const paths[] = {files->ca, files->certificate, files->key};
+
+    for (size_t i = 0; i < 3; i++)
+        if (paths[i] != NULL && !path_keep(paths[i], credentials->tls_paths[i]))
+            credentials->tls_paths[0][0] = 0;
+    credentials->tls_checksum = tls_checksum(credentials);
+    return net_tls_context(files, &credentials->tls);
 }
 
 ftk_status
@@ -42,9 +106,48 @@ net_credentials_load(const struct net_client_options *options, struct net_creden
                          "user %s needs a password: use --password-file or set KILN_PASSWORD",
                          credentials->user));
     if (files.ca != NULL || files.certificate != NULL || files.key != NULL)
-        rc = net_tls_context(&files, &credentials->tls);
+        rc = tls_load(&files, credentials);
+    if (path != NULL)
+        (void)path_keep(path, credentials->password_path);
 out:
     return rc;
+}
+
+bool
+net_credentials_refresh(struct net_credentials *credentials)
+{
+    bool has_key = credentials->tls_paths[2][0] != 0, changed = false;
+    const struct net_tls_files files = {credentials->tls_paths[0],
+                                        has_key ? credentials->tls_paths[1] : NULL,
+                                        has_key ? credentials->tls_paths[2] : NULL};
+    uint64_t checksum = tls_checksum(credentials);
+    char password[NET_PASSWORD_MAX];
+    SSL_CTX *tls;
+
+    if (checksum != 0 && checksum != credentials->tls_checksum &&
+        net_tls_context(&files, &tls) == FTK_OK) {
+        SSL_CTX_free(credentials->tls);
+        credentials->tls = tls;
+        credentials->tls_checksum = checksum;
+        changed = true;
+    }
+    if (credentials->password_path[0] != 0 && is_regular(credentials->password_path) &&
+        ftk_text_file_first_line(credentials->password_path, password, sizeof(password)) ==
+            FTK_OK) {
+        changed |= strcmp(password, credentials->password) != 0;
+        snprintf(credentials->password, NET_PASSWORD_MAX, "%s", password);
+    }
+    OPENSSL_cleanse(password, sizeof(password));
+    return changed;
+}
+
+void
+net_credentials_copy(struct net_credentials *to, const struct net_credentials *from)
+{
+    if (from->tls != NULL)
+        SSL_CTX_up_ref(from->tls);
+    SSL_CTX_free(to->tls);
+    *to = *from;
 }
 
 void

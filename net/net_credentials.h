@@ -3,6 +3,8 @@
 #ifndef NET_CREDENTIALS_H
 #define NET_CREDENTIALS_H
 
+#include <limits.h>
+
 #include "net/net_tls.h"
 
 #define NET_ADDRESS_MAX 128   /* bytes of "host:port", with the terminating zero */
@@ -24,11 +26,20 @@ struct net_credentials {
     const char *user; /* borrowed from the options or the environment; NULL: the default user */
     bool has_password;
     char password[NET_PASSWORD_MAX];
+
+    /* For net_credentials_refresh: absolute paths, or empty for what cannot be read again. */
+    char password_path[PATH_MAX], tls_paths[3][PATH_MAX];
+    uint64_t tls_checksum; /* of the TLS files, from before `tls` was made of them */
 };
 
 /* errors: FTK_INVALID, and those of reading the password file. */
 ftk_status net_credentials_load(const struct net_client_options *options,
                                 struct net_credentials *credentials_out);
+/* Read the files again, and return true if the credentials have changed.  A file that is missing or
+ * unusable changes nothing.  It replaces `tls`, so no other thread may use this struct meanwhile. */
+bool net_credentials_refresh(struct net_credentials *credentials);
+/* Release `to`, and give it the same contents as `from`, with a reference to `tls`. */
+void net_credentials_copy(struct net_credentials *to, const struct net_credentials *from);
 void net_credentials_release(struct net_credentials *credentials);
 
 /* "host:port" or "[host]:port".  errors: FTK_INVALID. */

@@ -293,12 +293,19 @@ node_verify(int valid, X509_STORE_CTX *check)
 bool
 net_tls_connect_to(SSL *ssl, const char *host)
 {
+    char name[TLSEXT_MAXLEN_host_name + 1];
+    size_t size = strlen(host);
+
     SSL_set_connect_state(ssl);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, other_verify);
     SSL_set_hostflags(ssl,
                       X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1 ||
-           SSL_set1_host(ssl, host) == 1;
+    if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1)
+        return true;
+    /* The server name has no final dot, and is no IP address (RFC 6066, section 3). */
+    snprintf(name, sizeof(name), "%.*s", (int)(size - (size > 1 && host[size - 1] == '.')), host);
+    return SSL_set1_host(ssl, host) == 1 &&
+           (strchr(name, ':') != NULL || SSL_set_tlsext_host_name(ssl, name) == 1);
 }
 
 void

@@ -36,7 +36,7 @@ ftk_status net_tls_check_node(SSL_CTX *context, struct net_tls_expiry *expiry_ou
 void net_tls_date_text(const ASN1_TIME *date, char text_out[NET_TLS_DATE_MAX]);
 
 /* Make `ssl` the connecting end, which accepts only a certificate for `host`, a name or an IP
- * address.  Returns false if out of memory. */
+ * address.  A name is also sent in the handshake (SNI).  Returns false if out of memory. */
 bool net_tls_connect_to(SSL *ssl, const char *host);
 
 enum net_tls_accepts {

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "protocol/resp/resp_code.h"
+
 enum {
     SILENCE_MS = 100,  /* of the leader, until probes begin */
     PAUSE_MS_MIN = 10, /* between attempts */
@@ -286,26 +288,25 @@ enum route_reply
 route_classify(struct ftk_span error, struct ftk_span *address_out)
 {
     static const struct {
-        const char *start;
+        const char *code;
         enum route_reply reply;
     } codes[] = {
-        {"NOTLEADER ", ROUTE_NOTLEADER},  {"MOVED ", ROUTE_NOTLEADER},
+        {"NOTLEADER", ROUTE_NOTLEADER},   {"MOVED", ROUTE_NOTLEADER},
         {"TRYAGAIN", ROUTE_TRYAGAIN},     {"CLUSTERDOWN", ROUTE_CLUSTERDOWN},
-        {"NOTMEMBER", ROUTE_CLUSTERDOWN}, {"ERR max number of clients", ROUTE_UNSENT},
-        {"STALEMAP", ROUTE_STALEMAP},     {"UNKNOWN", ROUTE_UNKNOWN},
+        {"NOTMEMBER", ROUTE_CLUSTERDOWN}, {"STALEMAP", ROUTE_STALEMAP},
+        {"UNKNOWN", ROUTE_UNKNOWN},
     };
 
     *address_out = (struct ftk_span){0};
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
-        size_t size = strlen(codes[i].start);
+        const uint8_t *space;
 
-        if (error.size < size || memcmp(error.bytes, codes[i].start, size) != 0)
+        if (!resp_code_is(error, codes[i].code))
             continue;
-        if (codes[i].reply == ROUTE_NOTLEADER) {
-            const uint8_t *last = (const uint8_t *)memrchr(error.bytes, ' ', error.size) + 1;
-
-            *address_out = (struct ftk_span){last, (size_t)(error.bytes + error.size - last)};
-        }
+        space = memrchr(error.bytes, ' ', error.size);
+        if (codes[i].reply == ROUTE_NOTLEADER && space != NULL)
+            *address_out =
+                (struct ftk_span){space + 1, (size_t)(error.bytes + error.size - space - 1)};
         return codes[i].reply;
     }
     return ROUTE_ERROR;

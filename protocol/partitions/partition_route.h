@@ -33,6 +33,7 @@ struct route_group {
     uint32_t leader;       /* presumed, at first nodes[0]; or ROUTE_NO_NODE */
     uint64_t confirmed_ms; /* when `leader` last answered as the leader; 0: never */
     uint64_t probe_ms;     /* the earliest time of the next probe */
+    uint64_t rejected_ms;  /* for the caller: when a request last failed for its credentials */
 };
 
 struct route_view {

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "ftk/mem.h"
+#include "protocol/resp/resp_code.h"
 #include "protocol/resp/resp_scan.h"
 #include "replication/server/server_partitions.h"
 
@@ -78,10 +79,10 @@ server__forward_bytes(const struct session *session)
 bool
 server__is_refusal(struct ftk_span reply)
 {
-    static const char *const codes[] = {"-MOVED ", "-NOTLEADER ", "-CLUSTERDOWN ", "-TRYAGAIN "};
+    static const char *const codes[] = {"-MOVED", "-NOTLEADER", "-CLUSTERDOWN", "-TRYAGAIN"};
 
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++)
-        if (reply.size >= strlen(codes[i]) && memcmp(reply.bytes, codes[i], strlen(codes[i])) == 0)
+        if (resp_code_is(reply, codes[i]))
             return true;
     return false;
 }
@@ -469,7 +470,7 @@ last_reply_end(struct session *session, struct ftk_span line)
     if (line.size > 3 && line.bytes[0] == ':')
         (void)resp_number((struct ftk_span){line.bytes + 1, line.size - 3}, &index);
     call->request.index = (uint64_t)index;
-    if (call->kind == CALL_WRITE && line.size > 8 && memcmp(line.bytes, "-UNKNOWN", 8) == 0) {
+    if (call->kind == CALL_WRITE && resp_code_is(line, "-UNKNOWN")) {
         call->last = true;
         server__end(session);
     }
